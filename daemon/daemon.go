@@ -34,7 +34,7 @@ func Run(ctx context.Context, cfg Config, version string, installed program.Inst
 	if err := legacy.Migrate(cfg.StateDir, cfg.RunDir, log); err != nil {
 		return err
 	}
-	// The run directory is locked too, because sockets do not identify their state directory.
+	// listen also locks the run directory, because a socket does not identify its daemon's state directory.
 	sock, err := listen(cfg.Socket(), log)
 	if err != nil {
 		return err
@@ -46,8 +46,8 @@ func Run(ctx context.Context, cfg Config, version string, installed program.Inst
 	}
 	defer func() { err = errors.Join(err, dockerSock.Close()) }()
 	log.InfoContext(ctx, "starting muster", "version", version, "state", cfg.StateDir, "pid", os.Getpid())
-	// The daemon accepts commands from here on. NOTIFY_SOCKET is unset, or runc would pass it to
-	// containers.
+	// The daemon accepts commands from here on. SdNotify also unsets NOTIFY_SOCKET, because runc would
+	// otherwise pass it to containers.
 	if _, err := systemd.SdNotify(true, systemd.SdNotifyReady); err != nil {
 		log.WarnContext(ctx, "cannot notify systemd that the daemon is ready", "err", err)
 	}

@@ -43,7 +43,7 @@ func listenDocker(ctx context.Context, cfg Config, log *slog.Logger) (*socket, e
 	return s, nil
 }
 
-// resume reuses the file held if it is an earlier daemon's listener for the same path.
+// resume reuses an inherited file if that file is an earlier daemon's listener for the same path.
 func (s *socket) resume(ctx context.Context, held *os.File) error {
 	name, _ := unix.Getsockname(int(held.Fd())) // nil if it is not a socket
 	if addr, ok := name.(*unix.SockaddrUnix); !ok || addr.Name != s.path {

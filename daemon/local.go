@@ -130,8 +130,9 @@ type progress struct {
 	warnings []string
 }
 
-// newProgress sends from a single goroutine, because a stream does not allow concurrent sends. It
-// buffers only one update and drops the rest, so that a slow client never blocks the transfer.
+// newProgress returns a progress reporter. The reporter sends from a single goroutine, because a stream
+// does not allow concurrent sends. It buffers only one update and drops the rest, so that a slow client
+// never blocks the transfer.
 func newProgress(send func(*controlpb.ImageProgress) error) *progress {
 	p := &progress{updates: make(chan images.Progress, 1), sent: make(chan error, 1), send: send}
 	go func() {

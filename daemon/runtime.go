@@ -101,8 +101,8 @@ func newLogger(cfg Config, holds func() (*os.File, error), log *slog.Logger) (*s
 			"--task-log-max-size", strconv.FormatUint(cfg.LogMaxSize, 10),
 			"--task-log-max-files", strconv.FormatUint(uint64(cfg.LogMaxFiles), 10),
 		},
-		// No RunDir: the logger follows a recreated pipe directory automatically, and no other process
-		// could read the pipes that were unlinked.
+		// RunDir is unset, so the logger is not restarted if that directory is recreated. It follows the new
+		// pipe directory by itself, and a new process could not read the pipes that were unlinked.
 		StateDir: cfg.StateDir,
 		LogFile:  filepath.Join(cfg.StateDir, "logger.log"),
 		Log:      log,
@@ -146,8 +146,8 @@ func (r *runtime) runChildren(ctx context.Context, names resolverFeed, logs *log
 	return errors.Join(g.Wait(), r.stopIdleChildren(context.WithoutCancel(ctx)))
 }
 
-// stopIdleChildren stops the logger and the resolver if no containers remain. It also checks
-// cgroups, because a container's pipe may have been unlinked.
+// stopIdleChildren stops the logger and the resolver if no containers remain. It finds containers by their
+// log pipes and also by their cgroups, because a container's pipe may have been unlinked.
 func (r *runtime) stopIdleChildren(ctx context.Context) error {
 	tasks, err := tasklog.PipeTasks(r.cfg.RunDir)
 	if err != nil || len(tasks) > 0 {

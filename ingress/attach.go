@@ -158,9 +158,9 @@ func waitForEncryption(ctx context.Context, p *Plane, t Task, networks []Network
 	return fmt.Errorf("network %s is encrypted, and this node cannot encrypt: %w", cmp.Or(n.Name, n.ID), err)
 }
 
-// attachMissing attaches the tasks that should be attached but are not. A restart of this process
-// leaves tasks attached, so there are such tasks only if their veths were deleted. It also updates
-// running tasks that joined or left a network.
+// attachMissing attaches the tasks that should be attached but are not. This happens only if a task's veth
+// was deleted, because tasks stay attached when this process restarts. attachMissing also updates running
+// tasks that joined or left a network.
 func (p *Plane) attachMissing(ctx context.Context, k *kernel.Handle, w *Want, inspect bool) error {
 	p.tasks.PruneDetached(w)
 	var attached map[string]bool

@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestPacketRacingWithChangeIsRetransmitted covers a connection's first packet that races with an endpoint change in
-// the kernel and is not translated. It must be retransmitted instead of refused.
+// TestPacketRacingWithChangeIsRetransmitted covers a connection's first packet that races with an endpoint
+// change in the kernel and is not translated. It must be retransmitted instead of refused.
 func TestPacketRacingWithChangeIsRetransmitted(t *testing.T) {
 	l := newLab(t, 1, false)
 	l.apply()

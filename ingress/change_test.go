@@ -63,8 +63,8 @@ func TestHostMode(t *testing.T) {
 	}
 }
 
-// TestPortWithoutEndpointsHidesHostService checks that a published port without endpoints does not reach a host service
-// on that port.
+// TestPortWithoutEndpointsHidesHostService checks that a published port without endpoints does not reach a
+// host service on that port.
 func TestPortWithoutEndpointsHidesHostService(t *testing.T) {
 	l := newLab(t, 1, false)
 	l.apply()
@@ -294,8 +294,8 @@ func TestTaskDrainAndRemoval(t *testing.T) {
 	}
 }
 
-// TestExistingUDPFlowIsRedirected checks that a UDP flow that predates the published port is redirected to the
-// tasks.
+// TestExistingUDPFlowIsRedirected checks that a UDP flow that predates the published port is redirected to
+// the tasks.
 func TestExistingUDPFlowIsRedirected(t *testing.T) {
 	l := newLab(t, 1, false)
 	l.apply()
@@ -322,8 +322,8 @@ func inNode(l *lab, i int, command ...string) (string, error) {
 	return string(out), err
 }
 
-// TestThirdPartyMarksKeepTheirRoutes checks that packets marked by other software keep their routes, even when a
-// node's index has the same bits.
+// TestThirdPartyMarksKeepTheirRoutes checks that packets marked by other software keep their routes, even
+// when a node's index has the same bits.
 func TestThirdPartyMarksKeepTheirRoutes(t *testing.T) {
 	l := newLab(t, 2, false)
 	others := map[string]string{

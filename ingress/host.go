@@ -28,9 +28,9 @@ func NearbyNetworks() ([]Nearby, error) {
 	return hostnet.List(k)
 }
 
-// Overlaps compares task networks with host networks. The first error lists the overlaps that make
-// hosts unreachable. The second lists routed networks that contain a task network. For those, this
-// node cannot determine whether any host uses the overlapping range.
+// Overlaps compares task networks with host networks. The first error lists the overlaps that make hosts
+// unreachable. The second error lists the routed networks that contain a task network. This node cannot
+// determine whether any host in such a network uses the overlapping range.
 func Overlaps(tasks []netip.Prefix, near []Nearby) (conflicts, wider error) {
 	return hostnet.Overlaps(tasks, near)
 }
@@ -123,8 +123,9 @@ func TaskMTU(underlay netip.Addr) (plain, encrypted int, err error) {
 	return plain, plain - reserved.EncryptedOverhead, nil
 }
 
-// HostAddr returns the address at which tasks reach their node, given its data-path address
-// and index. In a task a loopback address is the task's own, so the tunnel address replaces it.
+// HostAddr returns the address at which tasks reach their node, given the node's data-path address and
+// index. If the data-path address is a loopback address, HostAddr returns the node's tunnel address
+// instead, because inside a task a loopback address refers to the task itself.
 func HostAddr(underlay netip.Addr, index uint32) netip.Addr {
 	if underlay.IsLoopback() {
 		return reserved.Tunnel4(index)

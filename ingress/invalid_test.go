@@ -14,8 +14,8 @@ import (
 	"github.com/muster/muster/ingress/namespace"
 )
 
-// TestOutOfWindowSegmentKeepsConnection sends a segment far outside a connection's window, like an old, delayed one.
-// Conntrack treats it as invalid, so its addresses are not translated. Its receiver would not
+// TestOutOfWindowSegmentKeepsConnection sends a segment far outside a connection's window, like an old,
+// delayed one. Conntrack treats it as invalid, so its addresses are not translated. Its receiver would not
 // recognize it and would reset the connection.
 func TestOutOfWindowSegmentKeepsConnection(t *testing.T) {
 	l := newLab(t, 3, false)
@@ -72,8 +72,8 @@ func TestOutOfWindowSegmentKeepsConnection(t *testing.T) {
 	}
 }
 
-// TestOutOfWindowHostSegmentIsNotDropped checks that out-of-window segments of the host's own connections are not
-// dropped.
+// TestOutOfWindowHostSegmentIsNotDropped checks that out-of-window segments of the host's own connections
+// are not dropped.
 func TestOutOfWindowHostSegmentIsNotDropped(t *testing.T) {
 	l := newLab(t, 1, false)
 	l.apply()

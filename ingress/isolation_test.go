@@ -208,8 +208,8 @@ func TestNodeCannotSpoof(t *testing.T) {
 	}
 }
 
-// TestUnassignedAddressIsAlwaysRejected calls unused addresses faster than the kernel's ICMP rate limit, as clients with
-// a stale task address do.
+// TestUnassignedAddressIsAlwaysRejected calls unused addresses faster than the kernel's ICMP rate limit, as
+// clients with a stale task address do.
 func TestUnassignedAddressIsAlwaysRejected(t *testing.T) {
 	l := newLab(t, 1, false)
 	l.in(l.nodes[0].netns, "sysctl", "-qw", "net.ipv4.icmp_ratelimit=1000", "net.ipv6.icmp.ratelimit=1000")
@@ -231,8 +231,8 @@ func TestUnassignedAddressIsAlwaysRejected(t *testing.T) {
 	}
 }
 
-// TestTaskAcceptsConnectionsFromLaggingNode checks that a task still accepts connections from a node that has not yet
-// learned that the task gets no new ones.
+// TestTaskAcceptsConnectionsFromLaggingNode checks that a task still accepts connections from a node that
+// has not yet learned that the task gets no new ones.
 func TestTaskAcceptsConnectionsFromLaggingNode(t *testing.T) {
 	l := newLab(t, 2, false)
 	l.apply()

@@ -42,7 +42,8 @@ func TestPace(t *testing.T) {
 	}
 }
 
-// TestConstantNotificationsDoNotStarveResync checks that constant external changes do not postpone drift checks forever.
+// TestConstantNotificationsDoNotStarveResync checks that constant external changes do not postpone drift
+// checks forever.
 func TestConstantNotificationsDoNotStarveResync(t *testing.T) {
 	var p pace
 	now := time.Now()

@@ -10,8 +10,8 @@ import (
 	"github.com/muster/muster/ingress/internal/reserved"
 )
 
-// TestAddressFamiliesFailIndependently checks that when the kernel rejects one address family, the other still
-// follows every change. Everything is applied once the obstacle is gone.
+// TestAddressFamiliesFailIndependently checks that when the kernel rejects one address family, the other
+// still follows every change. Everything is applied once the obstacle is gone.
 func TestAddressFamiliesFailIndependently(t *testing.T) {
 	l := newLab(t, 2, false)
 	l.apply()

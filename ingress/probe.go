@@ -97,9 +97,9 @@ func (t Trace) Ways(ctx context.Context, nodeIDs []string) (lines []string) {
 // nil. It sends test packets only if a rule could drop them.
 func (p *Plane) Obstructed(ctx context.Context) error { return p.prober(nil).Firewall(ctx) }
 
-// Shadowed reports the published ports that this host also uses, or returns nil. Ports on which the
-// node listens for cluster traffic are not published here. For other TCP and UDP listeners, new
-// connections go to the tasks instead.
+// Shadowed reports the published ports that this host also uses, or returns nil. If the node uses the port
+// for cluster traffic, the port is not published on this node. If any other TCP or UDP socket listens on
+// the port, new connections go to the tasks instead of that socket.
 func (p *Plane) Shadowed(ctx context.Context) error {
 	w := p.want.Load()
 	if w == nil {

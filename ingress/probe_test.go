@@ -109,8 +109,8 @@ func TestProbe(t *testing.T) {
 	}
 }
 
-// TestClusterPortsAreNotPublished checks that the node's cluster ports reach the node, even if a service publishes
-// them.
+// TestClusterPortsAreNotPublished checks that the node's cluster ports reach the node, even if a service
+// publishes them.
 func TestClusterPortsAreNotPublished(t *testing.T) {
 	l := newLab(t, 2, false)
 	l.apply()

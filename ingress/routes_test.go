@@ -14,8 +14,8 @@ import (
 	"github.com/muster/muster/ingress/internal/reserved"
 )
 
-// TestSourceAddressSelection checks that a task's source address is its address in the destination's network. This
-// holds on the same node, across nodes, and after its device is recreated.
+// TestSourceAddressSelection checks that a task's source address is its address in the destination's
+// network. This holds on the same node, across nodes, and after its device is recreated.
 func TestSourceAddressSelection(t *testing.T) {
 	l := newLab(t, 2, false)
 	l.apply()

@@ -50,7 +50,7 @@ func TestRun(t *testing.T) {
 		if time.Now().After(deadline) {
 			t.Fatal("the timer repaired nothing")
 		}
-		// Deleting the link during a check only fails that check; the link may also still be missing.
+		// Ignore the error: the link may still be missing. Deleting it during a check only fails that check.
 		_ = nsenter(n.netns, "ip", "link", "del", "mu0").Run()
 		applied(3) // each tick applies again
 	}

@@ -10,8 +10,8 @@ import (
 	"github.com/muster/muster/ingress/internal/desired"
 )
 
-// TestEndpointRemovedFromService removes an endpoint from its service while the endpoint itself and a client on
-// another node are connected to the VIP.
+// TestEndpointRemovedFromService removes an endpoint from its service while the endpoint itself and a
+// client on another node are connected to the VIP.
 func TestEndpointRemovedFromService(t *testing.T) {
 	l := newLab(t, 2, false)
 	l.apply()

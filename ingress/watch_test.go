@@ -82,7 +82,7 @@ func TestWatchIgnoresOwnChanges(t *testing.T) {
 		watching := make(chan struct{})
 		go func() { defer close(watching); run(ctx) }()
 		t.Cleanup(func() { cancel(); <-watching })
-		select { // each starts with a notification
+		select { // each watcher signals once when it has subscribed
 		case <-p.watcher.Changed():
 			p.watcher.Take()
 		case <-time.After(20 * time.Second):

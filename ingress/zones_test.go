@@ -101,7 +101,7 @@ func TestSameSourcePortThroughAllNodes(t *testing.T) {
 					var some []net.Conn
 					for _, i := range order {
 						some = append(some, l.dialFrom(source, network, i))
-						l.askAll("opened", some) // the new one, and those from before
+						l.askAll("opened", some) // checks the new connection and the earlier ones
 					}
 					conns = append(conns, some...)
 				}
@@ -156,7 +156,8 @@ func (l *lab) askAgain(conns []net.Conn) {
 	}
 }
 
-// TestZoneSurvivesTableReplacement repeatedly replaces the mesh's tables while a client keeps sending requests.
+// TestZoneSurvivesTableReplacement repeatedly replaces the mesh's tables while a client keeps sending
+// requests.
 func TestZoneSurvivesTableReplacement(t *testing.T) {
 	l := newLab(t, 3, false)
 	l.apply()

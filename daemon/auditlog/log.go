@@ -108,8 +108,8 @@ func (l *Log) Applying(ctx context.Context) func([]*auditpb.Record) {
 			l.log.WarnContext(ctx, "the audit log may contain duplicate records", "err", err)
 		}
 		l.mu.Lock()
-		// If the last record has a timestamp in the future, all entries of the next cluster would look
-		// old.
+		// Ignore the last record if its timestamp is in the future. Otherwise all entries of the next cluster
+		// would look older than that record and be skipped.
 		if s.applied = cmp.Or(s.applied, last); commitTime(s.applied).After(time.Now()) {
 			s.applied = nil
 		}

@@ -26,7 +26,7 @@ func (a *callerQuota) take(r *auditpb.Record, size int) bool {
 	case a.each == 0:
 		return true
 	case r.GetCopiedAt() != nil:
-		who = r.GetNode() // the node could claim any user
+		who = r.GetNode() // charge a copied record to its node, which could claim any user
 	case who == "", who == audit.Root: // root could delete the files anyway
 		return true
 	}

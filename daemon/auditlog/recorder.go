@@ -127,7 +127,7 @@ func (r *Recorder) record(ctx context.Context, o outcome) {
 	if who.GetUser() == audit.Anonymous {
 		key.source = who.GetSource()
 	}
-	// Clients retry a write while there is no leader, and a leaving node polls its drain.
+	// Deduplicate retries: clients repeat a write while there is no leader, and a leaving node polls Drain.
 	repeated := errdefs.IsUnavailable(err) && o.stream == "" && (name == refusals || name == calls) && who.GetRequestId() != ""
 	if repeated || err == nil && o.method == memberpb.MemberService_Drain_FullMethodName {
 		if _, due := r.retries.Pass(who.GetUser() + " " + o.method + " " + result + " " + who.GetRequestId()); !due {
@@ -151,7 +151,7 @@ func (r *Recorder) record(ctx context.Context, o outcome) {
 	}
 	audit.Bound(rec)
 	r.Log.add(name, rec)
-	// Unauthenticated clients, nodes and typos must not cause writes on the managers.
+	// Reports cause writes on the managers, so skip unauthenticated clients, nodes and users' typos.
 	byHand := p.Kind == call.Local || p.Kind == call.Person || rule.Permission != "" && result != audit.Denied
 	if byHand && (name == calls || name == refusals && result == audit.Denied) {
 		r.cluster.Report(audit.ToNote(rec))
@@ -168,7 +168,7 @@ func seriesOf(p call.Principal, result string, started bool) string {
 	case result == audit.OK, started:
 		return calls
 	case result == audit.Unknown && p.Kind != call.Manager:
-		return calls // otherwise a caller could evade the log by exceeding the refusals limit and disconnecting early
+		return calls // not refusals: a caller could exhaust that limit, then disconnect early to avoid a record
 	}
 	return refusals
 }

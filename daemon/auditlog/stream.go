@@ -37,8 +37,8 @@ func (r *Recorder) Stream(in grpc.ServerStream, method string, serve func(grpc.S
 	s := &stream{RecordedStream: call.RecordedStream{ServerStream: in}, recorder: r, method: method}
 	if rule.Audited {
 		d := call.Describe(method)
-		// Use the first response as the start of a call for the leader, which only the leader checks,
-		// and of a session, which responds once its process is running.
+		// Two kinds of client stream start only with the first response: a call for the leader, because only
+		// the leader checks it, and a session, which responds once its process is running.
 		s.startsOnSend, s.startsOnRecv = d.IsStreamingServer(), d.IsStreamingClient() && !rule.Leader && !s.isSession()
 	}
 	err := serve(s)

@@ -48,8 +48,8 @@ func (m *member) otherManagers() []string {
 	return others
 }
 
-// inventoryTimeout is the timeout for a request to the managers. Either a user or a task waits for the
-// request. A task is retried after a timeout.
+// inventoryTimeout is the timeout for a request to the managers. A user or a task waits for each such
+// request. If a task's request times out, the task is retried.
 const inventoryTimeout = 5 * time.Second
 
 // ImageUsers queries the managers for the objects that still need an image on this node. Outside a

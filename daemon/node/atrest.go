@@ -110,7 +110,7 @@ func (g *stateGuard) lockBeforeJoining(ctx context.Context, manager grpc.ClientC
 	}
 	r, err := controlpb.NewClusterServiceClient(manager).GetUnlockKey(ctx, &controlpb.GetUnlockKeyRequest{})
 	if errdefs.IsPermissionDenied(err) {
-		return nil // the previous release returns this for an unknown method
+		return nil // a manager of the previous release has no GetUnlockKey and returns this error
 	}
 	if err != nil {
 		return err
@@ -173,7 +173,7 @@ func (h *halted) refuse(ctx context.Context) error {
 		backuppb.StaleBackupService_CreateStaleBackup_FullMethodName:
 		return nil
 	case recoverypb.RecoveryService_Recover_FullMethodName:
-		if err := h.err(); err != nil && !call.IsLocked(err) { // following the error's advice could destroy the last copy of the state
+		if err := h.err(); err != nil && !call.IsLocked(err) { // the advice in err alone could destroy the last copy of the state
 			return fmt.Errorf(`%w; if it has the latest cluster state, first save it with "muster swarm backup --stale", for "muster swarm restore"`, err)
 		}
 	}

@@ -66,9 +66,10 @@ func rejectCopy(ctx context.Context, n *Node, s address.Settings, credentials *m
 	return copyError(s, credentials.Identity)
 }
 
-// haltCopy halts a member that is a copy, if the original was unavailable at startup and responds now.
-// It reports whether the member halted. It checks again after closing the control port, because a
-// router may forward the node's address to this host.
+// haltCopy halts a member that turns out to be a copy: the original was unavailable at startup but responds
+// now. It reports whether the member halted. It repeats the check after closing the control port, because a
+// router may forward the node's address to this host, so the earlier response may have come from this
+// member itself.
 func haltCopy(ctx context.Context, m *member) bool {
 	n := m.node
 	end, err := n.begin(ctx)

@@ -164,8 +164,9 @@ func (l *Local) LeaveCluster(ctx context.Context, r *nodepb.LeaveClusterRequest)
 	return &nodepb.LeaveClusterResponse{}, l.Node.leave(ctx, r.GetForce())
 }
 
-// ResolveImage resolves a tag to a digest. Docker's clients write the result into the spec
-// and cannot receive a warning here, so a fallback is an error. They then send the bare tag.
+// ResolveImage resolves a tag to a digest. Docker's clients write the result into the spec and cannot
+// receive a warning here. If the registry lookup fails, ResolveImage therefore returns an error instead of
+// a fallback result. After an error, those clients send the tag without a digest.
 func (l *Local) ResolveImage(ctx context.Context, r *nodepb.ResolveImageRequest) (*nodepb.ResolveImageResponse, error) {
 	known := state.NewState() // with an empty state, only the registry is used
 	if store := l.Node.Store(); store != nil {

@@ -269,8 +269,8 @@ func (m *member) bootstrap(ctx context.Context, f *founding.Founding) error {
 	return m.store.Propose(ctx, f.Changes()...)
 }
 
-// voteTimeout limits how long a new manager waits to become a voter. It must receive the entire log
-// first.
+// voteTimeout limits how long a new manager waits to become a voter. The manager must receive the entire
+// log before it becomes one.
 const voteTimeout = 45 * time.Second
 
 // requestVoterRole requests that the managers add this node as a voter, or update its address if it
@@ -282,7 +282,8 @@ func (m *member) requestVoterRole(ctx context.Context, managers func() []string)
 		if err := m.guard.lockBeforeJoining(ctx, conn); err != nil {
 			return err
 		}
-		// Use the full timeout, because the log may be long. Keepalive detects an unresponsive manager.
+		// Use the outer ctx with its full timeout, because copying the log may take long. Keepalive detects an
+		// unresponsive manager.
 		_, err := memberpb.NewMemberServiceClient(conn).AddManager(ctx, &memberpb.AddManagerRequest{Addr: m.settings.Advertise.String(), MaxFormat: format.Newest})
 		return err
 	})

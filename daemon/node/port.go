@@ -34,8 +34,8 @@ func (m controlPort) effectiveRole(nodeID string, kind call.Callers) (call.Calle
 	if m.manager != nil {
 		may, err := m.manager.Standing(nodeID, kind)
 		if may == call.Worker {
-			// Every method for readers is forwarded to the leader, which checks the grant itself. This
-			// manager may be behind.
+			// Treat every worker as a reader, because this manager's state may be stale. That is safe: every
+			// method for readers is forwarded to the leader, which checks the grant itself.
 			may |= call.Reader
 		}
 		return may, err
@@ -82,8 +82,8 @@ func (m controlPort) checkPeer(cs tls.ConnectionState) error {
 	if credentialID, ok := mtls.UserKey(cs); ok {
 		return m.users().Valid(credentialID)
 	}
-	// After the peer's root CA is replaced, a gRPC connection may finish its in-flight calls, because
-	// the gate rejects new calls. Raft connections have no gate.
+	// Only a raft connection is closed after the peer's root CA is replaced. A gRPC connection may finish its
+	// in-flight calls, because each new call is checked and rejected. Raft has no such check.
 	if cs.NegotiatedProtocol == listen.ProtocolRaft {
 		if err := m.holder.Current().CheckRoot(cs.PeerCertificates); err != nil {
 			return err

@@ -125,8 +125,8 @@ func recoveredSettings(ctx context.Context, m *member, req *recoverypb.RecoverRe
 	return s, err
 }
 
-// rewrite rewrites the disk of a stopped manager. It saves the settings first, because a manager
-// with the old log at a new address can be recovered again.
+// rewrite rewrites the disk of a stopped manager. It saves the settings before it rewrites the log. An
+// interruption then leaves a manager with the old log at the new address, which can be recovered again.
 func (r recoverer) rewrite(ctx context.Context, c recovery.Case, old, next address.Settings) error {
 	cfg := &r.node.cfg
 	notice, err := recovery.ReadNotice(cfg.StateDir)
@@ -198,8 +198,9 @@ func awaitRecovered(ctx context.Context, m *member) error {
 	return m.store.AwaitLeadership(ctx)
 }
 
-// routesGrace is how long a restore waits for its node's routes after the node has connected. In a
-// large cluster the routes take seconds, and the cluster does not need them.
+// routesGrace is how long a restore waits for this node to program its routes after it has connected. The
+// wait is short, because programming the routes of a large cluster takes seconds and the cluster works
+// without them.
 const routesGrace = 500 * time.Millisecond
 
 // awaitRestored is like [member.awaitRouting], for a node that the state has never recorded as
@@ -242,13 +243,13 @@ func (r recoverer) recorded(ctx context.Context) (*state.State, error) {
 	if call.IsLocked(reason) {
 		return nil, reason
 	}
-	if n.cfg.keys.Keys.Current() == nil { // the keys are in cleartext, or also locked
+	if n.cfg.keys.Keys.Current() == nil { // no key is loaded yet; loading fails if the keys are locked
 		if _, err := n.cfg.keys.Load(""); err != nil {
 			return nil, reason
 		}
 	}
 	st, err := raftstore.RecordedIn(ctx, n.cfg.raft(""))
-	if err == nil && st.Cluster() == nil { // a worker
+	if err == nil && st.Cluster() == nil { // a worker's disk has no cluster state
 		return nil, reason
 	}
 	return st, err

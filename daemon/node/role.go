@@ -90,9 +90,9 @@ func (f *roleFollower) warnings() []string {
 	return nil
 }
 
-// raftStanding is like the manager's RaftStanding, but a nonvoting member accepts raft traffic only
-// from current managers. Its log is empty, so it would otherwise vote for a former manager that still
-// lists this node as a voter. Managers from before a recovery are also rejected.
+// raftStanding is like the manager's RaftStanding, but a nonvoting member accepts raft traffic only from
+// current managers. Such a member has an empty log, so it would otherwise vote for a former manager that
+// still lists this node as a voter. raftStanding also rejects managers from before a recovery.
 func (f *roleFollower) raftStanding(nodeID string, kind call.Callers) (call.Callers, error) {
 	store, managers := f.member.store, f.told.Load().GetManagerIds()
 	votes := slices.ContainsFunc(store.Members(), func(m raftstore.Member) bool { return m.Voter && m.ID == store.ID() })

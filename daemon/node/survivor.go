@@ -87,7 +87,7 @@ func (s *survivor) acceptsRaft(nodeID string) bool {
 	if told, _ := s.member.gossip.last(); epoch == 0 || told.GetEpoch() == epoch && slices.Contains(told.GetManagerIds(), nodeID) {
 		return true
 	}
-	if index, _ := raftstore.LastEntry(store); index < epoch { // its own member list is outdated
+	if index, _ := raftstore.LastEntry(store); index < epoch { // our member list predates the recovery
 		return false
 	}
 	return slices.ContainsFunc(store.Members(), func(m raftstore.Member) bool { return m.ID == nodeID }) || !recovery.Untold(store.State(), nodeID)
@@ -147,7 +147,7 @@ func (s *survivor) Announce(ctx context.Context, req *recoverypb.AnnounceRequest
 	m, notice := s.member, recovery.Notice{Epoch: req.GetEpoch(), At: req.GetAt().AsTime(), Managers: req.GetManagers()}
 	if m.store != nil {
 		index, _ := raftstore.LastEntry(m.store)
-		// A removed manager keeps its log until it leaves, because no one has requested discarding it.
+		// A removed manager keeps its log until it leaves the cluster, because no one asked to discard the log.
 		notice.Removed = req.GetRemoved() && index < notice.Epoch
 		notice.Outdated = !req.GetRemoved() && 0 < index && index < notice.Epoch
 	}
@@ -184,9 +184,9 @@ func (s *survivor) keep(notice recovery.Notice) error {
 	return nil
 }
 
-// leaveRaftGroup removes a former manager from its raft group. It restarts with an empty log, like a
-// newly promoted node, or halts if it was removed. The notice is on disk, so a daemon that crashes
-// in between does the same.
+// leaveRaftGroup removes a former manager from its raft group. The member restarts with an empty log, like
+// a newly promoted node. If the recovery removed the node from the cluster, the member halts instead. The
+// notice is on disk, so a daemon that crashes meanwhile does the same on its next start.
 func leaveRaftGroup(ctx context.Context, n *Node) {
 	end, err := n.begin(ctx)
 	if err != nil {

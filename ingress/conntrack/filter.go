@@ -30,10 +30,10 @@ type query struct {
 	server netip.Addr // any if not valid
 }
 
-// queries returns the queries that cover all matching flows. The kernel accepts a filter for one
-// family at a time. Its IPv6 address filter is inverted and returns the flows of all other
-// addresses (ipv6_addr_cmp in ctnetlink_filter_match_tuple, still in Linux 6.18). The query is
-// therefore for all IPv6 flows instead.
+// queries returns the queries that cover all matching flows. The kernel accepts a filter for one family at
+// a time. The kernel's IPv6 address filter has a bug: it returns the flows of every address except the
+// requested one (ipv6_addr_cmp in ctnetlink_filter_match_tuple, still in Linux 6.18). For IPv6, the query
+// therefore requests all flows.
 func (f Filter) queries() []query {
 	all4, all6 := query{family: unix.AF_INET}, query{family: unix.AF_INET6}
 	if f.Servers == nil {

@@ -19,8 +19,8 @@ import (
 	"github.com/muster/muster/ingress/dns/names"
 )
 
-// listen creates the socket at path, replacing any other resolver's socket. That resolver keeps its
-// connections, and new ones come here.
+// listen creates the socket at path. If another resolver listens there, listen replaces its socket. The
+// other resolver keeps its open connections, and this process receives the new ones.
 func listen(ctx context.Context, path string) (net.Listener, error) {
 	draft := fmt.Sprintf("%s.%d", path, os.Getpid())
 	if err := os.Remove(draft); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -38,8 +38,8 @@ func listen(ctx context.Context, path string) (net.Listener, error) {
 	return l, nil
 }
 
-// join registers this process as a resolver of the socket until leave is called, and reports
-// whether there are others.
+// join registers this process as one of the resolvers that use the socket, until leave is called. It
+// reports whether other resolvers are registered.
 func join(socket string) (others bool, leave func() error, err error) {
 	f, err := os.OpenFile(socket+".lock", os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
@@ -108,9 +108,9 @@ func (r *resolver) serve(ctx context.Context, l net.Listener) {
 	}
 }
 
-// apply applies an update, or one part of it. Normally the new names take effect before the new
-// clients' listeners open. Until the first table is complete, listeners open early instead, so that
-// queries wait and are not lost.
+// apply applies an update, or one part of a multi-part update. Normally the new names take effect first,
+// and then the listeners of new clients open. While the first table is still arriving, the listeners open
+// immediately instead, so that queries wait for the table and are not lost.
 func (r *resolver) apply(from *daemonConn, u *names.Update) {
 	if from.draft == nil {
 		from.draft, from.parts = r.table.Load(), names.Update{}

@@ -65,8 +65,8 @@ func NewFeed(cfg FeedConfig) *Feed {
 	return &Feed{cfg: cfg, table: names.Empty(), woken: make(chan struct{})}
 }
 
-// Change applies an update, which the caller must not modify afterward. The error describes the
-// invalid parts of the update, which are skipped.
+// Change applies an update, which the caller must not modify afterward. Invalid parts of the update are
+// skipped, and the returned error describes them.
 func (f *Feed) Change(u *names.Update) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()

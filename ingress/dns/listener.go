@@ -16,9 +16,9 @@ import (
 // Address is the resolver's address in each task's network namespace.
 var Address = upstream.Self //nolint:gochecknoglobals // never modified
 
-// The port that tasks query, and the port that the resolver listens on. They differ so that a task
-// that serves DNS itself can bind the first on all addresses (see redirect.go). The second is
-// outside Linux's ephemeral port range.
+// queryPort is the port that tasks query, and listenPort is the port that the resolver listens on. They
+// differ so that a task that serves DNS itself can bind queryPort on all addresses (see redirect.go).
+// listenPort is outside Linux's ephemeral port range.
 const (
 	queryPort  = 53
 	listenPort = 61053
@@ -121,9 +121,9 @@ func bindSocket(kind int) (fd int, err error) {
 	return fd, nil
 }
 
-// steerToSuccessor directs all traffic to the second of two sockets that share an address. The
-// first belongs to the old resolver, which drains its queue and exits. A single socket gets all
-// traffic anyway.
+// steerToSuccessor directs all traffic to the second of two sockets that share an address. The first socket
+// belongs to the old resolver, which drains its queue and exits. If there is only one socket, it receives
+// all traffic anyway.
 func steerToSuccessor(fd int) error {
 	program := []unix.SockFilter{{Code: unix.BPF_RET | unix.BPF_K, K: 1}}
 	err := unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_REUSEPORT_CBPF,
@@ -144,7 +144,7 @@ func (l *listener) receive(buf []byte) (packet []byte, from unix.Sockaddr) {
 	for {
 		n, from, err := unix.Recvfrom(l.udp, buf, unix.MSG_DONTWAIT)
 		if errors.Is(err, unix.EINTR) || errors.Is(err, unix.ECONNREFUSED) {
-			continue // ECONNREFUSED is for a response that the client abandoned
+			continue // ECONNREFUSED means that a client closed its socket before our response arrived
 		}
 		if err != nil {
 			return nil, nil

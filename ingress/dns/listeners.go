@@ -79,7 +79,8 @@ func (ls *listenerSet) open(clients iter.Seq[*names.Client]) {
 		for _, l := range closed {
 			ls.recordError(l.client, l.in(enter, func() error { return ls.start(l) }))
 		}
-		// If a resolver ran here before, queries are already redirected to the sockets.
+		// Add the redirect rules only after all sockets are open. If a resolver ran here before, the rules
+		// already exist, and queries reach the sockets without waiting for this step.
 		for _, l := range closed {
 			if ls.byClient[l.client] != l {
 				continue

@@ -71,9 +71,9 @@ func redirectByNAT(c *nftables.Conn, t *nftables.Table) {
 
 // redirectByRewriting redirects without any state.
 func redirectByRewriting(c *nftables.Conn, t *nftables.Table) {
-	// If the task uses connection tracking, it sees port 53 in both directions. A packet that it
-	// tracked on output is not tracked again on input, and responses are rewritten before it sees
-	// them.
+	// If the task uses connection tracking, conntrack sees port 53 in both directions. A query is tracked on
+	// output, before it is rewritten, and is not tracked again on input. A response is rewritten before
+	// conntrack sees it.
 	asked := c.AddChain(&nftables.Chain{
 		Table: t, Name: "asked", Type: nftables.ChainTypeFilter,
 		Hooknum: nftables.ChainHookPrerouting, Priority: nftables.ChainPriorityRaw,

@@ -89,8 +89,8 @@ func TestTaskRunsOwnDNSServer(t *testing.T) {
 	}
 }
 
-// TestDeletedNamespaceIsReleased checks that the resolver releases a deleted namespace, even without a daemon,
-// and picks up its replacement.
+// TestDeletedNamespaceIsReleased checks that the resolver releases a deleted namespace, even without a
+// daemon, and picks up its replacement.
 func TestDeletedNamespaceIsReleased(t *testing.T) {
 	for name, daemon := range map[string]bool{"told": true, "without a daemon": false} {
 		t.Run(name, func(t *testing.T) {
@@ -257,7 +257,8 @@ func TestProbe(t *testing.T) {
 	_ = cmd.Process.Signal(syscall.SIGCONT)
 }
 
-// TestQueriesWaitForFirstTable checks that queries received before the table is loaded are answered once it is.
+// TestQueriesWaitForFirstTable checks that queries received before the table is loaded are answered once it
+// is.
 func TestQueriesWaitForFirstTable(t *testing.T) {
 	n := newNode(t)
 	n.stop() // the test acts as the daemon

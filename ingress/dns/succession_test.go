@@ -85,7 +85,7 @@ func (n *node) startQueryLoad(netns, network, name, want string, clients int, ti
 						_ = conn.Close()
 						conn = nil
 						if network == "udp" && timeout >= time.Second {
-							break // it must not need a retry
+							break // with a long timeout, a UDP query must succeed without a retry
 						}
 					}
 				}
@@ -140,8 +140,8 @@ func (a *queryLoad) after(t testing.TB, n int64) {
 	eventually(t, "answers", func() bool { return a.answered.Load() >= goal })
 }
 
-// TestResolverUpgradeLosesNoQueries checks that a resolver of another version takes over without a failed or retried
-// lookup. It covers local names, slow external names, and both protocols.
+// TestResolverUpgradeLosesNoQueries checks that a resolver of another version takes over without a failed
+// or retried lookup. It covers local names, slow external names, and both protocols.
 func TestResolverUpgradeLosesNoQueries(t *testing.T) {
 	n := newNode(t)
 	n.slowServer(n.home, "127.0.0.1:53", "192.0.2.9", 30*time.Millisecond)
@@ -179,7 +179,8 @@ func hasExited(pid int) bool {
 	return err != nil || n == 3 && state == "Z"
 }
 
-// TestLookupsSurviveResolverKill checks that clients that retry get responses across a kill -9 of the resolver.
+// TestLookupsSurviveResolverKill checks that clients that retry get responses across a kill -9 of the
+// resolver.
 func TestLookupsSurviveResolverKill(t *testing.T) {
 	n := newNode(t)
 	c, _ := n.startSupervised()
@@ -198,8 +199,8 @@ func TestLookupsSurviveResolverKill(t *testing.T) {
 	t.Logf("%d responses, the slowest took %s", udp.answered.Load(), time.Duration(udp.longest.Load()))
 }
 
-// TestExitingResolverAnswersQueuedQueries checks that an exiting resolver answers its queued queries, and that its successor
-// answers new ones.
+// TestExitingResolverAnswersQueuedQueries checks that an exiting resolver answers its queued queries, and
+// that its successor answers new ones.
 func TestExitingResolverAnswersQueuedQueries(t *testing.T) {
 	n := newNode(t)
 	old := n.resolver()
@@ -255,7 +256,8 @@ func TestExitingResolverAnswersQueuedQueries(t *testing.T) {
 	}
 }
 
-// TestStalledClientDoesNotBlockExit checks that a client that reads no responses does not block the resolver's exit.
+// TestStalledClientDoesNotBlockExit checks that a client that reads no responses does not block the
+// resolver's exit.
 func TestStalledClientDoesNotBlockExit(t *testing.T) {
 	n := newNode(t)
 	cmd := n.resolver()

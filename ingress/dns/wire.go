@@ -41,8 +41,8 @@ type status struct {
 // memory needed for decoding.
 const partSize = 500
 
-// splitUpdate splits an update. Clients come first, so that they can send queries before the table
-// is complete. Those queries wait for the table.
+// splitUpdate splits an update into parts. The clients are in the first part, so that they can send queries
+// before the table is complete. Those queries wait for the table.
 func splitUpdate(u *names.Update) []*names.Update {
 	if len(u.Services) <= partSize {
 		return []*names.Update{u}

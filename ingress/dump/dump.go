@@ -14,9 +14,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// readSize is the size of the read buffer, in bytes. The kernel sends up to half of it at a time,
-// and finds its resume position by counting entries. Each additional batch therefore costs another
-// walk of the list.
+// readSize is the size of the read buffer, in bytes. The kernel fills up to half of the buffer per batch.
+// For each batch, it finds the position to resume at by counting entries from the start. Each additional
+// batch therefore costs another walk of the list.
 const readSize = 64 << 10
 
 // responseTimeout is the timeout for one response. The kernel normally responds immediately.

@@ -64,8 +64,8 @@ func (b *limitedTransport) DialTimeout(addr string, timeout time.Duration) (net.
 // Shutdown implements memberlist.Transport. It is idempotent.
 func (b *limitedTransport) Shutdown() error { return b.shut() }
 
-// shutdown keeps draining the inner transport, whose own shutdown would otherwise block on pending
-// deliveries.
+// shutdown shuts down the inner transport and drains its channels meanwhile. Otherwise the inner transport
+// would block on pending deliveries.
 func (b *limitedTransport) shutdown() error {
 	close(b.over)
 	var packets sync.WaitGroup

@@ -47,7 +47,7 @@ func (b *backlog) add(p packet, now time.Time) {
 		b.lines[id] = new(serviceQueue)
 	}
 	l := b.lines[id]
-	unreadable := id == "" && !p.hasPort() // it would be requeued forever
+	unreadable := id == "" && !p.hasPort() // reinjecting it would only queue it again, forever
 	if unreadable || len(l.packets) == maxPerService {
 		b.verdict(p.id, nfqueue.NfDrop)
 		return
@@ -76,8 +76,8 @@ func (b *backlog) release(now time.Time) {
 	}
 }
 
-// wake passes the services that are due for a wake request to the callback. If it returns false,
-// they are offered again on the next call.
+// wake calls request with the services that are due for a wake request. If request returns false, the next
+// call of wake passes those services again.
 func (b *backlog) wake(request func(serviceIDs []string) bool, now time.Time) {
 	var due []string
 	for id, l := range b.lines {

@@ -51,9 +51,9 @@ func New(cfg Config) *Holder {
 	return &Holder{cfg: cfg, open: openQueue, changed: wait.NewSignal(), services: make(map[Destination]string)}
 }
 
-// Replace updates the destinations whose packets the kernel queues. It removes those in the first
-// map, or all if that map is nil, and adds those in the second. Both map a destination to its
-// service ID.
+// Replace updates the destinations whose packets the kernel queues. It removes the destinations in the
+// first map and adds those in the second map. If the first map is nil, it removes all previous
+// destinations. Both maps have service IDs as their values.
 func (h *Holder) Replace(was, is map[Destination]string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

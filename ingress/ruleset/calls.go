@@ -17,9 +17,9 @@ const (
 	callMemory = 2 * time.Hour
 )
 
-// NewCalls returns the table that records when the last flow to each task started. tasks is as in
-// Names. Flows from the node itself count only if they use a published port, because the others are
-// health checks.
+// NewCalls returns the table that records when the last flow to each task started. tasks has the same
+// meaning as Names.Tasks. Flows from the node itself count only if they use a published port, because the
+// node's direct flows to tasks are health checks.
 func NewCalls(fam nftables.TableFamily, tasks string) *Table {
 	f := familyOf(fam)
 	note := func(why string, which []expr.Any) Rule {

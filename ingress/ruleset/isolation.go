@@ -14,7 +14,7 @@ func forward(f family, n Names) []Rule {
 	accept, drop := verdict(expr.VerdictAccept), verdict(expr.VerdictDrop)
 	outside := slices.Concat(iifNot(n.Tasks), n.notFromNodes())
 	return slices.Concat([]Rule{
-		// These frames would leave with the node's address, which other nodes trust.
+		// A VXLAN frame from a task would leave with the node's address, which other nodes trust.
 		rule(f.nft, "frames do not come from tasks", toPort(n.VXLANPort), iif(n.Tasks), counter(), drop),
 		rule(f.nft, "answers come from the task's node", ctDirection(ctReply), n.fromNodes(), ctAny(expr.CtKeySTATE, ctEstablished),
 			f.foreignSource(), counter(), drop),

@@ -44,9 +44,9 @@ func putLimits(t *Table, key string, at netip.Prefix, clients []netip.Prefix) {
 // recognize unrestricted ports. The addresses of limited ports are in PortAddresses.
 const limitedSlot = 1
 
-// limitedBalancer is a balancer for restricted ports. Other clients are rejected, not dropped.
-// Dropping would not hide the port when other ports respond, and a client left off the list by
-// mistake would wait for a timeout.
+// limitedBalancer is a balancer for restricted ports. It rejects clients that are not on the allow list
+// instead of dropping their packets. Dropping would not hide the port, because other ports respond. It
+// would also make a client that was left off the list by mistake wait for a timeout.
 func limitedBalancer(f family, endpoints int) *Chain {
 	rules := limit(f)
 	if endpoints == 0 {

@@ -144,9 +144,9 @@ func (t *Table) addSets(f family) {
 	}
 }
 
-// antiSpoofing blocks tasks and peers from the node's loopback addresses, which route_localnet on
-// their devices would expose. It runs before conntrack rewrites replies, so replies to a process
-// that connected to 127.0.0.1 are not yet addressed to it here.
+// antiSpoofing blocks tasks and peers from the node's loopback addresses, which route_localnet on their
+// devices would expose. It does not block replies to a local process that connected to 127.0.0.1, because
+// it runs before conntrack rewrites their destination to that address.
 //
 // It also drops a task's packets if the source address does not route back to the task's own
 // device, because services trust client addresses. The same check applies to external packets with
@@ -255,10 +255,10 @@ func notLoopback(f family) []expr.Any {
 	return []expr.Any{f.addr(true, 0), match(expr.CmpOpNeq, netip.IPv6Loopback().AsSlice())}
 }
 
-// input drops VXLAN frames from unknown senders or with another node's identity. It immediately
-// rejects connections to a published port that has no endpoint, so an unpublished host service on
-// that port stays hidden. Packets that should have been translated but were not are dropped; see
-// dropUntranslated. All other traffic is for the node itself, which tasks cannot reach.
+// input drops VXLAN frames from unknown senders or with another node's identity. It immediately rejects
+// connections to a published port that has no endpoint, so that they do not reach a host service on the
+// same port. It drops packets that should have been translated but were not; see dropUntranslated. All
+// remaining traffic is addressed to the node itself, and input blocks it if it comes from a task.
 func input(f family, n Names) []Rule {
 	rules := append(dropOutOfWindow(f, n), dropUntranslated(f)...)
 	rules = append(rules, encryptedIngress(f, n))
@@ -281,11 +281,11 @@ func rejectNoEndpoint(f family, matches ...[]expr.Any) []Rule {
 	}
 }
 
-// dropUntranslated drops the first packet of a connection to a published port if it reaches the
-// node untranslated. The kernel evaluates the rules of the generation in which a packet arrived,
-// but repeats a set lookup if the set changes meanwhile. It may then find a balancer that has no
-// rules in the older generation. After a drop the client retransmits, whereas the node would reject
-// the connection.
+// dropUntranslated drops the first packet of a connection to a published port if it reaches the node itself
+// without DNAT. This happens when the packet races with a ruleset change. The kernel evaluates the rules of
+// the generation in which the packet arrived, but repeats a set lookup if the set changes meanwhile. The
+// lookup may then return a new balancer, which has no rules in the older generation. Dropping the packet
+// makes the client retransmit it. Otherwise the node would reject the connection.
 func dropUntranslated(f family) (rules []Rule) {
 	for _, called := range calledPorts(f) {
 		rules = append(rules, rule(f.nft, "a change overtook it", ctAny(expr.CtKeySTATE, ctNew), notLoopback(f), called,
@@ -294,10 +294,11 @@ func dropUntranslated(f family) (rules []Rule) {
 	return rules
 }
 
-// dropOutOfWindow drops packets that belong to a task's connection but reach the node itself
-// untranslated; see dropInvalid. A client that closes a connection that is no longer tracked still
-// gets the usual reset. If mid-stream packets of untracked connections are invalid too (NoPickup),
-// they also trigger that reset.
+// dropOutOfWindow drops packets that belong to a task's connection but reach the node itself untranslated;
+// see dropInvalid. Segments to a published port are not dropped if they have FIN, SYN or RST set, so a
+// client that closes an untracked connection still gets the usual reset. With NoPickup, conntrack also
+// classifies mid-stream packets of untracked connections as invalid. Those packets must get the reset too,
+// so the rules for published ports are then omitted.
 func dropOutOfWindow(f family, n Names) []Rule {
 	rules := dropInvalid(f, n)
 	if n.NoPickup {
@@ -311,8 +312,8 @@ func dropOutOfWindow(f family, n Names) []Rule {
 	return rules
 }
 
-// dropInvalid drops packets from tasks and other nodes that conntrack classifies as invalid, such as a
-// late old segment. Such a packet is not translated, so the receiver would not recognize it and
+// dropInvalid drops packets from tasks and other nodes that conntrack classifies as invalid, such as an old
+// segment that arrives late. Such a packet is not translated, so the receiver would not recognize it and
 // would reset the connection that it belongs to.
 func dropInvalid(f family, n Names) (rules []Rule) {
 	for who, from := range senders(n) {
@@ -333,14 +334,14 @@ func outbound(f family, n Names) []Rule {
 			rule(f.nft, "localhost to a task elsewhere", oif(n.Overlay), f.inPrefix(false, loopback), masquerade()))
 	}
 	return append(rules,
-		// Use an address in the task's network. A reply to any other address would take a different
-		// route; see tasknet.Routes.
+		// Use the VIP as the source, because it is in the task's network. A reply to an address outside that
+		// network would take a different route; see tasknet.Routes.
 		rule(f.nft, "a task and itself, by its service", oif(n.Tasks), f.pair(), []expr.Any{
 			pick(Itself), &expr.NAT{Type: expr.NATTypeSourceNAT, Family: uint32(f.nft), RegAddrMin: reg(0)},
 		}),
 		rule(f.nft, "client and task on one node", f.pair(), []expr.Any{in(Hairpin, false)}, masquerade()),
-		// A connection from another node's task that is forwarded again. The receiver accepts that
-		// task's address only from the task's own node.
+		// Masquerade a connection that comes from another node's task and goes on to a remote task. The
+		// receiving node accepts a task's source address only from the node that runs that task.
 		rule(f.nft, "a task to a task elsewhere, through this node", n.toNodes(), ctAny(expr.CtKeySTATUS, ctDNAT), []expr.Any{
 			&expr.Ct{Key: expr.CtKeyMARK, Register: reg(0)},
 			and(n.MarkTagMask),

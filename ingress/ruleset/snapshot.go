@@ -12,10 +12,10 @@ import (
 // maxDumpAttempts is the number of attempts to read a list that changes during the dump.
 const maxDumpAttempts = 10
 
-// consistentChains returns a consistent snapshot of the chains. The kernel dumps the chains of all
-// tables in batches and resumes by position. If another process deletes chains meanwhile, the
-// kernel skips as many, possibly ours. It reports this in a flag that the library ignores, so the
-// ruleset generation is compared before and after.
+// consistentChains returns a consistent snapshot of the chains. The kernel dumps the chains of all tables
+// in batches and resumes by position. If another process deletes chains meanwhile, the dump skips the same
+// number of chains, possibly ours. The kernel reports this in a flag that the library ignores, so
+// consistentChains compares the ruleset generation before and after the dump.
 func consistentChains(list func() ([]*nftables.Chain, error)) ([]*nftables.Chain, error) {
 	before, err := generation()
 	if err != nil {

@@ -44,9 +44,9 @@ type element struct {
 	end              bool
 }
 
-// eachElement calls do for each element of a set. The element is valid only until do returns. Only
-// one goroutine at a time changes our sets, and it does not read them meanwhile, so an interrupted
-// dump can only be caused by other tables.
+// eachElement calls do for each element of a set. The element is valid only until do returns. Our sets are
+// never read while they are being changed. If the kernel flags the dump as interrupted, the cause is
+// therefore a change to another table.
 func eachElement(id ID, set string, do func(*element)) error {
 	c, err := dump.Dial(unix.NETLINK_NETFILTER)
 	if err != nil {

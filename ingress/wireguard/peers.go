@@ -30,14 +30,15 @@ type Peer struct {
 	Addr netip.Addr
 }
 
-// keepalive is the interval between keepalives to an otherwise idle peer. It keeps firewalls on the
-// path open. The first keepalive is sent immediately, so a restarted node negotiates new keys with
-// all peers. They would otherwise take 15 s to detect that it has lost the old keys.
+// keepalive is the interval between keepalives to an otherwise idle peer. Keepalives keep firewalls on the
+// path open. The first one is sent immediately, so a restarted node negotiates new keys with all peers. The
+// peers would otherwise take 15 s to detect that the node has lost the old keys.
 const keepalive = 25 * time.Second
 
-// changes returns the updates that turn a device's current peers into the desired peers. It needs
-// the peers as last configured, because a device replies to a peer's latest source address, so the
-// endpoint that it reports may not be the configured one. Unchanged peers lose no packets.
+// changes returns the updates that turn a device's current peers into the desired peers. Unchanged peers
+// lose no packets. configured holds the peers as last configured. It is needed because the device may
+// report a different endpoint: WireGuard replaces a peer's endpoint with the source address of the peer's
+// latest packet.
 func changes(have []wgtypes.Peer, want, configured map[Key]Peer) (list []wgtypes.PeerConfig) {
 	there := make(map[Key]bool, len(have))
 	for _, p := range have {

@@ -94,8 +94,9 @@ func complete(m proto.Message) {
 	}
 }
 
-// nameImages fills in the image name of each entry whose platforms were moved out of the spec. The old
-// release wrote the digest into the spec, and it stays there.
+// nameImages sets the image name of each resolved image to that of the spec's main container. The field
+// translation fills in only the platforms of these entries. The old release wrote the digest into the
+// spec's image name, and the digest stays there.
 func nameImages(images []*clusterpb.ResolvedImage, spec *clusterpb.TaskSpec) {
 	for _, i := range images {
 		i.Image = pod.Main(spec).GetImage()

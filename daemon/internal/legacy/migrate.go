@@ -65,8 +65,8 @@ func (m migration) run(runDir string) error {
 	return adoptChildren(m.dir, runDir)
 }
 
-// checkStopped fails if an old daemon is running. The old daemon's lock does not keep a current daemon
-// from starting.
+// checkStopped fails if an old daemon is running. The check is needed because the two releases take
+// different locks, so the old daemon's lock does not keep a current daemon from starting.
 func checkStopped(lock string) error {
 	f, err := os.Open(lock)
 	if err != nil {

@@ -19,7 +19,7 @@ import (
 // The layout of a migrated log; DESIGN.md explains it.
 const (
 	baseIndex = 1 << 32 // above every old index
-	firstTerm = 1 << 52 // above every term that ranks an old log
+	firstTerm = 1 << 52 // above every term that is derived from an old log; see oldRaft.write
 )
 
 // oldRaft is the content of a raft directory of the old release.

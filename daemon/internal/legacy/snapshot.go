@@ -75,7 +75,8 @@ func (r *replica) snapshot(index uint64) ([]byte, error) {
 	if r.cluster == nil || r.secrets == nil {
 		return nil, errors.New("the raft state contains no cluster")
 	}
-	// Format 3 excludes managers that cannot apply a log entry that contains a snapshot.
+	// The migrated log has an entry that contains a snapshot. Format 3 excludes the managers that cannot
+	// apply such an entry.
 	cluster := clone(r.cluster)
 	cluster.Format = format.Third
 	items := []*raftpb.SnapshotItem{
@@ -122,8 +123,8 @@ func (r *replica) checkNames() error {
 	return nil
 }
 
-// finishService derives the parts of the history that the old release did not store. Records
-// with the same tasks share the outcome of the last of them.
+// finishService derives the parts of the history that the old release did not store. Consecutive records
+// with the same spec version describe the same tasks, so they all get the outcome of the last such record.
 func finishService(old *clusterpb.Service) *clusterpb.Service {
 	svc := clone(old)
 	specVersion, outcome := svc.GetSpecVersion(), clusterpb.SpecRecord_OUTCOME_UNSPECIFIED
@@ -144,7 +145,8 @@ func finishTask(old *clusterpb.Task) *clusterpb.Task {
 	return t
 }
 
-// finishStatus sets the container state of a finished task. Workers report it for running tasks.
+// finishStatus sets the container state of a finished task. Running tasks do not need this, because their
+// workers report the container state.
 func finishStatus(s *clusterpb.TaskStatus) {
 	if c := pod.MainStatus(s); c != nil && lifecycle.Ended(s.GetState()) {
 		if c.State, c.FinishedAt = pod.Stopped, s.GetAt(); lifecycle.EndedByItself(s.GetState()) {

@@ -9,8 +9,8 @@ import (
 	"github.com/miekg/dns"
 )
 
-// Record TTLs, in seconds. Endpoint addresses must not be cached: an endpoint is removed from all
-// tables before it stops, and must be out of use by then.
+// Record TTLs, in seconds. Clients must not cache endpoint addresses: an endpoint is removed from all
+// tables before it stops, and no client may still use its address when it does stop.
 const (
 	ttl         = 1
 	ttlEndpoint = 0
@@ -73,8 +73,8 @@ const (
 	ports                // _PORT._PROTOCOL.NAME
 )
 
-// resolve resolves a name. A dotted name is a cluster name only if it refers to a known service. If
-// the service does not have the named slot, the slot must also be a number. For example, mail.com
+// resolve resolves a name. A dotted name is a cluster name only if it refers to a known service. In
+// SLOT.NAME and NAME.SLOT, SLOT must be a number or an existing slot of the service. For example, mail.com
 // may be an external name even if there is a service "mail".
 func (t *Table) resolve(c *Client, name string) (resolution, bool) {
 	if s := t.find(c, name); s != nil {
@@ -101,9 +101,9 @@ func (t *Table) resolve(c *Client, name string) (resolution, bool) {
 	return resolution{}, false
 }
 
-// find returns the services with a name or alias in the client's networks. If any of them has
-// endpoints, those without endpoints are omitted, because a service that moves between networks has
-// its name in both.
+// find returns the services in the client's networks that have the given name or alias. If any of them has
+// endpoints, find omits the services without endpoints. This matters while a service moves between
+// networks, because its name then exists in both.
 func (t *Table) find(c *Client, name string) (all []*Service) {
 	for _, id := range c.Networks {
 		n := t.networks[id]

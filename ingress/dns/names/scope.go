@@ -2,9 +2,9 @@ package names
 
 import "slices"
 
-// inScope filters the services that match a name in the client's networks, so that a
-// short name does not resolve to another stack's service by accident. It does not
-// consider endpoints or address families: an unavailable service still hides the others.
+// inScope filters matches, the services with the given name or alias in the client's networks, so that a
+// short name does not resolve to another stack's service by accident. It does not consider endpoints or
+// address families. A preferred service therefore hides the other matches even while it is unavailable.
 func (t *Table) inScope(c *Client, name string, matches []*Service) []*Service {
 	own := func(s *Service) bool { return c.Stack != "" && s.Stack == c.Stack }
 	byName := func(s *Service) bool { return normalizeName(s.Name) == name }

@@ -75,8 +75,8 @@ type Client struct {
 	Netns string `json:"netns"`
 	// Networks are the IDs of its networks. It cannot resolve names in other networks.
 	Networks []string `json:"networks,omitempty"`
-	// Stack is the name of the stack that owns its service, if any. The aliases of
-	// that stack's services hide those of all others.
+	// Stack is the name of the stack that owns the client's service, if any. The aliases of that stack's
+	// services hide equal aliases of all other services.
 	Stack string `json:"stack,omitempty"`
 	// Removed is set when its service was removed, possibly with the whole stack.
 	// The aliases of other stacks then stay hidden until the task has stopped.

@@ -30,9 +30,9 @@ const (
 	// maxMismatches is the number of mismatched responses after which the query is retried over TCP,
 	// because they suggest a spoofing attempt.
 	maxMismatches = 16
-	// rounds is the number of attempts per server while none responds. minAttemptDuration is the
-	// minimum duration of a failed attempt, because a refused attempt fails immediately, for example
-	// while a server restarts.
+	// rounds is the number of attempts per server while no server responds. minAttemptDuration is the minimum
+	// duration of a failed attempt. Without it the attempts would be used up immediately when a server
+	// refuses them, for example while it restarts.
 	rounds             = 3
 	minAttemptDuration = 200 * time.Millisecond
 )

@@ -88,8 +88,8 @@ func New(cfg Config) *Forwarder {
 // cached or the query is rejected, it calls reply before it returns. Otherwise another goroutine
 // calls reply within five seconds. reply may modify the response.
 //
-// Identical concurrent queries share one upstream query. A server that forwards a query back to us
-// therefore causes only a wait, not a loop.
+// Identical concurrent queries share one upstream query. If a server forwards a query back to us, that copy
+// only waits for the original query and does not start a loop.
 func (f *Forwarder) Answer(from Source, query *dns.Msg, reply func(*dns.Msg)) {
 	servers, ours := f.serversOf(from)
 	if len(servers) == 0 {
@@ -204,8 +204,8 @@ func keyOf(query *dns.Msg, servers []server, nodes bool) key {
 	return k
 }
 
-// upstreamQuery builds the upstream query for a client's query. Upstream servers see nothing else
-// from the original.
+// upstreamQuery builds a new query to send upstream in place of the client's query. Upstream servers see
+// only the fields that it copies.
 func upstreamQuery(query *dns.Msg) *dns.Msg {
 	q := query.Question[0]
 	m := &dns.Msg{Question: []dns.Question{{Name: strings.ToLower(q.Name), Qtype: q.Qtype, Qclass: q.Qclass}}}

@@ -10,15 +10,15 @@ import (
 	"github.com/muster/muster/internal/sharded"
 )
 
-// change is the difference between two Wants. Old and New omit the parts that are equal in both,
-// unless the remaining parts depend on them. Each kernel entry derives from one part, or from a few
-// parts that are kept together here. The plans of Old and New thus differ exactly as the plans of
-// the complete Wants do. The cost of a change is therefore independent of the number of tasks and
-// services in the cluster.
+// change is the difference between two Wants. Old and New are partial Wants: they omit the parts that did
+// not change, unless a changed part depends on them. Each kernel entry derives either from one part or from
+// a few parts, which ChangeOf then keeps together. The plans of Old and New therefore differ in exactly the
+// same entries as the plans of the complete Wants. This makes the cost of a change independent of the
+// number of tasks and services in the cluster.
 type change struct{ Old, New *Want }
 
-// ChangeOf returns the difference. ok is false if something that everything depends on has changed:
-// the node itself, other nodes or networks.
+// ChangeOf returns the difference between prev and next. ok is false if this node, another node or a
+// network has changed, because the entire plan depends on those.
 func ChangeOf(prev, next *Want) (c change, ok bool) {
 	c = change{prev.base(), next.base()}
 	if !reflect.DeepEqual(c.Old, c.New) || len(prev.Nodes) != len(next.Nodes) {
@@ -128,8 +128,9 @@ func differingServices(prev, next sharded.Map[Service], moved set.Set[netip.Addr
 	return removed.With(before), added.With(now)
 }
 
-// differingPorts returns the ports that differ. It also returns the ports that route to an address
-// that has moved to or from this node, or to a local endpoint address of a port that differs.
+// differingPorts returns the ports that differ between prev and next. It also returns an unchanged port in
+// two cases: one of its endpoint addresses has moved to or from this node, or it shares a local endpoint
+// address with a port that differs.
 func differingPorts(prev, next []Port, local, moved set.Set[netip.Addr]) (removed, added []Port) {
 	keys, touched := make(set.Set[PortKey]), maps.Clone(moved)
 	before, now := trimCommon(prev, next, Port.equal)

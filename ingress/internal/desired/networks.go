@@ -53,8 +53,9 @@ func AllEncrypted(networks []Network) bool {
 	return slices.ContainsFunc(networks, func(n Network) bool { return n.Ingress && n.Encrypted })
 }
 
-// ConfinedAddrs returns the task's addresses that have no external access: those in internal
-// networks, or all of them if the task is in no other user-defined network.
+// ConfinedAddrs returns the task's addresses that have no external access. These are its addresses in
+// internal networks. If the task has user-defined networks and all of them are internal, its ingress
+// addresses are confined too.
 func ConfinedAddrs(t Task, networks map[string]Network) (addrs []netip.Addr) {
 	internal, open := false, false
 	for _, a := range t.Attachments {

@@ -57,8 +57,9 @@ type Node struct {
 	// Underlay is the address that VXLAN frames are sent to. All nodes of a
 	// cluster have it in the same family.
 	Underlay netip.Addr
-	// Addrs are the node's additional addresses, if known. A client is masqueraded if it connects
-	// from one of them, or from Underlay, and reaches a task on its own node through another node.
+	// Addrs are the node's additional addresses, if known. They identify hairpin connections, in which a
+	// client on this node reaches a task on the same node through another node. Such a connection is
+	// masqueraded if its source is in Addrs or is Underlay.
 	Addrs []netip.Addr
 	// Found are the addresses in Underlay and Addrs that the managers verified as the node's own.
 	// Task traffic to them goes through the tunnel. The other addresses that the node reports may
@@ -141,8 +142,8 @@ type Task struct {
 	// Attachments are its networks, starting with the ingress network. Each has at most one IPv4 and
 	// one IPv6 address. All are on the task's single device.
 	Attachments []Attachment
-	// Ports are the targets of its published ports. They stay listed while the task gets no new
-	// connections, because other nodes may not have received that update yet.
+	// Ports are the target ports of the task's published ports. They stay listed after the task has stopped
+	// being an endpoint, because other nodes may not have received that update yet.
 	Ports []Listener
 }
 

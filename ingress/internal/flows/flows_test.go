@@ -59,8 +59,8 @@ func TestStale(t *testing.T) {
 	}
 }
 
-// TestStaleUnderNetworkPolicy checks that flows from callers that the network policy no longer allows are cut.
-// The node's own flows are kept, and so are all flows if the task only rejects new calls.
+// TestStaleUnderNetworkPolicy checks that flows from callers that the network policy no longer allows are
+// cut. The node's own flows are kept, and so are all flows if the task only rejects new calls.
 func TestStaleUnderNetworkPolicy(t *testing.T) {
 	for _, callers := range [][]desired.Caller{nil, {{From: []netip.Prefix{cidr.Host(addr("10.88.0.11"))}}}} {
 		w := desiredtest.Example()

@@ -19,9 +19,9 @@ import (
 	"github.com/muster/muster/ingress/ruleset"
 )
 
-// DeleteStale deletes the conntrack entries that a change made stale. old is the previous Want, and
-// latest returns the current one. Their clients then fail immediately instead of waiting for
-// responses. If old is nil, it checks all entries.
+// DeleteStale deletes the conntrack entries that a change made stale, so that their clients fail
+// immediately instead of waiting for responses. old is the previous Want, and latest returns the current
+// one. If old is nil, DeleteStale checks all entries.
 func DeleteStale(k *kernel.Handle, old *desired.Want, latest func() *desired.Want) error {
 	local, err := kernel.LocalAddrs(k)
 	if err != nil {
@@ -37,8 +37,8 @@ func DeleteStale(k *kernel.Handle, old *desired.Want, latest func() *desired.Wan
 	if err != nil {
 		return err
 	}
-	// Closing any netfilter socket blocks until the objects that the change deleted are freed; see
-	// ruleset.Apply.
+	// Close in the background, because closing any netfilter socket blocks until the kernel has freed the
+	// objects that the change deleted; see ruleset.Apply.
 	defer func() { go c.Close() }()
 	for _, f := range filters {
 		var flows []conntrack.Flow
@@ -223,10 +223,11 @@ func (s *classifier) isGone(a netip.Addr) bool {
 	return s.before.tasks[a] && !s.tasks[a]
 }
 
-// isClosed reports whether the flow is a TCP connection that both sides have closed. Clients that
-// connect for each request leave many thousands of these, and a new connection from the same port
-// replaces each one. That does not apply to a connection that the server reset before the kernel
-// was configured to delete such entries (see package plan).
+// isClosed reports whether the flow is a TCP connection that both sides have closed. Clients that connect
+// for each request leave many thousands of such entries. They need not be deleted, because a new connection
+// from the same port replaces the entry. In contrast, the entry of a connection that the server reset is
+// not replaced. Such an entry remains if the reset happened before the kernel was configured to delete it
+// (see package plan).
 func isClosed(f *conntrack.Flow) bool { return f.TCPState == conntrack.TCPTimeWait }
 
 func (s *classifier) isTaskAddr(a netip.Addr) bool {

@@ -81,9 +81,9 @@ func filterExternal(list []Network) (kept []Network) {
 	return kept
 }
 
-// Overlaps compares task networks with host networks. The first error lists the overlaps that make
-// hosts unreachable. The second lists routed networks that contain a task network. For those, this
-// node cannot determine whether any host uses the overlapping range.
+// Overlaps compares task networks with host networks. The first error lists the overlaps that make hosts
+// unreachable. The second error lists the routed networks that contain a task network. This node cannot
+// determine whether any host in such a network uses the overlapping range.
 func Overlaps(tasks []netip.Prefix, near []Network) (conflicts, wider error) {
 	var both [2][]error
 	for _, n := range near {
@@ -147,9 +147,9 @@ func Excluded(w *desired.Want, tasks []desired.Task, near []Network) map[string]
 	return out
 }
 
-// inTunnel reports whether the network lies inside the nodes' tunnel address ranges. The whole of
-// 169.254.0.0/16, which many hosts have, does not count, because nodes have more specific routes.
-// Cloud metadata ranges do not count either.
+// inTunnel reports whether the network lies inside the nodes' tunnel address ranges. It returns false for
+// 169.254.0.0/16 as a whole, which many hosts have, because the routes to the nodes are more specific. It
+// also returns false for the cloud metadata ranges.
 func inTunnel(p netip.Prefix) bool {
 	if p.Bits() >= 24 && p.Addr().Is4() && slices.Contains([]byte{169, 170}, p.Addr().As4()[2]) {
 		return false // see reserved.Tunnel4

@@ -26,7 +26,8 @@ import (
 // Failures are isolated: if the kernel rejects something for one family or one address, the rest is
 // still applied.
 func (k *Handle) Apply(have, want *netstate.State, tables netstate.TableChanges) (on Links, err error) {
-	// A connection that started without a conntrack zone would not be found in the zone later.
+	// Apply the zones first. If a connection started without its conntrack zone, the kernel would not find
+	// its entry once the zone exists.
 	if err := applyTables(ruleset.Zones, want, tables); err != nil {
 		return nil, err
 	}

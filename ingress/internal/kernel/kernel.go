@@ -99,8 +99,8 @@ func (k *Handle) Underlay(a netip.Addr) (*netlink.LinkAttrs, error) {
 			}
 			dev := link.Attrs()
 			if a.IsLoopback() {
-				// Tasks keep their MTU when the node moves to a real device, and their external traffic uses a
-				// real device.
+				// Do not use the large MTU of the loopback device. Tasks keep their MTU if the node later moves to
+				// a real device, and their external traffic already uses a real device.
 				dev.MTU = min(dev.MTU, ethernetMTU)
 			}
 			return dev, nil

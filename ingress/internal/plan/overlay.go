@@ -75,14 +75,14 @@ func (o Overlay) plan(s *netstate.State, w *desired.Want, f Facts) {
 	s.Devices[o.Name] = netstate.Device{
 		VNI: o.vni, Port: f.Port, Local: o.vtep(w.Self), MAC: reserved.NodeMAC(w.Self.Index), MTU: o.mtu, Group: reserved.OverlayGroup, Up: true,
 	}
-	// A client's packets arrive via the node that it connected to, not via the reverse route. There
-	// may be no route to the client at all.
+	// Relax the reverse-path filter. A client's packets arrive from the node that the client connected to,
+	// not over the route back to the client. This node may have no such route at all.
 	s.Sysctls.Add(sysctl.Setting{Path: "net/ipv4/conf/" + o.Name + "/rp_filter", Value: sysctl.LooseRPFilter(f.StrictRPFilter)})
 	s.Sysctls.Add(sysctl.Setting{Path: "net/ipv4/conf/" + o.Name + "/forwarding", Value: "1"})
 	// Replies to a local process that connected to 127.0.0.1 arrive on this device.
 	s.Sysctls.Add(sysctl.Setting{Path: "net/ipv4/conf/" + o.Name + "/route_localnet", Value: "1"})
 	if o.IPv6 {
-		// Otherwise any other node could make itself this node's router.
+		// Ignore router advertisements, or any other node could make itself this node's router.
 		s.Sysctls.Add(sysctl.Setting{Path: "net/ipv6/conf/" + o.Name + "/accept_ra", Value: "0"})
 		s.Sysctls.Add(sysctl.Setting{Path: "net/ipv6/conf/" + o.Name + "/forwarding", Value: "1"})
 		s.Sysctls.Add(sysctl.Setting{Path: "net/ipv6/conf/" + o.Name + "/disable_ipv6", Value: "0"})

@@ -56,11 +56,11 @@ func Elements(w *desired.Want, f Facts) *netstate.State {
 	return s
 }
 
-// planForwarding enables forwarding and makes conntrack delete a connection when it is reset. By
-// default, the kernel keeps a connection that the server reset for 10 s. During that time it sends
-// new connections from the same client port to the same server, which may be a task that has
-// stopped or is stopping. This is not possible for SCTP, because conntrack starts an association in
-// the closed state.
+// planForwarding enables forwarding and makes conntrack delete a connection as soon as it is reset. By
+// default, the kernel keeps the entry for 10 s after a reset by the server. During that time it sends new
+// connections from the same client port to the same server, which may be a task that has stopped or is
+// stopping. The same setting cannot be used for SCTP, because conntrack starts an association in the closed
+// state.
 func planForwarding(s *netstate.State, f Facts) {
 	s.Sysctls.Add(sysctl.Setting{Path: "net/netfilter/nf_conntrack_tcp_timeout_close", Value: "0"})
 	s.Sysctls.Add(sysctl.Setting{Path: "net/ipv4/ip_forward", Value: "1"})

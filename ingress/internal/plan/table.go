@@ -148,9 +148,9 @@ func (r *tableBuilder) putNode(n desired.Node) {
 	}
 }
 
-// hostAddrs returns the node's own addresses. It drops any address in a task subnet, regardless of
-// the node's report. Otherwise the node would receive that task's traffic, including traffic that
-// should be encrypted, and could impersonate the task.
+// hostAddrs returns the node's own addresses. It omits any address in a task subnet, even if the node
+// reports it. Otherwise the node could claim a task's address. It would then receive that task's traffic,
+// including traffic that should be encrypted, and could impersonate the task.
 func (r *tableBuilder) hostAddrs(n desired.Node) []netip.Addr {
 	return slices.DeleteFunc(cidr.OfFamily(append([]netip.Addr{n.Underlay}, n.Addrs...), r.v6),
 		func(a netip.Addr) bool { return cidr.Contains(r.subnets, a) })
@@ -175,8 +175,8 @@ func (r *tableBuilder) putTask(task desired.Task) {
 	}
 }
 
-// encryptedSubnets returns the subnets of the encrypted networks if only some networks are
-// encrypted. Their addresses never send over the unencrypted device.
+// encryptedSubnets returns the subnets of the encrypted networks, or nil if all networks are encrypted.
+// Legitimate packets from these subnets never use the unencrypted device.
 func encryptedSubnets(w *desired.Want, v6 bool) (list []netip.Prefix) {
 	if desired.AllEncrypted(w.Networks) {
 		return nil

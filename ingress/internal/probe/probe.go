@@ -86,7 +86,7 @@ func (p Prober) tunnels(ctx context.Context) (findings []Finding, err error) {
 	}
 	for _, n := range found.Silent {
 		if desired.AllEncrypted(w.Networks) {
-			continue // see Prober.encrypted
+			continue // Prober.encrypted reports unreachable nodes in this case
 		}
 		text := fmt.Sprintf("node %s does not respond through the tunnel: UDP port %d is blocked between %s and that node, or is open only for conntrack state NEW (tunnel packets are UNTRACKED), or its data plane does not work",
 			describeNode(n), desired.VXLANPort(w, p.Port), w.Self.Underlay.Unmap())

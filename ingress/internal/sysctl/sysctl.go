@@ -40,8 +40,9 @@ func Match(list []Setting) bool {
 // 1.
 const RPFilterAll = "net/ipv4/conf/all/rp_filter"
 
-// LooseRPFilter returns the rp_filter value that accepts packets from any routable source, or from
-// any source at all, which saves the route lookup.
+// LooseRPFilter returns the rp_filter value that relaxes a device's reverse-path filter. strict specifies
+// whether RPFilterAll is 1. In that case the result is 2, which accepts packets from any routable source.
+// Otherwise it is 0, which accepts any source and saves the route lookup.
 func LooseRPFilter(strict bool) string {
 	if strict {
 		return "2"

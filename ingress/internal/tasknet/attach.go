@@ -53,7 +53,7 @@ func Attach(ctx context.Context, k *kernel.Handle, t desired.Task, routes []Rout
 		inner.IPv6 = k.IPv6
 		return setUpTask(inner, t, routes)
 	}
-	// A task may disable one family with its own sysctl, and still keeps the other.
+	// Run every step even if one fails. A task that disabled one address family by sysctl keeps the other.
 	return errors.Join(kernel.In(netns, inside), addHostRoutes(k, link, t), waitUp(ctx, k, link))
 }
 
@@ -154,9 +154,9 @@ func setUpTask(k *kernel.Handle, t desired.Task, routes []Route) error {
 	}))
 }
 
-// DeviceGroup returns the device group of the task's veth. The rules use it to decide whether the
-// task may connect to its node. Unlike an address in a set, the group is deleted with the task and
-// is never inherited by the next one.
+// DeviceGroup returns the device group of the task's veth. The nftables rules use the group to decide
+// whether the task may connect to its node. An address in a set could outlive the task and be inherited by
+// the next task with that address. The group cannot, because it is deleted with the veth.
 func DeviceGroup(t desired.Task, networks []desired.Network) int {
 	for _, n := range networks {
 		if n.HostAccess && slices.ContainsFunc(t.Attachments, func(a desired.Attachment) bool { return a.Network == n.ID }) {
@@ -182,9 +182,9 @@ func setUpHostEnd(k *kernel.Handle, index int, t desired.Task, group int) error 
 	return nil
 }
 
-// waitUp waits until the host end can transmit. It was set up before the task's end, so the kernel
-// enables transmission from a separate work item and drops earlier packets. Since Linux 6.8,
-// querying the link is enough to run that work.
+// waitUp waits until the host end of the veth can transmit. The host end was brought up before the task's
+// end, so the kernel enables transmission asynchronously, in a separate work item, and drops packets until
+// then. Since Linux 6.8, querying the link is enough to run that work item.
 func waitUp(ctx context.Context, k *kernel.Handle, index int) error {
 	ctx, cancel := context.WithTimeout(ctx, carrierTimeout)
 	defer cancel()

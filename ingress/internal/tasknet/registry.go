@@ -85,8 +85,9 @@ func (r *Registry) Remove(id string) {
 	r.detached[id] = true
 }
 
-// Observe updates the task's record with the results of Inspect: whether the task is attached, and
-// its extra addresses. It returns the record to compare t with, and whether there is one.
+// Observe updates the task's record with the results of Inspect: whether the task is attached, and its
+// extra addresses. It returns the task as it was last attached, so that the caller can detect a change of
+// addresses. ok is false if there is no such record.
 func (r *Registry) Observe(t desired.Task, attached bool, extra []netip.Addr) (before desired.Task, ok bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

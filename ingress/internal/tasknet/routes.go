@@ -66,8 +66,8 @@ func Routes(t desired.Task, networks []desired.Network) (list []Route, err error
 	return list, nil
 }
 
-// netlink returns the route via the task's device. The first segment of a connection advertises the
-// maximum segment size, so it is enough if one end has the MTU.
+// netlink returns the netlink form of the route, on the task's device. Each end of a TCP connection
+// advertises its maximum segment size, so the MTU takes effect even if only one end's route has it.
 func (w Route) netlink(dev *netlink.LinkAttrs) *netlink.Route {
 	gw := reserved.Gateway4()
 	if w.src.Is6() {

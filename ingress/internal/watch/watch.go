@@ -183,17 +183,17 @@ func (w *Watcher) Notice() {
 	w.noticed.Notify()
 }
 
-// isRelevantRoute reports whether a notification may mean that one of our entries was deleted or
-// modified. Routes and task devices are recorded as deletions instead. Whether they should exist is
-// checked after the change that may have removed them. Our own changes therefore never cause a full
-// resync.
+// isRelevantRoute reports whether a notification may mean that one of our entries was deleted or modified.
+// For a deleted route or task device, it records a Deletion and returns false. The plane checks whether
+// that entry should exist only after it has finished its own change, which may have deleted the entry. Our
+// own changes therefore never cause a full resync.
 func (w *Watcher) isRelevantRoute(m netlink.Message) bool {
 	switch uint16(m.Header.Type) {
 	case unix.RTM_DELRULE:
 		return true
 	case unix.RTM_NEWNETCONF:
 		return w.isRelevantNetconf(m.Data)
-	case unix.RTM_DELADDR: // gateway addresses are deleted with task devices
+	case unix.RTM_DELADDR: // ignore gateway addresses, which are deleted with every task device
 		a, ok := netip.AddrFromSlice(kernel.Attribute(m.Data, unix.SizeofIfAddrmsg, unix.IFA_ADDRESS))
 		return !ok || a != reserved.Gateway4() && a != reserved.Gateway6()
 	case unix.RTM_DELLINK, unix.RTM_NEWLINK:

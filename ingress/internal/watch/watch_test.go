@@ -10,8 +10,8 @@ import (
 	"github.com/muster/muster/ingress/internal/reserved"
 )
 
-// TestIrrelevantNotificationsAreIgnored checks that unrelated changes and the daemon's own changes do not trigger a
-// check.
+// TestIrrelevantNotificationsAreIgnored checks that unrelated changes and the daemon's own changes do not
+// trigger a check.
 func TestIrrelevantNotificationsAreIgnored(t *testing.T) {
 	generation := func(comm string) []byte {
 		b, err := netlink.MarshalAttributes([]netlink.Attribute{{Type: unix.NFTA_GEN_PROC_NAME, Data: append([]byte(comm), 0)}})

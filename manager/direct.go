@@ -63,7 +63,7 @@ func (d *director) direct(ctx context.Context) (*grpc.ClientConn, error) {
 
 // successor implements [forward.Successor].
 func (d *director) successor(ctx context.Context, failed *grpc.ClientConn) *grpc.ClientConn {
-	conn, _ := d.await(ctx, failed) // the call's own error is more informative
+	conn, _ := d.await(ctx, failed) // ignore the error: the failed call's own error is more informative
 	return conn
 }
 
@@ -92,8 +92,8 @@ func (d *director) await(ctx context.Context, except *grpc.ClientConn) (*grpc.Cl
 }
 
 // route returns the connection to the current leader. A call that another manager forwarded is not
-// forwarded again. It fails with a retryable error, and by the retry that manager will have found
-// the new leader.
+// forwarded again. Such a call fails with a retryable error instead. By the time of the retry, the
+// forwarding manager will have found the new leader.
 func (d *director) route(ctx context.Context) (*grpc.ClientConn, error) {
 	if d.election.IsLeader() {
 		return d.inside, nil
@@ -151,8 +151,9 @@ type leaderConn struct {
 func (l *leaderConn) to(addr string) (*grpc.ClientConn, error) {
 	conn, old, err := l.swap(addr)
 	if old != nil {
-		// In-flight calls go to a former leader; they fail, and their callers retry. Closing may take
-		// seconds if that manager is gone, so no call waits for it.
+		// The calls in flight on the old connection go to a former leader. Closing it fails them, and
+		// their callers retry. Close in the background, because closing may take seconds if the former
+		// leader is gone.
 		go old.Close()
 	}
 	return conn, err
@@ -168,7 +169,7 @@ func (l *leaderConn) closeUnless(addr string) {
 	}
 	l.conn, l.addr = nil, ""
 	l.mu.Unlock()
-	// Closing may take seconds when that manager is gone.
+	// Close in the background, because closing may take seconds if the former leader is gone.
 	go old.Close()
 }
 

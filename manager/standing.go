@@ -14,7 +14,7 @@ import (
 // has every node. A follower may lag slightly or may have been offline for a long time, so it
 // accepts the role that an unknown node presents and leaves the decision to the leader.
 func (m *Manager) Standing(nodeID string, kind call.Callers) (call.Callers, error) {
-	leads := m.cfg.Store.IsLeader() // read first, so that the state includes all earlier entries
+	leads := m.cfg.Store.IsLeader() // read this before the state, which then includes all earlier entries
 	return effectiveRole(m.cfg.Store.State(), leads, nodeID, kind)
 }
 
@@ -44,9 +44,9 @@ func effectiveRole(st *state.State, leads bool, nodeID string, kind call.Callers
 	return kind, nil
 }
 
-// RaftStanding is like Standing for raft traffic between managers. A follower rejects a node that is
-// not a manager according to either its state or its raft membership. It makes an exception if it may
-// have missed a join or a promotion: when it has no leader, or when that node is its leader.
+// RaftStanding is like Standing for raft traffic between managers. A follower accepts a node that is a
+// manager according to its state or its raft membership. It also accepts a node whose join or promotion
+// it may have missed. That is the case when the follower has no leader, or when the node is its leader.
 func (m *Manager) RaftStanding(nodeID string, certified call.Callers) (call.Callers, error) {
 	kind, err := m.Standing(nodeID, certified)
 	if err != nil {

@@ -1,8 +1,8 @@
 // Package allocator manages task addresses. It determines which networks a task attaches to, and
 // assigns it a free address in each.
 //
-// Free addresses are looked up in the state that is being planned on. As a result, addresses cannot
-// leak, and the cost per task does not grow with the cluster.
+// Free addresses are derived from the cluster state that the caller plans against. As a result,
+// addresses cannot leak, and the cost per task does not grow with the cluster.
 package allocator
 
 import (

@@ -18,8 +18,8 @@ import (
 // fullNetworkHint is the suffix of the error for a full network.
 const fullNetworkHint = "; recreate it with a larger subnet (--subnet, or networks.default.ipam.config for a stack's default network)"
 
-// task creates a task with the first address in the ingress network, and the second, if any, in the
-// network "front".
+// task creates a task with the given addresses. The first address is in the ingress network. The second,
+// if any, is in the network "front".
 func task(id string, addrs ...string) *raftpb.Change {
 	in := storetest.Attached(addrs[0])
 	if len(addrs) > 1 {

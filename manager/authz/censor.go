@@ -72,13 +72,15 @@ func (c censor) hides(before, word string, about *eventspb.Event) bool {
 	if len(objects) > 0 {
 		return !slices.ContainsFunc(objects, c.sees)
 	}
-	// Events and stopping tasks also name objects that were removed. Their owner is unknown.
+	// Events and stopping tasks can also mention objects that were removed. The owner of such an object
+	// is unknown, so its name is recognized from the surrounding text.
 	task := strings.HasSuffix(before, "task ") && service != word
 	own := service == about.GetServiceName() || service == about.GetName()
 	return !own && (preemptor || task || about != nil && introduced && strings.ContainsAny(word, "_.-"))
 }
 
-// named returns the objects with the given name, and the service with the given service name.
+// named returns the networks, secrets, configs and volumes that match the name argument, and the service
+// that matches the service argument.
 func (c censor) named(name, service string) (objects []access.Object) {
 	if svc, ok := c.st.ServiceByName(service); ok {
 		objects = append(objects, serviceObject(svc))

@@ -28,7 +28,9 @@ func (s *Scope) Change(p access.Permission, change *raftpb.Change) error {
 		return outcome.Err
 	}
 	d := diff{before: s, after: NewScope(after, s.user)}
-	if name := change.GetRemoveVolume().GetName(); name != "" { // removal deletes the labels of a volume that exists only on nodes
+	// Check a volume against the state before its removal. If the volume exists only on nodes, the
+	// removal deletes its labels.
+	if name := change.GetRemoveVolume().GetName(); name != "" {
 		return s.volume(p, name)
 	}
 	return checkEach(outcome.Touched, func(ref state.Ref) error {
@@ -92,9 +94,9 @@ func (d diff) service(serviceID string) error {
 	return nil
 }
 
-// runsSameCode reports whether a change only scales, restarts or pauses a service. Any other spec field
-// can affect the code that the service runs: labels are used in templates, and ports let clients
-// connect.
+// runsSameCode reports whether a change only scales, restarts or pauses a service. A change to any other
+// spec field can affect the code that the service runs. For example, labels are used in templates, and
+// ports let clients connect.
 func runsSameCode(old, next *clusterpb.Service) bool {
 	newArgs := slices.ContainsFunc(job.All(next.GetJob()), func(run *clusterpb.JobRun) bool {
 		return len(run.GetArgs()) > 0 && run.GetNumber() > old.GetJob().GetLastNumber()

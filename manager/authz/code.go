@@ -18,9 +18,10 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// checkCode checks that the user may choose the code that runs in the tasks of service o. Such a user gains
-// the tasks' privileges, secrets, configs and volumes. The parameter was is the current spec, or nil.
-// Networks that it already has are not checked again, which lets an admin share a network.
+// checkCode checks that the user may choose the code that runs in the tasks of service o. Such a user
+// gains the tasks' privileges, secrets, configs and volumes. The parameter was is the current spec, or
+// nil. Networks that are already in the current spec are not checked again, so that an admin can share a
+// network with the service.
 func (s *Scope) checkCode(o access.Object, was, next *clusterpb.TaskSpec) error {
 	if err := s.adminOnly(o, cmp.Or(privilege(s.st, o.Name, was), privilege(s.st, o.Name, next))); err != nil {
 		return err
@@ -39,8 +40,9 @@ func (s *Scope) checkCode(o access.Object, was, next *clusterpb.TaskSpec) error 
 	)
 }
 
-// checkFallback rejects a rollout that would restore privileges if it failed. The user can make it fail,
-// and the automatic rollback is not subject to authorization.
+// checkFallback rejects a rollout whose automatic rollback would restore privileges to the service. The
+// user could make the rollout fail on purpose, and the automatic rollback is not subject to
+// authorization.
 func (s *Scope) checkFallback(svc *clusterpb.Service) error {
 	if what := privilege(s.st, svc.GetSpec().GetName(), claims.Fallback(svc)); what != "" {
 		return s.adminOnly(serviceObject(svc), what+" in the spec that a failed update rolls back to")
@@ -85,8 +87,8 @@ func (s *Scope) newVolume(v *clusterpb.VolumeSpec) error {
 	}))
 }
 
-// checkSharing rejects a volume that a privileged service mounts, because that service trusts its
-// content.
+// checkSharing rejects a volume that a privileged service mounts, because the privileged service trusts
+// the content of the volume.
 func (s *Scope) checkSharing(pattern string) error {
 	return checkEach(mounters(s.st, pattern), func(m mounter) error {
 		name := m.service.GetSpec().GetName()

@@ -126,9 +126,10 @@ func (g Guard) admit(ctx context.Context, rule call.Rule) (c admittedCall, err e
 
 func (c admittedCall) on(st *state.State) *Scope { return NewScope(st, c.user) }
 
-// checkRequest authorizes a request before its handler runs. It ignores NotFound for unary leader
-// methods, whose handlers report it themselves or recognize a retried removal. Other calls fail with
-// NotFound, because a node may still have an object that this manager has deleted.
+// checkRequest authorizes a request before its handler runs. For unary leader methods it ignores a
+// NotFound error, because their handlers either report the missing object themselves or recognize a
+// retried removal. For all other calls it returns NotFound, because a node may still have an object that
+// this manager has deleted.
 func (c admittedCall) checkRequest(request proto.Message) error {
 	err := c.on(c.store.State()).Request(c.permission, request)
 	if errdefs.IsNotFound(err) && c.rule.Leader && !c.rule.Stream {

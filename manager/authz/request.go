@@ -77,12 +77,14 @@ func (s *Scope) serviceRequest(p access.Permission, request proto.Message) error
 }
 
 func (s *Scope) containerRequest(p access.Permission, request proto.Message) error {
-	const debug = "a debug container" // admin-only: it can trace processes, and the caller chooses its image
+	// Debug containers are admin-only, because they can trace processes and the caller chooses their
+	// image.
+	const debug = "a debug container"
 	switch r := request.(type) {
 	case *containerspb.ListContainersRequest, *containerspb.LocateContainerRequest, *statspb.ListStatsRequest:
 		return nil // the response is filtered
 	case *insidepb.ResizeSessionRequest, *insidepb.SignalSessionRequest:
-		return nil // the node accepts them only from the session's owner
+		return nil // the node accepts these requests only from the session's owner
 	case *insidepb.FindContainerRequest:
 		name, _, _ := strings.Cut(r.GetTarget(), ":")
 		return checkEach(lookup.Tasks(s.st, name), func(t *clusterpb.Task) error { return s.check(p, taskObject(s.st, t)) })
@@ -115,7 +117,7 @@ func (s *Scope) objectRequest(p access.Permission, request proto.Message) error 
 		return nil // the response is filtered
 	case *controlpb.CreateFileRequest, *controlpb.CreateNetworkRequest, *controlpb.CreateVolumeRequest:
 		return nil // the change and the response are checked
-	case *controlpb.ApplyRequest: // its plan compares against existing volumes, whoever owns them
+	case *controlpb.ApplyRequest: // the plan compares against existing volumes, even another team's
 		return cmp.Or(s.check(p, access.Stack(r.GetStack())), checkEach(r.GetObjects().GetVolumes(), func(v *clusterpb.DeclaredVolume) error {
 			return ifExists(s.volume(p, v.GetSpec().GetName()))
 		}))

@@ -21,7 +21,8 @@ func (s *Scope) Response(response any) error {
 	if err := s.filterObjects(response); err != nil {
 		return err
 	}
-	_, echoes := response.(*accesspb.CheckAccessResponse) // its reason quotes the name in the request
+	// A CheckAccess response is not redacted: its reason quotes the name that the caller sent.
+	_, echoes := response.(*accesspb.CheckAccessResponse)
 	if m, ok := response.(proto.Message); ok && !echoes && (filter{s}).scoped() {
 		filter{s}.redact(m)
 	}

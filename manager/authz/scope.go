@@ -101,7 +101,8 @@ func (s *Scope) container(p access.Permission, containerID string) error {
 	if err := s.check(p, o); err != nil || p != access.ExecService {
 		return err
 	}
-	// Check the task, not its service: it may have an older spec, or a manually connected network.
+	// Check the task and not its service, because the task may have an older spec or a manually
+	// connected network.
 	return cmp.Or(s.checkCode(o, t.GetSpec(), t.GetSpec()), checkEach(t.GetAttachments(), func(a *clusterpb.Attachment) error {
 		n, _ := s.st.Network(a.GetNetworkId())
 		if isCommon(n) {

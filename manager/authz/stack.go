@@ -36,7 +36,8 @@ func lastRevision(s *clusterpb.Stack) *clusterpb.StackRevision {
 }
 
 // declaredService checks a service declaration as if it were an update of the previous declaration. It
-// skips the check if the service now matches the declaration exactly, or if it is unchanged.
+// skips the check if the service now matches the declaration exactly, or if the declaration is
+// unchanged.
 func (d diff) declaredService(before *clusterpb.ObjectSet, declared *clusterpb.DeclaredService) error {
 	name := declared.GetSpec().GetName()
 	old, _ := d.before.st.ServiceByName(name)
@@ -60,7 +61,8 @@ func declaresTheSame(old, next *clusterpb.Service) bool {
 	return access.ServiceSetting(old, next) == "" && onlyScales(credential.Redact(old.GetSpec()), credential.Redact(next.GetSpec()))
 }
 
-// declaredVolume rejects options that neither the volume nor the previous declaration had.
+// declaredVolume rejects a volume declaration with new options: options that neither the existing volume
+// nor the previous declaration had.
 func (d diff) declaredVolume(before *clusterpb.ObjectSet, v *clusterpb.DeclaredVolume) error {
 	live := volumeapi.Named(d.before.st, v.GetSpec().GetName())
 	same := maps.Equal(live.GetSpec().GetOptions(), v.GetSpec().GetOptions()) && maps.Equal(live.GetPolicy().GetSecrets(), v.GetPolicy().GetSecrets())

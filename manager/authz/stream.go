@@ -26,7 +26,9 @@ func (g Guard) Stream(in grpc.ServerStream, rule call.Rule, handler func(grpc.Se
 	}
 	ctx, end := context.WithCancelCause(in.Context())
 	defer end(nil)
-	if rule.Stream { // excludes forwarded unary writes, which may revoke their own credential
+	// Watch real streams only. A forwarded unary write also arrives here, and it may revoke its own
+	// credential.
+	if rule.Stream {
 		go func() { end(c.watch(ctx)) }()
 	}
 	err = handler(&stream{ServerStream: in, admittedCall: c, end: end, ctx: event.WithVisible(ctx, func(e *eventspb.Event) bool {

@@ -31,7 +31,7 @@ func decide(svc *clusterpb.Service, c choice, before history, now time.Time) (ch
 	up, down := p.GetUpWindow().AsDuration(), autoscale.DownWindow(p)
 	h := append(slices.Clip(before), recommendation{now, c.replicas})
 	switch {
-	case len(before) == 0: // another leader may have just scaled
+	case len(before) == 0: // on the first round, wait: the previous leader may have just scaled
 		c = c.withReplicas(current, "waiting for a second measurement")
 	case c.replicas > current:
 		lowest, _ := h.span(now.Add(-up))

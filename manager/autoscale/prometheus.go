@@ -32,7 +32,8 @@ func query(ctx context.Context, client *http.Client, m *clusterpb.ExternalMetric
 	}
 	response, err := client.Do(request)
 	if err != nil {
-		return 0, fmt.Errorf("ask %s: %w", u.Host, errors.Unwrap(err)) // unwrapped to omit the full URL
+		// Unwrap the error, so that the message omits the full URL.
+		return 0, fmt.Errorf("ask %s: %w", u.Host, errors.Unwrap(err))
 	}
 	defer response.Body.Close()
 	var answer struct {

@@ -65,8 +65,8 @@ type directoryQueue struct {
 	busy map[string]chan struct{} // closed when the directory is free again
 }
 
-// run runs f and waits up to the timeout for a request that sends size bytes. After that, f
-// continues in the background.
+// run calls f and waits for it to return. The timeout is the same as for a request that sends size
+// bytes. After a timeout, f continues in the background.
 func (t *directoryQueue) run(ctx context.Context, dir string, size int, f func() error) error {
 	ctx, cancel := withTimeout(ctx, "directory "+dir, size)
 	defer cancel()

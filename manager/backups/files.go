@@ -69,8 +69,8 @@ func currentBackup(files []file, st *state.State, now time.Time) (file, bool) {
 	return file{}, false
 }
 
-// retentionCount returns the number of backups to retain, or 0 for all. The first backup after a recovery
-// deletes none: if the wrong backup was restored, the right one must still exist.
+// retentionCount returns the number of backups to retain, or 0 for all. The first backup after a
+// recovery deletes no older backups: if the wrong backup was restored, the right one must still exist.
 func retentionCount(c *clusterpb.Cluster) uint32 {
 	b, epoch := c.GetBackups(), c.GetRecovery().GetEpoch()
 	if last, _ := parse(c.GetId(), b.GetLastSuccess().GetName()); cmp.Or(last.index, b.GetVersion()) < epoch {
@@ -79,10 +79,10 @@ func retentionCount(c *clusterpb.Cluster) uint32 {
 	return b.GetSpec().GetKeep()
 }
 
-// expired returns the files to delete after the backup named latest is stored. The parameter keep is
-// the number of backups to retain, including the latest; 0 retains all. It also returns temporary files
-// left by a crash. Only files that are older by both time and index are considered, because managers
-// from before a recovery may still take backups of an older state.
+// expired returns the files to delete after the backup named latest is stored, including temporary files
+// left by a crash. The parameter keep is the number of backups to retain, including the latest; 0
+// retains all. A file can expire only if both its time and its index are older than those of latest. The
+// reason is that managers from before a recovery may still take backups of an older state.
 func expired(files []file, clusterID, latest string, keep uint32) (names []string) {
 	newest, _ := parse(clusterID, latest)
 	var older []parsedName

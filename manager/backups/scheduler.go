@@ -61,7 +61,7 @@ func New(cfg Config) *Scheduler {
 	return &Scheduler{cfg: cfg, web: &http.Transport{
 		Proxy:       http.ProxyFromEnvironment,
 		DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) { return cfg.Connect(ctx, addr) },
-		// A dial outlives the request that started it.
+		// The handshake needs its own timeout, because a dial outlives the request that started it.
 		TLSHandshakeTimeout: requestTimeout,
 	}}
 }

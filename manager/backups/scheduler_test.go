@@ -243,7 +243,7 @@ func TestRetentionFails(t *testing.T) {
 		inScene(t, func(s *scene) {
 			s.fail(method, denies)
 			s.schedule(0)
-			s.expect(1, 1, 0, "") // a write-only key is enough to keep all files
+			s.expect(1, 1, 0, "") // without retention, a write-only key is sufficient
 			s.schedule(1)
 			s.pass(30 * time.Second)
 			s.expect(2, 2, 3, why)

@@ -16,8 +16,8 @@ import (
 )
 
 // FirstRoot returns the PEM root certificate and key of a new cluster. It generates both, unless s has
-// external CAs. In that case it returns their root and no key, and fills in the root of each external
-// CA in s.
+// external CAs. In that case it returns the root certificate of those CAs and no key. It also fills in
+// the root certificate of each external CA in s.
 func FirstRoot(clusterID string, s *clusterpb.ClusterSpec) (certPEM, keyPEM []byte, err error) {
 	if len(s.GetExternalCas()) == 0 {
 		return NewRoot(clusterID)
@@ -72,8 +72,9 @@ func assignRoots(s *clusterpb.ClusterSpec, roots ...[]byte) error {
 	return nil
 }
 
-// withSpec returns a copy of c with the settings s. During a rotation, if s has no external CAs for the
-// outgoing root, it adds the existing ones to s, because a second rotation would need them.
+// withSpec returns a copy of c with the settings s. During a rotation, s may list no external CAs for
+// the outgoing root. withSpec then copies them from the current settings into s, because a second
+// rotation would need them.
 func withSpec(c *clusterpb.Cluster, s *clusterpb.ClusterSpec) *clusterpb.Cluster {
 	if outgoing := c.GetRootCa(); !bytes.Equal(outgoing, rootca.Signing(c)) && len(rootca.ExternalCAs(s, outgoing)) == 0 {
 		s.ExternalCas = append(s.ExternalCas, rootca.ExternalCAs(c.GetSpec(), outgoing)...)

@@ -24,8 +24,8 @@ import (
 )
 
 const (
-	// externalTimeout is the total timeout for trying all external CAs. It must fit in the 10 s of a
-	// join.
+	// externalTimeout is the total timeout for trying all external CAs. It must be shorter than the 10 s
+	// timeout of a join.
 	externalTimeout = 8 * time.Second
 	// maxResponseSize is the maximum size of an external CA's response, in bytes.
 	maxResponseSize = 64 << 10

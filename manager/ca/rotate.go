@@ -50,7 +50,8 @@ func (a Authority) Rotate(ctx context.Context, s *clusterpb.ClusterSpec, certPEM
 	if err := assignRoots(s, next.pem, a.cluster.GetRootCa(), rootca.Signing(a.cluster)); err != nil {
 		return nil, err
 	}
-	s.ExternalCas = slices.DeleteFunc(s.GetExternalCas(), func(e *clusterpb.ExternalCA) bool { // left by an abandoned rotation
+	// Drop the external CAs that an abandoned rotation left behind.
+	s.ExternalCas = slices.DeleteFunc(s.GetExternalCas(), func(e *clusterpb.ExternalCA) bool {
 		return !bytes.Equal(e.GetCaCert(), next.pem) && !bytes.Equal(e.GetCaCert(), a.cluster.GetRootCa())
 	})
 
@@ -70,7 +71,7 @@ func (a Authority) Rotate(ctx context.Context, s *clusterpb.ClusterSpec, certPEM
 }
 
 // checkSuccessor rejects a new root that is invalid or has cross-signed another root. A cross-signature
-// cannot be revoked, so that other root would stay valid.
+// cannot be revoked, so the cross-signed root would stay valid.
 func (a Authority) checkSuccessor(next root) error {
 	for _, crossPEM := range rootca.CrossSigned(a.cluster) {
 		cross, err := mtls.ParseCertificates(crossPEM)

@@ -39,10 +39,10 @@ type Controller struct {
 // number of keys that await a retry. It may be called while the controller runs.
 func (c *Controller) Backlog() int { return int(c.backlog.Load()) }
 
-// Run reconciles the controllers' keys until ctx is done, which is how leadership ends, and then
-// returns nil. The controllers take turns in the given order, each on a state that includes the
-// previous one's proposals. Failed proposals are retried with backoff. A panic in a plan is a bug
-// and ends the run with an error.
+// Run reconciles the controllers' keys until ctx is done, and then returns nil. The caller cancels ctx
+// when leadership ends. The controllers take turns in the given order, each on a state that includes the
+// previous one's proposals. Failed proposals are retried with backoff. A panic in a plan is a bug and
+// ends the run with an error.
 func Run(ctx context.Context, store Store, log *slog.Logger, controllers ...*Controller) error {
 	sub := store.Subscribe()
 	defer sub.Close()

@@ -22,9 +22,10 @@ const leaderChanged = "the leader changes"
 type Director func(ctx context.Context) (*grpc.ClientConn, error)
 
 // Handler forwards every call on the connection that direct returns. Use it with
-// grpc.UnknownServiceHandler. It returns the responding server's error unchanged, except for a
-// cancellation that the caller did not request. In that case the other manager is no longer the
-// leader, and the caller may retry. An idempotent call is retried on the new leader automatically.
+// grpc.UnknownServiceHandler. It returns the responding server's error unchanged, with one exception. A
+// cancellation that the caller did not request means that the responding manager is no longer the
+// leader. Handler reports it as Unavailable, so that the caller may retry. An idempotent call is retried
+// on the new leader automatically.
 //
 // A method that the leader does not serve is not forwarded and returns NotImplemented.
 func Handler(direct Director, successor Successor) grpc.StreamHandler {

@@ -43,8 +43,8 @@ func replay(ctx context.Context, in grpc.ServerStream, conn *grpc.ClientConn, me
 	}
 	if err = ask(conn); status.Code(err) == codes.Unavailable {
 		if next := successor(ctx, conn); next != nil {
-			// These errors would imply that nothing was done, but the first attempt may have taken
-			// effect.
+			// Keep the first error if the retry fails with PermissionDenied or finds no leader. Those
+			// errors would imply that nothing was done, but the first attempt may have taken effect.
 			if again := ask(next); status.Code(again) != codes.PermissionDenied && !call.IsNoLeader(rpcerror.FromWire(again)) {
 				err = again
 			}

@@ -27,7 +27,8 @@ const (
 	// slowDisk is the write latency that users start to notice, because a command waits for several
 	// writes.
 	slowDisk = 100 * time.Millisecond
-	// certificateNotice is how long before its expiry a node's certificate is reported, at most.
+	// certificateNotice is the upper limit on how long in advance the expiry of a node's certificate is
+	// reported.
 	certificateNotice = 7 * day
 )
 
@@ -85,8 +86,9 @@ func (a *assessment) checkManager(m *quorumpb.Manager) {
 	a.checkReplica(m)
 }
 
-// remedy returns the advice for a manager that does not respond. A manager that is locked, or
-// halted because its state diverged, keeps its port closed like a stopped one.
+// remedy returns the advice for a manager that does not respond. A closed port does not prove that the
+// manager is stopped. The port is also closed if the manager is locked, or has halted because its state
+// diverged.
 func (a *assessment) remedy(m *quorumpb.Manager, cause whypb.Cause) string {
 	switch {
 	case cause == whypb.Cause_CAUSE_DAEMON_STOPPED && a.state.Cluster().GetSpec().GetAutolock():

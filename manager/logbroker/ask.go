@@ -20,9 +20,10 @@ import (
 type nodeRequests struct {
 	// node is the display name for warnings. It remains available after the node is removed.
 	node string
-	// first lists the tasks that were not requested yet and use the client's tail and since options.
-	// later lists the tasks to read from where the client's lines end: a new task from its start, and
-	// any other task from where its stream broke.
+	// first lists the tasks whose logs have not been requested yet. Their request uses the client's tail
+	// and since options. later lists the tasks whose request must return every line that the client is
+	// missing. A new task is read from its start, and any other task from the point where its stream
+	// broke.
 	first, later []string
 	// pending holds the expected responses whose streams have not started yet, oldest first. The field
 	// at is the time of the last request.

@@ -149,8 +149,8 @@ func isActive(st *state.State, id string) bool {
 }
 
 // finished reports whether all lines have arrived, which is the case once every node has responded
-// completely. The parameter since is the time from which no more lines could be written. Follow mode
-// waits only for a limited time, because a task that never started has no end of log, and a
+// completely. The parameter since is the time at which the tasks stopped writing logs. In follow mode
+// the wait for the nodes is limited, because the log of a task that never started has no end, and a
 // disconnected node sends nothing.
 func (s *subscription) finished(now, since time.Time) bool {
 	s.mu.Lock()

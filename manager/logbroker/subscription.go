@@ -95,7 +95,7 @@ func (s *subscription) closed(nodeID string, a *nodeResponse, whole bool) {
 	follow := s.req.GetOptions().GetFollow()
 	s.mu.Lock()
 	of := s.asks[nodeID]
-	known := slices.Contains(of.open, a) // false if it timed out
+	known := slices.Contains(of.open, a) // false if the response has timed out
 	of.open = slices.DeleteFunc(of.open, func(o *nodeResponse) bool { return o == a })
 	if known && !whole && follow {
 		of.later, of.warned = append(of.later, a.tasks...), false
@@ -168,11 +168,12 @@ func (s *subscription) add(st *state.State, following bool) {
 			return
 		}
 		if !spec.KeepsLogs(t.GetSpec()) {
-			s.noLogsWarned[t.GetServiceName()] = s.noLogsWarned[t.GetServiceName()] // keep the warned flag
+			// Add an entry for the service, without resetting it if the client was already warned.
+			s.noLogsWarned[t.GetServiceName()] = s.noLogsWarned[t.GetServiceName()]
 			return
 		}
 		if pod.Several(t.GetSpec()) && t.GetStatus().GetState() < lifecycle.Accepted {
-			return // its node may not have its container list yet
+			return // the node may not have the task's list of containers yet
 		}
 		s.tasks[t.GetId()] = origin{t.GetNodeId(), t.GetServiceId()}
 		a := s.asks[t.GetNodeId()]

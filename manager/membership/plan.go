@@ -49,7 +49,8 @@ func (v view) plan() (steps []*step, again time.Duration) {
 		return nil, 0
 	}
 	for _, m := range v.members {
-		// A removal does not wait for the Lock, so a node may become a voter just after it was removed.
+		// Removing a node does not take the Lock, so a node may become a voter just after it was removed
+		// from the state.
 		if _, known := v.state.Node(m.ID); !known && m.ID != v.leader {
 			steps = append(steps, &step{node: &clusterpb.Node{Id: m.ID}, reason: "a removed node loses its vote", removeVote: true})
 		}
@@ -71,8 +72,9 @@ func (v view) plan() (steps []*step, again time.Duration) {
 	return steps, again
 }
 
-// towardsDesired returns the next step toward the node's desired role, or nil. A node loses its
-// vote before the manager role and gains it after, so every voter is a manager.
+// towardsDesired returns the next step toward the node's desired role, or nil. A demoted node loses its
+// vote before it loses the manager role. A promoted node gains the role before it gains a vote. Every
+// voter is therefore a manager.
 func (v view) towardsDesired(n *clusterpb.Node) *step {
 	want := role.Desired(n)
 	member := slices.ContainsFunc(v.members, func(m raftstore.Member) bool { return m.ID == n.GetId() })
@@ -81,7 +83,8 @@ func (v view) towardsDesired(n *clusterpb.Node) *step {
 		if successors := v.remainingVoters(); len(successors) > 0 {
 			return &step{node: n, reason: "the leader is demoted and transfers leadership", successors: successors}
 		}
-		// This follows concurrent demotions, or a recovery from this manager.
+		// No other voter remains. This happens after concurrent demotions, or after the cluster was
+		// recovered from this manager.
 		return write(n, "the last manager remains a manager", put(n, role.Manager, role.Manager))
 	case member && (want == role.Worker || n.GetRole() == role.Worker):
 		return &step{node: n, reason: "a demoted manager loses its vote", removeVote: true}
@@ -110,7 +113,8 @@ func (v view) cleanUp(dead *clusterpb.Node) *step {
 		return nil
 	}
 	if spare := v.spare(); spare != nil {
-		// They swap places, so the number of managers is the same when the dead one returns.
+		// The dead manager and the spare swap places, so the number of managers stays the same even if
+		// the dead one returns.
 		demoted := put(dead, dead.GetRole(), role.Worker)
 		proto.Merge(demoted.GetSpec(), &clusterpb.NodeSpec{Labels: map[string]string{role.SpareLabel: role.SpareValue}})
 		return write(dead, "a dead manager is replaced by a spare", demoted, put(spare, role.Worker, role.Manager))

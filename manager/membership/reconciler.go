@@ -84,7 +84,7 @@ func (r *Reconciler) takeOne(ctx context.Context, steps []*step) error {
 			return nil
 		}
 		errs = append(errs, fmt.Errorf("node %s: %w", s.node.GetId(), err))
-		if errdefs.IsUnavailable(err) { // it may have been applied, so the plan is stale
+		if errdefs.IsUnavailable(err) { // the step may have been applied, so the plan may be stale
 			break
 		}
 	}

@@ -42,7 +42,7 @@ func (e *Exporter) Run(ctx context.Context) error {
 			}
 			if leads {
 				e.progress.count(seen[ref.ID], t)
-				e.progress.prune(st, t.GetServiceId()) // a task outlives its service
+				e.progress.prune(st, t.GetServiceId()) // the task's service may already have been removed
 			}
 			seen[ref.ID] = t
 		}
@@ -73,7 +73,7 @@ func newProgress() *progress {
 // count records the transitions between the previous and the current version of a task. The previous
 // version is nil for a new task.
 func (p *progress) count(was, is *clusterpb.Task) {
-	// Two leaders' clocks may differ.
+	// Clamp the age at zero, because the two timestamps may come from leaders whose clocks differ.
 	age := func(at *timestamppb.Timestamp) float64 {
 		return max(0, at.AsTime().Sub(is.GetCreatedAt().AsTime()).Seconds())
 	}

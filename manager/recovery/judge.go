@@ -93,7 +93,8 @@ func (p *planner) assessRecover(managers []Finding) {
 		p.Longest = managers[0].Node
 	}
 	ahead := slices.ContainsFunc(p.Preview.GetNodes(), (*recoverypb.NodeReport).GetAhead)
-	// Every write reached a quorum, and the unresponsive voters alone do not form one.
+	// Every acknowledged write reached a quorum. If the unresponsive voters alone do not form a quorum,
+	// at least one responding voter has each write.
 	p.Preview.Complete = p.Longest == nil && !ahead && voters-answering < quorum
 
 	later := slices.IndexFunc(p.Found, func(f Finding) bool { return f.Answer.GetEpoch() > p.state.Cluster().GetRecovery().GetEpoch() })

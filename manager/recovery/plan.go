@@ -81,7 +81,9 @@ func Decide(st *state.State, c Case) (*Plan, error) {
 		state.CancelVolumeOrders(),
 		state.SetRecovery(&clusterpb.Recovery{Epoch: p.Epoch, At: timestamppb.New(c.Now), Pending: pending}),
 	)
-	if c.Isolated && st.Cluster().GetBackups() != nil { // it would delete the original's backups
+	// Remove the backup schedule from an isolated copy, because its retention would delete the backups
+	// of the original cluster.
+	if c.Isolated && st.Cluster().GetBackups() != nil {
 		p.add(state.PutBackupSpec(nil))
 	}
 	return &p.Plan, nil
@@ -118,8 +120,8 @@ const (
 )
 
 // epochAfter returns a log index that is higher than any index ever used. The current time in
-// microseconds is such an index, even for nodes that do not respond. Reported indexes are also
-// considered, in case the clock was ahead at an earlier recovery.
+// microseconds exceeds every index, including those on nodes that do not respond. The indexes that nodes
+// report are also considered, in case the clock was ahead at an earlier recovery.
 func epochAfter(kept uint64, found []Finding, now time.Time) uint64 {
 	micros := func(t time.Time) uint64 { return uint64(max(t.UnixMicro(), 0)) }
 	highest := kept
@@ -190,7 +192,9 @@ func (p *planner) planNodes() (pending []*clusterpb.FormerNode) {
 			report.Added = true
 			p.add(newWorker(node.GetId()))
 		case report.GetDoubt() != "" && (n.GetRole() == role.Manager || role.Desired(n) == role.Manager):
-			p.add(demote(n, role.Worker)...) // no later promotion, which would give it every secret
+			// The node may have been removed. Do not promote it again, because a manager receives every
+			// secret.
+			p.add(demote(n, role.Worker)...)
 		case n.GetRole() == role.Manager:
 			p.add(demote(n, role.Desired(n))...)
 		}
@@ -287,8 +291,9 @@ func newWorker(nodeID string) *raftpb.Change {
 	return state.PutNode(&raftpb.PutNode{Id: nodeID, Spec: new(clusterpb.NodeSpec), Role: role.Worker})
 }
 
-// demote makes a manager a worker with the given desired role. manager/membership promotes it
-// again, but only after it has reported that it no longer runs a manager.
+// demote turns a manager into a worker with the given desired role. If that role is manager, package
+// membership promotes the node again, but only after the node has reported that it no longer runs a
+// manager.
 func demote(n *clusterpb.Node, desired clusterpb.NodeRole) []*raftpb.Change {
 	spec, description := specOf(n), cmp.Or(proto.CloneOf(n.GetDescription()), new(clusterpb.NodeDescription))
 	spec.Role, description.RunsManager = desired, true

@@ -22,15 +22,16 @@ const maxNamed = 1000
 // claimReports maps each claim to the nodes that report it.
 type claimReports[Claim comparable] map[Claim][]*clusterpb.FormerNode
 
-// add counts a witness once per claim, provided that its claims are added consecutively.
+// add records that the node witness reported claim c. It counts a witness only once per claim, provided
+// that all claims of one witness are added consecutively.
 func (t claimReports[Claim]) add(c Claim, witness *clusterpb.FormerNode) {
 	if said := t[c]; len(said) == 0 || said[len(said)-1] != witness {
 		t[c] = append(said, witness)
 	}
 }
 
-// ranked returns the claims, those with the most witnesses first, so that a malicious node cannot
-// crowd them out.
+// ranked returns the claims in descending order of their number of witnesses. A malicious node therefore
+// cannot crowd out well-supported claims with its own.
 func (t claimReports[Claim]) ranked(tie func(a, b Claim) int) []Claim {
 	return slices.SortedFunc(maps.Keys(t), func(a, b Claim) int { return cmp.Or(cmp.Compare(len(t[b]), len(t[a])), tie(a, b)) })
 }

@@ -58,9 +58,9 @@ func (r *Resolver) Resolve(ctx context.Context, s *state.State, name, auth strin
 	return found.Image, err
 }
 
-// LookUp pins the image of that name to its content. NotFound means that the registry does not
-// have it, FailedPrecondition that the registry failed otherwise; in both cases the cluster
-// has no usable copy.
+// LookUp resolves an image name to a digest. NotFound means that the registry does not have the image,
+// and FailedPrecondition that the registry failed for another reason. It returns these errors only if
+// the cluster has no usable copy.
 func (r *Resolver) LookUp(ctx context.Context, s *state.State, name, auth string) (image.Resolution, error) {
 	ref, err := image.Parse(name)
 	if err != nil {
@@ -160,8 +160,8 @@ func findHolders(s *state.State, name string) (h holders) {
 			case n.GetRole() != clusterpb.NodeRole_NODE_ROLE_MANAGER:
 				h.worker = n.GetDescription().GetHostname()
 			case image.Given(i):
-				h.loaded = later(h.loaded, i) // stays valid even if that manager is lost
-			case i.GetLoaded(): // a copy of an image loaded on any node, possibly a worker
+				h.loaded = later(h.loaded, i) // an image loaded on this manager counts even if it is down
+			case i.GetLoaded(): // ignore a replicated copy: the original may come from a worker
 			case !lifecycle.Down(n):
 				h.pulled = later(h.pulled, i)
 			}
@@ -170,14 +170,14 @@ func findHolders(s *state.State, name string) (h holders) {
 	return h
 }
 
-// inUse returns the copy that services have already resolved the name to, if any. The name then still
-// resolves after the loss of the manager that the image was loaded on, without trusting a worker. If
-// services disagree, inUse returns nothing.
+// inUse returns the copy of an image that existing services have already resolved the name to, if any.
+// This lets the name resolve without trusting a worker, even after the loss of the manager that the
+// image was loaded on. If the services use different digests, inUse returns the zero value.
 func inUse(s *state.State, name string, copies map[string]bool) (used content) {
 	for svc := range s.Services() {
 		for _, i := range svc.GetImages() {
 			if asked, err := image.Parse(i.GetImage()); err != nil || asked.Name() != name || asked.IsPinned() {
-				continue // a tag next to a digest is not verified
+				continue // a TAG@DIGEST reference does not prove that the tag had that digest
 			}
 			_, pinned, _ := strings.Cut(i.GetPinned(), "@")
 			if used.digest != "" && used.digest != pinned || !copies[pinned] {
@@ -282,7 +282,8 @@ func readContent(ctx context.Context, resolver remotes.Resolver, name string, de
 	}
 	var index ocispec.Index
 	if read(ctx, fetcher, desc, &index) != nil {
-		index.Manifests = nil // the digest is current even if a rate limit rejects this request
+		// Ignore the error: the digest is still current, even if a rate limit rejected this request.
+		index.Manifests = nil
 	}
 	for _, m := range index.Manifests {
 		if p := m.Platform; p != nil && p.OS != "" && p.OS != "unknown" {

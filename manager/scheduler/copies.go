@@ -131,8 +131,8 @@ func (g *group) nodeWithReaders(t *clusterpb.Task, c *cluster) *host {
 }
 
 // onlyCopyMissing returns the reason why a task must not create a new copy of a volume on its node, or
-// "". It applies to services with a copy on each node. Their tasks wait only if no node has any data,
-// or if the copy on the node of a global task has disappeared.
+// "". It applies to services that keep a separate copy on each node. Their tasks wait in only two cases:
+// all copies of the volume are missing, or the task is global and the copy on its own node is missing.
 func (c *cluster) onlyCopyMissing(t *clusterpb.Task, on *clusterpb.Node, v *clusterpb.Volume) string {
 	missing := volume.Missing(v)
 	if len(missing) == 0 || !writes(t, on, v.GetId()) {
@@ -185,8 +185,8 @@ func supersededOn(s *state.State, t *clusterpb.Task) (nodeIDs []string) {
 	return nodeIDs
 }
 
-// currentData rejects a node with a superseded copy, which the task would mount instead of an empty
-// volume.
+// currentData rejects a node that has a superseded copy of a volume. On that node, the task would mount
+// the stale data instead of an empty volume.
 func currentData(g *group, h *host) reason {
 	if slices.Contains(g.superseded, h.node.GetId()) {
 		return staleCopy

@@ -10,9 +10,9 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// unblocked removes from the groups the tasks that wait for a dependency. It returns the
-// groups that have tasks left, and the changes that record why the others wait. Waiting
-// here, before a task has a node, reserves nothing.
+// unblocked removes from the groups the tasks that wait for a dependency. It returns the groups that
+// have tasks left, and the changes that record why the removed tasks wait. Tasks wait for their
+// dependencies before they are assigned to a node, so that they reserve no resources meanwhile.
 func unblocked(s *state.State, groups []*group, now time.Time) (ready []*group, changes []*raftpb.Change, again time.Duration) {
 	for _, g := range groups {
 		svc, _ := s.Service(g.service)

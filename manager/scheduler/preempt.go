@@ -40,8 +40,8 @@ func newPreemption(s *state.State, c *cluster) *preemption {
 }
 
 // holdForRetries keeps the capacity of rejected tasks reserved while their replacements wait for the
-// restart delay. It applies to tasks above the given priority. Otherwise a service with a bad image
-// would let its victims restart and preempt them again on every attempt.
+// restart delay. It applies to tasks above the given priority. Without it, the victims of a service with
+// a bad image would restart after each rejection, only to be preempted again by the next attempt.
 func (p *preemption) holdForRetries(priority int32) {
 	c := p.cluster
 	c.delayed = slices.DeleteFunc(c.delayed, func(t *clusterpb.Task) bool {
@@ -130,7 +130,8 @@ func (p *preemption) preemptOnAnyNode(g *group, tasks []*unplaced, ceilings []in
 func (p *preemption) preempt(g *group, u *unplaced, h *host, free *allocator.Pass) (changes []*raftpb.Change) {
 	victims, _ := p.victims(g, h, g.priority-1)
 	if len(victims) > 0 {
-		// A task without an address could not use the capacity, and its victims would be rescheduled.
+		// Allocate addresses first. Without an address the task could not use the freed capacity, and
+		// its victims would be rescheduled.
 		if _, err := free.Attach(u.task); err != nil {
 			u.why = err.Error()
 			return nil
@@ -147,7 +148,7 @@ func (p *preemption) preempt(g *group, u *unplaced, h *host, free *allocator.Pas
 
 // nominate reserves capacity on a node for the task for the rest of the pass.
 func (u *unplaced) nominate(g *group, h *host) {
-	defer h.without(h.stopping)() // the task will receive their named resources
+	defer h.without(h.stopping)() // the task will receive the stopping tasks' named resources
 	h.take(u.task)
 	g.placed(h)
 	u.nominated, u.why = true, "waiting for tasks to stop on node "+hostname(h)

@@ -139,8 +139,8 @@ func (b *branch) best() *candidate {
 	return nil
 }
 
-// next returns the best node for which admit returns true, or nil. It drops the better nodes that admit
-// rejects.
+// next returns the best node for which admit returns true, or nil. Any higher-ranked node that admit
+// rejects is dropped from the tree.
 func (b *branch) next(admit func(*host) bool) *host {
 	for s := b.best(); s != nil; s = b.best() {
 		if admit(s.host) {

@@ -95,9 +95,10 @@ func (u *volumeUses) lastBy(serviceID, name string) *clusterpb.Task {
 	return last[name]
 }
 
-// handsOver reports whether the task next inherits a node-local volume from u's task. On that node,
-// next does not start until u's task has exited. A volume on a file server must be released first.
-// Otherwise next could start elsewhere while u's task keeps running, partitioned from the managers.
+// handsOver reports whether the task next inherits a node-local volume from u's task. Both tasks are
+// then on one node, where next does not start until u's task has exited. A volume on a file server is
+// never handed over; u's task must release it first. Otherwise next could start on another node while
+// u's task keeps running, partitioned from the managers.
 func (u volumeUse) handsOver(name string, next *clusterpb.Task) bool {
 	held := volume.On(u.host.node, name)
 	return next.GetHold() && next.GetPredecessor() == u.task.GetId() && held != nil && !volume.IsExternal(held.GetSpec())

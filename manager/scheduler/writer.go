@@ -9,9 +9,10 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// unstoppedWriter returns the reason why a task with writable storage cannot be placed on a node
-// yet, or "". A worker delays such a task only for tasks that are being stopped, and the
-// orchestrator may not have begun to stop the tasks of a removed service.
+// unstoppedWriter returns the reason why a task with writable storage cannot be placed on a node yet, or
+// "". The task must wait while the node has a writer of a removed service that has not been requested to
+// stop. The worker cannot handle this case itself, because it delays a new writer only for tasks that
+// are already being stopped.
 func (c *cluster) unstoppedWriter(t *clusterpb.Task, h *host) string {
 	if !writesStorage(t) {
 		return ""

@@ -26,8 +26,9 @@ func newMove(s *state.State, volumes []*clusterpb.Volume, tasks func() map[strin
 	return m
 }
 
-// failure returns the reason to abort the move, or "". Once the target may have installed its copy,
-// a rollback would leave two volumes unless the target is permanently gone.
+// failure returns the reason to abort the move, or "". Once the target node may have installed its copy,
+// only the removal of that node aborts the move. Aborting for any other reason would leave two copies of
+// the volume.
 func (m move) failure(now time.Time) string {
 	switch left, bounded := m.downtimeLeft(now); {
 	case m.target == nil:

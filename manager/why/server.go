@@ -45,7 +45,9 @@ func (m *Manager) Why(ctx context.Context, r *whypb.WhyRequest) (*whypb.WhyRespo
 		return nil, err
 	}
 	c, err := m.open(st, r)
-	if errdefs.IsNotFound(err) && e.Leader == "" { // the object may still exist
+	// Without a leader this state may be stale, so the object may exist after all. Diagnose the managers
+	// instead.
+	if errdefs.IsNotFound(err) && e.Leader == "" {
 		c, err = judge.Cluster(st, time.Now()), nil
 	}
 	if err != nil {

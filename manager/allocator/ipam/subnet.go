@@ -65,7 +65,7 @@ func lowestFreeSubnet(pool netip.Prefix, bits int, used []netip.Prefix) netip.Pr
 			}
 			continue
 		}
-		// Continue after whichever of the two ends later.
+		// Continue after the candidate or after the used prefix, whichever ends later.
 		behind := candidate
 		if u.Bits() < candidate.Bits() {
 			behind = u

@@ -18,8 +18,8 @@ import (
 
 // Store holds a state. It has no subscriptions.
 type Store struct {
-	// Races simulates a concurrent writer. Each of the next proposals is preceded by a commit of one
-	// of these changes.
+	// Races simulates a concurrent writer. Before each proposal, the store takes the next change from
+	// this list and commits it.
 	Races []func(*state.State) *raftpb.Change
 	// Lost holds errors that the next proposals return even though they are applied, as when a leader
 	// is lost before it responds.

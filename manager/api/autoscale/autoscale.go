@@ -1,5 +1,5 @@
-// Package autoscale handles user requests about service autoscaling, and wake requests from nodes
-// that hold a connection to a service without replicas.
+// Package autoscale handles user requests about service autoscaling. It also handles wake requests,
+// which a node sends when a client connects to a service that is scaled to zero.
 package autoscale
 
 import (
@@ -98,8 +98,8 @@ func (s *Server) WakeServices(ctx context.Context, r *autoscalepb.WakeServicesRe
 		if !autoscale.Asleep(svc) {
 			continue
 		}
-		// No request ID is needed, because a retry finds the service awake. After a conflict, either
-		// another node won the race or this node retries.
+		// No request ID is needed, because a retry finds the service awake. A conflict is harmless:
+		// either another node has already woken the service, or the calling node retries.
 		_, err := s.Store.ProposeRequest(ctx, state.Request{}, state.AutoscaleService(svc, autoscale.Policy(svc), 1, reason))
 		if err != nil && !errdefs.IsConflict(err) && !errdefs.IsNotFound(err) {
 			return nil, err

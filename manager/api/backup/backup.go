@@ -40,7 +40,8 @@ type Server struct {
 	Taker Taker
 }
 
-// CreateBackup sends the leader's state. As for any call, a quorum has confirmed the leadership.
+// CreateBackup sends the leader's state. That state is current, because a quorum confirms the leader
+// before any call reaches its handler.
 func (s *Server) CreateBackup(_ *backuppb.CreateBackupRequest, out backuppb.BackupService_CreateBackupServer) error {
 	return s.Taker.send(out, s.Store.State(), false)
 }
@@ -54,9 +55,9 @@ type StaleServer struct {
 	Taker    Taker
 }
 
-// CreateStaleBackup reads the state from disk. A manager that started without a quorum has applied
-// none of its log, and a follower may not have been notified yet that its last entries were
-// acknowledged.
+// CreateStaleBackup reads the state from disk, because the in-memory state may be behind. A manager that
+// started without a quorum has applied none of its log. A follower may not have been notified yet that
+// its last entries were acknowledged.
 func (s *StaleServer) CreateStaleBackup(_ *backuppb.CreateStaleBackupRequest, out backuppb.StaleBackupService_CreateStaleBackupServer) error {
 	st, err := s.Recorded(out.Context())
 	if err != nil {

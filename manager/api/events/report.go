@@ -18,7 +18,8 @@ import (
 )
 
 // ReportEvents records a node's events about its own tasks and about the calls that it handled. Any
-// other event is counted as dropped. Returning an error instead would lose the rest of the report.
+// other event is counted as dropped and does not fail the call, because an error would lose the rest of
+// the report.
 func (s *Server) ReportEvents(ctx context.Context, r *eventspb.ReportEventsRequest) (*eventspb.ReportEventsResponse, error) {
 	nodeID, err := call.Node(ctx)
 	if err != nil {

@@ -16,8 +16,8 @@ import (
 	"github.com/muster/muster/raftstore/journal"
 )
 
-// MaxAge is how long events are shown. The journal itself does not drop events by age, because one
-// leader with a wrong clock would erase it on all managers.
+// MaxAge is how long events are shown. The journal itself does not drop events by age. If it did, one
+// leader with a wrong clock would erase the journal on all managers.
 const MaxAge = 7 * 24 * time.Hour
 
 // leaderCheckInterval is how often an idle stream checks that this manager is still the leader.
@@ -65,8 +65,8 @@ type watch struct {
 
 func (s *Server) newWatch(ctx context.Context, r *eventspb.WatchEventsRequest, send func(*eventspb.WatchEventsResponse) error) (*watch, error) {
 	caller := call.From(ctx)
-	// A worker must filter for its own events explicitly, so that they are not mistaken for the whole
-	// cluster's.
+	// A worker may watch only its own events. It must pass that filter explicitly, so that the result is
+	// not mistaken for the events of the whole cluster.
 	if own := event.Node + "=" + caller.NodeID; caller.Kind == call.Worker && !slices.Contains(r.GetFilters(), own) {
 		return nil, fmt.Errorf("a worker may follow only its own events, with the filter %s: %w", own, errdefs.ErrPermissionDenied)
 	}
@@ -131,8 +131,9 @@ func (w *watch) match(e *eventspb.Event) bool {
 	return !w.tooEarly(e.GetTime()) && (until == nil || !e.GetTime().AsTime().After(until.AsTime())) && w.filter.Match(e)
 }
 
-// maxSkipped is the number of nonmatching events after which the client is sent a response with
-// only a new cursor. A client that resumed from an old cursor would be notified of a gap.
+// maxSkipped is the number of nonmatching events after which the client is sent a response with only a
+// new cursor. Without these responses, the client's cursor would grow old, and resuming from it would
+// report a gap.
 const maxSkipped = 1000
 
 // catchUp sends the events that are currently available. It takes a new journal view for each

@@ -138,7 +138,9 @@ func (e backend) condition(to port.Key) string {
 // fault returns the cause of the failure, or "" if every backend accepts connections.
 func (t *traceResult) fault() string {
 	switch {
-	case t.lookupFailure != "" && t.known == nil: // a service name is not forwarded to external DNS
+	// Report a failed DNS lookup only if no service has that name, because a service name is not
+	// forwarded to external DNS.
+	case t.lookupFailure != "" && t.known == nil:
 		return fmt.Sprintf("%s cannot look up %s: %s", t.task, t.to.Host, t.lookupFailure)
 	case len(t.dials) == 0:
 		return t.explainUnresolved()
@@ -153,7 +155,8 @@ func (t *traceResult) fault() string {
 	}
 	for _, s := range t.dials {
 		for _, e := range s.backends {
-			// With a single backend, a successful connection outweighs the listener check.
+			// If there is a single backend and the connection succeeded, that backend works, whatever
+			// the listener check found.
 			if s.failure == "" && len(s.backends) == 1 || e.listensExternally() || s.kind == sourceItself && len(e.listens) > 0 {
 				continue
 			}

@@ -38,7 +38,8 @@ type place struct {
 	kind kind
 	// name is the name of the service, task or node.
 	name string
-	// network contains the address. shared is set if the source task is attached to it.
+	// network is the cluster network that contains the address. shared is set if the source task is
+	// attached to that network.
 	network string
 	shared  bool
 	// own is set if the source task runs on this node.
@@ -47,7 +48,8 @@ type place struct {
 	publisher string
 	// denial is set if a service's allow list excludes the source task, and explains the rejection.
 	denial string
-	// backends lists the tasks that may get the connection. idle explains why other tasks accept none.
+	// backends lists the tasks that may receive the connection. idle explains why the service's
+	// remaining tasks accept no connections.
 	backends []backend
 	idle     []string
 }

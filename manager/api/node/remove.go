@@ -81,9 +81,9 @@ func (s *Server) prepareRemoval(ctx context.Context, st *state.State, remove *ra
 	return err
 }
 
-// removeFromRaft removes a node from raft before it is deleted from the state. In the opposite order, the
-// removal could not be retried if raft rejected it or the leader failed in between. removeFromRaft is
-// idempotent.
+// removeFromRaft removes a node from raft. This must happen before the node is deleted from the state.
+// In the opposite order, the removal could not be retried if raft rejected it or the leader failed
+// between the two steps. removeFromRaft is idempotent.
 func (s *Server) removeFromRaft(ctx context.Context, st *state.State, remove *raftpb.Change) error {
 	n, _ := st.Node(remove.GetDeleteNode().GetId())
 	if n.GetRole() != clusterpb.NodeRole_NODE_ROLE_MANAGER {

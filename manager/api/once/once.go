@@ -94,8 +94,9 @@ func (w Write[T]) attempt(ctx context.Context, store Store, r state.Request) (ob
 	return objectID, errdefs.IsConflict(err), markReused(store.State(), r, err)
 }
 
-// markReused attaches a reason to err if r reuses the ID of a different request recorded in s. No
-// other stored error needs this, because the state machine's own errors carry no reason.
+// markReused attaches call.ReasonRequestIDReused to err if r reuses the ID of a different request
+// recorded in s. No other stored error needs a reason attached, because the state machine's own errors
+// carry none.
 func markReused(s *state.State, r state.Request, err error) error {
 	if done, ok := s.Applied(r.ID); ok && done.GetOf() != r.Of && errdefs.IsInvalidArgument(err) {
 		return call.WithReason(err, call.ReasonRequestIDReused)
@@ -113,8 +114,9 @@ func DryRun(ctx context.Context, s *state.State, decide func(*state.State) (*raf
 	return raftstore.DryRun(s, change)
 }
 
-// decideChecked calls decide and checks the resulting change. The caller must be authorized for it,
-// and it must not expose an object to another team's service. The second rule also applies to root.
+// decideChecked calls decide and checks the resulting change against two rules. The caller must be
+// authorized for the change, and the change must not expose an object to another team's service. The
+// second rule also applies to root.
 func decideChecked(ctx context.Context, s *state.State, decide func(*state.State) (*raftpb.Change, error)) (*raftpb.Change, error) {
 	change, err := decide(s)
 	if err != nil || change == nil {

@@ -32,9 +32,9 @@ func aliasWarnings(st *state.State, before, svc *clusterpb.Service) (warnings []
 	return warnings
 }
 
-// isAmbiguous reports whether a client could resolve an alias of svc to another owner's service.
-// That service is either in the same network, or in another network of the client. The second case
-// does not apply if the client's own stack has a service with the alias.
+// isAmbiguous reports whether a client could resolve an alias of svc to another owner's service. The
+// other service can be in the same network as svc, or in another network that the client is attached to.
+// The second case does not count if the client's own stack has a service with the alias.
 func isAmbiguous(st *state.State, svc *clusterpb.Service, networkName, alias string) bool {
 	if foreignAlias(st, svc, networkName, alias) {
 		return true
@@ -51,8 +51,8 @@ func isAmbiguous(st *state.State, svc *clusterpb.Service, networkName, alias str
 	return false
 }
 
-// ExposedAliases warns about each alias of a removed service that now resolves to another owner's
-// service for the remaining services of its stack.
+// ExposedAliases warns about the aliases of a removed service. It returns a warning for each alias that
+// the remaining services of the stack now resolve to another owner's service.
 func ExposedAliases(st *state.State, removed *clusterpb.Service) (warnings []string) {
 	owner := stack.Of(removed.GetSpec())
 	if owner == "" {

@@ -31,9 +31,9 @@ func LookUp(ctx context.Context, images Images, st *state.State, ref, auth strin
 	return image.Resolution{Image: resolved}, err
 }
 
-// FallbackPolicy is the [Images] for one write of one service. When a registry fails, the
-// service keeps the image that it runs. Only a tag that is new to the service resolves to a
-// copy in the cluster. Both cases add a warning.
+// FallbackPolicy implements [Images] for one write of one service. When a registry fails, the service
+// keeps the image that it already runs. Only if the tag is new to the service does it resolve to a copy
+// stored in the cluster. Both cases add a warning.
 type FallbackPolicy struct {
 	Images Images
 	// Current is the service before the write, nil for a new one.
@@ -43,7 +43,8 @@ type FallbackPolicy struct {
 
 	// allowUnresolved turns every failed lookup into a warning.
 	allowUnresolved bool
-	// restore maps a tag to the TAG@DIGEST of the current spec that must replace it.
+	// restore maps a tag in the new spec to the TAG@DIGEST reference in the current spec. restoreDigests
+	// replaces the tag with that reference.
 	restore map[string]string
 }
 
@@ -79,8 +80,9 @@ func (p *FallbackPolicy) fallBack(name string, cached *clusterpb.ResolvedImage, 
 		result, outcome = pod.Resolved(p.Current.GetImages(), name), "nodes may run old or different copies of it"
 	case digestOf(written) == "":
 		result = &clusterpb.ResolvedImage{Image: name, Pinned: known.GetPinned(), Platforms: known.GetPlatforms(), Volumes: known.GetVolumes()}
-	// The user pinned the current digest in the spec. It must stay there instead of becoming the
-	// resolved digest, because nodes bind a resolved digest to its tag for all services.
+	// In the remaining cases, the user pinned the current digest in the spec. The digest must stay in
+	// the spec and not be stored as the tag's resolved digest, because nodes bind a resolved digest to
+	// its tag for all services.
 	case p.allowUnresolved:
 		result, p.restore[name] = known, written
 	case current != digestOf(cached.GetPinned()):
@@ -110,7 +112,7 @@ func (p *FallbackPolicy) restoreDigests(next *clusterpb.ServiceSpec) {
 // referenceTo returns the reference in the spec of svc that has the same repository and tag
 // as name, in any spelling; "" if there is none.
 func referenceTo(svc *clusterpb.Service, name string) (found string) {
-	want, _ := image.Parse(name) // Resolve has parsed it
+	want, _ := image.Parse(name) // cannot fail: Resolve has already parsed name
 	for written := range pod.Images(svc.GetSpec().GetTask()) {
 		if written == name {
 			return written

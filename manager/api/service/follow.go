@@ -180,8 +180,9 @@ func (f *followStream) wait(routed bool) (changed map[string]struct{}, gone bool
 }
 
 // filterChanges returns the service's tasks among refs. relevant reports whether refs include the
-// service, one of its tasks, or a node that affects it. Nodes affect a global service, which runs
-// on each of them, and a service paused to zero, which waits for their tasks to stop.
+// service, one of its tasks, or a node that affects the service. Nodes affect two kinds of service. A
+// global service runs on every node, and a service that is paused to zero waits for the nodes to stop
+// its tasks.
 func (f *followStream) filterChanges(st *state.State, refs map[state.Ref]struct{}) (tasks map[string]struct{}, relevant bool) {
 	svc, _ := st.Service(f.id)
 	tasks = make(map[string]struct{})

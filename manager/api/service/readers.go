@@ -28,7 +28,8 @@ func emptyCopyWarnings(st *state.State, before, svc *clusterpb.Service) (warning
 			continue
 		}
 		for other := range st.Services() {
-			// A reader in the same stack has its own warning.
+			// Skip readers in the same stack: the first loop warns about them when it is called for
+			// them.
 			if owner := stack.Of(svc.GetSpec()); (owner == "" || owner != stack.Of(other.GetSpec())) && slices.Contains(readOnlyVolumes(st, other), name) {
 				warnings = append(warnings, fmt.Sprintf("read-only replicas of another service see an empty volume %s unless they run on this service's node: %s", name, remedy))
 				break

@@ -25,7 +25,8 @@ import (
 // returns the plan.
 func (s *Server) UpdateService(ctx context.Context, r *controlpb.UpdateServiceRequest) (*controlpb.UpdateServiceResponse, error) {
 	resp := &controlpb.UpdateServiceResponse{Warnings: append(warnings(r.GetSpec()), dependencyWarnings(s.Store.State(), r.GetSpec())...)}
-	before, _ := lookup.Service(s.Store.State(), r.GetService()) // the write reports a missing service
+	// Ignore the error: the write below reports a missing service.
+	before, _ := lookup.Service(s.Store.State(), r.GetService())
 	var (
 		unresolved []string
 		err        error
@@ -55,7 +56,7 @@ func (s *Server) plan(ctx context.Context, ref string, decide func(*state.State)
 	if err != nil {
 		return nil, nil, err
 	}
-	svc, _ := lookup.Service(st, ref) // decide has found it
+	svc, _ := lookup.Service(st, ref) // cannot fail: decide has already found the service
 	next, _ := after.Service(svc.GetId())
 	return credential.Redact(next), s.Preview(st, svc, next), nil
 }

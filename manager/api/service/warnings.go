@@ -31,9 +31,9 @@ func warnings(s *clusterpb.ServiceSpec) []string {
 	return all
 }
 
-// monitorWarnings warns if a health check needs longer to mark a task unhealthy than the rollout's
-// monitor period. The image's own health check is not available here. The start period does not
-// count, because a task is running only once it is healthy.
+// monitorWarnings warns if the rollout's monitor period is shorter than the time that a health check
+// needs to mark a task unhealthy. It cannot consider the image's own health check, which is not
+// available here. It ignores the start period, because a task counts as running only once it is healthy.
 func monitorWarnings(s *clusterpb.ServiceSpec, h *clusterpb.HealthCheck) (warnings []string) {
 	if !spec.Checks(h) {
 		return nil

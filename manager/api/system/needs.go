@@ -33,7 +33,8 @@ func neededItemsOf(st *state.State, namedImages map[string]bool) *neededItems {
 	maps.Copy(n.images, namedImages)
 	for node := range st.Nodes() {
 		for _, i := range node.GetImages() {
-			// The original is on a disconnected node and cannot be removed. Copies exist for this case.
+			// The image was loaded on a node that is now disconnected, so the original cannot be
+			// removed. Keep the copies on other nodes too: they exist for exactly this case.
 			if image.Given(i) && !lifecycle.Connected(node) {
 				n.images[i.GetDigest()] = true
 			}

@@ -83,8 +83,9 @@ func (s *Server) pruneImage(ctx context.Context, r *systempb.PruneItemRequest) e
 	return nil
 }
 
-// holders returns the connected nodes that have an image. The nodes on which it was loaded come
-// first: while they still have the image, other nodes would fetch a removed copy again.
+// holders returns the connected nodes that have an image. The nodes on which the image was loaded come
+// first. As long as one of them has the original, any other node would fetch its copy again after a
+// removal.
 func holders(st *state.State, digest string) []*clusterpb.Node {
 	var originals, copies []*clusterpb.Node
 	for n := range st.Nodes() {

@@ -31,7 +31,9 @@ func (s *Server) AddCredential(ctx context.Context, r *accesspb.AddCredentialReq
 			if err != nil {
 				return nil, err
 			}
-			if u.GetIdentity() != nil { // it would outlast the account at the provider
+			// The user logs in through OIDC. A credential added here would outlast the account at the
+			// identity provider.
+			if u.GetIdentity() != nil {
 				return nil, fmt.Errorf(`user %s gets credentials only by "muster auth login": %w`, u.GetName(), errdefs.ErrFailedPrecondition)
 			}
 			u, err = access.WithCredential(u, &clusterpb.Credential{Id: r.GetId(), Kind: r.GetKind(), Description: r.GetDescription()}, ttl, time.Now())

@@ -60,8 +60,8 @@ func lastUse(h *controlpb.VolumeHolder) time.Time {
 	return h.GetVolume().GetUsedAt().AsTime()
 }
 
-// find is like view, but for a user-supplied name. It validates the name even if a node reports
-// such a volume, because other nodes build paths from it.
+// find is like view, but for a user-supplied name. It rejects an invalid name even if a node reports a
+// volume with that name, because other nodes build file paths from the name.
 func find(st *state.State, name string) (*controlpb.VolumeView, error) {
 	if v := view(st, name); v != nil && spec.ValidateVolume(&clusterpb.VolumeSpec{Name: name}) == nil {
 		return v, nil

@@ -91,9 +91,10 @@ func (l lookup) collision(svc *clusterpb.Service, created []access.Object) (acce
 				if o.Kind != reference.Kind || !Overlap(o.Name, reference.Name) {
 					continue
 				}
-				// A reference without labels was authorized for an object that has since been
-				// removed, or was written by an admin. The latter is likely if the current spec
-				// has it and the new object does not belong to another stack.
+				// A reference without labels has two possible origins. Either it was authorized for an
+				// object that has since been removed, or an admin wrote it. An admin is the likely
+				// author if the current spec has the reference and the new object does not belong to
+				// another stack.
 				claim, owner := reference, o.Labels[stack.Label]
 				if len(claim.Labels) == 0 && (!Contains(current, reference) || owner != "" && owner != stack.Of(own)) {
 					claim.Labels = own.GetLabels()

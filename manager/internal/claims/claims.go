@@ -31,8 +31,9 @@ func deployersOf(st *state.State) deployers {
 	})
 }
 
-// escapes reports whether a deployer of svc is allowed to write the reference, but not to use the
-// object that it resolves to. Using an object requires the same role for every kind of object.
+// escapes reports whether a deployer of svc is allowed to write the reference, but not to use the object
+// that it resolves to. It checks the UseVolume permission for every kind of object, because all kinds
+// require the same role.
 func (d deployers) escapes(svc *clusterpb.Service, reference, actual access.Object) bool {
 	service := access.ObjectOf(event.Service, svc.GetSpec())
 	return slices.ContainsFunc(d, func(u *clusterpb.User) bool {

@@ -22,7 +22,8 @@ func (p planner) run(tasks []*clusterpb.Task, slots []slot.Slot, missing []slot.
 		case !open:
 			changes = append(changes, finish(s, "its run has ended")...)
 		case s.Completed(p.svc):
-			// A task may remain if its predecessor was lost with its node but completed anyway.
+			// The slot may still have a replacement task. That happens if the original task was presumed
+			// lost with its node but completed anyway.
 			changes = append(changes, finish(s, "another task has completed")...)
 		case s.Begun(p.svc):
 			changes = append(changes, retire(s, p.reconcileSlot(s))...)

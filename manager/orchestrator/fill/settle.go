@@ -44,7 +44,7 @@ func (p planner) reconcileSlot(s slot.Slot) (changes []*raftpb.Change) {
 		return append(changes, p.stopLeaving(leaving, placed)...)
 	}
 	own := s.WithoutCanaries()
-	if len(own.Tasks) == 0 { // its own tasks were deleted
+	if len(own.Tasks) == 0 { // only canaries remain; the slot's regular tasks were deleted
 		if len(s.Wanted()) > 0 {
 			return changes
 		}
@@ -83,9 +83,10 @@ func planUnavailableNode(s slot.Slot, n *clusterpb.Node) (changes []*raftpb.Chan
 	return changes
 }
 
-// retire sets the desired state of exited tasks to shutdown once they have a successor, whichever
-// controller created it. As in Docker, a query for tasks that should run then omits them. If the given
-// changes create no successor, the newest task is left to the restart policy, which records the reason.
+// retire sets the desired state of exited tasks to shutdown once they have a successor, regardless of
+// which controller created the successor. As in Docker, a query for tasks that should run then omits the
+// exited tasks. If the given changes create no successor, retire leaves the newest task to the restart
+// policy, which records why the task is not restarted.
 func retire(s slot.Slot, changes []*raftpb.Change) []*raftpb.Change {
 	followed := slices.ContainsFunc(changes, func(c *raftpb.Change) bool { return c.GetCreateTask() != nil })
 	newest := []*clusterpb.Task{s.Newest()}

@@ -10,12 +10,12 @@ import (
 	raftpb "github.com/muster/muster/proto/raft/v1"
 )
 
-// A desired state cannot be lowered, so a task can only be kept if its shutdown was never requested.
-// Two kinds of task therefore keep running as desired and get a standby: a task on a down node, and a
-// single writer that has to leave its node. A standby is a held replacement that cannot start until its
-// predecessor is requested to stop (slot.MayFollow). If the standby is assigned to a node first, the
-// old task is stopped. If the old task can stay after all, the standby is removed. Workers see only
-// ordinary desired states.
+// A stop request cannot be withdrawn, so a task can only be kept if its shutdown was never requested.
+// Two kinds of task therefore keep the desired state running and get a standby: a task on a down node,
+// and a single writer that has to leave its node. A standby is a held replacement that cannot start
+// until its predecessor is requested to stop (slot.MayFollow). Once the standby is assigned to a node,
+// the old task is stopped. If it turns out before then that the old task can stay, the standby is
+// removed. Workers see only ordinary desired states.
 
 // returnGrace is how long a standby is kept after its predecessor's node returns. A node becomes ready
 // before its task statuses are recorded, and the task may have died in a reboot.

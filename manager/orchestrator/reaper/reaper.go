@@ -75,8 +75,8 @@ func (r reaper) finalize(t *clusterpb.Task) (*raftpb.Change, time.Duration) {
 	stopped := slot.Stopped(t, r.nodes)
 	if t.GetDesired() >= lifecycle.Remove {
 		if stopped {
-			// If its node returns, it stops the task, because the full set of assignments no longer
-			// contains it.
+			// Deleting is safe even if the task's node is only down. When the node returns, it stops the
+			// task, because its full set of assignments no longer contains the task.
 			return state.DeleteTask(t.GetId()), 0
 		}
 		return nil, 0
@@ -117,7 +117,7 @@ func (r reaper) pruneHistory(s slot.Slot, status *clusterpb.JobStatus) (changes 
 		seen[t.GetRun()]++
 		keep := r.limit < 0 || seen[t.GetRun()] <= r.limit
 		if status != nil {
-			// Without the completed task, the slot would run again.
+			// Keep a completed task as long as its run is recorded. Otherwise the slot would run again.
 			keep = (keep || t.GetStatus().GetState() == lifecycle.Complete) && job.Find(status, t.GetRun()) != nil
 		}
 		if !keep && lifecycle.Ended(t.GetStatus().GetState()) {

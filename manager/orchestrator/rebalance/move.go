@@ -79,9 +79,10 @@ func (p planner) replace(old *clusterpb.Task, nodeID string) []*raftpb.Change {
 	return append(p.record(), p.stop(old), state.CreateTask(slot.HoldBack(t)))
 }
 
-// mayShareNode reports whether a task and its replacement may run on one node. Two databases must
-// not write the same files, and two servers cannot bind the same host port. A service with
-// start-first updates has declared that it tolerates this.
+// mayShareNode reports whether a task and its replacement may run on one node. They may not if they
+// write to persistent storage or use the host network: two databases must not write the same files, and
+// two servers cannot bind the same host port. A service with start-first updates is exempt, because it
+// has declared that it tolerates the overlap.
 func mayShareNode(svc *clusterpb.Service) bool {
 	t := svc.GetSpec().GetTask()
 	writes := slices.ContainsFunc(pod.Mounts(t), func(m *clusterpb.Mount) bool {
@@ -93,12 +94,13 @@ func mayShareNode(svc *clusterpb.Service) bool {
 // watch completes or aborts the move whose new task is t.
 func (p planner) watch(t *clusterpb.Task) (changes []*raftpb.Change, again time.Duration) {
 	old, ok := p.state.Task(t.GetPredecessor())
-	beside := ok && lifecycle.Wanted(old) // otherwise t already owns the slot
+	beside := ok && lifecycle.Wanted(old) // if false, t is the slot's only wanted task
 	wait, failure := p.checkNewTask(t)
 	switch {
 	case failure != "":
 		if beside {
-			// Not kept as history: the restart policy would treat it as the slot's last attempt.
+			// Remove the failed task instead of keeping it as history. Otherwise the restart policy
+			// would treat it as the slot's last attempt.
 			changes = append(changes, slot.Desire(t, lifecycle.Remove, "its move was abandoned"))
 		}
 		if !p.isRestart() {

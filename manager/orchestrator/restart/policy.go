@@ -34,8 +34,8 @@ type Decision struct {
 // Decide applies a restart policy to a slot whose newest task exited on its own. The policy comes from
 // next, which is the template of the replacement.
 //
-// The result depends on when the task exited and not on the current time, so that a slot that was
-// given up stays given up.
+// The result depends on when the task exited and not on the current time. A decision not to restart a
+// slot therefore never changes later.
 func Decide(next slot.Template, s slot.Slot) Decision {
 	policy, last := next.Spec.GetRestart(), s.Newest()
 	switch policy.GetCondition() {
@@ -69,8 +69,8 @@ func AfterSuccess(policy *clusterpb.RestartPolicy) bool {
 	return c != clusterpb.RestartPolicy_CONDITION_NONE && c != clusterpb.RestartPolicy_CONDITION_ON_FAILURE
 }
 
-// stayedUp reports whether the task ran for longer than the delay it had
-// waited, and at least minUptime.
+// stayedUp reports whether the task ran for longer than both minUptime and the restart delay that
+// preceded its start.
 func stayedUp(policy *clusterpb.RestartPolicy, t *clusterpb.Task) bool {
 	return slot.Uptime(t, slot.EndedAt(t)) > max(minUptime, backoff(policy, t.GetAttempt()))
 }
@@ -88,8 +88,8 @@ func backoff(policy *clusterpb.RestartPolicy, attempt uint32) time.Duration {
 }
 
 // describe returns the cause of the task's exit, followed by the restart action. The cause comes first
-// because listings truncate the text. The text stays true over time; clients compute the remaining
-// delay from StartAfter.
+// because listings truncate the text. The text contains no countdown, so it stays true over time.
+// Clients compute the remaining delay from StartAfter.
 func describe(delay time.Duration, attempt uint32, last *clusterpb.Task) string {
 	what := "restarts immediately"
 	if delay > 0 {

@@ -38,7 +38,8 @@ func (p *planner) followSchedule(busy bool) {
 // advance handles the scheduled times up to now, and records the next one.
 func (p *planner) advance(busy bool) {
 	times, err := schedule.Parse(p.policy.GetSchedule(), p.policy.GetTimeZone())
-	if err != nil { // the manager that accepted the schedule had a newer time zone database
+	// The schedule was validated when it was stored, but by a manager with a newer time zone database.
+	if err != nil {
 		p.status.SkippedAt, p.status.SkippedReason = p.status.GetNextAt(), err.Error()
 		return
 	}

@@ -6,7 +6,7 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// TemplateFor returns the template for a replacement of the newest task of s. It is for every
+// TemplateFor returns the template for a replacement of the newest task of s. Use it for every
 // replacement that the rollout does not create itself.
 //
 // Only the rollout introduces the new spec, at its own pace. A slot keeps its current or last spec
@@ -34,10 +34,10 @@ func TemplateFor(svc *clusterpb.Service, s Slot) Template {
 	return lastGoodTemplate(svc)
 }
 
-// TemplateForNew returns the template for the first task of a new slot, given the existing slots.
-// During a rollout, this is the last known-good spec, which is also the target of a rollback. The
-// exception is an update that is not held and has no existing slots: it has nothing to replace, so the
-// new spec is used.
+// TemplateForNew returns the template for the first task of a new slot, given the existing slots. During
+// a rollout, the template has the last known-good spec, which is also the target of a rollback. The
+// exception is a service that has no slots and whose rollout is not held. That rollout has nothing to
+// replace, so the template has the new spec.
 func TemplateForNew(svc *clusterpb.Service, slots []Slot) Template {
 	state := svc.GetUpdate().GetState()
 	if rollout.IsOver(state) || rollout.IsRollback(state) || len(slots) == 0 && !rollout.IsHeld(svc) {

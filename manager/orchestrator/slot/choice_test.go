@@ -24,8 +24,8 @@ func serviceWithHistory(update *clusterpb.UpdateStatus, canary uint32) *clusterp
 	return svc
 }
 
-// TestNewSlots checks that slots added during a rollout get the last fully rolled out spec, with
-// the values that were stored next to it.
+// TestNewSlots checks that slots added during a rollout get the last fully rolled out spec, together
+// with the images, ports, labels and restart count of that version.
 func TestNewSlots(t *testing.T) {
 	is := func(s clusterpb.UpdateStatus_State) *clusterpb.UpdateStatus { return &clusterpb.UpdateStatus{State: s} }
 	some := []Slot{{Number: 1, Tasks: []*clusterpb.Task{ofVersion(1)}}}

@@ -14,7 +14,8 @@ import (
 )
 
 // differByNode is Differ for a global service, which runs on each node that suits its spec. A node that
-// accepts no tasks gets no new slot, but keeps an existing one in case it becomes available again.
+// accepts no tasks gets no new slot. It keeps an existing slot, because the node may become available
+// again.
 //
 // During a rollout, nodes that suit only the previous spec keep their slots, because the new spec
 // is unproven and may be rolled back.

@@ -69,10 +69,10 @@ func Expelled(t *clusterpb.Task, svc *clusterpb.Service, nodes Nodes) string {
 	return "its node has the taint " + expelled[0].String()
 }
 
-// Misplaced returns why the task has to leave a node whose labels or role have changed, or "" if it
-// may stay. A paused node keeps its tasks, and a global service's slot is removed entirely
-// (Differ). A task that violates only the constraints that a rollout introduces waits for its turn
-// in that rollout.
+// Misplaced returns why the task has to leave a node whose labels or role have changed, or "" if it may
+// stay. It returns "" in three more cases. A paused node keeps its tasks. For a global service, Differ
+// removes the entire slot instead. A task that violates only the constraints that a rollout introduces
+// waits for its turn in that rollout.
 func Misplaced(t *clusterpb.Task, svc *clusterpb.Service, nodes Nodes) string {
 	n, ok := nodes(t.GetNodeId())
 	if !ok || !lifecycle.Active(n) || t.GetSlotNodeId() != "" || Fits(svc.GetSpec().GetTask().GetPlacement(), svc.GetImages(), n) {
@@ -130,8 +130,9 @@ func Stopped(t *clusterpb.Task, nodes Nodes) bool {
 	return lifecycle.Ended(t.GetStatus().GetState()) || t.GetNodeId() == "" || Lost(t, nodes) != ""
 }
 
-// MayFollow reports whether t, which waits for old, may start. On the same node, old must have
-// exited, because a down node may return with its containers still running.
+// MayFollow reports whether t may start, given that it waits for its predecessor old. If both tasks are
+// on the same node, old must have exited. It is not enough that the node is down, because the node may
+// return with its containers still running.
 func MayFollow(t, old *clusterpb.Task, nodes Nodes) bool {
 	if StandsBy(t, old) {
 		return false

@@ -93,8 +93,8 @@ func (s Slot) Find(id string) *clusterpb.Task {
 	return nil
 }
 
-// Cause describes why a task exited. It ignores the task's wait reason, which describes why its
-// predecessor exited.
+// Cause describes why a task exited. It ignores the wait reason in the task's status, because that text
+// describes why the task's predecessor exited.
 func Cause(t *clusterpb.Task) string {
 	status := t.GetStatus()
 	switch {

@@ -22,7 +22,8 @@ func content(pinned string) []*clusterpb.ResolvedImage {
 	return []*clusterpb.ResolvedImage{{Image: "v2", Pinned: pinned}}
 }
 
-// web is at version 2, image v2 and port 80; its tasks of version 1 have image v1 and port 81.
+// web returns a service at version 2, with image v2 and port 80. Its tasks of version 1 have image v1
+// and port 81.
 func web(update *clusterpb.UpdateStatus, canary uint32) *clusterpb.Service {
 	return &clusterpb.Service{
 		Id: "s1", SpecVersion: 2, Images: content("new"), Ports: []*clusterpb.Port{{Target: 80}}, Update: update, Restarts: 3,

@@ -153,11 +153,12 @@ func without(tasks []*clusterpb.Task, t *clusterpb.Task) []*clusterpb.Task {
 	return slices.DeleteFunc(slices.Clone(tasks), func(other *clusterpb.Task) bool { return other == t })
 }
 
-// retry resumes updating started slots in which only an old task is serving, because the new task
-// failed or was lost. Package fill does not treat these slots as empty, since the old task exists.
+// retry creates another new task in each started slot whose new task failed or was lost, so that only an
+// old task is serving. Package fill does not refill these slots, because the old task still exists.
 //
-// After the rollout, nodes that were down or paused during it are also behind. They are updated
-// immediately, as in Docker, because the spec is proven by then.
+// After the rollout is over, retry also updates a global service's slots on nodes that were down or
+// paused during the rollout. As in Docker, it updates them immediately, because the spec is proven by
+// then.
 func (p *planner) retry() {
 	over := rollout.IsOver(p.status.GetState())
 	for _, s := range p.slots {

@@ -20,8 +20,8 @@ func (p *planner) outdated(s slot.Slot) (out []*clusterpb.Task) {
 	return out
 }
 
-// upToDateTask returns the slot's wanted, up-to-date task, or nil. If there are two, it prefers the serving
-// one. It prefers a standby to the task on a down node.
+// upToDateTask returns the slot's wanted, up-to-date task, or nil. If there are two, it prefers the one
+// that is serving. A task on a down node does not count as serving, so its standby is preferred.
 func (p *planner) upToDateTask(s slot.Slot) (found *clusterpb.Task) {
 	for _, t := range s.Wanted() {
 		if !p.dates.OutOfDate(t) && (found == nil || lifecycle.Serving(t) && slot.Lost(t, p.nodes.Node) == "") {
@@ -31,8 +31,8 @@ func (p *planner) upToDateTask(s slot.Slot) (found *clusterpb.Task) {
 	return found
 }
 
-// dirty reports whether the slot is out of date: it has an outdated wanted task, or it was given up
-// and its last task is outdated.
+// dirty reports whether the slot is out of date. That is the case if it has an outdated wanted task, or
+// if its last task is outdated and will not be restarted.
 func (p *planner) dirty(s slot.Slot) bool {
 	if len(s.Wanted()) == 0 {
 		own := s.WithoutCanaries()
@@ -41,17 +41,17 @@ func (p *planner) dirty(s slot.Slot) bool {
 	return len(p.outdated(s)) > 0
 }
 
-// givenUp reports whether the slot's last task will not be restarted. Canaries are ignored, because
-// they only ran alongside it.
+// givenUp reports whether the slot's last task will not be restarted. Canaries are ignored, because they
+// only run alongside the slot's regular task.
 func (p *planner) givenUp(s slot.Slot) bool {
 	s = s.WithoutCanaries()
 	return len(s.Tasks) > 0 && lifecycle.EndedByItself(s.Newest().GetStatus().GetState()) && !restart.Decide(slot.TemplateFor(p.svc, s), s).Again
 }
 
-// unproven reports whether the slot got the new spec outside of the rollout and is not serving. There
-// are two such cases. One is a new slot of a service that had none. The other is a slot whose failure
-// the user accepted, even if it is not restarted automatically. Such a slot is monitored like one that
-// the rollout started.
+// unproven reports whether the slot got the new spec outside of the rollout and is not serving. This
+// happens in two cases. The first is a new slot of a service that had no slots. The second is a slot
+// whose failure the user accepted, whether or not the restart policy restarts its task. The rollout
+// monitors an unproven slot like the slots that it started itself.
 func (p *planner) unproven(s slot.Slot) bool {
 	t := p.upToDateTask(s)
 	if own := s.WithoutCanaries(); t == nil && len(s.Wanted()) == 0 && p.givenUp(s) {

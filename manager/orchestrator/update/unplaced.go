@@ -11,12 +11,12 @@ import (
 	"github.com/muster/muster/proto/rollout"
 )
 
-// priorObstacle returns the scheduler's reason if the slot had no node before the rollout;
-// otherwise "". The slot's new task keeps it as its DesiredReason, because the old task
-// may be pruned at any time.
+// priorObstacle returns the scheduler's pending reason if the slot was already unschedulable before the
+// rollout, and "" otherwise. The slot's new task stores this reason as its DesiredReason, because the
+// old task may be pruned at any time.
 //
-// A slot that lost its node to an unfinished rollout does not qualify. Otherwise each
-// further attempt with a spec that fits nowhere would stop one more serving task.
+// A slot that became unschedulable because of an earlier, unfinished rollout does not qualify. Otherwise
+// each further attempt with a spec that fits nowhere would stop one more serving task.
 func priorObstacle(svc *clusterpb.Service, s slot.Slot, nodes slot.Nodes) string {
 	old := withoutLost(s.WithoutCanaries().Wanted(), nodes)
 	if len(old) != 1 || !slot.Unplaceable(old[0]) {

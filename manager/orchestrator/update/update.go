@@ -108,14 +108,15 @@ func newPlanner(svc *clusterpb.Service, tasks []*clusterpb.Task, nodes slot.Clus
 // plan runs the steps of the rollout in order. Each step reads only the state, so it does not
 // matter in which step the previous leader stopped.
 func (p *planner) plan() {
-	p.status.Blocked = "" // begin sets it again if still blocked
+	p.status.Blocked = "" // startSlots sets it again if the rollout is still blocked
 	p.stopStaleCanaries()
 	switch is := p.status.GetState(); {
 	case rollout.IsPaused(is):
 		p.stopReplacedTasks() // let the started slots finish
 		return
 	case rollout.IsOver(is):
-		if rollout.Failed(p.status) > 0 || spec.IsGlobal(p.svc.GetSpec()) { // otherwise no old task is left
+		// After a rollout, old tasks remain only in failed slots or in a global service.
+		if rollout.Failed(p.status) > 0 || spec.IsGlobal(p.svc.GetSpec()) {
 			p.stopReplacedTasks()
 			p.retry()
 		}
@@ -156,8 +157,8 @@ func (p *planner) countSlots() {
 	}
 }
 
-// result puts the status update before the task changes, so that they are rejected if the status
-// has changed in the meantime.
+// result returns the planned changes. It puts the status update first, so that the task changes are
+// rejected with it if the stored status has changed in the meantime.
 func (p *planner) result() ([]*raftpb.Change, time.Duration) {
 	switch {
 	case p.back != nil:

@@ -41,14 +41,14 @@ func (p *planner) watchSlot(e *clusterpb.SlotUpdate, s slot.Slot) {
 	switch deferred := rollout.IsDeferred(e); {
 	case deferred && t.GetId() == e.GetTaskId() && t.GetNodeId() == "":
 		return
-	case deferred: // it has a node now; monitor it like any other slot
+	case deferred: // the deferred slot has a node now; monitor it like any other slot
 		e.StartedAt, e.DoneAt, e.TaskId = timestamppb.New(p.now), nil, ""
 	case stillUnplaced(t):
 		e.RunningAt, e.DoneAt, e.TaskId = nil, timestamppb.New(p.now), t.GetId()
 		return
 	}
 	if t == nil || !lifecycle.Serving(t) {
-		if e.GetDoneAt() != nil { // it was lost or moved: monitor its replacement too
+		if e.GetDoneAt() != nil { // the finished slot's task was lost or moved: monitor the replacement
 			e.StartedAt, e.DoneAt = timestamppb.New(p.now), nil
 		}
 		e.RunningAt = nil
@@ -108,8 +108,8 @@ func (p *planner) monitorEnd(since time.Time) time.Time {
 	return end
 }
 
-// checkDeadline fails a slot whose task takes too long to run. While the task is held, its
-// predecessor's stop time is added to the deadline.
+// checkDeadline fails a slot whose task takes too long to start running. While the task is held, the
+// deadline is extended by the time that its predecessor may take to stop.
 func (p *planner) checkDeadline(e *clusterpb.SlotUpdate, s slot.Slot) {
 	allowed := spec.ProgressDeadline(p.cfg)
 	since, t := slotStartTime(p.status, e), p.upToDateTask(s)

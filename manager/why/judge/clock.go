@@ -26,9 +26,9 @@ func (r Report) aheadOf(ref time.Duration) time.Duration {
 	return max(least-ref, min(0, most-ref))
 }
 
-// Skew returns how far the clock of a responding node is ahead of the median of all nodes. The median
-// is the reference because the caller's own clock may be wrong. With an even number of nodes, it is the
-// point between the two middle clocks that is nearest to the caller's.
+// Skew returns how far the clock of a responding node is ahead of the median of all nodes. The median is
+// the reference because the caller's own clock may be wrong. With an even number of nodes, any time
+// between the two middle clocks is a median, and Skew uses the one nearest to the caller's clock.
 func (r Report) Skew(all map[string]Report) time.Duration {
 	var offsets []time.Duration
 	for _, other := range all {

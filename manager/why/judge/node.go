@@ -49,8 +49,8 @@ func statusOf(n *clusterpb.Node, now time.Time) string {
 	return fmt.Sprintf("%s (for %s)%s", word, formatDuration(now.Sub(cmp.Or(s.GetSince(), n.GetCreatedAt()).AsTime())), detail(s.GetMessage()))
 }
 
-// judgeNodes returns the faults of the relevant nodes. The first result has the root causes of the
-// symptoms in the state, and the second has all other faults.
+// judgeNodes returns the faults of the relevant nodes. deeper lists the faults that are root causes of
+// the symptoms visible in the cluster state. others lists the remaining faults.
 func (c *Case) judgeNodes(e Evidence, steps *chain) (deeper, others []finding) {
 	var all []fault
 	var sound []string
@@ -90,7 +90,8 @@ func (c *Case) findingsOf(p party, e Evidence) []*whypb.Finding {
 	if report.Answer == nil && (p.role == subject || !lifecycle.Connected(p.node)) {
 		return []*whypb.Finding{report.Failure}
 	}
-	// Otherwise a missing response is not a fault: a node can run tasks without accepting calls.
+	// For a connected node that is not the subject, a missing response is not a fault, because a node
+	// can run tasks without accepting calls.
 	found := ownFindings(report.Answer)
 	if !lifecycle.Well(p.node) && !slices.ContainsFunc(found, func(f *whypb.Finding) bool { return disables(f.GetCause()) }) {
 		cause := whypb.Cause_CAUSE_NODE_UNWELL

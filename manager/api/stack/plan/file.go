@@ -53,7 +53,9 @@ func (p *planner) planFile(want *clusterpb.DeclaredFile) (err error) {
 		f, _ = p.trial.File(put.GetId())
 	}
 	revision := state.ResolveFile(f)
-	if !bytes.Equal(next.GetContent(), want.GetContent()) { // kept drift is detected again next time
+	// The manual change was kept. Record the previously declared revision, so that the next deploy
+	// detects the drift again.
+	if !bytes.Equal(next.GetContent(), want.GetContent()) {
 		revision = revisionIn(p.base, want.GetSpec())
 	}
 	recordFile(p.next, want.GetSpec(), revision)

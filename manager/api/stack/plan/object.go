@@ -50,7 +50,8 @@ func (k key) ref(o object) *clusterpb.ObjectRef {
 
 // wrap prefixes a validation error with the object that it refers to.
 func (k key) wrap(err error) error {
-	printable := k.name != "" && text.Quote(k.name) == `"`+k.name+`"` // otherwise the error is about the name
+	// An empty or unprintable name gets no prefix, because the error is then about the name itself.
+	printable := k.name != "" && text.Quote(k.name) == `"`+k.name+`"`
 	if err == nil || !printable || strings.HasPrefix(err.Error(), k.String()) {
 		return err
 	}

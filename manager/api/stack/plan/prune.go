@@ -139,9 +139,9 @@ func (p *planner) externalVolumes() map[string]bool {
 	return external
 }
 
-// pruneFile protects a secret or config that the stack has never declared or used, such as one
-// created for an upcoming rotation. No revision could restore it, so only a deploy with prune
-// removes it.
+// pruneFile prunes an undeclared secret or config. It protects one that the stack has never declared or
+// used, such as a secret created for an upcoming rotation. No revision could restore such an object, so
+// only a deploy with prune removes it.
 func (p *planner) pruneFile(f *clusterpb.File) {
 	known, user := revisionIn(p.base, f.GetSpec()).GetFileId() == f.GetId(), fileUser(p.trial, f, nil)
 	asked := p.request.GetPrune() && (known || p.restored == nil) || p.request.GetPruneFiles() && known

@@ -85,8 +85,9 @@ func dataWarnings(st *state.State, volumes []*clusterpb.Volume, change *raftpb.C
 // maxNamedNodes limits how many nodes a warning names.
 const maxNamedNodes = 5
 
-// disown removes the stack's label from a volume. Only the service specs mark the volume as
-// external, so once they are deleted another removal would treat it as the stack's own.
+// disown removes the stack's label from an external volume. Only the service specs mark the volume as
+// external. If the label stayed after the services are deleted, a second removal would treat the volume
+// as the stack's own.
 func disown(v *clusterpb.Volume) *raftpb.UpdateVolume {
 	labels := maps.Clone(v.GetSpec().GetLabels())
 	delete(labels, stack.Label)

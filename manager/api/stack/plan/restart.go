@@ -16,8 +16,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Restarted returns the named services of a stack. Without names it returns all services except
-// jobs, which would run again.
+// Restarted returns the named services of a stack. Without names it returns all services except jobs,
+// because restarting a job would run it again.
 func Restarted(st *state.State, name string, names []string) []*clusterpb.Service {
 	return slices.DeleteFunc(state.StackServices(st, name), func(svc *clusterpb.Service) bool {
 		if len(names) == 0 {

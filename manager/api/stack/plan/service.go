@@ -103,8 +103,8 @@ func reconcileService(p *planner, o *controlpb.PlannedObject, svc *clusterpb.Ser
 	return next
 }
 
-// alignFileModes copies the representation of file modes from live to s where the modes are
-// equivalent. Docker's clients set the default explicitly, and a compose file need not.
+// alignFileModes copies each file mode from live to s if the two modes are equivalent but written
+// differently. Docker's clients write the default mode explicitly, whereas a compose file may omit it.
 func alignFileModes(s, live *clusterpb.ServiceSpec) {
 	for _, ref := range pod.Main(s.GetTask()).GetFiles() {
 		for _, had := range pod.Main(live.GetTask()).GetFiles() {
@@ -123,7 +123,9 @@ func serviceIn(r *clusterpb.StackRevision, svc *clusterpb.Service) *clusterpb.De
 		return &clusterpb.DeclaredService{Spec: svc.GetSpec()}
 	}
 	fallback := r.GetRollouts()[svc.GetSpec().GetName()].GetFallback()
-	failed := declared.GetSpec() // replaced below by the history's spec, which includes kept manual changes
+	// failed is the spec that the cluster rolled back. The loop prefers the copy in the service's
+	// history, because that copy includes the manual changes that the deploy kept.
+	failed := declared.GetSpec()
 	for _, record := range append(slices.Clip(svc.GetHistory()), rollout.Present(svc)) {
 		switch record.GetNumber() {
 		case fallback - 1:
@@ -167,7 +169,8 @@ func (p *planner) putService(s *nextService) {
 			files = append(files, state.ResolveFile(f))
 		}
 	}
-	// The state machine gives a job new files without running it again.
+	// A job needs no write for new secrets or configs alone: the state machine updates them without
+	// running the job again.
 	if proto.Equal(declareService(s.live), s.DeclaredService) && samePins(s.live.GetImages(), s.images) && (len(files) == 0 || spec.IsJob(s.GetSpec())) {
 		return
 	}

@@ -61,8 +61,8 @@ func declaresTheSame(old, next *clusterpb.Service) bool {
 	return access.ServiceSetting(old, next) == "" && onlyScales(credential.Redact(old.GetSpec()), credential.Redact(next.GetSpec()))
 }
 
-// declaredVolume rejects a volume declaration with new options: options that neither the existing volume
-// nor the previous declaration had.
+// declaredVolume rejects admin-only options in a volume declaration, unless the existing volume or the
+// previous declaration already had the same options.
 func (d diff) declaredVolume(before *clusterpb.ObjectSet, v *clusterpb.DeclaredVolume) error {
 	live := volumeapi.Named(d.before.st, v.GetSpec().GetName())
 	same := maps.Equal(live.GetSpec().GetOptions(), v.GetSpec().GetOptions()) && maps.Equal(live.GetPolicy().GetSecrets(), v.GetPolicy().GetSecrets())

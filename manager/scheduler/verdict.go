@@ -74,7 +74,7 @@ func Explain(s *state.State, svc *clusterpb.Service, now time.Time) []*controlpb
 	slices.SortStableFunc(list, func(a, b *controlpb.NodeVerdict) int {
 		return cmp.Or(
 			-cmp.Compare(min(1, len(a.GetTasks())), min(1, len(b.GetTasks()))),
-			cmp.Compare(a.GetPlace()-1, b.GetPlace()-1), // unranked nodes sort last
+			cmp.Compare(a.GetPlace()-1, b.GetPlace()-1), // unranked (0) wraps around to sort last
 			cmp.Compare(a.GetHostname(), b.GetHostname()),
 		)
 	})

@@ -7,7 +7,7 @@ import (
 )
 
 // effects is the set of flags of "service create" and "service update" whose effect has a test. The
-// tests in service/edit only show that a setting reaches the spec.
+// tests in convert/edit only show that a setting reaches the spec.
 type effects map[string]bool
 
 // readEffects reads effects.tsv. Each line lists a file, a test in that file, and the flags that the
@@ -28,13 +28,13 @@ func readEffects(t *testing.T) effects {
 	return e
 }
 
-// check fails the test if a flag is first used in service/edit and its effect has no test.
+// check fails the test if a flag is first used in convert/edit and its effect has no test.
 func (e effects) check(t *testing.T, command, flag, used string) {
 	t.Helper()
 	if command != "service create" && command != "service update" {
 		return
 	}
-	if !e[strings.TrimSuffix(strings.TrimSuffix(flag, "-add"), "-rm")] && strings.Contains(used, "service/edit/") {
+	if !e[strings.TrimSuffix(strings.TrimSuffix(flag, "-add"), "-rm")] && strings.Contains(used, "convert/edit/") {
 		t.Errorf("effects.tsv: name the test of the effect of muster %s --%s", command, flag)
 	}
 }

@@ -169,7 +169,7 @@ func readTests(t *testing.T) (all []source) {
 	t.Helper()
 	for _, pattern := range []string{
 		"../docs/*.md", "../docs/*/*.md", "../README.md", "../integration/scripts/*.txtar",
-		"../convert/*/*_test.go", "../gateway/*/*_test.go", "*/*_test.go", "*_test.go", "../integration/nodes/stories/*_test.go",
+		"../convert/edit/*_test.go", "*/*_test.go", "*_test.go", "../integration/nodes/stories/*_test.go",
 	} {
 		paths, err := filepath.Glob(pattern)
 		if err != nil {
@@ -226,10 +226,10 @@ func (p *parity) usedBy(command, name, short string) string {
 	return ""
 }
 
-// runs reports whether a line that contains a flag runs the command. The tests in service/edit
+// runs reports whether a line that contains a flag runs the command. The tests in convert/edit
 // cover the flags of two commands without naming either.
 func (p *parity) runs(s source, line string, words []string) bool {
-	if strings.HasPrefix(s.path, "service/edit/") {
+	if strings.Contains(s.path, "convert/edit/") {
 		return words[0] == "service" && (words[1] == "create" || words[1] == "update")
 	}
 	if strings.Contains(line, "service "+words[0]) || strings.Contains(line, `"service", "`+words[0]) {

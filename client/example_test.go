@@ -31,7 +31,7 @@ func Example() {
 		Name:  "web",
 		Mode:  &clusterpb.ServiceSpec_Replicated{Replicated: &clusterpb.ReplicatedMode{Replicas: 2}},
 		Task:  &clusterpb.TaskSpec{Containers: []*clusterpb.ContainerSpec{{Image: "nginx:latest"}}},
-		Ports: []*clusterpb.Port{{Published: 8111, Target: 80}},
+		Ports: []*clusterpb.Port{{Published: 8111, Target: 80, Protocol: clusterpb.Port_PROTOCOL_TCP, Mode: clusterpb.Port_MODE_INGRESS}},
 	}})
 	if err != nil {
 		log.Fatal(err)

@@ -185,11 +185,11 @@ func previous(svc *clusterpb.Service) (*clusterpb.SpecRecord, error) {
 	}
 	first, last := history[0].GetNumber(), history[len(history)-1].GetNumber()
 	if IsRollback(svc.GetUpdate().GetState()) {
-		return nil, fmt.Errorf("service %s was just rolled back: specify the target spec (--to %d to %d): %w", name, first, last, errdefs.ErrFailedPrecondition)
+		return nil, fmt.Errorf("service %s was just rolled back: specify the target spec with --to N, where N is from %d to %d: %w", name, first, last, errdefs.ErrFailedPrecondition)
 	}
 	back := Retreat(svc)
 	if back == nil {
-		return nil, fmt.Errorf("service %s has no earlier spec with different tasks; to undo a change that replaced no tasks, specify the target spec (--to %d to %d): %w",
+		return nil, fmt.Errorf("service %s has no earlier spec with different tasks; to undo a change that replaced no tasks, specify the target spec with --to N, where N is from %d to %d: %w",
 			name, first, last, errdefs.ErrFailedPrecondition)
 	}
 	return back, nil

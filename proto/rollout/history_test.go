@@ -190,11 +190,11 @@ func TestEarlier(t *testing.T) {
 		"by number":                           {completed, history, 3, "a", "", nil},
 		"record without a rollout, by number": {completed, more, 5, "scaled", "", nil},
 		"empty history":                       {never, nil, 0, "", "no earlier spec", errdefs.IsFailedPrecondition},
-		"no record with different tasks":      {never, more[2:], 0, "", "no earlier spec with different tasks; to undo a change that replaced no tasks, specify the target spec (--to 5 to 5)", errdefs.IsFailedPrecondition},
+		"no record with different tasks":      {never, more[2:], 0, "", "no earlier spec with different tasks; to undo a change that replaced no tasks, specify the target spec with --to N, where N is from 5 to 5", errdefs.IsFailedPrecondition},
 		"unknown number":                      {completed, history, 9, "", "no spec number 9: its history contains 3 to 4", errdefs.IsNotFound},
 		"number with an empty history":        {completed, nil, 9, "", "no spec number 9: its history has no earlier spec", errdefs.IsNotFound},
 		"number of the current spec":          {completed, history, 5, "", "is already at spec number 5", errdefs.IsFailedPrecondition},
-		"twice in a row":                      {rollbackCompleted, history, 0, "", "was just rolled back: specify the target spec (--to 3 to 4)", errdefs.IsFailedPrecondition},
+		"twice in a row":                      {rollbackCompleted, history, 0, "", "was just rolled back: specify the target spec with --to N, where N is from 3 to 4", errdefs.IsFailedPrecondition},
 		"twice in a row, by number":           {rollbackCompleted, history, 4, "b", "", nil},
 	}
 	for name, tt := range tests {

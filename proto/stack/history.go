@@ -99,12 +99,12 @@ func Earlier(s *clusterpb.Stack, number uint64, byName ServiceByName) (*clusterp
 		return nil, fmt.Errorf("stack %s has no revision %d: its history contains %d to %d: %w",
 			s.GetId(), number, history[0].GetNumber(), present.GetNumber(), errdefs.ErrNotFound)
 	case present.GetRollbackTo() != 0:
-		return nil, fmt.Errorf("stack %s was just rolled back: specify the target revision (--to %d to %d): %w",
+		return nil, fmt.Errorf("stack %s was just rolled back: specify the target revision with --to N, where N is from %d to %d: %w",
 			s.GetId(), history[0].GetNumber(), present.GetNumber()-1, errdefs.ErrFailedPrecondition)
 	}
 	back := lastGood(history[:len(history)-1], byName)
 	if len(RolledBack(back)) > 0 {
-		return nil, fmt.Errorf("stack %s has no earlier successful revision: specify the target revision (--to %d to %d): %w",
+		return nil, fmt.Errorf("stack %s has no earlier successful revision: specify the target revision with --to N, where N is from %d to %d: %w",
 			s.GetId(), history[0].GetNumber(), present.GetNumber()-1, errdefs.ErrFailedPrecondition)
 	}
 	return back, nil

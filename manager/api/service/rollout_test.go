@@ -228,7 +228,7 @@ func TestRollbackTarget(t *testing.T) {
 		"by number":                    {updated: true, to: 1, image: "nginx:1"},
 		"no earlier spec":              {refused: "no earlier spec to roll back to"},
 		"number not in history":        {updated: true, to: 7, refused: "no spec number 7: its history contains 1 to 1"},
-		"after automatic rollback":     {updated: true, auto: true, refused: "was just rolled back: specify the target spec (--to 1 to 2)"},
+		"after automatic rollback":     {updated: true, auto: true, refused: "was just rolled back: specify the target spec with --to N, where N is from 1 to 2"},
 		"to the failed spec by number": {updated: true, auto: true, to: 2, image: "nginx:2"},
 	}
 	for name, tt := range tests {

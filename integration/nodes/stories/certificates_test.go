@@ -106,7 +106,7 @@ func TestCertificates(t *testing.T) {
 		}
 		worker.MustMuster("image", "load", "-i", archive)
 		nodes.Eventually(t, "service create to be rejected", fleet.Converge, func() error {
-			if r := manager.Muster("service", "create", "-d", image); !strings.Contains(r.Stderr, "only worker node2 holds") {
+			if r := manager.Muster("service", "create", "-d", image); !strings.Contains(r.Stderr, "only worker node2 has") {
 				return fmt.Errorf("%+v", r)
 			}
 			return nil

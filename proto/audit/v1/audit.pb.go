@@ -29,7 +29,8 @@ const (
 // Record is one line of the audit log. It contains no secrets.
 type Record struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// time uses the leader's clock for a committed change, and otherwise the clock of the node in node.
+	// time uses the leader's clock for a committed change, and otherwise the clock of the node that received
+	// the call.
 	Time *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=time,proto3" json:"time,omitempty"`
 	// id is the same on all nodes that have the record.
 	Id   string          `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
@@ -384,8 +385,8 @@ type ReadAuditRequest struct {
 	Until *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=until,proto3" json:"until,omitempty"`
 	// filters are at most 100 KEY=VALUE entries; see audit.ParseFilter.
 	Filters []string `protobuf:"bytes,4,rep,name=filters,proto3" json:"filters,omitempty"`
-	// tail skips older records: the first page starts at or before the last tail matching records. 0 starts at
-	// the oldest record.
+	// tail skips older records. With a value of N, the first page starts at or before the last N matching
+	// records. 0 starts at the oldest record.
 	Tail uint32 `protobuf:"varint,5,opt,name=tail,proto3" json:"tail,omitempty"`
 	// wait delays the response for up to 10 s while there are no records after the cursor.
 	Wait          bool `protobuf:"varint,6,opt,name=wait,proto3" json:"wait,omitempty"`

@@ -221,7 +221,7 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// TrafficService reports the connections to a node's tasks to the leader.
+// TrafficService lets the leader measure the connections to a node's tasks.
 type TrafficServiceClient interface {
 	MeasureTraffic(ctx context.Context, in *MeasureTrafficRequest, opts ...grpc.CallOption) (*MeasureTrafficResponse, error)
 }
@@ -248,7 +248,7 @@ func (c *trafficServiceClient) MeasureTraffic(ctx context.Context, in *MeasureTr
 // All implementations must embed UnimplementedTrafficServiceServer
 // for forward compatibility.
 //
-// TrafficService reports the connections to a node's tasks to the leader.
+// TrafficService lets the leader measure the connections to a node's tasks.
 type TrafficServiceServer interface {
 	MeasureTraffic(context.Context, *MeasureTrafficRequest) (*MeasureTrafficResponse, error)
 	mustEmbedUnimplementedTrafficServiceServer()

@@ -147,7 +147,7 @@ const (
 	Caller_CALLER_MANAGER Caller = 3
 	// LOCAL: the caller connected to a node's Unix socket, which only root can open.
 	Caller_CALLER_LOCAL Caller = 4
-	// READER: a worker that the managers have granted read access. It appears only in rules; the
+	// READER: a worker that the managers have granted read access. This kind appears only in rules; the
 	// principal's kind is WORKER.
 	Caller_CALLER_READER Caller = 5
 	// PERSON: a user, authenticated by a credential. Methods do not list this kind; they declare
@@ -270,9 +270,9 @@ var (
 	//
 	// optional string permission = 51020;
 	E_Permission = &file_call_v1_call_proto_extTypes[3]
-	// stale marks a leader read that any manager may serve from its own copy of the state if the caller
-	// requests a stale read. Never set it on a method that returns secrets: the copy may not yet reflect that
-	// the caller has lost its permissions.
+	// stale marks a read that the leader normally serves. If the caller requests a stale read, any manager may
+	// serve it from its own copy of the state. Never set it on a method that returns secrets: the copy may not
+	// yet reflect that the caller has lost its permissions.
 	//
 	// optional bool stale = 51030;
 	E_Stale = &file_call_v1_call_proto_extTypes[4]

@@ -277,7 +277,7 @@ type ExternalCA struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// url is the HTTPS URL of the server's sign endpoint.
 	Url string `protobuf:"bytes,1,opt,name=url,proto3" json:"url,omitempty"`
-	// ca_cert is the PEM root certificate that the server signs with. Managers default it to the
+	// ca_cert is the PEM root certificate that the server signs with. If it is empty, managers use the
 	// cluster's root.
 	CaCert []byte `protobuf:"bytes,2,opt,name=ca_cert,json=caCert,proto3" json:"ca_cert,omitempty"`
 	// options are "profile" and "label", which are sent with each request.

@@ -175,7 +175,7 @@ type FileSpec struct {
 	// template enables the expansion of templates in the content for each task.
 	Template bool `protobuf:"varint,4,opt,name=template,proto3" json:"template,omitempty"`
 	// driver is the name of the plugin that provides a secret's content. The plugin is queried for each task.
-	// It is empty if the cluster stores the content.
+	// driver is empty if the cluster stores the content.
 	Driver string `protobuf:"bytes,5,opt,name=driver,proto3" json:"driver,omitempty"`
 	// tree marks a config whose content is an archive of a directory or of one file. Containers see it
 	// unpacked. Package proto/configtree defines the format.

@@ -35,7 +35,7 @@ type Network struct {
 	// networks do not overlap.
 	Subnets []string `protobuf:"bytes,6,rep,name=subnets,proto3" json:"subnets,omitempty"`
 	// last_virtual is the most recently allocated virtual IP (VIP). Allocation continues downward from it. A
-	// change updates neither version nor updated_at.
+	// change of this field updates neither version nor updated_at.
 	LastVirtual string `protobuf:"bytes,7,opt,name=last_virtual,json=lastVirtual,proto3" json:"last_virtual,omitempty"`
 	// encrypted is true if the network's traffic between nodes is encrypted. That is the case if the spec
 	// requests it, or if the ingress network is encrypted, which encrypts all other networks too.
@@ -417,7 +417,7 @@ type AttachmentSpec struct {
 	// aliases are additional DNS names of the service in that network.
 	Aliases []string `protobuf:"bytes,2,rep,name=aliases,proto3" json:"aliases,omitempty"`
 	// addresses are the requested virtual IPs of the service in that network, at most one per address family.
-	// The cluster allocates any that are omitted. They belong to the service, not to its tasks.
+	// The cluster allocates any that are omitted. The addresses belong to the service, not to its tasks.
 	Addresses     []string `protobuf:"bytes,3,rep,name=addresses,proto3" json:"addresses,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -435,7 +435,8 @@ type NodeDescription struct {
 	// addresses are at most 16 additional source IP addresses of the node's processes. They exclude data_addr,
 	// loopback addresses and link-local addresses.
 	Addresses []string `protobuf:"bytes,11,rep,name=addresses,proto3" json:"addresses,omitempty"`
-	// troubles are node conditions that prevent the node from working. A node with any gets no new tasks.
+	// troubles are node conditions that prevent the node from working. A node with such a condition gets no new
+	// tasks.
 	Troubles []string `protobuf:"bytes,12,rep,name=troubles,proto3" json:"troubles,omitempty"`
 	// warnings are node conditions under which the node still works, fully or mostly.
 	Warnings []string `protobuf:"bytes,13,rep,name=warnings,proto3" json:"warnings,omitempty"`
@@ -453,7 +454,7 @@ type NodeDescription struct {
 	// without a key is unreachable in encrypted networks.
 	WireguardKey []byte `protobuf:"bytes,17,opt,name=wireguard_key,json=wireguardKey,proto3" json:"wireguard_key,omitempty"`
 	// devices are the /dev paths and CDI names of the node's devices, sorted. A path that ends in a slash is a
-	// directory whose content is not listed. It is empty if the node does not report devices.
+	// directory whose content is not listed. The list is empty if the node does not report devices.
 	Devices []string `protobuf:"bytes,60,rep,name=devices,proto3" json:"devices,omitempty"`
 	// http_ports are the TCP ports on which the daemon serves HTTP, such as the
 	// dashboard's.

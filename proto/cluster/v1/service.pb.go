@@ -673,8 +673,8 @@ func (UpdateStatus_State) EnumDescriptor() ([]byte, []int) {
 type Service struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	// version is the log index of the last change of spec. A request that writes spec must include it. The
-	// progress of a rollout does not change it.
+	// version is the log index of the last change of spec. A request that writes spec must include this
+	// version. The progress of a rollout does not change the version.
 	Version   uint64                 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
 	CreatedAt *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
 	UpdatedAt *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=updated_at,json=updatedAt,proto3" json:"updated_at,omitempty"`
@@ -694,16 +694,16 @@ type Service struct {
 	// images are the resolved images of spec, in container order. An image that is not listed is used as
 	// written in spec.
 	Images []*ResolvedImage `protobuf:"bytes,10,rep,name=images,proto3" json:"images,omitempty"`
-	// restarts is the number of the last restart, or 0 if there was none. A restart replaces all tasks although
-	// nothing else changed. A rollback also reverts restarts, so that tasks that have not been replaced yet
-	// keep running. A reverted number is never reused.
+	// restarts is the sequence number of the last restart, or 0 if there was none. A restart replaces all tasks
+	// although nothing else changed. A rollback also reverts restarts, so that tasks that have not been
+	// replaced yet keep running. A reverted number is never reused.
 	Restarts uint64 `protobuf:"varint,11,opt,name=restarts,proto3" json:"restarts,omitempty"`
 	// virtual are the service's virtual IPs (VIPs) in its networks. A connection to a VIP is routed to one of
 	// the service's tasks in that network. Set by the state machine.
 	//
-	// The service name resolves to the first entry of a network, unless the name resolves to task addresses
-	// (DNSRR). Previous VIPs follow that entry. A VIP in a network that was removed from the spec is retained
-	// while tasks are attached to that network.
+	// In each network, the service name resolves to the first entry for that network, unless the name resolves
+	// to task addresses (DNSRR). Previous VIPs follow that entry. A VIP in a network that was removed from the
+	// spec is retained while tasks are attached to that network.
 	Virtual []*Attachment `protobuf:"bytes,12,rep,name=virtual,proto3" json:"virtual,omitempty"`
 	// files are the revisions of the spec's secrets and configs that new tasks get. Set by the state machine.
 	Files []*ResolvedFile `protobuf:"bytes,13,rep,name=files,proto3" json:"files,omitempty"`
@@ -966,8 +966,8 @@ type SpecRecord struct {
 	// rolled is true if this spec started a rollout. The first spec does not, nor does a spec that changes only
 	// the scale or the labels.
 	Rolled bool `protobuf:"varint,8,opt,name=rolled,proto3" json:"rolled,omitempty"`
-	// ports are the published ports, if any were allocated automatically. It is empty if they
-	// equal the spec's ports.
+	// ports are the published ports, if any were allocated automatically. The list is empty if they equal the
+	// spec's ports.
 	Ports []*Port `protobuf:"bytes,9,rep,name=ports,proto3" json:"ports,omitempty"`
 	// files are the revisions of the secrets and configs that the spec's tasks used.
 	Files         []*ResolvedFile `protobuf:"bytes,10,rep,name=files,proto3" json:"files,omitempty"`
@@ -2774,8 +2774,8 @@ type RestartPolicy struct {
 	state     protoimpl.MessageState  `protogen:"open.v1"`
 	Condition RestartPolicy_Condition `protobuf:"varint,1,opt,name=condition,proto3,enum=cluster.v1.RestartPolicy_Condition" json:"condition,omitempty"`
 	// delay is the delay before the first of consecutive restarts. The default is 5 s. It doubles with each
-	// restart, up to max_delay. It is reset once a task has run for longer than the delay that preceded it, and
-	// for at least 10 s.
+	// restart, up to max_delay. The delay is reset once a task has run for at least 10 s and for longer than
+	// the delay before its start.
 	Delay *durationpb.Duration `protobuf:"bytes,2,opt,name=delay,proto3" json:"delay,omitempty"`
 	// max_delay is the maximum backoff delay. The default is 5 min.
 	MaxDelay *durationpb.Duration `protobuf:"bytes,3,opt,name=max_delay,json=maxDelay,proto3" json:"max_delay,omitempty"`
@@ -3089,11 +3089,11 @@ type UpdateConfig struct {
 	// delay is the time between the completion of one slot and the start of the next.
 	Delay         *durationpb.Duration       `protobuf:"bytes,2,opt,name=delay,proto3" json:"delay,omitempty"`
 	FailureAction UpdateConfig_FailureAction `protobuf:"varint,3,opt,name=failure_action,json=failureAction,proto3,enum=cluster.v1.UpdateConfig_FailureAction" json:"failure_action,omitempty"`
-	// monitor is how long after a task reaches RUNNING its failure still counts against the
-	// update. The default is 5 s.
+	// monitor is the period after a task reaches RUNNING during which its failure counts against the update.
+	// The default is 5 s.
 	Monitor *durationpb.Duration `protobuf:"bytes,4,opt,name=monitor,proto3" json:"monitor,omitempty"`
-	// max_failure_ratio is the fraction of the updated slots that may fail, from 0 to 1. The
-	// update fails if it is exceeded.
+	// max_failure_ratio is the fraction of the updated slots that may fail, from 0 to 1. The update fails if
+	// this fraction is exceeded.
 	MaxFailureRatio float64            `protobuf:"fixed64,5,opt,name=max_failure_ratio,json=maxFailureRatio,proto3" json:"max_failure_ratio,omitempty"`
 	Order           UpdateConfig_Order `protobuf:"varint,6,opt,name=order,proto3,enum=cluster.v1.UpdateConfig_Order" json:"order,omitempty"`
 	// progress_deadline is how long a slot may take to reach RUNNING. The default is 10 min.

@@ -31,7 +31,7 @@ const (
 	TaskState_TASK_STATE_UNSPECIFIED TaskState = 0
 	// NEW: created by an orchestrator.
 	TaskState_TASK_STATE_NEW TaskState = 10
-	// PENDING: the scheduler has evaluated the task, which is waiting. status.err contains the reason.
+	// PENDING: the scheduler has evaluated the task but has not placed it yet. status.err contains the reason.
 	TaskState_TASK_STATE_PENDING TaskState = 20
 	// ASSIGNED: a node was chosen. The assignment never changes.
 	TaskState_TASK_STATE_ASSIGNED TaskState = 30
@@ -355,7 +355,7 @@ type Task struct {
 	// preempted_by is the ID of the task that preempted this task.
 	PreemptedBy string `protobuf:"bytes,61,opt,name=preempted_by,json=preemptedBy,proto3" json:"preempted_by,omitempty"`
 	// attempt counts the consecutive restarts of this slot with this spec_version in which no task stayed up.
-	// It determines the backoff delay.
+	// The count determines the backoff delay.
 	Attempt uint32 `protobuf:"varint,18,opt,name=attempt,proto3" json:"attempt,omitempty"`
 	// restarted is the number of restarts with this spec_version that count toward the policy's max_attempts,
 	// including this task's. It is carried from task to task, so that counting needs no task history.

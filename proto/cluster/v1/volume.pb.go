@@ -818,8 +818,8 @@ type NodeVolume struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Spec      *VolumeSpec            `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
 	CreatedAt *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
-	// used_at is when a task last mounted it writable. It is the Unix epoch for a copy
-	// that has only been mounted read-only.
+	// used_at is when a task last mounted the volume writable. It is the Unix epoch for a copy that has only
+	// been mounted read-only.
 	UsedAt *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=used_at,json=usedAt,proto3" json:"used_at,omitempty"`
 	// transfer is set if the entry is an incoming copy that is not yet a volume.
 	Transfer      *VolumeTransfer `protobuf:"bytes,4,opt,name=transfer,proto3" json:"transfer,omitempty"`

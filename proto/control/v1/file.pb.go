@@ -477,7 +477,7 @@ type UpdateFileRequest struct {
 	Content []byte `protobuf:"bytes,3,opt,name=content,proto3" json:"content,omitempty"`
 	// no_roll leaves existing tasks on their current revision.
 	NoRoll bool `protobuf:"varint,4,opt,name=no_roll,json=noRoll,proto3" json:"no_roll,omitempty"`
-	// set_labels replaces the labels of the secret or config with labels.
+	// set_labels replaces the labels of the secret or config with the labels field.
 	SetLabels bool              `protobuf:"varint,5,opt,name=set_labels,json=setLabels,proto3" json:"set_labels,omitempty"`
 	Labels    map[string]string `protobuf:"bytes,6,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// version is the object version that the change is based on. 0 matches any version.

@@ -687,8 +687,8 @@ type TraceConnectionResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// steps are the findings, one line each, in order along the route.
 	Steps []string `protobuf:"bytes,1,rep,name=steps,proto3" json:"steps,omitempty"`
-	// fault describes why the connection fails, or why some of several connections fail. It is
-	// empty if there is no fault.
+	// fault describes why the connection fails, or why only some connection attempts fail. It is empty if there
+	// is no fault.
 	Fault         string `protobuf:"bytes,2,opt,name=fault,proto3" json:"fault,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -708,7 +708,7 @@ type NodeVerdict struct {
 	// tasks are the names of the service's tasks on the node, SERVICE.SLOT.
 	Tasks []string `protobuf:"bytes,3,rep,name=tasks,proto3" json:"tasks,omitempty"`
 	// place is the node's rank among the nodes eligible for one more task. The node with rank 1 would get the
-	// task. It is 0 if the node is not eligible.
+	// task. The rank is 0 if the node is not eligible.
 	Place uint32 `protobuf:"varint,4,opt,name=place,proto3" json:"place,omitempty"`
 	// why explains the rank, or lists all reasons why the node is not eligible.
 	Why           []string `protobuf:"bytes,5,rep,name=why,proto3" json:"why,omitempty"`
@@ -1919,7 +1919,8 @@ type FollowServiceResponse struct {
 	Dropped []uint32 `protobuf:"varint,7,rep,packed,name=dropped,proto3" json:"dropped,omitempty"`
 	// desired is the number of tasks that should run, as in ServiceView.
 	Desired uint32 `protobuf:"varint,8,opt,name=desired,proto3" json:"desired,omitempty"`
-	// stopping counts the tasks of a service paused to zero that have not stopped yet on nodes that are up.
+	// stopping applies to a service that is paused to zero. It counts the tasks that have not stopped yet, on
+	// nodes that are up.
 	Stopping      uint32 `protobuf:"varint,12,opt,name=stopping,proto3" json:"stopping,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

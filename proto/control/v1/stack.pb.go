@@ -98,8 +98,8 @@ type ApplyRequest struct {
 	// based_on are the versions that objects must still have, such as the versions in an approved plan. A
 	// mismatch returns a conflict.
 	BasedOn []*ObjectVersion `protobuf:"bytes,8,rep,name=based_on,json=basedOn,proto3" json:"based_on,omitempty"`
-	// external_volumes are the names of the volumes that the stack does not own. A volume that it previously
-	// owned loses the stack's label.
+	// external_volumes are the names of the volumes that the stack does not own. If the stack previously owned
+	// one of them, that volume loses the stack's label.
 	ExternalVolumes []string `protobuf:"bytes,20,rep,name=external_volumes,json=externalVolumes,proto3" json:"external_volumes,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache

@@ -890,7 +890,7 @@ func (*CancelVolumeMoveResponse) Descriptor() ([]byte, []int) {
 	return file_control_v1_volume_proto_rawDescGZIP(), []int{15}
 }
 
-// ChooseVolumeCopyRequest must set either node or empty.
+// ChooseVolumeCopyRequest must set one of the fields node and empty.
 type ChooseVolumeCopyRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`

@@ -190,8 +190,8 @@ func (x *FindImageUsersRequest) GetDigest() string {
 
 type FindImageUsersResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// services are the first five names, in sorted order, of the services that refer to the image in their
-	// spec, their history or a task that is not in a terminal state.
+	// services names the services that refer to the image in their spec, their history or a task that is not in
+	// a terminal state. It has only the first five names, in sorted order.
 	Services []string `protobuf:"bytes,1,rep,name=services,proto3" json:"services,omitempty"`
 	// more counts the additional services that refer to the image.
 	More uint32 `protobuf:"varint,2,opt,name=more,proto3" json:"more,omitempty"`
@@ -1291,7 +1291,7 @@ type ImageOrders struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// fetch are the images that the node should replicate from other nodes.
 	Fetch []*ImageSource `protobuf:"bytes,1,rep,name=fetch,proto3" json:"fetch,omitempty"`
-	// keep are the digests to retain among the images that the node reported. Each is referenced by a service,
+	// keep lists the digests of the reported images that the node must retain. Each is referenced by a service,
 	// its history or a task, or was loaded on another node.
 	Keep          []string `protobuf:"bytes,2,rep,name=keep,proto3" json:"keep,omitempty"`
 	unknownFields protoimpl.UnknownFields

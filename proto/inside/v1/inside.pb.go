@@ -1575,8 +1575,9 @@ type WriteArchiveRequest struct {
 	// keep_owners preserves the file owners in the archive. Otherwise files are owned by root.
 	KeepOwners bool   `protobuf:"varint,3,opt,name=keep_owners,json=keepOwners,proto3" json:"keep_owners,omitempty"`
 	Data       []byte `protobuf:"bytes,4,opt,name=data,proto3" json:"data,omitempty"`
-	// confine is set for an untrusted archive. It is the only entry in path that the archive may write to or
-	// below, or "." for any entry. If it is set, setuid and setgid bits are dropped.
+	// confine is set for an untrusted archive. It names one entry in the directory path. The archive may write
+	// only to that entry or below it; "." allows any entry. If confine is set, setuid and setgid bits are
+	// dropped.
 	Confine       string `protobuf:"bytes,5,opt,name=confine,proto3" json:"confine,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

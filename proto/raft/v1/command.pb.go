@@ -122,8 +122,8 @@ func (x *Command) GetCall() *v11.Attribution {
 // Change is a single typed mutation.
 //
 // A change to a spec carries the version that it is based on, and is rejected with a conflict
-// if the version has changed. Other changes record facts. A change that newer facts have
-// superseded is skipped, so batches need no retry.
+// if the version has changed. Other changes record facts. A change is skipped if newer facts have superseded
+// it, so batches need no retry.
 type Change struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Types that are valid to be assigned to Kind:
@@ -1469,7 +1469,7 @@ func (x *DeleteNetwork) GetId() string {
 
 // PutFile creates a secret or config if version is 0. Otherwise it replaces the spec and content at the given
 // version. Changed content creates a new revision, and the services that use the object get the current
-// revision. It is rejected if the name belongs to another object of the same kind.
+// revision. The change is rejected if the name belongs to another object of the same kind.
 type PutFile struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Id      string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -1829,8 +1829,8 @@ func (x *SetRecovery) GetRecovery() *v12.Recovery {
 	return nil
 }
 
-// CancelVolumeOrders cancels all pending moves and removals of volumes. If restored from a backup, they would
-// delete data that was written after the backup.
+// CancelVolumeOrders cancels all pending moves and removals of volumes. In a state restored from a backup,
+// these orders would delete data that was written after the backup.
 type CancelVolumeOrders struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -2585,8 +2585,8 @@ type PutService struct {
 	// ports are the proposer's choices for the published ports that spec leaves unspecified. The state machine
 	// allocates any that remain.
 	Ports []*v12.Port `protobuf:"bytes,4,rep,name=ports,proto3" json:"ports,omitempty"`
-	// rollback starts the rollout to spec, if there is one, as a rollback. message is then the
-	// rollout's status message.
+	// rollback marks the rollout that this change starts, if any, as a rollback. message is then the rollout's
+	// status message.
 	Rollback bool   `protobuf:"varint,5,opt,name=rollback,proto3" json:"rollback,omitempty"`
 	Message  string `protobuf:"bytes,6,opt,name=message,proto3" json:"message,omitempty"`
 	// images are the resolved images of spec.
@@ -2948,9 +2948,9 @@ type SetUpdateStatus struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	ServiceId   string                 `protobuf:"bytes,1,opt,name=service_id,json=serviceId,proto3" json:"service_id,omitempty"`
 	SpecVersion uint64                 `protobuf:"varint,2,opt,name=spec_version,json=specVersion,proto3" json:"spec_version,omitempty"`
-	// status contains the progress of only the slots that differ from the version that it is based on. Other
-	// slots are unchanged, except those in dropped. If status has no version, or if spec is set, status
-	// contains the complete progress.
+	// status contains the progress of only the slots that have changed since status.version. Other slots are
+	// unchanged, except those in dropped. If status has no version, or if spec is set, status contains the
+	// complete progress.
 	Status *v12.UpdateStatus `protobuf:"bytes,3,opt,name=status,proto3" json:"status,omitempty"`
 	// spec, if set, replaces the service's spec. This starts an automatic rollback.
 	Spec *v12.ServiceSpec `protobuf:"bytes,4,opt,name=spec,proto3" json:"spec,omitempty"`

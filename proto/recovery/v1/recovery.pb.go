@@ -388,8 +388,8 @@ type Preview struct {
 	// lost are the newest events, at most 20, that exist on the manager with the longest log and
 	// are not preserved.
 	Lost []*v11.Event `protobuf:"bytes,5,rep,name=lost,proto3" json:"lost,omitempty"`
-	// unknown_tasks counts, by service name, the tasks that run on nodes but are missing from the
-	// state. They are removed.
+	// unknown_tasks counts, by service name, the tasks that run on nodes but are missing from the state. These
+	// tasks are removed.
 	UnknownTasks map[string]uint32 `protobuf:"bytes,6,rep,name=unknown_tasks,json=unknownTasks,proto3" json:"unknown_tasks,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	// volumes are the volumes whose move or removal is canceled.
 	Volumes []string `protobuf:"bytes,7,rep,name=volumes,proto3" json:"volumes,omitempty"`

@@ -63,7 +63,7 @@ type ListDigestsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// version is the muster version. Digests from different versions cannot be compared.
 	Version string `protobuf:"bytes,1,opt,name=version,proto3" json:"version,omitempty"`
-	// digests are SHA-256 hashes of the state, keyed by the log index of its last command.
+	// digests are SHA-256 hashes of the state, each keyed by the log index of the last command in that state.
 	Digests       map[uint64][]byte `protobuf:"bytes,2,rep,name=digests,proto3" json:"digests,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

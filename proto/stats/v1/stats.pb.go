@@ -195,7 +195,7 @@ type TaskStats struct {
 	SlotNodeId string `protobuf:"bytes,5,opt,name=slot_node_id,json=slotNodeId,proto3" json:"slot_node_id,omitempty"`
 	NodeId     string `protobuf:"bytes,6,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
 	NodeName   string `protobuf:"bytes,11,opt,name=node_name,json=nodeName,proto3" json:"node_name,omitempty"`
-	// node_memory_bytes is the node's total memory, which is the effective limit of a task without a limit.
+	// node_memory_bytes is the node's total memory, which is the effective limit of a task that sets none.
 	NodeMemoryBytes int64 `protobuf:"varint,12,opt,name=node_memory_bytes,json=nodeMemoryBytes,proto3" json:"node_memory_bytes,omitempty"`
 	// ended is true if none of the task's containers is still running.
 	Ended bool `protobuf:"varint,7,opt,name=ended,proto3" json:"ended,omitempty"`

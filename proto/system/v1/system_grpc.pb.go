@@ -187,7 +187,7 @@ const (
 //
 // DiskService is the per-node backend of SystemService.
 type DiskServiceClient interface {
-	// MeasureItems lists the items on the node's disk. It does not set the node fields or unused.
+	// MeasureItems lists the items on the node's disk. It sets neither the node fields nor Item.unused.
 	MeasureItems(ctx context.Context, in *MeasureItemsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[MeasureItemsResponse], error)
 	// DeleteImage removes an image with all of its names, unless containers use it.
 	DeleteImage(ctx context.Context, in *DeleteImageRequest, opts ...grpc.CallOption) (*DeleteImageResponse, error)
@@ -236,7 +236,7 @@ func (c *diskServiceClient) DeleteImage(ctx context.Context, in *DeleteImageRequ
 //
 // DiskService is the per-node backend of SystemService.
 type DiskServiceServer interface {
-	// MeasureItems lists the items on the node's disk. It does not set the node fields or unused.
+	// MeasureItems lists the items on the node's disk. It sets neither the node fields nor Item.unused.
 	MeasureItems(*MeasureItemsRequest, grpc.ServerStreamingServer[MeasureItemsResponse]) error
 	// DeleteImage removes an image with all of its names, unless containers use it.
 	DeleteImage(context.Context, *DeleteImageRequest) (*DeleteImageResponse, error)

@@ -120,11 +120,11 @@ forward: $(TOOLS)/forward ## Generate the forwarders for the moves in tools/forw
 fmt: $(TOOLS)/golangci-lint ## Format the Go code.
 	$(TOOLS)/golangci-lint fmt ./...
 
-# go vet is one of the linters; the test targets do not run it again.
+# go vet is one of the linters; the test targets do not run it again. Examples that need a cluster have no caller.
 .PHONY: lint
 lint: $(TOOLS)/golangci-lint $(TOOLS)/deadcode ## Check the Go code: vet, linters, format, dead code.
 	$(TOOLS)/golangci-lint run --allow-parallel-runners ./...
-	@dead=$$($(TOOLS)/deadcode -test ./...); [ -z "$$dead" ] || { echo "$$dead"; echo "lint: nothing uses these" >&2; exit 1; }
+	@dead=$$($(TOOLS)/deadcode -test ./... | { grep -v 'func: Example' || true; }); [ -z "$$dead" ] || { echo "$$dead"; echo "lint: nothing uses these" >&2; exit 1; }
 
 .PHONY: figures
 figures: ## Print the sizes of files, functions, types and packages, and the share of tests.

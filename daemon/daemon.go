@@ -70,7 +70,7 @@ func runParts(ctx context.Context, cfg Config, version string, installed program
 	refused := func(ctx context.Context, who call.Principal, server, why string) {
 		node.Refuse(ctx, n, who, server, why)
 	}
-	web, err := listenDashboard(cfg, refused, log) //nolint:contextcheck // each request has its own context
+	web, err := listenDashboard(cfg, refused, log)
 	if err != nil {
 		return err
 	}

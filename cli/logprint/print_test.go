@@ -154,3 +154,18 @@ func TestCopyPrintsWarnings(t *testing.T) {
 		t.Errorf("warning = %q", got)
 	}
 }
+
+func TestWarnOfGoneListsRemovedTasks(t *testing.T) {
+	var warned strings.Builder
+	p := &Printer{Err: &warned, Lookup: func(_ context.Context, id string) (*clusterpb.Task, error) {
+		if id == "kept" {
+			return &clusterpb.Task{Id: id}, nil
+		}
+		return nil, errdefs.ErrNotFound
+	}}
+	p.WarnOfGone(t.Context(), []string{"kept"})
+	p.WarnOfGone(t.Context(), []string{"kept", "removed1"})
+	if got := warned.String(); strings.Count(got, "\n") != 1 || !strings.Contains(got, "removed1") || strings.Contains(got, "kept") {
+		t.Errorf("warnings = %q, want one about removed1", got)
+	}
+}

@@ -1,6 +1,7 @@
 package converge
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -144,13 +145,13 @@ func TestTasksThatAreNotRestarted(t *testing.T) {
 		tasks string
 		want  Verdict
 	}{
-		"completed":                               {1, "1:complete@1.", Ended},
-		"failed":                                  {1, "1:failed@1.", Ended},
-		"rejected":                                {1, "1:rejected@1.", Ended},
-		"restart not decided yet":                 {1, "1:failed@1", Waiting},
-		"already requested to stop":               {1, "1:failed@1!", Waiting},
-		"task of another spec":                    {1, "1:failed@2.", Waiting},
-		"replacement is starting":                 {1, "1:failed@1. 1:starting@1", Waiting},
+		"completed":                 {1, "1:complete@1.", Ended},
+		"failed":                    {1, "1:failed@1.", Ended},
+		"rejected":                  {1, "1:rejected@1.", Ended},
+		"restart not decided yet":   {1, "1:failed@1", Waiting},
+		"already requested to stop": {1, "1:failed@1!", Waiting},
+		"task of another spec":      {1, "1:failed@2.", Waiting},
+		"replacement is starting":   {1, "1:failed@1. 1:starting@1", Waiting},
 		"replacement failed, restart not decided": {1, "1:failed@1. 1:failed@1", Waiting},
 		"newest task is of another spec":          {1, "1:failed@1. 1:failed@2.", Waiting},
 		"replacement not restarted either":        {1, "1:failed@1. 1:failed@1.", Ended},
@@ -248,5 +249,15 @@ func TestUnreadyCanaryIsNotDone(t *testing.T) {
 	canary := &clusterpb.Task{Slot: 1, Canary: true, Desired: lifecycle.Running, Status: &clusterpb.TaskStatus{State: lifecycle.Running, Unready: true}}
 	if got := slots(nil, []*clusterpb.Task{canary}, nil, time.Time{}); len(got) != 1 || got[0].Done {
 		t.Errorf("got %+v, want one unfinished slot", got)
+	}
+}
+
+func TestAfterIgnoresOlderViews(t *testing.T) {
+	tracker := NewTracker(After(servicetest.Service(1, 2, none)))
+	for version, want := range []Verdict{Waiting, Waiting, Converged} {
+		view := servicetest.Routed(servicetest.Service(1, uint64(version), none), servicetest.ParseTasks(t, fmt.Sprint("1:running@", version)))
+		if got := tracker.Look(view, servicetest.Start.Add(time.Hour)).Verdict; got != want {
+			t.Errorf("verdict at version %d = %d, want %d", version, got, want)
+		}
 	}
 }

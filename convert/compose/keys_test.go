@@ -247,7 +247,7 @@ func TestReferenceDocMatchesKeyTable(t *testing.T) {
 	for _, section := range keys.Table() {
 		fmt.Fprintf(&page, "\n### %s\n\n| keys | status | notes |\n|---|---|---|\n", section.Title)
 		for _, row := range mergePlainRows(section.Rows) {
-			verdict := string(row.Verdict)
+			verdict := map[keys.Verdict]string{keys.Works: "supported", keys.Accepted: "accepted", keys.Refused: "rejected"}[row.Verdict]
 			if row.Except != "" {
 				verdict += " unless `" + row.Except + "`"
 			}

@@ -34,12 +34,12 @@ func TestParseRecipients(t *testing.T) {
 		}
 	}
 	for want, keys := range map[string][]string{
-		"0 recipients":        nil,
-		"21 recipients":       slices.Repeat([]string{public}, 21),
-		"is a private key":    {" " + key.String()},
+		"0 recipients":             nil,
+		"21 recipients":            slices.Repeat([]string{public}, 21),
+		"is a private key":         {" " + key.String()},
 		"is not an age public key": {public + "\n" + public},
-		"cannot be mixed":     {public, pq},
-		"cannot be used":      {"age1qqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqq5cu47z"},
+		"cannot be mixed":          {public, pq},
+		"cannot be used":           {"age1qqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqq5cu47z"},
 	} {
 		_, err := ParseRecipients(keys)
 		if !errdefs.IsInvalidArgument(err) || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "SECRET") {

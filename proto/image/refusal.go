@@ -12,7 +12,7 @@ import (
 )
 
 // LoadRemedy ends an error message about an image that could not be pulled.
-const LoadRemedy = `or load it onto a node with "muster image load"`
+const LoadRemedy = `or give it to a node with "muster image load"`
 
 // plainHTTP is the net/http error for a server without TLS. It is available only as text.
 const plainHTTP = "server gave HTTP response to HTTPS client"

@@ -13,12 +13,12 @@ type Verdict string
 // The support statuses.
 const (
 	// Works marks a key that affects the deployment.
-	Works Verdict = "supported"
+	Works Verdict = "works"
 	// Accepted marks a key that is allowed but changes nothing. It either does not concern a cluster,
 	// or requests behavior that always applies.
 	Accepted Verdict = "accepted"
 	// Refused marks a key that is rejected with an error.
-	Refused Verdict = "rejected"
+	Refused Verdict = "refused"
 )
 
 // Row is a group of keys with the same status, which also applies to all keys nested under them.

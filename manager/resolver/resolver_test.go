@@ -141,7 +141,7 @@ func TestResolve(t *testing.T) {
 		"no login":                {nothing, image, "", "requires a login", errdefs.IsFailedPrecondition},
 		"a wrong login":           {nothing, image, login(`{"username": "user", "password": "?"}`), "--with-registry-auth", errdefs.IsFailedPrecondition},
 		"no such tag":             {nothing, host + "/team/web:2", right, "does not have it", errdefs.IsNotFound},
-		"registry is unreachable": {nothing, "127.0.0.1:1/web", "", "check the name and the nodes' connectivity (DNS, firewall, proxy), or load it onto a node", errdefs.IsFailedPrecondition},
+		"registry is unreachable": {nothing, "127.0.0.1:1/web", "", "check the name and the nodes' connectivity (DNS, firewall, proxy), or give it to a node", errdefs.IsFailedPrecondition},
 		"malformed login":         {nothing, image, "?", "registry credential", errdefs.IsFailedPrecondition},
 		"invalid image name":      {nothing, "UPPER", "", "UPPER", errdefs.IsInvalidArgument},
 	}

@@ -137,7 +137,7 @@ test: unit main-scenarios ## Run the unit tests and the main scenarios on real n
 
 # The soak mostly waits, so the static checks use the idle CPU time.
 .PHONY: check
-check: setup-tests build ## Run everything that "test" omits: static checks, race detector, other scenarios, a short soak. Needs root.
+check: setup-tests build ## Run the static checks, the race detector, the other scenarios and a short soak. Needs root.
 	$(MAKE) --no-print-directory --jobs 2 --output-sync=recurse short-soak static
 	$(MAKE) --no-print-directory race bulk other-scenarios
 

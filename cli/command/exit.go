@@ -13,7 +13,7 @@ import (
 const (
 	ExitOK          = 0
 	ExitFailure     = 1
-	ExitMisuse      = 2   // a flag, an argument or a value is wrong
+	ExitMisuse      = 2   // invalid flag, argument or value
 	ExitRolledBack  = 3   // the update failed and was rolled back
 	ExitPaused      = 4   // the update or rollback failed and is paused
 	ExitTimeout     = 5   // not converged before the timeout
@@ -22,23 +22,23 @@ const (
 	ExitInterrupted = 130 // 128 + SIGINT, as in shells
 )
 
-// ExitHelp documents the statuses of commands that wait for a rollout.
-const ExitHelp = `Exit status:
+// RolloutStatusHelp documents the statuses of commands that wait for a rollout.
+const RolloutStatusHelp = `Exit status:
     0  converged; with --detach, accepted
     1  failed
-    2  a flag, an argument or a value is wrong; nothing was done
+    2  invalid flag, argument or value; nothing was changed
     3  the update failed and was rolled back
     4  the update failed and is paused
-    5  not converged in time; the service goes on in the background
-  130  interrupted; the service goes on in the background`
+    5  timed out; the rollout continues in the background
+  130  interrupted; the rollout continues in the background`
 
-// DrainExitHelp documents the statuses of a command that waits for a drain.
-const DrainExitHelp = `Exit status:
+// DrainStatusHelp documents the statuses of a command that waits for a drain.
+const DrainStatusHelp = `Exit status:
     0  changed; with --wait, no task is left on the node
     1  failed
-    2  a flag, an argument or a value is wrong; nothing was done
-    5  with --wait, not drained in time; the node keeps draining
-  130  with --wait, interrupted; the node keeps draining`
+    2  invalid flag, argument or value; nothing was changed
+    5  with --wait, timed out; the drain continues in the background
+  130  with --wait, interrupted; the drain continues in the background`
 
 // StatusError is an error with a specific exit status.
 type StatusError struct {

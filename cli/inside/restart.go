@@ -16,7 +16,7 @@ func newRestartCommand(env *command.Env) *cobra.Command {
 		Short: "Replace tasks with new ones",
 		Long: "Replace tasks with new ones, one at a time. The old task stops once the new one has served for the service's " +
 			"--update-monitor period, and keeps running if the new one fails. It stops first if the two cannot run concurrently: " +
-			"with --update-order stop-first, host-mode ports, or a writable volume or bind mount.",
+			"with an explicit --update-order stop-first, host-mode ports, or a writable volume or bind mount.",
 	}, func(ctx context.Context, t target) error {
 		if err := t.checkEntireTask(); err != nil {
 			return err

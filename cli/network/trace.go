@@ -18,7 +18,7 @@ func newTraceCommand(env *command.Env) *cobra.Command {
 		Use:   "trace [OPTIONS] SERVICE|TASK NAME|ADDRESS:PORT[/PROTOCOL]",
 		Short: "Diagnose connectivity from a task to a name or address",
 		Long: "Resolve a name as the task does, connect from inside the task, and check the nodes at both ends for problems: " +
-			"no shared network, tasks that are not accepting connections or not listening, tunnels and firewalls. For a service, the first running task is used. " +
+			"no shared network, tasks that are not accepting connections or not listening, broken tunnels, and firewalls that drop packets. For a service, the first running task is used. " +
 			"If the target, or any task behind the name, does not respond, the exit status is 1 and the last line gives the reason.",
 		Args: command.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -18,8 +18,8 @@ func newDoctorCommand(env *command.Env) *cobra.Command {
 		Use:   "doctor [OPTIONS]",
 		Short: "Diagnose problems with this node and its network",
 		Long: "Compare the network state in this node's kernel with the desired state and list the differences that " +
-			"persist after one second; the daemon repairs differences automatically, so a persistent one is a fault. Then probe other nodes and their tasks through " +
-			"the tunnel and with full-size packets, test DNS resolution in this node's tasks, and check for third-party firewall rules that drop traffic forwarded by muster. " +
+			"persist after one second. The daemon repairs differences automatically, so a persistent difference is a fault. The command also probes other nodes and their tasks through " +
+			"the tunnel, including with full-size packets. It tests DNS resolution in this node's tasks, and checks for third-party firewall rules that drop traffic forwarded by muster. " +
 			"The exit status is 1 if a problem is found.",
 		Args: command.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -37,7 +37,7 @@ func newUpdateCommand(env *command.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:               "update [OPTIONS] NODE",
 		Short:             "Update a node's availability, role, labels and taints",
-		Long:              "Update a node's availability, role, labels and taints. With --wait, wait for a drain to finish. The command always waits for a role change.\n\n" + command.DrainExitHelp,
+		Long:              "Update a node's availability, role, labels and taints. With --wait, wait for a drain to finish. The command always waits for a role change.\n\n" + command.DrainStatusHelp,
 		Args:              command.ExactArgs(1),
 		ValidArgsFunction: command.Complete(env, 1, command.NodeNames),
 		RunE: func(cmd *cobra.Command, args []string) error {

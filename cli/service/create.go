@@ -36,7 +36,7 @@ func newCreateCommand(env *command.Env) *cobra.Command {
 		Use:   "create [OPTIONS] IMAGE [COMMAND] [ARG...]",
 		Short: "Create a service",
 		Long: "Create a service and wait until it has converged. Data that a task writes is removed with the task, unless it is in a volume or another mount (see --mount).\n\n" +
-			command.ExitHelp,
+			command.RolloutStatusHelp,
 		Args: command.MinArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			opts.image, opts.args = args[0], args[1:]

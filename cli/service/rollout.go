@@ -50,7 +50,7 @@ Exit status:
 
 func newResumeCommand(env *command.Env) *cobra.Command {
 	opts := rolloutOptions{action: controlpb.ControlRolloutRequest_ACTION_RESUME}
-	cmd := newRolloutCommand(env, &opts, "resume [OPTIONS] SERVICE", "Resume a service that is paused to zero, or its paused rollout")
+	cmd := newRolloutCommand(env, &opts, "resume [OPTIONS] SERVICE", "Resume a paused rollout, or a service paused with --to-zero")
 	opts.AddFlags(cmd.Flags())
 	return cmd
 }
@@ -73,7 +73,7 @@ func newRolloutCommand(env *command.Env, opts *rolloutOptions, use, short string
 	return &cobra.Command{
 		Use:   use,
 		Short: short,
-		Long:  short + ".\n\n" + command.ExitHelp,
+		Long:  short + ".\n\n" + command.RolloutStatusHelp,
 		Args:  command.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			opts.service = args[0]

@@ -34,7 +34,7 @@ func newScaleCommand(env *command.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "scale [OPTIONS] SERVICE=REPLICAS [SERVICE=REPLICAS...]",
 		Short: "Set the number of replicas of services",
-		Long:  "Set the number of replicas of services and wait until they are running.\n\n" + command.ExitHelp,
+		Long:  "Set the number of replicas of services and wait until they are running.\n\n" + command.RolloutStatusHelp,
 		Args:  command.MinArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			if opts.targets, err = parseTargets(args); err != nil {

@@ -42,7 +42,7 @@ func newUpdateCommand(env *command.Env) *cobra.Command {
 		Use:   "update [OPTIONS] SERVICE",
 		Short: "Update a service",
 		Long: "Update a service and wait until the update is rolled out. Settings that are not specified are unchanged.\n\n" +
-			command.ExitHelp,
+			command.RolloutStatusHelp,
 		Args: command.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			opts.service, opts.newImage = args[0], cmd.Flags().Changed("image")

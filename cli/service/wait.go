@@ -18,8 +18,8 @@ import (
 const jobExitHelp = `Exit status:
     0  all tasks of the job completed
     N  exit code of the last task that failed permanently; 1 if it has none
-    5  also: timed out; the job continues in the background
-  130  also: interrupted; the job continues in the background`
+    5  timed out (the job continues), or a task exited with 5
+  130  interrupted (the job continues), or a task exited with 130`
 
 func newWaitCommand(env *command.Env) *cobra.Command {
 	var opts progress.Options

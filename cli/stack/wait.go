@@ -19,7 +19,7 @@ import (
 )
 
 // exitHelp documents the statuses of the commands that wait for services.
-const exitHelp = "If several services fail, the lowest of their exit statuses is returned.\n\n" + command.ExitHelp
+const exitHelp = "If several services fail, the lowest of their exit statuses is returned.\n\n" + command.RolloutStatusHelp
 
 func addWaitFlags(fs *pflag.FlagSet, wait *progress.Wait) {
 	wait.AddFlags(fs)

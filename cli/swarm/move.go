@@ -16,7 +16,7 @@ func newMoveCommand(env *command.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "move [OPTIONS]",
 		Short: "Change this node's advertised address",
-		Long: `Change this node's advertised address, for example after its host got a new IP address. Run the command on the node that moved. Tasks keep running, and connections to them through published ports stay open as long as the old address still works.
+		Long: `Change this node's advertised address, for example after the host's IP address changes. Run the command on the node that moved. Tasks keep running, and connections to them through published ports stay open as long as the old address still works.
 
 Managers can move one at a time, as long as a majority is reachable at the addresses that the other managers have stored. Use --remote-addr if none of the manager addresses stored on this node is current.`,
 		Args: command.NoArgs,

@@ -24,7 +24,7 @@ func (s *settings) addFlags(fs *pflag.FlagSet) {
 		func(on bool) {
 			*s = append(*s, func(c *clusterpb.ClusterSpec) { c.AutoPromote = on })
 		})
-	flags.Var(fs, "dead-manager-timeout", "", "time after which a manager that is down is replaced, or loses its vote if three remain; 0 to disable", flags.Duration,
+	flags.Var(fs, "dead-manager-timeout", "", "time after which a down manager is replaced, or loses its vote if at least three voters remain; 0 disables this", flags.Duration,
 		func(d *durationpb.Duration) {
 			*s = append(*s, func(c *clusterpb.ClusterSpec) { c.DeadManagerTimeout = d })
 		})

@@ -10,7 +10,7 @@ import (
 	"github.com/muster/muster/convert/flags"
 )
 
-const help = `Restart all nodes, or the specified nodes, into the muster version installed on this manager. First install that version on each node, with a package or the install script.
+const help = `Upgrade all nodes, or the specified nodes, to the muster version installed on this manager. First install that version on each node, with a package or the install script.
 
 Workers are upgraded first and the leader last. Each node is drained, restarted, monitored and made available again. A node with a task that cannot move is restarted without a drain, and its tasks keep running. The upgrade stops at the first node that does not become healthy; run the command again to continue.
 

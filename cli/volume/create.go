@@ -24,7 +24,7 @@ func newCreateCommand(env *command.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "create [OPTIONS] [VOLUME]",
 		Short: "Create a volume",
-		Long:  "Create a volume with options, labels or a usage policy. A node provisions it when a task first needs it. A plain volume does not need this command: a service can just mount it.",
+		Long:  "Create a volume with options, labels or a usage policy. A node provisions it when a task first needs it. A volume without options is created automatically when a service mounts it.",
 		Args:  command.MaxArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			v.Name = id.New()

@@ -19,7 +19,7 @@ import (
 func policyFlags(cmd *cobra.Command, v *clusterpb.VolumeSpec, p *clusterpb.VolumePolicy) {
 	fs := cmd.Flags()
 	flags.Default(availabilityFlag(cmd, &p.Availability), "active")
-	wordFlag(cmd, "scope", "access scope (tasks are kept on one node, or all nodes mount it from a file server)", &p.Scope,
+	wordFlag(cmd, "scope", "access scope (single keeps tasks on one node; multi mounts from a file server on all nodes)", &p.Scope,
 		clusterpb.VolumePolicy_SCOPE_SINGLE, clusterpb.VolumePolicy_SCOPE_MULTI)
 	flags.Default(wordFlag(cmd, "sharing", "how tasks may share the volume", &p.Sharing,
 		clusterpb.VolumePolicy_SHARING_NONE, clusterpb.VolumePolicy_SHARING_READONLY, clusterpb.VolumePolicy_SHARING_ONEWRITER, clusterpb.VolumePolicy_SHARING_ALL), "all")

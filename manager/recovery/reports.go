@@ -13,7 +13,7 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// A node's reports about other nodes may be false. See "Whom to believe" in DESIGN.md.
+// A node's reports about other nodes may be false. See "Trust" in DESIGN.md.
 
 // maxNamed limits how many unknown nodes, and how many removed nodes, are accepted from other nodes'
 // reports. Nodes store the same number of removals.

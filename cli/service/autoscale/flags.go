@@ -39,9 +39,9 @@ func (e *edits) addFlags(fs *pflag.FlagSet) {
 	flags.Default(define(fs, e, "min", "minimum number of replicas; with 0, an idle service scales to zero and a new connection starts a replica", flags.Count,
 		func(p *policy, n uint32) { p.Min = n }), "1")
 	define(fs, e, "max", "maximum number of replicas", flags.Count, func(p *policy, n uint32) { p.Max = n })
-	define(fs, e, "cpu", "target CPU utilization per replica, relative to its limit, else its reservation, else one core", percent,
+	define(fs, e, "cpu", "target CPU utilization per replica, relative to its limit, its reservation or one core, in that order", percent,
 		func(p *policy, n uint32) { p.CpuPercent = n })
-	define(fs, e, "memory", "target memory utilization per replica, relative to its limit, else its reservation", percent,
+	define(fs, e, "memory", "target memory utilization per replica, relative to its limit, or to its reservation if it has no limit", percent,
 		func(p *policy, n uint32) { p.MemoryPercent = n })
 	define(fs, e, "connections", "target number of open TCP connections per replica", flags.Count,
 		func(p *policy, n uint32) { p.Connections = n })

@@ -161,7 +161,7 @@ unit: ## Run the unit tests that need only Go: no root, no system packages, no c
 .PHONY: race
 race: $(RUNTIME) ## Run the unit tests with the race detector, in random order.
 	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 MUSTER_TEST_SEED=$${MUSTER_TEST_SEED:-$$RANDOM} \
-		go test -vet=off -race -shuffle=on -p $$(($$(nproc) + 1)) -timeout 40m -skip '^Test($(LARGE)|$(LONG))$$' \
+		go test -vet=off -race -ldflags '-s -w' -shuffle=on -p $$(($$(nproc) + 1)) -timeout 40m -skip '^Test($(LARGE)|$(LONG))$$' \
 		$$(go list ./... | grep -v '$(REAL)')
 
 .PHONY: bulk

@@ -100,7 +100,7 @@ func newTokenListCommand(env *command.Env) *cobra.Command {
 	}.Command(env, &cobra.Command{
 		Use:               "ls [OPTIONS] [USER]",
 		Aliases:           []string{"list"},
-		Short:             "List your tokens and certificates, or as an admin those of all users",
+		Short:             "List tokens and certificates (of all users, for an admin)",
 		Args:              command.MaxArgs(1),
 		ValidArgsFunction: command.Complete(env, 1, names),
 	})

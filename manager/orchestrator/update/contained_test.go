@@ -152,7 +152,7 @@ func TestUnstartedSlotsKeepTheirSpec(t *testing.T) {
 				if got := s.serving(""); got != want || s.status().GetState() != h.want {
 					t.Errorf("%d slots serve, want %d; the rollout is %v", got, want, s.status())
 				}
-				if when == "paused at canaries" || when == "paused" {
+				if when == "paused in the canary phase" || when == "paused" {
 					s.changeStatus(s.resume)
 				}
 				s.run()

@@ -145,18 +145,18 @@ func TestTasksThatAreNotRestarted(t *testing.T) {
 		tasks string
 		want  Verdict
 	}{
-		"completed":                 {1, "1:complete@1.", Ended},
-		"failed":                    {1, "1:failed@1.", Ended},
-		"rejected":                  {1, "1:rejected@1.", Ended},
-		"restart not decided yet":   {1, "1:failed@1", Waiting},
-		"already requested to stop": {1, "1:failed@1!", Waiting},
-		"task of another spec":      {1, "1:failed@2.", Waiting},
-		"replacement is starting":   {1, "1:failed@1. 1:starting@1", Waiting},
-		"replacement failed, restart not decided": {1, "1:failed@1. 1:failed@1", Waiting},
-		"newest task is of another spec":          {1, "1:failed@1. 1:failed@2.", Waiting},
-		"replacement not restarted either":        {1, "1:failed@1. 1:failed@1.", Ended},
-		"another slot is still starting":          {2, "1:complete@1. 2:starting@1", Waiting},
-		"high slot numbers":                       {2, "8:complete@1. 9:failed@1.", Ended},
+		"completed":                      {1, "1:complete@1.", Ended},
+		"failed":                         {1, "1:failed@1.", Ended},
+		"rejected":                       {1, "1:rejected@1.", Ended},
+		"restart not decided yet":        {1, "1:failed@1", Waiting},
+		"already requested to stop":      {1, "1:failed@1!", Waiting},
+		"task of another spec":           {1, "1:failed@2.", Waiting},
+		"replacement is starting":        {1, "1:failed@1. 1:starting@1", Waiting},
+		"replacement failed, undecided":  {1, "1:failed@1. 1:failed@1", Waiting},
+		"newest task has another spec":   {1, "1:failed@1. 1:failed@2.", Waiting},
+		"replacement not restarted":      {1, "1:failed@1. 1:failed@1.", Ended},
+		"another slot is still starting": {2, "1:complete@1. 2:starting@1", Waiting},
+		"high slot numbers":              {2, "8:complete@1. 9:failed@1.", Ended},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

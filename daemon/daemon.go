@@ -90,6 +90,7 @@ func runParts(ctx context.Context, cfg Config, version string, installed program
 		KeepStats:  true,
 		AuditSize:  cfg.AuditMaxSize,
 		PluginDir:  cfg.PluginDir,
+		Services:   r.register,
 		Content:    images.NewPeerServer(r.images),
 		Images:     &resolver.Resolver{HostsDir: cfg.HostsDir, Log: log.With("part", "images")},
 		Log:        log,

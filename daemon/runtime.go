@@ -13,6 +13,7 @@ import (
 	"github.com/containerd/containerd/v2/client"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/muster/muster/daemon/internal/nodeevents"
 	"github.com/muster/muster/ingress/wireguard"
 	"github.com/muster/muster/worker/executor/containerd"
 	"github.com/muster/muster/worker/files"
@@ -41,6 +42,7 @@ type runtime struct {
 	address string // containerd's socket
 	client  *client.Client
 	images  *images.Store
+	events  nodeevents.Log
 	fetch   files.Fetch // fetches secrets and configs from managers
 	// wake requests a replica from the managers for services that have waiting connections.
 	wake func(ctx context.Context, serviceIDs []string) error

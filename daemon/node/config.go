@@ -6,6 +6,8 @@ import (
 	"net"
 	"net/netip"
 
+	"google.golang.org/grpc"
+
 	"github.com/muster/muster/daemon/address"
 	"github.com/muster/muster/daemon/keystore"
 	"github.com/muster/muster/daemon/metrics"
@@ -67,6 +69,8 @@ type Config struct {
 	Machine func(applied, named func(index uint64)) (*Machine, error)
 	// Content serves content to other nodes.
 	Content nodepb.PeerServiceServer
+	// Services registers the services that need no cluster, on the socket and on the control port; may be nil.
+	Services func(grpc.ServiceRegistrar)
 	// Images resolves image references.
 	Images service.Images
 	// KeepStats samples task statistics every few seconds instead of only on demand.

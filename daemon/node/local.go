@@ -54,6 +54,9 @@ func (n *Node) ServeLocal(ctx context.Context, l net.Listener, s Answers) error 
 	nodepb.RegisterLocalServiceServer(server, s)
 	controlpb.RegisterImageServiceServer(server, s)
 	recoverypb.RegisterRecoveryServiceServer(server, recoverer{node: n})
+	if n.cfg.Services != nil {
+		n.cfg.Services(server)
+	}
 	return listen.Serve(ctx, server, listen.Local(l))
 }
 

@@ -158,6 +158,9 @@ func (m controlPort) server(limits []grpc.ServerOption) *grpc.Server {
 	nodepb.RegisterVolumeDataServiceServer(s, volumes.Server{Store: m.machine.Volumes})
 	systempb.RegisterDiskServiceServer(s, m.machine.Disk)
 	recoverypb.RegisterSurvivorServiceServer(s, m.survivor)
+	if m.node.cfg.Services != nil {
+		m.node.cfg.Services(s)
+	}
 	if m.manager != nil {
 		m.manager.Register(s)
 		m.guard.register(s)

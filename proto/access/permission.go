@@ -40,6 +40,8 @@ const (
 	UpdateNode    Permission = "update node"
 	RevokeSelf    Permission = "revoke self"
 	ManageUser    Permission = "manage user"
+	// ManageContainer covers all access to standalone containers and their networks.
+	ManageContainer Permission = "manage container"
 )
 
 // reach describes how scopes apply to a permission.
@@ -74,8 +76,9 @@ var policy = []struct { //nolint:gochecknoglobals // a constant
 	{Deployer, clusterWide, []Permission{"trace network"}},
 	{Operator, perObject, []Permission{"move volume"}},
 	{Operator, clusterWide, []Permission{UpdateNode, "operate cluster", "prune system"}},
-	// Loading or tagging an image controls the code that a privileged service runs.
-	{Admin, clusterWide, []Permission{"manage cluster", "remove node", "manage image", ManageUser, "read audit"}},
+	// Loading or tagging an image controls the code that a privileged service runs. A standalone container can
+	// mount the host's files.
+	{Admin, clusterWide, []Permission{"manage cluster", "remove node", "manage image", ManageContainer, ManageUser, "read audit"}},
 }
 
 // rule returns the permission's policy entry. reach is 0 for an unknown permission.

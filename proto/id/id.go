@@ -3,6 +3,7 @@ package id
 
 import (
 	"crypto/rand"
+	"encoding/hex"
 	"fmt"
 	"math/big"
 	"strings"
@@ -42,3 +43,24 @@ func Few(what string, ids []string) error {
 
 // Short returns the first 12 characters, as lists show them.
 func Short(s string) string { return s[:min(len(s), 12)] }
+
+// standaloneLength is the length of the ID of a standalone container or a bridge network.
+const standaloneLength = 64
+
+// NewStandalone returns a random ID for a standalone container or a bridge network: 64 hexadecimal digits, as in
+// Docker.
+func NewStandalone() string {
+	var b [standaloneLength / 2]byte
+	for {
+		_, _ = rand.Read(b[:])
+		// The short ID is the default hostname, and resolvers read a number as an address.
+		if s := hex.EncodeToString(b[:]); strings.ContainsAny(Short(s), "abcdef") {
+			return s
+		}
+	}
+}
+
+// IsStandalone reports whether s has the form of a standalone container's ID. No task has such an ID.
+func IsStandalone(s string) bool {
+	return len(s) == standaloneLength && strings.Trim(s, digits[:16]) == ""
+}

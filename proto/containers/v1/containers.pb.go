@@ -15,8 +15,9 @@ import (
 
 	_ "github.com/muster/muster/proto/call/v1"
 	v1 "github.com/muster/muster/proto/cluster/v1"
-	v11 "github.com/muster/muster/proto/logs/v1"
-	v12 "github.com/muster/muster/proto/stats/v1"
+	v12 "github.com/muster/muster/proto/logs/v1"
+	v11 "github.com/muster/muster/proto/standalone/v1"
+	v13 "github.com/muster/muster/proto/stats/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
@@ -42,7 +43,9 @@ type Container struct {
 	// networks are the networks of the task's attachments. Only id, name and subnets are set.
 	Networks []*v1.Network `protobuf:"bytes,4,rep,name=networks,proto3" json:"networks,omitempty"`
 	// size is set if it was requested.
-	Size          *Size `protobuf:"bytes,5,opt,name=size,proto3" json:"size,omitempty"`
+	Size *Size `protobuf:"bytes,5,opt,name=size,proto3" json:"size,omitempty"`
+	// standalone is set if the container belongs to its node. task then presents it as a task without a service.
+	Standalone    *v11.Container `protobuf:"bytes,6,opt,name=standalone,proto3" json:"standalone,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -108,6 +111,13 @@ func (x *Container) GetNetworks() []*v1.Network {
 func (x *Container) GetSize() *Size {
 	if x != nil {
 		return x.Size
+	}
+	return nil
+}
+
+func (x *Container) GetStandalone() *v11.Container {
+	if x != nil {
+		return x.Standalone
 	}
 	return nil
 }
@@ -483,7 +493,7 @@ type ReadLogRequest struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	ContainerId string                 `protobuf:"bytes,1,opt,name=container_id,json=containerId,proto3" json:"container_id,omitempty"`
 	// options must not specify a container.
-	Options       *v11.LogOptions `protobuf:"bytes,2,opt,name=options,proto3" json:"options,omitempty"`
+	Options       *v12.LogOptions `protobuf:"bytes,2,opt,name=options,proto3" json:"options,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -525,7 +535,7 @@ func (x *ReadLogRequest) GetContainerId() string {
 	return ""
 }
 
-func (x *ReadLogRequest) GetOptions() *v11.LogOptions {
+func (x *ReadLogRequest) GetOptions() *v12.LogOptions {
 	if x != nil {
 		return x.Options
 	}
@@ -534,7 +544,7 @@ func (x *ReadLogRequest) GetOptions() *v11.LogOptions {
 
 type ReadLogResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Message       *v11.LogMessage        `protobuf:"bytes,1,opt,name=message,proto3" json:"message,omitempty"`
+	Message       *v12.LogMessage        `protobuf:"bytes,1,opt,name=message,proto3" json:"message,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -569,7 +579,7 @@ func (*ReadLogResponse) Descriptor() ([]byte, []int) {
 	return file_containers_v1_containers_proto_rawDescGZIP(), []int{9}
 }
 
-func (x *ReadLogResponse) GetMessage() *v11.LogMessage {
+func (x *ReadLogResponse) GetMessage() *v12.LogMessage {
 	if x != nil {
 		return x.Message
 	}
@@ -623,7 +633,7 @@ func (x *MeasureContainerRequest) GetContainerId() string {
 type MeasureContainerResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// sample covers only this container, except for the network counters, which cover its entire task.
-	Sample *v12.Sample `protobuf:"bytes,1,opt,name=sample,proto3" json:"sample,omitempty"`
+	Sample *v13.Sample `protobuf:"bytes,1,opt,name=sample,proto3" json:"sample,omitempty"`
 	// node_cpus and node_memory_bytes are the node's total capacity.
 	NodeCpus        uint32 `protobuf:"varint,2,opt,name=node_cpus,json=nodeCpus,proto3" json:"node_cpus,omitempty"`
 	NodeMemoryBytes int64  `protobuf:"varint,3,opt,name=node_memory_bytes,json=nodeMemoryBytes,proto3" json:"node_memory_bytes,omitempty"`
@@ -661,7 +671,7 @@ func (*MeasureContainerResponse) Descriptor() ([]byte, []int) {
 	return file_containers_v1_containers_proto_rawDescGZIP(), []int{11}
 }
 
-func (x *MeasureContainerResponse) GetSample() *v12.Sample {
+func (x *MeasureContainerResponse) GetSample() *v13.Sample {
 	if x != nil {
 		return x.Sample
 	}
@@ -784,13 +794,16 @@ var File_containers_v1_containers_proto protoreflect.FileDescriptor
 
 const file_containers_v1_containers_proto_rawDesc = "" +
 	"\n" +
-	"\x1econtainers/v1/containers.proto\x12\rcontainers.v1\x1a\x12call/v1/call.proto\x1a\x18cluster/v1/network.proto\x1a\x15cluster/v1/task.proto\x1a\x12logs/v1/logs.proto\x1a\x14stats/v1/stats.proto\"\xd3\x01\n" +
+	"\x1econtainers/v1/containers.proto\x12\rcontainers.v1\x1a\x12call/v1/call.proto\x1a\x18cluster/v1/network.proto\x1a\x15cluster/v1/task.proto\x1a\x12logs/v1/logs.proto\x1a\x1dstandalone/v1/container.proto\x1a\x14stats/v1/stats.proto\"\x8d\x02\n" +
 	"\tContainer\x12$\n" +
 	"\x04task\x18\x01 \x01(\v2\x10.cluster.v1.TaskR\x04task\x12!\n" +
 	"\fimage_digest\x18\x02 \x01(\tR\vimageDigest\x12#\n" +
 	"\rexposed_ports\x18\x03 \x03(\tR\fexposedPorts\x12/\n" +
 	"\bnetworks\x18\x04 \x03(\v2\x13.cluster.v1.NetworkR\bnetworks\x12'\n" +
-	"\x04size\x18\x05 \x01(\v2\x13.containers.v1.SizeR\x04size\"L\n" +
+	"\x04size\x18\x05 \x01(\v2\x13.containers.v1.SizeR\x04size\x128\n" +
+	"\n" +
+	"standalone\x18\x06 \x01(\v2\x18.standalone.v1.ContainerR\n" +
+	"standalone\"L\n" +
 	"\x04Size\x12#\n" +
 	"\rwritten_bytes\x18\x01 \x01(\x03R\fwrittenBytes\x12\x1f\n" +
 	"\vimage_bytes\x18\x02 \x01(\x03R\n" +
@@ -871,10 +884,11 @@ var (
 		(*WaitContainerResponse)(nil),    // 13: containers.v1.WaitContainerResponse
 		(*v1.Task)(nil),                  // 14: cluster.v1.Task
 		(*v1.Network)(nil),               // 15: cluster.v1.Network
-		(*v11.LogOptions)(nil),           // 16: logs.v1.LogOptions
-		(*v11.LogMessage)(nil),           // 17: logs.v1.LogMessage
-		(*v12.Sample)(nil),               // 18: stats.v1.Sample
-		(*v1.ContainerStatus)(nil),       // 19: cluster.v1.ContainerStatus
+		(*v11.Container)(nil),            // 16: standalone.v1.Container
+		(*v12.LogOptions)(nil),           // 17: logs.v1.LogOptions
+		(*v12.LogMessage)(nil),           // 18: logs.v1.LogMessage
+		(*v13.Sample)(nil),               // 19: stats.v1.Sample
+		(*v1.ContainerStatus)(nil),       // 20: cluster.v1.ContainerStatus
 	}
 )
 
@@ -882,29 +896,30 @@ var file_containers_v1_containers_proto_depIdxs = []int32{
 	14, // 0: containers.v1.Container.task:type_name -> cluster.v1.Task
 	15, // 1: containers.v1.Container.networks:type_name -> cluster.v1.Network
 	1,  // 2: containers.v1.Container.size:type_name -> containers.v1.Size
-	0,  // 3: containers.v1.ListContainersResponse.containers:type_name -> containers.v1.Container
-	0,  // 4: containers.v1.GetContainerResponse.container:type_name -> containers.v1.Container
-	16, // 5: containers.v1.ReadLogRequest.options:type_name -> logs.v1.LogOptions
-	17, // 6: containers.v1.ReadLogResponse.message:type_name -> logs.v1.LogMessage
-	18, // 7: containers.v1.MeasureContainerResponse.sample:type_name -> stats.v1.Sample
-	19, // 8: containers.v1.WaitContainerResponse.status:type_name -> cluster.v1.ContainerStatus
-	2,  // 9: containers.v1.ContainerService.LocateContainer:input_type -> containers.v1.LocateContainerRequest
-	4,  // 10: containers.v1.ContainerService.ListContainers:input_type -> containers.v1.ListContainersRequest
-	6,  // 11: containers.v1.ContainerService.GetContainer:input_type -> containers.v1.GetContainerRequest
-	8,  // 12: containers.v1.ContainerService.ReadLog:input_type -> containers.v1.ReadLogRequest
-	10, // 13: containers.v1.ContainerService.MeasureContainer:input_type -> containers.v1.MeasureContainerRequest
-	12, // 14: containers.v1.ContainerService.WaitContainer:input_type -> containers.v1.WaitContainerRequest
-	3,  // 15: containers.v1.ContainerService.LocateContainer:output_type -> containers.v1.LocateContainerResponse
-	5,  // 16: containers.v1.ContainerService.ListContainers:output_type -> containers.v1.ListContainersResponse
-	7,  // 17: containers.v1.ContainerService.GetContainer:output_type -> containers.v1.GetContainerResponse
-	9,  // 18: containers.v1.ContainerService.ReadLog:output_type -> containers.v1.ReadLogResponse
-	11, // 19: containers.v1.ContainerService.MeasureContainer:output_type -> containers.v1.MeasureContainerResponse
-	13, // 20: containers.v1.ContainerService.WaitContainer:output_type -> containers.v1.WaitContainerResponse
-	15, // [15:21] is the sub-list for method output_type
-	9,  // [9:15] is the sub-list for method input_type
-	9,  // [9:9] is the sub-list for extension type_name
-	9,  // [9:9] is the sub-list for extension extendee
-	0,  // [0:9] is the sub-list for field type_name
+	16, // 3: containers.v1.Container.standalone:type_name -> standalone.v1.Container
+	0,  // 4: containers.v1.ListContainersResponse.containers:type_name -> containers.v1.Container
+	0,  // 5: containers.v1.GetContainerResponse.container:type_name -> containers.v1.Container
+	17, // 6: containers.v1.ReadLogRequest.options:type_name -> logs.v1.LogOptions
+	18, // 7: containers.v1.ReadLogResponse.message:type_name -> logs.v1.LogMessage
+	19, // 8: containers.v1.MeasureContainerResponse.sample:type_name -> stats.v1.Sample
+	20, // 9: containers.v1.WaitContainerResponse.status:type_name -> cluster.v1.ContainerStatus
+	2,  // 10: containers.v1.ContainerService.LocateContainer:input_type -> containers.v1.LocateContainerRequest
+	4,  // 11: containers.v1.ContainerService.ListContainers:input_type -> containers.v1.ListContainersRequest
+	6,  // 12: containers.v1.ContainerService.GetContainer:input_type -> containers.v1.GetContainerRequest
+	8,  // 13: containers.v1.ContainerService.ReadLog:input_type -> containers.v1.ReadLogRequest
+	10, // 14: containers.v1.ContainerService.MeasureContainer:input_type -> containers.v1.MeasureContainerRequest
+	12, // 15: containers.v1.ContainerService.WaitContainer:input_type -> containers.v1.WaitContainerRequest
+	3,  // 16: containers.v1.ContainerService.LocateContainer:output_type -> containers.v1.LocateContainerResponse
+	5,  // 17: containers.v1.ContainerService.ListContainers:output_type -> containers.v1.ListContainersResponse
+	7,  // 18: containers.v1.ContainerService.GetContainer:output_type -> containers.v1.GetContainerResponse
+	9,  // 19: containers.v1.ContainerService.ReadLog:output_type -> containers.v1.ReadLogResponse
+	11, // 20: containers.v1.ContainerService.MeasureContainer:output_type -> containers.v1.MeasureContainerResponse
+	13, // 21: containers.v1.ContainerService.WaitContainer:output_type -> containers.v1.WaitContainerResponse
+	16, // [16:22] is the sub-list for method output_type
+	10, // [10:16] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_containers_v1_containers_proto_init() }

@@ -159,6 +159,7 @@ func (g Guard) Unary(ctx context.Context, rule call.Rule, request any, handler g
 	if err := c.checkRequest(asked); err != nil {
 		return nil, err
 	}
+	ctx = context.WithValue(ctx, callKey{}, c)
 	changed := false
 	response, err := handler(once.WithCheck(ctx, func(st *state.State, change *raftpb.Change) error {
 		changed = true

@@ -26,7 +26,7 @@ import (
 // Request checks a permission for the objects that a request references. An unknown request type
 // requires the permission for all objects.
 func (s *Scope) Request(p access.Permission, request proto.Message) error {
-	if !p.PerObject() {
+	if !p.PerObject() || p == access.ReadImage || p == access.WriteImage { // the handlers of images call CheckImage
 		return nil
 	}
 	for _, check := range []func(access.Permission, proto.Message) error{s.serviceRequest, s.containerRequest, s.objectRequest} {

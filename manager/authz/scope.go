@@ -50,6 +50,8 @@ func (s *Scope) Named(p access.Permission, kind, name string) error {
 		err = s.file(p, file.Config, name)
 	case event.Volume:
 		err = s.volume(p, name)
+	case event.Image:
+		err = s.image(p, name)
 	default:
 		err = s.check(p, access.Stack(name))
 	}

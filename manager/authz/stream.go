@@ -26,6 +26,9 @@ func (g Guard) Stream(in grpc.ServerStream, rule call.Rule, handler func(grpc.Se
 	}
 	ctx, end := context.WithCancelCause(in.Context())
 	defer end(nil)
+	if c.checkObjects {
+		ctx = context.WithValue(ctx, callKey{}, c)
+	}
 	// Watch real streams only. A forwarded unary write also arrives here, and it may revoke its own
 	// credential.
 	if rule.Stream {

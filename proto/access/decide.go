@@ -120,6 +120,9 @@ func unscoped(g *clusterpb.Grant) bool {
 }
 
 func covers(g *clusterpb.Grant, o Object) bool {
+	if o.Kind == imageKind {
+		return coversImage(g, o.Name)
+	}
 	for key, want := range g.GetLabels() {
 		if value, ok := o.Labels[key]; !ok || value != want {
 			return false

@@ -36,6 +36,7 @@ const (
 	UpdateVolume  Permission = "update volume"
 	UseVolume     Permission = "use volume"
 	ReadImage     Permission = "read image"
+	WriteImage    Permission = "write image"
 	ReadSystem    Permission = "read system"
 	UpdateNode    Permission = "update node"
 	RevokeSelf    Permission = "revoke self"
@@ -64,20 +65,21 @@ var policy = []struct { //nolint:gochecknoglobals // a constant
 }{
 	{noRole, anyScope, []Permission{"read self", RevokeSelf}},
 	{Viewer, anyScope, []Permission{"read cluster", "read node", "read event"}},
-	{Viewer, perObject, []Permission{ReadService, "logs service", ReadStack, ReadFile, ReadNetwork, ReadVolume}},
-	{Viewer, clusterWide, []Permission{ReadImage, ReadSystem}},
+	{Viewer, perObject, []Permission{ReadService, "logs service", ReadStack, ReadFile, ReadNetwork, ReadVolume, ReadImage}},
+	{Viewer, clusterWide, []Permission{ReadSystem}},
 	{Deployer, anyScope, []Permission{"resolve image"}},
 	{Deployer, perObject, []Permission{
 		"create service", UpdateService, "remove service", ExecService, DeployStack, "remove stack",
 		"create file", UpdateFile, "remove file", UseFile,
 		CreateNetwork, "remove network", UseNetwork,
 		"create volume", UpdateVolume, "remove volume", UseVolume,
+		WriteImage,
 	}},
 	{Deployer, clusterWide, []Permission{"trace network"}},
 	{Operator, perObject, []Permission{"move volume"}},
 	{Operator, clusterWide, []Permission{UpdateNode, "operate cluster", "prune system"}},
-	// Loading or tagging an image controls the code that a privileged service runs. A standalone container can
-	// mount the host's files.
+	// "manage image" is not limited to the names in a scope, so it controls the code that a privileged service
+	// runs. A standalone container can mount the host's files.
 	{Admin, clusterWide, []Permission{"manage cluster", "remove node", "manage image", ManageContainer, ManageUser, "read audit"}},
 }
 

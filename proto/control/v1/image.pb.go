@@ -26,8 +26,10 @@ const (
 )
 
 type LoadImageRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Data          []byte                 `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Data  []byte                 `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
+	// platforms selects the images to load, in the first message. Empty selects those that the node can run.
+	Platforms     []string `protobuf:"bytes,2,rep,name=platforms,proto3" json:"platforms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -65,6 +67,13 @@ func (*LoadImageRequest) Descriptor() ([]byte, []int) {
 func (x *LoadImageRequest) GetData() []byte {
 	if x != nil {
 		return x.Data
+	}
+	return nil
+}
+
+func (x *LoadImageRequest) GetPlatforms() []string {
+	if x != nil {
+		return x.Platforms
 	}
 	return nil
 }
@@ -117,7 +126,9 @@ type PullImageRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Image string                 `protobuf:"bytes,1,opt,name=image,proto3" json:"image,omitempty"`
 	// registry_auth is a base64-encoded JSON credential, as in Docker's X-Registry-Auth header.
-	RegistryAuth  string `protobuf:"bytes,2,opt,name=registry_auth,json=registryAuth,proto3" json:"registry_auth,omitempty"`
+	RegistryAuth string `protobuf:"bytes,2,opt,name=registry_auth,json=registryAuth,proto3" json:"registry_auth,omitempty"`
+	// platform is OS[/ARCH[/VARIANT]]. Empty selects the node's.
+	Platform      string `protobuf:"bytes,3,opt,name=platform,proto3" json:"platform,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -162,6 +173,13 @@ func (x *PullImageRequest) GetImage() string {
 func (x *PullImageRequest) GetRegistryAuth() string {
 	if x != nil {
 		return x.RegistryAuth
+	}
+	return ""
+}
+
+func (x *PullImageRequest) GetPlatform() string {
+	if x != nil {
+		return x.Platform
 	}
 	return ""
 }
@@ -220,7 +238,9 @@ type ImageProgress struct {
 	// images is set on completion.
 	Images []*v1.NodeImage `protobuf:"bytes,4,rep,name=images,proto3" json:"images,omitempty"`
 	// warnings is set on completion of a load, and lists the images that were skipped.
-	Warnings      []string `protobuf:"bytes,5,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	Warnings []string `protobuf:"bytes,5,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// layers are the layers that a pull or push has found so far, base layer first.
+	Layers        []*LayerProgress `protobuf:"bytes,6,rep,name=layers,proto3" json:"layers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -290,20 +310,91 @@ func (x *ImageProgress) GetWarnings() []string {
 	return nil
 }
 
+func (x *ImageProgress) GetLayers() []*LayerProgress {
+	if x != nil {
+		return x.Layers
+	}
+	return nil
+}
+
+// LayerProgress is the progress of one layer.
+type LayerProgress struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Digest string                 `protobuf:"bytes,1,opt,name=digest,proto3" json:"digest,omitempty"`
+	// done_bytes remains 0 if the destination already has the layer.
+	DoneBytes     int64 `protobuf:"varint,2,opt,name=done_bytes,json=doneBytes,proto3" json:"done_bytes,omitempty"`
+	TotalBytes    int64 `protobuf:"varint,3,opt,name=total_bytes,json=totalBytes,proto3" json:"total_bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LayerProgress) Reset() {
+	*x = LayerProgress{}
+	mi := &file_control_v1_image_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LayerProgress) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LayerProgress) ProtoMessage() {}
+
+func (x *LayerProgress) ProtoReflect() protoreflect.Message {
+	mi := &file_control_v1_image_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LayerProgress.ProtoReflect.Descriptor instead.
+func (*LayerProgress) Descriptor() ([]byte, []int) {
+	return file_control_v1_image_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *LayerProgress) GetDigest() string {
+	if x != nil {
+		return x.Digest
+	}
+	return ""
+}
+
+func (x *LayerProgress) GetDoneBytes() int64 {
+	if x != nil {
+		return x.DoneBytes
+	}
+	return 0
+}
+
+func (x *LayerProgress) GetTotalBytes() int64 {
+	if x != nil {
+		return x.TotalBytes
+	}
+	return 0
+}
+
 type ListImagesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// page_size is the maximum number of images to return. 0 selects the upper limit, 1,000. A page has fewer
 	// entries if they are large.
 	PageSize int32 `protobuf:"varint,1,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	// page_token is the next_page_token of the previous page. It is empty for the first page.
-	PageToken     string `protobuf:"bytes,2,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	PageToken string `protobuf:"bytes,2,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	// manifests requests LocalImage.manifests.
+	Manifests     bool `protobuf:"varint,3,opt,name=manifests,proto3" json:"manifests,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListImagesRequest) Reset() {
 	*x = ListImagesRequest{}
-	mi := &file_control_v1_image_proto_msgTypes[5]
+	mi := &file_control_v1_image_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -315,7 +406,7 @@ func (x *ListImagesRequest) String() string {
 func (*ListImagesRequest) ProtoMessage() {}
 
 func (x *ListImagesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_image_proto_msgTypes[5]
+	mi := &file_control_v1_image_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -328,7 +419,7 @@ func (x *ListImagesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListImagesRequest.ProtoReflect.Descriptor instead.
 func (*ListImagesRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_image_proto_rawDescGZIP(), []int{5}
+	return file_control_v1_image_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ListImagesRequest) GetPageSize() int32 {
@@ -345,6 +436,13 @@ func (x *ListImagesRequest) GetPageToken() string {
 	return ""
 }
 
+func (x *ListImagesRequest) GetManifests() bool {
+	if x != nil {
+		return x.Manifests
+	}
+	return false
+}
+
 type ListImagesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// images are ordered by name.
@@ -357,7 +455,7 @@ type ListImagesResponse struct {
 
 func (x *ListImagesResponse) Reset() {
 	*x = ListImagesResponse{}
-	mi := &file_control_v1_image_proto_msgTypes[6]
+	mi := &file_control_v1_image_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -369,7 +467,7 @@ func (x *ListImagesResponse) String() string {
 func (*ListImagesResponse) ProtoMessage() {}
 
 func (x *ListImagesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_image_proto_msgTypes[6]
+	mi := &file_control_v1_image_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -382,7 +480,7 @@ func (x *ListImagesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListImagesResponse.ProtoReflect.Descriptor instead.
 func (*ListImagesResponse) Descriptor() ([]byte, []int) {
-	return file_control_v1_image_proto_rawDescGZIP(), []int{6}
+	return file_control_v1_image_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ListImagesResponse) GetImages() []*LocalImage {
@@ -400,24 +498,31 @@ func (x *ListImagesResponse) GetNextPageToken() string {
 }
 
 type LocalImage struct {
-	state     protoimpl.MessageState `protogen:"open.v1"`
-	Name      string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Digest    string                 `protobuf:"bytes,2,opt,name=digest,proto3" json:"digest,omitempty"`
-	SizeBytes int64                  `protobuf:"varint,3,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// name is empty for an image that belongs to no repository.
+	Name      string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Digest    string `protobuf:"bytes,2,opt,name=digest,proto3" json:"digest,omitempty"`
+	SizeBytes int64  `protobuf:"varint,3,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
 	// created_at comes from the image's config. It is unset if the config has no creation time.
 	CreatedAt *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
 	Platforms []string               `protobuf:"bytes,5,rep,name=platforms,proto3" json:"platforms,omitempty"`
 	// used_by counts the containers created from the image.
 	UsedBy uint32 `protobuf:"varint,6,opt,name=used_by,json=usedBy,proto3" json:"used_by,omitempty"`
 	// labels are the image's labels. They are omitted if they exceed 64 KiB.
-	Labels        map[string]string `protobuf:"bytes,7,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Labels map[string]string `protobuf:"bytes,7,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// target is the manifest or index that digest refers to. Only its first three fields are set.
+	Target *ImageManifest `protobuf:"bytes,8,opt,name=target,proto3" json:"target,omitempty"`
+	// manifests are the manifests below target, or target itself. GetImage always sets them.
+	Manifests []*ImageManifest `protobuf:"bytes,9,rep,name=manifests,proto3" json:"manifests,omitempty"`
+	// tagged_at is when a user last bound the name on this node.
+	TaggedAt      *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=tagged_at,json=taggedAt,proto3" json:"tagged_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *LocalImage) Reset() {
 	*x = LocalImage{}
-	mi := &file_control_v1_image_proto_msgTypes[7]
+	mi := &file_control_v1_image_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -429,7 +534,7 @@ func (x *LocalImage) String() string {
 func (*LocalImage) ProtoMessage() {}
 
 func (x *LocalImage) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_image_proto_msgTypes[7]
+	mi := &file_control_v1_image_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -442,7 +547,7 @@ func (x *LocalImage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalImage.ProtoReflect.Descriptor instead.
 func (*LocalImage) Descriptor() ([]byte, []int) {
-	return file_control_v1_image_proto_rawDescGZIP(), []int{7}
+	return file_control_v1_image_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *LocalImage) GetName() string {
@@ -494,18 +599,137 @@ func (x *LocalImage) GetLabels() map[string]string {
 	return nil
 }
 
+func (x *LocalImage) GetTarget() *ImageManifest {
+	if x != nil {
+		return x.Target
+	}
+	return nil
+}
+
+func (x *LocalImage) GetManifests() []*ImageManifest {
+	if x != nil {
+		return x.Manifests
+	}
+	return nil
+}
+
+func (x *LocalImage) GetTaggedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.TaggedAt
+	}
+	return nil
+}
+
+// ImageManifest describes the part of an image for one platform, or the attestations about such a part.
+type ImageManifest struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Digest    string                 `protobuf:"bytes,1,opt,name=digest,proto3" json:"digest,omitempty"`
+	MediaType string                 `protobuf:"bytes,2,opt,name=media_type,json=mediaType,proto3" json:"media_type,omitempty"`
+	SizeBytes int64                  `protobuf:"varint,3,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
+	Platform  string                 `protobuf:"bytes,4,opt,name=platform,proto3" json:"platform,omitempty"`
+	// attests is the digest of the manifest that an attestation manifest describes.
+	Attests string `protobuf:"bytes,5,opt,name=attests,proto3" json:"attests,omitempty"`
+	// available is set if the node stores all of the manifest's content.
+	Available bool `protobuf:"varint,6,opt,name=available,proto3" json:"available,omitempty"`
+	// content_bytes is the size of the stored content.
+	ContentBytes  int64 `protobuf:"varint,7,opt,name=content_bytes,json=contentBytes,proto3" json:"content_bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ImageManifest) Reset() {
+	*x = ImageManifest{}
+	mi := &file_control_v1_image_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ImageManifest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ImageManifest) ProtoMessage() {}
+
+func (x *ImageManifest) ProtoReflect() protoreflect.Message {
+	mi := &file_control_v1_image_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ImageManifest.ProtoReflect.Descriptor instead.
+func (*ImageManifest) Descriptor() ([]byte, []int) {
+	return file_control_v1_image_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *ImageManifest) GetDigest() string {
+	if x != nil {
+		return x.Digest
+	}
+	return ""
+}
+
+func (x *ImageManifest) GetMediaType() string {
+	if x != nil {
+		return x.MediaType
+	}
+	return ""
+}
+
+func (x *ImageManifest) GetSizeBytes() int64 {
+	if x != nil {
+		return x.SizeBytes
+	}
+	return 0
+}
+
+func (x *ImageManifest) GetPlatform() string {
+	if x != nil {
+		return x.Platform
+	}
+	return ""
+}
+
+func (x *ImageManifest) GetAttests() string {
+	if x != nil {
+		return x.Attests
+	}
+	return ""
+}
+
+func (x *ImageManifest) GetAvailable() bool {
+	if x != nil {
+		return x.Available
+	}
+	return false
+}
+
+func (x *ImageManifest) GetContentBytes() int64 {
+	if x != nil {
+		return x.ContentBytes
+	}
+	return 0
+}
+
 type RemoveImageRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Image string                 `protobuf:"bytes,1,opt,name=image,proto3" json:"image,omitempty"`
 	// force removes the image even if containers on the node or services in the cluster use it.
-	Force         bool `protobuf:"varint,2,opt,name=force,proto3" json:"force,omitempty"`
+	Force bool `protobuf:"varint,2,opt,name=force,proto3" json:"force,omitempty"`
+	// untagged_only rejects the removal if the image has a tag.
+	UntaggedOnly  bool `protobuf:"varint,3,opt,name=untagged_only,json=untaggedOnly,proto3" json:"untagged_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RemoveImageRequest) Reset() {
 	*x = RemoveImageRequest{}
-	mi := &file_control_v1_image_proto_msgTypes[8]
+	mi := &file_control_v1_image_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -517,7 +741,7 @@ func (x *RemoveImageRequest) String() string {
 func (*RemoveImageRequest) ProtoMessage() {}
 
 func (x *RemoveImageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_image_proto_msgTypes[8]
+	mi := &file_control_v1_image_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -530,7 +754,7 @@ func (x *RemoveImageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveImageRequest.ProtoReflect.Descriptor instead.
 func (*RemoveImageRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_image_proto_rawDescGZIP(), []int{8}
+	return file_control_v1_image_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *RemoveImageRequest) GetImage() string {
@@ -547,6 +771,13 @@ func (x *RemoveImageRequest) GetForce() bool {
 	return false
 }
 
+func (x *RemoveImageRequest) GetUntaggedOnly() bool {
+	if x != nil {
+		return x.UntaggedOnly
+	}
+	return false
+}
+
 type RemoveImageResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// untagged are the full names that were removed from the node.
@@ -559,7 +790,7 @@ type RemoveImageResponse struct {
 
 func (x *RemoveImageResponse) Reset() {
 	*x = RemoveImageResponse{}
-	mi := &file_control_v1_image_proto_msgTypes[9]
+	mi := &file_control_v1_image_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -571,7 +802,7 @@ func (x *RemoveImageResponse) String() string {
 func (*RemoveImageResponse) ProtoMessage() {}
 
 func (x *RemoveImageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_image_proto_msgTypes[9]
+	mi := &file_control_v1_image_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -584,7 +815,7 @@ func (x *RemoveImageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveImageResponse.ProtoReflect.Descriptor instead.
 func (*RemoveImageResponse) Descriptor() ([]byte, []int) {
-	return file_control_v1_image_proto_rawDescGZIP(), []int{9}
+	return file_control_v1_image_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *RemoveImageResponse) GetUntagged() []string {
@@ -604,14 +835,16 @@ func (x *RemoveImageResponse) GetDeleted() []string {
 type GetImageRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// image is a reference, a digest or a digest prefix.
-	Image         string `protobuf:"bytes,1,opt,name=image,proto3" json:"image,omitempty"`
+	Image string `protobuf:"bytes,1,opt,name=image,proto3" json:"image,omitempty"`
+	// platform is OS[/ARCH[/VARIANT]]. Empty prefers the node's.
+	Platform      string `protobuf:"bytes,2,opt,name=platform,proto3" json:"platform,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetImageRequest) Reset() {
 	*x = GetImageRequest{}
-	mi := &file_control_v1_image_proto_msgTypes[10]
+	mi := &file_control_v1_image_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -623,7 +856,7 @@ func (x *GetImageRequest) String() string {
 func (*GetImageRequest) ProtoMessage() {}
 
 func (x *GetImageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_image_proto_msgTypes[10]
+	mi := &file_control_v1_image_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -636,7 +869,7 @@ func (x *GetImageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetImageRequest.ProtoReflect.Descriptor instead.
 func (*GetImageRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_image_proto_rawDescGZIP(), []int{10}
+	return file_control_v1_image_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *GetImageRequest) GetImage() string {
@@ -646,11 +879,18 @@ func (x *GetImageRequest) GetImage() string {
 	return ""
 }
 
+func (x *GetImageRequest) GetPlatform() string {
+	if x != nil {
+		return x.Platform
+	}
+	return ""
+}
+
 type GetImageResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// images has one entry for each name of the content, ordered by name.
 	Images []*LocalImage `protobuf:"bytes,1,rep,name=images,proto3" json:"images,omitempty"`
-	// config is the OCI image configuration for the node's platform, as JSON.
+	// config is the OCI image configuration for the selected platform, as JSON.
 	Config []byte `protobuf:"bytes,2,opt,name=config,proto3" json:"config,omitempty"`
 	// layer_bytes are the sizes of the layers before unpacking, base layer first.
 	LayerBytes    []int64 `protobuf:"varint,3,rep,packed,name=layer_bytes,json=layerBytes,proto3" json:"layer_bytes,omitempty"`
@@ -660,7 +900,7 @@ type GetImageResponse struct {
 
 func (x *GetImageResponse) Reset() {
 	*x = GetImageResponse{}
-	mi := &file_control_v1_image_proto_msgTypes[11]
+	mi := &file_control_v1_image_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -672,7 +912,7 @@ func (x *GetImageResponse) String() string {
 func (*GetImageResponse) ProtoMessage() {}
 
 func (x *GetImageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_image_proto_msgTypes[11]
+	mi := &file_control_v1_image_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -685,7 +925,7 @@ func (x *GetImageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetImageResponse.ProtoReflect.Descriptor instead.
 func (*GetImageResponse) Descriptor() ([]byte, []int) {
-	return file_control_v1_image_proto_rawDescGZIP(), []int{11}
+	return file_control_v1_image_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *GetImageResponse) GetImages() []*LocalImage {
@@ -721,7 +961,7 @@ type TagImageRequest struct {
 
 func (x *TagImageRequest) Reset() {
 	*x = TagImageRequest{}
-	mi := &file_control_v1_image_proto_msgTypes[12]
+	mi := &file_control_v1_image_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -733,7 +973,7 @@ func (x *TagImageRequest) String() string {
 func (*TagImageRequest) ProtoMessage() {}
 
 func (x *TagImageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_image_proto_msgTypes[12]
+	mi := &file_control_v1_image_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -746,7 +986,7 @@ func (x *TagImageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TagImageRequest.ProtoReflect.Descriptor instead.
 func (*TagImageRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_image_proto_rawDescGZIP(), []int{12}
+	return file_control_v1_image_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *TagImageRequest) GetImage() string {
@@ -771,7 +1011,7 @@ type TagImageResponse struct {
 
 func (x *TagImageResponse) Reset() {
 	*x = TagImageResponse{}
-	mi := &file_control_v1_image_proto_msgTypes[13]
+	mi := &file_control_v1_image_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -783,7 +1023,7 @@ func (x *TagImageResponse) String() string {
 func (*TagImageResponse) ProtoMessage() {}
 
 func (x *TagImageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_image_proto_msgTypes[13]
+	mi := &file_control_v1_image_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -796,21 +1036,23 @@ func (x *TagImageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TagImageResponse.ProtoReflect.Descriptor instead.
 func (*TagImageResponse) Descriptor() ([]byte, []int) {
-	return file_control_v1_image_proto_rawDescGZIP(), []int{13}
+	return file_control_v1_image_proto_rawDescGZIP(), []int{15}
 }
 
 type SaveImagesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// images has 1 to 1,000 entries, each as in GetImageRequest. A name without a tag selects all
 	// tags of the repository.
-	Images        []string `protobuf:"bytes,1,rep,name=images,proto3" json:"images,omitempty"`
+	Images []string `protobuf:"bytes,1,rep,name=images,proto3" json:"images,omitempty"`
+	// platforms selects the platforms to save. Empty selects all that the node stores.
+	Platforms     []string `protobuf:"bytes,2,rep,name=platforms,proto3" json:"platforms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SaveImagesRequest) Reset() {
 	*x = SaveImagesRequest{}
-	mi := &file_control_v1_image_proto_msgTypes[14]
+	mi := &file_control_v1_image_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -822,7 +1064,7 @@ func (x *SaveImagesRequest) String() string {
 func (*SaveImagesRequest) ProtoMessage() {}
 
 func (x *SaveImagesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_image_proto_msgTypes[14]
+	mi := &file_control_v1_image_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -835,12 +1077,19 @@ func (x *SaveImagesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveImagesRequest.ProtoReflect.Descriptor instead.
 func (*SaveImagesRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_image_proto_rawDescGZIP(), []int{14}
+	return file_control_v1_image_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *SaveImagesRequest) GetImages() []string {
 	if x != nil {
 		return x.Images
+	}
+	return nil
+}
+
+func (x *SaveImagesRequest) GetPlatforms() []string {
+	if x != nil {
+		return x.Platforms
 	}
 	return nil
 }
@@ -854,7 +1103,7 @@ type SaveImagesResponse struct {
 
 func (x *SaveImagesResponse) Reset() {
 	*x = SaveImagesResponse{}
-	mi := &file_control_v1_image_proto_msgTypes[15]
+	mi := &file_control_v1_image_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -866,7 +1115,7 @@ func (x *SaveImagesResponse) String() string {
 func (*SaveImagesResponse) ProtoMessage() {}
 
 func (x *SaveImagesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_image_proto_msgTypes[15]
+	mi := &file_control_v1_image_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -879,7 +1128,7 @@ func (x *SaveImagesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveImagesResponse.ProtoReflect.Descriptor instead.
 func (*SaveImagesResponse) Descriptor() ([]byte, []int) {
-	return file_control_v1_image_proto_rawDescGZIP(), []int{15}
+	return file_control_v1_image_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *SaveImagesResponse) GetData() []byte {
@@ -896,14 +1145,16 @@ type PushImageRequest struct {
 	// all_tags pushes every tag of the repository. image must then have no tag.
 	AllTags bool `protobuf:"varint,2,opt,name=all_tags,json=allTags,proto3" json:"all_tags,omitempty"`
 	// registry_auth is as in PullImageRequest.
-	RegistryAuth  string `protobuf:"bytes,3,opt,name=registry_auth,json=registryAuth,proto3" json:"registry_auth,omitempty"`
+	RegistryAuth string `protobuf:"bytes,3,opt,name=registry_auth,json=registryAuth,proto3" json:"registry_auth,omitempty"`
+	// platform pushes only the manifest for OS[/ARCH[/VARIANT]].
+	Platform      string `protobuf:"bytes,4,opt,name=platform,proto3" json:"platform,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PushImageRequest) Reset() {
 	*x = PushImageRequest{}
-	mi := &file_control_v1_image_proto_msgTypes[16]
+	mi := &file_control_v1_image_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -915,7 +1166,7 @@ func (x *PushImageRequest) String() string {
 func (*PushImageRequest) ProtoMessage() {}
 
 func (x *PushImageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_image_proto_msgTypes[16]
+	mi := &file_control_v1_image_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -928,7 +1179,7 @@ func (x *PushImageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PushImageRequest.ProtoReflect.Descriptor instead.
 func (*PushImageRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_image_proto_rawDescGZIP(), []int{16}
+	return file_control_v1_image_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *PushImageRequest) GetImage() string {
@@ -952,6 +1203,13 @@ func (x *PushImageRequest) GetRegistryAuth() string {
 	return ""
 }
 
+func (x *PushImageRequest) GetPlatform() string {
+	if x != nil {
+		return x.Platform
+	}
+	return ""
+}
+
 type PushImageResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// On completion, progress.images has the digest and size of the manifest or index that the registry stores
@@ -963,7 +1221,7 @@ type PushImageResponse struct {
 
 func (x *PushImageResponse) Reset() {
 	*x = PushImageResponse{}
-	mi := &file_control_v1_image_proto_msgTypes[17]
+	mi := &file_control_v1_image_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -975,7 +1233,7 @@ func (x *PushImageResponse) String() string {
 func (*PushImageResponse) ProtoMessage() {}
 
 func (x *PushImageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_image_proto_msgTypes[17]
+	mi := &file_control_v1_image_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -988,7 +1246,7 @@ func (x *PushImageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PushImageResponse.ProtoReflect.Descriptor instead.
 func (*PushImageResponse) Descriptor() ([]byte, []int) {
-	return file_control_v1_image_proto_rawDescGZIP(), []int{17}
+	return file_control_v1_image_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *PushImageResponse) GetProgress() *ImageProgress {
@@ -998,21 +1256,688 @@ func (x *PushImageResponse) GetProgress() *ImageProgress {
 	return nil
 }
 
+type FindBlobsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// digests has at most 1,000 entries.
+	Digests       []string `protobuf:"bytes,1,rep,name=digests,proto3" json:"digests,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FindBlobsRequest) Reset() {
+	*x = FindBlobsRequest{}
+	mi := &file_control_v1_image_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FindBlobsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FindBlobsRequest) ProtoMessage() {}
+
+func (x *FindBlobsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_control_v1_image_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FindBlobsRequest.ProtoReflect.Descriptor instead.
+func (*FindBlobsRequest) Descriptor() ([]byte, []int) {
+	return file_control_v1_image_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *FindBlobsRequest) GetDigests() []string {
+	if x != nil {
+		return x.Digests
+	}
+	return nil
+}
+
+type FindBlobsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// digests are the requested blobs that an archive may omit.
+	Digests       []string `protobuf:"bytes,1,rep,name=digests,proto3" json:"digests,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FindBlobsResponse) Reset() {
+	*x = FindBlobsResponse{}
+	mi := &file_control_v1_image_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FindBlobsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FindBlobsResponse) ProtoMessage() {}
+
+func (x *FindBlobsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_control_v1_image_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FindBlobsResponse.ProtoReflect.Descriptor instead.
+func (*FindBlobsResponse) Descriptor() ([]byte, []int) {
+	return file_control_v1_image_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *FindBlobsResponse) GetDigests() []string {
+	if x != nil {
+		return x.Digests
+	}
+	return nil
+}
+
+type ImportImageRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// options is set in the first message.
+	Options *ImportOptions `protobuf:"bytes,1,opt,name=options,proto3" json:"options,omitempty"`
+	// data continues the archive, which may be compressed.
+	Data          []byte `protobuf:"bytes,2,opt,name=data,proto3" json:"data,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ImportImageRequest) Reset() {
+	*x = ImportImageRequest{}
+	mi := &file_control_v1_image_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ImportImageRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ImportImageRequest) ProtoMessage() {}
+
+func (x *ImportImageRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_control_v1_image_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ImportImageRequest.ProtoReflect.Descriptor instead.
+func (*ImportImageRequest) Descriptor() ([]byte, []int) {
+	return file_control_v1_image_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *ImportImageRequest) GetOptions() *ImportOptions {
+	if x != nil {
+		return x.Options
+	}
+	return nil
+}
+
+func (x *ImportImageRequest) GetData() []byte {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
+type ImportOptions struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// name is NAME[:TAG]. Without it, the image is untagged.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// url is an HTTP or HTTPS address from which the node downloads the archive, instead of reading data.
+	Url string `protobuf:"bytes,2,opt,name=url,proto3" json:"url,omitempty"`
+	// changes are Dockerfile instructions that set the image's configuration.
+	Changes []string `protobuf:"bytes,3,rep,name=changes,proto3" json:"changes,omitempty"`
+	// message is the comment in the image's history.
+	Message string `protobuf:"bytes,4,opt,name=message,proto3" json:"message,omitempty"`
+	// platform is OS[/ARCH[/VARIANT]]. Empty selects the node's.
+	Platform      string `protobuf:"bytes,5,opt,name=platform,proto3" json:"platform,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ImportOptions) Reset() {
+	*x = ImportOptions{}
+	mi := &file_control_v1_image_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ImportOptions) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ImportOptions) ProtoMessage() {}
+
+func (x *ImportOptions) ProtoReflect() protoreflect.Message {
+	mi := &file_control_v1_image_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ImportOptions.ProtoReflect.Descriptor instead.
+func (*ImportOptions) Descriptor() ([]byte, []int) {
+	return file_control_v1_image_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *ImportOptions) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ImportOptions) GetUrl() string {
+	if x != nil {
+		return x.Url
+	}
+	return ""
+}
+
+func (x *ImportOptions) GetChanges() []string {
+	if x != nil {
+		return x.Changes
+	}
+	return nil
+}
+
+func (x *ImportOptions) GetMessage() string {
+	if x != nil {
+		return x.Message
+	}
+	return ""
+}
+
+func (x *ImportOptions) GetPlatform() string {
+	if x != nil {
+		return x.Platform
+	}
+	return ""
+}
+
+type ImportImageResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Digest        string                 `protobuf:"bytes,1,opt,name=digest,proto3" json:"digest,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ImportImageResponse) Reset() {
+	*x = ImportImageResponse{}
+	mi := &file_control_v1_image_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ImportImageResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ImportImageResponse) ProtoMessage() {}
+
+func (x *ImportImageResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_control_v1_image_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ImportImageResponse.ProtoReflect.Descriptor instead.
+func (*ImportImageResponse) Descriptor() ([]byte, []int) {
+	return file_control_v1_image_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *ImportImageResponse) GetDigest() string {
+	if x != nil {
+		return x.Digest
+	}
+	return ""
+}
+
+type ListAttestationsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// image and platform are as in GetImageRequest.
+	Image    string `protobuf:"bytes,1,opt,name=image,proto3" json:"image,omitempty"`
+	Platform string `protobuf:"bytes,2,opt,name=platform,proto3" json:"platform,omitempty"`
+	// predicate_types selects statements by type. Empty selects all.
+	PredicateTypes []string `protobuf:"bytes,3,rep,name=predicate_types,json=predicateTypes,proto3" json:"predicate_types,omitempty"`
+	// statements requests the content of the statements.
+	Statements    bool `protobuf:"varint,4,opt,name=statements,proto3" json:"statements,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListAttestationsRequest) Reset() {
+	*x = ListAttestationsRequest{}
+	mi := &file_control_v1_image_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListAttestationsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListAttestationsRequest) ProtoMessage() {}
+
+func (x *ListAttestationsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_control_v1_image_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListAttestationsRequest.ProtoReflect.Descriptor instead.
+func (*ListAttestationsRequest) Descriptor() ([]byte, []int) {
+	return file_control_v1_image_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *ListAttestationsRequest) GetImage() string {
+	if x != nil {
+		return x.Image
+	}
+	return ""
+}
+
+func (x *ListAttestationsRequest) GetPlatform() string {
+	if x != nil {
+		return x.Platform
+	}
+	return ""
+}
+
+func (x *ListAttestationsRequest) GetPredicateTypes() []string {
+	if x != nil {
+		return x.PredicateTypes
+	}
+	return nil
+}
+
+func (x *ListAttestationsRequest) GetStatements() bool {
+	if x != nil {
+		return x.Statements
+	}
+	return false
+}
+
+type ListAttestationsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// oci_descriptor is the JSON descriptor of the next statement. It is empty in a message that continues a statement.
+	OciDescriptor []byte `protobuf:"bytes,1,opt,name=oci_descriptor,json=ociDescriptor,proto3" json:"oci_descriptor,omitempty"`
+	Data          []byte `protobuf:"bytes,2,opt,name=data,proto3" json:"data,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListAttestationsResponse) Reset() {
+	*x = ListAttestationsResponse{}
+	mi := &file_control_v1_image_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListAttestationsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListAttestationsResponse) ProtoMessage() {}
+
+func (x *ListAttestationsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_control_v1_image_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListAttestationsResponse.ProtoReflect.Descriptor instead.
+func (*ListAttestationsResponse) Descriptor() ([]byte, []int) {
+	return file_control_v1_image_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *ListAttestationsResponse) GetOciDescriptor() []byte {
+	if x != nil {
+		return x.OciDescriptor
+	}
+	return nil
+}
+
+func (x *ListAttestationsResponse) GetData() []byte {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
+type ListRegistryTagsRequest struct {
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Repository string                 `protobuf:"bytes,1,opt,name=repository,proto3" json:"repository,omitempty"`
+	// registry_auth is as in PullImageRequest.
+	RegistryAuth  string `protobuf:"bytes,2,opt,name=registry_auth,json=registryAuth,proto3" json:"registry_auth,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListRegistryTagsRequest) Reset() {
+	*x = ListRegistryTagsRequest{}
+	mi := &file_control_v1_image_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListRegistryTagsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListRegistryTagsRequest) ProtoMessage() {}
+
+func (x *ListRegistryTagsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_control_v1_image_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListRegistryTagsRequest.ProtoReflect.Descriptor instead.
+func (*ListRegistryTagsRequest) Descriptor() ([]byte, []int) {
+	return file_control_v1_image_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *ListRegistryTagsRequest) GetRepository() string {
+	if x != nil {
+		return x.Repository
+	}
+	return ""
+}
+
+func (x *ListRegistryTagsRequest) GetRegistryAuth() string {
+	if x != nil {
+		return x.RegistryAuth
+	}
+	return ""
+}
+
+type ListRegistryTagsResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Tags          []string               `protobuf:"bytes,1,rep,name=tags,proto3" json:"tags,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListRegistryTagsResponse) Reset() {
+	*x = ListRegistryTagsResponse{}
+	mi := &file_control_v1_image_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListRegistryTagsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListRegistryTagsResponse) ProtoMessage() {}
+
+func (x *ListRegistryTagsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_control_v1_image_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListRegistryTagsResponse.ProtoReflect.Descriptor instead.
+func (*ListRegistryTagsResponse) Descriptor() ([]byte, []int) {
+	return file_control_v1_image_proto_rawDescGZIP(), []int{28}
+}
+
+func (x *ListRegistryTagsResponse) GetTags() []string {
+	if x != nil {
+		return x.Tags
+	}
+	return nil
+}
+
+type SearchRegistryRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// term is [REGISTRY/]TEXT. The default registry is Docker Hub.
+	Term string `protobuf:"bytes,1,opt,name=term,proto3" json:"term,omitempty"`
+	// limit is 1 to 100. 0 selects 25.
+	Limit int32 `protobuf:"varint,2,opt,name=limit,proto3" json:"limit,omitempty"`
+	// registry_auth is as in PullImageRequest.
+	RegistryAuth  string `protobuf:"bytes,3,opt,name=registry_auth,json=registryAuth,proto3" json:"registry_auth,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SearchRegistryRequest) Reset() {
+	*x = SearchRegistryRequest{}
+	mi := &file_control_v1_image_proto_msgTypes[29]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SearchRegistryRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SearchRegistryRequest) ProtoMessage() {}
+
+func (x *SearchRegistryRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_control_v1_image_proto_msgTypes[29]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SearchRegistryRequest.ProtoReflect.Descriptor instead.
+func (*SearchRegistryRequest) Descriptor() ([]byte, []int) {
+	return file_control_v1_image_proto_rawDescGZIP(), []int{29}
+}
+
+func (x *SearchRegistryRequest) GetTerm() string {
+	if x != nil {
+		return x.Term
+	}
+	return ""
+}
+
+func (x *SearchRegistryRequest) GetLimit() int32 {
+	if x != nil {
+		return x.Limit
+	}
+	return 0
+}
+
+func (x *SearchRegistryRequest) GetRegistryAuth() string {
+	if x != nil {
+		return x.RegistryAuth
+	}
+	return ""
+}
+
+type SearchRegistryResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Results       []*SearchResult        `protobuf:"bytes,1,rep,name=results,proto3" json:"results,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SearchRegistryResponse) Reset() {
+	*x = SearchRegistryResponse{}
+	mi := &file_control_v1_image_proto_msgTypes[30]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SearchRegistryResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SearchRegistryResponse) ProtoMessage() {}
+
+func (x *SearchRegistryResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_control_v1_image_proto_msgTypes[30]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SearchRegistryResponse.ProtoReflect.Descriptor instead.
+func (*SearchRegistryResponse) Descriptor() ([]byte, []int) {
+	return file_control_v1_image_proto_rawDescGZIP(), []int{30}
+}
+
+func (x *SearchRegistryResponse) GetResults() []*SearchResult {
+	if x != nil {
+		return x.Results
+	}
+	return nil
+}
+
+type SearchResult struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Description   string                 `protobuf:"bytes,2,opt,name=description,proto3" json:"description,omitempty"`
+	Stars         int64                  `protobuf:"varint,3,opt,name=stars,proto3" json:"stars,omitempty"`
+	Official      bool                   `protobuf:"varint,4,opt,name=official,proto3" json:"official,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SearchResult) Reset() {
+	*x = SearchResult{}
+	mi := &file_control_v1_image_proto_msgTypes[31]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SearchResult) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SearchResult) ProtoMessage() {}
+
+func (x *SearchResult) ProtoReflect() protoreflect.Message {
+	mi := &file_control_v1_image_proto_msgTypes[31]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SearchResult.ProtoReflect.Descriptor instead.
+func (*SearchResult) Descriptor() ([]byte, []int) {
+	return file_control_v1_image_proto_rawDescGZIP(), []int{31}
+}
+
+func (x *SearchResult) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *SearchResult) GetDescription() string {
+	if x != nil {
+		return x.Description
+	}
+	return ""
+}
+
+func (x *SearchResult) GetStars() int64 {
+	if x != nil {
+		return x.Stars
+	}
+	return 0
+}
+
+func (x *SearchResult) GetOfficial() bool {
+	if x != nil {
+		return x.Official
+	}
+	return false
+}
+
 var File_control_v1_image_proto protoreflect.FileDescriptor
 
 const file_control_v1_image_proto_rawDesc = "" +
 	"\n" +
 	"\x16control/v1/image.proto\x12\n" +
-	"control.v1\x1a\x13call/v1/audit.proto\x1a\x12call/v1/call.proto\x1a\x15cluster/v1/node.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"&\n" +
+	"control.v1\x1a\x13call/v1/audit.proto\x1a\x12call/v1/call.proto\x1a\x15cluster/v1/node.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"D\n" +
 	"\x10LoadImageRequest\x12\x12\n" +
-	"\x04data\x18\x01 \x01(\fR\x04data\"J\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data\x12\x1c\n" +
+	"\tplatforms\x18\x02 \x03(\tR\tplatforms\"J\n" +
 	"\x11LoadImageResponse\x125\n" +
-	"\bprogress\x18\x01 \x01(\v2\x19.control.v1.ImageProgressR\bprogress\"X\n" +
+	"\bprogress\x18\x01 \x01(\v2\x19.control.v1.ImageProgressR\bprogress\"t\n" +
 	"\x10PullImageRequest\x12\x1a\n" +
 	"\x05image\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x05image\x12(\n" +
-	"\rregistry_auth\x18\x02 \x01(\tB\x03\x80\x01\x01R\fregistryAuth\"J\n" +
+	"\rregistry_auth\x18\x02 \x01(\tB\x03\x80\x01\x01R\fregistryAuth\x12\x1a\n" +
+	"\bplatform\x18\x03 \x01(\tR\bplatform\"J\n" +
 	"\x11PullImageResponse\x125\n" +
-	"\bprogress\x18\x01 \x01(\v2\x19.control.v1.ImageProgressR\bprogress\"\xb0\x01\n" +
+	"\bprogress\x18\x01 \x01(\v2\x19.control.v1.ImageProgressR\bprogress\"\xe3\x01\n" +
 	"\rImageProgress\x12\x14\n" +
 	"\x05stage\x18\x01 \x01(\tR\x05stage\x12\x1d\n" +
 	"\n" +
@@ -1020,14 +1945,22 @@ const file_control_v1_image_proto_rawDesc = "" +
 	"\vtotal_bytes\x18\x03 \x01(\x03R\n" +
 	"totalBytes\x12-\n" +
 	"\x06images\x18\x04 \x03(\v2\x15.cluster.v1.NodeImageR\x06images\x12\x1a\n" +
-	"\bwarnings\x18\x05 \x03(\tR\bwarnings\"O\n" +
+	"\bwarnings\x18\x05 \x03(\tR\bwarnings\x121\n" +
+	"\x06layers\x18\x06 \x03(\v2\x19.control.v1.LayerProgressR\x06layers\"g\n" +
+	"\rLayerProgress\x12\x16\n" +
+	"\x06digest\x18\x01 \x01(\tR\x06digest\x12\x1d\n" +
+	"\n" +
+	"done_bytes\x18\x02 \x01(\x03R\tdoneBytes\x12\x1f\n" +
+	"\vtotal_bytes\x18\x03 \x01(\x03R\n" +
+	"totalBytes\"m\n" +
 	"\x11ListImagesRequest\x12\x1b\n" +
 	"\tpage_size\x18\x01 \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\x02 \x01(\tR\tpageToken\"l\n" +
+	"page_token\x18\x02 \x01(\tR\tpageToken\x12\x1c\n" +
+	"\tmanifests\x18\x03 \x01(\bR\tmanifests\"l\n" +
 	"\x12ListImagesResponse\x12.\n" +
 	"\x06images\x18\x01 \x03(\v2\x16.control.v1.LocalImageR\x06images\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xc0\x02\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xe5\x03\n" +
 	"\n" +
 	"LocalImage\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
@@ -1038,18 +1971,34 @@ const file_control_v1_image_proto_rawDesc = "" +
 	"created_at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x12\x1c\n" +
 	"\tplatforms\x18\x05 \x03(\tR\tplatforms\x12\x17\n" +
 	"\aused_by\x18\x06 \x01(\rR\x06usedBy\x12:\n" +
-	"\x06labels\x18\a \x03(\v2\".control.v1.LocalImage.LabelsEntryR\x06labels\x1a9\n" +
+	"\x06labels\x18\a \x03(\v2\".control.v1.LocalImage.LabelsEntryR\x06labels\x121\n" +
+	"\x06target\x18\b \x01(\v2\x19.control.v1.ImageManifestR\x06target\x127\n" +
+	"\tmanifests\x18\t \x03(\v2\x19.control.v1.ImageManifestR\tmanifests\x127\n" +
+	"\ttagged_at\x18\n" +
+	" \x01(\v2\x1a.google.protobuf.TimestampR\btaggedAt\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"F\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xde\x01\n" +
+	"\rImageManifest\x12\x16\n" +
+	"\x06digest\x18\x01 \x01(\tR\x06digest\x12\x1d\n" +
+	"\n" +
+	"media_type\x18\x02 \x01(\tR\tmediaType\x12\x1d\n" +
+	"\n" +
+	"size_bytes\x18\x03 \x01(\x03R\tsizeBytes\x12\x1a\n" +
+	"\bplatform\x18\x04 \x01(\tR\bplatform\x12\x18\n" +
+	"\aattests\x18\x05 \x01(\tR\aattests\x12\x1c\n" +
+	"\tavailable\x18\x06 \x01(\bR\tavailable\x12#\n" +
+	"\rcontent_bytes\x18\a \x01(\x03R\fcontentBytes\"k\n" +
 	"\x12RemoveImageRequest\x12\x1a\n" +
 	"\x05image\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x05image\x12\x14\n" +
-	"\x05force\x18\x02 \x01(\bR\x05force\"K\n" +
+	"\x05force\x18\x02 \x01(\bR\x05force\x12#\n" +
+	"\runtagged_only\x18\x03 \x01(\bR\funtaggedOnly\"K\n" +
 	"\x13RemoveImageResponse\x12\x1a\n" +
 	"\buntagged\x18\x01 \x03(\tR\buntagged\x12\x18\n" +
-	"\adeleted\x18\x02 \x03(\tR\adeleted\"-\n" +
+	"\adeleted\x18\x02 \x03(\tR\adeleted\"I\n" +
 	"\x0fGetImageRequest\x12\x1a\n" +
-	"\x05image\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x05image\"{\n" +
+	"\x05image\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x05image\x12\x1a\n" +
+	"\bplatform\x18\x02 \x01(\tR\bplatform\"{\n" +
 	"\x10GetImageResponse\x12.\n" +
 	"\x06images\x18\x01 \x03(\v2\x16.control.v1.LocalImageR\x06images\x12\x16\n" +
 	"\x06config\x18\x02 \x01(\fR\x06config\x12\x1f\n" +
@@ -1058,30 +2007,81 @@ const file_control_v1_image_proto_rawDesc = "" +
 	"\x0fTagImageRequest\x12\x1a\n" +
 	"\x05image\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x05image\x12\x18\n" +
 	"\x04name\x18\x02 \x01(\tB\x04\xe0\xf3\x18\x01R\x04name\"\x12\n" +
-	"\x10TagImageResponse\"1\n" +
+	"\x10TagImageResponse\"O\n" +
 	"\x11SaveImagesRequest\x12\x1c\n" +
-	"\x06images\x18\x01 \x03(\tB\x04\xe0\xf3\x18\x01R\x06images\"(\n" +
+	"\x06images\x18\x01 \x03(\tB\x04\xe0\xf3\x18\x01R\x06images\x12\x1c\n" +
+	"\tplatforms\x18\x02 \x03(\tR\tplatforms\"(\n" +
 	"\x12SaveImagesResponse\x12\x12\n" +
-	"\x04data\x18\x01 \x01(\fR\x04data\"s\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data\"\x8f\x01\n" +
 	"\x10PushImageRequest\x12\x1a\n" +
 	"\x05image\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x05image\x12\x19\n" +
 	"\ball_tags\x18\x02 \x01(\bR\aallTags\x12(\n" +
-	"\rregistry_auth\x18\x03 \x01(\tB\x03\x80\x01\x01R\fregistryAuth\"J\n" +
+	"\rregistry_auth\x18\x03 \x01(\tB\x03\x80\x01\x01R\fregistryAuth\x12\x1a\n" +
+	"\bplatform\x18\x04 \x01(\tR\bplatform\"J\n" +
 	"\x11PushImageResponse\x125\n" +
-	"\bprogress\x18\x01 \x01(\v2\x19.control.v1.ImageProgressR\bprogress2\xe6\x06\n" +
-	"\fImageService\x12k\n" +
-	"\tLoadImage\x12\x1c.control.v1.LoadImageRequest\x1a\x1d.control.v1.LoadImageResponse\"\x1d\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\fmanage image(\x010\x01\x12i\n" +
+	"\bprogress\x18\x01 \x01(\v2\x19.control.v1.ImageProgressR\bprogress\"2\n" +
+	"\x10FindBlobsRequest\x12\x1e\n" +
+	"\adigests\x18\x01 \x03(\tB\x04\xe0\xf3\x18\x01R\adigests\"-\n" +
+	"\x11FindBlobsResponse\x12\x18\n" +
+	"\adigests\x18\x01 \x03(\tR\adigests\"]\n" +
+	"\x12ImportImageRequest\x123\n" +
+	"\aoptions\x18\x01 \x01(\v2\x19.control.v1.ImportOptionsR\aoptions\x12\x12\n" +
+	"\x04data\x18\x02 \x01(\fR\x04data\"\x8f\x01\n" +
+	"\rImportOptions\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x15\n" +
+	"\x03url\x18\x02 \x01(\tB\x03\x80\x01\x01R\x03url\x12\x1d\n" +
+	"\achanges\x18\x03 \x03(\tB\x03\x80\x01\x01R\achanges\x12\x18\n" +
+	"\amessage\x18\x04 \x01(\tR\amessage\x12\x1a\n" +
+	"\bplatform\x18\x05 \x01(\tR\bplatform\"-\n" +
+	"\x13ImportImageResponse\x12\x16\n" +
+	"\x06digest\x18\x01 \x01(\tR\x06digest\"\x9a\x01\n" +
+	"\x17ListAttestationsRequest\x12\x1a\n" +
+	"\x05image\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x05image\x12\x1a\n" +
+	"\bplatform\x18\x02 \x01(\tR\bplatform\x12'\n" +
+	"\x0fpredicate_types\x18\x03 \x03(\tR\x0epredicateTypes\x12\x1e\n" +
+	"\n" +
+	"statements\x18\x04 \x01(\bR\n" +
+	"statements\"U\n" +
+	"\x18ListAttestationsResponse\x12%\n" +
+	"\x0eoci_descriptor\x18\x01 \x01(\fR\rociDescriptor\x12\x12\n" +
+	"\x04data\x18\x02 \x01(\fR\x04data\"i\n" +
+	"\x17ListRegistryTagsRequest\x12$\n" +
+	"\n" +
+	"repository\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\n" +
+	"repository\x12(\n" +
+	"\rregistry_auth\x18\x02 \x01(\tB\x03\x80\x01\x01R\fregistryAuth\".\n" +
+	"\x18ListRegistryTagsResponse\x12\x12\n" +
+	"\x04tags\x18\x01 \x03(\tR\x04tags\"q\n" +
+	"\x15SearchRegistryRequest\x12\x18\n" +
+	"\x04term\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x04term\x12\x14\n" +
+	"\x05limit\x18\x02 \x01(\x05R\x05limit\x12(\n" +
+	"\rregistry_auth\x18\x03 \x01(\tB\x03\x80\x01\x01R\fregistryAuth\"L\n" +
+	"\x16SearchRegistryResponse\x122\n" +
+	"\aresults\x18\x01 \x03(\v2\x18.control.v1.SearchResultR\aresults\"v\n" +
+	"\fSearchResult\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12 \n" +
+	"\vdescription\x18\x02 \x01(\tR\vdescription\x12\x14\n" +
+	"\x05stars\x18\x03 \x01(\x03R\x05stars\x12\x1a\n" +
+	"\bofficial\x18\x04 \x01(\bR\bofficial2\xb1\v\n" +
+	"\fImageService\x12j\n" +
+	"\tLoadImage\x12\x1c.control.v1.LoadImageRequest\x1a\x1d.control.v1.LoadImageResponse\"\x1c\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\vwrite image(\x010\x01\x12i\n" +
 	"\tPullImage\x12\x1c.control.v1.PullImageRequest\x1a\x1d.control.v1.PullImageResponse\"\x1d\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\fmanage image0\x01\x12h\n" +
 	"\n" +
 	"ListImages\x12\x1d.control.v1.ListImagesRequest\x1a\x1e.control.v1.ListImagesResponse\"\x1b\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\n" +
-	"read image\x12m\n" +
-	"\vRemoveImage\x12\x1e.control.v1.RemoveImageRequest\x1a\x1f.control.v1.RemoveImageResponse\"\x1d\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\fmanage image\x12b\n" +
+	"read image\x12l\n" +
+	"\vRemoveImage\x12\x1e.control.v1.RemoveImageRequest\x1a\x1f.control.v1.RemoveImageResponse\"\x1c\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\vwrite image\x12b\n" +
 	"\bGetImage\x12\x1b.control.v1.GetImageRequest\x1a\x1c.control.v1.GetImageResponse\"\x1b\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\n" +
-	"read image\x12d\n" +
-	"\bTagImage\x12\x1b.control.v1.TagImageRequest\x1a\x1c.control.v1.TagImageResponse\"\x1d\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\fmanage image\x12p\n" +
+	"read image\x12c\n" +
+	"\bTagImage\x12\x1b.control.v1.TagImageRequest\x1a\x1c.control.v1.TagImageResponse\"\x1c\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\vwrite image\x12p\n" +
 	"\n" +
-	"SaveImages\x12\x1d.control.v1.SaveImagesRequest\x1a\x1e.control.v1.SaveImagesResponse\"!\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\fmanage image\x80\xf6\x18\x010\x01\x12i\n" +
-	"\tPushImage\x12\x1c.control.v1.PushImageRequest\x1a\x1d.control.v1.PushImageResponse\"\x1d\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\fmanage image0\x01B\x9a\x01\n" +
+	"SaveImages\x12\x1d.control.v1.SaveImagesRequest\x1a\x1e.control.v1.SaveImagesResponse\"!\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\fmanage image\x80\xf6\x18\x010\x01\x12h\n" +
+	"\tPushImage\x12\x1c.control.v1.PushImageRequest\x1a\x1d.control.v1.PushImageResponse\"\x1c\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\vwrite image0\x01\x12f\n" +
+	"\tFindBlobs\x12\x1c.control.v1.FindBlobsRequest\x1a\x1d.control.v1.FindBlobsResponse\"\x1c\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\vwrite image\x12o\n" +
+	"\vImportImage\x12\x1e.control.v1.ImportImageRequest\x1a\x1f.control.v1.ImportImageResponse\"\x1d\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\fmanage image(\x01\x12|\n" +
+	"\x10ListAttestations\x12#.control.v1.ListAttestationsRequest\x1a$.control.v1.ListAttestationsResponse\"\x1b\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\n" +
+	"read image0\x01\x12}\n" +
+	"\x10ListRegistryTags\x12#.control.v1.ListRegistryTagsRequest\x1a$.control.v1.ListRegistryTagsResponse\"\x1e\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\rresolve image\x12w\n" +
+	"\x0eSearchRegistry\x12!.control.v1.SearchRegistryRequest\x1a\".control.v1.SearchRegistryResponse\"\x1e\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\rresolve imageB\x9a\x01\n" +
 	"\x0ecom.control.v1B\n" +
 	"ImageProtoP\x01Z3github.com/muster/muster/proto/control/v1;controlv1\xa2\x02\x03CXX\xaa\x02\n" +
 	"Control.V1\xca\x02\n" +
@@ -1100,62 +2100,92 @@ func file_control_v1_image_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_control_v1_image_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
+	file_control_v1_image_proto_msgTypes = make([]protoimpl.MessageInfo, 33)
 	file_control_v1_image_proto_goTypes  = []any{
-		(*LoadImageRequest)(nil),      // 0: control.v1.LoadImageRequest
-		(*LoadImageResponse)(nil),     // 1: control.v1.LoadImageResponse
-		(*PullImageRequest)(nil),      // 2: control.v1.PullImageRequest
-		(*PullImageResponse)(nil),     // 3: control.v1.PullImageResponse
-		(*ImageProgress)(nil),         // 4: control.v1.ImageProgress
-		(*ListImagesRequest)(nil),     // 5: control.v1.ListImagesRequest
-		(*ListImagesResponse)(nil),    // 6: control.v1.ListImagesResponse
-		(*LocalImage)(nil),            // 7: control.v1.LocalImage
-		(*RemoveImageRequest)(nil),    // 8: control.v1.RemoveImageRequest
-		(*RemoveImageResponse)(nil),   // 9: control.v1.RemoveImageResponse
-		(*GetImageRequest)(nil),       // 10: control.v1.GetImageRequest
-		(*GetImageResponse)(nil),      // 11: control.v1.GetImageResponse
-		(*TagImageRequest)(nil),       // 12: control.v1.TagImageRequest
-		(*TagImageResponse)(nil),      // 13: control.v1.TagImageResponse
-		(*SaveImagesRequest)(nil),     // 14: control.v1.SaveImagesRequest
-		(*SaveImagesResponse)(nil),    // 15: control.v1.SaveImagesResponse
-		(*PushImageRequest)(nil),      // 16: control.v1.PushImageRequest
-		(*PushImageResponse)(nil),     // 17: control.v1.PushImageResponse
-		nil,                           // 18: control.v1.LocalImage.LabelsEntry
-		(*v1.NodeImage)(nil),          // 19: cluster.v1.NodeImage
-		(*timestamppb.Timestamp)(nil), // 20: google.protobuf.Timestamp
+		(*LoadImageRequest)(nil),         // 0: control.v1.LoadImageRequest
+		(*LoadImageResponse)(nil),        // 1: control.v1.LoadImageResponse
+		(*PullImageRequest)(nil),         // 2: control.v1.PullImageRequest
+		(*PullImageResponse)(nil),        // 3: control.v1.PullImageResponse
+		(*ImageProgress)(nil),            // 4: control.v1.ImageProgress
+		(*LayerProgress)(nil),            // 5: control.v1.LayerProgress
+		(*ListImagesRequest)(nil),        // 6: control.v1.ListImagesRequest
+		(*ListImagesResponse)(nil),       // 7: control.v1.ListImagesResponse
+		(*LocalImage)(nil),               // 8: control.v1.LocalImage
+		(*ImageManifest)(nil),            // 9: control.v1.ImageManifest
+		(*RemoveImageRequest)(nil),       // 10: control.v1.RemoveImageRequest
+		(*RemoveImageResponse)(nil),      // 11: control.v1.RemoveImageResponse
+		(*GetImageRequest)(nil),          // 12: control.v1.GetImageRequest
+		(*GetImageResponse)(nil),         // 13: control.v1.GetImageResponse
+		(*TagImageRequest)(nil),          // 14: control.v1.TagImageRequest
+		(*TagImageResponse)(nil),         // 15: control.v1.TagImageResponse
+		(*SaveImagesRequest)(nil),        // 16: control.v1.SaveImagesRequest
+		(*SaveImagesResponse)(nil),       // 17: control.v1.SaveImagesResponse
+		(*PushImageRequest)(nil),         // 18: control.v1.PushImageRequest
+		(*PushImageResponse)(nil),        // 19: control.v1.PushImageResponse
+		(*FindBlobsRequest)(nil),         // 20: control.v1.FindBlobsRequest
+		(*FindBlobsResponse)(nil),        // 21: control.v1.FindBlobsResponse
+		(*ImportImageRequest)(nil),       // 22: control.v1.ImportImageRequest
+		(*ImportOptions)(nil),            // 23: control.v1.ImportOptions
+		(*ImportImageResponse)(nil),      // 24: control.v1.ImportImageResponse
+		(*ListAttestationsRequest)(nil),  // 25: control.v1.ListAttestationsRequest
+		(*ListAttestationsResponse)(nil), // 26: control.v1.ListAttestationsResponse
+		(*ListRegistryTagsRequest)(nil),  // 27: control.v1.ListRegistryTagsRequest
+		(*ListRegistryTagsResponse)(nil), // 28: control.v1.ListRegistryTagsResponse
+		(*SearchRegistryRequest)(nil),    // 29: control.v1.SearchRegistryRequest
+		(*SearchRegistryResponse)(nil),   // 30: control.v1.SearchRegistryResponse
+		(*SearchResult)(nil),             // 31: control.v1.SearchResult
+		nil,                              // 32: control.v1.LocalImage.LabelsEntry
+		(*v1.NodeImage)(nil),             // 33: cluster.v1.NodeImage
+		(*timestamppb.Timestamp)(nil),    // 34: google.protobuf.Timestamp
 	}
 )
 
 var file_control_v1_image_proto_depIdxs = []int32{
 	4,  // 0: control.v1.LoadImageResponse.progress:type_name -> control.v1.ImageProgress
 	4,  // 1: control.v1.PullImageResponse.progress:type_name -> control.v1.ImageProgress
-	19, // 2: control.v1.ImageProgress.images:type_name -> cluster.v1.NodeImage
-	7,  // 3: control.v1.ListImagesResponse.images:type_name -> control.v1.LocalImage
-	20, // 4: control.v1.LocalImage.created_at:type_name -> google.protobuf.Timestamp
-	18, // 5: control.v1.LocalImage.labels:type_name -> control.v1.LocalImage.LabelsEntry
-	7,  // 6: control.v1.GetImageResponse.images:type_name -> control.v1.LocalImage
-	4,  // 7: control.v1.PushImageResponse.progress:type_name -> control.v1.ImageProgress
-	0,  // 8: control.v1.ImageService.LoadImage:input_type -> control.v1.LoadImageRequest
-	2,  // 9: control.v1.ImageService.PullImage:input_type -> control.v1.PullImageRequest
-	5,  // 10: control.v1.ImageService.ListImages:input_type -> control.v1.ListImagesRequest
-	8,  // 11: control.v1.ImageService.RemoveImage:input_type -> control.v1.RemoveImageRequest
-	10, // 12: control.v1.ImageService.GetImage:input_type -> control.v1.GetImageRequest
-	12, // 13: control.v1.ImageService.TagImage:input_type -> control.v1.TagImageRequest
-	14, // 14: control.v1.ImageService.SaveImages:input_type -> control.v1.SaveImagesRequest
-	16, // 15: control.v1.ImageService.PushImage:input_type -> control.v1.PushImageRequest
-	1,  // 16: control.v1.ImageService.LoadImage:output_type -> control.v1.LoadImageResponse
-	3,  // 17: control.v1.ImageService.PullImage:output_type -> control.v1.PullImageResponse
-	6,  // 18: control.v1.ImageService.ListImages:output_type -> control.v1.ListImagesResponse
-	9,  // 19: control.v1.ImageService.RemoveImage:output_type -> control.v1.RemoveImageResponse
-	11, // 20: control.v1.ImageService.GetImage:output_type -> control.v1.GetImageResponse
-	13, // 21: control.v1.ImageService.TagImage:output_type -> control.v1.TagImageResponse
-	15, // 22: control.v1.ImageService.SaveImages:output_type -> control.v1.SaveImagesResponse
-	17, // 23: control.v1.ImageService.PushImage:output_type -> control.v1.PushImageResponse
-	16, // [16:24] is the sub-list for method output_type
-	8,  // [8:16] is the sub-list for method input_type
-	8,  // [8:8] is the sub-list for extension type_name
-	8,  // [8:8] is the sub-list for extension extendee
-	0,  // [0:8] is the sub-list for field type_name
+	33, // 2: control.v1.ImageProgress.images:type_name -> cluster.v1.NodeImage
+	5,  // 3: control.v1.ImageProgress.layers:type_name -> control.v1.LayerProgress
+	8,  // 4: control.v1.ListImagesResponse.images:type_name -> control.v1.LocalImage
+	34, // 5: control.v1.LocalImage.created_at:type_name -> google.protobuf.Timestamp
+	32, // 6: control.v1.LocalImage.labels:type_name -> control.v1.LocalImage.LabelsEntry
+	9,  // 7: control.v1.LocalImage.target:type_name -> control.v1.ImageManifest
+	9,  // 8: control.v1.LocalImage.manifests:type_name -> control.v1.ImageManifest
+	34, // 9: control.v1.LocalImage.tagged_at:type_name -> google.protobuf.Timestamp
+	8,  // 10: control.v1.GetImageResponse.images:type_name -> control.v1.LocalImage
+	4,  // 11: control.v1.PushImageResponse.progress:type_name -> control.v1.ImageProgress
+	23, // 12: control.v1.ImportImageRequest.options:type_name -> control.v1.ImportOptions
+	31, // 13: control.v1.SearchRegistryResponse.results:type_name -> control.v1.SearchResult
+	0,  // 14: control.v1.ImageService.LoadImage:input_type -> control.v1.LoadImageRequest
+	2,  // 15: control.v1.ImageService.PullImage:input_type -> control.v1.PullImageRequest
+	6,  // 16: control.v1.ImageService.ListImages:input_type -> control.v1.ListImagesRequest
+	10, // 17: control.v1.ImageService.RemoveImage:input_type -> control.v1.RemoveImageRequest
+	12, // 18: control.v1.ImageService.GetImage:input_type -> control.v1.GetImageRequest
+	14, // 19: control.v1.ImageService.TagImage:input_type -> control.v1.TagImageRequest
+	16, // 20: control.v1.ImageService.SaveImages:input_type -> control.v1.SaveImagesRequest
+	18, // 21: control.v1.ImageService.PushImage:input_type -> control.v1.PushImageRequest
+	20, // 22: control.v1.ImageService.FindBlobs:input_type -> control.v1.FindBlobsRequest
+	22, // 23: control.v1.ImageService.ImportImage:input_type -> control.v1.ImportImageRequest
+	25, // 24: control.v1.ImageService.ListAttestations:input_type -> control.v1.ListAttestationsRequest
+	27, // 25: control.v1.ImageService.ListRegistryTags:input_type -> control.v1.ListRegistryTagsRequest
+	29, // 26: control.v1.ImageService.SearchRegistry:input_type -> control.v1.SearchRegistryRequest
+	1,  // 27: control.v1.ImageService.LoadImage:output_type -> control.v1.LoadImageResponse
+	3,  // 28: control.v1.ImageService.PullImage:output_type -> control.v1.PullImageResponse
+	7,  // 29: control.v1.ImageService.ListImages:output_type -> control.v1.ListImagesResponse
+	11, // 30: control.v1.ImageService.RemoveImage:output_type -> control.v1.RemoveImageResponse
+	13, // 31: control.v1.ImageService.GetImage:output_type -> control.v1.GetImageResponse
+	15, // 32: control.v1.ImageService.TagImage:output_type -> control.v1.TagImageResponse
+	17, // 33: control.v1.ImageService.SaveImages:output_type -> control.v1.SaveImagesResponse
+	19, // 34: control.v1.ImageService.PushImage:output_type -> control.v1.PushImageResponse
+	21, // 35: control.v1.ImageService.FindBlobs:output_type -> control.v1.FindBlobsResponse
+	24, // 36: control.v1.ImageService.ImportImage:output_type -> control.v1.ImportImageResponse
+	26, // 37: control.v1.ImageService.ListAttestations:output_type -> control.v1.ListAttestationsResponse
+	28, // 38: control.v1.ImageService.ListRegistryTags:output_type -> control.v1.ListRegistryTagsResponse
+	30, // 39: control.v1.ImageService.SearchRegistry:output_type -> control.v1.SearchRegistryResponse
+	27, // [27:40] is the sub-list for method output_type
+	14, // [14:27] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_control_v1_image_proto_init() }
@@ -1169,7 +2199,7 @@ func file_control_v1_image_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_control_v1_image_proto_rawDesc), len(file_control_v1_image_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   19,
+			NumMessages:   33,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

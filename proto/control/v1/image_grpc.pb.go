@@ -20,14 +20,19 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	ImageService_LoadImage_FullMethodName   = "/control.v1.ImageService/LoadImage"
-	ImageService_PullImage_FullMethodName   = "/control.v1.ImageService/PullImage"
-	ImageService_ListImages_FullMethodName  = "/control.v1.ImageService/ListImages"
-	ImageService_RemoveImage_FullMethodName = "/control.v1.ImageService/RemoveImage"
-	ImageService_GetImage_FullMethodName    = "/control.v1.ImageService/GetImage"
-	ImageService_TagImage_FullMethodName    = "/control.v1.ImageService/TagImage"
-	ImageService_SaveImages_FullMethodName  = "/control.v1.ImageService/SaveImages"
-	ImageService_PushImage_FullMethodName   = "/control.v1.ImageService/PushImage"
+	ImageService_LoadImage_FullMethodName        = "/control.v1.ImageService/LoadImage"
+	ImageService_PullImage_FullMethodName        = "/control.v1.ImageService/PullImage"
+	ImageService_ListImages_FullMethodName       = "/control.v1.ImageService/ListImages"
+	ImageService_RemoveImage_FullMethodName      = "/control.v1.ImageService/RemoveImage"
+	ImageService_GetImage_FullMethodName         = "/control.v1.ImageService/GetImage"
+	ImageService_TagImage_FullMethodName         = "/control.v1.ImageService/TagImage"
+	ImageService_SaveImages_FullMethodName       = "/control.v1.ImageService/SaveImages"
+	ImageService_PushImage_FullMethodName        = "/control.v1.ImageService/PushImage"
+	ImageService_FindBlobs_FullMethodName        = "/control.v1.ImageService/FindBlobs"
+	ImageService_ImportImage_FullMethodName      = "/control.v1.ImageService/ImportImage"
+	ImageService_ListAttestations_FullMethodName = "/control.v1.ImageService/ListAttestations"
+	ImageService_ListRegistryTags_FullMethodName = "/control.v1.ImageService/ListRegistryTags"
+	ImageService_SearchRegistry_FullMethodName   = "/control.v1.ImageService/SearchRegistry"
 )
 
 // ImageServiceClient is the client API for ImageService service.
@@ -52,6 +57,16 @@ type ImageServiceClient interface {
 	SaveImages(ctx context.Context, in *SaveImagesRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[SaveImagesResponse], error)
 	// PushImage pushes an image to the registry in its name.
 	PushImage(ctx context.Context, in *PushImageRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[PushImageResponse], error)
+	// FindBlobs reports which blobs an archive for LoadImage may omit: those of the images that the caller may read.
+	FindBlobs(ctx context.Context, in *FindBlobsRequest, opts ...grpc.CallOption) (*FindBlobsResponse, error)
+	// ImportImage creates an image from a tar archive of a root file system.
+	ImportImage(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[ImportImageRequest, ImportImageResponse], error)
+	// ListAttestations returns the in-toto statements that are stored with an image.
+	ListAttestations(ctx context.Context, in *ListAttestationsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ListAttestationsResponse], error)
+	// ListRegistryTags lists the tags that a repository has in its registry.
+	ListRegistryTags(ctx context.Context, in *ListRegistryTagsRequest, opts ...grpc.CallOption) (*ListRegistryTagsResponse, error)
+	// SearchRegistry searches the repositories of a registry.
+	SearchRegistry(ctx context.Context, in *SearchRegistryRequest, opts ...grpc.CallOption) (*SearchRegistryResponse, error)
 }
 
 type imageServiceClient struct {
@@ -172,6 +187,68 @@ func (c *imageServiceClient) PushImage(ctx context.Context, in *PushImageRequest
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type ImageService_PushImageClient = grpc.ServerStreamingClient[PushImageResponse]
 
+func (c *imageServiceClient) FindBlobs(ctx context.Context, in *FindBlobsRequest, opts ...grpc.CallOption) (*FindBlobsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(FindBlobsResponse)
+	err := c.cc.Invoke(ctx, ImageService_FindBlobs_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *imageServiceClient) ImportImage(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[ImportImageRequest, ImportImageResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &ImageService_ServiceDesc.Streams[4], ImageService_ImportImage_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[ImportImageRequest, ImportImageResponse]{ClientStream: stream}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type ImageService_ImportImageClient = grpc.ClientStreamingClient[ImportImageRequest, ImportImageResponse]
+
+func (c *imageServiceClient) ListAttestations(ctx context.Context, in *ListAttestationsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ListAttestationsResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &ImageService_ServiceDesc.Streams[5], ImageService_ListAttestations_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[ListAttestationsRequest, ListAttestationsResponse]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type ImageService_ListAttestationsClient = grpc.ServerStreamingClient[ListAttestationsResponse]
+
+func (c *imageServiceClient) ListRegistryTags(ctx context.Context, in *ListRegistryTagsRequest, opts ...grpc.CallOption) (*ListRegistryTagsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListRegistryTagsResponse)
+	err := c.cc.Invoke(ctx, ImageService_ListRegistryTags_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *imageServiceClient) SearchRegistry(ctx context.Context, in *SearchRegistryRequest, opts ...grpc.CallOption) (*SearchRegistryResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SearchRegistryResponse)
+	err := c.cc.Invoke(ctx, ImageService_SearchRegistry_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // ImageServiceServer is the server API for ImageService service.
 // All implementations must embed UnimplementedImageServiceServer
 // for forward compatibility.
@@ -194,6 +271,16 @@ type ImageServiceServer interface {
 	SaveImages(*SaveImagesRequest, grpc.ServerStreamingServer[SaveImagesResponse]) error
 	// PushImage pushes an image to the registry in its name.
 	PushImage(*PushImageRequest, grpc.ServerStreamingServer[PushImageResponse]) error
+	// FindBlobs reports which blobs an archive for LoadImage may omit: those of the images that the caller may read.
+	FindBlobs(context.Context, *FindBlobsRequest) (*FindBlobsResponse, error)
+	// ImportImage creates an image from a tar archive of a root file system.
+	ImportImage(grpc.ClientStreamingServer[ImportImageRequest, ImportImageResponse]) error
+	// ListAttestations returns the in-toto statements that are stored with an image.
+	ListAttestations(*ListAttestationsRequest, grpc.ServerStreamingServer[ListAttestationsResponse]) error
+	// ListRegistryTags lists the tags that a repository has in its registry.
+	ListRegistryTags(context.Context, *ListRegistryTagsRequest) (*ListRegistryTagsResponse, error)
+	// SearchRegistry searches the repositories of a registry.
+	SearchRegistry(context.Context, *SearchRegistryRequest) (*SearchRegistryResponse, error)
 	mustEmbedUnimplementedImageServiceServer()
 }
 
@@ -234,6 +321,26 @@ func (UnimplementedImageServiceServer) SaveImages(*SaveImagesRequest, grpc.Serve
 
 func (UnimplementedImageServiceServer) PushImage(*PushImageRequest, grpc.ServerStreamingServer[PushImageResponse]) error {
 	return status.Error(codes.Unimplemented, "method PushImage not implemented")
+}
+
+func (UnimplementedImageServiceServer) FindBlobs(context.Context, *FindBlobsRequest) (*FindBlobsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method FindBlobs not implemented")
+}
+
+func (UnimplementedImageServiceServer) ImportImage(grpc.ClientStreamingServer[ImportImageRequest, ImportImageResponse]) error {
+	return status.Error(codes.Unimplemented, "method ImportImage not implemented")
+}
+
+func (UnimplementedImageServiceServer) ListAttestations(*ListAttestationsRequest, grpc.ServerStreamingServer[ListAttestationsResponse]) error {
+	return status.Error(codes.Unimplemented, "method ListAttestations not implemented")
+}
+
+func (UnimplementedImageServiceServer) ListRegistryTags(context.Context, *ListRegistryTagsRequest) (*ListRegistryTagsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListRegistryTags not implemented")
+}
+
+func (UnimplementedImageServiceServer) SearchRegistry(context.Context, *SearchRegistryRequest) (*SearchRegistryResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method SearchRegistry not implemented")
 }
 func (UnimplementedImageServiceServer) mustEmbedUnimplementedImageServiceServer() {}
 func (UnimplementedImageServiceServer) testEmbeddedByValue()                      {}
@@ -368,6 +475,78 @@ func _ImageService_PushImage_Handler(srv interface{}, stream grpc.ServerStream) 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type ImageService_PushImageServer = grpc.ServerStreamingServer[PushImageResponse]
 
+func _ImageService_FindBlobs_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(FindBlobsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ImageServiceServer).FindBlobs(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ImageService_FindBlobs_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ImageServiceServer).FindBlobs(ctx, req.(*FindBlobsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _ImageService_ImportImage_Handler(srv interface{}, stream grpc.ServerStream) error {
+	return srv.(ImageServiceServer).ImportImage(&grpc.GenericServerStream[ImportImageRequest, ImportImageResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type ImageService_ImportImageServer = grpc.ClientStreamingServer[ImportImageRequest, ImportImageResponse]
+
+func _ImageService_ListAttestations_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(ListAttestationsRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(ImageServiceServer).ListAttestations(m, &grpc.GenericServerStream[ListAttestationsRequest, ListAttestationsResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type ImageService_ListAttestationsServer = grpc.ServerStreamingServer[ListAttestationsResponse]
+
+func _ImageService_ListRegistryTags_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListRegistryTagsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ImageServiceServer).ListRegistryTags(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ImageService_ListRegistryTags_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ImageServiceServer).ListRegistryTags(ctx, req.(*ListRegistryTagsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _ImageService_SearchRegistry_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SearchRegistryRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ImageServiceServer).SearchRegistry(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ImageService_SearchRegistry_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ImageServiceServer).SearchRegistry(ctx, req.(*SearchRegistryRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // ImageService_ServiceDesc is the grpc.ServiceDesc for ImageService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -391,6 +570,18 @@ var ImageService_ServiceDesc = grpc.ServiceDesc{
 			MethodName: "TagImage",
 			Handler:    _ImageService_TagImage_Handler,
 		},
+		{
+			MethodName: "FindBlobs",
+			Handler:    _ImageService_FindBlobs_Handler,
+		},
+		{
+			MethodName: "ListRegistryTags",
+			Handler:    _ImageService_ListRegistryTags_Handler,
+		},
+		{
+			MethodName: "SearchRegistry",
+			Handler:    _ImageService_SearchRegistry_Handler,
+		},
 	},
 	Streams: []grpc.StreamDesc{
 		{
@@ -412,6 +603,16 @@ var ImageService_ServiceDesc = grpc.ServiceDesc{
 		{
 			StreamName:    "PushImage",
 			Handler:       _ImageService_PushImage_Handler,
+			ServerStreams: true,
+		},
+		{
+			StreamName:    "ImportImage",
+			Handler:       _ImageService_ImportImage_Handler,
+			ClientStreams: true,
+		},
+		{
+			StreamName:    "ListAttestations",
+			Handler:       _ImageService_ListAttestations_Handler,
 			ServerStreams: true,
 		},
 	},

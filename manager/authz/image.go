@@ -1,0 +1,64 @@
+package authz
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/manager/internal/claims"
+	"github.com/muster/muster/proto/access"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/image"
+	"github.com/muster/muster/proto/pod"
+)
+
+// callKey is the context key of an admittedCall whose objects are checked.
+type callKey struct{}
+
+// IsRestricted reports whether the caller in ctx is a user other than an admin.
+func IsRestricted(ctx context.Context) bool { return ctx.Value(callKey{}) != nil }
+
+// CheckImage returns PermissionDenied unless the caller in ctx has [access.ReadImage] or [access.WriteImage]
+// for an image name. An empty name means an untagged image. The handler of a method with one of these
+// permissions must call CheckImage for every name, because the names are not in the request but in an
+// archive, a build or the node's store.
+func CheckImage(ctx context.Context, p access.Permission, name string) error {
+	c, restricted := ctx.Value(callKey{}).(admittedCall)
+	if !restricted {
+		return nil
+	}
+	return c.on(c.store.State()).image(p, name)
+}
+
+// image checks a permission for a repository. Writing an image chooses the code of the services that use its
+// repository, so the user must be allowed to update all of them.
+func (s *Scope) image(p access.Permission, name string) error {
+	r, err := image.Parse(name)
+	if err != nil && name != "" {
+		return err
+	}
+	if err := s.check(p, access.Image(r)); err != nil || p != access.WriteImage {
+		return err
+	}
+	for svc := range s.st.Services() {
+		for _, t := range claims.Specs(s.st, svc) {
+			if !usesRepository(t, r.Repository) {
+				continue
+			}
+			o := serviceObject(svc)
+			if !access.Allows(s.user, access.UpdateService, o) || s.checkCode(o, t, t) != nil {
+				return access.CheckAdmin(s.user, fmt.Sprintf("changing image %s, which a service uses that the user may not update,", text.Quote(r.FamiliarName())))
+			}
+		}
+	}
+	return nil
+}
+
+func usesRepository(t *clusterpb.TaskSpec, repository string) bool {
+	for name := range pod.Images(t) {
+		if r, err := image.Parse(name); err == nil && r.Repository == repository {
+			return true
+		}
+	}
+	return false
+}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/containerd/containerd/v2/client"
 	"github.com/containerd/containerd/v2/core/content"
+	"github.com/containerd/platforms"
 	dockerspec "github.com/moby/docker-image-spec/specs-go/v1"
 	"github.com/opencontainers/go-digest"
 	"github.com/opencontainers/image-spec/identity"
@@ -15,7 +16,8 @@ import (
 
 // Image is an image that is unpacked on this node.
 type Image struct {
-	// Name is the full reference that the image is stored under, REPOSITORY@DIGEST.
+	// Name is the full reference that the image is stored under, REPOSITORY@DIGEST. An image without a
+	// repository has a placeholder for it.
 	Name string
 	// Digest is the digest of the manifest or index that the name resolves to.
 	Digest digest.Digest
@@ -26,6 +28,9 @@ type Image struct {
 	// Config is the image's process configuration. Unlike the OCI type, it includes Docker's health
 	// check.
 	Config dockerspec.DockerOCIImageConfig
+	// Platform is OS/ARCH[/VARIANT] as the image declares it. Only [Resolve] returns an image that is not for
+	// the node's platform.
+	Platform string
 }
 
 // describe reads the config of an image for this node's platform.
@@ -47,6 +52,9 @@ func describe(ctx context.Context, handle client.Image) (*Image, error) {
 		Digest:  handle.Target().Digest,
 		ChainID: identity.ChainID(config.RootFS.DiffIDs).String(),
 		Config:  config.Config,
+	}
+	if config.Architecture != "" {
+		img.Platform = platforms.Format(platforms.Normalize(config.Platform))
 	}
 	if config.Created != nil {
 		img.CreatedAt = *config.Created

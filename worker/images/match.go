@@ -100,3 +100,6 @@ func (rs records) find(ctx context.Context, r image.Ref) (images.Image, error) {
 func isHex(s string) bool {
 	return s != "" && strings.Trim(s, "0123456789abcdef") == ""
 }
+
+// isID reports whether name has the form of an image ID or a prefix of one.
+func isID(name string) bool { return isHex(strings.TrimPrefix(name, "sha256:")) }

@@ -3,6 +3,7 @@ package images
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/containerd/containerd/v2/core/images"
 	"github.com/containerd/errdefs"
@@ -15,6 +16,16 @@ import (
 // Content is stored under its digest, REPOSITORY@DIGEST, and a tag is a second record. containerd
 // garbage-collects content that no record references. A tag's previous content therefore remains
 // after the tag moves, until it is removed.
+
+// danglingPrefix starts the name of a record that belongs to no repository. BuildKit's exporter and Docker use
+// the same name. Every image that was created on this node has such a record, which keeps the image after its
+// tag has moved: it may be the only copy.
+const danglingPrefix = "moby-dangling@"
+
+func isDangling(record images.Image) bool { return strings.HasPrefix(record.Name, danglingPrefix) }
+
+// isTag reports whether a record is a tag, and not a name for the content itself.
+func isTag(record images.Image) bool { return digestName(record) != record.Name }
 
 // records is the node's store of image records.
 type records struct{ images.Store }
@@ -37,6 +48,11 @@ func (rs records) bind(ctx context.Context, r image.Ref, target ocispec.Descript
 		}
 	}
 	return rs.put(ctx, images.Image{Name: r.Name(), Target: target, Labels: labels})
+}
+
+// keep stores the dangling record of target.
+func (rs records) keep(ctx context.Context, target ocispec.Descriptor) (images.Image, error) {
+	return rs.put(ctx, images.Image{Name: danglingPrefix + target.Digest.String(), Target: target, Labels: taggedNow()})
 }
 
 // adopt stores a copy that was fetched for r. It also moves the tag, unless a user set that tag on
@@ -109,16 +125,20 @@ func (rs records) drop(ctx context.Context, record images.Image) error {
 // digestName returns the REPOSITORY@DIGEST name that a record's content is stored under.
 func digestName(record images.Image) string {
 	r, err := image.Parse(record.Name)
-	if err != nil {
-		return record.Name // only muster names images, so this is unexpected
+	if err != nil || isDangling(record) {
+		return record.Name
 	}
 	return r.Pin(record.Target.Digest).Exact()
 }
 
-// withoutDuplicates filters out each digest record whose content also has a tag in the same repository.
+// withoutDuplicates filters out each digest record whose content also has a tag in the same repository,
+// and each dangling record whose content has another record.
 func withoutDuplicates(records []images.Image) []images.Image {
 	tagged := make(map[string]bool)
 	for _, record := range records {
+		if !isDangling(record) {
+			tagged[danglingPrefix+record.Target.Digest.String()] = true
+		}
 		if kept := digestName(record); kept != record.Name {
 			tagged[kept] = true
 		}

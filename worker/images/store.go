@@ -126,7 +126,7 @@ func (s *Store) prepare(ctx context.Context, record images.Image) (*Image, error
 	if err := checkPlatform(ctx, s.cfg.Client.ContentStore(), record.Target); err != nil {
 		return nil, fmt.Errorf("image %q: %w", image.Familiar(record.Name), err)
 	}
-	img, err := s.unpack(ctx, record)
+	img, err := s.unpack(ctx, client.NewImage(s.cfg.Client, record))
 	if err != nil {
 		return nil, fmt.Errorf("unpack image %q: %w", image.Familiar(record.Name), err)
 	}
@@ -138,8 +138,7 @@ func (s *Store) prepare(ctx context.Context, record images.Image) (*Image, error
 }
 
 // unpack creates the image's snapshot unless it exists.
-func (s *Store) unpack(ctx context.Context, record images.Image) (*Image, error) {
-	handle := client.NewImage(s.cfg.Client, record)
+func (s *Store) unpack(ctx context.Context, handle client.Image) (*Image, error) {
 	unpacked, err := handle.IsUnpacked(ctx, s.cfg.Snapshotter)
 	if err != nil {
 		return nil, err

@@ -1,0 +1,60 @@
+package images
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/containerd/containerd/v2/client"
+	"github.com/containerd/containerd/v2/core/images"
+	"github.com/containerd/errdefs"
+	"github.com/containerd/platforms"
+
+	"github.com/muster/muster/proto/image"
+)
+
+// Resolve returns a local image, ready to run. The name is a reference, an ID or an ID prefix. It never pulls:
+// a missing image or platform is NotFound, with Docker's message. Without a platform, Resolve prefers the
+// node's but accepts any other, so the caller should check [Image.Platform].
+func Resolve(ctx context.Context, s *Store, name, platform string) (*Image, error) {
+	ctx = s.inNamespace(ctx)
+	found, err := s.records().match(ctx, name)
+	if errdefs.IsNotFound(err) {
+		if r, err := image.Parse(name); err == nil && !isID(name) {
+			name = image.Familiar(r.Exact())
+		}
+		return nil, errdefs.ErrNotFound.WithMessage("No such image: " + name)
+	}
+	if err != nil {
+		return nil, err
+	}
+	record := found[0]
+	if platform == "" && s.cachedImage(image.Ref{Digest: record.Target.Digest}) != nil {
+		return s.prepare(ctx, record)
+	}
+	v, err := selectVariant(ctx, s.cfg.Client.ContentStore(), record, platform)
+	if err != nil {
+		return nil, err
+	}
+	if platform == "" && platforms.Default().Match(v.platform) {
+		return s.prepare(ctx, record)
+	}
+	return unpackVariant(ctx, s, record, v)
+}
+
+// unpackVariant is like [Store.prepare] for any platform. It does not use the cache, which tasks rely on.
+func unpackVariant(ctx context.Context, s *Store, record images.Image, v variant) (*Image, error) {
+	img, err := s.unpack(ctx, client.NewImageWithPlatform(s.cfg.Client, images.Image{Name: digestName(record), Target: v.desc}, platforms.All))
+	if err != nil {
+		return nil, fmt.Errorf("unpack image %q: %w", displayName(record), err)
+	}
+	img.Digest = record.Target.Digest
+	return img, nil
+}
+
+// displayName returns the short form of a record's name, or its short ID if it has no repository.
+func displayName(record images.Image) string {
+	if isDangling(record) {
+		return fmt.Sprintf("%.12s", record.Target.Digest.Encoded())
+	}
+	return image.Familiar(record.Name)
+}

@@ -12,6 +12,9 @@ import (
 // limitsExt is the suffix of the file next to a task's pipes that passes its Limits to the logger.
 const limitsExt = ".limits"
 
+// NoFiles as Limits.MaxFiles stores no logs. The output still reaches taps.
+const NoFiles = -1
+
 // Limits restricts the stored logs of one task. A zero field selects the logger's default.
 type Limits struct {
 	// MaxSize is the size of a log file in bytes; MaxFiles is the number of files per task.

@@ -98,6 +98,8 @@ type logger struct {
 
 	unfinished unfinished
 	taps       taps
+	lossless   losslessTaps
+	throttling bool // some pipe may be blocked
 }
 
 // pipe is one stream of a task.
@@ -105,12 +107,14 @@ type pipe struct {
 	fd     int
 	taskID string
 	name   string
+	// blocked is set while the pipe is not read because a lossless tap is full.
+	blocked bool
 	splitter
 }
 
 // open prepares the loop and opens the existing pipes.
 func (l *logger) open() (err error) {
-	l.epoll, l.event, l.taps = -1, -1, make(taps)
+	l.epoll, l.event, l.taps, l.lossless = -1, -1, make(taps), make(losslessTaps)
 	if l.epoll, err = unix.EpollCreate1(unix.EPOLL_CLOEXEC); err != nil {
 		return fmt.Errorf("create epoll: %w", err)
 	}
@@ -141,6 +145,7 @@ func (l *logger) loop(ctx context.Context) error {
 	events := make([]unix.EpollEvent, 128)
 	looked := time.Now()
 	for ctx.Err() == nil {
+		l.throttle()
 		n, err := unix.EpollWait(l.epoll, events, minTimeout(l.unfinished.wait(time.Now()), time.Until(looked.Add(dirCheckPeriod))))
 		if errors.Is(err, unix.EINTR) {
 			continue
@@ -176,6 +181,9 @@ func (l *logger) scan() error {
 	if err != nil {
 		return fmt.Errorf("list pipes: %w", err)
 	}
+	for _, e := range entries { // before any output is read
+		l.lossless.take(l.epoll, PipeDir(l.cfg.RunDir), e.Name())
+	}
 	for _, e := range entries {
 		l.take(e.Name())
 	}
@@ -197,6 +205,7 @@ func (l *logger) scan() error {
 // whose logs cannot be stored is still read.
 func (l *logger) take(name string) {
 	l.taps.take(PipeDir(l.cfg.RunDir), name)
+	l.lossless.take(l.epoll, PipeDir(l.cfg.RunDir), name)
 	taskID, stream, ok := parsePipe(name)
 	if !ok || l.has(name) {
 		return
@@ -275,6 +284,7 @@ func (l *logger) read(p *pipe) {
 		}
 		l.write(p, p.split(l.out[:0], time.Now(), l.buf[:n]))
 		l.taps.write(p, l.buf[:n])
+		l.lossless.write(p, l.buf[:n])
 		if n < len(l.buf) {
 			return
 		}
@@ -319,6 +329,7 @@ func (l *logger) drop(p *pipe) {
 		return
 	}
 	l.taps.end(p.taskID)
+	l.lossless.end(p.taskID)
 	delete(l.sinks, p.taskID)
 	if err := s.end(); err != nil {
 		l.cfg.Log.Error("cannot finalize task logs", "task", p.taskID, "err", err)
@@ -329,6 +340,7 @@ func (l *logger) drop(p *pipe) {
 // otherwise be lost.
 func (l *logger) close() error {
 	l.taps.close()
+	l.lossless.close()
 	for _, p := range l.pipes {
 		l.write(p, p.finish(l.out[:0], time.Now()))
 		_ = unix.Close(p.fd)

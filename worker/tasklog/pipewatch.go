@@ -70,6 +70,8 @@ func (l *logger) changed() error {
 			l.checkPipeDir()
 		case c.mask&unix.IN_MOVED_TO != 0:
 			l.take(c.name)
+		case c.mask&unix.IN_DELETE != 0:
+			l.removed(c.name)
 		}
 	}
 	return nil

@@ -33,6 +33,9 @@ func newSink(stateDir, taskID string, l Limits) *sink {
 
 // begin reopens the task's newest file, or creates the first.
 func (s *sink) begin() error {
+	if s.keep == NoFiles {
+		return nil
+	}
 	if err := os.MkdirAll(s.dir, 0o750); err != nil {
 		return fmt.Errorf("create log directory: %w", err)
 	}
@@ -77,6 +80,9 @@ func (s *sink) open() error {
 // write appends complete records. A failure may leave a partial record, so the next write reopens
 // the file.
 func (s *sink) write(records []byte) error {
+	if s.keep == NoFiles {
+		return nil
+	}
 	if s.file == nil {
 		if err := s.begin(); err != nil {
 			return err

@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"time"
 
@@ -42,20 +43,31 @@ type Tap struct {
 
 // OpenTap returns once the logger feeds the tap. The task must have pipes.
 func OpenTap(ctx context.Context, runDir, taskID string) (*Tap, error) {
-	path := filepath.Join(PipeDir(runDir), taskID+"@"+rand.Text()+tapExt)
-	fd, err := makePipe(path)
+	t, hold, err := newTap(runDir, taskID, tapExt)
 	if err != nil {
 		return nil, err
 	}
-	t := &Tap{writer: os.NewFile(uintptr(fd), path)}
-	if t.pipe, err = os.OpenFile(path, os.O_RDONLY|unix.O_NONBLOCK, 0); err == nil {
-		err = (&Hold{fds: []int{fd}}).Await(ctx, tapTimeout)
-	}
-	if err != nil {
+	if err := hold.Await(ctx, tapTimeout); err != nil {
 		t.Close()
 		return nil, fmt.Errorf("attach to the output: %w", err)
 	}
 	return t, nil
+}
+
+// newTap creates a tap. The tap owns the descriptor of the returned Hold.
+func newTap(runDir, taskID, ext string) (*Tap, *Hold, error) {
+	path := filepath.Join(PipeDir(runDir), taskID+"@"+rand.Text()+ext)
+	fd, err := makePipe(path)
+	if err != nil {
+		return nil, nil, err
+	}
+	t := &Tap{writer: os.NewFile(uintptr(fd), path)}
+	// The logger may have removed the name already, if the task's output has just ended.
+	if t.pipe, err = os.OpenFile("/proc/self/fd/"+strconv.Itoa(fd), os.O_RDONLY|unix.O_NONBLOCK, 0); err != nil {
+		t.Close()
+		return nil, nil, fmt.Errorf("attach to the output: %w", err)
+	}
+	return t, &Hold{fds: []int{fd}}, nil
 }
 
 // TapOutput receives a tap's output. It must not retain the data.
@@ -90,7 +102,12 @@ func (t *Tap) CopyTo(out TapOutput) {
 }
 
 // Finish signals that the task has exited.
-func (t *Tap) Finish() { _ = t.writer.Close() }
+func (t *Tap) Finish() {
+	_ = t.writer.Close()
+	if strings.HasSuffix(t.writer.Name(), losslessExt) {
+		_ = os.Remove(t.writer.Name()) // see logger.removed
+	}
+}
 
 // Close removes the tap. It is idempotent.
 func (t *Tap) Close() {

@@ -68,7 +68,12 @@ func (s *Scope) filterObjects(response any) error {
 	case *statspb.ListStatsResponse:
 		keep(&r.Tasks, func(t *statspb.TaskStats) bool { return f.seesService(t.GetServiceId()) })
 	case *containerspb.ListContainersResponse:
-		keep(&r.Containers, func(c *containerspb.Container) bool { return f.seesTask(c.GetTask()) })
+		keep(&r.Containers, func(c *containerspb.Container) bool {
+			if c.GetStandalone() != nil {
+				return access.AllowsAll(s.user, access.ManageContainer)
+			}
+			return f.seesTask(c.GetTask())
+		})
 	case interface{ GetContainerId() string }:
 		return s.container(access.ReadService, r.GetContainerId())
 	case interface{ GetService() *clusterpb.Service }: // a retried write finds its service by ID, not by name

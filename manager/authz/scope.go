@@ -13,6 +13,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/event"
 	"github.com/muster/muster/proto/file"
+	"github.com/muster/muster/proto/id"
 	"github.com/muster/muster/proto/network"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/raftstore/state"
@@ -95,6 +96,9 @@ func (s *Scope) task(p access.Permission, ref string) error {
 
 // container checks a permission for a container. It requires a full ID, as nodes do.
 func (s *Scope) container(p access.Permission, containerID string) error {
+	if id.IsStandalone(containerID) {
+		return access.Check(s.user, access.ManageContainer)
+	}
 	t, ok := s.st.Task(pod.TaskID(containerID))
 	if !ok {
 		return fmt.Errorf("no container %s: %w", text.Quote(containerID), errdefs.ErrNotFound)

@@ -71,6 +71,8 @@ type Config struct {
 	Content nodepb.PeerServiceServer
 	// Services registers the services that need no cluster, on the socket and on the control port; may be nil.
 	Services func(grpc.ServiceRegistrar)
+	// Standalone gives access to the node's standalone containers; may be nil.
+	Standalone *Standalone
 	// Images resolves image references.
 	Images service.Images
 	// KeepStats samples task statistics every few seconds instead of only on demand.

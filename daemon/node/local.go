@@ -76,7 +76,7 @@ func (n socket) principal(ctx context.Context) (call.Principal, error) {
 	if err != nil {
 		return p, err
 	}
-	if err := n.halted.refuse(ctx); err != nil { // a restart may end in a halt
+	if err := n.halted.refuse(ctx); err != nil && !mayBeStandalone(ctx) { // a restart may end in a halt
 		return p, err
 	}
 	if person, named := call.PersonOf(ctx); named {
@@ -97,7 +97,7 @@ func (n socket) toCluster(srv any, stream grpc.ServerStream) error {
 		return err
 	}
 	if m == nil {
-		return cmp.Or(n.halted.err(), call.ErrNoCluster())
+		return routeWithoutMember(stream.Context(), n.Node)(srv, stream)
 	}
 	handler := route(m, errdefs.ErrFailedPrecondition)
 	if m.manager == nil {

@@ -17,6 +17,7 @@ import (
 	"github.com/muster/muster/dispatcher/mtls"
 	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/manager/divergence"
+	"github.com/muster/muster/manager/forward"
 	"github.com/muster/muster/manager/founding"
 	"github.com/muster/muster/manager/recovery"
 	"github.com/muster/muster/proto/call"
@@ -30,6 +31,8 @@ type Node struct {
 	log   *slog.Logger
 	peers *connect.Peers
 	audit *auditlog.Recorder
+	// standalone serves the calls for standalone containers. It is set before resumed is closed, and may stay nil.
+	standalone *forward.Inside
 
 	// changing holds a token while the node bootstraps, joins or leaves a cluster.
 	changing chan struct{}
@@ -64,13 +67,17 @@ func New(cfg Config) *Node {
 // Run resumes the membership stored in the state directory and maintains the current membership until
 // ctx is done. Containers keep running afterward. Run returns an error if the node can no longer run
 // its member.
-func (n *Node) Run(ctx context.Context) error {
+func (n *Node) Run(ctx context.Context) (err error) {
 	defer n.audit.Start(ctx)()
+	stopStandalone, err := serveStandalone(ctx, n)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, stopStandalone()) }()
 	if err := n.resume(ctx); err != nil {
 		return err
 	}
 	close(n.resumed)
-	var err error
 	addresses, check := addressWatch{node: n}, time.NewTimer(addressPeriod)
 	defer check.Stop()
 	for err == nil && ctx.Err() == nil {

@@ -35,7 +35,7 @@ import (
 // registerTargets registers the services for calls that target this node, whether they arrive on
 // its own socket or through a manager.
 func registerTargets(s grpc.ServiceRegistrar, m *member) {
-	insidepb.RegisterFinderServiceServer(s, finder(m))
+	insidepb.RegisterFinderServiceServer(s, standaloneFinder{finder(m), m.node.cfg.Standalone, m.identity().NodeID})
 	insidepb.RegisterInsideServiceServer(s, m.inside)
 	upgradepb.RegisterProgramServiceServer(s, programServer(m))
 	containerspb.RegisterContainerServiceServer(s, containerServer(m))
@@ -49,7 +49,7 @@ func registerTargets(s grpc.ServiceRegistrar, m *member) {
 // a specific node and calls for the leader. A worker rejects calls that do not target it with an
 // error of the given kind.
 func route(m *member, kind error) grpc.StreamHandler {
-	relay := forward.Relay{Self: m.identity().NodeID, Inside: m.targets.Conn, Dial: m.connect.Relaying}
+	relay := forward.Relay{Self: m.identity().NodeID, Inside: m.targets.Conn, Select: selectServer(m), Dial: m.connect.Relaying}
 	if m.manager == nil {
 		refusal := func() error { return call.ErrOnWorker(formatAddrs(m.managers()), kind) }
 		relay.Find = func(string) (*clusterpb.Node, error) { return nil, refusal() }
@@ -101,8 +101,8 @@ func finder(m *member) inside.Finder {
 // containerServer returns the server for this node's containers. On a manager it also locates the
 // containers on all nodes that are not down.
 func containerServer(m *member) *containers.Server {
-	return &containers.Server{
-		NodeName: m.node.cfg.Name, Controllers: m.worker.Controllers, Networks: m.worker.Networks,
+	s := &containers.Server{
+		NodeID: m.identity().NodeID, NodeName: m.node.cfg.Name, Controllers: m.worker.Controllers, Networks: m.worker.Networks,
 		Meter: m.machine.Meter, Images: m.machine.Disk.Images, Logs: m.machine.Logs,
 		Elsewhere: func(yield func(*clusterpb.Task) bool) {
 			if m.store == nil {
@@ -116,6 +116,10 @@ func containerServer(m *member) *containers.Server {
 			}
 		},
 	}
+	if standalone := m.node.cfg.Standalone; standalone != nil {
+		s.Standalone = standalone.Containers.Standalone
+	}
+	return s
 }
 
 // registerWhy registers the services behind the "why" commands and "swarm health".

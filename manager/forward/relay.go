@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/dispatcher/rpcerror"
 	"github.com/muster/muster/proto/call"
@@ -29,6 +30,8 @@ type Relay struct {
 	// Self is the ID of this node. Inside connects to its in-process server.
 	Self   string
 	Inside *grpc.ClientConn
+	// Select, if set, replaces Inside: it chooses the in-process server by the first request of a call.
+	Select func(request proto.Message) (*grpc.ClientConn, error)
 	// Find returns another node, or an error if this node cannot relay to it.
 	Find func(nodeID string) (*clusterpb.Node, error)
 	// Dial prepares a connection to a node's control port. The connection passes errors through
@@ -57,13 +60,28 @@ func (r Relay) Handler(rest grpc.StreamHandler) grpc.StreamHandler {
 		}
 		switch target := call.Target(ctx); {
 		case target == "" || target == r.Self:
-			return proxy(ctx, in, r.Inside, method, "its daemon stops")
+			return r.serve(ctx, in, method)
 		case call.IsForwarded(ctx):
 			return fmt.Errorf("a call for node %q was relayed to node %s: %w", target, r.Self, errdefs.ErrFailedPrecondition)
 		default:
 			return r.relay(ctx, in, target, method)
 		}
 	}
+}
+
+// serve passes a call to an in-process server.
+func (r Relay) serve(ctx context.Context, in grpc.ServerStream, method string) (err error) {
+	conn := r.Inside
+	if r.Select != nil {
+		var request proto.Message
+		if request, in, err = peek(in, call.Describe(method)); err != nil {
+			return err
+		}
+		if conn, err = r.Select(request); err != nil {
+			return err
+		}
+	}
+	return proxy(ctx, in, conn, method, "its daemon stops")
 }
 
 // relay uses a separate connection for each call, so that a large copy does not delay the

@@ -1,12 +1,15 @@
 package containers
 
 import (
+	"cmp"
+
 	"google.golang.org/protobuf/proto"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/spec"
+	standalonepb "github.com/muster/muster/proto/standalone/v1"
 	"github.com/muster/muster/worker/runconfig"
 )
 
@@ -16,13 +19,15 @@ type container struct {
 	// observed is the task's status, which may be newer than the one in task.
 	observed *clusterpb.TaskStatus
 	index    int
+	// standalone is nil unless the container belongs to the node. task is then a view of it.
+	standalone *standalonepb.Container
 }
 
 // containersOf returns the containers of a task that have started, or are about to.
 func containersOf(t *clusterpb.Task, observed *clusterpb.TaskStatus) (list []container) {
 	prepared := observed.GetState() >= lifecycle.Ready && !lifecycle.Ended(observed.GetState())
 	for i := range t.GetSpec().GetContainers() {
-		if c := (container{t, observed, i}); prepared || c.started() {
+		if c := (container{task: t, observed: observed, index: i}); prepared || c.started() {
 			list = append(list, c)
 		}
 	}
@@ -35,7 +40,11 @@ func (c container) status() *clusterpb.ContainerStatus { return pod.StatusAt(c.o
 
 func (c container) id() string { return pod.ContainerID(c.task.GetId(), c.spec().GetName()) }
 
-func (c container) name() string { return pod.FullName(c.task, c.spec()) }
+func (c container) distinctID() string { return pod.DistinctID(c.id()) }
+
+func (c container) name() string {
+	return cmp.Or(c.standalone.GetName(), pod.FullName(c.task, c.spec()))
+}
 
 func (c container) image() string { return pod.Pinned(c.task.GetImages(), c.spec().GetImage()) }
 
@@ -49,8 +58,10 @@ func (c container) ended() bool {
 // expanded. A value that cannot be expanded is left as written. Such a value makes the task fail.
 func (c container) narrowed(nodeName string) *clusterpb.Task {
 	t := pod.Narrow(c.task, c.index)
-	if expanded, err := spec.Expand(t, runconfig.Node(nodeName)); err == nil {
-		t = expanded
+	if c.standalone == nil { // only tasks have templates
+		if expanded, err := spec.Expand(t, runconfig.Node(nodeName)); err == nil {
+			t = expanded
+		}
 	}
 	if named, err := runconfig.WithMachineHostname(t); err == nil {
 		t = named

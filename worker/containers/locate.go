@@ -15,15 +15,10 @@ import (
 // LocateContainer resolves a name. The node's own containers take precedence, so that a name
 // resolves on a manager as it would in Docker.
 func (s *Server) LocateContainer(_ context.Context, r *containerspb.LocateContainerRequest) (*containerspb.LocateContainerResponse, error) {
-	name, own := r.GetName(), s.all()
-	found := matchName(own, name)
+	name := r.GetName()
+	found := s.exactStandalone(name)
 	if len(found) == 0 {
-		found = withHostname(own, name, s.NodeName)
-	}
-	if len(found) == 0 && len(name) >= pod.MinPrefix {
-		for t := range s.Elsewhere {
-			found = append(found, matchName(containersOf(t, t.GetStatus()), name)...)
-		}
+		found = s.withStandalonePrefix(s.matchTasks(name), name)
 	}
 	switch len(found) {
 	case 0:
@@ -34,10 +29,25 @@ func (s *Server) LocateContainer(_ context.Context, r *containerspb.LocateContai
 	return nil, fmt.Errorf("container %s is ambiguous: %d match; use more of the id: %w", text.Quote(name), len(found), errdefs.ErrInvalidArgument)
 }
 
+// matchTasks returns the containers of tasks that name may refer to.
+func (s *Server) matchTasks(name string) []container {
+	own := s.ofTasks()
+	found := matchName(own, name)
+	if len(found) == 0 {
+		found = withHostname(own, name, s.NodeName)
+	}
+	if len(found) == 0 && len(name) >= pod.MinPrefix && s.Elsewhere != nil {
+		for t := range s.Elsewhere {
+			found = append(found, matchName(containersOf(t, t.GetStatus()), name)...)
+		}
+	}
+	return found
+}
+
 // matchName returns the containers whose ID, ID prefix or full name matches name.
 func matchName(list []container, name string) (found []container) {
 	for _, c := range list {
-		if id := c.id(); id == name || strings.HasPrefix(pod.DistinctID(id), name) || c.name() == name {
+		if c.id() == name || strings.HasPrefix(c.distinctID(), name) || c.name() == name {
 			found = append(found, c)
 		}
 	}

@@ -35,6 +35,8 @@ func (s *Server) ReadLog(r *containerspb.ReadLogRequest, stream containerspb.Con
 		return fmt.Errorf("the logs of %s are not stored: %w", c.name(), errdefs.ErrFailedPrecondition)
 	case !c.started(): // it may never start, so there is nothing to follow
 		return nil
+	case c.standalone != nil && c.ended(): // its last start may have failed before there was a log to end
+		r.Options.Follow = false
 	}
 	return s.Logs.Read(stream.Context(), c.id(), r.GetOptions(), func(m *logspb.LogMessage) error {
 		return stream.Send(&containerspb.ReadLogResponse{Message: m})
@@ -79,6 +81,10 @@ func (s *Server) WaitContainer(ctx context.Context, r *containerspb.WaitContaine
 	c, controller, err := s.find(r.GetContainerId())
 	if err != nil {
 		return nil, err
+	}
+	if c.standalone != nil {
+		status, err := s.waitStandalone(ctx, c, r.GetRemoved())
+		return &containerspb.WaitContainerResponse{Status: status}, err
 	}
 	for !c.ended() || r.GetRemoved() && s.Controllers()[c.task.GetId()] != nil {
 		if !wait.Sleep(ctx, waitPeriod) {

@@ -1,5 +1,5 @@
 // Package containers serves the details, logs and resource usage of the individual containers of a
-// node's tasks. It uses only node-local data, so it needs no manager.
+// node's tasks, and of its standalone containers. It uses only node-local data, so it needs no manager.
 package containers
 
 import (
@@ -15,9 +15,11 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	containerspb "github.com/muster/muster/proto/containers/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
+	ids "github.com/muster/muster/proto/id"
 	logspb "github.com/muster/muster/proto/logs/v1"
 	"github.com/muster/muster/proto/page"
 	"github.com/muster/muster/proto/pod"
+	standalonepb "github.com/muster/muster/proto/standalone/v1"
 	"github.com/muster/muster/worker/images"
 	"github.com/muster/muster/worker/stats"
 	"github.com/muster/muster/worker/task"
@@ -35,6 +37,8 @@ type Logs interface {
 type Server struct {
 	containerspb.UnimplementedContainerServiceServer
 
+	// NodeID is empty, and Controllers, Networks and Elsewhere are nil, if the node is not a cluster member.
+	NodeID   string
 	NodeName string
 	// Controllers returns the controllers of the node's tasks, by task ID.
 	Controllers func() map[string]*task.Controller
@@ -47,21 +51,39 @@ type Server struct {
 	// Images is nil if the node has no image store, and Logs is nil if it stores no logs.
 	Images *images.Store
 	Logs   Logs
+	// Standalone is nil if the node runs only tasks.
+	Standalone Standalone
 }
 
-// all returns the node's containers, ordered by id.
-func (s *Server) all() (list []container) {
+// ofTasks returns the containers of the node's tasks.
+func (s *Server) ofTasks() (list []container) {
+	if s.Controllers == nil {
+		return nil
+	}
 	for _, controller := range s.Controllers() {
 		now := controller.Snapshot()
 		list = append(list, containersOf(now.Task, now.Status)...)
 	}
+	return list
+}
+
+// all returns the node's containers, ordered by id.
+func (s *Server) all() []container {
+	list := append(s.ofTasks(), s.standalones(func(*standalonepb.Container) bool { return true })...)
 	slices.SortFunc(list, func(a, b container) int { return cmp.Compare(a.id(), b.id()) })
 	return list
 }
 
-// find returns a container and the controller of its task. Every ID is validated here before it is
-// used on disk.
+// find returns a container and the controller of its task, which is nil for a standalone container. Every ID is
+// validated here before it is used on disk.
 func (s *Server) find(id string) (container, *task.Controller, error) {
+	if s.Controllers == nil || s.Standalone != nil && ids.IsStandalone(id) {
+		c, _, err := s.Standalone.Watch(id)
+		if err != nil {
+			return container{}, nil, err
+		}
+		return s.fromStandalone(c), nil, nil
+	}
 	if controller := s.Controllers()[pod.TaskID(id)]; controller != nil {
 		now := controller.Snapshot()
 		for _, c := range containersOf(now.Task, now.Status) {

@@ -32,7 +32,10 @@ type viewer struct {
 }
 
 func (s *Server) newViewer(ctx context.Context, size bool, list ...container) (v viewer, err error) {
-	v = viewer{nodeName: s.NodeName, networks: s.Networks(), images: make(map[string]images.Stored)}
+	v = viewer{nodeName: s.NodeName, images: make(map[string]images.Stored)}
+	if s.Networks != nil {
+		v.networks = s.Networks()
+	}
 	if s.Images == nil {
 		return v, nil
 	}
@@ -59,7 +62,7 @@ func (v viewer) view(c container) *containerspb.Container {
 	ref, _ := image.Parse(c.image()) // the managers have validated the reference
 	out := &containerspb.Container{
 		Task: credential.Redact(t), ImageDigest: cmp.Or(ref.Digest, img.Digest).String(),
-		ExposedPorts: slices.Sorted(maps.Keys(img.Config.ExposedPorts)),
+		ExposedPorts: slices.Sorted(maps.Keys(img.Config.ExposedPorts)), Standalone: c.standalone,
 	}
 	for _, n := range v.networks {
 		if network.In(t.GetAttachments(), n.GetId()) != nil {

@@ -61,6 +61,8 @@ func checkSize(s *insidepb.Size) error {
 // checkSession rejects a session that this container does not support.
 func (c container) checkSession(start *insidepb.Start) error {
 	switch attach := start.GetAttach() != nil; {
+	case c.standalone != nil:
+		return c.checkStandaloneSession(start)
 	case start.GetDebug() != nil:
 		return nil // a debug container has its own cgroup, which is not frozen
 	case attach && !spec.KeepsLogs(c.task.GetSpec()):

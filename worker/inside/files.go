@@ -21,6 +21,13 @@ import (
 // withRoot calls f with a container's root file system, and adds the container and path to its
 // error.
 func (s *Server) withRoot(ctx context.Context, id, path string, f func(container, archive.Root) error) error {
+	if s.Standalone != nil {
+		c, err := s.standalone(id)
+		if err != nil {
+			return err
+		}
+		return s.Standalone.WithRoot(ctx, id, func(root archive.Root) error { return c.pathError(path, f(c, root)) })
+	}
 	c, err := s.running(id)
 	if err != nil {
 		return err
@@ -32,7 +39,12 @@ func (s *Server) withRoot(ctx context.Context, id, path string, f func(container
 		return explainTimeout(err)
 	}
 	defer root.Close()
-	if err = f(c, root); err == nil {
+	return c.pathError(path, f(c, root))
+}
+
+// pathError classifies the error of an operation on a path, which may be nil.
+func (c container) pathError(path string, err error) error {
+	if err == nil {
 		return nil
 	}
 	if err = fmt.Errorf("%s:%s: %w", c, path, err); errors.Is(err, fs.ErrNotExist) {

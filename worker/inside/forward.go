@@ -8,6 +8,7 @@ import (
 	"maps"
 	"net"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -60,7 +61,14 @@ func (s *Server) dial(ctx context.Context, id, number string) (executor.Conn, er
 	}
 	ctx, cancel := context.WithTimeout(ctx, runtimeTimeout)
 	defer cancel()
-	for _, ip := range append([]string{"127.0.0.1", "::1"}, network.Addresses(c.task.GetAttachments())...) {
+	ips := append([]string{"127.0.0.1", "::1"}, network.Addresses(c.task.GetAttachments())...)
+	for _, e := range c.standalone.GetNetwork().GetEndpoints() {
+		for _, prefix := range e.GetAddresses() {
+			ip, _, _ := strings.Cut(prefix, "/")
+			ips = append(ips, ip)
+		}
+	}
+	for _, ip := range ips {
 		conn, errDial := s.Runtime.Dial(ctx, id, net.JoinHostPort(ip, number))
 		if errDial == nil {
 			return conn, nil

@@ -1,5 +1,5 @@
-// Package inside serves the calls that give users access to a node's running tasks: exec, attach,
-// debug, cp, port-forward, top, kill and pause. See DESIGN.md.
+// Package inside serves the calls that give users access to a node's running tasks and standalone containers: exec,
+// attach, debug, cp, port-forward, top, kill and pause. See DESIGN.md.
 package inside
 
 import (
@@ -20,6 +20,7 @@ import (
 	insidepb "github.com/muster/muster/proto/inside/v1"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/spec"
+	standalonepb "github.com/muster/muster/proto/standalone/v1"
 	"github.com/muster/muster/worker/executor"
 	"github.com/muster/muster/worker/task"
 )
@@ -44,7 +45,9 @@ type Server struct {
 	Controllers func() map[string]*task.Controller
 	// Record emits an event for an action on a task by the caller in ctx. It does not block.
 	Record func(ctx context.Context, taskID, action string, attributes map[string]string)
-	Log    *slog.Logger
+	// Standalone, if set, makes this the server for standalone containers. Controllers and Record are then unused.
+	Standalone Standalone
+	Log        *slog.Logger
 
 	sessions sessions
 	forwards recentEvents
@@ -53,14 +56,20 @@ type Server struct {
 // Run cleans up after the sessions of an earlier daemon. When ctx is done, it hangs up all
 // sessions.
 func (s *Server) Run(ctx context.Context) error {
+	if s.Standalone == nil { // only tasks have debug containers
+		s.sweep(ctx)
+	}
+	<-ctx.Done()
+	s.sessions.shutDown()
+	return nil
+}
+
+func (s *Server) sweep(ctx context.Context) {
 	sweep := func() (struct{}, error) { return struct{}{}, s.Runtime.Sweep(ctx, s.sessions.has) }
 	_, err := wait.Retry(ctx, wait.Jittered(500*time.Millisecond, time.Minute), 15*time.Minute, sweep)
 	if err != nil && ctx.Err() == nil {
 		s.Log.WarnContext(ctx, "cannot remove old debug containers", "err", err)
 	}
-	<-ctx.Done()
-	s.sessions.shutDown()
-	return nil
 }
 
 // Tasks yields the node's tasks with their locally observed status.
@@ -81,15 +90,20 @@ func observed(c *task.Controller) *clusterpb.Task {
 	return t
 }
 
-// container is a running container of one of the node's tasks.
+// container is a running container of one of the node's tasks, or a standalone container.
 type container struct {
 	id   string
 	task *clusterpb.Task
 	spec *clusterpb.ContainerSpec
+	// standalone is nil unless the container belongs to the node. task then has only an ID and a spec.
+	standalone *standalonepb.Container
 }
 
 // String returns the container's user-facing name.
 func (c container) String() string {
+	if c.standalone != nil {
+		return c.standalone.GetName()
+	}
 	if c.spec.GetName() == "" {
 		return pod.ShortName(c.task)
 	}
@@ -98,6 +112,9 @@ func (c container) String() string {
 
 // checkNotPaused rejects operations that would hang in a frozen container.
 func (c container) checkNotPaused() error {
+	if c.standalone.GetState() == standalonepb.State_STATE_PAUSED {
+		return fmt.Errorf("container %[1]s is paused: run \"muster unpause %[1]s\" first: %w", c, errdefs.ErrFailedPrecondition)
+	}
 	if c.task.GetStatus().GetPaused() {
 		return fmt.Errorf("task %[1]s is paused: run \"muster unpause %[1]s\" first: %w", pod.ShortName(c.task), errdefs.ErrFailedPrecondition)
 	}
@@ -106,6 +123,9 @@ func (c container) checkNotPaused() error {
 
 // running finds a running container. Every ID is validated here before it reaches the runtime.
 func (s *Server) running(id string) (container, error) {
+	if s.Standalone != nil {
+		return s.runningStandalone(id)
+	}
 	var t *clusterpb.Task
 	if controller := s.Controllers()[pod.TaskID(id)]; controller != nil {
 		t = observed(controller)
@@ -114,7 +134,7 @@ func (s *Server) running(id string) (container, error) {
 		if pod.ContainerID(t.GetId(), one.GetName()) != id {
 			continue
 		}
-		c := container{id, t, one}
+		c := container{id: id, task: t, spec: one}
 		switch status := pod.StatusAt(t.GetStatus(), i); {
 		case status.GetState() == pod.Waiting:
 			return c, fmt.Errorf("%s has not started: %w", c, errdefs.ErrFailedPrecondition)
@@ -131,6 +151,10 @@ func (s *Server) record(ctx context.Context, c container, action string, attribu
 	all := make(map[string]string)
 	for i := 0; i+1 < len(attributes); i += 2 {
 		all[attributes[i]] = attributes[i+1]
+	}
+	if c.standalone != nil {
+		s.Standalone.Emit(c.standalone, action, all)
+		return
 	}
 	if c.spec.GetName() != "" {
 		all["container"] = c.spec.GetName()
@@ -167,12 +191,15 @@ func (s *Server) KillContainer(ctx context.Context, r *insidepb.KillContainerReq
 	if err != nil {
 		return nil, err
 	}
+	ctx, cancel := context.WithTimeout(ctx, runtimeTimeout)
+	defer cancel()
+	if s.Standalone != nil {
+		return &insidepb.KillContainerResponse{}, s.Standalone.Kill(ctx, r.GetContainerId(), sig)
+	}
 	c, err := s.running(r.GetContainerId())
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, runtimeTimeout)
-	defer cancel()
 	s.record(ctx, c, event.Kill, "signal", strconv.Itoa(int(sig)))
 	return &insidepb.KillContainerResponse{}, explainTimeout(s.Runtime.Kill(ctx, c.id, sig))
 }
@@ -186,11 +213,17 @@ func (s *Server) ResizeContainer(ctx context.Context, r *insidepb.ResizeContaine
 	if err != nil {
 		return nil, err
 	}
+	if c.standalone != nil {
+		s.record(ctx, c, eventResize, "height", fmt.Sprint(r.GetSize().GetRows()), "width", fmt.Sprint(r.GetSize().GetColumns()))
+	}
 	return &insidepb.ResizeContainerResponse{}, explainTimeout(s.Runtime.Resize(ctx, c.id, r.GetSize()))
 }
 
 // PauseTask freezes or thaws a task.
 func (s *Server) PauseTask(ctx context.Context, r *insidepb.PauseTaskRequest) (*insidepb.PauseTaskResponse, error) {
+	if s.Standalone != nil {
+		return &insidepb.PauseTaskResponse{}, s.pauseStandalone(ctx, r.GetTaskId(), r.GetPaused())
+	}
 	c := s.Controllers()[r.GetTaskId()]
 	if c == nil {
 		return nil, errdefs.ErrNotFound.WithMessage("this node has no task " + text.Quote(r.GetTaskId()))

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -21,6 +22,9 @@ import (
 
 // maxReason limits the length of the reason that a command could not be executed, in bytes.
 const maxReason = 1 << 10
+
+// maxCommand limits the length of a command line in an event, in bytes.
+const maxCommand = 1 << 10
 
 // session is a user's connection to a process. It outlives its call if the user detaches.
 type session struct {
@@ -45,14 +49,21 @@ func (s *Server) OpenSession(stream insidepb.InsideService_OpenSessionServer) er
 	if err := checkStart(r.GetStart()); err != nil {
 		return err
 	}
-	c, err := s.running(r.GetStart().GetContainerId())
+	find, sessionID := s.running, id.New()
+	if s.Standalone != nil {
+		sessionID = id.NewStandalone() // the form of the ID routes later calls to this server
+		if r.GetStart().GetAttach() != nil {
+			find = s.standalone
+		}
+	}
+	c, err := find(r.GetStart().GetContainerId())
 	if err != nil {
 		return err
 	}
 	if err := c.checkSession(r.GetStart()); err != nil {
 		return err
 	}
-	one := &session{server: s, id: id.New(), in: c, start: r.GetStart(), out: output{stream: stream, lastProgress: time.Now()}}
+	one := &session{server: s, id: sessionID, in: c, start: r.GetStart(), out: output{stream: stream, lastProgress: time.Now()}}
 	one.opener = call.From(stream.Context())
 	defer one.out.close()
 	ended, err := one.open(stream.Context())
@@ -74,7 +85,12 @@ func (s *session) open(ctx context.Context) (_ <-chan error, err error) {
 	if err := s.server.sessions.add(s); err != nil {
 		return nil, err
 	}
-	if s.process, err = s.server.Runtime.Open(ctx, s.id, s.start, s.out.progress); err != nil {
+	if s.attaches() && s.in.standalone != nil {
+		s.process, err = s.server.Standalone.Attach(ctx, s.start)
+	} else {
+		s.process, err = s.server.Runtime.Open(ctx, s.id, s.start, s.out.progress)
+	}
+	if err != nil {
 		s.server.sessions.remove(s)
 		return nil, explainTimeout(err)
 	}
@@ -97,8 +113,8 @@ func (s *session) open(ctx context.Context) (_ <-chan error, err error) {
 
 func (s *session) attaches() bool { return s.start.GetAttach() != nil }
 
-// recordStart emits the event for the start of a session. It records only the command name, because
-// arguments and variables may contain passwords.
+// recordStart emits the event for the start of a session. For a task it records only the command name, because
+// arguments and variables may contain passwords. Only admins see the events of standalone containers.
 func (s *session) recordStart(ctx context.Context) {
 	cmd, attributes := commandOf(s.start), []string{"execID", s.id}
 	if cmd.GetUser() != "" {
@@ -112,6 +128,10 @@ func (s *session) recordStart(ctx context.Context) {
 		s.server.record(ctx, s.in, event.Attach)
 	case s.start.GetDebug() != nil:
 		s.server.record(ctx, s.in, event.Debug, append(attributes, "debugImage", s.start.GetDebug().GetImage().GetReference())...)
+	case s.in.standalone != nil:
+		for _, action := range []string{eventExecCreate, event.ExecStart} {
+			s.server.record(ctx, s.in, action+": "+text.Clean(strings.Join(cmd.GetArgs(), " "), maxCommand), attributes...)
+		}
 	default:
 		s.server.record(ctx, s.in, event.ExecStart+": "+cmd.GetArgs()[0], attributes...)
 	}
@@ -119,9 +139,10 @@ func (s *session) recordStart(ctx context.Context) {
 
 func (s *session) wait(ctx context.Context) error {
 	code, err := s.process.Wait(ctx, &s.out)
-	if s.attaches() {
+	switch {
+	case s.attaches() && (s.in.standalone == nil || err != nil): // in Docker, an exit is not a detach
 		s.server.record(ctx, s.in, event.Detach)
-	} else if err == nil {
+	case !s.attaches() && err == nil:
 		s.server.record(ctx, s.in, event.ExecDie, "execID", s.id, event.ExitCode, strconv.Itoa(int(code)))
 	}
 	if err == nil && !s.start.GetExec().GetDetached() {
@@ -195,7 +216,7 @@ func (s *Server) SignalSession(ctx context.Context, r *insidepb.SignalSessionReq
 	if err != nil {
 		return nil, err
 	}
-	if one.attaches() {
+	if one.attaches() && one.in.standalone == nil {
 		s.record(ctx, one.in, event.Kill, "signal", strconv.Itoa(int(sig)))
 	}
 	return &insidepb.SignalSessionResponse{}, one.process.Signal(ctx, sig)

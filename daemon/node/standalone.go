@@ -1,0 +1,148 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/containerd/errdefs"
+	"golang.org/x/sync/errgroup"
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/muster/muster/manager/forward"
+	"github.com/muster/muster/proto/call"
+	containerspb "github.com/muster/muster/proto/containers/v1"
+	"github.com/muster/muster/proto/id"
+	insidepb "github.com/muster/muster/proto/inside/v1"
+	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/worker/containers"
+	"github.com/muster/muster/worker/inside"
+)
+
+// Standalone holds the servers for the containers that belong to the node. They run as long as the node does, so
+// their calls survive a change of membership.
+type Standalone struct {
+	Containers *containers.Server
+	Inside     *inside.Server
+}
+
+// serveStandalone starts the in-process server for standalone containers, if the node has any.
+func serveStandalone(ctx context.Context, n *Node) (stop func() error, err error) {
+	servers := n.cfg.Standalone
+	if servers == nil {
+		return func() error { return nil }, nil
+	}
+	n.standalone, err = forward.NewInside(func(s grpc.ServiceRegistrar) {
+		containerspb.RegisterContainerServiceServer(s, servers.Containers)
+		insidepb.RegisterInsideServiceServer(s, servers.Inside)
+		insidepb.RegisterFinderServiceServer(s, standaloneFinder{FinderServiceServer: noTasks{node: n}, servers: servers})
+	}, nil, nil)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	var g errgroup.Group
+	g.Go(func() error { return n.standalone.Run(ctx) })
+	g.Go(func() error { return servers.Inside.Run(ctx) })
+	return func() error {
+		cancel()
+		return g.Wait()
+	}, nil
+}
+
+// mayBeStandalone reports whether the method of the call in ctx can concern a standalone container.
+func mayBeStandalone(ctx context.Context) bool {
+	method, _ := grpc.Method(ctx)
+	return slices.ContainsFunc([]string{"/standalone.v1.", "/containers.v1.", "/inside.v1."}, func(prefix string) bool {
+		return strings.HasPrefix(method, prefix)
+	})
+}
+
+// isStandalone reports whether the first request of a call refers to a standalone container or to a session in one.
+func isStandalone(request proto.Message) bool {
+	switch r := request.(type) {
+	case *insidepb.OpenSessionRequest:
+		return id.IsStandalone(r.GetStart().GetContainerId())
+	case *insidepb.PauseTaskRequest:
+		return id.IsStandalone(r.GetTaskId())
+	case interface{ GetSessionId() string }:
+		return id.IsStandalone(r.GetSessionId())
+	case interface{ GetContainerId() string }:
+		return id.IsStandalone(r.GetContainerId())
+	}
+	return false
+}
+
+// selectServer returns the function that selects the in-process server for a call to a member, or nil if there is
+// only one server. The member serves lists and name lookups, because they cover tasks too.
+func selectServer(m *member) func(proto.Message) (*grpc.ClientConn, error) {
+	if m.node.standalone == nil {
+		return nil
+	}
+	return func(request proto.Message) (*grpc.ClientConn, error) {
+		if isStandalone(request) {
+			return m.node.standalone.Conn, nil
+		}
+		return m.targets.Conn, nil
+	}
+}
+
+// errNoMember returns the reason why the node cannot serve a call that needs a cluster.
+func errNoMember(n *Node) error { return cmp.Or(n.halted.err(), call.ErrNoCluster()) }
+
+// routeWithoutMember returns the handler for the calls to a node that is locked, halted or in no cluster.
+func routeWithoutMember(ctx context.Context, n *Node) grpc.StreamHandler {
+	reject := func(any, grpc.ServerStream) error { return errNoMember(n) }
+	if n.standalone == nil || !mayBeStandalone(ctx) {
+		return reject
+	}
+	// The node has no ID now, but the caller may use the ID that it had.
+	return forward.Relay{Self: call.Target(ctx), Select: func(request proto.Message) (*grpc.ClientConn, error) {
+		switch request.(type) {
+		case *containerspb.ListContainersRequest, *containerspb.LocateContainerRequest, *insidepb.FindContainerRequest:
+			if call.Target(ctx) == "" {
+				return n.standalone.Conn, nil
+			}
+		}
+		if !isStandalone(request) {
+			return nil, errNoMember(n)
+		}
+		return n.standalone.Conn, nil
+	}}.Handler(reject)
+}
+
+// noTasks is the finder of a node without a member.
+type noTasks struct {
+	insidepb.UnimplementedFinderServiceServer
+	node *Node
+}
+
+// FindContainer implements FinderService.
+func (f noTasks) FindContainer(context.Context, *insidepb.FindContainerRequest) (*insidepb.FindContainerResponse, error) {
+	return nil, errNoMember(f.node)
+}
+
+// standaloneFinder finds a standalone container for a name that matches no task.
+type standaloneFinder struct {
+	insidepb.FinderServiceServer
+	servers *Standalone // may be nil
+	nodeID  string      // empty without a member
+}
+
+// FindContainer implements FinderService.
+func (f standaloneFinder) FindContainer(ctx context.Context, r *insidepb.FindContainerRequest) (*insidepb.FindContainerResponse, error) {
+	found, err := f.FinderServiceServer.FindContainer(ctx, r)
+	if f.servers == nil || f.nodeID != "" && !errdefs.IsNotFound(err) {
+		return found, err
+	}
+	c, errStandalone := f.servers.Inside.Standalone.Find(r.GetTarget())
+	if errdefs.IsNotFound(errStandalone) {
+		return nil, err
+	}
+	main := pod.Main(c.GetSpec().GetTask())
+	return &insidepb.FindContainerResponse{
+		NodeId: f.nodeID, TaskId: c.GetId(), ContainerId: c.GetId(), Name: c.GetName(), Tty: main.GetTty(), Stdin: main.GetStdin(),
+	}, errStandalone
+}

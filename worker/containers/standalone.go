@@ -1,0 +1,78 @@
+package containers
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/containerd/errdefs"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	standalonepb "github.com/muster/muster/proto/standalone/v1"
+)
+
+// Standalone is the source of the containers that belong to the node. The containers are immutable snapshots.
+type Standalone interface {
+	List() []*standalonepb.Container
+	// Watch returns the container with a full ID, and a channel that is closed when it changes or is removed.
+	Watch(id string) (c *standalonepb.Container, changed <-chan struct{}, err error)
+	// Task presents a container as a task.
+	Task(c *standalonepb.Container) *clusterpb.Task
+}
+
+func (s *Server) fromStandalone(c *standalonepb.Container) container {
+	t := s.Standalone.Task(c)
+	t.NodeId = s.NodeID
+	return container{task: t, observed: t.GetStatus(), standalone: c}
+}
+
+// standalones returns the standalone containers that match.
+func (s *Server) standalones(match func(*standalonepb.Container) bool) (list []container) {
+	if s.Standalone == nil {
+		return nil
+	}
+	for _, c := range s.Standalone.List() {
+		if match(c) {
+			list = append(list, s.fromStandalone(c))
+		}
+	}
+	return list
+}
+
+// exactStandalone returns the standalone container with the full ID name, or else with that name.
+func (s *Server) exactStandalone(name string) []container {
+	if found := s.standalones(func(c *standalonepb.Container) bool { return c.GetId() == name }); len(found) > 0 {
+		return found
+	}
+	return s.standalones(func(c *standalonepb.Container) bool { return c.GetName() == name })
+}
+
+// withStandalonePrefix adds the standalone containers with an ID prefix to the tasks' containers that were found for
+// it. An exact name takes precedence over a prefix.
+func (s *Server) withStandalonePrefix(found []container, prefix string) []container {
+	if slices.ContainsFunc(found, func(c container) bool { return !strings.HasPrefix(c.distinctID(), prefix) }) {
+		return found
+	}
+	return append(found, s.standalones(func(c *standalonepb.Container) bool { return strings.HasPrefix(c.GetId(), prefix) })...)
+}
+
+// waitStandalone returns the last status of a standalone container, once it has exited or has been removed.
+func (s *Server) waitStandalone(ctx context.Context, c container, removed bool) (*clusterpb.ContainerStatus, error) {
+	for {
+		now, changed, err := s.Standalone.Watch(c.id())
+		if errdefs.IsNotFound(err) {
+			return c.status(), nil
+		}
+		if err != nil {
+			return nil, err
+		}
+		if c = s.fromStandalone(now); c.ended() && !removed {
+			return c.status(), nil
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+}

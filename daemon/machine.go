@@ -33,10 +33,6 @@ func (r *runtime) machine(applied, named func(index uint64)) (*node.Machine, err
 	if err != nil {
 		return nil, err
 	}
-	kept, err := r.volumeStore()
-	if err != nil {
-		return nil, err
-	}
 	cfg := containerd.Config{
 		Client:       r.client,
 		StateDir:     r.cfg.StateDir,
@@ -47,7 +43,7 @@ func (r *runtime) machine(applied, named func(index uint64)) (*node.Machine, err
 		NameServer:   dns.Address,
 		Images:       r.images,
 		Files:        files.New(filepath.Join(r.cfg.RunDir, "secrets"), r.fetch),
-		Volumes:      kept,
+		Volumes:      r.volumes,
 		Logs:         logs,
 		Devices:      r.cfg.catalog(),
 		Init:         first,
@@ -69,9 +65,9 @@ func (r *runtime) machine(applied, named func(index uint64)) (*node.Machine, err
 		Traffic:  traffic.NewMeter(ingress.TaskLinkPrefix).Measure,
 		Images:   r.images,
 		Meter:    meter.New(r.cfg.CgroupParent),
-		Volumes:  kept,
+		Volumes:  r.volumes,
 		Logs:     logs,
-		Disk:     diskusage.Server{Images: r.images, Volumes: kept, StateDir: r.cfg.StateDir},
+		Disk:     r.disk(),
 		Describe: r.describe,
 		Troubles: trouble.New(r.log.With("part", "trouble"), r.checks(plane, names, x, logs)...),
 		Run:      func(ctx context.Context) error { return r.runChildren(ctx, names, logs) },
@@ -116,8 +112,13 @@ func (r *runtime) describe(ctx context.Context, given describe.Given) (*clusterp
 // release frees the resources that only containers need. containerd keeps running because it also
 // stores the images.
 func (r *runtime) release(ctx context.Context, x *containerd.Executor, logs *logship.Shipper) error {
+	volumes.Local{Store: r.volumes}.Leave()
 	logs.Drain(ctx)
 	return errors.Join(x.RemoveCgroups(), r.stopIdleChildren(ctx), r.encryption.stop(ctx))
+}
+
+func (r *runtime) disk() diskusage.Server {
+	return diskusage.Server{Images: r.images, Volumes: r.volumes, StateDir: r.cfg.StateDir}
 }
 
 // volumeStore creates the volume directory before any volume exists, because global services such
@@ -128,6 +129,6 @@ func (r *runtime) volumeStore() (*volumes.Store, error) {
 		return nil, fmt.Errorf("create volume directory: %w", err)
 	}
 	store := volumes.New(dir)
-	store.Fetch = r.fetch
+	store.Fetch, store.Publish = r.fetch, r.events.Publish
 	return store, nil
 }

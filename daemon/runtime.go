@@ -21,6 +21,7 @@ import (
 	"github.com/muster/muster/worker/logship"
 	"github.com/muster/muster/worker/supervise"
 	"github.com/muster/muster/worker/tasklog"
+	"github.com/muster/muster/worker/volumes"
 )
 
 // LoggerCommand is the hidden command that runs the task logger.
@@ -42,6 +43,7 @@ type runtime struct {
 	address string // containerd's socket
 	client  *client.Client
 	images  *images.Store
+	volumes *volumes.Store
 	events  nodeevents.Log
 	fetch   files.Fetch // fetches secrets and configs from managers
 	// wake requests a replica from the managers for services that have waiting connections.
@@ -56,6 +58,9 @@ func newRuntime(cfg Config, sock, dockerSock *socket, peers images.Fetcher, fetc
 	r := &runtime{cfg: cfg, log: log, sock: sock, dockerSock: dockerSock, fetch: fetch, encryption: newEncryption(cfg, log)}
 	var err error
 	if r.key, err = wireguard.LoadKey(filepath.Join(cfg.RunDir, "wireguard", "key")); err != nil {
+		return nil, err
+	}
+	if r.volumes, err = r.volumeStore(); err != nil {
 		return nil, err
 	}
 	address := cfg.Containerd

@@ -3,10 +3,12 @@ package daemon
 import (
 	"google.golang.org/grpc"
 
+	"github.com/muster/muster/daemon/internal/storage"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
 
 // register registers the services for the objects that belong to the node.
 func (r *runtime) register(s grpc.ServiceRegistrar) {
 	standalonepb.RegisterNodeEventServiceServer(s, &r.events)
+	standalonepb.RegisterStorageServiceServer(s, storage.Server{Disk: r.disk()})
 }

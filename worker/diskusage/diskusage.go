@@ -91,7 +91,7 @@ func (s Server) measureVolumes(ctx context.Context) (items []*systempb.Item, err
 		return nil, fmt.Errorf("list volumes: %w", err)
 	}
 	for _, v := range all {
-		item := &systempb.Item{Kind: systempb.Kind_KIND_VOLUME, Id: v.ID}
+		item := &systempb.Item{Kind: systempb.Kind_KIND_VOLUME, Id: v.ID, Active: len(s.Volumes.Containers(v.ID)) > 0}
 		if v.Path != "" {
 			if item.SizeBytes, err = usage(ctx, v.Path); err != nil {
 				return nil, err

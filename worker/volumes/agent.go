@@ -43,6 +43,7 @@ func (a *Agent) Held() ([]*clusterpb.NodeVolume, error) {
 	if err != nil {
 		return nil, err
 	}
+	list = slices.DeleteFunc(list, a.isPrivate)
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for name, t := range a.transfers {
@@ -50,6 +51,14 @@ func (a *Agent) Held() ([]*clusterpb.NodeVolume, error) {
 	}
 	slices.SortStableFunc(list, func(a, b *clusterpb.NodeVolume) int { return cmp.Compare(a.GetSpec().GetName(), b.GetSpec().GetName()) })
 	return list, nil
+}
+
+// isPrivate reports whether a volume is an anonymous volume of a standalone container. Those come and go with their
+// containers, and reporting each would cost two raft writes.
+func (a *Agent) isPrivate(v *clusterpb.NodeVolume) bool {
+	name := v.GetSpec().GetName()
+	_, anonymous := v.GetSpec().GetLabels()[AnonymousLabel]
+	return anonymous && exists(a.store.named(name).standaloneFile()) && a.store.ordered(name) == nil
 }
 
 // Changed returns a channel that signals that the result of Held may have changed. It supports a

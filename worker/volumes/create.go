@@ -25,15 +25,7 @@ func (s *Store) ensure(v directory, want *clusterpb.VolumeSpec) (*clusterpb.Volu
 		want = order.GetSpec()
 	}
 	if !exists(v.specFile()) {
-		next, err := s.draft(want, order.GetPolicy())
-		if err != nil {
-			return nil, err
-		}
-		defer os.RemoveAll(string(next))
-		if err := os.Chtimes(string(next), time.Time{}, volume.NeverWritten()); err != nil {
-			return nil, err
-		}
-		if err := next.rename(v, 0); err != nil && !errors.Is(err, fs.ErrExist) { // another task was faster
+		if _, err := s.create(v, want, order.GetPolicy(), false); err != nil {
 			return nil, err
 		}
 	}
@@ -42,6 +34,27 @@ func (s *Store) ensure(v directory, want *clusterpb.VolumeSpec) (*clusterpb.Volu
 		return nil, errors.New("it already exists on this node with different options than the service specifies: use another name")
 	}
 	return made, err
+}
+
+// create creates an empty volume. It returns false and no error if a concurrent call was faster.
+func (s *Store) create(v directory, want *clusterpb.VolumeSpec, policy *clusterpb.VolumePolicy, standalone bool) (bool, error) {
+	next, err := s.draft(want, policy)
+	if err != nil {
+		return false, err
+	}
+	defer os.RemoveAll(string(next))
+	if standalone {
+		if err := next.markStandalone(); err != nil {
+			return false, err
+		}
+	}
+	if err := os.Chtimes(string(next), time.Time{}, volume.NeverWritten()); err != nil {
+		return false, err
+	}
+	if err = next.rename(v, 0); errors.Is(err, fs.ErrExist) {
+		return false, nil
+	}
+	return err == nil, err
 }
 
 // draft creates an empty volume under a hidden name and syncs it to disk. The caller renames or

@@ -50,6 +50,23 @@ func (v directory) init(want *clusterpb.VolumeSpec) error {
 		syncPath(v.specFile()), syncPath(string(v)))
 }
 
+// standaloneFile exists until a task mounts a volume that the node created for its own containers.
+func (v directory) standaloneFile() string { return filepath.Join(string(v), "standalone") }
+
+// markStandalone marks a draft as a standalone volume.
+func (v directory) markStandalone() error {
+	return errors.Join(os.WriteFile(v.standaloneFile(), nil, 0o600), syncPath(string(v)))
+}
+
+// handOver durably turns a standalone volume into a volume of the cluster. That also marks it as written.
+func (v directory) handOver() error {
+	err := os.Remove(v.standaloneFile())
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return cmp.Or(err, syncPath(string(v)))
+}
+
 // touch updates the volume's last-used time, if the volume exists.
 func (v directory) touch() {
 	now := time.Now()

@@ -25,26 +25,36 @@ func (s *Store) Held() (list []*clusterpb.NodeVolume, err error) {
 		if strings.HasPrefix(d.Name(), ".") {
 			continue
 		}
-		v := s.named(d.Name())
-		made, err := v.spec()
-		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ENOTDIR) {
-			continue // being removed, or not a volume
+		if v := s.named(d.Name()).report(); v != nil {
+			list = append(list, v)
 		}
-		if err != nil {
-			// Report the damaged volume anyway, so that its tasks fail here instead of starting without
-			// data on another node.
-			made = new(clusterpb.VolumeSpec)
-		}
-		used, errUsed := os.Stat(string(v))
-		created, errCreated := os.Stat(v.specFile())
-		if errUsed != nil || errCreated != nil {
-			continue
-		}
-		made.Name = d.Name()
-		list = append(list, &clusterpb.NodeVolume{Spec: made, CreatedAt: timestamppb.New(created.ModTime()), UsedAt: timestamppb.New(used.ModTime())})
 	}
 	recordListed(s, list)
 	return list, nil
+}
+
+// report returns the volume as the managers receive it, or nil if the directory is not a volume.
+func (v directory) report() *clusterpb.NodeVolume {
+	made, err := v.spec()
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ENOTDIR) {
+		return nil // being removed, or not a volume
+	}
+	if err != nil {
+		// Report the damaged volume anyway, so that its tasks fail here instead of starting without
+		// data on another node.
+		made = new(clusterpb.VolumeSpec)
+	}
+	used, errUsed := os.Stat(string(v))
+	created, errCreated := os.Stat(v.specFile())
+	if errUsed != nil || errCreated != nil {
+		return nil
+	}
+	made.Name = filepath.Base(string(v))
+	held := &clusterpb.NodeVolume{Spec: made, CreatedAt: timestamppb.New(created.ModTime()), UsedAt: timestamppb.New(used.ModTime())}
+	if exists(v.standaloneFile()) { // no task has written to it, so the managers must not record its removal as a loss
+		held.UsedAt = timestamppb.New(volume.NeverWritten())
+	}
+	return held
 }
 
 // recordListed records the volumes with data, for checkPresent.
@@ -63,7 +73,8 @@ func recordListed(s *Store, list []*clusterpb.NodeVolume) {
 func (s *Store) Changed() <-chan struct{} { return s.changed }
 
 // Order sets the specs for volumes that services reference only by name, and deletes the volumes
-// marked as removed. A volume in use is kept until its tasks release it.
+// marked as removed. A volume in use is kept until its tasks release it, and until no standalone container
+// references it.
 func (s *Store) Order(list []*clusterpb.Volume) (err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -78,7 +89,7 @@ func (s *Store) Order(list []*clusterpb.Volume) (err error) {
 		if v.GetRemoved() || slices.ContainsFunc(v.GetCopies(), recorded) && !exists(s.named(name).specFile()) {
 			delete(s.listed, name)
 		}
-		if v.GetRemoved() && !s.isClaimed(name) {
+		if v.GetRemoved() && !s.isClaimed(name) && len(s.Containers(name)) == 0 {
 			err = errors.Join(err, s.discard(s.named(name)))
 		}
 	}

@@ -28,6 +28,8 @@ type Server struct {
 	nodepb.UnimplementedVolumeDataServiceServer
 
 	Store *Store
+	// Standalone makes ImportVolume create new volumes as standalone volumes.
+	Standalone bool
 }
 
 // ExportVolume streams a volume as an archive. Unless the request is live, it fails if a task used
@@ -75,6 +77,9 @@ func (s Server) FetchVolume(r *nodepb.FetchVolumeRequest, stream nodepb.VolumeDa
 	m, first := s.Store.ordered(r.GetName()).GetMove(), r.GetPass() == nodepb.FetchVolumeRequest_PASS_BASE
 	if m.GetId() != r.GetMoveId() || m.GetTarget() != caller || !volume.Transferring(m) || !first && m.GetPhase() < volume.Syncing {
 		return fmt.Errorf("this node has no matching move of volume %s to the caller: %w", text.Quote(r.GetName()), errdefs.ErrFailedPrecondition)
+	}
+	if containers := s.Store.Containers(r.GetName()); len(containers) > 0 {
+		return errInUse(r.GetName(), containers)
 	}
 	var since time.Time
 	if r.GetPass() != nodepb.FetchVolumeRequest_PASS_FULL && stampsMappedWrites(s.Store.dir) {
@@ -157,8 +162,10 @@ func (s Server) ImportVolume(stream nodepb.VolumeDataService_ImportVolumeServer)
 	if err := spec.ValidateVolume(want); err != nil {
 		return err
 	}
-	if made, err := s.Store.named(want.GetName()).spec(); err == nil {
+	old, standalone := s.Store.named(want.GetName()), s.Standalone
+	if made, err := old.spec(); err == nil {
 		made.Name, want = want.GetName(), made
+		standalone = standalone && exists(old.standaloneFile())
 	}
 	s.awaitRelease(stream.Context(), want.GetName())
 	next, err := s.Store.draft(want, r.GetVolume().GetPolicy())
@@ -168,6 +175,11 @@ func (s Server) ImportVolume(stream nodepb.VolumeDataService_ImportVolumeServer)
 	defer os.RemoveAll(string(next)) // contains the old content after a replacement
 	if err := archive.Extract(stream.Context(), chunk.Receive(stream.Recv), next.data(), ""); err != nil {
 		return err
+	}
+	if standalone {
+		if err := next.markStandalone(); err != nil {
+			return err
+		}
 	}
 	if err := s.Store.Kernel.Sync(string(next)); err != nil {
 		return err

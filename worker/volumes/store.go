@@ -15,6 +15,7 @@ import (
 
 	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	eventspb "github.com/muster/muster/proto/events/v1"
 	"github.com/muster/muster/proto/id"
 	"github.com/muster/muster/proto/volume"
 )
@@ -26,6 +27,11 @@ type Store struct {
 	Kernel Kernel
 	// Fetch must be set before the first call if volumes may have secrets.
 	Fetch Fetch
+	// Containers returns the names of the standalone containers that reference a volume. It is called with the store
+	// locked. Publish receives the events of volumes that no cluster records. Both may be replaced before the first
+	// call.
+	Containers func(volume string) []string
+	Publish    func(*eventspb.Event)
 
 	dir    string
 	drafts string // name prefix of this store's drafts; others are crash leftovers
@@ -33,14 +39,17 @@ type Store struct {
 	devices, fills singleflight.Group // by volume; a server may take minutes to respond
 	changed        wait.Signal        // signals changes to the volumes or their users
 
-	mu     sync.Mutex // guards claims, and the unmounting and removal of unclaimed volumes
-	orders map[string]*clusterpb.Volume
+	mu     sync.Mutex                       // guards claims, and the unmounting and removal of unclaimed volumes
+	orders map[string]*clusterpb.Volume     // nil outside a cluster
 	listed map[string]*clusterpb.NodeVolume // the volumes with data that Held has returned, by name
 }
 
 // New returns a store in dir, which is created on demand.
 func New(dir string) *Store {
-	return &Store{Kernel: linux{}, dir: dir, drafts: draftDir + id.New(), changed: wait.NewSignal(), listed: make(map[string]*clusterpb.NodeVolume)}
+	return &Store{
+		Kernel: linux{}, Containers: func(string) []string { return nil }, Publish: func(*eventspb.Event) {},
+		dir: dir, drafts: draftDir + id.New(), changed: wait.NewSignal(), listed: make(map[string]*clusterpb.NodeVolume),
+	}
 }
 
 // The store's directory has a subdirectory for each named volume. It also has one subdirectory for all
@@ -83,7 +92,7 @@ func (s *Store) acquire(ctx context.Context, taskID string, n int, m *clusterpb.
 	v := directory(filepath.Join(at, ownDir))
 	if name != "" {
 		v = s.named(name)
-		if err := s.claim(at, name, writable); err != nil {
+		if err := s.claim(at, name, writable, id.IsStandalone(taskID)); err != nil {
 			return "", err
 		}
 	}
@@ -101,7 +110,7 @@ func (s *Store) acquire(ctx context.Context, taskID string, n int, m *clusterpb.
 }
 
 // claim records that a task uses a volume, which prevents the volume from being unmounted.
-func (s *Store) claim(at, name string, writable bool) error {
+func (s *Store) claim(at, name string, writable, standalone bool) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err := checkPresent(s, name, writable); err != nil {
@@ -109,6 +118,11 @@ func (s *Store) claim(at, name string, writable bool) error {
 	}
 	if err := os.WriteFile(filepath.Join(at, nameFile), []byte(name), 0o600); err != nil {
 		return fmt.Errorf("record that the task uses volume %s: %w", name, err)
+	}
+	if !standalone {
+		if err := s.named(name).handOver(); err != nil {
+			return fmt.Errorf("volume %s: %w", name, err)
+		}
 	}
 	if writable {
 		return s.named(name).markWritten()
@@ -234,23 +248,27 @@ func (s *Store) releaseUnused(name string) {
 		return
 	}
 	_ = unmount(s.named(name).data()) // on failure, the next task finds it mounted
-	if s.orders[name].GetRemoved() {
+	if s.orders[name].GetRemoved() && len(s.Containers(name)) == 0 {
 		_ = s.discard(s.named(name)) // on failure, the next order retries and reports the error
 	}
 }
 
 // isClaimed reports whether any task uses the volume.
-func (s *Store) isClaimed(name string) bool {
+func (s *Store) isClaimed(name string) bool { return s.claims()[name] }
+
+// claims returns the names of the volumes that tasks use.
+func (s *Store) claims() map[string]bool {
+	names := make(map[string]bool)
 	tasks, _ := s.Tasks() // unreadable claims are ignored
 	for _, taskID := range tasks {
 		mounts, _ := readDir(s.task(taskID))
 		for _, m := range mounts {
-			if claimed, err := os.ReadFile(filepath.Join(s.task(taskID), m.Name(), nameFile)); err == nil && string(claimed) == name {
-				return true
+			if claimed, err := os.ReadFile(filepath.Join(s.task(taskID), m.Name(), nameFile)); err == nil {
+				names[string(claimed)] = true
 			}
 		}
 	}
-	return false
+	return names
 }
 
 // Tasks returns the ids of the tasks that have mounts.

@@ -106,7 +106,8 @@ func (n *neededItems) complete(item *systempb.Item, node *clusterpb.Node) {
 		held := volume.On(node, item.GetId())
 		item.Names, item.Labels = []string{item.GetId()}, cmp.Or(recorded.GetSpec(), held.GetSpec()).GetLabels()
 		item.CreatedAt = cmp.Or(recorded.GetCreatedAt(), held.GetCreatedAt())
-		item.Active = slices.ContainsFunc(n.mounted[item.GetId()], func(t *clusterpb.Task) bool { return t.GetNodeId() == node.GetId() })
+		onNode := func(t *clusterpb.Task) bool { return t.GetNodeId() == node.GetId() }
+		item.Active = item.GetActive() || slices.ContainsFunc(n.mounted[item.GetId()], onNode)
 	case kind == systempb.Kind_KIND_NETWORK:
 		nw, _ := n.state.Network(item.GetId())
 		item.Names, item.Labels, item.CreatedAt = []string{nw.GetSpec().GetName()}, nw.GetSpec().GetLabels(), nw.GetCreatedAt()

@@ -9,6 +9,7 @@ import (
 
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/manager/api/once"
+	"github.com/muster/muster/manager/api/volume"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/image"
 	"github.com/muster/muster/proto/lifecycle"
@@ -24,7 +25,9 @@ func (s *Server) PruneItem(ctx context.Context, r *systempb.PruneItemRequest) (*
 	case systempb.Kind_KIND_IMAGE:
 		err = s.pruneImage(ctx, r)
 	case systempb.Kind_KIND_VOLUME:
-		err = s.pruneObject(ctx, r, state.RemoveVolume(r.GetId()))
+		if err = volume.CheckContainers(ctx, s.Store.State(), s.Node, r.GetId()); err == nil {
+			err = s.pruneObject(ctx, r, state.RemoveVolume(r.GetId()))
+		}
 	case systempb.Kind_KIND_NETWORK:
 		err = s.pruneObject(ctx, r, state.DeleteNetwork(r.GetId()))
 	default:

@@ -38,6 +38,11 @@ func (s *Server) MoveVolumes(ctx context.Context, r *controlpb.MoveVolumesReques
 	if downtime.AsDuration() < time.Second {
 		return nil, fmt.Errorf("maximum downtime %s: use at least 1s: %w", downtime.AsDuration(), errdefs.ErrInvalidArgument)
 	}
+	for _, name := range names {
+		if err := CheckContainers(ctx, s.Store.State(), s.Node, name); err != nil {
+			return nil, err
+		}
+	}
 	return once.Write[*controlpb.MoveVolumesResponse]{
 		Decide: func(st *state.State) (*raftpb.Change, error) {
 			m, err := newMove(st, names, r.GetNode())

@@ -103,6 +103,9 @@ func (s *Server) UpdateVolume(ctx context.Context, r *controlpb.UpdateVolumeRequ
 
 // RemoveVolume removes an unused volume from its nodes.
 func (s *Server) RemoveVolume(ctx context.Context, r *controlpb.RemoveVolumeRequest) (*controlpb.RemoveVolumeResponse, error) {
+	if err := CheckContainers(ctx, s.Store.State(), s.Node, r.GetName()); err != nil {
+		return nil, err
+	}
 	return once.Write[*controlpb.RemoveVolumeResponse]{
 		Decide: func(st *state.State) (*raftpb.Change, error) {
 			_, err := find(st, r.GetName())

@@ -1,0 +1,71 @@
+// Package storage serves the node's volumes and disk usage to clients, with or without a cluster.
+package storage
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/containerd/errdefs"
+
+	nodepb "github.com/muster/muster/proto/node/v1"
+	standalonepb "github.com/muster/muster/proto/standalone/v1"
+	systempb "github.com/muster/muster/proto/system/v1"
+	"github.com/muster/muster/worker/diskusage"
+	"github.com/muster/muster/worker/volumes"
+)
+
+// Server implements StorageService.
+type Server struct {
+	standalonepb.UnimplementedStorageServiceServer
+
+	Disk diskusage.Server
+}
+
+func (s Server) local() volumes.Local { return volumes.Local{Store: s.Disk.Volumes} }
+
+func (s Server) data() volumes.Server { return volumes.Server{Store: s.Disk.Volumes, Standalone: true} }
+
+// ListLocalVolumes lists the volumes on the disk.
+func (s Server) ListLocalVolumes(context.Context, *standalonepb.ListLocalVolumesRequest) (*standalonepb.ListLocalVolumesResponse, error) {
+	list, err := s.local().List()
+	return &standalonepb.ListLocalVolumesResponse{Volumes: list}, err
+}
+
+// GetLocalVolume describes a volume.
+func (s Server) GetLocalVolume(_ context.Context, r *standalonepb.GetLocalVolumeRequest) (*standalonepb.GetLocalVolumeResponse, error) {
+	v, err := s.local().Get(r.GetName())
+	return &standalonepb.GetLocalVolumeResponse{Volume: v}, err
+}
+
+// CreateLocalVolume creates a standalone volume.
+func (s Server) CreateLocalVolume(ctx context.Context, r *standalonepb.CreateLocalVolumeRequest) (*standalonepb.CreateLocalVolumeResponse, error) {
+	created, err := s.local().Ensure(ctx, r.GetSpec())
+	if err != nil {
+		return nil, err
+	}
+	if !created {
+		return nil, fmt.Errorf("a volume named %q exists already: %w", r.GetSpec().GetName(), errdefs.ErrAlreadyExists)
+	}
+	v, err := s.local().Get(r.GetSpec().GetName())
+	return &standalonepb.CreateLocalVolumeResponse{Volume: v}, err
+}
+
+// RemoveLocalVolume deletes a volume that is not in use.
+func (s Server) RemoveLocalVolume(_ context.Context, r *standalonepb.RemoveLocalVolumeRequest) (*standalonepb.RemoveLocalVolumeResponse, error) {
+	return &standalonepb.RemoveLocalVolumeResponse{}, s.local().Remove(r.GetName())
+}
+
+// ExportVolume streams a volume as an archive.
+func (s Server) ExportVolume(r *nodepb.ExportVolumeRequest, stream standalonepb.StorageService_ExportVolumeServer) error {
+	return s.data().ExportVolume(r, stream)
+}
+
+// ImportVolume writes a volume from an archive.
+func (s Server) ImportVolume(stream standalonepb.StorageService_ImportVolumeServer) error {
+	return s.data().ImportVolume(stream)
+}
+
+// MeasureItems lists the items of a kind, with their sizes.
+func (s Server) MeasureItems(r *systempb.MeasureItemsRequest, stream standalonepb.StorageService_MeasureItemsServer) error {
+	return s.Disk.MeasureItems(r, stream)
+}

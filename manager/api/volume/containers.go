@@ -1,0 +1,44 @@
+package volume
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+	"google.golang.org/grpc"
+
+	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/proto/lifecycle"
+	standalonepb "github.com/muster/muster/proto/standalone/v1"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// containersTimeout limits the query of CheckContainers.
+const containersTimeout = 2 * time.Second
+
+// CheckContainers returns FailedPrecondition if a standalone container references a copy of the volume. It skips the
+// nodes that do not respond: each node protects such a copy itself, and this check only reports the conflict early.
+func CheckContainers(ctx context.Context, st *state.State, dial func(id, addr string) (*grpc.ClientConn, error), name string) error {
+	ctx, cancel := context.WithTimeout(ctx, containersTimeout)
+	defer cancel()
+	var g errgroup.Group
+	for _, n := range state.VolumeHolders(st, name) {
+		if !lifecycle.Connected(n) {
+			continue
+		}
+		conn, err := dial(n.GetId(), n.GetDescription().GetControlAddr())
+		if err != nil {
+			continue
+		}
+		g.Go(func() error {
+			defer conn.Close()
+			r, _ := standalonepb.NewStorageServiceClient(conn).GetLocalVolume(ctx, &standalonepb.GetLocalVolumeRequest{Name: name})
+			if names := r.GetVolume().GetContainers(); len(names) > 0 {
+				return refuse("volume %s is in use by container %s on node %s", name, text.Clean(strings.Join(names, ", "), text.MaxObserved), lifecycle.NodeName(n))
+			}
+			return nil
+		})
+	}
+	return g.Wait()
+}

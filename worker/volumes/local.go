@@ -1,0 +1,137 @@
+package volumes
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/internal/wait"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	eventspb "github.com/muster/muster/proto/events/v1"
+	"github.com/muster/muster/proto/spec"
+	standalonepb "github.com/muster/muster/proto/standalone/v1"
+	"github.com/muster/muster/proto/volume"
+)
+
+// AnonymousLabel marks a volume whose name was generated, as in Docker.
+const AnonymousLabel = "com.docker.volume.anonymous"
+
+// removalTimeout is how long Create waits for the managers to withdraw the order that removed an earlier volume of
+// the same name.
+const removalTimeout = 5 * time.Second
+
+// Local manages the named volumes of a store on behalf of the node's own users and standalone containers. See
+// manager/volumes/DESIGN.md.
+type Local struct{ Store *Store }
+
+// Ensure creates a standalone volume unless the name exists, and reports whether it did. The managers' definition of
+// the volume applies if want has no options. As in Docker, an existing volume keeps its labels and options.
+func (l Local) Ensure(ctx context.Context, want *clusterpb.VolumeSpec) (created bool, err error) {
+	if err := spec.ValidateVolume(want); err != nil {
+		return false, err
+	}
+	s, name := l.Store, want.GetName()
+	order, err := wait.Retry(ctx, wait.Exact(10*time.Millisecond, time.Second), removalTimeout, func() (*clusterpb.Volume, error) {
+		order := s.ordered(name)
+		if order.GetRemoved() || volume.Transferring(order.GetMove()) {
+			return nil, fmt.Errorf("volume %s is being moved or removed: %w", name, errdefs.ErrFailedPrecondition)
+		}
+		return order, nil
+	})
+	if err != nil || exists(s.named(name).specFile()) {
+		return false, err
+	}
+	if order != nil && len(want.GetOptions()) == 0 {
+		want = order.GetSpec()
+	}
+	if created, err = s.create(s.named(name), want, order.GetPolicy(), true); !created {
+		return false, err
+	}
+	s.changed.Notify()
+	if order == nil { // otherwise the cluster has recorded the event
+		l.publish("create", want)
+	}
+	return true, nil
+}
+
+// Remove deletes a volume and its data, unless the volume is in use or the managers are responsible for it.
+func (l Local) Remove(name string) error {
+	s := l.Store
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	v, err := l.describe(name)
+	switch {
+	case err != nil:
+		return err
+	case len(v.GetContainers()) > 0:
+		return errInUse(name, v.GetContainers())
+	case v.GetMounted():
+		return fmt.Errorf("volume %s is in use by a task: %w", name, errdefs.ErrFailedPrecondition)
+	case s.orders != nil && !v.GetStandalone(), volume.Transferring(s.orders[name].GetMove()):
+		return fmt.Errorf("volume %s belongs to the cluster: remove it on a manager: %w", name, errdefs.ErrFailedPrecondition)
+	}
+	if err := s.discard(s.named(name)); err != nil {
+		return fmt.Errorf("remove volume %s: %w", name, err)
+	}
+	l.publish("destroy", v.GetSpec())
+	return nil
+}
+
+// Get describes a volume that is on the disk or that the managers have defined.
+func (l Local) Get(name string) (*standalonepb.LocalVolume, error) {
+	l.Store.mu.Lock()
+	defer l.Store.mu.Unlock()
+	return l.describe(name)
+}
+
+// List describes the volumes on the disk, ordered by name.
+func (l Local) List() (list []*standalonepb.LocalVolume, err error) {
+	held, err := l.Store.Held()
+	claims := l.Store.claims()
+	for _, v := range held {
+		list = append(list, l.view(v, claims))
+	}
+	return list, err
+}
+
+// Leave drops the orders of a cluster that the node has left. All volumes then belong to the node.
+func (l Local) Leave() {
+	l.Store.mu.Lock()
+	defer l.Store.mu.Unlock()
+	l.Store.orders = nil
+	clear(l.Store.listed)
+}
+
+// describe implements Get. The store must be locked.
+func (l Local) describe(name string) (*standalonepb.LocalVolume, error) {
+	if spec.ValidateVolume(&clusterpb.VolumeSpec{Name: name}) == nil { // the name becomes part of a path
+		if held := l.Store.named(name).report(); held != nil {
+			return l.view(held, l.Store.claims()), nil
+		}
+		if order := l.Store.orders[name]; order != nil && !order.GetRemoved() {
+			return &standalonepb.LocalVolume{Spec: order.GetSpec(), CreatedAt: order.GetCreatedAt()}, nil
+		}
+	}
+	return nil, fmt.Errorf("no volume %s: %w", text.Quote(name), errdefs.ErrNotFound)
+}
+
+func (l Local) view(held *clusterpb.NodeVolume, claims map[string]bool) *standalonepb.LocalVolume {
+	name := held.GetSpec().GetName()
+	v := l.Store.named(name)
+	return &standalonepb.LocalVolume{
+		Spec: held.GetSpec(), CreatedAt: held.GetCreatedAt(), Mountpoint: v.data(), Standalone: exists(v.standaloneFile()),
+		Containers: l.Store.Containers(name), Mounted: claims[name],
+	}
+}
+
+func (l Local) publish(action string, v *clusterpb.VolumeSpec) {
+	l.Store.Publish(&eventspb.Event{Type: "volume", Action: action, Id: v.GetName(), Name: v.GetName(), Attributes: map[string]string{"driver": "local"}})
+}
+
+func errInUse(name string, containers []string) error {
+	return fmt.Errorf("volume %s is in use by container %s: %w", name, strings.Join(containers, ", "), errdefs.ErrFailedPrecondition)
+}

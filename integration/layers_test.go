@@ -39,6 +39,10 @@ var forbidden = []struct{ from, imports, reason string }{
 	{"daemon", "manager/allocator manager/orchestrator", "the daemon assembles components, not their parts"},
 }
 
+// catalog belongs to the client layer. It is internal so that the CLI and the gateway can share it without making it
+// part of the client's API.
+const catalog = "internal/catalog"
+
 // importError returns the reason why the package in dir may not import another package of this
 // module, or "".
 func importError(dir, imported string) string {
@@ -48,8 +52,13 @@ func importError(dir, imported string) string {
 		}
 	}
 	top, _, _ := strings.Cut(dir, "/")
+	if dir == catalog {
+		top = "client"
+	}
 	switch allowed, ok := layers[top]; {
 	case top == "integration" || top == "tools" || strings.HasSuffix(dir, "test"):
+	case imported == catalog && top != "cli" && top != "gateway":
+		return "it is a client of the daemon"
 	case strings.HasSuffix(imported, "test"):
 		return "it is for tests"
 	case !ok:

@@ -5,7 +5,9 @@ import (
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/convert/flags"
+	"github.com/muster/muster/internal/catalog"
 	controlpb "github.com/muster/muster/proto/control/v1"
+	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
 
 func newConnectCommand(env *command.Env) *cobra.Command {
@@ -14,7 +16,8 @@ func newConnectCommand(env *command.Env) *cobra.Command {
 		Use:   "connect [OPTIONS] NETWORK TASK",
 		Short: "Connect a running task to a network",
 		Long: "Connect a running task to an attachable network without replacing the task. This applies only to that task: " +
-			"its replacement is not connected. To connect all current and future tasks of a service, use \"muster service update --network-add\".",
+			"its replacement is not connected. To connect all current and future tasks of a service, use \"muster service update --network-add\". " +
+			"TASK may also be a standalone container, which stays connected when it restarts.",
 		Args:              command.ExactArgs(2),
 		ValidArgsFunction: command.Complete(env, 1, command.NetworkNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -22,6 +25,10 @@ func newConnectCommand(env *command.Env) *cobra.Command {
 			conn, err := env.Control()
 			if err != nil {
 				return err
+			}
+			networks := catalog.NewNetworks(conn)
+			if id := networks.StandaloneID(cmd.Context(), r.GetTask()); id != "" {
+				return networks.Connect(cmd.Context(), id, &standalonepb.EndpointSpec{Network: r.GetNetwork(), Aliases: r.GetAliases(), Addresses: r.GetAddresses()})
 			}
 			_, err = controlpb.NewNetworkServiceClient(conn).ConnectTask(cmd.Context(), r)
 			return err

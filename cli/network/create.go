@@ -10,8 +10,8 @@ import (
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/convert/docker"
 	"github.com/muster/muster/convert/flags"
+	"github.com/muster/muster/internal/catalog"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
-	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/network"
 	"github.com/muster/muster/proto/spec"
 )
@@ -24,12 +24,14 @@ func newCreateCommand(env *command.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "create [OPTIONS] NETWORK",
 		Short: "Create a network",
-		Long:  "Create a network. Services attached to it can reach each other by name; other services cannot reach them.",
-		Args:  command.ExactArgs(1),
+		Long: "Create a network. Services attached to it can reach each other by name; other services cannot reach them. " +
+			"On a node that is not a manager, or with --scope local, the network is a bridge for that node's standalone containers.",
+		Args: command.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			s.Name = args[0]
 			// Like the ingress network created at bootstrap, keep serving IPv6 clients by default.
 			s.Ipv6 = s.GetIpv6() || s.GetIngress() && !cmd.Flags().Changed("ipv6")
+			requested.anyDriver = !cmd.Flags().Changed("driver")
 			return runCreate(cmd.Context(), env, &s, requested)
 		},
 	}
@@ -69,24 +71,28 @@ func newCreateCommand(env *command.Env) *cobra.Command {
 }
 
 func runCreate(ctx context.Context, env *command.Env, s *clusterpb.NetworkSpec, requested subnets) (err error) {
+	s.Local = s.GetLocal() || requested.anyDriver && requested.scope == docker.ScopeLocal
 	if is := docker.NetworkScope(&clusterpb.Network{Spec: s}); requested.scope != "" && requested.scope != is {
 		return command.Misusef("--scope %s: a network with the driver %s has the scope %s", requested.scope, docker.NetworkDriver(&clusterpb.Network{Spec: s}), is)
 	}
 	if s.Subnets, err = requested.specs(); err != nil {
 		return err
 	}
-	if err := spec.ValidateNetwork(s); err != nil {
+	if !s.GetLocal() && !requested.anyDriver {
+		requested.scope = docker.ScopeSwarm
+	}
+	if err := spec.ValidateNetwork(s); err != nil && !s.GetLocal() { // a bridge has rules of its own
 		return err
 	}
 	conn, err := env.Control()
 	if err != nil {
 		return err
 	}
-	r, err := controlpb.NewNetworkServiceClient(conn).CreateNetwork(ctx, &controlpb.CreateNetworkRequest{Spec: s})
+	id, err := catalog.NewNetworks(conn).Create(ctx, catalog.NewNetwork{Spec: s, Scope: requested.scope})
 	if err != nil {
 		return err
 	}
-	fmt.Fprintln(env.Out, r.GetNetwork().GetId())
+	fmt.Fprintln(env.Out, id)
 	return nil
 }
 
@@ -123,6 +129,7 @@ var reservation = flags.Kind[[2]string]{Name: "name=ip", Parse: func(s string) (
 // subnets collects the values of the individual subnet flags, and the scope.
 type subnets struct {
 	scope            string
+	anyDriver        bool // --driver is not set
 	prefixes, ranges []netip.Prefix
 	reserved         []reserved
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/convert/flags"
+	"github.com/muster/muster/internal/catalog"
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
@@ -14,7 +15,8 @@ func newDisconnectCommand(env *command.Env) *cobra.Command {
 		Use:   "disconnect [OPTIONS] NETWORK TASK",
 		Short: "Disconnect a running task from a network",
 		Long: "Disconnect a running task from a network without replacing the task. Its connections on that network are closed. " +
-			"To disconnect all current and future tasks of a service, use \"muster service update --network-rm\".",
+			"To disconnect all current and future tasks of a service, use \"muster service update --network-rm\". " +
+			"TASK may also be a standalone container.",
 		Args:              command.ExactArgs(2),
 		ValidArgsFunction: command.Complete(env, 1, command.NetworkNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -22,6 +24,10 @@ func newDisconnectCommand(env *command.Env) *cobra.Command {
 			conn, err := env.Control()
 			if err != nil {
 				return err
+			}
+			networks := catalog.NewNetworks(conn)
+			if id := networks.StandaloneID(cmd.Context(), r.GetTask()); id != "" {
+				return networks.Disconnect(cmd.Context(), id, r.GetNetwork())
 			}
 			_, err = controlpb.NewNetworkServiceClient(conn).DisconnectTask(cmd.Context(), r)
 			return err

@@ -12,6 +12,7 @@ import (
 	"github.com/muster/muster/client"
 	"github.com/muster/muster/convert/docker"
 	"github.com/muster/muster/convert/flags"
+	"github.com/muster/muster/internal/catalog"
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
@@ -39,9 +40,9 @@ func inspector(env *command.Env, verbose *bool) noun.Inspect[grpc.ClientConnInte
 		Connect: env.Control,
 		Get:     get,
 		Shape: func(v view) any {
-			shape := docker.NetworkOf(v.GetNetwork())
+			shape := v.Docker()
 			if *verbose {
-				shape.Services = docker.NetworkServicesOf(v.GetUsers(), v.nodes.addrs)
+				shape.Services = docker.NetworkServicesOf(v.Users, v.nodes.addrs)
 			}
 			return shape
 		},
@@ -51,7 +52,7 @@ func inspector(env *command.Env, verbose *bool) noun.Inspect[grpc.ClientConnInte
 
 // view is a network with its services and tasks, and their nodes.
 type view struct {
-	*controlpb.GetNetworkResponse
+	catalog.Network
 
 	nodes nodes
 }
@@ -61,11 +62,10 @@ type nodes struct{ names, addrs map[string]string }
 
 func get(ctx context.Context, conn grpc.ClientConnInterface, name string) (view, error) {
 	v := view{nodes: nodes{make(map[string]string), make(map[string]string)}}
-	r, err := controlpb.NewNetworkServiceClient(conn).GetNetwork(ctx, &controlpb.GetNetworkRequest{Network: name})
-	if err != nil {
+	r, err := catalog.NewNetworks(conn).Get(ctx, name)
+	if v.Network = r; err != nil || len(r.Users) == 0 {
 		return v, err
 	}
-	v.GetNetworkResponse = r
 	all, err := client.ListNodes(ctx, controlpb.NewNodeServiceClient(conn))
 	if err != nil {
 		return v, fmt.Errorf("list nodes: %w", err)

@@ -13,12 +13,11 @@ import (
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/cli/render"
-	"github.com/muster/muster/client"
 	"github.com/muster/muster/client/filter"
 	"github.com/muster/muster/convert/docker"
 	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/convert/human"
-	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/internal/catalog"
 )
 
 func newListCommand(env *command.Env) *cobra.Command {
@@ -30,27 +29,25 @@ func newListCommand(env *command.Env) *cobra.Command {
 	}
 	var noTrunc bool
 	flags.On(cmd.Flags(), &noTrunc, "no-trunc", "", "do not truncate output")
-	return noun.List[controlpb.NetworkServiceClient, *controlpb.NetworkView]{
-		Connect: command.Client(env, controlpb.NewNetworkServiceClient),
+	return noun.List[catalog.Networks, catalog.Network]{
+		Connect: command.Client(env, catalog.NewNetworks),
 		Table:   table,
-		Filters: filter.Networks(),
-		Find: func(ctx context.Context, networks controlpb.NetworkServiceClient, _ []string, _ filter.Values) ([]*controlpb.NetworkView, error) {
+		Filters: catalog.NetworkFilters(),
+		Find: func(ctx context.Context, networks catalog.Networks, _ []string, _ filter.Values) ([]catalog.Network, error) {
 			return list(ctx, networks)
 		},
-		Compare: func(a, b *controlpb.NetworkView) int { return cmp.Compare(name(a), name(b)) },
-		Rows:    noun.Each(func(v *controlpb.NetworkView) render.Row { return row(v, noTrunc) }),
+		Compare: func(a, b catalog.Network) int { return cmp.Compare(a.Name(), b.Name()) },
+		Rows:    noun.Each(func(v catalog.Network) render.Row { return row(v, noTrunc) }),
 	}.Command(env, cmd)
 }
 
-func list(ctx context.Context, networks controlpb.NetworkServiceClient) ([]*controlpb.NetworkView, error) {
-	all, err := client.ListNetworks(ctx, networks)
+func list(ctx context.Context, networks catalog.Networks) ([]catalog.Network, error) {
+	all, err := networks.List(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("list networks: %w", err)
 	}
 	return all, nil
 }
-
-func name(v *controlpb.NetworkView) string { return v.GetNetwork().GetSpec().GetName() }
 
 func table() render.Table {
 	return render.Table{
@@ -69,7 +66,7 @@ func table() render.Table {
 	}
 }
 
-func row(v *controlpb.NetworkView, noTrunc bool) render.Row {
+func row(v catalog.Network, noTrunc bool) render.Row {
 	n := docker.NetworkOf(v.GetNetwork())
 	return render.Row{
 		"ID":        human.ID(n.ID, noTrunc),

@@ -46,14 +46,17 @@ func pretty(w io.Writer, v view, now time.Time) {
 			line(" "+k, c.AuxAddress[k])
 		}
 	}
-	if len(v.GetUsers()) > 0 {
+	for _, m := range v.Bridge.GetMembers() {
+		line("Container", m.GetContainerName()+" "+strings.Join(m.GetEndpoint().GetAddresses(), " "))
+	}
+	if len(v.Users) > 0 {
 		fmt.Fprintln(w, "Services:")
 	}
 	without := "the addresses of its tasks"
 	if network.IsPredefined(n.ID) {
 		without = "no address of its own"
 	}
-	for _, u := range v.GetUsers() {
+	for _, u := range v.Users {
 		line(" "+u.GetName(), cmp.Or(strings.Join(u.GetVirtual(), " "), without))
 		for _, t := range u.GetTasks() {
 			where := cmp.Or(v.nodes.names[t.GetNodeId()], id.Short(t.GetNodeId()))

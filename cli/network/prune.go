@@ -15,7 +15,7 @@ import (
 	"github.com/muster/muster/cli/render"
 	"github.com/muster/muster/client/filter"
 	"github.com/muster/muster/convert/flags"
-	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/internal/catalog"
 )
 
 func newPruneCommand(env *command.Env) *cobra.Command {
@@ -42,33 +42,33 @@ func runPrune(ctx context.Context, env *command.Env, fits func(map[string]string
 	if err != nil {
 		return err
 	}
-	networks := controlpb.NewNetworkServiceClient(conn)
+	networks := catalog.NewNetworks(conn)
 	all, err := list(ctx, networks)
 	if err != nil {
 		return err
 	}
-	all = slices.DeleteFunc(all, func(v *controlpb.NetworkView) bool {
-		return !filter.UnusedNetwork(v) || !fits(v.GetNetwork().GetSpec().GetLabels(), v.GetNetwork().GetCreatedAt().AsTime())
+	all = slices.DeleteFunc(all, func(v catalog.Network) bool {
+		return !filter.UnusedNetwork(v.NetworkView) || !fits(v.GetNetwork().GetSpec().GetLabels(), v.GetNetwork().GetCreatedAt().AsTime())
 	})
 	if len(all) == 0 {
 		return nil
 	}
-	slices.SortFunc(all, func(a, b *controlpb.NetworkView) int { return cmp.Compare(name(a), name(b)) })
+	slices.SortFunc(all, func(a, b catalog.Network) int { return cmp.Compare(a.Name(), b.Name()) })
 	var names []string
 	for _, v := range all {
-		names = append(names, name(v))
+		names = append(names, v.Name())
 	}
 	if !force && !env.Agreed(ctx, "No service uses these networks:", names, "Remove them?") {
 		return errors.New("no network was removed")
 	}
 	fmt.Fprintln(env.Out, "Deleted Networks:")
-	return noun.ForEach(all, func(v *controlpb.NetworkView) error {
-		_, err := networks.RemoveNetwork(ctx, &controlpb.RemoveNetworkRequest{Network: v.GetNetwork().GetId()})
+	return noun.ForEach(all, func(v catalog.Network) error {
+		err := networks.Remove(ctx, v)
 		if filter.LostRace(err) {
 			return nil
 		}
 		if err == nil {
-			fmt.Fprintln(env.Out, name(v))
+			fmt.Fprintln(env.Out, v.Name())
 		}
 		return err
 	})

@@ -10,7 +10,7 @@ import (
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/convert/flags"
-	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/internal/catalog"
 	"github.com/muster/muster/proto/network"
 )
 
@@ -24,17 +24,20 @@ func newRemoveCommand(env *command.Env) *cobra.Command {
 	}
 	var force bool
 	flags.On(cmd.Flags(), &force, "force", "f", "do not fail if the network does not exist")
-	return noun.Remove[controlpb.NetworkServiceClient]{
-		Connect: command.Client(env, controlpb.NewNetworkServiceClient),
-		Remove: func(ctx context.Context, networks controlpb.NetworkServiceClient, name string) ([]string, error) {
-			if n, err := networks.GetNetwork(ctx, &controlpb.GetNetworkRequest{Network: name}); err == nil && n.GetNetwork().GetId() == network.Ingress {
+	return noun.Remove[catalog.Networks]{
+		Connect: command.Client(env, catalog.NewNetworks),
+		Remove: func(ctx context.Context, networks catalog.Networks, name string) ([]string, error) {
+			n, err := networks.Get(ctx, name)
+			if n.ID() == network.Ingress {
 				fmt.Fprintf(env.Err, "Network %s is the ingress network. Ports cannot be published until you create a new one:\n"+
 					"  muster network create --ingress %[1]s\n", command.Printable(name))
 				if !env.Confirmed(ctx, "Remove it?") {
 					return nil, fmt.Errorf("network %s was not removed", name)
 				}
 			}
-			_, err := networks.RemoveNetwork(ctx, &controlpb.RemoveNetworkRequest{Network: name})
+			if err == nil {
+				err = networks.Remove(ctx, n)
+			}
 			if force && errdefs.IsNotFound(err) {
 				return nil, nil
 			}

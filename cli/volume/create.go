@@ -13,6 +13,7 @@ import (
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/convert/docker"
 	"github.com/muster/muster/convert/flags"
+	"github.com/muster/muster/internal/catalog"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/id"
@@ -24,7 +25,7 @@ func newCreateCommand(env *command.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "create [OPTIONS] [VOLUME]",
 		Short: "Create a volume",
-		Long:  "Create a volume with options, labels or a usage policy. A node provisions it when a task first needs it. A volume without options is created automatically when a service mounts it.",
+		Long:  "Create a volume with options, labels or a usage policy. A node provisions it when a task first needs it. A volume without options is created automatically when a service or container mounts it. On a node that is not a manager, the volume is created on that node.",
 		Args:  command.MaxArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			v.Name = id.New()
@@ -46,11 +47,11 @@ func runCreate(ctx context.Context, env *command.Env, v *clusterpb.VolumeSpec, p
 	if err := cmp.Or(spec.ValidateVolume(v), spec.ValidateVolumePolicy(v, policy)); err != nil {
 		return err
 	}
-	volumes, err := command.Client(env, controlpb.NewVolumeServiceClient)()
+	volumes, err := command.Client(env, catalog.NewVolumes)()
 	if err != nil {
 		return err
 	}
-	if _, err := volumes.CreateVolume(ctx, &controlpb.CreateVolumeRequest{Spec: v, Policy: policy}); err != nil {
+	if _, err := volumes.Create(ctx, &controlpb.CreateVolumeRequest{Spec: v, Policy: policy}); err != nil {
 		return err
 	}
 	for _, secret := range slices.Compact(slices.Sorted(maps.Values(policy.GetSecrets()))) {

@@ -15,7 +15,7 @@ import (
 	"github.com/muster/muster/cli/render"
 	"github.com/muster/muster/convert/docker"
 	"github.com/muster/muster/convert/human"
-	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/internal/catalog"
 	"github.com/muster/muster/proto/volume"
 )
 
@@ -30,24 +30,31 @@ func newInspectCommand(env *command.Env) *cobra.Command {
 
 // Kind returns the volume kind for "muster inspect".
 func Kind(env *command.Env) noun.Kind {
-	return inspector(env).Kind("volume", func(v *controlpb.VolumeView) (string, string) {
-		return name(v), name(v)
+	return inspector(env).Kind("volume", func(v catalog.Volume) (string, string) {
+		return v.Name(), v.Name()
 	})
 }
 
-func inspector(env *command.Env) noun.Inspect[controlpb.VolumeServiceClient, *controlpb.VolumeView] {
-	return noun.Inspect[controlpb.VolumeServiceClient, *controlpb.VolumeView]{
-		Connect: command.Client(env, controlpb.NewVolumeServiceClient),
-		Get: func(ctx context.Context, volumes controlpb.VolumeServiceClient, name string) (*controlpb.VolumeView, error) {
-			r, err := volumes.GetVolume(ctx, &controlpb.GetVolumeRequest{Name: name})
-			return r.GetVolume(), err
+func inspector(env *command.Env) noun.Inspect[catalog.Volumes, catalog.Volume] {
+	return noun.Inspect[catalog.Volumes, catalog.Volume]{
+		Connect: command.Client(env, catalog.NewVolumes),
+		Get: func(ctx context.Context, volumes catalog.Volumes, name string) (catalog.Volume, error) {
+			return volumes.Get(ctx, name)
 		},
-		Shape:  func(v *controlpb.VolumeView) any { return docker.VolumeOf(v) },
+		Shape:  func(v catalog.Volume) any { return shape(v) },
 		Pretty: pretty,
 	}
 }
 
-func pretty(w io.Writer, v *controlpb.VolumeView, now time.Time) {
+func shape(v catalog.Volume) docker.Volume {
+	out := docker.VolumeOf(v.VolumeView)
+	if out.Mountpoint = v.Local.GetMountpoint(); !v.InCluster {
+		out.ClusterVolume = nil
+	}
+	return out
+}
+
+func pretty(w io.Writer, v catalog.Volume, now time.Time) {
 	line := render.Fields(w)
 	s := v.GetVolume().GetSpec()
 	line("Name", s.GetName())
@@ -86,6 +93,7 @@ func pretty(w io.Writer, v *controlpb.VolumeView, now time.Time) {
 	for _, c := range volume.Missing(v.GetVolume()) {
 		line("Missing copy", fmt.Sprintf("last seen on %s, used %s", c.GetHostname(), human.Ago(c.GetUsedAt(), now)))
 	}
-	line("Move", moveStatus(v))
+	line("Move", moveStatus(v.VolumeView))
 	line("Services", strings.Join(v.GetServices(), " "))
+	line("Containers", strings.Join(v.Local.GetContainers(), " "))
 }

@@ -12,25 +12,24 @@ import (
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/cli/render"
-	"github.com/muster/muster/client"
 	"github.com/muster/muster/client/filter"
 	"github.com/muster/muster/convert/docker"
 	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/convert/human"
-	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/internal/catalog"
 	"github.com/muster/muster/proto/volume"
 )
 
 func newListCommand(env *command.Env) *cobra.Command {
 	var asCluster bool
-	cmd := noun.List[controlpb.VolumeServiceClient, *controlpb.VolumeView]{
-		Connect: command.Client(env, controlpb.NewVolumeServiceClient),
+	cmd := noun.List[catalog.Volumes, catalog.Volume]{
+		Connect: command.Client(env, catalog.NewVolumes),
 		Table:   func() render.Table { return table(asCluster) },
-		Filters: filter.Volumes(),
-		Find: func(ctx context.Context, volumes controlpb.VolumeServiceClient, _ []string, _ filter.Values) ([]*controlpb.VolumeView, error) {
+		Filters: catalog.VolumeFilters(),
+		Find: func(ctx context.Context, volumes catalog.Volumes, _ []string, _ filter.Values) ([]catalog.Volume, error) {
 			return list(ctx, volumes)
 		},
-		Compare: func(a, b *controlpb.VolumeView) int { return cmp.Compare(name(a), name(b)) },
+		Compare: func(a, b catalog.Volume) int { return cmp.Compare(a.Name(), b.Name()) },
 		Rows:    noun.Each(row),
 	}.Command(env, &cobra.Command{
 		Use:     "ls [OPTIONS]",
@@ -42,15 +41,15 @@ func newListCommand(env *command.Env) *cobra.Command {
 	return cmd
 }
 
-func list(ctx context.Context, volumes controlpb.VolumeServiceClient) ([]*controlpb.VolumeView, error) {
-	all, err := client.ListVolumes(ctx, volumes)
+func list(ctx context.Context, volumes catalog.Volumes) ([]catalog.Volume, error) {
+	all, err := volumes.List(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("list volumes: %w", err)
 	}
 	return all, nil
 }
 
-func labels(v *controlpb.VolumeView) map[string]string { return v.GetVolume().GetSpec().GetLabels() }
+func labels(v catalog.Volume) map[string]string { return v.GetVolume().GetSpec().GetLabels() }
 
 func table(asCluster bool) render.Table {
 	columns := render.Table{
@@ -69,12 +68,12 @@ func table(asCluster bool) render.Table {
 		{Field: "ID", Header: "ID", Hidden: true}, // the name, printed by --quiet
 		{Field: "Labels", Header: "LABELS", Hidden: true},
 		{Field: "Scope", Header: "SCOPE", Hidden: true},
-		{Field: "Mountpoint", Header: "MOUNTPOINT", Hidden: true}, // as in Docker; the real path depends on the node
+		{Field: "Mountpoint", Header: "MOUNTPOINT", Hidden: true}, // empty unless this node has a copy
 	})
 }
 
-func row(v *controlpb.VolumeView) render.Row {
-	shown := docker.VolumeOf(v)
+func row(v catalog.Volume) render.Row {
+	shown := docker.VolumeOf(v.VolumeView)
 	var nodes []string
 	for _, h := range v.GetHolders() {
 		switch {
@@ -107,21 +106,21 @@ func row(v *controlpb.VolumeView) render.Row {
 		"Status":       status(v),
 		"Labels":       strings.Join(human.Pairs(shown.Labels), ","),
 		"Scope":        shown.Scope,
-		"Mountpoint":   shown.Mountpoint,
+		"Mountpoint":   v.Local.GetMountpoint(),
 	}
 }
 
-func status(v *controlpb.VolumeView) string {
+func status(v catalog.Volume) string {
 	switch {
 	case v.GetVolume().GetRemoved():
 		return "being removed"
 	case volume.Moving(v.GetVolume().GetMove()):
-		return "moving from " + moveStatus(v)
-	case v.GetTasks() > 0:
+		return "moving from " + moveStatus(v.VolumeView)
+	case v.GetTasks() > 0 || v.Local.GetMounted():
 		return "in use"
 	case len(volume.Missing(v.GetVolume())) > 0:
 		return "missing"
-	case len(v.GetHolders()) > 0:
+	case len(v.GetHolders()) > 0 || v.Local.GetMountpoint() != "":
 		return "created"
 	}
 	return "pending creation"

@@ -13,14 +13,14 @@ import (
 	"github.com/muster/muster/cli/render"
 	"github.com/muster/muster/client/filter"
 	"github.com/muster/muster/convert/flags"
-	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/internal/catalog"
 )
 
 func newPruneCommand(env *command.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "prune [OPTIONS]",
 		Short: "Remove unused volumes",
-		Long:  "Remove all volumes that no service mounts, including their data. Anonymous volumes are removed with their tasks, so without --all there is nothing to remove.",
+		Long:  "Remove the anonymous volumes that no service or container uses, including their data. With --all, also remove such named volumes.",
 		Args:  command.NoArgs,
 	}
 	var all, force bool
@@ -30,19 +30,18 @@ func newPruneCommand(env *command.Env) *cobra.Command {
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if !all {
 			env.Warn("named volumes are kept: use --all to remove the unused ones")
-			return nil
 		}
-		return runPrune(cmd.Context(), env, selection, force)
+		return runPrune(cmd.Context(), env, selection, all, force)
 	}
 	return cmd
 }
 
-func runPrune(ctx context.Context, env *command.Env, f filter.Values, force bool) error {
+func runPrune(ctx context.Context, env *command.Env, f filter.Values, all, force bool) error {
 	fits, err := filter.Prune(f, env.Now())
 	if err != nil {
 		return err
 	}
-	volumes, err := command.Client(env, controlpb.NewVolumeServiceClient)()
+	volumes, err := command.Client(env, catalog.NewVolumes)()
 	if err != nil {
 		return err
 	}
@@ -50,15 +49,15 @@ func runPrune(ctx context.Context, env *command.Env, f filter.Values, force bool
 	if err != nil {
 		return err
 	}
-	unused = slices.DeleteFunc(unused, func(v *controlpb.VolumeView) bool {
-		return !filter.UnusedVolume(v) || !fits(labels(v), v.GetVolume().GetCreatedAt().AsTime())
+	unused = slices.DeleteFunc(unused, func(v catalog.Volume) bool {
+		return !v.Unused() || !all && !v.Anonymous() || !fits(labels(v), v.GetVolume().GetCreatedAt().AsTime())
 	})
 	if len(unused) == 0 {
 		return nil
 	}
 	var names []string
 	for _, v := range unused {
-		names = append(names, name(v))
+		names = append(names, v.Name())
 	}
 	if !force && !env.Agreed(ctx, "No service mounts these volumes:", names, "Remove them and their data?") {
 		return errors.New("no volume was removed")

@@ -11,7 +11,7 @@ import (
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/convert/flags"
-	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/internal/catalog"
 )
 
 func newRemoveCommand(env *command.Env) *cobra.Command {
@@ -24,9 +24,9 @@ func newRemoveCommand(env *command.Env) *cobra.Command {
 	}
 	var force bool
 	flags.On(cmd.Flags(), &force, "force", "f", "do not fail if the volume does not exist")
-	return noun.Remove[controlpb.VolumeServiceClient]{
-		Connect: command.Client(env, controlpb.NewVolumeServiceClient),
-		Remove: func(ctx context.Context, volumes controlpb.VolumeServiceClient, name string) ([]string, error) {
+	return noun.Remove[catalog.Volumes]{
+		Connect: command.Client(env, catalog.NewVolumes),
+		Remove: func(ctx context.Context, volumes catalog.Volumes, name string) ([]string, error) {
 			err := remove(ctx, env, volumes, name)
 			if force && errdefs.IsNotFound(err) {
 				return nil, nil
@@ -36,10 +36,10 @@ func newRemoveCommand(env *command.Env) *cobra.Command {
 	}.Command(env, cmd)
 }
 
-func remove(ctx context.Context, env *command.Env, volumes controlpb.VolumeServiceClient, name string) error {
-	r, err := volumes.RemoveVolume(ctx, &controlpb.RemoveVolumeRequest{Name: name})
-	if err == nil && len(r.GetDown()) > 0 {
-		env.Warn(fmt.Sprintf("node %s is down and will delete its copy of volume %s when it reconnects", strings.Join(r.GetDown(), ", "), name))
+func remove(ctx context.Context, env *command.Env, volumes catalog.Volumes, name string) error {
+	down, err := volumes.Remove(ctx, name)
+	if err == nil && len(down) > 0 {
+		env.Warn(fmt.Sprintf("node %s is down and will delete its copy of volume %s when it reconnects", strings.Join(down, ", "), name))
 	}
 	return err
 }

@@ -46,7 +46,8 @@ func Networks() []Filter[*controlpb.NetworkView] {
 
 // networkType distinguishes user-created networks from built-in ones.
 func networkType(v *controlpb.NetworkView) string {
-	if id := v.GetNetwork().GetId(); id == network.Ingress || network.IsPredefined(id) {
+	n := v.GetNetwork()
+	if n.GetId() == network.Ingress || network.IsPredefined(n.GetId()) || n.GetSpec().GetName() == network.DriverBridge {
 		return "builtin"
 	}
 	return "custom"

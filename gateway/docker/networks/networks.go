@@ -2,8 +2,10 @@
 package networks
 
 import (
+	"cmp"
 	"context"
 	"net/http"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -11,23 +13,27 @@ import (
 	mobynetwork "github.com/moby/moby/api/types/network"
 	"google.golang.org/grpc"
 
-	"github.com/muster/muster/client"
 	"github.com/muster/muster/client/filter"
+	"github.com/muster/muster/convert/docker"
 	"github.com/muster/muster/convert/docker/decode"
 	"github.com/muster/muster/gateway/docker/removal"
 	"github.com/muster/muster/gateway/docker/rest"
+	"github.com/muster/muster/internal/catalog"
+	"github.com/muster/muster/proto/call"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/network"
+	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
 
 type api struct {
 	conn     grpc.ClientConnInterface
-	networks controlpb.NetworkServiceClient
+	networks catalog.Networks
+	cluster  controlpb.NetworkServiceClient
 }
 
 // Routes returns the operations on networks.
 func Routes(conn grpc.ClientConnInterface) []rest.Route {
-	a := api{conn, controlpb.NewNetworkServiceClient(conn)}
+	a := api{conn, catalog.NewNetworks(conn), controlpb.NewNetworkServiceClient(conn)}
 	return []rest.Route{
 		{Pattern: "GET /networks", Handle: a.list},
 		{Pattern: "GET /networks/{id}", Handle: a.inspect},
@@ -44,18 +50,25 @@ func (a api) create(ctx context.Context, c *rest.Call) error {
 	if err := c.Decode(&body); err != nil {
 		return err
 	}
+	request := catalog.NewNetwork{Scope: body.Scope}
+	if body.Driver == docker.DriverOverlay {
+		request.Scope = docker.ScopeSwarm
+	} else if body.Scope != docker.ScopeSwarm && body.IPAM != nil && len(body.IPAM.Options) > 0 { // only a bridge stores them
+		request.Scope, request.IPAMOptions, body.IPAM.Options = docker.ScopeLocal, body.IPAM.Options, nil
+	}
 	spec, err := decode.NetworkSpec(body)
 	if err != nil {
 		return err
 	}
-	r, err := a.networks.CreateNetwork(ctx, &controlpb.CreateNetworkRequest{Spec: spec})
+	request.Spec = spec
+	id, err := a.networks.Create(ctx, request)
 	if errdefs.IsAlreadyExists(err) && !spec.GetIngress() {
 		return rest.Errorf(http.StatusConflict, "network with name %s already exists", spec.GetName())
 	}
 	if err != nil {
 		return err
 	}
-	return c.JSON(http.StatusCreated, mobynetwork.CreateResponse{ID: r.GetNetwork().GetId()})
+	return c.JSON(http.StatusCreated, mobynetwork.CreateResponse{ID: id})
 }
 
 func (a api) connect(ctx context.Context, c *rest.Call) error {
@@ -63,13 +76,19 @@ func (a api) connect(ctx context.Context, c *rest.Call) error {
 	if err := c.Decode(&body); err != nil {
 		return err
 	}
+	if id := a.networks.StandaloneID(ctx, body.Container); id != "" {
+		if err := a.networks.Connect(ctx, id, endpointSpec(c.Name, body.EndpointConfig)); err != nil {
+			return rest.Missing(err, "network", c.Name)
+		}
+		return c.Status(http.StatusOK)
+	}
 	request, err := decode.ConnectTask(body)
 	if err != nil {
 		return err
 	}
 	request.Network = c.Name
-	if _, err := a.networks.ConnectTask(ctx, request); err != nil {
-		return err
+	if _, err := a.cluster.ConnectTask(ctx, request); err != nil {
+		return noSuchContainer(err, body.Container)
 	}
 	return c.Status(http.StatusOK)
 }
@@ -79,26 +98,56 @@ func (a api) disconnect(ctx context.Context, c *rest.Call) error {
 	if err := c.Decode(&body); err != nil {
 		return err
 	}
-	if _, err := a.networks.DisconnectTask(ctx, &controlpb.DisconnectTaskRequest{Network: c.Name, Task: body.Container, Force: body.Force}); err != nil {
-		return err
+	if id := a.networks.StandaloneID(ctx, body.Container); id != "" {
+		if err := a.networks.Disconnect(ctx, id, c.Name); err != nil {
+			return err
+		}
+	} else if _, err := a.cluster.DisconnectTask(ctx, &controlpb.DisconnectTaskRequest{Network: c.Name, Task: body.Container, Force: body.Force}); err != nil {
+		return noSuchContainer(err, body.Container)
 	}
 	return c.Status(http.StatusOK)
 }
 
+// noSuchContainer returns a 404 if a call for a task failed because there is no cluster, and otherwise err.
+func noSuchContainer(err error, name string) error {
+	if call.IsNoCluster(err) {
+		return rest.Missing(errdefs.ErrNotFound, "container", name)
+	}
+	return err
+}
+
+func endpointSpec(ref string, e *mobynetwork.EndpointSettings) *standalonepb.EndpointSpec {
+	out := &standalonepb.EndpointSpec{Network: ref}
+	if e == nil {
+		return out
+	}
+	out.Aliases, out.Links, out.Options, out.GatewayPriority, out.MacAddress = e.Aliases, e.Links, e.DriverOpts, int32(e.GwPriority), e.MacAddress.String()
+	if ipam := e.IPAMConfig; ipam != nil {
+		for _, addr := range []netip.Addr{ipam.IPv4Address, ipam.IPv6Address} {
+			if addr.IsValid() {
+				out.Addresses = append(out.Addresses, addr.String())
+			}
+		}
+		for _, addr := range ipam.LinkLocalIPs {
+			out.LinkLocalAddresses = append(out.LinkLocalAddresses, addr.String())
+		}
+	}
+	return out
+}
+
 func (a api) remove(ctx context.Context, c *rest.Call) error {
-	if network.IsPredefined(c.Name) {
+	if network.IsPredefined(c.Name) || c.Name == docker.DriverBridge {
 		return rest.Errorf(http.StatusForbidden, "%s is a pre-defined network and cannot be removed", c.Name)
 	}
 	ctx, cancel := context.WithTimeout(ctx, removal.Timeout)
 	defer cancel()
-	ref := c.Name // replaced by the ID after the first response, as the name may be reused
-	err := removal.Await(ctx, controlpb.NewServiceServiceClient(a.conn), func() ([]*controlpb.NetworkUser, error) {
-		r, err := a.networks.GetNetwork(ctx, &controlpb.GetNetworkRequest{Network: ref})
-		ref = r.GetNetwork().GetId()
-		return r.GetUsers(), err
+	var n catalog.Network
+	err := removal.Await(ctx, controlpb.NewServiceServiceClient(a.conn), func() (_ []*controlpb.NetworkUser, err error) {
+		n, err = a.networks.Get(ctx, cmp.Or(n.ID(), c.Name)) // by ID after the first response, as the name may be reused
+		return n.Users, err
 	})
 	if err == nil {
-		_, err = a.networks.RemoveNetwork(ctx, &controlpb.RemoveNetworkRequest{Network: ref})
+		err = a.networks.Remove(ctx, n)
 	}
 	if err != nil {
 		return rest.Missing(err, "network", c.Name)
@@ -115,17 +164,17 @@ func (a api) prune(ctx context.Context, c *rest.Call) error {
 	if err != nil {
 		return err
 	}
-	all, err := client.ListNetworks(ctx, a.networks)
-	if err != nil && !rest.IsNoManager(err) { // "docker system prune" is run on every node
+	all, err := a.networks.List(ctx)
+	if err != nil {
 		return err
 	}
 	var report mobynetwork.PruneReport
 	for _, v := range all {
 		n := v.GetNetwork()
-		if !filter.UnusedNetwork(v) || !fits(n.GetSpec().GetLabels(), n.GetCreatedAt().AsTime()) {
+		if !filter.UnusedNetwork(v.NetworkView) || !fits(n.GetSpec().GetLabels(), n.GetCreatedAt().AsTime()) {
 			continue
 		}
-		switch _, err := a.networks.RemoveNetwork(ctx, &controlpb.RemoveNetworkRequest{Network: n.GetId()}); {
+		switch err := a.networks.Remove(ctx, v); {
 		case err == nil:
 			report.NetworksDeleted = append(report.NetworksDeleted, n.GetSpec().GetName())
 		case !filter.LostRace(err) && !rest.IsNoManager(err):

@@ -12,52 +12,52 @@ import (
 	"github.com/muster/muster/client/filter"
 	"github.com/muster/muster/convert/docker"
 	"github.com/muster/muster/gateway/docker/rest"
+	"github.com/muster/muster/internal/catalog"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	containerspb "github.com/muster/muster/proto/containers/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
-	"github.com/muster/muster/proto/lifecycle"
-	"github.com/muster/muster/proto/network"
 	"github.com/muster/muster/proto/pod"
 )
 
 func (a api) list(ctx context.Context, c *rest.Call) error {
-	known := filter.Networks()
+	known := catalog.NetworkFilters()
 	f, err := rest.FiltersOf(c, known)
 	if err != nil {
 		return err
 	}
-	all, err := client.ListNetworks(ctx, a.networks)
-	if rest.IsNoManager(err) {
-		var containers []*containerspb.Container
-		containers, err = a.containers(ctx)
-		all = networksOf(containers)
-	}
+	all, err := a.networks.List(ctx)
 	if err != nil {
 		return err
 	}
-	all = slices.DeleteFunc(all, func(v *controlpb.NetworkView) bool { return !filter.Selected(known, f, v) })
-	return rest.List(c, all, func(v *controlpb.NetworkView) docker.Network { return docker.NetworkOf(v.GetNetwork()) })
+	all = slices.DeleteFunc(all, func(n catalog.Network) bool { return !filter.Selected(known, f, n) })
+	return rest.List(c, all, func(n catalog.Network) docker.Network {
+		shown := n.Docker()
+		clear(shown.Containers) // as in Docker, only inspect lists them
+		return shown
+	})
 }
 
 func (a api) inspect(ctx context.Context, c *rest.Call) error {
-	containers, err := a.containers(ctx)
-	if err != nil {
-		return err
+	scope, get := c.Query.Get("scope"), a.networks.Get
+	if scope == docker.ScopeSwarm { // the CLI looks for networks that services can use, and all of the cluster's qualify
+		get = a.networks.GetInCluster
 	}
-	r, err := a.networks.GetNetwork(ctx, &controlpb.GetNetworkRequest{Network: c.Name})
-	if rest.IsNoManager(err) {
-		r, err = find(networksOf(containers), c.Name)
-	}
-	// With scope=swarm the CLI looks for networks that services can use. Every network qualifies.
-	if scope := c.Query.Get("scope"); err == nil && scope != "" && scope != docker.ScopeSwarm && scope != docker.NetworkScope(r.GetNetwork()) {
+	n, err := get(ctx, c.Name)
+	if err == nil && scope != "" && scope != docker.ScopeSwarm && scope != docker.NetworkScope(n.GetNetwork()) {
 		err = errdefs.ErrNotFound
 	}
 	if err != nil {
 		return rest.Missing(err, "network", c.Name)
 	}
-	shown := docker.NetworkOf(r.GetNetwork())
-	shown.Containers = endpoints(containers, r.GetNetwork())
-	if c.Bool("verbose") && len(r.GetUsers()) > 0 {
+	shown := n.Docker()
+	if n.Bridge == nil {
+		tasks, err := a.networks.Tasks(ctx)
+		if err != nil {
+			return err
+		}
+		shown.Containers = endpoints(tasks, n.GetNetwork())
+	}
+	if c.Bool("verbose") && len(n.Users) > 0 {
 		nodes, err := client.ListNodes(ctx, controlpb.NewNodeServiceClient(a.conn))
 		if err != nil {
 			return err
@@ -66,42 +66,9 @@ func (a api) inspect(ctx context.Context, c *rest.Call) error {
 		for _, n := range nodes {
 			hosts[n.GetNode().GetId()] = docker.NodeOf(n).Status.Addr
 		}
-		shown.Services = docker.NetworkServicesOf(r.GetUsers(), hosts)
+		shown.Services = docker.NetworkServicesOf(n.Users, hosts)
 	}
 	return c.JSON(http.StatusOK, shown)
-}
-
-// containers returns the main container of each non-terminal task on this node.
-func (a api) containers(ctx context.Context) ([]*containerspb.Container, error) {
-	all, err := client.ListContainers(ctx, containerspb.NewContainerServiceClient(a.conn), false)
-	return slices.DeleteFunc(all, func(c *containerspb.Container) bool {
-		t := c.GetTask()
-		return pod.TaskID(t.GetId()) != t.GetId() || lifecycle.Ended(t.GetStatus().GetState())
-	}), err
-}
-
-// networksOf returns the networks that are visible on a worker. Portainer's agent needs them.
-func networksOf(containers []*containerspb.Container) (out []*controlpb.NetworkView) {
-	for _, n := range network.Predefined() {
-		out = append(out, &controlpb.NetworkView{Network: n})
-	}
-	for _, c := range containers {
-		for _, n := range c.GetNetworks() {
-			if _, err := find(out, n.GetId()); err != nil {
-				out = append(out, &controlpb.NetworkView{Network: n, Tasks: 1})
-			}
-		}
-	}
-	return out
-}
-
-func find(all []*controlpb.NetworkView, idOrName string) (*controlpb.GetNetworkResponse, error) {
-	for _, v := range all {
-		if n := v.GetNetwork(); n.GetId() == idOrName || n.GetSpec().GetName() == idOrName {
-			return &controlpb.GetNetworkResponse{Network: n}, nil
-		}
-	}
-	return nil, errdefs.ErrNotFound
 }
 
 // endpoints returns the containers attached to n, keyed by ID.

@@ -7,23 +7,22 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/volume"
 
-	"github.com/muster/muster/client"
 	"github.com/muster/muster/client/filter"
 	"github.com/muster/muster/convert/docker/decode"
 	"github.com/muster/muster/gateway/docker/rest"
-	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/internal/catalog"
 )
 
-// list returns an empty list on a worker instead of an error, because Portainer's agent merges the
-// lists of all nodes.
+// list returns an empty list instead of an error if a worker cannot list its volumes, because Portainer's agent
+// merges the lists of all nodes.
 func (a api) list(ctx context.Context, c *rest.Call) error {
-	known := filter.Volumes()
+	known := catalog.VolumeFilters()
 	f, err := rest.FiltersOf(c, known)
 	if err != nil {
 		return err
 	}
 	answer := volume.ListResponse{Volumes: []volume.Volume{}}
-	all, err := client.ListVolumes(ctx, a.volumes)
+	all, err := a.volumes.List(ctx)
 	if rest.IsNoManager(err) {
 		answer.Warnings = []string{"this node is not a manager, and only managers list volumes"}
 	} else if err != nil {
@@ -31,7 +30,7 @@ func (a api) list(ctx context.Context, c *rest.Call) error {
 	}
 	for _, v := range all {
 		if !v.GetVolume().GetRemoved() && filter.Selected(known, f, v) {
-			answer.Volumes = append(answer.Volumes, decode.ShowVolume(v))
+			answer.Volumes = append(answer.Volumes, show(v))
 		}
 	}
 	return c.JSON(http.StatusOK, answer)
@@ -42,14 +41,22 @@ func (a api) inspect(ctx context.Context, c *rest.Call) error {
 	if err != nil {
 		return err
 	}
-	return c.JSON(http.StatusOK, decode.ShowVolume(v))
+	return c.JSON(http.StatusOK, show(v))
 }
 
 // get treats a removed volume as not found, even if nodes still have copies.
-func (a api) get(ctx context.Context, name string) (*controlpb.VolumeView, error) {
-	r, err := a.volumes.GetVolume(ctx, &controlpb.GetVolumeRequest{Name: name})
-	if r.GetVolume().GetVolume().GetRemoved() {
+func (a api) get(ctx context.Context, name string) (catalog.Volume, error) {
+	v, err := a.volumes.Get(ctx, name)
+	if v.GetVolume().GetRemoved() {
 		err = errdefs.ErrNotFound
 	}
-	return r.GetVolume(), rest.Missing(err, "volume", name)
+	return v, rest.Missing(err, "volume", name)
+}
+
+func show(v catalog.Volume) volume.Volume {
+	out := decode.ShowVolume(v.VolumeView)
+	if out.Mountpoint = v.Local.GetMountpoint(); !v.InCluster {
+		out.ClusterVolume = nil
+	}
+	return out
 }

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"net/http"
 	"slices"
 	"time"
@@ -14,10 +15,10 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/muster/muster/client"
 	"github.com/muster/muster/client/filter"
 	"github.com/muster/muster/convert/docker/decode"
 	"github.com/muster/muster/gateway/docker/rest"
+	"github.com/muster/muster/internal/catalog"
 	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
@@ -26,13 +27,14 @@ import (
 )
 
 type api struct {
-	volumes controlpb.VolumeServiceClient
+	volumes catalog.Volumes
+	cluster controlpb.VolumeServiceClient
 	local   nodepb.LocalServiceClient
 }
 
 // Routes returns the operations on volumes.
 func Routes(conn grpc.ClientConnInterface) []rest.Route {
-	a := api{controlpb.NewVolumeServiceClient(conn), nodepb.NewLocalServiceClient(conn)}
+	a := api{catalog.NewVolumes(conn), controlpb.NewVolumeServiceClient(conn), nodepb.NewLocalServiceClient(conn)}
 	return []rest.Route{
 		{Pattern: "GET /volumes", Handle: a.list},
 		{Pattern: "GET /volumes/{name}", Handle: a.inspect},
@@ -48,22 +50,24 @@ func (a api) create(ctx context.Context, c *rest.Call) error {
 	if err := c.Decode(&body); err != nil {
 		return err
 	}
-	body.Name = cmp.Or(body.Name, id.New())
+	if body.Name == "" {
+		body.Name, body.Labels = id.NewStandalone(), maps.Collect(maps.All(body.Labels))
+		body.Labels[catalog.AnonymousLabel] = ""
+	}
 	request, err := decode.CreateVolume(body)
 	if err != nil {
 		return err
 	}
-	r, err := a.volumes.CreateVolume(ctx, request)
-	v := r.GetVolume()
+	v, err := a.volumes.Create(ctx, request)
 	if errdefs.IsAlreadyExists(err) { // not an error in Docker, and scripts rely on that
-		if v, err = a.get(ctx, body.Name); err == nil && !satisfies(v.GetVolume(), request) {
+		if v, err = a.get(ctx, body.Name); err == nil && v.InCluster && !v.Local.GetStandalone() && !satisfies(v.GetVolume(), request) {
 			return rest.Errorf(http.StatusConflict, "volume %s already exists with different labels or options", body.Name)
 		}
 	}
 	if err != nil {
 		return err
 	}
-	return c.JSON(http.StatusCreated, decode.ShowVolume(v))
+	return c.JSON(http.StatusCreated, show(v))
 }
 
 // satisfies reports whether v has every setting requested by r.
@@ -87,18 +91,18 @@ func (a api) update(ctx context.Context, c *rest.Call) error {
 	if current := old.GetVolume().GetVersion(); current != uint64(version) {
 		return fmt.Errorf("volume %s is at version %d, not %d: %w", c.Name, current, version, errdefs.ErrConflict)
 	}
-	request, err := decode.UpdateVolume(old, body.Spec)
+	request, err := decode.UpdateVolume(old.VolumeView, body.Spec)
 	if err != nil {
 		return err
 	}
-	if _, err := a.volumes.UpdateVolume(ctx, request); err != nil {
+	if _, err := a.cluster.UpdateVolume(ctx, request); err != nil {
 		return err
 	}
 	return c.Status(http.StatusOK)
 }
 
 func (a api) remove(ctx context.Context, c *rest.Call) error {
-	switch _, err := a.volumes.RemoveVolume(ctx, &controlpb.RemoveVolumeRequest{Name: c.Name}); {
+	switch _, err := a.volumes.Remove(ctx, c.Name); {
 	case err == nil:
 		a.awaitRemoval(ctx, c.Name)
 	case !errdefs.IsNotFound(err) || !c.Bool("force"):
@@ -115,7 +119,7 @@ func (a api) awaitRemoval(ctx context.Context, name string) {
 	defer cancel()
 	delays := wait.Exact(20*time.Millisecond, timeout)
 	for {
-		if r, _ := a.volumes.GetVolume(ctx, &controlpb.GetVolumeRequest{Name: name}); !r.GetVolume().GetVolume().GetRemoved() {
+		if r, _ := a.cluster.GetVolume(ctx, &controlpb.GetVolumeRequest{Name: name}); !r.GetVolume().GetVolume().GetRemoved() {
 			return
 		}
 		if !wait.Sleep(ctx, delays.Next()) {
@@ -124,8 +128,7 @@ func (a api) awaitRemoval(ctx context.Context, name string) {
 	}
 }
 
-// prune removes nothing without the filter all=true, because anonymous volumes are removed with
-// their tasks.
+// prune removes only anonymous volumes, unless the filter all=true is set.
 func (a api) prune(ctx context.Context, c *rest.Call) error {
 	f, err := c.Filters("all", "label", "label!")
 	if err != nil {
@@ -137,19 +140,16 @@ func (a api) prune(ctx context.Context, c *rest.Call) error {
 		return err
 	}
 	report := volume.PruneReport{VolumesDeleted: []string{}}
-	if !named {
-		return c.JSON(http.StatusOK, report)
-	}
 	all, err := a.localOnlyVolumes(ctx)
 	if err != nil {
 		return err
 	}
 	for _, v := range all {
 		spec := v.GetVolume().GetSpec()
-		if !filter.UnusedVolume(v) || !fits(spec.GetLabels(), v.GetVolume().GetCreatedAt().AsTime()) {
+		if !v.Unused() || !named && !v.Anonymous() || !fits(spec.GetLabels(), v.GetVolume().GetCreatedAt().AsTime()) {
 			continue
 		}
-		switch _, err := a.volumes.RemoveVolume(ctx, &controlpb.RemoveVolumeRequest{Name: spec.GetName()}); {
+		switch _, err := a.volumes.Remove(ctx, spec.GetName()); {
 		case err == nil:
 			report.VolumesDeleted = append(report.VolumesDeleted, spec.GetName())
 		case !filter.LostRace(err):
@@ -159,17 +159,17 @@ func (a api) prune(ctx context.Context, c *rest.Call) error {
 	return c.JSON(http.StatusOK, report)
 }
 
-// localOnlyVolumes returns the volumes that have no copy on another node. On a worker it returns none.
+// localOnlyVolumes returns the volumes that have no copy on another node.
 // Docker users expect a prune to affect only one node's data.
-func (a api) localOnlyVolumes(ctx context.Context) ([]*controlpb.VolumeView, error) {
+func (a api) localOnlyVolumes(ctx context.Context) ([]catalog.Volume, error) {
 	self, err := a.local.GetStatus(ctx, &nodepb.GetStatusRequest{})
 	if err != nil {
 		return nil, err
 	}
-	all, err := client.ListVolumes(ctx, a.volumes)
+	all, err := a.volumes.List(ctx)
 	if err != nil && !rest.IsNoManager(err) {
 		return nil, err
 	}
 	elsewhere := func(h *controlpb.VolumeHolder) bool { return h.GetNodeId() != self.GetNodeId() }
-	return slices.DeleteFunc(all, func(v *controlpb.VolumeView) bool { return slices.ContainsFunc(v.GetHolders(), elsewhere) }), nil
+	return slices.DeleteFunc(all, func(v catalog.Volume) bool { return slices.ContainsFunc(v.GetHolders(), elsewhere) }), nil
 }

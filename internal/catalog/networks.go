@@ -1,0 +1,189 @@
+package catalog
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/containerd/errdefs"
+	"google.golang.org/grpc"
+
+	"github.com/muster/muster/client"
+	"github.com/muster/muster/client/filter"
+	"github.com/muster/muster/internal/text"
+	containerspb "github.com/muster/muster/proto/containers/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/id"
+	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/network"
+	"github.com/muster/muster/proto/pod"
+	standalonepb "github.com/muster/muster/proto/standalone/v1"
+)
+
+// Network is a network of the cluster or a bridge of the node.
+type Network struct {
+	*controlpb.NetworkView
+
+	// Bridge is set for a bridge of the node. The view is then derived from it.
+	Bridge *standalonepb.Bridge
+	// Users are the services in a network of the cluster. Only Get sets them.
+	Users []*controlpb.NetworkUser
+}
+
+// ID returns the network's ID.
+func (n Network) ID() string { return n.GetNetwork().GetId() }
+
+// Name returns the network's name.
+func (n Network) Name() string { return n.GetNetwork().GetSpec().GetName() }
+
+func (n Network) is(idOrName string) bool { return n.ID() == idOrName || n.Name() == idOrName }
+
+// NetworkFilters returns the filters of a network list.
+func NetworkFilters() []filter.Filter[Network] {
+	return adapt(filter.Networks(), func(n Network) *controlpb.NetworkView { return n.NetworkView })
+}
+
+// Networks manages the networks of a node and its cluster.
+type Networks struct {
+	cluster    controlpb.NetworkServiceClient
+	bridges    standalonepb.BridgeServiceClient
+	containers containerspb.ContainerServiceClient
+	lifecycle  standalonepb.LifecycleServiceClient
+}
+
+// NewNetworks returns the networks of the daemon behind conn.
+func NewNetworks(conn grpc.ClientConnInterface) Networks {
+	return Networks{
+		controlpb.NewNetworkServiceClient(conn), standalonepb.NewBridgeServiceClient(conn),
+		containerspb.NewContainerServiceClient(conn), standalonepb.NewLifecycleServiceClient(conn),
+	}
+}
+
+// List returns the cluster's networks and then the node's bridges.
+func (s Networks) List(ctx context.Context) ([]Network, error) {
+	// The cluster is read first, so that a network that moves to the node meanwhile is not missed.
+	views, err := client.ListNetworks(ctx, s.cluster)
+	if noManager(err) {
+		views, err = s.withoutManager(ctx)
+	}
+	if err != nil {
+		return nil, err
+	}
+	r, err := s.bridges.ListBridges(ctx, &standalonepb.ListBridgesRequest{})
+	if err != nil && !inaccessible(err) {
+		return nil, err
+	}
+	var all []Network
+	for _, v := range views {
+		if !slices.ContainsFunc(r.GetBridges(), func(b *standalonepb.Bridge) bool { return b.GetId() == v.GetNetwork().GetId() }) {
+			all = append(all, Network{NetworkView: v})
+		}
+	}
+	for _, b := range r.GetBridges() {
+		all = append(all, bridgeNetwork(b))
+	}
+	return all, nil
+}
+
+// Get resolves an ID, a name or an ID prefix. If the node and the cluster have the same name, it returns the bridge.
+func (s Networks) Get(ctx context.Context, ref string) (Network, error) {
+	if b, err := s.bridge(ctx, ref); err == nil && b.is(ref) {
+		return b, nil
+	}
+	n, err := s.GetInCluster(ctx, ref)
+	if !errdefs.IsNotFound(err) {
+		return n, err
+	}
+	// ref may be the prefix of a bridge's ID, or the network may have moved to the node meanwhile.
+	if b, err := s.bridge(ctx, ref); !absent(err) {
+		return b, err
+	}
+	return n, err
+}
+
+// GetInCluster is like Get, but ignores the node's bridges.
+func (s Networks) GetInCluster(ctx context.Context, ref string) (Network, error) {
+	r, err := s.cluster.GetNetwork(ctx, &controlpb.GetNetworkRequest{Network: ref})
+	if !noManager(err) {
+		return Network{NetworkView: &controlpb.NetworkView{Network: r.GetNetwork()}, Users: r.GetUsers()}, err
+	}
+	views, err := s.withoutManager(ctx)
+	if err != nil {
+		return Network{}, err
+	}
+	for _, v := range views {
+		if n := (Network{NetworkView: v}); n.is(ref) {
+			return n, nil
+		}
+	}
+	return Network{}, fmt.Errorf("no network %s: %w", text.Quote(ref), errdefs.ErrNotFound)
+}
+
+func (s Networks) bridge(ctx context.Context, ref string) (Network, error) {
+	r, err := s.bridges.GetBridge(ctx, &standalonepb.GetBridgeRequest{Bridge: ref})
+	return bridgeNetwork(r.GetBridge()), err
+}
+
+// Tasks returns the main container of each non-terminal task on the node.
+func (s Networks) Tasks(ctx context.Context) ([]*containerspb.Container, error) {
+	all, err := client.ListContainers(ctx, s.containers, false)
+	if noManager(err) {
+		return nil, nil
+	}
+	return slices.DeleteFunc(all, func(c *containerspb.Container) bool {
+		t := c.GetTask()
+		return c.GetStandalone() != nil || pod.TaskID(t.GetId()) != t.GetId() || lifecycle.Ended(t.GetStatus().GetState())
+	}), err
+}
+
+// withoutManager returns the predefined networks and those of the node's tasks. Portainer's agent needs them.
+func (s Networks) withoutManager(ctx context.Context) (views []*controlpb.NetworkView, err error) {
+	for _, n := range network.Predefined() {
+		views = append(views, &controlpb.NetworkView{Network: n})
+	}
+	tasks, err := s.Tasks(ctx)
+	for _, c := range tasks {
+		for _, n := range c.GetNetworks() {
+			if !slices.ContainsFunc(views, func(v *controlpb.NetworkView) bool { return v.GetNetwork().GetId() == n.GetId() }) {
+				views = append(views, &controlpb.NetworkView{Network: n, Tasks: 1})
+			}
+		}
+	}
+	return views, err
+}
+
+// Remove removes a network that Get or List returned.
+func (s Networks) Remove(ctx context.Context, n Network) error {
+	if n.Bridge == nil {
+		_, err := s.cluster.RemoveNetwork(ctx, &controlpb.RemoveNetworkRequest{Network: n.ID()})
+		return err
+	}
+	if _, err := s.bridges.RemoveBridge(ctx, &standalonepb.RemoveBridgeRequest{Bridge: n.ID()}); err != nil {
+		return err
+	}
+	s.finishMove(ctx, n)
+	return nil
+}
+
+// StandaloneID returns the ID of the standalone container that ref identifies, or "" if there is none.
+func (s Networks) StandaloneID(ctx context.Context, ref string) string {
+	if r, _ := s.containers.LocateContainer(ctx, &containerspb.LocateContainerRequest{Name: ref}); id.IsStandalone(r.GetContainerId()) {
+		return r.GetContainerId()
+	}
+	return ""
+}
+
+// Connect adds an endpoint to a standalone container.
+func (s Networks) Connect(ctx context.Context, containerID string, e *standalonepb.EndpointSpec) error {
+	if err := s.Prepare(ctx, e); err != nil {
+		return err
+	}
+	_, err := s.lifecycle.ConnectContainer(ctx, &standalonepb.ConnectContainerRequest{ContainerId: containerID, Endpoint: e})
+	return err
+}
+
+// Disconnect removes a standalone container from a network.
+func (s Networks) Disconnect(ctx context.Context, containerID, ref string) error {
+	_, err := s.lifecycle.DisconnectContainer(ctx, &standalonepb.DisconnectContainerRequest{ContainerId: containerID, Network: ref})
+	return err
+}

@@ -1,0 +1,185 @@
+package catalog
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/muster/muster/client"
+	"github.com/muster/muster/client/filter"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	standalonepb "github.com/muster/muster/proto/standalone/v1"
+)
+
+// AnonymousLabel marks a volume whose name was generated, as in Docker.
+const AnonymousLabel = "com.docker.volume.anonymous"
+
+// orderTimeout limits the wait for a change in the cluster to reach the node.
+const orderTimeout = 5 * time.Second
+
+// Volume is a volume of the cluster, of the node, or of both.
+type Volume struct {
+	*controlpb.VolumeView
+
+	// Local is nil if the node does not have the volume.
+	Local *standalonepb.LocalVolume
+	// InCluster is false if the view was derived from Local.
+	InCluster bool
+}
+
+func localVolume(v *standalonepb.LocalVolume) Volume {
+	return Volume{Local: v, VolumeView: &controlpb.VolumeView{
+		Volume: &clusterpb.Volume{Id: v.GetSpec().GetName(), Spec: v.GetSpec(), CreatedAt: v.GetCreatedAt()},
+	}}
+}
+
+// Name returns the volume's name.
+func (v Volume) Name() string { return v.GetVolume().GetSpec().GetName() }
+
+// Anonymous reports whether the volume's name was generated.
+func (v Volume) Anonymous() bool {
+	_, ok := v.GetVolume().GetSpec().GetLabels()[AnonymousLabel]
+	return ok
+}
+
+// Unused reports whether pruning may remove the volume.
+func (v Volume) Unused() bool { return filter.UnusedVolume(v.withUsers()) }
+
+// withUsers returns a view for filters, in which the users on the node count as services.
+func (v Volume) withUsers() *controlpb.VolumeView {
+	users := slices.Concat(v.GetServices(), v.Local.GetContainers())
+	if v.Local.GetMounted() && !v.InCluster {
+		users = append(users, "a task")
+	}
+	return &controlpb.VolumeView{Volume: v.GetVolume(), Services: users}
+}
+
+// isLocalCopy reports whether a holder is this node.
+func (v Volume) isLocalCopy(h *controlpb.VolumeHolder) bool {
+	return v.Local.GetMountpoint() != "" && proto.Equal(h.GetVolume().GetCreatedAt(), v.Local.GetCreatedAt())
+}
+
+// VolumeFilters returns the filters of a volume list.
+func VolumeFilters() []filter.Filter[Volume] { return adapt(filter.Volumes(), Volume.withUsers) }
+
+// Volumes manages the volumes of a node and its cluster.
+type Volumes struct {
+	cluster controlpb.VolumeServiceClient
+	node    standalonepb.StorageServiceClient
+}
+
+// NewVolumes returns the volumes of the daemon behind conn.
+func NewVolumes(conn grpc.ClientConnInterface) Volumes {
+	return Volumes{controlpb.NewVolumeServiceClient(conn), standalonepb.NewStorageServiceClient(conn)}
+}
+
+// List returns all volumes, ordered by name.
+func (s Volumes) List(ctx context.Context) ([]Volume, error) {
+	views, err := client.ListVolumes(ctx, s.cluster)
+	if err != nil && !noManager(err) {
+		return nil, err
+	}
+	r, errNode := s.node.ListLocalVolumes(ctx, &standalonepb.ListLocalVolumesRequest{})
+	if errNode != nil && !inaccessible(errNode) {
+		return nil, errNode
+	}
+	if errNode != nil && err != nil {
+		return nil, err
+	}
+	byName := make(map[string]Volume)
+	for _, v := range r.GetVolumes() {
+		byName[v.GetSpec().GetName()] = localVolume(v)
+	}
+	for _, v := range views {
+		name := v.GetVolume().GetSpec().GetName()
+		byName[name] = Volume{VolumeView: v, Local: byName[name].Local, InCluster: true}
+	}
+	return slices.SortedFunc(maps.Values(byName), func(a, b Volume) int { return cmp.Compare(a.Name(), b.Name()) }), nil
+}
+
+// Get returns the volume with a name.
+func (s Volumes) Get(ctx context.Context, name string) (Volume, error) {
+	local, errNode := s.local(ctx, name)
+	if errNode != nil && !absent(errNode) {
+		return Volume{}, errNode
+	}
+	r, err := s.cluster.GetVolume(ctx, &controlpb.GetVolumeRequest{Name: name})
+	switch {
+	case err == nil:
+		return Volume{VolumeView: r.GetVolume(), Local: local, InCluster: true}, nil
+	case noManager(err) && local != nil, errdefs.IsNotFound(err) && local.GetMountpoint() != "":
+		return localVolume(local), nil
+	case noManager(err) && !inaccessible(errNode):
+		return Volume{}, errNode
+	}
+	return Volume{}, err
+}
+
+func (s Volumes) local(ctx context.Context, name string) (*standalonepb.LocalVolume, error) {
+	r, err := s.node.GetLocalVolume(ctx, &standalonepb.GetLocalVolumeRequest{Name: name})
+	return r.GetVolume(), err
+}
+
+// Create defines a volume in the cluster or, without a manager, creates it on the node. A policy needs a cluster.
+func (s Volumes) Create(ctx context.Context, r *controlpb.CreateVolumeRequest) (Volume, error) {
+	name := r.GetSpec().GetName()
+	if v, _ := s.local(ctx, name); v.GetStandalone() { // the managers may not have received its report
+		return Volume{}, fmt.Errorf("a volume named %q exists already: %w", name, errdefs.ErrAlreadyExists)
+	}
+	defined, err := s.cluster.CreateVolume(ctx, r)
+	if err == nil {
+		await(ctx, orderTimeout, func(ctx context.Context) bool { // the next container must get the labels and options
+			v, err := s.local(ctx, name)
+			return inaccessible(err) || proto.Equal(v.GetSpec(), r.GetSpec())
+		})
+		return Volume{VolumeView: defined.GetVolume(), InCluster: true}, nil
+	}
+	if !noManager(err) || proto.Size(r.GetPolicy()) > 0 {
+		return Volume{}, err
+	}
+	created, errNode := s.node.CreateLocalVolume(ctx, &standalonepb.CreateLocalVolumeRequest{Spec: r.GetSpec()})
+	if inaccessible(errNode) {
+		return Volume{}, err
+	}
+	return localVolume(created.GetVolume()), errNode
+}
+
+// Remove removes a volume from all nodes, and returns the hostnames of those that are down. Of a standalone volume it
+// removes only this node's copy, because a volume of the same name on another node is unrelated.
+func (s Volumes) Remove(ctx context.Context, name string) (down []string, err error) {
+	v, err := s.Get(ctx, name)
+	if err != nil && !errdefs.IsPermissionDenied(err) { // removal is a separate permission
+		return nil, err
+	}
+	elsewhere := slices.ContainsFunc(v.GetHolders(), func(h *controlpb.VolumeHolder) bool { return !v.isLocalCopy(h) })
+	if err == nil && !v.InCluster || len(v.Local.GetContainers()) > 0 || v.Local.GetStandalone() && elsewhere && len(v.GetServices()) == 0 {
+		return nil, s.removeLocal(ctx, name)
+	}
+	r, err := s.cluster.RemoveVolume(ctx, &controlpb.RemoveVolumeRequest{Name: name})
+	if err != nil || v.Local == nil {
+		return r.GetDown(), err
+	}
+	if v.Local.GetStandalone() && !slices.ContainsFunc(v.GetHolders(), v.isLocalCopy) { // the managers send no order for an unreported copy
+		if err := s.removeLocal(ctx, name); err != nil && !errdefs.IsNotFound(err) {
+			return nil, err
+		}
+	}
+	await(ctx, orderTimeout, func(ctx context.Context) bool { // the next container must not get the old data
+		_, err := s.local(ctx, name)
+		return err != nil
+	})
+	return r.GetDown(), nil
+}
+
+func (s Volumes) removeLocal(ctx context.Context, name string) error {
+	_, err := s.node.RemoveLocalVolume(ctx, &standalonepb.RemoveLocalVolumeRequest{Name: name})
+	return err
+}

@@ -106,23 +106,45 @@ func TestEveryOperationHasARoute(t *testing.T) {
 	goldentest.Compare(t, "../"+page, prose+head+served.rows()+rejectedHead+rejected.rows())
 }
 
-func TestEveryServedOperationHasAGoldenExchange(t *testing.T) {
-	files, err := filepath.Glob("../../integration/scripts/testdata/*.golden")
+// submatches returns the matches of a regular expression in the files that match a glob pattern.
+func submatches(t *testing.T, glob, expression string) (all [][]string) {
+	t.Helper()
+	files, err := filepath.Glob(glob)
 	if err != nil {
 		t.Fatal(err)
 	}
-	exchange := regexp.MustCompile(`(?ms)^> (\w+) ([^? ]+).*?^< (\d+)$`)
-	routes, succeeded := Routes(nil), make(map[string]bool)
 	for _, file := range files {
-		for _, m := range exchange.FindAllStringSubmatch(read(t, file), -1) {
-			if r, _, err := rest.Find(routes, m[1], m[2]); err == nil && m[3] < "400" {
-				succeeded[r.Pattern] = true
-			}
+		all = append(all, regexp.MustCompile(expression).FindAllStringSubmatch(read(t, file), -1)...)
+	}
+	return all
+}
+
+// The in-process cluster cannot run standalone containers, bridges or builds. For an operation that needs those, a
+// real-node scenario replaces the golden exchange. Its comment lists the operations that it calls, in lines such as
+//
+//	// Engine API: POST /containers/create, DELETE /containers/{id}
+func TestEveryServedOperationHasAGoldenExchange(t *testing.T) {
+	routes, tested := Routes(nil), make(map[string]bool)
+	for _, m := range submatches(t, "../../integration/scripts/testdata/*.golden", `(?ms)^> (\w+) ([^? ]+).*?^< (\d+)$`) {
+		if r, _, err := rest.Find(routes, m[1], m[2]); err == nil && m[3] < "400" {
+			tested[r.Pattern] = true
+		}
+	}
+	for _, m := range submatches(t, "../../integration/nodes/stories/*_test.go", `(?m)^\s*// Engine API: ([A-Z]+ /.+)$`) {
+		for pattern := range strings.SplitSeq(m[1], ", ") {
+			tested[pattern] = true
 		}
 	}
 	for _, r := range routes {
-		if r.Handle != nil && !succeeded[r.Pattern] {
-			t.Errorf("%s: record a successful call in a scenario test in integration/scripts", r.Pattern)
+		if r.Handle == nil {
+			continue
 		}
+		if !tested[r.Pattern] {
+			t.Errorf("%s: record a successful call in integration/scripts, or list it in a scenario in integration/nodes/stories", r.Pattern)
+		}
+		delete(tested, r.Pattern)
+	}
+	for pattern := range tested {
+		t.Errorf("%s is listed in a scenario, but is not served", pattern)
 	}
 }

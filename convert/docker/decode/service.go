@@ -102,6 +102,13 @@ func ports(r *reader, list []swarm.PortConfig) (out []*clusterpb.Port) {
 	return out
 }
 
+// TaskSpec converts a task template on its own. It drops the warnings.
+func TaskSpec(t swarm.TaskSpec) (*clusterpb.TaskSpec, error) {
+	r := new(reader)
+	out := taskSpec(r, t)
+	return out, r.err
+}
+
 func taskSpec(r *reader, t swarm.TaskSpec) *clusterpb.TaskSpec {
 	oneOf(r, "TaskTemplate.Runtime", t.Runtime, string(swarm.RuntimeContainer))
 	r.unsupported(t.PluginSpec != nil, "TaskTemplate.PluginSpec", "services run containers")

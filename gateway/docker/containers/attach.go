@@ -3,20 +3,25 @@ package containers
 import (
 	"cmp"
 	"context"
+	"net/http"
+
+	"github.com/moby/moby/api/types/container"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/muster/muster/gateway/docker/rest"
 	insidepb "github.com/muster/muster/proto/inside/v1"
 	logspb "github.com/muster/muster/proto/logs/v1"
 )
 
-// attach sends the container's past output (logs) and then attaches to it (stream).
+// attach sends the container's past output (logs) and then attaches to it (stream). The
+// response starts only once the node has confirmed the session, because clients then start the container.
 func (a api) attach(ctx context.Context, c *rest.Call, v view) error {
-	keys, err := parseDetachKeys(c.Query.Get("detachKeys"), v.spec().GetTty())
+	wanted, err := attachedStreams(c, v)
 	if err != nil {
 		return err
 	}
-	wanted := streams{stdin: c.Bool("stdin") && v.spec().GetStdin(), stdout: c.Bool("stdout"), stderr: c.Bool("stderr"), detachKeys: keys}
-	live := c.Bool("stream") && (v.running() || !c.Bool("logs"))
+	// A standalone container that is not running may still be started.
+	live := c.Bool("stream") && (v.running() || !c.Bool("logs") || v.GetStandalone() != nil)
 	var s session
 	if live { // attach before reading the log, so that no output is lost
 		begin := &insidepb.Start{ContainerId: v.id(), Kind: &insidepb.Start_Attach{Attach: &insidepb.Attach{}}}
@@ -24,17 +29,14 @@ func (a api) attach(ctx context.Context, c *rest.Call, v view) error {
 			return err
 		}
 	}
-	client, err := c.Hijack(ctx, v.spec().GetTty())
+	past := &logspb.LogOptions{Tail: -1}
+	if live && !v.running() {
+		past.Until = timestamppb.Now() // the session delivers the output of the next start
+	}
+	client, err := upgrade(ctx, c, v.spec().GetTty(), live && wanted.stdin)
 	client = wanted.only(client)
 	if err == nil && c.Bool("logs") {
-		err = a.copyLog(ctx, v, &logspb.LogOptions{Tail: -1}, func(m *logspb.LogMessage) error {
-			w := client.Out
-			if m.GetStream() == logspb.LogMessage_STREAM_STDERR {
-				w = client.Err
-			}
-			_, err := w.Write(m.GetData())
-			return err
-		})
+		err = a.copyLog(ctx, v, past, func(m *logspb.LogMessage) error { return writeLog(client, m) })
 	}
 	if err != nil || !live {
 		return err
@@ -45,6 +47,41 @@ func (a api) attach(ctx context.Context, c *rest.Call, v view) error {
 		ended <- err
 	}()
 	return s.serve(ctx, client, ended)
+}
+
+// isWebSocket distinguishes the two operations that attach.
+func isWebSocket(c *rest.Call) bool { return c.Request.Method == http.MethodGet }
+
+func upgrade(ctx context.Context, c *rest.Call, tty, stdin bool) (rest.Stdio, error) {
+	if isWebSocket(c) {
+		return c.WebSocket(ctx, stdin)
+	}
+	return c.Hijack(ctx, tty)
+}
+
+// attachedStreams reads the parameters of an attach, and rejects a container that cannot be attached to.
+func attachedStreams(c *rest.Call, v view) (streams, error) {
+	switch {
+	case v.state() == container.StateRestarting:
+		return streams{}, v.checkRunning()
+	case v.state() == container.StatePaused && v.GetStandalone() != nil:
+		return streams{}, rest.Errorf(http.StatusConflict, "container %s is paused, unpause the container before attach", v.dockerID())
+	}
+	// Before API 1.42, a WebSocket always had all streams.
+	all := isWebSocket(c) && c.Version < 42
+	keys, err := parseDetachKeys(c.Query.Get("detachKeys"), v.spec().GetTty())
+	return streams{
+		stdin: (all || c.Bool("stdin")) && v.spec().GetStdin(), stdout: all || c.Bool("stdout"), stderr: all || c.Bool("stderr"), detachKeys: keys,
+	}, err
+}
+
+func writeLog(client rest.Stdio, m *logspb.LogMessage) error {
+	w := client.Out
+	if m.GetStream() == logspb.LogMessage_STREAM_STDERR {
+		w = client.Err
+	}
+	_, err := w.Write(m.GetData())
+	return err
 }
 
 func (a api) resize(ctx context.Context, c *rest.Call, v view) error {

@@ -19,6 +19,7 @@ import (
 	insidepb "github.com/muster/muster/proto/inside/v1"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/spec"
+	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
 
 // killTimeout limits the wait for a killed container to exit.
@@ -36,10 +37,13 @@ func start(_ context.Context, c *rest.Call, v view) error {
 func (a api) kill(ctx context.Context, c *rest.Call, v view) error {
 	name := cmp.Or(c.Query.Get("signal"), "KILL")
 	signal, err := spec.Signal(name)
-	if err = cmp.Or(err, v.checkRunning()); err != nil {
+	if err != nil {
 		return err
 	}
-	if signal == syscall.SIGKILL {
+	if !v.running() {
+		return v.checkRunning()
+	}
+	if signal == syscall.SIGKILL && v.GetStandalone() == nil { // for a standalone container, the node waits
 		err = a.terminate(ctx, v, name, killTimeout)
 	} else {
 		_, err = a.inside.KillContainer(ctx, &insidepb.KillContainerRequest{ContainerId: v.id(), Signal: name})
@@ -133,17 +137,27 @@ func noContent(c *rest.Call, err error) error {
 	return c.Status(http.StatusNoContent)
 }
 
+func waitCondition(c *rest.Call) (standalonepb.AwaitContainerRequest_Condition, error) {
+	switch condition := c.Query.Get("condition"); container.WaitCondition(condition) {
+	case "", container.WaitConditionNotRunning:
+		return standalonepb.AwaitContainerRequest_CONDITION_UNSPECIFIED, nil
+	case container.WaitConditionNextExit:
+		return standalonepb.AwaitContainerRequest_CONDITION_NEXT_EXIT, nil
+	case container.WaitConditionRemoved:
+		return standalonepb.AwaitContainerRequest_CONDITION_REMOVED, nil
+	default:
+		return 0, rest.Invalidf("invalid condition %s: must be not-running, next-exit or removed", text.Quote(condition))
+	}
+}
+
 // wait serves a container wait. It treats the condition "next-exit" as "not-running", because a task's
 // container exits only once.
 func (a api) wait(ctx context.Context, c *rest.Call, v view) error {
-	request := &containerspb.WaitContainerRequest{ContainerId: v.id()}
-	switch condition := c.Query.Get("condition"); container.WaitCondition(condition) {
-	case "", container.WaitConditionNotRunning, container.WaitConditionNextExit:
-	case container.WaitConditionRemoved:
-		request.Removed = true
-	default:
-		return rest.Invalidf("invalid condition %s: must be not-running, next-exit or removed", text.Quote(condition))
+	condition, err := waitCondition(c)
+	if err != nil {
+		return err
 	}
+	request := &containerspb.WaitContainerRequest{ContainerId: v.id(), Removed: condition == standalonepb.AwaitContainerRequest_CONDITION_REMOVED}
 	out := c.JSONStream() // send the headers now: clients block until they arrive
 	r, err := a.containers.WaitContainer(ctx, request)
 	if err == nil && !pod.Ended(r.GetStatus()) {

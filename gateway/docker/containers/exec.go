@@ -61,8 +61,12 @@ func newExec(r container.ExecCreateRequest, v view) (*exec, error) {
 	size, sizeErr := sizeOf(r.ConsoleSize)
 	// docker sends a bare name for "-e NAME" if its own environment has no value for it.
 	env := slices.DeleteFunc(r.Env, func(entry string) bool { return !strings.Contains(entry, "=") })
+	execID := id.New()
+	if v.GetStandalone() != nil {
+		execID = id.NewStandalone()
+	}
 	return &exec{
-		id: id.New(), nodeID: v.GetTask().GetNodeId(), containerID: v.id(), size: size, opened: make(chan struct{}),
+		id: execID, nodeID: v.GetTask().GetNodeId(), containerID: v.id(), size: size, opened: make(chan struct{}),
 		command: &insidepb.Command{Args: r.Cmd, Env: env, User: r.User, Dir: r.WorkingDir, Tty: r.Tty, Privileged: r.Privileged},
 		streams: streams{stdin: r.AttachStdin, stdout: r.AttachStdout, stderr: r.AttachStderr, detachKeys: keys},
 	}, cmp.Or(keysErr, sizeErr)

@@ -14,7 +14,6 @@ import (
 
 	"github.com/muster/muster/client/filter"
 	"github.com/muster/muster/gateway/docker/rest"
-	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/image"
 	"github.com/muster/muster/proto/label"
 	"github.com/muster/muster/proto/pod"
@@ -118,10 +117,10 @@ func byIsTask(value string) (predicate, error) {
 	if err != nil {
 		return nil, errors.New("must be true or false")
 	}
-	return func(view) bool { return wanted }, nil
+	return func(v view) bool { return wanted == (v.GetStandalone() == nil) }, nil
 }
 
-// hasImage reports whether name is the service's image, its digest, or a prefix of the digest.
+// hasImage reports whether name is the container's image, its digest, or a prefix of the digest.
 func hasImage(v view, name string) bool {
 	own, _ := image.Parse(v.image())
 	switch ref, err := image.Parse(name); {
@@ -134,11 +133,14 @@ func hasImage(v view, name string) bool {
 }
 
 func inNetwork(v view, name string) bool {
-	return name == networkMode(v) || slices.ContainsFunc(v.GetNetworks(), func(n *clusterpb.Network) bool {
-		return n.GetSpec().GetName() == name || len(name) >= pod.MinPrefix && strings.HasPrefix(n.GetId(), name)
-	})
+	for known, e := range endpoints(v) {
+		if known == name || len(name) >= pod.MinPrefix && strings.HasPrefix(e.NetworkID, name) {
+			return true
+		}
+	}
+	return v.GetStandalone() == nil && name == networkMode(v)
 }
 
 func hasMount(v view, name string) bool {
-	return slices.ContainsFunc(mountPoints(v.task()), func(m container.MountPoint) bool { return name == cmp.Or(m.Name, m.Source) || name == m.Destination })
+	return slices.ContainsFunc(mountPoints(v), func(m container.MountPoint) bool { return name == cmp.Or(m.Name, m.Source) || name == m.Destination })
 }

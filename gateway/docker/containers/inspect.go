@@ -18,7 +18,14 @@ import (
 // details is the inspect response.
 type details struct {
 	container.InspectResponse
+	NetworkSettings networkSettings
 	*taskFields
+}
+
+// networkSettings adds the fields that describe the default bridge, which Docker's types no longer have.
+type networkSettings struct {
+	container.NetworkSettings
+	*defaultBridge
 }
 
 // taskFields are task fields that are added to the inspect response of a main container. The main
@@ -45,16 +52,18 @@ func detailsOf(v view) details {
 	d := details{InspectResponse: container.InspectResponse{
 		ID: v.dockerID(), Name: v.name(), Created: timeText(v.GetTask().GetCreatedAt()), Image: v.GetImageDigest(),
 		Args: []string{}, State: stateOf(v), Driver: "overlayfs", Platform: "linux", AppArmorProfile: v.spec().GetApparmor(),
-		Config: configOf(v, task.Spec.ContainerSpec), HostConfig: hostConfigOf(v, task.Spec), Mounts: mountPoints(task),
-		NetworkSettings: &container.NetworkSettings{Ports: portMap(v), Networks: endpoints(v, task)},
+		Config: configOf(v, task.Spec.ContainerSpec), HostConfig: hostConfigOf(v, task.Spec), Mounts: mountPoints(v),
 	}}
+	d.NetworkSettings.Ports, d.NetworkSettings.Networks = portMap(v), endpoints(v)
 	if words := v.commandLine(); len(words) > 0 {
 		d.Path, d.Args = words[0], words[1:]
 	}
 	if size := v.GetSize(); size != nil {
 		d.SizeRw, d.SizeRootFs = new(size.GetWrittenBytes()), new(size.GetWrittenBytes()+size.GetImageBytes())
 	}
-	if v.isMain() {
+	if v.GetStandalone() != nil {
+		addStandaloneDetails(&d, v)
+	} else if v.isMain() {
 		d.taskFields = &taskFields{
 			TaskID: task.ID, ServiceID: task.ServiceID, NodeID: task.NodeID, Slot: task.Slot, CreatedAt: task.CreatedAt, UpdatedAt: task.UpdatedAt,
 			Status: task.Status, DesiredState: task.DesiredState, NetworksAttachments: task.NetworksAttachments,
@@ -75,10 +84,10 @@ func stateOf(v view) *container.State {
 	s := v.status()
 	out := &container.State{
 		Status: v.state(), Running: v.running(), Paused: v.state() == container.StatePaused, Dead: v.state() == container.StateDead,
-		OOMKilled: s.GetOomKilled(), ExitCode: int(s.GetExitCode()), Error: s.GetErr(),
+		Restarting: v.state() == container.StateRestarting, OOMKilled: s.GetOomKilled(), ExitCode: int(s.GetExitCode()), Error: s.GetErr(),
 		StartedAt: timeText(s.GetStartedAt()), FinishedAt: timeText(s.GetFinishedAt()),
 	}
-	if v.running() {
+	if v.running() && !out.Restarting {
 		out.Pid = int(s.GetPid())
 	}
 	if v.health() == container.NoHealthcheck {
@@ -86,6 +95,10 @@ func stateOf(v view) *container.State {
 	}
 	health := v.GetTask().GetStatus().GetHealth()
 	out.Health = &container.Health{Status: v.health(), FailingStreak: int(health.GetFailingStreak()), Log: []*container.HealthcheckResult{}}
+	if c := v.GetStandalone(); c != nil {
+		out.Health.FailingStreak, out.Health.Log = int(c.GetFailingStreak()), standaloneHealthLog(c)
+		return out
+	}
 	for _, r := range health.GetLog() {
 		out.Health.Log = append(out.Health.Log, &container.HealthcheckResult{
 			Start: r.GetStart().AsTime(), End: r.GetEnd().AsTime(), ExitCode: int(r.GetExitCode()), Output: r.GetOutput(),
@@ -109,9 +122,9 @@ func configOf(v view, c docker.ContainerSpec) *container.Config {
 	return out
 }
 
-func mountPoints(task docker.Task) []container.MountPoint {
+func mountPoints(v view) []container.MountPoint {
 	list := []container.MountPoint{}
-	for _, m := range task.Spec.ContainerSpec.Mounts {
+	for _, m := range v.task().Spec.ContainerSpec.Mounts {
 		p := container.MountPoint{Type: m.Type, Destination: m.Target, RW: !m.ReadOnly}
 		switch m.Type {
 		case mount.TypeBind:
@@ -125,6 +138,9 @@ func mountPoints(task docker.Task) []container.MountPoint {
 			p.Propagation = m.BindOptions.Propagation
 		}
 		list = append(list, p)
+	}
+	if v.GetStandalone() != nil {
+		return standaloneMountPoints(list, settingsOf(v))
 	}
 	return list
 }

@@ -74,15 +74,14 @@ func (a api) list(ctx context.Context, c *rest.Call) error {
 }
 
 func summaryOf(v view, now time.Time) container.Summary {
-	task := v.task()
 	s := container.Summary{
 		ID: v.dockerID(), Names: []string{v.name()}, Image: v.image(), ImageID: v.GetImageDigest(),
 		Command: quoteCommand(v.commandLine()), Created: v.created().Unix(), Labels: v.labels(),
-		State: v.state(), Status: statusText(v, now), Ports: ports(v), Mounts: mountPoints(task),
-		NetworkSettings: &container.NetworkSettingsSummary{Networks: endpoints(v, task)},
+		State: v.state(), Status: statusText(v, now), Ports: ports(v), Mounts: mountPoints(v),
+		NetworkSettings: &container.NetworkSettingsSummary{Networks: endpoints(v)},
 		SizeRw:          v.GetSize().GetWrittenBytes(), SizeRootFs: v.GetSize().GetWrittenBytes() + v.GetSize().GetImageBytes(),
 	}
-	s.HostConfig.NetworkMode = networkMode(v)
+	s.HostConfig.NetworkMode, s.HostConfig.Annotations = networkMode(v), v.GetStandalone().GetSpec().GetRuntime().GetAnnotations()
 	return s
 }
 
@@ -106,6 +105,10 @@ func statusText(v view, now time.Time) string {
 		return "Created"
 	case state == container.StateDead:
 		return "Dead"
+	case state == container.StateRemoving:
+		return "Removal In Progress"
+	case state == container.StateRestarting:
+		return fmt.Sprintf("Restarting (%d) %s ago", v.status().GetExitCode(), since(v.status().GetFinishedAt()))
 	case state == container.StateExited:
 		return fmt.Sprintf("Exited (%d) %s ago", v.status().GetExitCode(), since(v.status().GetFinishedAt()))
 	case state == container.StatePaused:

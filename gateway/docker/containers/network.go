@@ -9,23 +9,29 @@ import (
 	"github.com/moby/moby/api/types/container"
 	dockernetwork "github.com/moby/moby/api/types/network"
 
-	"github.com/muster/muster/convert/docker"
+	"github.com/muster/muster/gateway/docker/internal/runspec"
 	"github.com/muster/muster/proto/network"
 	"github.com/muster/muster/proto/port"
 )
 
 func networkMode(v view) string {
+	if s, ok := runspec.Stored(v.GetStandalone().GetSpec()); ok {
+		return string(s.HostConfig.NetworkMode)
+	}
 	return cmp.Or(network.Instead(v.GetTask().GetSpec()), dockernetwork.NetworkDefault)
 }
 
 // endpoints returns the container's networks by name. Addresses are included only while the
 // container runs, because they may be reassigned afterwards.
-func endpoints(v view, task docker.Task) map[string]*dockernetwork.EndpointSettings {
+func endpoints(v view) map[string]*dockernetwork.EndpointSettings {
+	if c := v.GetStandalone(); c != nil {
+		return standaloneEndpoints(c)
+	}
 	all := make(map[string]*dockernetwork.EndpointSettings)
 	if name := network.Instead(v.GetTask().GetSpec()); name != "" {
 		all[name] = &dockernetwork.EndpointSettings{NetworkID: name}
 	}
-	for _, a := range task.NetworksAttachments {
+	for _, a := range v.task().NetworksAttachments {
 		e := &dockernetwork.EndpointSettings{NetworkID: a.Network.ID}
 		for _, p := range a.Addresses {
 			switch {
@@ -43,7 +49,7 @@ func endpoints(v view, task docker.Task) map[string]*dockernetwork.EndpointSetti
 
 // exposedPorts skips invalid ports, because an image may declare any string.
 func exposedPorts(v view) (list []dockernetwork.Port) {
-	for _, written := range v.GetExposedPorts() {
+	for _, written := range slices.Concat(v.GetExposedPorts(), v.GetStandalone().GetSpec().GetExposedPorts()) {
 		if p, err := dockernetwork.ParsePort(written); err == nil {
 			list = append(list, p)
 		}
@@ -58,7 +64,9 @@ func ports(v view) []container.PortSummary {
 	if !v.running() {
 		return list
 	}
-	if v.isMain() {
+	if c := v.GetStandalone(); c != nil {
+		list = append(list, standalonePorts(c)...)
+	} else if v.isMain() {
 		for _, p := range v.GetTask().GetStatus().GetHostPorts() {
 			ip, _ := netip.ParseAddr(p.GetHostIp())
 			list = append(list, container.PortSummary{

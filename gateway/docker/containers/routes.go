@@ -1,6 +1,6 @@
-// Package containers serves /containers and /exec of the Engine API for task containers. The
-// container's node handles the request, so everything except restart works on a worker and without
-// a quorum.
+// Package containers serves /containers and /exec of the Engine API for standalone containers and the
+// containers of tasks. The container's node handles the request, so everything except the restart of a task works on
+// a worker and without a quorum.
 package containers
 
 import (
@@ -15,7 +15,9 @@ import (
 	"github.com/muster/muster/gateway/docker/rest"
 	"github.com/muster/muster/proto/call"
 	containerspb "github.com/muster/muster/proto/containers/v1"
+	"github.com/muster/muster/proto/id"
 	insidepb "github.com/muster/muster/proto/inside/v1"
+	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
 
 // lookupTimeout limits a container lookup, even in calls that have no timeout.
@@ -31,20 +33,27 @@ type api struct {
 // Routes returns the operations on containers and execs.
 func Routes(conn grpc.ClientConnInterface) []rest.Route {
 	a := api{conn, containerspb.NewContainerServiceClient(conn), insidepb.NewInsideServiceClient(conn), new(registry)}
+	l := lifecycleAPI{a, standalonepb.NewLifecycleServiceClient(conn)}
 	return slices.Concat([]rest.Route{
+		{Pattern: "POST /containers/create", Handle: l.create, Stream: true}, // may unpack the image and fill volumes
+		{Pattern: "POST /containers/prune", Handle: l.prune, Stream: true},
+		{Pattern: "DELETE /containers/{id}", Handle: l.either(l.remove, refuse(removedByService)), Stream: true},
+		{Pattern: "POST /containers/{id}/rename", Handle: l.either(l.rename, refuse(definedByService))},
+		{Pattern: "POST /containers/{id}/update", Handle: l.either(l.update, refuse(definedByService))},
 		{Pattern: "GET /containers/json", Handle: a.list},
 		{Pattern: "GET /containers/{id}/json", Handle: a.on(a.inspect)},
 		{Pattern: "GET /containers/{id}/top", Handle: a.on(a.top)},
 		{Pattern: "GET /containers/{id}/logs", Handle: a.on(a.logs), Stream: true},
 		{Pattern: "GET /containers/{id}/stats", Handle: a.on(a.stats), Stream: true},
-		{Pattern: "POST /containers/{id}/start", Handle: a.on(start)},
-		{Pattern: "POST /containers/{id}/stop", Handle: a.on(a.stop), Stream: true},
-		{Pattern: "POST /containers/{id}/restart", Handle: a.on(a.restart), Stream: true},
+		{Pattern: "POST /containers/{id}/start", Handle: l.either(l.start, start), Stream: true},
+		{Pattern: "POST /containers/{id}/stop", Handle: l.either(l.stop, a.stop), Stream: true},
+		{Pattern: "POST /containers/{id}/restart", Handle: l.either(l.restart, a.restart), Stream: true},
 		{Pattern: "POST /containers/{id}/kill", Handle: a.on(a.kill)},
 		{Pattern: "POST /containers/{id}/pause", Handle: a.on(a.setPaused(true))},
 		{Pattern: "POST /containers/{id}/unpause", Handle: a.on(a.setPaused(false))},
-		{Pattern: "POST /containers/{id}/wait", Handle: a.on(a.wait), Stream: true},
+		{Pattern: "POST /containers/{id}/wait", Handle: l.either(l.wait, a.wait), Stream: true},
 		{Pattern: "POST /containers/{id}/attach", Handle: a.on(a.attach), Stream: true},
+		{Pattern: "GET /containers/{id}/attach/ws", Handle: a.on(a.attach), Stream: true},
 		{Pattern: "POST /containers/{id}/resize", Handle: a.on(a.resize)},
 		{Pattern: "HEAD /containers/{id}/archive", Handle: a.on(a.statPath)},
 		{Pattern: "GET /containers/{id}/archive", Handle: a.on(a.readArchive), Stream: true},
@@ -54,13 +63,8 @@ func Routes(conn grpc.ClientConnInterface) []rest.Route {
 		{Pattern: "POST /exec/{id}/resize", Handle: a.resizeExec},
 		{Pattern: "GET /exec/{id}/json", Handle: a.inspectExec},
 	},
-		rest.Refuse("every container belongs to a service; create one, with --mode replicated-job to run it once", "POST /containers/create"),
-		rest.Refuse("a container is defined by its service; update the service", "POST /containers/{id}/update", "POST /containers/{id}/rename"),
-		rest.Refuse("a container is removed when its task leaves the service's history; kill it, or scale or remove the service",
-			"DELETE /containers/{id}", "POST /containers/prune"),
 		rest.Refuse("muster does not snapshot a container's files; copy them with docker cp",
 			"GET /containers/{id}/changes", "GET /containers/{id}/export", "POST /commit"),
-		rest.Refuse("muster does not support WebSockets; use POST /containers/{id}/attach", "GET /containers/{id}/attach/ws"),
 	)
 }
 
@@ -81,6 +85,11 @@ func (a api) on(h handler) func(context.Context, *rest.Call) error {
 func find(ctx context.Context, node containerspb.ContainerServiceClient, name string, size bool) (view, error) {
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
+	if id.IsStandalone(name) { // saves a call; after an error, the name may still be valid for another kind of container
+		if r, err := node.GetContainer(ctx, &containerspb.GetContainerRequest{ContainerId: name, Size: size}); err == nil {
+			return view{r.GetContainer()}, nil
+		}
+	}
 	at, err := node.LocateContainer(ctx, &containerspb.LocateContainerRequest{Name: strings.TrimPrefix(name, "/")})
 	if call.IsNoCluster(err) {
 		err = errdefs.ErrNotFound

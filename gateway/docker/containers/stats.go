@@ -76,7 +76,7 @@ func statsOf(v view, r *containerspb.MeasureContainerResponse, previous containe
 			{Op: "read", Value: s.GetReadBytes()}, {Op: "write", Value: s.GetWrittenBytes()},
 		}},
 	}
-	if len(v.GetTask().GetAttachments()) > 0 {
+	if len(v.GetTask().GetAttachments())+len(v.GetStandalone().GetNetwork().GetEndpoints()) > 0 {
 		out.Networks = map[string]container.NetworkStats{"eth0": {
 			RxBytes: s.GetReceivedBytes(), RxPackets: s.GetReceivedPackets(), TxBytes: s.GetSentBytes(), TxPackets: s.GetSentPackets(),
 		}}

@@ -1,6 +1,7 @@
 package containers
 
 import (
+	"cmp"
 	"maps"
 	"net/http"
 	"slices"
@@ -25,17 +26,27 @@ func (v view) id() string { return v.GetTask().GetId() }
 
 func (v view) dockerID() string { return pod.DistinctID(v.id()) }
 
-func (v view) name() string { return "/" + pod.FullName(v.GetTask(), v.spec()) }
+func (v view) name() string {
+	if c := v.GetStandalone(); c != nil {
+		return "/" + c.GetName()
+	}
+	return "/" + pod.FullName(v.GetTask(), v.spec())
+}
 
 func (v view) isMain() bool { return v.spec().GetName() == "" }
 
 func (v view) spec() *clusterpb.ContainerSpec { return pod.Main(v.GetTask().GetSpec()) }
 
-func (v view) status() *clusterpb.ContainerStatus { return pod.MainStatus(v.GetTask().GetStatus()) }
+func (v view) status() *clusterpb.ContainerStatus {
+	return cmp.Or(v.GetStandalone().GetStatus(), pod.MainStatus(v.GetTask().GetStatus()))
+}
 
 func (v view) created() time.Time { return v.GetTask().GetCreatedAt().AsTime() }
 
 func (v view) image() string {
+	if c := v.GetStandalone(); c != nil {
+		return pod.Main(c.GetSpec().GetTask()).GetImage() // as the client wrote it
+	}
 	return image.Familiar(pod.Image(v.GetTask().GetSpec(), v.GetTask().GetImages()))
 }
 
@@ -43,6 +54,8 @@ func (v view) commandLine() []string { return slices.Concat(v.spec().GetCommand(
 
 func (v view) state() container.ContainerState {
 	switch task := v.GetTask().GetStatus(); {
+	case v.GetStandalone() != nil:
+		return standaloneState(v.GetStandalone().GetState())
 	case pod.Ended(v.status()):
 		return container.StateExited
 	case lifecycle.Ended(task.GetState()): // the exit status is unknown
@@ -55,9 +68,10 @@ func (v view) state() container.ContainerState {
 	return container.StateRunning
 }
 
-// running reports whether the container is running. As in Docker, a paused container counts as running.
+// running reports whether the container is running. As in Docker, a paused or restarting container counts as
+// running.
 func (v view) running() bool {
-	return v.state() == container.StateRunning || v.state() == container.StatePaused
+	return v.state() == container.StateRunning || v.state() == container.StatePaused || v.state() == container.StateRestarting
 }
 
 func (v view) health() container.HealthStatus {
@@ -76,6 +90,9 @@ func (v view) health() container.HealthStatus {
 // labels returns the container's own labels plus those that tools use to find its task and service.
 func (v view) labels() map[string]string {
 	t, all := v.GetTask(), maps.Collect(maps.All(v.spec().GetLabels()))
+	if v.GetStandalone() != nil {
+		return all
+	}
 	maps.Copy(all, map[string]string{
 		"com.docker.swarm.node.id":      t.GetNodeId(),
 		"com.docker.swarm.service.id":   t.GetServiceId(),
@@ -99,6 +116,9 @@ func (v view) task() docker.Task {
 
 // checkRunning rejects a container that is not running, with the message that tools match on.
 func (v view) checkRunning() error {
+	if v.state() == container.StateRestarting {
+		return rest.Errorf(http.StatusConflict, "Container %s is restarting, wait until the container is running", v.dockerID())
+	}
 	if !v.running() {
 		return rest.Errorf(http.StatusConflict, "container %s is not running", v.dockerID())
 	}

@@ -22,12 +22,13 @@ type Stdio struct {
 	In       io.Reader
 	Out, Err io.Writer
 
-	conn net.Conn
+	probe func() error
 }
 
 // Probe fails if the client has disconnected. A read cannot distinguish that from the end of input.
-func (s Stdio) Probe() error {
-	conn := s.conn
+func (s Stdio) Probe() error { return s.probe() }
+
+func writeNothing(conn net.Conn) error {
 	if secure, ok := conn.(*tls.Conn); ok {
 		conn = secure.NetConn() // TLS does not forward empty writes
 	}
@@ -65,7 +66,7 @@ func (c *Call) Hijack(ctx context.Context, tty bool) (Stdio, error) {
 	return Stdio{
 		In:  io.MultiReader(bytes.NewReader(early), conn),
 		Out: frame(conn, tty, stdcopy.Stdout), Err: frame(conn, tty, stdcopy.Stderr),
-		conn: conn,
+		probe: func() error { return writeNothing(conn) },
 	}, buffered.Flush()
 }
 

@@ -45,7 +45,10 @@ type Container struct {
 	// size is set if it was requested.
 	Size *Size `protobuf:"bytes,5,opt,name=size,proto3" json:"size,omitempty"`
 	// standalone is set if the container belongs to its node. task then presents it as a task without a service.
-	Standalone    *v11.Container `protobuf:"bytes,6,opt,name=standalone,proto3" json:"standalone,omitempty"`
+	Standalone *v11.Container `protobuf:"bytes,6,opt,name=standalone,proto3" json:"standalone,omitempty"`
+	// image_defaults is the "config" object of the image's OCI configuration, in JSON. Only GetContainer sets it, for a
+	// standalone container.
+	ImageDefaults []byte `protobuf:"bytes,20,opt,name=image_defaults,json=imageDefaults,proto3" json:"image_defaults,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -118,6 +121,13 @@ func (x *Container) GetSize() *Size {
 func (x *Container) GetStandalone() *v11.Container {
 	if x != nil {
 		return x.Standalone
+	}
+	return nil
+}
+
+func (x *Container) GetImageDefaults() []byte {
+	if x != nil {
+		return x.ImageDefaults
 	}
 	return nil
 }
@@ -794,7 +804,7 @@ var File_containers_v1_containers_proto protoreflect.FileDescriptor
 
 const file_containers_v1_containers_proto_rawDesc = "" +
 	"\n" +
-	"\x1econtainers/v1/containers.proto\x12\rcontainers.v1\x1a\x12call/v1/call.proto\x1a\x18cluster/v1/network.proto\x1a\x15cluster/v1/task.proto\x1a\x12logs/v1/logs.proto\x1a\x1dstandalone/v1/container.proto\x1a\x14stats/v1/stats.proto\"\x8d\x02\n" +
+	"\x1econtainers/v1/containers.proto\x12\rcontainers.v1\x1a\x12call/v1/call.proto\x1a\x18cluster/v1/network.proto\x1a\x15cluster/v1/task.proto\x1a\x12logs/v1/logs.proto\x1a\x1dstandalone/v1/container.proto\x1a\x14stats/v1/stats.proto\"\xb4\x02\n" +
 	"\tContainer\x12$\n" +
 	"\x04task\x18\x01 \x01(\v2\x10.cluster.v1.TaskR\x04task\x12!\n" +
 	"\fimage_digest\x18\x02 \x01(\tR\vimageDigest\x12#\n" +
@@ -803,7 +813,8 @@ const file_containers_v1_containers_proto_rawDesc = "" +
 	"\x04size\x18\x05 \x01(\v2\x13.containers.v1.SizeR\x04size\x128\n" +
 	"\n" +
 	"standalone\x18\x06 \x01(\v2\x18.standalone.v1.ContainerR\n" +
-	"standalone\"L\n" +
+	"standalone\x12%\n" +
+	"\x0eimage_defaults\x18\x14 \x01(\fR\rimageDefaults\"L\n" +
 	"\x04Size\x12#\n" +
 	"\rwritten_bytes\x18\x01 \x01(\x03R\fwrittenBytes\x12\x1f\n" +
 	"\vimage_bytes\x18\x02 \x01(\x03R\n" +

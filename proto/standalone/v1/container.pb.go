@@ -556,8 +556,15 @@ type Runtime struct {
 	// console_rows and console_columns are the initial size of the terminal.
 	ConsoleRows    uint32 `protobuf:"varint,9,opt,name=console_rows,json=consoleRows,proto3" json:"console_rows,omitempty"`
 	ConsoleColumns uint32 `protobuf:"varint,10,opt,name=console_columns,json=consoleColumns,proto3" json:"console_columns,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// tmpfs_options adds comma-separated mount options to tmpfs mounts, by cleaned target. They override the defaults.
+	TmpfsOptions map[string]string `protobuf:"bytes,20,rep,name=tmpfs_options,json=tmpfsOptions,proto3" json:"tmpfs_options,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// blkio_device_weights are relative block I/O weights, by device path.
+	BlkioDeviceWeights map[string]uint32 `protobuf:"bytes,21,rep,name=blkio_device_weights,json=blkioDeviceWeights,proto3" json:"blkio_device_weights,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	Umask              *uint32           `protobuf:"varint,22,opt,name=umask,proto3,oneof" json:"umask,omitempty"`
+	// writable_cgroups mounts the container's cgroups read-write.
+	WritableCgroups bool `protobuf:"varint,23,opt,name=writable_cgroups,json=writableCgroups,proto3" json:"writable_cgroups,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Runtime) Reset() {
@@ -658,6 +665,34 @@ func (x *Runtime) GetConsoleColumns() uint32 {
 		return x.ConsoleColumns
 	}
 	return 0
+}
+
+func (x *Runtime) GetTmpfsOptions() map[string]string {
+	if x != nil {
+		return x.TmpfsOptions
+	}
+	return nil
+}
+
+func (x *Runtime) GetBlkioDeviceWeights() map[string]uint32 {
+	if x != nil {
+		return x.BlkioDeviceWeights
+	}
+	return nil
+}
+
+func (x *Runtime) GetUmask() uint32 {
+	if x != nil && x.Umask != nil {
+		return *x.Umask
+	}
+	return 0
+}
+
+func (x *Runtime) GetWritableCgroups() bool {
+	if x != nil {
+		return x.WritableCgroups
+	}
+	return false
 }
 
 // RestartPolicy decides whether a container is started again after it exits, and after the host reboots.
@@ -1187,7 +1222,7 @@ const file_standalone_v1_container_proto_rawDesc = "" +
 	"\x18NETWORK_MODE_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11NETWORK_MODE_HOST\x10\x01\x12\x15\n" +
 	"\x11NETWORK_MODE_NONE\x10\x02\x12\x1a\n" +
-	"\x16NETWORK_MODE_CONTAINER\x10\x03\"\xed\x03\n" +
+	"\x16NETWORK_MODE_CONTAINER\x10\x03\"\xf6\x06\n" +
 	"\aRuntime\x12#\n" +
 	"\rcgroup_parent\x18\x01 \x01(\tR\fcgroupParent\x12\x1d\n" +
 	"\n" +
@@ -1200,10 +1235,21 @@ const file_standalone_v1_container_proto_rawDesc = "" +
 	"\x0ereadonly_paths\x18\b \x03(\tR\rreadonlyPaths\x12!\n" +
 	"\fconsole_rows\x18\t \x01(\rR\vconsoleRows\x12'\n" +
 	"\x0fconsole_columns\x18\n" +
-	" \x01(\rR\x0econsoleColumns\x1a>\n" +
+	" \x01(\rR\x0econsoleColumns\x12M\n" +
+	"\rtmpfs_options\x18\x14 \x03(\v2(.standalone.v1.Runtime.TmpfsOptionsEntryR\ftmpfsOptions\x12`\n" +
+	"\x14blkio_device_weights\x18\x15 \x03(\v2..standalone.v1.Runtime.BlkioDeviceWeightsEntryR\x12blkioDeviceWeights\x12\x19\n" +
+	"\x05umask\x18\x16 \x01(\rH\x00R\x05umask\x88\x01\x01\x12)\n" +
+	"\x10writable_cgroups\x18\x17 \x01(\bR\x0fwritableCgroups\x1a>\n" +
 	"\x10AnnotationsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xee\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a?\n" +
+	"\x11TmpfsOptionsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1aE\n" +
+	"\x17BlkioDeviceWeightsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01B\b\n" +
+	"\x06_umask\"\xee\x01\n" +
 	"\rRestartPolicy\x12D\n" +
 	"\tcondition\x18\x01 \x01(\x0e2&.standalone.v1.RestartPolicy.ConditionR\tcondition\x12!\n" +
 	"\fmax_attempts\x18\x02 \x01(\rR\vmaxAttempts\"t\n" +
@@ -1277,7 +1323,7 @@ func file_standalone_v1_container_proto_rawDescGZIP() []byte {
 
 var (
 	file_standalone_v1_container_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-	file_standalone_v1_container_proto_msgTypes  = make([]protoimpl.MessageInfo, 11)
+	file_standalone_v1_container_proto_msgTypes  = make([]protoimpl.MessageInfo, 13)
 	file_standalone_v1_container_proto_goTypes   = []any{
 		State(0),                      // 0: standalone.v1.State
 		Spec_NetworkMode(0),           // 1: standalone.v1.Spec.NetworkMode
@@ -1292,40 +1338,44 @@ var (
 		(*Endpoint)(nil),              // 10: standalone.v1.Endpoint
 		(*HealthResult)(nil),          // 11: standalone.v1.HealthResult
 		nil,                           // 12: standalone.v1.Runtime.AnnotationsEntry
-		nil,                           // 13: standalone.v1.EndpointSpec.OptionsEntry
-		(*timestamppb.Timestamp)(nil), // 14: google.protobuf.Timestamp
-		(*v1.Mount)(nil),              // 15: cluster.v1.Mount
-		(*v1.ContainerStatus)(nil),    // 16: cluster.v1.ContainerStatus
-		(*v1.TaskSpec)(nil),           // 17: cluster.v1.TaskSpec
+		nil,                           // 13: standalone.v1.Runtime.TmpfsOptionsEntry
+		nil,                           // 14: standalone.v1.Runtime.BlkioDeviceWeightsEntry
+		nil,                           // 15: standalone.v1.EndpointSpec.OptionsEntry
+		(*timestamppb.Timestamp)(nil), // 16: google.protobuf.Timestamp
+		(*v1.Mount)(nil),              // 17: cluster.v1.Mount
+		(*v1.ContainerStatus)(nil),    // 18: cluster.v1.ContainerStatus
+		(*v1.TaskSpec)(nil),           // 19: cluster.v1.TaskSpec
 	}
 )
 
 var file_standalone_v1_container_proto_depIdxs = []int32{
-	14, // 0: standalone.v1.Container.created_at:type_name -> google.protobuf.Timestamp
+	16, // 0: standalone.v1.Container.created_at:type_name -> google.protobuf.Timestamp
 	4,  // 1: standalone.v1.Container.spec:type_name -> standalone.v1.Spec
-	15, // 2: standalone.v1.Container.mounts:type_name -> cluster.v1.Mount
+	17, // 2: standalone.v1.Container.mounts:type_name -> cluster.v1.Mount
 	0,  // 3: standalone.v1.Container.state:type_name -> standalone.v1.State
-	16, // 4: standalone.v1.Container.status:type_name -> cluster.v1.ContainerStatus
+	18, // 4: standalone.v1.Container.status:type_name -> cluster.v1.ContainerStatus
 	11, // 5: standalone.v1.Container.health_log:type_name -> standalone.v1.HealthResult
 	9,  // 6: standalone.v1.Container.network:type_name -> standalone.v1.Sandbox
-	17, // 7: standalone.v1.Spec.task:type_name -> cluster.v1.TaskSpec
+	19, // 7: standalone.v1.Spec.task:type_name -> cluster.v1.TaskSpec
 	6,  // 8: standalone.v1.Spec.restart:type_name -> standalone.v1.RestartPolicy
 	1,  // 9: standalone.v1.Spec.network_mode:type_name -> standalone.v1.Spec.NetworkMode
 	7,  // 10: standalone.v1.Spec.endpoints:type_name -> standalone.v1.EndpointSpec
 	8,  // 11: standalone.v1.Spec.ports:type_name -> standalone.v1.PortBinding
 	5,  // 12: standalone.v1.Spec.runtime:type_name -> standalone.v1.Runtime
 	12, // 13: standalone.v1.Runtime.annotations:type_name -> standalone.v1.Runtime.AnnotationsEntry
-	2,  // 14: standalone.v1.RestartPolicy.condition:type_name -> standalone.v1.RestartPolicy.Condition
-	13, // 15: standalone.v1.EndpointSpec.options:type_name -> standalone.v1.EndpointSpec.OptionsEntry
-	10, // 16: standalone.v1.Sandbox.endpoints:type_name -> standalone.v1.Endpoint
-	8,  // 17: standalone.v1.Sandbox.ports:type_name -> standalone.v1.PortBinding
-	14, // 18: standalone.v1.HealthResult.started_at:type_name -> google.protobuf.Timestamp
-	14, // 19: standalone.v1.HealthResult.finished_at:type_name -> google.protobuf.Timestamp
-	20, // [20:20] is the sub-list for method output_type
-	20, // [20:20] is the sub-list for method input_type
-	20, // [20:20] is the sub-list for extension type_name
-	20, // [20:20] is the sub-list for extension extendee
-	0,  // [0:20] is the sub-list for field type_name
+	13, // 14: standalone.v1.Runtime.tmpfs_options:type_name -> standalone.v1.Runtime.TmpfsOptionsEntry
+	14, // 15: standalone.v1.Runtime.blkio_device_weights:type_name -> standalone.v1.Runtime.BlkioDeviceWeightsEntry
+	2,  // 16: standalone.v1.RestartPolicy.condition:type_name -> standalone.v1.RestartPolicy.Condition
+	15, // 17: standalone.v1.EndpointSpec.options:type_name -> standalone.v1.EndpointSpec.OptionsEntry
+	10, // 18: standalone.v1.Sandbox.endpoints:type_name -> standalone.v1.Endpoint
+	8,  // 19: standalone.v1.Sandbox.ports:type_name -> standalone.v1.PortBinding
+	16, // 20: standalone.v1.HealthResult.started_at:type_name -> google.protobuf.Timestamp
+	16, // 21: standalone.v1.HealthResult.finished_at:type_name -> google.protobuf.Timestamp
+	22, // [22:22] is the sub-list for method output_type
+	22, // [22:22] is the sub-list for method input_type
+	22, // [22:22] is the sub-list for extension type_name
+	22, // [22:22] is the sub-list for extension extendee
+	0,  // [0:22] is the sub-list for field type_name
 }
 
 func init() { file_standalone_v1_container_proto_init() }
@@ -1333,13 +1383,14 @@ func file_standalone_v1_container_proto_init() {
 	if File_standalone_v1_container_proto != nil {
 		return
 	}
+	file_standalone_v1_container_proto_msgTypes[2].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_standalone_v1_container_proto_rawDesc), len(file_standalone_v1_container_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   11,
+			NumMessages:   13,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1,0 +1,50 @@
+package containers
+
+import (
+	"context"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/container"
+
+	"github.com/muster/muster/gateway/docker/internal/runspec"
+	"github.com/muster/muster/gateway/docker/rest"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/image"
+	standalonepb "github.com/muster/muster/proto/standalone/v1"
+)
+
+func (l lifecycleAPI) create(ctx context.Context, c *rest.Call) error {
+	var request runspec.Request
+	if err := c.Decode(&request); err != nil {
+		return err
+	}
+	spec, warnings, err := runspec.Convert(request)
+	if err != nil {
+		return err
+	}
+	spec.Platform = c.Query.Get("platform")
+	r, err := l.node.CreateContainer(ctx, &standalonepb.CreateContainerRequest{Name: strings.TrimPrefix(c.Query.Get("name"), "/"), Spec: spec})
+	if errdefs.IsNotFound(err) && l.imageIsMissing(ctx, request.Image) {
+		return rest.Missing(err, "image", withTag(request.Image)) // clients pull the image on this message
+	}
+	if err != nil {
+		return conflictOf(err)
+	}
+	return c.JSON(http.StatusCreated, container.CreateResponse{ID: r.GetContainerId(), Warnings: append([]string{}, slices.Concat(warnings, r.GetWarnings())...)})
+}
+
+func (l lifecycleAPI) imageIsMissing(ctx context.Context, name string) bool {
+	_, err := controlpb.NewImageServiceClient(l.shared.conn).GetImage(ctx, &controlpb.GetImageRequest{Image: name})
+	return errdefs.IsNotFound(err)
+}
+
+// withTag adds the default tag to an image name that has neither a tag nor a digest.
+func withTag(name string) string {
+	if _, err := image.Parse(name); err != nil || strings.Contains(name[strings.LastIndex(name, "/")+1:], ":") {
+		return name
+	}
+	return name + ":latest"
+}

@@ -1,0 +1,173 @@
+package containers
+
+import (
+	"context"
+	"net/http"
+	"strings"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/container"
+
+	"github.com/muster/muster/gateway/docker/internal/runspec"
+	"github.com/muster/muster/gateway/docker/rest"
+	"github.com/muster/muster/internal/errtext"
+	"github.com/muster/muster/proto/call"
+	"github.com/muster/muster/proto/id"
+	standalonepb "github.com/muster/muster/proto/standalone/v1"
+)
+
+// Reasons why an operation does not apply to the container of a task.
+const (
+	definedByService = "a container is defined by its service; update the service"
+	removedByService = "a container is removed when its task leaves the service's history; kill it, or scale or remove the service"
+)
+
+// lifecycleAPI serves the operations that only standalone containers have, or that differ from those of tasks.
+type lifecycleAPI struct {
+	shared api
+	node   standalonepb.LifecycleServiceClient
+}
+
+// standaloneHandler handles a call for the standalone container with a full ID.
+type standaloneHandler func(ctx context.Context, c *rest.Call, containerID string) error
+
+// either passes a call to the handler for its kind of container. A full standalone ID, which "docker run" and Compose
+// use, needs no lookup.
+func (l lifecycleAPI) either(standalone standaloneHandler, task handler) func(context.Context, *rest.Call) error {
+	return func(ctx context.Context, c *rest.Call) error {
+		containerID := c.Name
+		if !id.IsStandalone(containerID) {
+			v, err := find(ctx, l.shared.containers, c.Name, false)
+			if err != nil {
+				return err
+			}
+			if v.GetStandalone() == nil {
+				return task(call.To(ctx, v.GetTask().GetNodeId()), c, v)
+			}
+			containerID = v.id()
+		}
+		err := standalone(ctx, c, containerID)
+		if errdefs.IsNotFound(err) { // the missing object may also be a network or a volume
+			if _, gone := find(ctx, l.shared.containers, containerID, false); gone != nil {
+				return rest.Missing(err, "container", c.Name)
+			}
+		}
+		return conflictOf(err)
+	}
+}
+
+// conflictOf reports a name in use with the node's message, instead of Docker's message for swarm objects.
+func conflictOf(err error) error {
+	if errdefs.IsAlreadyExists(err) {
+		return rest.Errorf(http.StatusConflict, "%s", errtext.Line(err))
+	}
+	return err
+}
+
+func refuse(reason string) handler {
+	return func(_ context.Context, _ *rest.Call, v view) error {
+		return rest.Unsupportedf("container %s belongs to a task: %s", v.name()[1:], reason)
+	}
+}
+
+// changed responds 204, or 304 if the container was already in the requested state.
+func changed(c *rest.Call, unchanged bool, err error) error {
+	if err == nil && unchanged {
+		return c.Status(http.StatusNotModified)
+	}
+	return noContent(c, err)
+}
+
+func (l lifecycleAPI) start(ctx context.Context, c *rest.Call, containerID string) error {
+	if c.Query.Get("checkpoint") != "" {
+		return rest.Unsupportedf("muster does not support checkpoints")
+	}
+	r, err := l.node.StartContainer(context.WithoutCancel(ctx), &standalonepb.StartContainerRequest{ContainerId: containerID})
+	return changed(c, r.GetUnchanged(), err)
+}
+
+// stop continues after a client disconnect, as start, restart and remove do. Clients time out, and must not leave a
+// container half stopped.
+func (l lifecycleAPI) stop(ctx context.Context, c *rest.Call, containerID string) error {
+	options, err := stopOptions(c)
+	if err != nil {
+		return err
+	}
+	r, err := l.node.StopContainer(context.WithoutCancel(ctx), &standalonepb.StopContainerRequest{ContainerId: containerID, Options: options})
+	return changed(c, r.GetUnchanged(), err)
+}
+
+func (l lifecycleAPI) restart(ctx context.Context, c *rest.Call, containerID string) error {
+	options, err := stopOptions(c)
+	if err == nil {
+		_, err = l.node.RestartContainer(context.WithoutCancel(ctx), &standalonepb.RestartContainerRequest{ContainerId: containerID, Options: options})
+	}
+	return noContent(c, err)
+}
+
+func stopOptions(c *rest.Call) (*standalonepb.StopOptions, error) {
+	options := &standalonepb.StopOptions{Signal: c.Query.Get("signal")}
+	seconds, err := c.Int("t", 0)
+	if c.Query.Get("t") != "" {
+		options.Timeout = runspec.Timeout(seconds)
+	}
+	return options, err
+}
+
+func (l lifecycleAPI) remove(ctx context.Context, c *rest.Call, containerID string) error {
+	if c.Bool("link") {
+		return rest.Errorf(http.StatusConflict, "Conflict, cannot remove the default link name of the container")
+	}
+	request := &standalonepb.RemoveContainerRequest{ContainerId: containerID, Force: c.Bool("force"), Volumes: c.Bool("v")}
+	_, err := l.node.RemoveContainer(context.WithoutCancel(ctx), request)
+	return noContent(c, err)
+}
+
+func (l lifecycleAPI) rename(ctx context.Context, c *rest.Call, containerID string) error {
+	_, err := l.node.RenameContainer(ctx, &standalonepb.RenameContainerRequest{ContainerId: containerID, Name: strings.TrimPrefix(c.Query.Get("name"), "/")})
+	return noContent(c, err)
+}
+
+func (l lifecycleAPI) update(ctx context.Context, c *rest.Call, containerID string) error {
+	var request runspec.UpdateRequest
+	if err := c.Decode(&request); err != nil {
+		return err
+	}
+	v, err := find(ctx, l.shared.containers, containerID, false)
+	if err != nil {
+		return err
+	}
+	spec, warnings, err := runspec.Update(settingsOf(v), request)
+	if err != nil {
+		return err
+	}
+	r, err := l.node.UpdateContainer(ctx, &standalonepb.UpdateContainerRequest{ContainerId: containerID, Spec: spec})
+	if err != nil {
+		return err
+	}
+	return c.JSON(http.StatusOK, container.UpdateResponse{Warnings: append(warnings, r.GetWarnings()...)})
+}
+
+// wait sends the headers once the node has registered the wait, because clients then start the container.
+func (l lifecycleAPI) wait(ctx context.Context, c *rest.Call, containerID string) error {
+	condition, err := waitCondition(c)
+	if err != nil {
+		return err
+	}
+	stream, err := l.node.AwaitContainer(ctx, &standalonepb.AwaitContainerRequest{ContainerId: containerID, Condition: condition})
+	if err == nil {
+		_, err = stream.Recv()
+	}
+	if err != nil {
+		return err
+	}
+	out := c.JSONStream()
+	r, err := stream.Recv()
+	response := container.WaitResponse{StatusCode: int64(r.GetExitCode())}
+	if err != nil {
+		response = container.WaitResponse{StatusCode: -1, Error: &container.WaitExitError{Message: rest.ErrorOf(err).Message}}
+	} else if r.GetErr() != "" {
+		response.Error = &container.WaitExitError{Message: r.GetErr()}
+	}
+	return out.Encode(response)
+}

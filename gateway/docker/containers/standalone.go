@@ -1,0 +1,189 @@
+package containers
+
+import (
+	"cmp"
+	"encoding/json"
+	"net"
+	"net/netip"
+	"path"
+	"slices"
+	"strings"
+
+	dockerspec "github.com/moby/docker-image-spec/specs-go/v1"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/mount"
+	dockernetwork "github.com/moby/moby/api/types/network"
+
+	"github.com/muster/muster/gateway/docker/internal/runspec"
+	standalonepb "github.com/muster/muster/proto/standalone/v1"
+)
+
+// defaultBridge repeats the container's endpoint in the network "bridge". Docker reports it until API 1.51.
+type defaultBridge struct {
+	EndpointID                     string
+	MacAddress                     dockernetwork.HardwareAddr
+	IPAddress, Gateway             netip.Addr
+	IPPrefixLen                    int
+	GlobalIPv6Address, IPv6Gateway netip.Addr
+	GlobalIPv6PrefixLen            int
+	// These are always empty, as in Docker. Templates fail on a missing field.
+	Bridge, LinkLocalIPv6Address string
+	LinkLocalIPv6PrefixLen       int
+	HairpinMode                  bool
+}
+
+func standaloneState(s standalonepb.State) container.ContainerState {
+	return container.ContainerState(strings.ToLower(strings.TrimPrefix(s.String(), "STATE_")))
+}
+
+// settingsOf returns the configuration of a standalone container. If no Engine API client created the container, it
+// is derived from the spec.
+func settingsOf(v view) runspec.Settings {
+	if s, ok := runspec.Stored(v.GetStandalone().GetSpec()); ok {
+		return s
+	}
+	task := v.task().Spec
+	return runspec.Settings{Config: *configOf(v, task.ContainerSpec), HostConfig: *hostConfigOf(v, task)}
+}
+
+// addStandaloneDetails replaces the configuration in d with the one that the client sent, and adds the state that
+// tasks do not have.
+func addStandaloneDetails(d *details, v view) {
+	c, s := v.GetStandalone(), settingsOf(v)
+	var image dockerspec.DockerOCIImageConfig
+	_ = json.Unmarshal(v.GetImageDefaults(), &image) // empty if the image is gone
+	s.Config = runspec.WithImage(s.Config, image)
+	s.Config.Hostname = cmp.Or(s.Config.Hostname, d.Config.Hostname)
+	if other := c.GetSpec().GetNetworkContainer(); other != "" {
+		s.HostConfig.NetworkMode = container.NetworkMode("container:" + other)
+	}
+	if other := c.GetSpec().GetPidContainer(); other != "" {
+		s.HostConfig.PidMode = container.PidMode("container:" + other)
+	}
+	if other := c.GetSpec().GetIpcContainer(); other != "" {
+		s.HostConfig.IpcMode = container.IpcMode("container:" + other)
+	}
+	for i, link := range s.HostConfig.Links {
+		name, alias, _ := strings.Cut(link, ":")
+		s.HostConfig.Links[i] = path.Join("/", name) + ":" + path.Join(v.name(), path.Base(cmp.Or(alias, name)))
+	}
+	d.Config, d.HostConfig, d.RestartCount = &s.Config, &s.HostConfig, int(c.GetRestartCount())
+
+	n := &d.NetworkSettings
+	if n.SandboxKey = c.GetNetwork().GetNetns(); n.SandboxKey != "" {
+		n.SandboxID = c.GetId()
+	}
+	e := cmp.Or(n.Networks[dockernetwork.NetworkBridge], new(dockernetwork.EndpointSettings))
+	n.defaultBridge = &defaultBridge{
+		EndpointID: e.EndpointID, MacAddress: e.MacAddress, IPAddress: e.IPAddress, Gateway: e.Gateway, IPPrefixLen: e.IPPrefixLen,
+		GlobalIPv6Address: e.GlobalIPv6Address, IPv6Gateway: e.IPv6Gateway, GlobalIPv6PrefixLen: e.GlobalIPv6PrefixLen,
+	}
+}
+
+func standaloneHealthLog(c *standalonepb.Container) []*container.HealthcheckResult {
+	log := []*container.HealthcheckResult{}
+	for _, r := range c.GetHealthLog() {
+		log = append(log, &container.HealthcheckResult{
+			Start: r.GetStartedAt().AsTime(), End: r.GetFinishedAt().AsTime(), ExitCode: int(r.GetExitCode()), Output: r.GetOutput(),
+		})
+	}
+	return log
+}
+
+// standaloneMountPoints adds the fields that depend on how a mount was requested. As in Docker, it omits the mounts
+// of HostConfig.Tmpfs.
+func standaloneMountPoints(list []container.MountPoint, s runspec.Settings) []container.MountPoint {
+	for i := range list {
+		p := &list[i]
+		p.Destination = path.Clean(p.Destination)
+		p.Mode = s.BindMode(p.Destination)
+		if p.Type == mount.TypeBind {
+			p.Propagation = cmp.Or(p.Propagation, mount.PropagationRPrivate)
+		}
+	}
+	for target := range s.HostConfig.Tmpfs {
+		list = slices.DeleteFunc(list, func(p container.MountPoint) bool { return p.Destination == path.Clean(target) })
+	}
+	return list
+}
+
+// standalonePorts returns the published ports.
+func standalonePorts(c *standalonepb.Container) (list []container.PortSummary) {
+	for _, p := range c.GetNetwork().GetPorts() {
+		ip, _ := netip.ParseAddr(p.GetHostIp())
+		list = append(list, container.PortSummary{
+			IP: cmp.Or(ip, netip.IPv4Unspecified()), PrivatePort: uint16(p.GetTarget()), PublicPort: uint16(p.GetPublished()), Type: p.GetProtocol(),
+		})
+	}
+	return list
+}
+
+// standaloneEndpoints returns the requested connections by network name, with the state of those that exist.
+func standaloneEndpoints(c *standalonepb.Container) map[string]*dockernetwork.EndpointSettings {
+	all := make(map[string]*dockernetwork.EndpointSettings)
+	switch c.GetSpec().GetNetworkMode() {
+	case standalonepb.Spec_NETWORK_MODE_HOST:
+		all[dockernetwork.NetworkHost] = &dockernetwork.EndpointSettings{NetworkID: dockernetwork.NetworkHost}
+	case standalonepb.Spec_NETWORK_MODE_NONE:
+		all[dockernetwork.NetworkNone] = &dockernetwork.EndpointSettings{NetworkID: dockernetwork.NetworkNone}
+	default:
+	}
+	for _, requested := range c.GetSpec().GetEndpoints() {
+		name, out := requested.GetNetwork(), requestedEndpoint(requested)
+		for _, e := range c.GetNetwork().GetEndpoints() {
+			if e.GetNetworkName() == name || strings.HasPrefix(e.GetNetworkId(), name) {
+				name = e.GetNetworkName()
+				addEndpointState(out, e)
+				break
+			}
+		}
+		all[name] = out
+	}
+	return all
+}
+
+func requestedEndpoint(e *standalonepb.EndpointSpec) *dockernetwork.EndpointSettings {
+	out := &dockernetwork.EndpointSettings{
+		Aliases: e.GetAliases(), Links: e.GetLinks(), DriverOpts: e.GetOptions(), GwPriority: int(e.GetGatewayPriority()), MacAddress: macAddress(e.GetMacAddress()),
+	}
+	if len(e.GetAddresses())+len(e.GetLinkLocalAddresses()) == 0 {
+		return out
+	}
+	out.IPAMConfig = new(dockernetwork.EndpointIPAMConfig)
+	out.IPAMConfig.IPv4Address, out.IPAMConfig.IPv6Address = byFamily(e.GetAddresses())
+	for _, written := range e.GetLinkLocalAddresses() {
+		if addr, err := netip.ParseAddr(written); err == nil {
+			out.IPAMConfig.LinkLocalIPs = append(out.IPAMConfig.LinkLocalIPs, addr)
+		}
+	}
+	return out
+}
+
+func addEndpointState(out *dockernetwork.EndpointSettings, e *standalonepb.Endpoint) {
+	out.NetworkID, out.EndpointID, out.MacAddress, out.DNSNames = e.GetNetworkId(), e.GetId(), macAddress(e.GetMacAddress()), e.GetDnsNames()
+	out.Gateway, out.IPv6Gateway = byFamily(e.GetGateways())
+	for _, written := range e.GetAddresses() {
+		if p, _ := netip.ParsePrefix(written); p.Addr().Is4() {
+			out.IPAddress, out.IPPrefixLen = p.Addr(), p.Bits()
+		} else {
+			out.GlobalIPv6Address, out.GlobalIPv6PrefixLen = p.Addr(), p.Bits()
+		}
+	}
+}
+
+func byFamily(addresses []string) (v4, v6 netip.Addr) {
+	for _, written := range addresses {
+		if addr, _ := netip.ParseAddr(written); addr.Is4() {
+			v4 = addr
+		} else {
+			v6 = addr
+		}
+	}
+	return v4, v6
+}
+
+// macAddress returns nil for an empty address.
+func macAddress(written string) dockernetwork.HardwareAddr {
+	mac, _ := net.ParseMAC(written)
+	return dockernetwork.HardwareAddr(mac)
+}

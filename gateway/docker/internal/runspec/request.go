@@ -1,0 +1,114 @@
+// Package runspec converts between the Engine API's container configuration and the spec of a standalone container.
+// It is pure: it makes no calls and does not modify its arguments.
+//
+// Each field of a request is converted, rejected with a reason, or discarded with a warning. A test checks this for
+// every field of Docker's types. The checks here are those that need Docker's fields, or whose messages clients match.
+// The node validates the resulting spec.
+package runspec
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/network"
+
+	"github.com/muster/muster/gateway/docker/rest"
+	standalonepb "github.com/muster/muster/proto/standalone/v1"
+)
+
+// Request is the body that creates a container, in any supported API version.
+type Request struct {
+	container.Config
+	// Cmd and Entrypoint replace the fields of Config, which do not accept a single string.
+	Cmd, Entrypoint  words
+	HostConfig       hostConfig
+	NetworkingConfig network.NetworkingConfig
+	// MacAddress applies to the first network. API 1.44 moved it to the endpoint.
+	MacAddress network.HardwareAddr
+	// Runtime is where docker-py's low-level client sends HostConfig.Runtime.
+	Runtime string
+	// Name, Platform and AuthConfig are parameters that dockerode and docker-java repeat in the body. They are
+	// discarded, as in Docker.
+	Name, Platform string
+	AuthConfig     json.RawMessage
+}
+
+type hostConfig struct {
+	container.HostConfig
+	kernelMemory
+}
+
+// kernelMemory has the limits that Docker's types no longer have.
+type kernelMemory struct{ KernelMemory, KernelMemoryTCP int64 }
+
+// words is a list of strings, which JSON may also encode as one string.
+type words []string
+
+func (w *words) UnmarshalJSON(data []byte) error {
+	if data[0] == '"' {
+		data = slices.Concat([]byte("["), data, []byte("]"))
+	}
+	return json.Unmarshal(data, (*[]string)(w))
+}
+
+// Convert returns the spec for a request, and warnings about the settings that have no effect. Its errors are
+// responses with the status 400.
+func Convert(r Request) (*standalonepb.Spec, []string, error) {
+	c := &converter{Settings: Settings{r.Config, r.HostConfig.HostConfig}, spec: &standalonepb.Spec{Runtime: new(standalonepb.Runtime)}}
+	c.Config.Cmd, c.Config.Entrypoint = r.Cmd, r.Entrypoint
+	c.HostConfig.Runtime = cmp.Or(c.HostConfig.Runtime, r.Runtime)
+	if c.setDefaults(); !convertTask(c) {
+		return nil, nil, c.err
+	}
+	convertProcess(c)
+	convertLog(c)
+	convertMounts(c)
+	convertNamespaces(c)
+	convertSecurity(c)
+	convertDevices(c)
+	convertResources(c, r.HostConfig.kernelMemory)
+	convertRestart(c)
+	convertNetworks(c, r.NetworkingConfig.EndpointsConfig, r.MacAddress)
+	convertPorts(c)
+	return c.result()
+}
+
+// converter builds a spec from settings. It keeps the first error, so that its steps need not return one.
+type converter struct {
+	Settings
+	spec     *standalonepb.Spec
+	warnings []string
+	err      error
+}
+
+// rejectIf records an error if the condition holds.
+func (c *converter) rejectIf(condition bool, format string, args ...any) {
+	if condition && c.err == nil {
+		c.err = rest.Invalidf(format, args...)
+	}
+}
+
+// check records err, unless it is nil.
+func (c *converter) check(err error) {
+	if err != nil {
+		c.rejectIf(true, "%s", rest.ErrorOf(err).Message)
+	}
+}
+
+func (c *converter) warnIf(condition bool, format string, args ...any) {
+	if condition {
+		c.warnings = append(c.warnings, fmt.Sprintf(format, args...))
+	}
+}
+
+// result stores the settings in the spec and returns it.
+func (c *converter) result() (_ *standalonepb.Spec, warnings []string, err error) {
+	if c.err != nil {
+		return nil, nil, c.err
+	}
+	c.spec.DockerConfig, err = json.Marshal(c.Settings)
+	return c.spec, c.warnings, err
+}

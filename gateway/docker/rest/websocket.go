@@ -1,0 +1,47 @@
+package rest
+
+import (
+	"context"
+	"io"
+
+	"github.com/coder/websocket"
+)
+
+// WebSocket upgrades the connection to a WebSocket whose binary messages carry unframed output. Input is discarded
+// unless stdin is set. The connection is closed when ctx is done or the handler returns.
+func (c *Call) WebSocket(ctx context.Context, stdin bool) (Stdio, error) {
+	c.finish = func(error) {} // Accept responds to an invalid handshake itself
+	conn, err := websocket.Accept(c.w, c.Request, nil)
+	if err != nil {
+		return Stdio{}, err
+	}
+	c.finish = func(err error) {
+		status := websocket.StatusNormalClosure
+		if err != nil {
+			status = websocket.StatusInternalError
+		}
+		_ = conn.Close(status, "") // fails only if the client is gone
+	}
+	out := websocket.NetConn(ctx, conn, websocket.MessageBinary)
+	// Browsers send input as text and other clients as binary, whereas NetConn reads only one type of message.
+	in, messages := io.Pipe()
+	var input io.Writer = messages
+	if !stdin {
+		input = io.Discard
+	}
+	connected, disconnect := context.WithCancel(ctx)
+	context.AfterFunc(connected, func() { _ = messages.Close() })
+	go func() {
+		defer disconnect()
+		for {
+			_, message, err := conn.Reader(ctx)
+			if err != nil {
+				return
+			}
+			if _, err := io.Copy(input, message); err != nil {
+				return
+			}
+		}
+	}()
+	return Stdio{In: in, Out: out, Err: out, probe: connected.Err}, nil
+}

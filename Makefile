@@ -21,13 +21,16 @@ UNITDIR ?= /etc/systemd/system
 BIN := bin
 TOOLS := bin/tools
 RUNTIME := $(BIN)/containerd $(BIN)/containerd-shim-runc-v2 $(BIN)/runc $(BIN)/muster-init
+# The programs of the module cmd/helpers. The client runs CLIENT_HELPERS, and the daemon runs the others.
+HELPERS := $(patsubst cmd/helpers/%,$(BIN)/%,$(wildcard cmd/helpers/muster-*))
+CLIENT_HELPERS := ./muster-container ./muster-compose
 # The tools that tools/release/pack runs.
 PACKERS := $(TOOLS)/manual $(TOOLS)/sbom
 # The packages whose tests run real nodes. They run one at a time.
 REAL := ^$(MODULE)/integration/\(pack\|nodes\|demo\)\b
 
 # Compiler, linker, linters and race detector spend much of their time collecting garbage. Real nodes keep the default.
-$(BIN)/muster $(RUNTIME) proto-check compat lint unit race bulk fault-schedules: export GOGC ?= 400
+$(BIN)/muster $(RUNTIME) helpers proto-check compat lint unit race bulk fault-schedules: export GOGC ?= 400
 
 .PHONY: help
 help: ## List the targets.
@@ -36,7 +39,7 @@ help: ## List the targets.
 # --- Build -----------------------------------------------------------------------------------------------------------
 
 .PHONY: build
-build: $(BIN)/muster $(RUNTIME) ## Build muster and the container runtime it manages into bin/.
+build: $(BIN)/muster $(RUNTIME) helpers ## Build muster, its helper programs and the container runtime it manages into bin/.
 
 # Go's build cache decides whether the binary is up to date, so the recipe always runs.
 .PHONY: $(BIN)/muster
@@ -47,6 +50,14 @@ $(BIN)/muster:
 .PHONY: $(BIN)/muster-init
 $(BIN)/muster-init:
 	go build -ldflags '-s -w' -o $@ ./cmd/muster-init
+
+# Compose reads its version from a variable that only the linker can set.
+COMPOSE := github.com/docker/compose/v5
+HELPER_LDFLAGS = -s -w -X $(COMPOSE)/internal.Version=$(shell awk '$$1 == "$(COMPOSE)" { print $$2 }' cmd/helpers/go.mod)
+
+.PHONY: helpers
+helpers: ## Build only the helper programs for containers, builds and Compose.
+	go build -C cmd/helpers -ldflags '$(HELPER_LDFLAGS)' -o $(abspath $(BIN))/ $(HELPERS:$(BIN)/%=./%)
 
 RUNTIME_MODULE := tools/runtime/go.mod tools/runtime/go.sum
 CONTAINERD := github.com/containerd/containerd/v2/cmd
@@ -119,11 +130,13 @@ forward: $(TOOLS)/forward ## Generate the forwarders for the moves in tools/forw
 .PHONY: fmt
 fmt: $(TOOLS)/golangci-lint ## Format the Go code.
 	$(TOOLS)/golangci-lint fmt ./...
+	cd cmd/helpers && $(CURDIR)/$(TOOLS)/golangci-lint fmt ./...
 
 # go vet is one of the linters; the test targets do not run it again. Examples that need a cluster have no caller.
 .PHONY: lint
 lint: $(TOOLS)/golangci-lint $(TOOLS)/deadcode ## Check the Go code: vet, linters, format, dead code.
 	$(TOOLS)/golangci-lint run --allow-parallel-runners ./...
+	cd cmd/helpers && $(CURDIR)/$(TOOLS)/golangci-lint run --allow-parallel-runners ./...
 	@dead=$$($(TOOLS)/deadcode -test ./... | { grep -v 'func: Example' || true; }); [ -z "$$dead" ] || { echo "$$dead"; echo "lint: nothing uses these" >&2; exit 1; }
 
 .PHONY: figures
@@ -156,6 +169,7 @@ BULK := Test($(LARGE)|$(LONG)|$(SEEDED))
 .PHONY: unit
 unit: ## Run the unit tests that need only Go: no root, no system packages, no container runtime.
 	go test -vet=off -short -ldflags '-s -w' -skip '^$(BULK)$$' $$(go list ./... | grep -v '$(REAL)')
+	go test -C cmd/helpers -vet=off -short -ldflags '-s -w' ./...
 
 # This includes the tests of single packages against the kernel or containerd. They skip themselves without root.
 .PHONY: race
@@ -222,8 +236,9 @@ cover: ## Report the coverage of the unit tests.
 bench: setup-tests build ## Measure the figures that the README and docs/reference/performance.md quote.
 	go test -run '^$$' -bench . -benchtime 1x -p 1 -timeout 60m ./integration/bench/... ./cli/backup ./daemon/metrics ./ingress/... ./manager ./manager/api/events ./manager/scheduler
 
+# The demo does not use the helper programs, which take minutes to compile.
 .PHONY: demo
-demo: setup build ## Start three nodes and a service on this host, kill a node, and watch the service heal.
+demo: setup $(BIN)/muster $(RUNTIME) ## Start three nodes and a service on this host, kill a node, and watch the service heal.
 	integration/demo/up
 
 .PHONY: demo-down
@@ -236,7 +251,7 @@ demo-down: ## Stop the demo and remove its state.
 install: build ## Install into PREFIX (/usr/local), with a systemd unit.
 	install -d $(DESTDIR)$(PREFIX)/bin $(DESTDIR)$(PREFIX)/lib/muster $(DESTDIR)$(UNITDIR)
 	install -m 0755 $(BIN)/muster $(DESTDIR)$(PREFIX)/bin/muster
-	install -m 0755 $(RUNTIME) $(DESTDIR)$(PREFIX)/lib/muster/
+	install -m 0755 $(RUNTIME) $(HELPERS) $(DESTDIR)$(PREFIX)/lib/muster/
 	sed 's|@PREFIX@|$(PREFIX)|g' tools/install/muster.service > $(DESTDIR)$(UNITDIR)/muster.service
 	@if [ -z "$(DESTDIR)" ] && [ -d /run/systemd/system ]; then systemctl daemon-reload; fi
 	@echo "Installed. Start it with: systemctl enable --now muster"
@@ -267,6 +282,8 @@ clients: export GOGC ?= 400
 $(CLIENTS:%=client-%): client-%:
 	GOOS=$(word 1,$(subst -, ,$*)) GOARCH=$(word 2,$(subst -, ,$*)) \
 		go build -ldflags '-s -w -X main.version=$(VERSION)' -o bin/$*/ ./cmd/muster
+	GOOS=$(word 1,$(subst -, ,$*)) GOARCH=$(word 2,$(subst -, ,$*)) \
+		go build -C cmd/helpers -ldflags '$(HELPER_LDFLAGS)' -o $(CURDIR)/bin/$*/ $(CLIENT_HELPERS)
 
 .PHONY: $(ARCHES:%=programs-%)
 $(ARCHES:%=programs-%): programs-%:

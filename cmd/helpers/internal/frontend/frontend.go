@@ -1,0 +1,117 @@
+// Package frontend runs commands from Docker's Go packages as subcommands of muster. See
+// cli/internal/helper/DESIGN.md.
+package frontend
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+
+	"github.com/docker/cli/cli"
+	"github.com/docker/cli/cli/command"
+	"github.com/docker/cli/cli/flags"
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+)
+
+// hostVar names the socket of the Engine API. muster sets it. It is not DOCKER_HOST, so that "run -e
+// DOCKER_HOST" and compose files still get the user's value.
+const hostVar = "MUSTER_ENGINE_HOST"
+
+// exitBadFlag is Docker's exit status for an invalid flag.
+const exitBadFlag = 125
+
+// Program is a helper program.
+type Program struct {
+	// Commands returns the subcommands of muster that the program implements.
+	Commands func(*command.DockerCli) []*cobra.Command
+	// Report prints an error of a command and returns the exit status.
+	Report func(io.Writer, error) int
+}
+
+// Run runs a command line and returns the exit status.
+func (p Program) Run(args []string) int {
+	ctx, interrupt := context.WithCancelCause(context.Background())
+	defer interrupt(nil)
+	docker, err := connect(ctx)
+	if err != nil {
+		return Report(os.Stderr, err)
+	}
+	handleSignals(docker, interrupt)
+	root := Root(p.Commands(docker)...)
+	root.SetIn(docker.In())
+	root.SetOut(docker.Out())
+	root.SetErr(docker.Err())
+	root.SetArgs(args)
+	if err := root.ExecuteContext(ctx); err != nil {
+		return p.Report(os.Stderr, err)
+	}
+	return 0
+}
+
+// connect returns a client of muster's Engine API. An explicit host overrides Docker's variables and
+// its current context. Telemetry stays off because it is not enabled here.
+func connect(ctx context.Context) (*command.DockerCli, error) {
+	host := os.Getenv(hostVar)
+	if host == "" {
+		return nil, errors.New("this is a helper program; use the muster command instead")
+	}
+	docker, err := command.NewDockerCli(command.WithBaseContext(ctx))
+	if err != nil {
+		return nil, err
+	}
+	return docker, docker.Initialize(&flags.ClientOptions{Hosts: []string{host}})
+}
+
+// Root returns a muster command with the given subcommands.
+func Root(commands ...*cobra.Command) *cobra.Command {
+	root := &cobra.Command{Use: "muster", SilenceUsage: true, SilenceErrors: true, TraverseChildren: true}
+	root.CompletionOptions.DisableDefaultCmd = true
+	root.CompletionOptions.SetDefaultShellCompDirective(cobra.ShellCompDirectiveNoFileComp)
+	root.PersistentFlags().BoolP("help", "h", false, "show help for a command")
+	root.SetFlagErrorFunc(badFlag)
+	root.SetHelpFunc(func(cmd *cobra.Command, _ []string) { writeHelp(cmd) })
+	root.AddCommand(commands...)
+	return root
+}
+
+func badFlag(cmd *cobra.Command, err error) error {
+	if unknown, ok := errors.AsType[*pflag.NotExistError](err); ok {
+		switch unknown.GetSpecifiedName() {
+		case "host", "H", "context", "identity":
+			err = fmt.Errorf("%w: put global options directly after \"muster\"", err)
+		}
+	}
+	return cli.StatusError{StatusCode: exitBadFlag, Status: fmt.Sprintf("%s; see %q", err, cmd.CommandPath()+" --help")}
+}
+
+// Report prints err in muster's style and returns the exit status that the docker CLI returns for it.
+func Report(w io.Writer, err error) int {
+	if signal, ok := errors.AsType[signalError](err); ok {
+		return signal.exitStatus()
+	}
+	if errors.Is(err, context.Canceled) {
+		return 0
+	}
+	if err.Error() != "" {
+		fmt.Fprintln(w, "muster:", message(err))
+	}
+	if status, ok := errors.AsType[cli.StatusError](err); ok && status.StatusCode != 0 {
+		return status.StatusCode
+	}
+	return 1
+}
+
+// message returns the text of err without Docker's prefixes, and without the hint that "run" appends
+// even to errors that are not about its usage.
+func message(err error) string {
+	text, _, _ := strings.Cut(err.Error(), "\n\nRun 'docker ")
+	text = strings.TrimPrefix(strings.TrimPrefix(text, "docker: "), "muster: ")
+	return strings.NewReplacer(
+		"Error response from daemon: ", "", "unknown docker command", "unknown command", "docker compose", "muster compose",
+		"\n\nUsage:  ", "; usage: ", "\n\nRun '", "; see '", "\n\nSee '", "; see '", "' for more information", "'",
+	).Replace(strings.TrimSpace(text))
+}

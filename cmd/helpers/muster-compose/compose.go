@@ -1,0 +1,27 @@
+package main
+
+import (
+	"github.com/docker/cli/cli/command"
+	composecmd "github.com/docker/compose/v5/cmd/compose"
+	"github.com/docker/compose/v5/cmd/prompt"
+	"github.com/docker/compose/v5/pkg/compose"
+	"github.com/spf13/cobra"
+
+	"github.com/muster/muster/cmd/helpers/internal/frontend"
+)
+
+func composeCommand(docker *command.DockerCli, plugin *pluginDir) *cobra.Command {
+	cmd := composecmd.RootCommand(docker, &composecmd.BackendOptions{
+		Options: []compose.Option{compose.WithPrompt(prompt.NewPrompt(docker.In(), docker.Out()).Confirm)},
+	})
+	cmd.Use, cmd.Short, cmd.Long = "compose [OPTIONS] COMMAND", "Run a compose file on this node", ""
+	frontend.Detach(cmd, "bridge") // converts projects to Kubernetes with images of Docker Desktop
+	prepare := cmd.PersistentPreRunE
+	cmd.PersistentPreRunE = func(cmd *cobra.Command, args []string) error {
+		if err := plugin.install(docker.ConfigFile()); err != nil {
+			return err
+		}
+		return prepare(cmd, args)
+	}
+	return cmd
+}

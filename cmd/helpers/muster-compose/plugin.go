@@ -1,0 +1,63 @@
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"runtime"
+	"slices"
+
+	"github.com/docker/buildx/version"
+	"github.com/docker/cli/cli-plugins/metadata"
+	"github.com/docker/cli/cli/command"
+	"github.com/docker/cli/cli/config/configfile"
+	"github.com/spf13/cobra"
+
+	"github.com/muster/muster/cmd/helpers/internal/frontend"
+)
+
+// pluginName is the file that Compose looks for in the plugin directories of the docker CLI.
+const pluginName = metadata.NamePrefix + "buildx"
+
+// pluginDir is a temporary directory in which this binary has the name pluginName.
+type pluginDir struct{ path string }
+
+// install creates the directory and makes it the first that Compose searches. config is not saved.
+func (d *pluginDir) install(config *configfile.ConfigFile) error {
+	self, err := os.Executable()
+	if err != nil {
+		return err
+	}
+	if d.path, err = os.MkdirTemp("", "muster-compose-"); err != nil {
+		return err
+	}
+	config.CLIPluginsExtraDirs = slices.Insert(config.CLIPluginsExtraDirs, 0, d.path)
+	link := filepath.Join(d.path, pluginName)
+	if runtime.GOOS == "windows" { // symbolic links need a privilege there
+		return os.Link(self, link+".exe")
+	}
+	return os.Symlink(self, link)
+}
+
+func (d *pluginDir) remove() { _ = os.RemoveAll(d.path) }
+
+// runPlugin serves the two calls that Compose makes: the request for metadata, and "bake".
+func runPlugin(args []string) int {
+	if slices.Equal(args, []string{metadata.MetadataSubcommandName}) {
+		if err := json.NewEncoder(os.Stdout).Encode(metadata.Metadata{SchemaVersion: "0.1.0", Vendor: "muster", Version: version.Version}); err != nil {
+			return frontend.Report(os.Stderr, err)
+		}
+		return 0
+	}
+	return frontend.Program{
+		Commands: func(docker *command.DockerCli) []*cobra.Command { return buildx(docker, "bake") },
+		Report: func(w io.Writer, err error) int {
+			// Compose reports this output as its own error, so the first line is the message.
+			fmt.Fprintln(w, err)
+			printSources(w, err)
+			return 1
+		},
+	}.Run(args)
+}

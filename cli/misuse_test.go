@@ -186,14 +186,11 @@ var usageErrors = map[string]string{
 	"swarm status":                     `did you mean "health"?`,
 	"servicex":                         `did you mean "service"`,
 	"--no-such-flag info":              "unknown flag: --no-such-flag",
-	"run -d -p 80:80 nginx":            `unknown command "muster run"`,
-	"builder use -c x y":               `unknown command "muster builder"`,
+	"history nginx":                    `did you mean "muster image history" or "muster service history" or "muster stack history"?`,
+	"rmi":                              `"muster rmi" requires at least 1 argument`,
 	"service nope -x":                  `unknown command "muster service nope"`,
-	"pull nginx":                       `unknown command "muster pull", did you mean "muster image pull"?`,
 	"scale -d web=1":                   `unknown command "muster scale", did you mean "muster service scale"?`,
 	"service create --mode fast nginx": `--mode "fast": must be replicated, global, replicated-job or global-job`,
-	"images -q":                        `unknown command "muster images", did you mean "muster image ls"?`,
-	"rmi nginx":                        `unknown command "muster rmi", did you mean "muster image rm"?`,
 	"imag":                             `did you mean "image"?`,
 	"image prune":                      `this Docker feature is not implemented yet; unused images are removed automatically: see docs/guides/images.md; see "muster image --help"`,
 	"service crate":                    `did you mean "create"?`,
@@ -201,7 +198,6 @@ var usageErrors = map[string]string{
 	"image ls --a":                     `unknown flag: --a; see`,
 	"-D node ls":                       `unknown shorthand flag: 'D' in -D: this Docker feature`,
 	"--tlskey x node ls":               `unknown flag: --tlskey: this Docker feature`,
-	"ps":                               `did you mean "muster node ps" or "muster service ps" or "muster stack ps"?`,
 }
 
 func TestArgumentsMustBeUTF8(t *testing.T) {

@@ -17,6 +17,7 @@ import (
 	"github.com/muster/muster/cli/help"
 	"github.com/muster/muster/cli/image"
 	"github.com/muster/muster/cli/inside"
+	"github.com/muster/muster/cli/internal/helper"
 	"github.com/muster/muster/cli/logs"
 	"github.com/muster/muster/cli/network"
 	"github.com/muster/muster/cli/node"
@@ -36,16 +37,17 @@ import (
 // Root returns the muster command. The more argument adds commands that are defined elsewhere, such
 // as the daemon.
 func Root(env *command.Env, more ...*cobra.Command) *cobra.Command {
+	images := image.New(env)
+	images.AddCommand(helper.ImageCommands(env)...)
 	root := command.Group("muster", "Run containers on a cluster",
-		swarm.New(env), node.New(env), service.New(env), network.New(env), file.NewSecret(env), file.NewConfig(env), volume.New(env), image.New(env),
+		swarm.New(env), node.New(env), service.New(env), network.New(env), file.NewSecret(env), file.NewConfig(env), volume.New(env), images,
 		logs.NewCommand(env), taskcmd.NewCommand(env), taskcmd.NewWaitCommand(env), newInspectCommand(env),
 		system.New(env), system.NewEventsCommand(env), system.NewInfoCommand(env), newVersionCommand(env),
 		stack.New(env), stats.New(env), audit.NewCommand(env),
 		user.New(env), user.NewRole(env), user.NewToken(env), auth.New(env), contextcmd.New(env),
 		dashboard.NewCommand(env),
 	)
-	root.AddCommand(inside.Commands(env)...)
-	root.AddCommand(more...)
+	root.AddCommand(slices.Concat(inside.Commands(env), imageShortcuts(env), helper.Commands(env), more)...)
 	root.Version = env.Version
 	root.SilenceErrors, root.SilenceUsage = true, true
 	// Parse global flags before the command's own flags. "service create" has its own --host NAME:IP,
@@ -55,6 +57,7 @@ func Root(env *command.Env, more ...*cobra.Command) *cobra.Command {
 	root.SetOut(env.Out)
 	root.SetErr(env.Err)
 	addCompletion(root)
+	groupByTopic(root)
 	addStale(root)
 	setUsageDefaults(root)
 	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error { return makeRepeatable(cmd, env) }
@@ -124,16 +127,23 @@ func checkArgs(args []string) error {
 	return nil
 }
 
+func execute(ctx context.Context, env *command.Env, root *cobra.Command, args []string) error {
+	if err := checkArgs(args); err != nil {
+		return err
+	}
+	if diverted, err := helper.Divert(ctx, env, root, args); diverted {
+		return err
+	}
+	return root.ExecuteContext(ctx)
+}
+
 // Run runs the command line args and returns the exit status. It writes errors to env.Err.
 func Run(ctx context.Context, env *command.Env, args []string, more ...*cobra.Command) int {
 	out := &command.Output{Writer: env.Out}
 	env.Out = out
 	root := Root(env, more...) //nolint:contextcheck // commands get their context from ExecuteContext
 	root.SetArgs(args)
-	err := checkArgs(args)
-	if err == nil {
-		err = root.ExecuteContext(ctx)
-	}
+	err := execute(ctx, env, root, args)
 	if err == nil {
 		err = out.Err()
 	}

@@ -9,6 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/muster/muster/internal/helptext"
 )
 
 // maxEditDistance is the maximum edit distance between a word and a suggested command.
@@ -116,7 +118,7 @@ func Group(use, short string, commands ...*cobra.Command) *cobra.Command {
 
 // IsGroup reports whether a command only contains subcommands. "swarm backup FILE" does not
 // qualify, because it is also runnable.
-func IsGroup(cmd *cobra.Command) bool { return cmd.HasSubCommands() && cmd.Use == cmd.Name() }
+func IsGroup(cmd *cobra.Command) bool { return helptext.IsGroup(cmd) }
 
 func unknown(cmd *cobra.Command, name string) error {
 	hint := ""
@@ -131,9 +133,6 @@ func unknown(cmd *cobra.Command, name string) error {
 // suggestions returns the commands that the user may have meant by name. A known Docker command is
 // not a typo, so it gets no fuzzy matches.
 func suggestions(cmd *cobra.Command, name string) []string {
-	if path, ok := short[name]; ok && !cmd.HasParent() {
-		return []string{path}
-	}
 	if _, ok := unimplementedCommandMessage(cmd, name); ok {
 		return nil
 	}
@@ -148,7 +147,7 @@ func suggestions(cmd *cobra.Command, name string) []string {
 	})
 }
 
-// findInSubcommands looks for name one level down, because Docker has short forms such as "ps".
+// findInSubcommands looks for name one level down, because Docker has short forms such as "history".
 func findInSubcommands(cmd *cobra.Command, name string) (paths []string) {
 	for _, group := range cmd.Commands() {
 		for _, c := range group.Commands() {

@@ -16,40 +16,13 @@ const notImplemented = "this Docker feature is not implemented yet"
 // unimplementedCommands maps each unimplemented Docker command to an alternative, or to "" if there is
 // none. The keys omit the binary name.
 var unimplementedCommands = map[string]string{
-	"build":         buildHint,
-	"builder":       buildHint,
-	"buildx":        buildHint,
 	"checkpoint":    "",
-	"commit":        "",
-	"compose":       `"muster stack deploy" runs a compose file`,
-	"container":     `"muster service ps" and "muster node ps" list tasks`,
-	"diff":          "",
-	"export":        "",
-	"image build":   buildHint,
-	"image import":  "",
 	"image inspect": `"muster image ls --format json" shows image details`,
 	"image prune":   "unused images are removed automatically: see docs/guides/images.md",
-	"import":        "",
-	"login":         loginHint,
-	"logout":        loginHint,
 	"manifest":      "",
 	"plugin":        "",
-	"port":          `"muster service ls" shows published ports`,
-	"rename":        "",
-	"run":           `"muster service create" starts a service`,
-	"search":        "",
-	"start":         `"muster service scale SERVICE=1" starts tasks`,
-	"stop":          `"muster service scale SERVICE=0" stops tasks`,
 	"trust":         "",
 }
-
-const (
-	buildHint = `"docker build", then "docker save IMAGE | muster image load"`
-	loginHint = `"docker login" stores the credentials that "muster service create --with-registry-auth" and "muster image pull" use`
-)
-
-// short maps Docker's short forms that are not muster commands to their equivalents.
-var short = map[string]string{"images": "muster image ls", "rmi": "muster image rm"}
 
 // unimplementedFlags lists unimplemented Docker flags by command path, without the binary name.
 var unimplementedFlags = map[string][]string{

@@ -1,0 +1,159 @@
+// Package helper runs the helper programs that implement muster's commands for standalone containers,
+// builds and Compose. See DESIGN.md.
+package helper
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/client/endpoint"
+)
+
+// Program is the file name of a helper program.
+type Program string
+
+// The helper programs, from cmd/helpers.
+const (
+	Container Program = "muster-container"
+	Compose   Program = "muster-compose"
+)
+
+// hostVar passes the socket of the Engine API to a helper.
+const hostVar = "MUSTER_ENGINE_HOST"
+
+// find returns the path of the program. It searches where the daemon searches for containerd.
+func (p Program) find() (string, error) {
+	self, err := os.Executable()
+	if err != nil {
+		return "", fmt.Errorf("locate the muster binary: %w", err)
+	}
+	if target, err := filepath.EvalSymlinks(self); err == nil { // only Linux has resolved them
+		self = target
+	}
+	beside := filepath.Dir(self)
+	lib := filepath.Join(beside, "..", "lib", "muster")
+	for _, candidate := range []string{filepath.Join(beside, string(p)), filepath.Join(lib, string(p)), string(p)} {
+		if path, err := exec.LookPath(candidate); err == nil {
+			return path, nil
+		}
+	}
+	return "", errdefs.ErrNotFound.WithMessage(fmt.Sprintf(
+		`this command needs the helper program %s, which is not in %s, %s or PATH: install muster's package, or run "make build"`, p, beside, lib))
+}
+
+// Streams are the standard streams of a helper. A nil stream is the null device.
+type Streams struct {
+	In       io.Reader
+	Out, Err io.Writer
+}
+
+// Run runs the program against the daemon that env selects, and waits for it. If the program fails, it has
+// printed the reason, and the error only carries its exit status.
+func (p Program) Run(ctx context.Context, env *command.Env, streams Streams, args ...string) error {
+	path, err := p.find()
+	if err != nil {
+		return err
+	}
+	socket := daemonSocket(ctx, env)
+	if socket == "" {
+		gateway, err := serveGateway(ctx, env)
+		if err != nil {
+			return err
+		}
+		defer gateway.close()
+		socket = gateway.socket
+	}
+	// A signal cancels ctx, but the helper decides what a signal means.
+	cmd := exec.CommandContext(context.WithoutCancel(ctx), path, args...)
+	cmd.Env, cmd.Dir = environ(env, socket), env.Dir
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = streams.In, streams.Out, streams.Err
+	err = runWithSignals(ctx, env, cmd)
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
+		return command.Exit(exitStatus(exit))
+	}
+	return err
+}
+
+// handOver is like Run with the streams of env, for a command that has nothing left to do. If possible, the
+// helper replaces this process, which is faster and delivers signals to it directly.
+func (p Program) handOver(ctx context.Context, env *command.Env, args ...string) error {
+	out := env.Out
+	if wrapped, ok := out.(*command.Output); ok {
+		out = wrapped.Writer // the helper needs the terminal itself, not a pipe
+	}
+	if path, err := p.find(); err == nil && env.Notify != nil {
+		if socket := daemonSocket(ctx, env); socket != "" {
+			if err := replaceProcess(path, args, environ(env, socket)); !errors.Is(err, errors.ErrUnsupported) {
+				return fmt.Errorf("run %s: %w", path, err)
+			}
+		}
+	}
+	return p.Run(ctx, env, Streams{env.In, out, env.Err}, args...)
+}
+
+func environ(env *command.Env, socket string) []string {
+	others := slices.DeleteFunc(slices.Clone(env.Environ), func(entry string) bool { return strings.HasPrefix(entry, hostVar+"=") })
+	return append(others, hostVar+"=unix://"+socket)
+}
+
+// daemonSocket returns the Engine API socket of the selected daemon, or "" if the daemon is remote or this
+// user cannot connect to the socket.
+func daemonSocket(ctx context.Context, env *command.Env) string {
+	selected, err := env.Selected()
+	if err != nil || env.Dial != nil || selected.Hosts[0].Scheme != endpoint.Unix {
+		return ""
+	}
+	// Next to a socket with another name, docker.sock may belong to Docker.
+	dir, name := filepath.Split(selected.Hosts[0].Addr)
+	if name != filepath.Base(endpoint.DefaultSocket) {
+		return ""
+	}
+	socket := filepath.Join(dir, "docker.sock")
+	// The daemon keeps docker.sock open while it is stopped, so muster.sock shows whether it runs.
+	for _, path := range []string{selected.Hosts[0].Addr, socket} {
+		conn, err := new(net.Dialer).DialContext(ctx, "unix", path)
+		if err != nil {
+			return ""
+		}
+		_ = conn.Close()
+	}
+	return socket
+}
+
+// runWithSignals runs cmd and relays this process's signals to it. If the command does not have its own
+// process, the end of ctx interrupts cmd instead.
+func runWithSignals(ctx context.Context, env *command.Env, cmd *exec.Cmd) error {
+	signals := make(chan os.Signal, len(relayedSignals))
+	if env.Notify != nil {
+		defer env.Notify(signals, relayedSignals...)()
+	}
+	if err := cmd.Start(); err != nil {
+		return err
+	}
+	if env.Notify == nil {
+		defer context.AfterFunc(ctx, func() { _ = cmd.Process.Signal(os.Interrupt) })()
+	}
+	exited := make(chan error, 1)
+	go func() { exited <- cmd.Wait() }()
+	for {
+		select {
+		case err := <-exited:
+			return err
+		case s := <-signals:
+			if !sentByTerminal(s) {
+				_ = cmd.Process.Signal(s) // fails only if the helper has exited
+			}
+		}
+	}
+}

@@ -1,0 +1,50 @@
+package cli
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/image"
+)
+
+// topics groups the top-level commands in the help. The last topic gets the commands that are not listed.
+var topics = []struct{ title, commands string }{
+	{"Cluster commands", "config network node secret service stack swarm task volume"},
+	{"Container commands", "commit compose container create diff export port prune ps rename rm run start stop update"},
+	{"Commands for tasks and containers", "attach cp debug exec inspect kill logs pause port-forward restart stats top unpause wait"},
+	{"Image commands", "build builder image images import load login logout pull push rmi save search tag"},
+	{"Access control commands", "audit auth context role token user"},
+	{"Other commands", ""},
+}
+
+// groupByTopic assigns each command of root to its topic.
+func groupByTopic(root *cobra.Command) {
+	byCommand := make(map[string]string)
+	for _, t := range topics {
+		root.AddGroup(&cobra.Group{ID: t.title, Title: t.title})
+		for name := range strings.FieldsSeq(t.commands) {
+			byCommand[name] = t.title
+		}
+	}
+	other := topics[len(topics)-1].title
+	root.SetHelpCommandGroupID(other)
+	for _, cmd := range root.Commands() {
+		cmd.GroupID = cmp.Or(byCommand[cmd.Name()], other)
+	}
+}
+
+// imageShortcuts returns the subcommands of "muster image" that Docker also has at the top level.
+func imageShortcuts(env *command.Env) []*cobra.Command {
+	names := map[string]string{"load": "load", "ls": "images", "pull": "pull", "push": "push", "rm": "rmi", "save": "save", "tag": "tag"}
+	group := image.New(env)
+	shortcuts := slices.DeleteFunc(slices.Clone(group.Commands()), func(c *cobra.Command) bool { return names[c.Name()] == "" })
+	group.RemoveCommand(shortcuts...)
+	for _, c := range shortcuts {
+		c.Use, c.Aliases = names[c.Name()]+strings.TrimPrefix(c.Use, c.Name()), nil
+	}
+	return shortcuts
+}

@@ -22,8 +22,6 @@ const (
 	losslessExt = ".lossless"
 	// pipeBuf is PIPE_BUF: the kernel accepts a write of up to this size completely or not at all.
 	pipeBuf = 4096
-	// drainTimeout limits the wait for the last output, because another process may keep the pipes open.
-	drainTimeout = 2 * time.Second
 )
 
 // OpenLosslessTap returns a tap that receives all output of the task's current process or, if it has none, of its next
@@ -48,22 +46,15 @@ func OpenLosslessTap(ctx context.Context, runDir, taskID string) (*Tap, error) {
 	return t, nil
 }
 
-// Drain waits until the logger has stored the last output of a process that has exited, even if a lossless tap is full.
+// Unblock lets the logger receive the last output of a process that has exited, even if a lossless tap is full.
 // Call it before the process is deleted, because the shim then discards the output that it could not write.
-func Drain(ctx context.Context, runDir, taskID string) {
+func Unblock(runDir, taskID string) {
 	pipes := PipesOf(runDir, taskID, false)
 	for _, path := range []string{pipes.Stdout, pipes.Stderr} {
 		// With this capacity the shim can write its remainder and close the pipe, which the logger then reads to the end.
 		if fd, err := unix.Open(path, unix.O_RDONLY|unix.O_NONBLOCK|unix.O_CLOEXEC, 0); err == nil {
 			_, _ = unix.FcntlInt(uintptr(fd), unix.F_SETPIPE_SZ, tapSize)
 			_ = unix.Close(fd)
-		}
-	}
-	ctx, cancel := context.WithTimeout(ctx, drainTimeout)
-	defer cancel()
-	for exists(pipes.Stdout) || exists(pipes.Stderr) {
-		if !wait.Sleep(ctx, time.Millisecond) {
-			return
 		}
 	}
 }

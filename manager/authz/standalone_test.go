@@ -1,0 +1,62 @@
+package authz
+
+import (
+	"testing"
+
+	"github.com/containerd/errdefs"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/muster/muster/manager/api/apitest"
+	"github.com/muster/muster/proto/access"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	containerspb "github.com/muster/muster/proto/containers/v1"
+	"github.com/muster/muster/proto/id"
+	insidepb "github.com/muster/muster/proto/inside/v1"
+	standalonepb "github.com/muster/muster/proto/standalone/v1"
+)
+
+// No role but admin reaches a standalone container, even if the container's name and labels are in its scope.
+func TestStandaloneContainersNeedAnAdmin(t *testing.T) {
+	own := id.NewStandalone()
+	requests := map[access.Permission][]proto.Message{
+		access.ReadService: {
+			&containerspb.GetContainerRequest{ContainerId: own}, &containerspb.MeasureContainerRequest{ContainerId: own},
+			&containerspb.WaitContainerRequest{ContainerId: own}, &insidepb.ListProcessesRequest{ContainerId: own},
+		},
+		"logs service": {&containerspb.ReadLogRequest{ContainerId: own}},
+		access.ExecService: {
+			&insidepb.OpenSessionRequest{Kind: &insidepb.OpenSessionRequest_Start{Start: &insidepb.Start{ContainerId: own}}},
+			&insidepb.ResizeContainerRequest{ContainerId: own}, &insidepb.ForwardPortRequest{ContainerId: own},
+			&insidepb.StatPathRequest{ContainerId: own}, &insidepb.ReadArchiveRequest{ContainerId: own}, &insidepb.WriteArchiveRequest{ContainerId: own},
+		},
+		access.UpdateService: {&insidepb.KillContainerRequest{ContainerId: own}, &insidepb.PauseTaskRequest{TaskId: own}},
+	}
+	st := apitest.New(t).State()
+	for _, role := range []string{"viewer", "deployer", "deployer:stack=shop", "operator", "operator:stack=shop", "admin"} {
+		grant, err := access.ParseGrant(role)
+		if err != nil {
+			t.Fatal(err)
+		}
+		s, admin := NewScope(st, &clusterpb.User{Name: "ann", Grants: []*clusterpb.Grant{grant}}), role == "admin"
+		check := func(m proto.Message, err error) {
+			if admin && err != nil || !admin && !errdefs.IsPermissionDenied(err) {
+				t.Errorf("%s, %T: %v", role, m, err)
+			}
+		}
+		for permission, list := range requests {
+			for _, r := range list {
+				check(r, s.Request(permission, r))
+			}
+		}
+		for _, r := range []proto.Message{&containerspb.LocateContainerResponse{ContainerId: own}, &insidepb.FindContainerResponse{ContainerId: own}} {
+			check(r, s.Response(r))
+		}
+		inScope := &clusterpb.Task{ServiceName: "shop_web", ServiceLabels: map[string]string{"com.docker.stack.namespace": "shop"}}
+		list := &containerspb.ListContainersResponse{Containers: []*containerspb.Container{
+			{Task: inScope}, {Task: inScope, Standalone: &standalonepb.Container{Id: own}},
+		}}
+		if err := s.Response(list); err != nil || len(list.GetContainers()) == 0 || (len(list.GetContainers()) == 2) != admin {
+			t.Errorf("%s lists %v: %v", role, list, err)
+		}
+	}
+}

@@ -10,6 +10,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/proto/id"
 	insidepb "github.com/muster/muster/proto/inside/v1"
 	"github.com/muster/muster/proto/spec"
 )
@@ -28,6 +29,8 @@ func checkStart(start *insidepb.Start) error {
 		return invalid("exec needs a command")
 	case exec.GetDetached() && start.GetStdin():
 		return invalid("a detached command cannot use stdin")
+	case exec.GetId() != "" && (!id.IsStandalone(exec.GetId()) || !id.IsStandalone(start.GetContainerId())):
+		return invalid("exec id %s: use 64 hexadecimal digits, and only for a standalone container", text.Quote(exec.GetId()))
 	case debug != nil && debug.GetImage().GetReference() == "":
 		return invalid("debug needs an image")
 	}

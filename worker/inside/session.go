@@ -113,10 +113,18 @@ func (s *session) open(ctx context.Context) (_ <-chan error, err error) {
 
 func (s *session) attaches() bool { return s.start.GetAttach() != nil }
 
+// execID identifies the session in events.
+func (s *session) execID() string {
+	if own := s.start.GetExec().GetId(); own != "" {
+		return own
+	}
+	return s.id
+}
+
 // recordStart emits the event for the start of a session. For a task it records only the command name, because
 // arguments and variables may contain passwords. Only admins see the events of standalone containers.
 func (s *session) recordStart(ctx context.Context) {
-	cmd, attributes := commandOf(s.start), []string{"execID", s.id}
+	cmd, attributes := commandOf(s.start), []string{"execID", s.execID()}
 	if cmd.GetUser() != "" {
 		attributes = append(attributes, "user", cmd.GetUser())
 	}
@@ -143,7 +151,7 @@ func (s *session) wait(ctx context.Context) error {
 	case s.attaches() && (s.in.standalone == nil || err != nil): // in Docker, an exit is not a detach
 		s.server.record(ctx, s.in, event.Detach)
 	case !s.attaches() && err == nil:
-		s.server.record(ctx, s.in, event.ExecDie, "execID", s.id, event.ExitCode, strconv.Itoa(int(code)))
+		s.server.record(ctx, s.in, event.ExecDie, "execID", s.execID(), event.ExitCode, strconv.Itoa(int(code)))
 	}
 	if err == nil && !s.start.GetExec().GetDetached() {
 		s.out.exit(&insidepb.Exit{Code: code})
@@ -171,7 +179,7 @@ func (s *session) serveClient(stream insidepb.InsideService_OpenSessionServer, e
 	if err != nil || s.attaches() {
 		s.hangUp()
 	} else {
-		s.server.record(stream.Context(), s.in, event.ExecDetach, "execID", s.id)
+		s.server.record(stream.Context(), s.in, event.ExecDetach, "execID", s.execID())
 	}
 	return err
 }

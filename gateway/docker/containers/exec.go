@@ -106,8 +106,12 @@ func (a api) startExec(ctx context.Context, c *rest.Call) error {
 	}
 	// The session may outlive the call, so that the exit status can be queried later.
 	life, hangUp := context.WithCancel(call.To(context.WithoutCancel(ctx), e.nodeID))
+	var eventID string
+	if id.IsStandalone(e.containerID) { // the node of a task may run a release without the field
+		eventID = e.id
+	}
 	s, err := openSession(life, a.inside, &insidepb.Start{
-		ContainerId: e.containerID, Size: cmp.Or(size, e.size), Kind: &insidepb.Start_Exec{Exec: &insidepb.Exec{Command: e.command}},
+		ContainerId: e.containerID, Size: cmp.Or(size, e.size), Kind: &insidepb.Start_Exec{Exec: &insidepb.Exec{Command: e.command, Id: eventID}},
 	}, wanted)
 	if err != nil {
 		hangUp()

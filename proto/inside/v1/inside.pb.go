@@ -10,15 +10,14 @@
 package insidev1
 
 import (
-	reflect "reflect"
-	sync "sync"
-	unsafe "unsafe"
-
 	_ "github.com/muster/muster/proto/call/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	durationpb "google.golang.org/protobuf/types/known/durationpb"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
+	reflect "reflect"
+	sync "sync"
+	unsafe "unsafe"
 )
 
 const (
@@ -575,7 +574,9 @@ type Exec struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Command *Command               `protobuf:"bytes,1,opt,name=command,proto3" json:"command,omitempty"`
 	// detached runs the command without input and output. The call returns once the command has started.
-	Detached      bool `protobuf:"varint,2,opt,name=detached,proto3" json:"detached,omitempty"`
+	Detached bool `protobuf:"varint,2,opt,name=detached,proto3" json:"detached,omitempty"`
+	// id is the execID in the events of a standalone container: 64 hexadecimal digits. It defaults to the ID of the session.
+	Id            string `protobuf:"bytes,3,opt,name=id,proto3" json:"id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -624,7 +625,15 @@ func (x *Exec) GetDetached() bool {
 	return false
 }
 
-// Attach connects to the container's main process.
+func (x *Exec) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+// Attach connects to the container's main process. For a standalone container without a process, it connects to the
+// next one. A slow caller slows a standalone container down, whereas a task drops output.
 type Attach struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -2226,10 +2235,11 @@ const file_inside_v1_inside_proto_rawDesc = "" +
 	"\x05debug\x18\x04 \x01(\v2\x10.inside.v1.DebugH\x00R\x05debug\x12\x14\n" +
 	"\x05stdin\x18\x05 \x01(\bR\x05stdin\x12#\n" +
 	"\x04size\x18\x06 \x01(\v2\x0f.inside.v1.SizeR\x04sizeB\x06\n" +
-	"\x04kind\"P\n" +
+	"\x04kind\"`\n" +
 	"\x04Exec\x12,\n" +
 	"\acommand\x18\x01 \x01(\v2\x12.inside.v1.CommandR\acommand\x12\x1a\n" +
-	"\bdetached\x18\x02 \x01(\bR\bdetached\"\b\n" +
+	"\bdetached\x18\x02 \x01(\bR\bdetached\x12\x0e\n" +
+	"\x02id\x18\x03 \x01(\tR\x02id\"\b\n" +
 	"\x06Attach\"\x87\x01\n" +
 	"\x05Debug\x12,\n" +
 	"\acommand\x18\x01 \x01(\v2\x12.inside.v1.CommandR\acommand\x12&\n" +
@@ -2361,49 +2371,46 @@ func file_inside_v1_inside_proto_rawDescGZIP() []byte {
 	return file_inside_v1_inside_proto_rawDescData
 }
 
-var (
-	file_inside_v1_inside_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
-	file_inside_v1_inside_proto_goTypes  = []any{
-		(*FindContainerRequest)(nil),    // 0: inside.v1.FindContainerRequest
-		(*FindContainerResponse)(nil),   // 1: inside.v1.FindContainerResponse
-		(*FindImageRequest)(nil),        // 2: inside.v1.FindImageRequest
-		(*FindImageResponse)(nil),       // 3: inside.v1.FindImageResponse
-		(*Image)(nil),                   // 4: inside.v1.Image
-		(*OpenSessionRequest)(nil),      // 5: inside.v1.OpenSessionRequest
-		(*Start)(nil),                   // 6: inside.v1.Start
-		(*Exec)(nil),                    // 7: inside.v1.Exec
-		(*Attach)(nil),                  // 8: inside.v1.Attach
-		(*Debug)(nil),                   // 9: inside.v1.Debug
-		(*Command)(nil),                 // 10: inside.v1.Command
-		(*Size)(nil),                    // 11: inside.v1.Size
-		(*OpenSessionResponse)(nil),     // 12: inside.v1.OpenSessionResponse
-		(*Exit)(nil),                    // 13: inside.v1.Exit
-		(*ResizeSessionRequest)(nil),    // 14: inside.v1.ResizeSessionRequest
-		(*ResizeSessionResponse)(nil),   // 15: inside.v1.ResizeSessionResponse
-		(*SignalSessionRequest)(nil),    // 16: inside.v1.SignalSessionRequest
-		(*SignalSessionResponse)(nil),   // 17: inside.v1.SignalSessionResponse
-		(*ResizeContainerRequest)(nil),  // 18: inside.v1.ResizeContainerRequest
-		(*ResizeContainerResponse)(nil), // 19: inside.v1.ResizeContainerResponse
-		(*StatPathRequest)(nil),         // 20: inside.v1.StatPathRequest
-		(*StatPathResponse)(nil),        // 21: inside.v1.StatPathResponse
-		(*ReadArchiveRequest)(nil),      // 22: inside.v1.ReadArchiveRequest
-		(*ReadArchiveResponse)(nil),     // 23: inside.v1.ReadArchiveResponse
-		(*WriteArchiveRequest)(nil),     // 24: inside.v1.WriteArchiveRequest
-		(*WriteArchiveResponse)(nil),    // 25: inside.v1.WriteArchiveResponse
-		(*ForwardPortRequest)(nil),      // 26: inside.v1.ForwardPortRequest
-		(*ForwardPortResponse)(nil),     // 27: inside.v1.ForwardPortResponse
-		(*ListProcessesRequest)(nil),    // 28: inside.v1.ListProcessesRequest
-		(*ListProcessesResponse)(nil),   // 29: inside.v1.ListProcessesResponse
-		(*Process)(nil),                 // 30: inside.v1.Process
-		(*KillContainerRequest)(nil),    // 31: inside.v1.KillContainerRequest
-		(*KillContainerResponse)(nil),   // 32: inside.v1.KillContainerResponse
-		(*PauseTaskRequest)(nil),        // 33: inside.v1.PauseTaskRequest
-		(*PauseTaskResponse)(nil),       // 34: inside.v1.PauseTaskResponse
-		(*timestamppb.Timestamp)(nil),   // 35: google.protobuf.Timestamp
-		(*durationpb.Duration)(nil),     // 36: google.protobuf.Duration
-	}
-)
-
+var file_inside_v1_inside_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
+var file_inside_v1_inside_proto_goTypes = []any{
+	(*FindContainerRequest)(nil),    // 0: inside.v1.FindContainerRequest
+	(*FindContainerResponse)(nil),   // 1: inside.v1.FindContainerResponse
+	(*FindImageRequest)(nil),        // 2: inside.v1.FindImageRequest
+	(*FindImageResponse)(nil),       // 3: inside.v1.FindImageResponse
+	(*Image)(nil),                   // 4: inside.v1.Image
+	(*OpenSessionRequest)(nil),      // 5: inside.v1.OpenSessionRequest
+	(*Start)(nil),                   // 6: inside.v1.Start
+	(*Exec)(nil),                    // 7: inside.v1.Exec
+	(*Attach)(nil),                  // 8: inside.v1.Attach
+	(*Debug)(nil),                   // 9: inside.v1.Debug
+	(*Command)(nil),                 // 10: inside.v1.Command
+	(*Size)(nil),                    // 11: inside.v1.Size
+	(*OpenSessionResponse)(nil),     // 12: inside.v1.OpenSessionResponse
+	(*Exit)(nil),                    // 13: inside.v1.Exit
+	(*ResizeSessionRequest)(nil),    // 14: inside.v1.ResizeSessionRequest
+	(*ResizeSessionResponse)(nil),   // 15: inside.v1.ResizeSessionResponse
+	(*SignalSessionRequest)(nil),    // 16: inside.v1.SignalSessionRequest
+	(*SignalSessionResponse)(nil),   // 17: inside.v1.SignalSessionResponse
+	(*ResizeContainerRequest)(nil),  // 18: inside.v1.ResizeContainerRequest
+	(*ResizeContainerResponse)(nil), // 19: inside.v1.ResizeContainerResponse
+	(*StatPathRequest)(nil),         // 20: inside.v1.StatPathRequest
+	(*StatPathResponse)(nil),        // 21: inside.v1.StatPathResponse
+	(*ReadArchiveRequest)(nil),      // 22: inside.v1.ReadArchiveRequest
+	(*ReadArchiveResponse)(nil),     // 23: inside.v1.ReadArchiveResponse
+	(*WriteArchiveRequest)(nil),     // 24: inside.v1.WriteArchiveRequest
+	(*WriteArchiveResponse)(nil),    // 25: inside.v1.WriteArchiveResponse
+	(*ForwardPortRequest)(nil),      // 26: inside.v1.ForwardPortRequest
+	(*ForwardPortResponse)(nil),     // 27: inside.v1.ForwardPortResponse
+	(*ListProcessesRequest)(nil),    // 28: inside.v1.ListProcessesRequest
+	(*ListProcessesResponse)(nil),   // 29: inside.v1.ListProcessesResponse
+	(*Process)(nil),                 // 30: inside.v1.Process
+	(*KillContainerRequest)(nil),    // 31: inside.v1.KillContainerRequest
+	(*KillContainerResponse)(nil),   // 32: inside.v1.KillContainerResponse
+	(*PauseTaskRequest)(nil),        // 33: inside.v1.PauseTaskRequest
+	(*PauseTaskResponse)(nil),       // 34: inside.v1.PauseTaskResponse
+	(*timestamppb.Timestamp)(nil),   // 35: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),     // 36: google.protobuf.Duration
+}
 var file_inside_v1_inside_proto_depIdxs = []int32{
 	4,  // 0: inside.v1.FindImageResponse.image:type_name -> inside.v1.Image
 	6,  // 1: inside.v1.OpenSessionRequest.start:type_name -> inside.v1.Start

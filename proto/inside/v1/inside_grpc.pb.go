@@ -11,7 +11,6 @@ package insidev1
 
 import (
 	context "context"
-
 	grpc "google.golang.org/grpc"
 	codes "google.golang.org/grpc/codes"
 	status "google.golang.org/grpc/status"
@@ -92,7 +91,6 @@ type UnimplementedFinderServiceServer struct{}
 func (UnimplementedFinderServiceServer) FindContainer(context.Context, *FindContainerRequest) (*FindContainerResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method FindContainer not implemented")
 }
-
 func (UnimplementedFinderServiceServer) FindImage(context.Context, *FindImageRequest) (*FindImageResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method FindImage not implemented")
 }
@@ -192,7 +190,8 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // InsideService provides exec and other container access. It is served by the node that runs the container
-// (call.To). Calls return FailedPrecondition if the container is not running.
+// (call.To). Calls return FailedPrecondition if the container is not running, except that a standalone container
+// supports attach and file copies in any state.
 type InsideServiceClient interface {
 	// OpenSession connects the caller to a process. Closing the sending side closes the standard input of a
 	// command without a terminal. If the call is canceled or the connection is lost, a command receives SIGHUP
@@ -363,7 +362,8 @@ func (c *insideServiceClient) PauseTask(ctx context.Context, in *PauseTaskReques
 // for forward compatibility.
 //
 // InsideService provides exec and other container access. It is served by the node that runs the container
-// (call.To). Calls return FailedPrecondition if the container is not running.
+// (call.To). Calls return FailedPrecondition if the container is not running, except that a standalone container
+// supports attach and file copies in any state.
 type InsideServiceServer interface {
 	// OpenSession connects the caller to a process. Closing the sending side closes the standard input of a
 	// command without a terminal. If the call is canceled or the connection is lost, a command receives SIGHUP
@@ -404,43 +404,33 @@ type UnimplementedInsideServiceServer struct{}
 func (UnimplementedInsideServiceServer) OpenSession(grpc.BidiStreamingServer[OpenSessionRequest, OpenSessionResponse]) error {
 	return status.Error(codes.Unimplemented, "method OpenSession not implemented")
 }
-
 func (UnimplementedInsideServiceServer) ResizeSession(context.Context, *ResizeSessionRequest) (*ResizeSessionResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ResizeSession not implemented")
 }
-
 func (UnimplementedInsideServiceServer) SignalSession(context.Context, *SignalSessionRequest) (*SignalSessionResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method SignalSession not implemented")
 }
-
 func (UnimplementedInsideServiceServer) ResizeContainer(context.Context, *ResizeContainerRequest) (*ResizeContainerResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ResizeContainer not implemented")
 }
-
 func (UnimplementedInsideServiceServer) StatPath(context.Context, *StatPathRequest) (*StatPathResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method StatPath not implemented")
 }
-
 func (UnimplementedInsideServiceServer) ReadArchive(*ReadArchiveRequest, grpc.ServerStreamingServer[ReadArchiveResponse]) error {
 	return status.Error(codes.Unimplemented, "method ReadArchive not implemented")
 }
-
 func (UnimplementedInsideServiceServer) WriteArchive(grpc.ClientStreamingServer[WriteArchiveRequest, WriteArchiveResponse]) error {
 	return status.Error(codes.Unimplemented, "method WriteArchive not implemented")
 }
-
 func (UnimplementedInsideServiceServer) ForwardPort(grpc.BidiStreamingServer[ForwardPortRequest, ForwardPortResponse]) error {
 	return status.Error(codes.Unimplemented, "method ForwardPort not implemented")
 }
-
 func (UnimplementedInsideServiceServer) ListProcesses(context.Context, *ListProcessesRequest) (*ListProcessesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListProcesses not implemented")
 }
-
 func (UnimplementedInsideServiceServer) KillContainer(context.Context, *KillContainerRequest) (*KillContainerResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method KillContainer not implemented")
 }
-
 func (UnimplementedInsideServiceServer) PauseTask(context.Context, *PauseTaskRequest) (*PauseTaskResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method PauseTask not implemented")
 }

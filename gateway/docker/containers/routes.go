@@ -62,10 +62,7 @@ func Routes(conn grpc.ClientConnInterface) []rest.Route {
 		{Pattern: "POST /exec/{id}/start", Handle: a.startExec, Stream: true},
 		{Pattern: "POST /exec/{id}/resize", Handle: a.resizeExec},
 		{Pattern: "GET /exec/{id}/json", Handle: a.inspectExec},
-	},
-		rest.Refuse("muster does not snapshot a container's files; copy them with docker cp",
-			"GET /containers/{id}/changes", "GET /containers/{id}/export", "POST /commit"),
-	)
+	}, rootFSRoutes(l))
 }
 
 // handler handles a call for one container. Calls made with ctx are routed to its node.

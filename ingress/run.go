@@ -17,9 +17,9 @@ import (
 	"github.com/muster/muster/ingress/internal/netstate"
 	"github.com/muster/muster/ingress/internal/plan"
 	"github.com/muster/muster/ingress/internal/reserved"
-	"github.com/muster/muster/ingress/internal/sysctl"
 	"github.com/muster/muster/ingress/internal/watch"
 	"github.com/muster/muster/ingress/ruleset"
+	"github.com/muster/muster/internal/sysctl"
 	"github.com/muster/muster/internal/wait"
 )
 

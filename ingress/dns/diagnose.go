@@ -61,7 +61,7 @@ func (f *Feed) diagnose(ctx context.Context, asked int) (lines []string) {
 		return []string{fmt.Sprintf("the DNS resolver for tasks is not running or not accepting updates: %v", reason)}
 	}
 	for _, id := range slices.Sorted(maps.Keys(trouble)) {
-		if c := table.Client(id); c != nil && netnsExists(c.Netns) {
+		if c := table.Client(id); c != nil && c.Source == names.Cluster && netnsExists(c.Netns) {
 			lines = append(lines, fmt.Sprintf("task %s cannot resolve names: %s", id, trouble[id]))
 		}
 	}
@@ -69,7 +69,7 @@ func (f *Feed) diagnose(ctx context.Context, asked int) (lines []string) {
 		if asked == 0 {
 			break
 		}
-		if len(c.Hosts) == 0 || trouble[c.ID] != "" || !netnsExists(c.Netns) {
+		if c.Source != names.Cluster || len(c.Hosts) == 0 || trouble[c.ID] != "" || !netnsExists(c.Netns) {
 			continue
 		}
 		asked--

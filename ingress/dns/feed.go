@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"maps"
 	"net"
+	"slices"
 	"sync"
 	"time"
 
@@ -32,7 +33,10 @@ type FeedConfig struct {
 	// Applied is called with the index of the active table and the errors of clients that cannot
 	// query, whenever either changes. Calls do not overlap. It may be nil.
 	Applied func(index uint64, trouble map[string]string)
-	Log     *slog.Logger
+	// Inherited lists the sources that may have entries in the resolver from the previous daemon. The
+	// resolver keeps those entries until a Whole update replaces them.
+	Inherited []names.Source
+	Log       *slog.Logger
 }
 
 // Feed keeps the resolver's table up to date. It sends the complete table on connect, and then the
@@ -43,6 +47,7 @@ type Feed struct {
 	mu         sync.Mutex
 	table      *names.Table
 	told       bool            // Change was called at least once
+	inherited  []names.Source  // sources whose entries only the resolver has
 	behind     []*names.Update // updates not yet sent
 	sent       uint64          // number of updates sent on this connection
 	wanted     int             // PID to connect to; 0 for any
@@ -62,7 +67,7 @@ func NewFeed(cfg FeedConfig) *Feed {
 	if cfg.Applied == nil {
 		cfg.Applied = func(uint64, map[string]string) {}
 	}
-	return &Feed{cfg: cfg, table: names.Empty(), woken: make(chan struct{})}
+	return &Feed{cfg: cfg, table: names.Empty(), inherited: slices.Clone(cfg.Inherited), woken: make(chan struct{})}
 }
 
 // Change applies an update, which the caller must not modify afterward. Invalid parts of the update are
@@ -72,16 +77,26 @@ func (f *Feed) Change(u *names.Update) error {
 	defer f.mu.Unlock()
 	table, err := f.table.Apply(u)
 	f.table, f.told, f.ready = table, true, 0
+	if u.Whole {
+		f.inherited = slices.DeleteFunc(f.inherited, func(s names.Source) bool { return !slices.Contains(u.Keep, s) })
+	}
 	f.behind = append(f.behind, u)
 	if len(f.behind) > maxQueuedUpdates {
-		f.behind = []*names.Update{table.Whole()}
+		f.behind = []*names.Update{f.whole()}
 	}
 	f.wake()
 	return err
 }
 
-// Succeed waits until the resolver with the given PID has the table and serves all queries, so that
-// the previous resolver can exit.
+// whole returns the update that gives a resolver the complete table. f.mu must be held.
+func (f *Feed) whole() *names.Update {
+	u := f.table.Whole()
+	u.Keep = slices.Clone(f.inherited)
+	return u
+}
+
+// Succeed waits until the resolver with the given PID has the entries of all sources and serves all
+// queries, so that the previous resolver can exit.
 func (f *Feed) Succeed(ctx context.Context, pid int) error {
 	f.mu.Lock()
 	f.wanted = pid
@@ -221,7 +236,7 @@ func (f *Feed) begin(conn net.Conn, pid int) (whole *names.Update, err error) {
 		return nil, fmt.Errorf("expected resolver process %d, but connected to process %d", f.wanted, pid)
 	}
 	f.conn, f.behind, f.sent, f.ready = conn, nil, 1, 0
-	return f.table.Whole(), nil
+	return f.whole(), nil
 }
 
 func (f *Feed) end(reason error) {
@@ -248,7 +263,7 @@ func (f *Feed) listen(in *bufio.Reader, pid int) error {
 		}
 		f.mu.Lock()
 		f.lastStatus = a
-		if len(f.behind) == 0 && a.Updates == f.sent {
+		if len(f.behind) == 0 && a.Updates == f.sent && len(f.inherited) == 0 {
 			f.ready = pid
 			f.wake()
 		}

@@ -3,6 +3,7 @@ package ruleset
 import (
 	"bytes"
 	"encoding/binary"
+	"net"
 	"net/netip"
 
 	"github.com/google/nftables"
@@ -117,10 +118,9 @@ func (f family) prohibit() []expr.Any {
 	return []expr.Any{&expr.Counter{}, &expr.Reject{Type: icmpReject, Code: f.filtered}}
 }
 
-// inPrefix matches an address in an IPv4 prefix.
+// inPrefix matches an address in a prefix.
 func (f family) inPrefix(dst bool, p netip.Prefix) []expr.Any {
-	mask := bytes.Repeat([]byte{0xff}, p.Bits()/8)
-	mask = append(mask, make([]byte, int(f.addrLen)-len(mask))...)
+	mask := net.CIDRMask(p.Bits(), p.Addr().BitLen())
 	return []expr.Any{
 		f.addr(dst, 0),
 		&expr.Bitwise{SourceRegister: reg(0), DestRegister: reg(0), Len: f.addrLen, Mask: mask, Xor: make([]byte, f.addrLen)},

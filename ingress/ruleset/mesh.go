@@ -158,7 +158,7 @@ func antiSpoofing(f family, n Names) []Rule {
 		&expr.Fib{Register: reg(0), FlagSADDR: true, FlagIIF: true, ResultOIF: true},
 		match(expr.CmpOpEq, native(0)),
 	}
-	rules := []Rule{
+	rules := append(dropFramesFromBridges(f, n),
 		rule(f.nft, "tasks do not forge addresses", iif(n.Tasks), noWayBack, counter(), verdict(expr.VerdictDrop)),
 		rule(f.nft, "tasks are not outside", n.notFromNodes(), iifNot(n.Tasks), []expr.Any{f.addr(false, 0), in(Subnets, false)},
 			noWayBack, counter(), verdict(expr.VerdictDrop)),
@@ -166,15 +166,14 @@ func antiSpoofing(f family, n Names) []Rule {
 		rule(f.nft, "frames are not tracked", toPort(n.VXLANPort), toLocal(),
 			[]expr.Any{f.addr(false, 0), in(Peers, false), &expr.Notrack{}}),
 		dropPlainText(f, n),
-	}
+	)
 	if f.nft == nftables.TableFamilyIPv6 {
 		return rules // IPv6 has no route_localnet: the kernel drops ::1 from outside
 	}
-	loopback := netip.MustParsePrefix("127.0.0.0/8")
 	for who, from := range senders(n) {
 		rules = append(rules,
-			rule(f.nft, "loopback is not for "+who, f.inPrefix(true, loopback), from, counter(), verdict(expr.VerdictDrop)),
-			rule(f.nft, "loopback is not from "+who, f.inPrefix(false, loopback), from, counter(), verdict(expr.VerdictDrop)))
+			rule(f.nft, "loopback is not for "+who, f.inPrefix(true, loopback4()), from, counter(), verdict(expr.VerdictDrop)),
+			rule(f.nft, "loopback is not from "+who, f.inPrefix(false, loopback4()), from, counter(), verdict(expr.VerdictDrop)))
 	}
 	return rules
 }
@@ -328,10 +327,9 @@ func dropInvalid(f family, n Names) (rules []Rule) {
 func outbound(f family, n Names) []Rule {
 	var rules []Rule
 	if f.nft == nftables.TableFamilyIPv4 {
-		loopback := netip.MustParsePrefix("127.0.0.0/8")
 		rules = append(rules,
-			rule(f.nft, "localhost to a task here", oif(n.Tasks), f.inPrefix(false, loopback), masquerade()),
-			rule(f.nft, "localhost to a task elsewhere", oif(n.Overlay), f.inPrefix(false, loopback), masquerade()))
+			rule(f.nft, "localhost to a task here", oif(n.Tasks), f.inPrefix(false, loopback4()), masquerade()),
+			rule(f.nft, "localhost to a task elsewhere", oif(n.Overlay), f.inPrefix(false, loopback4()), masquerade()))
 	}
 	return append(rules,
 		// Use the VIP as the source, because it is in the task's network. A reply to an address outside that

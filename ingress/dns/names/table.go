@@ -63,7 +63,7 @@ func (t *Table) Client(id string) *Client {
 // and reports it in the error. The rest of the update is applied.
 func (t *Table) Apply(u *Update) (*Table, error) {
 	if u.Whole {
-		t = Empty()
+		t = t.only(u.Keep)
 	}
 	d := draft{table: &Table{index: u.Index, networks: maps.Clone(t.networks)}, clients: t.clients.Txn(), open: make(map[string]*networkDraft)}
 	for _, id := range u.GoneClients {
@@ -94,6 +94,22 @@ func (t *Table) Apply(u *Update) (*Table, error) {
 		d.clients.Insert([]byte(c.ID), &c)
 	}
 	return d.commit(), errors.Join(errs...)
+}
+
+// only returns a table with the entries of the sources.
+func (t *Table) only(sources []Source) *Table {
+	kept := Empty()
+	for id, n := range t.networks {
+		if slices.Contains(sources, n.Source) {
+			kept.networks[id] = n
+		}
+	}
+	for c := range t.Clients() {
+		if slices.Contains(sources, c.Source) {
+			kept.clients, _, _ = kept.clients.Insert([]byte(c.ID), c)
+		}
+	}
+	return kept
 }
 
 // Whole returns the update that builds this table from an empty one.

@@ -7,6 +7,8 @@ import "net/netip"
 type Update struct {
 	// Whole is set if the update replaces the complete table.
 	Whole bool `json:"whole,omitempty"`
+	// Keep lists the sources whose entries a Whole update does not replace.
+	Keep []Source `json:"keep,omitempty"`
 	// More is set if more parts follow. The update takes effect with the last part.
 	More bool `json:"more,omitempty"`
 	// Index is the log index that the table reflects after the update. It is only passed through.
@@ -21,9 +23,19 @@ type Update struct {
 	GoneClients  []string `json:"gone_clients,omitempty"`
 }
 
-// Network is a network of the cluster.
+// Source is the producer of a network, with its services, or of a client.
+type Source string
+
+// The sources of a table's entries.
+const (
+	Cluster    Source = ""
+	Standalone Source = "standalone"
+)
+
+// Network is a network of the cluster, or a bridge network of the node.
 type Network struct {
-	ID string `json:"id"`
+	ID     string `json:"id"`
+	Source Source `json:"source,omitempty"`
 	// Subnets are the network's subnets. Reverse lookups in them are answered locally and never
 	// forwarded.
 	Subnets []netip.Prefix `json:"subnets,omitempty"`
@@ -68,9 +80,10 @@ type Port struct {
 	Port     uint16 `json:"port"`
 }
 
-// Client is a task that sends queries.
+// Client is a task or a standalone container that sends queries.
 type Client struct {
-	ID string `json:"id"`
+	ID     string `json:"id"`
+	Source Source `json:"source,omitempty"`
 	// Netns is the path of its network namespace.
 	Netns string `json:"netns"`
 	// Networks are the IDs of its networks. It cannot resolve names in other networks.

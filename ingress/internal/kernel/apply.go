@@ -14,8 +14,8 @@ import (
 	"github.com/muster/muster/ingress/internal/netstate"
 	"github.com/muster/muster/ingress/internal/reserved"
 	"github.com/muster/muster/ingress/internal/set"
-	"github.com/muster/muster/ingress/internal/sysctl"
 	"github.com/muster/muster/ingress/ruleset"
+	"github.com/muster/muster/internal/sysctl"
 )
 
 // Apply changes the kernel from the current state (have) to the desired state (want). tables has

@@ -13,8 +13,8 @@ import (
 	"github.com/muster/muster/ingress/internal/cidr"
 	"github.com/muster/muster/ingress/internal/netstate"
 	"github.com/muster/muster/ingress/internal/reserved"
-	"github.com/muster/muster/ingress/internal/sysctl"
 	"github.com/muster/muster/ingress/ruleset"
+	"github.com/muster/muster/internal/sysctl"
 )
 
 // Read returns the kernel state that muster owns. It reads only the sysctls in want.

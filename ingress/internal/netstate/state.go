@@ -11,8 +11,8 @@ import (
 
 	"github.com/muster/muster/ingress/internal/reserved"
 	"github.com/muster/muster/ingress/internal/set"
-	"github.com/muster/muster/ingress/internal/sysctl"
 	"github.com/muster/muster/ingress/ruleset"
+	"github.com/muster/muster/internal/sysctl"
 )
 
 // State is kernel state, either desired or observed. All entries are comparable, so a diff is a set

@@ -10,8 +10,8 @@ import (
 	"github.com/muster/muster/ingress/internal/desired"
 	"github.com/muster/muster/ingress/internal/netstate"
 	"github.com/muster/muster/ingress/internal/reserved"
-	"github.com/muster/muster/ingress/internal/sysctl"
 	"github.com/muster/muster/ingress/wireguard"
+	"github.com/muster/muster/internal/sysctl"
 )
 
 // Overlay is one of the node's VXLAN devices. The first carries published ports and unencrypted

@@ -8,9 +8,9 @@ import (
 	"github.com/muster/muster/ingress/internal/desired"
 	"github.com/muster/muster/ingress/internal/netstate"
 	"github.com/muster/muster/ingress/internal/reserved"
-	"github.com/muster/muster/ingress/internal/sysctl"
 	"github.com/muster/muster/ingress/ruleset"
 	"github.com/muster/muster/ingress/wireguard"
+	"github.com/muster/muster/internal/sysctl"
 )
 
 // Facts are the node properties that a plan depends on.

@@ -22,9 +22,9 @@ import (
 	"github.com/muster/muster/ingress/internal/listeners"
 	"github.com/muster/muster/ingress/internal/pathmtu"
 	"github.com/muster/muster/ingress/internal/reserved"
-	"github.com/muster/muster/ingress/internal/sysctl"
 	"github.com/muster/muster/ingress/namespace"
 	"github.com/muster/muster/ingress/wireguard"
+	"github.com/muster/muster/internal/sysctl"
 )
 
 const (

@@ -20,7 +20,7 @@ import (
 	"github.com/muster/muster/ingress/internal/kernel"
 	"github.com/muster/muster/ingress/internal/netstate"
 	"github.com/muster/muster/ingress/internal/reserved"
-	"github.com/muster/muster/ingress/internal/sysctl"
+	"github.com/muster/muster/internal/sysctl"
 )
 
 // taskDevice is the name of a task's device in its network namespace.

@@ -10,7 +10,7 @@ import (
 	"github.com/muster/muster/ingress/internal/kernel"
 	"github.com/muster/muster/ingress/internal/reserved"
 	"github.com/muster/muster/ingress/internal/set"
-	"github.com/muster/muster/ingress/internal/sysctl"
+	"github.com/muster/muster/internal/sysctl"
 )
 
 // Inspect reports which tasks have a correctly configured veth, with routes to exactly their

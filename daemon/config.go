@@ -68,6 +68,8 @@ type Config struct {
 	GenericResources []string
 	// CDIDirs hold the CDI specs that describe devices such as GPUs.
 	CDIDirs []string
+	// bridgePools provide the subnets of bridge networks.
+	bridgePools []string
 }
 
 // DefaultConfigFile is read if it exists and no other file is specified.
@@ -97,6 +99,8 @@ func (c *Config) AddFlags(set *pflag.FlagSet) {
 	c.AuditMaxSize = auditlog.DefaultSize
 	flags.Default(flags.Var(set, "audit-max-size", "", "size of the audit log at which its oldest records are removed", flags.Size, flags.Into(&c.AuditMaxSize)), "256m")
 	set.StringArrayVar(&c.Labels, "label", nil, "label of this node for engine.labels.NAME constraints: `name=value` (repeatable)")
+	set.StringArrayVar(&c.bridgePools, "default-address-pool", nil,
+		"address pool for the subnets of bridge networks: `base=PREFIX,size=BITS` (repeatable; default Docker's pools)")
 	set.StringVar(&c.PluginDir, "plugin-dir", "/run/docker/plugins", "`directory` with the sockets of secret drivers")
 	set.StringArrayVar(&c.CDIDirs, "cdi-spec-dir", []string{"/etc/cdi", "/var/run/cdi"}, "`directory` with CDI specs of devices such as GPUs (repeatable)")
 	set.StringArrayVar(&c.GenericResources, "node-generic-resource", nil,
@@ -272,6 +276,9 @@ func (c *Config) Complete() (err error) {
 	}
 	if _, err := resource.ParseOffer(c.GenericResources); err != nil {
 		return fmt.Errorf("--node-generic-resource: %w", err)
+	}
+	if _, err := parseBridgePools(c.bridgePools); err != nil {
+		return err
 	}
 	if _, err := c.level(); err != nil {
 		return err

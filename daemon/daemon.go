@@ -102,6 +102,7 @@ func runParts(ctx context.Context, cfg Config, version string, installed program
 	if exporter != nil {
 		g.Go(func() error { return exporter.Run(ctx) })
 	}
+	g.Go(func() error { return r.bridges.Run(ctx) })
 	g.Go(func() error { return sock.keep(ctx, dockerSock) })
 	g.Go(func() error {
 		return n.ServeLocal(ctx, sock, &local{Local: node.Local{Node: n}, version: version, runtime: r, dashboard: web.server})

@@ -28,7 +28,7 @@ import (
 // machine creates the host components that the node uses as a cluster member.
 func (r *runtime) machine(applied, named func(index uint64)) (*node.Machine, error) {
 	plane := r.newPlane(applied)
-	names, logs := newResolverFeed(r.cfg, named, r.log.With("part", "names")), newShipper(r.cfg, r.log)
+	names, logs := resolverFeed{r.names, r.cfg.netnsDir(), named}, newShipper(r.cfg, r.log)
 	first, err := initBinary(r.cfg)
 	if err != nil {
 		return nil, err
@@ -57,7 +57,7 @@ func (r *runtime) machine(applied, named func(index uint64)) (*node.Machine, err
 		return nil, err
 	}
 	return &node.Machine{
-		Plane:    plane,
+		Plane:    observedPlane{plane, &r.clusterState},
 		Names:    names,
 		Executor: x,
 		Inside:   containerd.Inside(x),
@@ -113,6 +113,7 @@ func (r *runtime) describe(ctx context.Context, given describe.Given) (*clusterp
 // stores the images.
 func (r *runtime) release(ctx context.Context, x *containerd.Executor, logs *logship.Shipper) error {
 	volumes.Local{Store: r.volumes}.Leave()
+	r.forgetCluster()
 	logs.Drain(ctx)
 	return errors.Join(x.RemoveCgroups(), r.stopIdleChildren(ctx), r.encryption.stop(ctx))
 }

@@ -8,18 +8,21 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/muster/muster/daemon/internal/dnsfeed"
 	"github.com/muster/muster/daemon/node"
 	"github.com/muster/muster/ingress/dns"
+	"github.com/muster/muster/ingress/dns/names"
 	"github.com/muster/muster/worker/supervise"
 )
 
 // ResolverCommand is the hidden command that runs the DNS resolver for tasks.
 const ResolverCommand = "resolver"
 
-// resolverFeed is the worker's interface to the DNS resolver for this node's tasks.
+// resolverFeed is the worker's share of the node's DNS feed.
 type resolverFeed struct {
-	*dns.Feed
-	tasks string // the directory of their network namespaces
+	*dnsfeed.Feed
+	tasks string             // the directory of the tasks' network namespaces
+	named func(index uint64) // acknowledges the worker's updates
 }
 
 var _ node.Names = resolverFeed{}
@@ -27,13 +30,22 @@ var _ node.Names = resolverFeed{}
 // Netns implements node.Names.
 func (n resolverFeed) Netns(taskID string) string { return filepath.Join(n.tasks, taskID) }
 
-// newResolverFeed returns a feed for the resolver, which does not have to be running yet.
-func newResolverFeed(cfg Config, named func(index uint64), log *slog.Logger) resolverFeed {
-	return resolverFeed{tasks: cfg.netnsDir(), Feed: dns.NewFeed(dns.FeedConfig{
-		Socket:  resolverSocket(cfg),
-		Applied: func(index uint64, _ map[string]string) { named(index) },
-		Log:     log,
-	})}
+// Change implements node.Names.
+func (n resolverFeed) Change(u *names.Update) error {
+	index := u.Index
+	return n.Send(names.Cluster, *u, func() { n.named(index) })
+}
+
+// newFeed returns the daemon's feed for the resolver, which does not have to be running yet. A source
+// with network namespaces keeps its entries from the previous daemon until it sends its own.
+func newFeed(cfg Config, log *slog.Logger) *dnsfeed.Feed {
+	feed := dns.FeedConfig{Socket: resolverSocket(cfg), Log: log}
+	for source, dir := range map[names.Source]string{names.Cluster: cfg.netnsDir(), names.Standalone: sandboxDir(cfg)} {
+		if entries, _ := os.ReadDir(dir); len(entries) > 0 { // the directory is missing until the first container
+			feed.Inherited = append(feed.Inherited, source)
+		}
+	}
+	return dnsfeed.New(feed)
 }
 
 func resolverSocket(cfg Config) string { return filepath.Join(cfg.RunDir, "resolver", "resolver.sock") }

@@ -8,12 +8,16 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"github.com/containerd/containerd/v2/client"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/muster/muster/daemon/internal/bridge"
+	"github.com/muster/muster/daemon/internal/dnsfeed"
 	"github.com/muster/muster/daemon/internal/nodeevents"
+	"github.com/muster/muster/ingress"
 	"github.com/muster/muster/ingress/wireguard"
 	"github.com/muster/muster/worker/executor/containerd"
 	"github.com/muster/muster/worker/files"
@@ -45,7 +49,11 @@ type runtime struct {
 	images  *images.Store
 	volumes *volumes.Store
 	events  nodeevents.Log
-	fetch   files.Fetch // fetches secrets and configs from managers
+	names   *dnsfeed.Feed
+	bridges *bridge.Manager
+	// clusterState is the last desired state of the data plane, or nil outside a cluster.
+	clusterState atomic.Pointer[ingress.Want]
+	fetch        files.Fetch // fetches secrets and configs from managers
 	// wake requests a replica from the managers for services that have waiting connections.
 	wake func(ctx context.Context, serviceIDs []string) error
 	// key is this node's WireGuard key. encryption runs userspace WireGuard if the kernel has no
@@ -61,6 +69,10 @@ func newRuntime(cfg Config, sock, dockerSock *socket, peers images.Fetcher, fetc
 		return nil, err
 	}
 	if r.volumes, err = r.volumeStore(); err != nil {
+		return nil, err
+	}
+	r.names = newFeed(cfg, log.With("part", "names"))
+	if r.bridges, err = r.newBridges(); err != nil {
 		return nil, err
 	}
 	address := cfg.Containerd

@@ -3,6 +3,7 @@ package daemon
 import (
 	"google.golang.org/grpc"
 
+	"github.com/muster/muster/daemon/internal/bridge"
 	"github.com/muster/muster/daemon/internal/storage"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
@@ -10,5 +11,6 @@ import (
 // register registers the services for the objects that belong to the node.
 func (r *runtime) register(s grpc.ServiceRegistrar) {
 	standalonepb.RegisterNodeEventServiceServer(s, &r.events)
+	standalonepb.RegisterBridgeServiceServer(s, bridge.NewService(r.bridges))
 	standalonepb.RegisterStorageServiceServer(s, storage.Server{Disk: r.disk()})
 }

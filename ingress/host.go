@@ -28,6 +28,9 @@ func NearbyNetworks() ([]Nearby, error) {
 	return hostnet.List(k)
 }
 
+// IsBridge reports whether a device belongs to one of the node's bridge networks.
+func IsBridge(device string) bool { return hostnet.IsBridge(device) }
+
 // Overlaps compares task networks with host networks. The first error lists the overlaps that make hosts
 // unreachable. The second error lists the routed networks that contain a task network. This node cannot
 // determine whether any host in such a network uses the overlapping range.

@@ -31,6 +31,9 @@ func ThisHost() (Host, error) {
 		return h, fmt.Errorf("list network interfaces: %w", err)
 	}
 	for _, i := range ifs {
+		if ingress.IsBridge(i.Name) { // it exists only while it has containers
+			continue
+		}
 		addrs, err := i.Addrs()
 		if err != nil {
 			return h, fmt.Errorf("list addresses of %s: %w", i.Name, err)

@@ -7,7 +7,10 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/vishvananda/netlink"
+
 	"github.com/muster/muster/ingress/internal/reserved"
+	"github.com/muster/muster/ingress/ruleset"
 )
 
 // maxNodeAddrs is the maximum number of addresses that a node reports. Other nodes store each
@@ -17,9 +20,16 @@ const maxNodeAddrs = 16
 // maxNodeNetworks limits the networks reported by a host with very many bridges.
 const maxNodeNetworks = 64
 
+// IsBridge reports whether a device belongs to one of the node's bridge networks. Other nodes cannot reach
+// its addresses, and may have the same ones.
+func IsBridge(device string) bool {
+	link, err := netlink.LinkByName(device)
+	return err == nil && link.Attrs().Group == ruleset.BridgeGroup
+}
+
 // NodeAddrs returns the sorted source addresses, other than the data-path address, that this host's
-// processes may use to reach other nodes. It returns at most 16, and excludes loopback, link-local
-// and data plane addresses. It also returns at most 64 networks: those that contain these addresses
+// processes may use to reach other nodes. It returns at most 16, and excludes loopback, link-local,
+// bridge and data plane addresses. It also returns at most 64 networks: those that contain these addresses
 // and the data-path address. It uses the network namespace of the calling thread.
 func NodeAddrs(underlay netip.Addr) (addrs []netip.Addr, networks []netip.Prefix, err error) {
 	devices, err := net.Interfaces()
@@ -39,7 +49,7 @@ func NodeAddrs(underlay netip.Addr) (addrs []netip.Addr, networks []netip.Prefix
 			if err != nil || !p.Addr().IsGlobalUnicast() {
 				continue
 			}
-			if p.Addr() != underlay {
+			if p.Addr() != underlay && !IsBridge(dev.Name) {
 				addrs = append(addrs, p.Addr())
 			}
 			if !p.IsSingleIP() {

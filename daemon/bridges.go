@@ -1,0 +1,55 @@
+package daemon
+
+import (
+	"fmt"
+	"path/filepath"
+	"sync/atomic"
+
+	"github.com/muster/muster/daemon/internal/bridge"
+	"github.com/muster/muster/ingress"
+	"github.com/muster/muster/ingress/dns/names"
+)
+
+// sandboxDir holds the network namespaces of standalone containers. The data plane owns netnsDir, and
+// deletes the namespaces in it that belong to no task.
+func sandboxDir(cfg Config) string { return filepath.Join(cfg.RunDir, "sandboxes") }
+
+func parseBridgePools(given []string) (pools []bridge.Pool, err error) {
+	for _, text := range given {
+		p, err := bridge.ParsePool(text)
+		if err != nil {
+			return nil, fmt.Errorf("--default-address-pool: %w", err)
+		}
+		pools = append(pools, p)
+	}
+	return pools, nil
+}
+
+func (r *runtime) newBridges() (*bridge.Manager, error) {
+	pools, err := parseBridgePools(r.cfg.bridgePools)
+	if err != nil {
+		return nil, err
+	}
+	return bridge.New(bridge.Config{
+		StateDir: filepath.Join(r.cfg.StateDir, "bridges"), NetnsDir: sandboxDir(r.cfg), Pools: pools,
+		Resolver: r.names, Cluster: r.clusterState.Load, Events: &r.events, Log: r.log.With("part", "bridges"),
+	})
+}
+
+// observedPlane records the desired state, so that bridge networks avoid the cluster's subnets and ports.
+type observedPlane struct {
+	*ingress.Plane
+	last *atomic.Pointer[ingress.Want]
+}
+
+// Set implements node.Plane.
+func (p observedPlane) Set(w *ingress.Want) {
+	p.last.Store(w)
+	p.Plane.Set(w)
+}
+
+// forgetCluster frees the subnets, ports and names of a cluster that the node has left.
+func (r *runtime) forgetCluster() {
+	r.clusterState.Store(nil)
+	_ = r.names.Send(names.Cluster, names.Update{Whole: true}, func() {}) // an empty update has no invalid entry
+}

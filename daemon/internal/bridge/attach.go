@@ -1,0 +1,246 @@
+package bridge
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/muster/muster/ingress/dns/names"
+	"github.com/muster/muster/ingress/namespace"
+	standalonepb "github.com/muster/muster/proto/standalone/v1"
+)
+
+// resolverTimeout limits how long a container's start waits for the resolver.
+const resolverTimeout = 5 * time.Second
+
+// Check implements standalone.Networks.
+func (m *Manager) Check(_ context.Context, e *standalonepb.EndpointSpec) (networkID string, err error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	n, err := m.networks.find(e.GetNetwork())
+	if err != nil {
+		return "", err
+	}
+	_, err = parseRequest(n, e)
+	return n.id, err
+}
+
+// Attach implements standalone.Networks.
+func (m *Manager) Attach(ctx context.Context, c *standalonepb.Container) (*standalonepb.Sandbox, error) {
+	if err := m.awaitRestore(ctx); err != nil {
+		return nil, err
+	}
+	defer m.changed.Notify()
+	previous, next, err := m.reserve(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	from := cmp.Or(previous, &sandbox{netns: next.netns})
+	if err = namespace.Create(next.netns); err == nil {
+		err = rewire(ctx, from, next)
+	}
+	var resolvable <-chan struct{}
+	if err == nil {
+		resolvable, err = m.replace(from, next)
+	}
+	if err != nil {
+		return nil, errors.Join(err, m.revert(context.WithoutCancel(ctx), previous, next))
+	}
+	m.finish(next.id, from, next)
+	m.cfg.publishChanges(from, next)
+	select {
+	case <-resolvable:
+	case <-ctx.Done():
+	case <-time.After(resolverTimeout):
+		m.cfg.Log.WarnContext(ctx, "starting a container before its DNS resolver is ready", "container", next.id, "waited", resolverTimeout)
+	}
+	return next.describe(), nil
+}
+
+// revert undoes a failed change. previous is nil if the container had no sandbox.
+func (m *Manager) revert(ctx context.Context, previous, failed *sandbox) error {
+	if previous == nil {
+		return m.remove(failed)
+	}
+	defer m.finish(failed.id, failed, previous)
+	err := rewire(ctx, failed, previous)
+	_, replaceErr := m.replace(failed, previous)
+	return errors.Join(err, replaceErr)
+}
+
+// Detach implements standalone.Networks.
+func (m *Manager) Detach(ctx context.Context, containerID string) error {
+	if err := m.awaitRestore(ctx); err != nil {
+		return err
+	}
+	m.mu.Lock()
+	s := m.sandboxes[containerID]
+	m.mu.Unlock()
+	if s == nil {
+		return nil
+	}
+	defer m.changed.Notify()
+	defer m.cfg.publishChanges(s, &sandbox{})
+	return m.remove(s)
+}
+
+// remove deletes a sandbox. It frees the addresses and ports last, when no rule refers to them.
+func (m *Manager) remove(s *sandbox) error {
+	defer m.finish(s.id, s, &sandbox{})
+	err := unplug(s)
+	_, replaceErr := m.replace(s, &sandbox{})
+	return errors.Join(err, replaceErr)
+}
+
+// reserve plans a container's next sandbox, and allocates its addresses and ports. previous is nil if the
+// container has no sandbox.
+func (m *Manager) reserve(ctx context.Context, c *standalonepb.Container) (previous, next *sandbox, err error) {
+	if next, err = newSandbox(c, m.cfg.netns(c.GetId())); err != nil {
+		return nil, nil, err
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	previous = m.sandboxes[next.id]
+	requests, err := m.requests(c.GetSpec().GetEndpoints())
+	if err != nil {
+		return nil, nil, err
+	}
+	if err := next.connect(requests, cmp.Or(previous, &sandbox{}), usedAddrs(m.sandboxes, m.pending)); err != nil {
+		return nil, nil, err
+	}
+	switch {
+	case next.external() == nil: // as in Docker, internal networks publish nothing
+	case previous != nil && len(previous.ports) > 0:
+		next.ports = previous.ports
+	default:
+		if err := m.allocatePorts(ctx, next, c.GetSpec().GetPorts()); err != nil {
+			m.ports.release(next.ports, nil)
+			return nil, nil, err
+		}
+	}
+	m.pending[next.id] = next
+	return previous, next, nil
+}
+
+// requests validates endpoints and creates their bridges. m.mu must be held.
+func (m *Manager) requests(specs []*standalonepb.EndpointSpec) (requests []request, err error) {
+	for _, spec := range specs {
+		n, err := m.networks.find(spec.GetNetwork())
+		if err == nil {
+			n, err = m.activate(n)
+		}
+		if err != nil {
+			return nil, err
+		}
+		r, err := parseRequest(n, spec)
+		if err != nil {
+			return nil, err
+		}
+		requests = append(requests, r)
+	}
+	return requests, nil
+}
+
+func usedAddrs(groups ...map[string]*sandbox) map[netip.Addr]bool {
+	used := make(map[netip.Addr]bool)
+	for _, group := range groups {
+		for _, s := range group {
+			for _, e := range s.endpoints {
+				for _, p := range e.addrs {
+					used[p.Addr()] = true
+				}
+			}
+		}
+	}
+	return used
+}
+
+// allocatePorts adds the bindings to a sandbox, also after an error. m.mu must be held.
+func (m *Manager) allocatePorts(ctx context.Context, s *sandbox, ports []*standalonepb.PortBinding) error {
+	// Fixed ports come first, so that a choice from a range cannot take one of them.
+	byChoices := func(a, b *standalonepb.PortBinding) int { return cmp.Compare(size(hostPorts(a)), size(hostPorts(b))) }
+	for _, given := range slices.SortedStableFunc(slices.Values(ports), byChoices) {
+		b, err := parseBinding(given, s.external().network.hostIP)
+		if err != nil {
+			return err
+		}
+		if v6 := b.hostIP.Is6(); b.protocol != "tcp" && b.hostIP.IsValid() && (s.gateway(v6) == nil || v6 && b.hostIP.IsLoopback()) {
+			return invalid("cannot publish %s port %d on %s: use an address other than ::1, in a family that the container has", b.protocol, b.target, b.hostIP)
+		}
+		if err := m.ports.allocate(ctx, b, given, m.cfg.Cluster(), m.proxyTarget(s.id)); err != nil {
+			return err
+		}
+		s.ports = append(s.ports, b)
+	}
+	return nil
+}
+
+// proxyTarget returns a function that returns a container's current address, or the zero Addr.
+func (m *Manager) proxyTarget(sandboxID string) func() netip.Addr {
+	return func() netip.Addr {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		if s := m.sandboxes[sandboxID]; s != nil && s.external() != nil {
+			return s.external().addrs[0].Addr()
+		}
+		return netip.Addr{}
+	}
+}
+
+// replace makes to the current sandbox, in the rules and in the resolver. A sandbox without an ID removes
+// the current one. The addresses of from stay reserved until finish. The channel is closed when the
+// resolver has the change.
+func (m *Manager) replace(from, to *sandbox) (resolvable <-chan struct{}, err error) {
+	m.mu.Lock()
+	if from.id != "" {
+		m.pending[from.id] = from
+		delete(m.sandboxes, from.id)
+	}
+	if to.id != "" {
+		m.sandboxes[to.id] = to
+	}
+	resolvable = m.sendNames()
+	m.mu.Unlock()
+	if err := m.syncRules(); err != nil {
+		return nil, err
+	}
+	if len(to.ports) > 0 && slices.Equal(from.ports, to.ports) && from.targets() == to.targets() {
+		return resolvable, nil
+	}
+	return resolvable, deleteFlows(slices.Concat(from.ports, to.ports))
+}
+
+// finish ends a change, and frees the addresses and ports that only from had.
+func (m *Manager) finish(sandboxID string, from, to *sandbox) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	delete(m.pending, sandboxID)
+	m.ports.release(from.ports, to.ports)
+}
+
+// sendNames sends the changed entries to the resolver, and returns a channel that is closed when they are
+// in effect. m.mu must be held.
+func (m *Manager) sendNames() <-chan struct{} {
+	applied, d := make(chan struct{}), planDirectory(m.sandboxes)
+	if err := m.cfg.Resolver.Send(names.Standalone, d.since(m.directory), func() { close(applied) }); err != nil {
+		m.cfg.Log.Warn("some names are omitted from the DNS table", "err", err)
+	}
+	m.directory = d
+	return applied
+}
+
+// publishChanges reports the connections that differ between two sandboxes of a container.
+func (c *Config) publishChanges(from, to *sandbox) {
+	if from.isLease() && to.isLease() {
+		return
+	}
+	for _, e := range from.without(to) {
+		c.publish("disconnect", e.network, from.id)
+	}
+	for _, e := range to.without(from) {
+		c.publish("connect", e.network, to.id)
+	}
+}

@@ -1,0 +1,58 @@
+package bridge
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"net/netip"
+	"sync"
+	"time"
+
+	"github.com/muster/muster/internal/wait"
+)
+
+const (
+	proxyDialTimeout = 10 * time.Second
+	acceptRetryDelay = 100 * time.Millisecond
+)
+
+// proxy relays connections to a container until l is closed. It receives only the connections that DNAT
+// cannot serve: those to ::1, and those in a family in which the container has no address.
+func proxy(ctx context.Context, l net.Listener, target func() netip.AddrPort) {
+	for {
+		client, err := l.Accept()
+		switch {
+		case errors.Is(err, net.ErrClosed):
+			return
+		case err != nil: // out of file descriptors
+			wait.Sleep(ctx, acceptRetryDelay)
+		default:
+			go relay(ctx, client, target)
+		}
+	}
+}
+
+func relay(ctx context.Context, client net.Conn, target func() netip.AddrPort) {
+	defer client.Close()
+	dialer := net.Dialer{Timeout: proxyDialTimeout}
+	server, err := dialer.DialTCP(ctx, "tcp", netip.AddrPort{}, target())
+	if err != nil {
+		return
+	}
+	defer server.Close()
+	var directions sync.WaitGroup
+	directions.Go(func() { forward(server, client) })
+	forward(client, server)
+	directions.Wait()
+}
+
+// forward copies one direction of a connection, including its end.
+func forward(to, from net.Conn) {
+	_, err := io.Copy(to, from)
+	if tcp, ok := to.(*net.TCPConn); ok && err == nil {
+		_ = tcp.CloseWrite() // the other direction detects a broken connection
+		return
+	}
+	_ = to.Close()
+}

@@ -1,0 +1,181 @@
+package bridge
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"maps"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/containerd/errdefs"
+	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/muster/muster/internal/atomicfile"
+	"github.com/muster/muster/proto/id"
+	standalonepb "github.com/muster/muster/proto/standalone/v1"
+)
+
+// registry stores the networks, one file each. It is not safe for concurrent use.
+type registry struct {
+	dir   string
+	pools []Pool
+	byID  map[string]*network
+}
+
+// load reads the stored networks. A damaged file costs only its own network.
+func (r *registry) load(log *slog.Logger) error {
+	entries, err := os.ReadDir(r.dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("list bridge networks: %w", err)
+	}
+	for _, e := range entries {
+		path := filepath.Join(r.dir, e.Name())
+		if _, isDraft := atomicfile.CutDraft(e.Name()); isDraft {
+			_ = os.Remove(path) // harmless if it stays
+		} else if n, err := readNetwork(path); err != nil {
+			log.Error("skipping an unreadable bridge network", "file", path, "err", err)
+		} else {
+			r.byID[n.id] = n
+		}
+	}
+	return nil
+}
+
+func readNetwork(path string) (*network, error) {
+	data, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+	record := &standalonepb.Bridge{}
+	if err := (protojson.UnmarshalOptions{DiscardUnknown: true}).Unmarshal(data, record); err != nil {
+		return nil, err
+	}
+	if len(record.GetSubnets()) == 0 {
+		return nil, errors.New("it has no subnet")
+	}
+	return parseNetwork(record)
+}
+
+func (r *registry) path(n *network) string { return filepath.Join(r.dir, n.id+".json") }
+
+// put stores a network, replacing the one with the same ID.
+func (r *registry) put(n *network) error {
+	data, err := protojson.Marshal(n.record)
+	if err == nil {
+		err = os.MkdirAll(r.dir, 0o700)
+	}
+	if err == nil {
+		err = atomicfile.Write(r.path(n), data)
+	}
+	if err != nil {
+		return fmt.Errorf("store network %s: %w", n.name, err)
+	}
+	r.byID[n.id] = n
+	return nil
+}
+
+func (r *registry) remove(n *network) error {
+	if err := os.Remove(r.path(n)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("remove network %s: %w", n.name, err)
+	}
+	delete(r.byID, n.id)
+	return atomicfile.SyncDir(r.dir)
+}
+
+// sorted returns the networks in the order of their names.
+func (r *registry) sorted() []*network {
+	return slices.SortedFunc(maps.Values(r.byID), func(a, b *network) int { return strings.Compare(a.name, b.name) })
+}
+
+// named returns the network with a name, or nil.
+func (r *registry) named(name string) *network {
+	for _, n := range r.byID {
+		if n.name == name {
+			return n
+		}
+	}
+	return nil
+}
+
+// find resolves an ID, a name or an ID prefix, in that order.
+func (r *registry) find(ref string) (*network, error) {
+	if n := r.byID[ref]; n != nil {
+		return n, nil
+	}
+	if n := r.named(ref); n != nil {
+		return n, nil
+	}
+	switch matches := slices.DeleteFunc(r.sorted(), func(n *network) bool { return ref == "" || !strings.HasPrefix(n.id, ref) }); len(matches) {
+	case 0:
+		return nil, fmt.Errorf("network %s not found: %w", ref, errdefs.ErrNotFound)
+	case 1:
+		return matches[0], nil
+	default:
+		return nil, invalid("network %s is ambiguous: %d IDs have that prefix", ref, len(matches))
+	}
+}
+
+// plan returns a network whose subnets and device conflict with nothing. It does not store the network.
+// If the ID exists, the result is a replacement for that network.
+func (r *registry) plan(networkID string, spec *standalonepb.BridgeSpec, foreign []claim) (*network, error) {
+	record := &standalonepb.Bridge{Id: networkID, CreatedAt: timestamppb.Now(), Spec: spec}
+	claims := slices.Clone(foreign)
+	for _, other := range r.sorted() {
+		if other.id == networkID {
+			record.CreatedAt = other.record.GetCreatedAt()
+			continue
+		}
+		for _, s := range other.subnets {
+			claims = append(claims, claim{prefix: s.prefix, owner: "network " + other.name})
+		}
+	}
+	taken := make([]netip.Prefix, len(claims))
+	for i, c := range claims {
+		taken[i] = c.prefix
+	}
+	var err error
+	if record.Subnets, err = planSubnets(record, r.pools, taken); err != nil {
+		return nil, err
+	}
+	n, err := parseNetwork(record)
+	if err != nil {
+		return nil, err
+	}
+	for _, other := range r.byID {
+		if other.id != n.id && other.device == n.device {
+			return nil, fmt.Errorf("network %s already uses the bridge name %s: %w", other.name, n.device, errdefs.ErrAlreadyExists)
+		}
+	}
+	return n, checkOverlap(n, claims)
+}
+
+// ensureDefault creates the default network if it is missing. The daemon must start on a full disk too,
+// so a failure to store the network is only logged.
+func (r *registry) ensureDefault(log *slog.Logger) error {
+	if r.named(defaultNetwork) != nil {
+		return nil
+	}
+	networkID := id.NewStandalone()
+	claims, err := hostClaims()
+	var n *network
+	if err == nil {
+		n, err = r.plan(networkID, defaultSpec(), claims)
+	}
+	if err != nil { // the first container checks the host's networks again
+		n, err = r.plan(networkID, defaultSpec(), nil)
+	}
+	if err != nil {
+		return fmt.Errorf("create the default bridge network: %w", err)
+	}
+	if err := r.put(n); err != nil {
+		log.Warn("cannot store the default bridge network", "err", err)
+		r.byID[n.id] = n
+	}
+	return nil
+}

@@ -1,0 +1,137 @@
+package bridge
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+	"net/netip"
+	"os"
+	"slices"
+
+	"github.com/muster/muster/ingress/namespace"
+	standalonepb "github.com/muster/muster/proto/standalone/v1"
+)
+
+// Restore implements standalone.Networks. A container whose sandbox cannot be repaired is logged, and
+// does not affect the others.
+func (m *Manager) Restore(ctx context.Context, running []*standalonepb.Container) error {
+	defer m.markRestored()
+	running = slices.DeleteFunc(slices.Clone(running), func(c *standalonepb.Container) bool { return c.GetNetwork() == nil })
+	select {
+	case <-m.restored:
+		if len(running) == 0 { // no daemon with these directories has changed the kernel
+			return nil
+		}
+	default:
+	}
+	defer m.changed.Notify()
+	m.mu.Lock()
+	for _, c := range running {
+		if err := m.adopt(ctx, c); err != nil {
+			m.cfg.Log.ErrorContext(ctx, "cannot restore a container's network completely", "container", c.GetId(), "err", err)
+		}
+	}
+	err := m.removeStrays()
+	m.sendNames()
+	m.mu.Unlock()
+	for _, f := range m.firewalls {
+		err = errors.Join(err, f.adopt())
+	}
+	return err
+}
+
+// adopt registers a running container's sandbox, and recreates its missing parts. m.mu must be held.
+func (m *Manager) adopt(ctx context.Context, c *standalonepb.Container) error {
+	s, err := newSandbox(c, m.cfg.netns(c.GetId()))
+	m.sandboxes[s.id] = s
+	if pid := c.GetStatus().GetPid(); pid != 0 && !namespace.Is(s.netns) { // the run directory was removed
+		err = errors.Join(err, namespace.Adopt(s.netns, fmt.Sprintf("/proc/%d/ns/net", pid)))
+	}
+	intact := &sandbox{}
+	for _, record := range c.GetNetwork().GetEndpoints() {
+		e, parseErr := m.networks.recordedEndpoint(record, c.GetSpec().GetEndpoints())
+		if parseErr != nil {
+			err = errors.Join(err, parseErr)
+			continue
+		}
+		s.endpoints = append(s.endpoints, e)
+		if isPlugged(e) {
+			intact.endpoints = append(intact.endpoints, e)
+		}
+		_, activateErr := m.activate(e.network)
+		err = errors.Join(err, activateErr, enableForwarding(e.network))
+	}
+	for _, record := range c.GetNetwork().GetPorts() {
+		b, parseErr := parseBinding(record, netip.Addr{})
+		if err = errors.Join(err, parseErr); parseErr == nil {
+			// The rules serve the port even if a host process has bound it in the meantime.
+			err = errors.Join(err, b.listen(ctx, m.proxyTarget(s.id)))
+			s.ports = append(s.ports, b)
+			m.ports.add(b)
+		}
+	}
+	return errors.Join(err, rewire(ctx, intact, s))
+}
+
+// isPlugged reports whether an endpoint's veth is up and in a bridge.
+func isPlugged(e *endpoint) bool {
+	link, _ := findDevice(e.veth()) // after an error, the repair reports the cause
+	return link != nil && link.Attrs().MasterIndex != 0 && link.Attrs().Flags&net.FlagUp != 0
+}
+
+// recordedEndpoint combines the values that were allocated for an endpoint with its spec.
+func (r *registry) recordedEndpoint(record *standalonepb.Endpoint, specs []*standalonepb.EndpointSpec) (*endpoint, error) {
+	n, err := r.find(record.GetNetworkId())
+	if err != nil { // the default network gets a new ID if it could not be stored
+		if n, err = r.find(record.GetNetworkName()); err != nil {
+			return nil, err
+		}
+	}
+	e := &endpoint{id: record.GetId(), request: request{network: n}}
+	for _, spec := range specs {
+		if found, _ := r.find(spec.GetNetwork()); found == n {
+			if e.request, err = parseRequest(n, spec); err != nil {
+				return nil, err
+			}
+		}
+	}
+	for _, text := range record.GetAddresses() {
+		p, _ := netip.ParsePrefix(text)
+		e.addrs = append(e.addrs, p)
+	}
+	if !slices.EqualFunc(e.addrs, n.subnets, func(p netip.Prefix, s subnet) bool { return s.isHost(p.Addr()) }) {
+		return nil, fmt.Errorf("the addresses %s are not in network %s", record.GetAddresses(), n.name)
+	}
+	e.iface = record.GetInterface()
+	e.mac, err = net.ParseMAC(record.GetMacAddress())
+	return e, err
+}
+
+// removeStrays deletes the namespaces and devices that belong to no sandbox. m.mu must be held.
+func (m *Manager) removeStrays() error {
+	entries, err := os.ReadDir(m.cfg.NetnsDir)
+	if errors.Is(err, fs.ErrNotExist) {
+		err = nil
+	}
+	for _, e := range entries {
+		if m.sandboxes[e.Name()] == nil && m.pending[e.Name()] == nil {
+			err = errors.Join(err, namespace.Delete(m.cfg.netns(e.Name())))
+		}
+	}
+	if len(m.sandboxes) > 0 { // a container may use its gateway as host-gateway
+		if link, _ := findBridge(m.networks.named(defaultNetwork)); link != nil {
+			_, activateErr := m.activate(m.networks.named(defaultNetwork))
+			err = errors.Join(err, activateErr)
+		}
+	}
+	var keep []string
+	for _, n := range m.activeNetworks() {
+		keep = append(keep, n.device)
+		for _, s := range m.users(n) {
+			keep = append(keep, s.in(n.id).veth())
+		}
+	}
+	return errors.Join(err, deleteOtherDevices(keep))
+}

@@ -1,0 +1,92 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"path/filepath"
+	"time"
+
+	"github.com/moby/buildkit/cache/remotecache"
+	inlinecache "github.com/moby/buildkit/cache/remotecache/inline"
+	localcache "github.com/moby/buildkit/cache/remotecache/local"
+	registrycache "github.com/moby/buildkit/cache/remotecache/registry"
+	"github.com/moby/buildkit/cmd/buildkitd/config"
+	"github.com/moby/buildkit/control"
+	"github.com/moby/buildkit/session"
+	"github.com/moby/buildkit/solver"
+	"github.com/moby/buildkit/solver/bboltcachestorage"
+	"github.com/moby/buildkit/util/db/boltutil"
+	"github.com/moby/buildkit/util/entitlements"
+	"github.com/moby/buildkit/worker"
+	bolt "go.etcd.io/bbolt"
+	"google.golang.org/grpc"
+
+	"github.com/muster/muster/internal/buildconfig"
+)
+
+// The history keeps the most recent builds. BuildKit removes a record only if it exceeds both limits.
+const (
+	historyEntries = 50
+	historyAge     = time.Hour
+)
+
+// buildKit holds the parts of BuildKit that the servers use.
+type buildKit struct {
+	controller *control.Controller
+	sessions   *session.Manager
+	cache      *cacheService
+	// gateway is the host's address on the default bridge. It is invalid if there is no such bridge.
+	gateway netip.Addr
+}
+
+func newBuildKit(ctx context.Context, cfg buildconfig.Config, daemon grpc.ClientConnInterface) (*buildKit, error) {
+	sessions, err := session.NewManager()
+	if err != nil {
+		return nil, err
+	}
+	gateway := bridgeGateway(ctx, daemon)
+	w, err := newWorker(ctx, cfg, daemon, gateway)
+	if err != nil {
+		return nil, err
+	}
+	workers := &worker.Controller{}
+	if err := workers.Add(w); err != nil {
+		return nil, err
+	}
+	frontends, err := newFrontends(workers.Infos())
+	if err != nil {
+		return nil, err
+	}
+	keys, err := bboltcachestorage.NewStore(filepath.Join(cfg.StateDir, "cache.db"))
+	if err != nil {
+		return nil, fmt.Errorf("open the build cache: %w", err)
+	}
+	history, err := boltutil.SafeOpen(filepath.Join(cfg.StateDir, "history.db"), 0o600, &bolt.Options{FreelistType: bolt.FreelistMapType})
+	if err != nil {
+		return nil, fmt.Errorf("open the build history: %w", err)
+	}
+	results := solver.NewCacheManager(ctx, "local", keys, worker.NewCacheResultStorage(workers))
+	controller, err := control.NewController(control.Opt{
+		SessionManager: sessions, WorkerController: workers, Frontends: frontends,
+		CacheManager: results, CacheStore: keys,
+		ResolveCacheExporterFuncs: map[string]remotecache.ResolveCacheExporterFunc{
+			"registry": registrycache.ResolveCacheExporterFunc(sessions, w.RegistryHosts),
+			"local":    localcache.ResolveCacheExporterFunc(sessions),
+			"inline":   inlinecache.ResolveCacheExporterFunc(),
+		},
+		ResolveCacheImporterFuncs: map[string]remotecache.ResolveCacheImporterFunc{
+			"registry": registrycache.ResolveCacheImporterFunc(sessions, w.ContentStore(), w.RegistryHosts),
+			"local":    localcache.ResolveCacheImporterFunc(sessions),
+		},
+		Entitlements:  []string{entitlements.EntitlementNetworkHost.String()},
+		HistoryDB:     history,
+		HistoryConfig: &config.HistoryConfig{MaxAge: config.Duration{Duration: historyAge}, MaxEntries: new(int64(historyEntries))},
+		LeaseManager:  w.LeaseManager(), ContentStore: w.ContentStore(), GarbageCollect: w.GarbageCollect,
+		GracefulStop: ctx.Done(),
+	})
+	if err != nil {
+		return nil, err
+	}
+	return &buildKit{controller: controller, sessions: sessions, cache: &cacheService{worker: w, results: results}, gateway: gateway}, nil
+}

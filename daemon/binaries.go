@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 
 	"github.com/containerd/errdefs"
 )
@@ -28,6 +29,16 @@ func binDir(cfg Config) (string, error) {
 // initBinary returns the init binary for containers that request one, searching BinDir first. It
 // returns "" if there is none; such containers are then rejected.
 func initBinary(cfg Config) (string, error) {
+	path, err := helperBinary(cfg, "muster-init")
+	if errdefs.IsFailedPrecondition(err) {
+		return "", nil
+	}
+	return path, err
+}
+
+// helperBinary finds a binary that is installed with muster, searching BinDir first. A missing binary is a
+// FailedPrecondition.
+func helperBinary(cfg Config, name string) (string, error) {
 	places, err := binaryDirs()
 	if err != nil {
 		return "", err
@@ -35,9 +46,10 @@ func initBinary(cfg Config) (string, error) {
 	if cfg.BinDir != "" {
 		places = append([]string{cfg.BinDir}, places...)
 	}
-	path := findBinary(places, "muster-init")
+	path := findBinary(places, name)
 	if path == "" {
-		return "", nil
+		return "", fmt.Errorf("%s was not found in %s or PATH on node %s: install it with muster, or run \"make build\": %w",
+			name, strings.Join(places, ", "), cfg.Name, errdefs.ErrFailedPrecondition)
 	}
 	return filepath.Abs(path)
 }

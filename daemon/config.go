@@ -17,6 +17,7 @@ import (
 
 	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/daemon/auditlog"
+	"github.com/muster/muster/daemon/internal/builder"
 	"github.com/muster/muster/daemon/metrics"
 	"github.com/muster/muster/daemon/program"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -62,6 +63,9 @@ type Config struct {
 	LogMaxFiles uint
 	// AuditMaxSize is the maximum size of the audit log on disk, in bytes.
 	AuditMaxSize int64
+	// BuildCacheSize is the size in bytes above which the least recently used build cache is removed. 0 selects the
+	// default.
+	BuildCacheSize int64
 	// Labels are NAME=VALUE, matched by engine.labels.NAME constraints.
 	Labels []string
 	// GenericResources are KIND=AMOUNT, or one KIND=NAME per named resource.
@@ -98,6 +102,8 @@ func (c *Config) AddFlags(set *pflag.FlagSet) {
 	set.UintVar(&c.LogMaxFiles, "task-log-max-files", 3, "number of log files to keep for a task")
 	c.AuditMaxSize = auditlog.DefaultSize
 	flags.Default(flags.Var(set, "audit-max-size", "", "size of the audit log at which its oldest records are removed", flags.Size, flags.Into(&c.AuditMaxSize)), "256m")
+	c.BuildCacheSize = builder.DefaultCacheBytes
+	flags.Default(flags.Var(set, "build-cache-max-size", "", "size of the build cache at which its least recently used records are removed", flags.Size, flags.Into(&c.BuildCacheSize)), "10g")
 	set.StringArrayVar(&c.Labels, "label", nil, "label of this node for engine.labels.NAME constraints: `name=value` (repeatable)")
 	set.StringArrayVar(&c.bridgePools, "default-address-pool", nil,
 		"address pool for the subnets of bridge networks: `base=PREFIX,size=BITS` (repeatable; default Docker's pools)")

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/muster/muster/daemon/internal/bridge"
+	"github.com/muster/muster/daemon/internal/builder"
 	"github.com/muster/muster/daemon/internal/dnsfeed"
 	"github.com/muster/muster/daemon/internal/nodeevents"
 	"github.com/muster/muster/ingress"
@@ -48,6 +49,7 @@ type runtime struct {
 	client  *client.Client
 	images  *images.Store
 	volumes *volumes.Store
+	builder *builder.Service
 	events  nodeevents.Log
 	names   *dnsfeed.Feed
 	bridges *bridge.Manager
@@ -101,6 +103,7 @@ func newRuntime(cfg Config, sock, dockerSock *socket, peers images.Fetcher, fetc
 	r.images = images.New(images.Config{
 		Client: r.client, Namespace: containerd.Namespace, CertsDir: cfg.HostsDir, Fetcher: peers, Log: log.With("part", "images"),
 	})
+	r.builder = r.newBuilder()
 	return r, nil
 }
 
@@ -137,11 +140,14 @@ func newShipper(cfg Config, log *slog.Logger) *logship.Shipper {
 // run keeps the managed containerd running until ctx is done. It then stops containerd, so that the
 // next daemon starts its own bundled version. Containers belong to their shims and keep running.
 func (r *runtime) run(ctx context.Context) error {
+	go r.builder.CleanUp(ctx)
 	if r.managed == nil {
 		<-ctx.Done()
+		r.builder.Close()
 		return r.client.Close()
 	}
 	err := r.managed.Run(ctx)
+	r.builder.Close()
 	return errors.Join(err, r.managed.Stop(context.WithoutCancel(ctx)), r.client.Close())
 }
 

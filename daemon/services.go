@@ -13,4 +13,5 @@ func (r *runtime) register(s grpc.ServiceRegistrar) {
 	standalonepb.RegisterNodeEventServiceServer(s, &r.events)
 	standalonepb.RegisterBridgeServiceServer(s, bridge.NewService(r.bridges))
 	standalonepb.RegisterStorageServiceServer(s, storage.Server{Disk: r.disk()})
+	standalonepb.RegisterBuildServiceServer(s, r.builder)
 }

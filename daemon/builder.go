@@ -1,0 +1,46 @@
+package daemon
+
+import (
+	"context"
+	"path/filepath"
+
+	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
+
+	"github.com/muster/muster/daemon/internal/builder"
+	"github.com/muster/muster/internal/buildconfig"
+	eventspb "github.com/muster/muster/proto/events/v1"
+	"github.com/muster/muster/proto/image"
+	"github.com/muster/muster/worker/executor/containerd"
+	"github.com/muster/muster/worker/images"
+)
+
+func (r *runtime) newBuilder() *builder.Service {
+	return builder.New(builder.Config{
+		Builder: buildconfig.Config{
+			StateDir: filepath.Join(r.cfg.StateDir, "build"), RunDir: filepath.Join(r.cfg.RunDir, "build"),
+			Daemon: r.cfg.Socket(), Containerd: r.address, Namespace: containerd.Namespace,
+			RuncRoot: filepath.Join(r.cfg.RunDir, "runc", "build"), CgroupParent: r.cfg.CgroupParent,
+			HostsDir: r.cfg.HostsDir, CacheBytes: r.cfg.BuildCacheSize,
+		},
+		Locate:   func(name string) (string, error) { return helperBinary(r.cfg, name) },
+		AddImage: r.addBuiltImage,
+		Log:      r.log.With("part", "builder"),
+	})
+}
+
+// addBuiltImage names the result of a build and publishes Docker's events for it.
+func (r *runtime) addBuiltImage(ctx context.Context, target ocispec.Descriptor, names []string, pushed bool) error {
+	if err := images.AddBuilt(ctx, r.images, target, names, pushed); err != nil {
+		return err
+	}
+	id, action := target.Digest.String(), "push"
+	if !pushed {
+		action = "tag"
+		r.events.Publish(&eventspb.Event{Type: "image", Action: "create", Id: id, Name: id})
+	}
+	for _, name := range names {
+		ref, _ := image.Parse(name) // checked by AddBuilt
+		r.events.Publish(&eventspb.Event{Type: "image", Action: action, Id: id, Name: image.Familiar(ref.Name())})
+	}
+	return nil
+}

@@ -1,0 +1,153 @@
+package builder
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"os"
+	"sync"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/muster/muster/internal/buildconfig"
+	"github.com/muster/muster/proto/call"
+	standalonepb "github.com/muster/muster/proto/standalone/v1"
+)
+
+// instance is a builder with its own cache. Its process runs while it has clients, and for the idle time afterward.
+// Starting and stopping hold the mutex, so a client never connects to a process that is about to exit.
+type instance struct {
+	cfg    buildconfig.Config
+	locate func(name string) (string, error)
+	idle   time.Duration
+	log    *slog.Logger
+
+	mu      sync.Mutex
+	process *process
+	clients int
+	timer   *time.Timer // stops the idle process; nil while there are clients
+	closed  bool
+}
+
+// acquire starts the process if necessary, and keeps it running until release is called.
+func (b *instance) acquire(ctx context.Context) (release func(), err error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if !b.process.running() {
+		if err := b.start(ctx); err != nil {
+			return nil, err
+		}
+	}
+	b.clients++
+	if b.timer != nil {
+		b.timer.Stop()
+		b.timer = nil
+	}
+	return b.release, nil
+}
+
+func (b *instance) release() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.clients--; b.clients > 0 {
+		return
+	}
+	var timer *time.Timer
+	timer = time.AfterFunc(b.idle, func() {
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		if b.timer == timer { // otherwise a client arrived while this function waited for the mutex
+			b.stop()
+		}
+	})
+	b.timer = timer
+}
+
+// start starts the process. The caller holds the mutex.
+func (b *instance) start(ctx context.Context) error {
+	if b.closed {
+		return fmt.Errorf("the daemon is stopping: %w", errdefs.ErrUnavailable)
+	}
+	binary, err := b.locate("muster-builder")
+	if err != nil {
+		return err
+	}
+	cfg := b.cfg
+	if cfg.Runc, err = b.locate("runc"); err != nil {
+		return err
+	}
+	p, err := start(ctx, binary, cfg, b.log)
+	if err != nil {
+		return err
+	}
+	b.process = p
+	go func() {
+		if <-p.exited; !p.stopping.Load() {
+			b.log.WarnContext(ctx, "the builder exited unexpectedly", "err", p.err)
+			b.cleanUp(ctx)
+		}
+	}()
+	return nil
+}
+
+// stop stops the process, if there is one. The caller holds the mutex.
+func (b *instance) stop() {
+	if b.process != nil {
+		b.process.stop()
+		b.process = nil
+	}
+}
+
+// cleanUp runs the builder briefly if its last process was killed. Every builder removes leftovers when it starts.
+func (b *instance) cleanUp(ctx context.Context) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if _, err := os.Stat(b.cfg.UsageFile()); err == nil || b.closed || b.process.running() {
+		return
+	}
+	if err := b.start(ctx); err != nil {
+		b.log.WarnContext(ctx, "cannot clean up after a killed builder", "err", err)
+	}
+	b.stop()
+}
+
+// close stops the process for good, which cancels its builds.
+func (b *instance) close() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.closed = true
+	b.stop()
+}
+
+// call passes a client of the builder's cache methods to f.
+func (b *instance) call(ctx context.Context, f func(standalonepb.BuildServiceClient) error) error {
+	release, err := b.acquire(ctx)
+	if err != nil {
+		return err
+	}
+	defer release()
+	conn, err := grpc.NewClient("unix:"+b.cfg.GRPCSocket(), grpc.WithTransportCredentials(insecure.NewCredentials()),
+		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(call.MaxMessage)))
+	if err != nil {
+		return fmt.Errorf("connect to the builder: %w", err)
+	}
+	defer conn.Close()
+	return f(standalonepb.NewBuildServiceClient(conn))
+}
+
+// usage lists the cache. For a stopped builder, it returns the list that the builder saved.
+func (b *instance) usage(ctx context.Context) (*standalonepb.ListBuildCacheResponse, error) {
+	resp := &standalonepb.ListBuildCacheResponse{}
+	if saved, err := os.ReadFile(b.cfg.UsageFile()); err == nil && proto.Unmarshal(saved, resp) == nil {
+		return resp, nil
+	}
+	err := b.call(ctx, func(c standalonepb.BuildServiceClient) (err error) {
+		resp, err = c.ListBuildCache(ctx, &standalonepb.ListBuildCacheRequest{})
+		return err
+	})
+	return resp, err
+}

@@ -1,0 +1,179 @@
+// Package builder implements BuildService. It starts muster-builder on first use, connects clients to it, and stops it
+// when it is idle. See DESIGN.md.
+package builder
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"os"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"github.com/opencontainers/go-digest"
+	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/muster/muster/internal/buildconfig"
+	"github.com/muster/muster/internal/chunk"
+	standalonepb "github.com/muster/muster/proto/standalone/v1"
+)
+
+// DefaultCacheBytes is the default size limit of a build cache.
+const DefaultCacheBytes = 10 << 30
+
+const (
+	// defaultIdle is short, because a start takes only a fraction of a second.
+	defaultIdle = time.Minute
+	// adminBuilder names the directories of the builder that root and admins share.
+	adminBuilder = "default"
+	// bufferSize is the largest chunk that is read from the builder.
+	bufferSize = 256 << 10
+)
+
+// Config configures a Service.
+type Config struct {
+	// Builder is the configuration of the builders. Each gets a subdirectory of its StateDir and RunDir.
+	Builder buildconfig.Config
+	// Locate returns the path of a binary that is installed with muster.
+	Locate func(name string) (string, error)
+	// AddImage names an image that is in containerd's content store.
+	AddImage func(ctx context.Context, target ocispec.Descriptor, names []string, pushed bool) error
+	// Idle is how long a builder without clients keeps running; one minute when 0.
+	Idle time.Duration
+	Log  *slog.Logger
+}
+
+// Service implements BuildService.
+type Service struct {
+	standalonepb.UnimplementedBuildServiceServer
+	cfg Config
+
+	mu        sync.Mutex
+	instances map[string]*instance
+	closed    bool
+}
+
+// New returns a service. It starts no process.
+func New(cfg Config) *Service {
+	cfg.Builder.CacheBytes = cmp.Or(cfg.Builder.CacheBytes, DefaultCacheBytes)
+	return &Service{cfg: cfg, instances: make(map[string]*instance)}
+}
+
+// CleanUp removes the containers, mounts and cgroups of builders that were killed with the previous daemon.
+func (s *Service) CleanUp(ctx context.Context) {
+	for _, b := range s.stored() {
+		b.cleanUp(ctx)
+	}
+}
+
+// Close cancels all builds and waits for the builders to exit. They need containerd for that.
+func (s *Service) Close() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.closed = true
+	var stopping sync.WaitGroup
+	for _, b := range s.instances {
+		stopping.Go(b.close)
+	}
+	stopping.Wait()
+}
+
+// instance returns the builder whose directories have the given name.
+func (s *Service) instance(name string) *instance {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.instances[name] == nil {
+		cfg := s.cfg.Builder
+		cfg.StateDir, cfg.RunDir = filepath.Join(cfg.StateDir, name), filepath.Join(cfg.RunDir, name)
+		s.instances[name] = &instance{
+			cfg: cfg, locate: s.cfg.Locate, idle: cmp.Or(s.cfg.Idle, defaultIdle), log: s.cfg.Log.With("builder", name), closed: s.closed,
+		}
+	}
+	return s.instances[name]
+}
+
+// stored returns the builders that have run on this node.
+func (s *Service) stored() (list []*instance) {
+	entries, _ := os.ReadDir(s.cfg.Builder.StateDir) // missing before the first build
+	for _, e := range entries {
+		list = append(list, s.instance(e.Name()))
+	}
+	return list
+}
+
+// ConnectBuilder copies data between the stream and a connection to the builder, until either ends.
+func (s *Service) ConnectBuilder(stream standalonepb.BuildService_ConnectBuilderServer) error {
+	ctx := stream.Context()
+	if _, err := stream.Recv(); err != nil {
+		return err
+	}
+	b := s.instance(adminBuilder)
+	release, err := b.acquire(ctx)
+	if err != nil {
+		return err
+	}
+	defer release()
+	conn, err := new(net.Dialer).DialContext(ctx, "unix", b.cfg.HTTPSocket())
+	if err != nil {
+		return fmt.Errorf("connect to the builder: %w", err)
+	}
+	defer conn.Close()
+	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+	send := func(data []byte) error { return stream.Send(&standalonepb.ConnectBuilderResponse{Data: data}) }
+	if err := send(nil); err != nil {
+		return err
+	}
+	go func() {
+		// A write fails if the builder has responded without reading the request. That response must still arrive.
+		if _, err := io.Copy(conn, chunk.Receive(stream.Recv)); err == nil {
+			_ = conn.Close()
+		}
+	}()
+	_, err = io.CopyBuffer(chunk.Writer(send), struct{ io.Reader }{conn}, make([]byte, bufferSize))
+	if errors.Is(err, net.ErrClosed) || ctx.Err() != nil {
+		return nil // a client ends a session by disconnecting
+	}
+	return err
+}
+
+// ListBuildCache lists the caches of all builders.
+func (s *Service) ListBuildCache(ctx context.Context, _ *standalonepb.ListBuildCacheRequest) (*standalonepb.ListBuildCacheResponse, error) {
+	all := &standalonepb.ListBuildCacheResponse{}
+	for _, b := range s.stored() {
+		usage, err := b.usage(ctx)
+		if err != nil {
+			return nil, err
+		}
+		proto.Merge(all, usage)
+	}
+	return all, nil
+}
+
+// PruneBuildCache prunes the caches of all builders.
+func (s *Service) PruneBuildCache(ctx context.Context, r *standalonepb.PruneBuildCacheRequest) (*standalonepb.PruneBuildCacheResponse, error) {
+	all := &standalonepb.PruneBuildCacheResponse{}
+	for _, b := range s.stored() {
+		err := b.call(ctx, func(c standalonepb.BuildServiceClient) error {
+			resp, err := c.PruneBuildCache(ctx, r)
+			all.RemovedIds = append(all.RemovedIds, resp.GetRemovedIds()...)
+			all.ReclaimedBytes += resp.GetReclaimedBytes()
+			return err
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	return all, nil
+}
+
+// AddBuiltImage names the result of a build.
+func (s *Service) AddBuiltImage(ctx context.Context, r *standalonepb.AddBuiltImageRequest) (*standalonepb.AddBuiltImageResponse, error) {
+	target := ocispec.Descriptor{MediaType: r.GetMediaType(), Digest: digest.Digest(r.GetDigest()), Size: r.GetSizeBytes()}
+	return &standalonepb.AddBuiltImageResponse{}, s.cfg.AddImage(ctx, target, r.GetNames(), r.GetPushed())
+}

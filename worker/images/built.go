@@ -1,0 +1,42 @@
+package images
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/containerd/containerd/v2/core/images"
+	"github.com/containerd/errdefs"
+	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
+)
+
+// AddBuilt names an image that the builder has written to containerd and unpacked. Each name is NAME[:TAG], and counts
+// as loaded unless pushed is set. As with [Create], the node never removes the image automatically.
+func AddBuilt(ctx context.Context, s *Store, target ocispec.Descriptor, names []string, pushed bool) error {
+	var entries []archiveEntry
+	for _, name := range names {
+		r, err := parseTag(name)
+		if err != nil {
+			return err
+		}
+		entries = append(entries, archiveEntry{ref: r, target: target})
+	}
+	ctx = s.inNamespace(ctx)
+	defer s.changed.Notify()
+	if pushed {
+		return markAllPushed(ctx, s.records(), entries)
+	}
+	if _, err := s.records().keep(ctx, target); err != nil {
+		return err
+	}
+	_, err := s.bindAll(ctx, entries)
+	return err
+}
+
+func markAllPushed(ctx context.Context, rs records, entries []archiveEntry) error {
+	for _, e := range entries {
+		if err := markPushed(ctx, rs, images.Image{Name: e.ref.Name(), Target: e.target}); err != nil && !errdefs.IsNotFound(err) {
+			return fmt.Errorf("image %q: record the push: %w", e.ref.Familiar(), err)
+		}
+	}
+	return nil
+}

@@ -12,6 +12,7 @@ import (
 	"github.com/muster/muster/gateway/docker/engine"
 	"github.com/muster/muster/gateway/docker/files"
 	"github.com/muster/muster/gateway/docker/images"
+	"github.com/muster/muster/gateway/docker/internal/build"
 	"github.com/muster/muster/gateway/docker/networks"
 	"github.com/muster/muster/gateway/docker/rest"
 	"github.com/muster/muster/gateway/docker/services"
@@ -30,7 +31,6 @@ func Routes(conn grpc.ClientConnInterface) []rest.Route {
 		cluster.Routes(conn),
 		containers.Routes(conn),
 		images.Routes(conn),
-		rest.Refuse("muster does not build images; build elsewhere, then push or load the image",
-			"POST /build", "POST /build/prune", "POST /session"),
+		build.Routes(conn),
 	)
 }

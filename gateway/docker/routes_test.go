@@ -94,6 +94,10 @@ func TestEveryOperationHasARoute(t *testing.T) {
 		}
 		delete(routes, pattern)
 	}
+	for _, pattern := range []string{"POST /build/cancel", "POST /grpc"} { // Docker serves these without documenting them
+		served.add(strings.Split(pattern, "/")[1], routes[pattern].Pattern)
+		delete(routes, pattern)
+	}
 	for pattern := range routes {
 		t.Errorf("%s is not in swagger.yaml", pattern)
 	}

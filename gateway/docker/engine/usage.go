@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"slices"
 
+	buildtypes "github.com/moby/moby/api/types/build"
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/image"
 	"github.com/moby/moby/api/types/volume"
@@ -14,6 +15,7 @@ import (
 	"github.com/muster/muster/convert/docker/decode"
 	"github.com/muster/muster/gateway/docker/containers"
 	"github.com/muster/muster/gateway/docker/images"
+	"github.com/muster/muster/gateway/docker/internal/build"
 	"github.com/muster/muster/gateway/docker/rest"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
@@ -27,7 +29,7 @@ type diskUsage struct {
 	Images     []image.Summary
 	Containers []container.Summary
 	Volumes    []volume.Volume
-	BuildCache []struct{}
+	BuildCache []buildtypes.CacheRecord
 }
 
 func (h handlers) diskUsage(ctx context.Context, c *rest.Call) (err error) {
@@ -39,7 +41,7 @@ func (h handlers) diskUsage(ctx context.Context, c *rest.Call) (err error) {
 	for _, kind := range kinds {
 		switch kind {
 		case "build-cache":
-			usage.BuildCache = []struct{}{}
+			usage.BuildCache, err = build.Cache(ctx, h.conn)
 		case "container":
 			usage.Containers, err = containers.List(ctx, h.conn, true)
 		case "image":

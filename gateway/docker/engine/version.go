@@ -28,6 +28,7 @@ func (h handlers) ping(ctx context.Context, c *rest.Call) error {
 	if state == swarm.LocalNodeStateActive {
 		c.Header().Set("Swarm", string(state)+"/"+string(docker.Role(status.GetRole())))
 	}
+	c.Header().Set("Builder-Version", "2") // BuildKit
 	c.Header().Set("Cache-Control", "no-cache, no-store, must-revalidate")
 	return c.Text("OK")
 }

@@ -1,0 +1,81 @@
+package build
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+
+	"github.com/muster/muster/gateway/docker/rest"
+	"github.com/muster/muster/internal/chunk"
+	standalonepb "github.com/muster/muster/proto/standalone/v1"
+)
+
+// proxy passes a request to the builder. A client that disconnects ends the tunnel, which cancels its build.
+func (h handlers) proxy(ctx context.Context, c *rest.Call) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	t := &tunnel{builds: h.builds}
+	if err := c.Proxy(ctx, t); err != nil {
+		return err
+	}
+	return t.broken
+}
+
+// tunnel sends one HTTP request over a ConnectBuilder stream. The request's context ends the stream.
+type tunnel struct {
+	builds standalonepb.BuildServiceClient
+	body   io.Reader
+	// broken is the error that truncated the response.
+	broken error
+}
+
+// RoundTrip implements http.RoundTripper.
+func (t *tunnel) RoundTrip(r *http.Request) (*http.Response, error) {
+	stream, err := t.builds.ConnectBuilder(r.Context())
+	if err != nil {
+		return nil, err
+	}
+	_ = stream.Send(&standalonepb.ConnectBuilderRequest{Operation: r.Method + " " + r.URL.Path}) // Recv returns the error
+	if _, err := stream.Recv(); err != nil {
+		return nil, err
+	}
+	out := chunk.Writer(func(data []byte) error { return stream.Send(&standalonepb.ConnectBuilderRequest{Data: data}) })
+	in := bufio.NewReader(chunk.Receive(stream.Recv))
+	written := make(chan error, 1)
+	go func() {
+		// The builder may respond before it has read the body.
+		err := r.Write(out)
+		if err != nil {
+			_ = stream.CloseSend() // the builder must not wait for the rest
+		}
+		written <- err
+	}()
+	resp, err := http.ReadResponse(in, r)
+	if err != nil {
+		return nil, fmt.Errorf("the builder did not respond: %w", err)
+	}
+	if resp.StatusCode == http.StatusSwitchingProtocols {
+		resp.Body = upgraded{io.NopCloser(in), out}
+		return resp, <-written
+	}
+	t.body, resp.Body = resp.Body, io.NopCloser(t)
+	return resp, nil
+}
+
+// Read reads the response body and records a failure.
+func (t *tunnel) Read(p []byte) (int, error) {
+	n, err := t.body.Read(p)
+	if err != nil && !errors.Is(err, io.EOF) {
+		t.broken = err
+	}
+	return n, err
+}
+
+// upgraded is the connection after a protocol upgrade.
+type upgraded struct {
+	io.ReadCloser
+	io.Writer
+}

@@ -24,6 +24,7 @@ import (
 	"github.com/muster/muster/cli/volume"
 	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/proto/call"
 )
 
 func newInspectCommand(env *command.Env) *cobra.Command {
@@ -97,7 +98,8 @@ func (s search) inCluster(ctx context.Context, name string) (found []match, ambi
 		switch o, err := k.Find(ctx, name); {
 		case err == nil:
 			found = append(found, match{o, k.Name})
-		case errdefs.IsInvalidArgument(err):
+		case call.IsNoCluster(err): // the node has networks and volumes of its own
+		case errdefs.IsInvalidArgument(err), call.IsOnWorker(err):
 			ambiguous = cmp.Or(ambiguous, err)
 		case !errdefs.IsNotFound(err):
 			return nil, err

@@ -13,7 +13,6 @@ import (
 	"github.com/muster/muster/internal/catalog"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/network"
-	"github.com/muster/muster/proto/spec"
 )
 
 func newCreateCommand(env *command.Env) *cobra.Command {
@@ -80,9 +79,6 @@ func runCreate(ctx context.Context, env *command.Env, s *clusterpb.NetworkSpec, 
 	}
 	if !s.GetLocal() && !requested.anyDriver {
 		requested.scope = docker.ScopeSwarm
-	}
-	if err := spec.ValidateNetwork(s); err != nil && !s.GetLocal() { // a bridge has rules of its own
-		return err
 	}
 	conn, err := env.Control()
 	if err != nil {

@@ -63,7 +63,7 @@ func runPrune(ctx context.Context, env *command.Env, fits func(map[string]string
 	}
 	fmt.Fprintln(env.Out, "Deleted Networks:")
 	return noun.ForEach(all, func(v catalog.Network) error {
-		err := networks.Remove(ctx, v)
+		err := networks.Remove(ctx, v.ID())
 		if filter.LostRace(err) {
 			return nil
 		}

@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/internal/catalog"
+	"github.com/muster/muster/proto/call"
 	systempb "github.com/muster/muster/proto/system/v1"
 )
 
@@ -27,6 +29,10 @@ var headings = map[systempb.Kind]string{
 // list returns the items of some kinds, ordered by kind, name and node.
 func list(ctx context.Context, env *command.Env, kinds []systempb.Kind) ([]*systempb.Item, error) {
 	items, err := command.Items(ctx, env, &systempb.ListItemsRequest{Kinds: kinds})
+	if call.IsNoCluster(err) {
+		conn, _ := env.Control() // it has succeeded above
+		items, err = catalog.Items{Conn: conn}.List(ctx, kinds)
+	}
 	slices.SortFunc(items, func(a, b *systempb.Item) int {
 		return cmp.Or(
 			cmp.Compare(a.GetKind(), b.GetKind()), slices.Compare(a.GetNames(), b.GetNames()),

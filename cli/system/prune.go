@@ -9,6 +9,7 @@ import (
 
 	"github.com/containerd/errdefs"
 	"github.com/spf13/cobra"
+	"google.golang.org/grpc"
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/noun"
@@ -16,6 +17,7 @@ import (
 	"github.com/muster/muster/client/filter"
 	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/convert/human"
+	"github.com/muster/muster/internal/catalog"
 	accesspb "github.com/muster/muster/proto/access/v1"
 	"github.com/muster/muster/proto/call"
 	"github.com/muster/muster/proto/image"
@@ -32,7 +34,8 @@ func newPruneCommand(env *command.Env) *cobra.Command {
 		Use:   "prune [OPTIONS]",
 		Short: "Remove unused networks and images from all nodes",
 		Long: "Remove unused networks and dangling (untagged) images from all nodes. " +
-			"Anything that a service references is kept, including references in earlier specs that the service can be rolled back to.",
+			"Anything that a service references is kept, including references in earlier specs that the service can be rolled back to. " +
+			"Without a cluster, the command prunes this node. It keeps all standalone containers, and their images, networks and volumes.",
 		Args: command.NoArgs,
 	}
 	fs := cmd.Flags()
@@ -40,7 +43,7 @@ func newPruneCommand(env *command.Env) *cobra.Command {
 	flags.On(fs, &o.all, "all", "a", "also remove unused tagged images, including loaded images that are not in any registry")
 	flags.On(fs, &o.force, "force", "f", "do not prompt for confirmation")
 	flags.On(fs, &o.dryRun, "dry-run", "", "only list what would be removed")
-	flags.On(fs, &o.volumes, "volumes", "", "accepted for Docker compatibility; only prints a warning, because anonymous volumes are removed with their tasks")
+	flags.On(fs, &o.volumes, "volumes", "", "also remove unused anonymous volumes; those of a task are removed with the task")
 	flags.On(fs, &o.namedVolumes, "named-volumes", "", "also remove unused named volumes and their data")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error { return runPrune(cmd.Context(), env, o) }
 	return cmd
@@ -52,9 +55,10 @@ func runPrune(ctx context.Context, env *command.Env, o pruneOptions) error {
 		return err
 	}
 	kinds := []systempb.Kind{images, networks}
-	if o.namedVolumes {
+	if o.namedVolumes || o.volumes {
 		kinds = append(kinds, volumes)
-	} else if o.volumes {
+	}
+	if o.volumes && !o.namedVolumes {
 		env.Warn("named volumes are kept: use --named-volumes to remove the unused ones")
 	}
 	items, err := list(ctx, env, kinds)
@@ -62,6 +66,9 @@ func runPrune(ctx context.Context, env *command.Env, o pruneOptions) error {
 		return err
 	}
 	chosen := selectPrunable(items, func(i *systempb.Item) bool {
+		if _, anonymous := i.GetLabels()[catalog.AnonymousLabel]; i.GetKind() == volumes && !anonymous && !o.namedVolumes {
+			return false
+		}
 		return i.GetUnused() && fits(i.GetLabels(), i.GetCreatedAt().AsTime()) && (o.all || !tagged(i))
 	})
 	var lines []string
@@ -90,7 +97,7 @@ func checkPermission(ctx context.Context, env *command.Env, items []*systempb.It
 		return err
 	}
 	switch r, err := client.CheckAccess(ctx, &accesspb.CheckAccessRequest{Verb: "prune", Kind: "system"}); {
-	case call.IsUnknownMethod(err) || r.GetAllowed(): // a daemon without that method has no users
+	case call.IsUnknownMethod(err) || call.IsNoCluster(err) || r.GetAllowed(): // a daemon without that method has no users
 		return nil
 	case err != nil:
 		return err
@@ -123,8 +130,16 @@ func selectPrunable(items []*systempb.Item, prunable func(*systempb.Item) bool) 
 	return slices.DeleteFunc(chosen, func(m *systempb.Item) bool { return !m.GetUnused() })
 }
 
+func pruneItem(ctx context.Context, conn grpc.ClientConnInterface, r *systempb.PruneItemRequest) error {
+	_, err := systempb.NewSystemServiceClient(conn).PruneItem(ctx, r)
+	if call.IsNoCluster(err) {
+		return catalog.Items{Conn: conn}.Prune(ctx, r)
+	}
+	return err
+}
+
 func remove(ctx context.Context, env *command.Env, items []*systempb.Item, all bool) error {
-	client, err := command.Client(env, systempb.NewSystemServiceClient)()
+	conn, err := env.Control()
 	if err != nil {
 		return err
 	}
@@ -133,7 +148,7 @@ func remove(ctx context.Context, env *command.Env, items []*systempb.Item, all b
 		section   systempb.Kind
 	)
 	err = noun.ForEach(items, func(i *systempb.Item) error {
-		switch _, err := client.PruneItem(ctx, &systempb.PruneItemRequest{Kind: i.GetKind(), Id: i.GetId(), Tagged: all}); {
+		switch err := pruneItem(ctx, conn, &systempb.PruneItemRequest{Kind: i.GetKind(), Id: i.GetId(), Tagged: all}); {
 		case errdefs.IsNotFound(err) || errdefs.IsFailedPrecondition(err): // removed or in use since it was listed
 			env.Warn(fmt.Sprintf("skipped %s %s: %s", kindOf(i), nameOf(i), command.Text(err)))
 			return nil

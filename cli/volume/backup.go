@@ -6,11 +6,15 @@ import (
 
 	"github.com/containerd/errdefs"
 	"github.com/spf13/cobra"
+	"google.golang.org/grpc"
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/internal/chunk"
+	"github.com/muster/muster/proto/call"
 	controlpb "github.com/muster/muster/proto/control/v1"
+	nodepb "github.com/muster/muster/proto/node/v1"
+	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
 
 func newBackupCommand(env *command.Env) *cobra.Command {
@@ -37,11 +41,18 @@ func newBackupCommand(env *command.Env) *cobra.Command {
 func backup(ctx context.Context, env *command.Env, r *controlpb.BackupVolumeRequest, w io.Writer) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	volumes, err := streamingClient(ctx, env, r.GetName())
+	conn, local, err := streamingConn(ctx, env, r.GetName(), r.GetNode())
 	if err != nil {
 		return err
 	}
-	stream, err := volumes.BackupVolume(ctx, r)
+	if local {
+		stream, err := standalonepb.NewStorageServiceClient(conn).ExportVolume(ctx, &nodepb.ExportVolumeRequest{Name: r.GetName(), Live: r.GetLive()})
+		if err == nil {
+			_, err = io.Copy(w, chunk.Receive(stream.Recv))
+		}
+		return err
+	}
+	stream, err := controlpb.NewVolumeServiceClient(conn).BackupVolume(ctx, r)
 	if err != nil {
 		return err
 	}
@@ -49,15 +60,15 @@ func backup(ctx context.Context, env *command.Env, r *controlpb.BackupVolumeRequ
 	return err
 }
 
-// streamingClient returns a client once there is a leader. Streams are not retried, so it first
-// makes a unary call, which waits for any election to finish.
-func streamingClient(ctx context.Context, env *command.Env, name string) (controlpb.VolumeServiceClient, error) {
-	volumes, err := command.Client(env, controlpb.NewVolumeServiceClient)()
-	if err != nil {
-		return nil, err
+// streamingConn returns a connection once there is a leader. Streams are not retried, so it first makes a unary call,
+// which waits for any election to finish. local is true if the node has no manager and must serve the stream itself.
+func streamingConn(ctx context.Context, env *command.Env, name, node string) (conn grpc.ClientConnInterface, local bool, err error) {
+	if conn, err = env.Control(); err != nil {
+		return nil, false, err
 	}
-	if _, err := volumes.GetVolume(ctx, &controlpb.GetVolumeRequest{Name: name}); err != nil && !errdefs.IsNotFound(err) {
-		return nil, err
+	_, err = controlpb.NewVolumeServiceClient(conn).GetVolume(ctx, &controlpb.GetVolumeRequest{Name: name})
+	if local = node == "" && (call.IsNoCluster(err) || call.IsOnWorker(err)); local || errdefs.IsNotFound(err) {
+		err = nil
 	}
-	return volumes, nil
+	return conn, local, err
 }

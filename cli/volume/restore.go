@@ -10,11 +10,15 @@ import (
 
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
+	"google.golang.org/grpc"
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/internal/chunk"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
+	nodepb "github.com/muster/muster/proto/node/v1"
+	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
 
 func newRestoreCommand(env *command.Env) *cobra.Command {
@@ -50,36 +54,53 @@ func restore(ctx context.Context, env *command.Env, r *controlpb.RestoreVolumeRe
 	if f, ok := in.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
 		return command.Misusef("standard input is a terminal: specify a file with --input, or pipe one in")
 	}
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	volumes, err := streamingClient(ctx, env, r.GetName())
+	conn, local, err := streamingConn(ctx, env, r.GetName(), r.GetNode())
 	if err != nil {
 		return err
 	}
-	stream, err := volumes.RestoreVolume(ctx)
+	if local {
+		first := &nodepb.ImportVolumeRequest{Volume: &clusterpb.Volume{Spec: &clusterpb.VolumeSpec{Name: r.GetName()}}, Replace: r.GetReplace()}
+		err = upload(ctx, standalonepb.NewStorageServiceClient(conn).ImportVolume, first, in, func(data []byte) *nodepb.ImportVolumeRequest {
+			return &nodepb.ImportVolumeRequest{Data: data}
+		})
+	} else {
+		err = upload(ctx, controlpb.NewVolumeServiceClient(conn).RestoreVolume, r, in, func(data []byte) *controlpb.RestoreVolumeRequest {
+			return &controlpb.RestoreVolumeRequest{Data: data}
+		})
+	}
+	if err == nil {
+		fmt.Fprintln(env.Out, r.GetName())
+	}
+	return err
+}
+
+// upload opens a stream, sends first and then the content of in, and waits for the response.
+func upload[Request, Response any](
+	ctx context.Context, open func(context.Context, ...grpc.CallOption) (grpc.ClientStreamingClient[Request, Response], error),
+	first *Request, in io.Reader, wrap func(data []byte) *Request,
+) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	stream, err := open(ctx)
 	if err != nil {
 		return err
 	}
 	// A read from standard input cannot be interrupted, so it must not delay an error from the
 	// server.
 	go func() {
-		if err := upload(stream, r, in); err != nil && !errors.Is(err, io.EOF) { // on EOF, the response has the cause
+		err := stream.Send(first)
+		if err == nil {
+			err = chunk.Copy(func(data []byte) error { return stream.Send(wrap(data)) }, in)
+		}
+		if err == nil {
+			err = stream.CloseSend()
+		}
+		if err != nil && !errors.Is(err, io.EOF) { // on EOF, the response has the cause
 			cancel(err)
 		}
 	}()
-	if err := stream.RecvMsg(new(controlpb.RestoreVolumeResponse)); err != nil {
+	if err := stream.RecvMsg(new(Response)); err != nil {
 		return cmp.Or(context.Cause(ctx), err)
 	}
-	fmt.Fprintln(env.Out, r.GetName())
 	return nil
-}
-
-func upload(stream controlpb.VolumeService_RestoreVolumeClient, first *controlpb.RestoreVolumeRequest, in io.Reader) error {
-	if err := stream.Send(first); err != nil {
-		return err
-	}
-	if err := chunk.Copy(func(data []byte) error { return stream.Send(&controlpb.RestoreVolumeRequest{Data: data}) }, in); err != nil {
-		return err
-	}
-	return stream.CloseSend()
 }

@@ -40,23 +40,36 @@ func (s Networks) Create(ctx context.Context, r NewNetwork) (string, error) {
 	if errNode == nil && b.Name() == name {
 		return "", errTaken
 	}
-	if r.Scope != docker.ScopeSwarm && !r.Spec.GetIngress() && !inaccessible(errNode) {
+	errInvalid := spec.ValidateNetwork(r.Spec)
+	mayBeBridge := r.Scope != docker.ScopeSwarm && !r.Spec.GetIngress() && (errNode == nil || errdefs.IsNotFound(errNode) || errdefs.IsInvalidArgument(errNode))
+	if mayBeBridge {
 		n, err := s.probe(ctx, name)
 		if err == nil && n.GetNetwork().GetSpec().GetName() == name {
 			return "", errTaken
 		}
-		if unreachable(err) || r.Scope == docker.ScopeLocal || r.Spec.GetLocal() && spec.ValidateNetwork(r.Spec) != nil {
-			want := bridgeSpec(r.Spec)
-			want.IpamOptions = r.IPAMOptions
-			created, err := s.bridges.CreateBridge(ctx, &standalonepb.CreateBridgeRequest{Spec: want})
-			return created.GetBridge().GetId(), err
+		noLeader := errdefs.IsUnavailable(err) || errdefs.IsDeadlineExceeded(err)
+		if noManager(err) || r.Scope == docker.ScopeLocal || r.Spec.GetLocal() && (noLeader || errInvalid != nil) {
+			return s.createBridge(ctx, r)
 		}
+	}
+	if errInvalid != nil {
+		return "", errInvalid
 	}
 	if len(r.IPAMOptions) > 0 {
 		return "", fmt.Errorf("IPAM options are supported only for the bridges of a node: %w", errdefs.ErrNotImplemented)
 	}
 	created, err := s.cluster.CreateNetwork(ctx, &controlpb.CreateNetworkRequest{Spec: r.Spec})
+	if mayBeBridge && noManager(err) { // a worker with read access passes the probe
+		return s.createBridge(ctx, r)
+	}
 	return created.GetNetwork().GetId(), err
+}
+
+func (s Networks) createBridge(ctx context.Context, r NewNetwork) (string, error) {
+	want := bridgeSpec(r.Spec)
+	want.IpamOptions = r.IPAMOptions
+	created, err := s.bridges.CreateBridge(ctx, &standalonepb.CreateBridgeRequest{Spec: want})
+	return created.GetBridge().GetId(), err
 }
 
 // probe looks up a network in the cluster, but does not wait long for a leader.
@@ -64,11 +77,6 @@ func (s Networks) probe(ctx context.Context, ref string) (*controlpb.GetNetworkR
 	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
 	defer cancel()
 	return s.cluster.GetNetwork(ctx, &controlpb.GetNetworkRequest{Network: ref})
-}
-
-// unreachable reports whether a probe found no leader.
-func unreachable(err error) bool {
-	return noManager(err) || errdefs.IsUnavailable(err) || errdefs.IsDeadlineExceeded(err)
 }
 
 // Prepare must precede a request that connects a standalone container to endpoints. It moves each of their networks

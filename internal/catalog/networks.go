@@ -152,10 +152,17 @@ func (s Networks) withoutManager(ctx context.Context) (views []*controlpb.Networ
 	return views, err
 }
 
-// Remove removes a network that Get or List returned.
-func (s Networks) Remove(ctx context.Context, n Network) error {
+// Remove removes the network that Get returns for ref.
+func (s Networks) Remove(ctx context.Context, ref string) error {
+	n, errGet := s.Get(ctx, ref)
+	if errGet != nil && !errdefs.IsNotFound(errGet) && !errdefs.IsPermissionDenied(errGet) { // removal is a separate permission
+		return errGet
+	}
 	if n.Bridge == nil {
-		_, err := s.cluster.RemoveNetwork(ctx, &controlpb.RemoveNetworkRequest{Network: n.ID()})
+		_, err := s.cluster.RemoveNetwork(ctx, &controlpb.RemoveNetworkRequest{Network: ref})
+		if noManager(err) && errGet != nil {
+			return errGet
+		}
 		return err
 	}
 	if _, err := s.bridges.RemoveBridge(ctx, &standalonepb.RemoveBridgeRequest{Bridge: n.ID()}); err != nil {

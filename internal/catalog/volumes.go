@@ -9,11 +9,13 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
+	mobyvolume "github.com/moby/moby/api/types/volume"
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/client"
 	"github.com/muster/muster/client/filter"
+	"github.com/muster/muster/convert/docker/decode"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
@@ -48,6 +50,15 @@ func (v Volume) Name() string { return v.GetVolume().GetSpec().GetName() }
 func (v Volume) Anonymous() bool {
 	_, ok := v.GetVolume().GetSpec().GetLabels()[AnonymousLabel]
 	return ok
+}
+
+// Docker returns the volume as the Engine API shows it.
+func (v Volume) Docker() mobyvolume.Volume {
+	out := decode.ShowVolume(v.VolumeView)
+	if out.Mountpoint = v.Local.GetMountpoint(); !v.InCluster {
+		out.ClusterVolume = nil
+	}
+	return out
 }
 
 // Unused reports whether pruning may remove the volume.
@@ -155,15 +166,18 @@ func (s Volumes) Create(ctx context.Context, r *controlpb.CreateVolumeRequest) (
 // Remove removes a volume from all nodes, and returns the hostnames of those that are down. Of a standalone volume it
 // removes only this node's copy, because a volume of the same name on another node is unrelated.
 func (s Volumes) Remove(ctx context.Context, name string) (down []string, err error) {
-	v, err := s.Get(ctx, name)
-	if err != nil && !errdefs.IsPermissionDenied(err) { // removal is a separate permission
-		return nil, err
+	v, errGet := s.Get(ctx, name)
+	if errGet != nil && !errdefs.IsNotFound(errGet) && !errdefs.IsPermissionDenied(errGet) { // removal is a separate permission
+		return nil, errGet
 	}
 	elsewhere := slices.ContainsFunc(v.GetHolders(), func(h *controlpb.VolumeHolder) bool { return !v.isLocalCopy(h) })
-	if err == nil && !v.InCluster || len(v.Local.GetContainers()) > 0 || v.Local.GetStandalone() && elsewhere && len(v.GetServices()) == 0 {
+	if errGet == nil && !v.InCluster || len(v.Local.GetContainers()) > 0 || v.Local.GetStandalone() && elsewhere && len(v.GetServices()) == 0 {
 		return nil, s.removeLocal(ctx, name)
 	}
 	r, err := s.cluster.RemoveVolume(ctx, &controlpb.RemoveVolumeRequest{Name: name})
+	if noManager(err) && errGet != nil {
+		return nil, errGet
+	}
 	if err != nil || v.Local == nil {
 		return r.GetDown(), err
 	}

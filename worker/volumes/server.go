@@ -57,7 +57,7 @@ const (
 func (s Server) awaitRelease(ctx context.Context, name string) {
 	ctx, cancel := context.WithTimeout(ctx, releaseTimeout)
 	defer cancel()
-	for s.Store.isClaimed(name) {
+	for s.Store.isClaimed(name) && len(s.Store.Containers(name)) == 0 {
 		if !wait.Sleep(ctx, releasePeriod) {
 			return
 		}
@@ -141,6 +141,9 @@ func (s Server) read(name string, live bool, f func(dir string) error) error {
 func (s Server) check(name string, live bool) error {
 	switch made, err := s.Store.named(name).spec(); {
 	case !live && s.Store.isClaimed(name):
+		if containers := s.Store.Containers(name); len(containers) > 0 {
+			return errInUse(name, containers)
+		}
 		return fmt.Errorf("a task is using volume %s: %w", name, errdefs.ErrFailedPrecondition)
 	case errors.Is(err, fs.ErrNotExist):
 		return fmt.Errorf("the node has no volume %s: %w", name, errdefs.ErrNotFound)

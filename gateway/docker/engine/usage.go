@@ -12,13 +12,12 @@ import (
 	"github.com/moby/moby/api/types/volume"
 
 	"github.com/muster/muster/client"
-	"github.com/muster/muster/convert/docker/decode"
 	"github.com/muster/muster/gateway/docker/containers"
 	"github.com/muster/muster/gateway/docker/images"
 	"github.com/muster/muster/gateway/docker/internal/build"
 	"github.com/muster/muster/gateway/docker/rest"
+	"github.com/muster/muster/internal/catalog"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
-	controlpb "github.com/muster/muster/proto/control/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	systempb "github.com/muster/muster/proto/system/v1"
 )
@@ -64,29 +63,38 @@ func (h handlers) diskUsage(ctx context.Context, c *rest.Call) (err error) {
 	return c.JSON(http.StatusOK, usage)
 }
 
-// volumeUsage lists the named volumes on this node's disk. Only a manager can list them.
+// volumeUsage lists the named volumes on this node's disk.
 func (h handlers) volumeUsage(ctx context.Context) ([]volume.Volume, error) {
 	list := []volume.Volume{}
-	status, err := h.local.GetStatus(ctx, &nodepb.GetStatusRequest{})
-	if status.GetRole() != clusterpb.NodeRole_NODE_ROLE_MANAGER {
+	sizes, err := h.volumeSizes(ctx)
+	if err != nil || len(sizes) == 0 {
 		return list, err
 	}
-	request := &systempb.ListItemsRequest{Kinds: []systempb.Kind{systempb.Kind_KIND_VOLUME}, NodeId: status.GetNodeId()}
-	items, _, err := client.ListItems(ctx, systempb.NewSystemServiceClient(h.conn), request, io.Discard)
+	all, err := catalog.NewVolumes(h.conn).List(ctx)
+	for _, v := range all {
+		if size, here := sizes[v.Name()]; here {
+			shown := v.Docker()
+			shown.UsageData = &volume.UsageData{Size: size, RefCount: int64(v.GetTasks()) + int64(len(v.Local.GetContainers()))}
+			list = append(list, shown)
+		}
+	}
+	return list, err
+}
+
+// volumeSizes queries the cluster if it can, because users who may not manage the node may still read the sizes there.
+func (h handlers) volumeSizes(ctx context.Context) (map[string]int64, error) {
+	status, err := h.local.GetStatus(ctx, &nodepb.GetStatusRequest{})
 	if err != nil {
 		return nil, err
 	}
+	if status.GetRole() != clusterpb.NodeRole_NODE_ROLE_MANAGER {
+		return catalog.Items{Conn: h.conn}.VolumeSizes(ctx)
+	}
+	request := &systempb.ListItemsRequest{Kinds: []systempb.Kind{systempb.Kind_KIND_VOLUME}, NodeId: status.GetNodeId()}
+	items, _, err := client.ListItems(ctx, systempb.NewSystemServiceClient(h.conn), request, io.Discard)
 	sizes := make(map[string]int64)
 	for _, item := range items {
 		sizes[item.GetId()] = item.GetSizeBytes()
 	}
-	views, err := client.ListVolumes(ctx, controlpb.NewVolumeServiceClient(h.conn))
-	for _, view := range views {
-		v := decode.ShowVolume(view)
-		if size, here := sizes[v.Name]; here {
-			v.UsageData = &volume.UsageData{Size: size, RefCount: int64(view.GetTasks())}
-			list = append(list, v)
-		}
-	}
-	return list, err
+	return sizes, err
 }

@@ -147,7 +147,7 @@ func (a api) remove(ctx context.Context, c *rest.Call) error {
 		return n.Users, err
 	})
 	if err == nil {
-		err = a.networks.Remove(ctx, n)
+		err = a.networks.Remove(ctx, n.ID())
 	}
 	if err != nil {
 		return rest.Missing(err, "network", c.Name)
@@ -174,7 +174,7 @@ func (a api) prune(ctx context.Context, c *rest.Call) error {
 		if !filter.UnusedNetwork(v.NetworkView) || !fits(n.GetSpec().GetLabels(), n.GetCreatedAt().AsTime()) {
 			continue
 		}
-		switch err := a.networks.Remove(ctx, v); {
+		switch err := a.networks.Remove(ctx, n.GetId()); {
 		case err == nil:
 			report.NetworksDeleted = append(report.NetworksDeleted, n.GetSpec().GetName())
 		case !filter.LostRace(err) && !rest.IsNoManager(err):

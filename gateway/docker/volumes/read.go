@@ -8,7 +8,6 @@ import (
 	"github.com/moby/moby/api/types/volume"
 
 	"github.com/muster/muster/client/filter"
-	"github.com/muster/muster/convert/docker/decode"
 	"github.com/muster/muster/gateway/docker/rest"
 	"github.com/muster/muster/internal/catalog"
 )
@@ -30,7 +29,7 @@ func (a api) list(ctx context.Context, c *rest.Call) error {
 	}
 	for _, v := range all {
 		if !v.GetVolume().GetRemoved() && filter.Selected(known, f, v) {
-			answer.Volumes = append(answer.Volumes, show(v))
+			answer.Volumes = append(answer.Volumes, v.Docker())
 		}
 	}
 	return c.JSON(http.StatusOK, answer)
@@ -41,7 +40,7 @@ func (a api) inspect(ctx context.Context, c *rest.Call) error {
 	if err != nil {
 		return err
 	}
-	return c.JSON(http.StatusOK, show(v))
+	return c.JSON(http.StatusOK, v.Docker())
 }
 
 // get treats a removed volume as not found, even if nodes still have copies.
@@ -51,12 +50,4 @@ func (a api) get(ctx context.Context, name string) (catalog.Volume, error) {
 		err = errdefs.ErrNotFound
 	}
 	return v, rest.Missing(err, "volume", name)
-}
-
-func show(v catalog.Volume) volume.Volume {
-	out := decode.ShowVolume(v.VolumeView)
-	if out.Mountpoint = v.Local.GetMountpoint(); !v.InCluster {
-		out.ClusterVolume = nil
-	}
-	return out
 }

@@ -29,12 +29,13 @@ import (
 type api struct {
 	volumes catalog.Volumes
 	cluster controlpb.VolumeServiceClient
+	items   catalog.Items
 	local   nodepb.LocalServiceClient
 }
 
 // Routes returns the operations on volumes.
 func Routes(conn grpc.ClientConnInterface) []rest.Route {
-	a := api{catalog.NewVolumes(conn), controlpb.NewVolumeServiceClient(conn), nodepb.NewLocalServiceClient(conn)}
+	a := api{catalog.NewVolumes(conn), controlpb.NewVolumeServiceClient(conn), catalog.Items{Conn: conn}, nodepb.NewLocalServiceClient(conn)}
 	return []rest.Route{
 		{Pattern: "GET /volumes", Handle: a.list},
 		{Pattern: "GET /volumes/{name}", Handle: a.inspect},
@@ -67,7 +68,7 @@ func (a api) create(ctx context.Context, c *rest.Call) error {
 	if err != nil {
 		return err
 	}
-	return c.JSON(http.StatusCreated, show(v))
+	return c.JSON(http.StatusCreated, v.Docker())
 }
 
 // satisfies reports whether v has every setting requested by r.
@@ -144,14 +145,18 @@ func (a api) prune(ctx context.Context, c *rest.Call) error {
 	if err != nil {
 		return err
 	}
+	all = slices.DeleteFunc(all, func(v catalog.Volume) bool {
+		return !v.Unused() || !named && !v.Anonymous() || !fits(v.GetVolume().GetSpec().GetLabels(), v.GetVolume().GetCreatedAt().AsTime())
+	})
+	var sizes map[string]int64
+	if len(all) > 0 {
+		sizes, _ = a.items.VolumeSizes(ctx) // the sizes are only for the report
+	}
 	for _, v := range all {
-		spec := v.GetVolume().GetSpec()
-		if !v.Unused() || !named && !v.Anonymous() || !fits(spec.GetLabels(), v.GetVolume().GetCreatedAt().AsTime()) {
-			continue
-		}
-		switch _, err := a.volumes.Remove(ctx, spec.GetName()); {
+		switch _, err := a.volumes.Remove(ctx, v.Name()); {
 		case err == nil:
-			report.VolumesDeleted = append(report.VolumesDeleted, spec.GetName())
+			report.VolumesDeleted = append(report.VolumesDeleted, v.Name())
+			report.SpaceReclaimed += uint64(sizes[v.Name()])
 		case !filter.LostRace(err):
 			return err
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/muster/muster/gateway/docker/internal/runspec"
 	"github.com/muster/muster/gateway/docker/rest"
+	"github.com/muster/muster/internal/catalog"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/image"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
@@ -26,6 +27,9 @@ func (l lifecycleAPI) create(ctx context.Context, c *rest.Call) error {
 		return err
 	}
 	spec.Platform = c.Query.Get("platform")
+	if err := catalog.NewNetworks(l.shared.conn).Prepare(ctx, spec.GetEndpoints()...); err != nil {
+		return err
+	}
 	r, err := l.node.CreateContainer(ctx, &standalonepb.CreateContainerRequest{Name: strings.TrimPrefix(c.Query.Get("name"), "/"), Spec: spec})
 	if errdefs.IsNotFound(err) && l.imageIsMissing(ctx, request.Image) {
 		return rest.Missing(err, "image", withTag(request.Image)) // clients pull the image on this message

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"net/http"
-	"net/netip"
 	"slices"
 	"time"
 
@@ -16,13 +15,13 @@ import (
 	"github.com/muster/muster/client/filter"
 	"github.com/muster/muster/convert/docker"
 	"github.com/muster/muster/convert/docker/decode"
+	"github.com/muster/muster/gateway/docker/internal/runspec"
 	"github.com/muster/muster/gateway/docker/removal"
 	"github.com/muster/muster/gateway/docker/rest"
 	"github.com/muster/muster/internal/catalog"
 	"github.com/muster/muster/proto/call"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/network"
-	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
 
 type api struct {
@@ -77,7 +76,7 @@ func (a api) connect(ctx context.Context, c *rest.Call) error {
 		return err
 	}
 	if id := a.networks.StandaloneID(ctx, body.Container); id != "" {
-		if err := a.networks.Connect(ctx, id, endpointSpec(c.Name, body.EndpointConfig)); err != nil {
+		if err := a.networks.Connect(ctx, id, runspec.Endpoint(c.Name, body.EndpointConfig)); err != nil {
 			return rest.Missing(err, "network", c.Name)
 		}
 		return c.Status(http.StatusOK)
@@ -114,25 +113,6 @@ func noSuchContainer(err error, name string) error {
 		return rest.Missing(errdefs.ErrNotFound, "container", name)
 	}
 	return err
-}
-
-func endpointSpec(ref string, e *mobynetwork.EndpointSettings) *standalonepb.EndpointSpec {
-	out := &standalonepb.EndpointSpec{Network: ref}
-	if e == nil {
-		return out
-	}
-	out.Aliases, out.Links, out.Options, out.GatewayPriority, out.MacAddress = e.Aliases, e.Links, e.DriverOpts, int32(e.GwPriority), e.MacAddress.String()
-	if ipam := e.IPAMConfig; ipam != nil {
-		for _, addr := range []netip.Addr{ipam.IPv4Address, ipam.IPv6Address} {
-			if addr.IsValid() {
-				out.Addresses = append(out.Addresses, addr.String())
-			}
-		}
-		for _, addr := range ipam.LinkLocalIPs {
-			out.LinkLocalAddresses = append(out.LinkLocalAddresses, addr.String())
-		}
-	}
-	return out
 }
 
 func (a api) remove(ctx context.Context, c *rest.Call) error {

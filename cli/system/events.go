@@ -7,6 +7,7 @@ import (
 	"math"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/grpc"
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/eventstream"
@@ -15,6 +16,7 @@ import (
 	"github.com/muster/muster/client"
 	"github.com/muster/muster/convert/docker"
 	"github.com/muster/muster/convert/flags"
+	"github.com/muster/muster/internal/eventmerge"
 	"github.com/muster/muster/proto/event"
 	eventspb "github.com/muster/muster/proto/events/v1"
 )
@@ -23,8 +25,9 @@ import (
 func NewEventsCommand(env *command.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "events [OPTIONS]",
-		Short: "Show cluster events in real time",
-		Long: "Show cluster events, with the user and the cause of each. Without options, only new events are shown. " +
+		Short: "Show cluster and node events in real time",
+		Long: "Show cluster events, with the user and the cause of each, and the events of this node's standalone containers, networks, volumes and images. " +
+			"Without options, only new events are shown. " +
 			"The stream continues across leader changes, and the command prints a warning if requested events are no longer retained.",
 		Args: command.NoArgs,
 	}
@@ -55,11 +58,11 @@ func runEvents(ctx context.Context, env *command.Env, request *eventspb.WatchEve
 	if err != nil {
 		return err
 	}
-	api, err := command.Client(env, eventspb.NewEventServiceClient)()
+	conn, err := command.Client(env, func(conn grpc.ClientConnInterface) grpc.ClientConnInterface { return conn })()
 	if err != nil {
 		return err
 	}
-	return client.FollowEvents(ctx, api, request, func(r *eventspb.WatchEventsResponse) error {
+	show := func(r *eventspb.WatchEventsResponse) error {
 		if r.GetGap() != nil {
 			env.Warn(eventstream.GapText(r.GetGap()))
 		}
@@ -73,7 +76,11 @@ func runEvents(ctx context.Context, env *command.Env, request *eventspb.WatchEve
 		}
 		_, err := out.WriteTo(env.Out)
 		return err
-	}, eventstream.Warn(env))
+	}
+	if request.GetAfter() != nil { // only the events of a cluster have positions
+		return client.FollowEvents(ctx, eventspb.NewEventServiceClient(conn), request, show, eventstream.Warn(env))
+	}
+	return eventmerge.Follow(ctx, conn, request, func(r *eventspb.WatchEventsResponse, _ string) error { return show(r) }, eventstream.Warn(env))
 }
 
 // eventFormat returns a function that formats an event as a line.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/muster/muster/client/filter"
 	"github.com/muster/muster/convert/docker"
+	"github.com/muster/muster/internal/eventmerge"
 	"github.com/muster/muster/proto/event"
 	eventspb "github.com/muster/muster/proto/events/v1"
 )
@@ -23,8 +24,13 @@ type dockerEvent struct {
 	scope string
 }
 
-// translate returns e as Docker would show it on the given node, or false if Docker would not show
-// it.
+// fromNode returns a node event, which already has Docker's type, action and attributes.
+func fromNode(e *eventspb.Event) dockerEvent {
+	return dockerEvent{eventmerge.Filterable(e), events.Type(e.GetType()), localScope}
+}
+
+// translate returns an event from the journal as Docker would show it on the given node, or false if Docker would not
+// show it.
 func translate(e *eventspb.Event, nodeID string) (dockerEvent, bool) {
 	action, scope := dockerAction(e.GetType(), e.GetAction())
 	if action == "" || scope == localScope && e.GetNodeId() != nodeID {

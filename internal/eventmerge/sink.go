@@ -1,0 +1,91 @@
+package eventmerge
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/muster/muster/proto/event"
+	eventspb "github.com/muster/muster/proto/events/v1"
+)
+
+// echoDelay limits the time between a change on the node and the journal's event for the same change.
+const echoDelay = time.Minute
+
+// sink passes the events of both sources to a handler.
+type sink struct {
+	each   Handler
+	filter event.Filter
+	// nodeName is set if the filter needs it.
+	nodeName string
+
+	mu     sync.Mutex
+	nodeID string
+	// reported has the time of the node's recent changes to images and volumes.
+	reported map[change]time.Time
+}
+
+// change is the addition or the removal of an image or a volume, by its ID or its name.
+type change struct {
+	kind, object string
+	removal      bool
+}
+
+func (s *sink) setNodeID(id string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.nodeID = id
+}
+
+// deliver modifies r.
+func (s *sink) deliver(r *eventspb.WatchEventsResponse) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	r.Events = slices.DeleteFunc(r.GetEvents(), func(e *eventspb.Event) bool {
+		if e.GetPosition() != nil {
+			return s.isEcho(e)
+		}
+		// Details would drop these attributes in favor of the empty fields.
+		e.Name, e.Image = cmp.Or(e.GetName(), e.GetAttributes()["name"]), cmp.Or(e.GetImage(), e.GetAttributes()["image"])
+		s.record(e)
+		return !s.selects(e)
+	})
+	return s.each(r, s.nodeID)
+}
+
+// selects applies the filter to a node event. The managers filter the journal.
+func (s *sink) selects(e *eventspb.Event) bool {
+	e = Filterable(e)
+	e.NodeId, e.NodeName = s.nodeID, s.nodeName
+	return s.filter.Match(e)
+}
+
+func (s *sink) record(e *eventspb.Event) {
+	for _, c := range changesOf(e) {
+		if s.reported == nil {
+			s.reported = make(map[change]time.Time)
+		}
+		maps.DeleteFunc(s.reported, func(_ change, at time.Time) bool { return e.GetTime().AsTime().Sub(at) > echoDelay })
+		s.reported[c] = e.GetTime().AsTime()
+	}
+}
+
+// isEcho reports whether an event in the journal repeats a node event. The managers derive events from the node's
+// lists of images and volumes. The node does not report all of those changes itself, such as the pull for a task.
+func (s *sink) isEcho(e *eventspb.Event) bool {
+	return e.GetNodeId() == s.nodeID && slices.ContainsFunc(changesOf(e), func(c change) bool {
+		at, ok := s.reported[c]
+		return ok && e.GetTime().AsTime().Sub(at) <= echoDelay
+	})
+}
+
+func changesOf(e *eventspb.Event) []change {
+	removal := slices.Contains([]string{event.Destroy, "untag", "delete"}, e.GetAction())
+	addition := slices.Contains([]string{event.Create, "pull", "load", "tag", "import"}, e.GetAction())
+	if e.GetType() != event.Image && e.GetType() != event.Volume || !removal && !addition {
+		return nil
+	}
+	return []change{{e.GetType(), e.GetId(), removal}, {e.GetType(), cmp.Or(e.GetName(), e.GetId()), removal}}
+}

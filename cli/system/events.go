@@ -7,7 +7,6 @@ import (
 	"math"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/grpc"
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/eventstream"
@@ -58,7 +57,7 @@ func runEvents(ctx context.Context, env *command.Env, request *eventspb.WatchEve
 	if err != nil {
 		return err
 	}
-	conn, err := command.Client(env, func(conn grpc.ClientConnInterface) grpc.ClientConnInterface { return conn })()
+	conn, err := env.Control()
 	if err != nil {
 		return err
 	}

@@ -5,6 +5,7 @@ package containers
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"iter"
 	"slices"
 	"time"
@@ -120,5 +121,9 @@ func (s *Server) GetContainer(ctx context.Context, r *containerspb.GetContainerR
 	if err != nil {
 		return nil, err
 	}
-	return &containerspb.GetContainerResponse{Container: v.view(c)}, nil
+	out := v.view(c)
+	if c.standalone != nil {
+		out.ImageDefaults, err = json.Marshal(v.images[c.image()].Config)
+	}
+	return &containerspb.GetContainerResponse{Container: out}, err
 }

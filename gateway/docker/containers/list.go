@@ -70,7 +70,12 @@ func (a api) list(ctx context.Context, c *rest.Call) error {
 	if limit > 0 {
 		all = all[:min(limit, len(all))]
 	}
-	return rest.List(c, all, func(v view) container.Summary { return summaryOf(v, time.Now()) })
+	addPaths := volumePaths(ctx, a.conn)
+	return rest.List(c, all, func(v view) container.Summary {
+		s := summaryOf(v, time.Now())
+		addPaths(v, s.Mounts)
+		return s
+	})
 }
 
 func summaryOf(v view, now time.Time) container.Summary {

@@ -67,17 +67,17 @@ func machineInfo(machine *nodepb.DescribeMachineResponse) system.Info {
 		Name: d.Hostname, Labels: labels, ServerVersion: engineVersion, DockerRootDir: machine.GetStateDir(),
 		OperatingSystem: machine.GetOperatingSystem(), OSType: d.Platform.OS, Architecture: d.Platform.Architecture, KernelVersion: d.Kernel,
 		NCPU: int(d.Resources.NanoCPUs / 1e9), MemTotal: d.Resources.MemoryBytes, GenericResources: d.Resources.GenericResources,
-		CgroupDriver: "cgroupfs", CgroupVersion: fmt.Sprint(machine.GetCgroupVersion()),
+		CgroupDriver: "cgroupfs", CgroupVersion: fmt.Sprint(machine.GetCgroupVersion()), OomKillDisable: machine.GetCgroupVersion() == 1,
 		ContainerdCommit: system.Commit{ID: d.Engine.ContainerdVersion},
 		SystemTime:       time.Now().Format(time.RFC3339Nano), NGoroutines: runtime.NumGoroutine(),
 
 		// The remaining fields are the same on every node.
 		Driver: "overlayfs", DriverStatus: [][2]string{{"driver-type", "io.containerd.snapshotter.v1"}},
-		Plugins:       system.PluginsInfo{Volume: []string{"local"}, Network: []string{"host", "null", "overlay"}, Log: logdriver.Names()},
+		Plugins:       system.PluginsInfo{Volume: []string{"local"}, Network: []string{"bridge", "host", "null", "overlay"}, Log: logdriver.Names()},
 		LoggingDriver: logdriver.Name(nil), LiveRestoreEnabled: true, IPv4Forwarding: true,
-		MemoryLimit: true, SwapLimit: true, CPUCfsPeriod: true, CPUCfsQuota: true, CPUShares: true, PidsLimit: true,
+		MemoryLimit: true, SwapLimit: true, CPUCfsPeriod: true, CPUCfsQuota: true, CPUShares: true, CPUSet: true, PidsLimit: true,
 		DefaultRuntime: "runc", Runtimes: map[string]system.RuntimeWithStatus{"runc": {Runtime: system.Runtime{Path: "runc"}}},
-		SecurityOptions:    []string{"name=seccomp,profile=builtin"},
+		SecurityOptions:    []string{"name=seccomp,profile=builtin", "name=cgroupns"},
 		IndexServerAddress: credential.HubAddress, RegistryConfig: new(registry.ServiceConfig),
 	}
 }

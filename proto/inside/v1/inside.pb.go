@@ -1922,6 +1922,7 @@ type Process struct {
 	ResidentBytes int64                  `protobuf:"varint,8,opt,name=resident_bytes,json=residentBytes,proto3" json:"resident_bytes,omitempty"`
 	// command is the command line, truncated to 1 KiB.
 	Command       string `protobuf:"bytes,9,opt,name=command,proto3" json:"command,omitempty"`
+	VirtualBytes  int64  `protobuf:"varint,10,opt,name=virtual_bytes,json=virtualBytes,proto3" json:"virtual_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2017,6 +2018,13 @@ func (x *Process) GetCommand() string {
 		return x.Command
 	}
 	return ""
+}
+
+func (x *Process) GetVirtualBytes() int64 {
+	if x != nil {
+		return x.VirtualBytes
+	}
+	return 0
 }
 
 type KillContainerRequest struct {
@@ -2320,7 +2328,7 @@ const file_inside_v1_inside_proto_rawDesc = "" +
 	"\fcontainer_id\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\vcontainerId\"c\n" +
 	"\x15ListProcessesResponse\x120\n" +
 	"\tprocesses\x18\x01 \x03(\v2\x12.inside.v1.ProcessR\tprocesses\x12\x18\n" +
-	"\aomitted\x18\x02 \x01(\rR\aomitted\"\xb1\x02\n" +
+	"\aomitted\x18\x02 \x01(\rR\aomitted\"\xd6\x02\n" +
 	"\aProcess\x12\x10\n" +
 	"\x03pid\x18\x01 \x01(\rR\x03pid\x12\x1d\n" +
 	"\n" +
@@ -2332,7 +2340,9 @@ const file_inside_v1_inside_proto_rawDesc = "" +
 	"started_at\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\tstartedAt\x124\n" +
 	"\bcpu_time\x18\a \x01(\v2\x19.google.protobuf.DurationR\acpuTime\x12%\n" +
 	"\x0eresident_bytes\x18\b \x01(\x03R\rresidentBytes\x12\x18\n" +
-	"\acommand\x18\t \x01(\tR\acommand\"]\n" +
+	"\acommand\x18\t \x01(\tR\acommand\x12#\n" +
+	"\rvirtual_bytes\x18\n" +
+	" \x01(\x03R\fvirtualBytes\"]\n" +
 	"\x14KillContainerRequest\x12'\n" +
 	"\fcontainer_id\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\vcontainerId\x12\x1c\n" +
 	"\x06signal\x18\x02 \x01(\tB\x04\xe0\xf3\x18\x01R\x06signal\"\x17\n" +

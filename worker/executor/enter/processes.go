@@ -66,6 +66,7 @@ func (c *Container) describe(pid int, names map[int]string) (*insidepb.Process, 
 		StartedAt:     timestamppb.New(time.Unix(int64(started), 0)),
 		CpuTime:       durationpb.New(time.Duration(stat.CPUTime() * float64(time.Second))),
 		ResidentBytes: int64(status.VmRSS),
+		VirtualBytes:  int64(status.VmSize),
 	}
 	if len(status.NSpids) > 1 {
 		p.Pid = uint32(status.NSpids[1])

@@ -7,10 +7,12 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/containerd/containerd/v2/pkg/atomicfile"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/id"
 	"github.com/muster/muster/proto/logdriver"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/spec"
@@ -24,12 +26,19 @@ const routeName = "driver.json"
 // Container describes a container that the executor creates.
 type Container struct {
 	// Task is narrowed to the container; see pod.Narrow.
-	Task        *clusterpb.Task
+	Task *clusterpb.Task
+	// Name replaces the name that is derived from the task, unless it is empty.
+	Name        string
 	Node        template.Node
 	ImageDigest string
 	// Labels and Env (NAME=VALUE) include the image's values.
 	Labels map[string]string
 	Env    []string
+}
+
+// excludes reports whether a container's log belongs to the node's other shipper.
+func (c Config) excludes(containerID string) bool {
+	return id.IsStandalone(containerID) != c.Standalone
 }
 
 // route contains everything needed to ship a container's logs, even after its task is gone.
@@ -49,8 +58,12 @@ func routeOf(c Container) (route, error) {
 	if err != nil {
 		return route{}, err
 	}
+	name := pod.FullName(c.Task, main)
+	if c.Name != "" {
+		name, tag = c.Name, strings.ReplaceAll(tag, name, c.Name)
+	}
 	return route{Driver: cfg.Name, Options: d.GetOptions(), Credentials: d.GetCredentials(), Source: driver.Source{
-		ID: c.Task.GetId(), Name: pod.FullName(c.Task, main), Image: main.GetImage(),
+		ID: c.Task.GetId(), Name: name, Image: main.GetImage(),
 		Service: c.Task.GetServiceName(), Node: c.Node.Hostname, Tag: tag, Attrs: cfg.Attributes(c.Labels, c.Env),
 	}}, nil
 }

@@ -28,13 +28,16 @@ const (
 	maxRemovedBytes = 1 << 30
 )
 
-// Config configures a Shipper. All fields are required.
+// Config configures a Shipper. All fields but Standalone are required.
 type Config struct {
 	// StateDir is the executor's state directory.
 	StateDir string
 	// Limits are the node's default json-file limits, for services that set none.
 	Limits tasklog.Limits
-	Log    *slog.Logger
+	// Standalone selects the logs of standalone containers instead of those of tasks. They have a shipper of their
+	// own, because they outlive the node's membership in a cluster.
+	Standalone bool
+	Log        *slog.Logger
 }
 
 // Shipper ships the logs of a node's containers. Its methods may be called concurrently for
@@ -61,7 +64,7 @@ func New(cfg Config) *Shipper {
 	if err != nil {
 		cfg.Log.Error("cannot resume log drivers", "err", err)
 	}
-	for _, id := range ids {
+	for _, id := range slices.DeleteFunc(ids, cfg.excludes) {
 		r, err := loadRoute(s.dir(id))
 		if err == nil {
 			err = s.addForwarder(r)

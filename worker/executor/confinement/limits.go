@@ -1,6 +1,7 @@
 package confinement
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/opencontainers/runtime-spec/specs-go"
@@ -124,6 +125,19 @@ func blockIO(l *clusterpb.Resources) (*specs.LinuxBlockIO, error) {
 		}
 	}
 	return out, nil
+}
+
+// WeighDevices adds relative block I/O weights, by device path, to resource limits.
+func WeighDevices(r *specs.LinuxResources, weights map[string]uint32) (err error) {
+	for path, weight := range weights {
+		one := specs.LinuxWeightDevice{Weight: new(uint16(weight))}
+		if one.Major, one.Minor, err = deviceNumbers(path); err != nil {
+			return err
+		}
+		r.BlockIO = cmp.Or(r.BlockIO, &specs.LinuxBlockIO{})
+		r.BlockIO.WeightDevice = append(r.BlockIO.WeightDevice, one)
+	}
+	return nil
 }
 
 // deviceNumbers returns the major and minor numbers of a block device.

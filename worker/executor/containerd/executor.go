@@ -1,6 +1,7 @@
 package containerd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 
@@ -20,6 +22,8 @@ import (
 	"github.com/opencontainers/runtime-spec/specs-go"
 	"google.golang.org/grpc/status"
 
+	"github.com/muster/muster/proto/id"
+	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/template"
 	"github.com/muster/muster/worker/devices"
 	"github.com/muster/muster/worker/executor"
@@ -40,6 +44,7 @@ const (
 	serviceLabel    = "io.muster.service"
 	nodeLabel       = "io.muster.node"
 	stopSignalLabel = "io.muster.stop-signal"
+	standaloneLabel = "io.muster.standalone"
 )
 
 // Images provides images that are ready to run; images.Store implements it.
@@ -87,7 +92,10 @@ type Config struct {
 	// Parallel is how many containers are started or released concurrently; twice the number of cores
 	// when 0.
 	Parallel int
-	Log      *slog.Logger
+	// Standalone selects the node's standalone containers instead of its tasks. Neither kind of executor lists the
+	// other's containers. Such an executor has no Network, and is used through [NewStandalone].
+	Standalone bool
+	Log        *slog.Logger
 }
 
 // Executor runs tasks with containerd. Its methods may be called concurrently for different tasks,
@@ -106,6 +114,8 @@ type Executor struct {
 	users map[userKey]specs.User
 	// stale lists the health checks left by the previous daemon, by task.
 	stale map[string][]string
+	// parents has the cgroup parents of the containers that do not use CgroupParent.
+	parents map[string]string
 }
 
 var (
@@ -147,6 +157,8 @@ func New(cfg Config) (*Executor, error) {
 		slots: make(chan struct{}, cfg.Parallel),
 		users: make(map[userKey]specs.User),
 		stale: stale,
+
+		parents: make(map[string]string),
 	}, nil
 }
 
@@ -179,7 +191,14 @@ func (x *Executor) taskDir(taskID string) string {
 
 // cgroup is the task's cgroup, relative to the mount of the hierarchy.
 func (x *Executor) cgroup(taskID string) string {
-	return filepath.Join(x.cfg.CgroupParent, taskID)
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return filepath.Join(cmp.Or(x.parents[taskID], x.cfg.CgroupParent), taskID)
+}
+
+// owned removes from ids the containers that belong to the other kind of executor; see Config.Standalone.
+func owned(x *Executor, ids []string) []string {
+	return slices.DeleteFunc(ids, func(s string) bool { return id.IsStandalone(pod.TaskID(s)) != x.cfg.Standalone })
 }
 
 // toErrdefs converts a gRPC error to its errdefs kind. Other errors are returned unchanged.

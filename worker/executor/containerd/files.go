@@ -25,26 +25,34 @@ const (
 // writeFiles writes a task's hostname, hosts and resolv.conf files and returns their bind mounts.
 // All containers of the task share them.
 func (x *Executor) writeFiles(t *clusterpb.Task) ([]specs.Mount, error) {
-	dir := x.taskDir(pod.TaskID(t.GetId()))
+	return writeEtc(x.taskDir(pod.TaskID(t.GetId())), t, taskResolvConf(t, x.cfg.NameServer.String()))
+}
+
+func writeEtc(dir string, t *clusterpb.Task, resolv string) ([]specs.Mount, error) {
 	if err := os.MkdirAll(dir, 0o711); err != nil {
 		return nil, fmt.Errorf("create task directory: %w", err)
 	}
 	files := []struct{ at, content string }{
 		{hostnameFile, runconfig.Hostname(t) + "\n"},
 		{hostsFile, hosts(t)},
-		{resolvFile, taskResolvConf(t, x.cfg.NameServer.String())},
+		{resolvFile, resolv},
 	}
-	mounts := make([]specs.Mount, 0, len(files))
 	for _, f := range files {
-		path := filepath.Join(dir, filepath.Base(f.at))
-		if err := os.WriteFile(path, []byte(f.content), 0o644); err != nil {
+		if err := os.WriteFile(filepath.Join(dir, filepath.Base(f.at)), []byte(f.content), 0o644); err != nil {
 			return nil, fmt.Errorf("write %s of the task: %w", f.at, err)
 		}
+	}
+	return etcMounts(dir, "rw"), nil
+}
+
+// etcMounts returns the bind mounts of the files that writeEtc wrote to dir. access is ro or rw.
+func etcMounts(dir, access string) (mounts []specs.Mount) {
+	for _, at := range []string{hostnameFile, hostsFile, resolvFile} {
 		mounts = append(mounts, specs.Mount{
-			Destination: f.at, Type: "bind", Source: path, Options: []string{"rbind", "rprivate", "rw"},
+			Destination: at, Type: "bind", Source: filepath.Join(dir, filepath.Base(at)), Options: []string{"rbind", "rprivate", access},
 		})
 	}
-	return mounts, nil
+	return mounts
 }
 
 // defaultHosts are the default /etc/hosts entries of every task.

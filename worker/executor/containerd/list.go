@@ -26,7 +26,7 @@ func (x *Executor) List(ctx context.Context) ([]executor.Found, error) {
 		if err != nil {
 			return nil, err
 		}
-		for _, id := range ids {
+		for _, id := range owned(x, ids) {
 			found[id] = executor.Found{TaskID: id}
 		}
 	}
@@ -40,6 +40,9 @@ func (x *Executor) List(ctx context.Context) ([]executor.Found, error) {
 		return nil, fmt.Errorf("list processes: %w", err)
 	}
 	for _, p := range processes {
+		if _, ours := found[p.GetID()]; !ours {
+			continue // a standalone container or a build step
+		}
 		one := executor.Found{TaskID: p.GetID(), Running: running(p)}
 		if one.Running {
 			one.Pid = p.GetPid()
@@ -66,10 +69,13 @@ func (x *Executor) containerIDs(ctx context.Context) ([]string, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list containers: %w", err)
 	}
-	return ids, nil
+	return owned(x, ids), nil
 }
 
 func (x *Executor) networkIDs(context.Context) ([]string, error) {
+	if x.cfg.Standalone {
+		return nil, nil
+	}
 	ids, err := x.cfg.Network.Attached()
 	if err != nil {
 		return nil, fmt.Errorf("list networks of tasks: %w", err)

@@ -74,7 +74,7 @@ func TasksWithCgroup(parent string) (taskIDs []string, err error) {
 // many there are. The start parameter is the time that starting a task may take; younger tasks are ignored.
 func Lost(ctx context.Context, x *Executor, start time.Duration) error {
 	ids, err := TasksWithCgroup(x.cfg.CgroupParent)
-	if err != nil || len(ids) == 0 {
+	if ids = owned(x, ids); err != nil || len(ids) == 0 {
 		return err
 	}
 	resp, err := x.tasks().List(x.inNamespace(ctx), &tasks.ListTasksRequest{})

@@ -46,7 +46,7 @@ func (x *Executor) Release(ctx context.Context, taskID string) error {
 	if err != nil && !errdefs.IsNotFound(err) {
 		return fmt.Errorf("remove root file system: %w", err)
 	}
-	if pod.TaskID(taskID) == taskID { // the main container
+	if pod.TaskID(taskID) == taskID && !x.cfg.Standalone { // the main container
 		if err := x.cfg.Network.Detach(ctx, taskID); err != nil {
 			return fmt.Errorf("detach network: %w", err)
 		}
@@ -131,8 +131,12 @@ func (x *Executor) Remove(ctx context.Context, taskID string) error {
 }
 
 // RemoveCgroups removes the parent cgroup that tasks were put under, in every
-// hierarchy, once no task is left.
+// hierarchy, once no task is left. It does nothing while the other kind of executor has containers there.
 func (x *Executor) RemoveCgroups() error {
+	ids, err := TasksWithCgroup(x.cfg.CgroupParent)
+	if all := len(ids); err != nil || len(owned(x, ids)) < all {
+		return err
+	}
 	roots, err := x.host.hierarchies()
 	if err != nil {
 		return err

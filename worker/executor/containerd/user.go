@@ -26,7 +26,8 @@ type userKey struct {
 }
 
 // user resolves NAME|UID[:GROUP|GID] and additional groups to IDs in a snapshot's root file system.
-// The lookup reads two files through the snapshotter, so the result is cached per image.
+// The lookup reads two files through the snapshotter, so the result is cached per image. An empty chainID
+// bypasses the cache.
 func (x *Executor) user(ctx context.Context, chainID, snapshot, name string, groups []string) (specs.User, error) {
 	if err := checkUser(name); err != nil {
 		return specs.User{}, err
@@ -52,7 +53,9 @@ func (x *Executor) user(ctx context.Context, chainID, snapshot, name string, gro
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.users[key] = s.Process.User
+	if chainID != "" {
+		x.users[key] = s.Process.User
+	}
 	return s.Process.User, nil
 }
 

@@ -1,0 +1,299 @@
+package containerd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"path"
+	"sync"
+	"time"
+
+	"github.com/containerd/containerd/api/services/tasks/v1"
+	"github.com/containerd/containerd/v2/core/containers"
+	"github.com/containerd/errdefs"
+	"github.com/containerd/typeurl/v2"
+	"github.com/opencontainers/runtime-spec/specs-go"
+	"google.golang.org/protobuf/proto"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/pod"
+	standalonepb "github.com/muster/muster/proto/standalone/v1"
+	"github.com/muster/muster/worker/executor"
+	"github.com/muster/muster/worker/images"
+	"github.com/muster/muster/worker/logship"
+	"github.com/muster/muster/worker/runconfig"
+	"github.com/muster/muster/worker/tasklog"
+	"github.com/muster/muster/worker/volumes"
+)
+
+// drainTimeout limits how long an exit waits for the logger to store the last output.
+const drainTimeout = 2 * time.Second
+
+// Container describes a standalone container to the executor.
+type Container struct {
+	// Task has the container's ID and the settings that it shares with tasks. Its strings are not templates.
+	Task       *clusterpb.Task
+	Name       string
+	Image      *images.Image
+	DomainName string
+	Runtime    *standalonepb.Runtime
+
+	// The remaining fields apply to one run.
+
+	// Netns is the path of the network namespace. If it is empty, the task's networks or Network select one.
+	Netns string
+	// Network, PID and IPC are the containers whose namespaces this one joins, or nil.
+	Network, PID, IPC *Peer
+	// DirectDNS lists the task's DNS servers in resolv.conf, instead of the embedded resolver.
+	DirectDNS bool
+}
+
+// Peer is a running standalone container.
+type Peer struct {
+	ID  string
+	Pid uint32
+}
+
+// Standalone runs standalone containers. Unlike a task, such a container runs any number of times on the same file
+// system. Calls that change a container must be serialized per container.
+type Standalone struct {
+	executor.Freezer
+	x      *Executor
+	images *images.Store
+
+	mu sync.Mutex
+	// missed has the exits that happened while no daemon was running.
+	missed map[string]Exit
+}
+
+// Exit describes how and when the process of a standalone container exited.
+type Exit struct {
+	executor.Exit
+	At time.Time
+}
+
+// NewStandalone wraps an executor whose Config.Standalone is set. Call it before a managed containerd starts, because
+// containerd then discards the exit status of the processes that exited while it was down.
+func NewStandalone(ctx context.Context, x *Executor, store *images.Store) *Standalone {
+	return &Standalone{Freezer: inside{x}, x: x, images: store, missed: missedExits(ctx, x)}
+}
+
+// Image returns a local image by name, ID or ID prefix; see [images.Resolve].
+func (s *Standalone) Image(ctx context.Context, name, platform string) (*images.Image, error) {
+	return images.Resolve(ctx, s.images, name, platform)
+}
+
+// Create creates a container's file system, volumes, log driver and containerd record. The record keeps the image
+// from being deleted. After an error, call Remove.
+func (s *Standalone) Create(ctx context.Context, c Container) error {
+	x, id := s.x, c.Task.GetId()
+	ctx = x.inNamespace(ctx)
+	if err := s.snapshot(ctx, c); err != nil {
+		return err
+	}
+	resolved, mounts, err := s.mounts(ctx, c)
+	if err != nil {
+		return err
+	}
+	if err := populateVolumes(ctx, x, id, resolved); err != nil {
+		return err
+	}
+	main := pod.Main(c.Task.GetSpec())
+	labels := maps.Collect(maps.All(c.Image.Config.Labels))
+	maps.Copy(labels, main.GetLabels())
+	err = x.cfg.Logs.Add(logship.Container{
+		Task: c.Task, Name: c.Name, Node: x.node, ImageDigest: c.Image.Digest.String(), Labels: labels,
+		Env: runconfig.Environment(main, c.Image.Config.Env, runconfig.Hostname(c.Task)),
+	})
+	if err != nil {
+		return err
+	}
+	// Each start completes the spec. Until then, it has only what access to the container's files needs.
+	raw, err := typeurl.MarshalAny(&specs.Spec{
+		Version: specs.Version, Root: &specs.Root{Readonly: main.GetReadOnly()}, Mounts: mergeMounts(nil, mounts),
+		Process: &specs.Process{}, Linux: &specs.Linux{},
+	})
+	if err != nil {
+		return fmt.Errorf("encode OCI spec: %w", err)
+	}
+	err = withRetry(ctx, func() error {
+		_, err := x.containers().Create(ctx, containers.Container{
+			ID: id, Labels: map[string]string{standaloneLabel: "true", nodeLabel: x.cfg.NodeName}, Image: c.Image.Name,
+			Runtime: containers.RuntimeInfo{Name: runtimeName}, Spec: raw, SnapshotKey: id, Snapshotter: x.cfg.Snapshotter,
+		})
+		return err
+	})
+	if err != nil && !errdefs.IsAlreadyExists(err) {
+		return fmt.Errorf("create container: %w", err)
+	}
+	return nil
+}
+
+func (s *Standalone) snapshot(ctx context.Context, c Container) error {
+	err := s.x.snapshot(ctx, c.Task.GetId(), c.Image.ChainID, nil)
+	if !errdefs.IsNotFound(err) {
+		return err
+	}
+	// The image's snapshot was removed without going through the store.
+	s.images.Forget(c.Image)
+	if _, err := s.Image(ctx, c.Image.Digest.String(), c.Image.Platform); err != nil {
+		return err
+	}
+	return s.x.snapshot(ctx, c.Task.GetId(), c.Image.ChainID, nil)
+}
+
+// mounts prepares the sources of a container's mounts. As in Docker, an existing volume keeps its options, whichever
+// the mount specifies.
+func (s *Standalone) mounts(ctx context.Context, c Container) ([]resolvedMount, []specs.Mount, error) {
+	t := proto.CloneOf(c.Task)
+	for _, m := range pod.Mounts(t.GetSpec()) {
+		if v := m.GetVolume(); v != nil {
+			_, actual := volumes.Locate(s.x.cfg.Volumes, v.GetVolume())
+			v.Volume.Options = actual.GetOptions()
+		}
+	}
+	resolved, err := s.x.prepareMounts(ctx, executor.Request{Task: t}, func(string) {})
+	if err != nil {
+		return nil, nil, err
+	}
+	mounts, err := mountsOf(resolved, s.x.host, s.x.cfg.StateDir)
+	return resolved, mounts, err
+}
+
+// Load creates the process of a container, paused before its first instruction, and returns its PID. After an error,
+// and after the process has exited, call Reap.
+func (s *Standalone) Load(ctx context.Context, c Container) (pid uint32, err error) {
+	x, id := s.x, c.Task.GetId()
+	ctx = x.inNamespace(ctx)
+	s.Adopt(id, c.Runtime)
+	runs, err := s.spec(ctx, c)
+	if err != nil {
+		return 0, err
+	}
+	raw, err := typeurl.MarshalAny(runs)
+	if err != nil {
+		return 0, fmt.Errorf("encode OCI spec: %w", err)
+	}
+	release, err := x.acquire(ctx)
+	if err != nil {
+		return 0, err
+	}
+	defer release()
+	err = withRetry(ctx, func() error {
+		_, err := x.containers().Update(ctx, containers.Container{ID: id, Spec: raw}, "spec")
+		return err
+	})
+	if err != nil {
+		return 0, fmt.Errorf("store OCI spec: %w", err)
+	}
+	err = withRetry(ctx, func() error { return x.createTask(ctx, c.Task) })
+	if errdefs.IsAlreadyExists(err) { // an earlier Reap failed
+		if err = x.deleteTask(ctx, id); err == nil {
+			err = toErrdefs(x.createTask(ctx, c.Task))
+		}
+	}
+	if err != nil {
+		return 0, fmt.Errorf("create process: %w", shortenError(err))
+	}
+	p, err := x.process(ctx, id)
+	return p.GetPid(), err
+}
+
+// Adopt records the settings that are needed to find a container's process, which an earlier daemon may have started.
+func (s *Standalone) Adopt(id string, r *standalonepb.Runtime) {
+	if parent := r.GetCgroupParent(); parent != "" {
+		s.x.mu.Lock()
+		defer s.x.mu.Unlock()
+		s.x.parents[id] = path.Join("/", parent)
+	}
+}
+
+// Run starts the process that Load created, unless it was started before, and returns its PID.
+func (s *Standalone) Run(ctx context.Context, id string) (pid uint32, err error) {
+	status, err := s.x.run(s.x.inNamespace(ctx), id)
+	return status.GetPid(), err
+}
+
+// Wait is like [Executor.Wait], but also reports an exit that happened while no daemon was running.
+func (s *Standalone) Wait(ctx context.Context, id string) (Exit, error) {
+	s.mu.Lock()
+	exit, missed := s.missed[id]
+	s.mu.Unlock()
+	if missed {
+		return exit, nil
+	}
+	ended, err := s.x.Wait(ctx, id)
+	return Exit{Exit: ended, At: time.Now()}, err
+}
+
+// Reap kills a container's process if it still runs, and frees its shim, cgroup and pipes. On return, the log has all
+// of its output.
+func (s *Standalone) Reap(ctx context.Context, id string) error {
+	x := s.x
+	ctx = x.inNamespace(ctx)
+	s.mu.Lock()
+	delete(s.missed, id)
+	s.mu.Unlock()
+	if err := x.deleteTask(ctx, id); err != nil {
+		return err
+	}
+	draining, cancel := context.WithTimeout(ctx, drainTimeout)
+	defer cancel()
+	if err := tasklog.AwaitDrained(draining, x.cfg.RunDir, id); err != nil {
+		x.cfg.Log.WarnContext(ctx, "the last output of the container may be delayed", "container", id, "err", err)
+	}
+	return errors.Join(tasklog.RemovePipes(x.cfg.RunDir, id), unmountShm(x.taskDir(id)))
+}
+
+// Remove deletes a container with its file system and logs, and releases its volumes.
+func (s *Standalone) Remove(ctx context.Context, id string) error {
+	if err := unmountShm(s.x.taskDir(id)); err != nil {
+		return err
+	}
+	if err := s.x.Remove(ctx, id); err != nil {
+		return err
+	}
+	s.x.mu.Lock()
+	defer s.x.mu.Unlock()
+	delete(s.x.parents, id)
+	return nil
+}
+
+// RemoveLogs removes the logs of all containers for which exists returns false. A daemon leaves such logs if it stops
+// before their log driver has delivered them.
+func (s *Standalone) RemoveLogs(exists func(id string) bool) error {
+	ids, err := tasklog.Tasks(s.x.cfg.StateDir)
+	for _, id := range owned(s.x, ids) {
+		if !exists(id) {
+			err = errors.Join(err, s.x.cfg.Logs.Remove(id))
+		}
+	}
+	return err
+}
+
+// Update applies a container's resource limits to its running process.
+func (s *Standalone) Update(ctx context.Context, c Container) error {
+	limits, err := s.limits(ctx, c)
+	if err != nil {
+		return err
+	}
+	raw, err := typeurl.MarshalAnyToProto(limits)
+	if err != nil {
+		return fmt.Errorf("encode resource limits: %w", err)
+	}
+	if _, err := s.x.tasks().Update(s.x.inNamespace(ctx), &tasks.UpdateTaskRequest{ContainerID: c.Task.GetId(), Resources: raw}); err != nil {
+		return shortenError(toErrdefs(err))
+	}
+	return nil
+}
+
+// Exec runs a health check; see [Executor.Exec].
+func (s *Standalone) Exec(ctx context.Context, id string, argv []string) (int32, string, error) {
+	return s.x.Exec(ctx, id, argv)
+}
+
+// HealthCheck returns the health check of a container with the given image, or nil; see [executor.MergeHealth].
+func HealthCheck(c *clusterpb.ContainerSpec, img *images.Image) *clusterpb.HealthCheck {
+	return executor.MergeHealth(c.GetHealth(), imageHealth(img.Config.Healthcheck))
+}

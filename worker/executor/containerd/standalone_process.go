@@ -1,0 +1,101 @@
+package containerd
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"syscall"
+	"time"
+
+	shimpb "github.com/containerd/containerd/api/runtime/task/v3"
+	"github.com/containerd/containerd/api/services/tasks/v1"
+	taskpb "github.com/containerd/containerd/api/types/task"
+	"github.com/containerd/ttrpc"
+
+	"github.com/muster/muster/worker/executor"
+)
+
+// shimTimeout limits the queries to the shims at startup.
+const shimTimeout = 2 * time.Second
+
+// Process is the state of a standalone container's process.
+type Process int
+
+// The states of a process. The zero value means that there is none.
+const (
+	ProcessLoaded Process = iota + 1 // paused before its first instruction
+	ProcessRunning
+	ProcessPaused
+	ProcessExited
+)
+
+// Processes returns the state of the given containers' processes, including those that containerd lost.
+func (s *Standalone) Processes(ctx context.Context, ids []string) (map[string]Process, error) {
+	ctx = s.x.inNamespace(ctx)
+	var resp *tasks.ListTasksResponse
+	err := withRetry(ctx, func() (err error) {
+		resp, err = s.x.tasks().List(ctx, &tasks.ListTasksRequest{})
+		return err
+	})
+	if err != nil {
+		return nil, fmt.Errorf("list processes: %w", err)
+	}
+	found := make(map[string]Process)
+	for _, p := range resp.GetTasks() {
+		switch p.GetStatus() {
+		case taskpb.Status_CREATED:
+			found[p.GetID()] = ProcessLoaded
+		case taskpb.Status_PAUSED, taskpb.Status_PAUSING:
+			found[p.GetID()] = ProcessPaused
+		case taskpb.Status_STOPPED:
+			found[p.GetID()] = ProcessExited
+		default:
+			found[p.GetID()] = ProcessRunning
+		}
+	}
+	for _, id := range ids {
+		if found[id] == 0 && orphanPid(s.x, id) != 0 {
+			found[id] = ProcessRunning
+		}
+	}
+	return found, nil
+}
+
+// Kill sends a signal to a container's process. A missing process is not an error.
+func (s *Standalone) Kill(ctx context.Context, id string, sig syscall.Signal) error {
+	return s.x.kill(s.x.inNamespace(ctx), id, sig)
+}
+
+// missedExits queries the shims for the processes that have exited.
+func missedExits(ctx context.Context, x *Executor) map[string]Exit {
+	ctx, cancel := context.WithTimeout(x.inNamespace(ctx), shimTimeout)
+	defer cancel()
+	entries, _ := os.ReadDir(filepath.Join(x.cfg.StateDir, "tasks")) // without them, the exit status is unknown
+	var ids []string
+	for _, e := range entries {
+		ids = append(ids, e.Name())
+	}
+	exits := make(map[string]Exit)
+	for _, id := range owned(x, ids) {
+		if state, err := shimState(ctx, shimSocket(x, id), id); err == nil && state.GetStatus() == taskpb.Status_STOPPED {
+			code := state.GetExitStatus()
+			exits[id] = Exit{
+				Exit: executor.Exit{Code: int32(code), OOMKilled: code == killed && x.host.oomKilled(x.cgroup(id))},
+				At:   state.GetExitedAt().AsTime(),
+			}
+		}
+	}
+	return exits
+}
+
+func shimState(ctx context.Context, socket, id string) (*shimpb.StateResponse, error) {
+	conn, err := new(net.Dialer).DialContext(ctx, "unix", socket)
+	if err != nil {
+		return nil, err
+	}
+	client := ttrpc.NewClient(conn)
+	defer client.Close()
+	return shimpb.NewTTRPCTaskClient(client).State(ctx, &shimpb.StateRequest{ID: id})
+}

@@ -1,0 +1,205 @@
+package containerd
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/opencontainers/runtime-spec/specs-go"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/network"
+	"github.com/muster/muster/proto/pod"
+	standalonepb "github.com/muster/muster/proto/standalone/v1"
+	"github.com/muster/muster/worker/executor/confinement"
+	"github.com/muster/muster/worker/runconfig"
+)
+
+// spec builds the OCI spec for one run of a container: a task's spec, with the settings that tasks do not have.
+func (s *Standalone) spec(ctx context.Context, c Container) (_ *specs.Spec, err error) {
+	x, id := s.x, c.Task.GetId()
+	if c.Task, err = runconfig.WithMachineHostname(c.Task); err != nil {
+		return nil, err
+	}
+	_, mounts, err := s.mounts(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	user, err := s.user(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.WriteFiles(c); err != nil {
+		return nil, err
+	}
+	owner, access := id, "rw"
+	if c.Network != nil {
+		owner = c.Network.ID
+	}
+	if pod.Main(c.Task.GetSpec()).GetReadOnly() {
+		access = "ro"
+	}
+	runs, err := specInputs{
+		task: c.Task, image: c.Image, host: x.host, user: user, netns: c.Netns, cgroup: x.cgroup(id),
+		files: etcMounts(x.taskDir(owner), access), mounts: mounts, init: x.cfg.Init,
+	}.spec(ctx)
+	if err != nil {
+		return nil, err
+	}
+	applyRuntime(runs, c)
+	applyMountOptions(runs.Mounts, c.Runtime)
+	if err := applyLimits(runs.Linux.Resources, c); err != nil {
+		return nil, err
+	}
+	if err := joinPeers(runs, c, x.taskDir(id)); err != nil {
+		return nil, err
+	}
+	return runs, x.cfg.Devices.Inject(ctx, runs, c.Task)
+}
+
+// user resolves a container's user. The image's cached result applies unless the container has changed its accounts.
+func (s *Standalone) user(ctx context.Context, c Container) (specs.User, error) {
+	id, main := c.Task.GetId(), pod.Main(c.Task.GetSpec())
+	layers, err := s.x.snapshots().Mounts(ctx, id)
+	if err != nil {
+		return specs.User{}, fmt.Errorf("find root file system: %w", err)
+	}
+	chainID := ""
+	for _, option := range layers[0].Options {
+		if upper, ok := strings.CutPrefix(option, "upperdir="); ok && !changesAccounts(upper) {
+			chainID = c.Image.ChainID
+		}
+	}
+	return s.x.user(ctx, chainID, id, cmp.Or(main.GetUser(), c.Image.Config.User), main.GetGroups())
+}
+
+// changesAccounts reports whether the upper directory of an overlay replaces /etc/passwd or /etc/group.
+func changesAccounts(upper string) bool {
+	if info, err := os.Lstat(filepath.Join(upper, "etc")); err == nil && !info.IsDir() {
+		return true
+	}
+	return slices.ContainsFunc([]string{"passwd", "group"}, func(name string) bool {
+		_, err := os.Lstat(filepath.Join(upper, "etc", name))
+		return err == nil
+	})
+}
+
+// WriteFiles writes a container's hostname, hosts and resolv.conf files. A running container sees the new content.
+func (s *Standalone) WriteFiles(c Container) error {
+	resolv := taskResolvConf(c.Task, "")
+	if network.Instead(c.Task.GetSpec()) != network.Host {
+		own := c.Task.GetSpec().GetDns()
+		dns, servers := &clusterpb.DNSConfig{Search: own.GetSearch(), Options: own.GetOptions()}, own.GetServers()
+		if len(dns.GetSearch()) == 0 {
+			dns.Search = searchDomains(readFile(resolvFile))
+		}
+		if slices.Equal(dns.GetSearch(), []string{"."}) {
+			dns.Search = nil
+		}
+		if !c.DirectDNS || len(servers) == 0 {
+			servers = []string{s.x.cfg.NameServer.String()}
+		}
+		resolv = resolvConf(servers, dns)
+	}
+	_, err := writeEtc(s.x.taskDir(c.Task.GetId()), c.Task, resolv)
+	return err
+}
+
+// searchDomains returns the search domains of a resolv.conf file. The last line that sets them applies.
+func searchDomains(resolv string) (domains []string) {
+	for line := range strings.Lines(resolv) {
+		if words := strings.Fields(line); len(words) > 1 && (words[0] == "search" || words[0] == "domain") {
+			domains = words[1:]
+		}
+	}
+	return domains
+}
+
+// applyRuntime applies the settings that tasks do not have, except for resource limits and namespaces.
+func applyRuntime(s *specs.Spec, c Container) {
+	r, main := c.Runtime, pod.Main(c.Task.GetSpec())
+	if s.Hostname != "" { // otherwise the container is in the host's UTS namespace
+		s.Domainname = c.DomainName
+	}
+	s.Annotations = maps.Clone(r.GetAnnotations())
+	if r != nil {
+		s.Process.User.Umask = r.Umask
+	}
+	if len(r.GetMaskedPaths()) > 0 && !main.GetPrivileged() {
+		s.Linux.MaskedPaths = r.GetMaskedPaths()
+	}
+	if len(r.GetReadonlyPaths()) > 0 && !main.GetPrivileged() {
+		s.Linux.ReadonlyPaths = r.GetReadonlyPaths()
+	}
+	if main.GetTty() && r.GetConsoleRows() > 0 && r.GetConsoleColumns() > 0 {
+		s.Process.ConsoleSize = &specs.Box{Height: uint(r.GetConsoleRows()), Width: uint(r.GetConsoleColumns())}
+	}
+}
+
+// applyMountOptions appends the mount options that tasks do not have. runc lets later options win.
+func applyMountOptions(mounts []specs.Mount, r *standalonepb.Runtime) {
+	for i, m := range mounts {
+		if options := r.GetTmpfsOptions()[m.Destination]; m.Type == "tmpfs" && options != "" {
+			mounts[i].Options = slices.Concat(m.Options, strings.Split(options, ","))
+		}
+		if m.Type == "cgroup" && r.GetWritableCgroups() {
+			mounts[i].Options = slices.Concat(m.Options, []string{"rw"})
+		}
+	}
+}
+
+// applyLimits applies the resource limits that tasks do not have.
+func applyLimits(l *specs.LinuxResources, c Container) error {
+	r := c.Runtime
+	if n := r.GetCpuPeriod(); n > 0 {
+		l.CPU.Period = new(uint64(n))
+	}
+	if n := r.GetCpuQuota(); n != 0 {
+		l.CPU.Quota = &n
+	}
+	if n := r.GetCpuRealtimePeriod(); n > 0 {
+		l.CPU.RealtimePeriod = new(uint64(n))
+	}
+	if n := r.GetCpuRealtimeRuntime(); n != 0 {
+		l.CPU.RealtimeRuntime = &n
+	}
+	if n := c.Task.GetSpec().GetReservations().GetMemoryBytes(); n > 0 { // Docker also sets the soft limit of cgroup v1
+		l.Memory.Reservation = &n
+	}
+	return confinement.WeighDevices(l, r.GetBlkioDeviceWeights())
+}
+
+// limits returns the resource limits for an update. runc keeps a limit that the update omits.
+func (s *Standalone) limits(ctx context.Context, c Container) (*specs.LinuxResources, error) {
+	t := c.Task.GetSpec()
+	runs := &specs.Spec{Process: &specs.Process{}, Linux: &specs.Linux{Resources: &specs.LinuxResources{}}}
+	only := &clusterpb.TaskSpec{Containers: []*clusterpb.ContainerSpec{{}}, Limits: t.GetLimits(), Reservations: t.GetReservations()}
+	if err := confinement.Apply(ctx, runs, only, s.x.host.Machine); err != nil {
+		return nil, err
+	}
+	l := runs.Linux.Resources
+	l.Devices, l.Pids = nil, cmp.Or(l.Pids, &specs.LinuxPids{Limit: new(int64(-1))})
+	l.CPU.Quota = cmp.Or(l.CPU.Quota, new(int64(-1)))
+	return l, applyLimits(l, c)
+}
+
+// Discard clears the limits that the host does not support, and returns a warning for each. Docker runs such a
+// container without them, whereas a task is rejected.
+func (s *Standalone) Discard(l *clusterpb.Resources) (warnings []string) {
+	m := s.x.host.Machine
+	if m.Unified && l.GetOomKillDisable() {
+		l.OomKillDisable, warnings = false, append(warnings, "The OOM killer cannot be disabled with cgroup v2. OomKillDisable discarded.")
+	}
+	if m.Unified && l != nil && l.Swappiness != nil {
+		l.Swappiness, warnings = nil, append(warnings, "Memory swappiness cannot be set with cgroup v2. Memory swappiness discarded.")
+	}
+	if !m.Swap && l.GetSwapBytes() > 0 {
+		l.SwapBytes, warnings = 0, append(warnings, "The kernel does not support swap limits. Memory limited without swap.")
+	}
+	return warnings
+}

@@ -57,7 +57,7 @@ func Run(ctx context.Context, cfg Config, version string, installed program.Inst
 // runParts assembles and runs the daemon's components. The directories are already locked.
 func runParts(ctx context.Context, cfg Config, version string, installed program.Installed, sock, dockerSock *socket, log *slog.Logger) error {
 	var n *node.Node
-	r, err := newRuntime(cfg, sock, dockerSock, images.PeerClient{
+	r, err := newRuntime(ctx, cfg, sock, dockerSock, images.PeerClient{
 		Dial: func(addr string) (nodepb.PeerServiceClient, error) { return n.Peer(addr) },
 	}, func(ctx context.Context, r *dispatchpb.FetchFileRequest) (*dispatchpb.FetchFileResponse, error) {
 		return node.FetchFile(ctx, n, r)
@@ -95,7 +95,7 @@ func runParts(ctx context.Context, cfg Config, version string, installed program
 		Images:     &resolver.Resolver{HostsDir: cfg.HostsDir, Log: log.With("part", "images")},
 		Log:        log,
 	})
-	ctx, stop := withEvacuation(ctx, n, log)
+	ctx, stop := withEvacuation(ctx, n, r.engine, log)
 	defer stop()
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return r.run(ctx) })
@@ -110,7 +110,7 @@ func runParts(ctx context.Context, cfg Config, version string, installed program
 	g.Go(func() error { return web.serve(ctx) })
 	g.Go(func() error { return engine.Run(ctx) })
 	g.Go(func() error { return n.Run(ctx) })
-	err = g.Wait()
+	err = errors.Join(g.Wait(), r.children.close(context.WithoutCancel(ctx)))
 	log.Info("stopping muster", "err", err)
 	return err
 }

@@ -17,8 +17,8 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/worker/describe"
 	"github.com/muster/muster/worker/diskusage"
+	"github.com/muster/muster/worker/executor"
 	"github.com/muster/muster/worker/executor/containerd"
-	"github.com/muster/muster/worker/files"
 	"github.com/muster/muster/worker/logship"
 	"github.com/muster/muster/worker/meter"
 	"github.com/muster/muster/worker/trouble"
@@ -28,31 +28,8 @@ import (
 // machine creates the host components that the node uses as a cluster member.
 func (r *runtime) machine(applied, named func(index uint64)) (*node.Machine, error) {
 	plane := r.newPlane(applied)
-	names, logs := resolverFeed{r.names, r.cfg.netnsDir(), named}, newShipper(r.cfg, r.log)
-	first, err := initBinary(r.cfg)
-	if err != nil {
-		return nil, err
-	}
-	cfg := containerd.Config{
-		Client:       r.client,
-		StateDir:     r.cfg.StateDir,
-		RunDir:       r.cfg.RunDir,
-		CgroupParent: r.cfg.CgroupParent,
-		NodeName:     r.cfg.Name,
-		Network:      network{plane},
-		NameServer:   dns.Address,
-		Images:       r.images,
-		Files:        files.New(filepath.Join(r.cfg.RunDir, "secrets"), r.fetch),
-		Volumes:      r.volumes,
-		Logs:         logs,
-		Devices:      r.cfg.catalog(),
-		Init:         first,
-		Log:          r.log.With("part", "executor"),
-	}
-	if r.managed != nil {
-		cfg.ShimSocket = r.managed.ShimSocket
-	}
-	x, err := containerd.New(cfg)
+	names, logs := resolverFeed{r.names, r.cfg.netnsDir(), named}, newShipper(r.cfg, false, r.log)
+	x, err := r.newExecutor(network{plane}, logs)
 	if err != nil {
 		return nil, err
 	}
@@ -70,13 +47,42 @@ func (r *runtime) machine(applied, named func(index uint64)) (*node.Machine, err
 		Disk:     r.disk(),
 		Describe: r.describe,
 		Troubles: trouble.New(r.log.With("part", "trouble"), r.checks(plane, names, x, logs)...),
-		Run:      func(ctx context.Context) error { return r.runChildren(ctx, names, logs) },
+		Run:      func(ctx context.Context) error { return r.runMember(ctx, logs) },
 		Release:  func(ctx context.Context) error { return r.release(ctx, x, logs) },
 
 		Conflicts: func(ports []ingress.Port) ([]string, error) { return ingress.Conflicts(plane, ports) },
 		MeshSyncs: func() histogram.Counts { return ingress.SyncTimes(plane) },
 		DNSStats:  names.Stats,
 	}, nil
+}
+
+// newExecutor creates the executor for the tasks on a data plane or, if tasks is nil, for standalone containers.
+func (r *runtime) newExecutor(tasks executor.Network, logs *logship.Shipper) (*containerd.Executor, error) {
+	first, err := initBinary(r.cfg)
+	if err != nil {
+		return nil, err
+	}
+	cfg := containerd.Config{
+		Client:       r.client,
+		StateDir:     r.cfg.StateDir,
+		RunDir:       r.cfg.RunDir,
+		CgroupParent: r.cfg.CgroupParent,
+		NodeName:     r.cfg.Name,
+		Network:      tasks,
+		Standalone:   tasks == nil,
+		NameServer:   dns.Address,
+		Images:       r.images,
+		Files:        r.files,
+		Volumes:      r.volumes,
+		Logs:         logs,
+		Devices:      r.cfg.catalog(),
+		Init:         first,
+		Log:          r.log.With("part", "executor"),
+	}
+	if r.managed != nil {
+		cfg.ShimSocket = r.managed.ShimSocket
+	}
+	return containerd.New(cfg)
 }
 
 // newPlane creates the node's data plane, which calls the applied callback after each reconciliation.
@@ -115,7 +121,7 @@ func (r *runtime) release(ctx context.Context, x *containerd.Executor, logs *log
 	volumes.Local{Store: r.volumes}.Leave()
 	r.forgetCluster()
 	logs.Drain(ctx)
-	return errors.Join(x.RemoveCgroups(), r.stopIdleChildren(ctx), r.encryption.stop(ctx))
+	return errors.Join(x.RemoveCgroups(), r.children.stopIdle(ctx), r.encryption.stop(ctx))
 }
 
 func (r *runtime) disk() diskusage.Server {

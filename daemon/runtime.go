@@ -18,6 +18,7 @@ import (
 	"github.com/muster/muster/daemon/internal/builder"
 	"github.com/muster/muster/daemon/internal/dnsfeed"
 	"github.com/muster/muster/daemon/internal/nodeevents"
+	"github.com/muster/muster/daemon/internal/standalone"
 	"github.com/muster/muster/ingress"
 	"github.com/muster/muster/ingress/wireguard"
 	"github.com/muster/muster/worker/executor/containerd"
@@ -35,8 +36,8 @@ const LoggerCommand = "logger"
 // childGrace is the grace period for stopping the logger and the resolver.
 const childGrace = 5 * time.Second
 
-// runtime holds the components that the node needs to run containers. containerd and the image
-// store always run. The logger and the DNS resolver run only while the node is in a cluster.
+// runtime holds the components that the node needs to run containers. They live as long as the
+// daemon, except for the logger and the DNS resolver, which run on demand.
 type runtime struct {
 	cfg  Config
 	log  *slog.Logger
@@ -49,10 +50,17 @@ type runtime struct {
 	client  *client.Client
 	images  *images.Store
 	volumes *volumes.Store
+	files   *files.Store
 	builder *builder.Service
 	events  nodeevents.Log
 	names   *dnsfeed.Feed
 	bridges *bridge.Manager
+	// engine keeps the standalone containers, and executor and logs serve only those. Each membership
+	// has its own executor and shipper for its tasks.
+	engine   *standalone.Engine
+	executor *containerd.Executor
+	logs     *logship.Shipper
+	children *children
 	// clusterState is the last desired state of the data plane, or nil outside a cluster.
 	clusterState atomic.Pointer[ingress.Want]
 	fetch        files.Fetch // fetches secrets and configs from managers
@@ -64,7 +72,7 @@ type runtime struct {
 	encryption *encryption
 }
 
-func newRuntime(cfg Config, sock, dockerSock *socket, peers images.Fetcher, fetch files.Fetch, log *slog.Logger) (*runtime, error) {
+func newRuntime(ctx context.Context, cfg Config, sock, dockerSock *socket, peers images.Fetcher, fetch files.Fetch, log *slog.Logger) (*runtime, error) {
 	r := &runtime{cfg: cfg, log: log, sock: sock, dockerSock: dockerSock, fetch: fetch, encryption: newEncryption(cfg, log)}
 	var err error
 	if r.key, err = wireguard.LoadKey(filepath.Join(cfg.RunDir, "wireguard", "key")); err != nil {
@@ -73,6 +81,7 @@ func newRuntime(cfg Config, sock, dockerSock *socket, peers images.Fetcher, fetc
 	if r.volumes, err = r.volumeStore(); err != nil {
 		return nil, err
 	}
+	r.files = files.New(filepath.Join(cfg.RunDir, "secrets"), fetch)
 	r.names = newFeed(cfg, log.With("part", "names"))
 	if r.bridges, err = r.newBridges(); err != nil {
 		return nil, err
@@ -104,7 +113,7 @@ func newRuntime(cfg Config, sock, dockerSock *socket, peers images.Fetcher, fetc
 		Client: r.client, Namespace: containerd.Namespace, CertsDir: cfg.HostsDir, Fetcher: peers, Log: log.With("part", "images"),
 	})
 	r.builder = r.newBuilder()
-	return r, nil
+	return r, r.initEngine(ctx)
 }
 
 // newLogger creates the child process that writes the logs of all tasks. It is this binary with another
@@ -132,14 +141,29 @@ func newLogger(cfg Config, holds func() (*os.File, error), log *slog.Logger) (*s
 }
 
 // newShipper creates the shipper that runs the log drivers in this process.
-func newShipper(cfg Config, log *slog.Logger) *logship.Shipper {
+func newShipper(cfg Config, ofStandalone bool, log *slog.Logger) *logship.Shipper {
 	limits := tasklog.Limits{MaxSize: int64(cfg.LogMaxSize), MaxFiles: int(cfg.LogMaxFiles)}
-	return logship.New(logship.Config{StateDir: cfg.StateDir, Limits: limits, Log: log.With("part", "logship")})
+	return logship.New(logship.Config{StateDir: cfg.StateDir, Limits: limits, Standalone: ofStandalone, Log: log.With("part", "logship")})
 }
 
-// run keeps the managed containerd running until ctx is done. It then stops containerd, so that the
-// next daemon starts its own bundled version. Containers belong to their shims and keep running.
+// run runs the components until ctx is done. containerd stops last, so that a container that is being
+// started or cleaned up is not left halfway.
 func (r *runtime) run(ctx context.Context) error {
+	r.children.adopt(ctx)
+	last, stop := context.WithCancel(context.WithoutCancel(ctx))
+	g, ctx := errgroup.WithContext(ctx)
+	g.Go(func() error { return r.runContainerd(last) })
+	g.Go(func() error { return r.logs.Run(ctx) })
+	g.Go(func() error {
+		defer stop()
+		return r.engine.Run(ctx)
+	})
+	return g.Wait()
+}
+
+// runContainerd keeps the managed containerd running until ctx is done. It then stops containerd, so that the
+// next daemon starts its own bundled version. Containers belong to their shims and keep running.
+func (r *runtime) runContainerd(ctx context.Context) error {
 	go r.builder.CleanUp(ctx)
 	if r.managed == nil {
 		<-ctx.Done()
@@ -151,45 +175,18 @@ func (r *runtime) run(ctx context.Context) error {
 	return errors.Join(err, r.managed.Stop(context.WithoutCancel(ctx)), r.client.Close())
 }
 
-// runChildren keeps the logger and the DNS resolver running until ctx is done. They outlive the
-// daemon as long as there may be containers.
-func (r *runtime) runChildren(ctx context.Context, names resolverFeed, logs *logship.Shipper) error {
-	logger, err := newLogger(r.cfg, r.dockerSock.file, r.log)
-	if err != nil {
-		return err
-	}
-	resolver, err := newResolver(r.cfg, names.Succeed, r.log)
+// runMember runs the components that only a cluster member needs, until ctx is done.
+func (r *runtime) runMember(ctx context.Context, logs *logship.Shipper) error {
+	release, err := r.children.demand(ctx)
 	if err != nil {
 		return err
 	}
 	g, running := errgroup.WithContext(ctx)
-	g.Go(func() error { return logger.Run(running) })
 	g.Go(func() error { return logs.Run(running) })
-	g.Go(func() error { return resolver.Run(running) })
-	g.Go(func() error { return names.Run(running) })
 	g.Go(func() error { return r.encryption.run(running) })
-	return errors.Join(g.Wait(), r.stopIdleChildren(context.WithoutCancel(ctx)))
-}
-
-// stopIdleChildren stops the logger and the resolver if no containers remain. It finds containers by their
-// log pipes and also by their cgroups, because a container's pipe may have been unlinked.
-func (r *runtime) stopIdleChildren(ctx context.Context) error {
-	tasks, err := tasklog.PipeTasks(r.cfg.RunDir)
-	if err != nil || len(tasks) > 0 {
-		return err
-	}
-	if tasks, err = containerd.TasksWithCgroup(r.cfg.CgroupParent); err != nil || len(tasks) > 0 {
-		return err
-	}
-	logger, err := newLogger(r.cfg, nil, r.log)
-	if err != nil {
-		return err
-	}
-	resolver, err := newResolver(r.cfg, nil, r.log)
-	if err != nil {
-		return err
-	}
-	return errors.Join(logger.Stop(ctx, childGrace), resolver.Stop(ctx, childGrace))
+	err = g.Wait()
+	release()
+	return errors.Join(err, r.children.stopIdle(context.WithoutCancel(ctx)))
 }
 
 // version returns containerd's version, or "" if containerd does not respond within a second.

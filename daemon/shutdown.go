@@ -5,8 +5,10 @@ import (
 	"context"
 	"log/slog"
 	"os/exec"
+	"sync"
 	"time"
 
+	"github.com/muster/muster/daemon/internal/standalone"
 	"github.com/muster/muster/daemon/node"
 )
 
@@ -19,8 +21,8 @@ const (
 )
 
 // withEvacuation returns a context that is canceled after ctx. If the host is shutting down,
-// cancellation waits until the tasks have moved off the node.
-func withEvacuation(ctx context.Context, n *node.Node, log *slog.Logger) (_ context.Context, stop func()) {
+// cancellation waits until the tasks have moved off the node and the standalone containers have stopped.
+func withEvacuation(ctx context.Context, n *node.Node, engine *standalone.Engine, log *slog.Logger) (_ context.Context, stop func()) {
 	running, end := context.WithCancel(context.WithoutCancel(ctx))
 	watch := context.AfterFunc(ctx, func() {
 		defer end()
@@ -30,6 +32,9 @@ func withEvacuation(ctx context.Context, n *node.Node, log *slog.Logger) (_ cont
 		log.InfoContext(running, "the host is shutting down: moving tasks to other nodes", "limit", evacuationLimit)
 		limit, cancel := context.WithTimeout(running, evacuationLimit)
 		defer cancel()
+		var containers sync.WaitGroup
+		defer containers.Wait()
+		containers.Go(func() { engine.Shutdown(limit) })
 		if err := n.Evacuate(limit); err != nil {
 			log.WarnContext(running, "the host is shutting down with tasks still running", "err", err)
 		}

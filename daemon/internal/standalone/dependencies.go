@@ -3,10 +3,61 @@ package standalone
 
 import (
 	"context"
+	"log/slog"
 	"net/netip"
+	"syscall"
 
+	"github.com/muster/muster/daemon/internal/nodeevents"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
+	"github.com/muster/muster/worker/executor"
+	"github.com/muster/muster/worker/executor/containerd"
+	"github.com/muster/muster/worker/images"
 )
+
+// Config holds an Engine's settings and dependencies. Fields are required unless documented otherwise.
+type Config struct {
+	// Dir stores the records of the containers.
+	Dir      string
+	Runtime  Runtime
+	Networks Networks
+	Volumes  Volumes
+	Events   *nodeevents.Log
+	// Demand keeps the logger and the DNS resolver running until release is called.
+	Demand func(ctx context.Context) (release func(), err error)
+	// BeforeStart, if set, runs after a container's process is created and before its first instruction. The logger
+	// already reads the process's output.
+	BeforeStart func(ctx context.Context, c *standalonepb.Container)
+	Log         *slog.Logger
+}
+
+// Runtime runs containers. [containerd.Standalone] implements it and documents its methods.
+type Runtime interface {
+	executor.Freezer
+	Image(ctx context.Context, name, platform string) (*images.Image, error)
+	Discard(limits *clusterpb.Resources) (warnings []string)
+	Create(ctx context.Context, c containerd.Container) error
+	Load(ctx context.Context, c containerd.Container) (pid uint32, err error)
+	Run(ctx context.Context, id string) (pid uint32, err error)
+	WriteFiles(c containerd.Container) error
+	Update(ctx context.Context, c containerd.Container) error
+	Exec(ctx context.Context, id string, argv []string) (status int32, output string, err error)
+	Kill(ctx context.Context, id string, sig syscall.Signal) error
+	Wait(ctx context.Context, id string) (containerd.Exit, error)
+	Reap(ctx context.Context, id string) error
+	Remove(ctx context.Context, id string) error
+	Adopt(id string, r *standalonepb.Runtime)
+	Processes(ctx context.Context, ids []string) (map[string]containerd.Process, error)
+	RemoveLogs(exists func(id string) bool) error
+}
+
+// Volumes creates and removes the node's volumes. volumes.Local implements it.
+type Volumes interface {
+	// Ensure creates a volume unless it exists, and reports whether it did.
+	Ensure(ctx context.Context, v *clusterpb.VolumeSpec) (created bool, err error)
+	// Remove deletes a volume and its data. A volume in use is FailedPrecondition.
+	Remove(name string) error
+}
 
 // Networks gives containers their network namespaces. Its methods may be called concurrently for different containers,
 // and neither modify nor retain their arguments.

@@ -1,0 +1,53 @@
+package daemon
+
+import (
+	"context"
+	"path/filepath"
+
+	"github.com/muster/muster/daemon/internal/bridge"
+	"github.com/muster/muster/daemon/internal/standalone"
+	standalonepb "github.com/muster/muster/proto/standalone/v1"
+	"github.com/muster/muster/worker/executor/containerd"
+	"github.com/muster/muster/worker/volumes"
+)
+
+// initEngine creates the components for standalone containers. containerd must not be running yet; see
+// [containerd.NewStandalone].
+func (r *runtime) initEngine(ctx context.Context) (err error) {
+	r.children, r.logs = r.newChildren(), newShipper(r.cfg, true, r.log)
+	if r.executor, err = r.newExecutor(nil, r.logs); err != nil {
+		return err
+	}
+	r.engine, err = standalone.New(standalone.Config{
+		Dir:      filepath.Join(r.cfg.StateDir, "containers"),
+		Runtime:  containerd.NewStandalone(ctx, r.executor, r.images),
+		Networks: r.bridges,
+		Volumes:  volumes.Local{Store: r.volumes},
+		Events:   &r.events,
+		Demand:   r.children.demand,
+		Log:      r.log.With("part", "containers"),
+	})
+	r.volumes.Containers = func(volume string) (names []string) {
+		for _, c := range r.engine.VolumeUsers(volume) {
+			names = append(names, c.GetName())
+		}
+		return names
+	}
+	return err
+}
+
+// bridgeService keeps the resolver running for a leased namespace, which has no container to demand it.
+type bridgeService struct {
+	*bridge.Service
+	children *children
+}
+
+// LeaseNamespace implements BridgeService.
+func (s bridgeService) LeaseNamespace(r *standalonepb.LeaseNamespaceRequest, stream standalonepb.BridgeService_LeaseNamespaceServer) error {
+	release, err := s.children.demand(stream.Context())
+	if err != nil {
+		return err
+	}
+	defer release()
+	return s.Service.LeaseNamespace(r, stream)
+}

@@ -1,0 +1,90 @@
+package standalone
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/proto/event"
+)
+
+// remove removes a container at a user's request. With force, it kills the container first.
+func (c *container) remove(ctx context.Context, force, volumes bool) error {
+	for {
+		s := c.get()
+		switch {
+		case isActive(s) && force:
+			if err := kill(ctx, c); err != nil {
+				return fmt.Errorf("cannot remove container %q: %w", s.GetName(), err)
+			}
+		case s.GetState() == paused:
+			return conflict("cannot remove container %q: container is paused and must be unpaused first", s.GetName())
+		case isActive(s):
+			return conflict("cannot remove container %q: container is %s: stop the container before removing or force remove", s.GetName(), stateName(s))
+		}
+		// The container may start again before the locks are taken.
+		if done, err := removeInactive(ctx, c, volumes); done || err != nil {
+			return err
+		}
+	}
+}
+
+// removeInactive removes a container unless it is active. A container that is already gone counts as removed.
+func removeInactive(ctx context.Context, c *container, volumes bool) (done bool, err error) {
+	unlock, err := c.lock(ctx, c.files, c.busy)
+	if errdefs.IsNotFound(err) {
+		return true, nil
+	}
+	if err != nil {
+		return false, err
+	}
+	defer unlock()
+	if isActive(c.get()) {
+		return false, nil
+	}
+	return true, c.destroy(context.WithoutCancel(ctx), volumes || c.get().GetSpec().GetAutoRemove())
+}
+
+// autoRemove removes an inactive container in the background, as soon as its locks are free.
+func (c *container) autoRemove(ctx context.Context) {
+	c.e.workers.start(ctx, func(ctx context.Context) {
+		_, err := removeInactive(ctx, c, true)
+		c.warn(ctx, "remove", err)
+	})
+}
+
+// destroy deletes an inactive container. After an error, it remains in the state REMOVING, and a removal can be retried.
+// The caller holds both locks.
+func (c *container) destroy(ctx context.Context, volumes bool) error {
+	e, s := c.e, c.edit()
+	s.State, s.Status.Err = removing, ""
+	c.publish(version{state: s})
+	err := e.records.rename(c.id, live, removed)
+	if err == nil || errors.Is(err, fs.ErrNotExist) { // an earlier attempt renamed it
+		err = e.cfg.Runtime.Remove(ctx, c.id)
+	}
+	if err != nil {
+		s = c.edit()
+		s.Status.Err = err.Error()
+		c.publish(version{state: s})
+		return fmt.Errorf("cannot remove container %q: %w", s.GetName(), reword(err))
+	}
+	anonymous := anonymousVolumes(s)
+	s = c.edit()
+	s.Mounts = nil // the container no longer counts as a user of its volumes
+	c.publish(version{state: s})
+	if volumes {
+		c.warn(ctx, "remove its volumes", removeVolumes(e.cfg.Volumes, anonymous))
+	}
+	c.warn(ctx, "remove its record", e.records.remove(c.id))
+	c.emit(event.Destroy, nil)
+	e.mu.Lock()
+	delete(e.containers, c.id)
+	delete(e.names, s.GetName())
+	e.mu.Unlock()
+	c.publish(version{state: s, exit: true, removed: true})
+	return nil
+}

@@ -1,0 +1,110 @@
+package standalone
+
+import (
+	"context"
+
+	standalonepb "github.com/muster/muster/proto/standalone/v1"
+)
+
+// Server implements LifecycleService.
+type Server struct {
+	standalonepb.UnimplementedLifecycleServiceServer
+	Engine *Engine
+}
+
+// CreateContainer implements LifecycleService.
+func (s Server) CreateContainer(ctx context.Context, r *standalonepb.CreateContainerRequest) (*standalonepb.CreateContainerResponse, error) {
+	id, warnings, err := s.Engine.create(ctx, r.GetName(), r.GetSpec())
+	return &standalonepb.CreateContainerResponse{ContainerId: id, Warnings: warnings}, err
+}
+
+// StartContainer implements LifecycleService.
+func (s Server) StartContainer(ctx context.Context, r *standalonepb.StartContainerRequest) (*standalonepb.StartContainerResponse, error) {
+	c, err := s.Engine.restoredByID(ctx, r.GetContainerId())
+	if err != nil {
+		return nil, err
+	}
+	unchanged, err := c.start(ctx)
+	return &standalonepb.StartContainerResponse{Unchanged: unchanged}, err
+}
+
+// StopContainer implements LifecycleService.
+func (s Server) StopContainer(ctx context.Context, r *standalonepb.StopContainerRequest) (*standalonepb.StopContainerResponse, error) {
+	c, err := s.Engine.restoredByID(ctx, r.GetContainerId())
+	if err != nil {
+		return nil, err
+	}
+	unchanged, err := c.stop(ctx, r.GetOptions())
+	return &standalonepb.StopContainerResponse{Unchanged: unchanged}, err
+}
+
+// RestartContainer implements LifecycleService.
+func (s Server) RestartContainer(ctx context.Context, r *standalonepb.RestartContainerRequest) (*standalonepb.RestartContainerResponse, error) {
+	c, err := s.Engine.restoredByID(ctx, r.GetContainerId())
+	if err != nil {
+		return nil, err
+	}
+	return &standalonepb.RestartContainerResponse{}, c.restart(ctx, r.GetOptions())
+}
+
+// RemoveContainer implements LifecycleService.
+func (s Server) RemoveContainer(ctx context.Context, r *standalonepb.RemoveContainerRequest) (*standalonepb.RemoveContainerResponse, error) {
+	c, err := s.Engine.restoredByID(ctx, r.GetContainerId())
+	if err != nil {
+		return nil, err
+	}
+	return &standalonepb.RemoveContainerResponse{}, c.remove(ctx, r.GetForce(), r.GetVolumes())
+}
+
+// RenameContainer implements LifecycleService.
+func (s Server) RenameContainer(ctx context.Context, r *standalonepb.RenameContainerRequest) (*standalonepb.RenameContainerResponse, error) {
+	return &standalonepb.RenameContainerResponse{}, s.Engine.change(ctx, r.GetContainerId(), func(ctx context.Context, c *container) error {
+		return rename(ctx, c, r.GetName())
+	})
+}
+
+// UpdateContainer implements LifecycleService.
+func (s Server) UpdateContainer(ctx context.Context, r *standalonepb.UpdateContainerRequest) (*standalonepb.UpdateContainerResponse, error) {
+	resp := &standalonepb.UpdateContainerResponse{}
+	return resp, s.Engine.change(ctx, r.GetContainerId(), func(ctx context.Context, c *container) (err error) {
+		resp.Warnings, err = update(ctx, c, r.GetSpec())
+		return err
+	})
+}
+
+// ConnectContainer implements LifecycleService.
+func (s Server) ConnectContainer(ctx context.Context, r *standalonepb.ConnectContainerRequest) (*standalonepb.ConnectContainerResponse, error) {
+	return &standalonepb.ConnectContainerResponse{}, s.Engine.change(ctx, r.GetContainerId(), func(ctx context.Context, c *container) error {
+		return connect(ctx, c, r.GetEndpoint())
+	})
+}
+
+// DisconnectContainer implements LifecycleService.
+func (s Server) DisconnectContainer(ctx context.Context, r *standalonepb.DisconnectContainerRequest) (*standalonepb.DisconnectContainerResponse, error) {
+	return &standalonepb.DisconnectContainerResponse{}, s.Engine.change(ctx, r.GetContainerId(), func(ctx context.Context, c *container) error {
+		return disconnect(ctx, c, r.GetNetwork())
+	})
+}
+
+// AwaitContainer implements LifecycleService.
+func (s Server) AwaitContainer(r *standalonepb.AwaitContainerRequest, stream standalonepb.LifecycleService_AwaitContainerServer) error {
+	c, err := s.Engine.restoredByID(stream.Context(), r.GetContainerId())
+	if err != nil {
+		return err
+	}
+	v := c.version.Load()
+	if err := stream.Send(&standalonepb.AwaitContainerResponse{}); err != nil {
+		return err
+	}
+	switch {
+	case r.GetCondition() == standalonepb.AwaitContainerRequest_CONDITION_REMOVED:
+		// A failed removal also ends the wait.
+		v, err = v.await(stream.Context(), func(v *version) bool { return v.state.GetState() == removing && v.state.GetStatus().GetErr() != "" })
+	case r.GetCondition() == standalonepb.AwaitContainerRequest_CONDITION_NEXT_EXIT || isActive(v.state):
+		v, err = v.await(stream.Context(), isExit)
+	}
+	if err != nil {
+		return err
+	}
+	return stream.Send(&standalonepb.AwaitContainerResponse{ExitCode: v.state.GetStatus().GetExitCode(), Err: v.state.GetStatus().GetErr()})
+}

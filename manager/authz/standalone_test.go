@@ -32,7 +32,7 @@ func TestStandaloneContainersNeedAnAdmin(t *testing.T) {
 		access.UpdateService: {&insidepb.KillContainerRequest{ContainerId: own}, &insidepb.PauseTaskRequest{TaskId: own}},
 	}
 	st := apitest.New(t).State()
-	for _, role := range []string{"viewer", "deployer", "deployer:stack=shop", "operator", "operator:stack=shop", "admin"} {
+	for _, role := range []string{"viewer", "deployer", "deployer,stack=shop", "operator", "operator,stack=shop", "admin"} {
 		grant, err := access.ParseGrant(role)
 		if err != nil {
 			t.Fatal(err)

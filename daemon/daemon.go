@@ -91,6 +91,7 @@ func runParts(ctx context.Context, cfg Config, version string, installed program
 		AuditSize:  cfg.AuditMaxSize,
 		PluginDir:  cfg.PluginDir,
 		Services:   r.register,
+		Standalone: r.standaloneServers(),
 		Content:    images.NewPeerServer(r.images),
 		Images:     &resolver.Resolver{HostsDir: cfg.HostsDir, Log: log.With("part", "images")},
 		Log:        log,

@@ -5,9 +5,14 @@ import (
 	"path/filepath"
 
 	"github.com/muster/muster/daemon/internal/bridge"
+	"github.com/muster/muster/daemon/internal/containerio"
 	"github.com/muster/muster/daemon/internal/standalone"
+	"github.com/muster/muster/daemon/node"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
+	"github.com/muster/muster/worker/containers"
 	"github.com/muster/muster/worker/executor/containerd"
+	"github.com/muster/muster/worker/inside"
+	"github.com/muster/muster/worker/meter"
 	"github.com/muster/muster/worker/volumes"
 )
 
@@ -18,15 +23,20 @@ func (r *runtime) initEngine(ctx context.Context) (err error) {
 	if r.executor, err = r.newExecutor(nil, r.logs); err != nil {
 		return err
 	}
+	processes := containerd.NewStandalone(ctx, r.executor, r.images)
 	r.engine, err = standalone.New(standalone.Config{
 		Dir:      filepath.Join(r.cfg.StateDir, "containers"),
-		Runtime:  containerd.NewStandalone(ctx, r.executor, r.images),
+		Runtime:  processes,
 		Networks: r.bridges,
 		Volumes:  volumes.Local{Store: r.volumes},
 		Events:   &r.events,
 		Demand:   r.children.demand,
 		Log:      r.log.With("part", "containers"),
 	})
+	r.containers = containerio.Containers{
+		Engine: r.engine, Executor: processes, Runtime: containerd.Inside(r.executor), Tasks: r.client.TaskService(),
+		RunDir: r.cfg.RunDir, Demand: r.children.demand,
+	}
 	r.volumes.Containers = func(volume string) (names []string) {
 		for _, c := range r.engine.VolumeUsers(volume) {
 			names = append(names, c.GetName())
@@ -34,6 +44,17 @@ func (r *runtime) initEngine(ctx context.Context) (err error) {
 		return names
 	}
 	return err
+}
+
+// standaloneServers returns the servers that give access to standalone containers.
+func (r *runtime) standaloneServers() *node.Standalone {
+	return &node.Standalone{
+		Containers: &containers.Server{
+			NodeName: r.cfg.Name, Standalone: r.containers, Images: r.images, Logs: r.logs,
+			Meter: containerio.Meter{Meter: meter.New(r.cfg.CgroupParent), Engine: r.engine},
+		},
+		Inside: &inside.Server{Runtime: r.containers.Runtime, Standalone: r.containers, Log: r.log.With("part", "inside")},
+	}
 }
 
 // bridgeService keeps the resolver running for a leased namespace, which has no container to demand it.

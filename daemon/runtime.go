@@ -16,6 +16,7 @@ import (
 
 	"github.com/muster/muster/daemon/internal/bridge"
 	"github.com/muster/muster/daemon/internal/builder"
+	"github.com/muster/muster/daemon/internal/containerio"
 	"github.com/muster/muster/daemon/internal/dnsfeed"
 	"github.com/muster/muster/daemon/internal/nodeevents"
 	"github.com/muster/muster/daemon/internal/standalone"
@@ -61,6 +62,8 @@ type runtime struct {
 	executor *containerd.Executor
 	logs     *logship.Shipper
 	children *children
+	// containers gives access to the streams and files of the engine's containers.
+	containers containerio.Containers
 	// clusterState is the last desired state of the data plane, or nil outside a cluster.
 	clusterState atomic.Pointer[ingress.Want]
 	fetch        files.Fetch // fetches secrets and configs from managers

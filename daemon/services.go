@@ -4,6 +4,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/muster/muster/daemon/internal/bridge"
+	"github.com/muster/muster/daemon/internal/containerio"
 	"github.com/muster/muster/daemon/internal/standalone"
 	"github.com/muster/muster/daemon/internal/storage"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
@@ -14,6 +15,7 @@ func (r *runtime) register(s grpc.ServiceRegistrar) {
 	standalonepb.RegisterNodeEventServiceServer(s, &r.events)
 	standalonepb.RegisterBridgeServiceServer(s, bridgeService{bridge.NewService(r.bridges), r.children})
 	standalonepb.RegisterLifecycleServiceServer(s, standalone.Server{Engine: r.engine})
+	standalonepb.RegisterRootFSServiceServer(s, containerio.RootFS{Containers: r.containers, Images: r.images})
 	standalonepb.RegisterStorageServiceServer(s, storage.Server{Disk: r.disk()})
 	standalonepb.RegisterBuildServiceServer(s, r.builder)
 }

@@ -25,10 +25,7 @@ type Config struct {
 	Events   *nodeevents.Log
 	// Demand keeps the logger and the DNS resolver running until release is called.
 	Demand func(ctx context.Context) (release func(), err error)
-	// BeforeStart, if set, runs after a container's process is created and before its first instruction. The logger
-	// already reads the process's output.
-	BeforeStart func(ctx context.Context, c *standalonepb.Container)
-	Log         *slog.Logger
+	Log    *slog.Logger
 }
 
 // Runtime runs containers. [containerd.Standalone] implements it and documents its methods.

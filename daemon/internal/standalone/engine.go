@@ -144,6 +144,23 @@ func (e *Engine) Watch(id string) (_ *standalonepb.Container, changed <-chan str
 	return v.state, v.replaced, nil
 }
 
+// NextExit returns a function that waits for the end of a container's current run or, if it has none, of its next run.
+// A failed start and a removal also end the wait.
+func (e *Engine) NextExit(id string) (wait func(context.Context) (code int32, err error), err error) {
+	c, err := e.byID(id)
+	if err != nil {
+		return nil, err
+	}
+	now := c.version.Load()
+	return func(ctx context.Context) (int32, error) {
+		end, err := now.await(ctx, func(v *version) bool { return v.exit || v.failed })
+		if err != nil {
+			return 0, err
+		}
+		return end.state.GetStatus().GetExitCode(), nil
+	}, nil
+}
+
 // Hold keeps a container from being started or removed until release is called. Holds are exclusive.
 func (e *Engine) Hold(ctx context.Context, id string) (_ *standalonepb.Container, release func(), err error) {
 	c, err := e.restoredByID(ctx, id)

@@ -63,7 +63,7 @@ func (c *container) launch(ctx context.Context, s *standalonepb.Container) error
 			s.State = exited
 		}
 		c.record(ctx, s)
-		c.publish(version{state: s, exit: wasRestarting})
+		c.publish(version{state: s, exit: wasRestarting, failed: true})
 		if s.GetSpec().GetAutoRemove() {
 			c.warn(ctx, "remove", c.destroy(ctx, true))
 		}
@@ -104,9 +104,6 @@ func startProcess(ctx context.Context, c *container, s *standalonepb.Container) 
 		return err
 	}
 	s.Status.Pid = pid
-	if cfg.BeforeStart != nil {
-		cfg.BeforeStart(ctx, s)
-	}
 	_, err = cfg.Runtime.Run(ctx, c.id)
 	return err
 }

@@ -235,6 +235,7 @@ func (s *Standalone) Reap(ctx context.Context, id string) error {
 	s.mu.Lock()
 	delete(s.missed, id)
 	s.mu.Unlock()
+	tasklog.Unblock(x.cfg.RunDir, id)
 	if err := x.deleteTask(ctx, id); err != nil {
 		return err
 	}

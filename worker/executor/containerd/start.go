@@ -69,11 +69,15 @@ func (x *Executor) createTask(ctx context.Context, t *clusterpb.Task) error {
 	if err != nil {
 		return err
 	}
-	pipes := tasklog.Nowhere(tty, stdin != "")
-	if spec.KeepsLogs(t.GetSpec()) {
-		pipes = tasklog.PipesOf(x.cfg.RunDir, t.GetId(), tty)
-	}
+	pipes := tasklog.PipesOf(x.cfg.RunDir, t.GetId(), tty)
 	size, files := spec.LogLimits(t.GetSpec().GetLog())
+	switch {
+	case spec.KeepsLogs(t.GetSpec()):
+	case x.cfg.Standalone: // clients can attach to it regardless
+		files = tasklog.NoFiles
+	default:
+		pipes = tasklog.Nowhere(tty, stdin != "")
+	}
 	hold, err := pipes.Create(tasklog.Limits{MaxSize: size, MaxFiles: files})
 	if err != nil {
 		return err

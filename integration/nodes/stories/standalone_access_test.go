@@ -1,0 +1,75 @@
+package stories
+
+import (
+	"testing"
+
+	"github.com/muster/muster/integration/nodes"
+	"github.com/muster/muster/integration/nodes/fleet"
+	"github.com/muster/muster/integration/pack"
+)
+
+// standaloneAccessRows run in order on a node that is in no cluster.
+var standaloneAccessRows = []struct{ name, script string }{
+	{"attach", `
+		prints out,err eval 'docker run --rm busybox sh -c "echo out; echo err >&2" 2>err | paste -d, - err'
+		prints 'quiet' docker run --rm --log-driver none busybox echo quiet
+		prints '/dev/pts/0?' docker run --rm -t --log-driver none busybox tty
+		test "$(seq 200000 | docker run --rm -i busybox cat | cksum)" = "$(seq 200000 | cksum)"`},
+	{"backpressure", `
+		mkfifo gate
+		docker run --name big busybox seq 2000000 | { read -r _ <gate; cksum >sum; } &
+		eventually docker exec big true
+		prints running docker inspect -f '{{.State.Status}}' big
+		echo >gate; wait
+		test "$(cat sum)" = "$(seq 2000000 | cksum)"
+		docker start -a big | head -1
+		prints 0 docker wait big`},
+	{"logs", `
+		docker run --name twice busybox printf 'a\nb\n' >/dev/null
+		prints a,b docker start -a twice
+		prints a,a,b,b docker logs -f twice`},
+	{"cp", `
+		mkdir host; echo copied >file
+		docker create --name files -v /data -v "$PWD/host:/data/host" -v "$PWD/host:/ro:ro" busybox cat /tmp/file /data/file
+		for dir in /tmp /data /data/host; do docker cp file files:$dir; done
+		fails 'read-only' docker cp file files:/ro
+		prints copied,copied docker start -a files
+		docker cp files:/data back
+		prints copied,copied,copied cat host/file back/file back/host/file`},
+	{"diff, export and commit", `
+		docker run --name edit -e A=1 busybox sh -c 'mkdir -p /tmp/d; echo new >/tmp/d/f; rm /usr/bin/yes'
+		prints 'A /tmp/d,A /tmp/d/f,C /tmp,C /usr,C /usr/bin,D /usr/bin/yes' docker diff edit
+		prints new eval 'docker export edit | tar xO tmp/d/f'
+		fails 'not a valid change' docker commit -c 'RUN true' edit broken
+		docker commit -a ann -m why -c 'CMD echo $A $(cat /tmp/d/f)' edit edited:1
+		prints '1 new' docker run --rm edited:1
+		prints 'ann why' docker image inspect -f '{{.Author}} {{.Comment}}' edited:1
+		prints new docker run --rm "$(docker commit edit)" cat /tmp/d/f`},
+	{"init and leave", `
+		docker run -di --name shell busybox cat
+		mkfifo exec.in attach.in
+		docker exec -i shell cat <exec.in >exec.out &
+		docker attach shell <attach.in >attach.out &
+		docker logs -f shell >logs.out &
+		exec 3>exec.in 4>attach.in
+		say() { echo $1 >&3; echo $1 >&4; for out in exec attach logs; do eventually grep -q $1 $out.out; done; }
+		say before
+		muster swarm init --advertise-addr $ADDR; say member
+		prints shell docker ps --format '{{.Names}}'
+		muster swarm leave --force; say after
+		docker kill shell; wait`},
+}
+
+// TestStandaloneAccess covers the streams and files of standalone containers.
+func TestStandaloneAccess(t *testing.T) {
+	t.Parallel()
+	rack := nodes.Build(t, nodes.Config{Nodes: 1})
+	node := rack.Nodes[0]
+	client := dockerOn(t, node).With("TESTDATA="+dockerTestdata(""), "ADDR="+node.Addr.String())
+	rack.Start()
+	fleet.Of(rack, t).Load(pack.Busybox("busybox:latest"))
+	for _, row := range standaloneAccessRows {
+		t.Run(row.name, func(t *testing.T) { runScript(t, client, row.script) })
+	}
+	runScript(t, client, `docker rm -fv $(docker ps -aq)`)
+}

@@ -1,0 +1,205 @@
+package containerd
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+
+	"github.com/containerd/containerd/v2/core/mount"
+	layer "github.com/containerd/containerd/v2/pkg/archive"
+	continuity "github.com/containerd/continuity/fs"
+	"github.com/opencontainers/runtime-spec/specs-go"
+	"golang.org/x/sys/unix"
+
+	"github.com/muster/muster/internal/archive"
+	"github.com/muster/muster/internal/thread"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/pod"
+)
+
+// StoppedRoot opens the files of a standalone container that has no process, with its volumes and bind mounts. The
+// container must not start until the root is closed. The mounts are not attached to any namespace, so the kernel
+// frees them with the descriptor, even if the daemon crashes.
+func (s *Standalone) StoppedRoot(ctx context.Context, t *clusterpb.Task) (archive.Root, error) {
+	ctx = s.x.inNamespace(ctx)
+	_, mounts, err := s.mounts(ctx, Container{Task: t})
+	if err != nil {
+		return archive.Root{}, err
+	}
+	etc := slices.DeleteFunc(etcMounts(s.x.taskDir(t.GetId()), "rw"), func(m specs.Mount) bool { return !exists(m.Source) })
+	binds := slices.DeleteFunc(mergeMounts(etc, mounts), func(m specs.Mount) bool { return m.Type != "bind" })
+	base, err := mountSnapshot(ctx, s.x, t.GetId(), 0)
+	if err != nil {
+		return archive.Root{}, err
+	}
+	defer base.Close()
+	var root archive.Root
+	err = thread.Disposable(func() (err error) {
+		root.Dir, err = assembleRoot(base, binds, pod.Main(t.GetSpec()).GetReadOnly())
+		return err
+	})
+	return root, err
+}
+
+// assembleRoot returns a copy of base with the bind mounts. It changes the thread's mount namespace and root
+// directory, so that a symbolic link in a mount's destination cannot lead out of the container.
+func assembleRoot(base *os.File, binds []specs.Mount, readOnly bool) (_ *os.File, err error) {
+	sources := make([]*os.File, len(binds))
+	for i, m := range binds {
+		if sources[i], err = cloneMount(m.Source, slices.Contains(m.Options, "rbind")); err != nil {
+			return nil, fmt.Errorf("mount at %s: %w", m.Destination, err)
+		}
+		defer sources[i].Close()
+	}
+	for _, step := range []func() error{
+		func() error { return unix.Unshare(unix.CLONE_FS | unix.CLONE_NEWNS) },
+		func() error { return makePrivate("/") },
+		func() error {
+			return unix.MoveMount(int(base.Fd()), "", unix.AT_FDCWD, "/", unix.MOVE_MOUNT_F_EMPTY_PATH)
+		},
+		func() error { return unix.Fchdir(int(base.Fd())) },
+		func() error { return unix.Chroot(".") },
+		func() error { return makePrivate("/") },
+	} {
+		if err := step(); err != nil {
+			return nil, fmt.Errorf("enter the root file system: %w", err)
+		}
+	}
+	defer func() { _ = unix.Unmount("/", unix.MNT_DETACH) }() // the thread's exit would unmount it only later
+	for i, m := range binds {
+		if err := attachMount(sources[i], m); err != nil {
+			return nil, fmt.Errorf("mount at %s: %w", m.Destination, err)
+		}
+	}
+	if readOnly {
+		if err := remount("/", unix.MS_RDONLY); err != nil {
+			return nil, err
+		}
+	}
+	return cloneMount("/", true)
+}
+
+// attachMount creates the destination of a bind mount if necessary, as runc does, and mounts source there.
+func attachMount(source *os.File, m specs.Mount) error {
+	info, err := source.Stat()
+	if err != nil {
+		return err
+	}
+	if info.IsDir() {
+		err = os.MkdirAll(m.Destination, 0o755)
+	} else if err = os.MkdirAll(filepath.Dir(m.Destination), 0o755); err == nil {
+		err = unix.Mknod(m.Destination, unix.S_IFREG|0o644, 0)
+	}
+	if err != nil && !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	err = unix.MoveMount(int(source.Fd()), "", unix.AT_FDCWD, m.Destination, unix.MOVE_MOUNT_F_EMPTY_PATH|unix.MOVE_MOUNT_T_SYMLINKS)
+	if err != nil {
+		return err
+	}
+	switch err := makePrivate(m.Destination); { // otherwise a later mount below it would appear on the host
+	case err == nil && slices.Contains(m.Options, "rro"):
+		return unix.MountSetattr(unix.AT_FDCWD, m.Destination, unix.AT_RECURSIVE, &unix.MountAttr{Attr_set: unix.MOUNT_ATTR_RDONLY})
+	case err == nil && slices.Contains(m.Options, "ro"):
+		return remount(m.Destination, unix.MS_RDONLY)
+	default:
+		return err
+	}
+}
+
+func makePrivate(path string) error { return unix.Mount("", path, "", unix.MS_REC|unix.MS_PRIVATE, "") }
+
+func remount(path string, flags uintptr) error {
+	return os.NewSyscallError("remount", unix.Mount("", path, "", unix.MS_REMOUNT|unix.MS_BIND|flags, ""))
+}
+
+// cloneMount returns a detached bind mount of path.
+func cloneMount(path string, recursive bool) (*os.File, error) {
+	flags := uint(unix.OPEN_TREE_CLONE | unix.OPEN_TREE_CLOEXEC)
+	if recursive {
+		flags |= unix.AT_RECURSIVE
+	}
+	fd, err := unix.OpenTree(unix.AT_FDCWD, path, flags)
+	if err != nil {
+		return nil, &fs.PathError{Op: "open_tree", Path: path, Err: err}
+	}
+	return os.NewFile(uintptr(fd), path), nil
+}
+
+// forWalking are the mount flags for code that walks a running container's files by path. The container cannot
+// redirect such a walk to the host by replacing a directory with a symbolic link.
+const forWalking = unix.MS_RDONLY | unix.MS_NODEV | unix.MS_NOSYMFOLLOW
+
+// mountSnapshot returns a detached mount of a snapshot.
+func mountSnapshot(ctx context.Context, x *Executor, key string, flags uintptr) (tree *os.File, err error) {
+	layers, err := x.snapshots().Mounts(ctx, key)
+	if err != nil {
+		return nil, fmt.Errorf("find root file system: %w", err)
+	}
+	with := mount.WithTempMount
+	if flags&unix.MS_RDONLY != 0 { // only one writable mount of an overlay may exist
+		with = mount.WithReadonlyTempMount
+	}
+	err = with(ctx, layers, func(root string) (err error) {
+		if err = remount(root, flags); err == nil {
+			tree, err = cloneMount(root, false)
+		}
+		return err
+	})
+	return tree, err
+}
+
+// pathOf returns a path for a directory that is valid while dir is open.
+func pathOf(dir *os.File) string { return "/proc/self/fd/" + strconv.Itoa(int(dir.Fd())) + "/" }
+
+// Export writes a container's root file system as a tar archive.
+func (s *Standalone) Export(ctx context.Context, id string, w io.Writer) error {
+	root, err := mountSnapshot(s.x.inNamespace(ctx), s.x, id, forWalking)
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	return layer.WriteDiff(ctx, w, "", pathOf(root))
+}
+
+// Changes calls each for the differences between a container's root file system and its image, in the order of their
+// paths. It omits the mount points that the runtime creates in every container.
+func (s *Standalone) Changes(ctx context.Context, id string, each func(kind continuity.ChangeKind, path string)) error {
+	ctx, done, err := s.x.cfg.Client.WithLease(s.x.inNamespace(ctx))
+	if err != nil {
+		return err
+	}
+	defer func() { _ = done(context.WithoutCancel(ctx)) }() // also frees the view
+	info, err := s.x.snapshots().Stat(ctx, id)
+	if err != nil {
+		return fmt.Errorf("find root file system: %w", err)
+	}
+	view := "changes-" + rand.Text()
+	if _, err := s.x.snapshots().View(ctx, view, info.Parent); err != nil {
+		return fmt.Errorf("find the image's files: %w", err)
+	}
+	defer func() { _ = s.x.snapshots().Remove(context.WithoutCancel(ctx), view) }()
+	var roots []string
+	for _, key := range []string{view, id} {
+		root, err := mountSnapshot(ctx, s.x, key, forWalking)
+		if err != nil {
+			return err
+		}
+		defer root.Close()
+		roots = append(roots, pathOf(root))
+	}
+	return continuity.Changes(ctx, roots[0], roots[1], func(kind continuity.ChangeKind, path string, _ fs.FileInfo, err error) error {
+		if err != nil || kind == continuity.ChangeKindUnmodified || kind == continuity.ChangeKindAdd && (path == "/etc" || isReservedPath(path)) {
+			return err
+		}
+		each(kind, path)
+		return nil
+	})
+}

@@ -70,7 +70,7 @@ type match struct {
 // not resolve to a task whose ID happens to start with "db".
 func (s search) find(ctx context.Context, name string) (noun.Object, error) {
 	found, err := s.inCluster(ctx, name)
-	// Images are local to the node: the lookup also works on a worker, but not through a remote host.
+	// Images are local to the node: the lookup also works on a worker.
 	if o, err := s.images.Find(ctx, name); err == nil {
 		found = append(found, match{o, s.images.Name})
 	}

@@ -192,7 +192,6 @@ var usageErrors = map[string]string{
 	"scale -d web=1":                   `unknown command "muster scale", did you mean "muster service scale"?`,
 	"service create --mode fast nginx": `--mode "fast": must be replicated, global, replicated-job or global-job`,
 	"imag":                             `did you mean "image"?`,
-	"image prune":                      `this Docker feature is not implemented yet; unused images are removed automatically: see docs/guides/images.md; see "muster image --help"`,
 	"service crate":                    `did you mean "create"?`,
 	"image ls -aq":                     `unknown shorthand flag: 'a' in -aq: this Docker feature`,
 	"image ls --a":                     `unknown flag: --a; see`,

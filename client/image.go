@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -12,10 +13,12 @@ import (
 	"github.com/containerd/errdefs"
 	dockerspec "github.com/moby/docker-image-spec/specs-go/v1"
 	dockerimage "github.com/moby/moby/api/types/image"
+	"github.com/opencontainers/go-digest"
 
 	"github.com/muster/muster/client/filter"
 	"github.com/muster/muster/convert/human"
 	"github.com/muster/muster/internal/chunk"
+	"github.com/muster/muster/internal/thintar"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/image"
@@ -29,11 +32,20 @@ type ImageDescription struct {
 	// SizeBytes and LayerBytes measure the content as stored, not unpacked.
 	SizeBytes  int64
 	LayerBytes []int64
+	// Parent is the ID of the image that a committed image is based on.
+	Parent string `json:"-"`
+	// Names has the node's entry for each name of the image.
+	Names []*controlpb.LocalImage `json:"-"`
 }
 
 // DescribeImage queries a node for the image with the given reference or ID.
 func DescribeImage(ctx context.Context, node controlpb.ImageServiceClient, name string) (ImageDescription, error) {
-	r, err := node.GetImage(ctx, &controlpb.GetImageRequest{Image: name})
+	return DescribeImagePlatform(ctx, node, name, "")
+}
+
+// DescribeImagePlatform is like [DescribeImage] for a platform. An empty platform prefers the node's.
+func DescribeImagePlatform(ctx context.Context, node controlpb.ImageServiceClient, name, platform string) (ImageDescription, error) {
+	r, err := node.GetImage(ctx, &controlpb.GetImageRequest{Image: name, Platform: platform})
 	if err != nil {
 		return ImageDescription{}, err
 	}
@@ -41,12 +53,49 @@ func DescribeImage(ctx context.Context, node controlpb.ImageServiceClient, name 
 		return ImageDescription{}, fmt.Errorf("image %q has just been removed: %w", name, errdefs.ErrNotFound)
 	}
 	first := r.GetImages()[0]
-	d := ImageDescription{Digest: first.GetDigest(), SizeBytes: first.GetSizeBytes(), LayerBytes: r.GetLayerBytes()}
+	d := ImageDescription{Digest: first.GetDigest(), SizeBytes: first.GetSizeBytes(), LayerBytes: r.GetLayerBytes(), Names: r.GetImages()}
 	d.RepoTags, d.RepoDigests = human.ImageNames(r.GetImages(), d.Digest)
-	if err := json.Unmarshal(r.GetConfig(), &d.DockerOCIImage); err != nil {
+	config := struct {
+		*dockerspec.DockerOCIImage
+		Parent *string
+	}{&d.DockerOCIImage, &d.Parent}
+	if err := json.Unmarshal(r.GetConfig(), &config); err != nil {
 		return ImageDescription{}, fmt.Errorf("image %q: parse its config: %w", name, err)
 	}
 	return d, nil
+}
+
+// ImageInspection is Docker's description of an image.
+type ImageInspection struct {
+	dockerimage.InspectResponse
+	// Parent was removed in API 1.52, but older clients read it.
+	Parent string
+}
+
+// Id returns ID. Docker templates use this spelling.
+func (i ImageInspection) Id() string { return i.ID }
+
+// Inspect returns the description in Docker's format.
+func (d ImageDescription) Inspect() ImageInspection {
+	out := dockerimage.InspectResponse{
+		ID: d.Digest, RepoTags: d.RepoTags, RepoDigests: d.RepoDigests, Size: d.SizeBytes, Author: d.Author, Config: &d.Config,
+		Os: d.OS, OsVersion: d.OSVersion, Architecture: d.Architecture, Variant: d.Variant, RootFS: dockerimage.RootFS{Type: d.RootFS.Type},
+	}
+	if d.Created != nil {
+		out.Created = d.Created.Format(time.RFC3339Nano)
+	}
+	if len(d.History) > 0 {
+		out.Comment = d.History[len(d.History)-1].Comment
+	}
+	for _, layer := range d.RootFS.DiffIDs {
+		out.RootFS.Layers = append(out.RootFS.Layers, layer.String())
+	}
+	for _, i := range d.Names {
+		if at := i.GetTaggedAt(); at != nil && at.AsTime().After(out.Metadata.LastTagTime) {
+			out.Metadata.LastTagTime = at.AsTime()
+		}
+	}
+	return ImageInspection{out, d.Parent}
 }
 
 // Steps returns the steps that built the image, the last one first. A layer that the
@@ -77,6 +126,19 @@ func (d ImageDescription) Steps() (steps []dockerimage.HistoryResponseItem) {
 // the node's next progress report, or io.EOF once the images are loaded. After any other error, a
 // Read on the input may still be in progress.
 func LoadImage(ctx context.Context, node controlpb.ImageServiceClient, in io.Reader) (progress func() (*controlpb.ImageProgress, error), err error) {
+	return LoadImageWith(ctx, node, in, LoadOptions{})
+}
+
+// LoadOptions are the options of [LoadImageWith].
+type LoadOptions struct {
+	// Platforms selects the images to load. Empty selects those that the node can run.
+	Platforms []string
+	// SkipStored omits the layers that the node already has. It costs one round trip per layer.
+	SkipStored bool
+}
+
+// LoadImageWith is like [LoadImage], with options.
+func LoadImageWith(ctx context.Context, node controlpb.ImageServiceClient, in io.Reader, o LoadOptions) (progress func() (*controlpb.ImageProgress, error), err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	stream, err := node.LoadImage(ctx)
 	if err != nil {
@@ -86,7 +148,9 @@ func LoadImage(ctx context.Context, node controlpb.ImageServiceClient, in io.Rea
 	sent := make(chan struct{})
 	go func() {
 		defer close(sent)
-		err := chunk.Copy(func(data []byte) error { return stream.Send(&controlpb.LoadImageRequest{Data: data}) }, in)
+		err := chunk.Send(func(data []byte) error {
+			return stream.Send(&controlpb.LoadImageRequest{Data: data, Platforms: o.Platforms})
+		}, func(w io.Writer) error { return writeArchive(ctx, node, w, in, o.SkipStored) })
 		if err != nil && !errors.Is(err, io.EOF) { // after io.EOF, the response carries the node's error
 			cancel(fmt.Errorf("read: %w", err))
 		}
@@ -103,6 +167,18 @@ func LoadImage(ctx context.Context, node controlpb.ImageServiceClient, in io.Rea
 	}, nil
 }
 
+func writeArchive(ctx context.Context, node controlpb.ImageServiceClient, w io.Writer, in io.Reader, skipStored bool) error {
+	if !skipStored {
+		_, err := io.Copy(w, in)
+		return err
+	}
+	return thintar.Shrink(w, in, func(d digest.Digest) bool {
+		// After an error the blob is sent, and the load reports the error if it persists.
+		r, _ := node.FindBlobs(ctx, &controlpb.FindBlobsRequest{Digests: []string{d.String()}})
+		return len(r.GetDigests()) > 0
+	})
+}
+
 // PushNotice returns a warning if only one platform of an image was pushed, and "" if the entire
 // image was.
 func PushNotice(ctx context.Context, node controlpb.ImageServiceClient, pushed *clusterpb.NodeImage) string {
@@ -117,4 +193,50 @@ func PushNotice(ctx context.Context, node controlpb.ImageServiceClient, pushed *
 // also applies the filters of [filter.Images] whose Match is nil.
 func FindImages(ctx context.Context, node controlpb.ImageServiceClient, args []string, f filter.Values, now time.Time) ([]*controlpb.LocalImage, error) {
 	return filter.SelectImages(func() ([]*controlpb.LocalImage, error) { return ListImages(ctx, node) }, args, f, now)
+}
+
+// PruneImages removes the unused images that Docker's prune filters select, and calls removed for each. Unless
+// the filter "dangling" is false, it removes only untagged images. It returns their total size in bytes.
+func PruneImages(ctx context.Context, node controlpb.ImageServiceClient, f filter.Values, now time.Time, removed func(*controlpb.RemoveImageResponse)) (int64, error) {
+	fits, err := filter.Prune(f, now)
+	untaggedOnly, errDangling := filter.Bool(f, "dangling", true)
+	if err := cmp.Or(err, errDangling); err != nil {
+		return 0, err
+	}
+	all, err := ListImages(ctx, node)
+	if err != nil {
+		return 0, err
+	}
+	var reclaimed int64
+	seen := make(map[string]bool)
+	for _, i := range all {
+		if seen[i.GetDigest()] || i.GetUsedBy() > 0 || !fits(i.GetLabels(), i.GetCreatedAt().AsTime()) {
+			continue
+		}
+		seen[i.GetDigest()] = true
+		if tags, _ := human.ImageNames(all, i.GetDigest()); untaggedOnly && len(tags) > 0 {
+			continue
+		}
+		// The node rejects the removal of an image that a container or a service needs.
+		switch r, err := node.RemoveImage(ctx, &controlpb.RemoveImageRequest{Image: i.GetDigest(), UntaggedOnly: untaggedOnly}); {
+		case err == nil:
+			removed(r)
+			reclaimed += i.GetSizeBytes()
+		case !filter.LostRace(err):
+			return reclaimed, err
+		}
+	}
+	return reclaimed, nil
+}
+
+// RegistryTags returns a reference for each tag that a repository has in its registry.
+func RegistryTags(ctx context.Context, node controlpb.ImageServiceClient, repository, auth string) (names []string, err error) {
+	r, err := node.ListRegistryTags(ctx, &controlpb.ListRegistryTagsRequest{Repository: repository, RegistryAuth: auth})
+	if err == nil && len(r.GetTags()) == 0 {
+		err = fmt.Errorf("repository %q has no tags: %w", repository, errdefs.ErrNotFound)
+	}
+	for _, tag := range r.GetTags() {
+		names = append(names, repository+":"+tag)
+	}
+	return names, err
 }

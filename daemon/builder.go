@@ -8,8 +8,6 @@ import (
 
 	"github.com/muster/muster/daemon/internal/builder"
 	"github.com/muster/muster/internal/buildconfig"
-	eventspb "github.com/muster/muster/proto/events/v1"
-	"github.com/muster/muster/proto/image"
 	"github.com/muster/muster/worker/executor/containerd"
 	"github.com/muster/muster/worker/images"
 )
@@ -28,19 +26,7 @@ func (r *runtime) newBuilder() *builder.Service {
 	})
 }
 
-// addBuiltImage names the result of a build and publishes Docker's events for it.
+// addBuiltImage names the result of a build.
 func (r *runtime) addBuiltImage(ctx context.Context, target ocispec.Descriptor, names []string, pushed bool) error {
-	if err := images.AddBuilt(ctx, r.images, target, names, pushed); err != nil {
-		return err
-	}
-	id, action := target.Digest.String(), "push"
-	if !pushed {
-		action = "tag"
-		r.events.Publish(&eventspb.Event{Type: "image", Action: "create", Id: id, Name: id})
-	}
-	for _, name := range names {
-		ref, _ := image.Parse(name) // checked by AddBuilt
-		r.events.Publish(&eventspb.Event{Type: "image", Action: action, Id: id, Name: image.Familiar(ref.Name())})
-	}
-	return nil
+	return images.AddBuilt(ctx, r.images, target, names, pushed)
 }

@@ -81,21 +81,23 @@ func runParts(ctx context.Context, cfg Config, version string, installed program
 	engine.TLS.Refused = refused
 	n = node.New(node.Config{
 		Name: cfg.Name, Version: version, Installed: installed, Labels: cfg.labels(), Generic: cfg.generic(), StateDir: cfg.StateDir,
-		Network:    tcp{},
-		GossipPort: cfg.GossipPort,
-		Gossip:     func(c gossip.Config) (node.Gossip, error) { return gossip.New(c) },
-		Machine:    r.machine,
-		Metrics:    exporter,
-		HTTPPorts:  cfg.httpPorts(),
-		KeepStats:  true,
-		AuditSize:  cfg.AuditMaxSize,
-		PluginDir:  cfg.PluginDir,
-		Services:   r.register,
-		Standalone: r.standaloneServers(),
-		Content:    images.NewPeerServer(r.images),
-		Images:     &resolver.Resolver{HostsDir: cfg.HostsDir, Log: log.With("part", "images")},
-		Log:        log,
+		Network:      tcp{},
+		GossipPort:   cfg.GossipPort,
+		Gossip:       func(c gossip.Config) (node.Gossip, error) { return gossip.New(c) },
+		Machine:      r.machine,
+		Metrics:      exporter,
+		HTTPPorts:    cfg.httpPorts(),
+		KeepStats:    true,
+		AuditSize:    cfg.AuditMaxSize,
+		PluginDir:    cfg.PluginDir,
+		Services:     r.register,
+		Standalone:   r.standaloneServers(),
+		ImageService: &r.imageService,
+		Content:      images.NewPeerServer(r.images),
+		Images:       &resolver.Resolver{HostsDir: cfg.HostsDir, Log: log.With("part", "images")},
+		Log:          log,
 	})
+	r.connectImages(n)
 	ctx, stop := withEvacuation(ctx, n, r.engine, log)
 	defer stop()
 	g, ctx := errgroup.WithContext(ctx)
@@ -106,7 +108,7 @@ func runParts(ctx context.Context, cfg Config, version string, installed program
 	g.Go(func() error { return r.bridges.Run(ctx) })
 	g.Go(func() error { return sock.keep(ctx, dockerSock) })
 	g.Go(func() error {
-		return n.ServeLocal(ctx, sock, &local{Local: node.Local{Node: n}, version: version, runtime: r, dashboard: web.server})
+		return n.ServeLocal(ctx, sock, &local{ImageServiceServer: &r.imageService, Local: node.Local{Node: n}, version: version, runtime: r, dashboard: web.server})
 	})
 	g.Go(func() error { return web.serve(ctx) })
 	g.Go(func() error { return engine.Run(ctx) })

@@ -18,6 +18,7 @@ import (
 	"github.com/muster/muster/daemon/internal/builder"
 	"github.com/muster/muster/daemon/internal/containerio"
 	"github.com/muster/muster/daemon/internal/dnsfeed"
+	"github.com/muster/muster/daemon/internal/imageservice"
 	"github.com/muster/muster/daemon/internal/nodeevents"
 	"github.com/muster/muster/daemon/internal/standalone"
 	"github.com/muster/muster/ingress"
@@ -46,16 +47,17 @@ type runtime struct {
 	// dockerSock is kept open by the logger.
 	dockerSock *socket
 	// managed is nil if containerd is external.
-	managed *containerd.Managed
-	address string // containerd's socket
-	client  *client.Client
-	images  *images.Store
-	volumes *volumes.Store
-	files   *files.Store
-	builder *builder.Service
-	events  nodeevents.Log
-	names   *dnsfeed.Feed
-	bridges *bridge.Manager
+	managed      *containerd.Managed
+	address      string // containerd's socket
+	client       *client.Client
+	images       *images.Store
+	imageService imageservice.Server
+	volumes      *volumes.Store
+	files        *files.Store
+	builder      *builder.Service
+	events       nodeevents.Log
+	names        *dnsfeed.Feed
+	bridges      *bridge.Manager
 	// engine keeps the standalone containers, and executor and logs serve only those. Each membership
 	// has its own executor and shipper for its tasks.
 	engine   *standalone.Engine
@@ -114,6 +116,7 @@ func newRuntime(ctx context.Context, cfg Config, sock, dockerSock *socket, peers
 	}
 	r.images = images.New(images.Config{
 		Client: r.client, Namespace: containerd.Namespace, CertsDir: cfg.HostsDir, Fetcher: peers, Log: log.With("part", "images"),
+		Observer: &r.imageService.Node,
 	})
 	r.builder = r.newBuilder()
 	return r, r.initEngine(ctx)

@@ -124,7 +124,7 @@ func NewEnv(in io.Reader, out, err *os.File, version string) (env *Env, closeCon
 	lazy := &lazyConn{env: env}
 	env.Control = func() (grpc.ClientConnInterface, error) { return lazy.dial() }
 	env.Images = func() (controlpb.ImageServiceClient, error) {
-		conn, err := lazy.dialLocal()
+		conn, err := lazy.dial()
 		return controlpb.NewImageServiceClient(conn), err
 	}
 	env.Local = func() (nodepb.LocalServiceClient, error) {

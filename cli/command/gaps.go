@@ -16,12 +16,10 @@ const notImplemented = "this Docker feature is not implemented yet"
 // unimplementedCommands maps each unimplemented Docker command to an alternative, or to "" if there is
 // none. The keys omit the binary name.
 var unimplementedCommands = map[string]string{
-	"checkpoint":    "",
-	"image inspect": `"muster image ls --format json" shows image details`,
-	"image prune":   "unused images are removed automatically: see docs/guides/images.md",
-	"manifest":      "",
-	"plugin":        "",
-	"trust":         "",
+	"checkpoint": "",
+	"manifest":   "",
+	"plugin":     "",
+	"trust":      "",
 }
 
 // unimplementedFlags lists unimplemented Docker flags by command path, without the binary name.
@@ -37,17 +35,14 @@ var unimplementedFlags = map[string][]string{
 	"network connect": {"driver-opt", "gw-priority", "link", "link-local-ip"},
 	"network create":  {"config-from", "config-only", "ipam-opt"},
 	"restart":         {"signal", "timeout"},
-	"image history":   {"platform"},
-	"image push":      {"disable-content-trust", "platform"},
-	"image save":      {"platform"},
-	"image load":      {"platform"},
-	"image ls":        {"all", "tree"},
-	"image pull":      {"all-tags", "disable-content-trust", "platform"},
-	"image rm":        {"no-prune", "platform"},
+	"image push":      {"disable-content-trust"},
+	"image ls":        {"tree"},
+	"image pull":      {"disable-content-trust"},
+	"image rm":        {"platform"},
 }
 
 // unimplementedShorthands lists the one-letter forms of unimplemented Docker flags.
-var unimplementedShorthands = map[string]string{"": "cDl", "image ls": "a", "image pull": "a", "restart": "st"}
+var unimplementedShorthands = map[string]string{"": "cDl", "restart": "st"}
 
 // flagReasons holds additional explanations for the unimplemented flags whose users are likely to
 // need an alternative. It is keyed by command and flag.

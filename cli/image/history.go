@@ -34,11 +34,13 @@ func newHistoryCommand(env *command.Env) *cobra.Command {
 	var readable, noTrunc bool
 	cmd.Flags().BoolVar(&readable, "human", true, "print sizes and dates in human-readable format")
 	flags.On(cmd.Flags(), &noTrunc, "no-trunc", "", "do not truncate output")
+	var platform string
+	platformFlag(cmd, &platform, "show the history of this platform")
 	return noun.List[controlpb.ImageServiceClient, dockerimage.HistoryResponseItem]{
 		Connect: env.Images,
 		Table:   historyTable,
 		Find: func(ctx context.Context, node controlpb.ImageServiceClient, args []string, _ filter.Values) ([]dockerimage.HistoryResponseItem, error) {
-			d, err := client.DescribeImage(ctx, node, args[0])
+			d, err := client.DescribeImagePlatform(ctx, node, args[0], platform)
 			return d.Steps(), err
 		},
 		Rows: noun.Each(func(step dockerimage.HistoryResponseItem) render.Row {

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/spf13/cobra"
+
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/client"
@@ -23,6 +25,29 @@ func Kind(env *command.Env) noun.Kind {
 		Shape:   func(d details) any { return d },
 		Pretty:  pretty,
 	}.Kind("image", func(d details) (id, name string) { return strings.TrimPrefix(d.ID, "sha256:"), "" })
+}
+
+func newInspectCommand(env *command.Env) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:               "inspect [OPTIONS] IMAGE [IMAGE...]",
+		Short:             "Show details of images",
+		Args:              command.MinArgs(1),
+		ValidArgsFunction: command.Complete(env, 0, imageNames),
+	}
+	var platform string
+	platformFlag(cmd, &platform, "show the configuration for this platform")
+	return noun.Inspect[controlpb.ImageServiceClient, client.ImageDescription]{
+		Connect: env.Images,
+		Get: func(ctx context.Context, node controlpb.ImageServiceClient, name string) (client.ImageDescription, error) {
+			return client.DescribeImagePlatform(ctx, node, name, platform)
+		},
+		Shape: func(d client.ImageDescription) any { return d.Inspect() },
+		Pretty: func(w io.Writer, d client.ImageDescription, now time.Time) {
+			brief := details{ID: d.Digest, RepoTags: d.RepoTags, Size: d.SizeBytes, Platforms: d.Names[0].GetPlatforms()}
+			brief.Config.Labels = d.Config.Labels
+			pretty(w, brief, now)
+		},
+	}.Command(env, cmd)
 }
 
 // details holds the fields of Docker's image type that a node reports, plus Platforms.

@@ -4,18 +4,21 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"slices"
 
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/client"
+	"github.com/muster/muster/client/endpoint"
 	"github.com/muster/muster/convert/flags"
-	"github.com/muster/muster/proto/image"
+	"github.com/muster/muster/convert/human"
 )
 
 type loadOptions struct {
-	input string
-	quiet bool
+	input     string
+	quiet     bool
+	platforms []string
 }
 
 func newLoadCommand(env *command.Env) *cobra.Command {
@@ -24,7 +27,8 @@ func newLoadCommand(env *command.Env) *cobra.Command {
 		Use:   "load [OPTIONS] [FILE|-]",
 		Short: "Load images from a tar archive",
 		Long: "Load images into this node from a tar archive, as written by \"docker save\" or OCI tools.\n" +
-			"Other nodes fetch them from this node when a task needs them.",
+			"Other nodes fetch them from this node when a task needs them. Over a network connection, layers that the node\n" +
+			"already has are not sent.",
 		Args: command.MaxArgs(1),
 		ValidArgsFunction: func(*cobra.Command, []string, string) ([]cobra.Completion, cobra.ShellCompDirective) {
 			return nil, cobra.ShellCompDirectiveDefault // a file
@@ -41,6 +45,7 @@ func newLoadCommand(env *command.Env) *cobra.Command {
 	}
 	cmd.Flags().StringVarP(&opts.input, "input", "i", "", "file to read, - for standard input (default standard input)")
 	flags.On(cmd.Flags(), &opts.quiet, "quiet", "q", "suppress progress output")
+	platformsFlag(cmd, &opts.platforms, "load this platform instead of the node's")
 	return cmd
 }
 
@@ -62,7 +67,12 @@ func runLoad(ctx context.Context, env *command.Env, opts loadOptions) error {
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	progress, err := client.LoadImage(ctx, node, in)
+	target, err := env.Selected()
+	if err != nil {
+		return err
+	}
+	remote := slices.ContainsFunc(target.Hosts, func(host endpoint.Endpoint) bool { return host.Scheme != endpoint.Unix })
+	progress, err := client.LoadImageWith(ctx, node, in, client.LoadOptions{Platforms: opts.platforms, SkipStored: remote})
 	if err != nil {
 		return err
 	}
@@ -71,7 +81,7 @@ func runLoad(ctx context.Context, env *command.Env, opts loadOptions) error {
 		return fmt.Errorf("load image: %w", err)
 	}
 	for _, i := range images {
-		fmt.Fprintf(env.Out, "Loaded image: %s\n", image.Familiar(i.GetName()))
+		fmt.Fprintln(env.Out, human.LoadedImage(i))
 	}
 	return nil
 }

@@ -7,14 +7,15 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/client"
 	"github.com/muster/muster/client/login"
 	"github.com/muster/muster/convert/flags"
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
 type pullOptions struct {
-	image string
-	quiet bool
+	image, platform string
+	allTags, quiet  bool
 }
 
 func newPullCommand(env *command.Env) *cobra.Command {
@@ -29,6 +30,8 @@ func newPullCommand(env *command.Env) *cobra.Command {
 			return runPull(cmd.Context(), env, opts)
 		},
 	}
+	flags.On(cmd.Flags(), &opts.allTags, "all-tags", "a", "pull all tags of the repository")
+	platformFlag(cmd, &opts.platform, "pull this platform instead of the node's")
 	flags.On(cmd.Flags(), &opts.quiet, "quiet", "q", "suppress progress output")
 	return cmd
 }
@@ -46,11 +49,22 @@ func runPull(ctx context.Context, env *command.Env, opts pullOptions) error {
 	if err != nil {
 		return err
 	}
-	stream, err := node.PullImage(ctx, &controlpb.PullImageRequest{Image: image, RegistryAuth: auth})
+	names := []string{image}
+	if opts.allTags {
+		names, err = client.RegistryTags(ctx, node, image, auth)
+	}
+	for i := 0; err == nil && i < len(names); i++ {
+		err = pull(ctx, env, node, &controlpb.PullImageRequest{Image: names[i], RegistryAuth: auth, Platform: opts.platform}, opts.quiet)
+	}
+	return err
+}
+
+func pull(ctx context.Context, env *command.Env, node controlpb.ImageServiceClient, r *controlpb.PullImageRequest, quiet bool) error {
+	stream, err := node.PullImage(ctx, r)
 	if err != nil {
 		return err
 	}
-	images, err := watch(env, opts.quiet, func() (*controlpb.ImageProgress, error) {
+	images, err := watch(env, quiet, func() (*controlpb.ImageProgress, error) {
 		r, err := stream.Recv()
 		return r.GetProgress(), err
 	})

@@ -27,6 +27,7 @@ func newPushCommand(env *command.Env) *cobra.Command {
 	}
 	flags.On(cmd.Flags(), &r.AllTags, "all-tags", "a", "push all tags of the repository")
 	flags.On(cmd.Flags(), &quiet, "quiet", "q", "suppress progress output")
+	platformFlag(cmd, &r.Platform, "push only this platform")
 	return cmd
 }
 
@@ -50,7 +51,7 @@ func runPush(ctx context.Context, env *command.Env, r *controlpb.PushImageReques
 		return r.GetProgress(), err
 	})
 	for _, i := range pushed {
-		if notice := client.PushNotice(ctx, node, i); notice != "" {
+		if notice := client.PushNotice(ctx, node, i); notice != "" && r.GetPlatform() == "" {
 			env.Warn(notice)
 		}
 		fmt.Fprintf(env.Out, "%s@%s\n", i.GetName(), i.GetDigest())

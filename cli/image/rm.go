@@ -22,17 +22,22 @@ func newRemoveCommand(env *command.Env) *cobra.Command {
 	}
 	var force bool
 	flags.On(cmd.Flags(), &force, "force", "f", "remove an image even if containers use it or the cluster needs it")
+	flags.On(cmd.Flags(), new(bool), "no-prune", "", "keep untagged parent images; this is the default")
 	return noun.Remove[controlpb.ImageServiceClient]{
 		Connect: env.Images,
-		Remove: func(ctx context.Context, node controlpb.ImageServiceClient, name string) (lines []string, err error) {
+		Remove: func(ctx context.Context, node controlpb.ImageServiceClient, name string) ([]string, error) {
 			r, err := node.RemoveImage(ctx, &controlpb.RemoveImageRequest{Image: name, Force: force})
-			for _, name := range r.GetUntagged() {
-				lines = append(lines, "Untagged: "+image.Familiar(name))
-			}
-			for _, digest := range r.GetDeleted() {
-				lines = append(lines, "Deleted: "+digest)
-			}
-			return lines, err
+			return removalLines(r), err
 		},
 	}.Command(env, cmd)
+}
+
+func removalLines(r *controlpb.RemoveImageResponse) (lines []string) {
+	for _, name := range r.GetUntagged() {
+		lines = append(lines, "Untagged: "+image.Familiar(name))
+	}
+	for _, digest := range r.GetDeleted() {
+		lines = append(lines, "Deleted: "+digest)
+	}
+	return lines
 }

@@ -13,7 +13,7 @@ import (
 )
 
 func newSaveCommand(env *command.Env) *cobra.Command {
-	output := "-"
+	output, r := "-", &controlpb.SaveImagesRequest{}
 	cmd := &cobra.Command{
 		Use:               "save [OPTIONS] IMAGE [IMAGE...]",
 		Short:             "Save images to a tar archive",
@@ -21,21 +21,23 @@ func newSaveCommand(env *command.Env) *cobra.Command {
 		Args:              command.MinArgs(1),
 		ValidArgsFunction: command.Complete(env, 0, imageNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return command.WriteArchive(env, output, func(w io.Writer) error { return save(cmd.Context(), env, args, w) })
+			r.Images = args
+			return command.WriteArchive(env, output, func(w io.Writer) error { return save(cmd.Context(), env, r, w) })
 		},
 	}
 	flags.Var(cmd.Flags(), "output", "o", "file to write (default standard output)", flags.Name, flags.Into(&output))
+	platformsFlag(cmd, &r.Platforms, "save only this platform")
 	return cmd
 }
 
-func save(ctx context.Context, env *command.Env, names []string, w io.Writer) error {
+func save(ctx context.Context, env *command.Env, r *controlpb.SaveImagesRequest, w io.Writer) error {
 	node, err := env.Images()
 	if err != nil {
 		return err
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	stream, err := node.SaveImages(ctx, &controlpb.SaveImagesRequest{Images: names})
+	stream, err := node.SaveImages(ctx, r)
 	if err != nil {
 		return err
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/image"
 )
@@ -11,11 +12,11 @@ import (
 // NoTag is shown as the tag of an untagged image.
 const NoTag = "<none>"
 
-// SplitImage returns the repository and tag of a name, in familiar form.
+// SplitImage returns the repository and tag of a name, in familiar form. Both are NoTag for an empty name.
 func SplitImage(name string) (repository, tag string) {
 	ref, err := image.Parse(name)
 	if err != nil {
-		return name, NoTag
+		return cmp.Or(name, NoTag), NoTag
 	}
 	return ref.FamiliarName(), cmp.Or(ref.Tag, NoTag)
 }
@@ -25,7 +26,7 @@ func SplitImage(name string) (repository, tag string) {
 func ImageNames(all []*controlpb.LocalImage, digest string) (tags, digests []string) {
 	tags, digests = []string{}, []string{}
 	for _, i := range all {
-		if i.GetDigest() != digest {
+		if i.GetDigest() != digest || i.GetName() == "" {
 			continue
 		}
 		repository, tag := SplitImage(i.GetName())
@@ -35,4 +36,12 @@ func ImageNames(all []*controlpb.LocalImage, digest string) (tags, digests []str
 		}
 	}
 	return tags, digests
+}
+
+// LoadedImage returns Docker's line for an image that was loaded.
+func LoadedImage(i *clusterpb.NodeImage) string {
+	if i.GetName() == "" {
+		return "Loaded image ID: " + i.GetDigest()
+	}
+	return "Loaded image: " + image.Familiar(i.GetName())
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/muster/muster/internal/histogram"
 	"github.com/muster/muster/manager/api/service"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	"github.com/muster/muster/raftstore"
 	"github.com/muster/muster/worker"
@@ -73,6 +74,8 @@ type Config struct {
 	Services func(grpc.ServiceRegistrar)
 	// Standalone gives access to the node's standalone containers; may be nil.
 	Standalone *Standalone
+	// ImageService serves this node's images to users on the control port; may be nil.
+	ImageService controlpb.ImageServiceServer
 	// Images resolves image references.
 	Images service.Images
 	// KeepStats samples task statistics every few seconds instead of only on demand.

@@ -17,6 +17,7 @@ import (
 	"github.com/muster/muster/manager/forward"
 	autoscalepb "github.com/muster/muster/proto/autoscale/v1"
 	"github.com/muster/muster/proto/call"
+	controlpb "github.com/muster/muster/proto/control/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	recoverypb "github.com/muster/muster/proto/recovery/v1"
 	systempb "github.com/muster/muster/proto/system/v1"
@@ -158,6 +159,9 @@ func (m controlPort) server(limits []grpc.ServerOption) *grpc.Server {
 	nodepb.RegisterVolumeDataServiceServer(s, volumes.Server{Store: m.machine.Volumes})
 	systempb.RegisterDiskServiceServer(s, m.machine.Disk)
 	recoverypb.RegisterSurvivorServiceServer(s, m.survivor)
+	if m.node.cfg.ImageService != nil {
+		controlpb.RegisterImageServiceServer(s, m.node.cfg.ImageService)
+	}
 	if m.node.cfg.Services != nil {
 		m.node.cfg.Services(s)
 	}

@@ -48,32 +48,41 @@ func (r *Resolver) CheckLogin(ctx context.Context, auth string) error {
 	}
 }
 
-// logIn requests the root of a registry's API and retries once after an authentication challenge.
+// logIn requests the root of a registry's API.
 func logIn(ctx context.Context, host docker.RegistryHost) error {
+	response, err := get(ctx, host, host.Path+"/")
+	if err == nil {
+		_ = response.Body.Close()
+	}
+	return err
+}
+
+// get requests a path and retries once after an authentication challenge. Any status but 200 is an error.
+func get(ctx context.Context, host docker.RegistryHost, path string) (*http.Response, error) {
 	for challenged := false; ; challenged = true {
-		request, err := http.NewRequestWithContext(ctx, http.MethodGet, host.Scheme+"://"+host.Host+host.Path+"/", nil)
+		request, err := http.NewRequestWithContext(ctx, http.MethodGet, host.Scheme+"://"+host.Host+path, nil)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		if host.Header != nil {
 			request.Header = host.Header.Clone()
 		}
 		if err := host.Authorizer.Authorize(ctx, request); err != nil {
-			return err
+			return nil, err
 		}
 		response, err := host.Client.Do(request)
 		if err != nil {
-			return err
+			return nil, err
+		}
+		if response.StatusCode == http.StatusOK {
+			return response, nil
 		}
 		_ = response.Body.Close()
-		if response.StatusCode == http.StatusOK {
-			return nil
-		}
 		if response.StatusCode != http.StatusUnauthorized || challenged {
-			return remoteerrors.NewUnexpectedStatusErr(response)
+			return nil, remoteerrors.NewUnexpectedStatusErr(response)
 		}
 		if err := host.Authorizer.AddResponses(ctx, []*http.Response{response}); err != nil {
-			return err
+			return nil, err
 		}
 	}
 }

@@ -3,6 +3,7 @@
 package diskusage
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -70,7 +71,7 @@ func (s Server) measureImages(ctx context.Context) ([]*systempb.Item, error) {
 	for _, record := range records {
 		i := view(record)
 		byDigest[i.GetDigest()] = &systempb.Item{
-			Kind: systempb.Kind_KIND_IMAGE, Id: i.GetDigest(), Names: append(byDigest[i.GetDigest()].GetNames(), image.Familiar(i.GetName())),
+			Kind: systempb.Kind_KIND_IMAGE, Id: i.GetDigest(), Names: append(byDigest[i.GetDigest()].GetNames(), cmp.Or(image.Familiar(i.GetName()), "<none>")),
 			SizeBytes: i.GetSizeBytes(), CreatedAt: i.GetCreatedAt(), Labels: i.GetLabels(), Active: i.GetUsedBy() > 0,
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/containerd/containerd/v2/core/content"
@@ -19,11 +20,20 @@ import (
 
 // archiveEntry is one image of an archive.
 type archiveEntry struct {
+	// ref is the zero value for an untagged image.
 	ref    image.Ref
 	target ocispec.Descriptor
 }
 
-// readArchive imports an archive's content into the store and returns the images that it names. No
+// record returns the image record that the entry will have.
+func (a archiveEntry) record() images.Image {
+	if a.ref == (image.Ref{}) {
+		return images.Image{Name: danglingPrefix + a.target.Digest.String(), Target: a.target}
+	}
+	return images.Image{Name: a.ref.Name(), Target: a.target}
+}
+
+// readArchive imports an archive's content into the store and returns its images. No
 // image records exist yet, so ctx must carry a lease that protects the content.
 func readArchive(ctx context.Context, cs content.Store, tar io.Reader) ([]archiveEntry, error) {
 	desc, err := archive.ImportIndex(ctx, cs, tar)
@@ -38,14 +48,24 @@ func readArchive(ctx context.Context, cs content.Store, tar io.Reader) ([]archiv
 	if err := json.Unmarshal(raw, &index); err != nil {
 		return nil, fmt.Errorf("parse its index: %w", err)
 	}
-	var list []archiveEntry
+	var list, untagged []archiveEntry
 	for _, m := range index.Manifests {
+		if err := m.Digest.Validate(); err != nil {
+			return nil, fmt.Errorf("parse its index: %w", err)
+		}
 		ref, ok, err := nameOf(m)
 		if err != nil {
 			return nil, err
 		}
 		if ok {
 			list = append(list, archiveEntry{ref, m})
+		} else if m.ArtifactType == "" && m.Annotations[images.AnnotationManifestSubject] == "" && m.Annotations[attestsAnnotation] == "" {
+			untagged = append(untagged, archiveEntry{target: m})
+		}
+	}
+	for _, u := range untagged {
+		if !slices.ContainsFunc(list, func(a archiveEntry) bool { return a.target.Digest == u.target.Digest }) {
+			list = append(list, u)
 		}
 	}
 	return list, nil
@@ -91,7 +111,7 @@ func setChildLabels(ctx context.Context, cs content.Store, target ocispec.Descri
 		}
 		return list, err
 	}
-	return images.Walk(ctx, images.SetChildrenLabels(cs, images.FilterPlatforms(children, platforms.Default())), target)
+	return images.Walk(ctx, images.SetChildrenLabels(cs, children), target)
 }
 
 // checkPlatform rejects an image for another platform, based on both its index entry and its own

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/containerd/containerd/v2/core/images"
 	"github.com/containerd/errdefs"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 )
@@ -23,20 +22,23 @@ func AddBuilt(ctx context.Context, s *Store, target ocispec.Descriptor, names []
 	ctx = s.inNamespace(ctx)
 	defer s.changed.Notify()
 	if pushed {
-		return markAllPushed(ctx, s.records(), entries)
+		return markAllPushed(ctx, s, entries)
 	}
-	if _, err := s.records().keep(ctx, target); err != nil {
+	kept, err := s.records().keep(ctx, target)
+	if err != nil {
 		return err
 	}
-	_, err := s.bindAll(ctx, entries)
+	emit(s, "create", kept)
+	_, err = s.bindAll(ctx, "tag", entries)
 	return err
 }
 
-func markAllPushed(ctx context.Context, rs records, entries []archiveEntry) error {
+func markAllPushed(ctx context.Context, s *Store, entries []archiveEntry) error {
 	for _, e := range entries {
-		if err := markPushed(ctx, rs, images.Image{Name: e.ref.Name(), Target: e.target}); err != nil && !errdefs.IsNotFound(err) {
+		if err := markPushed(ctx, s.records(), e.record()); err != nil && !errdefs.IsNotFound(err) {
 			return fmt.Errorf("image %q: record the push: %w", e.ref.Familiar(), err)
 		}
+		emit(s, "push", e.record())
 	}
 	return nil
 }

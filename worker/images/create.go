@@ -22,6 +22,8 @@ type Definition struct {
 	Config dockerspec.DockerOCIImage
 	// Layers are blobs in the node's content store, base layer first.
 	Layers []ocispec.Descriptor
+	// Parent is the ID of the image that this one is based on, if any.
+	Parent digest.Digest
 }
 
 // Read returns the definition of a local image, as a base for [Create]. The name and the platform are as for
@@ -37,7 +39,7 @@ func Read(ctx context.Context, s *Store, name, platform string) (Definition, err
 	if err != nil {
 		return Definition{}, err
 	}
-	d := Definition{Layers: v.manifest.Layers}
+	d := Definition{Layers: v.manifest.Layers, Parent: found[0].Target.Digest}
 	if err := readJSON(ctx, cs, v.manifest.Config, &d.Config); err != nil {
 		return Definition{}, fmt.Errorf("image %q: read its config: %w", name, err)
 	}
@@ -66,7 +68,7 @@ func Create(ctx context.Context, s *Store, name string, d Definition) (digest.Di
 	}
 	defer s.changed.Notify()
 	if _, err = s.records().keep(ctx, target); err == nil && name != "" {
-		_, err = s.bindAll(ctx, []archiveEntry{{ref, target}})
+		_, err = s.bindAll(ctx, "tag", []archiveEntry{{ref, target}})
 	}
 	return target.Digest, err
 }
@@ -81,7 +83,10 @@ func parseOptionalTag(name string) (image.Ref, error) {
 
 // writeManifest stores the config and the manifest of an image.
 func writeManifest(ctx context.Context, cs content.Store, d Definition) (ocispec.Descriptor, error) {
-	config, err := writeJSON(ctx, cs, ocispec.MediaTypeImageConfig, d.Config)
+	config, err := writeJSON(ctx, cs, ocispec.MediaTypeImageConfig, struct {
+		dockerspec.DockerOCIImage
+		Parent digest.Digest `json:"parent,omitempty"` // as in Docker's own format
+	}{d.Config, d.Parent})
 	if err != nil {
 		return config, err
 	}
@@ -89,8 +94,11 @@ func writeManifest(ctx context.Context, cs content.Store, d Definition) (ocispec
 		Versioned: specs.Versioned{SchemaVersion: 2}, MediaType: ocispec.MediaTypeImageManifest, Config: config, Layers: []ocispec.Descriptor{},
 	}
 	for _, layer := range d.Layers {
-		if layer.MediaType == images.MediaTypeDockerSchema2LayerGzip { // registries reject mixed media types
+		switch layer.MediaType { // some tools reject Docker's media types in an OCI manifest
+		case images.MediaTypeDockerSchema2LayerGzip:
 			layer.MediaType = ocispec.MediaTypeImageLayerGzip
+		case images.MediaTypeDockerSchema2Layer:
+			layer.MediaType = ocispec.MediaTypeImageLayer
 		}
 		manifest.Layers = append(manifest.Layers, layer)
 	}

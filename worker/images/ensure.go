@@ -1,12 +1,15 @@
 package images
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/containerd/containerd/v2/core/images"
 	"github.com/containerd/errdefs"
+	"github.com/containerd/platforms"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/image"
@@ -28,7 +31,7 @@ func (s *Store) Ensure(ctx context.Context, name string, source Source, auth str
 	}
 	return s.flights.do(ctx, flightKey{contentKey(r), auth}, progress, func(ctx context.Context, progress func(Progress)) (*Image, error) {
 		record, err := s.records().find(ctx, r)
-		if errdefs.IsNotFound(err) {
+		if errdefs.IsNotFound(err) || err == nil && omitsThisPlatform(ctx, s.cfg.Client.ContentStore(), record.Target) && listsThisPlatform(ctx, s, record) {
 			record, err = s.fetch(ctx, r, source, auth, progress)
 		}
 		if err != nil {
@@ -38,25 +41,41 @@ func (s *Store) Ensure(ctx context.Context, name string, source Source, auth str
 	})
 }
 
+// listsThisPlatform reports whether an image has a variant for this node, stored or not. A user may have pulled
+// only another platform.
+func listsThisPlatform(ctx context.Context, s *Store, record images.Image) bool {
+	list, _ := images.Platforms(ctx, s.cfg.Client.ContentStore(), record.Target)
+	return slices.ContainsFunc(list, platforms.Default().Match)
+}
+
 // Pull pulls the named image from its registry, even if it is present locally. It skips the pull only if
 // the name has a digest and that content is already present.
 func (s *Store) Pull(ctx context.Context, name, auth string, progress func(Progress)) (*clusterpb.NodeImage, error) {
+	return PullPlatform(ctx, s, name, "", auth, progress)
+}
+
+// PullPlatform is like [Store.Pull] for a platform, which may differ from the node's.
+func PullPlatform(ctx context.Context, s *Store, name, platform, auth string, progress func(Progress)) (*clusterpb.NodeImage, error) {
 	r, err := image.Parse(name)
-	if err != nil {
+	wanted, errPlatform := parsePlatform(platform)
+	if err := cmp.Or(err, errPlatform); err != nil {
 		return nil, err
 	}
 	ctx = s.inNamespace(ctx)
-	_, err = s.flights.do(ctx, flightKey{"pull " + contentKey(r), auth}, progress, func(ctx context.Context, progress func(Progress)) (*Image, error) {
-		record, err := s.fromRegistry(ctx, r, auth, progress)
+	_, err = s.flights.do(ctx, flightKey{"pull " + r.String() + " " + platform, auth}, progress, func(ctx context.Context, progress func(Progress)) (*Image, error) {
+		record, err := s.fromRegistry(ctx, r, wanted, auth, progress)
 		if err != nil {
 			return nil, fmt.Errorf("image %q: %w", name, err)
 		}
-		img, err := s.prepare(ctx, record)
-		if err != nil {
-			return nil, err
+		if platform == "" {
+			_, err = s.prepare(ctx, record)
+		} else {
+			_, err = selectVariant(ctx, s.cfg.Client.ContentStore(), record, platform)
 		}
-		_, err = s.records().bind(ctx, r, record.Target, taggedNow())
-		return img, err
+		if err == nil {
+			_, err = s.records().bind(ctx, r, record.Target, taggedNow())
+		}
+		return nil, err
 	})
 	if err != nil {
 		return nil, err
@@ -66,6 +85,7 @@ func (s *Store) Pull(ctx context.Context, name, auth string, progress func(Progr
 	if err != nil {
 		return nil, fmt.Errorf("image %q: %w", name, err)
 	}
+	emit(s, "pull", record)
 	return s.nodeImage(ctx, record), nil
 }
 
@@ -105,7 +125,7 @@ func (s *Store) fetch(ctx context.Context, r image.Ref, source Source, auth stri
 		errPeers = fmt.Errorf("other nodes: %w", err)
 		s.cfg.Log.WarnContext(ctx, "cannot fetch image from other nodes, will try its registry", "image", r.Name(), "err", err)
 	}
-	record, err := s.fromRegistry(ctx, r, auth, progress)
+	record, err := s.fromRegistry(ctx, r, platforms.DefaultSpec(), auth, progress)
 	if err == nil {
 		record, err = s.records().adopt(ctx, r, record.Target, false)
 	}

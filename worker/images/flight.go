@@ -3,6 +3,10 @@ package images
 import (
 	"context"
 	"sync"
+
+	"github.com/containerd/containerd/v2/core/images"
+	"github.com/opencontainers/go-digest"
+	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 )
 
 // Progress is a progress report for an image operation.
@@ -13,6 +17,22 @@ type Progress struct {
 	Done, Total int64
 	// Warning names an image that a load skipped. It is set only when Stage is "done".
 	Warning string
+	// Layer is the layer that the report is about, if any.
+	Layer LayerProgress
+}
+
+// LayerProgress is the progress of one layer, in bytes.
+type LayerProgress struct {
+	Digest      digest.Digest
+	Done, Total int64
+}
+
+// layerProgress returns the zero value if the blob is not a layer.
+func layerProgress(blob ocispec.Descriptor, done int64) LayerProgress {
+	if !images.IsLayerType(blob.MediaType) {
+		return LayerProgress{}
+	}
+	return LayerProgress{blob.Digest, min(done, blob.Size), blob.Size}
 }
 
 // flightKey identifies work that callers can share: an image and the credentials used to get it. The

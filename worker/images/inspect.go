@@ -2,12 +2,15 @@ package images
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io"
+	"slices"
 
-	"github.com/containerd/containerd/v2/client"
 	"github.com/containerd/containerd/v2/core/content"
 	"github.com/containerd/containerd/v2/core/images"
 	"github.com/containerd/platforms"
+	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/image"
@@ -15,30 +18,77 @@ import (
 
 // Inspect describes the image that matches a reference, a digest or a digest prefix.
 func Inspect(ctx context.Context, s *Store, name string) (*controlpb.GetImageResponse, error) {
+	return InspectPlatform(ctx, s, name, "")
+}
+
+// InspectPlatform is like [Inspect], with a platform as for [Resolve].
+func InspectPlatform(ctx context.Context, s *Store, name, platform string) (*controlpb.GetImageResponse, error) {
 	ctx = s.inNamespace(ctx)
 	found, err := s.records().match(ctx, name)
 	if err != nil {
 		return nil, err
 	}
 	target, cs := found[0].Target, s.cfg.Client.ContentStore()
-	manifest, err := images.Manifest(ctx, cs, target, platforms.Default())
+	v, err := selectVariant(ctx, cs, found[0], platform)
+	if err != nil && platform == "" { // an image without some layers still has a config
+		if v.manifest, err = images.Manifest(ctx, cs, target, platforms.Default()); err != nil {
+			err = fmt.Errorf("image %q: read its manifest: %w", name, err)
+		}
+	}
 	if err != nil {
-		return nil, fmt.Errorf("image %q: read its manifest: %w", name, err)
+		return nil, err
 	}
 	out := &controlpb.GetImageResponse{}
-	if out.Config, err = content.ReadBlob(ctx, cs, manifest.Config); err != nil {
+	if out.Config, err = content.ReadBlob(ctx, cs, v.manifest.Config); err != nil {
 		return nil, fmt.Errorf("image %q: read its config: %w", name, err)
 	}
-	for _, layer := range manifest.Layers {
+	for _, layer := range v.manifest.Layers {
 		out.LayerBytes = append(out.LayerBytes, layer.Size)
 	}
 	all, view, err := s.List(ctx)
+	manifests := Manifests(ctx, s, found[0])
 	for _, record := range all {
 		if record.Target.Digest == target.Digest {
-			out.Images = append(out.Images, view(record))
+			described := view(record)
+			described.Manifests = manifests
+			out.Images = append(out.Images, described)
 		}
 	}
 	return out, err
+}
+
+// predicateAnnotation has the type of an in-toto statement.
+const predicateAnnotation = "in-toto.io/predicate-type"
+
+// Attestations calls visit with the descriptor and the content of each requested statement.
+func Attestations(ctx context.Context, s *Store, r *controlpb.ListAttestationsRequest, visit func(ocispec.Descriptor, io.Reader) error) error {
+	ctx = s.inNamespace(ctx)
+	found, err := s.records().match(ctx, r.GetImage())
+	if err != nil {
+		return err
+	}
+	cs := s.cfg.Client.ContentStore()
+	subject, err := selectVariant(ctx, cs, found[0], r.GetPlatform())
+	if err != nil {
+		return err
+	}
+	all, err := variantsOf(ctx, cs, found[0].Target)
+	for _, v := range all {
+		for _, desc := range v.stored {
+			kind := desc.Annotations[predicateAnnotation]
+			if v.attests() != subject.desc.Digest.String() || kind == "" || len(r.GetPredicateTypes()) > 0 && !slices.Contains(r.GetPredicateTypes(), kind) {
+				continue
+			}
+			blob, err := cs.ReaderAt(ctx, desc)
+			if err != nil {
+				return err
+			}
+			if err := errors.Join(visit(desc, content.NewReader(blob)), blob.Close()); err != nil {
+				return err
+			}
+		}
+	}
+	return err
 }
 
 // Stored is an image with the size of its content.
@@ -58,7 +108,7 @@ func Lookup(ctx context.Context, s *Store, name string) (Stored, error) {
 	record, err := s.records().find(ctx, r)
 	img := s.cachedImage(r)
 	if err == nil && img == nil {
-		img, err = describe(ctx, client.NewImage(s.cfg.Client, record))
+		img, err = describeAny(ctx, s, record)
 	}
 	if err != nil {
 		return Stored{}, fmt.Errorf("image %q: %w", name, err)

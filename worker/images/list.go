@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/containerd/containerd/v2/client"
 	"github.com/containerd/containerd/v2/core/images"
@@ -17,6 +18,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/image"
+	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
 
 // Held returns the images of the node as it reports them to managers.
@@ -38,30 +40,44 @@ func (s *Store) Held(ctx context.Context) ([]*clusterpb.NodeImage, error) {
 // users. That function reads the image's content, so call it only for records that are shown.
 func (s *Store) List(ctx context.Context) (records []images.Image, view func(images.Image) *controlpb.LocalImage, err error) {
 	ctx = s.inNamespace(ctx)
-	if records, err = s.cfg.Client.ImageService().List(ctx); err != nil {
+	if records, err = s.records().readable(ctx); err != nil {
 		return nil, nil, fmt.Errorf("list images: %w", err)
 	}
 	used, err := s.usedBy(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
-	records = withoutDuplicates(records)
+	records = withoutDuplicates(withoutFormerRepositories(records))
 	slices.SortFunc(records, func(a, b images.Image) int { return cmp.Compare(a.Name, b.Name) })
 	return records, func(record images.Image) *controlpb.LocalImage {
 		return describeRecord(ctx, s, record, len(used[record.Target.Digest]))
 	}, nil
 }
 
+// withoutFormerRepositories filters out the digest records of images that were created on this node. After its tag
+// has moved, such an image belongs to no repository, as in Docker.
+func withoutFormerRepositories(records []images.Image) []images.Image {
+	created := make(map[digest.Digest]bool)
+	for _, record := range records {
+		created[record.Target.Digest] = created[record.Target.Digest] || isDangling(record)
+	}
+	return slices.DeleteFunc(records, func(r images.Image) bool { return created[r.Target.Digest] && !isTag(r) && !isDangling(r) })
+}
+
 // describeRecord describes an image record for users. The parameter used is the number of containers that
 // use the image. Unreadable fields are shown as unknown, so that one broken image does not fail the list.
 func describeRecord(ctx context.Context, s *Store, record images.Image, used int) *controlpb.LocalImage {
 	local := &controlpb.LocalImage{
-		Name:      record.Name,
+		Name:      publicName(record),
 		Digest:    record.Target.Digest.String(),
 		SizeBytes: s.size(ctx, record),
 		UsedBy:    uint32(used),
+		Target:    describeTarget(record.Target),
 	}
-	if img, err := describe(ctx, client.NewImage(s.cfg.Client, record)); err == nil {
+	if at, err := strconv.ParseInt(record.Labels[taggedAtLabel], 10, 64); err == nil && isTag(record) {
+		local.TaggedAt = timestamppb.New(time.Unix(0, at))
+	}
+	if img, err := describeAny(ctx, s, record); err == nil {
 		local.Labels = limitLabels(img.Config.Labels)
 		if !img.CreatedAt.IsZero() {
 			local.CreatedAt = timestamppb.New(img.CreatedAt)
@@ -73,6 +89,22 @@ func describeRecord(ctx context.Context, s *Store, record images.Image, used int
 		}
 	}
 	return local
+}
+
+// describeAny reads the config for this node's platform, or else for another stored platform.
+func describeAny(ctx context.Context, s *Store, record images.Image) (*Image, error) {
+	img, err := describe(ctx, client.NewImage(s.cfg.Client, record))
+	if err == nil {
+		return img, nil
+	}
+	v, errOther := selectVariant(ctx, s.cfg.Client.ContentStore(), record, "")
+	if errOther != nil {
+		return nil, err
+	}
+	if img, err = describe(ctx, v.handle(s, record)); err == nil {
+		img.Digest = record.Target.Digest
+	}
+	return img, err
 }
 
 // maxLabels limits the total size of an image's reported labels, in bytes.
@@ -130,8 +162,11 @@ func (s *Store) size(ctx context.Context, record images.Image) int64 {
 	if ok {
 		return n
 	}
-	n, err := usage.CalculateImageUsage(ctx, record, s.cfg.Client.ContentStore(),
-		usage.WithManifestLimit(platforms.Default(), 1), usage.WithManifestUsage())
+	cs := s.cfg.Client.ContentStore()
+	if v, err := selectVariant(ctx, cs, record, ""); err == nil && !platforms.Default().Match(v.platform) {
+		return v.storedBytes() // not cached, because the node's platform may be pulled later
+	}
+	n, err := usage.CalculateImageUsage(ctx, record, cs, usage.WithManifestLimit(platforms.Default(), 1), usage.WithManifestUsage())
 	if err != nil {
 		return 0
 	}
@@ -141,20 +176,36 @@ func (s *Store) size(ctx context.Context, record images.Image) int64 {
 	return n
 }
 
-// usedBy returns the IDs of containers, by image digest.
-func (s *Store) usedBy(ctx context.Context) (map[digest.Digest][]string, error) {
+// user is a container that was created from an image.
+type user struct {
+	id string
+	// standalone is nil for the container of a task.
+	standalone *standalonepb.Container
+}
+
+// usedBy returns the containers of each image, by digest.
+func (s *Store) usedBy(ctx context.Context) (map[digest.Digest][]user, error) {
 	list, err := s.cfg.Client.ContainerService().List(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("list containers: %w", err)
 	}
-	used := make(map[digest.Digest][]string)
+	used, standalone := make(map[digest.Digest][]user), make(map[string]bool)
+	if s.cfg.Observer != nil {
+		for _, c := range s.cfg.Observer.Containers() {
+			content := digest.Digest(c.GetImageDigest())
+			used[content], standalone[c.GetId()] = append(used[content], user{c.GetId(), c}), true
+		}
+	}
 	for _, c := range list {
+		if standalone[c.ID] {
+			continue
+		}
 		content := contentOf(c.Image)
 		if content == "" { // release c45c217 stored the tag
 			record, _ := s.records().Get(ctx, c.Image)
 			content = record.Target.Digest
 		}
-		used[content] = append(used[content], c.ID)
+		used[content] = append(used[content], user{id: c.ID})
 	}
 	return used, nil
 }

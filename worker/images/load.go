@@ -12,43 +12,42 @@ import (
 
 	"github.com/containerd/containerd/v2/core/images"
 	"github.com/containerd/errdefs"
+	"github.com/opencontainers/go-digest"
 
+	"github.com/muster/muster/internal/thintar"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
 // Load reads a docker-archive or an OCI layout from an optionally compressed tar stream and unpacks its
-// images. It returns them with their full names. Each image for another platform is skipped with a
-// [Progress.Warning]; if no usable image remains, Load fails. On error, no image is tagged.
+// images. It returns them with their full names, which are empty for untagged images. Each image for another
+// platform is skipped with a [Progress.Warning]; if no usable image remains, Load fails. On error, no image is tagged.
 func (s *Store) Load(ctx context.Context, r io.Reader, progress func(Progress)) ([]*clusterpb.NodeImage, error) {
-	ctx = s.inNamespace(ctx)
-	counted := &countingReader{r: r, progress: progress}
-	tar, err := decompress(counted)
-	if err != nil {
-		return nil, archiveReadError(ctx, err)
-	}
-	defer func() { _ = tar.Close() }()
+	return LoadPlatforms(ctx, s, r, nil, progress)
+}
 
+// LoadPlatforms is like [Store.Load], for the images that have one of the platforms instead of the node's.
+func LoadPlatforms(ctx context.Context, s *Store, r io.Reader, wanted []string, progress func(Progress)) ([]*clusterpb.NodeImage, error) {
+	if _, err := parsePlatforms(wanted); err != nil {
+		return nil, err
+	}
 	// The lease protects imported content from garbage collection until it has a record.
-	ctx, done, err := s.cfg.Client.WithLease(ctx)
+	ctx, done, err := s.cfg.Client.WithLease(s.inNamespace(ctx))
 	if err != nil {
 		return nil, fmt.Errorf("load image: %w", err)
 	}
 	defer func() { _ = done(context.WithoutCancel(ctx)) }()
 
-	list, err := readArchive(ctx, s.cfg.Client.ContentStore(), tar)
-	if err != nil {
-		return nil, archiveReadError(ctx, err)
-	}
-	if len(list) == 0 {
-		return nil, fmt.Errorf("image archive contains no tagged image: save the image with a tag, such as web:1.0: %w",
-			errdefs.ErrInvalidArgument)
-	}
-	progress(Progress{Stage: "unpacking", Done: counted.n})
-	list, skipped, err := unpackAll(ctx, s, list)
+	counted := &countingReader{r: r, progress: progress}
+	list, err := receiveArchive(ctx, s, counted)
 	if err != nil {
 		return nil, err
 	}
-	loaded, err := s.bindAll(ctx, list)
+	progress(Progress{Stage: "unpacking", Done: counted.n})
+	list, skipped, err := unpackAll(ctx, s, list, wanted)
+	if err != nil {
+		return nil, err
+	}
+	loaded, err := s.bindAll(ctx, "load", list)
 	if err != nil {
 		return nil, err
 	}
@@ -60,25 +59,54 @@ func (s *Store) Load(ctx context.Context, r io.Reader, progress func(Progress)) 
 	return loaded, nil
 }
 
-// unpackAll unpacks the images for this node's platform, and describes the others.
-func unpackAll(ctx context.Context, s *Store, list []archiveEntry) (usable []archiveEntry, skipped []string, err error) {
+// receiveArchive stores the content of an archive, and returns its images if the caller may write them.
+func receiveArchive(ctx context.Context, s *Store, r io.Reader) ([]archiveEntry, error) {
+	plain, err := decompress(r)
+	if err != nil {
+		return nil, archiveReadError(ctx, err)
+	}
+	defer func() { _ = plain.Close() }()
+	cs := s.cfg.Client.ContentStore()
+	tar := thintar.Expand(plain, blobOpener(ctx, s))
+	defer func() { _ = tar.Close() }()
+	received := &receivedContent{Store: cs, blobs: make(map[digest.Digest]bool)}
+	_, restricted := accessOf(ctx)
+	if restricted {
+		cs = received
+	}
+	list, err := readArchive(ctx, cs, tar)
+	if err != nil {
+		return nil, archiveReadError(ctx, err)
+	}
+	if len(list) == 0 {
+		return nil, fmt.Errorf("image archive contains no image: %w", errdefs.ErrInvalidArgument)
+	}
+	for i := 0; restricted && i < len(list); i++ {
+		if err := checkWrite(ctx, list[i].record()); err != nil {
+			return nil, err
+		}
+		if list[i].target, err = received.confine(ctx, list[i]); err != nil {
+			return nil, incompleteArchiveError(err)
+		}
+	}
+	return list, nil
+}
+
+// unpackAll unpacks the images for the wanted platforms, by default this node's, and describes the others.
+func unpackAll(ctx context.Context, s *Store, list []archiveEntry, wanted []string) (usable []archiveEntry, skipped []string, err error) {
 	cs := s.cfg.Client.ContentStore()
 	for _, a := range list {
 		if err := setChildLabels(ctx, cs, a.target); err != nil {
 			return nil, nil, archiveReadError(ctx, err)
 		}
-		_, err := s.prepare(ctx, images.Image{Name: a.ref.Name(), Target: a.target})
-		if _, isForeign := errors.AsType[foreignError](err); isForeign {
-			skipped = append(skipped, err.Error())
-			continue
-		}
+		reason, err := unpackEntry(ctx, s, a.record(), wanted)
 		switch {
-		case err == nil:
-			usable = append(usable, a)
-		case errdefs.IsNotFound(err) && omitsThisPlatform(ctx, cs, a.target):
-			skipped = append(skipped, fmt.Sprintf("image %q: the archive is missing the manifest for %s", a.ref.Familiar(), thisPlatform()))
-		default:
+		case err != nil:
 			return nil, nil, incompleteArchiveError(err)
+		case reason != "":
+			skipped = append(skipped, reason)
+		default:
+			usable = append(usable, a)
 		}
 	}
 	if len(usable) == 0 {
@@ -87,17 +115,54 @@ func unpackAll(ctx context.Context, s *Store, list []archiveEntry) (usable []arc
 	return usable, skipped, nil
 }
 
-// bindAll creates the records for the images of an archive.
-func (s *Store) bindAll(ctx context.Context, list []archiveEntry) ([]*clusterpb.NodeImage, error) {
-	labels := taggedNow()
-	labels[loadedLabel] = "true"
+// unpackEntry unpacks one image of an archive, or returns the reason to skip it.
+func unpackEntry(ctx context.Context, s *Store, record images.Image, wanted []string) (skipped string, err error) {
+	cs := s.cfg.Client.ContentStore()
+	for _, platform := range wanted {
+		v, err := selectVariant(ctx, cs, record, platform)
+		if err == nil {
+			_, err = unpackVariant(ctx, s, record, v)
+		} else if errdefs.IsNotFound(err) {
+			skipped = fmt.Sprintf("image %q: the archive does not contain it for %s", displayName(record), strings.Join(wanted, " or "))
+			continue
+		}
+		return "", err
+	}
+	if skipped != "" {
+		return skipped, nil
+	}
+	_, err = s.prepare(ctx, record)
+	if _, isForeign := errors.AsType[foreignError](err); isForeign {
+		return err.Error(), nil
+	}
+	if errdefs.IsNotFound(err) && omitsThisPlatform(ctx, cs, record.Target) {
+		return fmt.Sprintf("image %q: the archive is missing the manifest for %s", displayName(record), thisPlatform()), nil
+	}
+	return "", err
+}
+
+// bindAll creates the records for images that a user supplies, and reports the action for each.
+func (s *Store) bindAll(ctx context.Context, action string, list []archiveEntry) ([]*clusterpb.NodeImage, error) {
+	for _, a := range list {
+		if err := checkWrite(ctx, a.record()); err != nil {
+			return nil, err
+		}
+	}
 	loaded := make([]*clusterpb.NodeImage, 0, len(list))
 	for _, a := range list {
-		record, err := s.records().bind(ctx, a.ref, a.target, labels)
+		record, err := a.record(), error(nil)
+		if isDangling(record) {
+			record, err = s.records().keep(ctx, a.target)
+		} else {
+			record, err = s.records().bind(ctx, a.ref, a.target, loadedNow())
+		}
 		if err != nil {
 			return nil, err
 		}
-		loaded = append(loaded, s.nodeImage(ctx, record))
+		emit(s, action, record)
+		described := s.nodeImage(ctx, record)
+		described.Name = publicName(record)
+		loaded = append(loaded, described)
 	}
 	return loaded, nil
 }
@@ -128,6 +193,13 @@ func incompleteArchiveError(err error) error {
 // taggedNow returns the labels for an image that a user has just tagged.
 func taggedNow() map[string]string {
 	return map[string]string{taggedAtLabel: strconv.FormatInt(time.Now().UnixNano(), 10)}
+}
+
+// loadedNow is like taggedNow, for an image that no registry has under this name.
+func loadedNow() map[string]string {
+	labels := taggedNow()
+	labels[loadedLabel] = "true"
+	return labels
 }
 
 // countingReader reports how many bytes were read, at most once per MiB.

@@ -17,7 +17,7 @@ import (
 // lists.
 func (rs records) match(ctx context.Context, name string) ([]images.Image, error) {
 	if dgst, err := digest.Parse(name); err == nil {
-		records, err := rs.List(ctx, fmt.Sprintf("target.digest==%s", dgst))
+		records, err := rs.readable(ctx, fmt.Sprintf("target.digest==%s", dgst))
 		if err == nil && len(records) == 0 {
 			err = fmt.Errorf("image %q is not on this node: %w", name, errdefs.ErrNotFound)
 		}
@@ -31,7 +31,7 @@ func (rs records) match(ctx context.Context, name string) ([]images.Image, error
 	if !isHex(hex) || !errdefs.IsNotFound(err) && !errdefs.IsInvalidArgument(err) {
 		return nil, err
 	}
-	records, listErr := rs.List(ctx, fmt.Sprintf("target.digest~=%q", "^sha256:"+hex))
+	records, listErr := rs.readable(ctx, fmt.Sprintf("target.digest~=%q", "^sha256:"+hex))
 	if listErr != nil {
 		return nil, fmt.Errorf("look up image %q: %w", name, listErr)
 	}
@@ -48,7 +48,7 @@ func (rs records) match(ctx context.Context, name string) ([]images.Image, error
 
 // tags finds the records of all tags of a repository, ordered by name.
 func (rs records) tags(ctx context.Context, r image.Ref) ([]images.Image, error) {
-	list, err := rs.List(ctx)
+	list, err := rs.readable(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("list images: %w", err)
 	}
@@ -74,8 +74,8 @@ func (rs records) findByReference(ctx context.Context, name string) (images.Imag
 		wanted = r.Exact()
 	}
 	record, err := rs.Get(ctx, wanted)
-	if errdefs.IsNotFound(err) {
-		err = fmt.Errorf("image %q is not on this node: %w", name, errdefs.ErrNotFound)
+	if errdefs.IsNotFound(err) || err == nil && !mayRead(ctx, record) {
+		return images.Image{}, fmt.Errorf("image %q is not on this node: %w", name, errdefs.ErrNotFound)
 	}
 	return record, err
 }

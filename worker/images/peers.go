@@ -13,6 +13,7 @@ import (
 	"github.com/containerd/containerd/v2/core/images"
 	"github.com/containerd/containerd/v2/core/remotes"
 	"github.com/containerd/errdefs"
+	"github.com/containerd/platforms"
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
@@ -47,7 +48,7 @@ func (s *Store) fromPeers(ctx context.Context, r image.Ref, source Source, progr
 	stallTimeout := s.cfg.Stall / 2
 	stall := stallTimeout * time.Duration(len(source.Addrs)+1)
 	p := &peers{fetcher: s.cfg.Fetcher, name: r.Exact(), digest: source.Digest, addrs: source.Addrs, stallTimeout: stallTimeout}
-	return s.pull(ctx, r, p, stall, progress)
+	return s.pull(ctx, r, platforms.DefaultSpec(), p, stall, progress)
 }
 
 // peers resolves one image from other nodes. Each blob may come from a different node; the content

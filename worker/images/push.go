@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -30,8 +31,8 @@ const (
 )
 
 // Push sends a tag, or all tags of a repository, to their registry. It returns each name with the
-// digest and size of its manifest in the registry. For a multi-platform image, the node stores and
-// pushes only its own platform.
+// digest and size of its manifest in the registry. If the node stores only a part of a
+// multi-platform image, it pushes one platform.
 func Push(ctx context.Context, s *Store, r *controlpb.PushImageRequest, progress func(Progress)) (pushed []*clusterpb.NodeImage, err error) {
 	login, err := credential.Parse(r.GetRegistryAuth())
 	if err != nil {
@@ -42,6 +43,11 @@ func Push(ctx context.Context, s *Store, r *controlpb.PushImageRequest, progress
 	if err != nil {
 		return nil, err
 	}
+	for _, record := range found {
+		if err := checkWrite(ctx, record); err != nil {
+			return nil, err
+		}
+	}
 	release, err := leaseContent(ctx, s, found)
 	if err != nil {
 		return nil, err
@@ -49,13 +55,14 @@ func Push(ctx context.Context, s *Store, r *controlpb.PushImageRequest, progress
 	defer release()
 	defer s.changed.Notify()
 	for _, record := range found {
-		manifest, err := push(ctx, s.cfg, record, login, progress)
+		manifest, err := push(ctx, s.cfg, record, r.GetPlatform(), login, progress)
 		if err != nil {
 			return nil, err
 		}
 		if err := markPushed(ctx, s.records(), record); err != nil && !errdefs.IsNotFound(err) {
 			return nil, fmt.Errorf("image %q: record the push: %w", image.Familiar(record.Name), err)
 		}
+		emit(s, "push", record)
 		pushed = append(pushed, &clusterpb.NodeImage{Name: record.Name, Digest: manifest.Digest.String(), SizeBytes: manifest.Size})
 	}
 	return pushed, nil
@@ -87,11 +94,21 @@ func toPush(ctx context.Context, rs records, r *controlpb.PushImageRequest) ([]i
 	return []images.Image{record}, err
 }
 
-func push(ctx context.Context, cfg Config, record images.Image, login credential.Login, progress func(Progress)) (ocispec.Descriptor, error) {
+func push(ctx context.Context, cfg Config, record images.Image, platform string, login credential.Login, progress func(Progress)) (ocispec.Descriptor, error) {
 	cs := cfg.Client.ContentStore()
-	manifest, total, err := platformManifest(ctx, cs, record)
+	manifest, parts, err := pushable(ctx, cs, record, platform)
 	if err != nil {
 		return manifest, err
+	}
+	if platform != "" {
+		record.Target = manifest
+	}
+	var total int64
+	for _, v := range parts {
+		total += v.storedBytes()
+		for _, layer := range v.manifest.Layers {
+			progress(Progress{Stage: "pushing", Total: total, Layer: layerProgress(layer, 0)})
+		}
 	}
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
@@ -99,9 +116,9 @@ func push(ctx context.Context, cfg Config, record images.Image, login credential
 	watchdog := time.AfterFunc(stall, func() { stop(image.NoAnswer(stall)) })
 	defer watchdog.Stop()
 	var done atomic.Int64
-	source := meteredProvider{cs, func(n int) {
+	source := meteredProvider{cs, func(blob ocispec.Descriptor, end int64, n int) {
 		watchdog.Reset(stall)
-		progress(Progress{Stage: "pushing", Done: min(done.Add(int64(n)), total), Total: total})
+		progress(Progress{Stage: "pushing", Done: min(done.Add(int64(n)), total), Total: total, Layer: layerProgress(blob, end)})
 	}}
 	ref, _ := image.Parse(record.Name) // valid: it was looked up by reference
 	if manifest, err = upload(ctx, registryOf(ctx, cfg.CertsDir, ref, login), source, ref, record.Target, manifest); err == nil {
@@ -118,12 +135,13 @@ func push(ctx context.Context, cfg Config, record images.Image, login credential
 
 // upload pushes a tag and returns the descriptor that the tag now resolves to. If the repository already
 // has the image's complete index, the tag points to that index and keeps its other platforms. Otherwise the
-// tag points to the manifest for this node's platform.
+// tag points to own, which the node stores completely.
 func upload(ctx context.Context, registry remotes.Resolver, source content.Provider, tag image.Ref, whole, own ocispec.Descriptor) (ocispec.Descriptor, error) {
-	if images.IsIndexType(whole.MediaType) {
+	tagOnly := false
+	if whole.Digest != own.Digest {
 		_, _, err := registry.Resolve(ctx, tag.Pin(whole.Digest).Exact())
 		if err == nil {
-			own = whole
+			own, tagOnly = whole, true
 			// A repository that does not exist yet may return NotFound or PermissionDenied.
 		} else if !errdefs.IsNotFound(err) && !errdefs.IsPermissionDenied(registryError(tag, err)) {
 			return own, err
@@ -133,49 +151,55 @@ func upload(ctx context.Context, registry remotes.Resolver, source content.Provi
 	if err != nil {
 		return own, err
 	}
-	if images.IsIndexType(own.MediaType) {
+	if tagOnly {
 		_, err = remotes.PushHandler(pusher, source)(ctx, own)
 		return own, err
 	}
 	return own, remotes.PushContent(ctx, pusher, own, source, semaphore.NewWeighted(maxUploads), platforms.All, nil)
 }
 
-// platformManifest returns an image's manifest for this node's platform, and the size of its
-// content in bytes. It returns FailedPrecondition if any part is missing.
-func platformManifest(ctx context.Context, cs content.Store, record images.Image) (manifest ocispec.Descriptor, size int64, err error) {
-	var check images.HandlerFunc = func(ctx context.Context, desc ocispec.Descriptor) ([]ocispec.Descriptor, error) {
-		if size += desc.Size; images.IsManifestType(desc.MediaType) {
-			manifest = desc
-		}
-		_, err := cs.Info(ctx, desc.Digest)
-		return nil, err
+// pushable returns the largest part of an image that the node stores completely, and its variants: the entire
+// image, or else one platform. With a platform, it is that platform.
+func pushable(ctx context.Context, cs content.Store, record images.Image, platform string) (ocispec.Descriptor, []variant, error) {
+	own, err := exportedVariant(ctx, cs, record, platform)
+	if err != nil || platform != "" {
+		return own.desc, []variant{own}, err
 	}
-	this := platforms.Default()
-	best := images.LimitManifests(images.FilterPlatforms(images.ChildrenHandler(cs), this), this, 1)
-	if err = images.Walk(ctx, images.Handlers(check, best), record.Target); errdefs.IsNotFound(err) {
-		err = fmt.Errorf("image %q: it is incomplete on this node; pull or load it again: %w", image.Familiar(record.Name), errdefs.ErrFailedPrecondition)
+	all, err := variantsOf(ctx, cs, record.Target)
+	if slices.ContainsFunc(all, func(v variant) bool { return !v.complete() }) {
+		return own.desc, []variant{own}, err
 	}
-	return manifest, size, err
+	return record.Target, all, err
+}
+
+// exportedVariant is like selectVariant, but an incomplete image is a FailedPrecondition.
+func exportedVariant(ctx context.Context, cs content.Store, record images.Image, platform string) (variant, error) {
+	v, err := selectVariant(ctx, cs, record, platform)
+	if errdefs.IsNotFound(err) && platform == "" {
+		err = incompleteError(record, errdefs.ErrFailedPrecondition)
+	}
+	return v, err
 }
 
 // meteredProvider counts the bytes read from its content.
 type meteredProvider struct {
 	content.InfoReaderProvider
-	count func(n int)
+	// count receives the end and the length of each read.
+	count func(blob ocispec.Descriptor, end int64, n int)
 }
 
 func (p meteredProvider) ReaderAt(ctx context.Context, desc ocispec.Descriptor) (content.ReaderAt, error) {
 	r, err := p.InfoReaderProvider.ReaderAt(ctx, desc)
-	return meteredReader{r, p.count}, err
+	return meteredReader{r, func(end int64, n int) { p.count(desc, end, n) }}, err
 }
 
 type meteredReader struct {
 	content.ReaderAt
-	count func(n int)
+	count func(end int64, n int)
 }
 
 func (r meteredReader) ReadAt(p []byte, offset int64) (int, error) {
 	n, err := r.ReaderAt.ReadAt(p, offset)
-	r.count(n)
+	r.count(offset+int64(n), n)
 	return n, err
 }

@@ -17,12 +17,20 @@ import (
 // garbage-collects content that no record references. A tag's previous content therefore remains
 // after the tag moves, until it is removed.
 
-// danglingPrefix starts the name of a record that belongs to no repository. BuildKit's exporter and Docker use
+// danglingPrefix starts the name of a record that belongs to no repository. Docker uses
 // the same name. Every image that was created on this node has such a record, which keeps the image after its
 // tag has moved: it may be the only copy.
 const danglingPrefix = "moby-dangling@"
 
 func isDangling(record images.Image) bool { return strings.HasPrefix(record.Name, danglingPrefix) }
+
+// publicName returns the name of a record as clients see it: empty for a dangling record.
+func publicName(record images.Image) string {
+	if isDangling(record) {
+		return ""
+	}
+	return record.Name
+}
 
 // isTag reports whether a record is a tag, and not a name for the content itself.
 func isTag(record images.Image) bool { return digestName(record) != record.Name }

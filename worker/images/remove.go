@@ -1,6 +1,7 @@
 package images
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 	controlpb "github.com/muster/muster/proto/control/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/proto/image"
+	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
 
 // Users queries the cluster for the users of an image. The response is empty if the node is not in
@@ -30,6 +32,24 @@ func (s *Store) Remove(ctx context.Context, name string, force bool, users Users
 	if err != nil {
 		return nil, err
 	}
+	return removeRecords(ctx, s, records, name, force, users)
+}
+
+// RemoveUntagged is like [Store.Remove] without force, but rejects an image that has a tag.
+func RemoveUntagged(ctx context.Context, s *Store, name string, users Users) (*controlpb.RemoveImageResponse, error) {
+	ctx = s.inNamespace(ctx)
+	records, err := s.records().match(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	if i := slices.IndexFunc(records, isTag); i >= 0 {
+		return nil, fmt.Errorf("image %q: it is tagged as %s: %w", name, displayName(records[i]), errdefs.ErrFailedPrecondition)
+	}
+	return removeRecords(ctx, s, records, name, false, users)
+}
+
+// removeRecords removes the records that name matches.
+func removeRecords(ctx context.Context, s *Store, records []images.Image, name string, force bool, users Users) (*controlpb.RemoveImageResponse, error) {
 	used, err := s.usedBy(ctx)
 	if err != nil {
 		return nil, err
@@ -41,8 +61,13 @@ func (s *Store) Remove(ctx context.Context, name string, force bool, users Users
 	went := &controlpb.RemoveImageResponse{}
 	var errs []error
 	for _, r := range removals(records, all) {
-		r.containers = len(used[r.content])
-		err := r.check(force)
+		r.users = used[r.content]
+		r.byID = isID(name) && strings.HasPrefix(r.content.Encoded(), strings.TrimPrefix(name, "sha256:"))
+		err := cmp.Or(r.authorize(ctx), r.checkStandalone(force))
+		if force && r.byID { // as in Docker: a stopped container needs only its snapshot
+			r.users = slices.DeleteFunc(r.users, func(u user) bool { return u.standalone != nil })
+		}
+		err = cmp.Or(err, r.check(force))
 		if err == nil && !force {
 			err = r.checkRemovable(ctx, users)
 		}
@@ -51,7 +76,7 @@ func (s *Store) Remove(ctx context.Context, name string, force bool, users Users
 		}
 		errs = append(errs, err)
 	}
-	if len(went.GetUntagged()) > 0 {
+	if len(went.GetUntagged())+len(went.GetDeleted()) > 0 {
 		s.changed.Notify()
 	}
 	return went, errors.Join(errs...)
@@ -65,8 +90,12 @@ type removal struct {
 	asked, rest []images.Image
 	// left is a tag that is not being removed, or "" if there is none.
 	left string
-	// containers is the number of this node's containers that use the content.
-	containers int
+	// users are this node's containers that use the content.
+	users []user
+	// byID is set if the image was named by its ID.
+	byID bool
+	// shared is set if a repository outside the caller's scope also has the content.
+	shared bool
 }
 
 // removals groups the requested records by content.
@@ -79,7 +108,7 @@ func removals(asked, all []images.Image) (list []removal) {
 		r := removal{content: content}
 		for _, other := range all {
 			going := slices.ContainsFunc(asked, func(i images.Image) bool { return i.Name == other.Name })
-			switch tag := digestName(other) != other.Name; {
+			switch tag := isTag(other); {
 			case other.Target.Digest != content:
 			case tag && going:
 				r.asked = append(r.asked, other)
@@ -98,19 +127,63 @@ func removals(asked, all []images.Image) (list []removal) {
 }
 
 // tagged reports whether the removal is for tags rather than untagged content.
-func (r removal) tagged() bool { return digestName(r.asked[0]) != r.asked[0].Name }
+func (r removal) tagged() bool { return isTag(r.asked[0]) }
+
+// authorize checks that the caller may remove the records. A digest record that the caller may not write remains,
+// and keeps the content.
+func (r *removal) authorize(ctx context.Context) error {
+	// A dangling record goes with the last record of a repository.
+	named := slices.DeleteFunc(slices.Clone(r.asked), isDangling)
+	if len(named) == 0 {
+		named = r.asked
+	}
+	for _, record := range named {
+		if err := checkWrite(ctx, record); err != nil {
+			return err
+		}
+	}
+	r.shared = slices.ContainsFunc(r.rest, func(other images.Image) bool { return !isDangling(other) && checkWrite(ctx, other) != nil })
+	return nil
+}
+
+// checkStandalone applies Docker's rules for an image that standalone containers use, with Docker's messages.
+func (r removal) checkStandalone(force bool) error {
+	if r.left != "" {
+		return nil
+	}
+	conflict := func(subject, remedy, reason string) error {
+		return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf("conflict: unable to delete %s (%s) - %s", subject, remedy, reason))
+	}
+	var soft error
+	imageID := fmt.Sprintf("%.12s", r.content.Encoded())
+	for _, u := range r.users {
+		switch state := u.standalone.GetState(); {
+		case u.standalone == nil:
+		case !r.byID && r.tagged():
+			soft = conflict(displayName(r.asked[0]), "must be forced", fmt.Sprintf("container %.12s is using its referenced image %s", u.id, imageID))
+		case state == standalonepb.State_STATE_RUNNING || state == standalonepb.State_STATE_PAUSED || state == standalonepb.State_STATE_RESTARTING:
+			return conflict(imageID, "cannot be forced", fmt.Sprintf("image is being used by running container %.12s", u.id))
+		default:
+			soft = conflict(imageID, "must be forced", fmt.Sprintf("image is being used by stopped container %.12s", u.id))
+		}
+	}
+	if force {
+		return nil
+	}
+	return soft
+}
 
 // check rejects the removal of an image that this node needs.
 func (r removal) check(force bool) error {
-	name := image.Familiar(r.asked[0].Name)
+	name := displayName(r.asked[0])
 	switch {
 	case !r.tagged() && r.left != "":
 		return fmt.Errorf("image %q: it is tagged as %s: remove that tag: %w", name, image.Familiar(r.left), errdefs.ErrFailedPrecondition)
-	case r.left == "" && r.containers > 0 && !force:
+	case r.left == "" && len(r.users) > 0 && !force:
 		return fmt.Errorf("conflict: image %q is used by containers on this node (%d); --force untags it anyway: %w",
-			name, r.containers, errdefs.ErrFailedPrecondition)
-	case !r.tagged() && r.containers > 0:
-		return fmt.Errorf("image %q: it is used by containers on this node (%d) and is removed with them: %w", name, r.containers, errdefs.ErrFailedPrecondition)
+			name, len(r.users), errdefs.ErrFailedPrecondition)
+	case !r.tagged() && len(r.users) > 0:
+		return fmt.Errorf("image %q: it is used by containers on this node (%d) and is removed with them: %w", name, len(r.users), errdefs.ErrFailedPrecondition)
 	}
 	return nil
 }
@@ -124,7 +197,7 @@ func (r removal) checkRemovable(ctx context.Context, users Users) error {
 	if r.left == "" {
 		question.Digest = r.content.String()
 	}
-	name := image.Familiar(r.asked[0].Name)
+	name := displayName(r.asked[0])
 	answer, err := users(ctx, question)
 	switch {
 	case err != nil:
@@ -158,9 +231,12 @@ func (s *Store) remove(ctx context.Context, r removal, went *controlpb.RemoveIma
 		if err := s.records().drop(ctx, record); err != nil {
 			return err
 		}
-		went.Untagged = append(went.Untagged, record.Name)
+		if !isDangling(record) {
+			went.Untagged = append(went.Untagged, record.Name)
+			emit(s, "untag", record)
+		}
 	}
-	if r.left != "" || r.containers > 0 {
+	if r.left != "" || r.shared || len(r.users) > 0 {
 		return nil
 	}
 	for _, record := range r.rest {
@@ -169,5 +245,6 @@ func (s *Store) remove(ctx context.Context, r removal, went *controlpb.RemoveIma
 		}
 	}
 	went.Deleted = append(went.Deleted, r.content.String())
+	emit(s, "delete", archiveEntry{target: r.asked[0].Target}.record())
 	return nil
 }

@@ -43,12 +43,17 @@ func Resolve(ctx context.Context, s *Store, name, platform string) (*Image, erro
 
 // unpackVariant is like [Store.prepare] for any platform. It does not use the cache, which tasks rely on.
 func unpackVariant(ctx context.Context, s *Store, record images.Image, v variant) (*Image, error) {
-	img, err := s.unpack(ctx, client.NewImageWithPlatform(s.cfg.Client, images.Image{Name: digestName(record), Target: v.desc}, platforms.All))
+	img, err := s.unpack(ctx, v.handle(s, record))
 	if err != nil {
 		return nil, fmt.Errorf("unpack image %q: %w", displayName(record), err)
 	}
 	img.Digest = record.Target.Digest
 	return img, nil
+}
+
+// handle returns containerd's view of one variant of an image.
+func (v variant) handle(s *Store, record images.Image) client.Image {
+	return client.NewImageWithPlatform(s.cfg.Client, images.Image{Name: digestName(record), Target: v.desc}, platforms.All)
 }
 
 // displayName returns the short form of a record's name, or its short ID if it has no repository.

@@ -6,20 +6,31 @@ import (
 	"io"
 	"slices"
 
+	"github.com/containerd/containerd/v2/core/content"
 	"github.com/containerd/containerd/v2/core/images"
 	"github.com/containerd/containerd/v2/core/images/archive"
 	"github.com/containerd/containerd/v2/core/leases"
 	"github.com/containerd/errdefs"
 	"github.com/containerd/platforms"
+	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"github.com/muster/muster/proto/id"
 	"github.com/muster/muster/proto/image"
 )
 
-// Save writes images as a tar that is both a docker-archive and an OCI layout, with the layers for
-// this node's platform. A name without a tag selects all tags of its repository, and an ID selects
+// Save writes images as a tar that is both a docker-archive and an OCI layout, with the platforms that
+// the node stores. A name without a tag selects all tags of its repository, and an ID selects
 // all names of its image. Nothing is written if any image is missing.
 func Save(ctx context.Context, s *Store, names []string, w io.Writer) error {
+	return SavePlatforms(ctx, s, names, nil, w)
+}
+
+// SavePlatforms is like [Save], but writes only the wanted platforms, which every image must have.
+func SavePlatforms(ctx context.Context, s *Store, names, wanted []string, w io.Writer) error {
+	parsed, err := parsePlatforms(wanted)
+	if err != nil {
+		return err
+	}
 	if len(names) == 0 || len(names) > id.Most {
 		return fmt.Errorf("%d images to save: specify 1 to %d: %w", len(names), id.Most, errdefs.ErrInvalidArgument)
 	}
@@ -42,13 +53,49 @@ func Save(ctx context.Context, s *Store, names []string, w io.Writer) error {
 	}
 	defer release()
 	cs := s.cfg.Client.ContentStore()
-	for _, record := range all { // check first: the export would silently skip missing parts of this platform
-		if _, _, err := platformManifest(ctx, cs, record); err != nil {
+	all = withoutDuplicates(withoutFormerRepositories(all))
+	options := []archive.ExportOpt{archive.WithSkipMissing(cs), archive.WithPlatform(nativeFirst{platforms.Default()})}
+	if len(parsed) > 0 {
+		options = append(options, archive.WithPlatform(platforms.Ordered(parsed...)))
+	}
+	for _, record := range all {
+		if record.Target, err = savedTarget(ctx, cs, record, wanted); err != nil {
 			return err
 		}
+		if isDangling(record) {
+			record.Target.Annotations = nil // they may have the name that the image was loaded with
+			options = append(options, archive.WithManifest(record.Target))
+		} else {
+			options = append(options, archive.WithManifest(record.Target, record.Name))
+		}
 	}
-	return archive.Export(ctx, cs, w, archive.WithImages(withoutDuplicates(all)), archive.WithPlatform(platforms.Default()), archive.WithSkipMissing(cs))
+	if err := archive.Export(ctx, cs, w, options...); err != nil {
+		return err
+	}
+	for _, record := range all {
+		emit(s, "save", record)
+	}
+	return nil
 }
+
+// savedTarget returns the index or manifest to save. It checks that the content is complete, because the export
+// would silently skip missing parts.
+func savedTarget(ctx context.Context, cs content.Store, record images.Image, wanted []string) (ocispec.Descriptor, error) {
+	v, err := exportedVariant(ctx, cs, record, "")
+	for i := 0; err == nil && i < len(wanted); i++ {
+		v, err = exportedVariant(ctx, cs, record, wanted[i])
+	}
+	// The Docker part of an archive lists one manifest of an index, which must be stored.
+	if len(wanted) == 1 || len(wanted) == 0 && !platforms.Default().Match(v.platform) {
+		return v.desc, err
+	}
+	return record.Target, err
+}
+
+// nativeFirst matches every platform, and prefers the node's.
+type nativeFirst struct{ platforms.MatchComparer }
+
+func (nativeFirst) Match(ocispec.Platform) bool { return true }
 
 func toSave(ctx context.Context, rs records, name string) ([]images.Image, error) {
 	if r, err := image.Parse(name); err == nil && r.Tag == "" && !r.IsPinned() {

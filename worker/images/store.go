@@ -14,6 +14,7 @@ import (
 
 	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/proto/image"
+	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
 
 // taggedAtLabel records when a user bound the image's name to its digest on this node, in Unix
@@ -46,7 +47,17 @@ type Config struct {
 	Fetcher Fetcher
 	// Stall is how long a registry or a node may send no data before the transfer fails; 10 s when 0.
 	Stall time.Duration
-	Log   *slog.Logger
+	// Observer connects the store to the rest of the node; may be nil.
+	Observer Observer
+	Log      *slog.Logger
+}
+
+// Observer provides the node's standalone containers, and receives the store's events.
+type Observer interface {
+	// Containers returns the standalone containers, running or not.
+	Containers() []*standalonepb.Container
+	// ImageEvent reports an action by Docker's name. The name is in short form, or the ID if the image has none.
+	ImageEvent(action string, id digest.Digest, name string)
 }
 
 // Store manages the images of one node. It is safe for concurrent use.
@@ -104,6 +115,17 @@ func (s *Store) inNamespace(ctx context.Context) context.Context {
 // records returns the node's image records.
 func (s *Store) records() records { return records{s.cfg.Client.ImageService()} }
 
+// emit reports an action on a record.
+func emit(s *Store, action string, record images.Image) {
+	name := image.Familiar(record.Name)
+	if isDangling(record) {
+		name = record.Target.Digest.String()
+	}
+	if s.cfg.Observer != nil {
+		s.cfg.Observer.ImageEvent(action, record.Target.Digest, name)
+	}
+}
+
 // Forget evicts an image from the cache, so that the next Ensure checks containerd again. The
 // executor calls it when a snapshot is missing.
 func (s *Store) Forget(img *Image) {
@@ -124,11 +146,11 @@ func (s *Store) prepare(ctx context.Context, record images.Image) (*Image, error
 		return &kept, nil
 	}
 	if err := checkPlatform(ctx, s.cfg.Client.ContentStore(), record.Target); err != nil {
-		return nil, fmt.Errorf("image %q: %w", image.Familiar(record.Name), err)
+		return nil, fmt.Errorf("image %q: %w", displayName(record), err)
 	}
 	img, err := s.unpack(ctx, client.NewImage(s.cfg.Client, record))
 	if err != nil {
-		return nil, fmt.Errorf("unpack image %q: %w", image.Familiar(record.Name), err)
+		return nil, fmt.Errorf("unpack image %q: %w", displayName(record), err)
 	}
 	img.Name = digestName(record)
 	s.mu.Lock()

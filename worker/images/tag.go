@@ -22,7 +22,7 @@ func Tag(ctx context.Context, s *Store, source, name string) error {
 		return err
 	}
 	defer s.changed.Notify()
-	_, err = s.bindAll(ctx, []archiveEntry{{r, found[0].Target}})
+	_, err = s.bindAll(ctx, "tag", []archiveEntry{{r, found[0].Target}})
 	return err
 }
 

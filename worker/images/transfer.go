@@ -11,6 +11,7 @@ import (
 	"github.com/containerd/containerd/v2/client"
 	"github.com/containerd/containerd/v2/core/images"
 	"github.com/containerd/containerd/v2/core/remotes"
+	"github.com/containerd/platforms"
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
@@ -36,7 +37,9 @@ type transfer struct {
 
 // pull downloads the image that resolver returns for ref, unpacks it and stores it under its
 // digest. It fails if no data arrives for the stall time.
-func (s *Store) pull(ctx context.Context, ref image.Ref, resolver remotes.Resolver, stall time.Duration, progress func(Progress)) (images.Image, error) {
+func (s *Store) pull(ctx context.Context, ref image.Ref, platform ocispec.Platform, resolver remotes.Resolver, stall time.Duration,
+	progress func(Progress),
+) (images.Image, error) {
 	if err := s.transfers.take(ctx, progress); err != nil {
 		return images.Image{}, err
 	}
@@ -48,6 +51,7 @@ func (s *Store) pull(ctx context.Context, ref image.Ref, resolver remotes.Resolv
 	img, err := s.cfg.Client.Pull(ctx, ref.Exact(),
 		client.WithResolver(&guardedResolver{Resolver: resolver, t: t, ref: ref}),
 		client.WithImageHandler(images.HandlerFunc(t.addExpected)),
+		client.WithPlatformMatcher(platforms.Only(platform)),
 		client.WithPullSnapshotter(s.cfg.Snapshotter),
 		// Also fetch layers that are already unpacked from a differently compressed blob. Without them
 		// the image could not be saved, pushed or served to other nodes.
@@ -86,23 +90,32 @@ func (t *transfer) addExpected(_ context.Context, desc ocispec.Descriptor) ([]oc
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.total[desc.Digest] = desc.Size
+	if images.IsLayerType(desc.MediaType) {
+		t.progress(Progress{Stage: "fetching", Done: t.done, Total: t.expected(), Layer: layerProgress(desc, 0)})
+	}
 	return nil, nil
 }
 
-// received counts bytes and reports progress about once per percent.
-func (t *transfer) received(n int) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.done += int64(n)
-	var total int64
+// expected returns the size of the blobs found so far. The caller holds t.mu.
+func (t *transfer) expected() (total int64) {
 	for _, size := range t.total {
 		total += size
 	}
-	if t.done-t.reported < total/100 {
+	return total
+}
+
+// received counts n bytes of a blob, of which done bytes have arrived. It reports progress about once per
+// percent, and at the end of the blob.
+func (t *transfer) received(n int, blob ocispec.Descriptor, done int64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.done += int64(n)
+	total := t.expected()
+	if t.done-t.reported < total/100 && done < blob.Size {
 		return
 	}
 	t.reported = t.done
-	t.progress(Progress{Stage: "fetching", Done: t.done, Total: total})
+	t.progress(Progress{Stage: "fetching", Done: t.done, Total: total, Layer: layerProgress(blob, done)})
 }
 
 // watch starts a timer that cancels the transfer after the stall timeout. The returned function stops the
@@ -136,7 +149,7 @@ func (r *guardedResolver) Fetcher(ctx context.Context, ref string) (remotes.Fetc
 		if err != nil {
 			return nil, err
 		}
-		guarded := &guardedBody{ReadCloser: body, t: r.t}
+		guarded := &guardedBody{ReadCloser: body, t: r.t, desc: desc}
 		if seeker, ok := body.(io.Seeker); ok {
 			return &seekableBody{guardedBody: guarded, Seeker: seeker}, nil
 		}
@@ -147,13 +160,16 @@ func (r *guardedResolver) Fetcher(ctx context.Context, ref string) (remotes.Fetc
 // guardedBody is a blob being received.
 type guardedBody struct {
 	io.ReadCloser
-	t *transfer
+	t    *transfer
+	desc ocispec.Descriptor
+	done int64
 }
 
 func (b *guardedBody) Read(p []byte) (int, error) {
 	defer b.t.watch()()
 	n, err := b.ReadCloser.Read(p)
-	b.t.received(n)
+	b.done += int64(n)
+	b.t.received(n, b.desc, b.done)
 	return n, err
 }
 

@@ -14,6 +14,7 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"github.com/muster/muster/internal/text"
+	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
 // attestsAnnotation marks an index entry as the attestations about the manifest with this digest.
@@ -107,6 +108,17 @@ func parsePlatform(platform string) (ocispec.Platform, error) {
 	return platforms.Normalize(p), nil
 }
 
+func parsePlatforms(list []string) (parsed []ocispec.Platform, err error) {
+	for _, platform := range list {
+		p, err := parsePlatform(platform)
+		if err != nil {
+			return nil, err
+		}
+		parsed = append(parsed, p)
+	}
+	return parsed, nil
+}
+
 // selectVariant returns the complete variant for a platform. Without a platform it prefers the node's, and
 // accepts any other. The error is NotFound if there is no such variant.
 func selectVariant(ctx context.Context, cs content.Store, record images.Image, platform string) (variant, error) {
@@ -120,7 +132,7 @@ func selectVariant(ctx context.Context, cs content.Store, record images.Image, p
 	}
 	list = slices.DeleteFunc(list, func(v variant) bool { return v.attests() != "" || !v.complete() })
 	if len(list) == 0 {
-		return variant{}, fmt.Errorf("image %q: it is incomplete on this node; pull or load it again: %w", displayName(record), errdefs.ErrNotFound)
+		return variant{}, incompleteError(record, errdefs.ErrNotFound)
 	}
 	order, best := platforms.Only(wanted), list[0]
 	var have []string
@@ -134,4 +146,23 @@ func selectVariant(ctx context.Context, cs content.Store, record images.Image, p
 			displayName(record), platforms.Format(wanted), strings.Join(have, ", ")))
 	}
 	return best, nil
+}
+
+func incompleteError(record images.Image, kind error) error {
+	return fmt.Errorf("image %q: it is incomplete on this node; pull or load it again: %w", displayName(record), kind)
+}
+
+// Manifests describes the manifests of an image. It returns those that are readable.
+func Manifests(ctx context.Context, s *Store, record images.Image) (described []*controlpb.ImageManifest) {
+	list, _ := variantsOf(s.inNamespace(ctx), s.cfg.Client.ContentStore(), record.Target)
+	for _, v := range list {
+		m := describeTarget(v.desc)
+		m.Platform, m.Attests, m.Available, m.ContentBytes = platforms.Format(v.platform), v.attests(), v.complete(), v.storedBytes()
+		described = append(described, m)
+	}
+	return described
+}
+
+func describeTarget(desc ocispec.Descriptor) *controlpb.ImageManifest {
+	return &controlpb.ImageManifest{Digest: desc.Digest.String(), MediaType: desc.MediaType, SizeBytes: desc.Size}
 }

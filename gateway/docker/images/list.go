@@ -8,7 +8,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/containerd/platforms"
 	dockerimage "github.com/moby/moby/api/types/image"
+	"github.com/opencontainers/go-digest"
+	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 	"google.golang.org/grpc"
 
 	"github.com/muster/muster/client"
@@ -16,6 +19,7 @@ import (
 	"github.com/muster/muster/convert/human"
 	"github.com/muster/muster/gateway/docker/rest"
 	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/page"
 )
 
 // List returns all images on the node, newest first.
@@ -31,7 +35,12 @@ func (a api) list(ctx context.Context, c *rest.Call) error {
 		return err
 	}
 	// "filter" is the older spelling of the filter "reference".
-	found, err := client.FindImages(ctx, a.node, strings.Fields(c.Query.Get("filter")), filters, time.Now())
+	found, err := filter.SelectImages(func() ([]*controlpb.LocalImage, error) {
+		return page.All(func(token string) ([]*controlpb.LocalImage, string, error) {
+			r, err := a.node.ListImages(ctx, &controlpb.ListImagesRequest{PageToken: token, Manifests: c.Bool("manifests")})
+			return r.GetImages(), r.GetNextPageToken(), err
+		})
+	}, strings.Fields(c.Query.Get("filter")), filters, time.Now())
 	if err != nil {
 		return err
 	}
@@ -50,6 +59,7 @@ func summaries(all []*controlpb.LocalImage) []dockerimage.Summary {
 		s := dockerimage.Summary{
 			ID: id, Created: i.GetCreatedAt().GetSeconds(), Size: i.GetSizeBytes(), Labels: i.GetLabels(), Containers: int64(i.GetUsedBy()),
 			SharedSize: -1, // not computed
+			Descriptor: descriptor(i.GetTarget()), Manifests: manifests(i),
 		}
 		s.RepoTags, s.RepoDigests = human.ImageNames(same, id)
 		list = append(list, s)
@@ -57,5 +67,26 @@ func summaries(all []*controlpb.LocalImage) []dockerimage.Summary {
 	slices.SortFunc(list, func(a, b dockerimage.Summary) int {
 		return cmp.Or(cmp.Compare(b.Created, a.Created), cmp.Compare(a.ID, b.ID))
 	})
+	return list
+}
+
+func descriptor(m *controlpb.ImageManifest) *ocispec.Descriptor {
+	if m == nil {
+		return nil
+	}
+	return &ocispec.Descriptor{MediaType: m.GetMediaType(), Digest: digest.Digest(m.GetDigest()), Size: m.GetSizeBytes()}
+}
+
+func manifests(i *controlpb.LocalImage) (list []dockerimage.ManifestSummary) {
+	for _, m := range i.GetManifests() {
+		s := dockerimage.ManifestSummary{ID: m.GetDigest(), Descriptor: *descriptor(m), Available: m.GetAvailable(), Kind: dockerimage.ManifestKindUnknown}
+		s.Size.Content, s.Size.Total = m.GetContentBytes(), m.GetContentBytes()
+		if m.GetAttests() != "" {
+			s.Kind, s.AttestationData = dockerimage.ManifestKindAttestation, &dockerimage.AttestationProperties{For: digest.Digest(m.GetAttests())}
+		} else if p, err := platforms.Parse(m.GetPlatform()); err == nil {
+			s.Kind, s.ImageData, s.Descriptor.Platform = dockerimage.ManifestKindImage, &dockerimage.ImageProperties{Platform: p, Containers: []string{}}, &p
+		}
+		list = append(list, s)
+	}
 	return list
 }

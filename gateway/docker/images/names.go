@@ -1,15 +1,16 @@
 package images
 
 import (
-	"cmp"
 	"context"
 	"net/http"
+	"slices"
+	"strings"
 	"time"
 
+	"github.com/containerd/platforms"
 	dockerimage "github.com/moby/moby/api/types/image"
 
 	"github.com/muster/muster/client"
-	"github.com/muster/muster/client/filter"
 	"github.com/muster/muster/gateway/docker/rest"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/image"
@@ -27,11 +28,35 @@ func (a api) tag(ctx context.Context, c *rest.Call) error {
 }
 
 func (a api) remove(ctx context.Context, c *rest.Call) error {
+	if err := a.checkRemoval(ctx, c); err != nil {
+		return err
+	}
 	r, err := a.node.RemoveImage(ctx, &controlpb.RemoveImageRequest{Image: c.Name, Force: c.Bool("force")})
 	if err != nil {
 		return rest.Missing(err, "image", c.Name)
 	}
 	return c.JSON(http.StatusOK, deletions(r))
+}
+
+// checkRemoval rejects a removal that would remove more than the client expects. The node removes all tags of an ID,
+// and all platforms of an image.
+func (a api) checkRemoval(ctx context.Context, c *rest.Call) error {
+	d, _ := client.DescribeImage(ctx, a.node, c.Name) // the removal reports a missing image, and works for a broken one
+	if len(d.Names) == 0 {
+		return nil
+	}
+	id := strings.TrimPrefix(d.Digest, "sha256:")
+	byID := strings.HasPrefix(id, strings.TrimPrefix(c.Name, "sha256:")) && !slices.Contains(d.RepoTags, c.Name+":"+image.DefaultTag)
+	if byID && len(d.RepoTags) > 1 && !c.Bool("force") {
+		return rest.Errorf(http.StatusConflict, "conflict: unable to delete %.12s (must be forced) - image is referenced in multiple repositories", id)
+	}
+	wanted, _ := platforms.ParseAll(platformsOf(c)) // already checked
+	for _, m := range manifests(d.Names[0]) {
+		if len(wanted) > 0 && m.Available && m.ImageData != nil && !platforms.Any(wanted...).Match(m.ImageData.Platform) {
+			return rest.Invalidf("image %s is also stored for %s, and its platforms can only be removed together", c.Name, platforms.Format(m.ImageData.Platform))
+		}
+	}
+	return nil
 }
 
 func deletions(r *controlpb.RemoveImageResponse) (list []dockerimage.DeleteResponse) {
@@ -44,40 +69,17 @@ func deletions(r *controlpb.RemoveImageResponse) (list []dockerimage.DeleteRespo
 	return list
 }
 
-// prune tries to remove each image that the filters select. The node rejects the removal of an
-// image that a container or a service needs.
 func (a api) prune(ctx context.Context, c *rest.Call) error {
 	filters, err := c.Filters("dangling", "label", "label!", "until")
 	if err != nil {
 		return err
 	}
-	fits, err := filter.Prune(filters, time.Now())
-	keepTagged, errDangling := filter.Bool(filters, "dangling", true)
-	if err := cmp.Or(err, errDangling); err != nil {
-		return err
-	}
-	all, err := client.ListImages(ctx, a.node)
+	var deleted []dockerimage.DeleteResponse
+	reclaimed, err := client.PruneImages(ctx, a.node, filters, time.Now(), func(r *controlpb.RemoveImageResponse) {
+		deleted = append(deleted, deletions(r)...)
+	})
 	if err != nil {
 		return err
 	}
-	var report dockerimage.PruneReport
-	for _, i := range summaries(all) {
-		if keepTagged && len(i.RepoTags) > 0 || !fits(i.Labels, time.Unix(i.Created, 0)) {
-			continue
-		}
-		name := i.ID
-		if keepTagged {
-			// Remove the image by digest reference, which the node rejects if the image has since been
-			// tagged.
-			name = i.RepoDigests[0]
-		}
-		switch r, err := a.node.RemoveImage(ctx, &controlpb.RemoveImageRequest{Image: name}); {
-		case err == nil:
-			report.ImagesDeleted = append(report.ImagesDeleted, deletions(r)...)
-			report.SpaceReclaimed += uint64(i.Size)
-		case !filter.LostRace(err):
-			return err
-		}
-	}
-	return c.JSON(http.StatusOK, report)
+	return c.JSON(http.StatusOK, dockerimage.PruneReport{ImagesDeleted: deleted, SpaceReclaimed: uint64(reclaimed)})
 }

@@ -2,29 +2,55 @@ package images
 
 import (
 	"encoding/json"
+	"slices"
 	"strings"
 
 	"github.com/containerd/platforms"
+	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"github.com/muster/muster/gateway/docker/rest"
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/proto/image"
 )
 
-// checkPlatforms rejects any platform other than the node's. Each is OS[/ARCH[/VARIANT]] or the
-// equivalent JSON.
+// checkPlatforms rejects an invalid platform. Each is OS[/ARCH[/VARIANT]] or the equivalent JSON.
 func checkPlatforms(list []string) error {
 	for _, written := range list {
-		p, err := platforms.Parse(written)
-		switch {
-		case written == "":
-		case err != nil && json.Unmarshal([]byte(written), &p) != nil:
+		if _, err := platforms.Parse(platformText(written)); err != nil && written != "" {
 			return rest.Invalidf("invalid platform %s: must be OS[/ARCH[/VARIANT]]", text.Quote(written))
-		case !platforms.DefaultStrict().Match(p):
-			return rest.Unsupportedf("platform %s: this node stores images for %s only", platforms.Format(p), platforms.DefaultString())
 		}
 	}
 	return nil
+}
+
+// platformText converts a platform in JSON to OS[/ARCH[/VARIANT]].
+func platformText(written string) string {
+	var p ocispec.Platform
+	if json.Unmarshal([]byte(written), &p) == nil && p.OS != "" {
+		return platforms.Format(p)
+	}
+	return written
+}
+
+// platformOf returns the platform of a request, or "".
+func platformOf(c *rest.Call) string { return platformText(c.Query.Get("platform")) }
+
+// platformsOf returns the platforms of a request that may have several.
+func platformsOf(c *rest.Call) (list []string) {
+	for _, written := range slices.Concat(c.Query["platform"], c.Query["platforms"]) {
+		if written != "" {
+			list = append(list, platformText(written))
+		}
+	}
+	return list
+}
+
+// missing is like [rest.Missing], but keeps the message about an image that lacks the requested platform.
+func missing(err error, name string) error {
+	if err != nil && strings.Contains(err.Error(), "does not provide the specified platform") {
+		return err
+	}
+	return rest.Missing(err, "image", name)
 }
 
 // reference combines a name with the "tag" parameter. The parameter may also be a digest, and it

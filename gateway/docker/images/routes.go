@@ -21,7 +21,9 @@ func Routes(conn grpc.ClientConnInterface) []rest.Route {
 		{Pattern: "GET /images/json", Handle: a.list},
 		{Pattern: "GET /images/{name}/json", Handle: a.inspect},
 		{Pattern: "GET /images/{name}/history", Handle: a.history},
-		{Pattern: "POST /images/create", Handle: a.pull, Stream: true},
+		{Pattern: "GET /images/{name}/attestations", Handle: a.attestations},
+		{Pattern: "GET /images/search", Handle: a.search},
+		{Pattern: "POST /images/create", Handle: a.create, Stream: true},
 		{Pattern: "POST /images/{name}/push", Handle: a.push, Stream: true},
 		{Pattern: "POST /images/load", Handle: a.load, Stream: true},
 		{Pattern: "GET /images/get", Handle: a.save, Stream: true},
@@ -38,8 +40,5 @@ func Routes(conn grpc.ClientConnInterface) []rest.Route {
 			return route.Handle(ctx, c)
 		}
 	}
-	return slices.Concat(served,
-		rest.Refuse("muster does not search registries; use the registry's website", "GET /images/search"),
-		rest.Refuse("nodes do not fetch attestations; query the registry", "GET /images/{name}/attestations"),
-	)
+	return served
 }

@@ -7,42 +7,106 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
+	"strings"
 
+	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/jsonstream"
 
 	"github.com/muster/muster/client"
+	"github.com/muster/muster/convert/human"
 	"github.com/muster/muster/gateway/docker/rest"
 	"github.com/muster/muster/internal/chunk"
-	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/image"
 )
 
-func (a api) pull(ctx context.Context, c *rest.Call) error {
-	if c.Query.Get("fromSrc") != "" {
-		return rest.Unsupportedf("muster does not create images from root file systems; import it elsewhere, then push or load the image")
+// create pulls or imports an image.
+func (a api) create(ctx context.Context, c *rest.Call) error {
+	if c.Query.Get("fromImage") == "" && c.Query.Get("fromSrc") != "" {
+		return a.importImage(ctx, c)
 	}
 	ref, err := reference(c.Query.Get("fromImage"), c.Query.Get("tag"))
 	auth, authErr := c.RegistryAuth()
 	if err = cmp.Or(err, authErr); err != nil {
 		return err
 	}
+	names := []string{ref.Familiar()}
 	if ref.Tag == "" && !ref.IsPinned() {
-		return rest.Unsupportedf("muster does not pull all tags of a repository; specify one, such as %s", image.Familiar(ref.Name()))
+		names, err = client.RegistryTags(ctx, a.node, ref.Familiar(), auth)
 	}
-	before, _ := client.DescribeImage(ctx, a.node, ref.Exact()) // empty if the image is not present
-	stream, err := a.node.PullImage(ctx, &controlpb.PullImageRequest{Image: ref.Familiar(), RegistryAuth: auth})
+	outcome := "Image is up to date" // scripts match on these texts
+	for i := 0; err == nil && i < len(names); i++ {
+		var changed bool
+		if changed, err = a.pull(ctx, c, &controlpb.PullImageRequest{Image: names[i], RegistryAuth: auth, Platform: platformOf(c)}); changed {
+			outcome = "Downloaded newer image"
+		}
+	}
+	if errdefs.IsPermissionDenied(err) && strings.Contains(err.Error(), "does not have it or requires a login") {
+		// Clients detect a missing image by this status and text.
+		return rest.Errorf(http.StatusNotFound, "pull access denied for %s, repository does not exist or may require 'docker login'", ref.FamiliarName())
+	}
 	if err != nil {
 		return err
 	}
-	bar := jsonstream.Message{ID: ref.FamiliarName(), Status: "Downloading"}
-	return relay(c, progressOf(stream.Recv), bar, func(i *clusterpb.NodeImage) []jsonstream.Message {
-		outcome := "Downloaded newer image" // scripts match on this text
-		if i.GetDigest() == before.Digest {
-			outcome = "Image is up to date"
+	return c.Progress(jsonstream.Message{Status: "Status: " + outcome + " for " + ref.Familiar()})
+}
+
+// pull pulls one tag or digest, and reports whether the node lacked it.
+func (a api) pull(ctx context.Context, c *rest.Call, r *controlpb.PullImageRequest) (changed bool, err error) {
+	ref, _ := image.Parse(r.GetImage())                                                  // already checked
+	before, _ := client.DescribeImagePlatform(ctx, a.node, ref.Exact(), r.GetPlatform()) // empty if the image is not present
+	stream, err := a.node.PullImage(ctx, r)
+	if err != nil {
+		return false, err
+	}
+	layers := &layerDisplay{
+		header: jsonstream.Message{ID: cmp.Or(ref.Digest.String(), ref.Tag), Status: "Pulling from " + strings.TrimPrefix(ref.Repository, ref.Registry()+"/")},
+		start:  "Pulling fs layer", running: "Downloading", sent: "Download complete", finished: "Pull complete", skipped: "Already exists",
+	}
+	err = relay(c, progressOf(stream.Recv), func(p *controlpb.ImageProgress) (messages []jsonstream.Message) {
+		for _, i := range p.GetImages() {
+			if changed = i.GetDigest() != before.Digest; !changed {
+				p.Layers = nil
+			}
+			messages = append(messages, jsonstream.Message{Status: "Digest: " + i.GetDigest()})
 		}
-		return []jsonstream.Message{{Status: "Digest: " + i.GetDigest()}, {Status: "Status: " + outcome + " for " + ref.Familiar()}}
+		return append(layers.update(p), messages...)
 	})
+	return changed, err
+}
+
+// importImage reads the whole request even after an error, because many clients read nothing until they have sent it.
+func (a api) importImage(ctx context.Context, c *rest.Call) error {
+	defer func() { _, _ = io.Copy(io.Discard, c.Request.Body) }()
+	o := &controlpb.ImportOptions{Changes: c.Query["changes"], Message: c.Query.Get("message"), Platform: platformOf(c)}
+	if c.Query.Get("repo") != "" {
+		name, err := reference(c.Query.Get("repo"), c.Query.Get("tag"))
+		if err != nil {
+			return err
+		}
+		o.Name = name.Familiar()
+	}
+	if source := c.Query.Get("fromSrc"); strings.Contains(source, "://") {
+		o.Url = source
+	} else if source != "-" {
+		o.Url = "http://" + source
+	}
+	stream, err := a.node.ImportImage(ctx)
+	if err != nil {
+		return err
+	}
+	if err = stream.Send(&controlpb.ImportImageRequest{Options: o}); err == nil && o.GetUrl() == "" {
+		err = chunk.Copy(func(data []byte) error { return stream.Send(&controlpb.ImportImageRequest{Data: data}) }, c.Request.Body)
+	}
+	if err != nil && !errors.Is(err, io.EOF) { // after io.EOF, the response carries the node's error
+		return err
+	}
+	r, err := stream.CloseAndRecv()
+	if err != nil {
+		return err
+	}
+	return c.Progress(jsonstream.Message{Status: r.GetDigest()})
 }
 
 // push sends all tags of the repository unless one is named.
@@ -52,35 +116,51 @@ func (a api) push(ctx context.Context, c *rest.Call) error {
 	if err = cmp.Or(err, authErr); err != nil {
 		return err
 	}
-	stream, err := a.node.PushImage(ctx, &controlpb.PushImageRequest{Image: ref.Familiar(), AllTags: ref.Tag == "", RegistryAuth: auth})
+	stream, err := a.node.PushImage(ctx, &controlpb.PushImageRequest{Image: ref.Familiar(), AllTags: ref.Tag == "", RegistryAuth: auth, Platform: platformOf(c)})
 	if err != nil {
 		return err
 	}
-	bar := jsonstream.Message{ID: ref.FamiliarName(), Status: "Pushing"}
-	return relay(c, progressOf(stream.Recv), bar, func(i *clusterpb.NodeImage) []jsonstream.Message {
-		pushed, _ := image.Parse(i.GetName())
-		result, _ := json.Marshal(map[string]any{"Tag": pushed.Tag, "Digest": i.GetDigest(), "Size": i.GetSizeBytes()}) // cannot fail
-		var notices []jsonstream.Message
-		if notice := client.PushNotice(ctx, a.node, i); notice != "" {
-			notices = append(notices, jsonstream.Message{Status: notice})
+	layers := &layerDisplay{
+		header: jsonstream.Message{Status: "The push refers to repository [" + ref.Repository + "]"},
+		start:  "Preparing", running: "Pushing", finished: "Pushed", skipped: "Layer already exists",
+	}
+	return relay(c, progressOf(stream.Recv), func(p *controlpb.ImageProgress) []jsonstream.Message {
+		messages := layers.update(p)
+		for _, i := range p.GetImages() {
+			pushed, _ := image.Parse(i.GetName())
+			result, _ := json.Marshal(map[string]any{"Tag": pushed.Tag, "Digest": i.GetDigest(), "Size": i.GetSizeBytes()}) // cannot fail
+			if notice := client.PushNotice(ctx, a.node, i); notice != "" && platformOf(c) == "" {
+				messages = append(messages, jsonstream.Message{Status: notice})
+			}
+			messages = append(messages,
+				jsonstream.Message{Status: fmt.Sprintf("%s: digest: %s size: %d", pushed.Tag, i.GetDigest(), i.GetSizeBytes())},
+				jsonstream.Message{Aux: new(json.RawMessage(result))},
+			)
 		}
-		return append(notices,
-			jsonstream.Message{Status: fmt.Sprintf("%s: digest: %s size: %d", pushed.Tag, i.GetDigest(), i.GetSizeBytes())},
-			jsonstream.Message{Aux: new(json.RawMessage(result))},
-		)
+		return messages
 	})
 }
 
 // load reports no progress, because many clients read nothing until they have sent the entire
 // archive.
 func (a api) load(ctx context.Context, c *rest.Call) error {
-	progress, err := client.LoadImage(ctx, a.node, c.Request.Body)
+	progress, err := client.LoadImageWith(ctx, a.node, c.Request.Body, client.LoadOptions{Platforms: platformsOf(c)})
 	if err != nil {
 		return err
 	}
-	return relay(c, progress, jsonstream.Message{}, func(i *clusterpb.NodeImage) []jsonstream.Message {
-		return []jsonstream.Message{{Stream: "Loaded image: " + image.Familiar(i.GetName()) + "\n"}}
+	err = relay(c, progress, func(p *controlpb.ImageProgress) (messages []jsonstream.Message) {
+		for _, i := range p.GetImages() {
+			messages = append(messages, jsonstream.Message{Stream: human.LoadedImage(i) + "\n"})
+		}
+		for _, warning := range p.GetWarnings() {
+			messages = append(messages, jsonstream.Message{Stream: "Warning: " + warning + "\n"})
+		}
+		return messages
 	})
+	if errdefs.IsInvalidArgument(err) { // clients expect the error for a bad archive in the stream, as Docker sends it
+		c.StartProgress()
+	}
+	return err
 }
 
 func (a api) save(ctx context.Context, c *rest.Call) error {
@@ -88,52 +168,9 @@ func (a api) save(ctx context.Context, c *rest.Call) error {
 	if c.Name != "" {
 		names = []string{c.Name}
 	}
-	stream, err := a.node.SaveImages(ctx, &controlpb.SaveImagesRequest{Images: names})
+	stream, err := a.node.SaveImages(ctx, &controlpb.SaveImagesRequest{Images: names, Platforms: platformsOf(c)})
 	if err != nil {
 		return err
 	}
 	return c.Tar(chunk.Receive(stream.Recv))
-}
-
-// nextProgressFunc returns a node's next progress report for a transfer, and io.EOF after the last.
-type nextProgressFunc func() (*controlpb.ImageProgress, error)
-
-func progressOf[R interface {
-	GetProgress() *controlpb.ImageProgress
-}](recv func() (R, error)) nextProgressFunc {
-	return func() (*controlpb.ImageProgress, error) {
-		r, err := recv()
-		return r.GetProgress(), err
-	}
-}
-
-// relay forwards a transfer's progress to the client. For each report it sends bar with the current byte
-// counts, unless bar has no status text. At the end it sends the result for each image. It sends nothing
-// until bytes are transferred, so that a missing or denied image gets an HTTP error status.
-func relay(c *rest.Call, next nextProgressFunc, bar jsonstream.Message, result func(*clusterpb.NodeImage) []jsonstream.Message) error {
-	for {
-		p, err := next()
-		if errors.Is(err, io.EOF) {
-			return nil
-		}
-		if err != nil {
-			return err
-		}
-		var messages []jsonstream.Message
-		if p.GetDoneBytes() > 0 && bar.Status != "" {
-			bar.Progress = &jsonstream.Progress{Current: p.GetDoneBytes(), Total: p.GetTotalBytes()}
-			messages = append(messages, bar)
-		}
-		for _, i := range p.GetImages() {
-			messages = append(messages, result(i)...)
-		}
-		for _, warning := range p.GetWarnings() {
-			messages = append(messages, jsonstream.Message{Stream: "Warning: " + warning + "\n"})
-		}
-		for _, m := range messages {
-			if err := c.Progress(m); err != nil {
-				return err
-			}
-		}
-	}
 }

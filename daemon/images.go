@@ -1,0 +1,21 @@
+package daemon
+
+import (
+	"context"
+
+	"github.com/muster/muster/daemon/node"
+	"github.com/muster/muster/manager/resolver"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
+)
+
+// connectImages completes the image service. The node is created after the store that it depends on.
+func (r *runtime) connectImages(n *node.Node) {
+	s := &r.imageService
+	s.Store, s.Events, s.Registries = r.images, &r.events, &resolver.Resolver{HostsDir: r.cfg.HostsDir}
+	s.Standalone = r.engine.List
+	s.InCluster = func() bool { return n.Role() != clusterpb.NodeRole_NODE_ROLE_UNSPECIFIED }
+	s.Users = func(ctx context.Context, r *dispatchpb.FindImageUsersRequest) (*dispatchpb.FindImageUsersResponse, error) {
+		return node.ImageUsers(ctx, n, r)
+	}
+}

@@ -1,0 +1,134 @@
+package resolver
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/containerd/containerd/v2/core/remotes/docker"
+	remoteerrors "github.com/containerd/containerd/v2/core/remotes/errors"
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/registry"
+
+	"github.com/muster/muster/internal/text"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/credential"
+	"github.com/muster/muster/proto/image"
+)
+
+const (
+	// maxTags limits the tags of one repository.
+	maxTags = 20000
+	// defaultResults and maxResults limit a search, as in Docker.
+	defaultResults, maxResults = 25, 100
+	// maxResultText limits the name and the description of a search result, in bytes.
+	maxResultText = 1000
+)
+
+// Tags lists the tags of a repository. It tries the mirrors first.
+func (r *Resolver) Tags(ctx context.Context, repository, auth string) (tags []string, err error) {
+	ref, err := image.Parse(repository)
+	login, errLogin := credential.Parse(auth)
+	if err := cmp.Or(err, errLogin); err != nil {
+		return nil, err
+	}
+	if ref.Tag != "" || ref.IsPinned() {
+		return nil, fmt.Errorf("image %q: to select all tags, omit the tag: %w", repository, errdefs.ErrInvalidArgument)
+	}
+	hosts, err := r.hosts(ctx, ref, login)(ref.Registry())
+	if err != nil {
+		return nil, err
+	}
+	err = errdefs.ErrNotFound
+	for _, host := range hosts {
+		if !host.Capabilities.Has(docker.HostCapabilityResolve) {
+			continue
+		}
+		if tags, err = r.tagsAt(ctx, host, ref); err == nil {
+			return tags, nil
+		}
+	}
+	return nil, fmt.Errorf("image %q: %w", repository, refusalOf(ref, err))
+}
+
+func (r *Resolver) tagsAt(ctx context.Context, host docker.RegistryHost, ref image.Ref) (tags []string, err error) {
+	path := strings.TrimPrefix(ref.Repository, ref.Registry()+"/")
+	ctx = docker.WithScope(ctx, "repository:"+path+":pull")
+	for query := ""; len(tags) <= maxTags; {
+		var page struct{ Tags []string }
+		next, err := r.getJSON(ctx, host, host.Path+"/"+path+"/tags/list"+query, &page)
+		if err != nil {
+			return nil, err
+		}
+		if tags = append(tags, page.Tags...); next == "" || len(page.Tags) == 0 {
+			return slices.DeleteFunc(tags, func(tag string) bool { // a tag must not select another repository
+				tagged, err := image.Parse(ref.Repository + ":" + tag)
+				return err != nil || tagged.Tag != tag
+			}), nil
+		}
+		query = "?" + next
+	}
+	return nil, fmt.Errorf("the repository has more than %d tags", maxTags)
+}
+
+// Search queries the search endpoint of a registry, which belongs to version 1 of the registry API.
+func (r *Resolver) Search(ctx context.Context, request *controlpb.SearchRegistryRequest) (results []*controlpb.SearchResult, err error) {
+	login, err := credential.Parse(request.GetRegistryAuth())
+	if err != nil {
+		return nil, err
+	}
+	limit := int(cmp.Or(request.GetLimit(), defaultResults))
+	if limit < 1 || limit > maxResults {
+		return nil, fmt.Errorf("limit %d is outside the range of [1, %d]: %w", limit, maxResults, errdefs.ErrInvalidArgument)
+	}
+	first, term, _ := strings.Cut(request.GetTerm(), "/")
+	ref, err := image.Parse(first + "/any")
+	if err != nil || ref.Registry() != first || term == "" { // the term has no registry
+		ref, term = image.Ref{Repository: "docker.io/library/any"}, strings.TrimPrefix(request.GetTerm(), "library/")
+	}
+	hosts, err := r.hosts(ctx, ref, login)(ref.Registry())
+	if err != nil {
+		return nil, err
+	}
+	host := hosts[len(hosts)-1] // the others are mirrors
+	if host.Host == "registry-1.docker.io" {
+		host.Host = "index.docker.io"
+	}
+	var found struct{ Results []registry.SearchResult }
+	if _, err := r.getJSON(ctx, host, "/v1/search?"+url.Values{"q": {term}, "n": {strconv.Itoa(limit)}}.Encode(), &found); errdefs.IsNotFound(err) {
+		return nil, fmt.Errorf("registry %s does not support searching: %w", ref.Registry(), errdefs.ErrNotFound)
+	} else if err != nil {
+		return nil, refusalOf(ref, err)
+	}
+	for _, f := range found.Results[:min(limit, len(found.Results))] {
+		results = append(results, &controlpb.SearchResult{
+			Name: text.Clean(f.Name, maxResultText), Description: text.Clean(f.Description, maxResultText), Stars: int64(f.StarCount), Official: f.IsOfficial,
+		})
+	}
+	return results, nil
+}
+
+// getJSON decodes a document from a registry, and returns the query of the next page, if any.
+func (r *Resolver) getJSON(ctx context.Context, host docker.RegistryHost, path string, into any) (next string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(r.Timeout, DefaultTimeout))
+	defer cancel()
+	response, err := get(ctx, host, path)
+	if refused, ok := errors.AsType[remoteerrors.ErrUnexpectedStatus](err); ok && refused.StatusCode == http.StatusNotFound {
+		return "", errdefs.ErrNotFound
+	}
+	if err != nil {
+		return "", err
+	}
+	defer response.Body.Close()
+	link, _, _ := strings.Cut(response.Header.Get("Link"), ">")
+	_, next, _ = strings.Cut(link, "?")
+	return next, json.NewDecoder(io.LimitReader(response.Body, maxManifest)).Decode(into)
+}

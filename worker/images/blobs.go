@@ -1,0 +1,145 @@
+package images
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"sync"
+
+	"github.com/containerd/containerd/v2/core/content"
+	"github.com/containerd/containerd/v2/core/images"
+	"github.com/containerd/errdefs"
+	"github.com/containerd/platforms"
+	"github.com/opencontainers/go-digest"
+	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
+
+	"github.com/muster/muster/internal/thintar"
+	"github.com/muster/muster/proto/id"
+)
+
+// FindBlobs returns those of the digests that a thin archive may omit: the blobs of the images that the caller
+// may read.
+func FindBlobs(ctx context.Context, s *Store, digests []string) ([]string, error) {
+	if err := id.Few("digests", digests); err != nil {
+		return nil, err
+	}
+	blobs, err := readableBlobs(s.inNamespace(ctx), s)
+	return slices.DeleteFunc(slices.Clone(digests), func(d string) bool { return !blobs[digest.Digest(d)] }), err
+}
+
+func readableBlobs(ctx context.Context, s *Store) (map[digest.Digest]bool, error) {
+	list, err := s.records().readable(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("list images: %w", err)
+	}
+	blobs := make(map[digest.Digest]bool)
+	for _, record := range list {
+		if blobs[record.Target.Digest] {
+			continue
+		}
+		blobs[record.Target.Digest] = true
+		variants, _ := variantsOf(ctx, s.cfg.Client.ContentStore(), record.Target) // the client sends the blobs of a broken image again
+		for _, v := range variants {
+			for _, blob := range v.stored {
+				blobs[blob.Digest] = true
+			}
+		}
+	}
+	return blobs, nil
+}
+
+// blobOpener opens the blobs that a thin archive omits.
+func blobOpener(ctx context.Context, s *Store) thintar.Opener {
+	readable := sync.OnceValues(func() (map[digest.Digest]bool, error) { return readableBlobs(ctx, s) })
+	return func(d digest.Digest) (io.ReadCloser, int64, error) {
+		blobs, err := readable()
+		if err != nil {
+			return nil, 0, err
+		}
+		if !blobs[d] {
+			return nil, 0, fmt.Errorf("it omits blob %s, which this node does not have; load it again: %w", d, errdefs.ErrInvalidArgument)
+		}
+		blob, err := s.cfg.Client.ContentStore().ReaderAt(ctx, ocispec.Descriptor{Digest: d})
+		if err != nil {
+			return nil, 0, err
+		}
+		return struct {
+			io.Reader
+			io.Closer
+		}{content.NewReader(blob), blob}, blob.Size(), nil
+	}
+}
+
+// receivedContent records the blobs of one archive. All images share one content store, so a restricted caller
+// could otherwise obtain any layer by naming its digest in a manifest. It is not safe for concurrent use.
+type receivedContent struct {
+	content.Store
+	blobs map[digest.Digest]bool
+}
+
+// Walk visits nothing, so that the importer does not replace a layer with a compressed copy from another image.
+func (*receivedContent) Walk(context.Context, content.WalkFunc, ...string) error { return nil }
+
+func (c *receivedContent) Writer(ctx context.Context, opts ...content.WriterOpt) (content.Writer, error) {
+	var o content.WriterOpts
+	for _, opt := range opts {
+		if err := opt(&o); err != nil {
+			return nil, err
+		}
+	}
+	if o.Desc.Digest != "" { // the importer has generated this blob: the files of an archive have no expected digest
+		c.blobs[o.Desc.Digest] = true
+	}
+	w, err := c.Store.Writer(ctx, opts...)
+	if err != nil {
+		return nil, err
+	}
+	return receivingWriter{w, digest.Canonical.Digester(), c.blobs}, nil
+}
+
+type receivingWriter struct {
+	content.Writer
+	written digest.Digester
+	blobs   map[digest.Digest]bool
+}
+
+func (w receivingWriter) Write(p []byte) (int, error) {
+	n, err := w.Writer.Write(p)
+	_, _ = w.written.Hash().Write(p[:n]) // cannot fail
+	return n, err
+}
+
+func (w receivingWriter) Commit(ctx context.Context, size int64, expected digest.Digest, opts ...content.Opt) error {
+	w.blobs[w.written.Digest()] = true
+	return w.Writer.Commit(ctx, size, expected, opts...)
+}
+
+// confine returns the part of an image that refers only to received blobs: the image itself, or the manifest for
+// this node if the archive omits other platforms. The error is NotFound if there is no such part.
+func (c *receivedContent) confine(ctx context.Context, a archiveEntry) (ocispec.Descriptor, error) {
+	err := c.check(ctx, a.target)
+	if err == nil || !c.blobs[a.target.Digest] || !images.IsIndexType(a.target.MediaType) || a.ref.IsPinned() {
+		return a.target, err
+	}
+	children, _ := images.Children(ctx, c, a.target) // check has reported an unreadable index
+	for _, child := range children {
+		if child.Platform != nil && platforms.Default().Match(*child.Platform) && c.check(ctx, child) == nil {
+			return child, nil
+		}
+	}
+	return a.target, err
+}
+
+func (c *receivedContent) check(ctx context.Context, target ocispec.Descriptor) error {
+	return images.Walk(ctx, images.HandlerFunc(func(ctx context.Context, desc ocispec.Descriptor) ([]ocispec.Descriptor, error) {
+		if !c.blobs[desc.Digest] {
+			return nil, fmt.Errorf("blob %s: %w", desc.Digest, errdefs.ErrNotFound)
+		}
+		// Inline data could make this check and later readers see different content.
+		if desc.Data != nil && digest.FromBytes(desc.Data) != desc.Digest {
+			return nil, fmt.Errorf("blob %s: its inline data has another digest: %w", desc.Digest, errdefs.ErrInvalidArgument)
+		}
+		return images.Children(ctx, c, desc)
+	}), target)
+}

@@ -116,6 +116,10 @@ func (s *imageStore) PullImage(r *controlpb.PullImageRequest, stream controlpb.I
 	return stream.Send(&controlpb.PullImageResponse{Progress: transferred(s.put(r.GetImage(), ""))})
 }
 
+func (s *imageStore) ListRegistryTags(_ context.Context, r *controlpb.ListRegistryTagsRequest) (*controlpb.ListRegistryTagsResponse, error) {
+	return &controlpb.ListRegistryTagsResponse{Tags: []string{"1"}}, checkLogin(r.GetRepository(), r.GetRegistryAuth())
+}
+
 func (s *imageStore) PushImage(r *controlpb.PushImageRequest, stream controlpb.ImageService_PushImageServer) error {
 	found, err := s.find(r.GetImage())
 	if err = cmp.Or(err, checkLogin(r.GetImage(), r.GetRegistryAuth())); err != nil {

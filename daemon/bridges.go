@@ -26,7 +26,7 @@ func parseBridgePools(given []string) (pools []bridge.Pool, err error) {
 }
 
 func (r *runtime) newBridges() (*bridge.Manager, error) {
-	pools, err := parseBridgePools(r.cfg.bridgePools)
+	pools, err := parseBridgePools(r.cfg.AddressPools)
 	if err != nil {
 		return nil, err
 	}

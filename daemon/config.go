@@ -72,8 +72,8 @@ type Config struct {
 	GenericResources []string
 	// CDIDirs hold the CDI specs that describe devices such as GPUs.
 	CDIDirs []string
-	// bridgePools provide the subnets of bridge networks.
-	bridgePools []string
+	// AddressPools provide the subnets of bridge networks.
+	AddressPools []string
 }
 
 // DefaultConfigFile is read if it exists and no other file is specified.
@@ -105,7 +105,7 @@ func (c *Config) AddFlags(set *pflag.FlagSet) {
 	c.BuildCacheSize = builder.DefaultCacheBytes
 	flags.Default(flags.Var(set, "build-cache-max-size", "", "size of the build cache at which its least recently used records are removed", flags.Size, flags.Into(&c.BuildCacheSize)), "10g")
 	set.StringArrayVar(&c.Labels, "label", nil, "label of this node for engine.labels.NAME constraints: `name=value` (repeatable)")
-	set.StringArrayVar(&c.bridgePools, "default-address-pool", nil,
+	set.StringArrayVar(&c.AddressPools, "default-address-pool", nil,
 		"address pool for the subnets of bridge networks: `base=PREFIX,size=BITS` (repeatable; default Docker's pools)")
 	set.StringVar(&c.PluginDir, "plugin-dir", "/run/docker/plugins", "`directory` with the sockets of secret drivers")
 	set.StringArrayVar(&c.CDIDirs, "cdi-spec-dir", []string{"/etc/cdi", "/var/run/cdi"}, "`directory` with CDI specs of devices such as GPUs (repeatable)")
@@ -283,7 +283,7 @@ func (c *Config) Complete() (err error) {
 	if _, err := resource.ParseOffer(c.GenericResources); err != nil {
 		return fmt.Errorf("--node-generic-resource: %w", err)
 	}
-	if _, err := parseBridgePools(c.bridgePools); err != nil {
+	if _, err := parseBridgePools(c.AddressPools); err != nil {
 		return err
 	}
 	if _, err := c.level(); err != nil {

@@ -82,7 +82,6 @@ func (m *Manager) Detach(ctx context.Context, containerID string) error {
 	if s == nil {
 		return nil
 	}
-	defer m.changed.Notify()
 	defer m.cfg.publishChanges(s, &sandbox{})
 	return m.remove(s)
 }

@@ -112,9 +112,14 @@ func (m *Manager) Run(ctx context.Context) error {
 		case <-m.changed:
 		case <-due:
 		}
-		if due = nil; m.maintain(idleTimeout) {
-			due = time.After(verifyPeriod)
+		if !m.maintain(idleTimeout) {
+			due = nil
+			continue
 		}
+		if due == nil {
+			warnAboutFirewalls(m.cfg.Log)
+		}
+		due = time.After(verifyPeriod)
 	}
 }
 
@@ -225,9 +230,20 @@ func (m *Manager) syncRules() (err error) {
 func (m *Manager) awaitRestore(ctx context.Context) error {
 	select {
 	case <-m.restored:
-		return nil
 	case <-ctx.Done():
+	}
+	if !m.isRestored() {
 		return fmt.Errorf("wait for the node to find its running containers: %w", ctx.Err())
+	}
+	return nil
+}
+
+func (m *Manager) isRestored() bool {
+	select {
+	case <-m.restored:
+		return true
+	default:
+		return false
 	}
 }
 

@@ -19,12 +19,8 @@ import (
 func (m *Manager) Restore(ctx context.Context, running []*standalonepb.Container) error {
 	defer m.markRestored()
 	running = slices.DeleteFunc(slices.Clone(running), func(c *standalonepb.Container) bool { return c.GetNetwork() == nil })
-	select {
-	case <-m.restored:
-		if len(running) == 0 { // no daemon with these directories has changed the kernel
-			return nil
-		}
-	default:
+	if m.isRestored() && len(running) == 0 { // no daemon with these directories has changed the kernel
+		return nil
 	}
 	defer m.changed.Notify()
 	m.mu.Lock()

@@ -13,6 +13,7 @@ import (
 	"github.com/muster/muster/internal/catalog"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/network"
+	"github.com/muster/muster/proto/spec"
 )
 
 func newCreateCommand(env *command.Env) *cobra.Command {
@@ -24,7 +25,7 @@ func newCreateCommand(env *command.Env) *cobra.Command {
 		Use:   "create [OPTIONS] NETWORK",
 		Short: "Create a network",
 		Long: "Create a network. Services attached to it can reach each other by name; other services cannot reach them. " +
-			"On a node that is not a manager, or with --scope local, the network is a bridge for that node's standalone containers.",
+			"On a node that is not a manager, or with --driver bridge and --scope local, the network is a bridge for that node's standalone containers.",
 		Args: command.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			s.Name = args[0]
@@ -70,7 +71,6 @@ func newCreateCommand(env *command.Env) *cobra.Command {
 }
 
 func runCreate(ctx context.Context, env *command.Env, s *clusterpb.NetworkSpec, requested subnets) (err error) {
-	s.Local = s.GetLocal() || requested.anyDriver && requested.scope == docker.ScopeLocal
 	if is := docker.NetworkScope(&clusterpb.Network{Spec: s}); requested.scope != "" && requested.scope != is {
 		return command.Misusef("--scope %s: a network with the driver %s has the scope %s", requested.scope, docker.NetworkDriver(&clusterpb.Network{Spec: s}), is)
 	}
@@ -79,6 +79,9 @@ func runCreate(ctx context.Context, env *command.Env, s *clusterpb.NetworkSpec, 
 	}
 	if !s.GetLocal() && !requested.anyDriver {
 		requested.scope = docker.ScopeSwarm
+	}
+	if err := spec.ValidateNetwork(s); err != nil && !s.GetLocal() { // a bridge has rules of its own
+		return err
 	}
 	conn, err := env.Control()
 	if err != nil {

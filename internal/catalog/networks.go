@@ -160,8 +160,11 @@ func (s Networks) Remove(ctx context.Context, ref string) error {
 	}
 	if n.Bridge == nil {
 		_, err := s.cluster.RemoveNetwork(ctx, &controlpb.RemoveNetworkRequest{Network: ref})
-		if noManager(err) && errGet != nil {
+		switch {
+		case noManager(err) && errGet != nil:
 			return errGet
+		case noManager(err) && network.IsPredefined(ref):
+			return fmt.Errorf("network %s cannot be removed: every node has it: %w", ref, errdefs.ErrInvalidArgument)
 		}
 		return err
 	}

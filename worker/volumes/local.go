@@ -11,6 +11,7 @@ import (
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/event"
 	eventspb "github.com/muster/muster/proto/events/v1"
 	"github.com/muster/muster/proto/spec"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
@@ -53,7 +54,7 @@ func (l Local) Ensure(ctx context.Context, want *clusterpb.VolumeSpec) (created 
 	}
 	s.changed.Notify()
 	if order == nil { // otherwise the cluster has recorded the event
-		l.publish("create", want)
+		l.publish(event.Create, want)
 	}
 	return true, nil
 }
@@ -77,7 +78,7 @@ func (l Local) Remove(name string) error {
 	if err := s.discard(s.named(name)); err != nil {
 		return fmt.Errorf("remove volume %s: %w", name, err)
 	}
-	l.publish("destroy", v.GetSpec())
+	l.publish(event.Destroy, v.GetSpec())
 	return nil
 }
 
@@ -129,7 +130,7 @@ func (l Local) view(held *clusterpb.NodeVolume, claims map[string]bool) *standal
 }
 
 func (l Local) publish(action string, v *clusterpb.VolumeSpec) {
-	l.Store.Publish(&eventspb.Event{Type: "volume", Action: action, Id: v.GetName(), Name: v.GetName(), Attributes: map[string]string{"driver": "local"}})
+	l.Store.Publish(&eventspb.Event{Type: event.Volume, Action: action, Id: v.GetName(), Name: v.GetName(), Attributes: map[string]string{"driver": "local"}})
 }
 
 func errInUse(name string, containers []string) error {

@@ -90,13 +90,22 @@ func (s *Store) acquire(ctx context.Context, taskID string, n int, m *clusterpb.
 		return "", fmt.Errorf("create the task's mount directory: %w", err)
 	}
 	v := directory(filepath.Join(at, ownDir))
+	want, standalone := m.GetVolume(), id.IsStandalone(taskID)
 	if name != "" {
 		v = s.named(name)
-		if err := s.claim(at, name, writable, id.IsStandalone(taskID)); err != nil {
+		if err := s.claim(at, name, writable, standalone); err != nil {
 			return "", err
 		}
 	}
-	path, err := s.open(ctx, v, m.GetVolume(), writable)
+	if name != "" && standalone {
+		if !exists(v.specFile()) { // it was removed while the container was being created
+			if _, err := (Local{s}).Ensure(ctx, want); err != nil {
+				return "", err
+			}
+		}
+		want = &clusterpb.VolumeSpec{Name: name} // as in Docker, an existing volume keeps its options
+	}
+	path, err := s.open(ctx, v, want, writable)
 	if name != "" {
 		s.changed.Notify()
 	}

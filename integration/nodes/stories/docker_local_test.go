@@ -53,8 +53,10 @@ var containerRows = []dockerRow{
 	{command: "wait", script: `
 		prints 137,137,4 docker wait $(docker ps -aq --filter name=shell)
 		muster service rm shell`},
-	{command: "create", refused: true, script: `docker create $REGISTRY/app:1`},
-	{command: "rm", refused: true, script: `docker rm $(container web)`},
+	{command: "create", script: `prints created docker inspect -f '{{.State.Status}}' $(docker create --name once $(docker inspect -f '{{.Image}}' $(container web)))`},
+	{command: "rm", script: `
+		fails 'belongs to a task' docker rm $(container web)
+		prints once docker rm once`},
 }
 
 // imageRows need a login, and a service that runs app:1.

@@ -83,6 +83,8 @@ type follower struct {
 	request     *eventspb.WatchEventsRequest // requests the journal's events that were not yet received
 	interrupted func(error)
 	sink        sink
+	// reached is set once the daemon has responded. From then on, an open-ended stream waits for it to return.
+	reached bool
 }
 
 // replay delivers the past events. It reads the node's events first, because there are few of them.
@@ -138,7 +140,7 @@ func (f *follower) followCluster(ctx context.Context) error {
 				attempt = timestamppb.Now()
 			}
 			f.request.After = nil
-		case !call.IsLocked(err) && (!errdefs.IsUnavailable(err) || f.request.GetUntil() != nil):
+		case !call.IsLocked(err) && (!errdefs.IsUnavailable(err) || !f.reached || f.request.GetUntil() != nil):
 			return err
 		}
 		if f.request.GetAfter() == nil && f.request.GetSince().AsTime().Before(attempt.AsTime()) {
@@ -162,6 +164,7 @@ func (f *follower) readCluster(ctx context.Context, noFollow bool, each func(*ev
 	if err != nil {
 		return err
 	}
+	f.reached = true
 	f.sink.setNodeID(status.GetNodeId())
 	request := proto.CloneOf(f.request)
 	request.NoFollow = noFollow

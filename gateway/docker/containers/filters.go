@@ -34,20 +34,21 @@ func filters(lookUp func(name string) (view, error)) map[string]filterParser {
 		}
 	}
 	return map[string]filterParser{
-		"ancestor": plain(hasImage),
-		"before":   relative(+1),
-		"exited":   byExitCode,
-		"expose":   byPort(func(p container.PortSummary) uint16 { return p.PrivatePort }),
-		"health":   byEnum(view.health, container.ValidateHealthStatus),
-		"id":       plain(func(v view, prefix string) bool { return strings.HasPrefix(v.dockerID(), prefix) }),
-		"is-task":  byIsTask,
-		"label":    plain(func(v view, wanted string) bool { return label.Match(v.labels(), wanted) }),
-		"name":     byName,
-		"network":  plain(inNetwork),
-		"publish":  byPort(func(p container.PortSummary) uint16 { return p.PublicPort }),
-		"since":    relative(-1),
-		"status":   byEnum(view.state, container.ValidateContainerState),
-		"volume":   plain(hasMount),
+		"ancestor":  plain(hasImage),
+		"before":    relative(+1),
+		"exited":    byExitCode,
+		"expose":    byPort(func(p container.PortSummary) uint16 { return p.PrivatePort }),
+		"health":    byEnum(view.health, container.ValidateHealthStatus),
+		"id":        plain(func(v view, prefix string) bool { return strings.HasPrefix(v.dockerID(), prefix) }),
+		"is-task":   byIsTask,
+		"isolation": plain(func(_ view, wanted string) bool { return container.Isolation(wanted).IsDefault() }),
+		"label":     plain(func(v view, wanted string) bool { return label.Match(v.labels(), wanted) }),
+		"name":      byName,
+		"network":   plain(inNetwork),
+		"publish":   byPort(func(p container.PortSummary) uint16 { return p.PublicPort }),
+		"since":     relative(-1),
+		"status":    byEnum(view.state, container.ValidateContainerState),
+		"volume":    plain(hasMount),
 	}
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/muster/muster/gateway/docker/rest"
 	"github.com/muster/muster/proto/call"
 	containerspb "github.com/muster/muster/proto/containers/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
 // List returns all containers on the node, newest first. If size is set, it includes their sizes.
@@ -52,6 +53,11 @@ func (a api) list(ctx context.Context, c *rest.Call) error {
 	values, err := c.Filters(slices.Sorted(maps.Keys(known))...)
 	if err != nil {
 		return err
+	}
+	for _, name := range values["ancestor"] { // a container may refer to the same image by another name
+		if r, err := controlpb.NewImageServiceClient(a.conn).GetImage(ctx, &controlpb.GetImageRequest{Image: name}); err == nil && len(r.GetImages()) > 0 {
+			values["ancestor"] = append(values["ancestor"], r.GetImages()[0].GetDigest())
+		}
 	}
 	selected, err := compile(known, values)
 	if err != nil {

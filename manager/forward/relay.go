@@ -22,6 +22,8 @@ const (
 	connectTimeout = 3 * time.Second
 	// responseTimeout is the timeout for unary calls. A hung node may still respond to pings.
 	responseTimeout = time.Minute
+	// noMember replaces the IDs of a node that is not a cluster member, because a forwarded caller must have both.
+	noMember = "none"
 )
 
 // Relay routes a call to its target node ([call.To]). The leader is not involved, so such a call
@@ -80,6 +82,10 @@ func (r Relay) serve(ctx context.Context, in grpc.ServerStream, method string) (
 		if conn, err = r.Select(request); err != nil {
 			return err
 		}
+	}
+	if p := call.From(ctx); p.Kind == call.Local && p.NodeID == "" {
+		p.NodeID, p.ClusterID = noMember, noMember
+		ctx = call.NewContext(ctx, p)
 	}
 	return proxy(ctx, in, conn, method, "its daemon stops")
 }

@@ -31,7 +31,7 @@ func newConnectCommand(env *command.Env) *cobra.Command {
 				return networks.Connect(cmd.Context(), id, &standalonepb.EndpointSpec{Network: r.GetNetwork(), Aliases: r.GetAliases(), Addresses: r.GetAddresses()})
 			}
 			_, err = controlpb.NewNetworkServiceClient(conn).ConnectTask(cmd.Context(), r)
-			return err
+			return catalog.NoContainer(err, r.GetTask())
 		},
 	}
 	fs := cmd.Flags()

@@ -30,7 +30,7 @@ func newDisconnectCommand(env *command.Env) *cobra.Command {
 				return networks.Disconnect(cmd.Context(), id, r.GetNetwork())
 			}
 			_, err = controlpb.NewNetworkServiceClient(conn).DisconnectTask(cmd.Context(), r)
-			return err
+			return catalog.NoContainer(err, r.GetTask())
 		},
 	}
 	flags.On(cmd.Flags(), &r.Force, "force", "f", "disconnect even from a network in the spec of the task's service")

@@ -18,6 +18,7 @@ import (
 	"github.com/muster/muster/proto/network"
 	"github.com/muster/muster/proto/pod"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
+	"github.com/muster/muster/proto/call"
 )
 
 // Network is a network of the cluster or a bridge of the node.
@@ -181,6 +182,15 @@ func (s Networks) StandaloneID(ctx context.Context, ref string) string {
 		return r.GetContainerId()
 	}
 	return ""
+}
+
+// NoContainer returns NotFound if a call for a task failed because there is no cluster, and otherwise err. Use it after
+// StandaloneID has found nothing.
+func NoContainer(err error, ref string) error {
+	if call.IsNoCluster(err) {
+		return errdefs.ErrNotFound.WithMessage("No such container: " + ref)
+	}
+	return err
 }
 
 // Connect adds an endpoint to a standalone container.

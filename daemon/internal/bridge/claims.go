@@ -32,11 +32,15 @@ func hostClaims() (claims []claim, err error) {
 	return claims, err
 }
 
-// foreignClaims returns the networks of the cluster and of the host. cluster may be nil.
-func foreignClaims(cluster *ingress.Want) ([]claim, error) {
+// foreignClaims returns the networks of the cluster and of the host. cluster may be nil. It omits the cluster's
+// network with the ID self, which is moving to the node.
+func foreignClaims(cluster *ingress.Want, self string) ([]claim, error) {
 	claims, err := hostClaims()
 	if cluster != nil {
 		for _, n := range cluster.Networks {
+			if n.ID == self {
+				continue
+			}
 			for _, p := range n.Subnets {
 				claims = append(claims, claim{prefix: p, owner: "the cluster's network " + n.Name})
 			}

@@ -194,7 +194,7 @@ func (m *Manager) activate(n *network) (*network, error) {
 
 // relocate replaces the allocated subnets of an unused network if they overlap. m.mu must be held.
 func (m *Manager) relocate(n *network) (*network, error) {
-	claims, err := foreignClaims(m.cfg.Cluster())
+	claims, err := foreignClaims(m.cfg.Cluster(), n.id)
 	if err != nil || checkOverlap(n, claims) == nil {
 		return n, err
 	}

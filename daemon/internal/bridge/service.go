@@ -37,7 +37,7 @@ func (s *Service) CreateBridge(_ context.Context, r *standalonepb.CreateBridgeRe
 	if !validID.MatchString(networkID) {
 		return nil, invalid("invalid network ID %q: use 12 to 64 lowercase letters and digits", networkID)
 	}
-	claims, err := foreignClaims(s.m.cfg.Cluster())
+	claims, err := foreignClaims(s.m.cfg.Cluster(), networkID)
 	if err != nil {
 		return nil, err
 	}

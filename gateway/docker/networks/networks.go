@@ -19,7 +19,6 @@ import (
 	"github.com/muster/muster/gateway/docker/removal"
 	"github.com/muster/muster/gateway/docker/rest"
 	"github.com/muster/muster/internal/catalog"
-	"github.com/muster/muster/proto/call"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/network"
 )
@@ -87,7 +86,7 @@ func (a api) connect(ctx context.Context, c *rest.Call) error {
 	}
 	request.Network = c.Name
 	if _, err := a.cluster.ConnectTask(ctx, request); err != nil {
-		return noSuchContainer(err, body.Container)
+		return catalog.NoContainer(err, body.Container)
 	}
 	return c.Status(http.StatusOK)
 }
@@ -102,17 +101,9 @@ func (a api) disconnect(ctx context.Context, c *rest.Call) error {
 			return err
 		}
 	} else if _, err := a.cluster.DisconnectTask(ctx, &controlpb.DisconnectTaskRequest{Network: c.Name, Task: body.Container, Force: body.Force}); err != nil {
-		return noSuchContainer(err, body.Container)
+		return catalog.NoContainer(err, body.Container)
 	}
 	return c.Status(http.StatusOK)
-}
-
-// noSuchContainer returns a 404 if a call for a task failed because there is no cluster, and otherwise err.
-func noSuchContainer(err error, name string) error {
-	if call.IsNoCluster(err) {
-		return rest.Missing(errdefs.ErrNotFound, "container", name)
-	}
-	return err
 }
 
 func (a api) remove(ctx context.Context, c *rest.Call) error {

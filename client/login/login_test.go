@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/muster/muster/proto/credential"
 )
 
 // helper is a fake docker-credential helper that looks up one registry per call.
@@ -17,6 +19,7 @@ const helper = `#!/bin/sh
 read -r key
 case "$key" in
 helped.example.com) echo '{"ServerURL":"helped.example.com","Username":"hank","Secret":"s3"}' ;;
+https://index.docker.io/v1/) echo '{"Username":"hub","Secret":"s4"}' ;;
 token.example.com) echo '{"Username":"<token>","Secret":"t0ken"}' ;;
 garbled.example.com) echo secret ;;
 broken.example.com) echo 'no keychain'; exit 2 ;;
@@ -96,6 +99,42 @@ func TestFor(t *testing.T) {
 			}
 			if diff := cmp.Diff(tt.want, login); diff != "" {
 				t.Errorf("login (-want +got):\n%s", diff)
+			}
+		})
+	}
+}
+
+func TestFormsOfLogin(t *testing.T) {
+	bin := t.TempDir()
+	write(t, filepath.Join(bin, "docker-credential-test"), helper, 0o700)
+	t.Setenv("PATH", bin+string(os.PathListSeparator)+os.Getenv("PATH"))
+	auths := func(key, login string) string {
+		return `{"auths": {"` + key + `": {"auth": "` + base64.StdEncoding.EncodeToString([]byte(login)) + `"}}}`
+	}
+	ann := credential.Login{Username: "ann", Password: "pw", ServerAddress: "docker.io"}
+	hub := credential.Login{Username: "hub", Password: "s4", ServerAddress: "docker.io"}
+	for name, tt := range map[string]struct {
+		config, variable string
+		want             credential.Login
+	}{
+		"helper under the address of Docker Hub": {config: `{"credHelpers": {"https://index.docker.io/v1/": "test"}}`, want: hub},
+		"helper under the name of Docker Hub":    {config: `{"credHelpers": {"docker.io": "test"}}`, want: hub},
+		"login under the name of Docker Hub":     {config: auths("docker.io", "ann:pw"), want: ann},
+		"variable before the helper":             {`{"credsStore": "test"}`, auths(credential.HubAddress, "ann:pw"), ann},
+		"variable for another registry":          {`{"credsStore": "test"}`, auths("other.example.com", "ann:pw"), hub},
+		"byte order mark":                        {config: "\ufeff" + auths(credential.HubAddress, "ann:pw"), want: ann},
+		"empty file":                             {},
+		"registry token": {
+			config: `{"auths": {"docker.io": {"registrytoken": "rt"}}}`, want: credential.Login{RegistryToken: "rt", ServerAddress: "docker.io"},
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			dir := t.TempDir()
+			write(t, filepath.Join(dir, "config.json"), tt.config, 0o600)
+			t.Setenv("DOCKER_AUTH_CONFIG", tt.variable)
+			header, err := For(t.Context(), func(string) string { return dir }, "nginx", func(text string) { t.Error(text) })
+			if got, _ := credential.Parse(header); err != nil || got != tt.want {
+				t.Errorf("For = %+v, %v, want %+v", got, err, tt.want)
 			}
 		})
 	}

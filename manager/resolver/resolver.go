@@ -17,12 +17,12 @@ import (
 	"github.com/containerd/containerd/v2/core/images"
 	"github.com/containerd/containerd/v2/core/remotes"
 	"github.com/containerd/containerd/v2/core/remotes/docker"
-	"github.com/containerd/containerd/v2/core/remotes/docker/config"
 	remoteerrors "github.com/containerd/containerd/v2/core/remotes/errors"
 	"github.com/containerd/errdefs"
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
+	"github.com/muster/muster/internal/registryhosts"
 	"github.com/muster/muster/internal/repeat"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -254,14 +254,7 @@ func (r *Resolver) resolver(ctx context.Context, ref image.Ref, auth string) (re
 // hosts returns the endpoints of ref's registry and its mirrors, and selects which of them receive
 // the login.
 func (r *Resolver) hosts(ctx context.Context, ref image.Ref, login credential.Login) docker.RegistryHosts {
-	options := config.HostOptions{
-		Credentials: func(host string) (user, secret string, err error) {
-			user, secret = login.For(ref.Registry(), host)
-			return user, secret, nil
-		},
-		HostDir: config.HostDirFromRoot(r.HostsDir),
-	}
-	return config.ConfigureHosts(ctx, options)
+	return registryhosts.New(ctx, r.HostsDir, ref.Registry(), login)
 }
 
 // readContent reads the platforms of an image and the volumes that its first Linux variant

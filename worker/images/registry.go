@@ -8,12 +8,12 @@ import (
 	"github.com/containerd/containerd/v2/core/images"
 	"github.com/containerd/containerd/v2/core/remotes"
 	"github.com/containerd/containerd/v2/core/remotes/docker"
-	"github.com/containerd/containerd/v2/core/remotes/docker/config"
 	remoteerrors "github.com/containerd/containerd/v2/core/remotes/errors"
 	"github.com/containerd/errdefs"
 	"github.com/containerd/platforms"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
+	"github.com/muster/muster/internal/registryhosts"
 	"github.com/muster/muster/proto/credential"
 	"github.com/muster/muster/proto/image"
 )
@@ -36,15 +36,7 @@ func (s *Store) fromRegistry(ctx context.Context, r image.Ref, platform ocispec.
 
 // registryOf returns a resolver for registries and for the mirrors configured in hosts.toml.
 func registryOf(ctx context.Context, certsDir string, r image.Ref, login credential.Login) remotes.Resolver {
-	return docker.NewResolver(docker.ResolverOptions{
-		Hosts: config.ConfigureHosts(ctx, config.HostOptions{
-			HostDir: config.HostDirFromRoot(certsDir),
-			Credentials: func(host string) (user, secret string, err error) {
-				user, secret = login.For(r.Registry(), host)
-				return user, secret, nil
-			},
-		}),
-	})
+	return docker.NewResolver(docker.ResolverOptions{Hosts: registryhosts.New(ctx, certsDir, r.Registry(), login)})
 }
 
 func registryError(r image.Ref, err error) error {

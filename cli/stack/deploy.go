@@ -4,6 +4,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/convert/flags"
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
@@ -24,6 +25,9 @@ func newDeployCommand(env *command.Env) *cobra.Command {
 			if err := opts.check(); err != nil {
 				return err
 			}
+			if from.build && opts.plan {
+				return command.Misusef("--plan makes no changes and cannot build images: omit --build")
+			}
 			plan, err := from.apply(cmd.Context(), env, &controlpb.ApplyRequest{Stack: args[0], Plan: opts.plan, OnDrift: opts.onDrift})
 			if err != nil {
 				return err
@@ -32,6 +36,7 @@ func newDeployCommand(env *command.Env) *cobra.Command {
 		},
 	}
 	from.addFlags(env, cmd)
+	flags.On(cmd.Flags(), &from.build, "build", "", "first build the images of the services that have a build section")
 	opts.addFlags(cmd)
 	return cmd
 }

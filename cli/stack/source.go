@@ -1,9 +1,11 @@
 package stack
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"os"
 	"path"
@@ -62,6 +64,7 @@ type source struct {
 	files        *compose.Options
 	prune        bool
 	registryAuth bool
+	build        bool // only "deploy" has the flag
 	resolve      controlpb.ResolveImages
 }
 
@@ -76,14 +79,30 @@ func (s *source) addFlags(env *command.Env, cmd *cobra.Command) {
 		controlpb.ResolveImages_RESOLVE_IMAGES_ALWAYS, controlpb.ResolveImages_RESOLVE_IMAGES_CHANGED, controlpb.ResolveImages_RESOLVE_IMAGES_NEVER)
 }
 
-// apply completes request from the files and the flags, and sends it.
-func (s *source) apply(ctx context.Context, env *command.Env, request *controlpb.ApplyRequest) (*controlpb.StackPlan, error) {
-	s.files.Name = request.GetStack()
+// load translates the files and, with --build, builds their images.
+func (s *source) load(ctx context.Context, env *command.Env, name string) (*compose.Stack, error) {
+	var stdin bytes.Buffer // the build reads it again
+	s.files.Name, s.files.Stdin = name, io.TeeReader(env.In, &stdin)
 	loaded, err := compose.Load(ctx, *s.files)
 	if err != nil {
 		return nil, err
 	}
 	warn(env, loaded.Warnings)
+	if !s.build || len(loaded.Built) == 0 {
+		return loaded, nil
+	}
+	if s.resolve != controlpb.ResolveImages_RESOLVE_IMAGES_ALWAYS {
+		env.Warn("a rebuilt image with an unchanged name is rolled out only with --resolve-image always")
+	}
+	return loaded, buildImages(ctx, env, s.files, stdin.Bytes())
+}
+
+// apply completes request from the files and the flags, and sends it.
+func (s *source) apply(ctx context.Context, env *command.Env, request *controlpb.ApplyRequest) (*controlpb.StackPlan, error) {
+	loaded, err := s.load(ctx, env, request.GetStack())
+	if err != nil {
+		return nil, err
+	}
 	for _, f := range loaded.Objects.GetFiles() {
 		if links := escapingLinks(f); len(links) > 0 {
 			env.Warn(fmt.Sprintf("config %s has links to files outside it, which are not sent to the nodes: %s", f.GetSpec().GetName(), truncateList(links)))
@@ -129,11 +148,11 @@ func escapingLinks(f *clusterpb.DeclaredFile) (links []string) {
 	return links
 }
 
-// explainBuild adds a hint to err that muster does not build images. It does so only if err is about the
+// explainBuild adds a hint to err that the image must be built. It does so only if err is about the
 // image of a service with a build section. The built parameter maps those services to their images.
 func explainBuild(err error, built map[string]string) error {
 	if call.ReasonOf(err) == call.ReasonImageUnresolved && slices.Contains(slices.Collect(maps.Values(built)), call.SubjectOf(err)) {
-		return fmt.Errorf(`muster does not build images: %w`, err)
+		return fmt.Errorf(`stack deploy does not build images without --build: %w`, err)
 	}
 	return err
 }

@@ -89,7 +89,7 @@ func mounts() []Row {
 func workloads() []Row {
 	return []Row{
 		works("profiles", "selected by --profile or COMPOSE_PROFILES"),
-		works("build", "nothing is built: the image, STACK-SERVICE by default, must exist"),
+		works("build", "built only with --build; the image is STACK-SERVICE by default"),
 		works("depends_on.*.{condition,required}", "delays each replica's first task and updates, but not restarts"),
 		works("healthcheck.{test,disable,"+checkTimes+"}", "an unhealthy task is replaced"),
 		works("hostname dns dns_opt dns_search sysctls shm_size tty stdin_open", ""),

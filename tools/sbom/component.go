@@ -12,7 +12,10 @@ import (
 	"strings"
 )
 
-const ownModule = "github.com/muster/muster"
+const (
+	ownModule     = "github.com/muster/muster"
+	helpersModule = ownModule + "/cmd/helpers"
+)
 
 // component is a piece of software, in CycloneDX's terms.
 type component struct {
@@ -46,7 +49,8 @@ func (t toolchain) componentsOf(program string) ([]component, error) {
 	}
 	all := []component{library("golang", "stdlib", strings.TrimPrefix(info.GoVersion, "go"), t.GOROOT)}
 	for _, m := range append(info.Deps, &info.Main) {
-		if m = cmp.Or(m.Replace, m); m.Path != ownModule {
+		if m.Path != ownModule && m.Path != helpersModule {
+			m = cmp.Or(m.Replace, m)
 			dir := strings.ToLower(capital.ReplaceAllString(m.Path+"@"+m.Version, "!$0"))
 			all = append(all, library("golang", m.Path, m.Version, filepath.Join(t.GOMODCACHE, dir)))
 		}

@@ -54,7 +54,7 @@ func installBlock(t *testing.T, heading string) string {
 // packRelease packs the programs in bin/, and returns the directory and its checksums.
 func packRelease(t *testing.T, packages string) (dir, sums string) {
 	t.Helper()
-	needs.Runtime(t, "muster", "muster-init", "tools/manual", "tools/sbom")
+	needs.Runtime(t, "muster", "muster-init", "muster-builder", "muster-compose", "muster-container", "tools/manual", "tools/sbom")
 	dir = t.TempDir()
 	return dir, mustRunAtRepoRoot(t, `SOURCE_DATE_EPOCH=1700000000 PACKAGES=$1 tools/release/pack 1.2.0-rc.1 "$2" "$3=bin"`, packages, dir, runtime.GOARCH)
 }
@@ -122,7 +122,7 @@ func TestClientArchives(t *testing.T) {
 	needs.Programs(t, "zip", "unzip")
 	needs.Runtime(t, "tools/sbom")
 	mustRunAtRepoRoot(t, `for run in 1 2; do
-			cp bin/tools/sbom "$1/muster"; cp bin/tools/sbom "$1/muster.exe"
+			for program in "$1"/muster{,-compose,-container}{,.exe}; do cp bin/tools/sbom "$program"; done
 			SOURCE_DATE_EPOCH=1700000000 tools/release/pack 1.2.0 "$1/$run" darwin-arm64="$1" windows-amd64="$1"
 		done
 		cd "$1/1"; cmp SHA256SUMS ../2/SHA256SUMS
@@ -130,7 +130,7 @@ func TestClientArchives(t *testing.T) {
 		for file in $mac.{tar.gz,cdx.json} $windows.{zip,cdx.json}; do grep " $file$" SHA256SUMS | sha256sum --check; done
 		tar -xzf $mac.tar.gz; unzip $windows.zip; unzip -Z -T $windows.zip | grep 20231114.221320
 		test -x $mac/muster; cmp ../muster $mac/muster; cmp ../muster.exe $windows/muster.exe
-		ls {$mac,$windows}/{LICENSE,THIRD-PARTY-LICENSES,sbom.cdx.json}`, t.TempDir())
+		ls $mac/muster-{compose,container} $windows/muster-{compose,container}.exe {$mac,$windows}/{LICENSE,THIRD-PARTY-LICENSES,sbom.cdx.json}`, t.TempDir())
 }
 
 func TestVersionNumbers(t *testing.T) {

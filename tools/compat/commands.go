@@ -5,6 +5,7 @@ import (
 	"go/token"
 	"go/types"
 	"regexp"
+	"strings"
 
 	"golang.org/x/tools/go/packages"
 )
@@ -51,12 +52,17 @@ func addOutput(s featureSet, pkgs []*packages.Package, probe probeReport) {
 // routes, but prints none of them.
 func isServer(path string) bool { return path == "muster daemon" || path == "muster dashboard" }
 
+// servesHelpers reports whether a package serves the Engine API to the helper programs; see isServer.
+func servesHelpers(p *packages.Package) bool {
+	return strings.HasSuffix(p.PkgPath, "/cli/internal/helper")
+}
+
 // reachable returns a constructor and the declarations that it references, directly or not, except other constructors.
 func reachable(all map[types.Object]*declaration, constructor *declaration) map[*declaration]bool {
 	seen := map[*declaration]bool{constructor: true}
 	for queue := []*declaration{constructor}; len(queue) > 0; queue = queue[1:] {
 		for _, o := range queue[0].uses {
-			if d := all[o]; d != nil && !seen[d] && len(d.commands) == 0 {
+			if d := all[o]; d != nil && !seen[d] && len(d.commands) == 0 && !servesHelpers(d.pkg) {
 				seen[d] = true
 				queue = append(queue, d)
 			}

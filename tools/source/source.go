@@ -70,8 +70,8 @@ func (p Package) ForTests() bool {
 	return top == "integration" || strings.HasSuffix(p.Dir, "test")
 }
 
-// Load reads the packages of the module at root, sorted by directory. Like Go, it skips nested
-// modules and testdata.
+// Load reads the packages of the module at root, sorted by directory. Like Go, it skips testdata
+// and nested modules, except for cmd/helpers, which has the product's own code.
 func Load(root string) ([]Package, error) {
 	byDir := make(map[string]*Package)
 	err := filepath.WalkDir(root, func(name string, entry fs.DirEntry, err error) error {
@@ -100,14 +100,14 @@ func Load(root string) ([]Package, error) {
 	return pkgs, nil
 }
 
-// skipped reports whether Go ignores a directory.
+// skipped reports whether Load ignores a directory.
 func skipped(dir string) bool {
 	base := filepath.Base(dir)
 	if base == "testdata" || strings.HasPrefix(base, ".") || strings.HasPrefix(base, "_") {
 		return true
 	}
 	_, err := os.Stat(filepath.Join(dir, "go.mod"))
-	return err == nil
+	return err == nil && !strings.HasSuffix("/"+filepath.ToSlash(dir), "/cmd/helpers")
 }
 
 // add parses the file at name and puts it into its package.

@@ -58,6 +58,7 @@ func Root(env *command.Env, more ...*cobra.Command) *cobra.Command {
 	root.SetErr(env.Err)
 	addCompletion(root)
 	groupByTopic(root)
+	helper.Share(env, root)
 	addStale(root)
 	setUsageDefaults(root)
 	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error { return makeRepeatable(cmd, env) }

@@ -141,6 +141,10 @@ func suggestions(cmd *cobra.Command, name string) []string {
 	if same := findInSubcommands(cmd, name); len(same) > 0 {
 		return same
 	}
+	// Prefer the command that lacks only its last letter: "imag" is "image", not "images" or "tag".
+	if i := slices.IndexFunc(near, func(c string) bool { return c[:len(c)-1] == name }); i >= 0 {
+		return near[i : i+1]
+	}
 	// All two-letter words are within maxEditDistance of each other, but "ls" is not a typo for "rm".
 	return slices.DeleteFunc(near, func(c string) bool {
 		return len(c) <= maxEditDistance && !strings.ContainsAny(c, strings.ToLower(name))

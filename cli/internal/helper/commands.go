@@ -53,12 +53,13 @@ func (p Program) command(env *command.Env, use, short string) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: use, Short: short, DisableFlagParsing: true,
 		Long: fmt.Sprintf("%s.\n\nThe helper program %s implements this command, and shows its options for --help.", short, p),
+		// This replaces the root's hook. A helper's requests have no fixed order, so MUSTER_RETRY cannot apply.
+		PersistentPreRun: func(*cobra.Command, []string) {},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if _, err := p.find(); err != nil && len(args) == 1 && (args[0] == "--help" || args[0] == "-h") {
 				return cmd.Help()
 			}
-			// The root's context has no sequence of request IDs, which would not be repeatable here.
-			return p.handOver(cmd.Root().Context(), env, append(pathOf(cmd), args...)...)
+			return p.handOver(cmd.Context(), env, append(pathOf(cmd), args...)...)
 		},
 		ValidArgsFunction: func(cmd *cobra.Command, args []string, toComplete string) ([]cobra.Completion, cobra.ShellCompDirective) {
 			return p.complete(cmd, env, append(args, toComplete))

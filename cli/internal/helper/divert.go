@@ -2,6 +2,7 @@ package helper
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -19,6 +20,24 @@ import (
 
 // shared lists the top-level commands that take both tasks and standalone containers.
 var shared = []string{"attach", "cp", "exec", "inspect", "kill", "logs", "pause", "restart", "stats", "top", "unpause", "wait"}
+
+// Share extends the help and the completions of root's shared commands to standalone containers.
+func Share(env *command.Env, root *cobra.Command) {
+	for _, cmd := range root.Commands() {
+		if !slices.Contains(shared, cmd.Name()) {
+			continue
+		}
+		cmd.Long += fmt.Sprintf("\n\nFor a standalone container, this command is \"muster container %s\" and has its options. "+
+			"A task or service with the same name takes precedence.", cmd.Name())
+		if tasks := cmd.ValidArgsFunction; tasks != nil {
+			cmd.ValidArgsFunction = func(cmd *cobra.Command, args []string, toComplete string) ([]cobra.Completion, cobra.ShellCompDirective) {
+				names, directive := tasks(cmd, args, toComplete)
+				containers, _ := Container.complete(cmd, env, append(args, toComplete))
+				return append(names, containers...), directive
+			}
+		}
+	}
+}
 
 // Divert runs a command line with the Container helper if it is one of the shared commands and names
 // standalone containers. Otherwise it reports false, and root must run the line. That includes every case

@@ -23,10 +23,11 @@ func run(name string, args []string) int {
 	}
 	var plugin pluginDir
 	defer plugin.remove()
-	return frontend.Program{
-		Commands: func(docker *command.DockerCli) []*cobra.Command {
-			return append(buildCommands(docker), composeCommand(docker, &plugin))
-		},
-		Report: report,
-	}.Run(args)
+	return frontend.Program{Commands: allCommands(&plugin), Report: report}.Run(args)
+}
+
+func allCommands(plugin *pluginDir) func(*command.DockerCli) []*cobra.Command {
+	return func(docker *command.DockerCli) []*cobra.Command {
+		return append(buildCommands(docker), composeCommand(docker, plugin))
+	}
 }

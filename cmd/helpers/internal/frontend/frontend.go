@@ -12,9 +12,11 @@ import (
 
 	"github.com/docker/cli/cli"
 	"github.com/docker/cli/cli/command"
+	"github.com/docker/cli/cli/debug"
 	"github.com/docker/cli/cli/flags"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+	"go.opentelemetry.io/otel"
 )
 
 // hostVar names the socket of the Engine API. muster sets it. It is not DOCKER_HOST, so that "run -e
@@ -40,6 +42,7 @@ func (p Program) Run(args []string) int {
 	if err != nil {
 		return Report(os.Stderr, err)
 	}
+	otel.SetErrorHandler(debug.OTELErrorHandler) // Buildx traces builds for the builder's history; failures do not matter
 	handleSignals(docker, interrupt)
 	root := Root(p.Commands(docker)...)
 	root.SetIn(docker.In())

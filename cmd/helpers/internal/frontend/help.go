@@ -29,7 +29,8 @@ func writeHelp(cmd *cobra.Command) {
 		f.Usage = uncapitalize(strings.Join(strings.Fields(reword(f.Usage)), " "))
 		f.Hidden = f.Hidden || f.Name == "help" || slices.Contains(f.Annotations["ostype"], "windows")
 		if f.Value.Type() == "bool" {
-			f.NoOptDefVal = "" // hides "[=true|false]"
+			f.Value = plainValue{f.Value}
+			f.DefValue = strings.TrimSuffix(f.DefValue, "false")
 		}
 		if slices.Contains([]string{"[]", "map[]"}, f.DefValue) {
 			f.DefValue = ""
@@ -38,6 +39,9 @@ func writeHelp(cmd *cobra.Command) {
 	_, columns := streams.NewOut(os.Stdout).GetTtySize()
 	helptext.Write(cmd.OutOrStdout(), cmd, helptext.Width(os.Getenv("COLUMNS"), int(columns)), helptext.Section{Flags: fs})
 }
+
+// plainValue hides the IsBoolFlag method of a value, for which pflag appends "[=true|false]" to the flag.
+type plainValue struct{ pflag.Value }
 
 // reword removes links to Docker's manual from a help text, and replaces Docker's name where it means
 // the program or the host.

@@ -1,0 +1,178 @@
+//go:build unix
+
+package helper_test
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/containerd/errdefs"
+	"google.golang.org/grpc"
+
+	"github.com/muster/muster/cli/clitest"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	containerspb "github.com/muster/muster/proto/containers/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	nodepb "github.com/muster/muster/proto/node/v1"
+)
+
+// installHelpers puts shell scripts in place of the helper programs.
+func installHelpers(t *testing.T, script string) {
+	t.Helper()
+	dir := t.TempDir()
+	for _, name := range []string{"muster-container", "muster-compose"} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte("#!/bin/sh\n"+script), 0o700); err != nil {
+			t.Fatal(err)
+		}
+	}
+	t.Setenv("PATH", dir+string(os.PathListSeparator)+os.Getenv("PATH"))
+}
+
+const echoArgs = `echo "${0##*/} $*"`
+
+func TestCommandsPassTheirArguments(t *testing.T) {
+	installHelpers(t, echoArgs)
+	for line, want := range map[string]string{
+		"run -h box img curl -H x --help": "muster-container run -h box img curl -H x --help",
+		"container ls -a":                 "muster-container container ls -a",
+		"image build -t a .":              "muster-compose image build -t a .",
+		"buildx du":                       "muster-compose builder du",
+		"-H unix:///a compose -f b up":    "muster-compose compose -f b up",
+		"help login":                      "muster-container login --help",
+	} {
+		if r := clitest.Nobody().Run(t, strings.Fields(line)...); r != (clitest.Result{Out: want + "\n"}) {
+			t.Errorf("%s: %+v, want %q", line, r, want)
+		}
+	}
+}
+
+func TestExitStatusAndStreams(t *testing.T) {
+	for script, want := range map[string]clitest.Result{
+		"cat; echo failed >&2; exit 125": {Out: "input", Err: "failed\n", Status: 125},
+		"kill -TERM $$":                  {Status: 143},
+	} {
+		installHelpers(t, script)
+		if r := clitest.Nobody().RunWith(t, "input", "run", "img"); r != want {
+			t.Errorf("%s: %+v, want %+v", script, r, want)
+		}
+	}
+}
+
+func TestPrivateSocketIsRemoved(t *testing.T) {
+	installHelpers(t, `socket=${MUSTER_ENGINE_HOST#unix://}; test -S "$socket" && ls -ld "${socket%/*}"`)
+	r := clitest.Nobody().Run(t, "ps")
+	words := strings.Fields(r.Out)
+	if r.Status != 0 || !strings.HasPrefix(r.Out, "drwx------") {
+		t.Fatalf("the helper saw %+v, want a socket in a private directory", r)
+	}
+	if _, err := os.Stat(words[len(words)-1]); !os.IsNotExist(err) {
+		t.Errorf("the directory is left: %v", err)
+	}
+}
+
+func TestMissingHelper(t *testing.T) {
+	t.Setenv("PATH", t.TempDir())
+	if r := clitest.Nobody().Run(t, "compose", "up"); r.Status != 1 || !strings.Contains(r.Err, "needs the helper program muster-compose") {
+		t.Errorf("compose up: %+v", r)
+	}
+	if r := clitest.Nobody().Run(t, "run", "--help"); r.Status != 0 || !strings.HasPrefix(r.Out, "Usage: muster run ") {
+		t.Errorf("run --help: %+v", r)
+	}
+}
+
+func TestCompletionPassesThrough(t *testing.T) {
+	installHelpers(t, `printf '%s\n:2\n' "$*"`)
+	if r := clitest.Nobody().Run(t, "__complete", "compose", "up", "--bu"); r.Out != "__complete compose up --bu\n:2\n" {
+		t.Errorf("%+v", r)
+	}
+}
+
+// node has the standalone containers box and both, and the services web and both. The IDs of the
+// container box and of the service web start with "ab".
+type node struct {
+	containerspb.UnimplementedContainerServiceServer
+	controlpb.UnimplementedServiceServiceServer
+	nodepb.UnimplementedLocalServiceServer
+	state nodepb.GetStatusResponse_State
+}
+
+func (n node) serve(t *testing.T) clitest.Daemon {
+	t.Helper()
+	return clitest.Serve(t, func(r grpc.ServiceRegistrar) {
+		containerspb.RegisterContainerServiceServer(r, n)
+		controlpb.RegisterServiceServiceServer(r, n)
+		nodepb.RegisterLocalServiceServer(r, n)
+	})
+}
+
+func (node) LocateContainer(_ context.Context, r *containerspb.LocateContainerRequest) (*containerspb.LocateContainerResponse, error) {
+	if id := map[string]string{"box": "ab", "ab": "ab", "both": "cd"}[r.GetName()]; id != "" {
+		return &containerspb.LocateContainerResponse{ContainerId: strings.Repeat(id, 32)}, nil
+	}
+	return nil, errdefs.ErrNotFound
+}
+
+func (node) GetService(_ context.Context, r *controlpb.GetServiceRequest) (*controlpb.GetServiceResponse, error) {
+	if name := map[string]string{"web": "web", "ab": "web", "both": "both"}[r.GetService()]; name != "" {
+		return &controlpb.GetServiceResponse{Service: &clusterpb.Service{Spec: &clusterpb.ServiceSpec{Name: name}}}, nil
+	}
+	return nil, errdefs.ErrNotFound
+}
+
+func (n node) GetStatus(context.Context, *nodepb.GetStatusRequest) (*nodepb.GetStatusResponse, error) {
+	return &nodepb.GetStatusResponse{State: n.state}, nil
+}
+
+func TestSharedCommands(t *testing.T) {
+	installHelpers(t, `echo "$*"`)
+	member, alone := node{state: nodepb.GetStatusResponse_STATE_ACTIVE}.serve(t), node{state: nodepb.GetStatusResponse_STATE_INACTIVE}.serve(t)
+	for _, tt := range []struct {
+		daemon clitest.Daemon
+		line   string
+		want   string // the helper's arguments; empty if it must not run
+	}{
+		{member, "restart -t 0 box", "restart --timeout=0 -- box"},
+		{member, "logs box -fn5", "logs --follow=true --tail=5 -- box"},
+		{member, "exec -it box sh -c true", "exec --interactive=true --tty=true -- box sh -c true"},
+		{member, "exec box -- ls -l", "exec -- box ls -l"},
+		{member, "top box -ef", "top -- box -ef"},
+		{member, "cp ./web:a box:/a", "cp -- ./web:a box:/a"},
+		{member, "inspect --type container -f {{.Id}} box", "inspect --format={{.Id}} -- box"},
+		{member, "kill box missing", "kill -- box missing"},
+		{clitest.Nobody(), "wait box -H " + member.Host(), "wait -- box"},
+		{alone, "stats --no-stream", "stats --no-stream=true --"},
+		{alone, "logs missing", "logs -- missing"},
+
+		{member, "exec web ls box", ""},
+		{member, "logs both", ""},
+		{member, "logs ab", ""},
+		{member, "logs missing", ""},
+		{member, "inspect --type volume box", ""},
+		{member, "service logs box", ""},
+		{member, "stats --no-stream", ""},
+		{alone, "stats self", ""},
+	} {
+		r := tt.daemon.Run(t, strings.Fields(tt.line)...)
+		// The fake daemon cannot serve muster's own commands, so they fail.
+		if got := strings.Trim(r.Out, "[]\n"); got != tt.want || (r.Status == 0) != (tt.want != "") {
+			t.Errorf("%s: %+v, want %q", tt.line, r, tt.want)
+		}
+	}
+	r := member.Run(t, "kill", "web", "box")
+	if r.Status != 2 || r.Out != "" || !strings.Contains(r.Err, `"box" is a standalone container and "web" is a task or service`) {
+		t.Errorf("kill with both kinds: %+v", r)
+	}
+}
+
+func TestDeployStopsWhenTheBuildFails(t *testing.T) {
+	installHelpers(t, echoArgs+"; cat; exit 3")
+	const file = "services: {web: {build: .}}\n"
+	r := clitest.Nobody().RunWith(t, file, "stack", "deploy", "--build", "-c", "-", "--profile", "a", "Shop")
+	want := "muster-compose compose --project-name shop --file - --profile a build\n" + file + "muster: the build failed; the stack was not changed\n"
+	if r != (clitest.Result{Err: want, Status: 1}) {
+		t.Errorf("%+v, want status 1 and %q", r, want)
+	}
+}

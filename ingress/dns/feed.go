@@ -139,7 +139,7 @@ func (f *Feed) Run(ctx context.Context) error {
 		return nil
 	}
 	delays := wait.Exact(minRetryDelay, maxRetryDelay)
-	reason := ""
+	reason, started := "", time.Now()
 	for ctx.Err() == nil {
 		began := time.Now()
 		err := f.stream(ctx)
@@ -148,7 +148,8 @@ func (f *Feed) Run(ctx context.Context) error {
 			delays.Reset()
 			reason = ""
 		}
-		if err.Error() != reason && ctx.Err() == nil && !f.isWaiting() {
+		// The resolver starts together with the feed, so the first attempts usually fail.
+		if err.Error() != reason && ctx.Err() == nil && !f.isWaiting() && time.Since(started) > maxRetryDelay {
 			reason = err.Error()
 			f.cfg.Log.WarnContext(ctx, "cannot send updates to the resolver: will retry", "err", err)
 		}

@@ -101,7 +101,7 @@ func newEndpoint(r request, used map[netip.Addr]bool) (*endpoint, error) {
 		var a netip.Addr
 		if i := slices.IndexFunc(r.static, s.prefix.Contains); i >= 0 {
 			if a = r.static[i]; !s.isFree(a, used) {
-				return nil, fmt.Errorf("address %s of network %s: Address already in use: %w", a, r.network.name, errdefs.ErrConflict)
+				return nil, fmt.Errorf("address %s of network %s: Address already in use: %w", a, r.network.name, errdefs.ErrFailedPrecondition)
 			}
 		} else if a = s.firstFree(used); !a.IsValid() {
 			return nil, fmt.Errorf("no available addresses in %s of network %s: %w", s.dynamic, r.network.name, errdefs.ErrResourceExhausted)

@@ -113,7 +113,7 @@ func (b *binding) listen(ctx context.Context, target func() netip.Addr) error {
 		b.socket, err = lc.ListenPacket(ctx, "udp"+family, addr)
 	}
 	if errno, ok := errors.AsType[unix.Errno](err); ok {
-		return fmt.Errorf("failed to bind host port %s: %w: %w", b, errno, errdefs.ErrConflict)
+		return fmt.Errorf("failed to bind host port %s: %w: %w", b, errno, errdefs.ErrFailedPrecondition)
 	}
 	return err
 }
@@ -156,7 +156,7 @@ func (t *portTable) allocate(ctx context.Context, b *binding, given *standalonep
 		return nil
 	}
 	if size(choices) > 1 {
-		return fmt.Errorf("all host ports in %s/%s are already allocated: %w", choices, b.protocol, errdefs.ErrConflict)
+		return fmt.Errorf("all host ports in %s/%s are already allocated: %w", choices, b.protocol, errdefs.ErrFailedPrecondition)
 	}
 	return err
 }
@@ -174,7 +174,7 @@ func (t *portTable) conflict(b *binding, cluster *ingress.Want) error {
 		return nil
 	}
 	//nolint:staticcheck // clients match Docker's message
-	return fmt.Errorf("Bind for %s failed: port is already allocated%s: %w", b.host(b.hostIP.Is6()), owner, errdefs.ErrConflict)
+	return fmt.Errorf("Bind for %s failed: port is already allocated%s: %w", b.host(b.hostIP.Is6()), owner, errdefs.ErrFailedPrecondition)
 }
 
 func (t *portTable) add(b *binding) { t.bound[b.hostPort] = append(t.bound[b.hostPort], b) }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/containerd/containerd/v2/core/images"
 	"github.com/containerd/errdefs"
@@ -63,6 +64,7 @@ func PullPlatform(ctx context.Context, s *Store, name, platform, auth string, pr
 	}
 	ctx = s.inNamespace(ctx)
 	_, err = s.flights.do(ctx, flightKey{"pull " + r.String() + " " + platform, auth}, progress, func(ctx context.Context, progress func(Progress)) (*Image, error) {
+		started := time.Now()
 		record, err := s.fromRegistry(ctx, r, wanted, auth, progress)
 		if err != nil {
 			return nil, fmt.Errorf("image %q: %w", name, err)
@@ -74,6 +76,8 @@ func PullPlatform(ctx context.Context, s *Store, name, platform, auth string, pr
 		}
 		if err == nil {
 			_, err = s.records().bind(ctx, r, record.Target, taggedNow())
+		} else if record.CreatedAt.After(started) { // do not keep an unusable image
+			err = errors.Join(err, s.records().drop(context.WithoutCancel(ctx), record))
 		}
 		return nil, err
 	})

@@ -249,3 +249,11 @@ func layoutOf(t *testing.T, index v1.ImageIndex, tag string) io.Reader {
 	must(0, errors.Join(w.AddFS(os.DirFS(dir)), w.Close()))
 	return &b
 }
+
+func TestRemovedTagLeavesNoRepository(t *testing.T) {
+	s := store(t, nil)
+	load(t, s, "web:1", sample(t))
+	must(0, images.Tag(t.Context(), s, "web:1", "copy:1"))
+	must(s.Remove(t.Context(), "copy:1", false, noUsers))
+	wantHeld(t, s, "web:1")
+}

@@ -88,6 +88,8 @@ type removal struct {
 	// asked are the tags to remove, or the digest records if no tag was requested. rest are the other
 	// digest records, which are also removed if no tag is left.
 	asked, rest []images.Image
+	// emptied are the digest records of repositories that lose their last tag for the content, while left keeps it.
+	emptied []images.Image
 	// left is a tag that is not being removed, or "" if there is none.
 	left string
 	// users are this node's containers that use the content.
@@ -120,10 +122,23 @@ func removals(asked, all []images.Image) (list []removal) {
 		}
 		if len(r.asked) == 0 { // untagged content was requested by digest
 			r.asked, r.rest = r.rest, nil
+		} else if r.left != "" {
+			r.emptied = emptiedRecords(r, all)
 		}
 		list = append(list, r)
 	}
 	return list
+}
+
+// emptiedRecords returns the digest records that only the removed tags share a repository with. It excludes those
+// that a user has pulled by digest.
+func emptiedRecords(r removal, all []images.Image) []images.Image {
+	return slices.DeleteFunc(slices.Clone(r.rest), func(record images.Image) bool {
+		count := func(list []images.Image) int {
+			return len(slices.DeleteFunc(slices.Clone(list), func(tag images.Image) bool { return !isTag(tag) || digestName(tag) != record.Name }))
+		}
+		return record.Labels[taggedAtLabel] != "" || count(r.asked) == 0 || count(r.asked) < count(all)
+	})
 }
 
 // tagged reports whether the removal is for tags rather than untagged content.
@@ -234,6 +249,11 @@ func (s *Store) remove(ctx context.Context, r removal, went *controlpb.RemoveIma
 		if !isDangling(record) {
 			went.Untagged = append(went.Untagged, record.Name)
 			emit(s, "untag", record)
+		}
+	}
+	for _, record := range r.emptied {
+		if err := s.records().drop(ctx, record); err != nil {
+			return err
 		}
 	}
 	if r.left != "" || r.shared || len(r.users) > 0 {

@@ -44,7 +44,15 @@ func (a api) list(ctx context.Context, c *rest.Call) error {
 	if err != nil {
 		return err
 	}
-	return c.JSON(http.StatusOK, summaries(slices.DeleteFunc(found, func(i *controlpb.LocalImage) bool { return !filter.Selected(known, filters, i) })))
+	tagged := make(map[string]bool)
+	for _, i := range found {
+		_, tag := human.SplitImage(i.GetName())
+		tagged[i.GetDigest()] = tagged[i.GetDigest()] || tag != human.NoTag
+	}
+	return c.JSON(http.StatusOK, summaries(slices.DeleteFunc(found, func(i *controlpb.LocalImage) bool {
+		// An image is not dangling if it has a tag in any repository.
+		return !filter.Selected(known, filters, i) || tagged[i.GetDigest()] && slices.Contains(filters["dangling"], "true")
+	})))
 }
 
 // summaries merges all names of an image into one entry.

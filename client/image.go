@@ -153,6 +153,7 @@ func LoadImageWith(ctx context.Context, node controlpb.ImageServiceClient, in io
 		}, func(w io.Writer) error { return writeArchive(ctx, node, w, in, o.SkipStored) })
 		if err != nil && !errors.Is(err, io.EOF) { // after io.EOF, the response carries the node's error
 			cancel(fmt.Errorf("read: %w", err))
+			return // closing the stream would let the node load a partial archive
 		}
 		_ = stream.CloseSend()
 	}()

@@ -90,8 +90,13 @@ func ListVolumes(ctx context.Context, api controlpb.VolumeServiceClient) ([]*con
 
 // ListImages lists all images on the connected node.
 func ListImages(ctx context.Context, api controlpb.ImageServiceClient) ([]*controlpb.LocalImage, error) {
+	return ListImageManifests(ctx, api, false)
+}
+
+// ListImageManifests is like [ListImages], and includes the manifests of each image if manifests is set.
+func ListImageManifests(ctx context.Context, api controlpb.ImageServiceClient, manifests bool) ([]*controlpb.LocalImage, error) {
 	return page.All(func(token string) ([]*controlpb.LocalImage, string, error) {
-		r, err := api.ListImages(ctx, &controlpb.ListImagesRequest{PageToken: token})
+		r, err := api.ListImages(ctx, &controlpb.ListImagesRequest{PageToken: token, Manifests: manifests})
 		return r.GetImages(), r.GetNextPageToken(), err
 	})
 }

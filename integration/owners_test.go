@@ -35,6 +35,7 @@ var ownedIdentifiers = []struct {
 	{`%s and %d more"`, "internal/text", map[string]string{"raftstore/state": "may import only pure packages"}},
 	{".GetTaggedAt()", "proto/image", map[string]string{
 		"manager/resolver": "picks the most recently tagged image",
+		"client":           "shows when a local image was last tagged",
 	}},
 	{"RestartPolicy_CONDITION_", "manager/orchestrator/restart", map[string]string{
 		"proto/spec":      "sets the default",

@@ -3,7 +3,6 @@
 package diskusage
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -70,8 +69,12 @@ func (s Server) measureImages(ctx context.Context) ([]*systempb.Item, error) {
 	byDigest := make(map[string]*systempb.Item)
 	for _, record := range records {
 		i := view(record)
+		names := byDigest[i.GetDigest()].GetNames()
+		if i.GetName() != "" {
+			names = append(names, image.Familiar(i.GetName()))
+		}
 		byDigest[i.GetDigest()] = &systempb.Item{
-			Kind: systempb.Kind_KIND_IMAGE, Id: i.GetDigest(), Names: append(byDigest[i.GetDigest()].GetNames(), cmp.Or(image.Familiar(i.GetName()), "<none>")),
+			Kind: systempb.Kind_KIND_IMAGE, Id: i.GetDigest(), Names: names,
 			SizeBytes: i.GetSizeBytes(), CreatedAt: i.GetCreatedAt(), Labels: i.GetLabels(), Active: i.GetUsedBy() > 0,
 		}
 	}

@@ -19,7 +19,6 @@ import (
 	"github.com/muster/muster/convert/human"
 	"github.com/muster/muster/gateway/docker/rest"
 	controlpb "github.com/muster/muster/proto/control/v1"
-	"github.com/muster/muster/proto/page"
 )
 
 // List returns all images on the node, newest first.
@@ -36,10 +35,7 @@ func (a api) list(ctx context.Context, c *rest.Call) error {
 	}
 	// "filter" is the older spelling of the filter "reference".
 	found, err := filter.SelectImages(func() ([]*controlpb.LocalImage, error) {
-		return page.All(func(token string) ([]*controlpb.LocalImage, string, error) {
-			r, err := a.node.ListImages(ctx, &controlpb.ListImagesRequest{PageToken: token, Manifests: c.Bool("manifests")})
-			return r.GetImages(), r.GetNextPageToken(), err
-		})
+		return client.ListImageManifests(ctx, a.node, c.Bool("manifests"))
 	}, strings.Fields(c.Query.Get("filter")), filters, time.Now())
 	if err != nil {
 		return err

@@ -11,7 +11,7 @@ import (
 // standaloneAccessRows run in order on a node that is in no cluster.
 var standaloneAccessRows = []struct{ name, script string }{
 	{"attach", `
-		prints out,err eval 'docker run --rm busybox sh -c "echo out; echo err >&2" 2>err | paste -d, - err'
+		prints out,err eval 'docker run --rm busybox sh -c "echo out; echo err >&2" >out 2>err; paste -d, out err'
 		prints 'quiet' docker run --rm --log-driver none busybox echo quiet
 		prints '/dev/pts/0?' docker run --rm -t --log-driver none busybox tty
 		test "$(seq 200000 | docker run --rm -i busybox cat | cksum)" = "$(seq 200000 | cksum)"`},

@@ -58,11 +58,15 @@ func (s RootFS) CommitContainer(ctx context.Context, r *standalonepb.CommitConta
 
 // quiesce calls read while a container can be neither started nor removed, and is paused if that was requested.
 func (s RootFS) quiesce(ctx context.Context, id string, pause bool, read func() error) (err error) {
+	_, changed, err := s.Containers.Watch(id)
+	if err != nil {
+		return err
+	}
 	if pause {
 		switch errPause := s.Containers.Pause(ctx, id); {
 		case errPause == nil:
 			defer func() { err = errors.Join(err, ignoreState(s.Containers.Unpause(context.WithoutCancel(ctx), id))) }()
-		case ignoreState(errPause) != nil:
+		case ignoreState(errPause) != nil && !awaitExit(ctx, changed):
 			return errPause
 		}
 	}

@@ -58,9 +58,20 @@ var standaloneAccessRows = []struct{ name, script string }{
 		prints shell docker ps --format '{{.Names}}'
 		muster swarm leave --force; say after
 		docker kill shell; wait`},
+	{"users", `
+		docker start shell
+		muster swarm init --advertise-addr $ADDR --autolock
+		for role in viewer deployer 'deployer,name=sh*' operator; do
+			n=$((${n:-0} + 1))
+			muster user create user$n; muster role grant user$n "$role"
+			data=$(muster context export user$n - --user user$n)
+			fails 'role admin' env MUSTER_HOST= MUSTER_CONTEXT_DATA="$data" muster port-forward shell 8099:80
+		done`},
 }
 
 // TestStandaloneAccess covers the streams and files of standalone containers.
+//
+// Engine API: GET /containers/{id}/changes, GET /containers/{id}/export, POST /commit
 func TestStandaloneAccess(t *testing.T) {
 	t.Parallel()
 	rack := nodes.Build(t, nodes.Config{Nodes: 1})
@@ -71,5 +82,21 @@ func TestStandaloneAccess(t *testing.T) {
 	for _, row := range standaloneAccessRows {
 		t.Run(row.name, func(t *testing.T) { runScript(t, client, row.script) })
 	}
+	t.Run("locked, after a crash with a blocked client", func(t *testing.T) {
+		runScript(t, client, `
+			mkfifo unread
+			docker run --name blocked busybox seq 2000000 1<>unread 2>/dev/null &
+			echo $! >client
+			eventually docker exec blocked true`)
+		node.KillDaemon()
+		node.Start()
+		runScript(t, client, `
+			kill -9 $(cat client)
+			fails locked muster service ls
+			prints 0 docker wait blocked
+			prints 2000000 docker logs --tail 1 blocked
+			prints inside docker exec shell echo inside
+			fails 'No such container' docker top nothing`)
+	})
 	runScript(t, client, `docker rm -fv $(docker ps -aq)`)
 }

@@ -166,7 +166,11 @@ func (s *Standalone) Export(ctx context.Context, id string, w io.Writer) error {
 		return err
 	}
 	defer root.Close()
-	return layer.WriteDiff(ctx, w, "", pathOf(root))
+	out := layer.NewChangeWriter(w, filepath.Clean(pathOf(root)))
+	if err := continuity.Changes(ctx, "", pathOf(root), out.HandleChange); err != nil {
+		return fmt.Errorf("export: %w", err)
+	}
+	return out.Close()
 }
 
 // Changes calls each for the differences between a container's root file system and its image, in the order of their

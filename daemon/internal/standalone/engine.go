@@ -180,11 +180,6 @@ func (e *Engine) VolumeUsers(name string) []*standalonepb.Container {
 	})
 }
 
-// ImageUsers returns the containers that were created from an image, running or not.
-func (e *Engine) ImageUsers(digest string) []*standalonepb.Container {
-	return slices.DeleteFunc(e.List(), func(c *standalonepb.Container) bool { return c.GetImageDigest() != digest })
-}
-
 // Emit publishes a container event. As in Docker, its attributes include the container's labels, name and image.
 func (e *Engine) Emit(s *standalonepb.Container, action string, attributes map[string]string) {
 	var imageLabels map[string]string

@@ -201,8 +201,12 @@ func applyLink(e *Engine, s *standalonepb.Container, link string, t *clusterpb.T
 		return conflict("Cannot link to /%s, as it does not belong to the default network", peer.GetName())
 	}
 	addrs, hostname := addresses(peer.GetNetwork().GetEndpoints()[at]), runconfig.Hostname(Task(peer))
+	names := alias + " " + hostname
+	if alias != peer.GetName() {
+		names += " " + peer.GetName()
+	}
 	for _, addr := range addrs {
-		t.Hosts = append(t.Hosts, addr+"\t"+strings.Join(slices.Compact([]string{hostname, alias, peer.GetName()}), " "))
+		t.Hosts = append(t.Hosts, addr+"\t"+names)
 	}
 	prefix := strings.ReplaceAll(strings.ToUpper(alias), "-", "_")
 	env := []string{prefix + "_NAME=" + name}

@@ -25,7 +25,7 @@ func (s *Store) ensure(v directory, want *clusterpb.VolumeSpec) (*clusterpb.Volu
 		want = order.GetSpec()
 	}
 	if !exists(v.specFile()) {
-		if _, err := s.create(v, want, order.GetPolicy(), false); err != nil {
+		if _, err := createVolume(s, v, want, order.GetPolicy(), false); err != nil {
 			return nil, err
 		}
 	}
@@ -36,8 +36,8 @@ func (s *Store) ensure(v directory, want *clusterpb.VolumeSpec) (*clusterpb.Volu
 	return made, err
 }
 
-// create creates an empty volume. It returns false and no error if a concurrent call was faster.
-func (s *Store) create(v directory, want *clusterpb.VolumeSpec, policy *clusterpb.VolumePolicy, standalone bool) (bool, error) {
+// createVolume creates an empty volume. It returns false and no error if a concurrent call was faster.
+func createVolume(s *Store, v directory, want *clusterpb.VolumeSpec, policy *clusterpb.VolumePolicy, standalone bool) (bool, error) {
 	next, err := s.draft(want, policy)
 	if err != nil {
 		return false, err

@@ -49,7 +49,7 @@ func (l Local) Ensure(ctx context.Context, want *clusterpb.VolumeSpec) (created 
 	if order != nil && len(want.GetOptions()) == 0 {
 		want = order.GetSpec()
 	}
-	if created, err = s.create(s.named(name), want, order.GetPolicy(), true); !created {
+	if created, err = createVolume(s, s.named(name), want, order.GetPolicy(), true); !created {
 		return false, err
 	}
 	s.changed.Notify()
@@ -92,7 +92,7 @@ func (l Local) Get(name string) (*standalonepb.LocalVolume, error) {
 // List describes the volumes on the disk, ordered by name.
 func (l Local) List() (list []*standalonepb.LocalVolume, err error) {
 	held, err := l.Store.Held()
-	claims := l.Store.claims()
+	claims := claimed(l.Store)
 	for _, v := range held {
 		list = append(list, l.view(v, claims))
 	}
@@ -111,7 +111,7 @@ func (l Local) Leave() {
 func (l Local) describe(name string) (*standalonepb.LocalVolume, error) {
 	if spec.ValidateVolume(&clusterpb.VolumeSpec{Name: name}) == nil { // the name becomes part of a path
 		if held := l.Store.named(name).report(); held != nil {
-			return l.view(held, l.Store.claims()), nil
+			return l.view(held, claimed(l.Store)), nil
 		}
 		if order := l.Store.orders[name]; order != nil && !order.GetRemoved() {
 			return &standalonepb.LocalVolume{Spec: order.GetSpec(), CreatedAt: order.GetCreatedAt()}, nil

@@ -263,17 +263,17 @@ func (s *Store) releaseUnused(name string) {
 }
 
 // isClaimed reports whether any task uses the volume.
-func (s *Store) isClaimed(name string) bool { return s.claims()[name] }
+func (s *Store) isClaimed(name string) bool { return claimed(s)[name] }
 
-// claims returns the names of the volumes that tasks use.
-func (s *Store) claims() map[string]bool {
+// claimed returns the names of the volumes that tasks use.
+func claimed(s *Store) map[string]bool {
 	names := make(map[string]bool)
 	tasks, _ := s.Tasks() // unreadable claims are ignored
 	for _, taskID := range tasks {
 		mounts, _ := readDir(s.task(taskID))
 		for _, m := range mounts {
-			if claimed, err := os.ReadFile(filepath.Join(s.task(taskID), m.Name(), nameFile)); err == nil {
-				names[string(claimed)] = true
+			if name, err := os.ReadFile(filepath.Join(s.task(taskID), m.Name(), nameFile)); err == nil {
+				names[string(name)] = true
 			}
 		}
 	}

@@ -99,7 +99,7 @@ func routeWithoutMember(ctx context.Context, n *Node) grpc.StreamHandler {
 		return reject
 	}
 	// The node has no ID now, but the caller may use the ID that it had.
-	relay := forward.Relay{Self: call.Target(ctx), Select: func(request proto.Message) (*grpc.ClientConn, error) {
+	return forward.Relay{Self: call.Target(ctx), Select: func(request proto.Message) (*grpc.ClientConn, error) {
 		switch request.(type) {
 		case *containerspb.ListContainersRequest, *containerspb.LocateContainerRequest, *insidepb.FindContainerRequest:
 			if call.Target(ctx) == "" {
@@ -111,18 +111,6 @@ func routeWithoutMember(ctx context.Context, n *Node) grpc.StreamHandler {
 		}
 		return n.standalone.Conn, nil
 	}}.Handler(reject)
-	return func(srv any, stream grpc.ServerStream) error { return relay(srv, unclustered{stream}) }
-}
-
-// unclustered is a call to a node without a member. A forwarded caller must have a node and a cluster, so its context
-// has placeholders for them.
-type unclustered struct{ grpc.ServerStream }
-
-func (s unclustered) Context() context.Context {
-	ctx := s.ServerStream.Context()
-	p := call.From(ctx)
-	p.NodeID, p.ClusterID = cmp.Or(p.NodeID, "none"), cmp.Or(p.ClusterID, "none")
-	return call.NewContext(ctx, p)
 }
 
 // noTasks is the finder of a node without a member.

@@ -96,7 +96,7 @@ func update(ctx context.Context, c *container, from *standalonepb.Spec) (warning
 	return warnings, nil
 }
 
-func connect(ctx context.Context, c *container, endpoint *standalonepb.EndpointSpec) error {
+func connect(ctx context.Context, c *container, endpoint *standalonepb.EndpointSpec, replace bool) error {
 	s := c.edit()
 	if s.GetSpec().GetNetworkMode() != ownNetwork {
 		return errNoEndpoints(s.GetSpec())
@@ -108,7 +108,7 @@ func connect(ctx context.Context, c *container, endpoint *standalonepb.EndpointS
 	switch at := endpointIndex(ctx, c, networkID); {
 	case at < 0:
 		s.Spec.Endpoints = append(s.Spec.Endpoints, proto.CloneOf(endpoint))
-	case hasProcess(s):
+	case hasProcess(s) && !replace:
 		return fmt.Errorf("endpoint with name %s already exists in network %s: %w", s.GetName(), endpoint.GetNetwork(), errdefs.ErrAlreadyExists)
 	default: // as in Docker, a stopped container gets the new settings
 		s.Spec.Endpoints[at] = proto.CloneOf(endpoint)

@@ -75,7 +75,7 @@ func (s Server) UpdateContainer(ctx context.Context, r *standalonepb.UpdateConta
 // ConnectContainer implements LifecycleService.
 func (s Server) ConnectContainer(ctx context.Context, r *standalonepb.ConnectContainerRequest) (*standalonepb.ConnectContainerResponse, error) {
 	return &standalonepb.ConnectContainerResponse{}, s.Engine.change(ctx, r.GetContainerId(), func(ctx context.Context, c *container) error {
-		return connect(ctx, c, r.GetEndpoint())
+		return connect(ctx, c, r.GetEndpoint(), r.GetReplace())
 	})
 }
 

@@ -115,9 +115,6 @@ func stopOptions(c *rest.Call) (*standalonepb.StopOptions, error) {
 }
 
 func (l lifecycleAPI) remove(ctx context.Context, c *rest.Call, containerID string) error {
-	if c.Bool("link") {
-		return rest.Errorf(http.StatusConflict, "Conflict, cannot remove the default link name of the container")
-	}
 	request := &standalonepb.RemoveContainerRequest{ContainerId: containerID, Force: c.Bool("force"), Volumes: c.Bool("v")}
 	_, err := l.node.RemoveContainer(context.WithoutCancel(ctx), request)
 	return noContent(c, err)

@@ -37,7 +37,7 @@ func Routes(conn grpc.ClientConnInterface) []rest.Route {
 	return slices.Concat([]rest.Route{
 		{Pattern: "POST /containers/create", Handle: l.create, Stream: true}, // may unpack the image and fill volumes
 		{Pattern: "POST /containers/prune", Handle: l.prune, Stream: true},
-		{Pattern: "DELETE /containers/{id}", Handle: l.either(l.remove, refuse(removedByService)), Stream: true},
+		{Pattern: "DELETE /containers/{id}", Handle: l.removeContainerOrLink, Stream: true},
 		{Pattern: "POST /containers/{id}/rename", Handle: l.either(l.rename, refuse(definedByService))},
 		{Pattern: "POST /containers/{id}/update", Handle: l.either(l.update, refuse(definedByService))},
 		{Pattern: "GET /containers/json", Handle: a.list},

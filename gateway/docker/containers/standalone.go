@@ -66,9 +66,10 @@ func addStandaloneDetails(d *details, v view) {
 	if other := c.GetSpec().GetIpcContainer(); other != "" {
 		s.HostConfig.IpcMode = container.IpcMode("container:" + other)
 	}
-	for i, link := range s.HostConfig.Links {
-		name, alias, _ := strings.Cut(link, ":")
-		s.HostConfig.Links[i] = path.Join("/", name) + ":" + path.Join(v.name(), path.Base(cmp.Or(alias, name)))
+	s.HostConfig.Links = nil
+	for _, link := range defaultEndpoint(c).GetLinks() {
+		target, alias := splitLink(link)
+		s.HostConfig.Links = append(s.HostConfig.Links, "/"+target+":"+v.name()+"/"+alias)
 	}
 	d.Config, d.HostConfig, d.RestartCount = &s.Config, &s.HostConfig, int(c.GetRestartCount())
 

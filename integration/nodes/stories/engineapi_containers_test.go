@@ -39,6 +39,11 @@ func TestEngineAPIContainers(t *testing.T) {
 				'{{index .Config.Env 0}} {{(index .NetworkSettings.Ports "80/tcp" 0).HostPort}} {{range .Mounts}}{{.Source}} {{.Mode}}{{end}} {{.NetworkSettings.Networks.bridge.IPAddress}}'
 			prints 'first Up * 127.0.0.1:8080->80/tcp' docker ps -f label=tier -f network=bridge -f volume=data -f is-task=false --format '{{.Names}} {{.Status}} {{.Ports}}'`},
 		{"change", `
+			docker run -d --name linked --link first:db --stop-signal KILL box:1 sleep 600
+			prints '?/first:/linked/db?' docker inspect -f '{{.HostConfig.Links}}' linked
+			docker rm --link linked/db
+			prints '' docker exec linked sed -n '/\sdb\s/p' /etc/hosts
+			docker rm -f linked
 			docker rename first second
 			docker update --memory 48m --restart on-failure:2 second
 			prints '50331648 2' docker inspect -f '{{.HostConfig.Memory}} {{.HostConfig.RestartPolicy.MaximumRetryCount}}' second

@@ -10,14 +10,15 @@
 package insidev1
 
 import (
+	reflect "reflect"
+	sync "sync"
+	unsafe "unsafe"
+
 	_ "github.com/muster/muster/proto/call/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	durationpb "google.golang.org/protobuf/types/known/durationpb"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
-	reflect "reflect"
-	sync "sync"
-	unsafe "unsafe"
 )
 
 const (
@@ -2381,46 +2382,49 @@ func file_inside_v1_inside_proto_rawDescGZIP() []byte {
 	return file_inside_v1_inside_proto_rawDescData
 }
 
-var file_inside_v1_inside_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
-var file_inside_v1_inside_proto_goTypes = []any{
-	(*FindContainerRequest)(nil),    // 0: inside.v1.FindContainerRequest
-	(*FindContainerResponse)(nil),   // 1: inside.v1.FindContainerResponse
-	(*FindImageRequest)(nil),        // 2: inside.v1.FindImageRequest
-	(*FindImageResponse)(nil),       // 3: inside.v1.FindImageResponse
-	(*Image)(nil),                   // 4: inside.v1.Image
-	(*OpenSessionRequest)(nil),      // 5: inside.v1.OpenSessionRequest
-	(*Start)(nil),                   // 6: inside.v1.Start
-	(*Exec)(nil),                    // 7: inside.v1.Exec
-	(*Attach)(nil),                  // 8: inside.v1.Attach
-	(*Debug)(nil),                   // 9: inside.v1.Debug
-	(*Command)(nil),                 // 10: inside.v1.Command
-	(*Size)(nil),                    // 11: inside.v1.Size
-	(*OpenSessionResponse)(nil),     // 12: inside.v1.OpenSessionResponse
-	(*Exit)(nil),                    // 13: inside.v1.Exit
-	(*ResizeSessionRequest)(nil),    // 14: inside.v1.ResizeSessionRequest
-	(*ResizeSessionResponse)(nil),   // 15: inside.v1.ResizeSessionResponse
-	(*SignalSessionRequest)(nil),    // 16: inside.v1.SignalSessionRequest
-	(*SignalSessionResponse)(nil),   // 17: inside.v1.SignalSessionResponse
-	(*ResizeContainerRequest)(nil),  // 18: inside.v1.ResizeContainerRequest
-	(*ResizeContainerResponse)(nil), // 19: inside.v1.ResizeContainerResponse
-	(*StatPathRequest)(nil),         // 20: inside.v1.StatPathRequest
-	(*StatPathResponse)(nil),        // 21: inside.v1.StatPathResponse
-	(*ReadArchiveRequest)(nil),      // 22: inside.v1.ReadArchiveRequest
-	(*ReadArchiveResponse)(nil),     // 23: inside.v1.ReadArchiveResponse
-	(*WriteArchiveRequest)(nil),     // 24: inside.v1.WriteArchiveRequest
-	(*WriteArchiveResponse)(nil),    // 25: inside.v1.WriteArchiveResponse
-	(*ForwardPortRequest)(nil),      // 26: inside.v1.ForwardPortRequest
-	(*ForwardPortResponse)(nil),     // 27: inside.v1.ForwardPortResponse
-	(*ListProcessesRequest)(nil),    // 28: inside.v1.ListProcessesRequest
-	(*ListProcessesResponse)(nil),   // 29: inside.v1.ListProcessesResponse
-	(*Process)(nil),                 // 30: inside.v1.Process
-	(*KillContainerRequest)(nil),    // 31: inside.v1.KillContainerRequest
-	(*KillContainerResponse)(nil),   // 32: inside.v1.KillContainerResponse
-	(*PauseTaskRequest)(nil),        // 33: inside.v1.PauseTaskRequest
-	(*PauseTaskResponse)(nil),       // 34: inside.v1.PauseTaskResponse
-	(*timestamppb.Timestamp)(nil),   // 35: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),     // 36: google.protobuf.Duration
-}
+var (
+	file_inside_v1_inside_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
+	file_inside_v1_inside_proto_goTypes  = []any{
+		(*FindContainerRequest)(nil),    // 0: inside.v1.FindContainerRequest
+		(*FindContainerResponse)(nil),   // 1: inside.v1.FindContainerResponse
+		(*FindImageRequest)(nil),        // 2: inside.v1.FindImageRequest
+		(*FindImageResponse)(nil),       // 3: inside.v1.FindImageResponse
+		(*Image)(nil),                   // 4: inside.v1.Image
+		(*OpenSessionRequest)(nil),      // 5: inside.v1.OpenSessionRequest
+		(*Start)(nil),                   // 6: inside.v1.Start
+		(*Exec)(nil),                    // 7: inside.v1.Exec
+		(*Attach)(nil),                  // 8: inside.v1.Attach
+		(*Debug)(nil),                   // 9: inside.v1.Debug
+		(*Command)(nil),                 // 10: inside.v1.Command
+		(*Size)(nil),                    // 11: inside.v1.Size
+		(*OpenSessionResponse)(nil),     // 12: inside.v1.OpenSessionResponse
+		(*Exit)(nil),                    // 13: inside.v1.Exit
+		(*ResizeSessionRequest)(nil),    // 14: inside.v1.ResizeSessionRequest
+		(*ResizeSessionResponse)(nil),   // 15: inside.v1.ResizeSessionResponse
+		(*SignalSessionRequest)(nil),    // 16: inside.v1.SignalSessionRequest
+		(*SignalSessionResponse)(nil),   // 17: inside.v1.SignalSessionResponse
+		(*ResizeContainerRequest)(nil),  // 18: inside.v1.ResizeContainerRequest
+		(*ResizeContainerResponse)(nil), // 19: inside.v1.ResizeContainerResponse
+		(*StatPathRequest)(nil),         // 20: inside.v1.StatPathRequest
+		(*StatPathResponse)(nil),        // 21: inside.v1.StatPathResponse
+		(*ReadArchiveRequest)(nil),      // 22: inside.v1.ReadArchiveRequest
+		(*ReadArchiveResponse)(nil),     // 23: inside.v1.ReadArchiveResponse
+		(*WriteArchiveRequest)(nil),     // 24: inside.v1.WriteArchiveRequest
+		(*WriteArchiveResponse)(nil),    // 25: inside.v1.WriteArchiveResponse
+		(*ForwardPortRequest)(nil),      // 26: inside.v1.ForwardPortRequest
+		(*ForwardPortResponse)(nil),     // 27: inside.v1.ForwardPortResponse
+		(*ListProcessesRequest)(nil),    // 28: inside.v1.ListProcessesRequest
+		(*ListProcessesResponse)(nil),   // 29: inside.v1.ListProcessesResponse
+		(*Process)(nil),                 // 30: inside.v1.Process
+		(*KillContainerRequest)(nil),    // 31: inside.v1.KillContainerRequest
+		(*KillContainerResponse)(nil),   // 32: inside.v1.KillContainerResponse
+		(*PauseTaskRequest)(nil),        // 33: inside.v1.PauseTaskRequest
+		(*PauseTaskResponse)(nil),       // 34: inside.v1.PauseTaskResponse
+		(*timestamppb.Timestamp)(nil),   // 35: google.protobuf.Timestamp
+		(*durationpb.Duration)(nil),     // 36: google.protobuf.Duration
+	}
+)
+
 var file_inside_v1_inside_proto_depIdxs = []int32{
 	4,  // 0: inside.v1.FindImageResponse.image:type_name -> inside.v1.Image
 	6,  // 1: inside.v1.OpenSessionRequest.start:type_name -> inside.v1.Start

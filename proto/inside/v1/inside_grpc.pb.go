@@ -11,6 +11,7 @@ package insidev1
 
 import (
 	context "context"
+
 	grpc "google.golang.org/grpc"
 	codes "google.golang.org/grpc/codes"
 	status "google.golang.org/grpc/status"
@@ -91,6 +92,7 @@ type UnimplementedFinderServiceServer struct{}
 func (UnimplementedFinderServiceServer) FindContainer(context.Context, *FindContainerRequest) (*FindContainerResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method FindContainer not implemented")
 }
+
 func (UnimplementedFinderServiceServer) FindImage(context.Context, *FindImageRequest) (*FindImageResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method FindImage not implemented")
 }
@@ -404,33 +406,43 @@ type UnimplementedInsideServiceServer struct{}
 func (UnimplementedInsideServiceServer) OpenSession(grpc.BidiStreamingServer[OpenSessionRequest, OpenSessionResponse]) error {
 	return status.Error(codes.Unimplemented, "method OpenSession not implemented")
 }
+
 func (UnimplementedInsideServiceServer) ResizeSession(context.Context, *ResizeSessionRequest) (*ResizeSessionResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ResizeSession not implemented")
 }
+
 func (UnimplementedInsideServiceServer) SignalSession(context.Context, *SignalSessionRequest) (*SignalSessionResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method SignalSession not implemented")
 }
+
 func (UnimplementedInsideServiceServer) ResizeContainer(context.Context, *ResizeContainerRequest) (*ResizeContainerResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ResizeContainer not implemented")
 }
+
 func (UnimplementedInsideServiceServer) StatPath(context.Context, *StatPathRequest) (*StatPathResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method StatPath not implemented")
 }
+
 func (UnimplementedInsideServiceServer) ReadArchive(*ReadArchiveRequest, grpc.ServerStreamingServer[ReadArchiveResponse]) error {
 	return status.Error(codes.Unimplemented, "method ReadArchive not implemented")
 }
+
 func (UnimplementedInsideServiceServer) WriteArchive(grpc.ClientStreamingServer[WriteArchiveRequest, WriteArchiveResponse]) error {
 	return status.Error(codes.Unimplemented, "method WriteArchive not implemented")
 }
+
 func (UnimplementedInsideServiceServer) ForwardPort(grpc.BidiStreamingServer[ForwardPortRequest, ForwardPortResponse]) error {
 	return status.Error(codes.Unimplemented, "method ForwardPort not implemented")
 }
+
 func (UnimplementedInsideServiceServer) ListProcesses(context.Context, *ListProcessesRequest) (*ListProcessesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListProcesses not implemented")
 }
+
 func (UnimplementedInsideServiceServer) KillContainer(context.Context, *KillContainerRequest) (*KillContainerResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method KillContainer not implemented")
 }
+
 func (UnimplementedInsideServiceServer) PauseTask(context.Context, *PauseTaskRequest) (*PauseTaskResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method PauseTask not implemented")
 }

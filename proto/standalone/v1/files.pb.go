@@ -7,12 +7,13 @@
 package standalonev1
 
 import (
-	_ "github.com/muster/muster/proto/call/v1"
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
+
+	_ "github.com/muster/muster/proto/call/v1"
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -499,18 +500,21 @@ func file_standalone_v1_files_proto_rawDescGZIP() []byte {
 	return file_standalone_v1_files_proto_rawDescData
 }
 
-var file_standalone_v1_files_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_standalone_v1_files_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
-var file_standalone_v1_files_proto_goTypes = []any{
-	(FileChange_Kind)(0),            // 0: standalone.v1.FileChange.Kind
-	(*ListChangesRequest)(nil),      // 1: standalone.v1.ListChangesRequest
-	(*ListChangesResponse)(nil),     // 2: standalone.v1.ListChangesResponse
-	(*FileChange)(nil),              // 3: standalone.v1.FileChange
-	(*ExportContainerRequest)(nil),  // 4: standalone.v1.ExportContainerRequest
-	(*ExportContainerResponse)(nil), // 5: standalone.v1.ExportContainerResponse
-	(*CommitContainerRequest)(nil),  // 6: standalone.v1.CommitContainerRequest
-	(*CommitContainerResponse)(nil), // 7: standalone.v1.CommitContainerResponse
-}
+var (
+	file_standalone_v1_files_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
+	file_standalone_v1_files_proto_msgTypes  = make([]protoimpl.MessageInfo, 7)
+	file_standalone_v1_files_proto_goTypes   = []any{
+		FileChange_Kind(0),              // 0: standalone.v1.FileChange.Kind
+		(*ListChangesRequest)(nil),      // 1: standalone.v1.ListChangesRequest
+		(*ListChangesResponse)(nil),     // 2: standalone.v1.ListChangesResponse
+		(*FileChange)(nil),              // 3: standalone.v1.FileChange
+		(*ExportContainerRequest)(nil),  // 4: standalone.v1.ExportContainerRequest
+		(*ExportContainerResponse)(nil), // 5: standalone.v1.ExportContainerResponse
+		(*CommitContainerRequest)(nil),  // 6: standalone.v1.CommitContainerRequest
+		(*CommitContainerResponse)(nil), // 7: standalone.v1.CommitContainerResponse
+	}
+)
+
 var file_standalone_v1_files_proto_depIdxs = []int32{
 	3, // 0: standalone.v1.ListChangesResponse.changes:type_name -> standalone.v1.FileChange
 	0, // 1: standalone.v1.FileChange.kind:type_name -> standalone.v1.FileChange.Kind

@@ -8,6 +8,7 @@ package standalonev1
 
 import (
 	context "context"
+
 	grpc "google.golang.org/grpc"
 	codes "google.golang.org/grpc/codes"
 	status "google.golang.org/grpc/status"
@@ -121,9 +122,11 @@ type UnimplementedRootFSServiceServer struct{}
 func (UnimplementedRootFSServiceServer) ListChanges(*ListChangesRequest, grpc.ServerStreamingServer[ListChangesResponse]) error {
 	return status.Error(codes.Unimplemented, "method ListChanges not implemented")
 }
+
 func (UnimplementedRootFSServiceServer) ExportContainer(*ExportContainerRequest, grpc.ServerStreamingServer[ExportContainerResponse]) error {
 	return status.Error(codes.Unimplemented, "method ExportContainer not implemented")
 }
+
 func (UnimplementedRootFSServiceServer) CommitContainer(context.Context, *CommitContainerRequest) (*CommitContainerResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method CommitContainer not implemented")
 }

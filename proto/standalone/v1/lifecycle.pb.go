@@ -896,9 +896,12 @@ func (x *AwaitContainerResponse) GetErr() string {
 }
 
 type ConnectContainerRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	ContainerId   string                 `protobuf:"bytes,1,opt,name=container_id,json=containerId,proto3" json:"container_id,omitempty"`
-	Endpoint      *EndpointSpec          `protobuf:"bytes,2,opt,name=endpoint,proto3" json:"endpoint,omitempty"`
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	ContainerId string                 `protobuf:"bytes,1,opt,name=container_id,json=containerId,proto3" json:"container_id,omitempty"`
+	Endpoint    *EndpointSpec          `protobuf:"bytes,2,opt,name=endpoint,proto3" json:"endpoint,omitempty"`
+	// replace changes the settings of a running container's endpoint, which keeps its addresses. Without it, a second
+	// connection to a network is AlreadyExists.
+	Replace       bool `protobuf:"varint,3,opt,name=replace,proto3" json:"replace,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -945,6 +948,13 @@ func (x *ConnectContainerRequest) GetEndpoint() *EndpointSpec {
 		return x.Endpoint
 	}
 	return nil
+}
+
+func (x *ConnectContainerRequest) GetReplace() bool {
+	if x != nil {
+		return x.Replace
+	}
+	return false
 }
 
 type ConnectContainerResponse struct {
@@ -1122,10 +1132,11 @@ const file_standalone_v1_lifecycle_proto_rawDesc = "" +
 	"\x11CONDITION_REMOVED\x10\x02\"G\n" +
 	"\x16AwaitContainerResponse\x12\x1b\n" +
 	"\texit_code\x18\x01 \x01(\x05R\bexitCode\x12\x10\n" +
-	"\x03err\x18\x02 \x01(\tR\x03err\"\x81\x01\n" +
+	"\x03err\x18\x02 \x01(\tR\x03err\"\x9b\x01\n" +
 	"\x17ConnectContainerRequest\x12'\n" +
 	"\fcontainer_id\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\vcontainerId\x12=\n" +
-	"\bendpoint\x18\x02 \x01(\v2\x1b.standalone.v1.EndpointSpecB\x04\xe0\xf3\x18\x01R\bendpoint\"\x1a\n" +
+	"\bendpoint\x18\x02 \x01(\v2\x1b.standalone.v1.EndpointSpecB\x04\xe0\xf3\x18\x01R\bendpoint\x12\x18\n" +
+	"\areplace\x18\x03 \x01(\bR\areplace\"\x1a\n" +
 	"\x18ConnectContainerResponse\"e\n" +
 	"\x1aDisconnectContainerRequest\x12'\n" +
 	"\fcontainer_id\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\vcontainerId\x12\x1e\n" +

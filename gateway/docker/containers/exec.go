@@ -130,12 +130,22 @@ func (a api) startExec(ctx context.Context, c *rest.Call) error {
 	if r.Detach {
 		return nil
 	}
-	// Clients that send no Upgrade header often disconnect immediately and poll for the exit status.
-	// Keep their command running, unless it would wait for input.
-	if err = s.serve(ctx, client, ended); err != nil && (e.stdin || c.Request.Header.Get("Upgrade") != "") {
+	if err = s.serve(ctx, client, ended); err != nil && e.endsWithClient(c) {
 		hangUp()
 	}
 	return err
+}
+
+// endsWithClient reports whether the command is hung up when the client that started it disconnects.
+func (e *exec) endsWithClient(start *rest.Call) bool {
+	// As in Docker, a command in a standalone container keeps running. A shell on a terminal is the exception, because
+	// it receives no EOF and would use up a session.
+	if id.IsStandalone(e.containerID) && !e.command.GetTty() {
+		return false
+	}
+	// Clients that send no Upgrade header often disconnect immediately and poll for the exit status.
+	// Keep their command running, unless it would wait for input.
+	return e.stdin || start.Request.Header.Get("Upgrade") != ""
 }
 
 // reportNotStarted prints the error to an attached client, as a shell would, so that the client

@@ -44,7 +44,7 @@ type taskFields struct {
 func (a api) inspect(ctx context.Context, c *rest.Call, v view) error {
 	d := detailsOf(v)
 	d.ExecIDs = a.execs.runningIn(ctx, v.id())
-	volumePaths(ctx, a.conn)(v, d.Mounts)
+	newReferences(ctx, a.conn).complete(v, d.Mounts, d.NetworkSettings.Networks)
 	return c.JSON(http.StatusOK, d)
 }
 

@@ -15,10 +15,12 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/muster/muster/client"
+	"github.com/muster/muster/client/filter"
 	"github.com/muster/muster/gateway/docker/rest"
 	"github.com/muster/muster/proto/call"
 	containerspb "github.com/muster/muster/proto/containers/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/pod"
 )
 
 // List returns all containers on the node, newest first. If size is set, it includes their sizes.
@@ -54,11 +56,8 @@ func (a api) list(ctx context.Context, c *rest.Call) error {
 	if err != nil {
 		return err
 	}
-	for _, name := range values["ancestor"] { // a container may refer to the same image by another name
-		if r, err := controlpb.NewImageServiceClient(a.conn).GetImage(ctx, &controlpb.GetImageRequest{Image: name}); err == nil && len(r.GetImages()) > 0 {
-			values["ancestor"] = append(values["ancestor"], r.GetImages()[0].GetDigest())
-		}
-	}
+	refs := newReferences(ctx, a.conn)
+	addSynonyms(ctx, a.conn, refs, values)
 	selected, err := compile(known, values)
 	if err != nil {
 		return err
@@ -76,12 +75,26 @@ func (a api) list(ctx context.Context, c *rest.Call) error {
 	if limit > 0 {
 		all = all[:min(limit, len(all))]
 	}
-	addPaths := volumePaths(ctx, a.conn)
 	return rest.List(c, all, func(v view) container.Summary {
 		s := summaryOf(v, time.Now())
-		addPaths(v, s.Mounts)
+		refs.complete(v, s.Mounts, s.NetworkSettings.Networks)
 		return s
 	})
+}
+
+// addSynonyms extends the filters for images and networks, because a container may refer to the same object differently.
+func addSynonyms(ctx context.Context, conn grpc.ClientConnInterface, refs references, values filter.Values) {
+	for _, name := range values["ancestor"] {
+		r, _ := controlpb.NewImageServiceClient(conn).GetImage(ctx, &controlpb.GetImageRequest{Image: name}) // a missing image has no synonym
+		if found := r.GetImages(); len(found) > 0 {
+			values["ancestor"] = append(values["ancestor"], found[0].GetDigest())
+		}
+	}
+	for _, ref := range values["network"] {
+		if b := refs.bridge(ref); b != nil && (b.GetSpec().GetName() == ref || len(ref) >= pod.MinPrefix) {
+			values["network"] = append(values["network"], b.GetSpec().GetName(), b.GetId())
+		}
+	}
 }
 
 func summaryOf(v view, now time.Time) container.Summary {

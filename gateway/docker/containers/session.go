@@ -111,10 +111,13 @@ func (s session) copyInput(in io.Reader) error {
 	_, err := io.Copy(chunk.Writer(func(data []byte) error {
 		return s.call.Send(&insidepb.OpenSessionRequest{Kind: &insidepb.OpenSessionRequest_Stdin{Stdin: data}})
 	}), in)
-	if err == nil || errors.Is(err, io.EOF) { // EOF from Send: the process has exited
-		return s.call.CloseSend()
+	if errors.Is(err, mobyterm.EscapeError{}) {
+		return err
 	}
-	return err
+	if errors.Is(err, io.EOF) { // from Send: the process has exited
+		err = nil
+	}
+	return cmp.Or(err, s.call.CloseSend()) // a broken connection ends the input too
 }
 
 // serve forwards the client's input until the client detaches or the ended channel yields a result. It

@@ -2,20 +2,17 @@ package containers
 
 import (
 	"cmp"
-	"context"
 	"encoding/json"
 	"net"
 	"net/netip"
 	"path"
 	"slices"
 	"strings"
-	"sync"
 
 	dockerspec "github.com/moby/docker-image-spec/specs-go/v1"
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/mount"
 	dockernetwork "github.com/moby/moby/api/types/network"
-	"google.golang.org/grpc"
 
 	"github.com/muster/muster/gateway/docker/internal/runspec"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
@@ -109,26 +106,6 @@ func standaloneMountPoints(list []container.MountPoint, s runspec.Settings) []co
 		list = slices.DeleteFunc(list, func(p container.MountPoint) bool { return p.Destination == path.Clean(target) })
 	}
 	return list
-}
-
-// volumePaths returns a function that sets the Source of a standalone container's volumes to their paths on the host.
-// The function makes at most one call. If that fails, the paths remain empty.
-func volumePaths(ctx context.Context, conn grpc.ClientConnInterface) func(view, []container.MountPoint) {
-	paths := sync.OnceValue(func() map[string]string {
-		r, _ := standalonepb.NewStorageServiceClient(conn).ListLocalVolumes(ctx, &standalonepb.ListLocalVolumesRequest{})
-		byName := make(map[string]string)
-		for _, volume := range r.GetVolumes() {
-			byName[volume.GetSpec().GetName()] = volume.GetMountpoint()
-		}
-		return byName
-	})
-	return func(v view, list []container.MountPoint) {
-		for i, p := range list {
-			if p.Type == mount.TypeVolume && v.GetStandalone() != nil {
-				list[i].Source = paths()[p.Name]
-			}
-		}
-	}
 }
 
 // standalonePorts returns the published ports.

@@ -48,7 +48,12 @@ func TestEngineAPIContainers(t *testing.T) {
 			docker update --memory 48m --restart on-failure:2 second
 			prints '50331648 2' docker inspect -f '{{.HostConfig.Memory}} {{.HostConfig.RestartPolicy.MaximumRetryCount}}' second
 			fails 'stop the container' docker rm second
+			docker exec -i second sh -c 'touch /begun; cat; touch /ended' </dev/zero >/dev/null &
+			eventually docker exec second test -e /begun
+			kill -9 $!
+			eventually docker exec second test -e /ended
 			docker stop second
+			prints second docker ps -a -f network=$(docker network inspect -f '{{.Id}}' bridge) --format '{{.Names}}'
 			prints '' docker ps -q
 			prints 'Total reclaimed space: 0B' docker container prune -f --filter label=other
 			docker container prune -f --filter label=tier

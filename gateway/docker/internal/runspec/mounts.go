@@ -10,6 +10,7 @@ import (
 
 	"github.com/muster/muster/convert/docker"
 	"github.com/muster/muster/gateway/docker/rest"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
 // mounts returns Binds, Mounts, Tmpfs and Volumes in the format of Mounts, without the options of a tmpfs.
@@ -111,7 +112,11 @@ func (s Settings) BindMode(target string) string {
 // convertMounts converts the mount settings that services do not have.
 func convertMounts(c *converter) {
 	h := c.HostConfig
-	c.rejectIf(h.VolumeDriver != "" && h.VolumeDriver != docker.VolumeDriver, "VolumeDriver %q is not supported: use %s", h.VolumeDriver, docker.VolumeDriver)
+	if h.VolumeDriver != "" && h.VolumeDriver != docker.VolumeDriver { // Docker, too, fails only when it needs the driver
+		hasVolume := slices.ContainsFunc(c.container().GetMounts(), func(m *clusterpb.Mount) bool { return m.GetVolume() != nil })
+		c.rejectIf(hasVolume, "VolumeDriver %q is not supported: use %s", h.VolumeDriver, docker.VolumeDriver)
+		c.warnIf(true, "VolumeDriver %q is discarded: all volumes have the driver %s.", h.VolumeDriver, docker.VolumeDriver)
+	}
 	c.spec.VolumesFrom = h.VolumesFrom
 	options := make(map[string]string)
 	for target, written := range h.Tmpfs {

@@ -93,6 +93,7 @@ func TestConvertRejects(t *testing.T) {
 		`"HostConfig":{"NetworkMode":"container:a","PublishAllPorts":true}`:      "conflicting options",
 		`"HostConfig":{"NetworkMode":"host","Links":["a"]}`:                      "conflicting options",
 		`"NetworkingConfig":{"EndpointsConfig":{"host":{},"a":{}}}`:              "cannot be combined",
+		`"Volumes":{"/b":{}},"HostConfig":{"VolumeDriver":"nfs"}`:                "VolumeDriver",
 		`"HostConfig":{"NanoCpus":1,"CpuQuota":1000}`:                            "Conflicting options",
 		`"HostConfig":{"LogConfig":{"Type":"asdf"}}`:                             "no log driver named 'asdf'",
 		`"HostConfig":{"PortBindings":{"80/tcp":[{"HostPort":"70000"}]}}`:        "invalid port specification",

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/muster/muster/internal/wait"
+	"github.com/muster/muster/proto/call"
 	"github.com/muster/muster/proto/event"
 	eventspb "github.com/muster/muster/proto/events/v1"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
@@ -47,7 +48,8 @@ func readNode(ctx context.Context, conn grpc.ClientConnInterface, r *standalonep
 			err = each(response.GetEvents())
 		}
 	}
-	if errors.Is(err, io.EOF) || errdefs.IsPermissionDenied(err) || errdefs.IsNotImplemented(err) {
+	// A worker that does not serve the method refers the caller to a manager.
+	if errors.Is(err, io.EOF) || errdefs.IsPermissionDenied(err) || errdefs.IsNotImplemented(err) || call.IsOnWorker(err) {
 		return nil
 	}
 	return err

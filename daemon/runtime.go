@@ -71,6 +71,8 @@ type runtime struct {
 	fetch        files.Fetch // fetches secrets and configs from managers
 	// wake requests a replica from the managers for services that have waiting connections.
 	wake func(ctx context.Context, serviceIDs []string) error
+	// awaitImage waits until the cluster resolves a name to an image that this node has just stored.
+	awaitImage func(ctx context.Context, name, digest string)
 	// key is this node's WireGuard key. encryption runs userspace WireGuard if the kernel has no
 	// support for it.
 	key        wireguard.Key

@@ -10,6 +10,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/image"
 	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/raftstore/state"
 )
 
 // callKey is the context key of an admittedCall whose objects are checked.
@@ -28,6 +29,26 @@ func CheckImage(ctx context.Context, p access.Permission, name string) error {
 		return nil
 	}
 	return c.on(c.store.State()).image(p, name)
+}
+
+// CheckBaseImage returns PermissionDenied unless the caller in ctx may build on a local image. Images that are in no
+// deployer's scope are shared, as they are for services. The others need [access.ReadImage].
+func CheckBaseImage(ctx context.Context, name string) error {
+	c, restricted := ctx.Value(callKey{}).(admittedCall)
+	if !restricted {
+		return nil
+	}
+	r, err := image.Parse(name)
+	if err != nil {
+		return err
+	}
+	st := c.store.State()
+	for u := range state.UsersOf(st).All() {
+		if access.Allows(u, access.WriteImage, access.Image(r)) && !access.AllowsAll(u, access.WriteImage) {
+			return c.on(st).image(access.ReadImage, name)
+		}
+	}
+	return nil
 }
 
 // image checks a permission for a repository. Writing an image chooses the code of the services that use its

@@ -17,9 +17,9 @@ import (
 	"github.com/moby/buildkit/solver"
 	"github.com/moby/buildkit/solver/bboltcachestorage"
 	"github.com/moby/buildkit/util/db/boltutil"
-	"github.com/moby/buildkit/util/entitlements"
 	"github.com/moby/buildkit/worker"
 	bolt "go.etcd.io/bbolt"
+	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 	"google.golang.org/grpc"
 
 	"github.com/muster/muster/internal/buildconfig"
@@ -36,6 +36,8 @@ type buildKit struct {
 	controller *control.Controller
 	sessions   *session.Manager
 	cache      *cacheService
+	// limits are the gRPC server's options that enforce the limits of a restricted builder.
+	limits []grpc.ServerOption
 	// gateway is the host's address on the default bridge. It is invalid if there is no such bridge.
 	gateway netip.Addr
 }
@@ -79,14 +81,19 @@ func newBuildKit(ctx context.Context, cfg buildconfig.Config, daemon grpc.Client
 			"registry": registrycache.ResolveCacheImporterFunc(sessions, w.ContentStore(), w.RegistryHosts),
 			"local":    localcache.ResolveCacheImporterFunc(sessions),
 		},
-		Entitlements:  []string{entitlements.EntitlementNetworkHost.String()},
+		Entitlements:  allowedEntitlements(cfg),
 		HistoryDB:     history,
 		HistoryConfig: &config.HistoryConfig{MaxAge: config.Duration{Duration: historyAge}, MaxEntries: new(int64(historyEntries))},
 		LeaseManager:  w.LeaseManager(), ContentStore: w.ContentStore(), GarbageCollect: w.GarbageCollect,
-		GracefulStop: ctx.Done(),
+		GracefulStop:   ctx.Done(),
+		TraceCollector: tracetest.NewNoopExporter(), // without a collector, Buildx logs an error for its traces
 	})
 	if err != nil {
 		return nil, err
 	}
-	return &buildKit{controller: controller, sessions: sessions, cache: &cacheService{worker: w, results: results}, gateway: gateway}, nil
+	kit := &buildKit{controller: controller, sessions: sessions, cache: &cacheService{worker: w, results: results}, gateway: gateway}
+	if cfg.Restricted {
+		kit.limits = restrictAPI(w.ContentStore().WithNamespace(cfg.Namespace + historySuffix))
+	}
+	return kit, nil
 }

@@ -3,19 +3,15 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"strconv"
 	"strings"
 
-	"github.com/containerd/containerd/v2/core/images"
 	"github.com/moby/buildkit/exporter"
 	"github.com/moby/buildkit/exporter/containerimage/exptypes"
-	"google.golang.org/grpc/status"
 
 	"github.com/muster/muster/proto/image"
-	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
 
 const (
@@ -25,29 +21,24 @@ const (
 	danglingName = "moby-dangling"
 )
 
-// readOnlyImages discards the records that BuildKit's exporter writes. The exporter writes them before the image is
-// complete, and without the labels from which the cluster resolves a name.
-type readOnlyImages struct{ images.Store }
-
-// Update implements images.Store. The exporter calls Create only if Update fails.
-func (readOnlyImages) Update(_ context.Context, record images.Image, _ ...string) (images.Image, error) {
-	return record, nil
-}
-
 // imageExporter exports with BuildKit's image exporter, and then has the daemon name the complete image.
 type imageExporter struct {
-	inner  exporter.Exporter
-	builds standalonepb.BuildServiceClient
+	inner exporter.Exporter
+	node  node
 }
 
 // Resolve implements exporter.Exporter. It runs before the build, so an invalid name fails early.
 func (e imageExporter) Resolve(ctx context.Context, id int, given map[string]string) (exporter.ExporterInstance, error) {
-	names, err := parseNames(given[string(exptypes.OptKeyName)])
+	byDigest := enabled(given, exptypes.OptKeyPushByDigest, false)
+	names, err := parseNames(given[string(exptypes.OptKeyName)], byDigest)
 	if err != nil {
 		return nil, err
 	}
 	if len(names) == 0 && enabled(given, exptypes.OptKeyPush, false) {
 		return nil, errors.New("an image without a name cannot be pushed")
+	}
+	if err := e.node.checkNames(ctx, names); err != nil {
+		return nil, err
 	}
 	attrs := map[string]string{string(exptypes.OptKeyUnpack): "true"}
 	maps.Copy(attrs, given)
@@ -58,15 +49,15 @@ func (e imageExporter) Resolve(ctx context.Context, id int, given map[string]str
 	if err != nil || !enabled(attrs, exptypes.OptKeyStore, true) {
 		return inner, err
 	}
-	if enabled(attrs, exptypes.OptKeyPushByDigest, false) {
+	if byDigest {
 		names = nil
 	}
-	return imageExport{ExporterInstance: inner, builds: e.builds, names: names}, nil
+	return imageExport{ExporterInstance: inner, node: e.node, names: names}, nil
 }
 
-// parseNames returns the full form of each name in a comma-separated list. A name without a tag gets none, because a
-// push by digest rejects tags.
-func parseNames(list string) (names []string, err error) {
+// parseNames returns the full form of each name in a comma-separated list. It adds the default tag, except for a push
+// by digest, which rejects tags.
+func parseNames(list string, byDigest bool) (names []string, err error) {
 	for written := range strings.SplitSeq(list, ",") {
 		if written == "" {
 			continue
@@ -77,6 +68,9 @@ func parseNames(list string) (names []string, err error) {
 		}
 		if ref.IsPinned() || ref.FamiliarName() == "sha256" {
 			return nil, &image.FormError{Written: written, Reason: "the name of a built image cannot contain a digest"}
+		}
+		if ref.Tag == "" && !byDigest {
+			ref.Tag = image.DefaultTag
 		}
 		if !slices.Contains(names, ref.String()) {
 			names = append(names, ref.String())
@@ -98,8 +92,8 @@ func enabled(attrs map[string]string, key exptypes.ImageExporterOptKey, fallback
 // imageExport is the export of one build.
 type imageExport struct {
 	exporter.ExporterInstance
-	builds standalonepb.BuildServiceClient
-	names  []string
+	node  node
+	names []string
 }
 
 // Export implements exporter.ExporterInstance.
@@ -108,17 +102,7 @@ func (e imageExport) Export(ctx context.Context, src *exporter.Source, info expo
 	if err != nil {
 		return nil, nil, nil, err
 	}
-	add := func(ctx context.Context, pushed bool) error {
-		target := lease.Descriptor()
-		_, err := e.builds.AddBuiltImage(ctx, &standalonepb.AddBuiltImageRequest{
-			Names: e.names, Digest: target.Digest.String(), MediaType: target.MediaType, SizeBytes: target.Size, Pushed: pushed,
-		})
-		if err != nil {
-			return fmt.Errorf("store the image: %s", status.Convert(err).Message())
-		}
-		return nil
-	}
-	if err := add(ctx, false); err != nil {
+	if err := e.node.addImage(ctx, lease.Descriptor(), e.names, false); err != nil {
 		return nil, nil, nil, errors.Join(err, lease.Release())
 	}
 	if push == nil {
@@ -128,6 +112,6 @@ func (e imageExport) Export(ctx context.Context, src *exporter.Source, info expo
 		if err := push(ctx); err != nil {
 			return err
 		}
-		return add(ctx, true)
+		return e.node.addImage(ctx, lease.Descriptor(), e.names, true)
 	}, lease, nil
 }

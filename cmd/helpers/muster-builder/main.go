@@ -45,8 +45,9 @@ func run(ctx context.Context) error {
 	if err := json.NewDecoder(os.Stdin).Decode(&cfg); err != nil {
 		return fmt.Errorf("read the configuration: %w", err)
 	}
-	// A handled SIGPIPE lets the builder clean up after the daemon, which reads its log, was killed.
-	ctx, stop := signal.NotifyContext(ctx, syscall.SIGTERM, syscall.SIGINT, syscall.SIGPIPE)
+	// The builder must survive a write to the log of a killed daemon. RUN steps would inherit an ignored signal.
+	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
+	ctx, stop := signal.NotifyContext(ctx, syscall.SIGTERM, syscall.SIGINT)
 	defer stop()
 	// BuildKit shares containerd's logger. At lower levels it logs the arguments of builds.
 	if err := containerdlog.SetLevel("error"); err != nil { //nolint:forbidigo // configures the libraries' log
@@ -87,7 +88,7 @@ func serve(ctx context.Context, cfg buildconfig.Config, kit *buildKit) error {
 	defer loopback.Close()
 
 	g, ctx := errgroup.WithContext(ctx)
-	grpcServer := newGRPCServer()
+	grpcServer := newGRPCServer(kit.limits)
 	kit.controller.Register(grpcServer)
 	standalonepb.RegisterBuildServiceServer(grpcServer, kit.cache)
 	upgrades := newUpgradeListener(httpSocket.Addr())

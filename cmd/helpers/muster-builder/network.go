@@ -2,24 +2,27 @@ package main
 
 import (
 	"context"
+	"encoding/hex"
 	"fmt"
 	"net/netip"
+	"strings"
 
 	"github.com/containerd/containerd/v2/pkg/oci"
+	"github.com/moby/buildkit/executor"
 	resourcetypes "github.com/moby/buildkit/executor/resources/types"
 	"github.com/moby/buildkit/solver/pb"
 	"github.com/moby/buildkit/util/network"
 	"github.com/opencontainers/runtime-spec/specs-go"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/status"
 
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
 
 const (
 	// nameServer is the address of the node's resolver in a leased namespace.
-	nameServer = "127.0.0.11"
-	resolvConf = "/etc/resolv.conf"
+	nameServer    = "127.0.0.11"
+	resolvConf    = "/etc/resolv.conf"
+	networkSuffix = ".network.invalid"
 	// spareNamespaces is how many namespaces are kept for later steps. Creating one takes longer than a short step.
 	spareNamespaces = 4
 )
@@ -44,6 +47,28 @@ func bridgeGateway(ctx context.Context, daemon grpc.ClientConnInterface) netip.A
 	return netip.Addr{}
 }
 
+// networkKey is the context key for the name of a step's network. The empty name selects the default bridge.
+type networkKey struct{}
+
+// networkHost encodes the name of a network as an additional host. BuildKit has no attribute for a network, and
+// additional hosts reach the executor without changing a step's cache key.
+func networkHost(name string) string {
+	return hex.EncodeToString([]byte(name)) + networkSuffix + "=0.0.0.0"
+}
+
+// cutNetwork separates the entry that networkHost created from the other hosts.
+func cutNetwork(hosts []executor.HostIP) (name string, others []executor.HostIP) {
+	for _, h := range hosts {
+		encoded, ok := strings.CutSuffix(h.Host, networkSuffix)
+		if decoded, err := hex.DecodeString(encoded); ok && err == nil {
+			name = string(decoded)
+		} else {
+			others = append(others, h)
+		}
+	}
+	return name, others
+}
+
 // bridgeNetwork gives each step a namespace on the default bridge. A step cannot reconfigure its namespace, so a later
 // step can use it again.
 type bridgeNetwork struct {
@@ -53,22 +78,27 @@ type bridgeNetwork struct {
 
 // New implements network.Provider.
 func (b *bridgeNetwork) New(ctx context.Context, _ string, _ network.NamespaceOptions) (network.Namespace, error) {
+	name, _ := ctx.Value(networkKey{}).(string)
+	spare := b.spare
+	if name != "" {
+		spare = nil // an idle namespace would keep the network from being removed
+	}
 	select {
-	case ns := <-b.spare:
+	case ns := <-spare:
 		return ns, nil
 	default:
 	}
 	lease, release := context.WithCancel(context.WithoutCancel(ctx))
-	stream, err := b.bridges.LeaseNamespace(lease, &standalonepb.LeaseNamespaceRequest{})
+	stream, err := b.bridges.LeaseNamespace(lease, &standalonepb.LeaseNamespaceRequest{Network: name})
 	var resp *standalonepb.LeaseNamespaceResponse
 	if err == nil {
 		resp, err = stream.Recv()
 	}
 	if err != nil {
 		release()
-		return nil, fmt.Errorf("connect the step to the default bridge: %s", status.Convert(err).Message())
+		return nil, fmt.Errorf("connect the step to its network: %w", plain(err))
 	}
-	return &leasedNamespace{path: resp.GetNetns(), release: release, spare: b.spare}, nil
+	return &leasedNamespace{path: resp.GetNetns(), release: release, spare: spare}, nil
 }
 
 // Close implements network.Provider. The leases end with the process.

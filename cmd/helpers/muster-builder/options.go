@@ -120,6 +120,7 @@ func (o *options) addArguments(query url.Values) error {
 
 // addNetwork converts the network mode and the additional hosts.
 func (o *options) addNetwork(query url.Values, gateway netip.Addr) error {
+	var hosts []string
 	switch mode := query.Get("networkmode"); mode {
 	case "", "default", "bridge":
 	case "host":
@@ -128,9 +129,11 @@ func (o *options) addNetwork(query url.Values, gateway netip.Addr) error {
 	case "none":
 		o.solve.FrontendAttrs["force-network-mode"] = mode
 	default:
-		return rest.Invalidf("network mode %q not supported by buildkit: use default, host or none", mode)
+		if !o.classic || strings.HasPrefix(mode, "container:") {
+			return rest.Invalidf("network mode %q not supported by buildkit: use default, host or none", mode)
+		}
+		hosts = append(hosts, networkHost(mode))
 	}
-	var hosts []string
 	for _, entry := range query["extrahosts"] {
 		name, written, ok := strings.Cut(entry, "=")
 		if !ok {
@@ -151,7 +154,7 @@ func (o *options) addNetwork(query url.Values, gateway netip.Addr) error {
 
 // addOutputs converts the tags and the exporters.
 func (o *options) addOutputs(query url.Values) (err error) {
-	if o.tags, err = parseNames(strings.Join(query["t"], ",")); err != nil {
+	if o.tags, err = parseNames(strings.Join(query["t"], ","), false); err != nil {
 		return err
 	}
 	outputs, err := decodeParam[[]struct {

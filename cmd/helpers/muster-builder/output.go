@@ -160,9 +160,7 @@ func (o *output) finish(imageID string, err error) {
 		aux(o, "", build.Result{ID: imageID})
 		o.printf("Successfully built %.*s\n", shortID, hex)
 		for _, tag := range o.options.tags {
-			ref, _ := image.Parse(tag) // checked by parseNames
-			ref.Tag = cmp.Or(ref.Tag, image.DefaultTag)
-			o.printf("Successfully tagged %s\n", ref.Familiar())
+			o.printf("Successfully tagged %s\n", image.Familiar(tag))
 		}
 	}
 }

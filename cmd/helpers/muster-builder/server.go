@@ -32,17 +32,17 @@ func explain(err error) error {
 }
 
 // newGRPCServer returns a server for BuildKit's API. Its errors carry BuildKit's details, such as the Dockerfile line.
-func newGRPCServer() *grpc.Server {
+func newGRPCServer(more []grpc.ServerOption) *grpc.Server {
 	explainErrors := func(ctx context.Context, request any, _ *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
 		resp, err := handle(ctx, request)
 		return resp, explain(err)
 	}
-	return grpc.NewServer(
+	return grpc.NewServer(append([]grpc.ServerOption{
 		grpc.ChainUnaryInterceptor(grpcerrors.UnaryServerInterceptor, explainErrors),
 		grpc.StreamInterceptor(grpcerrors.StreamServerInterceptor),
 		grpc.MaxRecvMsgSize(defaults.DefaultMaxRecvMsgSize), grpc.MaxSendMsgSize(defaults.DefaultMaxSendMsgSize),
 		grpc.WaitForHandlers(true),
-	)
+	}, more...)...)
 }
 
 // routes returns the handler for the Engine API's build operations.

@@ -2,20 +2,13 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/netip"
-	"os"
-	"path/filepath"
 	"runtime/debug"
 
-	containerd "github.com/containerd/containerd/v2/client"
 	"github.com/containerd/containerd/v2/core/remotes/docker/config"
 	"github.com/moby/buildkit/client"
-	"github.com/moby/buildkit/executor"
-	"github.com/moby/buildkit/executor/oci"
 	"github.com/moby/buildkit/executor/resources"
-	"github.com/moby/buildkit/executor/runcexecutor"
 	"github.com/moby/buildkit/exporter"
 	"github.com/moby/buildkit/session"
 	"github.com/moby/buildkit/util/network/netproviders"
@@ -32,13 +25,10 @@ import (
 // hostGatewayLabel is the worker label from which Buildx resolves --add-host NAME:host-gateway.
 const hostGatewayLabel = "org.mobyproject.buildkit.worker.moby.host-gateway-ip"
 
-// runcScript adds the state directory, for which BuildKit's executor has no option.
-const runcScript = "#!/bin/sh\nexec \"$MUSTER_RUNC\" --root \"$MUSTER_RUNC_ROOT\" \"$@\"\n"
-
 // nodeWorker is a BuildKit worker whose images become images of the node.
 type nodeWorker struct {
 	*base.Worker
-	builds standalonepb.BuildServiceClient
+	node node
 }
 
 // newWorker returns a worker that keeps content and snapshots in containerd, and runs containers with runc.
@@ -50,7 +40,7 @@ func newWorker(ctx context.Context, cfg buildconfig.Config, daemon grpc.ClientCo
 	opt, err := containerdworker.NewWorkerOpt(containerdworker.WorkerOptions{ //nolint:contextcheck // takes no context
 		Root: cfg.StateDir, Address: cfg.Containerd, Namespace: cfg.Namespace, SnapshotterName: "overlayfs", Labels: labels,
 		NetworkOpt: netproviders.Opt{Mode: "host"},
-	}, containerd.WithCallOpts([]grpc.CallOption{grpc.WaitForReady(true)})) // containerd may be restarting
+	}, waitForContainerd())
 	if err != nil {
 		return nil, fmt.Errorf("connect to containerd: %w", err)
 	}
@@ -66,7 +56,11 @@ func newWorker(ctx context.Context, cfg buildconfig.Config, daemon grpc.ClientCo
 	if opt.Executor, err = newExecutor(cfg, opt); err != nil {
 		return nil, err
 	}
-	opt.ImageStore = readOnlyImages{opt.ImageStore}
+	n := node{builds: standalonepb.NewBuildServiceClient(daemon), builder: cfg.Name}
+	opt.ImageStore = imageView{Store: opt.ImageStore, node: n}
+	if opt.LeaseManager, err = newLeaseManager(cfg); err != nil {
+		return nil, err
+	}
 	opt.RegistryHosts = config.ConfigureHosts(ctx, config.HostOptions{HostDir: config.HostDirFromRoot(cfg.HostsDir)})
 	opt.GCPolicy = gcPolicy(cfg.CacheBytes)
 	opt.BuildkitVersion = setVersion()
@@ -74,7 +68,11 @@ func newWorker(ctx context.Context, cfg buildconfig.Config, daemon grpc.ClientCo
 	if err != nil {
 		return nil, fmt.Errorf("open the build cache: %w", err)
 	}
-	return &nodeWorker{Worker: w, builds: standalonepb.NewBuildServiceClient(daemon)}, nil
+	if cfg.Restricted {
+		w.SourceManager.Register(uploadsOnly{w.GitSource})
+		w.SourceManager.Register(uploadsOnly{w.HTTPSource})
+	}
+	return &nodeWorker{Worker: w, node: n}, nil
 }
 
 // setVersion sets the version that BuildKit reports to that of its module, and returns it.
@@ -89,30 +87,11 @@ func setVersion() client.BuildkitVersion {
 	return client.BuildkitVersion{Package: version.Package, Version: version.Version}
 }
 
-// newExecutor returns an executor that calls runc directly, as Docker's does. containerd would store each step's
-// environment on disk, including the secrets that are mounted as variables.
-func newExecutor(cfg buildconfig.Config, opt base.WorkerOpt) (executor.Executor, error) {
-	script := filepath.Join(cfg.StateDir, "runc")
-	err := errors.Join(os.Setenv("MUSTER_RUNC", cfg.Runc), os.Setenv("MUSTER_RUNC_ROOT", cfg.RuncRoot))
-	if old, _ := os.ReadFile(script); string(old) != runcScript { // a prune must work on a full disk
-		err = errors.Join(err, os.WriteFile(script, []byte(runcScript), 0o700))
-	}
-	if err != nil {
-		return nil, err
-	}
-	return runcexecutor.New(runcexecutor.Opt{
-		Root: bundlesDir(cfg), CommandCandidates: []string{script}, DefaultCgroupParent: cfg.CgroupParent,
-		DNS:             &oci.DNSConfig{Nameservers: []string{nameServer}},
-		OOMScoreAdj:     new(0), // do not inherit the daemon's protection
-		ResourceMonitor: opt.ResourceMonitor,
-	}, opt.NetworkProviders)
-}
-
 // Exporter implements worker.Worker. Buildx requests "moby" for an image that stays on the node.
 func (w *nodeWorker) Exporter(name string, sessions *session.Manager) (exporter.Exporter, error) {
 	if name != exporterMoby && name != client.ExporterImage {
 		return w.Worker.Exporter(name, sessions)
 	}
 	inner, err := w.Worker.Exporter(client.ExporterImage, sessions)
-	return imageExporter{inner: inner, builds: w.builds}, err
+	return imageExporter{inner: inner, node: w.node}, err
 }

@@ -138,10 +138,10 @@ func (s *Service) unregister(ref string) (*network, error) {
 }
 
 // LeaseNamespace provides a namespace in the default network until the call ends.
-func (s *Service) LeaseNamespace(_ *standalonepb.LeaseNamespaceRequest, stream standalonepb.BridgeService_LeaseNamespaceServer) (err error) {
+func (s *Service) LeaseNamespace(r *standalonepb.LeaseNamespaceRequest, stream standalonepb.BridgeService_LeaseNamespaceServer) (err error) {
 	ctx, leaseID := stream.Context(), id.NewStandalone()
 	box, err := s.m.Attach(ctx, &standalonepb.Container{
-		Id: leaseID, Spec: &standalonepb.Spec{Endpoints: []*standalonepb.EndpointSpec{{Network: defaultNetwork}}},
+		Id: leaseID, Spec: &standalonepb.Spec{Endpoints: []*standalonepb.EndpointSpec{{Network: cmp.Or(r.GetNetwork(), defaultNetwork)}}},
 	})
 	if err != nil {
 		return err

@@ -21,10 +21,11 @@ import (
 // instance is a builder with its own cache. Its process runs while it has clients, and for the idle time afterward.
 // Starting and stopping hold the mutex, so a client never connects to a process that is about to exit.
 type instance struct {
-	cfg    buildconfig.Config
-	locate func(name string) (string, error)
-	idle   time.Duration
-	log    *slog.Logger
+	cfg     buildconfig.Config
+	locate  func(name string) (string, error)
+	idle    time.Duration
+	log     *slog.Logger
+	callers callers
 
 	mu      sync.Mutex
 	process *process
@@ -37,7 +38,8 @@ type instance struct {
 func (b *instance) acquire(ctx context.Context) (release func(), err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if !b.process.running() {
+	if _, err := os.Stat(b.cfg.HTTPSocket()); err != nil || !b.process.running() {
+		b.stop() // a process has no socket if the run directory was emptied
 		if err := b.start(ctx); err != nil {
 			return nil, err
 		}

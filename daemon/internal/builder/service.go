@@ -30,8 +30,6 @@ const DefaultCacheBytes = 10 << 30
 const (
 	// defaultIdle is short, because a start takes only a fraction of a second.
 	defaultIdle = time.Minute
-	// adminBuilder names the directories of the builder that root and admins share.
-	adminBuilder = "default"
 	// bufferSize is the largest chunk that is read from the builder.
 	bufferSize = 256 << 10
 )
@@ -84,12 +82,13 @@ func (s *Service) Close() {
 	stopping.Wait()
 }
 
-// instance returns the builder whose directories have the given name.
+// instance returns the builder with the given name.
 func (s *Service) instance(name string) *instance {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.instances[name] == nil {
 		cfg := s.cfg.Builder
+		cfg.Name, cfg.Restricted = name, name != adminBuilder
 		cfg.StateDir, cfg.RunDir = filepath.Join(cfg.StateDir, name), filepath.Join(cfg.RunDir, name)
 		s.instances[name] = &instance{
 			cfg: cfg, locate: s.cfg.Locate, idle: cmp.Or(s.cfg.Idle, defaultIdle), log: s.cfg.Log.With("builder", name), closed: s.closed,
@@ -113,7 +112,8 @@ func (s *Service) ConnectBuilder(stream standalonepb.BuildService_ConnectBuilder
 	if _, err := stream.Recv(); err != nil {
 		return err
 	}
-	b := s.instance(adminBuilder)
+	b := s.instance(builderOf(ctx))
+	defer b.callers.add(ctx)()
 	release, err := b.acquire(ctx)
 	if err != nil {
 		return err
@@ -172,8 +172,25 @@ func (s *Service) PruneBuildCache(ctx context.Context, r *standalonepb.PruneBuil
 	return all, nil
 }
 
+// CheckBuildImage checks an image name against the permissions of a builder's user.
+func (s *Service) CheckBuildImage(_ context.Context, r *standalonepb.CheckBuildImageRequest) (*standalonepb.CheckBuildImageResponse, error) {
+	if r.GetBuilder() == adminBuilder {
+		return &standalonepb.CheckBuildImageResponse{}, nil
+	}
+	return &standalonepb.CheckBuildImageResponse{}, s.instance(r.GetBuilder()).callers.check(r)
+}
+
 // AddBuiltImage names the result of a build.
 func (s *Service) AddBuiltImage(ctx context.Context, r *standalonepb.AddBuiltImageRequest) (*standalonepb.AddBuiltImageResponse, error) {
+	names := r.GetNames()
+	if len(names) == 0 {
+		names = []string{""}
+	}
+	for _, name := range names { // the user's permissions may have changed during the build
+		if _, err := s.CheckBuildImage(ctx, &standalonepb.CheckBuildImageRequest{Builder: r.GetBuilder(), Name: name}); err != nil {
+			return nil, err
+		}
+	}
 	target := ocispec.Descriptor{MediaType: r.GetMediaType(), Digest: digest.Digest(r.GetDigest()), Size: r.GetSizeBytes()}
 	return &standalonepb.AddBuiltImageResponse{}, s.cfg.AddImage(ctx, target, r.GetNames(), r.GetPushed())
 }

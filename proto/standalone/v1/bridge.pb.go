@@ -698,7 +698,9 @@ func (*RemoveBridgeResponse) Descriptor() ([]byte, []int) {
 }
 
 type LeaseNamespaceRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// network is the name or ID of a network to use instead of the default bridge.
+	Network       string `protobuf:"bytes,1,opt,name=network,proto3" json:"network,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -731,6 +733,13 @@ func (x *LeaseNamespaceRequest) ProtoReflect() protoreflect.Message {
 // Deprecated: Use LeaseNamespaceRequest.ProtoReflect.Descriptor instead.
 func (*LeaseNamespaceRequest) Descriptor() ([]byte, []int) {
 	return file_standalone_v1_bridge_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *LeaseNamespaceRequest) GetNetwork() string {
+	if x != nil {
+		return x.Network
+	}
+	return ""
 }
 
 type LeaseNamespaceResponse struct {
@@ -839,8 +848,9 @@ const file_standalone_v1_bridge_proto_rawDesc = "" +
 	"\x06bridge\x18\x01 \x01(\v2\x15.standalone.v1.BridgeR\x06bridge\"3\n" +
 	"\x13RemoveBridgeRequest\x12\x1c\n" +
 	"\x06bridge\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x06bridge\"\x16\n" +
-	"\x14RemoveBridgeResponse\"\x17\n" +
-	"\x15LeaseNamespaceRequest\".\n" +
+	"\x14RemoveBridgeResponse\"1\n" +
+	"\x15LeaseNamespaceRequest\x12\x18\n" +
+	"\anetwork\x18\x01 \x01(\tR\anetwork\".\n" +
 	"\x16LeaseNamespaceResponse\x12\x14\n" +
 	"\x05netns\x18\x01 \x01(\tR\x05netns2\xe3\x04\n" +
 	"\rBridgeService\x12z\n" +

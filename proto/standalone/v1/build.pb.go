@@ -462,6 +462,105 @@ func (x *PruneBuildCacheResponse) GetReclaimedBytes() int64 {
 	return 0
 }
 
+type CheckBuildImageRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// builder is the name of the calling builder.
+	Builder string `protobuf:"bytes,1,opt,name=builder,proto3" json:"builder,omitempty"`
+	// name is empty for an untagged image.
+	Name string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	// base checks the use as a base image, and not as the name of a built image.
+	Base          bool `protobuf:"varint,3,opt,name=base,proto3" json:"base,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckBuildImageRequest) Reset() {
+	*x = CheckBuildImageRequest{}
+	mi := &file_standalone_v1_build_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckBuildImageRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckBuildImageRequest) ProtoMessage() {}
+
+func (x *CheckBuildImageRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_standalone_v1_build_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckBuildImageRequest.ProtoReflect.Descriptor instead.
+func (*CheckBuildImageRequest) Descriptor() ([]byte, []int) {
+	return file_standalone_v1_build_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *CheckBuildImageRequest) GetBuilder() string {
+	if x != nil {
+		return x.Builder
+	}
+	return ""
+}
+
+func (x *CheckBuildImageRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *CheckBuildImageRequest) GetBase() bool {
+	if x != nil {
+		return x.Base
+	}
+	return false
+}
+
+type CheckBuildImageResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckBuildImageResponse) Reset() {
+	*x = CheckBuildImageResponse{}
+	mi := &file_standalone_v1_build_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckBuildImageResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckBuildImageResponse) ProtoMessage() {}
+
+func (x *CheckBuildImageResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_standalone_v1_build_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckBuildImageResponse.ProtoReflect.Descriptor instead.
+func (*CheckBuildImageResponse) Descriptor() ([]byte, []int) {
+	return file_standalone_v1_build_proto_rawDescGZIP(), []int{8}
+}
+
 type AddBuiltImageRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// names are NAME[:TAG]. Without any, the image is dangling.
@@ -471,14 +570,16 @@ type AddBuiltImageRequest struct {
 	MediaType string `protobuf:"bytes,3,opt,name=media_type,json=mediaType,proto3" json:"media_type,omitempty"`
 	SizeBytes int64  `protobuf:"varint,4,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
 	// pushed reports that the registry has the image under these names.
-	Pushed        bool `protobuf:"varint,5,opt,name=pushed,proto3" json:"pushed,omitempty"`
+	Pushed bool `protobuf:"varint,5,opt,name=pushed,proto3" json:"pushed,omitempty"`
+	// builder is the name of the calling builder.
+	Builder       string `protobuf:"bytes,6,opt,name=builder,proto3" json:"builder,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *AddBuiltImageRequest) Reset() {
 	*x = AddBuiltImageRequest{}
-	mi := &file_standalone_v1_build_proto_msgTypes[7]
+	mi := &file_standalone_v1_build_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -490,7 +591,7 @@ func (x *AddBuiltImageRequest) String() string {
 func (*AddBuiltImageRequest) ProtoMessage() {}
 
 func (x *AddBuiltImageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_standalone_v1_build_proto_msgTypes[7]
+	mi := &file_standalone_v1_build_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -503,7 +604,7 @@ func (x *AddBuiltImageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddBuiltImageRequest.ProtoReflect.Descriptor instead.
 func (*AddBuiltImageRequest) Descriptor() ([]byte, []int) {
-	return file_standalone_v1_build_proto_rawDescGZIP(), []int{7}
+	return file_standalone_v1_build_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *AddBuiltImageRequest) GetNames() []string {
@@ -541,6 +642,13 @@ func (x *AddBuiltImageRequest) GetPushed() bool {
 	return false
 }
 
+func (x *AddBuiltImageRequest) GetBuilder() string {
+	if x != nil {
+		return x.Builder
+	}
+	return ""
+}
+
 type AddBuiltImageResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -549,7 +657,7 @@ type AddBuiltImageResponse struct {
 
 func (x *AddBuiltImageResponse) Reset() {
 	*x = AddBuiltImageResponse{}
-	mi := &file_standalone_v1_build_proto_msgTypes[8]
+	mi := &file_standalone_v1_build_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -561,7 +669,7 @@ func (x *AddBuiltImageResponse) String() string {
 func (*AddBuiltImageResponse) ProtoMessage() {}
 
 func (x *AddBuiltImageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_standalone_v1_build_proto_msgTypes[8]
+	mi := &file_standalone_v1_build_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -574,7 +682,7 @@ func (x *AddBuiltImageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddBuiltImageResponse.ProtoReflect.Descriptor instead.
 func (*AddBuiltImageResponse) Descriptor() ([]byte, []int) {
-	return file_standalone_v1_build_proto_rawDescGZIP(), []int{8}
+	return file_standalone_v1_build_proto_rawDescGZIP(), []int{10}
 }
 
 var File_standalone_v1_build_proto protoreflect.FileDescriptor
@@ -617,7 +725,12 @@ const file_standalone_v1_build_proto_rawDesc = "" +
 	"\x17PruneBuildCacheResponse\x12\x1f\n" +
 	"\vremoved_ids\x18\x01 \x03(\tR\n" +
 	"removedIds\x12'\n" +
-	"\x0freclaimed_bytes\x18\x02 \x01(\x03R\x0ereclaimedBytes\"\xa6\x01\n" +
+	"\x0freclaimed_bytes\x18\x02 \x01(\x03R\x0ereclaimedBytes\"`\n" +
+	"\x16CheckBuildImageRequest\x12\x1e\n" +
+	"\abuilder\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\abuilder\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
+	"\x04base\x18\x03 \x01(\bR\x04base\"\x19\n" +
+	"\x17CheckBuildImageResponse\"\xc6\x01\n" +
 	"\x14AddBuiltImageRequest\x12\x14\n" +
 	"\x05names\x18\x01 \x03(\tR\x05names\x12\x1c\n" +
 	"\x06digest\x18\x02 \x01(\tB\x04\xe0\xf3\x18\x01R\x06digest\x12#\n" +
@@ -625,12 +738,14 @@ const file_standalone_v1_build_proto_rawDesc = "" +
 	"media_type\x18\x03 \x01(\tB\x04\xe0\xf3\x18\x01R\tmediaType\x12\x1d\n" +
 	"\n" +
 	"size_bytes\x18\x04 \x01(\x03R\tsizeBytes\x12\x16\n" +
-	"\x06pushed\x18\x05 \x01(\bR\x06pushed\"\x17\n" +
-	"\x15AddBuiltImageResponse2\x80\x04\n" +
-	"\fBuildService\x12\x80\x01\n" +
-	"\x0eConnectBuilder\x12$.standalone.v1.ConnectBuilderRequest\x1a%.standalone.v1.ConnectBuilderResponse\"\x1d\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\fmanage image(\x010\x01\x12\x80\x01\n" +
+	"\x06pushed\x18\x05 \x01(\bR\x06pushed\x12\x1e\n" +
+	"\abuilder\x18\x06 \x01(\tB\x04\xe0\xf3\x18\x01R\abuilder\"\x17\n" +
+	"\x15AddBuiltImageResponse2\xf3\x04\n" +
+	"\fBuildService\x12\x7f\n" +
+	"\x0eConnectBuilder\x12$.standalone.v1.ConnectBuilderRequest\x1a%.standalone.v1.ConnectBuilderResponse\"\x1c\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\vwrite image(\x010\x01\x12\x80\x01\n" +
 	"\x0eListBuildCache\x12$.standalone.v1.ListBuildCacheRequest\x1a%.standalone.v1.ListBuildCacheResponse\"!\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\fmanage image\x80\xf6\x18\x00\x12\x7f\n" +
-	"\x0fPruneBuildCache\x12%.standalone.v1.PruneBuildCacheRequest\x1a&.standalone.v1.PruneBuildCacheResponse\"\x1d\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\fmanage image\x12i\n" +
+	"\x0fPruneBuildCache\x12%.standalone.v1.PruneBuildCacheRequest\x1a&.standalone.v1.PruneBuildCacheResponse\"\x1d\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\fmanage image\x12s\n" +
+	"\x0fCheckBuildImage\x12%.standalone.v1.CheckBuildImageRequest\x1a&.standalone.v1.CheckBuildImageResponse\"\x11\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\x80\xf6\x18\x00\x12i\n" +
 	"\rAddBuiltImage\x12#.standalone.v1.AddBuiltImageRequest\x1a$.standalone.v1.AddBuiltImageResponse\"\r\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04B\xaf\x01\n" +
 	"\x11com.standalone.v1B\n" +
 	"BuildProtoP\x01Z9github.com/muster/muster/proto/standalone/v1;standalonev1\xa2\x02\x03SXX\xaa\x02\rStandalone.V1\xca\x02\rStandalone\\V1\xe2\x02\x19Standalone\\V1\\GPBMetadata\xea\x02\x0eStandalone::V1b\x06proto3"
@@ -648,7 +763,7 @@ func file_standalone_v1_build_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_standalone_v1_build_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+	file_standalone_v1_build_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
 	file_standalone_v1_build_proto_goTypes  = []any{
 		(*ConnectBuilderRequest)(nil),   // 0: standalone.v1.ConnectBuilderRequest
 		(*ConnectBuilderResponse)(nil),  // 1: standalone.v1.ConnectBuilderResponse
@@ -657,28 +772,32 @@ var (
 		(*ListBuildCacheResponse)(nil),  // 4: standalone.v1.ListBuildCacheResponse
 		(*PruneBuildCacheRequest)(nil),  // 5: standalone.v1.PruneBuildCacheRequest
 		(*PruneBuildCacheResponse)(nil), // 6: standalone.v1.PruneBuildCacheResponse
-		(*AddBuiltImageRequest)(nil),    // 7: standalone.v1.AddBuiltImageRequest
-		(*AddBuiltImageResponse)(nil),   // 8: standalone.v1.AddBuiltImageResponse
-		(*timestamppb.Timestamp)(nil),   // 9: google.protobuf.Timestamp
-		(*durationpb.Duration)(nil),     // 10: google.protobuf.Duration
+		(*CheckBuildImageRequest)(nil),  // 7: standalone.v1.CheckBuildImageRequest
+		(*CheckBuildImageResponse)(nil), // 8: standalone.v1.CheckBuildImageResponse
+		(*AddBuiltImageRequest)(nil),    // 9: standalone.v1.AddBuiltImageRequest
+		(*AddBuiltImageResponse)(nil),   // 10: standalone.v1.AddBuiltImageResponse
+		(*timestamppb.Timestamp)(nil),   // 11: google.protobuf.Timestamp
+		(*durationpb.Duration)(nil),     // 12: google.protobuf.Duration
 	}
 )
 
 var file_standalone_v1_build_proto_depIdxs = []int32{
-	9,  // 0: standalone.v1.BuildCacheRecord.created_at:type_name -> google.protobuf.Timestamp
-	9,  // 1: standalone.v1.BuildCacheRecord.last_used_at:type_name -> google.protobuf.Timestamp
+	11, // 0: standalone.v1.BuildCacheRecord.created_at:type_name -> google.protobuf.Timestamp
+	11, // 1: standalone.v1.BuildCacheRecord.last_used_at:type_name -> google.protobuf.Timestamp
 	2,  // 2: standalone.v1.ListBuildCacheResponse.records:type_name -> standalone.v1.BuildCacheRecord
-	10, // 3: standalone.v1.PruneBuildCacheRequest.unused_for:type_name -> google.protobuf.Duration
+	12, // 3: standalone.v1.PruneBuildCacheRequest.unused_for:type_name -> google.protobuf.Duration
 	0,  // 4: standalone.v1.BuildService.ConnectBuilder:input_type -> standalone.v1.ConnectBuilderRequest
 	3,  // 5: standalone.v1.BuildService.ListBuildCache:input_type -> standalone.v1.ListBuildCacheRequest
 	5,  // 6: standalone.v1.BuildService.PruneBuildCache:input_type -> standalone.v1.PruneBuildCacheRequest
-	7,  // 7: standalone.v1.BuildService.AddBuiltImage:input_type -> standalone.v1.AddBuiltImageRequest
-	1,  // 8: standalone.v1.BuildService.ConnectBuilder:output_type -> standalone.v1.ConnectBuilderResponse
-	4,  // 9: standalone.v1.BuildService.ListBuildCache:output_type -> standalone.v1.ListBuildCacheResponse
-	6,  // 10: standalone.v1.BuildService.PruneBuildCache:output_type -> standalone.v1.PruneBuildCacheResponse
-	8,  // 11: standalone.v1.BuildService.AddBuiltImage:output_type -> standalone.v1.AddBuiltImageResponse
-	8,  // [8:12] is the sub-list for method output_type
-	4,  // [4:8] is the sub-list for method input_type
+	7,  // 7: standalone.v1.BuildService.CheckBuildImage:input_type -> standalone.v1.CheckBuildImageRequest
+	9,  // 8: standalone.v1.BuildService.AddBuiltImage:input_type -> standalone.v1.AddBuiltImageRequest
+	1,  // 9: standalone.v1.BuildService.ConnectBuilder:output_type -> standalone.v1.ConnectBuilderResponse
+	4,  // 10: standalone.v1.BuildService.ListBuildCache:output_type -> standalone.v1.ListBuildCacheResponse
+	6,  // 11: standalone.v1.BuildService.PruneBuildCache:output_type -> standalone.v1.PruneBuildCacheResponse
+	8,  // 12: standalone.v1.BuildService.CheckBuildImage:output_type -> standalone.v1.CheckBuildImageResponse
+	10, // 13: standalone.v1.BuildService.AddBuiltImage:output_type -> standalone.v1.AddBuiltImageResponse
+	9,  // [9:14] is the sub-list for method output_type
+	4,  // [4:9] is the sub-list for method input_type
 	4,  // [4:4] is the sub-list for extension type_name
 	4,  // [4:4] is the sub-list for extension extendee
 	0,  // [0:4] is the sub-list for field type_name
@@ -695,7 +814,7 @@ func file_standalone_v1_build_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_standalone_v1_build_proto_rawDesc), len(file_standalone_v1_build_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   9,
+			NumMessages:   11,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

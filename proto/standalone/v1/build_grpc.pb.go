@@ -23,6 +23,7 @@ const (
 	BuildService_ConnectBuilder_FullMethodName  = "/standalone.v1.BuildService/ConnectBuilder"
 	BuildService_ListBuildCache_FullMethodName  = "/standalone.v1.BuildService/ListBuildCache"
 	BuildService_PruneBuildCache_FullMethodName = "/standalone.v1.BuildService/PruneBuildCache"
+	BuildService_CheckBuildImage_FullMethodName = "/standalone.v1.BuildService/CheckBuildImage"
 	BuildService_AddBuiltImage_FullMethodName   = "/standalone.v1.BuildService/AddBuiltImage"
 )
 
@@ -30,15 +31,18 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// BuildService builds images on the node. The builder is a separate process that runs only while it is in use.
+// BuildService builds images on the node. A builder is a separate process that runs only while it is in use. Root and
+// admins share one builder. Every other user has a restricted builder of their own.
 type BuildServiceClient interface {
 	// ConnectBuilder carries one HTTP connection to the builder, which serves the Engine API's build operations. The
 	// first request has only the operation. The first response is empty, and reports that the builder is running.
 	ConnectBuilder(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[ConnectBuilderRequest, ConnectBuilderResponse], error)
-	// ListBuildCache lists the build cache. It does not start a builder.
+	// ListBuildCache lists the cache of all builders. It does not start a builder.
 	ListBuildCache(ctx context.Context, in *ListBuildCacheRequest, opts ...grpc.CallOption) (*ListBuildCacheResponse, error)
-	// PruneBuildCache removes the records of the build cache that no running build uses.
+	// PruneBuildCache removes the records that no running build uses from the cache of all builders.
 	PruneBuildCache(ctx context.Context, in *PruneBuildCacheRequest, opts ...grpc.CallOption) (*PruneBuildCacheResponse, error)
+	// CheckBuildImage returns PermissionDenied unless a restricted builder's user may use an image name.
+	CheckBuildImage(ctx context.Context, in *CheckBuildImageRequest, opts ...grpc.CallOption) (*CheckBuildImageResponse, error)
 	// AddBuiltImage names an image whose content the builder has written to containerd.
 	AddBuiltImage(ctx context.Context, in *AddBuiltImageRequest, opts ...grpc.CallOption) (*AddBuiltImageResponse, error)
 }
@@ -84,6 +88,16 @@ func (c *buildServiceClient) PruneBuildCache(ctx context.Context, in *PruneBuild
 	return out, nil
 }
 
+func (c *buildServiceClient) CheckBuildImage(ctx context.Context, in *CheckBuildImageRequest, opts ...grpc.CallOption) (*CheckBuildImageResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(CheckBuildImageResponse)
+	err := c.cc.Invoke(ctx, BuildService_CheckBuildImage_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *buildServiceClient) AddBuiltImage(ctx context.Context, in *AddBuiltImageRequest, opts ...grpc.CallOption) (*AddBuiltImageResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(AddBuiltImageResponse)
@@ -98,15 +112,18 @@ func (c *buildServiceClient) AddBuiltImage(ctx context.Context, in *AddBuiltImag
 // All implementations must embed UnimplementedBuildServiceServer
 // for forward compatibility.
 //
-// BuildService builds images on the node. The builder is a separate process that runs only while it is in use.
+// BuildService builds images on the node. A builder is a separate process that runs only while it is in use. Root and
+// admins share one builder. Every other user has a restricted builder of their own.
 type BuildServiceServer interface {
 	// ConnectBuilder carries one HTTP connection to the builder, which serves the Engine API's build operations. The
 	// first request has only the operation. The first response is empty, and reports that the builder is running.
 	ConnectBuilder(grpc.BidiStreamingServer[ConnectBuilderRequest, ConnectBuilderResponse]) error
-	// ListBuildCache lists the build cache. It does not start a builder.
+	// ListBuildCache lists the cache of all builders. It does not start a builder.
 	ListBuildCache(context.Context, *ListBuildCacheRequest) (*ListBuildCacheResponse, error)
-	// PruneBuildCache removes the records of the build cache that no running build uses.
+	// PruneBuildCache removes the records that no running build uses from the cache of all builders.
 	PruneBuildCache(context.Context, *PruneBuildCacheRequest) (*PruneBuildCacheResponse, error)
+	// CheckBuildImage returns PermissionDenied unless a restricted builder's user may use an image name.
+	CheckBuildImage(context.Context, *CheckBuildImageRequest) (*CheckBuildImageResponse, error)
 	// AddBuiltImage names an image whose content the builder has written to containerd.
 	AddBuiltImage(context.Context, *AddBuiltImageRequest) (*AddBuiltImageResponse, error)
 	mustEmbedUnimplementedBuildServiceServer()
@@ -129,6 +146,10 @@ func (UnimplementedBuildServiceServer) ListBuildCache(context.Context, *ListBuil
 
 func (UnimplementedBuildServiceServer) PruneBuildCache(context.Context, *PruneBuildCacheRequest) (*PruneBuildCacheResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method PruneBuildCache not implemented")
+}
+
+func (UnimplementedBuildServiceServer) CheckBuildImage(context.Context, *CheckBuildImageRequest) (*CheckBuildImageResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method CheckBuildImage not implemented")
 }
 
 func (UnimplementedBuildServiceServer) AddBuiltImage(context.Context, *AddBuiltImageRequest) (*AddBuiltImageResponse, error) {
@@ -198,6 +219,24 @@ func _BuildService_PruneBuildCache_Handler(srv interface{}, ctx context.Context,
 	return interceptor(ctx, in, info, handler)
 }
 
+func _BuildService_CheckBuildImage_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(CheckBuildImageRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(BuildServiceServer).CheckBuildImage(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: BuildService_CheckBuildImage_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(BuildServiceServer).CheckBuildImage(ctx, req.(*CheckBuildImageRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _BuildService_AddBuiltImage_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(AddBuiltImageRequest)
 	if err := dec(in); err != nil {
@@ -230,6 +269,10 @@ var BuildService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "PruneBuildCache",
 			Handler:    _BuildService_PruneBuildCache_Handler,
+		},
+		{
+			MethodName: "CheckBuildImage",
+			Handler:    _BuildService_CheckBuildImage_Handler,
 		},
 		{
 			MethodName: "AddBuiltImage",

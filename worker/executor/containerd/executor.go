@@ -198,8 +198,11 @@ func (x *Executor) cgroup(taskID string) string {
 
 // owned removes from ids the containers that belong to the other kind of executor; see Config.Standalone.
 func owned(x *Executor, ids []string) []string {
-	return slices.DeleteFunc(ids, func(s string) bool { return id.IsStandalone(pod.TaskID(s)) != x.cfg.Standalone })
+	return slices.DeleteFunc(ids, func(s string) bool { return s == buildCgroup || id.IsStandalone(pod.TaskID(s)) != x.cfg.Standalone })
 }
+
+// buildCgroup is the cgroup of build steps. It is next to the cgroups of containers, and belongs to no executor.
+const buildCgroup = "buildkit"
 
 // toErrdefs converts a gRPC error to its errdefs kind. Other errors are returned unchanged.
 func toErrdefs(err error) error {

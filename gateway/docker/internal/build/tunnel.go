@@ -6,7 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
+	"net/url"
+	"strconv"
+
+	"github.com/containerd/errdefs"
+	"golang.org/x/net/http2"
+	"google.golang.org/grpc/codes"
 
 	"github.com/muster/muster/gateway/docker/rest"
 	"github.com/muster/muster/internal/chunk"
@@ -40,6 +47,9 @@ func (t *tunnel) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 	_ = stream.Send(&standalonepb.ConnectBuilderRequest{Operation: r.Method + " " + r.URL.Path}) // Recv returns the error
 	if _, err := stream.Recv(); err != nil {
+		if r.URL.Path == "/grpc" && r.Header.Get("Upgrade") == "h2c" && (errdefs.IsFailedPrecondition(err) || errdefs.IsInternal(err)) {
+			return failCalls(r, err), nil
+		}
 		return nil, err
 	}
 	out := chunk.Writer(func(data []byte) error { return stream.Send(&standalonepb.ConnectBuilderRequest{Data: data}) })
@@ -63,6 +73,21 @@ func (t *tunnel) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 	t.body, resp.Body = resp.Body, io.NopCloser(t)
 	return resp, nil
+}
+
+// failCalls accepts an upgrade to gRPC and fails each call with the reason why the builder did not start. Buildx would
+// show only the status code of a rejected upgrade.
+func failCalls(r *http.Request, reason error) *http.Response {
+	client, server := net.Pipe()
+	go new(http2.Server).ServeConn(server, &http2.ServeConnOpts{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "application/grpc")
+		w.Header().Set("Grpc-Status", strconv.Itoa(int(codes.FailedPrecondition)))
+		w.Header().Set("Grpc-Message", url.PathEscape(rest.ErrorOf(reason).Message))
+	})})
+	return &http.Response{
+		StatusCode: http.StatusSwitchingProtocols, ProtoMajor: 1, ProtoMinor: 1, Request: r,
+		Header: http.Header{"Connection": {"Upgrade"}, "Upgrade": {"h2c"}}, Body: client,
+	}
 }
 
 // Read reads the response body and records a failure.

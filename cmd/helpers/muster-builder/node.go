@@ -1,0 +1,109 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	containerd "github.com/containerd/containerd/v2/client"
+	"github.com/containerd/containerd/v2/core/images"
+	"github.com/containerd/containerd/v2/core/leases"
+	"github.com/containerd/errdefs"
+	"github.com/moby/buildkit/util/leaseutil"
+	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/status"
+
+	"github.com/muster/muster/internal/buildconfig"
+	standalonepb "github.com/muster/muster/proto/standalone/v1"
+)
+
+// builderLabel names the builder that a lease belongs to.
+const builderLabel = "io.muster.builder"
+
+// node is the daemon's interface for a builder. The daemon applies the permissions of the builder's user.
+type node struct {
+	builds  standalonepb.BuildServiceClient
+	builder string
+}
+
+// checkNames returns an error unless the user may build an image with these names, or without a name if there is none.
+func (n node) checkNames(ctx context.Context, names []string) error {
+	if len(names) == 0 {
+		if _, err := n.builds.CheckBuildImage(ctx, &standalonepb.CheckBuildImageRequest{Builder: n.builder}); err != nil {
+			return fmt.Errorf("name the image with --tag: %w", plain(err))
+		}
+	}
+	for _, name := range names {
+		if _, err := n.builds.CheckBuildImage(ctx, &standalonepb.CheckBuildImageRequest{Builder: n.builder, Name: name}); err != nil {
+			return plain(err)
+		}
+	}
+	return nil
+}
+
+func (n node) addImage(ctx context.Context, target ocispec.Descriptor, names []string, pushed bool) error {
+	_, err := n.builds.AddBuiltImage(ctx, &standalonepb.AddBuiltImageRequest{
+		Builder: n.builder, Names: names, Digest: target.Digest.String(), MediaType: target.MediaType, SizeBytes: target.Size, Pushed: pushed,
+	})
+	if err != nil {
+		return fmt.Errorf("store the image: %w", plain(err))
+	}
+	return nil
+}
+
+// plain returns the message of a gRPC error, without its code.
+func plain(err error) error { return errors.New(status.Convert(err).Message()) }
+
+// imageView is the node's image store as BuildKit uses it.
+type imageView struct {
+	images.Store
+	node node
+}
+
+// Get implements images.Store. It hides an image that the user may not build on, so BuildKit queries the registry.
+func (v imageView) Get(ctx context.Context, name string) (images.Image, error) {
+	request := &standalonepb.CheckBuildImageRequest{Builder: v.node.builder, Name: name, Base: true}
+	if _, err := v.node.builds.CheckBuildImage(ctx, request); err != nil {
+		return images.Image{}, fmt.Errorf("%w: %w", plain(err), errdefs.ErrNotFound)
+	}
+	return v.Store.Get(ctx, name)
+}
+
+// Update implements images.Store, and discards the record. BuildKit's exporter writes it before the image is complete,
+// and without the labels from which the cluster resolves a name. The exporter calls Create only if Update fails.
+func (imageView) Update(_ context.Context, record images.Image, _ ...string) (images.Image, error) {
+	return record, nil
+}
+
+// newLeaseManager returns a manager for the leases of one builder. When BuildKit starts, it deletes all temporary
+// leases that it can list, and those of other builders may be in use.
+func newLeaseManager(cfg buildconfig.Config) (*leaseutil.Manager, error) {
+	c, err := containerd.New(cfg.Containerd, waitForContainerd())
+	if err != nil {
+		return nil, fmt.Errorf("connect to containerd: %w", err)
+	}
+	return leaseutil.WithNamespace(ownLeases{Manager: c.LeasesService(), builder: cfg.Name}, cfg.Namespace), nil
+}
+
+// waitForContainerd makes calls wait for a containerd that is restarting.
+func waitForContainerd() containerd.Opt {
+	return containerd.WithCallOpts([]grpc.CallOption{grpc.WaitForReady(true)})
+}
+
+type ownLeases struct {
+	leases.Manager
+	builder string
+}
+
+// Create implements leases.Manager.
+func (l ownLeases) Create(ctx context.Context, opts ...leases.Opt) (leases.Lease, error) {
+	return l.Manager.Create(ctx, append(slices.Clip(opts), leases.WithLabel(builderLabel, l.builder))...)
+}
+
+// List implements leases.Manager.
+func (l ownLeases) List(ctx context.Context, filters ...string) ([]leases.Lease, error) {
+	all, err := l.Manager.List(ctx, filters...)
+	return slices.DeleteFunc(all, func(lease leases.Lease) bool { return lease.Labels[builderLabel] != l.builder }), err
+}

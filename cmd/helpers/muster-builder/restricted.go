@@ -1,0 +1,98 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	contentapi "github.com/containerd/containerd/api/services/content/v1"
+	"github.com/containerd/containerd/v2/core/content"
+	controlapi "github.com/moby/buildkit/api/services/control"
+	"github.com/moby/buildkit/solver/pb"
+	"github.com/moby/buildkit/source"
+	"github.com/moby/buildkit/util/entitlements"
+	"github.com/opencontainers/go-digest"
+	"google.golang.org/grpc"
+
+	"github.com/muster/muster/internal/buildconfig"
+)
+
+const (
+	// historySuffix forms the containerd namespace in which BuildKit keeps the logs and provenance of builds.
+	historySuffix = "_history"
+	// uploadHost is the host in the URL of a file that the client sends through its session.
+	uploadHost = "buildkit-session/"
+	// contentService serves the node's complete content store.
+	contentService = "/containerd.services.content.v1.Content/"
+)
+
+func errNeedsAdmin(what string) error {
+	return fmt.Errorf("permission denied: %s needs the role admin", what)
+}
+
+// allowedEntitlements returns the entitlements that a build may request. No builder allows security.insecure.
+func allowedEntitlements(cfg buildconfig.Config) []string {
+	if cfg.Restricted {
+		return nil
+	}
+	return []string{entitlements.EntitlementNetworkHost.String()}
+}
+
+// uploadsOnly rejects Git and HTTP sources, because the builder fetches them as root and from the host's network.
+type uploadsOnly struct{ source.Source }
+
+// Identifier implements source.Source.
+func (s uploadsOnly) Identifier(scheme, ref string, attrs map[string]string, platform *pb.Platform) (source.Identifier, error) {
+	if scheme != "http" || !strings.HasPrefix(ref, uploadHost) {
+		return nil, fmt.Errorf("%w; download it in a RUN step or send it with the context", errNeedsAdmin("a Git repository or URL as a context or in ADD"))
+	}
+	return s.Source.Identifier(scheme, ref, attrs, platform)
+}
+
+// restrictAPI returns the server options for a restricted builder. history holds the only content that its clients may
+// read: Buildx reads a build's provenance there.
+func restrictAPI(history content.InfoProvider) []grpc.ServerOption {
+	unary := func(ctx context.Context, request any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
+		if err := checkRequest(ctx, history, info.FullMethod, request); err != nil {
+			return nil, err
+		}
+		return handle(ctx, request)
+	}
+	stream := func(server any, s grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
+		return handle(server, checkedStream{ServerStream: s, history: history, method: info.FullMethod})
+	}
+	return []grpc.ServerOption{grpc.ChainUnaryInterceptor(unary), grpc.ChainStreamInterceptor(stream)}
+}
+
+func checkRequest(ctx context.Context, history content.InfoProvider, method string, request any) error {
+	var blob string
+	switch r := request.(type) {
+	case *controlapi.PruneRequest:
+		return errNeedsAdmin("pruning the build cache")
+	case *contentapi.InfoRequest:
+		blob = r.GetDigest()
+	case *contentapi.ReadContentRequest:
+		blob = r.GetDigest()
+	}
+	if strings.HasPrefix(method, contentService) {
+		if _, err := history.Info(ctx, digest.Digest(blob)); err != nil {
+			return errNeedsAdmin("reading the node's content")
+		}
+	}
+	return nil
+}
+
+// checkedStream checks each request of a stream.
+type checkedStream struct {
+	grpc.ServerStream
+	history content.InfoProvider
+	method  string
+}
+
+// RecvMsg implements grpc.ServerStream.
+func (s checkedStream) RecvMsg(m any) error {
+	if err := s.ServerStream.RecvMsg(m); err != nil {
+		return err
+	}
+	return checkRequest(s.Context(), s.history, s.method, m)
+}

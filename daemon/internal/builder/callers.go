@@ -1,0 +1,67 @@
+package builder
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"slices"
+	"sync"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/manager/authz"
+	"github.com/muster/muster/proto/access"
+	"github.com/muster/muster/proto/call"
+	standalonepb "github.com/muster/muster/proto/standalone/v1"
+)
+
+// adminBuilder is the name of the builder that root and admins share.
+const adminBuilder = "default"
+
+// builderOf returns the name of the caller's builder. The name is part of a socket's path, so it must be short.
+func builderOf(ctx context.Context) string {
+	if !authz.IsRestricted(ctx) {
+		return adminBuilder
+	}
+	sum := sha256.Sum256([]byte(call.From(ctx).User))
+	return hex.EncodeToString(sum[:8])
+}
+
+// callers holds the open connections to a restricted builder. They all belong to one user, and each carries that
+// user's permissions. A connection ends when its user loses a role.
+type callers struct {
+	mu   sync.Mutex
+	open []*caller
+}
+
+type caller struct {
+	check func(*standalonepb.CheckBuildImageRequest) error
+}
+
+// add records the caller in ctx until remove is called.
+func (c *callers) add(ctx context.Context) (remove func()) {
+	added := &caller{check: func(r *standalonepb.CheckBuildImageRequest) error {
+		if r.GetBase() {
+			return authz.CheckBaseImage(ctx, r.GetName())
+		}
+		return authz.CheckImage(ctx, access.WriteImage, r.GetName())
+	}}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.open = append(c.open, added)
+	return func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.open = slices.DeleteFunc(c.open, func(other *caller) bool { return other == added })
+	}
+}
+
+// check applies the permissions of the most recent connection.
+func (c *callers) check(r *standalonepb.CheckBuildImageRequest) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.open) == 0 {
+		return errdefs.ErrPermissionDenied.WithMessage("the builder's user has disconnected")
+	}
+	return c.open[len(c.open)-1].check(r)
+}

@@ -185,7 +185,7 @@ func TestEveryFlagHasEnvVarAndFileSetting(t *testing.T) {
 		"dashboard-addr": ":1", "dashboard-cert": "/c", "dashboard-key": "/k",
 		"docker-socket": "/d", "docker-addr": ":1", "docker-cert": "/c", "docker-key": "/k", "docker-client-ca": "/a",
 		"gossip-port": "1", "log-level": "warn", "log-format": "json", "task-log-max-size": "70000", "task-log-max-files": "7", "label": "a=1",
-		"node-generic-resource": "gpu=1", "cdi-spec-dir": "/d", "plugin-dir": "/p", "audit-max-size": "1g",
+		"node-generic-resource": "gpu=1", "cdi-spec-dir": "/d", "plugin-dir": "/p", "audit-max-size": "1g", "build-cache-max-size": "1g",
 		"default-address-pool": "base=10.9.0.0/16,size=24",
 	}
 	fs := pflag.NewFlagSet("daemon", pflag.ContinueOnError)

@@ -1,0 +1,140 @@
+package stories
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/muster/muster/integration/dockercli"
+	"github.com/muster/muster/integration/nodes"
+	"github.com/muster/muster/integration/nodes/fleet"
+	"github.com/muster/muster/integration/pack"
+)
+
+// buildShell runs shell commands in a build context.
+type buildShell struct{ dockercli.Client }
+
+// expect writes the Dockerfile, runs the script, and matches its output. A failure adds a line with the exit status.
+func (s buildShell) expect(t *testing.T, dockerfile, script, pattern string) {
+	t.Helper()
+	if err := os.WriteFile(filepath.Join(s.Dir, "Dockerfile"), []byte(dockerfile), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	out, _ := s.Command(t.Context(), "sh", "-c", "("+script+") || echo exit $?").CombinedOutput()
+	if !regexp.MustCompile("(?s)" + pattern).Match(out) {
+		t.Errorf("%s: want %q, got:\n%s", script, pattern, out)
+	}
+}
+
+// TestBuilder builds with BuildKit's protocol (muster build) and the classic one (docker build) on a manager, and runs
+// the result on a worker.
+//
+// Engine API: POST /build, POST /build/prune, POST /build/cancel, POST /session, POST /grpc
+func TestBuilder(t *testing.T) {
+	t.Parallel()
+	c := fleet.Start(t, 2, 1)
+	manager := c.Nodes[0]
+	c.Load(pack.Busybox("busybox:latest"), manager)
+	root := buildShell{dockerOn(t, manager).With("DOCKER_BUILDKIT=0", "SOCKET="+dockerSocket(manager), "TOKEN=only-in-the-client")}
+
+	t.Run("a rebuilt image runs on another node", func(t *testing.T) {
+		const dockerfile = "# syntax=docker/dockerfile:1\nFROM busybox\nWORKDIR /app\nCOPY package*.json ./\nRUN cp package.json built\nEXPOSE 3000\nCMD cat built\n"
+		const job = "muster service create -q --name %[1]s --mode replicated-job --constraint node.role==worker app:1 && muster service logs --raw %[1]s"
+		root.expect(t, dockerfile, "echo first >package.json && muster build -q -t app:1 . && "+fmt.Sprintf(job, "a"), "\nfirst\n$")
+		root.expect(t, dockerfile, "echo second >package.json && docker build -t app:1 . && "+fmt.Sprintf(job, "b"),
+			`Step 5/6 : EXPOSE 3000\n.*Successfully tagged app:1\n.*\nsecond\n$`)
+	})
+	t.Run("a step is isolated and its secret is not stored", func(t *testing.T) {
+		root.expect(t, "FROM busybox\nRUN --mount=type=secret,id=TOKEN --mount=type=secret,id=TOKEN,env=T "+
+			`echo length ${#T} $(wc -c </run/secrets/TOKEN) && grep Seccomp: /proc/1/status && cat /etc/resolv.conf && ping -c1 host`,
+			"muster build --progress plain --secret id=TOKEN --add-host host:host-gateway .", `length 18 18.*Seccomp:\s2.*127.0.0.11.*1 packets received.*DONE \S+\n\s*$`)
+		expectNoFileContains(t, manager.Dir, "only-in-the-client")
+		root.expect(t, "FROM busybox\nRUN --security=insecure true", "muster build --allow security.insecure .", "security.insecure is not allowed.*exit 1")
+	})
+	t.Run("errors have their line", func(t *testing.T) {
+		root.expect(t, "FROM busybox\nRUNN true", "muster build .; docker build .", "Dockerfile:2.*parse error on line 2: unknown instruction.*exit 1")
+		root.expect(t, "FROM busybox\nRUN exit 7", "docker build .", "Dockerfile:2.*'/bin/sh -c exit 7' returned a non-zero code: 7\nexit 7")
+	})
+	t.Run("an interrupted build leaves nothing", func(t *testing.T) { interruptBuilds(t, manager, root) })
+	t.Run("a deployer builds within its scope", func(t *testing.T) {
+		for _, name := range []string{"shop", "app"} {
+			manager.MustMuster("user", "create", name)
+			manager.MustMuster("role", "grant", name, "deployer,stack="+name)
+		}
+		data := manager.MustMuster("context", "export", "shop", "-", "--user", "shop")
+		shop := buildShell{root.With("MUSTER_HOST=", "DOCKER_HOST=", "MUSTER_CONTEXT_DATA="+data, "NETNS="+c.Nodes[1].Path())}
+		const build, cached = "nsenter --net=$NETNS muster build --progress plain ", "FROM busybox\nRUN --mount=type=cache,target=/c echo files: $(ls /c). && touch /c/f"
+		root.expect(t, cached, "muster build -q -t localhost:5000/app .", `^sha256:\w+\n$`)
+		shop.expect(t, cached, build+"-t shop/web . && nsenter --net=$NETNS muster image ls", `files: \..*\nshop/web `)
+		shop.expect(t, cached, build+"-t shop/web -t app:1 .", `permission denied: image "app".*exit 1`)
+		shop.expect(t, cached, build+"-t shop/web --network host .", "network.host is not allowed.*exit 1")
+		shop.expect(t, "FROM busybox\nADD http://localhost/ /", build+"-t shop/web .", "URL .* needs the role admin.*exit 1")
+		shop.expect(t, "FROM localhost:5000/app", build+"-t shop/web .", "failed to resolve source metadata.*exit 1")
+	})
+	t.Run("prune", func(t *testing.T) {
+		root.expect(t, "", "docker builder prune -af && docker system df", `Total reclaimed space: [1-9].*Build Cache +0 `)
+	})
+}
+
+// interruptBuilds ends a build that is in a RUN step in several ways.
+func interruptBuilds(t *testing.T, n *nodes.Node, s buildShell) {
+	t.Helper()
+	const post = "curl -sf --unix-socket $SOCKET -X POST "
+	step := func() error { _, err := n.Process("sleep", "4242"); return err }
+	s.expect(t, "FROM busybox\nRUN sleep 4242", "tar cf context.tar Dockerfile", "^$")
+	for _, c := range []struct {
+		script string
+		// interrupt is nil if only the client is killed.
+		interrupt func()
+	}{
+		{"muster build .", nil},
+		{"docker build .", nil},
+		{post + "-T context.tar 'http://d/build?version=2&buildid=b'", func() { s.Run(t, "sh", "-c", post+"http://d/build/cancel?id=b") }},
+		{"docker build .", func() {
+			builder, err := n.Process("muster-builder")
+			if err != nil || syscall.Kill(builder.PID, syscall.SIGKILL) != nil {
+				t.Fatalf("kill the builder: %v", err)
+			}
+		}},
+	} {
+		ctx, kill := context.WithCancel(t.Context())
+		client := s.Command(ctx, "sh", "-c", c.script)
+		if err := client.Start(); err != nil {
+			t.Fatal(err)
+		}
+		nodes.Eventually(t, "the step to start", 30*time.Second, step)
+		if c.interrupt == nil {
+			c.interrupt = kill
+		}
+		c.interrupt()
+		nodes.Eventually(t, "the step of "+c.script+" to end", 30*time.Second, func() error {
+			mounts, err := os.ReadFile("/proc/self/mounts")
+			if step() == nil || strings.Contains(string(mounts), filepath.Join(n.RunDir(), "build")) {
+				return fs.ErrExist
+			}
+			return err
+		})
+		kill()
+		_ = client.Wait()
+	}
+}
+
+func expectNoFileContains(t *testing.T, dir, secret string) {
+	t.Helper()
+	_ = filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
+		if err == nil && e.Type().IsRegular() {
+			if data, _ := os.ReadFile(path); bytes.Contains(data, []byte(secret)) {
+				t.Errorf("%s contains the secret", path)
+			}
+		}
+		return nil // files disappear during the walk
+	})
+}

@@ -49,8 +49,8 @@ func run(ctx context.Context) error {
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
 	ctx, stop := signal.NotifyContext(ctx, syscall.SIGTERM, syscall.SIGINT)
 	defer stop()
-	// BuildKit shares containerd's logger. At lower levels it logs the arguments of builds.
-	if err := containerdlog.SetLevel("error"); err != nil { //nolint:forbidigo // configures the libraries' log
+	// BuildKit shares containerd's logger. It logs the errors that clients receive anyway, and every disconnect.
+	if err := containerdlog.SetLevel("fatal"); err != nil { //nolint:forbidigo // configures the libraries' log
 		return err
 	}
 	lock, err := prepareDirs(ctx, cfg)

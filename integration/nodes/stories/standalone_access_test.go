@@ -1,12 +1,17 @@
 package stories
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/muster/muster/integration/nodes"
 	"github.com/muster/muster/integration/nodes/fleet"
 	"github.com/muster/muster/integration/pack"
 )
+
+// flood prints more than the pipes and flow control windows between a container and its client can hold.
+const flood = "seq 100000; head -c 50000000 /dev/zero; echo; echo end"
 
 // standaloneAccessRows run in order on a node that is in no cluster.
 var standaloneAccessRows = []struct{ name, script string }{
@@ -17,11 +22,11 @@ var standaloneAccessRows = []struct{ name, script string }{
 		test "$(seq 200000 | docker run --rm -i busybox cat | cksum)" = "$(seq 200000 | cksum)"`},
 	{"backpressure", `
 		mkfifo gate
-		docker run --name big busybox seq 2000000 | { read -r _ <gate; cksum >sum; } &
+		docker run --name big --log-driver none busybox sh -c "$FLOOD" | { read -r _ <gate; cksum >sum; } &
 		eventually docker exec big true
 		prints running docker inspect -f '{{.State.Status}}' big
 		echo >gate; wait
-		test "$(cat sum)" = "$(seq 2000000 | cksum)"
+		test "$(cat sum)" = "$(sh -c "$FLOOD" | cksum)"
 		docker start -a big | head -1
 		prints 0 docker wait big`},
 	{"logs", `
@@ -58,15 +63,6 @@ var standaloneAccessRows = []struct{ name, script string }{
 		prints shell docker ps --format '{{.Names}}'
 		muster swarm leave --force; say after
 		docker kill shell; wait`},
-	{"users", `
-		docker start shell
-		muster swarm init --advertise-addr $ADDR --autolock
-		for role in viewer deployer 'deployer,name=sh*' operator; do
-			n=$((${n:-0} + 1))
-			muster user create user$n; muster role grant user$n "$role"
-			data=$(muster context export user$n - --user user$n)
-			fails 'role admin' env MUSTER_HOST= MUSTER_CONTEXT_DATA="$data" muster port-forward shell 8099:80
-		done`},
 }
 
 // TestStandaloneAccess covers the streams and files of standalone containers.
@@ -76,16 +72,29 @@ func TestStandaloneAccess(t *testing.T) {
 	t.Parallel()
 	rack := nodes.Build(t, nodes.Config{Nodes: 1})
 	node := rack.Nodes[0]
-	client := dockerOn(t, node).With("TESTDATA="+dockerTestdata(""), "ADDR="+node.Addr.String())
+	client := dockerOn(t, node).With("TESTDATA="+dockerTestdata(""), "ADDR="+node.Addr.String(), "FLOOD="+flood)
 	rack.Start()
 	fleet.Of(rack, t).Load(pack.Busybox("busybox:latest"))
 	for _, row := range standaloneAccessRows {
 		t.Run(row.name, func(t *testing.T) { runScript(t, client, row.script) })
 	}
+	runScript(t, client, `docker start shell; muster swarm init --advertise-addr $ADDR --autolock`)
+	t.Run("users", func(t *testing.T) {
+		for i, role := range []string{"viewer", "deployer", "deployer,name=sh*", "operator"} {
+			name := fmt.Sprint("user", i)
+			node.MustMuster("user", "create", name)
+			node.MustMuster("role", "grant", name, role)
+			cmd := node.MusterCommand(t.Context(), "port-forward", "shell", "8099:80")
+			cmd.Env = append(cmd.Env, "MUSTER_HOST=", "MUSTER_CONTEXT_DATA="+node.MustMuster("context", "export", name, "-", "--user", name))
+			if r, err := node.Run(cmd); err != nil || !strings.Contains(r.Stderr, "role admin") {
+				t.Errorf("%s: %+v, %v; want a denial", role, r, err)
+			}
+		}
+	})
 	t.Run("locked, after a crash with a blocked client", func(t *testing.T) {
 		runScript(t, client, `
 			mkfifo unread
-			docker run --name blocked busybox seq 2000000 1<>unread 2>/dev/null &
+			docker run --name blocked --log-driver local busybox sh -c "$FLOOD" 1<>unread 2>/dev/null &
 			echo $! >client
 			eventually docker exec blocked true`)
 		node.KillDaemon()
@@ -94,7 +103,7 @@ func TestStandaloneAccess(t *testing.T) {
 			kill -9 $(cat client)
 			fails locked muster service ls
 			prints 0 docker wait blocked
-			prints 2000000 docker logs --tail 1 blocked
+			prints end docker logs --tail 1 blocked
 			prints inside docker exec shell echo inside
 			fails 'No such container' docker top nothing`)
 	})

@@ -42,6 +42,8 @@ type container struct {
 
 	// delay is the last delay of the restart policy.
 	delay time.Duration
+	// unreaped is set if the exited process is deleted only after the container's automatic removal.
+	unreaped bool
 	// stopChecks ends the health checks, and stopRestart the restart policy's delay. release ends the demand for the
 	// logger and the resolver. None of them is nil, and all are idempotent.
 	stopChecks, stopRestart, release func()

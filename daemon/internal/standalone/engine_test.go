@@ -158,6 +158,17 @@ func TestAutoRemovalSparesARestartAndWaitsForAHold(t *testing.T) {
 	})
 }
 
+func TestAutoRemovalWithoutVolumesFinishesInTheBackground(t *testing.T) {
+	run(t, func(r *rig) {
+		id := r.started("web", withAutoRemove, func(s *standalonepb.Spec) {
+			pod.Main(s.GetTask()).Mounts = []*clusterpb.Mount{{Target: "/data", Source: &clusterpb.Mount_Tmpfs{Tmpfs: &clusterpb.TmpfsMount{}}}}
+		})
+		r.exit(id, 0)
+		r.expectEvents(id, "create", "start", "die", "destroy")
+		r.expectNothingLeft()
+	})
+}
+
 func TestDaemonRestartAdoptsProcessesAndRecordsExits(t *testing.T) {
 	run(t, func(r *rig) {
 		web, frozen, job, temp := r.started("web"), r.started("frozen"), r.started("job"), r.started("temp", withAutoRemove)

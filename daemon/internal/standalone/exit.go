@@ -2,6 +2,7 @@ package standalone
 
 import (
 	"context"
+	"slices"
 	"strconv"
 	"time"
 
@@ -77,6 +78,8 @@ func (c *container) finish(ctx context.Context, exit containerd.Exit) (delay tim
 	} else {
 		c.record(ctx, s) // before the shim is deleted, which has the only other copy of the status
 	}
+	// Deleting the process is slow, and "run --rm" need not wait for it unless a volume must be free afterward.
+	c.unreaped = autoRemove && !slices.ContainsFunc(s.GetMounts(), func(m *clusterpb.Mount) bool { return m.GetVolume() != nil })
 	c.free(ctx)
 	if exit.OOMKilled {
 		c.emit("oom", nil)

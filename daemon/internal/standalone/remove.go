@@ -62,11 +62,7 @@ func (c *container) destroy(ctx context.Context, volumes bool) error {
 	e, s := c.e, c.edit()
 	s.State, s.Status.Err = removing, ""
 	c.publish(version{state: s})
-	err := e.records.rename(c.id, live, removed)
-	if err == nil || errors.Is(err, fs.ErrNotExist) { // an earlier attempt renamed it
-		err = e.cfg.Runtime.Remove(ctx, c.id)
-	}
-	if err != nil {
+	if err := deleteResources(ctx, c); err != nil {
 		s = c.edit()
 		s.Status.Err = err.Error()
 		c.publish(version{state: s})
@@ -79,12 +75,35 @@ func (c *container) destroy(ctx context.Context, volumes bool) error {
 	if volumes {
 		c.warn(ctx, "remove its volumes", removeVolumes(e.cfg.Volumes, anonymous))
 	}
-	c.warn(ctx, "remove its record", e.records.remove(c.id))
+	if !c.unreaped {
+		c.warn(ctx, "remove its record", e.records.remove(c.id))
+	}
 	c.emit(event.Destroy, nil)
 	e.mu.Lock()
 	delete(e.containers, c.id)
 	delete(e.names, s.GetName())
 	e.mu.Unlock()
 	c.publish(version{state: s, exit: true, removed: true})
+	return nil
+}
+
+// deleteResources marks a container's record as removed, and deletes its resources. For an unreaped container, it only
+// frees the image, and leaves the rest and the record to the background.
+func deleteResources(ctx context.Context, c *container) error {
+	e := c.e
+	if err := e.records.rename(c.id, live, removed); err != nil && !errors.Is(err, fs.ErrNotExist) { // an earlier attempt renamed it
+		return err
+	}
+	if !c.unreaped {
+		return e.cfg.Runtime.Remove(ctx, c.id)
+	}
+	if err := e.cfg.Runtime.Unpin(ctx, c.id); err != nil {
+		return err
+	}
+	e.workers.start(ctx, func(ctx context.Context) {
+		ctx = context.WithoutCancel(ctx)
+		c.warn(ctx, "delete its process", e.cfg.Runtime.Reap(ctx, c.id))
+		e.purge(ctx, c.id, nil)
+	})
 	return nil
 }

@@ -247,6 +247,19 @@ func (s *Standalone) Reap(ctx context.Context, id string) error {
 	return errors.Join(tasklog.RemovePipes(x.cfg.RunDir, id), unmountShm(x.taskDir(id)))
 }
 
+// Unpin lets a container's image be removed before the container is.
+func (s *Standalone) Unpin(ctx context.Context, id string) error {
+	ctx = s.x.inNamespace(ctx)
+	err := withRetry(ctx, func() error {
+		_, err := s.x.containers().Update(ctx, containers.Container{ID: id}, "image")
+		return err
+	})
+	if err != nil && !errdefs.IsNotFound(err) {
+		return fmt.Errorf("release the image: %w", err)
+	}
+	return nil
+}
+
 // Remove deletes a container with its file system and logs, and releases its volumes.
 func (s *Standalone) Remove(ctx context.Context, id string) error {
 	if err := unmountShm(s.x.taskDir(id)); err != nil {

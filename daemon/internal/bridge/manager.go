@@ -176,7 +176,7 @@ func (m *Manager) activate(n *network) (*network, error) {
 		return nil, err
 	}
 	if link == nil && len(m.users(n)) == 0 {
-		if n, err = m.relocate(n); err != nil {
+		if n, err = m.networks.relocate(n, m.cfg.Cluster()); err != nil {
 			return nil, err
 		}
 	}
@@ -190,18 +190,6 @@ func (m *Manager) activate(n *network) (*network, error) {
 	}
 	m.lastUsed[n.id] = time.Now()
 	return n, nil
-}
-
-// relocate replaces the allocated subnets of an unused network if they overlap. m.mu must be held.
-func (m *Manager) relocate(n *network) (*network, error) {
-	claims, err := foreignClaims(m.cfg.Cluster(), n.id)
-	if err != nil || checkOverlap(n, claims) == nil {
-		return n, err
-	}
-	if n, err = m.networks.plan(n.id, n.record.GetSpec(), claims); err != nil {
-		return nil, err
-	}
-	return n, m.networks.put(n)
 }
 
 // HostGateway implements standalone.Networks.

@@ -132,13 +132,13 @@ func TestPortConflicts(t *testing.T) {
 		l.serve(onHost, ":81", "host")
 		l.cluster = &ingress.Want{Ports: []ingress.Port{{Protocol: unix.IPPROTO_TCP, Published: 82}}}
 		for want, p := range map[string]*standalonepb.PortBinding{
-			"Bind for 127.0.0.1:8080 failed: port is already allocated":          {Published: 8080, HostIp: "127.0.0.1"},
-			"failed to bind host port 0.0.0.0:81/udp: address already in use":    {Published: 81, Protocol: "udp"},
-			"Bind for 0.0.0.0:82 failed: port is already allocated by a service": {Published: 82},
-			"all host ports in 81-82/tcp are already allocated":                  {Published: 81, PublishedEnd: 82},
-			"cannot assign requested address":                                    {Published: 83, HostIp: "192.0.2.99"},
-			"cannot publish udp port 80 on ::1":                                  {Published: 83, HostIp: "::1", Protocol: "udp"},
-			"invalid port mapping":                                               {Published: 65536},
+			"Bind for 127.0.0.1:8080 failed: port is already allocated":            {Published: 8080, HostIp: "127.0.0.1"},
+			"failed to bind host port 0.0.0.0:81/udp: address already in use":      {Published: 81, Protocol: "udp"},
+			"Bind for 0.0.0.0:82 failed: port is already allocated by the cluster": {Published: 82},
+			"all host ports in 81-82/tcp are already allocated":                    {Published: 81, PublishedEnd: 82},
+			"cannot assign requested address":                                      {Published: 83, HostIp: "192.0.2.99"},
+			"cannot publish udp port 80 on ::1":                                    {Published: 83, HostIp: "::1", Protocol: "udp"},
+			"invalid port mapping":                                                 {Published: 65536},
 		} {
 			p.Target = 80
 			if _, err := l.m.Attach(l.Context(), container("late", ports{{Target: 80, Published: 90}, p}, "bridge")); err == nil || !strings.Contains(err.Error(), want) {

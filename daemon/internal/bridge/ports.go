@@ -169,7 +169,7 @@ func (t *portTable) conflict(b *binding, cluster *ingress.Want) error {
 	case cluster != nil && slices.ContainsFunc(cluster.Ports, func(p ingress.Port) bool {
 		return p.Published == b.number && p.Protocol == protocol && (!p.HostMode || len(p.Endpoints) > 0) && b.overlaps(p.At)
 	}):
-		owner = " by a service of the cluster"
+		owner = " by the cluster"
 	default:
 		return nil
 	}

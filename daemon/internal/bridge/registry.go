@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/muster/muster/ingress"
 	"github.com/muster/muster/internal/atomicfile"
 	"github.com/muster/muster/proto/id"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
@@ -153,6 +154,19 @@ func (r *registry) plan(networkID string, spec *standalonepb.BridgeSpec, foreign
 		}
 	}
 	return n, checkOverlap(n, claims)
+}
+
+// relocate replaces the allocated subnets of an unused network if they overlap a network of the host or
+// the cluster. cluster may be nil.
+func (r *registry) relocate(n *network, cluster *ingress.Want) (*network, error) {
+	claims, err := foreignClaims(cluster, n.id)
+	if err != nil || checkOverlap(n, claims) == nil {
+		return n, err
+	}
+	if n, err = r.plan(n.id, n.record.GetSpec(), claims); err != nil {
+		return nil, err
+	}
+	return n, r.put(n)
 }
 
 // ensureDefault creates the default network if it is missing. The daemon must start on a full disk too,

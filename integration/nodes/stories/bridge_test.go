@@ -42,7 +42,7 @@ func TestBridgeNextToCluster(t *testing.T) {
 		muster service create -q --name svc -p 8111:80 --stop-grace-period 0s busybox sh -c 'echo svc >/tmp/index.html; exec httpd -f -h /tmp'
 		eventually docker exec app wget -qO- http://$ADDR:8111/
 		prints web muster exec svc.1 wget -qO- http://host.docker.internal:8080/
-		fails 'by a service of the cluster' docker run --rm -p 8111:80 busybox true
+		fails 'by the cluster' docker run --rm -p 8111:80 busybox true
 		muster node doctor`)
 	node.KillDaemon()
 	node.Start()

@@ -246,7 +246,7 @@ func (s *Store) remove(ctx context.Context, r removal, went *controlpb.RemoveIma
 		if err := s.records().drop(ctx, record); err != nil {
 			return err
 		}
-		if !isDangling(record) {
+		if !slices.ContainsFunc(r.asked, isDangling) { // lists show no name for such an image
 			went.Untagged = append(went.Untagged, record.Name)
 			emit(s, "untag", record)
 		}

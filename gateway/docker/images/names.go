@@ -45,10 +45,9 @@ func (a api) checkRemoval(ctx context.Context, c *rest.Call) error {
 	if len(d.Names) == 0 {
 		return nil
 	}
-	id := strings.TrimPrefix(d.Digest, "sha256:")
-	byID := strings.HasPrefix(id, strings.TrimPrefix(c.Name, "sha256:")) && !slices.Contains(d.RepoTags, c.Name+":"+image.DefaultTag)
-	if byID && len(d.RepoTags) > 1 && !c.Bool("force") {
-		return rest.Errorf(http.StatusConflict, "conflict: unable to delete %.12s (must be forced) - image is referenced in multiple repositories", id)
+	if isIDOf(d, c.Name) && len(d.RepoTags) > 1 && !c.Bool("force") {
+		return rest.Errorf(http.StatusConflict, "conflict: unable to delete %.12s (must be forced) - image is referenced in multiple repositories",
+			strings.TrimPrefix(d.Digest, "sha256:"))
 	}
 	wanted, _ := platforms.ParseAll(platformsOf(c)) // already checked
 	for _, m := range manifests(d.Names[0]) {
@@ -57,6 +56,11 @@ func (a api) checkRemoval(ctx context.Context, c *rest.Call) error {
 		}
 	}
 	return nil
+}
+
+// isIDOf reports whether name is the ID of an image or a prefix of it, and not one of its tags.
+func isIDOf(d client.ImageDescription, name string) bool {
+	return strings.HasPrefix(d.Digest, "sha256:"+strings.TrimPrefix(name, "sha256:")) && !slices.Contains(d.RepoTags, name+":"+image.DefaultTag)
 }
 
 func deletions(r *controlpb.RemoveImageResponse) (list []dockerimage.DeleteResponse) {

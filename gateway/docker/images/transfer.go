@@ -168,6 +168,11 @@ func (a api) save(ctx context.Context, c *rest.Call) error {
 	if c.Name != "" {
 		names = []string{c.Name}
 	}
+	for i, name := range names {
+		if d, _ := client.DescribeImage(ctx, a.node, name); isIDOf(d, name) { // Docker saves no tags for an ID
+			names[i] = "@" + d.Digest
+		}
+	}
 	stream, err := a.node.SaveImages(ctx, &controlpb.SaveImagesRequest{Images: names, Platforms: platformsOf(c)})
 	if err != nil {
 		return err

@@ -22,7 +22,7 @@ var localImageRows = []struct{ name, script string }{
 		docker rm old base
 		prints "*Deleted: $old*" muster image prune -f
 		prints new muster image inspect -f '{{.Comment}}' app:1
-		prints delete,import,import,load,tag,tag docker events --since 1 --until 0s -f type=image --format '{{.Action}}'`},
+		eventually prints delete,import,import,load,tag,tag docker events --since 1 --until 0s -f type=image --format '{{.Action}}'`},
 	{"deployer", `
 		muster swarm init --advertise-addr $ADDR
 		muster user create --role deployer,stack=shop alice

@@ -84,7 +84,7 @@ func TestCreatedImageOutlivesItsTag(t *testing.T) {
 	if loaded := must(s.Load(ctx, &saved, quiet)); len(loaded) != 1 || loaded[0].GetName() != "" || loaded[0].GetDigest() != old {
 		t.Errorf("loaded %v", loaded)
 	}
-	if got := strings.Join(node.events, " "); got != "tag import tag import save untag delete load" {
+	if got := strings.Join(node.events, " "); got != "tag import tag import save delete load" {
 		t.Errorf("events: %s", got)
 	}
 	for _, bad := range []string{"", "not a tar archive"} {

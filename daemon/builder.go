@@ -21,9 +21,10 @@ func (r *runtime) newBuilder() *builder.Service {
 			RuncRoot: filepath.Join(r.cfg.RunDir, "runc", "build"), CgroupParent: r.cfg.CgroupParent,
 			HostsDir: r.cfg.HostsDir, CacheBytes: r.cfg.BuildCacheSize,
 		},
-		Locate:   func(name string) (string, error) { return helperBinary(r.cfg, name) },
-		AddImage: r.addBuiltImage,
-		Log:      r.log.With("part", "builder"),
+		Locate:     func(name string) (string, error) { return helperBinary(r.cfg, name) },
+		CheckWrite: r.imageService.CheckWrite,
+		AddImage:   r.addBuiltImage,
+		Log:        r.log.With("part", "builder"),
 	})
 }
 

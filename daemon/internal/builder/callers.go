@@ -10,7 +10,6 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/manager/authz"
-	"github.com/muster/muster/proto/access"
 	"github.com/muster/muster/proto/call"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
@@ -39,12 +38,12 @@ type caller struct {
 }
 
 // add records the caller in ctx until remove is called.
-func (c *callers) add(ctx context.Context) (remove func()) {
+func (c *callers) add(ctx context.Context, checkWrite func(context.Context, string) error) (remove func()) {
 	added := &caller{check: func(r *standalonepb.CheckBuildImageRequest) error {
 		if r.GetBase() {
 			return authz.CheckBaseImage(ctx, r.GetName())
 		}
-		return authz.CheckImage(ctx, access.WriteImage, r.GetName())
+		return checkWrite(ctx, r.GetName())
 	}}
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -42,6 +42,8 @@ type Config struct {
 	Locate func(name string) (string, error)
 	// AddImage names an image that is in containerd's content store.
 	AddImage func(ctx context.Context, target ocispec.Descriptor, names []string, pushed bool) error
+	// CheckWrite returns an error unless the caller in ctx may write an image name.
+	CheckWrite func(ctx context.Context, name string) error
 	// Idle is how long a builder without clients keeps running; one minute when 0.
 	Idle time.Duration
 	Log  *slog.Logger
@@ -113,7 +115,7 @@ func (s *Service) ConnectBuilder(stream standalonepb.BuildService_ConnectBuilder
 		return err
 	}
 	b := s.instance(builderOf(ctx))
-	defer b.callers.add(ctx)()
+	defer b.callers.add(ctx, s.cfg.CheckWrite)()
 	release, err := b.acquire(ctx)
 	if err != nil {
 		return err

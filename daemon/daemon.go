@@ -80,6 +80,7 @@ func runParts(ctx context.Context, cfg Config, version string, installed program
 		return err
 	}
 	engine.TLS.Refused = refused
+	self := &local{ImageServiceServer: &r.imageService, version: version, runtime: r, dashboard: web.server}
 	n = node.New(node.Config{
 		Name: cfg.Name, Version: version, Installed: installed, Labels: cfg.labels(), Generic: cfg.generic(), StateDir: cfg.StateDir,
 		Network:      tcp{},
@@ -94,10 +95,12 @@ func runParts(ctx context.Context, cfg Config, version string, installed program
 		Services:     r.register,
 		Standalone:   r.standaloneServers(),
 		ImageService: &r.imageService,
+		Local:        self,
 		Content:      images.NewPeerServer(r.images),
 		Images:       &resolver.Resolver{HostsDir: cfg.HostsDir, Log: log.With("part", "images")},
 		Log:          log,
 	})
+	self.Node = n
 	r.connectImages(n)
 	ctx, stop := withEvacuation(ctx, n, r.engine, log)
 	defer stop()
@@ -108,9 +111,7 @@ func runParts(ctx context.Context, cfg Config, version string, installed program
 	}
 	g.Go(func() error { return r.bridges.Run(ctx) })
 	g.Go(func() error { return sock.keep(ctx, dockerSock) })
-	g.Go(func() error {
-		return n.ServeLocal(ctx, sock, &local{ImageServiceServer: &r.imageService, Local: node.Local{Node: n}, version: version, runtime: r, dashboard: web.server})
-	})
+	g.Go(func() error { return n.ServeLocal(ctx, sock, self) })
 	g.Go(func() error { return web.serve(ctx) })
 	g.Go(func() error { return engine.Run(ctx) })
 	g.Go(func() error { return n.Run(ctx) })

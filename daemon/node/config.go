@@ -76,6 +76,8 @@ type Config struct {
 	Standalone *Standalone
 	// ImageService serves this node's images to users on the control port; may be nil.
 	ImageService controlpb.ImageServiceServer
+	// Local serves the reads of LocalService on the control port; may be nil.
+	Local nodepb.LocalServiceServer
 	// Images resolves image references.
 	Images service.Images
 	// KeepStats samples task statistics every few seconds instead of only on demand.

@@ -138,6 +138,17 @@ func unauthenticatedLimits() []grpc.ServerOption {
 	}
 }
 
+// localReads describes the methods of LocalService that a remote client needs to serve the Engine API to its helper
+// programs. Changes of membership remain limited to the socket.
+func localReads() *grpc.ServiceDesc {
+	desc := nodepb.LocalService_ServiceDesc
+	desc.Streams = nil
+	desc.Methods = slices.DeleteFunc(slices.Clone(desc.Methods), func(m grpc.MethodDesc) bool {
+		return !slices.Contains([]string{"GetStatus", "DescribeMachine", "CheckLogin", "ResolveImage"}, m.MethodName)
+	})
+	return &desc
+}
+
 // server returns a gRPC server for the control port with the given limits.
 func (m controlPort) server(limits []grpc.ServerOption) *grpc.Server {
 	gate := mtls.Gate{Peer: m.holder.Peer, Standing: m.effectiveRole, Users: m.users(), Auditor: m.node.audit, StandingFor: map[string]mtls.Standing{
@@ -161,6 +172,9 @@ func (m controlPort) server(limits []grpc.ServerOption) *grpc.Server {
 	recoverypb.RegisterSurvivorServiceServer(s, m.survivor)
 	if m.node.cfg.ImageService != nil {
 		controlpb.RegisterImageServiceServer(s, m.node.cfg.ImageService)
+	}
+	if m.node.cfg.Local != nil {
+		s.RegisterService(localReads(), m.node.cfg.Local)
 	}
 	if m.node.cfg.Services != nil {
 		m.node.cfg.Services(s)

@@ -48,8 +48,9 @@ func readNode(ctx context.Context, conn grpc.ClientConnInterface, r *standalonep
 			err = each(response.GetEvents())
 		}
 	}
-	// A worker that does not serve the method refers the caller to a manager.
-	if errors.Is(err, io.EOF) || errdefs.IsPermissionDenied(err) || errdefs.IsNotImplemented(err) || call.IsOnWorker(err) {
+	// A daemon without the service treats the call as one for its cluster.
+	unserved := errdefs.IsNotImplemented(err) || call.IsOnWorker(err) || call.IsNoCluster(err) || call.IsLocked(err)
+	if errors.Is(err, io.EOF) || errdefs.IsPermissionDenied(err) || unserved {
 		return nil
 	}
 	return err

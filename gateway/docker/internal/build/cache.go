@@ -25,7 +25,7 @@ import (
 // without a builder.
 func Cache(ctx context.Context, conn grpc.ClientConnInterface) ([]build.CacheRecord, error) {
 	resp, err := standalonepb.NewBuildServiceClient(conn).ListBuildCache(ctx, &standalonepb.ListBuildCacheRequest{})
-	if err != nil && !errdefs.IsPermissionDenied(err) && !errdefs.IsNotImplemented(err) {
+	if err != nil && !errdefs.IsPermissionDenied(err) && !errdefs.IsNotImplemented(err) && !rest.IsNoManager(err) {
 		return nil, err
 	}
 	list := []build.CacheRecord{}

@@ -41,9 +41,15 @@ var ownedIdentifiers = []struct {
 		"proto/spec":      "sets the default",
 		"convert/edit":    "builds restart policies",
 		"convert/compose": "builds restart policies",
+
+		"gateway/docker/internal/runspec": "builds the restart policies of standalone containers",
+		"daemon/internal/standalone":      "applies the restart policies of standalone containers",
 	}},
 	{".GetStopGracePeriod()", "proto/spec", map[string]string{"convert/compose": "exports it only if it is set"}},
-	{".GetDrainTimeout()", "proto/spec", map[string]string{"convert/compose": "exports it only if it is set"}},
+	{".GetDrainTimeout()", "proto/spec", map[string]string{
+		"convert/compose":            "exports it only if it is set",
+		"daemon/internal/standalone": "rejects it if it is set",
+	}},
 	{"Port_PROTOCOL_", "proto/port", map[string]string{
 		"proto/spec":    "rejects a port without one",
 		"convert/flags": "builds ports",

@@ -46,7 +46,7 @@ func Follow(ctx context.Context, conn grpc.ClientConnInterface, request *eventsp
 	f := &follower{conn: conn, request: proto.CloneOf(request), interrupted: interrupted, sink: sink{each: each, filter: filter}}
 	if namesNode(request) {
 		machine, err := nodepb.NewLocalServiceClient(conn).DescribeMachine(ctx, &nodepb.DescribeMachineRequest{})
-		if err != nil && !errdefs.IsPermissionDenied(err) {
+		if err != nil && !inaccessible(err) {
 			return err
 		}
 		f.sink.nodeName = machine.GetDescription().GetHostname()
@@ -72,6 +72,11 @@ func Follow(ctx context.Context, conn grpc.ClientConnInterface, request *eventsp
 		return f.followCluster(ctx)
 	})
 	return group.Wait()
+}
+
+// inaccessible reports whether the caller cannot use a method. LocalService, for example, is not served to remote users.
+func inaccessible(err error) bool {
+	return errdefs.IsPermissionDenied(err) || errdefs.IsNotImplemented(err)
 }
 
 func namesNode(request *eventspb.WatchEventsRequest) bool {
@@ -161,7 +166,7 @@ func (f *follower) followCluster(ctx context.Context) error {
 // readCluster reads the journal of the node's current cluster, and records its position in the request.
 func (f *follower) readCluster(ctx context.Context, noFollow bool, each func(*eventspb.WatchEventsResponse) error) error {
 	status, err := nodepb.NewLocalServiceClient(f.conn).GetStatus(ctx, &nodepb.GetStatusRequest{})
-	if err != nil {
+	if err != nil && !inaccessible(err) {
 		return err
 	}
 	f.reached = true

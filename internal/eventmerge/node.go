@@ -49,8 +49,8 @@ func readNode(ctx context.Context, conn grpc.ClientConnInterface, r *standalonep
 		}
 	}
 	// A daemon without the service treats the call as one for its cluster.
-	unserved := errdefs.IsNotImplemented(err) || call.IsOnWorker(err) || call.IsNoCluster(err) || call.IsLocked(err)
-	if errors.Is(err, io.EOF) || errdefs.IsPermissionDenied(err) || unserved {
+	unserved := call.IsOnWorker(err) || call.IsNoCluster(err) || call.IsLocked(err)
+	if errors.Is(err, io.EOF) || inaccessible(err) || unserved {
 		return nil
 	}
 	return err

@@ -138,6 +138,7 @@ func runWithSignals(ctx context.Context, env *command.Env, cmd *exec.Cmd) error 
 	if env.Notify != nil {
 		defer env.Notify(signals, relayedSignals...)()
 	}
+	separateGroup(cmd)
 	if err := cmd.Start(); err != nil {
 		return err
 	}

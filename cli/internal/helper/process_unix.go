@@ -17,6 +17,16 @@ func replaceProcess(path string, args, environ []string) error {
 	return syscall.Exec(path, append([]string{path}, args...), environ)
 }
 
+// separateGroup gives cmd its own process group, unless it may need the terminal. A CI runner signals the
+// entire group, and the helper would receive each signal twice.
+func separateGroup(cmd *exec.Cmd) {
+	tty, err := os.Open("/dev/tty")
+	if err == nil {
+		_ = tty.Close()
+	}
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: err != nil}
+}
+
 // sentByTerminal reports whether a signal probably came from a key press. The helper is in the same process
 // group and has then received it too, and Compose kills its containers on the second interrupt.
 func sentByTerminal(s os.Signal) bool {

@@ -104,6 +104,9 @@ func (p *parity) command(name string) {
 		return
 	}
 	p.commands = append(p.commands, name)
+	if p.find(name).DisableFlagParsing {
+		p.flags[name] = []string{"all: a [helper program](commands.md#helper-programs) runs Docker's own command"}
+	}
 	if n.why != "" {
 		p.remark(name, n)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/docker/buildx/version"
 	"github.com/docker/cli/cli"
 	"github.com/docker/cli/cli/command"
+	clidebug "github.com/docker/cli/cli/debug"
 	solvererrdefs "github.com/moby/buildkit/solver/errdefs"
 	"github.com/moby/buildkit/util/grpcerrors"
 	_ "github.com/moby/buildkit/util/grpcutil/encoding/proto" // BuildKit's faster codec
@@ -72,12 +73,16 @@ func buildx(docker *command.DockerCli, names ...string) []*cobra.Command {
 		// Compose and scripts pass --builder.
 		cmd.Flags().String("builder", "", "")
 		cmd.Flags().Lookup("builder").Hidden = true
-		cmd.PersistentPreRunE = checkBuilder
+		cmd.Flags().BoolP("debug", "D", false, "Show the details of warnings") // the summary of warnings suggests it
+		cmd.PersistentPreRunE = applyBuildxFlags
 	}
 	return named
 }
 
-func checkBuilder(cmd *cobra.Command, _ []string) error {
+func applyBuildxFlags(cmd *cobra.Command, _ []string) error {
+	if on, _ := cmd.Flags().GetBool("debug"); on {
+		clidebug.Enable()
+	}
 	if name := cmd.Flags().Lookup("builder").Value.String(); name != "" && name != command.DefaultContextName {
 		return errors.New("builder " + name + ": muster has only the builder \"default\"; check --builder and BUILDX_BUILDER")
 	}

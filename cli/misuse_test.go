@@ -193,7 +193,7 @@ var usageErrors = map[string]string{
 	"service create --mode fast nginx": `--mode "fast": must be replicated, global, replicated-job or global-job`,
 	"imag":                             `did you mean "image"?`,
 	"service crate":                    `did you mean "create"?`,
-	"image ls -aq":                     `unknown shorthand flag: 'a' in -aq: this Docker feature`,
+	"restart -t0":                      `unknown shorthand flag: 't' in -t0: this Docker feature`,
 	"image ls --a":                     `unknown flag: --a; see`,
 	"-D node ls":                       `unknown shorthand flag: 'D' in -D: this Docker feature`,
 	"--tlskey x node ls":               `unknown flag: --tlskey: this Docker feature`,

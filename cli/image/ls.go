@@ -30,7 +30,7 @@ func newListCommand(env *command.Env) *cobra.Command {
 		ValidArgsFunction: command.Complete(env, 1, imageNames),
 	}
 	var digests, noTrunc bool
-	flags.On(cmd.Flags(), new(bool), "all", "a", "show all images; this is the default, because builds leave no intermediate images")
+	flags.On(cmd.Flags(), new(bool), "all", "a", "show all images; always on, because builds leave no intermediate images")
 	flags.On(cmd.Flags(), &digests, "digests", "", "show digests")
 	flags.On(cmd.Flags(), &noTrunc, "no-trunc", "", "do not truncate output")
 	return noun.List[controlpb.ImageServiceClient, *controlpb.LocalImage]{

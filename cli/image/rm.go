@@ -22,7 +22,7 @@ func newRemoveCommand(env *command.Env) *cobra.Command {
 	}
 	var force bool
 	flags.On(cmd.Flags(), &force, "force", "f", "remove an image even if containers use it or the cluster needs it")
-	flags.On(cmd.Flags(), new(bool), "no-prune", "", "keep untagged parent images; this is the default")
+	flags.On(cmd.Flags(), new(bool), "no-prune", "", "keep untagged parent images; always on")
 	return noun.Remove[controlpb.ImageServiceClient]{
 		Connect: env.Images,
 		Remove: func(ctx context.Context, node controlpb.ImageServiceClient, name string) ([]string, error) {

@@ -9,6 +9,7 @@ import (
 	dockerfile "github.com/moby/buildkit/frontend/dockerfile/builder"
 	dockerfileversion "github.com/moby/buildkit/frontend/dockerfile/version"
 	"github.com/moby/buildkit/frontend/gateway"
+	gatewayclient "github.com/moby/buildkit/frontend/gateway/client"
 	"github.com/moby/buildkit/frontend/gateway/forwarder"
 	"github.com/moby/buildkit/session"
 	"github.com/moby/buildkit/solver/pb"
@@ -21,9 +22,17 @@ import (
 const dockerfileFrontend = "dockerfile.v0"
 
 func newFrontends(workers worker.Infos) (map[string]frontend.Frontend, error) {
-	builtIn := forwarder.NewGatewayForwarder(workers, dockerfile.Build)
+	builtIn := forwarder.NewGatewayForwarder(workers, buildDockerfile)
 	external, err := gateway.NewGatewayFrontend(workers, nil)
 	return map[string]frontend.Frontend{dockerfileFrontend: builtIn, "gateway.v0": syntaxFrontend{builtIn, external}}, err
+}
+
+// buildDockerfile prefers the node's images as base images, unless the client selects a mode, as --pull does.
+func buildDockerfile(ctx context.Context, c gatewayclient.Client) (*gatewayclient.Result, error) {
+	if opts := c.BuildOpts().Opts; opts != nil && opts["image-resolve-mode"] == "" {
+		opts["image-resolve-mode"] = "local"
+	}
+	return dockerfile.Build(ctx, c)
 }
 
 // syntaxFrontend serves the "# syntax=" directive. It needs a registry only for a syntax that is not built in.

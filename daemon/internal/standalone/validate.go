@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"net/netip"
+	"runtime"
 	"slices"
 	"strings"
 
@@ -123,6 +124,8 @@ func validateLimits(s *standalonepb.Spec) error {
 		return invalid("Minimum memory limit allowed is 6MB")
 	case memory != 0 && memory < s.GetTask().GetReservations().GetMemoryBytes():
 		return invalid("the memory limit is less than the memory reservation")
+	case limits.GetNanoCpus() > int64(runtime.NumCPU())*1e9:
+		return invalid("range of CPUs is from 0.01 to %[1]d.00, as there are only %[1]d CPUs available", runtime.NumCPU())
 	case limits.GetNanoCpus() > 0 && (period > 0 || quota > 0):
 		return invalid("conflicting options: a CPU limit cannot be combined with a CPU period or quota")
 	case period != 0 && (period < minCFS || period > maxCFSPeriod):

@@ -31,6 +31,7 @@ func TestEngineAPIContainers(t *testing.T) {
 			prints hello sh -c 'echo hello | docker run --rm -i box:1 cat'
 			prints 3 sh -c 'docker run --rm box:1 sh -c "exit 3"; echo $?'
 			prints 'tmpfs /run tmpfs rw,nosuid,nodev,relatime*uid=7*' docker run --rm --tmpfs /run:exec,uid=7 box:1 grep /run /proc/mounts
+			fails 'range of CPUs' docker create --cpus 9999 box:1
 			fails 'No such image: nothing:latest' docker create --pull never nothing`},
 		{"inspect", `
 			docker run -d --name first --stop-signal KILL -l tier=front -m 32m -p 127.0.0.1:8080:80 -v data:/data:ro -e A=b box:1 sleep 600

@@ -108,7 +108,7 @@ func Timeout(seconds int) *durationpb.Duration {
 	return &durationpb.Duration{Seconds: int64(min(max(seconds, -1), math.MaxInt32))}
 }
 
-func convertLog(c *converter) {
+func convertLog(c *converter, isDefault bool) {
 	log := c.spec.GetTask().GetLog()
 	c.rejectIf(!slices.Contains(logdriver.Names(), log.GetName()), "logger: no log driver named '%s' is registered", log.GetName())
 	for key := range log.GetCredentials() {
@@ -120,6 +120,10 @@ func convertLog(c *converter) {
 	}
 	_, err := logdriver.Parse(log)
 	c.check(err)
+	if isDefault && log.GetOptions()["compress"] == "" {
+		// json-file would copy the log for collectors, which doubles the writes and cannot keep up with heavy output.
+		log.Name = logdriver.Local
+	}
 }
 
 func convertRestart(c *converter) {

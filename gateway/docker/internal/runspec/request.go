@@ -64,7 +64,7 @@ func Convert(r Request) (*standalonepb.Spec, []string, error) {
 		return nil, nil, c.err
 	}
 	convertProcess(c)
-	convertLog(c)
+	convertLog(c, r.HostConfig.LogConfig.Type == "")
 	convertMounts(c)
 	convertNamespaces(c)
 	convertSecurity(c)

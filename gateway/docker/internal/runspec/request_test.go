@@ -112,6 +112,17 @@ func TestStoredSettingsHaveNoCredentials(t *testing.T) {
 	}
 }
 
+func TestOnlyAnExplicitJSONFileCopiesTheLog(t *testing.T) {
+	for config, want := range map[string]string{
+		`{}`: "local", `{"Config":{"max-size":"1m"}}`: "local", `{"Config":{"compress":"false"}}`: "json-file", `{"Type":"json-file"}`: "json-file",
+	} {
+		spec, _, err := convert(`"HostConfig":{"LogConfig":` + config + `}`)
+		if shown, _ := Stored(spec); err != nil || spec.GetTask().GetLog().GetName() != want || shown.HostConfig.LogConfig.Type != "json-file" {
+			t.Errorf("%s: driver %v, shown as %v: %v; want %s", config, spec.GetTask().GetLog(), shown.HostConfig.LogConfig, err, want)
+		}
+	}
+}
+
 func TestUpdate(t *testing.T) {
 	for body, want := range map[string]string{
 		`{"CpuShares":512}`:                      `memory_bytes:8388608pids:5swap_bytes:8388608cpu_shares:512`,

@@ -43,7 +43,7 @@ func (s RootFS) CommitContainer(ctx context.Context, r *standalonepb.CommitConta
 	own := overlay(base.Config.Config, configOf(c.GetSpec()))
 	base.Config.Config = overlay(own, requested)
 	created, err := images.Commit(ctx, s.Images, images.CommitOptions{
-		Name: r.GetName(), Base: base, Snapshot: c.GetId(), Changes: r.GetChanges(),
+		Name: r.GetName(), Base: base, Snapshot: s.Containers.Executor.Snapshot(c.GetId()), Changes: r.GetChanges(),
 		Author: r.GetAuthor(), Comment: r.GetComment(), Command: own.Cmd,
 		Quiesce: func(read func() error) error { return s.quiesce(ctx, c.GetId(), r.GetPause(), read) },
 	})

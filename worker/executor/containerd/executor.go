@@ -201,6 +201,15 @@ func owned(x *Executor, ids []string) []string {
 	return slices.DeleteFunc(ids, func(s string) bool { return s == buildCgroup || id.IsStandalone(pod.TaskID(s)) != x.cfg.Standalone })
 }
 
+// rootKey returns the snapshot key of a container's root file system. For a standalone container it is not the ID,
+// because a release without standalone containers removes the snapshots of the IDs that no manager knows.
+func rootKey(containerID string) string {
+	if id.IsStandalone(containerID) {
+		return containerID + "_root"
+	}
+	return containerID
+}
+
 // buildCgroup is the cgroup of build steps. It is next to the cgroups of containers, and belongs to no executor.
 const buildCgroup = "buildkit"
 

@@ -201,7 +201,7 @@ func populateVolumes(ctx context.Context, x *Executor, taskID string, list []res
 	if len(empty) == 0 {
 		return nil
 	}
-	layers, err := x.snapshots().Mounts(ctx, taskID)
+	layers, err := x.snapshots().Mounts(ctx, rootKey(taskID))
 	if err != nil {
 		return fmt.Errorf("find root file system: %w", err)
 	}

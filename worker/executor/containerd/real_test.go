@@ -113,7 +113,13 @@ func startNodeOf(t testing.TB, bin string) *node {
 // open creates the executor, as a restarted daemon does.
 func (n *node) open(t testing.TB) {
 	t.Helper()
+	n.Executor = n.newExecutor(t, false)
+}
+
+func (n *node) newExecutor(t testing.TB, standalone bool) *containerd.Executor {
+	t.Helper()
 	x, err := containerd.New(containerd.Config{
+		Standalone:   standalone,
 		Client:       n.client,
 		StateDir:     filepath.Join(n.dir, "state"),
 		RunDir:       filepath.Join(n.dir, "run"),
@@ -131,7 +137,7 @@ func (n *node) open(t testing.TB) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n.Executor = x
+	return x
 }
 
 // clean removes all tasks and checks that nothing is left of them.

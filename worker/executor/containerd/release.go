@@ -42,7 +42,7 @@ func (x *Executor) Release(ctx context.Context, taskID string) error {
 	if err != nil && !errdefs.IsNotFound(err) {
 		return fmt.Errorf("delete container: %w", err)
 	}
-	err = withRetry(ctx, func() error { return x.snapshots().Remove(ctx, taskID) })
+	err = withRetry(ctx, func() error { return x.snapshots().Remove(ctx, rootKey(taskID)) })
 	if err != nil && !errdefs.IsNotFound(err) {
 		return fmt.Errorf("remove root file system: %w", err)
 	}

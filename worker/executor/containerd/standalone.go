@@ -85,7 +85,7 @@ func (s *Standalone) Image(ctx context.Context, name, platform string) (*images.
 }
 
 // Create creates a container's file system, volumes, log driver and containerd record. The record keeps the image
-// from being deleted. After an error, call Remove.
+// from being deleted. Create keeps the parts that already exist. After an error, call Remove.
 func (s *Standalone) Create(ctx context.Context, c Container) error {
 	x, id := s.x, c.Task.GetId()
 	ctx = x.inNamespace(ctx)
@@ -120,7 +120,7 @@ func (s *Standalone) Create(ctx context.Context, c Container) error {
 	err = withRetry(ctx, func() error {
 		_, err := x.containers().Create(ctx, containers.Container{
 			ID: id, Labels: map[string]string{standaloneLabel: "true", nodeLabel: x.cfg.NodeName}, Image: c.Image.Name,
-			Runtime: containers.RuntimeInfo{Name: runtimeName}, Spec: raw, SnapshotKey: id, Snapshotter: x.cfg.Snapshotter,
+			Runtime: containers.RuntimeInfo{Name: runtimeName}, Spec: raw, SnapshotKey: rootKey(id), Snapshotter: x.cfg.Snapshotter,
 		})
 		return err
 	})
@@ -131,7 +131,7 @@ func (s *Standalone) Create(ctx context.Context, c Container) error {
 }
 
 func (s *Standalone) snapshot(ctx context.Context, c Container) error {
-	err := s.x.snapshot(ctx, c.Task.GetId(), c.Image.ChainID, nil)
+	err := s.x.snapshot(ctx, rootKey(c.Task.GetId()), c.Image.ChainID, nil)
 	if !errdefs.IsNotFound(err) {
 		return err
 	}
@@ -140,7 +140,7 @@ func (s *Standalone) snapshot(ctx context.Context, c Container) error {
 	if _, err := s.Image(ctx, c.Image.Digest.String(), c.Image.Platform); err != nil {
 		return err
 	}
-	return s.x.snapshot(ctx, c.Task.GetId(), c.Image.ChainID, nil)
+	return s.x.snapshot(ctx, rootKey(c.Task.GetId()), c.Image.ChainID, nil)
 }
 
 // mounts prepares the sources of a container's mounts. As in Docker, an existing volume keeps its options, whichever
@@ -167,26 +167,21 @@ func (s *Standalone) Load(ctx context.Context, c Container) (pid uint32, err err
 	x, id := s.x, c.Task.GetId()
 	ctx = x.inNamespace(ctx)
 	s.Adopt(id, c.Runtime)
+	s.mu.Lock()
+	delete(s.missed, id) // the exit of an earlier run
+	s.mu.Unlock()
 	runs, err := s.spec(ctx, c)
 	if err != nil {
 		return 0, err
 	}
-	raw, err := typeurl.MarshalAny(runs)
-	if err != nil {
-		return 0, fmt.Errorf("encode OCI spec: %w", err)
+	if err := s.storeSpec(ctx, c, runs); err != nil {
+		return 0, fmt.Errorf("store OCI spec: %w", err)
 	}
 	release, err := x.acquire(ctx)
 	if err != nil {
 		return 0, err
 	}
 	defer release()
-	err = withRetry(ctx, func() error {
-		_, err := x.containers().Update(ctx, containers.Container{ID: id, Spec: raw}, "spec")
-		return err
-	})
-	if err != nil {
-		return 0, fmt.Errorf("store OCI spec: %w", err)
-	}
 	err = withRetry(ctx, func() error { return x.createTask(ctx, c.Task) })
 	if errdefs.IsAlreadyExists(err) { // an earlier Reap failed
 		if err = x.deleteTask(ctx, id); err == nil {
@@ -198,6 +193,25 @@ func (s *Standalone) Load(ctx context.Context, c Container) (pid uint32, err err
 	}
 	p, err := x.process(ctx, id)
 	return p.GetPid(), err
+}
+
+// storeSpec stores the spec of a run. It recreates the containerd record if an earlier release has removed it.
+func (s *Standalone) storeSpec(ctx context.Context, c Container, runs *specs.Spec) error {
+	raw, err := typeurl.MarshalAny(runs)
+	if err != nil {
+		return err
+	}
+	update := func() error {
+		_, err := s.x.containers().Update(ctx, containers.Container{ID: c.Task.GetId(), Spec: raw}, "spec")
+		return err
+	}
+	if err := withRetry(ctx, update); !errdefs.IsNotFound(err) {
+		return err
+	}
+	if err := s.Create(ctx, c); err != nil {
+		return err
+	}
+	return withRetry(ctx, update)
 }
 
 // Adopt records the settings that are needed to find a container's process, which an earlier daemon may have started.
@@ -232,9 +246,6 @@ func (s *Standalone) Wait(ctx context.Context, id string) (Exit, error) {
 func (s *Standalone) Reap(ctx context.Context, id string) error {
 	x := s.x
 	ctx = x.inNamespace(ctx)
-	s.mu.Lock()
-	delete(s.missed, id)
-	s.mu.Unlock()
 	tasklog.Unblock(x.cfg.RunDir, id)
 	if err := x.deleteTask(ctx, id); err != nil {
 		return err

@@ -35,7 +35,7 @@ func (s *Standalone) StoppedRoot(ctx context.Context, t *clusterpb.Task) (archiv
 	}
 	etc := slices.DeleteFunc(etcMounts(s.x.taskDir(t.GetId()), "rw"), func(m specs.Mount) bool { return !exists(m.Source) })
 	binds := slices.DeleteFunc(mergeMounts(etc, mounts), func(m specs.Mount) bool { return m.Type != "bind" })
-	base, err := mountSnapshot(ctx, s.x, t.GetId(), 0)
+	base, err := mountSnapshot(ctx, s.x, rootKey(t.GetId()), 0)
 	if err != nil {
 		return archive.Root{}, err
 	}
@@ -159,9 +159,12 @@ func mountSnapshot(ctx context.Context, x *Executor, key string, flags uintptr) 
 // pathOf returns a path for a directory that is valid while dir is open.
 func pathOf(dir *os.File) string { return "/proc/self/fd/" + strconv.Itoa(int(dir.Fd())) + "/" }
 
+// Snapshot returns the snapshot key of a container's root file system.
+func (*Standalone) Snapshot(id string) string { return rootKey(id) }
+
 // Export writes a container's root file system as a tar archive.
 func (s *Standalone) Export(ctx context.Context, id string, w io.Writer) error {
-	root, err := mountSnapshot(s.x.inNamespace(ctx), s.x, id, forWalking)
+	root, err := mountSnapshot(s.x.inNamespace(ctx), s.x, rootKey(id), forWalking)
 	if err != nil {
 		return err
 	}
@@ -181,7 +184,7 @@ func (s *Standalone) Changes(ctx context.Context, id string, each func(kind cont
 		return err
 	}
 	defer func() { _ = done(context.WithoutCancel(ctx)) }() // also frees the view
-	info, err := s.x.snapshots().Stat(ctx, id)
+	info, err := s.x.snapshots().Stat(ctx, rootKey(id))
 	if err != nil {
 		return fmt.Errorf("find root file system: %w", err)
 	}
@@ -191,7 +194,7 @@ func (s *Standalone) Changes(ctx context.Context, id string, each func(kind cont
 	}
 	defer func() { _ = s.x.snapshots().Remove(context.WithoutCancel(ctx), view) }()
 	var roots []string
-	for _, key := range []string{view, id} {
+	for _, key := range []string{view, rootKey(id)} {
 		root, err := mountSnapshot(ctx, s.x, key, forWalking)
 		if err != nil {
 			return err

@@ -64,8 +64,8 @@ func (s *Standalone) spec(ctx context.Context, c Container) (_ *specs.Spec, err 
 
 // user resolves a container's user. The image's cached result applies unless the container has changed its accounts.
 func (s *Standalone) user(ctx context.Context, c Container) (specs.User, error) {
-	id, main := c.Task.GetId(), pod.Main(c.Task.GetSpec())
-	layers, err := s.x.snapshots().Mounts(ctx, id)
+	key, main := rootKey(c.Task.GetId()), pod.Main(c.Task.GetSpec())
+	layers, err := s.x.snapshots().Mounts(ctx, key)
 	if err != nil {
 		return specs.User{}, fmt.Errorf("find root file system: %w", err)
 	}
@@ -75,7 +75,7 @@ func (s *Standalone) user(ctx context.Context, c Container) (specs.User, error) 
 			chainID = c.Image.ChainID
 		}
 	}
-	return s.x.user(ctx, chainID, id, cmp.Or(main.GetUser(), c.Image.Config.User), main.GetGroups())
+	return s.x.user(ctx, chainID, key, cmp.Or(main.GetUser(), c.Image.Config.User), main.GetGroups())
 }
 
 // changesAccounts reports whether the upper directory of an overlay replaces /etc/passwd or /etc/group.

@@ -60,7 +60,7 @@ func (x *Executor) createTask(ctx context.Context, t *clusterpb.Task) error {
 	if err := endOrphans(x, t.GetId()); err != nil {
 		return err
 	}
-	mounts, err := x.snapshots().Mounts(ctx, t.GetId())
+	mounts, err := x.snapshots().Mounts(ctx, rootKey(t.GetId()))
 	if err != nil {
 		return fmt.Errorf("find root file system: %w", err)
 	}

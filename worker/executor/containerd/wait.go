@@ -78,7 +78,7 @@ func unexecutable(ctx context.Context, x *Executor, taskID string) (why string) 
 	if err != nil {
 		return ""
 	}
-	layers, err := x.snapshots().Mounts(ctx, taskID)
+	layers, err := x.snapshots().Mounts(ctx, rootKey(taskID))
 	if err != nil {
 		return ""
 	}

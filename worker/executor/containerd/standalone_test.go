@@ -1,0 +1,58 @@
+package containerd_test
+
+import (
+	"cmp"
+	"testing"
+
+	"github.com/containerd/containerd/v2/defaults"
+	"github.com/containerd/errdefs"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/id"
+	"github.com/muster/muster/proto/network"
+	"github.com/muster/muster/worker/executor/containerd"
+)
+
+// Each run exits with the number of runs so far, which it counts in its file system.
+func TestStandaloneKeepsItsFilesAndReportsTheCurrentRun(t *testing.T) {
+	n, ctx := startNode(t), t.Context()
+	n.busybox(t, "app")
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	x := n.newExecutor(t, true)
+	s := containerd.NewStandalone(ctx, x, n.images)
+	img, err := s.Image(ctx, "app", "")
+	must(err)
+	c := containerd.Container{Image: img, Task: task("app", "echo >>/runs; exit $(wc -l </runs)", func(s *clusterpb.TaskSpec) {
+		s.Networks = []*clusterpb.AttachmentSpec{{Network: network.None}}
+	})}
+	containerID := id.NewStandalone()
+	c.Task.Id = containerID
+	must(s.Create(ctx, c))
+	defer func() { must(s.Remove(ctx, containerID)) }()
+	run := func(want int32) {
+		t.Helper()
+		_, errLoad := s.Load(ctx, c)
+		_, errRun := s.Run(ctx, containerID)
+		exit, err := s.Wait(ctx, containerID)
+		if must(cmp.Or(errLoad, errRun, err)); exit.Code != want {
+			t.Fatalf("run %d exited with %d", want, exit.Code)
+		}
+	}
+	run(1)
+
+	// The next daemon learns of an exit that was already recorded, and never reaps that process.
+	s = containerd.NewStandalone(ctx, x, n.images)
+	run(2)
+
+	// This is what the sweeper of release 08fe4ff7 deletes.
+	must(cmp.Or(s.Reap(ctx, containerID), n.client.ContainerService().Delete(ctx, containerID)))
+	if err := n.client.SnapshotService(defaults.DefaultSnapshotter).Remove(ctx, containerID); !errdefs.IsNotFound(err) {
+		t.Fatalf("removal of the snapshot with the container's ID: %v", err)
+	}
+	run(3)
+}

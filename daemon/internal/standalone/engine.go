@@ -145,7 +145,7 @@ func (e *Engine) Watch(id string) (_ *standalonepb.Container, changed <-chan str
 }
 
 // NextExit returns a function that waits for the end of a container's current run or, if it has none, of its next run.
-// A failed start and a removal also end the wait.
+// A failed start and a removal also end the wait. The function may be called once.
 func (e *Engine) NextExit(id string) (wait func(context.Context) (code int32, err error), err error) {
 	c, err := e.byID(id)
 	if err != nil {
@@ -153,7 +153,9 @@ func (e *Engine) NextExit(id string) (wait func(context.Context) (code int32, er
 	}
 	now := c.version.Load()
 	return func(ctx context.Context) (int32, error) {
-		end, err := now.await(ctx, func(v *version) bool { return v.exit || v.failed })
+		from := now
+		now = nil // it would keep all later versions in memory, one per health check
+		end, err := from.await(ctx, func(v *version) bool { return v.exit || v.failed })
 		if err != nil {
 			return 0, err
 		}

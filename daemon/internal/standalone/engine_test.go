@@ -5,12 +5,14 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
+	"weak"
 
 	"github.com/containerd/errdefs"
 
@@ -166,6 +168,32 @@ func TestAutoRemovalWithoutVolumesFinishesInTheBackground(t *testing.T) {
 		r.exit(id, 0)
 		r.expectEvents(id, "create", "start", "die", "destroy")
 		r.expectNothingLeft()
+	})
+}
+
+func TestRemovalBeforeTheFirstStartKeepsVolumes(t *testing.T) {
+	run(t, func(r *rig) {
+		c := r.expect(r.create("web", withAutoRemove), created, 0)
+		_, err := r.RemoveContainer(r.Context(), &standalonepb.RemoveContainerRequest{ContainerId: c.GetId()})
+		if err != nil || !r.resources["volume "+volumeName(c.GetMounts()[0])] {
+			r.Errorf("removal returned %v, resources are %v", err, r.resources)
+		}
+	})
+}
+
+func TestWaiterDoesNotRetainOldStates(t *testing.T) {
+	run(t, func(r *rig) {
+		id := r.started("web")
+		old := weak.Make(r.expect(id, running, 0))
+		wait, err := r.Engine.NextExit(id)
+		r.must(err)
+		go func() { _, _ = wait(r.Context()) }()
+		r.must(r.Engine.Pause(r.Context(), id))
+		synctest.Wait()
+		if runtime.GC(); old.Value() != nil {
+			r.Error("a replaced state is still in memory")
+		}
+		runtime.KeepAlive(wait)
 	})
 }
 

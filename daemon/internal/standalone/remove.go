@@ -42,10 +42,12 @@ func removeInactive(ctx context.Context, c *container, volumes bool) (done bool,
 		return false, err
 	}
 	defer unlock()
-	if isActive(c.get()) {
+	s := c.get()
+	if isActive(s) {
 		return false, nil
 	}
-	return true, c.destroy(context.WithoutCancel(ctx), volumes || c.get().GetSpec().GetAutoRemove())
+	// A user's removal may overtake the automatic one, which includes the volumes.
+	return true, c.destroy(context.WithoutCancel(ctx), volumes || s.GetSpec().GetAutoRemove() && s.GetState() != created)
 }
 
 // autoRemove removes an inactive container in the background, as soon as its locks are free.

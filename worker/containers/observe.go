@@ -35,7 +35,7 @@ func (s *Server) ReadLog(r *containerspb.ReadLogRequest, stream containerspb.Con
 		return fmt.Errorf("the logs of %s are not stored: %w", c.name(), errdefs.ErrFailedPrecondition)
 	case !c.started(): // it may never start, so there is nothing to follow
 		return nil
-	case c.standalone != nil && c.ended(): // its last start may have failed before there was a log to end
+	case c.standalone != nil && c.ended() && r.GetOptions().GetFollow(): // its last start may have failed before there was a log to end
 		r.Options.Follow = false
 	}
 	return s.Logs.Read(stream.Context(), c.id(), r.GetOptions(), func(m *logspb.LogMessage) error {

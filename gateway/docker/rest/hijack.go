@@ -22,11 +22,11 @@ type Stdio struct {
 	In       io.Reader
 	Out, Err io.Writer
 
-	probe func() error
+	probe *func() error // a pointer, because released code may compare values of Stdio
 }
 
 // Probe fails if the client has disconnected. A read cannot distinguish that from the end of input.
-func (s Stdio) Probe() error { return s.probe() }
+func (s Stdio) Probe() error { return (*s.probe)() }
 
 func writeNothing(conn net.Conn) error {
 	if secure, ok := conn.(*tls.Conn); ok {
@@ -66,7 +66,7 @@ func (c *Call) Hijack(ctx context.Context, tty bool) (Stdio, error) {
 	return Stdio{
 		In:  io.MultiReader(bytes.NewReader(early), conn),
 		Out: frame(conn, tty, stdcopy.Stdout), Err: frame(conn, tty, stdcopy.Stderr),
-		probe: func() error { return writeNothing(conn) },
+		probe: new(func() error { return writeNothing(conn) }),
 	}, buffered.Flush()
 }
 

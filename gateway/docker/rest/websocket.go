@@ -43,5 +43,5 @@ func (c *Call) WebSocket(ctx context.Context, stdin bool) (Stdio, error) {
 			}
 		}
 	}()
-	return Stdio{In: in, Out: out, Err: out, probe: connected.Err}, nil
+	return Stdio{In: in, Out: out, Err: out, probe: new(connected.Err)}, nil
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/muster/muster/cli/help"
 	"github.com/muster/muster/cli/image"
 	"github.com/muster/muster/cli/inside"
-	"github.com/muster/muster/cli/internal/helper"
+	"github.com/muster/muster/cli/internal/delegate"
 	"github.com/muster/muster/cli/logs"
 	"github.com/muster/muster/cli/network"
 	"github.com/muster/muster/cli/node"
@@ -38,7 +38,7 @@ import (
 // as the daemon.
 func Root(env *command.Env, more ...*cobra.Command) *cobra.Command {
 	images := image.New(env)
-	images.AddCommand(helper.ImageCommands(env)...)
+	images.AddCommand(delegate.ImageCommands(env)...)
 	root := command.Group("muster", "Run containers on a cluster",
 		swarm.New(env), node.New(env), service.New(env), network.New(env), file.NewSecret(env), file.NewConfig(env), volume.New(env), images,
 		logs.NewCommand(env), taskcmd.NewCommand(env), taskcmd.NewWaitCommand(env), newInspectCommand(env),
@@ -47,7 +47,7 @@ func Root(env *command.Env, more ...*cobra.Command) *cobra.Command {
 		user.New(env), user.NewRole(env), user.NewToken(env), auth.New(env), contextcmd.New(env),
 		dashboard.NewCommand(env),
 	)
-	root.AddCommand(slices.Concat(inside.Commands(env), imageShortcuts(env), helper.Commands(env), more)...)
+	root.AddCommand(slices.Concat(inside.Commands(env), imageShortcuts(env), delegate.Commands(env), more)...)
 	root.Version = env.Version
 	root.SilenceErrors, root.SilenceUsage = true, true
 	// Parse global flags before the command's own flags. "service create" has its own --host NAME:IP,
@@ -58,7 +58,7 @@ func Root(env *command.Env, more ...*cobra.Command) *cobra.Command {
 	root.SetErr(env.Err)
 	addCompletion(root)
 	groupByTopic(root)
-	helper.Share(env, root)
+	delegate.Share(env, root)
 	addStale(root)
 	setUsageDefaults(root)
 	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error { return makeRepeatable(cmd, env) }
@@ -132,7 +132,7 @@ func execute(ctx context.Context, env *command.Env, root *cobra.Command, args []
 	if err := checkArgs(args); err != nil {
 		return err
 	}
-	if diverted, err := helper.Divert(ctx, env, root, args); diverted {
+	if diverted, err := delegate.Divert(ctx, env, root, args); diverted {
 		return err
 	}
 	return root.ExecuteContext(ctx)

@@ -39,10 +39,6 @@ var forbidden = []struct{ from, imports, reason string }{
 	{"daemon", "manager/allocator manager/orchestrator", "the daemon assembles components, not their parts"},
 }
 
-// sharedClients belong to the client layer. They are internal so that the CLI and the gateway can share them without
-// making them part of the client's API.
-const sharedClients = "internal/catalog internal/eventmerge"
-
 // importError returns the reason why the package in dir may not import another package of this
 // module, or "".
 func importError(dir, imported string) string {
@@ -52,13 +48,8 @@ func importError(dir, imported string) string {
 		}
 	}
 	top, _, _ := strings.Cut(dir, "/")
-	if within(dir, sharedClients) {
-		top = "client"
-	}
 	switch allowed, ok := layers[top]; {
 	case top == "integration" || top == "tools" || strings.HasSuffix(dir, "test"):
-	case within(imported, sharedClients) && top != "cli" && top != "gateway":
-		return "it is a client of the daemon"
 	case strings.HasSuffix(imported, "test"):
 		return "it is for tests"
 	case !ok:

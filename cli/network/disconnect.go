@@ -4,8 +4,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/client/catalog"
 	"github.com/muster/muster/convert/flags"
-	"github.com/muster/muster/internal/catalog"
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 

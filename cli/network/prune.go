@@ -13,9 +13,9 @@ import (
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/cli/render"
+	"github.com/muster/muster/client/catalog"
 	"github.com/muster/muster/client/filter"
 	"github.com/muster/muster/convert/flags"
-	"github.com/muster/muster/internal/catalog"
 )
 
 func newPruneCommand(env *command.Env) *cobra.Command {

@@ -9,8 +9,8 @@ import (
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/noun"
+	"github.com/muster/muster/client/catalog"
 	"github.com/muster/muster/convert/flags"
-	"github.com/muster/muster/internal/catalog"
 	"github.com/muster/muster/proto/network"
 )
 

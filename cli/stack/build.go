@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/cli/internal/helper"
+	"github.com/muster/muster/cli/internal/delegate"
 	"github.com/muster/muster/convert/compose"
 )
 
@@ -22,7 +22,7 @@ func buildImages(ctx context.Context, env *command.Env, files *compose.Options, 
 	builder := *env
 	builder.Environ = slices.Concat([]string{"BUILDX_NO_DEFAULT_ATTESTATIONS=1"}, env.Environ)
 	// Progress goes to standard error, because scripts read the deploy's output.
-	err := helper.Compose.Run(ctx, &builder, helper.Streams{In: bytes.NewReader(stdin), Out: env.Err, Err: env.Err}, args...)
+	err := delegate.Compose.Run(ctx, &builder, delegate.Streams{In: bytes.NewReader(stdin), Out: env.Err, Err: env.Err}, args...)
 	if _, failed := errors.AsType[*command.StatusError](err); failed {
 		return cmp.Or(ctx.Err(), errors.New("the build failed; the stack was not changed"))
 	}

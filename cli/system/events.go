@@ -13,9 +13,9 @@ import (
 	"github.com/muster/muster/cli/logprint"
 	"github.com/muster/muster/cli/render"
 	"github.com/muster/muster/client"
+	"github.com/muster/muster/client/eventmerge"
 	"github.com/muster/muster/convert/docker"
 	"github.com/muster/muster/convert/flags"
-	"github.com/muster/muster/internal/eventmerge"
 	"github.com/muster/muster/proto/event"
 	eventspb "github.com/muster/muster/proto/events/v1"
 )

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/internal/catalog"
+	"github.com/muster/muster/client/catalog"
 	"github.com/muster/muster/proto/call"
 	systempb "github.com/muster/muster/proto/system/v1"
 )

@@ -10,8 +10,8 @@ import (
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/noun"
+	"github.com/muster/muster/client/catalog"
 	"github.com/muster/muster/convert/flags"
-	"github.com/muster/muster/internal/catalog"
 )
 
 func newRemoveCommand(env *command.Env) *cobra.Command {

@@ -54,7 +54,7 @@ func isServer(path string) bool { return path == "muster daemon" || path == "mus
 
 // servesHelpers reports whether a package serves the Engine API to the helper programs; see isServer.
 func servesHelpers(p *packages.Package) bool {
-	return strings.HasSuffix(p.PkgPath, "/cli/internal/helper")
+	return strings.HasSuffix(p.PkgPath, "/cli/internal/delegate")
 }
 
 // reachable returns a constructor and the declarations that it references, directly or not, except other constructors.

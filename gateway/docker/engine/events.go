@@ -8,8 +8,8 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/muster/muster/client/eventmerge"
 	"github.com/muster/muster/gateway/docker/rest"
-	"github.com/muster/muster/internal/eventmerge"
 	"github.com/muster/muster/proto/event"
 	eventspb "github.com/muster/muster/proto/events/v1"
 )

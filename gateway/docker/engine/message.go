@@ -7,9 +7,9 @@ import (
 	"github.com/moby/moby/api/types/events"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/client/eventmerge"
 	"github.com/muster/muster/client/filter"
 	"github.com/muster/muster/convert/docker"
-	"github.com/muster/muster/internal/eventmerge"
 	"github.com/muster/muster/proto/event"
 	eventspb "github.com/muster/muster/proto/events/v1"
 )

@@ -12,11 +12,11 @@ import (
 	"github.com/moby/moby/api/types/volume"
 
 	"github.com/muster/muster/client"
+	"github.com/muster/muster/client/catalog"
 	"github.com/muster/muster/gateway/docker/containers"
 	"github.com/muster/muster/gateway/docker/images"
 	"github.com/muster/muster/gateway/docker/internal/build"
 	"github.com/muster/muster/gateway/docker/rest"
-	"github.com/muster/muster/internal/catalog"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	systempb "github.com/muster/muster/proto/system/v1"

@@ -9,10 +9,10 @@ import (
 	mobynetwork "github.com/moby/moby/api/types/network"
 
 	"github.com/muster/muster/client"
+	"github.com/muster/muster/client/catalog"
 	"github.com/muster/muster/client/filter"
 	"github.com/muster/muster/convert/docker"
 	"github.com/muster/muster/gateway/docker/rest"
-	"github.com/muster/muster/internal/catalog"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	containerspb "github.com/muster/muster/proto/containers/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"

@@ -7,9 +7,9 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/volume"
 
+	"github.com/muster/muster/client/catalog"
 	"github.com/muster/muster/client/filter"
 	"github.com/muster/muster/gateway/docker/rest"
-	"github.com/muster/muster/internal/catalog"
 )
 
 // list returns an empty list instead of an error if a worker cannot list its volumes, because Portainer's agent

@@ -1,5 +1,5 @@
 // Package frontend runs commands from Docker's Go packages as subcommands of muster. See
-// cli/internal/helper/DESIGN.md.
+// cli/internal/delegate/DESIGN.md.
 package frontend
 
 import (

@@ -11,6 +11,7 @@ import (
 	"github.com/muster/muster/client"
 	"github.com/muster/muster/client/filter"
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/proto/call"
 	containerspb "github.com/muster/muster/proto/containers/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/id"
@@ -18,7 +19,6 @@ import (
 	"github.com/muster/muster/proto/network"
 	"github.com/muster/muster/proto/pod"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
-	"github.com/muster/muster/proto/call"
 )
 
 // Network is a network of the cluster or a bridge of the node.

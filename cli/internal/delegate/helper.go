@@ -1,6 +1,6 @@
-// Package helper runs the helper programs that implement muster's commands for standalone containers,
+// Package delegate runs the helper programs that implement muster's commands for standalone containers,
 // builds and Compose. See DESIGN.md.
-package helper
+package delegate
 
 import (
 	"context"

@@ -1,6 +1,6 @@
 //go:build unix
 
-package helper_test
+package delegate_test
 
 import (
 	"context"

@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/containerd/errdefs"
 
@@ -24,7 +25,9 @@ const (
 // vethPrefix starts the names of the host ends of veths.
 const vethPrefix = "mv"
 
-var interfaceSysctl = regexp.MustCompile(`^net\.(ipv4|ipv6|mpls)\.(\w+)\.(?i:IFNAME)\.(\w+)=(.+)$`)
+var interfaceSysctl = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^net\.(ipv4|ipv6|mpls)\.(\w+)\.(?i:IFNAME)\.(\w+)=(.+)$`)
+})
 
 // request is a validated EndpointSpec.
 type request struct {
@@ -74,11 +77,11 @@ func parseRequest(n *network, spec *standalonepb.EndpointSpec) (r request, err e
 }
 
 func (r *request) setOptions(options map[string]string) error {
-	if r.iface = options[optionInterface]; r.iface != "" && (!deviceName.MatchString(r.iface) || r.iface == "lo") {
+	if r.iface = options[optionInterface]; r.iface != "" && (!deviceName().MatchString(r.iface) || r.iface == "lo") {
 		return invalid("invalid value %q for option %s: use a device name of at most 15 characters", r.iface, optionInterface)
 	}
 	for text := range strings.FieldsFuncSeq(options[optionSysctls], func(c rune) bool { return c == ',' }) {
-		m := interfaceSysctl.FindStringSubmatch(text)
+		m := interfaceSysctl().FindStringSubmatch(text)
 		if m == nil {
 			return invalid("invalid value %q for option %s: use the form net.ipv4.conf.IFNAME.log_martians=1", text, optionSysctls)
 		}

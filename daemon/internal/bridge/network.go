@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"unicode"
 
 	"google.golang.org/protobuf/proto"
@@ -33,7 +34,7 @@ const (
 	optionHostIP     = "com.docker.network.bridge.host_binding_ipv4"
 )
 
-var deviceName = regexp.MustCompile(`^[a-zA-Z0-9][-a-zA-Z0-9_.]{0,14}$`)
+var deviceName = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[a-zA-Z0-9][-a-zA-Z0-9_.]{0,14}$`) })
 
 // network is a validated bridge network. It is immutable.
 type network struct {
@@ -89,7 +90,7 @@ func (n *network) setOption(key, value string) (want string) {
 		}
 	case optionDevice:
 		// The cluster's rules match the devices of tasks by their prefix.
-		if n.device = cmp.Or(value, n.device); !deviceName.MatchString(n.device) || strings.HasPrefix(n.device, ingress.TaskLinkPrefix) {
+		if n.device = cmp.Or(value, n.device); !deviceName().MatchString(n.device) || strings.HasPrefix(n.device, ingress.TaskLinkPrefix) {
 			return "a device name of at most 15 characters that does not start with " + ingress.TaskLinkPrefix
 		}
 	case optionHostIP:

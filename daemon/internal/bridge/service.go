@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/proto"
@@ -17,7 +18,7 @@ import (
 )
 
 // validID matches the IDs of standalone networks and of the cluster's. An ID is part of a file name.
-var validID = regexp.MustCompile(`^[a-z0-9]{12,64}$`)
+var validID = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[a-z0-9]{12,64}$`) })
 
 // Service implements BridgeService.
 type Service struct {
@@ -34,7 +35,7 @@ func (s *Service) CreateBridge(_ context.Context, r *standalonepb.CreateBridgeRe
 	if slices.Contains([]string{defaultNetwork, "host", "none", "default", "container"}, name) || strings.HasPrefix(name, "container:") {
 		return nil, fmt.Errorf("operation is not permitted on predefined %s network: %w", name, errdefs.ErrPermissionDenied)
 	}
-	if !validID.MatchString(networkID) {
+	if !validID().MatchString(networkID) {
 		return nil, invalid("invalid network ID %q: use 12 to 64 lowercase letters and digits", networkID)
 	}
 	claims, err := foreignClaims(s.m.cfg.Cluster(), networkID)

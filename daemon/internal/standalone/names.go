@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/containerd/errdefs"
 
@@ -18,7 +19,7 @@ const maxName = 253
 // nameChars is Docker's rule for names.
 const nameChars = `[a-zA-Z0-9][a-zA-Z0-9_.-]`
 
-var validName = regexp.MustCompile(`^` + nameChars + `+$`)
+var validName = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^` + nameChars + `+$`) })
 
 // The words of generated names.
 const (
@@ -34,7 +35,7 @@ const (
 
 // cleanName validates a name and removes the leading slash that Docker's API allows.
 func cleanName(name string) (string, error) {
-	if clean := strings.TrimPrefix(name, "/"); len(clean) <= maxName && validName.MatchString(clean) {
+	if clean := strings.TrimPrefix(name, "/"); len(clean) <= maxName && validName().MatchString(clean) {
 		return clean, nil
 	}
 	return "", invalid("Invalid container name (%s), only %s are allowed, at most %d of them", text.Clean(name, maxName), nameChars, maxName)

@@ -54,7 +54,7 @@ func isWebSocket(c *rest.Call) bool { return c.Request.Method == http.MethodGet 
 
 func upgrade(ctx context.Context, c *rest.Call, tty, stdin bool) (rest.Stdio, error) {
 	if isWebSocket(c) {
-		return c.WebSocket(ctx, stdin)
+		return rest.WebSocket(ctx, c, stdin)
 	}
 	return c.Hijack(ctx, tty)
 }

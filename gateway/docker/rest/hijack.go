@@ -53,7 +53,7 @@ func (c *Call) Hijack(ctx context.Context, tty bool) (Stdio, error) {
 	}
 	// Clients that did not request an upgrade expect 200. The others require 101.
 	status := "200 OK"
-	c.Header().Set("Content-Type", c.outputType(tty))
+	c.Header().Set("Content-Type", c.Version.outputType(tty))
 	if c.Request.Header.Get("Upgrade") != "" {
 		status = "101 UPGRADED"
 		c.Header().Set("Connection", "Upgrade")

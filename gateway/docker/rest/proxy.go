@@ -9,7 +9,7 @@ import (
 
 // Proxy forwards the request through transport and streams the response back, including a protocol upgrade. The
 // forwarded path has no version.
-func (c *Call) Proxy(ctx context.Context, transport http.RoundTripper) (err error) {
+func Proxy(ctx context.Context, c *Call, transport http.RoundTripper) (err error) {
 	_ = http.NewResponseController(c.w).EnableFullDuplex() // supported by HTTP/1, the only protocol served
 	proxy := httputil.ReverseProxy{
 		Rewrite: func(r *httputil.ProxyRequest) {

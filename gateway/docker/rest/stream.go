@@ -78,13 +78,13 @@ func (c *Call) StartProgress() *json.Encoder {
 // Output responds 200 immediately with process output, as used by logs: framed, or raw for a
 // terminal. Only one goroutine may write at a time.
 func (c *Call) Output(tty bool) (stdout, stderr io.Writer) {
-	w := c.Stream(c.outputType(tty))
+	w := c.Stream(c.Version.outputType(tty))
 	c.finish = func(err error) { writeFailure(w, tty, err) }
 	return frame(w, tty, stdcopy.Stdout), frame(w, tty, stdcopy.Stderr)
 }
 
-func (c *Call) outputType(tty bool) string {
-	if tty || c.Version < 42 {
+func (v Version) outputType(tty bool) string {
+	if tty || v < 42 {
 		return types.MediaTypeRawStream
 	}
 	return types.MediaTypeMultiplexedStream

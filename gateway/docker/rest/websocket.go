@@ -9,7 +9,7 @@ import (
 
 // WebSocket upgrades the connection to a WebSocket whose binary messages carry unframed output. Input is discarded
 // unless stdin is set. The connection is closed when ctx is done or the handler returns.
-func (c *Call) WebSocket(ctx context.Context, stdin bool) (Stdio, error) {
+func WebSocket(ctx context.Context, c *Call, stdin bool) (Stdio, error) {
 	c.finish = func(error) {} // Accept responds to an invalid handshake itself
 	conn, err := websocket.Accept(c.w, c.Request, nil)
 	if err != nil {

@@ -25,7 +25,7 @@ func (h handlers) proxy(ctx context.Context, c *rest.Call) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	t := &tunnel{builds: h.builds}
-	if err := c.Proxy(ctx, t); err != nil {
+	if err := rest.Proxy(ctx, c, t); err != nil {
 		return err
 	}
 	return t.broken

@@ -186,6 +186,7 @@ func (l *life) config() node.Config {
 		Machine:    l.machine,
 		KeepStats:  n.cluster.cfg.KeepStats,
 		Content:    emptyPeerService{},
+		Services:   registerStandalone,
 		Images:     n.cluster.Registry,
 		Log:        l.logger(),
 	}

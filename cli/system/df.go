@@ -16,8 +16,9 @@ func newDiskUsageCommand(env *command.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "df [OPTIONS]",
 		Short: "Show disk usage on all nodes",
-		Long:  "Show disk usage on all nodes. An item stored on several nodes is counted once per node.",
-		Args:  command.NoArgs,
+		Long: "Show disk usage on all nodes. An item stored on several nodes is counted once per node. " +
+			`For the build cache, use "muster builder du".`,
+		Args: command.NoArgs,
 	}
 	var (
 		format  string

@@ -35,7 +35,8 @@ func newPruneCommand(env *command.Env) *cobra.Command {
 		Short: "Remove unused networks and images from all nodes",
 		Long: "Remove unused networks and dangling (untagged) images from all nodes. " +
 			"Anything that a service references is kept, including references in earlier specs that the service can be rolled back to. " +
-			"Without a cluster, the command prunes this node. It keeps all standalone containers, and their images, networks and volumes.",
+			"Without a cluster, the command prunes this node. It keeps all standalone containers, and their images, networks and volumes. " +
+			`For the build cache, use "muster builder prune".`,
 		Args: command.NoArgs,
 	}
 	fs := cmd.Flags()

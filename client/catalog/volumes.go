@@ -170,21 +170,21 @@ func (s Volumes) Remove(ctx context.Context, name string) (down []string, err er
 	if errGet != nil && !errdefs.IsNotFound(errGet) && !errdefs.IsPermissionDenied(errGet) { // removal is a separate permission
 		return nil, errGet
 	}
-	elsewhere := slices.ContainsFunc(v.GetHolders(), func(h *controlpb.VolumeHolder) bool { return !v.isLocalCopy(h) })
-	if errGet == nil && !v.InCluster || len(v.Local.GetContainers()) > 0 || v.Local.GetStandalone() && elsewhere && len(v.GetServices()) == 0 {
-		return nil, s.removeLocal(ctx, name)
-	}
-	r, err := s.cluster.RemoveVolume(ctx, &controlpb.RemoveVolumeRequest{Name: name})
-	if noManager(err) && errGet != nil {
-		return nil, errGet
-	}
-	if err != nil || v.Local == nil {
-		return r.GetDown(), err
-	}
-	if v.Local.GetStandalone() && !slices.ContainsFunc(v.GetHolders(), v.isLocalCopy) { // the managers send no order for an unreported copy
-		if err := s.removeLocal(ctx, name); err != nil && !errdefs.IsNotFound(err) {
+	own := errGet == nil && !v.InCluster || len(v.Local.GetContainers()) > 0 || v.Local.GetStandalone() && len(v.GetServices()) == 0
+	if own {
+		elsewhere := slices.ContainsFunc(v.GetHolders(), func(h *controlpb.VolumeHolder) bool { return !v.isLocalCopy(h) })
+		if err := s.removeLocal(ctx, name); err != nil || !v.InCluster || elsewhere {
 			return nil, err
 		}
+	}
+	r, err := s.cluster.RemoveVolume(ctx, &controlpb.RemoveVolumeRequest{Name: name})
+	switch {
+	case own && errdefs.IsNotFound(err): // the cluster had no definition, and has received the node's report
+		return nil, nil
+	case noManager(err) && errGet != nil:
+		return nil, errGet
+	case err != nil || v.Local == nil:
+		return r.GetDown(), err
 	}
 	await(ctx, orderTimeout, func(ctx context.Context) bool { // the next container must not get the old data
 		_, err := s.local(ctx, name)

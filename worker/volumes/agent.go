@@ -53,12 +53,13 @@ func (a *Agent) Held() ([]*clusterpb.NodeVolume, error) {
 	return list, nil
 }
 
-// isPrivate reports whether a volume is an anonymous volume of a standalone container. Those come and go with their
-// containers, and reporting each would cost two raft writes.
+// isPrivate reports whether a standalone volume is hidden from the managers. Reporting an anonymous one would cost two
+// raft writes per container. Reporting one whose name they are removing would keep that removal pending forever.
 func (a *Agent) isPrivate(v *clusterpb.NodeVolume) bool {
 	name := v.GetSpec().GetName()
 	_, anonymous := v.GetSpec().GetLabels()[AnonymousLabel]
-	return anonymous && exists(a.store.named(name).standaloneFile()) && a.store.ordered(name) == nil
+	order := a.store.ordered(name)
+	return (anonymous && order == nil || order.GetRemoved()) && a.store.named(name).isStandalone()
 }
 
 // Changed returns a channel that signals that the result of Held may have changed. It supports a

@@ -53,6 +53,8 @@ func (v directory) init(want *clusterpb.VolumeSpec) error {
 // standaloneFile exists until a task mounts a volume that the node created for its own containers.
 func (v directory) standaloneFile() string { return filepath.Join(string(v), "standalone") }
 
+func (v directory) isStandalone() bool { return exists(v.standaloneFile()) }
+
 // markStandalone marks a draft as a standalone volume.
 func (v directory) markStandalone() error {
 	return errors.Join(os.WriteFile(v.standaloneFile(), nil, 0o600), syncPath(string(v)))

@@ -3,6 +3,7 @@ package volumes
 import (
 	"errors"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -51,7 +52,7 @@ func (v directory) report() *clusterpb.NodeVolume {
 	}
 	made.Name = filepath.Base(string(v))
 	held := &clusterpb.NodeVolume{Spec: made, CreatedAt: timestamppb.New(created.ModTime()), UsedAt: timestamppb.New(used.ModTime())}
-	if exists(v.standaloneFile()) { // no task has written to it, so the managers must not record its removal as a loss
+	if v.isStandalone() { // no task has written to it, so the managers must not record its removal as a loss
 		held.UsedAt = timestamppb.New(volume.NeverWritten())
 	}
 	return held
@@ -74,12 +75,17 @@ func (s *Store) Changed() <-chan struct{} { return s.changed }
 
 // Order sets the specs for volumes that services reference only by name, and deletes the volumes
 // marked as removed. A volume in use is kept until its tasks release it, and until no standalone container
-// references it.
+// references it. A standalone volume is always kept.
 func (s *Store) Order(list []*clusterpb.Volume) (err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.orders == nil { // the first order of this run
 		go s.sweep()
+	}
+	for _, v := range slices.AppendSeq(slices.Clone(list), maps.Values(s.orders)) {
+		if v.GetRemoved() && s.named(v.GetSpec().GetName()).isStandalone() { // see Agent.isPrivate
+			s.changed.Notify()
+		}
 	}
 	s.orders = make(map[string]*clusterpb.Volume, len(list))
 	for _, v := range list {
@@ -89,11 +95,17 @@ func (s *Store) Order(list []*clusterpb.Volume) (err error) {
 		if v.GetRemoved() || slices.ContainsFunc(v.GetCopies(), recorded) && !exists(s.named(name).specFile()) {
 			delete(s.listed, name)
 		}
-		if v.GetRemoved() && !s.isClaimed(name) && len(s.Containers(name)) == 0 {
+		if isDueForRemoval(s, name) && !s.isClaimed(name) {
 			err = errors.Join(err, s.discard(s.named(name)))
 		}
 	}
 	return err
+}
+
+// isDueForRemoval reports whether the managers have removed a volume that the node's own users do not need. The store
+// must be locked.
+func isDueForRemoval(s *Store, name string) bool {
+	return s.orders[name].GetRemoved() && !s.named(name).isStandalone() && len(s.Containers(name)) == 0
 }
 
 // discard hides a volume by renaming it, and deletes it in the background. Its name may be reused

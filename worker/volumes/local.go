@@ -124,7 +124,7 @@ func (l Local) view(held *clusterpb.NodeVolume, claims map[string]bool) *standal
 	name := held.GetSpec().GetName()
 	v := l.Store.named(name)
 	return &standalonepb.LocalVolume{
-		Spec: held.GetSpec(), CreatedAt: held.GetCreatedAt(), Mountpoint: v.data(), Standalone: exists(v.standaloneFile()),
+		Spec: held.GetSpec(), CreatedAt: held.GetCreatedAt(), Mountpoint: v.data(), Standalone: v.isStandalone(),
 		Containers: l.Store.Containers(name), Mounted: claims[name],
 	}
 }

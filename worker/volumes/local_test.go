@@ -53,6 +53,7 @@ func TestReferencedVolumeIsKept(t *testing.T) {
 	if err := (Local{s}).Remove("data"); !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "container db") {
 		t.Errorf("Remove: %v, want an error that names the container", err)
 	}
+	must(t, s.named("data").handOver())
 	acquireVolume(t, s, container, 0, named("data"))
 	removal := []*clusterpb.Volume{{Spec: want, Removed: true}}
 	must(t, s.Order(removal))
@@ -61,6 +62,30 @@ func TestReferencedVolumeIsKept(t *testing.T) {
 	if !exists(s.named("data").data()) {
 		t.Error("an order removed the volume of a stopped container")
 	}
+}
+
+func TestStandaloneVolumeOutlivesRemovalOrder(t *testing.T) {
+	s := open(t)
+	a, want, container := NewAgent(s, "n", nil, nil), &clusterpb.VolumeSpec{Name: "data"}, id.NewStandalone()
+	ensureLocal(t, s, want)
+	acquireVolume(t, s, container, 0, named("data"))
+	order := func(reported int, list ...*clusterpb.Volume) {
+		t.Helper()
+		must(t, a.Order(list))
+		select {
+		case <-a.Changed():
+		default:
+			t.Errorf("the order %v caused no report", list)
+		}
+		if held, err := a.Held(); err != nil || len(held) != reported {
+			t.Errorf("after the order %v, the node reports %v, %v", list, held, err)
+		}
+	}
+	removal := &clusterpb.Volume{Spec: want, Removed: true}
+	order(0, removal)
+	release(t, s, container)
+	order(0, removal)
+	order(1)
 }
 
 func TestTaskTakesOverStandaloneVolume(t *testing.T) {

@@ -168,7 +168,7 @@ func (s Server) ImportVolume(stream nodepb.VolumeDataService_ImportVolumeServer)
 	old, standalone := s.Store.named(want.GetName()), s.Standalone
 	if made, err := old.spec(); err == nil {
 		made.Name, want = want.GetName(), made
-		standalone = standalone && exists(old.standaloneFile())
+		standalone = standalone && old.isStandalone()
 	}
 	s.awaitRelease(stream.Context(), want.GetName())
 	next, err := s.Store.draft(want, r.GetVolume().GetPolicy())

@@ -257,7 +257,7 @@ func (s *Store) releaseUnused(name string) {
 		return
 	}
 	_ = unmount(s.named(name).data()) // on failure, the next task finds it mounted
-	if s.orders[name].GetRemoved() && len(s.Containers(name)) == 0 {
+	if isDueForRemoval(s, name) {
 		_ = s.discard(s.named(name)) // on failure, the next order retries and reports the error
 	}
 }

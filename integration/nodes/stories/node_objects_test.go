@@ -24,6 +24,8 @@ func TestNodeObjectsSurviveMembership(t *testing.T) {
 			eventually prints 'data node2' muster volume ls --format '{{.Name}} {{.Nodes}}'
 			fails 'in use by container writer on node node2' muster volume rm data
 			docker -H $WORKER rm -v writer
+			fails 'belongs to node node2' docker volume rm data
+			muster volume prune --all --force
 			prints data docker -H $WORKER volume ls -q`},
 		{"a service takes over a volume", `
 			muster service create -q --name reader --mode replicated-job --with-registry-auth --mount src=data,dst=/data $REGISTRY/app:1 grep kept /data/file

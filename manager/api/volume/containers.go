@@ -17,8 +17,9 @@ import (
 // containersTimeout limits the query of CheckContainers.
 const containersTimeout = 2 * time.Second
 
-// CheckContainers returns FailedPrecondition if a standalone container references a copy of the volume. It skips the
-// nodes that do not respond: each node protects such a copy itself, and this check only reports the conflict early.
+// CheckContainers returns FailedPrecondition if a copy of the volume is standalone, or if a standalone container
+// references it. It skips the nodes that do not respond: each node protects such a copy itself, and this check only
+// reports the conflict early.
 func CheckContainers(ctx context.Context, st *state.State, dial func(id, addr string) (*grpc.ClientConn, error), name string) error {
 	ctx, cancel := context.WithTimeout(ctx, containersTimeout)
 	defer cancel()
@@ -36,6 +37,9 @@ func CheckContainers(ctx context.Context, st *state.State, dial func(id, addr st
 			r, _ := standalonepb.NewStorageServiceClient(conn).GetLocalVolume(ctx, &standalonepb.GetLocalVolumeRequest{Name: name})
 			if names := r.GetVolume().GetContainers(); len(names) > 0 {
 				return refuse("volume %s is in use by container %s on node %s", name, text.Clean(strings.Join(names, ", "), text.MaxObserved), lifecycle.NodeName(n))
+			}
+			if r.GetVolume().GetStandalone() {
+				return refuse("volume %s belongs to node %s, not to the cluster: only \"muster volume rm\" on that node removes it", name, lifecycle.NodeName(n))
 			}
 			return nil
 		})

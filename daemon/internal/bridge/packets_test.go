@@ -152,6 +152,28 @@ func TestPortConflicts(t *testing.T) {
 	})
 }
 
+func TestPortWithoutContainerLeadsNowhere(t *testing.T) {
+	inLab(t, func(l *lab) {
+		l.serve(onHost, "127.0.0.1:81", "host")
+		_, _, err := l.m.reserve(l.Context(), container("starting", ports{{Target: 81, Published: 8080}}, "bridge"))
+		l.must(err)
+		l.expect(call{"before the container has a namespace", l.peer, "tcp", hostAddr + ":8080", ""})
+	})
+}
+
+func TestRepeatedRestore(t *testing.T) {
+	inLab(t, func(l *lab) {
+		web := l.start(container("web", ports{{Target: 80, Published: 8080}}, "bridge"))
+		l.stop()
+		l.startDaemon(names.Standalone)
+		for range 2 {
+			l.must(l.m.Restore(l.Context(), []*standalonepb.Container{web}))
+		}
+		l.must(l.m.Detach(l.Context(), web.GetId()))
+		l.attach(web) // fails if the port is still allocated
+	})
+}
+
 func TestUDPFlowFollowsItsPort(t *testing.T) {
 	inLab(t, func(l *lab) {
 		l.attach(container("idle", nil, "bridge"))

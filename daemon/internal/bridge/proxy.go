@@ -35,8 +35,12 @@ func proxy(ctx context.Context, l net.Listener, target func() netip.AddrPort) {
 
 func relay(ctx context.Context, client net.Conn, target func() netip.AddrPort) {
 	defer client.Close()
+	addr := target()
+	if !addr.IsValid() { // the container is starting or stopping; dialing no address would reach the host's own port
+		return
+	}
 	dialer := net.Dialer{Timeout: proxyDialTimeout}
-	server, err := dialer.DialTCP(ctx, "tcp", netip.AddrPort{}, target())
+	server, err := dialer.DialTCP(ctx, "tcp", netip.AddrPort{}, addr)
 	if err != nil {
 		return
 	}

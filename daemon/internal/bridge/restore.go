@@ -25,6 +25,9 @@ func (m *Manager) Restore(ctx context.Context, running []*standalonepb.Container
 	defer m.changed.Notify()
 	m.mu.Lock()
 	for _, c := range running {
+		if m.sandboxes[c.GetId()] != nil { // an earlier attempt has adopted it
+			continue
+		}
 		if err := m.adopt(ctx, c); err != nil {
 			m.cfg.Log.ErrorContext(ctx, "cannot restore a container's network completely", "container", c.GetId(), "err", err)
 		}

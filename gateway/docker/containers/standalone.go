@@ -108,13 +108,25 @@ func standaloneMountPoints(list []container.MountPoint, s runspec.Settings) []co
 	return list
 }
 
-// standalonePorts returns the published ports.
+// standalonePorts returns the published ports. As in Docker, a port on all addresses has an entry for each family in
+// which it is served. TCP is always served in both, and other protocols only in those of the container's gateways.
 func standalonePorts(c *standalonepb.Container) (list []container.PortSummary) {
+	routed := make(map[bool]bool) // by Is6
+	for _, e := range c.GetNetwork().GetEndpoints() {
+		for _, gateway := range e.GetGateways() {
+			routed[strings.Contains(gateway, ":")] = true
+		}
+	}
 	for _, p := range c.GetNetwork().GetPorts() {
-		ip, _ := netip.ParseAddr(p.GetHostIp())
-		list = append(list, container.PortSummary{
-			IP: cmp.Or(ip, netip.IPv4Unspecified()), PrivatePort: uint16(p.GetTarget()), PublicPort: uint16(p.GetPublished()), Type: p.GetProtocol(),
+		ips := slices.DeleteFunc([]netip.Addr{netip.IPv4Unspecified(), netip.IPv6Unspecified()}, func(ip netip.Addr) bool {
+			return p.GetProtocol() != "tcp" && !routed[ip.Is6()]
 		})
+		if ip, err := netip.ParseAddr(p.GetHostIp()); err == nil {
+			ips = []netip.Addr{ip}
+		}
+		for _, ip := range ips {
+			list = append(list, container.PortSummary{IP: ip, PrivatePort: uint16(p.GetTarget()), PublicPort: uint16(p.GetPublished()), Type: p.GetProtocol()})
+		}
 	}
 	return list
 }

@@ -26,7 +26,7 @@ func newLoadCommand(env *command.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "load [OPTIONS] [FILE|-]",
 		Short: "Load images from a tar archive",
-		Long: "Load images into this node from a tar archive, as written by \"docker save\" or OCI tools.\n" +
+		Long: "Load images into this node from a tar archive, as written by \"muster save\", \"docker save\" or OCI tools.\n" +
 			"Other nodes fetch them from this node when a task needs them. Over a network connection, layers that the node\n" +
 			"already has are not sent.",
 		Args: command.MaxArgs(1),

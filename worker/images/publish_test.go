@@ -84,7 +84,7 @@ func TestTagSavePush(t *testing.T) {
 	})
 	t.Run("push", func(t *testing.T) {
 		r := &controlpb.PushImageRequest{Image: target + "/copy", AllTags: true}
-		if _, err := images.Push(ctx, s, r, quiet); !errdefs.IsPermissionDenied(err) || !strings.Contains(err.Error(), "docker login") {
+		if _, err := images.Push(ctx, s, r, quiet); !errdefs.IsPermissionDenied(err) || !strings.Contains(err.Error(), "muster login") {
 			t.Errorf("without a login: %v", err)
 		}
 		r.RegistryAuth = auth

@@ -128,7 +128,7 @@ func push(ctx context.Context, cfg Config, record images.Image, platform string,
 		err = silent
 	}
 	if err = registryError(ref, err); errdefs.IsPermissionDenied(err) {
-		err = fmt.Errorf(`registry %[1]s denied the push; check the name, and run "docker login %[1]s": %w`, ref.Registry(), errdefs.ErrPermissionDenied)
+		err = fmt.Errorf(`registry %[1]s denied the push; check the name, and run "muster login %[1]s": %w`, ref.Registry(), errdefs.ErrPermissionDenied)
 	}
 	return manifest, fmt.Errorf("image %q: %w", ref.Familiar(), err)
 }

@@ -66,7 +66,7 @@ var imageRows = []dockerRow{
 		docker tag $REGISTRY/app:1 $REGISTRY/copy:a
 		prints a muster image ls --format '{{.Tag}}' $REGISTRY/copy`},
 	{command: "push", want: `a: digest: sha256:\w{64} size: \d+`, script: `
-		fails 'docker login' docker --config nobody push $REGISTRY/copy:a
+		fails 'muster login' docker --config nobody push $REGISTRY/copy:a
 		docker push $REGISTRY/copy:a`},
 	{command: "pull", want: `Downloaded newer image for \S+/copy:a`, script: `
 		fails 'does not have it' docker pull $REGISTRY/copy:b

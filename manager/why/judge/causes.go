@@ -72,7 +72,7 @@ var causes = map[whypb.Cause]struct {
 	}},
 	whypb.Cause_CAUSE_REGISTRY_REFUSES: {"registry access denied", broken, []string{
 		"Check the name: many registries return the same error for an image that does not exist.",
-		"Log in (docker login), and send the credentials: muster service update --with-registry-auth {service}",
+		"Log in (muster login), and send the credentials: muster service update --with-registry-auth {service}",
 	}},
 	whypb.Cause_CAUSE_REGISTRY_UNREACHABLE: {"registry unreachable", broken, []string{
 		"Check DNS, firewall and proxy of {node}; try it there: muster image pull IMAGE",

@@ -63,7 +63,8 @@ type parity struct {
 	effects effects
 
 	count    map[string]int      // flags by status
-	commands []string            // the commands that muster has
+	commands []string            // the commands that muster implements
+	helpers  []string            // the commands that a helper program runs
 	flags    map[string][]string // supported flags by command
 	remarks  []note              // distinct notes, in the order of first use
 	subjects map[note][]string   // the commands and flags that each note applies to
@@ -86,6 +87,7 @@ func (p *parity) page() string {
 	for _, command := range p.commands {
 		fmt.Fprintf(&text, "| `%s` | %s |\n", command, strings.Join(p.flags[command], ", "))
 	}
+	fmt.Fprintf(&text, "| %s | all: a [helper program](commands.md#helper-programs) runs Docker's own command |\n", strings.Join(p.helpers, ", "))
 	return text.String()
 }
 
@@ -103,9 +105,10 @@ func (p *parity) command(name string) {
 		p.remark(name, note{statusMissing, n.why})
 		return
 	}
-	p.commands = append(p.commands, name)
 	if p.find(name).DisableFlagParsing {
-		p.flags[name] = []string{"all: a [helper program](commands.md#helper-programs) runs Docker's own command"}
+		p.helpers = append(p.helpers, "`"+name+"`")
+	} else {
+		p.commands = append(p.commands, name)
 	}
 	if n.why != "" {
 		p.remark(name, n)

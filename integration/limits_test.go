@@ -56,13 +56,16 @@ var limitRows = map[string]string{
 	"Default subnet":                               "/count(proto/spec.DefaultSubnetBits), ingress /count(manager/allocator/ipam.ingressBits)",
 	"Automatically published ports":                "port(proto/port.firstIngress) to port(proto/port.lastIngress)",
 	"Packets queued for services at zero replicas": "count(ingress/hold.maxPerService) per service, count(ingress/hold.maxPackets) per node",
-	"Exec, attach and debug sessions":              "count(worker/inside.maxOfTask) per task, count(worker/inside.maxSessions) per node",
+	"Exec, attach and debug sessions":              "count(worker/inside.maxOfTask) per task or standalone container, count(worker/inside.maxSessions) per node",
 	"Connections per forwarded port":               "count(cli/inside.maxConnections)",
 	"Volumes per move":                             "count(manager/api/volume.maxMoved)",
 	"Tasks per rebalance":                          "count(manager/api/service.maxMoves)",
 	"Backup recipients":                            "count(proto/backup.maxRecipients)",
 	"Additional TLS names":                         "count(proto/spec.maxTLSSANs)",
 	"External CAs":                                 "count(proto/spec.maxExternalCAs)",
+
+	"Build cache":          "size(daemon/internal/builder.DefaultCacheBytes) by default",
+	"Unused cache records": "duration(cmd/helpers/muster-builder.maxCacheAge)",
 
 	"Earlier specs per service":              "count(proto/rollout.MaxHistory)",
 	"Revisions per stack":                    "count(proto/stack.MaxRevisions)",
@@ -98,7 +101,7 @@ var limitRows = map[string]string{
 
 var (
 	limitRow      = regexp.MustCompile(`(?m)^\| *(.*?) *\| *(.*?) *\|$`)
-	limitConstant = regexp.MustCompile(`(count|port|size|duration)\(([\w/]+)\.(\w+)\)`)
+	limitConstant = regexp.MustCompile(`(count|port|size|duration)\(([\w/-]+)\.(\w+)\)`)
 )
 
 // TestLimitsPage checks that the page has exactly the rows of limitRows, with the values in the code.

@@ -36,6 +36,8 @@
 //	```console real     not run, because it needs real hosts; the test checks only that
 //	                    the muster commands and flags and the make targets exist
 //
+// In the tutorial, TestTutorial of integration/nodes/stories runs every block, the real ones on i1.
+//
 // The line "<!-- new cluster -->" starts another scenario on the same page.
 //
 // A block that starts with "```LANGUAGE file=PATH" is written to that file for the "stack" commands

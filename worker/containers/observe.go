@@ -38,9 +38,16 @@ func (s *Server) ReadLog(r *containerspb.ReadLogRequest, stream containerspb.Con
 	case c.standalone != nil && c.ended() && r.GetOptions().GetFollow(): // its last start may have failed before there was a log to end
 		r.Options.Follow = false
 	}
-	return s.Logs.Read(stream.Context(), c.id(), r.GetOptions(), func(m *logspb.LogMessage) error {
+	err = s.Logs.Read(stream.Context(), c.id(), r.GetOptions(), func(m *logspb.LogMessage) error {
 		return stream.Send(&containerspb.ReadLogResponse{Message: m})
 	})
+	if o := r.GetOptions(); err == nil && c.standalone != nil && o.GetFollow() && o.GetUntil() == nil {
+		// The log ends before the exit is recorded, and scripts inspect the exit code directly afterward.
+		_, err = s.waitStandalone(stream.Context(), c, func(now container) bool {
+			return now.ended() || !proto.Equal(now.status().GetStartedAt(), c.status().GetStartedAt())
+		})
+	}
+	return err
 }
 
 // MeasureContainer takes one sample of a container.
@@ -83,7 +90,7 @@ func (s *Server) WaitContainer(ctx context.Context, r *containerspb.WaitContaine
 		return nil, err
 	}
 	if c.standalone != nil {
-		status, err := s.waitStandalone(ctx, c, r.GetRemoved())
+		status, err := s.waitStandalone(ctx, c, func(now container) bool { return now.ended() && !r.GetRemoved() })
 		return &containerspb.WaitContainerResponse{Status: status}, err
 	}
 	for !c.ended() || r.GetRemoved() && s.Controllers()[c.task.GetId()] != nil {

@@ -56,8 +56,8 @@ func (s *Server) withStandalonePrefix(found []container, prefix string) []contai
 	return append(found, s.standalones(func(c *standalonepb.Container) bool { return strings.HasPrefix(c.GetId(), prefix) })...)
 }
 
-// waitStandalone returns the last status of a standalone container, once it has exited or has been removed.
-func (s *Server) waitStandalone(ctx context.Context, c container, removed bool) (*clusterpb.ContainerStatus, error) {
+// waitStandalone returns the last status of a standalone container, once it is done or has been removed.
+func (s *Server) waitStandalone(ctx context.Context, c container, done func(container) bool) (*clusterpb.ContainerStatus, error) {
 	for {
 		now, changed, err := s.Standalone.Watch(c.id())
 		if errdefs.IsNotFound(err) {
@@ -66,7 +66,7 @@ func (s *Server) waitStandalone(ctx context.Context, c container, removed bool) 
 		if err != nil {
 			return nil, err
 		}
-		if c = s.fromStandalone(now); c.ended() && !removed {
+		if c = s.fromStandalone(now); done(c) {
 			return c.status(), nil
 		}
 		select {

@@ -31,6 +31,10 @@ func TestEngineAPIContainers(t *testing.T) {
 			prints hello sh -c 'echo hello | docker run --rm -i box:1 cat'
 			prints 3 sh -c 'docker run --rm box:1 sh -c "exit 3"; echo $?'
 			prints 'tmpfs /run tmpfs rw,nosuid,nodev,relatime*uid=7*' docker run --rm --tmpfs /run:exec,uid=7 box:1 grep /run /proc/mounts
+			docker run -d --name job box:1 sh -c 'sleep 0.5; exit 3'
+			docker logs -f job
+			prints 'exited 3' docker inspect -f '{{.State.Status}} {{.State.ExitCode}}' job
+			docker rm job
 			fails 'range of CPUs' docker create --cpus 9999 box:1
 			fails 'No such image: nothing:latest' docker create --pull never nothing`},
 		{"inspect", `

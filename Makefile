@@ -86,9 +86,13 @@ setup: ## Install the system packages that building, running and the demo need.
 	@tools/setup
 
 .PHONY: setup-tests
-setup-tests: setup ## Install the additional packages that "check" and the benchmarks need.
+setup-tests: setup ## Install the additional packages that "check" needs.
 	@tools/setup --tests
 	@tools/setup-clients
+
+.PHONY: setup-bench
+setup-bench: setup-tests ## Also unpack dockerd and build stock BuildKit, which the benchmarks compare muster with.
+	@tools/setup-clients --bench
 
 .PHONY: clean
 clean: ## Remove everything that was built.
@@ -233,7 +237,7 @@ cover: ## Report the coverage of the unit tests.
 	go tool cover -func=coverage.out | tail -1
 
 .PHONY: bench
-bench: setup-tests build ## Measure the figures that the README and docs/reference/performance.md quote.
+bench: setup-bench build ## Measure the figures that the README and docs/reference/performance.md quote.
 	go test -run '^$$' -bench . -benchtime 1x -p 1 -timeout 60m ./integration/bench/... ./cli/backup ./daemon/metrics ./ingress/... ./manager ./manager/api/events ./manager/scheduler
 
 # The demo does not use the helper programs, which take minutes to compile.

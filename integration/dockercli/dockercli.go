@@ -32,9 +32,16 @@ func New(t testing.TB, socket string) Client {
 	if _, err := exec.LookPath("docker"); err != nil {
 		t.Skip("needs the docker CLI; a running Docker engine is not required")
 	}
+	return WithPath(t, socket)
+}
+
+// WithPath is like New for a test that brings its own clients. It puts dirs first in the PATH of the client's scripts.
+func WithPath(t testing.TB, socket string, dirs ...string) Client {
+	t.Helper()
 	dir := t.TempDir()
+	path := strings.Join(slices.Concat(dirs, []string{os.Getenv("PATH")}), ":")
 	return Client{Dir: dir, Env: []string{
-		"PATH=" + os.Getenv("PATH"), "HOME=" + dir, "DOCKER_CONFIG=" + dir, "LC_ALL=C.UTF-8", "DOCKER_HOST=unix://" + socket,
+		"PATH=" + path, "HOME=" + dir, "DOCKER_CONFIG=" + dir, "LC_ALL=C.UTF-8", "DOCKER_HOST=unix://" + socket,
 	}}
 }
 

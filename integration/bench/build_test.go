@@ -1,0 +1,115 @@
+package bench
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"testing"
+	"time"
+
+	"github.com/google/go-containerregistry/pkg/v1/mutate"
+	"github.com/google/go-containerregistry/pkg/v1/tarball"
+
+	"github.com/muster/muster/integration/needs"
+	"github.com/muster/muster/integration/nodes"
+)
+
+// dockerfile adds its base as an archive. With FROM, muster would use the node's unpacked image while BuildKit
+// alone pulled one.
+const dockerfile = `FROM scratch
+ADD rootfs.tar /
+WORKDIR /app
+COPY package*.json ./
+RUN mkdir modules && for i in $(seq 500); do seq $i 2000 >modules/$i.js; done
+COPY server.js ./
+RUN cat modules/* server.js | gzip >bundle.gz
+EXPOSE 3000
+CMD ["cat", "server.js"]
+`
+
+// writeBuildContext returns a new directory with the Dockerfile and its sources.
+func writeBuildContext(b *testing.B) string {
+	b.Helper()
+	image, err := tarball.ImageFromPath(busyboxArchive(b), nil)
+	if err != nil {
+		b.Fatal(err)
+	}
+	archive := mutate.Extract(image)
+	defer archive.Close()
+	rootfs, err := io.ReadAll(archive)
+	if err != nil {
+		b.Fatal(err)
+	}
+	dir := b.TempDir()
+	writeFiles(b, dir, map[string]string{"Dockerfile": dockerfile, "rootfs.tar": string(rootfs), "package.json": "{}", "server.js": "serve()"})
+	return dir
+}
+
+func buildctlArgs(dir string) []string {
+	return []string{"build", "--frontend", "dockerfile.v0", "--local", "context=" + dir, "--local", "dockerfile=" + dir, "--output", "type=image,name=app"}
+}
+
+// BenchmarkBuild compares a build with an empty cache, and the same build again, with buildctl and buildkitd. Both
+// builders are running; BenchmarkUnusedBuilder measures the start. The contender buildx is Docker's client with that
+// same buildkitd, which shows the client's share.
+func BenchmarkBuild(b *testing.B) {
+	buildx := needs.Cached(b, "docker-plugins/bin/docker-buildx")
+	h := newHostPair(b)
+	buildctl, buildkitd := h.startBuildkitd(b)
+	buildkitd.Run(b, buildx, "create", "--name", "stock", "--driver", "remote") // reads BUILDKIT_HOST
+	dir := writeBuildContext(b)
+	with := func(name string, build, reset func()) contender {
+		return contender{name, func(measure stopwatch) {
+			measure("cold", build)
+			measure("cached", build)
+			reset()
+		}}
+	}
+	prune := func() { buildkitd.Run(b, buildctl, "prune", "--all") }
+	compare(b, 7,
+		with("buildkit", func() { buildkitd.Run(b, buildctl, buildctlArgs(dir)...) }, prune),
+		with("buildx", func() { buildkitd.Run(b, buildx, "build", "--builder", "stock", "--output", "type=image,name=app", dir) }, prune),
+		with("muster", func() { h.client.Run(b, h.muster(), "build", "-t", "app", dir) }, func() {
+			h.client.Run(b, h.muster(), "image", "rm", "app")
+			h.client.Run(b, h.muster(), "builder", "prune", "--all", "--force")
+		}))
+}
+
+// BenchmarkUnusedBuilder measures each builder's memory before its first build and after it. It also measures
+// that build, which includes the start of muster's builder, and the time until that builder exits.
+func BenchmarkUnusedBuilder(b *testing.B) {
+	h := newHostPair(b)
+	buildctl, buildkitd := h.startBuildkitd(b)
+	dir := writeBuildContext(b)
+	reportMemory := func(when string) {
+		b.ReportMetric(memoryOf(b, h.node, "muster-builder"), when+"-muster-MB")
+		b.ReportMetric(memoryOf(b, h.peer, "buildkitd"), when+"-buildkit-MB")
+	}
+	reportMemory("unused")
+	b.ReportMetric(timed(func() { buildkitd.Run(b, buildctl, buildctlArgs(dir)...) }).Seconds(), "first-buildkit-s")
+	b.ReportMetric(timed(func() { h.client.Run(b, h.muster(), "build", "-t", "app", dir) }).Seconds(), "first-muster-s")
+	reportMemory("used")
+	b.ReportMetric(timed(func() {
+		nodes.Eventually(b, "the builder to exit", 3*time.Minute, func() error {
+			if p, err := h.node.Process("muster-builder"); err == nil {
+				return fmt.Errorf("process %d is running", p.PID)
+			}
+			return nil
+		})
+	}).Seconds(), "exit-s")
+	reportMemory("idle")
+}
+
+// memoryOf returns the resident memory in MB of the host's process with the name, or 0 if there is none.
+func memoryOf(b *testing.B, host *nodes.Node, name string) float64 {
+	b.Helper()
+	p, err := host.Process(name)
+	if errors.Is(err, os.ErrNotExist) {
+		return 0
+	}
+	if err != nil {
+		b.Fatal(err)
+	}
+	return rss(b, p.PID)
+}

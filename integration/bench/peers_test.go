@@ -1,0 +1,127 @@
+package bench
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/muster/muster/integration/dockercli"
+	"github.com/muster/muster/integration/needs"
+	"github.com/muster/muster/integration/nodes"
+	"github.com/muster/muster/integration/pack"
+)
+
+// hostPair is a muster node without a cluster, and a second host for the program that muster is compared with.
+// The rack gives that program its own network namespace, directories and cgroup, and removes them afterwards.
+type hostPair struct {
+	node, peer *nodes.Node
+	// bin is the directory of muster and runc.
+	bin string
+	// client talks to the node.
+	client dockercli.Client
+}
+
+func newHostPair(b *testing.B) hostPair {
+	b.Helper()
+	bin := needs.Runtime(b, "muster", "muster-builder", "muster-compose", "muster-container")
+	rack := nodes.Build(b, nodes.Config{Nodes: 1, Spare: 1})
+	rack.Start()
+	node := rack.Nodes[0]
+	client := dockercli.WithPath(b, filepath.Join(node.RunDir(), "docker.sock")).With("MUSTER_HOST=unix://" + node.Socket())
+	return hostPair{node: node, peer: rack.Spare[0], bin: bin, client: client}
+}
+
+func (h hostPair) muster() string { return filepath.Join(h.bin, "muster") }
+
+// startPeer runs a script on the second host, and waits until the socket accepts connections. $STATE, $RUN and
+// $CGROUP are the host's own. The script gets an empty /run, where its daemons would otherwise find or replace the
+// sockets of an installed Docker or containerd.
+func (h hostPair) startPeer(b *testing.B, socket, script string, env ...string) {
+	b.Helper()
+	log, err := os.OpenFile(h.peer.LogFile(), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	if err != nil {
+		b.Fatal(err)
+	}
+	defer log.Close()
+	cmd := h.peer.Command(context.Background(), "unshare", "--mount", "sh", "-euc", "mount -t tmpfs tmpfs /run\n"+script)
+	cmd.Env = slices.Concat(env, []string{"STATE=" + h.peer.StateDir(), "RUN=" + h.peer.RunDir(), "CGROUP=" + h.peer.Cgroup()})
+	cmd.Stdout, cmd.Stderr = log, log
+	if err := cmd.Start(); err != nil {
+		b.Fatal(err)
+	}
+	go func() { _ = cmd.Wait() }() // returns when the rack kills the process
+	nodes.Eventually(b, "a daemon to listen on "+socket, time.Minute, func() error {
+		conn, err := net.Dial("unix", socket)
+		if err != nil {
+			return fmt.Errorf("%w; log tail:\n%s", err, h.peer.LogTail(20))
+		}
+		return conn.Close()
+	})
+}
+
+// dockerdScript passes configuration files, because the daemons would otherwise read the host's, and write to /opt
+// and /etc/docker.
+const dockerdScript = `
+	printf '%s\n' 'version = 2' 'disabled_plugins = ["io.containerd.grpc.v1.cri", "io.containerd.internal.v1.opt"]' >$RUN/containerd.toml
+	printf '{"deprecated-key-path": "%s"}' $STATE/key.json >$RUN/daemon.json
+	containerd --config $RUN/containerd.toml --address $RUN/containerd.sock --root $STATE/containerd --state $RUN/containerd &
+	exec dockerd --config-file $RUN/daemon.json --host unix://$RUN/docker.sock --containerd $RUN/containerd.sock \
+		--data-root $STATE/docker --exec-root $RUN/docker --pidfile $RUN/docker.pid \
+		--exec-opt native.cgroupdriver=cgroupfs --cgroup-parent $CGROUP`
+
+// startDockerd starts Debian's dockerd with its default networking, and loads busybox into it and into muster.
+// It returns the path of Debian's docker CLI, and the environment in which that talks to dockerd.
+func (h hostPair) startDockerd(b *testing.B) (docker string, dockerd dockercli.Client) {
+	b.Helper()
+	root, socket := needs.Cached(b, "dockerd"), h.peer.RunDir()+"/docker.sock"
+	libraries, err := filepath.Glob(root + "/usr/lib/*-linux-gnu")
+	if err != nil || len(libraries) != 1 {
+		b.Fatalf("library directories in %s: %v, %v", root, libraries, err)
+	}
+	h.startPeer(b, socket, dockerdScript,
+		fmt.Sprintf("PATH=%[1]s/usr/sbin:%[1]s/usr/bin:%s", root, os.Getenv("PATH")),
+		"LD_LIBRARY_PATH="+libraries[0]+":"+filepath.Join(root, "lib", filepath.Base(libraries[0])),
+		"XTABLES_LIBDIR="+libraries[0]+"/xtables")
+
+	docker, dockerd = root+"/usr/bin/docker", h.client.With("DOCKER_HOST=unix://"+socket)
+	for _, c := range []dockercli.Client{dockerd, h.client} {
+		c.Run(b, docker, "load", "-i", busyboxArchive(b))
+	}
+	return docker, dockerd
+}
+
+const buildkitdScript = `
+	printf '[worker.oci]\ndefaultCgroupParent = "%s"\n' $CGROUP >$RUN/buildkitd.toml
+	exec buildkitd --config $RUN/buildkitd.toml --addr unix://$RUN/buildkitd.sock --root $STATE --containerd-worker=false`
+
+// startBuildkitd starts stock BuildKit with its OCI worker and muster's runc. It returns the path of buildctl,
+// and the environment in which that talks to buildkitd.
+func (h hostPair) startBuildkitd(b *testing.B) (buildctl string, buildkitd dockercli.Client) {
+	b.Helper()
+	root, socket := needs.Cached(b, "buildkit"), h.peer.RunDir()+"/buildkitd.sock"
+	h.startPeer(b, socket, buildkitdScript, "PATH="+root+":"+h.bin+":"+os.Getenv("PATH"))
+	return root + "/buildctl", h.client.With("BUILDKIT_HOST=unix://" + socket)
+}
+
+func busyboxArchive(b *testing.B) string {
+	b.Helper()
+	path, err := pack.Debian(b.Context(), pack.DefaultCache(), pack.Busybox("busybox:latest"))
+	if err != nil {
+		b.Fatal(err)
+	}
+	return path
+}
+
+func writeFiles(b *testing.B, dir string, files map[string]string) {
+	b.Helper()
+	for name, content := range files {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(content), 0o600); err != nil {
+			b.Fatal(err)
+		}
+	}
+}

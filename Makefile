@@ -26,6 +26,8 @@ HELPERS := $(patsubst cmd/helpers/%,$(BIN)/%,$(wildcard cmd/helpers/muster-*))
 CLIENT_HELPERS := ./muster-container ./muster-compose
 # The tools that tools/release/pack runs.
 PACKERS := $(TOOLS)/manual $(TOOLS)/sbom
+# A module of its own, so that muster does not depend on testcontainers-go.
+TESTCONTAINERS := integration/nodes/stories/testdata/testcontainers
 # The packages whose tests run real nodes. They run one at a time.
 REAL := ^$(MODULE)/integration/\(pack\|nodes\|demo\)\b
 
@@ -135,12 +137,14 @@ forward: $(TOOLS)/forward ## Generate the forwarders for the moves in tools/forw
 fmt: $(TOOLS)/golangci-lint ## Format the Go code.
 	$(TOOLS)/golangci-lint fmt ./...
 	cd cmd/helpers && $(CURDIR)/$(TOOLS)/golangci-lint fmt ./...
+	cd $(TESTCONTAINERS) && $(CURDIR)/$(TOOLS)/golangci-lint fmt ./...
 
 # go vet is one of the linters; the test targets do not run it again. Examples that need a cluster have no caller.
 .PHONY: lint
 lint: $(TOOLS)/golangci-lint $(TOOLS)/deadcode ## Check the Go code: vet, linters, format, dead code.
 	$(TOOLS)/golangci-lint run --allow-parallel-runners ./...
 	cd cmd/helpers && $(CURDIR)/$(TOOLS)/golangci-lint run --allow-parallel-runners ./...
+	cd $(TESTCONTAINERS) && $(CURDIR)/$(TOOLS)/golangci-lint run --allow-parallel-runners ./...
 	@dead=$$($(TOOLS)/deadcode -test ./... | { grep -v 'func: Example' || true; }); [ -z "$$dead" ] || { echo "$$dead"; echo "lint: nothing uses these" >&2; exit 1; }
 
 .PHONY: figures
@@ -199,8 +203,12 @@ root-test: main-scenarios other-scenarios short-soak ## Run all tests on real no
 main-scenarios: setup build
 	$(ON_REAL_NODES) -run '$(MAIN)' ./integration/nodes/stories
 
-other-scenarios: setup-tests build $(PACKERS)
+other-scenarios: setup-tests build $(PACKERS) $(TOOLS)/testcontainers
 	$(ON_REAL_NODES) -skip '$(MAIN)' $$(go list ./... | grep '$(REAL)' | grep -v /soak$$)
+
+.PHONY: $(TOOLS)/testcontainers
+$(TOOLS)/testcontainers:
+	go test -C $(TESTCONTAINERS) -c -vet=off -ldflags '-s -w' -o $(abspath $@)
 
 short-soak: setup-tests build
 	$(ON_REAL_NODES) ./integration/nodes/soak
@@ -218,7 +226,7 @@ soak: setup-tests build ## Inject random faults into five real nodes for DURATIO
 
 # integration/FAULTS.md describes these suites. The unit tests include twenty schedules.
 .PHONY: test-faults
-test-faults: fault-schedules setup-tests build $(PACKERS) $(TOOLS)/nfpm ## Run the fault suite at length: the schedules, then all scenarios including the long ones, and the soak.
+test-faults: fault-schedules setup-tests build $(PACKERS) $(TOOLS)/testcontainers $(TOOLS)/nfpm ## Run the fault suite at length: the schedules, then all scenarios including the long ones, and the soak.
 	MUSTER_LONG=1 MUSTER_SOAK=$(or $(DURATION),15m) MUSTER_SEED=$(SEED) \
 		go test -vet=off -count=1 -p 1 -parallel 3 -timeout 48h ./integration ./integration/nodes/stories ./integration/nodes/soak
 

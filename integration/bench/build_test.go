@@ -69,7 +69,9 @@ func BenchmarkBuild(b *testing.B) {
 	prune := func() { buildkitd.Run(b, buildctl, "prune", "--all") }
 	compare(b, 7,
 		with("buildkit", func() { buildkitd.Run(b, buildctl, buildctlArgs(dir)...) }, prune),
-		with("buildx", func() { buildkitd.Run(b, buildx, "build", "--builder", "stock", "--output", "type=image,name=app", dir) }, prune),
+		with("buildx", func() {
+			buildkitd.Run(b, buildx, "build", "--builder", "stock", "--output", "type=image,name=app", dir)
+		}, prune),
 		with("muster", func() { h.client.Run(b, h.muster(), "build", "-t", "app", dir) }, func() {
 			h.client.Run(b, h.muster(), "image", "rm", "app")
 			h.client.Run(b, h.muster(), "builder", "prune", "--all", "--force")

@@ -64,3 +64,10 @@ func TestFiltersApplyToNodeEvents(t *testing.T) {
 		}
 	}
 }
+
+func TestFilteredNodeEventHidesNoOther(t *testing.T) {
+	list := []*eventspb.Event{onNode(1, "image", "tag", "sha256:a"), inJournal(2, "image", "load", "sha256:a", "here")}
+	if got := delivered(t, []string{"event=load"}, list); got != "load" {
+		t.Errorf("got %q, want load", got)
+	}
+}

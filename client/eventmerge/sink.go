@@ -49,8 +49,11 @@ func (s *sink) deliver(r *eventspb.WatchEventsResponse) error {
 		}
 		// Details would drop these attributes in favor of the empty fields.
 		e.Name, e.Image = cmp.Or(e.GetName(), e.GetAttributes()["name"]), cmp.Or(e.GetImage(), e.GetAttributes()["image"])
+		if !s.selects(e) {
+			return true // not recorded, because the filter may select the journal's event, whose action can differ
+		}
 		s.record(e)
-		return !s.selects(e)
+		return false
 	})
 	return s.each(r, s.nodeID)
 }

@@ -187,7 +187,11 @@ func reword(err error) error {
 		return nil
 	}
 	words := strings.NewReplacer("the service ", "the container ", "a service ", "a container ", "the task", "the container", "a task ", "a container ")
-	return &rewordedError{text: words.Replace(err.Error()), err: err}
+	parts := strings.Split(err.Error(), `"`)
+	for i := 0; i < len(parts); i += 2 { // the quoted parts are the user's
+		parts[i] = words.Replace(parts[i])
+	}
+	return &rewordedError{text: strings.Join(parts, `"`), err: err}
 }
 
 // withKind returns an error with the message of err, and with another kind.

@@ -84,6 +84,9 @@ func (h handlers) leave(ctx context.Context, c *rest.Call) error {
 	if call.IsNoCluster(err) {
 		return rest.Errorf(http.StatusServiceUnavailable, "This node is not part of a swarm")
 	}
+	if errdefs.IsFailedPrecondition(err) && !c.Bool("force") { // Docker's status for a manager that may not leave
+		return rest.Errorf(http.StatusServiceUnavailable, "%s", rest.ErrorOf(err).Message)
+	}
 	if err != nil {
 		return err
 	}

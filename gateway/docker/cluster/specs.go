@@ -76,7 +76,7 @@ func checkSupported(in swarm.Spec) error {
 		return rest.Invalidf("swarm spec must be named %q", docker.ClusterName)
 	case len(in.Labels) > 0:
 		return rest.Unsupportedf("Labels: a muster cluster has no labels; label its nodes or services")
-	case in.Raft.ElectionTick != 0 || in.Raft.HeartbeatTick != 0 || in.Raft.LogEntriesForSlowFollowers != 0:
+	case !hasDefaultTuning(in.Raft):
 		return rest.Unsupportedf("Raft: only SnapshotInterval and KeepOldSnapshots can be set; omit the other fields")
 	case logs != nil && (logs.Name != "" || len(logs.Options) > 0):
 		return rest.Unsupportedf("TaskDefaults.LogDriver: a muster cluster has no default log driver; set it on each service")
@@ -84,12 +84,17 @@ func checkSupported(in swarm.Spec) error {
 	return nil
 }
 
+// hasDefaultTuning reports whether the raft settings that muster lacks are unset or have Docker's defaults, which tools
+// send without being asked to.
+func hasDefaultTuning(r swarm.RaftConfig) bool {
+	const electionTick, heartbeatTick, slowFollowerEntries = 10, 1, 500
+	return cmp.Or(r.ElectionTick, electionTick) == electionTick && cmp.Or(r.HeartbeatTick, heartbeatTick) == heartbeatTick &&
+		cmp.Or(r.LogEntriesForSlowFollowers, slowFollowerEntries) == slowFollowerEntries
+}
+
 // nodeSpec converts a Docker node spec. The labels are replaced. Other omitted fields keep their current
-// values, because Docker's clients do not support taints.
+// values, because Docker's clients do not support taints. Name is discarded: in Docker, too, it does not rename the node.
 func nodeSpec(in docker.NodeSpec, current *clusterpb.Node) (*clusterpb.NodeSpec, error) {
-	if in.Name != "" && in.Name != current.GetDescription().GetHostname() {
-		return nil, rest.Unsupportedf("Name %s: a muster node is named by its daemon's --name", text.Quote(in.Name))
-	}
 	availability, err := availabilityOf(in.Availability)
 	if err != nil {
 		return nil, err

@@ -20,7 +20,7 @@ func TestNoSettingIsIgnored(t *testing.T) {
 		`{"Spec":{"Raft":{"SnapshotInterval":1000000001}}}`:                   400,
 		`{"Spec":{"Labels":{"a":"b"}}}`:                                       501,
 		`{"Spec":{"Raft":{"KeepOldSnapshots":101}}}`:                          400,
-		`{"Spec":{"Raft":{"ElectionTick":10}}}`:                               501,
+		`{"Spec":{"Raft":{"ElectionTick":20}}}`:                               501,
 		`{"Spec":{"CAConfig":{"SigningCAKey":"k"}}}`:                          400,
 		`{"Spec":{"CAConfig":{"ExternalCAs":[{"URL":"https://ca"}]}}}`:        400,
 		`{"Spec":{"TaskDefaults":{"LogDriver":{"Name":"syslog"}}}}`:           501,
@@ -32,6 +32,18 @@ func TestNoSettingIsIgnored(t *testing.T) {
 		if _, err := initRequest(in); err == nil || rest.ErrorOf(err).Status != want {
 			t.Errorf("%s: %v, want status %d", body, err, want)
 		}
+	}
+}
+
+func TestHarmlessSettingsDoNotFailACall(t *testing.T) {
+	defaults := swarm.RaftConfig{ElectionTick: 10, HeartbeatTick: 1, LogEntriesForSlowFollowers: 500, SnapshotInterval: 5000}
+	if next, err := clusterSpec(swarm.Spec{Raft: defaults}, nil); err != nil || next.GetSnapshotInterval() != 5000 {
+		t.Errorf("Docker's raft defaults: %v, %v", next, err)
+	}
+	var named docker.NodeSpec
+	named.Name, named.Labels = "other", map[string]string{"a": "b"}
+	if next, err := nodeSpec(named, new(clusterpb.Node)); err != nil || next.GetLabels()["a"] != "b" {
+		t.Errorf("a node's name: %v, %v", next, err)
 	}
 }
 

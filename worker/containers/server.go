@@ -123,6 +123,7 @@ func (s *Server) GetContainer(ctx context.Context, r *containerspb.GetContainerR
 	}
 	out := v.view(c)
 	if c.standalone != nil {
+		out.EtcDir = s.Standalone.EtcDir(c.standalone)
 		out.ImageDefaults, err = json.Marshal(v.images[c.image()].Config)
 	}
 	return &containerspb.GetContainerResponse{Container: out}, err

@@ -18,6 +18,8 @@ type Standalone interface {
 	Watch(id string) (c *standalonepb.Container, changed <-chan struct{}, err error)
 	// Task presents a container as a task.
 	Task(c *standalonepb.Container) *clusterpb.Task
+	// EtcDir returns the directory with a container's hostname, hosts and resolv.conf files, or "".
+	EtcDir(c *standalonepb.Container) string
 }
 
 func (s *Server) fromStandalone(c *standalonepb.Container) container {

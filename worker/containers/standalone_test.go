@@ -27,6 +27,8 @@ func (all fixedStandalone) Watch(id string) (*standalonepb.Container, <-chan str
 	return nil, nil, errdefs.ErrNotFound
 }
 
+func (fixedStandalone) EtcDir(*standalonepb.Container) string { return "" }
+
 func (fixedStandalone) Task(c *standalonepb.Container) *clusterpb.Task {
 	return &clusterpb.Task{
 		Id: c.GetId(), Status: &clusterpb.TaskStatus{},

@@ -99,7 +99,11 @@ func (s *session) open(ctx context.Context) (_ <-chan error, err error) {
 	if size := s.start.GetSize(); s.attaches() && size != nil {
 		_ = s.process.Resize(ctx, size) // the session works even if the resize fails
 	}
-	s.out.send(&insidepb.OpenSessionResponse{Kind: &insidepb.OpenSessionResponse_SessionId{SessionId: s.id}})
+	opened := &insidepb.OpenSessionResponse{Kind: &insidepb.OpenSessionResponse_SessionId{SessionId: s.id}}
+	if command, ok := s.process.(interface{ Pid() uint32 }); ok {
+		opened.Pid = command.Pid()
+	}
+	s.out.send(opened)
 	ended := make(chan error, 1)
 	go func() {
 		defer s.server.sessions.remove(s)

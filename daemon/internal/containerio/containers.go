@@ -41,6 +41,16 @@ var (
 // Task implements containers.Standalone.
 func (Containers) Task(c *standalonepb.Container) *clusterpb.Task { return standalone.Task(c) }
 
+// EtcDir implements containers.Standalone. The files belong to the owner of the network namespace.
+func (all Containers) EtcDir(c *standalonepb.Container) string {
+	for c.GetSpec().GetNetworkContainer() != "" {
+		if c, _ = all.Get(c.GetSpec().GetNetworkContainer()); c == nil {
+			return ""
+		}
+	}
+	return all.Executor.EtcDir(c.GetId())
+}
+
 // Meter measures standalone containers, which may have cgroup parents of their own.
 type Meter struct {
 	stats.Meter

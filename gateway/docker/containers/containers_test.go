@@ -21,6 +21,7 @@ import (
 	"github.com/muster/muster/proto/call"
 	containerspb "github.com/muster/muster/proto/containers/v1"
 	insidepb "github.com/muster/muster/proto/inside/v1"
+	standalonepb "github.com/muster/muster/proto/standalone/v1"
 	statspb "github.com/muster/muster/proto/stats/v1"
 )
 
@@ -167,6 +168,35 @@ func TestRegistryNeverEvictsRunningExecs(t *testing.T) {
 	_, _ = run("third")
 	if _, err := r.get(t.Context(), "second"); err == nil || !slices.Equal(r.runningIn(t.Context(), ""), []string{"first", "third"}) {
 		t.Errorf("second: %v; running: %v", err, r.runningIn(t.Context(), ""))
+	}
+}
+
+func TestOldestAbandonedTerminalIsHungUp(t *testing.T) {
+	var (
+		r      registry
+		hungUp []int
+	)
+	for i := range maxAbandoned + 2 {
+		e := &exec{hangUp: func() { hungUp = append(hungUp, i) }}
+		e.claimed.Store(true)
+		if r.abandon(e); i == 1 {
+			e.finish(0, nil) // no longer counts
+		}
+	}
+	if !slices.Equal(hungUp, []int{0}) {
+		t.Errorf("hung up %v, want only the first", hungUp)
+	}
+}
+
+func TestNetworkNameIsNotTakenForAnIDPrefix(t *testing.T) {
+	all := standaloneEndpoints(&standalonepb.Container{
+		Spec: &standalonepb.Spec{Endpoints: []*standalonepb.EndpointSpec{{Network: "db01"}, {Network: "db"}}},
+		Network: &standalonepb.Sandbox{Endpoints: []*standalonepb.Endpoint{
+			{NetworkName: "front", NetworkId: "db01"}, {NetworkName: "db", NetworkId: "1234"},
+		}},
+	})
+	if len(all) != 2 || all["front"].NetworkID != "db01" || all["db"].NetworkID != "1234" {
+		t.Errorf("got %v, want front and db", all)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
 
+	"github.com/muster/muster/client"
 	"github.com/muster/muster/client/catalog"
 	"github.com/muster/muster/gateway/docker/internal/runspec"
 	"github.com/muster/muster/gateway/docker/rest"
@@ -21,6 +22,14 @@ func (l lifecycleAPI) create(ctx context.Context, c *rest.Call) error {
 	var request runspec.Request
 	if err := c.Decode(&request); err != nil {
 		return err
+	}
+	if request.Entrypoint != nil && len(request.Entrypoint) == 0 && len(request.Cmd) == 0 {
+		// An empty list clears the image's entrypoint but keeps its command, which a spec cannot express.
+		d, err := client.DescribeImagePlatform(ctx, controlpb.NewImageServiceClient(l.shared.conn), request.Image, c.Query.Get("platform"))
+		if err != nil {
+			return rest.Missing(err, "image", withTag(request.Image))
+		}
+		request.Cmd = d.Config.Cmd
 	}
 	spec, warnings, err := runspec.Convert(request)
 	if err != nil {

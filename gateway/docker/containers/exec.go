@@ -118,7 +118,8 @@ func (a api) startExec(ctx context.Context, c *rest.Call) error {
 		e.fail(err)
 		return reportNotStarted(client, err)
 	}
-	e.sessionID = s.id
+	e.sessionID, e.hangUp = s.id, hangUp
+	e.pid.Store(int64(s.pid))
 	close(e.opened)
 	ended := make(chan error, 1)
 	go func() {
@@ -130,22 +131,23 @@ func (a api) startExec(ctx context.Context, c *rest.Call) error {
 	if r.Detach {
 		return nil
 	}
-	if err = s.serve(ctx, client, ended); err != nil && e.endsWithClient(c) {
-		hangUp()
-	}
+	err = s.serve(ctx, client, ended)
+	a.clientLeft(e, c, err)
 	return err
 }
 
-// endsWithClient reports whether the command is hung up when the client that started it disconnects.
-func (e *exec) endsWithClient(start *rest.Call) bool {
-	// As in Docker, a command in a standalone container keeps running. A shell on a terminal is the exception, because
-	// it receives no EOF and would use up a session.
-	if id.IsStandalone(e.containerID) && !e.command.GetTty() {
-		return false
+// clientLeft is called once an exec has no client: after its exit, a detach, or a disconnect, which sets err.
+func (a api) clientLeft(e *exec, start *rest.Call, err error) {
+	switch {
+	case id.IsStandalone(e.containerID): // as in Docker, the command keeps running
+		if e.command.GetTty() && e.stdin && e.running() {
+			a.execs.abandon(e)
+		}
+	case err != nil && (e.stdin || start.Request.Header.Get("Upgrade") != ""):
+		// Clients that send no Upgrade header often disconnect immediately and poll for the exit status.
+		// Their command keeps running, unless it would wait for input.
+		e.hangUp()
 	}
-	// Clients that send no Upgrade header often disconnect immediately and poll for the exit status.
-	// Keep their command running, unless it would wait for input.
-	return e.stdin || start.Request.Header.Get("Upgrade") != ""
 }
 
 // reportNotStarted prints the error to an attached client, as a shell would, so that the client
@@ -185,7 +187,7 @@ func (a api) inspectExec(ctx context.Context, c *rest.Call) error {
 	}
 	cmd, code := e.command, e.exitCode.Load()
 	return c.JSON(http.StatusOK, container.ExecInspectResponse{
-		ID: e.id, ContainerID: pod.DistinctID(e.containerID), Running: code == nil && e.claimed.Load(), ExitCode: code,
+		ID: e.id, ContainerID: pod.DistinctID(e.containerID), Running: code == nil && e.claimed.Load(), ExitCode: code, Pid: int(e.pid.Load()),
 		OpenStdin: e.stdin, OpenStdout: e.stdout, OpenStderr: e.stderr, DetachKeys: e.detachKeys,
 		ProcessConfig: &container.ExecProcessConfig{
 			Entrypoint: cmd.GetArgs()[0], Arguments: cmd.GetArgs()[1:], Tty: cmd.GetTty(), Privileged: new(cmd.GetPrivileged()), User: cmd.GetUser(),

@@ -21,6 +21,8 @@ const (
 	// of its command, so the registry holds at most about 4,000.
 	registryBytes = 16 << 20
 	execOverhead  = 4 << 10
+	// maxAbandoned limits the execs that wait on a terminal without a client. It is half of a container's sessions.
+	maxAbandoned = 32
 )
 
 // exec is a command that a client creates, starts and inspects by separate calls.
@@ -36,6 +38,8 @@ type exec struct {
 	// opened is closed once sessionID is set, or the start has failed.
 	opened    chan struct{}
 	sessionID string
+	hangUp    context.CancelFunc
+	pid       atomic.Int64
 	exitCode  atomic.Pointer[int]
 }
 
@@ -71,6 +75,8 @@ type registry struct {
 	mu    sync.Mutex
 	execs []*exec // oldest first
 	bytes int
+	// abandoned has the execs that were passed to abandon, oldest first.
+	abandoned []*exec
 }
 
 func (r *registry) add(e *exec) error {
@@ -119,6 +125,18 @@ func (r *registry) claim(ctx context.Context, id string) (*exec, error) {
 		return nil, rest.Errorf(http.StatusConflict, "exec command %s has already run", id)
 	}
 	return e, err
+}
+
+// abandon records that an exec has lost the client of its terminal. A shell would then wait for input forever and use up
+// a session, so the oldest of too many such execs is hung up.
+func (r *registry) abandon(e *exec) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.abandoned = append(slices.DeleteFunc(r.abandoned, func(other *exec) bool { return !other.running() }), e)
+	if len(r.abandoned) > maxAbandoned {
+		r.abandoned[0].hangUp()
+		r.abandoned = r.abandoned[1:]
+	}
 }
 
 // runningIn returns the IDs of a container's running execs that are visible to the caller.

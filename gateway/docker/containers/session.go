@@ -59,6 +59,7 @@ func (e execError) Error() string { return "exec failed: " + e.GetErr() }
 type session struct {
 	streams
 	id   string
+	pid  uint32
 	call insidepb.InsideService_OpenSessionClient
 }
 
@@ -77,7 +78,7 @@ func openSession(ctx context.Context, node insidepb.InsideServiceClient, begin *
 		if r.GetExit() != nil {
 			return s, execError{r.GetExit()}
 		}
-		s.id = r.GetSessionId()
+		s.id, s.pid = r.GetSessionId(), r.GetPid()
 	}
 	return s, nil
 }

@@ -69,6 +69,9 @@ func addStandaloneDetails(d *details, v view) {
 		s.HostConfig.Links = append(s.HostConfig.Links, "/"+target+":"+v.name()+"/"+alias)
 	}
 	d.Config, d.HostConfig, d.RestartCount = &s.Config, &s.HostConfig, int(c.GetRestartCount())
+	if dir := v.GetEtcDir(); dir != "" {
+		d.HostnamePath, d.HostsPath, d.ResolvConfPath = path.Join(dir, "hostname"), path.Join(dir, "hosts"), path.Join(dir, "resolv.conf")
+	}
 
 	n := &d.NetworkSettings
 	if n.SandboxKey = c.GetNetwork().GetNetns(); n.SandboxKey != "" {
@@ -141,14 +144,16 @@ func standaloneEndpoints(c *standalonepb.Container) map[string]*dockernetwork.En
 		all[dockernetwork.NetworkNone] = &dockernetwork.EndpointSettings{NetworkID: dockernetwork.NetworkNone}
 	default:
 	}
+	existing := c.GetNetwork().GetEndpoints()
 	for _, requested := range c.GetSpec().GetEndpoints() {
 		name, out := requested.GetNetwork(), requestedEndpoint(requested)
-		for _, e := range c.GetNetwork().GetEndpoints() {
-			if e.GetNetworkName() == name || strings.HasPrefix(e.GetNetworkId(), name) {
-				name = e.GetNetworkName()
-				addEndpointState(out, e)
-				break
-			}
+		at := slices.IndexFunc(existing, func(e *standalonepb.Endpoint) bool { return e.GetNetworkName() == name })
+		if at < 0 { // a name such as "db" may also be the prefix of another network's ID
+			at = slices.IndexFunc(existing, func(e *standalonepb.Endpoint) bool { return strings.HasPrefix(e.GetNetworkId(), name) })
+		}
+		if at >= 0 {
+			name = existing[at].GetNetworkName()
+			addEndpointState(out, existing[at])
 		}
 		all[name] = out
 	}

@@ -16,41 +16,41 @@ import (
 // statsPeriod is the time between two samples, as in Docker.
 const statsPeriod = time.Second
 
-// stats streams samples until the container exits, or sends a single response. Clients compute CPU usage
+// stats streams samples until the container cannot run again, or sends a single response. Clients compute CPU usage
 // from two consecutive samples, so a single response takes two samples unless one-shot is set.
 func (a api) stats(ctx context.Context, c *rest.Call, v view) error {
 	stream := !c.Query.Has("stream") || c.Bool("stream")
 	if stream && c.Bool("one-shot") {
 		return rest.Invalidf("cannot have stream=true and one-shot=true")
 	}
-	sample, err := a.nextSample(ctx, v, container.StatsResponse{})
-	if err == nil && !stream && !c.Bool("one-shot") {
-		sample, err = a.nextSample(ctx, v, sample)
+	sample, last, err := a.nextSample(ctx, v, container.StatsResponse{})
+	if err == nil && !stream && !c.Bool("one-shot") && !sample.Read.IsZero() {
+		sample, last, err = a.nextSample(ctx, v, sample)
 	}
 	if err != nil {
 		return err
 	}
 	for out := c.JSONStream(); ; {
-		if err := out.Encode(sample); err != nil || !stream || sample.Read.IsZero() {
+		if err := out.Encode(sample); err != nil || !stream || last {
 			return err
 		}
-		if sample, err = a.nextSample(ctx, v, sample); err != nil {
+		if sample, last, err = a.nextSample(ctx, v, sample); err != nil {
 			return err
 		}
 	}
 }
 
 // nextSample takes a sample one period after the previous sample, if there is one. The sample of a
-// container that is not running has only its name and ID.
-func (a api) nextSample(ctx context.Context, v view, previous container.StatsResponse) (container.StatsResponse, error) {
-	if !previous.Read.IsZero() {
+// container that is not running has only its name and ID. It is the last one unless the container can start again.
+func (a api) nextSample(ctx context.Context, v view, previous container.StatsResponse) (_ container.StatsResponse, last bool, _ error) {
+	if previous.ID != "" {
 		wait.Sleep(ctx, statsPeriod)
 	}
 	r, err := a.containers.MeasureContainer(ctx, &containerspb.MeasureContainerRequest{ContainerId: v.id()})
 	if errdefs.IsFailedPrecondition(err) || errdefs.IsNotFound(err) {
-		return container.StatsResponse{ID: v.dockerID(), Name: v.name()}, nil
+		return container.StatsResponse{ID: v.dockerID(), Name: v.name()}, errdefs.IsNotFound(err) || v.GetStandalone() == nil, nil
 	}
-	return statsOf(v, r, previous), err
+	return statsOf(v, r, previous), false, err
 }
 
 func statsOf(v view, r *containerspb.MeasureContainerResponse, previous container.StatsResponse) container.StatsResponse {

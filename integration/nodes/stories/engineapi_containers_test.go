@@ -43,6 +43,19 @@ func TestEngineAPIContainers(t *testing.T) {
 			prints 'A=b 8080 */data* ro 172.*' docker inspect first -f \
 				'{{index .Config.Env 0}} {{(index .NetworkSettings.Ports "80/tcp" 0).HostPort}} {{range .Mounts}}{{.Source}} {{.Mode}}{{end}} {{.NetworkSettings.Networks.bridge.IPAddress}}'
 			prints 'first Up * 127.0.0.1:8080->80/tcp' docker ps -f label=tier -f network=bridge -f volume=data -f is-task=false --format '{{.Names}} {{.Status}} {{.Ports}}'`},
+		{"details", `
+			docker exec first cat /etc/hosts | cmp - $(docker inspect -f '{{.HostsPath}}' first)
+			api() { curl -sSN --unix-socket "${DOCKER_HOST#unix://}" -H 'Content-Type: application/json' "$@"; }
+			docker exec -d first sleep 601
+			api http://docker/exec/$(docker inspect -f '{{index .ExecIDs 0}}' first)/json | grep '"Pid":[1-9]'
+			docker commit -c 'ENTRYPOINT ["false"]' -c 'CMD ["echo", "inherited"]' $(docker create --name base box:1) entry:1
+			api -d '{"Image":"entry:1","Entrypoint":[]}' 'http://docker/containers/create?name=cleared'
+			api http://docker/containers/cleared/stats >samples &
+			eventually test -s samples
+			prints inherited docker start -a cleared
+			eventually sh -c 'test $(wc -l <samples) -ge 2'
+			docker rm base cleared
+			wait $!`},
 		{"change", `
 			docker run -d --name linked --link first:db --stop-signal KILL box:1 sleep 600
 			prints '?/first:/linked/db?' docker inspect -f '{{.HostConfig.Links}}' linked

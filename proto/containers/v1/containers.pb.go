@@ -49,6 +49,9 @@ type Container struct {
 	// image_defaults is the "config" object of the image's OCI configuration, in JSON. Only GetContainer sets it, for a
 	// standalone container.
 	ImageDefaults []byte `protobuf:"bytes,20,opt,name=image_defaults,json=imageDefaults,proto3" json:"image_defaults,omitempty"`
+	// etc_dir is the directory on the node with the container's hostname, hosts and resolv.conf files. Only GetContainer
+	// sets it, for a standalone container that has been started.
+	EtcDir        string `protobuf:"bytes,21,opt,name=etc_dir,json=etcDir,proto3" json:"etc_dir,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -130,6 +133,13 @@ func (x *Container) GetImageDefaults() []byte {
 		return x.ImageDefaults
 	}
 	return nil
+}
+
+func (x *Container) GetEtcDir() string {
+	if x != nil {
+		return x.EtcDir
+	}
+	return ""
 }
 
 // Size is a container's disk usage.
@@ -804,7 +814,7 @@ var File_containers_v1_containers_proto protoreflect.FileDescriptor
 
 const file_containers_v1_containers_proto_rawDesc = "" +
 	"\n" +
-	"\x1econtainers/v1/containers.proto\x12\rcontainers.v1\x1a\x12call/v1/call.proto\x1a\x18cluster/v1/network.proto\x1a\x15cluster/v1/task.proto\x1a\x12logs/v1/logs.proto\x1a\x1dstandalone/v1/container.proto\x1a\x14stats/v1/stats.proto\"\xb4\x02\n" +
+	"\x1econtainers/v1/containers.proto\x12\rcontainers.v1\x1a\x12call/v1/call.proto\x1a\x18cluster/v1/network.proto\x1a\x15cluster/v1/task.proto\x1a\x12logs/v1/logs.proto\x1a\x1dstandalone/v1/container.proto\x1a\x14stats/v1/stats.proto\"\xcd\x02\n" +
 	"\tContainer\x12$\n" +
 	"\x04task\x18\x01 \x01(\v2\x10.cluster.v1.TaskR\x04task\x12!\n" +
 	"\fimage_digest\x18\x02 \x01(\tR\vimageDigest\x12#\n" +
@@ -814,7 +824,8 @@ const file_containers_v1_containers_proto_rawDesc = "" +
 	"\n" +
 	"standalone\x18\x06 \x01(\v2\x18.standalone.v1.ContainerR\n" +
 	"standalone\x12%\n" +
-	"\x0eimage_defaults\x18\x14 \x01(\fR\rimageDefaults\"L\n" +
+	"\x0eimage_defaults\x18\x14 \x01(\fR\rimageDefaults\x12\x17\n" +
+	"\aetc_dir\x18\x15 \x01(\tR\x06etcDir\"L\n" +
 	"\x04Size\x12#\n" +
 	"\rwritten_bytes\x18\x01 \x01(\x03R\fwrittenBytes\x12\x1f\n" +
 	"\vimage_bytes\x18\x02 \x01(\x03R\n" +

@@ -884,7 +884,9 @@ type OpenSessionResponse struct {
 	//	*OpenSessionResponse_Stderr
 	//	*OpenSessionResponse_Notice
 	//	*OpenSessionResponse_Exit
-	Kind          isOpenSessionResponse_Kind `protobuf_oneof:"kind"`
+	Kind isOpenSessionResponse_Kind `protobuf_oneof:"kind"`
+	// pid accompanies session_id. It is the PID on the node of a command that the session started, or 0.
+	Pid           uint32 `protobuf:"varint,6,opt,name=pid,proto3" json:"pid,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -969,6 +971,13 @@ func (x *OpenSessionResponse) GetExit() *Exit {
 		}
 	}
 	return nil
+}
+
+func (x *OpenSessionResponse) GetPid() uint32 {
+	if x != nil {
+		return x.Pid
+	}
+	return 0
 }
 
 type isOpenSessionResponse_Kind interface {
@@ -2265,14 +2274,15 @@ const file_inside_v1_inside_proto_rawDesc = "" +
 	"privileged\"4\n" +
 	"\x04Size\x12\x18\n" +
 	"\acolumns\x18\x01 \x01(\rR\acolumns\x12\x12\n" +
-	"\x04rows\x18\x02 \x01(\rR\x04rows\"\xb3\x01\n" +
+	"\x04rows\x18\x02 \x01(\rR\x04rows\"\xc5\x01\n" +
 	"\x13OpenSessionResponse\x12\x1f\n" +
 	"\n" +
 	"session_id\x18\x01 \x01(\tH\x00R\tsessionId\x12\x18\n" +
 	"\x06stdout\x18\x02 \x01(\fH\x00R\x06stdout\x12\x18\n" +
 	"\x06stderr\x18\x03 \x01(\fH\x00R\x06stderr\x12\x18\n" +
 	"\x06notice\x18\x04 \x01(\tH\x00R\x06notice\x12%\n" +
-	"\x04exit\x18\x05 \x01(\v2\x0f.inside.v1.ExitH\x00R\x04exitB\x06\n" +
+	"\x04exit\x18\x05 \x01(\v2\x0f.inside.v1.ExitH\x00R\x04exit\x12\x10\n" +
+	"\x03pid\x18\x06 \x01(\rR\x03pidB\x06\n" +
 	"\x04kind\",\n" +
 	"\x04Exit\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\x05R\x04code\x12\x10\n" +

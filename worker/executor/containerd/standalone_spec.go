@@ -110,6 +110,14 @@ func (s *Standalone) WriteFiles(c Container) error {
 	return err
 }
 
+// EtcDir returns the directory with the files that WriteFiles wrote for a container, or "" if there are none.
+func (s *Standalone) EtcDir(id string) string {
+	if dir := s.x.taskDir(id); exists(filepath.Join(dir, filepath.Base(hostsFile))) {
+		return dir
+	}
+	return ""
+}
+
 // searchDomains returns the search domains of a resolv.conf file. The last line that sets them applies.
 func searchDomains(resolv string) (domains []string) {
 	for line := range strings.Lines(resolv) {

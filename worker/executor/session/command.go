@@ -105,6 +105,9 @@ func classify(err error) error {
 	}
 }
 
+// Pid returns the command's PID on the node.
+func (c *command) Pid() uint32 { return uint32(c.pid) }
+
 // CloseStdin implements executor.Process.
 func (c *command) CloseStdin(ctx context.Context) error {
 	if c.TTY || c.pipe == nil { // with a TTY, the shim would close the whole terminal

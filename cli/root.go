@@ -39,7 +39,7 @@ import (
 func Root(env *command.Env, more ...*cobra.Command) *cobra.Command {
 	images := image.New(env)
 	images.AddCommand(delegate.ImageCommands(env)...)
-	root := command.Group("muster", "Run containers on a cluster",
+	root := command.Group("muster", "Build images, and run containers on one host or a cluster",
 		swarm.New(env), node.New(env), service.New(env), network.New(env), file.NewSecret(env), file.NewConfig(env), volume.New(env), images,
 		logs.NewCommand(env), taskcmd.NewCommand(env), taskcmd.NewWaitCommand(env), newInspectCommand(env),
 		system.New(env), system.NewEventsCommand(env), system.NewInfoCommand(env), newVersionCommand(env),

@@ -7,7 +7,7 @@ maintainer: The muster authors
 license: Apache-2.0
 description: |-
   container orchestrator
-  The client and the daemon, with their own copies of containerd and runc.
+  The client and the daemon, with their own copies of containerd, runc, BuildKit and Compose.
 recommends: [ca-certificates]
 # A tree would make the rpm own its directories, so only muster's own are trees.
 contents:

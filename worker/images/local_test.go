@@ -76,7 +76,7 @@ func TestCreatedImageOutlivesItsTag(t *testing.T) {
 		t.Errorf("pruning a tagged image: %v", err)
 	}
 	var saved bytes.Buffer
-	must(0, images.Save(ctx, s, []string{"@" + old}, &saved))
+	must(0, images.Save(ctx, s, []string{old}, &saved))
 	must(images.RemoveUntagged(ctx, s, old, noUsers))
 	if _, err := images.Resolve(ctx, s, old, ""); !errdefs.IsNotFound(err) {
 		t.Errorf("after the removal: %v", err)

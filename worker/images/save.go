@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 
 	"github.com/containerd/containerd/v2/core/content"
 	"github.com/containerd/containerd/v2/core/images"
@@ -21,7 +20,7 @@ import (
 
 // Save writes images as a tar that is both a docker-archive and an OCI layout, with the platforms that
 // the node stores. A name without a tag selects all tags of its repository, and an ID selects
-// all names of its image. @ID selects the image without a name. Nothing is written if any image is missing.
+// all names of its image. Nothing is written if any image is missing.
 func Save(ctx context.Context, s *Store, names []string, w io.Writer) error {
 	return SavePlatforms(ctx, s, names, nil, w)
 }
@@ -99,13 +98,6 @@ type nativeFirst struct{ platforms.MatchComparer }
 func (nativeFirst) Match(ocispec.Platform) bool { return true }
 
 func toSave(ctx context.Context, rs records, name string) ([]images.Image, error) {
-	if imageID, nameless := strings.CutPrefix(name, "@"); nameless {
-		found, err := rs.match(ctx, imageID)
-		if err != nil {
-			return nil, err
-		}
-		return []images.Image{archiveEntry{target: found[0].Target}.record()}, nil
-	}
 	if r, err := image.Parse(name); err == nil && r.Tag == "" && !r.IsPinned() {
 		if found, err := rs.tags(ctx, r); !errdefs.IsNotFound(err) {
 			return found, err

@@ -3,8 +3,6 @@ package images
 import (
 	"context"
 	"net/http"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/containerd/platforms"
@@ -38,16 +36,11 @@ func (a api) remove(ctx context.Context, c *rest.Call) error {
 	return c.JSON(http.StatusOK, deletions(r))
 }
 
-// checkRemoval rejects a removal that would remove more than the client expects. The node removes all tags of an ID,
-// and all platforms of an image.
+// checkRemoval rejects the removal of only some of an image's platforms, because the node would remove all.
 func (a api) checkRemoval(ctx context.Context, c *rest.Call) error {
 	d, _ := client.DescribeImage(ctx, a.node, c.Name) // the removal reports a missing image, and works for a broken one
 	if len(d.Names) == 0 {
 		return nil
-	}
-	if isIDOf(d, c.Name) && len(d.RepoTags) > 1 && !c.Bool("force") {
-		return rest.Errorf(http.StatusConflict, "conflict: unable to delete %.12s (must be forced) - image is referenced in multiple repositories",
-			strings.TrimPrefix(d.Digest, "sha256:"))
 	}
 	wanted, _ := platforms.ParseAll(platformsOf(c)) // already checked
 	for _, m := range manifests(d.Names[0]) {
@@ -56,11 +49,6 @@ func (a api) checkRemoval(ctx context.Context, c *rest.Call) error {
 		}
 	}
 	return nil
-}
-
-// isIDOf reports whether name is the ID of an image or a prefix of it, and not one of its tags.
-func isIDOf(d client.ImageDescription, name string) bool {
-	return strings.HasPrefix(d.Digest, "sha256:"+strings.TrimPrefix(name, "sha256:")) && !slices.Contains(d.RepoTags, name+":"+image.DefaultTag)
 }
 
 func deletions(r *controlpb.RemoveImageResponse) (list []dockerimage.DeleteResponse) {

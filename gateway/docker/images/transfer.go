@@ -7,10 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"strings"
 
-	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/jsonstream"
 
 	"github.com/muster/muster/client"
@@ -41,10 +39,6 @@ func (a api) create(ctx context.Context, c *rest.Call) error {
 		if changed, err = a.pull(ctx, c, &controlpb.PullImageRequest{Image: names[i], RegistryAuth: auth, Platform: platformOf(c)}); changed {
 			outcome = "Downloaded newer image"
 		}
-	}
-	if errdefs.IsPermissionDenied(err) && strings.Contains(err.Error(), "does not have it or requires a login") {
-		// Clients detect a missing image by this status and text.
-		return rest.Errorf(http.StatusNotFound, "pull access denied for %s, repository does not exist or may require 'docker login'", ref.FamiliarName())
 	}
 	if err != nil {
 		return err
@@ -148,7 +142,7 @@ func (a api) load(ctx context.Context, c *rest.Call) error {
 	if err != nil {
 		return err
 	}
-	err = relay(c, progress, func(p *controlpb.ImageProgress) (messages []jsonstream.Message) {
+	return relay(c, progress, func(p *controlpb.ImageProgress) (messages []jsonstream.Message) {
 		for _, i := range p.GetImages() {
 			messages = append(messages, jsonstream.Message{Stream: human.LoadedImage(i) + "\n"})
 		}
@@ -157,21 +151,12 @@ func (a api) load(ctx context.Context, c *rest.Call) error {
 		}
 		return messages
 	})
-	if errdefs.IsInvalidArgument(err) { // clients expect the error for a bad archive in the stream, as Docker sends it
-		c.StartProgress()
-	}
-	return err
 }
 
 func (a api) save(ctx context.Context, c *rest.Call) error {
 	names := c.Query["names"]
 	if c.Name != "" {
 		names = []string{c.Name}
-	}
-	for i, name := range names {
-		if d, _ := client.DescribeImage(ctx, a.node, name); isIDOf(d, name) { // Docker saves no tags for an ID
-			names[i] = "@" + d.Digest
-		}
 	}
 	stream, err := a.node.SaveImages(ctx, &controlpb.SaveImagesRequest{Images: names, Platforms: platformsOf(c)})
 	if err != nil {

@@ -23,6 +23,12 @@ var localImageRows = []struct{ name, script string }{
 		prints "*Deleted: $old*" muster image prune -f
 		prints new muster image inspect -f '{{.Comment}}' app:1
 		eventually prints delete,import,import,load,tag,tag docker events --since 1 --until 0s -f type=image --format '{{.Action}}'`},
+	{"an ID selects all tags", `
+		docker tag app:1 copy:1
+		id=$(docker images -q app:1)
+		docker save -o app.tar $id
+		docker rmi $id
+		prints '*Loaded image: copy:1*' docker load -i app.tar`},
 	{"deployer", `
 		muster swarm init --advertise-addr $ADDR
 		muster user create --role deployer,stack=shop alice

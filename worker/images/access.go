@@ -23,6 +23,21 @@ func WithAccess(ctx context.Context, a Access) context.Context {
 	return context.WithValue(ctx, accessKey{}, a)
 }
 
+type authorKey struct{}
+
+// WithAuthor returns a context whose tags record that no admin chose their image. See [Image.Author].
+func WithAuthor(ctx context.Context, author string) context.Context {
+	return context.WithValue(ctx, authorKey{}, author)
+}
+
+// addAuthor adds the author in ctx, if there is one, to the labels of a tag.
+func addAuthor(ctx context.Context, labels map[string]string) map[string]string {
+	if author, _ := ctx.Value(authorKey{}).(string); author != "" {
+		labels[authorLabel] = author
+	}
+	return labels
+}
+
 func accessOf(ctx context.Context) (a Access, restricted bool) {
 	a, restricted = ctx.Value(accessKey{}).(Access)
 	return a, restricted

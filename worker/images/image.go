@@ -31,6 +31,9 @@ type Image struct {
 	// Platform is OS/ARCH[/VARIANT] as the image declares it. Only [Resolve] returns an image that is not for
 	// the node's platform.
 	Platform string
+	// Author is set by [Resolve] for a tag that neither an admin nor a registry chose the image of. It is a phrase such
+	// as "user alice".
+	Author string
 }
 
 // describe reads the config of an image for this node's platform.

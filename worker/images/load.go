@@ -154,7 +154,7 @@ func (s *Store) bindAll(ctx context.Context, action string, list []archiveEntry)
 		if isDangling(record) {
 			record, err = s.records().keep(ctx, a.target)
 		} else {
-			record, err = s.records().bind(ctx, a.ref, a.target, loadedNow())
+			record, err = s.records().bind(ctx, a.ref, a.target, addAuthor(ctx, loadedNow()))
 		}
 		if err != nil {
 			return nil, err

@@ -66,9 +66,9 @@ func (rs records) keep(ctx context.Context, target ocispec.Descriptor) (images.I
 // adopt stores a copy that was fetched for r. It also moves the tag, unless a user set that tag on
 // this node.
 func (rs records) adopt(ctx context.Context, r image.Ref, target ocispec.Descriptor, loaded bool) (images.Image, error) {
-	var labels map[string]string
+	labels := addAuthor(ctx, make(map[string]string))
 	if loaded {
-		labels = map[string]string{loadedLabel: "true"}
+		labels[loadedLabel] = "true"
 	}
 	kept := images.Image{Name: r.Pin(target.Digest).Exact(), Target: target}
 	if err := rs.ensureDigestRecord(ctx, kept.Name, target, labels[loadedLabel]); err != nil {

@@ -27,7 +27,19 @@ func Resolve(ctx context.Context, s *Store, name, platform string) (*Image, erro
 	if err != nil {
 		return nil, err
 	}
-	record := found[0]
+	img, err := unpackPlatform(ctx, s, found[0], platform)
+	if err != nil {
+		return nil, err
+	}
+	resolved := *img // img may be in the cache
+	if r, err := image.Parse(name); err == nil && !r.IsPinned() && r.Name() == found[0].Name {
+		resolved.Author = found[0].Labels[authorLabel]
+	}
+	return &resolved, nil
+}
+
+// unpackPlatform selects and unpacks a variant of an image.
+func unpackPlatform(ctx context.Context, s *Store, record images.Image, platform string) (*Image, error) {
 	if platform == "" && s.cachedImage(image.Ref{Digest: record.Target.Digest}) != nil {
 		return s.prepare(ctx, record)
 	}

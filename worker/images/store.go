@@ -24,6 +24,13 @@ const taggedAtLabel = "io.muster.tagged-at"
 // loadedLabel marks an image that came from an archive.
 const loadedLabel = "io.muster.loaded"
 
+// authorLabel holds [Image.Author]. muster-builder reads it too.
+const authorLabel = "io.muster.author"
+
+// peerAuthor is the author of a tag that came with a copy from another node. A service's spec may combine any name
+// with the digest of any image in the cluster.
+const peerAuthor = "another node"
+
 // defaultStall is how long a registry or a node may send no data.
 const defaultStall = 10 * time.Second
 

@@ -5,11 +5,14 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 
 	"github.com/moby/buildkit/executor"
 	"github.com/moby/buildkit/executor/oci"
 	resourcetypes "github.com/moby/buildkit/executor/resources/types"
 	"github.com/moby/buildkit/executor/runcexecutor"
+	"github.com/moby/buildkit/solver/pb"
 	"github.com/moby/buildkit/worker/base"
 
 	"github.com/muster/muster/internal/buildconfig"
@@ -53,6 +56,14 @@ func (e stepExecutor) Run(ctx context.Context, id string, root executor.Mount, m
 		return nil, errNeedsAdmin("--cgroup-parent")
 	case e.restricted && network != "":
 		return nil, errNeedsAdmin("--network")
+	case e.restricted && slices.ContainsFunc(process.Meta.Ulimit, raisesPriority):
+		return nil, errNeedsAdmin("a ulimit for rtprio or nice")
 	}
 	return e.Executor.Run(context.WithValue(ctx, networkKey{}, network), id, root, mounts, process, started)
+}
+
+// raisesPriority reports whether a ulimit lets a step starve the daemon of CPU. BuildKit ignores the case of its name.
+func raisesPriority(l *pb.Ulimit) bool {
+	name := strings.ToUpper(l.GetName())
+	return (name == "RTPRIO" || name == "NICE") && l.GetHard() != 0
 }

@@ -22,6 +22,9 @@ import (
 // builderLabel names the builder that a lease belongs to.
 const builderLabel = "io.muster.builder"
 
+// authorLabel marks an image record whose content no admin chose. The node's image store sets it.
+const authorLabel = "io.muster.author"
+
 // node is the daemon's interface for a builder. The daemon applies the permissions of the builder's user.
 type node struct {
 	builds  standalonepb.BuildServiceClient
@@ -59,16 +62,26 @@ func plain(err error) error { return errors.New(status.Convert(err).Message()) }
 // imageView is the node's image store as BuildKit uses it.
 type imageView struct {
 	images.Store
-	node node
+	node       node
+	restricted bool
 }
 
 // Get implements images.Store. It hides an image that the user may not build on, so BuildKit queries the registry.
+// A tag with an author is only for deployers who may write it themselves.
 func (v imageView) Get(ctx context.Context, name string) (images.Image, error) {
-	request := &standalonepb.CheckBuildImageRequest{Builder: v.node.builder, Name: name, Base: true}
+	record, err := v.Store.Get(ctx, name)
+	if err != nil {
+		return record, err
+	}
+	author := record.Labels[authorLabel]
+	if author != "" && !v.restricted {
+		return images.Image{}, fmt.Errorf("image %q is from %s: %w", name, author, errdefs.ErrNotFound)
+	}
+	request := &standalonepb.CheckBuildImageRequest{Builder: v.node.builder, Name: name, Base: author == ""}
 	if _, err := v.node.builds.CheckBuildImage(ctx, request); err != nil {
 		return images.Image{}, fmt.Errorf("%w: %w", plain(err), errdefs.ErrNotFound)
 	}
-	return v.Store.Get(ctx, name)
+	return record, nil
 }
 
 // Update implements images.Store, and discards the record. BuildKit's exporter writes it before the image is complete,

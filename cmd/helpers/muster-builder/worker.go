@@ -57,7 +57,7 @@ func newWorker(ctx context.Context, cfg buildconfig.Config, daemon grpc.ClientCo
 		return nil, err
 	}
 	n := node{builds: standalonepb.NewBuildServiceClient(daemon), builder: cfg.Name}
-	opt.ImageStore = imageView{Store: opt.ImageStore, node: n}
+	opt.ImageStore = imageView{Store: opt.ImageStore, node: n, restricted: cfg.Restricted}
 	if opt.LeaseManager, err = newLeaseManager(cfg); err != nil {
 		return nil, err
 	}

@@ -31,6 +31,8 @@ func builderOf(ctx context.Context) string {
 type callers struct {
 	mu   sync.Mutex
 	open []*caller
+	// user remains set after the last connection has ended.
+	user string
 }
 
 type caller struct {
@@ -47,7 +49,7 @@ func (c *callers) add(ctx context.Context, checkWrite func(context.Context, stri
 	}}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.open = append(c.open, added)
+	c.open, c.user = append(c.open, added), call.From(ctx).User
 	return func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
@@ -63,4 +65,11 @@ func (c *callers) check(r *standalonepb.CheckBuildImageRequest) error {
 		return errdefs.ErrPermissionDenied.WithMessage("the builder's user has disconnected")
 	}
 	return c.open[len(c.open)-1].check(r)
+}
+
+// author names the user as the author of an image.
+func (c *callers) author() string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return "user " + c.user
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/muster/muster/internal/buildconfig"
 	"github.com/muster/muster/internal/chunk"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
+	"github.com/muster/muster/worker/images"
 )
 
 // DefaultCacheBytes is the default size limit of a build cache.
@@ -192,6 +193,9 @@ func (s *Service) AddBuiltImage(ctx context.Context, r *standalonepb.AddBuiltIma
 		if _, err := s.CheckBuildImage(ctx, &standalonepb.CheckBuildImageRequest{Builder: r.GetBuilder(), Name: name}); err != nil {
 			return nil, err
 		}
+	}
+	if r.GetBuilder() != adminBuilder {
+		ctx = images.WithAuthor(ctx, s.instance(r.GetBuilder()).callers.author())
 	}
 	target := ocispec.Descriptor{MediaType: r.GetMediaType(), Digest: digest.Digest(r.GetDigest()), Size: r.GetSizeBytes()}
 	return &standalonepb.AddBuiltImageResponse{}, s.cfg.AddImage(ctx, target, r.GetNames(), r.GetPushed())

@@ -12,6 +12,7 @@ import (
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/manager/authz"
 	"github.com/muster/muster/proto/access"
+	"github.com/muster/muster/proto/call"
 	"github.com/muster/muster/proto/event"
 	eventspb "github.com/muster/muster/proto/events/v1"
 	"github.com/muster/muster/proto/image"
@@ -71,7 +72,7 @@ func (n *Node) restrict(ctx context.Context) context.Context {
 	if !authz.IsRestricted(ctx) {
 		return ctx
 	}
-	return images.WithAccess(ctx, images.Access{
+	return images.WithAccess(images.WithAuthor(ctx, "user "+call.From(ctx).User), images.Access{
 		Read:  func(name string) bool { return authz.CheckImage(ctx, access.ReadImage, name) == nil },
 		Write: func(name string) error { return n.CheckWrite(ctx, name) },
 	})

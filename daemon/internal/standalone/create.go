@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/muster/muster/proto/access"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/event"
 	"github.com/muster/muster/proto/id"
@@ -55,6 +56,9 @@ func resolve(ctx context.Context, e *Engine, s *standalonepb.Spec) (record, erro
 	if err != nil {
 		return record{}, err
 	}
+	if err := checkAuthor(s, img.Author); err != nil {
+		return record{}, err
+	}
 	if _, err := runconfig.Arguments(main, &img.Config); err != nil {
 		return record{}, invalid("no command specified")
 	}
@@ -78,6 +82,19 @@ func resolve(ctx context.Context, e *Engine, s *standalonepb.Spec) (record, erro
 		Id: containerID, CreatedAt: timestamppb.Now(), Spec: s, ImageDigest: img.Digest.String(), Mounts: mounts,
 		State: created, Status: &clusterpb.ContainerStatus{Id: containerID},
 	}}, err
+}
+
+// checkAuthor rejects privileges on the node for a tag whose image no admin chose.
+func checkAuthor(s *standalonepb.Spec, author string) error {
+	what := access.TaskPrivilege(s.GetTask())
+	if s.GetNetworkMode() == hostNetwork {
+		what = "the host's network"
+	}
+	if what == "" || author == "" {
+		return nil
+	}
+	return invalid(`%s needs an image that an admin chose, but %s is from %s: pull it, or accept it with "muster image tag %[2]s %[2]s"`,
+		what, pod.Main(s.GetTask()).GetImage(), author)
 }
 
 // asInvalid converts NotFound to InvalidArgument. Clients pull the image whenever a creation returns NotFound.

@@ -51,6 +51,7 @@ func TestBuilder(t *testing.T) {
 		root.expect(t, dockerfile, "echo first >package.json && muster build -q -t app:1 . && "+fmt.Sprintf(job, "a"), "\nfirst\n$")
 		root.expect(t, dockerfile, "echo second >package.json && docker build -t app:1 . && "+fmt.Sprintf(job, "b"),
 			`Step 5/6 : EXPOSE 3000\n.*Successfully tagged app:1\n.*\nsecond\n$`)
+		buildShell{dockerOn(t, c.Nodes[1])}.expect(t, "", "docker create --privileged app:1", "app:1 is from another node.*exit 1")
 	})
 	t.Run("a step is isolated and its secret is not stored", func(t *testing.T) {
 		root.expect(t, "FROM busybox\nRUN --mount=type=secret,id=TOKEN --mount=type=secret,id=TOKEN,env=T "+
@@ -73,9 +74,13 @@ func TestBuilder(t *testing.T) {
 		shop := buildShell{root.With("MUSTER_HOST=", "DOCKER_HOST=", "MUSTER_CONTEXT_DATA="+data, "NETNS="+c.Nodes[1].Path())}
 		const build, cached = "nsenter --net=$NETNS muster build --progress plain ", "FROM busybox\nRUN --mount=type=cache,target=/c echo files: $(ls /c). && touch /c/f"
 		root.expect(t, cached, "muster build -q -t localhost:5000/app .", `^sha256:\w+\n$`)
-		shop.expect(t, cached, build+"-t shop/web . && nsenter --net=$NETNS muster image ls", `files: \..*\nshop/web `)
+		shop.expect(t, cached, build+"-t shop/web -t localhost:5000/shop/base . && nsenter --net=$NETNS muster image ls", `files: \..*\nshop/web `)
+		shop.expect(t, "FROM localhost:5000/shop/base", build+"-t localhost:5000/shop/base:2 .", `DONE \S+\n\s*$`)
+		root.expect(t, "FROM localhost:5000/shop/base", "muster build .", "failed to resolve source metadata.*exit 1")
+		root.expect(t, "FROM localhost:5000/shop/base", "muster tag localhost:5000/shop/base localhost:5000/shop/base && muster build -q .", `^sha256:\w+\n$`)
 		shop.expect(t, cached, build+"-t shop/web -t app:1 .", `permission denied: image "app".*exit 1`)
 		shop.expect(t, cached, build+"-t shop/web --network host .", "network.host is not allowed.*exit 1")
+		shop.expect(t, "FROM busybox\nRUN true", build+"-t shop/web --ulimit rtprio=99 .", "rtprio or nice needs the role admin.*exit 1")
 		shop.expect(t, "FROM busybox\nADD http://localhost/ /", build+"-t shop/web .", "URL .* needs the role admin.*exit 1")
 		shop.expect(t, "FROM localhost:5000/app", build+"-t shop/web .", "failed to resolve source metadata.*exit 1")
 	})

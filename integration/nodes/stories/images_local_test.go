@@ -46,7 +46,12 @@ var localImageRows = []struct{ name, script string }{
 		prints shop/web alice images --format '{{.Repository}}'
 		fails 'is not on this node' alice tag busybox shop/web:2
 		alice tag shop/web:1 shop_db
-		docker create --name db shop_db true
+		fails 'shop_db is from user alice' docker create --privileged shop_db true
+		fails 'shop_db is from user alice' docker create -v /tmp:/host shop_db true
+		fails 'shop_db is from user alice' docker create --network host shop_db true
+		docker rm $(docker create --privileged $(docker images -q shop_db) true)
+		muster tag shop_db shop_db
+		docker create --privileged --name db shop_db true
 		fails 'standalone container' alice tag shop/web:1 shop_db:2
 		docker rm db
 		muster service create -d --name other --replicas 0 shop/web:1

@@ -32,7 +32,7 @@ TESTCONTAINERS := integration/nodes/stories/testdata/testcontainers
 REAL := ^$(MODULE)/integration/\(pack\|nodes\|demo\)\b
 
 # Compiler, linker, linters and race detector spend much of their time collecting garbage. Real nodes keep the default.
-$(BIN)/muster $(RUNTIME) helpers proto-check compat lint unit race bulk fault-schedules: export GOGC ?= 400
+$(BIN)/muster $(RUNTIME) helpers proto-check compat lint unit race-cluster race-packages bulk fault-schedules: export GOGC ?= 400
 
 .PHONY: help
 help: ## List the targets.
@@ -156,15 +156,22 @@ figures: ## Print the sizes of files, functions, types and packages, and the sha
 .PHONY: test
 test: unit main-scenarios ## Run the unit tests and the main scenarios on real nodes. Needs root.
 
-# The soak mostly waits, so the static checks use the idle CPU time.
+# Real nodes mostly wait, so the checks that do not depend on real time use the idle CPU time.
 .PHONY: check
-check: setup-tests build ## Run the static checks, the race detector, the other scenarios and a short soak. Needs root.
-	$(MAKE) --no-print-directory --jobs 2 --output-sync=recurse short-soak static
-	$(MAKE) --no-print-directory race bulk other-scenarios
+check: setup-tests build $(PACKERS) ## Run the static checks, the race detector, the other scenarios and a short soak. Needs root.
+	$(MAKE) --no-print-directory --jobs 2 --output-sync=recurse foreground background
+	$(MAKE) --no-print-directory race-packages bulk
+
+.PHONY: foreground background
+foreground:
+	$(MAKE) --no-print-directory --jobs 1 short-soak other-scenarios
+
+background:
+	nice -n 19 $(MAKE) --no-print-directory --jobs 2 race-cluster static
 
 .PHONY: static
 static:
-	nice -n 19 $(MAKE) --no-print-directory --jobs 1 proto-check compat lint
+	$(MAKE) --no-print-directory --jobs 1 proto-check compat lint
 
 # Tests with very large inputs, or with hours on the fake clock, take ten times as long with the race detector. Their
 # smaller neighbors cover the same code. Seeded tests run on one seed with the race detector, and on several without it.
@@ -179,12 +186,19 @@ unit: ## Run the unit tests that need only Go: no root, no system packages, no c
 	go test -vet=off -short -ldflags '-s -w' -skip '^$(BULK)$$' $$(go list ./... | grep -v '$(REAL)')
 	go test -C cmd/helpers -vet=off -short -ldflags '-s -w' ./...
 
+WITH_RACE := CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 MUSTER_TEST_SEED=$${MUSTER_TEST_SEED:-$$RANDOM} \
+	go test -vet=off -race -ldflags '-s -w' -shuffle=on -timeout 60m -skip '^Test($(LARGE)|$(LONG))$$'
+
+.PHONY: race race-cluster race-packages
+race: race-cluster race-packages ## Run the unit tests with the race detector, in random order.
+
+# The scenarios of the in-process cluster run on a fake clock.
+race-cluster:
+	$(WITH_RACE) ./integration
+
 # This includes the tests of single packages against the kernel or containerd. They skip themselves without root.
-.PHONY: race
-race: $(RUNTIME) ## Run the unit tests with the race detector, in random order.
-	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 MUSTER_TEST_SEED=$${MUSTER_TEST_SEED:-$$RANDOM} \
-		go test -vet=off -race -ldflags '-s -w' -shuffle=on -p $$(($$(nproc) + 1)) -timeout 40m -skip '^Test($(LARGE)|$(LONG))$$' \
-		$$(go list ./... | grep -v '$(REAL)')
+race-packages: $(RUNTIME)
+	$(WITH_RACE) -p $$(($$(nproc) + 1)) $$(go list ./... | grep -v -e '$(REAL)' -e '/integration$$')
 
 .PHONY: bulk
 bulk: $(RUNTIME) ## Run the largest and the seeded unit tests, without the race detector.

@@ -102,21 +102,27 @@ func runParts(ctx context.Context, cfg Config, version string, installed program
 	})
 	self.Node = n
 	r.connectImages(n)
-	ctx, stop := withEvacuation(ctx, n, r.engine, log)
+	parts := []func(context.Context) error{
+		r.run, r.bridges.Run, web.serve, engine.Run, n.Run,
+		func(ctx context.Context) error { return sock.keep(ctx, dockerSock) },
+		func(ctx context.Context) error { return n.ServeLocal(ctx, sock, self) },
+	}
+	if exporter != nil {
+		parts = append(parts, exporter.Run)
+	}
+	return runAll(ctx, n, r, parts)
+}
+
+// runAll runs the components until ctx is done or one of them fails.
+func runAll(ctx context.Context, n *node.Node, r *runtime, parts []func(context.Context) error) error {
+	ctx, stop := withEvacuation(ctx, n, r.engine, r.log)
 	defer stop()
 	g, ctx := errgroup.WithContext(ctx)
-	g.Go(func() error { return r.run(ctx) })
-	if exporter != nil {
-		g.Go(func() error { return exporter.Run(ctx) })
+	for _, run := range parts {
+		g.Go(func() error { return run(ctx) })
 	}
-	g.Go(func() error { return r.bridges.Run(ctx) })
-	g.Go(func() error { return sock.keep(ctx, dockerSock) })
-	g.Go(func() error { return n.ServeLocal(ctx, sock, self) })
-	g.Go(func() error { return web.serve(ctx) })
-	g.Go(func() error { return engine.Run(ctx) })
-	g.Go(func() error { return n.Run(ctx) })
-	err = errors.Join(g.Wait(), r.children.close(context.WithoutCancel(ctx)))
-	log.Info("stopping muster", "err", err)
+	err := errors.Join(g.Wait(), r.children.close(context.WithoutCancel(ctx)))
+	r.log.Info("stopping muster", "err", err)
 	return err
 }
 

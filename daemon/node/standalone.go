@@ -110,7 +110,7 @@ func routeWithoutMember(ctx context.Context, n *Node) grpc.StreamHandler {
 			return nil, errNoMember(n)
 		}
 		return n.standalone.Conn, nil
-	}}.Handler(reject)
+	}}.Handler(reject) //nolint:contextcheck // each call has the context of its stream
 }
 
 // noTasks is the finder of a node without a member.

@@ -68,7 +68,7 @@ func NewBridges(fam nftables.TableFamily, bridges []Bridge, forwards []Forward) 
 		t.Chains[name] = &Chain{Type: typ, Hook: h, Priority: prio, Rules: rules}
 	}
 	// A port that the cluster publishes later takes precedence, as it does over a host process.
-	afterMesh := nftables.ChainPriorityRef(*nftables.ChainPriorityNATDest + 1)
+	afterMesh := new(*nftables.ChainPriorityNATDest + 1)
 	if fam == nftables.TableFamilyIPv4 {
 		hook("guard", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, nftables.ChainPriorityRaw, guardLoopback(f))
 	}

@@ -136,9 +136,9 @@ func without(archive []byte, suffix string) io.Reader {
 
 func TestRestrictedCallerCannotReachOtherImages(t *testing.T) {
 	s, secret, own := store(t, nil), sample(t), sample(t)
-	inScope := func(name string) bool { return strings.HasPrefix(name, "docker.io/shop/") }
-	ctx := images.WithAccess(t.Context(), images.Access{Read: inScope, Write: func(name string) error {
-		if !inScope(name) {
+	inScope := func(ref string) bool { return strings.HasPrefix(ref, "docker.io/shop/") }
+	ctx := images.WithAccess(t.Context(), images.Access{Read: inScope, Write: func(ref string) error {
+		if !inScope(ref) {
 			return errdefs.ErrPermissionDenied
 		}
 		return nil

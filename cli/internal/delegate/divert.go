@@ -58,7 +58,7 @@ func Divert(ctx context.Context, env *command.Env, root *cobra.Command, args []s
 	if err != nil {
 		// Do not wait for the timeout, or prompt for an ssh password, a second time.
 		env.Control = func() (grpc.ClientConnInterface, error) { return nil, err }
-		return false, nil //nolint:nilerr // root reports usage errors first
+		return false, nil // root reports usage errors first
 	}
 	r := resolver{conn}
 	container := slices.IndexFunc(targets, func(name string) bool { return r.isContainer(ctx, name) })

@@ -147,7 +147,7 @@ func deleteFlows(changed []*binding) error {
 	if err != nil {
 		return err
 	}
-	defer func() { go conn.Close() }() //nolint:errcheck // closing waits for RCU after an nftables change
+	defer func() { go conn.Close() }() // closing waits for RCU after an nftables change
 	var stale []conntrack.Flow
 	for protocol, bindings := range byProtocol {
 		err = errors.Join(err, conn.Each(conntrack.Filter{Protocol: protocol}, func(f *conntrack.Flow) {

@@ -144,11 +144,10 @@ func (l *lab) run(netns string, commands ...string) (output string) {
 	return output
 }
 
-func (l *lab) create(spec *standalonepb.BridgeSpec) *standalonepb.Bridge {
+func (l *lab) create(spec *standalonepb.BridgeSpec) {
 	l.Helper()
-	r, err := l.api.CreateBridge(l.Context(), &standalonepb.CreateBridgeRequest{Spec: spec})
+	_, err := l.api.CreateBridge(l.Context(), &standalonepb.CreateBridgeRequest{Spec: spec})
 	l.must(err)
-	return r.GetBridge()
 }
 
 func container(name string, ports []*standalonepb.PortBinding, networks ...string) *standalonepb.Container {

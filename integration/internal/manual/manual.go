@@ -119,14 +119,14 @@ var spaces = regexp.MustCompile(` +`)
 
 // outputPattern returns a regexp that matches the output shown on a page.
 func outputPattern(lines []string) *regexp.Regexp {
-	pattern := `^`
+	var pattern strings.Builder
 	for _, line := range lines {
 		if line == "…" {
-			pattern += `(?:.*\n)*`
+			pattern.WriteString(`(?:.*\n)*`)
 			continue
 		}
 		line = spaces.ReplaceAllString(regexp.QuoteMeta(strings.TrimSpace(line)), ` +`)
-		pattern += ` *` + strings.ReplaceAll(line, "…", `.*`) + ` *\n`
+		pattern.WriteString(` *` + strings.ReplaceAll(line, "…", `.*`) + ` *\n`)
 	}
-	return regexp.MustCompile(pattern + `$`)
+	return regexp.MustCompile(`^` + pattern.String() + `$`)
 }

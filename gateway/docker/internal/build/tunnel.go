@@ -79,6 +79,7 @@ func (t *tunnel) RoundTrip(r *http.Request) (*http.Response, error) {
 // show only the status code of a rejected upgrade.
 func failCalls(r *http.Request, reason error) *http.Response {
 	client, server := net.Pipe()
+	//nolint:staticcheck // net/http can serve only a listener, not one connection
 	go new(http2.Server).ServeConn(server, &http2.ServeConnOpts{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/grpc")
 		w.Header().Set("Grpc-Status", strconv.Itoa(int(codes.FailedPrecondition)))

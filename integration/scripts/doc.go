@@ -34,7 +34,8 @@
 //	```console NODE lost=OTHER
 //	                    the same, after OTHER is powered off
 //	```console real     not run, because it needs real hosts; the test checks only that
-//	                    the muster commands and flags and the make targets exist
+//	                    the muster commands and flags and the make targets exist,
+//	                    apart from the flags of the helper programs
 //
 // In the tutorial, TestTutorial of integration/nodes/stories runs every block, the real ones on i1.
 //

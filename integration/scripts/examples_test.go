@@ -130,7 +130,7 @@ func checkBlock(t *testing.T, b manual.Block) {
 // validateCommand validates a command line without running it.
 func validateCommand(args []string) error {
 	cmd, rest, err := newRoot().Traverse(args)
-	if err != nil {
+	if err != nil || cmd.DisableFlagParsing { // only the helper program has the flags of such a command
 		return err
 	}
 	err = cmd.Flags().ParseAll(rest, func(f *pflag.Flag, value string) error {

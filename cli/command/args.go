@@ -142,7 +142,7 @@ func suggestions(cmd *cobra.Command, name string) []string {
 		return same
 	}
 	// Prefer the command that lacks only its last letter: "imag" is "image", not "images" or "tag".
-	if i := slices.IndexFunc(near, func(c string) bool { return c[:len(c)-1] == name }); i >= 0 {
+	if i := slices.IndexFunc(near, func(c string) bool { return c[:len(c)-1] == name }); i >= 0 && len(name) > maxEditDistance {
 		return near[i : i+1]
 	}
 	// All two-letter words are within maxEditDistance of each other, but "ls" is not a typo for "rm".

@@ -120,6 +120,29 @@ func (s *imageStore) ListRegistryTags(_ context.Context, r *controlpb.ListRegist
 	return &controlpb.ListRegistryTagsResponse{Tags: []string{"1"}}, checkLogin(r.GetRepository(), r.GetRegistryAuth())
 }
 
+func (s *imageStore) SearchRegistry(_ context.Context, r *controlpb.SearchRegistryRequest) (*controlpb.SearchRegistryResponse, error) {
+	return &controlpb.SearchRegistryResponse{Results: []*controlpb.SearchResult{
+		{Name: r.GetTerm(), Description: "The official image", Stars: 2, Official: true},
+		{Name: "team/" + r.GetTerm(), Stars: 1},
+	}}, checkLogin(r.GetTerm(), r.GetRegistryAuth())
+}
+
+// ListAttestations returns one statement, in two parts.
+func (s *imageStore) ListAttestations(r *controlpb.ListAttestationsRequest, stream controlpb.ImageService_ListAttestationsServer) error {
+	if _, err := s.find(r.GetImage()); err != nil {
+		return err
+	}
+	parts := []string{`{"predicate":`, `{}}`}
+	statement := strings.Join(parts, "")
+	err := stream.Send(&controlpb.ListAttestationsResponse{OciDescriptor: fmt.Appendf(nil,
+		`{"mediaType": "application/vnd.in-toto+json", "digest": %q, "size": %d, "annotations": {"in-toto.io/predicate-type": "test"}}`,
+		digest.FromString(statement), len(statement))})
+	for i := 0; err == nil && r.GetStatements() && i < len(parts); i++ {
+		err = stream.Send(&controlpb.ListAttestationsResponse{Data: []byte(parts[i])})
+	}
+	return err
+}
+
 func (s *imageStore) PushImage(r *controlpb.PushImageRequest, stream controlpb.ImageService_PushImageServer) error {
 	found, err := s.find(r.GetImage())
 	if err = cmp.Or(err, checkLogin(r.GetImage(), r.GetRegistryAuth())); err != nil {

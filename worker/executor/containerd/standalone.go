@@ -174,7 +174,7 @@ func (s *Standalone) Load(ctx context.Context, c Container) (pid uint32, err err
 	if err != nil {
 		return 0, err
 	}
-	if err := s.storeSpec(ctx, c, runs); err != nil {
+	if err := storeSpec(ctx, s, c, runs); err != nil {
 		return 0, fmt.Errorf("store OCI spec: %w", err)
 	}
 	release, err := x.acquire(ctx)
@@ -196,7 +196,7 @@ func (s *Standalone) Load(ctx context.Context, c Container) (pid uint32, err err
 }
 
 // storeSpec stores the spec of a run. It recreates the containerd record if an earlier release has removed it.
-func (s *Standalone) storeSpec(ctx context.Context, c Container, runs *specs.Spec) error {
+func storeSpec(ctx context.Context, s *Standalone, c Container, runs *specs.Spec) error {
 	raw, err := typeurl.MarshalAny(runs)
 	if err != nil {
 		return err
@@ -299,7 +299,7 @@ func (s *Standalone) RemoveLogs(exists func(id string) bool) error {
 
 // Update applies a container's resource limits to its running process.
 func (s *Standalone) Update(ctx context.Context, c Container) error {
-	limits, err := s.limits(ctx, c)
+	limits, err := updatedLimits(ctx, c, s.x.host.Machine)
 	if err != nil {
 		return err
 	}

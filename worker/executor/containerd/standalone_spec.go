@@ -182,12 +182,12 @@ func applyLimits(l *specs.LinuxResources, c Container) error {
 	return confinement.WeighDevices(l, r.GetBlkioDeviceWeights())
 }
 
-// limits returns the resource limits for an update. runc keeps a limit that the update omits.
-func (s *Standalone) limits(ctx context.Context, c Container) (*specs.LinuxResources, error) {
+// updatedLimits returns the resource limits for an update. runc keeps a limit that the update omits.
+func updatedLimits(ctx context.Context, c Container, machine confinement.Machine) (*specs.LinuxResources, error) {
 	t := c.Task.GetSpec()
 	runs := &specs.Spec{Process: &specs.Process{}, Linux: &specs.Linux{Resources: &specs.LinuxResources{}}}
 	only := &clusterpb.TaskSpec{Containers: []*clusterpb.ContainerSpec{{}}, Limits: t.GetLimits(), Reservations: t.GetReservations()}
-	if err := confinement.Apply(ctx, runs, only, s.x.host.Machine); err != nil {
+	if err := confinement.Apply(ctx, runs, only, machine); err != nil {
 		return nil, err
 	}
 	l := runs.Linux.Resources

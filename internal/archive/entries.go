@@ -31,15 +31,22 @@ type UnpackOptions struct {
 	// Confine restricts an archive that may be hostile. The archive may write only to this name or below
 	// it; "." allows any name. If Confine is set, setuid and setgid bits are dropped.
 	Confine string
+	// FollowLinks follows symbolic links in the directories of an entry's name, if the destination is a Root's top
+	// directory. They are resolved within the Root.
+	FollowLinks bool
 }
 
 func within(name, dir string) bool {
 	return dir == "." || name == dir || strings.HasPrefix(name, dir+"/")
 }
 
-// checkName returns the cleaned form of an archive name, or an error if the name is not allowed.
+// checkName returns the cleaned form of an archive name, or an error if the name is not allowed. Unless the
+// archive is confined, an absolute name is relative to the destination, as in tar(1).
 func (o UnpackOptions) checkName(name string) (string, error) {
 	clean := path.Clean(name)
+	if o.Confine == "" {
+		clean = path.Clean(strings.TrimLeft(name, "/"))
+	}
 	if !filepath.IsLocal(clean) || !within(clean, cmp.Or(o.Confine, ".")) {
 		return "", fmt.Errorf("%s is outside the path being copied", text.Quote(name))
 	}

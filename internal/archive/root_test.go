@@ -72,6 +72,36 @@ func TestConfinedUnpackRejectsOtherPaths(t *testing.T) {
 	}
 }
 
+func TestUnpackFullPaths(t *testing.T) {
+	for _, c := range []struct {
+		dir, name string
+		follow    bool
+		// want is empty if the entry is rejected.
+		want string
+	}{
+		{"/", "/run/secrets/key", false, "run/secrets/key"},
+		{"/var", "/key", false, "var/key"},
+		{"/var", "/../key", false, ""},
+		{"/", "/var/run/secrets/key", true, "run/secrets/key"},
+		{"/", "up/key", true, "key"},
+		{"/", "/var/run/key", false, ""},
+		{"/var", "run/key", true, ""},
+	} {
+		dir := t.TempDir()
+		must(t, put(dir, "run/pid", ""), put(dir, "var/log", ""), os.Symlink("/run", dir+"/var/run"), os.Symlink("..", dir+"/up"))
+		before := listing(t, dir)
+		err := rootAt(t, dir).Unpack(t.Context(), archiveOf(t, tar.Header{Name: c.name}), c.dir, UnpackOptions{FollowLinks: c.follow})
+		if (err == nil) != (c.want != "") {
+			t.Errorf("%+v: error = %v", c, err)
+		}
+		if c.want == "" {
+			assertUnchanged(t, dir, before)
+		} else if _, err := os.Stat(filepath.Join(dir, c.want)); err != nil {
+			t.Errorf("%+v: %v", c, err)
+		}
+	}
+}
+
 func TestConfinedUnpackDropsSetuidAndDevices(t *testing.T) {
 	dir := t.TempDir()
 	in := archiveOf(t, tar.Header{Name: "sh", Mode: 0o6777}, tar.Header{Typeflag: tar.TypeBlock, Name: "disk", Mode: 0o666, Devmajor: 8})

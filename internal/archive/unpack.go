@@ -19,13 +19,14 @@ import (
 // Unpack adds the files of an archive to a directory, and reads the input to EOF. Each file appears
 // atomically. Existing directories keep their attributes, and a file and a directory never replace
 // each other. Devices and extended attributes are omitted. Symbolic links below dir are not
-// followed, because any process may have created them.
+// followed without opts.FollowLinks, because any process may have created them.
 func (r Root) Unpack(ctx context.Context, in io.Reader, dir string, opts UnpackOptions) error {
 	top, err := r.open(dir+"/", true)
 	if err != nil {
 		return err
 	}
 	defer unix.Close(top)
+	opts.FollowLinks = opts.FollowLinks && path.Clean(dir) == "/"
 	u := &unpacker{UnpackOptions: opts, top: top, ids: r.IDs, buf: make([]byte, holeSize)}
 	return r.IDs.asRoot(func() error {
 		err := eachEntry(in, func(h *tar.Header, content io.Reader) error { return u.add(ctx, h, content) })
@@ -91,6 +92,9 @@ func (u *unpacker) addDir(name string, h *tar.Header) error {
 }
 
 func (u *unpacker) openDir(name string) (fd int, err error) {
+	if u.FollowLinks {
+		return openPath(u.top, name, unix.O_DIRECTORY, resolveInRoot)
+	}
 	fd, err = openPath(u.top, name, unix.O_DIRECTORY, unix.RESOLVE_BENEATH|unix.RESOLVE_NO_SYMLINKS)
 	if errors.Is(err, unix.ELOOP) {
 		err = errLinkInPath

@@ -51,6 +51,7 @@ const composeUpScript = `
 	web=$($COMPOSE port web 80)
 	prints composed get $web
 	prints 'from the host' get $web/site/
+	prints welcome,$NAME $COMPOSE exec -T web sh -c 'cat /usr/lib/motd /run/secrets/token | paste -sd,'
 	before=$($COMPOSE ps -q)
 	$COMPOSE up -d
 	matches "$before" "$($COMPOSE ps -q)" 'a second up'

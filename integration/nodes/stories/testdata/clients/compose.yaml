@@ -14,6 +14,8 @@ services:
     ports: ["127.0.0.1::80"]
     volumes: ["./site:/www/site:ro", "data:/data:ro"]
     networks: [back]
+    secrets: [token]
+    configs: [{source: motd, target: /lib/motd}] # /lib is a symbolic link
     develop:
       watch:
         - {path: app/src, action: sync, target: /www/src}
@@ -22,3 +24,7 @@ networks:
   back: {driver: bridge}
 volumes:
   data: {}
+secrets:
+  token: {environment: NAME}
+configs:
+  motd: {content: "welcome\n"}

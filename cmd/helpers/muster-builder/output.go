@@ -27,7 +27,7 @@ const (
 	shortID = 12
 )
 
-var ( //nolint:gochecknoglobals // constants
+var (
 	// vertexName matches the name of an instruction in BuildKit's progress, such as "[build 2/5] RUN make".
 	vertexName = regexp.MustCompile(`(?s)^\[(?:\S+/\S+ )?(?:(\S+) +)? *(\d+)/(\d+)\] (.*)`)
 	// exitMessage matches BuildKit's error for a failed RUN step.

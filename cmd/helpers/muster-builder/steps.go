@@ -48,7 +48,7 @@ func readSteps(dir, name, target string) ([]step, error) {
 		return nil, rest.Invalidf("Cannot locate specified Dockerfile: %s", name)
 	}
 	if err != nil || !info.Mode().IsRegular() || info.Size() > maxDockerfile {
-		return nil, nil //nolint:nilerr // BuildKit resolves an absolute link, and reports other problems
+		return nil, nil // BuildKit resolves an absolute link, and reports other problems
 	}
 	data, err := root.ReadFile(file)
 	if err != nil {

@@ -37,7 +37,7 @@ func newWorker(ctx context.Context, cfg buildconfig.Config, daemon grpc.ClientCo
 	if gateway.IsValid() {
 		labels[hostGatewayLabel] = gateway.String()
 	}
-	opt, err := containerdworker.NewWorkerOpt(containerdworker.WorkerOptions{ //nolint:contextcheck // takes no context
+	opt, err := containerdworker.NewWorkerOpt(containerdworker.WorkerOptions{
 		Root: cfg.StateDir, Address: cfg.Containerd, Namespace: cfg.Namespace, SnapshotterName: "overlayfs", Labels: labels,
 		NetworkOpt: netproviders.Opt{Mode: "host"},
 	}, waitForContainerd())

@@ -4,14 +4,19 @@ import (
 	"cmp"
 	"context"
 	"net/http"
+	"time"
 
 	"github.com/moby/moby/api/types/container"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/muster/muster/gateway/docker/rest"
+	"github.com/muster/muster/internal/wait"
 	insidepb "github.com/muster/muster/proto/inside/v1"
 	logspb "github.com/muster/muster/proto/logs/v1"
 )
+
+// replayDelay lets a client read the headers before past output follows. docker-py loses output that arrives with them.
+const replayDelay = 25 * time.Millisecond
 
 // attach sends the container's past output (logs) and then attaches to it (stream). The
 // response starts only once the node has confirmed the session, because clients then start the container.
@@ -36,6 +41,7 @@ func (a api) attach(ctx context.Context, c *rest.Call, v view) error {
 	client, err := upgrade(ctx, c, v.spec().GetTty(), live && wanted.stdin)
 	client = wanted.only(client)
 	if err == nil && c.Bool("logs") {
+		wait.Sleep(ctx, replayDelay)
 		err = a.copyLog(ctx, v, past, func(m *logspb.LogMessage) error { return writeLog(client, m) })
 	}
 	if err != nil || !live {

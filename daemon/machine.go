@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/muster/muster/daemon/address"
 	"github.com/muster/muster/daemon/node"
 	"github.com/muster/muster/ingress"
 	"github.com/muster/muster/ingress/dns"
@@ -137,5 +138,7 @@ func (r *runtime) volumeStore() (*volumes.Store, error) {
 	}
 	store := volumes.New(dir)
 	store.Fetch, store.Publish = r.fetch, r.events.Publish
+	_, err := os.Stat(filepath.Join(r.cfg.StateDir, address.SettingsFile)) // only a member has this file
+	volumes.Local{Store: store}.Resume(!errors.Is(err, os.ErrNotExist))
 	return store, nil
 }

@@ -99,6 +99,17 @@ func (l Local) List() (list []*standalonepb.LocalVolume, err error) {
 	return list, err
 }
 
+// Resume prepares the store of a daemon that is starting, and deletes the leftovers of a crash in the background. A
+// member's volumes belong to its cluster even while it receives no orders, for example because it is locked.
+func (l Local) Resume(member bool) {
+	l.Store.mu.Lock()
+	defer l.Store.mu.Unlock()
+	if member {
+		l.Store.orders = make(map[string]*clusterpb.Volume)
+	}
+	go l.Store.sweep()
+}
+
 // Leave drops the orders of a cluster that the node has left. All volumes then belong to the node.
 func (l Local) Leave() {
 	l.Store.mu.Lock()

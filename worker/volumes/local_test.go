@@ -55,6 +55,11 @@ func TestReferencedVolumeIsKept(t *testing.T) {
 	}
 	must(t, s.named("data").handOver())
 	acquireVolume(t, s, container, 0, named("data"))
+	for _, own := range []bool{false, true} {
+		if err := (Server{Store: s, Standalone: own}).check("data", false); err == nil || strings.Contains(err.Error(), "container db") != own {
+			t.Errorf("a backup, requested on the node: %t: %v", own, err)
+		}
+	}
 	removal := []*clusterpb.Volume{{Spec: want, Removed: true}}
 	must(t, s.Order(removal))
 	release(t, s, container)

@@ -28,7 +28,7 @@ type Server struct {
 	nodepb.UnimplementedVolumeDataServiceServer
 
 	Store *Store
-	// Standalone makes ImportVolume create new volumes as standalone volumes.
+	// Standalone is set if the server serves the node's own users. ImportVolume then creates standalone volumes.
 	Standalone bool
 }
 
@@ -79,7 +79,7 @@ func (s Server) FetchVolume(r *nodepb.FetchVolumeRequest, stream nodepb.VolumeDa
 		return fmt.Errorf("this node has no matching move of volume %s to the caller: %w", text.Quote(r.GetName()), errdefs.ErrFailedPrecondition)
 	}
 	if containers := s.Store.Containers(r.GetName()); len(containers) > 0 {
-		return errInUse(r.GetName(), containers)
+		return s.inUse(r.GetName(), containers)
 	}
 	var since time.Time
 	if r.GetPass() != nodepb.FetchVolumeRequest_PASS_FULL && stampsMappedWrites(s.Store.dir) {
@@ -142,7 +142,7 @@ func (s Server) check(name string, live bool) error {
 	switch made, err := s.Store.named(name).spec(); {
 	case !live && s.Store.isClaimed(name):
 		if containers := s.Store.Containers(name); len(containers) > 0 {
-			return errInUse(name, containers)
+			return s.inUse(name, containers)
 		}
 		return fmt.Errorf("a task is using volume %s: %w", name, errdefs.ErrFailedPrecondition)
 	case errors.Is(err, fs.ErrNotExist):
@@ -152,6 +152,14 @@ func (s Server) check(name string, live bool) error {
 	default:
 		return err
 	}
+}
+
+// inUse names the containers only to the node's own users. A manager relays the error to users who may not see them.
+func (s Server) inUse(name string, containers []string) error {
+	if s.Standalone {
+		return errInUse(name, containers)
+	}
+	return fmt.Errorf("volume %s is in use by a standalone container: %w", name, errdefs.ErrFailedPrecondition)
 }
 
 // ImportVolume creates a hidden volume from an archive, syncs it to disk, and then atomically

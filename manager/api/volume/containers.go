@@ -9,6 +9,8 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/proto/access"
+	"github.com/muster/muster/proto/call"
 	"github.com/muster/muster/proto/lifecycle"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 	"github.com/muster/muster/raftstore/state"
@@ -19,10 +21,12 @@ const containersTimeout = 2 * time.Second
 
 // CheckContainers returns FailedPrecondition if a copy of the volume is standalone, or if a standalone container
 // references it. It skips the nodes that do not respond: each node protects such a copy itself, and this check only
-// reports the conflict early.
+// reports the conflict early. Only root and admins are told the names of the containers.
 func CheckContainers(ctx context.Context, st *state.State, dial func(id, addr string) (*grpc.ClientConn, error), name string) error {
 	ctx, cancel := context.WithTimeout(ctx, containersTimeout)
 	defer cancel()
+	credential := call.From(ctx).CredentialID
+	admin := credential == "" || access.IsAdmin(state.UsersOf(st).Owner(credential))
 	var g errgroup.Group
 	for _, n := range state.VolumeHolders(st, name) {
 		if !lifecycle.Connected(n) {
@@ -36,6 +40,9 @@ func CheckContainers(ctx context.Context, st *state.State, dial func(id, addr st
 			defer conn.Close()
 			r, _ := standalonepb.NewStorageServiceClient(conn).GetLocalVolume(ctx, &standalonepb.GetLocalVolumeRequest{Name: name})
 			if names := r.GetVolume().GetContainers(); len(names) > 0 {
+				if !admin {
+					return refuse("volume %s is in use by a standalone container on node %s", name, lifecycle.NodeName(n))
+				}
 				return refuse("volume %s is in use by container %s on node %s", name, text.Clean(strings.Join(names, ", "), text.MaxObserved), lifecycle.NodeName(n))
 			}
 			if r.GetVolume().GetStandalone() {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/proto"
@@ -69,6 +70,34 @@ func rename(ctx context.Context, c *container, name string) (err error) {
 	c.e.releaseName(old)
 	c.emit("rename", map[string]string{"oldName": "/" + old})
 	return nil
+}
+
+// relink points the legacy links to the name old at the renamed container. They keep their aliases. The caller must hold
+// no container's lock, because two containers may link to each other.
+func relink(ctx context.Context, e *Engine, old, targetID string) {
+	isStale := func(link string) bool {
+		ref, _, _ := strings.Cut(link, ":")
+		return strings.TrimPrefix(ref, "/") == old
+	}
+	for _, c := range e.all() {
+		if !slices.ContainsFunc(legacyLinks(c.get().GetSpec().GetEndpoints()), isStale) {
+			continue
+		}
+		c.warn(ctx, "update its links", e.change(ctx, c.id, func(ctx context.Context, c *container) error {
+			target, err := e.Get(targetID)
+			if err != nil {
+				return err
+			}
+			s := c.edit()
+			links := legacyLinks(s.GetSpec().GetEndpoints())
+			for i, link := range links {
+				if _, alias, _ := strings.Cut(link, ":"); isStale(link) {
+					links[i] = target.GetName() + ":" + cmp.Or(alias, old)
+				}
+			}
+			return commit(ctx, c, s, attach)
+		}))
+	}
 }
 
 // update replaces a container's resources and restart policy with those of from.

@@ -310,6 +310,21 @@ func TestFailedRenameKeepsTheName(t *testing.T) {
 	})
 }
 
+func TestLinksFollowARename(t *testing.T) {
+	run(t, func(r *rig) {
+		db := r.started("db", func(s *standalonepb.Spec) { s.Task.Hostname = "dbhost" })
+		web := r.create("web", func(s *standalonepb.Spec) { s.Endpoints[0].Links = []string{"db", "db:sql"} })
+		_, err := r.RenameContainer(r.Context(), &standalonepb.RenameContainerRequest{ContainerId: db, Name: "store"})
+		r.must(err)
+		r.halt()
+		r.boot()
+		r.must(r.start(web))
+		if got, want := r.runs[web].Task.GetSpec().GetHosts()[1:], []string{"192.0.2.2\tdb dbhost store", "192.0.2.2\tsql dbhost store"}; !slices.Equal(got, want) {
+			t.Errorf("hosts are %q, want %q", got, want)
+		}
+	})
+}
+
 func TestRunHasLinksHostsPortsAndInheritedVolumes(t *testing.T) {
 	run(t, func(r *rig) {
 		db := r.expect(r.started("db", func(s *standalonepb.Spec) { s.Task.Hostname = "dbhost" }), running, 0)

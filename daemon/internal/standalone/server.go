@@ -58,9 +58,15 @@ func (s Server) RemoveContainer(ctx context.Context, r *standalonepb.RemoveConta
 
 // RenameContainer implements LifecycleService.
 func (s Server) RenameContainer(ctx context.Context, r *standalonepb.RenameContainerRequest) (*standalonepb.RenameContainerResponse, error) {
-	return &standalonepb.RenameContainerResponse{}, s.Engine.change(ctx, r.GetContainerId(), func(ctx context.Context, c *container) error {
+	var old string
+	err := s.Engine.change(ctx, r.GetContainerId(), func(ctx context.Context, c *container) error {
+		old = c.get().GetName()
 		return rename(ctx, c, r.GetName())
 	})
+	if err == nil {
+		relink(context.WithoutCancel(ctx), s.Engine, old, r.GetContainerId())
+	}
+	return &standalonepb.RenameContainerResponse{}, err
 }
 
 // UpdateContainer implements LifecycleService.

@@ -1,6 +1,7 @@
 package authz
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/containerd/errdefs"
@@ -10,8 +11,10 @@ import (
 	"github.com/muster/muster/proto/access"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	containerspb "github.com/muster/muster/proto/containers/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/id"
 	insidepb "github.com/muster/muster/proto/inside/v1"
+	raftpb "github.com/muster/muster/proto/raft/v1"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
 
@@ -57,6 +60,25 @@ func TestStandaloneContainersNeedAnAdmin(t *testing.T) {
 		}}
 		if err := s.Response(list); err != nil || len(list.GetContainers()) == 0 || (len(list.GetContainers()) == 2) != admin {
 			t.Errorf("%s lists %v: %v", role, list, err)
+		}
+	}
+}
+
+// A scope is what keeps a deployer from the volumes of standalone containers, which only a node's report lists.
+func TestScopeProtectsStandaloneVolumes(t *testing.T) {
+	store := apitest.New(t)
+	for _, change := range []string{`create_cluster{id:"c" format:2}`, `put_node{id:"n"}`, `observe_node{id:"n" volumes{volumes{spec{name:"data"} used_at{}}}}`} {
+		store.Commit(parse(t, new(raftpb.Change), change))
+	}
+	s := NewScope(store.State(), parse(t, new(clusterpb.User), `name:"alice" grants{role:ROLE_DEPLOYER stack:"shop"}`))
+	for action, err := range map[string]error{
+		"remove":  s.Request("remove volume", &controlpb.RemoveVolumeRequest{Name: "data"}),
+		"back up": s.Request(access.UseVolume, &controlpb.BackupVolumeRequest{Name: "data"}),
+		"restore": s.Request(access.UseVolume, &controlpb.RestoreVolumeRequest{Name: "data", Replace: true}),
+		"mount":   s.Change(access.UpdateService, parse(t, new(raftpb.Change), service("web", "SHOP", "", mount(`name:"data" SHOP`)))),
+	} {
+		if !errdefs.IsPermissionDenied(err) || !strings.Contains(err.Error(), "data") {
+			t.Errorf("%s: %v, want the volume denied", action, err)
 		}
 	}
 }

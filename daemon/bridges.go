@@ -1,9 +1,9 @@
 package daemon
 
 import (
+	"context"
 	"fmt"
 	"path/filepath"
-	"sync/atomic"
 
 	"github.com/muster/muster/daemon/internal/bridge"
 	"github.com/muster/muster/ingress"
@@ -32,24 +32,28 @@ func (r *runtime) newBridges() (*bridge.Manager, error) {
 	}
 	return bridge.New(bridge.Config{
 		StateDir: filepath.Join(r.cfg.StateDir, "bridges"), NetnsDir: sandboxDir(r.cfg), Pools: pools,
-		Resolver: r.names, Cluster: r.clusterState.Load, Events: &r.events, Log: r.log.With("part", "bridges"),
+		Resolver: r.names, Cluster: r.clusterState.Load, Overlays: overlays{r}, Events: &r.events, Log: r.log.With("part", "bridges"),
 	})
 }
 
 // observedPlane records the desired state, so that bridge networks avoid the cluster's subnets and ports.
 type observedPlane struct {
 	*ingress.Plane
-	last *atomic.Pointer[ingress.Want]
+	r *runtime
 }
 
 // Set implements node.Plane.
 func (p observedPlane) Set(w *ingress.Want) {
-	p.last.Store(w)
 	p.Plane.Set(w)
+	p.r.plane.Store(p.Plane)
+	p.r.clusterState.Store(w)
+	p.r.bridges.Connector.Changed()
 }
 
 // forgetCluster frees the subnets, ports and names of a cluster that the node has left.
-func (r *runtime) forgetCluster() {
+func (r *runtime) forgetCluster(ctx context.Context) {
 	r.clusterState.Store(nil)
+	r.plane.Store(nil)
+	r.bridges.Connector.Leave(ctx)
 	_ = r.names.Send(names.Cluster, names.Update{Whole: true}, func() {}) // an empty update has no invalid entry
 }

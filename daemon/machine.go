@@ -35,7 +35,7 @@ func (r *runtime) machine(applied, named func(index uint64)) (*node.Machine, err
 		return nil, err
 	}
 	return &node.Machine{
-		Plane:    observedPlane{plane, &r.clusterState},
+		Plane:    observedPlane{plane, r},
 		Names:    names,
 		Executor: x,
 		Inside:   containerd.Inside(x),
@@ -120,7 +120,7 @@ func (r *runtime) describe(ctx context.Context, given describe.Given) (*clusterp
 // stores the images.
 func (r *runtime) release(ctx context.Context, x *containerd.Executor, logs *logship.Shipper) error {
 	volumes.Local{Store: r.volumes}.Leave()
-	r.forgetCluster()
+	r.forgetCluster(ctx)
 	logs.Drain(ctx)
 	return errors.Join(x.RemoveCgroups(), r.children.stopIdle(ctx), r.encryption.stop(ctx))
 }

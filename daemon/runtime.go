@@ -23,6 +23,7 @@ import (
 	"github.com/muster/muster/daemon/internal/standalone"
 	"github.com/muster/muster/ingress"
 	"github.com/muster/muster/ingress/wireguard"
+	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/worker/executor/containerd"
 	"github.com/muster/muster/worker/files"
 	"github.com/muster/muster/worker/images"
@@ -68,6 +69,10 @@ type runtime struct {
 	containers containerio.Containers
 	// clusterState is the last desired state of the data plane, or nil outside a cluster.
 	clusterState atomic.Pointer[ingress.Want]
+	// plane is the data plane, or nil outside a cluster.
+	plane atomic.Pointer[ingress.Plane]
+	// askEndpoints calls the managers about the connections of standalone containers to the cluster's networks.
+	askEndpoints func(ctx context.Context, do func(context.Context, dispatchpb.EndpointServiceClient) error) error
 	fetch        files.Fetch // fetches secrets and configs from managers
 	// wake requests a replica from the managers for services that have waiting connections.
 	wake func(ctx context.Context, serviceIDs []string) error

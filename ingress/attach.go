@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -33,6 +34,9 @@ func (p *Plane) CreateNetns(taskID string) (path string, err error) {
 func AdoptNetns(p *Plane, taskID, path string) error {
 	return namespace.Adopt(p.cfg.netns(taskID), path)
 }
+
+// TaskMAC returns the MAC address of the device whose first address is a.
+func TaskMAC(a netip.Addr) net.HardwareAddr { return reserved.TaskMAC(a).HardwareAddr() }
 
 // DeleteNetns releases a task's network namespace, which is destroyed when its last process exits.
 // It does nothing if there is none.
@@ -85,7 +89,7 @@ func attach(ctx context.Context, p *Plane, t Task, routes []tasknet.Route) error
 			return err
 		}
 		return errors.Join(
-			tasknet.Attach(ctx, k, t, routes, p.cfg.netns(t.ID), mtu, tasknet.DeviceGroup(t, networks)),
+			tasknet.Attach(ctx, k, t, routes, cmp.Or(t.Netns, p.cfg.netns(t.ID)), mtu, tasknet.DeviceGroup(t, networks)),
 			tasknet.RemoveOldAddrs(k, before, t, p.cfg.netns(t.ID)),
 		)
 	})

@@ -153,6 +153,6 @@ func TestAttacks(t *testing.T) {
 // openToWorkers lists the methods that a worker's certificate may call. Before adding one, consider
 // what a stolen certificate could do with it, and document that in docs/concepts/security.md.
 var openToWorkers = []string{
-	"Drain", "FetchBlob", "FetchFile", "FetchVolume", "FindImageUsers", "GetRootCA", "Introduce", "IssueNodeCertificate",
-	"Leave", "PublishLogs", "ReportEvents", "Session", "WakeServices", "WatchEvents",
+	"DeleteEndpoint", "Drain", "FetchBlob", "FetchFile", "FetchVolume", "FindImageUsers", "FindNetwork", "GetRootCA", "Introduce",
+	"IssueNodeCertificate", "Leave", "PublishLogs", "PutEndpoint", "ReportEvents", "Session", "WakeServices", "WatchEvents",
 }

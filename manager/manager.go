@@ -17,6 +17,7 @@ import (
 	"github.com/muster/muster/manager/api"
 	"github.com/muster/muster/manager/api/backup"
 	"github.com/muster/muster/manager/api/events"
+	"github.com/muster/muster/manager/api/network"
 	"github.com/muster/muster/manager/api/node"
 	"github.com/muster/muster/manager/api/service"
 	"github.com/muster/muster/manager/api/system"
@@ -141,6 +142,7 @@ func (m *Manager) register(s grpc.ServiceRegistrar) {
 	logspb.RegisterLogsServiceServer(s, m.broker)
 	capb.RegisterCAServiceServer(s, ca.NewService(caState{m.cfg.Store}, m.cfg.ExternalCA, m.cfg.Log.With("part", "ca")))
 	dispatchpb.RegisterInventoryServiceServer(s, &dispatcher.Inventory{Store: m.cfg.Store, Driver: secretdriver.In(m.cfg.PluginDir).Get})
+	dispatchpb.RegisterEndpointServiceServer(s, &network.Endpoints{Store: m.cfg.Store})
 	memberpb.RegisterMemberServiceServer(s, &membership.Server{Store: m.cfg.Store, Dial: m.cfg.Connect, Nodes: users, Lock: m.roles.Lock})
 	oidcpb.RegisterLoginServiceServer(s, login.NewServer(m.cfg.Store, m.cfg.Connect, m.cfg.Log.With("part", "login")))
 	quorumpb.RegisterLeaderServiceServer(s, &node.LeaderServer{Store: m.cfg.Store})

@@ -52,6 +52,9 @@ func directoryOf(h *desiredState, tasks map[string]task.Snapshot, nodeID, dataAd
 	for _, n := range h.settings.GetNetworks() {
 		d.networks[n.GetId()] = n
 	}
+	for _, e := range h.settings.GetEndpoints() { // the bridge networks provide the clients of standalone containers
+		d.used[e.GetNetworkId()] = true
+	}
 	var hosts []names.Host
 	if addr := ingress.HostAddr(parseAddr(dataAddr), h.settings.GetSelfIndex()); addr.IsValid() {
 		for _, name := range hostNames {
@@ -121,9 +124,11 @@ func (d *directory) service(key string) *dispatchpb.MeshService {
 func resolverService(s *dispatchpb.MeshService) names.Service {
 	n := names.Service{Key: serviceKeyOf(s), Aliases: s.GetAliases(), Stack: s.GetStack(), Virtual: parseAddrs(s.GetVirtual())}
 	for _, e := range s.GetEndpoints() {
-		slot := e.GetNodeId()
+		var slot string // a standalone container has none
 		if e.GetSlot() > 0 {
 			slot = strconv.FormatUint(uint64(e.GetSlot()), 10)
+		} else if e.GetTaskId() != "" {
+			slot = e.GetNodeId()
 		}
 		n.Endpoints = append(n.Endpoints, names.Endpoint{Slot: slot, Addrs: parseAddrs(e.GetAddresses())})
 	}

@@ -23,10 +23,11 @@ func (d *directory) since(earlier *directory) *names.Update {
 	u.GoneNetworks = goneNetworks
 	u.Clients, u.GoneClients = changes(earlier.clients, d.clients, func(a, b names.Client) bool { return reflect.DeepEqual(a, b) })
 	for key := range d.changedKeys(earlier) {
-		switch before, now := earlier.service(key), d.service(key); {
-		case now == nil && before != nil:
+		before, now := earlier.service(key), d.service(key)
+		if before != nil && (now == nil || now.GetName() != before.GetName()) { // a standalone container can be renamed
 			u.GoneServices = append(u.GoneServices, serviceKeyOf(before))
-		case now != nil && (before == nil || !equalMessages(before, now)):
+		}
+		if now != nil && (before == nil || !equalMessages(before, now)) {
 			u.Services = append(u.Services, resolverService(now))
 		}
 	}

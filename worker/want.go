@@ -54,6 +54,9 @@ func wantOf(h *desiredState, tasks map[string]task.Snapshot, nodeID, dataAddr st
 			})
 		}
 	}
+	for _, e := range h.settings.GetEndpoints() {
+		w.Tasks = append(w.Tasks, ingress.Task{ID: e.GetId(), Attachments: []ingress.Attachment{{Network: e.GetNetworkId(), Addrs: parseAddrs(e.GetAddresses())}}})
+	}
 	w.Ports = append(meshPorts(h, tasks, nodeID), hostPorts(tasks)...)
 	w.Services = withVirtual(h.virtual, servingNow(h, tasks, nodeID))
 	w.Guards = guards(h, tasks)
@@ -92,8 +95,9 @@ type endpointView interface {
 
 // acceptsConnections reports whether an endpoint accepts new connections. A local endpoint does so only if
 // its task is serving right now, so a stopping or unhealthy task is removed before managers learn of it.
+// The endpoint of a standalone container has no task.
 func acceptsConnections(e endpointView, nodeID string, tasks map[string]task.Snapshot) bool {
-	return e.GetNodeId() != nodeID || tasks[e.GetTaskId()].Serving
+	return e.GetNodeId() != nodeID || e.GetTaskId() == "" || tasks[e.GetTaskId()].Serving
 }
 
 // meshPorts returns the ports that are published on every node.

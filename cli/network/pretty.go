@@ -46,7 +46,7 @@ func pretty(w io.Writer, v view, now time.Time) {
 			line(" "+k, c.AuxAddress[k])
 		}
 	}
-	for _, m := range v.Bridge.GetMembers() {
+	for _, m := range v.Members {
 		line("Container", m.GetContainerName()+" "+strings.Join(m.GetEndpoint().GetAddresses(), " "))
 	}
 	if len(v.Users) > 0 {

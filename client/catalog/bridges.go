@@ -100,7 +100,7 @@ func (s Networks) Prepare(ctx context.Context, endpoints ...*standalonepb.Endpoi
 func (s Networks) move(ctx context.Context, ref string) error {
 	r, _ := s.probe(ctx, ref)
 	n := r.GetNetwork()
-	if !n.GetSpec().GetLocal() || len(r.GetUsers()) > 0 || n.GetSpec().GetLabels()[stack.Label] != "" {
+	if !n.GetSpec().GetLocal() || len(r.GetUsers())+len(r.GetContainers()) > 0 || n.GetSpec().GetLabels()[stack.Label] != "" {
 		return nil
 	}
 	_, err := s.bridges.CreateBridge(ctx, &standalonepb.CreateBridgeRequest{Id: n.GetId(), Spec: bridgeSpec(n.GetSpec())})
@@ -167,14 +167,14 @@ func bridgeNetwork(b *standalonepb.Bridge) Network {
 		n.Subnets = append(n.Subnets, subnet.GetSubnet())
 		n.Spec.Subnets = append(n.Spec.Subnets, &clusterpb.SubnetSpec{Subnet: subnet.GetSubnet(), Range: subnet.GetRange(), Reserved: reserved})
 	}
-	return Network{NetworkView: &controlpb.NetworkView{Network: n, Tasks: uint32(len(b.GetMembers()))}, Bridge: b}
+	return Network{NetworkView: &controlpb.NetworkView{Network: n, Tasks: uint32(len(b.GetMembers()))}, Bridge: b, Members: b.GetMembers()}
 }
 
-// Docker returns the network in Docker's shape, with the members of a bridge.
+// Docker returns the network in Docker's shape, with the standalone containers in it.
 func (n Network) Docker() docker.Network {
 	out := docker.NetworkOf(n.GetNetwork())
 	out.IPAM.Options = n.Bridge.GetSpec().GetIpamOptions()
-	for _, m := range n.Bridge.GetMembers() {
+	for _, m := range n.Members {
 		e := mobynetwork.EndpointResource{Name: m.GetContainerName(), EndpointID: m.GetEndpoint().GetId()}
 		_ = e.MacAddress.UnmarshalText([]byte(m.GetEndpoint().GetMacAddress())) // the node has validated it
 		for _, text := range m.GetEndpoint().GetAddresses() {

@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"github.com/muster/muster/client/filter"
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/proto/call"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	containerspb "github.com/muster/muster/proto/containers/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/id"
@@ -29,6 +31,8 @@ type Network struct {
 	Bridge *standalonepb.Bridge
 	// Users are the services in a network of the cluster. Only Get sets them.
 	Users []*controlpb.NetworkUser
+	// Members are the node's standalone containers in the network. For a network of the cluster, only Get sets them.
+	Members []*standalonepb.Member
 }
 
 // ID returns the network's ID.
@@ -106,7 +110,11 @@ func (s Networks) Get(ctx context.Context, ref string) (Network, error) {
 func (s Networks) GetInCluster(ctx context.Context, ref string) (Network, error) {
 	r, err := s.cluster.GetNetwork(ctx, &controlpb.GetNetworkRequest{Network: ref})
 	if !noManager(err) {
-		return Network{NetworkView: &controlpb.NetworkView{Network: r.GetNetwork()}, Users: r.GetUsers()}, err
+		n := Network{NetworkView: &controlpb.NetworkView{Network: r.GetNetwork()}, Users: r.GetUsers()}
+		if len(r.GetContainers()) > 0 {
+			return s.withMembers(ctx, n)
+		}
+		return n, err
 	}
 	views, err := s.withoutManager(ctx)
 	if err != nil {
@@ -114,10 +122,33 @@ func (s Networks) GetInCluster(ctx context.Context, ref string) (Network, error)
 	}
 	for _, v := range views {
 		if n := (Network{NetworkView: v}); n.is(ref) {
-			return n, nil
+			return s.withMembers(ctx, n)
 		}
 	}
 	return Network{}, fmt.Errorf("no network %s: %w", text.Quote(ref), errdefs.ErrNotFound)
+}
+
+// withMembers adds the node's standalone containers to a network of the cluster.
+func (s Networks) withMembers(ctx context.Context, n Network) (Network, error) {
+	members, err := s.clusterMembers(ctx)
+	n.Members = slices.DeleteFunc(members, func(m *standalonepb.Member) bool { return m.GetEndpoint().GetNetworkId() != n.ID() })
+	return n, err
+}
+
+// clusterMembers returns the connections of the node's standalone containers to networks of the cluster.
+func (s Networks) clusterMembers(ctx context.Context) (members []*standalonepb.Member, err error) {
+	all, err := client.ListContainers(ctx, s.containers, false)
+	if noManager(err) {
+		return nil, nil
+	}
+	for _, c := range all {
+		for _, e := range c.GetStandalone().GetNetwork().GetEndpoints() {
+			if e.GetClusterNetwork() != nil {
+				members = append(members, &standalonepb.Member{ContainerId: c.GetStandalone().GetId(), ContainerName: c.GetStandalone().GetName(), Endpoint: e})
+			}
+		}
+	}
+	return members, err
 }
 
 func (s Networks) bridge(ctx context.Context, ref string) (Network, error) {
@@ -137,20 +168,27 @@ func (s Networks) Tasks(ctx context.Context) ([]*containerspb.Container, error) 
 	}), err
 }
 
-// withoutManager returns the predefined networks and those of the node's tasks. Portainer's agent needs them.
+// withoutManager returns the predefined networks and those of the node's containers. Portainer's agent needs them.
 func (s Networks) withoutManager(ctx context.Context) (views []*controlpb.NetworkView, err error) {
 	for _, n := range network.Predefined() {
 		views = append(views, &controlpb.NetworkView{Network: n})
 	}
-	tasks, err := s.Tasks(ctx)
-	for _, c := range tasks {
-		for _, n := range c.GetNetworks() {
-			if !slices.ContainsFunc(views, func(v *controlpb.NetworkView) bool { return v.GetNetwork().GetId() == n.GetId() }) {
-				views = append(views, &controlpb.NetworkView{Network: n, Tasks: 1})
-			}
+	add := func(n *clusterpb.Network) {
+		if !slices.ContainsFunc(views, func(v *controlpb.NetworkView) bool { return v.GetNetwork().GetId() == n.GetId() }) {
+			views = append(views, &controlpb.NetworkView{Network: n, Tasks: 1})
 		}
 	}
-	return views, err
+	tasks, errTasks := s.Tasks(ctx)
+	for _, c := range tasks {
+		for _, n := range c.GetNetworks() {
+			add(n)
+		}
+	}
+	members, err := s.clusterMembers(ctx)
+	for _, m := range members {
+		add(m.GetEndpoint().GetClusterNetwork())
+	}
+	return views, cmp.Or(errTasks, err)
 }
 
 // Remove removes the network that Get returns for ref.

@@ -80,7 +80,7 @@ func (d *meshDelta) compareService(old, now []*dispatchpb.MeshService) {
 		}
 	}
 	for _, o := range old {
-		if !slices.ContainsFunc(now, func(s *dispatchpb.MeshService) bool { return s.GetNetworkId() == o.GetNetworkId() }) {
+		if !slices.ContainsFunc(now, func(s *dispatchpb.MeshService) bool { return compareServices(s, o) == 0 }) {
 			d.goneServices = append(d.goneServices, &dispatchpb.MeshService{ServiceId: o.GetServiceId(), NetworkId: o.GetNetworkId()})
 		}
 	}

@@ -13,7 +13,8 @@ import (
 // dirty records the parts that may differ from the last plan.
 type dirty struct {
 	// nodes lists the nodes whose tasks changed. peers lists the nodes that changed or whose addresses
-	// changed. services lists the services whose ports or endpoints changed.
+	// changed. services lists the services whose ports or endpoints changed, and the
+	// nodes whose standalone containers did.
 	nodes, peers, services map[string]struct{}
 	// images is set if a node's images may have changed. settings is set if managers, keys, networks
 	// or the cluster object changed.
@@ -24,7 +25,7 @@ type dirty struct {
 func allDirty(v View) dirty {
 	d := dirty{nodes: map[string]struct{}{}, peers: map[string]struct{}{}, services: map[string]struct{}{}, images: true, settings: true}
 	for n := range v.Nodes() {
-		d.nodes[n.GetId()], d.peers[n.GetId()] = struct{}{}, struct{}{}
+		d.nodes[n.GetId()], d.peers[n.GetId()], d.services[n.GetId()] = struct{}{}, struct{}{}, struct{}{}
 	}
 	for s := range v.Services() {
 		d.services[s.GetId()] = struct{}{}
@@ -84,6 +85,9 @@ func (d *dirty) node(id string, before, now View) {
 	}
 	if b.GetRole() != n.GetRole() || b.GetRaftAddr() != n.GetRaftAddr() || b.GetIndex() != n.GetIndex() {
 		d.settings = true
+	}
+	if !slices.Equal(b.GetEndpoints(), n.GetEndpoints()) || len(n.GetEndpoints()) > 0 && lifecycle.Down(b) != lifecycle.Down(n) {
+		d.services[id] = struct{}{}
 	}
 	if (b == nil) != (n == nil) || lifecycle.Down(b) != lifecycle.Down(n) {
 		for _, v := range []View{before, now} {

@@ -20,7 +20,8 @@ type mesh struct {
 	// on a port wins.
 	claims, ports sharded.Map[[]claim]
 
-	// services holds the services in user-defined networks, by ID, with one entry per network.
+	// services holds the services in user-defined networks, by ID, with one entry per network. Under a
+	// node's ID, it holds the endpoints of the node's standalone containers.
 	services sharded.Map[[]*dispatchpb.MeshService]
 
 	// deltas caches the difference from each older mesh, keyed by that mesh's serial. Most nodes have the same

@@ -53,14 +53,17 @@ func peerOf(v View, id string) *dispatchpb.Peer {
 		WireguardKey: n.GetDescription().GetWireguardKey(),
 		Found:        n.GetFound(),
 	}
-	p.Attachments = attachmentsOn(v, id)
+	p.Attachments = attachmentsOn(v, n)
 	return p
 }
 
-// attachmentsOn returns the addresses of a node's tasks in each network, sorted.
-func attachmentsOn(v View, nodeID string) (list []*clusterpb.Attachment) {
+// attachmentsOn returns the addresses of a node's tasks and standalone containers in each network, sorted.
+func attachmentsOn(v View, n *clusterpb.Node) (list []*clusterpb.Attachment) {
 	byNetwork := make(map[string][]string)
-	for t := range v.TasksOn(nodeID) {
+	for _, e := range n.GetEndpoints() {
+		byNetwork[e.GetNetworkId()] = append(byNetwork[e.GetNetworkId()], e.GetAddresses()...)
+	}
+	for t := range v.TasksOn(n.GetId()) {
 		if lifecycle.Ended(t.GetStatus().GetState()) {
 			continue
 		}

@@ -17,7 +17,7 @@ type Plan struct {
 	sources        *sources
 	named          *referencedImages
 	imagePlacement *imagePlacement
-	// settings are the same for every node, except for self_index.
+	// settings are the same for every node, except for self_index and endpoints.
 	settings *dispatchpb.Settings
 }
 

@@ -24,7 +24,7 @@ func (m *mesh) nextServices(v View, changed map[string]struct{}) sharded.Map[[]*
 	for id := range m.withCallees(v, changed) {
 		old := m.services.Get(id)
 		// Unchanged entries keep their pointers, so that only real changes are sent.
-		now := keepServices(old, servicesOf(v, id))
+		now := keepServices(old, append(servicesOf(v, id), containersOn(v, id)...))
 		if !slices.Equal(old, now) {
 			news[id] = now
 		}
@@ -35,7 +35,7 @@ func (m *mesh) nextServices(v View, changed map[string]struct{}) sharded.Map[[]*
 func keepServices(old, next []*dispatchpb.MeshService) []*dispatchpb.MeshService {
 	for i := range next {
 		for _, o := range old {
-			if proto.Equal(o, next[i]) {
+			if o.GetServiceId() == next[i].GetServiceId() && proto.Equal(o, next[i]) {
 				next[i] = o
 			}
 		}

@@ -65,6 +65,6 @@ func (p *Plan) settingsFor(nodeID string) *dispatchpb.Settings {
 		return p.settings
 	}
 	own := proto.CloneOf(p.settings)
-	own.SelfIndex = n.GetIndex()
+	own.SelfIndex, own.Endpoints = n.GetIndex(), withoutNames(n.GetEndpoints())
 	return own
 }

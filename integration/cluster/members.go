@@ -81,6 +81,12 @@ func ImageUsers(ctx context.Context, n *Node, r *dispatchpb.FindImageUsersReques
 	return node.ImageUsers(ctx, n.current().node, r)
 }
 
+// AskEndpoints calls the managers' EndpointService, as the node's daemon does for its standalone containers. The
+// daemon must be up.
+func AskEndpoints(ctx context.Context, n *Node, do func(context.Context, dispatchpb.EndpointServiceClient) error) error {
+	return node.AskEndpoints(ctx, n.current().node, do)
+}
+
 // FetchFile requests the contents of a secret or config, as the node's daemon does. The daemon must
 // be up.
 func FetchFile(ctx context.Context, n *Node, r *dispatchpb.FetchFileRequest) (*dispatchpb.FetchFileResponse, error) {

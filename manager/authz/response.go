@@ -49,6 +49,7 @@ func (s *Scope) filterObjects(response any) error {
 		})
 	case *controlpb.GetNetworkResponse:
 		keep(&r.Users, func(u *controlpb.NetworkUser) bool { return f.seesService(u.GetServiceId()) })
+		keep(&r.Containers, func(*controlpb.NetworkTask) bool { return !f.scoped() })
 	case *controlpb.CreateNetworkResponse:
 		return s.check(access.ReadNetwork, networkObject(r.GetNetwork()))
 	case *controlpb.ListFilesResponse:
@@ -149,7 +150,7 @@ func (f filter) volumeView(v *controlpb.VolumeView) access.Object {
 func (f filter) nodeView(v *controlpb.NodeView) {
 	if f.scoped() {
 		v.Node = proto.CloneOf(v.GetNode())
-		v.Node.Images, v.Node.Volumes = nil, nil
+		v.Node.Images, v.Node.Volumes, v.Node.Endpoints = nil, nil, nil
 	}
 }
 

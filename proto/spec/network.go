@@ -284,11 +284,17 @@ func validateAlias(alias string) error {
 	if len(alias) > maxDomain || slices.ContainsFunc(labels, func(label string) bool { return validateName("alias", label) != nil }) {
 		return invalid("alias %s: use a name such as db, or a domain name such as db.example.com", text.Quote(alias))
 	}
-	isNumber := func(label string) bool { return strings.Trim(label, "0123456789") == "" }
-	if strings.EqualFold(labels[0], "tasks") || isNumber(labels[0]) || isNumber(labels[len(labels)-1]) {
+	if IsTaskName(alias) {
 		return invalid("alias %s: tasks.NAME, NUMBER.NAME and NAME.NUMBER are reserved for task names; use another", text.Quote(alias))
 	}
 	return nil
+}
+
+// IsTaskName reports whether a DNS name has a form that is reserved for tasks: tasks.NAME, SLOT.NAME or NAME.SLOT.
+func IsTaskName(name string) bool {
+	labels := strings.Split(strings.TrimSuffix(name, "."), ".")
+	isNumber := func(label string) bool { return strings.Trim(label, "0123456789") == "" }
+	return len(labels) > 1 && (strings.EqualFold(labels[0], "tasks") || isNumber(labels[0]) || isNumber(labels[len(labels)-1]))
 }
 
 // validateAddresses runs the address checks that do not need the network.

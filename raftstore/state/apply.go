@@ -152,6 +152,11 @@ func (tx *tx) apply(c *raftpb.Change) error { //nolint:funlen // one case per ki
 		return connectTask(tx, k.ConnectTask)
 	case *raftpb.Change_DisconnectTask:
 		return disconnectTask(tx, k.DisconnectTask)
+	case *raftpb.Change_PutEndpoint:
+		return putEndpoint(tx, k.PutEndpoint)
+	case *raftpb.Change_DeleteEndpoint:
+		deleteEndpoint(tx, k.DeleteEndpoint)
+		return nil
 	case *raftpb.Change_SetDesired:
 		return tx.setDesired(k.SetDesired)
 	case *raftpb.Change_ObserveTask:

@@ -254,7 +254,7 @@ func overlaps(n *clusterpb.Network, p netip.Prefix) bool {
 	return false
 }
 
-// deleteNetwork removes the network, unless a service references it or an unfinished task is
+// deleteNetwork removes the network, unless a service references it or an unfinished task or a container is
 // attached to it.
 func (tx *tx) deleteNetwork(d *raftpb.DeleteNetwork) error {
 	if network.IsPredefined(d.GetId()) {
@@ -291,6 +291,10 @@ func (tx *tx) deleteNetwork(d *raftpb.DeleteNetwork) error {
 	}
 	if len(users) > 0 {
 		return refuse(precondition, "network %s is in use until the tasks of %s have stopped", name, formatServiceNames(users))
+	}
+	for node, e := range endpointsIn(&tx.objects, n.GetId()) {
+		return refuse(precondition, "network %s has active endpoints: stop or disconnect container %s on node %s first",
+			name, e.GetNames()[0], lifecycle.NodeName(node))
 	}
 	remove(tx, &tx.networks, n)
 	return nil

@@ -19,7 +19,10 @@ import (
 // minus two /24 ranges that cloud providers use. See ingress.MaxNodeIndex.
 const maxNodeIndex = 32254
 
-const nodeByIndex = 0
+const (
+	nodeByIndex = iota
+	nodeByEndpoint
+)
 
 // KindNode is the kind of nodes.
 const KindNode Kind = "node"
@@ -29,7 +32,8 @@ func nodeKind() *kind[*clusterpb.Node] {
 		name: KindNode,
 		key:  (*clusterpb.Node).GetId,
 		indexes: []func(*clusterpb.Node) []string{
-			nodeByIndex: func(n *clusterpb.Node) []string { return []string{nodeIndexKey(n.GetIndex())} },
+			nodeByIndex:    func(n *clusterpb.Node) []string { return []string{nodeIndexKey(n.GetIndex())} },
+			nodeByEndpoint: endpointIndex,
 		},
 		item: func(n *clusterpb.Node) *raftpb.SnapshotItem {
 			return &raftpb.SnapshotItem{Kind: &raftpb.SnapshotItem_Node{Node: n}}

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/network"
 	"github.com/muster/muster/proto/spec"
 )
@@ -109,6 +110,9 @@ func (o *objects) checkRequestedAddress(n *clusterpb.Network, text string) error
 		return refuse(alreadyExists, "address %s of network %s is that of a task of service %s; "+
 			"tasks are given none that is outside of the network's --ip-range", addr, n.GetSpec().GetName(), t.GetServiceName())
 	}
+	for node := range o.nodes.with(nodeByEndpoint, text) {
+		return refuse(alreadyExists, "address %s of network %s is in use by a container on node %s", addr, n.GetSpec().GetName(), lifecycle.NodeName(node))
+	}
 	return nil
 }
 
@@ -132,9 +136,9 @@ func chooseVirtual(tx *tx, n *clusterpb.Network) (*clusterpb.Attachment, error) 
 	return nil, refuse(exhausted, "%s", hosts.Full(n.GetSpec().GetName()))
 }
 
-// AddressUsed reports whether a service or an unfinished task has the address.
+// AddressUsed reports whether a service, an unfinished task or a standalone container has the address.
 func (o *objects) AddressUsed(addr string) bool {
-	if o.tasks.has(taskByAddress, addr) {
+	if o.tasks.has(taskByAddress, addr) || o.nodes.has(nodeByEndpoint, addr) {
 		return true
 	}
 	a, err := netip.ParseAddr(addr)

@@ -17,10 +17,8 @@ import (
 const resolverTimeout = 5 * time.Second
 
 // Check implements standalone.Networks.
-func (m *Manager) Check(_ context.Context, e *standalonepb.EndpointSpec) (networkID string, err error) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	n, err := m.networks.find(e.GetNetwork())
+func (m *Manager) Check(ctx context.Context, e *standalonepb.EndpointSpec) (networkID string, err error) {
+	n, err := m.Connector.resolve(ctx, e.GetNetwork())
 	if err != nil {
 		return "", err
 	}
@@ -42,6 +40,9 @@ func (m *Manager) Attach(ctx context.Context, c *standalonepb.Container) (*stand
 	if err = namespace.Create(next.netns); err == nil {
 		err = rewire(ctx, from, next)
 	}
+	if err == nil {
+		err = m.Connector.register(ctx, from, next)
+	}
 	var resolvable <-chan struct{}
 	if err == nil {
 		resolvable, err = m.replace(from, next)
@@ -49,7 +50,7 @@ func (m *Manager) Attach(ctx context.Context, c *standalonepb.Container) (*stand
 	if err != nil {
 		return nil, errors.Join(err, m.revert(context.WithoutCancel(ctx), previous, next))
 	}
-	m.finish(next.id, from, next)
+	m.finish(ctx, next.id, from, next)
 	m.cfg.publishChanges(from, next)
 	select {
 	case <-resolvable:
@@ -63,9 +64,9 @@ func (m *Manager) Attach(ctx context.Context, c *standalonepb.Container) (*stand
 // revert undoes a failed change. previous is nil if the container had no sandbox.
 func (m *Manager) revert(ctx context.Context, previous, failed *sandbox) error {
 	if previous == nil {
-		return m.remove(failed)
+		return m.remove(ctx, failed)
 	}
-	defer m.finish(failed.id, failed, previous)
+	defer m.finish(ctx, failed.id, failed, previous)
 	err := rewire(ctx, failed, previous)
 	_, replaceErr := m.replace(failed, previous)
 	return errors.Join(err, replaceErr)
@@ -83,12 +84,12 @@ func (m *Manager) Detach(ctx context.Context, containerID string) error {
 		return nil
 	}
 	defer m.cfg.publishChanges(s, &sandbox{})
-	return m.remove(s)
+	return m.remove(ctx, s)
 }
 
 // remove deletes a sandbox. It frees the addresses and ports last, when no rule refers to them.
-func (m *Manager) remove(s *sandbox) error {
-	defer m.finish(s.id, s, &sandbox{})
+func (m *Manager) remove(ctx context.Context, s *sandbox) error {
+	defer m.finish(ctx, s.id, s, &sandbox{})
 	err := unplug(s)
 	_, replaceErr := m.replace(s, &sandbox{})
 	return errors.Join(err, replaceErr)
@@ -100,10 +101,14 @@ func (m *Manager) reserve(ctx context.Context, c *standalonepb.Container) (previ
 	if next, err = newSandbox(c, m.cfg.netns(c.GetId())); err != nil {
 		return nil, nil, err
 	}
+	overlays, err := m.Connector.resolveOverlays(ctx, next, c.GetSpec().GetEndpoints())
+	if err != nil {
+		return nil, nil, err
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	previous = m.sandboxes[next.id]
-	requests, err := m.requests(c.GetSpec().GetEndpoints())
+	requests, err := m.requests(c.GetSpec().GetEndpoints(), overlays)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -125,11 +130,13 @@ func (m *Manager) reserve(ctx context.Context, c *standalonepb.Container) (previ
 }
 
 // requests validates endpoints and creates their bridges. m.mu must be held.
-func (m *Manager) requests(specs []*standalonepb.EndpointSpec) (requests []request, err error) {
+func (m *Manager) requests(specs []*standalonepb.EndpointSpec, overlays map[string]*network) (requests []request, err error) {
 	for _, spec := range specs {
-		n, err := m.networks.find(spec.GetNetwork())
-		if err == nil {
-			n, err = m.activate(n)
+		n := overlays[spec.GetNetwork()]
+		if n == nil {
+			if n, err = m.networks.find(spec.GetNetwork()); err == nil {
+				n, err = m.activate(n)
+			}
 		}
 		if err != nil {
 			return nil, err
@@ -140,7 +147,7 @@ func (m *Manager) requests(specs []*standalonepb.EndpointSpec) (requests []reque
 		}
 		requests = append(requests, r)
 	}
-	return requests, nil
+	return m.Connector.addGateway(requests)
 }
 
 func usedAddrs(groups ...map[string]*sandbox) map[netip.Addr]bool {
@@ -213,11 +220,13 @@ func (m *Manager) replace(from, to *sandbox) (resolvable <-chan struct{}, err er
 }
 
 // finish ends a change, and frees the addresses and ports that only from had.
-func (m *Manager) finish(sandboxID string, from, to *sandbox) {
+func (m *Manager) finish(ctx context.Context, sandboxID string, from, to *sandbox) {
+	m.Connector.release(ctx, from.without(to))
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	delete(m.pending, sandboxID)
 	m.ports.release(from.ports, to.ports)
+	m.Connector.Changed()
 }
 
 // sendNames sends the changed entries to the resolver, and returns a channel that is closed when they are
@@ -237,9 +246,13 @@ func (c *Config) publishChanges(from, to *sandbox) {
 		return
 	}
 	for _, e := range from.without(to) {
-		c.publish("disconnect", e.network, from.id)
+		if !e.implicit {
+			c.publish("disconnect", e.network, from.id)
+		}
 	}
 	for _, e := range to.without(from) {
-		c.publish("connect", e.network, to.id)
+		if !e.implicit {
+			c.publish("connect", e.network, to.id)
+		}
 	}
 }

@@ -30,7 +30,9 @@ func planDirectory(sandboxes map[string]*sandbox) *directory {
 		for _, e := range s.endpoints {
 			c.Networks = append(c.Networks, e.network.id)
 			c.Hosts = append(c.Hosts, linkedHosts(e, byName)...)
-			d.addEndpoint(s, e)
+			if !e.isOverlay() { // the worker provides the names in the cluster's networks
+				d.addEndpoint(s, e)
+			}
 		}
 		d.clients[s.id] = c
 	}

@@ -40,12 +40,19 @@ type request struct {
 	aliases   []string
 	links     []string
 	priority  int32
+	ref       string // the network as the spec names it
+	implicit  bool   // in the gateway network, without a spec
 }
+
+func (r *request) isOverlay() bool { return r.network.overlay != nil }
 
 // parseRequest validates an EndpointSpec for its network.
 func parseRequest(n *network, spec *standalonepb.EndpointSpec) (r request, err error) {
 	r = request{network: n, aliases: slices.Clone(spec.GetAliases()), links: slices.Clone(spec.GetLinks()), priority: spec.GetGatewayPriority()}
+	r.ref = spec.GetNetwork()
 	switch {
+	case r.isOverlay() && (spec.GetMacAddress() != "" || len(spec.GetLinkLocalAddresses()) > 0 || spec.GetOptions()[optionSysctls] != ""):
+		return r, invalid("network %s belongs to the cluster: MAC addresses, link-local addresses and interface sysctls need a bridge network", n.name)
 	case n.isDefault() && len(spec.GetAddresses()) > 0:
 		return r, invalid("user specified IP address is supported on user defined networks only")
 	case n.isDefault() && len(spec.GetAliases()) > 0:
@@ -100,6 +107,9 @@ type endpoint struct {
 // newEndpoint allocates the addresses for a request.
 func newEndpoint(r request, used map[netip.Addr]bool) (*endpoint, error) {
 	e := &endpoint{request: r, id: id.NewStandalone()}
+	if r.isOverlay() { // see register
+		return e, nil
+	}
 	for _, s := range r.network.subnets {
 		var a netip.Addr
 		if i := slices.IndexFunc(r.static, s.prefix.Contains); i >= 0 {

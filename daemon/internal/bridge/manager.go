@@ -49,12 +49,16 @@ type Config struct {
 	Resolver Resolver
 	// Cluster returns the desired state of the cluster's data plane, or nil outside a cluster.
 	Cluster func() *ingress.Want
-	Events  *nodeevents.Log
-	Log     *slog.Logger
+	// Overlays is nil if containers can join only bridges.
+	Overlays Overlays
+	Events   *nodeevents.Log
+	Log      *slog.Logger
 }
 
 // Manager implements standalone.Networks.
 type Manager struct {
+	Connector *Connector
+
 	cfg       Config
 	firewalls []*firewall
 	changed   wait.Signal
@@ -91,6 +95,7 @@ func New(cfg Config) (*Manager, error) {
 			return planTable(family, m.activeNetworks(), m.sandboxes)
 		}})
 	}
+	m.Connector = &Connector{m: m, cluster: cfg.Overlays, changed: wait.NewSignal()}
 	m.markRestored = sync.OnceFunc(func() { close(m.restored) })
 	if _, err := os.Stat(cfg.NetnsDir); err != nil { // it exists before any other kernel state does
 		m.markRestored()
@@ -103,6 +108,9 @@ func New(cfg Config) (*Manager, error) {
 
 // Run repairs the rules and removes idle bridges until ctx is done. Traffic continues afterward.
 func (m *Manager) Run(ctx context.Context) error {
+	var overlays sync.WaitGroup
+	defer overlays.Wait()
+	overlays.Go(func() { m.Connector.run(ctx) })
 	var due <-chan time.Time
 	for {
 		select {
@@ -240,6 +248,9 @@ func (c *Config) netns(sandboxID string) string { return filepath.Join(c.NetnsDi
 // publish reports an event about a network. containerID may be empty.
 func (c *Config) publish(action string, n *network, containerID string) {
 	attributes := map[string]string{"type": "bridge"}
+	if n.overlay != nil && !n.overlay.GetSpec().GetLocal() {
+		attributes["type"] = "overlay"
+	}
 	if containerID != "" {
 		attributes["container"] = containerID
 	}

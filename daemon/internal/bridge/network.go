@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/ingress"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/id"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
@@ -36,8 +37,9 @@ const (
 
 var deviceName = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[a-zA-Z0-9][-a-zA-Z0-9_.]{0,14}$`) })
 
-// network is a validated bridge network. It is immutable.
+// network is a validated bridge network, or a network of the cluster. It is immutable.
 type network struct {
+	overlay  *clusterpb.Network   // set instead of record and the device's settings
 	record   *standalonepb.Bridge // as stored, without members
 	id, name string
 	internal bool

@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"os"
 	"slices"
+	"strings"
 
 	"github.com/muster/muster/ingress/namespace"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
@@ -49,13 +50,20 @@ func (m *Manager) adopt(ctx context.Context, c *standalonepb.Container) error {
 		err = errors.Join(err, namespace.Adopt(s.netns, fmt.Sprintf("/proc/%d/ns/net", pid)))
 	}
 	intact := &sandbox{}
-	for _, record := range c.GetNetwork().GetEndpoints() {
+	records := c.GetNetwork().GetEndpoints()
+	if gateway := c.GetNetwork().GetGateway(); gateway != nil {
+		records = append(slices.Clip(records), gateway)
+	}
+	for _, record := range records {
 		e, parseErr := m.networks.recordedEndpoint(record, c.GetSpec().GetEndpoints())
 		if parseErr != nil {
 			err = errors.Join(err, parseErr)
 			continue
 		}
 		s.endpoints = append(s.endpoints, e)
+		if e.implicit = record == c.GetNetwork().GetGateway(); e.isOverlay() { // see reconcile
+			continue
+		}
 		if isPlugged(e) {
 			intact.endpoints = append(intact.endpoints, e)
 		}
@@ -83,14 +91,17 @@ func isPlugged(e *endpoint) bool {
 // recordedEndpoint combines the values that were allocated for an endpoint with its spec.
 func (r *registry) recordedEndpoint(record *standalonepb.Endpoint, specs []*standalonepb.EndpointSpec) (*endpoint, error) {
 	n, err := r.find(record.GetNetworkId())
-	if err != nil { // the default network gets a new ID if it could not be stored
+	if record.GetClusterNetwork() != nil {
+		n = overlayNetwork(record.GetClusterNetwork())
+	} else if err != nil { // the default network gets a new ID if it could not be stored
 		if n, err = r.find(record.GetNetworkName()); err != nil {
 			return nil, err
 		}
 	}
 	e := &endpoint{id: record.GetId(), request: request{network: n}}
 	for _, spec := range specs {
-		if found, _ := r.find(spec.GetNetwork()); found == n {
+		ref := spec.GetNetwork()
+		if found, _ := r.find(ref); found == n || n.overlay != nil && (ref == n.name || found == nil && strings.HasPrefix(n.id, ref)) {
 			if e.request, err = parseRequest(n, spec); err != nil {
 				return nil, err
 			}

@@ -54,6 +54,11 @@ func (s *sandbox) without(other *sandbox) []*endpoint {
 	return slices.DeleteFunc(slices.Clone(s.endpoints), func(e *endpoint) bool { return other.in(e.network.id) != nil })
 }
 
+// bridged returns the endpoints that are in bridge networks.
+func bridged(endpoints []*endpoint) []*endpoint {
+	return slices.DeleteFunc(slices.Clone(endpoints), (*endpoint).isOverlay)
+}
+
 // connect sets the endpoints. An endpoint that previous has keeps its addresses and its interface.
 func (s *sandbox) connect(requests []request, previous *sandbox, used map[netip.Addr]bool) error {
 	for _, r := range requests {
@@ -62,7 +67,7 @@ func (s *sandbox) connect(requests []request, previous *sandbox, used map[netip.
 		}
 		if old := previous.in(r.network.id); old != nil {
 			kept := *old
-			kept.aliases, kept.links, kept.priority = r.aliases, r.links, r.priority
+			kept.aliases, kept.links, kept.priority, kept.implicit = r.aliases, r.links, r.priority, r.implicit
 			s.endpoints = append(s.endpoints, &kept)
 			continue
 		}
@@ -97,7 +102,7 @@ func (s *sandbox) nameInterfaces() error {
 // gateway returns the endpoint that has a family's default route and published ports, or nil. As in
 // Docker, the network's name breaks a tie.
 func (s *sandbox) gateway(v6 bool) *endpoint {
-	candidates := slices.DeleteFunc(slices.Clone(s.endpoints), func(e *endpoint) bool { return e.network.internal || !e.addr(v6).IsValid() })
+	candidates := slices.DeleteFunc(slices.Clone(s.endpoints), func(e *endpoint) bool { return e.network.internal || e.isOverlay() || !e.addr(v6).IsValid() })
 	if len(candidates) == 0 {
 		return nil
 	}
@@ -116,7 +121,7 @@ func (s *sandbox) targets() [2]netip.Addr {
 
 // dnsNames returns the names of the container in an endpoint's network. The default network has none.
 func (s *sandbox) dnsNames(e *endpoint) (all []string) {
-	if e.network.isDefault() {
+	if e.network.isDefault() || e.implicit {
 		return nil
 	}
 	for _, name := range slices.Concat([]string{s.name}, e.aliases, []string{s.shortID(), s.hostname}) {
@@ -130,7 +135,11 @@ func (s *sandbox) dnsNames(e *endpoint) (all []string) {
 func (s *sandbox) describe() *standalonepb.Sandbox {
 	d := &standalonepb.Sandbox{Netns: s.netns}
 	for _, e := range s.endpoints {
-		d.Endpoints = append(d.Endpoints, s.describeEndpoint(e))
+		if e.implicit {
+			d.Gateway = s.describeEndpoint(e)
+		} else {
+			d.Endpoints = append(d.Endpoints, s.describeEndpoint(e))
+		}
 	}
 	for _, b := range s.ports {
 		d.Ports = append(d.Ports, b.describe())
@@ -141,10 +150,11 @@ func (s *sandbox) describe() *standalonepb.Sandbox {
 func (s *sandbox) describeEndpoint(e *endpoint) *standalonepb.Endpoint {
 	d := &standalonepb.Endpoint{
 		Id: e.id, NetworkId: e.network.id, NetworkName: e.network.name, MacAddress: e.mac.String(), DnsNames: s.dnsNames(e), Interface: e.iface,
+		ClusterNetwork: e.network.overlay,
 	}
 	for i, p := range e.addrs {
 		d.Addresses = append(d.Addresses, p.String())
-		if !e.network.internal {
+		if !e.network.internal && !e.isOverlay() {
 			d.Gateways = append(d.Gateways, e.network.subnets[i].gateway.String())
 		}
 	}

@@ -31,7 +31,7 @@ const loopbackIndex = 1
 // rewire changes the devices and routes of a namespace from one sandbox to another. It accepts any
 // state between the two, so the reverse call undoes a failed one.
 func rewire(ctx context.Context, from, to *sandbox) error {
-	added, removed := to.without(from), from.without(to)
+	added, removed := bridged(to.without(from)), bridged(from.without(to))
 	for _, e := range removed {
 		if err := withVeth(e, deleteDevice); err != nil {
 			return err

@@ -126,6 +126,19 @@ func TestRestartDelayDoublesUntilTheAttemptsAreUsed(t *testing.T) {
 	})
 }
 
+func TestRestartIsRetriedWhileANetworkIsUnavailable(t *testing.T) {
+	run(t, func(r *rig) {
+		id := r.started("web", policy(onFailure, 1))
+		r.with(func() { r.fail["Attach"] = errdefs.ErrUnavailable })
+		r.exit(id, 3)
+		time.Sleep(time.Hour)
+		r.expect(id, restarting, 3)
+		r.with(func() { delete(r.fail, "Attach") })
+		time.Sleep(maxRetryDelay)
+		r.expect(id, running, 0)
+	})
+}
+
 func TestOnlyStopSignalsSuspendTheRestartPolicy(t *testing.T) {
 	run(t, func(r *rig) {
 		id := r.started("web", policy(always, 0))

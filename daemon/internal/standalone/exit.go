@@ -24,6 +24,9 @@ const (
 	stableAfter = 10 * time.Second
 )
 
+// maxRetryDelay limits the delay between the attempts of one restart.
+const maxRetryDelay = 10 * time.Second
+
 // monitor runs a container's health checks and handles its exit, in the background. The caller holds busy.
 func (c *container) monitor(ctx context.Context) {
 	startChecks(ctx, c)
@@ -113,6 +116,15 @@ func (c *container) restartAfter(ctx context.Context, delay time.Duration) {
 			c.restartByPolicy(ctx)
 		}
 	})
+}
+
+// retry repeats a restart that failed for a temporary reason. s is a copy of the state. The caller holds busy.
+func (c *container) retry(ctx context.Context, s *standalonepb.Container, cause error) {
+	s.Status.Err = cause.Error()
+	c.record(ctx, s)
+	c.publish(version{state: s})
+	c.delay = min(max(2*c.delay, firstDelay), maxRetryDelay)
+	c.restartAfter(ctx, c.delay)
 }
 
 // restartByPolicy starts a container that is still waiting for its restart.

@@ -55,10 +55,15 @@ func (c *container) launch(ctx context.Context, s *standalonepb.Container) error
 		return fmt.Errorf("the host is shutting down: %w", errdefs.ErrUnavailable)
 	}
 	if err := startProcess(ctx, c, s); err != nil {
+		transient := errdefs.IsUnavailable(err)
 		code, err := classify(reword(err))
 		c.free(ctx)
 		s = c.edit()
 		wasRestarting := s.GetState() == restarting
+		if wasRestarting && transient { // for example, a network of the cluster needs a quorum
+			c.retry(ctx, s, err)
+			return err
+		}
 		if s.Status.ExitCode, s.Status.Err = code, strings.TrimSuffix(err.Error(), ": "+errdefs.Resolve(err).Error()); wasRestarting {
 			s.State = exited
 		}

@@ -2,6 +2,7 @@ package networks
 
 import (
 	"context"
+	"maps"
 	"net/http"
 	"slices"
 
@@ -55,7 +56,7 @@ func (a api) inspect(ctx context.Context, c *rest.Call) error {
 		if err != nil {
 			return err
 		}
-		shown.Containers = endpoints(tasks, n.GetNetwork())
+		maps.Copy(shown.Containers, endpoints(tasks, n.GetNetwork()))
 	}
 	if c.Bool("verbose") && len(n.Users) > 0 {
 		nodes, err := client.ListNodes(ctx, controlpb.NewNodeServiceClient(a.conn))

@@ -145,6 +145,9 @@ type Task struct {
 	// Ports are the target ports of the task's published ports. They stay listed after the task has stopped
 	// being an endpoint, because other nodes may not have received that update yet.
 	Ports []Listener
+	// Netns and Device attach a namespace that belongs to another component, under that device name. The device gets
+	// routes only to its networks, and needs no ingress address. A Want sets neither, so the device is not repaired.
+	Netns, Device string
 }
 
 // Port is a published port.

@@ -3,6 +3,7 @@
 package tasknet
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,6 +26,8 @@ import (
 
 // taskDevice is the name of a task's device in its network namespace.
 const taskDevice = "eth0"
+
+func deviceOf(t desired.Task) string { return cmp.Or(t.Device, taskDevice) }
 
 // carrierTimeout is the timeout for both ends of a veth to come up. The kernel processes some
 // carrier changes only once a second.
@@ -62,7 +65,7 @@ func Attach(ctx context.Context, k *kernel.Handle, t desired.Task, routes []Rout
 func ensureVeth(k *kernel.Handle, t desired.Task, ns *os.File, mtu int) (int, error) {
 	name := reserved.TaskLink(t.ID)
 	if link, err := k.Netlink.LinkByName(name); err == nil {
-		if isIntact(link) && hasPeerIn(link, ns.Name()) {
+		if isIntact(link) && hasPeerIn(link, ns.Name(), deviceOf(t)) {
 			return link.Attrs().Index, nil
 		}
 		if err := k.DeleteLink(name); err != nil {
@@ -72,7 +75,7 @@ func ensureVeth(k *kernel.Handle, t desired.Task, ns *os.File, mtu int) (int, er
 	attrs := netlink.NewLinkAttrs()
 	attrs.Name, attrs.MTU, attrs.HardwareAddr = name, mtu, reserved.HostMAC().HardwareAddr()
 	err := k.Netlink.LinkAdd(&netlink.Veth{
-		LinkAttrs: attrs, PeerName: taskDevice, PeerNamespace: netlink.NsFd(ns.Fd()),
+		LinkAttrs: attrs, PeerName: deviceOf(t), PeerNamespace: netlink.NsFd(ns.Fd()),
 		PeerHardwareAddr: reserved.TaskMAC(desired.TaskAddrs(t)[0].Unmap()).HardwareAddr(), PeerMTU: uint32(mtu),
 	})
 	if err != nil {
@@ -98,10 +101,10 @@ func isIntact(link netlink.Link) bool {
 
 // hasPeerIn reports whether the other end of the veth is the task's device in
 // the network namespace.
-func hasPeerIn(link netlink.Link, netns string) bool {
+func hasPeerIn(link netlink.Link, netns, device string) bool {
 	found := false
 	err := kernel.In(netns, func(inner *kernel.Handle) error {
-		dev, err := inner.Netlink.LinkByName(taskDevice)
+		dev, err := inner.Netlink.LinkByName(device)
 		if err != nil {
 			return err
 		}
@@ -118,9 +121,9 @@ func setUpTask(k *kernel.Handle, t desired.Task, routes []Route) error {
 	if err != nil {
 		return fmt.Errorf("look up lo of the task: %w", err)
 	}
-	dev, err := k.Netlink.LinkByName(taskDevice)
+	dev, err := k.Netlink.LinkByName(deviceOf(t))
 	if err != nil {
-		return fmt.Errorf("look up %s of the task: %w", taskDevice, err)
+		return fmt.Errorf("look up %s of the task: %w", deviceOf(t), err)
 	}
 	for _, l := range []netlink.Link{lo, dev} {
 		if err := k.Netlink.LinkSetUp(l); err != nil {

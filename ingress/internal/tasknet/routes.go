@@ -34,19 +34,11 @@ type Route struct {
 //
 // It returns ErrUnavailable if one of the additional networks is not in networks.
 func Routes(t desired.Task, networks []desired.Network) (list []Route, err error) {
-	for i, at := range t.Attachments {
-		for _, a := range at.Addrs {
-			a = a.Unmap()
-			w := Route{dst: cidr.DefaultRoute(a), src: a}
-			if i == 0 {
-				w.mtu = desired.NetworksByID(networks)[at.Network].MTU
-			}
-			if !slices.ContainsFunc(list, func(o Route) bool { return o.dst == w.dst }) {
-				list = append(list, w)
-			}
-		}
+	additional := t.Attachments
+	if t.Device == "" {
+		list, additional = defaultRoutes(t, networks), additional[min(1, len(additional)):]
 	}
-	for _, at := range t.Attachments[min(1, len(t.Attachments)):] {
+	for _, at := range additional {
 		i := slices.IndexFunc(networks, func(n desired.Network) bool { return n.ID == at.Network })
 		if i < 0 {
 			return nil, fmt.Errorf("this node has not received network %s: %w", at.Network, errdefs.ErrUnavailable)
@@ -64,6 +56,22 @@ func Routes(t desired.Task, networks []desired.Network) (list []Route, err error
 		}
 	}
 	return list, nil
+}
+
+func defaultRoutes(t desired.Task, networks []desired.Network) (list []Route) {
+	for i, at := range t.Attachments {
+		for _, a := range at.Addrs {
+			a = a.Unmap()
+			w := Route{dst: cidr.DefaultRoute(a), src: a}
+			if i == 0 {
+				w.mtu = desired.NetworksByID(networks)[at.Network].MTU
+			}
+			if !slices.ContainsFunc(list, func(o Route) bool { return o.dst == w.dst }) {
+				list = append(list, w)
+			}
+		}
+	}
+	return list
 }
 
 // netlink returns the netlink form of the route, on the task's device. Each end of a TCP connection

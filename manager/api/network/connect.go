@@ -32,22 +32,22 @@ func (s *Server) ConnectTask(ctx context.Context, r *controlpb.ConnectTaskReques
 			return nil, fmt.Errorf("network %s is not attachable: add it to the service instead (service update --network-add %[1]s): %w",
 				name, errdefs.ErrFailedPrecondition)
 		}
-		if err := checkHostOverlap(st, t, n); err != nil {
-			return nil, err
+		node, _ := st.Node(t.GetNodeId())
+		if err := hostOverlap(node, n); err != nil {
+			return nil, fmt.Errorf("task %s cannot connect to network %s: %w", pod.ShortName(t), name, err)
 		}
 		return state.ConnectTask(&raftpb.ConnectTask{Id: t.GetId(), NetworkId: n.GetId(), Aliases: r.GetAliases(), Addresses: r.GetAddresses()}),
 			spec.ValidateConnection(t, &clusterpb.AttachmentSpec{Network: name, Aliases: r.GetAliases(), Addresses: r.GetAddresses()})
 	})
 }
 
-// checkHostOverlap rejects a network that overlaps a host network of the task's node. With a task
-// in that network, the node could no longer reach those hosts.
-func checkHostOverlap(st *state.State, t *clusterpb.Task, n *clusterpb.Network) error {
-	node, _ := st.Node(t.GetNodeId())
+// hostOverlap rejects a network that overlaps a host network of a node. With a container in that
+// network, the node could no longer reach those hosts.
+func hostOverlap(node *clusterpb.Node, n *clusterpb.Network) error {
 	for _, subnet := range n.GetSubnets() {
 		if p, err := netip.ParsePrefix(subnet); err == nil {
 			if err := (uses{ofHosts: usedBy(node)}).check(p); err != nil {
-				return fmt.Errorf("task %s cannot connect to network %s: %w", pod.ShortName(t), n.GetSpec().GetName(), err)
+				return err
 			}
 		}
 	}

@@ -50,6 +50,9 @@ func (s *Server) ListNetworks(_ context.Context, r *controlpb.ListNetworksReques
 		for range st.TasksIn(n.GetId()) {
 			v.Tasks++
 		}
+		for range state.EndpointsIn(st, n.GetId()) {
+			v.Tasks++
+		}
 		return v
 	})
 	return resp, nil
@@ -62,7 +65,7 @@ func (s *Server) GetNetwork(_ context.Context, r *controlpb.GetNetworkRequest) (
 	if err != nil {
 		return nil, err
 	}
-	return &controlpb.GetNetworkResponse{Network: n, Users: usersOf(st, n)}, nil
+	return &controlpb.GetNetworkResponse{Network: n, Users: usersOf(st, n), Containers: containersIn(st, n.GetId())}, nil
 }
 
 // usersOf returns the services that reference the network or have tasks in it.

@@ -86,6 +86,9 @@ func (n *neededItems) hasTasks(networkID string) bool {
 	for range n.state.TasksIn(networkID) {
 		return true
 	}
+	for range state.EndpointsIn(n.state, networkID) {
+		return true
+	}
 	return false
 }
 

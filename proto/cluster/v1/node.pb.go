@@ -123,7 +123,7 @@ func (x NodeSpec_Availability) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use NodeSpec_Availability.Descriptor instead.
 func (NodeSpec_Availability) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_v1_node_proto_rawDescGZIP(), []int{1, 0}
+	return file_cluster_v1_node_proto_rawDescGZIP(), []int{2, 0}
 }
 
 type NodeStatus_State int32
@@ -185,7 +185,7 @@ func (x NodeStatus_State) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use NodeStatus_State.Descriptor instead.
 func (NodeStatus_State) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_v1_node_proto_rawDescGZIP(), []int{3, 0}
+	return file_cluster_v1_node_proto_rawDescGZIP(), []int{4, 0}
 }
 
 // Node is a host in the cluster.
@@ -213,7 +213,9 @@ type Node struct {
 	// tasks to these addresses is routed through the tunnel.
 	Found []string `protobuf:"bytes,12,rep,name=found,proto3" json:"found,omitempty"`
 	// volumes are the volumes on the node, ordered by name.
-	Volumes       []*NodeVolume `protobuf:"bytes,13,rep,name=volumes,proto3" json:"volumes,omitempty"`
+	Volumes []*NodeVolume `protobuf:"bytes,13,rep,name=volumes,proto3" json:"volumes,omitempty"`
+	// endpoints connect the node's standalone containers to networks of the cluster.
+	Endpoints     []*NodeEndpoint `protobuf:"bytes,14,rep,name=endpoints,proto3" json:"endpoints,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -339,6 +341,93 @@ func (x *Node) GetVolumes() []*NodeVolume {
 	return nil
 }
 
+func (x *Node) GetEndpoints() []*NodeEndpoint {
+	if x != nil {
+		return x.Endpoints
+	}
+	return nil
+}
+
+// NodeEndpoint is the connection of a running standalone container to a network of the cluster.
+type NodeEndpoint struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// id is chosen by the node, and has the form of a standalone container's ID.
+	Id          string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	ContainerId string `protobuf:"bytes,2,opt,name=container_id,json=containerId,proto3" json:"container_id,omitempty"`
+	NetworkId   string `protobuf:"bytes,3,opt,name=network_id,json=networkId,proto3" json:"network_id,omitempty"`
+	// addresses are as in Attachment.
+	Addresses []string `protobuf:"bytes,4,rep,name=addresses,proto3" json:"addresses,omitempty"`
+	// names are the container's DNS names in the network. The first is the container's name.
+	Names         []string `protobuf:"bytes,5,rep,name=names,proto3" json:"names,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NodeEndpoint) Reset() {
+	*x = NodeEndpoint{}
+	mi := &file_cluster_v1_node_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NodeEndpoint) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NodeEndpoint) ProtoMessage() {}
+
+func (x *NodeEndpoint) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_node_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NodeEndpoint.ProtoReflect.Descriptor instead.
+func (*NodeEndpoint) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_node_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *NodeEndpoint) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *NodeEndpoint) GetContainerId() string {
+	if x != nil {
+		return x.ContainerId
+	}
+	return ""
+}
+
+func (x *NodeEndpoint) GetNetworkId() string {
+	if x != nil {
+		return x.NetworkId
+	}
+	return ""
+}
+
+func (x *NodeEndpoint) GetAddresses() []string {
+	if x != nil {
+		return x.Addresses
+	}
+	return nil
+}
+
+func (x *NodeEndpoint) GetNames() []string {
+	if x != nil {
+		return x.Names
+	}
+	return nil
+}
+
 // NodeSpec is the user-defined part of a node.
 type NodeSpec struct {
 	state        protoimpl.MessageState `protogen:"open.v1"`
@@ -355,7 +444,7 @@ type NodeSpec struct {
 
 func (x *NodeSpec) Reset() {
 	*x = NodeSpec{}
-	mi := &file_cluster_v1_node_proto_msgTypes[1]
+	mi := &file_cluster_v1_node_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -367,7 +456,7 @@ func (x *NodeSpec) String() string {
 func (*NodeSpec) ProtoMessage() {}
 
 func (x *NodeSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_node_proto_msgTypes[1]
+	mi := &file_cluster_v1_node_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -380,7 +469,7 @@ func (x *NodeSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeSpec.ProtoReflect.Descriptor instead.
 func (*NodeSpec) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_node_proto_rawDescGZIP(), []int{1}
+	return file_cluster_v1_node_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *NodeSpec) GetLabels() map[string]string {
@@ -468,7 +557,7 @@ type NodeDescription struct {
 
 func (x *NodeDescription) Reset() {
 	*x = NodeDescription{}
-	mi := &file_cluster_v1_node_proto_msgTypes[2]
+	mi := &file_cluster_v1_node_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -480,7 +569,7 @@ func (x *NodeDescription) String() string {
 func (*NodeDescription) ProtoMessage() {}
 
 func (x *NodeDescription) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_node_proto_msgTypes[2]
+	mi := &file_cluster_v1_node_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -493,7 +582,7 @@ func (x *NodeDescription) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeDescription.ProtoReflect.Descriptor instead.
 func (*NodeDescription) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_node_proto_rawDescGZIP(), []int{2}
+	return file_cluster_v1_node_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *NodeDescription) GetHostname() string {
@@ -667,7 +756,7 @@ type NodeStatus struct {
 
 func (x *NodeStatus) Reset() {
 	*x = NodeStatus{}
-	mi := &file_cluster_v1_node_proto_msgTypes[3]
+	mi := &file_cluster_v1_node_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -679,7 +768,7 @@ func (x *NodeStatus) String() string {
 func (*NodeStatus) ProtoMessage() {}
 
 func (x *NodeStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_node_proto_msgTypes[3]
+	mi := &file_cluster_v1_node_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -692,7 +781,7 @@ func (x *NodeStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStatus.ProtoReflect.Descriptor instead.
 func (*NodeStatus) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_node_proto_rawDescGZIP(), []int{3}
+	return file_cluster_v1_node_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *NodeStatus) GetState() NodeStatus_State {
@@ -752,7 +841,7 @@ type NodeImage struct {
 
 func (x *NodeImage) Reset() {
 	*x = NodeImage{}
-	mi := &file_cluster_v1_node_proto_msgTypes[4]
+	mi := &file_cluster_v1_node_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -764,7 +853,7 @@ func (x *NodeImage) String() string {
 func (*NodeImage) ProtoMessage() {}
 
 func (x *NodeImage) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_node_proto_msgTypes[4]
+	mi := &file_cluster_v1_node_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -777,7 +866,7 @@ func (x *NodeImage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeImage.ProtoReflect.Descriptor instead.
 func (*NodeImage) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_node_proto_rawDescGZIP(), []int{4}
+	return file_cluster_v1_node_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *NodeImage) GetName() string {
@@ -827,7 +916,7 @@ var File_cluster_v1_node_proto protoreflect.FileDescriptor
 const file_cluster_v1_node_proto_rawDesc = "" +
 	"\n" +
 	"\x15cluster/v1/node.proto\x12\n" +
-	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x18cluster/v1/service.proto\x1a\x17cluster/v1/volume.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x93\x04\n" +
+	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x18cluster/v1/service.proto\x1a\x17cluster/v1/volume.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xd1\x04\n" +
 	"\x04Node\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x129\n" +
@@ -844,7 +933,15 @@ const file_cluster_v1_node_proto_rawDesc = "" +
 	" \x03(\v2\x15.cluster.v1.NodeImageR\x06images\x12\x1b\n" +
 	"\traft_addr\x18\v \x01(\tR\braftAddr\x12\x14\n" +
 	"\x05found\x18\f \x03(\tR\x05found\x120\n" +
-	"\avolumes\x18\r \x03(\v2\x16.cluster.v1.NodeVolumeR\avolumes\"\x85\x03\n" +
+	"\avolumes\x18\r \x03(\v2\x16.cluster.v1.NodeVolumeR\avolumes\x12<\n" +
+	"\tendpoints\x18\x0e \x03(\v2\x18.cluster.v1.NodeEndpointB\x04\xe0\xf9\x18\x03R\tendpoints\"\x94\x01\n" +
+	"\fNodeEndpoint\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12!\n" +
+	"\fcontainer_id\x18\x02 \x01(\tR\vcontainerId\x12\x1d\n" +
+	"\n" +
+	"network_id\x18\x03 \x01(\tR\tnetworkId\x12\x1c\n" +
+	"\taddresses\x18\x04 \x03(\tR\taddresses\x12\x14\n" +
+	"\x05names\x18\x05 \x03(\tR\x05names\"\x85\x03\n" +
 	"\bNodeSpec\x128\n" +
 	"\x06labels\x18\x01 \x03(\v2 .cluster.v1.NodeSpec.LabelsEntryR\x06labels\x12E\n" +
 	"\favailability\x18\x02 \x01(\x0e2!.cluster.v1.NodeSpec.AvailabilityR\favailability\x12\x16\n" +
@@ -932,47 +1029,49 @@ func file_cluster_v1_node_proto_rawDescGZIP() []byte {
 
 var (
 	file_cluster_v1_node_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-	file_cluster_v1_node_proto_msgTypes  = make([]protoimpl.MessageInfo, 7)
+	file_cluster_v1_node_proto_msgTypes  = make([]protoimpl.MessageInfo, 8)
 	file_cluster_v1_node_proto_goTypes   = []any{
 		NodeRole(0),                   // 0: cluster.v1.NodeRole
 		NodeSpec_Availability(0),      // 1: cluster.v1.NodeSpec.Availability
 		NodeStatus_State(0),           // 2: cluster.v1.NodeStatus.State
 		(*Node)(nil),                  // 3: cluster.v1.Node
-		(*NodeSpec)(nil),              // 4: cluster.v1.NodeSpec
-		(*NodeDescription)(nil),       // 5: cluster.v1.NodeDescription
-		(*NodeStatus)(nil),            // 6: cluster.v1.NodeStatus
-		(*NodeImage)(nil),             // 7: cluster.v1.NodeImage
-		nil,                           // 8: cluster.v1.NodeSpec.LabelsEntry
-		nil,                           // 9: cluster.v1.NodeDescription.LabelsEntry
-		(*timestamppb.Timestamp)(nil), // 10: google.protobuf.Timestamp
-		(*NodeVolume)(nil),            // 11: cluster.v1.NodeVolume
-		(*Platform)(nil),              // 12: cluster.v1.Platform
-		(*Resources)(nil),             // 13: cluster.v1.Resources
+		(*NodeEndpoint)(nil),          // 4: cluster.v1.NodeEndpoint
+		(*NodeSpec)(nil),              // 5: cluster.v1.NodeSpec
+		(*NodeDescription)(nil),       // 6: cluster.v1.NodeDescription
+		(*NodeStatus)(nil),            // 7: cluster.v1.NodeStatus
+		(*NodeImage)(nil),             // 8: cluster.v1.NodeImage
+		nil,                           // 9: cluster.v1.NodeSpec.LabelsEntry
+		nil,                           // 10: cluster.v1.NodeDescription.LabelsEntry
+		(*timestamppb.Timestamp)(nil), // 11: google.protobuf.Timestamp
+		(*NodeVolume)(nil),            // 12: cluster.v1.NodeVolume
+		(*Platform)(nil),              // 13: cluster.v1.Platform
+		(*Resources)(nil),             // 14: cluster.v1.Resources
 	}
 )
 
 var file_cluster_v1_node_proto_depIdxs = []int32{
-	10, // 0: cluster.v1.Node.created_at:type_name -> google.protobuf.Timestamp
-	10, // 1: cluster.v1.Node.updated_at:type_name -> google.protobuf.Timestamp
-	4,  // 2: cluster.v1.Node.spec:type_name -> cluster.v1.NodeSpec
+	11, // 0: cluster.v1.Node.created_at:type_name -> google.protobuf.Timestamp
+	11, // 1: cluster.v1.Node.updated_at:type_name -> google.protobuf.Timestamp
+	5,  // 2: cluster.v1.Node.spec:type_name -> cluster.v1.NodeSpec
 	0,  // 3: cluster.v1.Node.role:type_name -> cluster.v1.NodeRole
-	5,  // 4: cluster.v1.Node.description:type_name -> cluster.v1.NodeDescription
-	6,  // 5: cluster.v1.Node.status:type_name -> cluster.v1.NodeStatus
-	7,  // 6: cluster.v1.Node.images:type_name -> cluster.v1.NodeImage
-	11, // 7: cluster.v1.Node.volumes:type_name -> cluster.v1.NodeVolume
-	8,  // 8: cluster.v1.NodeSpec.labels:type_name -> cluster.v1.NodeSpec.LabelsEntry
-	1,  // 9: cluster.v1.NodeSpec.availability:type_name -> cluster.v1.NodeSpec.Availability
-	0,  // 10: cluster.v1.NodeSpec.role:type_name -> cluster.v1.NodeRole
-	12, // 11: cluster.v1.NodeDescription.platform:type_name -> cluster.v1.Platform
-	13, // 12: cluster.v1.NodeDescription.resources:type_name -> cluster.v1.Resources
-	9,  // 13: cluster.v1.NodeDescription.labels:type_name -> cluster.v1.NodeDescription.LabelsEntry
-	2,  // 14: cluster.v1.NodeStatus.state:type_name -> cluster.v1.NodeStatus.State
-	10, // 15: cluster.v1.NodeStatus.since:type_name -> google.protobuf.Timestamp
-	16, // [16:16] is the sub-list for method output_type
-	16, // [16:16] is the sub-list for method input_type
-	16, // [16:16] is the sub-list for extension type_name
-	16, // [16:16] is the sub-list for extension extendee
-	0,  // [0:16] is the sub-list for field type_name
+	6,  // 4: cluster.v1.Node.description:type_name -> cluster.v1.NodeDescription
+	7,  // 5: cluster.v1.Node.status:type_name -> cluster.v1.NodeStatus
+	8,  // 6: cluster.v1.Node.images:type_name -> cluster.v1.NodeImage
+	12, // 7: cluster.v1.Node.volumes:type_name -> cluster.v1.NodeVolume
+	4,  // 8: cluster.v1.Node.endpoints:type_name -> cluster.v1.NodeEndpoint
+	9,  // 9: cluster.v1.NodeSpec.labels:type_name -> cluster.v1.NodeSpec.LabelsEntry
+	1,  // 10: cluster.v1.NodeSpec.availability:type_name -> cluster.v1.NodeSpec.Availability
+	0,  // 11: cluster.v1.NodeSpec.role:type_name -> cluster.v1.NodeRole
+	13, // 12: cluster.v1.NodeDescription.platform:type_name -> cluster.v1.Platform
+	14, // 13: cluster.v1.NodeDescription.resources:type_name -> cluster.v1.Resources
+	10, // 14: cluster.v1.NodeDescription.labels:type_name -> cluster.v1.NodeDescription.LabelsEntry
+	2,  // 15: cluster.v1.NodeStatus.state:type_name -> cluster.v1.NodeStatus.State
+	11, // 16: cluster.v1.NodeStatus.since:type_name -> google.protobuf.Timestamp
+	17, // [17:17] is the sub-list for method output_type
+	17, // [17:17] is the sub-list for method input_type
+	17, // [17:17] is the sub-list for extension type_name
+	17, // [17:17] is the sub-list for extension extendee
+	0,  // [0:17] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_node_proto_init() }
@@ -988,7 +1087,7 @@ func file_cluster_v1_node_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_node_proto_rawDesc), len(file_cluster_v1_node_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   7,
+			NumMessages:   8,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

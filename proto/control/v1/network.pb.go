@@ -254,7 +254,9 @@ type GetNetworkResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Network *v1.Network            `protobuf:"bytes,1,opt,name=network,proto3" json:"network,omitempty"`
 	// users are ordered by name.
-	Users         []*NetworkUser `protobuf:"bytes,2,rep,name=users,proto3" json:"users,omitempty"`
+	Users []*NetworkUser `protobuf:"bytes,2,rep,name=users,proto3" json:"users,omitempty"`
+	// containers are the attached standalone containers of all nodes, each with its own ID and name.
+	Containers    []*NetworkTask `protobuf:"bytes,3,rep,name=containers,proto3" json:"containers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -299,6 +301,13 @@ func (x *GetNetworkResponse) GetNetwork() *v1.Network {
 func (x *GetNetworkResponse) GetUsers() []*NetworkUser {
 	if x != nil {
 		return x.Users
+	}
+	return nil
+}
+
+func (x *GetNetworkResponse) GetContainers() []*NetworkTask {
+	if x != nil {
+		return x.Containers
 	}
 	return nil
 }
@@ -962,10 +971,13 @@ const file_control_v1_network_proto_rawDesc = "" +
 	"\bservices\x18\x02 \x01(\rR\bservices\x12\x14\n" +
 	"\x05tasks\x18\x03 \x01(\rR\x05tasks\"3\n" +
 	"\x11GetNetworkRequest\x12\x1e\n" +
-	"\anetwork\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\anetwork\"r\n" +
+	"\anetwork\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\anetwork\"\xab\x01\n" +
 	"\x12GetNetworkResponse\x12-\n" +
 	"\anetwork\x18\x01 \x01(\v2\x13.cluster.v1.NetworkR\anetwork\x12-\n" +
-	"\x05users\x18\x02 \x03(\v2\x17.control.v1.NetworkUserR\x05users\"\x89\x01\n" +
+	"\x05users\x18\x02 \x03(\v2\x17.control.v1.NetworkUserR\x05users\x127\n" +
+	"\n" +
+	"containers\x18\x03 \x03(\v2\x17.control.v1.NetworkTaskR\n" +
+	"containers\"\x89\x01\n" +
 	"\vNetworkUser\x12\x1d\n" +
 	"\n" +
 	"service_id\x18\x01 \x01(\tR\tserviceId\x12\x12\n" +
@@ -1058,28 +1070,29 @@ var file_control_v1_network_proto_depIdxs = []int32{
 	17, // 1: control.v1.NetworkView.network:type_name -> cluster.v1.Network
 	17, // 2: control.v1.GetNetworkResponse.network:type_name -> cluster.v1.Network
 	5,  // 3: control.v1.GetNetworkResponse.users:type_name -> control.v1.NetworkUser
-	6,  // 4: control.v1.NetworkUser.tasks:type_name -> control.v1.NetworkTask
-	18, // 5: control.v1.CreateNetworkRequest.spec:type_name -> cluster.v1.NetworkSpec
-	17, // 6: control.v1.CreateNetworkResponse.network:type_name -> cluster.v1.Network
-	0,  // 7: control.v1.NetworkService.ListNetworks:input_type -> control.v1.ListNetworksRequest
-	3,  // 8: control.v1.NetworkService.GetNetwork:input_type -> control.v1.GetNetworkRequest
-	7,  // 9: control.v1.NetworkService.CreateNetwork:input_type -> control.v1.CreateNetworkRequest
-	9,  // 10: control.v1.NetworkService.RemoveNetwork:input_type -> control.v1.RemoveNetworkRequest
-	11, // 11: control.v1.NetworkService.TraceConnection:input_type -> control.v1.TraceConnectionRequest
-	13, // 12: control.v1.NetworkService.ConnectTask:input_type -> control.v1.ConnectTaskRequest
-	15, // 13: control.v1.NetworkService.DisconnectTask:input_type -> control.v1.DisconnectTaskRequest
-	1,  // 14: control.v1.NetworkService.ListNetworks:output_type -> control.v1.ListNetworksResponse
-	4,  // 15: control.v1.NetworkService.GetNetwork:output_type -> control.v1.GetNetworkResponse
-	8,  // 16: control.v1.NetworkService.CreateNetwork:output_type -> control.v1.CreateNetworkResponse
-	10, // 17: control.v1.NetworkService.RemoveNetwork:output_type -> control.v1.RemoveNetworkResponse
-	12, // 18: control.v1.NetworkService.TraceConnection:output_type -> control.v1.TraceConnectionResponse
-	14, // 19: control.v1.NetworkService.ConnectTask:output_type -> control.v1.ConnectTaskResponse
-	16, // 20: control.v1.NetworkService.DisconnectTask:output_type -> control.v1.DisconnectTaskResponse
-	14, // [14:21] is the sub-list for method output_type
-	7,  // [7:14] is the sub-list for method input_type
-	7,  // [7:7] is the sub-list for extension type_name
-	7,  // [7:7] is the sub-list for extension extendee
-	0,  // [0:7] is the sub-list for field type_name
+	6,  // 4: control.v1.GetNetworkResponse.containers:type_name -> control.v1.NetworkTask
+	6,  // 5: control.v1.NetworkUser.tasks:type_name -> control.v1.NetworkTask
+	18, // 6: control.v1.CreateNetworkRequest.spec:type_name -> cluster.v1.NetworkSpec
+	17, // 7: control.v1.CreateNetworkResponse.network:type_name -> cluster.v1.Network
+	0,  // 8: control.v1.NetworkService.ListNetworks:input_type -> control.v1.ListNetworksRequest
+	3,  // 9: control.v1.NetworkService.GetNetwork:input_type -> control.v1.GetNetworkRequest
+	7,  // 10: control.v1.NetworkService.CreateNetwork:input_type -> control.v1.CreateNetworkRequest
+	9,  // 11: control.v1.NetworkService.RemoveNetwork:input_type -> control.v1.RemoveNetworkRequest
+	11, // 12: control.v1.NetworkService.TraceConnection:input_type -> control.v1.TraceConnectionRequest
+	13, // 13: control.v1.NetworkService.ConnectTask:input_type -> control.v1.ConnectTaskRequest
+	15, // 14: control.v1.NetworkService.DisconnectTask:input_type -> control.v1.DisconnectTaskRequest
+	1,  // 15: control.v1.NetworkService.ListNetworks:output_type -> control.v1.ListNetworksResponse
+	4,  // 16: control.v1.NetworkService.GetNetwork:output_type -> control.v1.GetNetworkResponse
+	8,  // 17: control.v1.NetworkService.CreateNetwork:output_type -> control.v1.CreateNetworkResponse
+	10, // 18: control.v1.NetworkService.RemoveNetwork:output_type -> control.v1.RemoveNetworkResponse
+	12, // 19: control.v1.NetworkService.TraceConnection:output_type -> control.v1.TraceConnectionResponse
+	14, // 20: control.v1.NetworkService.ConnectTask:output_type -> control.v1.ConnectTaskResponse
+	16, // 21: control.v1.NetworkService.DisconnectTask:output_type -> control.v1.DisconnectTaskResponse
+	15, // [15:22] is the sub-list for method output_type
+	8,  // [8:15] is the sub-list for method input_type
+	8,  // [8:8] is the sub-list for extension type_name
+	8,  // [8:8] is the sub-list for extension extendee
+	0,  // [0:8] is the sub-list for field type_name
 }
 
 func init() { file_control_v1_network_proto_init() }

@@ -1687,6 +1687,7 @@ func (x *MeshEndpoint) GetNodeId() string {
 }
 
 // MeshService is a service in one of its networks, with the tasks that accept connections in that network.
+// An endpoint of a standalone container is sent as a service with the endpoint's ID and no virtual IPs.
 type MeshService struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	ServiceId string                 `protobuf:"bytes,1,opt,name=service_id,json=serviceId,proto3" json:"service_id,omitempty"`
@@ -2152,7 +2153,9 @@ type Settings struct {
 	ManagerIds []string `protobuf:"bytes,80,rep,name=manager_ids,json=managerIds,proto3" json:"manager_ids,omitempty"`
 	VoterIds   []string `protobuf:"bytes,81,rep,name=voter_ids,json=voterIds,proto3" json:"voter_ids,omitempty"`
 	// epoch is the epoch of the cluster's last recovery, or 0 if there was none.
-	Epoch         uint64 `protobuf:"varint,82,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	Epoch uint64 `protobuf:"varint,82,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	// endpoints are the endpoints of this node's standalone containers, without their names.
+	Endpoints     []*v1.NodeEndpoint `protobuf:"bytes,90,rep,name=endpoints,proto3" json:"endpoints,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2290,6 +2293,13 @@ func (x *Settings) GetEpoch() uint64 {
 		return x.Epoch
 	}
 	return 0
+}
+
+func (x *Settings) GetEndpoints() []*v1.NodeEndpoint {
+	if x != nil {
+		return x.Endpoints
+	}
+	return nil
 }
 
 // ImageSource lists the other nodes that store an image.
@@ -2597,7 +2607,7 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"\tencrypted\x18\a \x01(\bR\tencrypted\x1a:\n" +
 	"\fOptionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa0\x04\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd8\x04\n" +
 	"\bSettings\x12\x1d\n" +
 	"\n" +
 	"self_index\x18\x01 \x01(\rR\tselfIndex\x120\n" +
@@ -2617,7 +2627,8 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"\vmanager_ids\x18P \x03(\tR\n" +
 	"managerIds\x12\x1b\n" +
 	"\tvoter_ids\x18Q \x03(\tR\bvoterIds\x12\x14\n" +
-	"\x05epoch\x18R \x01(\x04R\x05epoch\"i\n" +
+	"\x05epoch\x18R \x01(\x04R\x05epoch\x126\n" +
+	"\tendpoints\x18Z \x03(\v2\x18.cluster.v1.NodeEndpointR\tendpoints\"i\n" +
 	"\vImageSource\x12\x14\n" +
 	"\x05image\x18\x01 \x01(\tR\x05image\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\tR\x06digest\x12\x14\n" +
@@ -2691,7 +2702,8 @@ var (
 		(*v1.Attachment)(nil),          // 38: cluster.v1.Attachment
 		v1.Port_Protocol(0),            // 39: cluster.v1.Port.Protocol
 		(*v1.Volume)(nil),              // 40: cluster.v1.Volume
-		(*v11.LogOptions)(nil),         // 41: logs.v1.LogOptions
+		(*v1.NodeEndpoint)(nil),        // 41: cluster.v1.NodeEndpoint
+		(*v11.LogOptions)(nil),         // 42: logs.v1.LogOptions
 	}
 )
 
@@ -2741,18 +2753,19 @@ var file_dispatch_v1_dispatch_proto_depIdxs = []int32{
 	27, // 42: dispatch.v1.Settings.networks:type_name -> dispatch.v1.Network
 	35, // 43: dispatch.v1.Settings.heartbeat_period:type_name -> google.protobuf.Duration
 	40, // 44: dispatch.v1.Settings.volumes:type_name -> cluster.v1.Volume
-	41, // 45: dispatch.v1.LogSubscription.options:type_name -> logs.v1.LogOptions
-	4,  // 46: dispatch.v1.DispatcherService.Session:input_type -> dispatch.v1.SessionRequest
-	2,  // 47: dispatch.v1.InventoryService.FindImageUsers:input_type -> dispatch.v1.FindImageUsersRequest
-	0,  // 48: dispatch.v1.InventoryService.FetchFile:input_type -> dispatch.v1.FetchFileRequest
-	5,  // 49: dispatch.v1.DispatcherService.Session:output_type -> dispatch.v1.SessionResponse
-	3,  // 50: dispatch.v1.InventoryService.FindImageUsers:output_type -> dispatch.v1.FindImageUsersResponse
-	1,  // 51: dispatch.v1.InventoryService.FetchFile:output_type -> dispatch.v1.FetchFileResponse
-	49, // [49:52] is the sub-list for method output_type
-	46, // [46:49] is the sub-list for method input_type
-	46, // [46:46] is the sub-list for extension type_name
-	46, // [46:46] is the sub-list for extension extendee
-	0,  // [0:46] is the sub-list for field type_name
+	41, // 45: dispatch.v1.Settings.endpoints:type_name -> cluster.v1.NodeEndpoint
+	42, // 46: dispatch.v1.LogSubscription.options:type_name -> logs.v1.LogOptions
+	4,  // 47: dispatch.v1.DispatcherService.Session:input_type -> dispatch.v1.SessionRequest
+	2,  // 48: dispatch.v1.InventoryService.FindImageUsers:input_type -> dispatch.v1.FindImageUsersRequest
+	0,  // 49: dispatch.v1.InventoryService.FetchFile:input_type -> dispatch.v1.FetchFileRequest
+	5,  // 50: dispatch.v1.DispatcherService.Session:output_type -> dispatch.v1.SessionResponse
+	3,  // 51: dispatch.v1.InventoryService.FindImageUsers:output_type -> dispatch.v1.FindImageUsersResponse
+	1,  // 52: dispatch.v1.InventoryService.FetchFile:output_type -> dispatch.v1.FetchFileResponse
+	50, // [50:53] is the sub-list for method output_type
+	47, // [47:50] is the sub-list for method input_type
+	47, // [47:47] is the sub-list for extension type_name
+	47, // [47:47] is the sub-list for extension extendee
+	0,  // [0:47] is the sub-list for field type_name
 }
 
 func init() { file_dispatch_v1_dispatch_proto_init() }

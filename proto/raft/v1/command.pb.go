@@ -169,6 +169,8 @@ type Change struct {
 	//	*Change_StartVolumeMove
 	//	*Change_AdvanceVolumeMove
 	//	*Change_ChooseVolumeCopy
+	//	*Change_PutEndpoint
+	//	*Change_DeleteEndpoint
 	//	*Change_ChangeStack
 	//	*Change_SweepStack
 	//	*Change_Note
@@ -583,6 +585,24 @@ func (x *Change) GetChooseVolumeCopy() *ChooseVolumeCopy {
 	return nil
 }
 
+func (x *Change) GetPutEndpoint() *PutEndpoint {
+	if x != nil {
+		if x, ok := x.Kind.(*Change_PutEndpoint); ok {
+			return x.PutEndpoint
+		}
+	}
+	return nil
+}
+
+func (x *Change) GetDeleteEndpoint() *DeleteEndpoint {
+	if x != nil {
+		if x, ok := x.Kind.(*Change_DeleteEndpoint); ok {
+			return x.DeleteEndpoint
+		}
+	}
+	return nil
+}
+
 func (x *Change) GetChangeStack() *ChangeStack {
 	if x != nil {
 		if x, ok := x.Kind.(*Change_ChangeStack); ok {
@@ -778,6 +798,14 @@ type Change_ChooseVolumeCopy struct {
 	ChooseVolumeCopy *ChooseVolumeCopy `protobuf:"bytes,180,opt,name=choose_volume_copy,json=chooseVolumeCopy,proto3,oneof"`
 }
 
+type Change_PutEndpoint struct {
+	PutEndpoint *PutEndpoint `protobuf:"bytes,190,opt,name=put_endpoint,json=putEndpoint,proto3,oneof"`
+}
+
+type Change_DeleteEndpoint struct {
+	DeleteEndpoint *DeleteEndpoint `protobuf:"bytes,191,opt,name=delete_endpoint,json=deleteEndpoint,proto3,oneof"`
+}
+
 type Change_ChangeStack struct {
 	ChangeStack *ChangeStack `protobuf:"bytes,28,opt,name=change_stack,json=changeStack,proto3,oneof"`
 }
@@ -872,6 +900,10 @@ func (*Change_StartVolumeMove) isChange_Kind() {}
 func (*Change_AdvanceVolumeMove) isChange_Kind() {}
 
 func (*Change_ChooseVolumeCopy) isChange_Kind() {}
+
+func (*Change_PutEndpoint) isChange_Kind() {}
+
+func (*Change_DeleteEndpoint) isChange_Kind() {}
 
 func (*Change_ChangeStack) isChange_Kind() {}
 
@@ -3523,6 +3555,113 @@ func (x *DisconnectTask) GetNetworkId() string {
 	return ""
 }
 
+// PutEndpoint connects a standalone container to a network. It replaces the container's earlier endpoint in that
+// network, and keeps the addresses if the ID is the same. The state machine allocates the missing addresses.
+type PutEndpoint struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	NodeId        string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
+	Endpoint      *v12.NodeEndpoint      `protobuf:"bytes,2,opt,name=endpoint,proto3" json:"endpoint,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PutEndpoint) Reset() {
+	*x = PutEndpoint{}
+	mi := &file_raft_v1_command_proto_msgTypes[44]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PutEndpoint) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PutEndpoint) ProtoMessage() {}
+
+func (x *PutEndpoint) ProtoReflect() protoreflect.Message {
+	mi := &file_raft_v1_command_proto_msgTypes[44]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PutEndpoint.ProtoReflect.Descriptor instead.
+func (*PutEndpoint) Descriptor() ([]byte, []int) {
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{44}
+}
+
+func (x *PutEndpoint) GetNodeId() string {
+	if x != nil {
+		return x.NodeId
+	}
+	return ""
+}
+
+func (x *PutEndpoint) GetEndpoint() *v12.NodeEndpoint {
+	if x != nil {
+		return x.Endpoint
+	}
+	return nil
+}
+
+// DeleteEndpoint releases an endpoint. It is skipped if the node does not have the endpoint.
+type DeleteEndpoint struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	NodeId        string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
+	Id            string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeleteEndpoint) Reset() {
+	*x = DeleteEndpoint{}
+	mi := &file_raft_v1_command_proto_msgTypes[45]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeleteEndpoint) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeleteEndpoint) ProtoMessage() {}
+
+func (x *DeleteEndpoint) ProtoReflect() protoreflect.Message {
+	mi := &file_raft_v1_command_proto_msgTypes[45]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeleteEndpoint.ProtoReflect.Descriptor instead.
+func (*DeleteEndpoint) Descriptor() ([]byte, []int) {
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{45}
+}
+
+func (x *DeleteEndpoint) GetNodeId() string {
+	if x != nil {
+		return x.NodeId
+	}
+	return ""
+}
+
+func (x *DeleteEndpoint) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
 // SetDesired advances the desired state. It is skipped if the desired state is already at or
 // beyond that state.
 type SetDesired struct {
@@ -3539,7 +3678,7 @@ type SetDesired struct {
 
 func (x *SetDesired) Reset() {
 	*x = SetDesired{}
-	mi := &file_raft_v1_command_proto_msgTypes[44]
+	mi := &file_raft_v1_command_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3551,7 +3690,7 @@ func (x *SetDesired) String() string {
 func (*SetDesired) ProtoMessage() {}
 
 func (x *SetDesired) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[44]
+	mi := &file_raft_v1_command_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3564,7 +3703,7 @@ func (x *SetDesired) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetDesired.ProtoReflect.Descriptor instead.
 func (*SetDesired) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{44}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *SetDesired) GetId() string {
@@ -3606,7 +3745,7 @@ type ObserveTask struct {
 
 func (x *ObserveTask) Reset() {
 	*x = ObserveTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[45]
+	mi := &file_raft_v1_command_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3618,7 +3757,7 @@ func (x *ObserveTask) String() string {
 func (*ObserveTask) ProtoMessage() {}
 
 func (x *ObserveTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[45]
+	mi := &file_raft_v1_command_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3631,7 +3770,7 @@ func (x *ObserveTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ObserveTask.ProtoReflect.Descriptor instead.
 func (*ObserveTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{45}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ObserveTask) GetId() string {
@@ -3658,7 +3797,7 @@ type DeleteTask struct {
 
 func (x *DeleteTask) Reset() {
 	*x = DeleteTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[46]
+	mi := &file_raft_v1_command_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3670,7 +3809,7 @@ func (x *DeleteTask) String() string {
 func (*DeleteTask) ProtoMessage() {}
 
 func (x *DeleteTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[46]
+	mi := &file_raft_v1_command_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3683,7 +3822,7 @@ func (x *DeleteTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTask.ProtoReflect.Descriptor instead.
 func (*DeleteTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{46}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *DeleteTask) GetId() string {
@@ -3703,7 +3842,7 @@ type SetClock struct {
 
 func (x *SetClock) Reset() {
 	*x = SetClock{}
-	mi := &file_raft_v1_command_proto_msgTypes[47]
+	mi := &file_raft_v1_command_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3715,7 +3854,7 @@ func (x *SetClock) String() string {
 func (*SetClock) ProtoMessage() {}
 
 func (x *SetClock) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[47]
+	mi := &file_raft_v1_command_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3728,7 +3867,7 @@ func (x *SetClock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetClock.ProtoReflect.Descriptor instead.
 func (*SetClock) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{47}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{49}
 }
 
 var File_raft_v1_command_proto protoreflect.FileDescriptor
@@ -3746,7 +3885,7 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"request_of\x18\x04 \x01(\tR\trequestOf\x12)\n" +
 	"\x06origin\x18\x05 \x01(\v2\x11.events.v1.OriginR\x06origin\x12.\n" +
 	"\x04call\x18\n" +
-	" \x01(\v2\x14.call.v1.AttributionB\x04\xe0\xf9\x18\x02R\x04call\"\x9f\x16\n" +
+	" \x01(\v2\x14.call.v1.AttributionB\x04\xe0\xf9\x18\x02R\x04call\"\xac\x17\n" +
 	"\x06Change\x12?\n" +
 	"\x0ecreate_cluster\x18\x01 \x01(\v2\x16.raft.v1.CreateClusterH\x00R\rcreateCluster\x12C\n" +
 	"\x10put_cluster_spec\x18\x02 \x01(\v2\x17.raft.v1.PutClusterSpecH\x00R\x0eputClusterSpec\x12?\n" +
@@ -3797,7 +3936,9 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\rupdate_volume\x18\x19 \x01(\v2\x15.raft.v1.UpdateVolumeH\x00R\fupdateVolume\x12F\n" +
 	"\x11start_volume_move\x18\x1a \x01(\v2\x18.raft.v1.StartVolumeMoveH\x00R\x0fstartVolumeMove\x12L\n" +
 	"\x13advance_volume_move\x18\x1b \x01(\v2\x1a.raft.v1.AdvanceVolumeMoveH\x00R\x11advanceVolumeMove\x12P\n" +
-	"\x12choose_volume_copy\x18\xb4\x01 \x01(\v2\x19.raft.v1.ChooseVolumeCopyB\x04\xe0\xf9\x18\x03H\x00R\x10chooseVolumeCopy\x129\n" +
+	"\x12choose_volume_copy\x18\xb4\x01 \x01(\v2\x19.raft.v1.ChooseVolumeCopyB\x04\xe0\xf9\x18\x03H\x00R\x10chooseVolumeCopy\x12@\n" +
+	"\fput_endpoint\x18\xbe\x01 \x01(\v2\x14.raft.v1.PutEndpointB\x04\xe0\xf9\x18\x03H\x00R\vputEndpoint\x12I\n" +
+	"\x0fdelete_endpoint\x18\xbf\x01 \x01(\v2\x17.raft.v1.DeleteEndpointB\x04\xe0\xf9\x18\x03H\x00R\x0edeleteEndpoint\x129\n" +
 	"\fchange_stack\x18\x1c \x01(\v2\x14.raft.v1.ChangeStackH\x00R\vchangeStack\x126\n" +
 	"\vsweep_stack\x18\x1d \x01(\v2\x13.raft.v1.SweepStackH\x00R\n" +
 	"sweepStack\x12%\n" +
@@ -4000,7 +4141,13 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\x0eDisconnectTask\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1d\n" +
 	"\n" +
-	"network_id\x18\x02 \x01(\tR\tnetworkId\"\x88\x01\n" +
+	"network_id\x18\x02 \x01(\tR\tnetworkId\"\\\n" +
+	"\vPutEndpoint\x12\x17\n" +
+	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x124\n" +
+	"\bendpoint\x18\x02 \x01(\v2\x18.cluster.v1.NodeEndpointR\bendpoint\"9\n" +
+	"\x0eDeleteEndpoint\x12\x17\n" +
+	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x0e\n" +
+	"\x02id\x18\x02 \x01(\tR\x02id\"\x88\x01\n" +
 	"\n" +
 	"SetDesired\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12/\n" +
@@ -4030,7 +4177,7 @@ func file_raft_v1_command_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_raft_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 50)
+	file_raft_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 52)
 	file_raft_v1_command_proto_goTypes  = []any{
 		(*Command)(nil),                  // 0: raft.v1.Command
 		(*Change)(nil),                   // 1: raft.v1.Change
@@ -4076,59 +4223,62 @@ var (
 		(*AssignTask)(nil),               // 41: raft.v1.AssignTask
 		(*ConnectTask)(nil),              // 42: raft.v1.ConnectTask
 		(*DisconnectTask)(nil),           // 43: raft.v1.DisconnectTask
-		(*SetDesired)(nil),               // 44: raft.v1.SetDesired
-		(*ObserveTask)(nil),              // 45: raft.v1.ObserveTask
-		(*DeleteTask)(nil),               // 46: raft.v1.DeleteTask
-		(*SetClock)(nil),                 // 47: raft.v1.SetClock
-		nil,                              // 48: raft.v1.UpdateVolume.LabelsEntry
-		nil,                              // 49: raft.v1.ChangeStack.PoliciesEntry
-		(*timestamppb.Timestamp)(nil),    // 50: google.protobuf.Timestamp
-		(*v1.Origin)(nil),                // 51: events.v1.Origin
-		(*v11.Attribution)(nil),          // 52: call.v1.Attribution
-		(*v1.Note)(nil),                  // 53: events.v1.Note
-		(*v12.ClusterSpec)(nil),          // 54: cluster.v1.ClusterSpec
-		(*v12.AddrPool)(nil),             // 55: cluster.v1.AddrPool
-		v12.NodeRole(0),                  // 56: cluster.v1.NodeRole
-		(*v12.RootRotation)(nil),         // 57: cluster.v1.RootRotation
-		(*v12.NetworkSpec)(nil),          // 58: cluster.v1.NetworkSpec
-		(*v12.FileSpec)(nil),             // 59: cluster.v1.FileSpec
-		(*v12.User)(nil),                 // 60: cluster.v1.User
-		(*v12.BackupSpec)(nil),           // 61: cluster.v1.BackupSpec
-		(*v12.BackupAttempt)(nil),        // 62: cluster.v1.BackupAttempt
-		(*v12.Recovery)(nil),             // 63: cluster.v1.Recovery
-		(*v12.VolumeSpec)(nil),           // 64: cluster.v1.VolumeSpec
-		(*v12.VolumePolicy)(nil),         // 65: cluster.v1.VolumePolicy
-		v12.VolumePolicy_Availability(0), // 66: cluster.v1.VolumePolicy.Availability
-		(*v12.VolumeMove)(nil),           // 67: cluster.v1.VolumeMove
-		v12.VolumeMove_Phase(0),          // 68: cluster.v1.VolumeMove.Phase
-		(*v12.NodeSpec)(nil),             // 69: cluster.v1.NodeSpec
-		(*v12.NodeDescription)(nil),      // 70: cluster.v1.NodeDescription
-		(*v12.NodeStatus)(nil),           // 71: cluster.v1.NodeStatus
-		(*v12.NodeImage)(nil),            // 72: cluster.v1.NodeImage
-		(*v12.NodeVolume)(nil),           // 73: cluster.v1.NodeVolume
-		(*v12.ServiceSpec)(nil),          // 74: cluster.v1.ServiceSpec
-		(*v12.Port)(nil),                 // 75: cluster.v1.Port
-		(*v12.ResolvedImage)(nil),        // 76: cluster.v1.ResolvedImage
-		(*v12.ResolvedFile)(nil),         // 77: cluster.v1.ResolvedFile
-		(*v12.AutoscalePolicy)(nil),      // 78: cluster.v1.AutoscalePolicy
-		(*v12.JobStatus)(nil),            // 79: cluster.v1.JobStatus
-		(*v12.UpdateStatus)(nil),         // 80: cluster.v1.UpdateStatus
-		(*v12.RebalanceStatus)(nil),      // 81: cluster.v1.RebalanceStatus
-		(*v12.StackRevision)(nil),        // 82: cluster.v1.StackRevision
-		(*v12.ObjectRef)(nil),            // 83: cluster.v1.ObjectRef
-		(*v12.Task)(nil),                 // 84: cluster.v1.Task
-		(*v12.Attachment)(nil),           // 85: cluster.v1.Attachment
-		(*v12.GenericResource)(nil),      // 86: cluster.v1.GenericResource
-		v12.TaskState(0),                 // 87: cluster.v1.TaskState
-		(*v12.TaskStatus)(nil),           // 88: cluster.v1.TaskStatus
+		(*PutEndpoint)(nil),              // 44: raft.v1.PutEndpoint
+		(*DeleteEndpoint)(nil),           // 45: raft.v1.DeleteEndpoint
+		(*SetDesired)(nil),               // 46: raft.v1.SetDesired
+		(*ObserveTask)(nil),              // 47: raft.v1.ObserveTask
+		(*DeleteTask)(nil),               // 48: raft.v1.DeleteTask
+		(*SetClock)(nil),                 // 49: raft.v1.SetClock
+		nil,                              // 50: raft.v1.UpdateVolume.LabelsEntry
+		nil,                              // 51: raft.v1.ChangeStack.PoliciesEntry
+		(*timestamppb.Timestamp)(nil),    // 52: google.protobuf.Timestamp
+		(*v1.Origin)(nil),                // 53: events.v1.Origin
+		(*v11.Attribution)(nil),          // 54: call.v1.Attribution
+		(*v1.Note)(nil),                  // 55: events.v1.Note
+		(*v12.ClusterSpec)(nil),          // 56: cluster.v1.ClusterSpec
+		(*v12.AddrPool)(nil),             // 57: cluster.v1.AddrPool
+		v12.NodeRole(0),                  // 58: cluster.v1.NodeRole
+		(*v12.RootRotation)(nil),         // 59: cluster.v1.RootRotation
+		(*v12.NetworkSpec)(nil),          // 60: cluster.v1.NetworkSpec
+		(*v12.FileSpec)(nil),             // 61: cluster.v1.FileSpec
+		(*v12.User)(nil),                 // 62: cluster.v1.User
+		(*v12.BackupSpec)(nil),           // 63: cluster.v1.BackupSpec
+		(*v12.BackupAttempt)(nil),        // 64: cluster.v1.BackupAttempt
+		(*v12.Recovery)(nil),             // 65: cluster.v1.Recovery
+		(*v12.VolumeSpec)(nil),           // 66: cluster.v1.VolumeSpec
+		(*v12.VolumePolicy)(nil),         // 67: cluster.v1.VolumePolicy
+		v12.VolumePolicy_Availability(0), // 68: cluster.v1.VolumePolicy.Availability
+		(*v12.VolumeMove)(nil),           // 69: cluster.v1.VolumeMove
+		v12.VolumeMove_Phase(0),          // 70: cluster.v1.VolumeMove.Phase
+		(*v12.NodeSpec)(nil),             // 71: cluster.v1.NodeSpec
+		(*v12.NodeDescription)(nil),      // 72: cluster.v1.NodeDescription
+		(*v12.NodeStatus)(nil),           // 73: cluster.v1.NodeStatus
+		(*v12.NodeImage)(nil),            // 74: cluster.v1.NodeImage
+		(*v12.NodeVolume)(nil),           // 75: cluster.v1.NodeVolume
+		(*v12.ServiceSpec)(nil),          // 76: cluster.v1.ServiceSpec
+		(*v12.Port)(nil),                 // 77: cluster.v1.Port
+		(*v12.ResolvedImage)(nil),        // 78: cluster.v1.ResolvedImage
+		(*v12.ResolvedFile)(nil),         // 79: cluster.v1.ResolvedFile
+		(*v12.AutoscalePolicy)(nil),      // 80: cluster.v1.AutoscalePolicy
+		(*v12.JobStatus)(nil),            // 81: cluster.v1.JobStatus
+		(*v12.UpdateStatus)(nil),         // 82: cluster.v1.UpdateStatus
+		(*v12.RebalanceStatus)(nil),      // 83: cluster.v1.RebalanceStatus
+		(*v12.StackRevision)(nil),        // 84: cluster.v1.StackRevision
+		(*v12.ObjectRef)(nil),            // 85: cluster.v1.ObjectRef
+		(*v12.Task)(nil),                 // 86: cluster.v1.Task
+		(*v12.Attachment)(nil),           // 87: cluster.v1.Attachment
+		(*v12.GenericResource)(nil),      // 88: cluster.v1.GenericResource
+		(*v12.NodeEndpoint)(nil),         // 89: cluster.v1.NodeEndpoint
+		v12.TaskState(0),                 // 90: cluster.v1.TaskState
+		(*v12.TaskStatus)(nil),           // 91: cluster.v1.TaskStatus
 	}
 )
 
 var file_raft_v1_command_proto_depIdxs = []int32{
-	50,  // 0: raft.v1.Command.proposed_at:type_name -> google.protobuf.Timestamp
+	52,  // 0: raft.v1.Command.proposed_at:type_name -> google.protobuf.Timestamp
 	1,   // 1: raft.v1.Command.changes:type_name -> raft.v1.Change
-	51,  // 2: raft.v1.Command.origin:type_name -> events.v1.Origin
-	52,  // 3: raft.v1.Command.call:type_name -> call.v1.Attribution
+	53,  // 2: raft.v1.Command.origin:type_name -> events.v1.Origin
+	54,  // 3: raft.v1.Command.call:type_name -> call.v1.Attribution
 	2,   // 4: raft.v1.Change.create_cluster:type_name -> raft.v1.CreateCluster
 	4,   // 5: raft.v1.Change.put_cluster_spec:type_name -> raft.v1.PutClusterSpec
 	3,   // 6: raft.v1.Change.raise_format:type_name -> raft.v1.RaiseFormat
@@ -4148,11 +4298,11 @@ var file_raft_v1_command_proto_depIdxs = []int32{
 	34,  // 20: raft.v1.Change.autoscale_service:type_name -> raft.v1.AutoscaleService
 	40,  // 21: raft.v1.Change.create_task:type_name -> raft.v1.CreateTask
 	41,  // 22: raft.v1.Change.assign_task:type_name -> raft.v1.AssignTask
-	44,  // 23: raft.v1.Change.set_desired:type_name -> raft.v1.SetDesired
-	45,  // 24: raft.v1.Change.observe_task:type_name -> raft.v1.ObserveTask
-	46,  // 25: raft.v1.Change.delete_task:type_name -> raft.v1.DeleteTask
+	46,  // 23: raft.v1.Change.set_desired:type_name -> raft.v1.SetDesired
+	47,  // 24: raft.v1.Change.observe_task:type_name -> raft.v1.ObserveTask
+	48,  // 25: raft.v1.Change.delete_task:type_name -> raft.v1.DeleteTask
 	9,   // 26: raft.v1.Change.create_network:type_name -> raft.v1.CreateNetwork
-	47,  // 27: raft.v1.Change.set_clock:type_name -> raft.v1.SetClock
+	49,  // 27: raft.v1.Change.set_clock:type_name -> raft.v1.SetClock
 	10,  // 28: raft.v1.Change.delete_network:type_name -> raft.v1.DeleteNetwork
 	11,  // 29: raft.v1.Change.put_file:type_name -> raft.v1.PutFile
 	12,  // 30: raft.v1.Change.delete_file:type_name -> raft.v1.DeleteFile
@@ -4170,68 +4320,71 @@ var file_raft_v1_command_proto_depIdxs = []int32{
 	21,  // 42: raft.v1.Change.start_volume_move:type_name -> raft.v1.StartVolumeMove
 	22,  // 43: raft.v1.Change.advance_volume_move:type_name -> raft.v1.AdvanceVolumeMove
 	23,  // 44: raft.v1.Change.choose_volume_copy:type_name -> raft.v1.ChooseVolumeCopy
-	38,  // 45: raft.v1.Change.change_stack:type_name -> raft.v1.ChangeStack
-	39,  // 46: raft.v1.Change.sweep_stack:type_name -> raft.v1.SweepStack
-	53,  // 47: raft.v1.Change.note:type_name -> events.v1.Note
-	54,  // 48: raft.v1.CreateCluster.spec:type_name -> cluster.v1.ClusterSpec
-	55,  // 49: raft.v1.CreateCluster.addr_pools:type_name -> cluster.v1.AddrPool
-	54,  // 50: raft.v1.PutClusterSpec.spec:type_name -> cluster.v1.ClusterSpec
-	56,  // 51: raft.v1.RotateJoinSecret.role:type_name -> cluster.v1.NodeRole
-	54,  // 52: raft.v1.StartRootRotation.spec:type_name -> cluster.v1.ClusterSpec
-	57,  // 53: raft.v1.StartRootRotation.rotation:type_name -> cluster.v1.RootRotation
-	58,  // 54: raft.v1.CreateNetwork.spec:type_name -> cluster.v1.NetworkSpec
-	59,  // 55: raft.v1.PutFile.spec:type_name -> cluster.v1.FileSpec
-	60,  // 56: raft.v1.PutUser.user:type_name -> cluster.v1.User
-	61,  // 57: raft.v1.PutBackupSpec.spec:type_name -> cluster.v1.BackupSpec
-	62,  // 58: raft.v1.RecordBackup.attempt:type_name -> cluster.v1.BackupAttempt
-	63,  // 59: raft.v1.SetRecovery.recovery:type_name -> cluster.v1.Recovery
-	64,  // 60: raft.v1.CreateVolume.spec:type_name -> cluster.v1.VolumeSpec
-	65,  // 61: raft.v1.CreateVolume.policy:type_name -> cluster.v1.VolumePolicy
-	48,  // 62: raft.v1.UpdateVolume.labels:type_name -> raft.v1.UpdateVolume.LabelsEntry
-	66,  // 63: raft.v1.UpdateVolume.availability:type_name -> cluster.v1.VolumePolicy.Availability
-	67,  // 64: raft.v1.StartVolumeMove.move:type_name -> cluster.v1.VolumeMove
-	68,  // 65: raft.v1.AdvanceVolumeMove.from:type_name -> cluster.v1.VolumeMove.Phase
-	68,  // 66: raft.v1.AdvanceVolumeMove.to:type_name -> cluster.v1.VolumeMove.Phase
-	69,  // 67: raft.v1.PutNode.spec:type_name -> cluster.v1.NodeSpec
-	56,  // 68: raft.v1.PutNode.role:type_name -> cluster.v1.NodeRole
-	70,  // 69: raft.v1.ObserveNode.description:type_name -> cluster.v1.NodeDescription
-	71,  // 70: raft.v1.ObserveNode.status:type_name -> cluster.v1.NodeStatus
-	28,  // 71: raft.v1.ObserveNode.images:type_name -> raft.v1.NodeImages
-	27,  // 72: raft.v1.ObserveNode.found:type_name -> raft.v1.NodeAddresses
-	29,  // 73: raft.v1.ObserveNode.volumes:type_name -> raft.v1.NodeVolumes
-	72,  // 74: raft.v1.NodeImages.images:type_name -> cluster.v1.NodeImage
-	73,  // 75: raft.v1.NodeVolumes.volumes:type_name -> cluster.v1.NodeVolume
-	50,  // 76: raft.v1.DeleteNode.expires_at:type_name -> google.protobuf.Timestamp
-	74,  // 77: raft.v1.PutService.spec:type_name -> cluster.v1.ServiceSpec
-	75,  // 78: raft.v1.PutService.ports:type_name -> cluster.v1.Port
-	76,  // 79: raft.v1.PutService.images:type_name -> cluster.v1.ResolvedImage
-	77,  // 80: raft.v1.PutService.files:type_name -> cluster.v1.ResolvedFile
-	78,  // 81: raft.v1.AutoscaleService.policy:type_name -> cluster.v1.AutoscalePolicy
-	79,  // 82: raft.v1.SetJobStatus.status:type_name -> cluster.v1.JobStatus
-	80,  // 83: raft.v1.SetUpdateStatus.status:type_name -> cluster.v1.UpdateStatus
-	74,  // 84: raft.v1.SetUpdateStatus.spec:type_name -> cluster.v1.ServiceSpec
-	76,  // 85: raft.v1.SetUpdateStatus.images:type_name -> cluster.v1.ResolvedImage
-	77,  // 86: raft.v1.SetUpdateStatus.files:type_name -> cluster.v1.ResolvedFile
-	81,  // 87: raft.v1.SetRebalanceStatus.status:type_name -> cluster.v1.RebalanceStatus
-	82,  // 88: raft.v1.ChangeStack.revisions:type_name -> cluster.v1.StackRevision
-	83,  // 89: raft.v1.ChangeStack.retired:type_name -> cluster.v1.ObjectRef
-	9,   // 90: raft.v1.ChangeStack.networks:type_name -> raft.v1.CreateNetwork
-	11,  // 91: raft.v1.ChangeStack.files:type_name -> raft.v1.PutFile
-	19,  // 92: raft.v1.ChangeStack.new_volumes:type_name -> raft.v1.CreateVolume
-	20,  // 93: raft.v1.ChangeStack.volumes:type_name -> raft.v1.UpdateVolume
-	31,  // 94: raft.v1.ChangeStack.services:type_name -> raft.v1.PutService
-	49,  // 95: raft.v1.ChangeStack.policies:type_name -> raft.v1.ChangeStack.PoliciesEntry
-	84,  // 96: raft.v1.CreateTask.task:type_name -> cluster.v1.Task
-	85,  // 97: raft.v1.AssignTask.attachments:type_name -> cluster.v1.Attachment
-	86,  // 98: raft.v1.AssignTask.generic:type_name -> cluster.v1.GenericResource
-	87,  // 99: raft.v1.SetDesired.desired:type_name -> cluster.v1.TaskState
-	88,  // 100: raft.v1.ObserveTask.status:type_name -> cluster.v1.TaskStatus
-	78,  // 101: raft.v1.ChangeStack.PoliciesEntry.value:type_name -> cluster.v1.AutoscalePolicy
-	102, // [102:102] is the sub-list for method output_type
-	102, // [102:102] is the sub-list for method input_type
-	102, // [102:102] is the sub-list for extension type_name
-	102, // [102:102] is the sub-list for extension extendee
-	0,   // [0:102] is the sub-list for field type_name
+	44,  // 45: raft.v1.Change.put_endpoint:type_name -> raft.v1.PutEndpoint
+	45,  // 46: raft.v1.Change.delete_endpoint:type_name -> raft.v1.DeleteEndpoint
+	38,  // 47: raft.v1.Change.change_stack:type_name -> raft.v1.ChangeStack
+	39,  // 48: raft.v1.Change.sweep_stack:type_name -> raft.v1.SweepStack
+	55,  // 49: raft.v1.Change.note:type_name -> events.v1.Note
+	56,  // 50: raft.v1.CreateCluster.spec:type_name -> cluster.v1.ClusterSpec
+	57,  // 51: raft.v1.CreateCluster.addr_pools:type_name -> cluster.v1.AddrPool
+	56,  // 52: raft.v1.PutClusterSpec.spec:type_name -> cluster.v1.ClusterSpec
+	58,  // 53: raft.v1.RotateJoinSecret.role:type_name -> cluster.v1.NodeRole
+	56,  // 54: raft.v1.StartRootRotation.spec:type_name -> cluster.v1.ClusterSpec
+	59,  // 55: raft.v1.StartRootRotation.rotation:type_name -> cluster.v1.RootRotation
+	60,  // 56: raft.v1.CreateNetwork.spec:type_name -> cluster.v1.NetworkSpec
+	61,  // 57: raft.v1.PutFile.spec:type_name -> cluster.v1.FileSpec
+	62,  // 58: raft.v1.PutUser.user:type_name -> cluster.v1.User
+	63,  // 59: raft.v1.PutBackupSpec.spec:type_name -> cluster.v1.BackupSpec
+	64,  // 60: raft.v1.RecordBackup.attempt:type_name -> cluster.v1.BackupAttempt
+	65,  // 61: raft.v1.SetRecovery.recovery:type_name -> cluster.v1.Recovery
+	66,  // 62: raft.v1.CreateVolume.spec:type_name -> cluster.v1.VolumeSpec
+	67,  // 63: raft.v1.CreateVolume.policy:type_name -> cluster.v1.VolumePolicy
+	50,  // 64: raft.v1.UpdateVolume.labels:type_name -> raft.v1.UpdateVolume.LabelsEntry
+	68,  // 65: raft.v1.UpdateVolume.availability:type_name -> cluster.v1.VolumePolicy.Availability
+	69,  // 66: raft.v1.StartVolumeMove.move:type_name -> cluster.v1.VolumeMove
+	70,  // 67: raft.v1.AdvanceVolumeMove.from:type_name -> cluster.v1.VolumeMove.Phase
+	70,  // 68: raft.v1.AdvanceVolumeMove.to:type_name -> cluster.v1.VolumeMove.Phase
+	71,  // 69: raft.v1.PutNode.spec:type_name -> cluster.v1.NodeSpec
+	58,  // 70: raft.v1.PutNode.role:type_name -> cluster.v1.NodeRole
+	72,  // 71: raft.v1.ObserveNode.description:type_name -> cluster.v1.NodeDescription
+	73,  // 72: raft.v1.ObserveNode.status:type_name -> cluster.v1.NodeStatus
+	28,  // 73: raft.v1.ObserveNode.images:type_name -> raft.v1.NodeImages
+	27,  // 74: raft.v1.ObserveNode.found:type_name -> raft.v1.NodeAddresses
+	29,  // 75: raft.v1.ObserveNode.volumes:type_name -> raft.v1.NodeVolumes
+	74,  // 76: raft.v1.NodeImages.images:type_name -> cluster.v1.NodeImage
+	75,  // 77: raft.v1.NodeVolumes.volumes:type_name -> cluster.v1.NodeVolume
+	52,  // 78: raft.v1.DeleteNode.expires_at:type_name -> google.protobuf.Timestamp
+	76,  // 79: raft.v1.PutService.spec:type_name -> cluster.v1.ServiceSpec
+	77,  // 80: raft.v1.PutService.ports:type_name -> cluster.v1.Port
+	78,  // 81: raft.v1.PutService.images:type_name -> cluster.v1.ResolvedImage
+	79,  // 82: raft.v1.PutService.files:type_name -> cluster.v1.ResolvedFile
+	80,  // 83: raft.v1.AutoscaleService.policy:type_name -> cluster.v1.AutoscalePolicy
+	81,  // 84: raft.v1.SetJobStatus.status:type_name -> cluster.v1.JobStatus
+	82,  // 85: raft.v1.SetUpdateStatus.status:type_name -> cluster.v1.UpdateStatus
+	76,  // 86: raft.v1.SetUpdateStatus.spec:type_name -> cluster.v1.ServiceSpec
+	78,  // 87: raft.v1.SetUpdateStatus.images:type_name -> cluster.v1.ResolvedImage
+	79,  // 88: raft.v1.SetUpdateStatus.files:type_name -> cluster.v1.ResolvedFile
+	83,  // 89: raft.v1.SetRebalanceStatus.status:type_name -> cluster.v1.RebalanceStatus
+	84,  // 90: raft.v1.ChangeStack.revisions:type_name -> cluster.v1.StackRevision
+	85,  // 91: raft.v1.ChangeStack.retired:type_name -> cluster.v1.ObjectRef
+	9,   // 92: raft.v1.ChangeStack.networks:type_name -> raft.v1.CreateNetwork
+	11,  // 93: raft.v1.ChangeStack.files:type_name -> raft.v1.PutFile
+	19,  // 94: raft.v1.ChangeStack.new_volumes:type_name -> raft.v1.CreateVolume
+	20,  // 95: raft.v1.ChangeStack.volumes:type_name -> raft.v1.UpdateVolume
+	31,  // 96: raft.v1.ChangeStack.services:type_name -> raft.v1.PutService
+	51,  // 97: raft.v1.ChangeStack.policies:type_name -> raft.v1.ChangeStack.PoliciesEntry
+	86,  // 98: raft.v1.CreateTask.task:type_name -> cluster.v1.Task
+	87,  // 99: raft.v1.AssignTask.attachments:type_name -> cluster.v1.Attachment
+	88,  // 100: raft.v1.AssignTask.generic:type_name -> cluster.v1.GenericResource
+	89,  // 101: raft.v1.PutEndpoint.endpoint:type_name -> cluster.v1.NodeEndpoint
+	90,  // 102: raft.v1.SetDesired.desired:type_name -> cluster.v1.TaskState
+	91,  // 103: raft.v1.ObserveTask.status:type_name -> cluster.v1.TaskStatus
+	80,  // 104: raft.v1.ChangeStack.PoliciesEntry.value:type_name -> cluster.v1.AutoscalePolicy
+	105, // [105:105] is the sub-list for method output_type
+	105, // [105:105] is the sub-list for method input_type
+	105, // [105:105] is the sub-list for extension type_name
+	105, // [105:105] is the sub-list for extension extendee
+	0,   // [0:105] is the sub-list for field type_name
 }
 
 func init() { file_raft_v1_command_proto_init() }
@@ -4281,6 +4434,8 @@ func file_raft_v1_command_proto_init() {
 		(*Change_StartVolumeMove)(nil),
 		(*Change_AdvanceVolumeMove)(nil),
 		(*Change_ChooseVolumeCopy)(nil),
+		(*Change_PutEndpoint)(nil),
+		(*Change_DeleteEndpoint)(nil),
 		(*Change_ChangeStack)(nil),
 		(*Change_SweepStack)(nil),
 		(*Change_Note)(nil),
@@ -4291,7 +4446,7 @@ func file_raft_v1_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_raft_v1_command_proto_rawDesc), len(file_raft_v1_command_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   50,
+			NumMessages:   52,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

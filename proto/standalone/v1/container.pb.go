@@ -941,9 +941,11 @@ func (x *PortBinding) GetPublishedEnd() uint32 {
 type Sandbox struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// netns is the path of the namespace.
-	Netns         string         `protobuf:"bytes,1,opt,name=netns,proto3" json:"netns,omitempty"`
-	Endpoints     []*Endpoint    `protobuf:"bytes,2,rep,name=endpoints,proto3" json:"endpoints,omitempty"`
-	Ports         []*PortBinding `protobuf:"bytes,3,rep,name=ports,proto3" json:"ports,omitempty"`
+	Netns     string         `protobuf:"bytes,1,opt,name=netns,proto3" json:"netns,omitempty"`
+	Endpoints []*Endpoint    `protobuf:"bytes,2,rep,name=endpoints,proto3" json:"endpoints,omitempty"`
+	Ports     []*PortBinding `protobuf:"bytes,3,rep,name=ports,proto3" json:"ports,omitempty"`
+	// gateway provides the default route and the published ports if only networks of the cluster allow external access.
+	Gateway       *Endpoint `protobuf:"bytes,4,opt,name=gateway,proto3" json:"gateway,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -999,6 +1001,13 @@ func (x *Sandbox) GetPorts() []*PortBinding {
 	return nil
 }
 
+func (x *Sandbox) GetGateway() *Endpoint {
+	if x != nil {
+		return x.Gateway
+	}
+	return nil
+}
+
 // Endpoint is a container's connection to a network.
 type Endpoint struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
@@ -1012,9 +1021,11 @@ type Endpoint struct {
 	// dns_names are the names that resolve to the container in this network.
 	DnsNames []string `protobuf:"bytes,7,rep,name=dns_names,json=dnsNames,proto3" json:"dns_names,omitempty"`
 	// interface is the name of the device in the container.
-	Interface     string `protobuf:"bytes,8,opt,name=interface,proto3" json:"interface,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Interface string `protobuf:"bytes,8,opt,name=interface,proto3" json:"interface,omitempty"`
+	// cluster_network is set if the network belongs to the cluster.
+	ClusterNetwork *v1.Network `protobuf:"bytes,9,opt,name=cluster_network,json=clusterNetwork,proto3" json:"cluster_network,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Endpoint) Reset() {
@@ -1103,6 +1114,13 @@ func (x *Endpoint) GetInterface() string {
 	return ""
 }
 
+func (x *Endpoint) GetClusterNetwork() *v1.Network {
+	if x != nil {
+		return x.ClusterNetwork
+	}
+	return nil
+}
+
 // HealthResult is the result of one health check.
 type HealthResult struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1176,7 +1194,7 @@ var File_standalone_v1_container_proto protoreflect.FileDescriptor
 
 const file_standalone_v1_container_proto_rawDesc = "" +
 	"\n" +
-	"\x1dstandalone/v1/container.proto\x12\rstandalone.v1\x1a\x16cluster/v1/mount.proto\x1a\x18cluster/v1/service.proto\x1a\x15cluster/v1/task.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa4\x04\n" +
+	"\x1dstandalone/v1/container.proto\x12\rstandalone.v1\x1a\x16cluster/v1/mount.proto\x1a\x18cluster/v1/network.proto\x1a\x18cluster/v1/service.proto\x1a\x15cluster/v1/task.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa4\x04\n" +
 	"\tContainer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x129\n" +
@@ -1276,11 +1294,12 @@ const file_standalone_v1_container_proto_rawDesc = "" +
 	"\x06target\x18\x02 \x01(\rR\x06target\x12\x17\n" +
 	"\ahost_ip\x18\x03 \x01(\tR\x06hostIp\x12\x1c\n" +
 	"\tpublished\x18\x04 \x01(\rR\tpublished\x12#\n" +
-	"\rpublished_end\x18\x05 \x01(\rR\fpublishedEnd\"\x88\x01\n" +
+	"\rpublished_end\x18\x05 \x01(\rR\fpublishedEnd\"\xbb\x01\n" +
 	"\aSandbox\x12\x14\n" +
 	"\x05netns\x18\x01 \x01(\tR\x05netns\x125\n" +
 	"\tendpoints\x18\x02 \x03(\v2\x17.standalone.v1.EndpointR\tendpoints\x120\n" +
-	"\x05ports\x18\x03 \x03(\v2\x1a.standalone.v1.PortBindingR\x05ports\"\xf2\x01\n" +
+	"\x05ports\x18\x03 \x03(\v2\x1a.standalone.v1.PortBindingR\x05ports\x121\n" +
+	"\agateway\x18\x04 \x01(\v2\x17.standalone.v1.EndpointR\agateway\"\xb0\x02\n" +
 	"\bEndpoint\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1d\n" +
 	"\n" +
@@ -1291,7 +1310,8 @@ const file_standalone_v1_container_proto_rawDesc = "" +
 	"\vmac_address\x18\x06 \x01(\tR\n" +
 	"macAddress\x12\x1b\n" +
 	"\tdns_names\x18\a \x03(\tR\bdnsNames\x12\x1c\n" +
-	"\tinterface\x18\b \x01(\tR\tinterface\"\xbb\x01\n" +
+	"\tinterface\x18\b \x01(\tR\tinterface\x12<\n" +
+	"\x0fcluster_network\x18\t \x01(\v2\x13.cluster.v1.NetworkR\x0eclusterNetwork\"\xbb\x01\n" +
 	"\fHealthResult\x129\n" +
 	"\n" +
 	"started_at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\tstartedAt\x12;\n" +
@@ -1345,6 +1365,7 @@ var (
 		(*v1.Mount)(nil),              // 17: cluster.v1.Mount
 		(*v1.ContainerStatus)(nil),    // 18: cluster.v1.ContainerStatus
 		(*v1.TaskSpec)(nil),           // 19: cluster.v1.TaskSpec
+		(*v1.Network)(nil),            // 20: cluster.v1.Network
 	}
 )
 
@@ -1369,13 +1390,15 @@ var file_standalone_v1_container_proto_depIdxs = []int32{
 	15, // 17: standalone.v1.EndpointSpec.options:type_name -> standalone.v1.EndpointSpec.OptionsEntry
 	10, // 18: standalone.v1.Sandbox.endpoints:type_name -> standalone.v1.Endpoint
 	8,  // 19: standalone.v1.Sandbox.ports:type_name -> standalone.v1.PortBinding
-	16, // 20: standalone.v1.HealthResult.started_at:type_name -> google.protobuf.Timestamp
-	16, // 21: standalone.v1.HealthResult.finished_at:type_name -> google.protobuf.Timestamp
-	22, // [22:22] is the sub-list for method output_type
-	22, // [22:22] is the sub-list for method input_type
-	22, // [22:22] is the sub-list for extension type_name
-	22, // [22:22] is the sub-list for extension extendee
-	0,  // [0:22] is the sub-list for field type_name
+	10, // 20: standalone.v1.Sandbox.gateway:type_name -> standalone.v1.Endpoint
+	20, // 21: standalone.v1.Endpoint.cluster_network:type_name -> cluster.v1.Network
+	16, // 22: standalone.v1.HealthResult.started_at:type_name -> google.protobuf.Timestamp
+	16, // 23: standalone.v1.HealthResult.finished_at:type_name -> google.protobuf.Timestamp
+	24, // [24:24] is the sub-list for method output_type
+	24, // [24:24] is the sub-list for method input_type
+	24, // [24:24] is the sub-list for extension type_name
+	24, // [24:24] is the sub-list for extension extendee
+	0,  // [0:24] is the sub-list for field type_name
 }
 
 func init() { file_standalone_v1_container_proto_init() }

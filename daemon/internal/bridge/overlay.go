@@ -1,0 +1,220 @@
+package bridge
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/ingress"
+	"github.com/muster/muster/internal/wait"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/id"
+	standalonepb "github.com/muster/muster/proto/standalone/v1"
+)
+
+const (
+	// gatewayNetwork provides external access to the containers that have no other bridge with it.
+	gatewayNetwork = "muster_gwbridge"
+	// assignmentTimeout limits the wait for the worker to receive a new endpoint.
+	assignmentTimeout = 10 * time.Second
+	// releaseTimeout limits how long a stop waits for the managers. reconcile finishes the release.
+	releaseTimeout = 2 * time.Second
+)
+
+// Overlays gives access to the networks of the cluster. Its methods return Unavailable if a retry may succeed.
+type Overlays interface {
+	// Find returns a network that this node's containers may join. Outside a cluster, it returns NotFound.
+	Find(ctx context.Context, ref string) (*clusterpb.Network, error)
+	// Put stores an endpoint in the cluster, and returns its addresses.
+	Put(ctx context.Context, e *clusterpb.NodeEndpoint) (addresses []string, err error)
+	// Plug attaches an endpoint to the data plane. It is idempotent.
+	Plug(ctx context.Context, t ingress.Task) error
+	// Release deletes an endpoint's device, and then frees its addresses. It is idempotent.
+	Release(ctx context.Context, endpointID string) error
+	// Disconnect removes a network from a container's spec, which leads to a call of Attach.
+	Disconnect(ctx context.Context, containerID, networkID string) error
+}
+
+// Connector is the part of a Manager that connects sandboxes to the networks of the cluster.
+type Connector struct {
+	m       *Manager
+	cluster Overlays
+	// changed is signaled when the endpoints in the cluster may differ from those of the sandboxes.
+	changed wait.Signal
+}
+
+// overlayNetwork converts a network of the cluster.
+func overlayNetwork(record *clusterpb.Network) *network {
+	n := &network{overlay: record, id: record.GetId(), name: record.GetSpec().GetName(), internal: record.GetSpec().GetInternal()}
+	for _, text := range record.GetSubnets() {
+		p, _ := netip.ParsePrefix(text) // the managers have validated it
+		n.subnets = append(n.subnets, subnet{prefix: p})
+	}
+	return n
+}
+
+// resolve finds a bridge or else a network of the cluster. A network that a container is in needs no manager.
+func (c *Connector) resolve(ctx context.Context, ref string) (*network, error) {
+	c.m.mu.Lock()
+	n, err := c.m.networks.find(ref)
+	if n == nil || n.id != ref && n.name != ref {
+		for _, e := range overlayEndpoints(c.m.sandboxes) {
+			if e.network.id == ref || e.network.name == ref || e.ref == ref {
+				n, err = e.network, nil
+			}
+		}
+	}
+	c.m.mu.Unlock()
+	if !errdefs.IsNotFound(err) || c.cluster == nil || ref == "" {
+		return n, err
+	}
+	record, findErr := c.cluster.Find(ctx, ref)
+	switch {
+	case findErr == nil:
+		return overlayNetwork(record), nil
+	case errdefs.IsNotFound(findErr):
+		return nil, err
+	}
+	return nil, fmt.Errorf("could not attach to network %s: %w", ref, findErr)
+}
+
+// resolveOverlays returns the networks of the cluster that the specs name, by reference.
+func (c *Connector) resolveOverlays(ctx context.Context, s *sandbox, specs []*standalonepb.EndpointSpec) (map[string]*network, error) {
+	overlays := make(map[string]*network)
+	for _, spec := range specs {
+		switch n, err := c.resolve(ctx, spec.GetNetwork()); {
+		case err != nil:
+			return nil, err
+		case n.overlay != nil && s.isLease():
+			return nil, invalid("network %s belongs to the cluster: a build needs a bridge network", n.name)
+		case n.overlay != nil:
+			overlays[spec.GetNetwork()] = n
+		}
+	}
+	return overlays, nil
+}
+
+// overlayEndpoints returns the endpoints in networks of the cluster, by ID.
+func overlayEndpoints(sandboxes map[string]*sandbox) map[string]*endpoint {
+	all := make(map[string]*endpoint)
+	for _, s := range sandboxes {
+		for _, e := range s.endpoints {
+			if e.isOverlay() {
+				all[e.id] = e
+			}
+		}
+	}
+	return all
+}
+
+// register stores the endpoints of next in the cluster, unless they are unchanged, and sets the addresses of new ones.
+// It then attaches the new ones to the data plane. next must be pending, or reconcile would release them.
+func (c *Connector) register(ctx context.Context, from, next *sandbox) error {
+	for _, e := range next.endpoints {
+		old := from.in(e.network.id)
+		if !e.isOverlay() || old != nil && slices.Equal(from.dnsNames(old), next.dnsNames(e)) {
+			continue
+		}
+		addrs, err := c.put(ctx, next, e)
+		if err == nil && old == nil {
+			c.m.mu.Lock()
+			e.addrs, e.mac = addrs, ingress.TaskMAC(addrs[0].Addr())
+			c.m.mu.Unlock()
+			err = c.plug(ctx, next, e)
+		}
+		if err != nil {
+			return fmt.Errorf("could not attach to network %s: %w", e.network.name, err)
+		}
+	}
+	return nil
+}
+
+// put stores an endpoint in the cluster, and returns its address in each subnet.
+func (c *Connector) put(ctx context.Context, s *sandbox, e *endpoint) (addrs []netip.Prefix, err error) {
+	record := &clusterpb.NodeEndpoint{Id: e.id, ContainerId: s.id, NetworkId: e.network.id, Names: s.dnsNames(e)}
+	asked := e.hostAddrs()
+	if len(asked) == 0 {
+		asked = e.static
+	}
+	for _, a := range asked {
+		record.Addresses = append(record.Addresses, a.String())
+	}
+	given, err := c.cluster.Put(ctx, record)
+	if err != nil {
+		return nil, err
+	}
+	if len(given) != len(e.network.subnets) {
+		return nil, fmt.Errorf("the managers allocated %d addresses for %d subnets: %w", len(given), len(e.network.subnets), errdefs.ErrInternal)
+	}
+	for i, text := range given {
+		a, _ := netip.ParseAddr(text) // the managers have validated it
+		addrs = append(addrs, netip.PrefixFrom(a, e.network.subnets[i].prefix.Bits()))
+	}
+	return addrs, nil
+}
+
+// plug creates an endpoint's device once the worker has the endpoint, and with it the network's rules and names.
+func (c *Connector) plug(ctx context.Context, s *sandbox, e *endpoint) error {
+	waiting, cancel := context.WithTimeout(ctx, assignmentTimeout)
+	defer cancel()
+	for !assigned(c.m.cfg.Cluster())[e.id] {
+		if !wait.Sleep(waiting, 2*time.Millisecond) {
+			return fmt.Errorf("this node has not received the container's address from the managers: %w", errdefs.ErrUnavailable)
+		}
+	}
+	return c.cluster.Plug(ctx, ingress.Task{
+		ID: e.id, Netns: s.netns, Device: e.iface, Attachments: []ingress.Attachment{{Network: e.network.id, Addrs: e.hostAddrs()}},
+	})
+}
+
+// assigned returns the IDs of the endpoints that the cluster stores for this node. w may be nil.
+func assigned(w *ingress.Want) map[string]bool {
+	ids := make(map[string]bool)
+	for _, t := range cmp.Or(w, &ingress.Want{}).Tasks {
+		if id.IsStandalone(t.ID) {
+			ids[t.ID] = true
+		}
+	}
+	return ids
+}
+
+// release frees those of the endpoints that are in networks of the cluster.
+func (c *Connector) release(ctx context.Context, endpoints []*endpoint) {
+	for _, e := range endpoints {
+		if e.isOverlay() {
+			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), releaseTimeout)
+			_ = c.cluster.Release(ctx, e.id) // reconcile retries, and reports the error
+			cancel()
+		}
+	}
+}
+
+// addGateway adds a request for the gateway network if only networks of the cluster allow external access. It creates
+// that network if it is missing. c.m.mu must be held.
+func (c *Connector) addGateway(requests []request) ([]request, error) {
+	external := slices.DeleteFunc(slices.Clone(requests), func(r request) bool { return r.network.internal })
+	if len(external) == 0 || slices.ContainsFunc(external, func(r request) bool { return !r.isOverlay() }) {
+		return requests, nil
+	}
+	n := c.m.networks.named(gatewayNetwork)
+	if n == nil {
+		claims, err := foreignClaims(c.m.cfg.Cluster(), "")
+		if err != nil {
+			return nil, err
+		}
+		spec := &standalonepb.BridgeSpec{Name: gatewayNetwork, Options: map[string]string{optionICC: "false"}}
+		if n, err = c.m.networks.plan(id.NewStandalone(), spec, claims); err != nil {
+			return nil, err
+		}
+		if err := c.m.networks.put(n); err != nil {
+			return nil, err
+		}
+	}
+	n, err := c.m.activate(n)
+	return append(requests, request{network: n, implicit: true}), err
+}

@@ -1,0 +1,108 @@
+package bridge
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/internal/wait"
+)
+
+// Changed must be called when the result of Config.Cluster changes. It does not block.
+func (c *Connector) Changed() { c.changed.Notify() }
+
+// run keeps the endpoints that the cluster stores equal to those of the containers, until ctx is done.
+func (c *Connector) run(ctx context.Context) {
+	if c.m.awaitRestore(ctx) != nil {
+		return
+	}
+	c.m.mu.Lock()
+	unverified := overlayEndpoints(c.m.sandboxes)
+	c.m.mu.Unlock()
+	backoff := wait.Jittered(250*time.Millisecond, 10*time.Second)
+	for ctx.Err() == nil {
+		if err := c.reconcile(ctx, unverified); err != nil && ctx.Err() == nil {
+			delay := backoff.Next()
+			c.m.cfg.Log.WarnContext(ctx, "cannot update the containers' connections to the cluster's networks: will retry", "in", delay, "err", err)
+			wait.Sleep(ctx, delay)
+			continue
+		}
+		backoff.Reset()
+		select {
+		case <-ctx.Done():
+		case <-c.changed:
+		}
+	}
+}
+
+// reconcile releases the endpoints that no container has, and repairs those that the cluster lacks. It also repairs
+// the unverified ones, whose devices an interrupted change may have deleted, and removes them from that map.
+func (c *Connector) reconcile(ctx context.Context, unverified map[string]*endpoint) (err error) {
+	// The cluster's state is read with c.m.mu held. An endpoint is pending before it enters that state, and
+	// is in that state before it enters c.m.sandboxes.
+	c.m.mu.Lock()
+	w, settled, pending := c.m.cfg.Cluster(), maps.Clone(c.m.sandboxes), overlayEndpoints(c.m.pending)
+	maps.DeleteFunc(settled, func(sandboxID string, _ *sandbox) bool { return c.m.pending[sandboxID] != nil })
+	current := overlayEndpoints(c.m.sandboxes)
+	c.m.mu.Unlock()
+	if w == nil {
+		return nil
+	}
+	stored := assigned(w)
+	for endpointID := range stored {
+		if current[endpointID] == nil && pending[endpointID] == nil {
+			if err := c.cluster.Release(ctx, endpointID); err != nil {
+				return err
+			}
+		}
+	}
+	for _, s := range settled {
+		for _, e := range s.endpoints {
+			if !e.isOverlay() || stored[e.id] && unverified[e.id] == nil {
+				continue
+			}
+			failed := c.repair(ctx, s, e, stored[e.id])
+			if err = errors.Join(err, failed); failed == nil {
+				delete(unverified, e.id)
+			}
+		}
+	}
+	return err
+}
+
+// repair restores an endpoint with its addresses. If the cluster refuses it, as after a restore from an older backup,
+// the container is disconnected.
+func (c *Connector) repair(ctx context.Context, s *sandbox, e *endpoint, stored bool) error {
+	if !stored {
+		_, err := c.put(ctx, s, e)
+		if errdefs.IsNotFound(err) || errdefs.IsAlreadyExists(err) || errdefs.IsFailedPrecondition(err) {
+			c.m.cfg.Log.WarnContext(ctx, "disconnecting a container that the cluster no longer accepts", "container", s.id, "network", e.network.name, "err", err)
+			return c.cluster.Disconnect(ctx, s.id, e.network.id)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return c.plug(ctx, s, e)
+}
+
+// Leave disconnects the running containers from the networks of a cluster that the node has left.
+func (c *Connector) Leave(ctx context.Context) {
+	c.m.mu.Lock()
+	all := slices.Collect(maps.Values(c.m.sandboxes))
+	c.m.mu.Unlock()
+	for _, s := range all {
+		for _, e := range s.endpoints {
+			if !e.isOverlay() {
+				continue
+			}
+			if err := c.cluster.Disconnect(ctx, s.id, e.network.id); err != nil {
+				c.m.cfg.Log.WarnContext(ctx, "cannot disconnect a container from a network of the cluster", "container", s.id, "network", e.network.name, "err", err)
+			}
+		}
+	}
+}

@@ -17,11 +17,11 @@ const childLinger = 10 * time.Second
 // children runs the logger and the DNS resolver on demand: for a cluster membership, a standalone
 // container or a build. They outlive the daemon as long as there may be containers.
 type children struct {
-	// supervise starts to keep the processes running. The stop callback leaves them as they are.
+	// supervise starts supervising the processes. The stop callback leaves them running.
 	supervise func(ctx context.Context) (stop func(), err error)
 	// end stops the processes unless containers remain.
 	end func(ctx context.Context) error
-	// failed reports an error that has no caller.
+	// failed reports an error that cannot be returned to a caller.
 	failed func(error)
 
 	mu    sync.Mutex

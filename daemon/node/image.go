@@ -13,8 +13,8 @@ import (
 // imageReportTimeout limits the wait for an image report. A cluster without a leader must not block local work.
 const imageReportTimeout = 3 * time.Second
 
-// AwaitImage waits until the cluster's state shows that this node has an image under the full name. A service that is
-// deployed earlier would get the name's previous image. Only managers resolve names, so other nodes do not wait.
+// AwaitImage waits until the cluster's state shows that this node has an image under the full name. A service deployed
+// before then would get the name's previous image. Only managers resolve names, so other nodes do not wait.
 func AwaitImage(ctx context.Context, n *Node, name, digest string) {
 	m := n.member.Load()
 	if m == nil || m.store == nil {

@@ -18,7 +18,7 @@ import (
 	"github.com/muster/muster/proto/id"
 )
 
-// FindBlobs returns those of the digests that a thin archive may omit: the blobs of the images that the caller
+// FindBlobs returns the subset of the digests that a thin archive may omit: the blobs of the images that the caller
 // may read.
 func FindBlobs(ctx context.Context, s *Store, digests []string) ([]string, error) {
 	if err := id.Few("digests", digests); err != nil {

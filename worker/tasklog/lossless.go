@@ -51,7 +51,8 @@ func OpenLosslessTap(ctx context.Context, runDir, taskID string) (*Tap, error) {
 func Unblock(runDir, taskID string) {
 	pipes := PipesOf(runDir, taskID, false)
 	for _, path := range []string{pipes.Stdout, pipes.Stderr} {
-		// With this capacity the shim can write its remainder and close the pipe, which the logger then reads to the end.
+		// With this capacity the shim can write its remaining output and close the pipe, which the logger then reads to
+		// the end.
 		if fd, err := unix.Open(path, unix.O_RDONLY|unix.O_NONBLOCK|unix.O_CLOEXEC, 0); err == nil {
 			_, _ = unix.FcntlInt(uintptr(fd), unix.F_SETPIPE_SZ, tapSize)
 			_ = unix.Close(fd)

@@ -40,8 +40,8 @@ func Share(env *command.Env, root *cobra.Command) {
 }
 
 // Divert runs a command line with the Container helper if it is one of the shared commands and names
-// standalone containers. Otherwise it reports false, and root must run the line. That includes every case
-// of doubt, so that root reports the errors.
+// standalone containers. Otherwise it reports false, and root must run the line. It also reports false in every
+// ambiguous case, so that root reports the errors.
 func Divert(ctx context.Context, env *command.Env, root *cobra.Command, args []string) (diverted bool, err error) {
 	cmd, l, ok := sharedCommand(root, args)
 	if !ok {
@@ -88,11 +88,11 @@ func sharedCommand(root *cobra.Command, args []string) (cmd *cobra.Command, l li
 	return cmd, l, err == nil && l.take("help") == "" && (kind == "" || kind == "container")
 }
 
-// resolver finds out what the name of a target refers to.
+// resolver resolves a target's name to a task, a service or a standalone container.
 type resolver struct{ conn grpc.ClientConnInterface }
 
 // isContainer reports whether name refers to a standalone container. A task or service with the same name
-// takes precedence, and so does any task or service over a prefix of a container's ID.
+// takes precedence, and any matching task or service takes precedence over a container ID prefix.
 func (r resolver) isContainer(ctx context.Context, name string) bool {
 	found, err := containerspb.NewContainerServiceClient(r.conn).LocateContainer(ctx, &containerspb.LocateContainerRequest{Name: name})
 	if err != nil || !id.IsStandalone(found.GetContainerId()) {
@@ -113,7 +113,7 @@ func (r resolver) isTask(ctx context.Context, name string, exact bool) bool {
 	return err == nil && (!exact || t.GetTask().GetId() == name || !strings.HasPrefix(t.GetTask().GetId(), name))
 }
 
-// onlyContainers reports whether a command cannot mean anything but standalone containers, because the
+// onlyContainers reports whether a command can only refer to standalone containers, because the
 // node is not in a cluster. A misspelled name then gets "no such container", not advice to create a cluster.
 func (r resolver) onlyContainers(ctx context.Context, name string, targets []string) bool {
 	if _, err := Container.find(); err != nil || name == "inspect" || slices.Contains(targets, command.Self) {

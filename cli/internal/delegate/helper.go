@@ -38,7 +38,7 @@ func (p Program) find() (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("locate the muster binary: %w", err)
 	}
-	if target, err := filepath.EvalSymlinks(self); err == nil { // only Linux has resolved them
+	if target, err := filepath.EvalSymlinks(self); err == nil { // only Linux returns a path with symlinks resolved
 		self = target
 	}
 	beside := filepath.Dir(self)
@@ -74,7 +74,7 @@ func (p Program) Run(ctx context.Context, env *command.Env, streams Streams, arg
 		defer gateway.close()
 		socket = gateway.socket
 	}
-	// A signal cancels ctx, but the helper decides what a signal means.
+	// A signal cancels ctx, but the helper handles signals itself.
 	cmd := exec.CommandContext(context.WithoutCancel(ctx), path, args...)
 	cmd.Env, cmd.Dir = environ(env, socket), env.Dir
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = streams.In, streams.Out, streams.Err
@@ -131,8 +131,8 @@ func daemonSocket(ctx context.Context, env *command.Env) string {
 	return socket
 }
 
-// runWithSignals runs cmd and relays this process's signals to it. If the command does not have its own
-// process, the end of ctx interrupts cmd instead.
+// runWithSignals runs cmd and relays this process's signals to it. If env cannot receive signals (Notify is nil),
+// canceling ctx interrupts cmd instead.
 func runWithSignals(ctx context.Context, env *command.Env, cmd *exec.Cmd) error {
 	signals := make(chan os.Signal, len(relayedSignals))
 	if env.Notify != nil {

@@ -82,7 +82,7 @@ func setRemote(attrs map[string]string, remote string) error {
 	return nil
 }
 
-// extract unpacks an archive, which may be compressed. It runs in a chroot, so links cannot lead out of dir. All files
+// extract unpacks an archive, which may be compressed. It runs in a chroot, so links cannot escape dir. All files
 // belong to root, as in a context that a client serves.
 func extract(body io.Reader, dir string) error {
 	err := chrootarchive.Untar(body, dir, &archive.TarOptions{NoLchown: true, BestEffortXattrs: true})

@@ -22,7 +22,7 @@ import (
 // builderLabel names the builder that a lease belongs to.
 const builderLabel = "io.muster.builder"
 
-// authorLabel marks an image record whose content no admin chose. The node's image store sets it.
+// authorLabel marks an image record whose content was not chosen by an admin. The node's image store sets it.
 const authorLabel = "io.muster.author"
 
 // node is the daemon's interface for a builder. The daemon applies the permissions of the builder's user.
@@ -67,7 +67,7 @@ type imageView struct {
 }
 
 // Get implements images.Store. It hides an image that the user may not build on, so BuildKit queries the registry.
-// A tag with an author is only for deployers who may write it themselves.
+// A tag with an author is visible only to deployers who may write that tag.
 func (v imageView) Get(ctx context.Context, name string) (images.Image, error) {
 	record, err := v.Store.Get(ctx, name)
 	if err != nil {

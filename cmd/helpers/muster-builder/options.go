@@ -102,7 +102,7 @@ func (o *options) addArguments(query url.Values) error {
 	attrs := o.solve.FrontendAttrs
 	args, errArgs := decodeParam[map[string]*string](query, "buildargs")
 	for name, value := range args {
-		if value != nil { // the client's environment did not have the variable
+		if value != nil { // nil means that the variable was not set in the client's environment
 			attrs["build-arg:"+name] = *value
 		}
 	}

@@ -41,7 +41,7 @@ func configureBuildx() {
 			}
 		}
 	}
-	// Buildx prints links to Docker Desktop if it finds Desktop's files in the home directory. It looks once.
+	// Buildx prints links to Docker Desktop if it finds Desktop's files in the home directory. It checks only once.
 	for _, name := range []string{"HOME", "USERPROFILE"} {
 		if value, ok := os.LookupEnv(name); ok {
 			_ = os.Unsetenv(name)

@@ -16,8 +16,8 @@ import (
 	"github.com/muster/muster/cmd/helpers/internal/frontend"
 )
 
-// registered returns the constructors of the imported packages' commands. The only exported way to
-// them, cli/command/commands, would also link SwarmKit and every other command.
+// registered returns the constructors of the imported packages' commands. The only exported accessor,
+// cli/command/commands, would also link SwarmKit and every other command.
 //
 //go:linkname registered github.com/docker/cli/internal/commands.Commands
 func registered() []func(command.Cli) *cobra.Command

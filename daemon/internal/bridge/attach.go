@@ -196,8 +196,8 @@ func (m *Manager) proxyTarget(sandboxID string) func() netip.Addr {
 	}
 }
 
-// replace makes to the current sandbox, in the rules and in the resolver. A sandbox without an ID removes
-// the current one. The addresses of from stay reserved until finish. The channel is closed when the
+// replace switches the rules and the resolver from the sandbox "from" to the sandbox "to". If "to" has no ID, the
+// current sandbox is removed. The addresses of "from" stay reserved until finish. The channel is closed when the
 // resolver has the change.
 func (m *Manager) replace(from, to *sandbox) (resolvable <-chan struct{}, err error) {
 	m.mu.Lock()

@@ -9,8 +9,8 @@ import (
 	"github.com/muster/muster/ingress"
 )
 
-// widestRoute is the shortest prefix that counts as a network. VPNs replace the default route with
-// shorter ones, such as 128.0.0.0/1.
+// widestRoute is the shortest prefix that counts as a network. VPNs replace the default route with routes that have
+// shorter prefixes, such as 128.0.0.0/1.
 const widestRoute = 8
 
 // claim is an address range that is in use.

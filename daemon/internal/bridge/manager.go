@@ -28,8 +28,8 @@ import (
 )
 
 const (
-	// idleTimeout is how long a bridge outlives its last container, so that a series of short containers
-	// does not pay for it each time.
+	// idleTimeout is how long a bridge outlives its last container, so that a series of short-lived containers does not
+	// recreate it each time.
 	idleTimeout = 30 * time.Second
 	// verifyPeriod is how often the rules are compared with the kernel while a bridge exists.
 	verifyPeriod = 2 * time.Second
@@ -177,7 +177,7 @@ func (m *Manager) users(n *network) []*sandbox {
 }
 
 // activate creates a network's bridge if it is missing. The host may have gained an overlapping network
-// meanwhile. An allocated subnet then moves, so activate returns the current network. m.mu must be held.
+// meanwhile. An allocated subnet is then replaced, so activate returns the current network. m.mu must be held.
 func (m *Manager) activate(n *network) (*network, error) {
 	link, err := findBridge(n)
 	if err != nil {

@@ -23,7 +23,7 @@ type binding struct {
 	hostPort
 	hostIP netip.Addr // invalid for all addresses of both families
 	target uint16
-	// socket keeps host processes from the port, and makes it visible to the cluster's conflict check.
+	// socket prevents host processes from binding the port, and makes it visible to the cluster's conflict check.
 	// It is nil for SCTP.
 	socket io.Closer
 }
@@ -136,7 +136,7 @@ func hostPorts(given *standalonepb.PortBinding) port.Range {
 
 func size(r port.Range) uint32 { return r.Last - r.First + 1 }
 
-// allocate binds the first free host port that given allows. cluster may be nil.
+// allocate binds the first free host port that the requested binding allows. cluster may be nil.
 func (t *portTable) allocate(ctx context.Context, b *binding, given *standalonepb.PortBinding, cluster *ingress.Want, target func() netip.Addr) (err error) {
 	choices := hostPorts(given)
 	for offset := range size(choices) {

@@ -29,7 +29,7 @@ type registry struct {
 	byID  map[string]*network
 }
 
-// load reads the stored networks. A damaged file costs only its own network.
+// load reads the stored networks. A damaged file affects only its own network.
 func (r *registry) load(log *slog.Logger) error {
 	entries, err := os.ReadDir(r.dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

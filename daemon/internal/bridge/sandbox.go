@@ -114,7 +114,7 @@ func (s *sandbox) gateway(v6 bool) *endpoint {
 // external returns the IPv4 gateway endpoint, or else the IPv6 one. It is nil if all networks are internal.
 func (s *sandbox) external() *endpoint { return cmp.Or(s.gateway(false), s.gateway(true)) }
 
-// targets returns the IPv4 and the IPv6 address to which published ports lead.
+// targets returns the IPv4 and the IPv6 address to which published ports are forwarded.
 func (s *sandbox) targets() [2]netip.Addr {
 	return [2]netip.Addr{s.gateway(false).addr(false), s.gateway(true).addr(true)}
 }

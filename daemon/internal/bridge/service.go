@@ -108,7 +108,7 @@ func (s *Service) RemoveBridge(ctx context.Context, r *standalonepb.RemoveBridge
 		return nil, err
 	}
 	s.m.cfg.publish("destroy", n, "")
-	// The rules guard the bridge, so they go last.
+	// The rules protect the bridge, so they are removed last.
 	return &standalonepb.RemoveBridgeResponse{}, errors.Join(deleteBridge(n), s.m.syncRules())
 }
 

@@ -189,7 +189,7 @@ func awaitCarrier(ctx context.Context, device string) error {
 	}
 }
 
-// unplug cuts a namespace off and releases it. The kernel deletes its veths later, in the background.
+// unplug disconnects a namespace and releases it. The kernel deletes its veths later, in the background.
 // They are set down now, because the next container may get the same addresses.
 func unplug(s *sandbox) (err error) {
 	for _, e := range s.endpoints {

@@ -117,7 +117,7 @@ func (b *instance) cleanUp(ctx context.Context) {
 	b.stop()
 }
 
-// close stops the process for good, which cancels its builds.
+// close stops the process permanently, which cancels its builds.
 func (b *instance) close() {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -110,7 +110,7 @@ func (all Containers) openRoot(ctx context.Context, id string) (root archive.Roo
 // exitTimeout is how long the engine may take to record an exit.
 const exitTimeout = 5 * time.Second
 
-// awaitExit reports whether a container changes soon, which it does if its process has just exited.
+// awaitExit reports whether a container's state changes within exitTimeout, as it does if its process has just exited.
 func awaitExit(ctx context.Context, changed <-chan struct{}) bool {
 	select {
 	case <-changed:

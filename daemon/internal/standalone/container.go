@@ -52,8 +52,8 @@ type container struct {
 // version is one immutable state of a container. The versions form a list, so that a waiter misses none.
 type version struct {
 	state *standalonepb.Container
-	// exit is set if the container exited with this version. failed is set if its start failed, and removed on the last
-	// version.
+	// exit is set if the container exited with this version. failed is set if its start failed. removed is set on the
+	// last version.
 	exit, failed, removed bool
 	// replaced is closed after next is set.
 	replaced chan struct{}

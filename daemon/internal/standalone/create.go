@@ -84,7 +84,7 @@ func resolve(ctx context.Context, e *Engine, s *standalonepb.Spec) (record, erro
 	}}, err
 }
 
-// checkAuthor rejects privileges on the node for a tag whose image no admin chose.
+// checkAuthor rejects host privileges for a container whose image tag was not set by an admin.
 func checkAuthor(s *standalonepb.Spec, author string) error {
 	what := access.TaskPrivilege(s.GetTask())
 	if s.GetNetworkMode() == hostNetwork {

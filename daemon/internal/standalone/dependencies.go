@@ -72,6 +72,6 @@ type Networks interface {
 	// Restore is the first call after the daemon starts. It adopts the sandboxes of the containers that still run, and
 	// removes all others.
 	Restore(ctx context.Context, running []*standalonepb.Container) error
-	// HostGateway returns the host's address in the default bridge, for which "host-gateway" stands.
+	// HostGateway returns the host's address in the default bridge, to which "host-gateway" resolves.
 	HostGateway() (netip.Addr, error)
 }

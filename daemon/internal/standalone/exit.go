@@ -17,7 +17,7 @@ import (
 	"github.com/muster/muster/worker/executor/containerd"
 )
 
-// Docker's restart delay doubles from firstDelay to maxDelay. A run of stableAfter resets it.
+// Docker's restart delay doubles from firstDelay to maxDelay. A run that lasts stableAfter resets it.
 const (
 	firstDelay  = 100 * time.Millisecond
 	maxDelay    = time.Minute
@@ -79,7 +79,7 @@ func (c *container) finish(ctx context.Context, exit containerd.Exit) (delay tim
 	if autoRemove {
 		s.State = removing // not saved: the next daemon would come to the same conclusion
 	} else {
-		c.record(ctx, s) // before the shim is deleted, which has the only other copy of the status
+		c.record(ctx, s) // before deleting the shim, which has the only other copy of the status
 	}
 	// Deleting the process is slow, and "run --rm" need not wait for it unless a volume must be free afterward.
 	c.unreaped = autoRemove && !slices.ContainsFunc(s.GetMounts(), func(m *clusterpb.Mount) bool { return m.GetVolume() != nil })

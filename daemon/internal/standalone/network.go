@@ -24,7 +24,7 @@ import (
 const (
 	// defaultBridge is the network in which links are entries in /etc/hosts and environment variables.
 	defaultBridge = "bridge"
-	// hostGateway stands for the host's address in an extra host.
+	// hostGateway is the placeholder for the host's address in an extra host.
 	hostGateway = "host-gateway"
 )
 
@@ -65,7 +65,7 @@ func comparePorts(a, b *standalonepb.PortBinding) int {
 	return cmp.Or(cmp.Compare(a.GetProtocol(), b.GetProtocol()), cmp.Compare(a.GetTarget(), b.GetTarget()))
 }
 
-// describeRun describes a container that is attached to its networks to the runtime.
+// describeRun returns the runtime's description of a container whose networks are attached.
 func describeRun(c *container, s *standalonepb.Container) (d containerd.Container, err error) {
 	d = describe(s, c.image)
 	d.Netns = s.GetNetwork().GetNetns()

@@ -46,7 +46,7 @@ func removeInactive(ctx context.Context, c *container, volumes bool) (done bool,
 	if isActive(s) {
 		return false, nil
 	}
-	// A user's removal may overtake the automatic one, which includes the volumes.
+	// A user's removal may run before the automatic one, and must then remove the volumes in its place.
 	return true, c.destroy(context.WithoutCancel(ctx), volumes || s.GetSpec().GetAutoRemove() && s.GetState() != created)
 }
 

@@ -94,7 +94,7 @@ func purgeRemains(ctx context.Context, e *Engine) error {
 	return nil
 }
 
-// resume continues with a container whose process is in the state p. It leaves the container RESTARTING if it is to be
+// resume restores a container whose process is in the state p. It leaves the container RESTARTING if it is to be
 // started.
 func resume(ctx context.Context, c *container, p containerd.Process) {
 	unlock, err := c.lock(ctx, c.busy)

@@ -50,7 +50,7 @@ func (c *container) start(ctx context.Context) (unchanged bool, err error) {
 
 // launch runs a container that has no process. s is a copy of its state. The caller holds both locks.
 func (c *container) launch(ctx context.Context, s *standalonepb.Container) error {
-	ctx = context.WithoutCancel(ctx) // a client that disconnects must not leave half a container
+	ctx = context.WithoutCancel(ctx) // a client that disconnects must not leave a partially started container
 	if c.e.isHostDown() {
 		return fmt.Errorf("the host is shutting down: %w", errdefs.ErrUnavailable)
 	}
@@ -142,7 +142,8 @@ func (c *container) demand(ctx context.Context) error {
 	return err
 }
 
-// free frees what only a running container has. After a failure, the next start or removal frees the rest.
+// free releases the resources that only a running container has. After a failure, the next start or removal frees the
+// rest.
 func (c *container) free(ctx context.Context) {
 	detached := make(chan error, 1)
 	go func() {

@@ -51,6 +51,6 @@ func taskState(c *standalonepb.Container) clusterpb.TaskState {
 // describe describes a container to the runtime, without the settings for one run.
 func describe(c *standalonepb.Container, img *images.Image) containerd.Container {
 	t := Task(c)
-	t.Images = nil // a mount of the container's image name means the name's current content
+	t.Images = nil // an image mount uses the name's current content, even if it names the container's image
 	return containerd.Container{Task: t, Name: c.GetName(), Image: img, DomainName: c.GetSpec().GetDomainName(), Runtime: c.GetSpec().GetRuntime()}
 }

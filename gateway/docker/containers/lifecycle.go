@@ -86,7 +86,7 @@ func (l lifecycleAPI) start(ctx context.Context, c *rest.Call, containerID strin
 	return changed(c, r.GetUnchanged(), err)
 }
 
-// stop continues after a client disconnect, as start, restart and remove do. Clients time out, and must not leave a
+// stop continues after a client disconnect, as start, restart and remove do. A client timeout must not leave a
 // container half stopped.
 func (l lifecycleAPI) stop(ctx context.Context, c *rest.Call, containerID string) error {
 	options, err := stopOptions(c)

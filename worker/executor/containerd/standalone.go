@@ -109,7 +109,7 @@ func (s *Standalone) Create(ctx context.Context, c Container) error {
 	if err != nil {
 		return err
 	}
-	// Each start completes the spec. Until then, it has only what access to the container's files needs.
+	// Each start completes the spec. Until then, it has only the fields needed to access the container's files.
 	raw, err := typeurl.MarshalAny(&specs.Spec{
 		Version: specs.Version, Root: &specs.Root{Readonly: main.GetReadOnly()}, Mounts: mergeMounts(nil, mounts),
 		Process: &specs.Process{}, Linux: &specs.Linux{},
@@ -143,8 +143,8 @@ func (s *Standalone) snapshot(ctx context.Context, c Container) error {
 	return s.x.snapshot(ctx, rootKey(c.Task.GetId()), c.Image.ChainID, nil)
 }
 
-// mounts prepares the sources of a container's mounts. As in Docker, an existing volume keeps its options, whichever
-// the mount specifies.
+// mounts prepares the sources of a container's mounts. As in Docker, an existing volume keeps its options, regardless
+// of the mount's options.
 func (s *Standalone) mounts(ctx context.Context, c Container) ([]resolvedMount, []specs.Mount, error) {
 	t := proto.CloneOf(c.Task)
 	for _, m := range pod.Mounts(t.GetSpec()) {

@@ -49,7 +49,7 @@ func (s *Standalone) StoppedRoot(ctx context.Context, t *clusterpb.Task) (archiv
 }
 
 // assembleRoot returns a copy of base with the bind mounts. It changes the thread's mount namespace and root
-// directory, so that a symbolic link in a mount's destination cannot lead out of the container.
+// directory, so that a symbolic link in a mount's destination cannot escape the container.
 func assembleRoot(base *os.File, binds []specs.Mount, readOnly bool) (_ *os.File, err error) {
 	sources := make([]*os.File, len(binds))
 	for i, m := range binds {
@@ -176,8 +176,8 @@ func (s *Standalone) Export(ctx context.Context, id string, w io.Writer) error {
 	return out.Close()
 }
 
-// Changes calls each for the differences between a container's root file system and its image, in the order of their
-// paths. It omits the mount points that the runtime creates in every container.
+// Changes calls the function each once per difference between a container's root file system and its image, in the
+// order of their paths. It omits the mount points that the runtime creates in every container.
 func (s *Standalone) Changes(ctx context.Context, id string, each func(kind continuity.ChangeKind, path string)) error {
 	ctx, done, err := s.x.cfg.Client.WithLease(s.x.inNamespace(ctx))
 	if err != nil {

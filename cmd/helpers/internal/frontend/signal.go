@@ -24,7 +24,7 @@ func (e signalError) exitStatus() int {
 	return 128 + int(number)
 }
 
-// handleSignals calls interrupt on SIGINT or SIGTERM, and exits if the user insists.
+// handleSignals calls interrupt on SIGINT or SIGTERM, and exits after forceExitAfter signals.
 func handleSignals(streams command.Streams, interrupt context.CancelCauseFunc) {
 	signals := make(chan os.Signal, forceExitAfter)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)

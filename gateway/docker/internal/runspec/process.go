@@ -115,7 +115,7 @@ func convertLog(c *converter, isDefault bool) {
 		delete(c.HostConfig.LogConfig.Config, key)
 	}
 	if log.GetOptions()["mode"] == string(container.LogModeBlocking) {
-		// Docker's default mode promises that no line is dropped, which holds because lines are buffered on disk.
+		// Docker's default mode guarantees that no line is dropped, which holds because lines are buffered on disk.
 		delete(log.GetOptions(), "mode")
 	}
 	_, err := logdriver.Parse(log)

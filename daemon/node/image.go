@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -26,7 +27,7 @@ func AwaitImage(ctx context.Context, n *Node, name, digest string) {
 	ctx, cancel := context.WithTimeout(ctx, imageReportTimeout)
 	defer cancel()
 	isImage := func(i *clusterpb.NodeImage) bool {
-		return i.GetName() == name && i.GetDigest() == digest && image.Given(i)
+		return strings.TrimSuffix(i.GetName(), "@"+digest) == name && i.GetDigest() == digest && image.Given(i)
 	}
 	for {
 		if node, _ := m.store.State().Node(self); slices.ContainsFunc(node.GetImages(), isImage) {

@@ -1,6 +1,6 @@
 // Package authz enforces users' roles and scopes on API calls. Package proto/access defines the
 // permissions of each role. This package finds the objects that a call affects in its request, its
-// change and its responses. Handlers do not depend on it. See DESIGN.md.
+// change and its responses. Handlers use it only for images. See DESIGN.md.
 package authz
 
 import (

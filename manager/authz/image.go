@@ -10,7 +10,6 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/image"
 	"github.com/muster/muster/proto/pod"
-	"github.com/muster/muster/raftstore/state"
 )
 
 // callKey is the context key of an admittedCall whose objects are checked.
@@ -43,7 +42,7 @@ func CheckBaseImage(ctx context.Context, name string) error {
 		return err
 	}
 	st := c.store.State()
-	for u := range state.UsersOf(st).All() {
+	for _, u := range claims.Users(st) {
 		if access.Allows(u, access.WriteImage, access.Image(r)) && !access.AllowsAll(u, access.WriteImage) {
 			return c.on(st).image(access.ReadImage, name)
 		}
@@ -63,16 +62,17 @@ func (s *Scope) image(p access.Permission, name string) error {
 	}
 	for svc := range s.st.Services() {
 		for _, t := range claims.Specs(s.st, svc) {
-			if !usesRepository(t, r.Repository) {
-				continue
-			}
-			o := serviceObject(svc)
-			if !access.Allows(s.user, access.UpdateService, o) || s.checkCode(o, t, t) != nil {
+			if usesRepository(t, r.Repository) && !s.mayChooseCode(svc, t) {
 				return access.CheckAdmin(s.user, fmt.Sprintf("changing image %s, which a service uses that the user may not update,", text.Quote(r.FamiliarName())))
 			}
 		}
 	}
 	return nil
+}
+
+func (s *Scope) mayChooseCode(svc *clusterpb.Service, t *clusterpb.TaskSpec) bool {
+	o := serviceObject(svc)
+	return access.Allows(s.user, access.UpdateService, o) && s.checkCode(o, t, t) == nil
 }
 
 func usesRepository(t *clusterpb.TaskSpec, repository string) bool {

@@ -156,7 +156,7 @@ func findHolders(s *state.State, name string) (h holders) {
 				h.copies[i.GetDigest()] = true
 			}
 			switch {
-			case i.GetName() != name:
+			case i.GetName() != name && i.GetName() != name+"@"+i.GetDigest(): // the latter is a deployer's tag: see authz.WithTagCheck
 			case n.GetRole() != clusterpb.NodeRole_NODE_ROLE_MANAGER:
 				h.worker = n.GetDescription().GetHostname()
 			case image.Given(i):

@@ -21,7 +21,8 @@ import (
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
 
-// Held returns the images of the node as it reports them to managers.
+// Held returns the images of the node as it reports them to managers. A tag that a deployer wrote is reported as
+// REPOSITORY:TAG@DIGEST.
 func (s *Store) Held(ctx context.Context) ([]*clusterpb.NodeImage, error) {
 	ctx = s.inNamespace(ctx)
 	records, err := s.cfg.Client.ImageService().List(ctx)
@@ -31,7 +32,11 @@ func (s *Store) Held(ctx context.Context) ([]*clusterpb.NodeImage, error) {
 	records = withoutDuplicates(records)
 	held := make([]*clusterpb.NodeImage, 0, len(records))
 	for _, record := range records {
-		held = append(held, s.nodeImage(ctx, record))
+		reported := s.nodeImage(ctx, record)
+		if author := record.Labels[authorLabel]; author != "" && author != peerAuthor && isTag(record) {
+			reported.Name += "@" + reported.GetDigest()
+		}
+		held = append(held, reported)
 	}
 	return held, nil
 }

@@ -81,3 +81,36 @@ func TestListReadsOnlyRequestedPage(t *testing.T) {
 		t.Errorf("the content of %d images was read for a page of 10", len(read.of))
 	}
 }
+
+// authoredTags is a fake containerd image store with one tag for each author.
+type authoredTags struct {
+	images.Store
+	authors []string
+}
+
+func (a authoredTags) List(context.Context, ...string) (list []images.Image, _ error) {
+	for i, author := range a.authors {
+		list = append(list, images.Image{
+			Name: fmt.Sprint("docker.io/library/web:", i), Labels: map[string]string{authorLabel: author},
+			Target: ocispec.Descriptor{MediaType: ocispec.MediaTypeImageManifest, Digest: digest.FromString(author), Size: 1},
+		})
+	}
+	return list, nil
+}
+
+func TestHeldMarksTheTagsOfDeployers(t *testing.T) {
+	c, err := client.New("", client.WithServices(client.WithImageStore(authoredTags{authors: []string{"", peerAuthor, "user ann"}}),
+		client.WithContentStore(recordingContentStore{of: make(map[digest.Digest]struct{})})))
+	if err != nil {
+		t.Fatal(err)
+	}
+	held, err := New(Config{Client: c}).Held(t.Context())
+	var got []string
+	for _, i := range held {
+		got = append(got, i.GetName())
+	}
+	want := []string{"docker.io/library/web:0", "docker.io/library/web:1", "docker.io/library/web:2@" + digest.FromString("user ann").String()}
+	if err != nil || !slices.Equal(got, want) {
+		t.Errorf("names = %q, %v, want %q", got, err, want)
+	}
+}

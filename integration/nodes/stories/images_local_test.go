@@ -54,7 +54,9 @@ var localImageRows = []struct{ name, script string }{
 		docker create --privileged --name db shop_db true
 		fails 'standalone container' alice tag shop/web:1 shop_db:2
 		docker rm db
-		muster service create -d --name other --replicas 0 shop/web:1
+		fails 'tagged by a deployer' muster service create -d --name other --replicas 0 shop/web:1
+		muster tag shop/web:1 shop/web:1
+		eventually muster service create -d --name other --replicas 0 shop/web:1
 		fails 'which a service uses' alice load -i web.tar
 		prints 'Untagged: shop_db:latest' alice rmi shop_db`},
 }

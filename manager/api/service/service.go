@@ -8,6 +8,7 @@ import (
 
 	"github.com/muster/muster/manager/api/lookup"
 	"github.com/muster/muster/manager/api/once"
+	"github.com/muster/muster/manager/authz"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/credential"
@@ -92,7 +93,7 @@ func (s *Server) RemoveService(ctx context.Context, r *controlpb.RemoveServiceRe
 
 // write performs a write and returns the resulting service.
 func (s *Server) write(ctx context.Context, pinned bool, decide func(*state.State) (*raftpb.Change, error)) (*clusterpb.Service, error) {
-	return once.Write[*clusterpb.Service]{Pinned: pinned, Decide: decide, Answer: lookUpRedacted}.Do(ctx, s.Store)
+	return once.Write[*clusterpb.Service]{Pinned: pinned, Decide: authz.WithTagCheck(ctx, decide), Answer: lookUpRedacted}.Do(ctx, s.Store)
 }
 
 // lookUpRedacted looks up a service and redacts the credentials that only nodes may see.

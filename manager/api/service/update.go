@@ -10,6 +10,7 @@ import (
 
 	"github.com/muster/muster/manager/api/lookup"
 	"github.com/muster/muster/manager/api/once"
+	"github.com/muster/muster/manager/authz"
 	"github.com/muster/muster/proto/autoscale"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
@@ -52,7 +53,7 @@ func (s *Server) UpdateService(ctx context.Context, r *controlpb.UpdateServiceRe
 // plan returns the service after an update, and the update's effect on each slot.
 func (s *Server) plan(ctx context.Context, ref string, decide func(*state.State) (*raftpb.Change, error)) (*clusterpb.Service, []*controlpb.PlannedSlot, error) {
 	st := s.Store.State()
-	after, err := once.DryRun(ctx, st, decide)
+	after, err := once.DryRun(ctx, st, authz.WithTagCheck(ctx, decide))
 	if err != nil {
 		return nil, nil, err
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/muster/muster/manager/api/once"
 	"github.com/muster/muster/manager/api/service"
 	"github.com/muster/muster/manager/api/stack/plan"
+	"github.com/muster/muster/manager/authz"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	raftpb "github.com/muster/muster/proto/raft/v1"
@@ -83,13 +84,13 @@ func (s *Server) RemoveStack(ctx context.Context, r *controlpb.RemoveStackReques
 func (s *Server) write(ctx context.Context, name string, onlyPlan bool, decide func(*state.State) (*plan.Plan, error)) (*controlpb.StackPlan, error) {
 	p := &plan.Plan{Report: &controlpb.StackPlan{}} // stays empty for a repeated request
 	var ports []service.NewPort
-	change := func(st *state.State) (_ *raftpb.Change, err error) {
+	change := authz.WithTagCheck(ctx, func(st *state.State) (_ *raftpb.Change, err error) {
 		if p, err = decide(st); err != nil {
 			return nil, err
 		}
 		ports = newPorts(st, p, name)
 		return p.Change, nil
-	}
+	})
 	if onlyPlan {
 		st := s.Store.State()
 		if _, err := once.DryRun(ctx, st, change); err != nil {

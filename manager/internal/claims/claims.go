@@ -19,14 +19,18 @@ import (
 // deployers are the users who may change some services, but not all.
 type deployers []*clusterpb.User
 
-// deployersOf returns the deployers of a state. It also includes one entry per OIDC group grant,
+// Users returns the users of a state. It also includes one entry per OIDC group grant,
 // because the record of an OIDC user expires while the user's services keep running.
-func deployersOf(st *state.State) deployers {
+func Users(st *state.State) []*clusterpb.User {
 	all := slices.Collect(state.UsersOf(st).All())
 	for _, g := range st.Cluster().GetSpec().GetOidc().GetGroups() {
 		all = append(all, &clusterpb.User{Grants: []*clusterpb.Grant{g.GetGrant()}})
 	}
-	return slices.DeleteFunc(all, func(u *clusterpb.User) bool {
+	return all
+}
+
+func deployersOf(st *state.State) deployers {
+	return slices.DeleteFunc(Users(st), func(u *clusterpb.User) bool {
 		return access.AllowsAll(u, access.UpdateService) || access.Check(u, access.UpdateService) != nil
 	})
 }

@@ -1,0 +1,89 @@
+package authz
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/manager/internal/claims"
+	"github.com/muster/muster/proto/access"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/image"
+	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/pod"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/raftstore"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// WithTagCheck wraps a function that decides a change. The result returns FailedPrecondition if the change would run
+// a deployer's tag in a service that the deployer could not have created. This applies to every caller, including root.
+func WithTagCheck(ctx context.Context, decide func(*state.State) (*raftpb.Change, error)) func(*state.State) (*raftpb.Change, error) {
+	return func(st *state.State) (*raftpb.Change, error) {
+		change, err := decide(st)
+		if err != nil || change == nil {
+			return change, err
+		}
+		err = checkTags(st, change)
+		if c, restricted := ctx.Value(callKey{}).(admittedCall); restricted && err != nil {
+			err = cmp.Or(c.on(st).Change(c.permission, change), err) // a missing permission takes precedence
+		}
+		return change, err
+	}
+}
+
+func checkTags(st *state.State, change *raftpb.Change) error {
+	return checkEach(append([]*raftpb.PutService{change.GetPutService()}, change.GetChangeStack().GetServices()...), func(put *raftpb.PutService) error {
+		old, _ := st.Service(put.GetId())
+		next := &clusterpb.Service{Spec: put.GetSpec(), Images: put.GetImages(), Files: old.GetFiles()}
+		for name := range pod.Images(next.GetSpec().GetTask()) {
+			ref, node := deployerTag(st, next, name)
+			if node == nil || runsSameCode(old, next) {
+				continue
+			}
+			after, err := raftstore.DryRun(st, change) // a stack may also create the service's networks and volumes
+			if err != nil {
+				return err
+			}
+			if !trustsWriters(after, next, ref) {
+				return fmt.Errorf("image %s was tagged by a deployer, and service %s has privileges or is outside the scope of a user who may write that name: "+
+					`specify it as REPOSITORY@DIGEST, or have an admin accept the image with "muster image tag %[1]s %[1]s" on node %[3]s: %[4]w`,
+					image.Familiar(ref.Name()), next.GetSpec().GetName(), lifecycle.NodeName(node), errdefs.ErrFailedPrecondition)
+			}
+		}
+		return nil
+	})
+}
+
+// deployerTag returns a node on which a deployer tagged the image that svc runs under a name, or nil. Nodes report such
+// a tag as REPOSITORY:TAG@DIGEST. An unresolved name matches any digest, because tasks then use their node's tag.
+// A name with both a tag and a digest matches too, because Docker's clients add the digest without the user's request.
+func deployerTag(st *state.State, svc *clusterpb.Service, name string) (image.Ref, *clusterpb.Node) {
+	ref, err := image.Parse(name)
+	if err != nil || ref.IsPinned() && ref.Tag == "" {
+		return ref, nil
+	}
+	resolved, _ := image.Parse(pod.Pinned(svc.GetImages(), name))
+	tag := ref.Name() + "@" + resolved.Digest.String()
+	for n := range st.Nodes() {
+		if slices.ContainsFunc(n.GetImages(), func(i *clusterpb.NodeImage) bool { return strings.HasPrefix(i.GetName(), tag) }) {
+			return ref, n
+		}
+	}
+	return ref, nil
+}
+
+// trustsWriters reports whether every possible author of a tag may choose the code of svc. It is false if there is none,
+// because the author has then been removed.
+func trustsWriters(st *state.State, svc *clusterpb.Service, ref image.Ref) bool {
+	writers := slices.DeleteFunc(claims.Users(st), func(u *clusterpb.User) bool {
+		return access.IsAdmin(u) || !access.Allows(u, access.WriteImage, access.Image(ref))
+	})
+	return len(writers) > 0 && !slices.ContainsFunc(writers, func(u *clusterpb.User) bool {
+		return !NewScope(st, u).mayChooseCode(svc, svc.GetSpec().GetTask())
+	})
+}

@@ -17,12 +17,8 @@ import (
 func buildImages(ctx context.Context, env *command.Env, files *compose.Options, stdin []byte) error {
 	args := slices.Concat([]string{"compose", "--project-name", strings.ToLower(files.Name)},
 		repeatFlag("--file", files.Files), repeatFlag("--env-file", files.EnvFiles), repeatFlag("--profile", files.Profiles), []string{"build"})
-	// The default attestation records the time of the build. It would change the digest of an unchanged image,
-	// and every deploy would replace the service's tasks.
-	builder := *env
-	builder.Environ = slices.Concat([]string{"BUILDX_NO_DEFAULT_ATTESTATIONS=1"}, env.Environ)
 	// Progress goes to standard error, because scripts read the deploy's output.
-	err := delegate.Compose.Run(ctx, &builder, delegate.Streams{In: bytes.NewReader(stdin), Out: env.Err, Err: env.Err}, args...)
+	err := delegate.Compose.Run(ctx, env, delegate.Streams{In: bytes.NewReader(stdin), Out: env.Err, Err: env.Err}, args...)
 	if _, failed := errors.AsType[*command.StatusError](err); failed {
 		return cmp.Or(ctx.Err(), errors.New("the build failed; the stack was not changed"))
 	}

@@ -31,6 +31,8 @@ const (
 	exitInterrupted = 130
 )
 
+const noDefaultAttestations = "BUILDX_NO_DEFAULT_ATTESTATIONS"
+
 // configureBuildx sets the process-wide state of Buildx.
 func configureBuildx() {
 	// Compose rejects a Buildx without a version.
@@ -40,6 +42,11 @@ func configureBuildx() {
 				version.Version = module.Version
 			}
 		}
+	}
+	// The default attestation records the time of the build. It would change the digest of an unchanged image, and
+	// every deploy would replace the service's tasks.
+	if _, set := os.LookupEnv(noDefaultAttestations); !set {
+		_ = os.Setenv(noDefaultAttestations, "1")
 	}
 	// Buildx prints links to Docker Desktop if it finds Desktop's files in the home directory. It checks only once.
 	for _, name := range []string{"HOME", "USERPROFILE"} {

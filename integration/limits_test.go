@@ -53,6 +53,7 @@ var limitRows = map[string]string{
 	"Nodes": "count(raftstore/state.maxNodeIndex)",
 	"Node description, including daemon labels":    "size(dispatcher.maxDescription)",
 	"Generic resources per node":                   "count(proto/resource.maxKinds) kinds, count(proto/resource.maxNames) names each",
+	"Standalone connections to cluster networks":   "count(raftstore/state.maxEndpoints) per node",
 	"Default subnet":                               "/count(proto/spec.DefaultSubnetBits), ingress /count(manager/allocator/ipam.ingressBits)",
 	"Automatically published ports":                "port(proto/port.firstIngress) to port(proto/port.lastIngress)",
 	"Packets queued for services at zero replicas": "count(ingress/hold.maxPerService) per service, count(ingress/hold.maxPackets) per node",

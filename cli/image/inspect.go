@@ -7,6 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/containerd/errdefs"
+	dockerspec "github.com/moby/docker-image-spec/specs-go/v1"
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
@@ -50,14 +52,19 @@ func newInspectCommand(env *command.Env) *cobra.Command {
 	}.Command(env, cmd)
 }
 
-// details holds the fields of Docker's image type that a node reports, plus Platforms.
+// details is the output of "image inspect" plus Platforms. Its own fields come from the list of images, and take
+// precedence over the embedded ones.
 type details struct {
 	ID                    string `json:"Id"`
 	RepoTags, RepoDigests []string
 	Created               time.Time `json:",omitzero"`
 	Size                  int64
-	Config                struct{ Labels map[string]string }
-	Platforms             []string
+	Config                struct {
+		Labels map[string]string
+		dockerspec.DockerOCIImageConfig
+	}
+	Platforms []string
+	*client.ImageInspection
 }
 
 // Id returns ID. Docker templates use this spelling.
@@ -78,6 +85,13 @@ func inspect(ctx context.Context, node controlpb.ImageServiceClient, name string
 		d.Created = i.GetCreatedAt().AsTime()
 	}
 	d.RepoTags, d.RepoDigests = human.ImageNames(all, d.ID)
+	switch full, err := client.DescribeImagePlatform(ctx, node, name, ""); {
+	case err == nil:
+		d.ImageInspection, d.Config.DockerOCIImageConfig = new(full.Inspect()), full.Config
+	case errdefs.IsUnavailable(err), ctx.Err() != nil:
+		return details{}, err
+	}
+	// An older daemon, or a role that may only list images, provides no configuration.
 	return d, nil
 }
 

@@ -197,3 +197,14 @@ func TestUnknownFilter(t *testing.T) {
 		}
 	}
 }
+
+func TestInspectFallsBackToJSONKeys(t *testing.T) {
+	network := struct {
+		ID   string `json:"Id"`
+		Size int64
+	}{"abc", 12345678901}
+	var b strings.Builder
+	if err := Inspect(&b, "{{.Size}} {{.Id}}", []any{network}); err != nil || b.String() != "12345678901 abc\n" {
+		t.Errorf("got %q, %v", b.String(), err)
+	}
+}

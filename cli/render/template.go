@@ -1,6 +1,7 @@
 package render
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -103,9 +104,28 @@ func Inspect(w io.Writer, format string, objects []any) error {
 	for _, o := range objects {
 		var line strings.Builder
 		if err := t.Execute(&line, o); err != nil {
-			return explain(format, err)
+			line.Reset()
+			if executeOnJSON(t, &line, o) != nil {
+				return explain(format, err)
+			}
 		}
 		fmt.Fprintln(w, line.String())
 	}
 	return nil
+}
+
+// executeOnJSON applies t to the JSON form of an object. As in Docker, a template may use its keys, such as Id,
+// instead of the field names.
+func executeOnJSON(t *template.Template, w io.Writer, object any) error {
+	data, err := json.Marshal(object)
+	if err != nil {
+		return err
+	}
+	decoder := json.NewDecoder(bytes.NewReader(data))
+	decoder.UseNumber() // a float would print large integers with an exponent
+	var keys map[string]any
+	if err := decoder.Decode(&keys); err != nil {
+		return err
+	}
+	return t.Execute(w, keys)
 }

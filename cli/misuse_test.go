@@ -186,7 +186,7 @@ var usageErrors = map[string]string{
 	"swarm status":                     `did you mean "health"?`,
 	"servicex":                         `did you mean "service"`,
 	"--no-such-flag info":              "unknown flag: --no-such-flag",
-	"history nginx":                    `did you mean "muster image history" or "muster service history" or "muster stack history"?`,
+	"history":                          `"muster history" requires 1 argument`,
 	"rmi":                              `"muster rmi" requires at least 1 argument`,
 	"service nope -x":                  `unknown command "muster service nope"`,
 	"scale -d web=1":                   `unknown command "muster scale", did you mean "muster service scale"?`,

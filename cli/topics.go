@@ -16,7 +16,7 @@ var topics = []struct{ title, commands string }{
 	{"Cluster commands", "config network node secret service stack swarm task volume"},
 	{"Container commands", "commit compose container create diff export port prune ps rename rm run start stop update"},
 	{"Commands for tasks and containers", "attach cp debug exec inspect kill logs pause port-forward restart stats top unpause wait"},
-	{"Image commands", "build builder image images import load login logout pull push rmi save search tag"},
+	{"Image commands", "build builder history image images import load login logout pull push rmi save search tag"},
 	{"Access control commands", "audit auth context role token user"},
 	{"Other commands", ""},
 }
@@ -39,7 +39,7 @@ func groupByTopic(root *cobra.Command) {
 
 // imageShortcuts returns the subcommands of "muster image" that Docker also has at the top level.
 func imageShortcuts(env *command.Env) []*cobra.Command {
-	names := map[string]string{"load": "load", "ls": "images", "pull": "pull", "push": "push", "rm": "rmi", "save": "save", "tag": "tag"}
+	names := map[string]string{"history": "history", "load": "load", "ls": "images", "pull": "pull", "push": "push", "rm": "rmi", "save": "save", "tag": "tag"}
 	group := image.New(env)
 	shortcuts := slices.DeleteFunc(slices.Clone(group.Commands()), func(c *cobra.Command) bool { return names[c.Name()] == "" })
 	group.RemoveCommand(shortcuts...)

@@ -151,7 +151,7 @@ func suggestions(cmd *cobra.Command, name string) []string {
 	})
 }
 
-// findInSubcommands looks for name one level down, because Docker has short forms such as "history".
+// findInSubcommands looks for name one level down, because Docker has short forms of some commands.
 func findInSubcommands(cmd *cobra.Command, name string) (paths []string) {
 	for _, group := range cmd.Commands() {
 		for _, c := range group.Commands() {

@@ -35,6 +35,7 @@ func TestPlatformReachesTheNode(t *testing.T) {
 		"image history --platform linux/arm64 app",
 		"image push --platform linux/arm64 app",
 		"image save --platform linux/arm64 app",
+		"history --platform linux/arm64 app",
 		"push --platform linux/arm64 app",
 	} {
 		if r := d.Run(t, strings.Fields(line)...); !strings.Contains(r.Err, "requested linux/arm64") {

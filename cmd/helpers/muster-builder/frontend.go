@@ -32,7 +32,7 @@ func buildDockerfile(ctx context.Context, c gatewayclient.Client) (*gatewayclien
 	if opts := c.BuildOpts().Opts; opts != nil && opts["image-resolve-mode"] == "" {
 		opts["image-resolve-mode"] = "local"
 	}
-	return dockerfile.Build(ctx, c)
+	return buildDecoded(ctx, c, dockerfile.Build)
 }
 
 // syntaxFrontend serves the "# syntax=" directive. It needs a registry only for a syntax that is not built in.

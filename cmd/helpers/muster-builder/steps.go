@@ -54,6 +54,9 @@ func readSteps(dir, name, target string) ([]step, error) {
 	if err != nil {
 		return nil, err
 	}
+	if data, err = toUTF8(data); err != nil {
+		return nil, err
+	}
 	steps, err := parseSteps(data, target)
 	if _, _, _, custom := parser.DetectSyntax(data); err != nil && !custom {
 		return nil, rest.Invalidf("%s", withLine(err))

@@ -111,6 +111,9 @@ func Report(w io.Writer, err error) int {
 // message returns the text of err without Docker's prefixes, and without the hint that "run" appends
 // even to errors that are not about its usage.
 func message(err error) string {
+	if path, ok := utf16File(err); ok {
+		return path + " is encoded in UTF-16; save it as UTF-8"
+	}
 	text, _, _ := strings.Cut(err.Error(), "\n\nRun 'docker ")
 	text = strings.TrimPrefix(strings.TrimPrefix(text, "docker: "), "muster: ")
 	return strings.NewReplacer(

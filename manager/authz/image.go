@@ -62,7 +62,7 @@ func (s *Scope) image(p access.Permission, name string) error {
 	}
 	for svc := range s.st.Services() {
 		for _, t := range claims.Specs(s.st, svc) {
-			if usesRepository(t, r.Repository) && !s.mayChooseCode(svc, t) {
+			if usesRepository(t, r.Repository) && !mayChooseCode(s, svc, t) {
 				return access.CheckAdmin(s.user, fmt.Sprintf("changing image %s, which a service uses that the user may not update,", text.Quote(r.FamiliarName())))
 			}
 		}
@@ -70,7 +70,7 @@ func (s *Scope) image(p access.Permission, name string) error {
 	return nil
 }
 
-func (s *Scope) mayChooseCode(svc *clusterpb.Service, t *clusterpb.TaskSpec) bool {
+func mayChooseCode(s *Scope, svc *clusterpb.Service, t *clusterpb.TaskSpec) bool {
 	o := serviceObject(svc)
 	return access.Allows(s.user, access.UpdateService, o) && s.checkCode(o, t, t) == nil
 }

@@ -84,6 +84,6 @@ func trustsWriters(st *state.State, svc *clusterpb.Service, ref image.Ref) bool 
 		return access.IsAdmin(u) || !access.Allows(u, access.WriteImage, access.Image(ref))
 	})
 	return len(writers) > 0 && !slices.ContainsFunc(writers, func(u *clusterpb.User) bool {
-		return !NewScope(st, u).mayChooseCode(svc, svc.GetSpec().GetTask())
+		return !mayChooseCode(NewScope(st, u), svc, svc.GetSpec().GetTask())
 	})
 }

@@ -791,7 +791,7 @@ var File_standalone_v1_bridge_proto protoreflect.FileDescriptor
 
 const file_standalone_v1_bridge_proto_rawDesc = "" +
 	"\n" +
-	"\x1astandalone/v1/bridge.proto\x12\rstandalone.v1\x1a\x12call/v1/call.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1dstandalone/v1/container.proto\"\xe4\x01\n" +
+	"\x1astandalone/v1/bridge.proto\x12\rstandalone.v1\x1a\x13call/v1/audit.proto\x1a\x12call/v1/call.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1dstandalone/v1/container.proto\"\xe4\x01\n" +
 	"\x06Bridge\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x129\n" +
 	"\n" +
@@ -852,11 +852,11 @@ const file_standalone_v1_bridge_proto_rawDesc = "" +
 	"\x15LeaseNamespaceRequest\x12\x18\n" +
 	"\anetwork\x18\x01 \x01(\tR\anetwork\".\n" +
 	"\x16LeaseNamespaceResponse\x12\x14\n" +
-	"\x05netns\x18\x01 \x01(\tR\x05netns2\xe3\x04\n" +
+	"\x05netns\x18\x01 \x01(\tR\x05netns2\xeb\x04\n" +
 	"\rBridgeService\x12z\n" +
-	"\fCreateBridge\x12\".standalone.v1.CreateBridgeRequest\x1a#.standalone.v1.CreateBridgeResponse\"!\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\x10manage container\x12w\n" +
-	"\vListBridges\x12!.standalone.v1.ListBridgesRequest\x1a\".standalone.v1.ListBridgesResponse\"!\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\x10manage container\x12q\n" +
-	"\tGetBridge\x12\x1f.standalone.v1.GetBridgeRequest\x1a .standalone.v1.GetBridgeResponse\"!\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\x10manage container\x12z\n" +
+	"\fCreateBridge\x12\".standalone.v1.CreateBridgeRequest\x1a#.standalone.v1.CreateBridgeResponse\"!\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\x10manage container\x12{\n" +
+	"\vListBridges\x12!.standalone.v1.ListBridgesRequest\x1a\".standalone.v1.ListBridgesResponse\"%\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\x10manage container\x80\xf6\x18\x00\x12u\n" +
+	"\tGetBridge\x12\x1f.standalone.v1.GetBridgeRequest\x1a .standalone.v1.GetBridgeResponse\"%\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\x10manage container\x80\xf6\x18\x00\x12z\n" +
 	"\fRemoveBridge\x12\".standalone.v1.RemoveBridgeRequest\x1a#.standalone.v1.RemoveBridgeResponse\"!\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\x10manage container\x12n\n" +
 	"\x0eLeaseNamespace\x12$.standalone.v1.LeaseNamespaceRequest\x1a%.standalone.v1.LeaseNamespaceResponse\"\r\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x040\x01B\xb0\x01\n" +
 	"\x11com.standalone.v1B\vBridgeProtoP\x01Z9github.com/muster/muster/proto/standalone/v1;standalonev1\xa2\x02\x03SXX\xaa\x02\rStandalone.V1\xca\x02\rStandalone\\V1\xe2\x02\x19Standalone\\V1\\GPBMetadata\xea\x02\x0eStandalone::V1b\x06proto3"

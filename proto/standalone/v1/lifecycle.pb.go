@@ -1086,7 +1086,7 @@ var File_standalone_v1_lifecycle_proto protoreflect.FileDescriptor
 
 const file_standalone_v1_lifecycle_proto_rawDesc = "" +
 	"\n" +
-	"\x1dstandalone/v1/lifecycle.proto\x12\rstandalone.v1\x1a\x12call/v1/call.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1dstandalone/v1/container.proto\"[\n" +
+	"\x1dstandalone/v1/lifecycle.proto\x12\rstandalone.v1\x1a\x13call/v1/audit.proto\x1a\x12call/v1/call.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1dstandalone/v1/container.proto\"[\n" +
 	"\x16CreateContainerRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12-\n" +
 	"\x04spec\x18\x02 \x01(\v2\x13.standalone.v1.SpecB\x04\xe0\xf3\x18\x01R\x04spec\"X\n" +
@@ -1141,7 +1141,7 @@ const file_standalone_v1_lifecycle_proto_rawDesc = "" +
 	"\x1aDisconnectContainerRequest\x12'\n" +
 	"\fcontainer_id\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\vcontainerId\x12\x1e\n" +
 	"\anetwork\x18\x02 \x01(\tB\x04\xe0\xf3\x18\x01R\anetwork\"\x1d\n" +
-	"\x1bDisconnectContainerResponse2\xd5\n" +
+	"\x1bDisconnectContainerResponse2\xd9\n" +
 	"\n" +
 	"\x10LifecycleService\x12\x83\x01\n" +
 	"\x0fCreateContainer\x12%.standalone.v1.CreateContainerRequest\x1a&.standalone.v1.CreateContainerResponse\"!\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\x10manage container\x12\x80\x01\n" +
@@ -1150,8 +1150,8 @@ const file_standalone_v1_lifecycle_proto_rawDesc = "" +
 	"\x10RestartContainer\x12&.standalone.v1.RestartContainerRequest\x1a'.standalone.v1.RestartContainerResponse\"!\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\x10manage container\x12\x83\x01\n" +
 	"\x0fRemoveContainer\x12%.standalone.v1.RemoveContainerRequest\x1a&.standalone.v1.RemoveContainerResponse\"!\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\x10manage container\x12\x83\x01\n" +
 	"\x0fRenameContainer\x12%.standalone.v1.RenameContainerRequest\x1a&.standalone.v1.RenameContainerResponse\"!\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\x10manage container\x12\x83\x01\n" +
-	"\x0fUpdateContainer\x12%.standalone.v1.UpdateContainerRequest\x1a&.standalone.v1.UpdateContainerResponse\"!\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\x10manage container\x12\x82\x01\n" +
-	"\x0eAwaitContainer\x12$.standalone.v1.AwaitContainerRequest\x1a%.standalone.v1.AwaitContainerResponse\"!\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\x10manage container0\x01\x12\x86\x01\n" +
+	"\x0fUpdateContainer\x12%.standalone.v1.UpdateContainerRequest\x1a&.standalone.v1.UpdateContainerResponse\"!\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\x10manage container\x12\x86\x01\n" +
+	"\x0eAwaitContainer\x12$.standalone.v1.AwaitContainerRequest\x1a%.standalone.v1.AwaitContainerResponse\"%\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\x10manage container\x80\xf6\x18\x000\x01\x12\x86\x01\n" +
 	"\x10ConnectContainer\x12&.standalone.v1.ConnectContainerRequest\x1a'.standalone.v1.ConnectContainerResponse\"!\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\x10manage container\x12\x8f\x01\n" +
 	"\x13DisconnectContainer\x12).standalone.v1.DisconnectContainerRequest\x1a*.standalone.v1.DisconnectContainerResponse\"!\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\x10manage containerB\xb3\x01\n" +
 	"\x11com.standalone.v1B\x0eLifecycleProtoP\x01Z9github.com/muster/muster/proto/standalone/v1;standalonev1\xa2\x02\x03SXX\xaa\x02\rStandalone.V1\xca\x02\rStandalone\\V1\xe2\x02\x19Standalone\\V1\\GPBMetadata\xea\x02\x0eStandalone::V1b\x06proto3"

@@ -10,6 +10,7 @@ import (
 	"github.com/muster/muster/internal/sharded"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
+	"github.com/muster/muster/proto/id"
 	"github.com/muster/muster/proto/network"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/port"
@@ -61,13 +62,13 @@ func directoryOf(h *desiredState, tasks map[string]task.Snapshot, nodeID, dataAd
 			hosts = append(hosts, names.Host{Name: name, Addrs: []netip.Addr{addr}})
 		}
 	}
-	for id, t := range tasks {
+	for taskID, t := range tasks {
 		if !t.Attached {
 			continue
 		}
 		c := d.client(t.Task)
-		c.Netns, c.Hosts = netns(id), hosts
-		d.clients[id] = c
+		c.Netns, c.Hosts = netns(taskID), hosts
+		d.clients[taskID] = c
 		if c.Stack != "" {
 			d.stacks[c.Stack] = true
 		}
@@ -85,7 +86,7 @@ func (d *directory) client(t *clusterpb.Task) names.Client {
 		c.Networks = append(c.Networks, a.GetNetworkId())
 	}
 	c.Stack, c.Removed = d.stackOf(t, c.Networks)
-	c.Internal = len(c.Networks) > 0 && !slices.ContainsFunc(c.Networks, func(id string) bool { return !d.networks[id].GetInternal() })
+	c.Internal = len(c.Networks) > 0 && !slices.ContainsFunc(c.Networks, func(n string) bool { return !d.networks[n].GetInternal() })
 	for _, addr := range parseAddrs(t.GetSpec().GetDns().GetServers()) {
 		c.Upstreams = append(c.Upstreams, netip.AddrPortFrom(addr, 53))
 	}
@@ -95,8 +96,8 @@ func (d *directory) client(t *clusterpb.Task) names.Client {
 // stackOf returns the stack of a task's service. If the service was removed, only the
 // label of the task's container still names the stack.
 func (d *directory) stackOf(t *clusterpb.Task, networks []string) (name string, removed bool) {
-	for _, id := range networks {
-		if s := d.services.Get(state.ServiceKey(&dispatchpb.MeshService{ServiceId: t.GetServiceId(), NetworkId: id})); s != nil {
+	for _, n := range networks {
+		if s := d.services.Get(state.ServiceKey(&dispatchpb.MeshService{ServiceId: t.GetServiceId(), NetworkId: n})); s != nil {
 			return s.GetStack(), false
 		}
 	}
@@ -123,6 +124,7 @@ func (d *directory) service(key string) *dispatchpb.MeshService {
 // resolverService converts a service to the resolver's format.
 func resolverService(s *dispatchpb.MeshService) names.Service {
 	n := names.Service{Key: serviceKeyOf(s), Aliases: s.GetAliases(), Stack: s.GetStack(), Virtual: parseAddrs(s.GetVirtual())}
+	n.Container = id.IsStandalone(s.GetServiceId())
 	for _, e := range s.GetEndpoints() {
 		var slot string // a standalone container has none
 		if e.GetSlot() > 0 {

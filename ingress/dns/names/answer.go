@@ -73,13 +73,21 @@ const (
 	ports                // _PORT._PROTOCOL.NAME
 )
 
-// resolve resolves a name. A dotted name is a cluster name only if it refers to a known service. In
-// SLOT.NAME and NAME.SLOT, SLOT must be a number or an existing slot of the service. For example, mail.com
-// may be an external name even if there is a service "mail".
+// resolve resolves a name. An exact match wins, unless it is a container that has a service's task or SRV name.
 func (t *Table) resolve(c *Client, name string) (resolution, bool) {
-	if s := t.find(c, name); s != nil {
-		return resolution{services: s}, true
+	exact := t.find(c, name)
+	if !hasService(exact) {
+		if m, ok := t.resolveDotted(c, name); ok && (exact == nil || hasService(m.services)) {
+			return m, true
+		}
 	}
+	return resolution{services: exact}, exact != nil
+}
+
+// resolveDotted resolves a task or SRV name. A dotted name is a cluster name only if it refers to a known
+// service. In SLOT.NAME and NAME.SLOT, SLOT must be a number or an existing slot of the service. For example,
+// mail.com may be an external name even if there is a service "mail".
+func (t *Table) resolveDotted(c *Client, name string) (resolution, bool) {
 	first, rest, dotted := strings.Cut(name, ".")
 	if !dotted {
 		return resolution{}, false
@@ -116,6 +124,9 @@ func (t *Table) find(c *Client, name string) (all []*Service) {
 			all = append(all, aliased...)
 		}
 	}
+	if hasService(all) {
+		all = slices.DeleteFunc(all, func(s *Service) bool { return s.Container })
+	}
 	if all = t.inScope(c, name, all); len(all) == 0 {
 		return nil
 	}
@@ -123,6 +134,11 @@ func (t *Table) find(c *Client, name string) (all []*Service) {
 		all = slices.DeleteFunc(all, func(s *Service) bool { return !serves(s) })
 	}
 	return all
+}
+
+// hasService reports whether any match is not marked as a container.
+func hasService(matches []*Service) bool {
+	return slices.ContainsFunc(matches, func(s *Service) bool { return !s.Container })
 }
 
 func isNumber(s string) bool {

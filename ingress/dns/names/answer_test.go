@@ -160,6 +160,36 @@ func TestAnswer(t *testing.T) {
 	}
 }
 
+func TestContainersDoNotTakeServiceNames(t *testing.T) {
+	tab := table(t, exampleUpdate(), &Update{
+		Networks: []Network{{ID: "bridge", Source: Standalone}},
+		Services: []Service{
+			{
+				Key: Key{Network: "back", Name: "app.0123456789ab.back"}, Container: true, Endpoints: []Endpoint{{Addrs: addrs("10.2.0.99")}},
+				Aliases: []string{"app", "app.back", "cache", "www", "idle", "cache.node-b", "_80._tcp.www", "own"},
+			},
+			{Key: Key{Network: "bridge", Name: "own.bridge"}, Aliases: []string{"own"}, Endpoints: []Endpoint{{Addrs: addrs("172.18.0.2")}}},
+		},
+	})
+	c := &Client{Networks: []string{"front", "back", "bridge"}}
+	for name, want := range map[string]string{
+		"app.":          "A 10.2.0.99/0",
+		"app.back.":     "A 10.2.0.99/0",
+		"cache.":        "A 10.1.0.21/0, A 10.1.0.22/0",
+		"tasks.cache.":  "A 10.1.0.21/0, A 10.1.0.22/0",
+		"www.":          "A 10.1.0.2/1, AAAA fd01::2/1",
+		"idle.":         "nodata",
+		"cache.node-b.": "A 10.1.0.22/0",
+		"_80._tcp.www.": "SRV 0 1 80 www./1",
+		"own.":          "A 172.18.0.2/0",
+		"own.bridge.":   "A 172.18.0.2/0",
+	} {
+		if got := formatAnswer(tab.Answer(c, dns.Question{Name: name, Qtype: dns.TypeANY, Qclass: dns.ClassINET})); got != want {
+			t.Errorf("%s: %s, want %s", name, got, want)
+		}
+	}
+}
+
 // TestSRVTargetsResolve checks that an SRV answer includes its targets' addresses, and that each target
 // resolves to the same address.
 func TestSRVTargetsResolve(t *testing.T) {

@@ -55,6 +55,9 @@ type Service struct {
 	Aliases []string `json:"aliases,omitempty"`
 	// Stack is the name of the stack that owns the service, if any.
 	Stack string `json:"stack,omitempty"`
+	// Container marks a standalone container in a network of the cluster. Any worker can choose such names,
+	// so every other match takes precedence.
+	Container bool `json:"container,omitempty"`
 	// Virtual are the service's VIPs in the network. A service without VIPs resolves to its
 	// endpoints' addresses.
 	Virtual []netip.Addr `json:"virtual,omitempty"`

@@ -16,6 +16,7 @@ import (
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/pod"
 	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/proto/role"
 	"github.com/muster/muster/raftstore"
 	"github.com/muster/muster/raftstore/state"
 )
@@ -59,9 +60,10 @@ func checkTags(st *state.State, change *raftpb.Change) error {
 	})
 }
 
-// deployerTag returns a node on which a deployer tagged the image that svc runs under a name, or nil. Nodes report such
+// deployerTag returns a manager on which a deployer tagged the image that svc runs under a name, or nil. Nodes report such
 // a tag as REPOSITORY:TAG@DIGEST. An unresolved name matches any digest, because tasks then use their node's tag.
 // A name with both a tag and a digest matches too, because Docker's clients add the digest without the user's request.
+// Workers are ignored, or a compromised one could block the writes of any service.
 func deployerTag(st *state.State, svc *clusterpb.Service, name string) (image.Ref, *clusterpb.Node) {
 	ref, err := image.Parse(name)
 	if err != nil || ref.IsPinned() && ref.Tag == "" {
@@ -70,7 +72,7 @@ func deployerTag(st *state.State, svc *clusterpb.Service, name string) (image.Re
 	resolved, _ := image.Parse(pod.Pinned(svc.GetImages(), name))
 	tag := ref.Name() + "@" + resolved.Digest.String()
 	for n := range st.Nodes() {
-		if slices.ContainsFunc(n.GetImages(), func(i *clusterpb.NodeImage) bool { return strings.HasPrefix(i.GetName(), tag) }) {
+		if n.GetRole() == role.Manager && slices.ContainsFunc(n.GetImages(), func(i *clusterpb.NodeImage) bool { return strings.HasPrefix(i.GetName(), tag) }) {
 			return ref, n
 		}
 	}

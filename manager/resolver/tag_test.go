@@ -56,4 +56,10 @@ func TestDeployersTagRunsOnlyWithinTheirRights(t *testing.T) {
 
 	report(d.image)
 	expect("accepted", "", write(privileged))
+
+	d.store.Commit(state.PutNode(&raftpb.PutNode{Id: "w", Spec: &clusterpb.NodeSpec{}, Role: clusterpb.NodeRole_NODE_ROLE_WORKER}),
+		state.ObserveNode(&raftpb.ObserveNode{Id: "w", Images: &raftpb.NodeImages{Images: []*clusterpb.NodeImage{
+			{Name: d.image + "@" + staleDigest, Digest: staleDigest, Loaded: true, TaggedAt: 1},
+		}}}))
+	expect("reported by a worker", "", write(&clusterpb.ContainerSpec{Image: d.image, Privileged: true, Args: []string{"newer"}}))
 }

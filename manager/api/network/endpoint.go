@@ -82,7 +82,7 @@ func (s *Endpoints) PutEndpoint(ctx context.Context, r *dispatchpb.PutEndpointRe
 			}
 			return state.PutEndpoint(nodeID, &clusterpb.NodeEndpoint{
 				Id: e.GetId(), ContainerId: e.GetContainerId(), NetworkId: n.GetId(), Addresses: e.GetAddresses(), Names: e.GetNames(),
-			}), validateEndpoint(e, n)
+			}), validateEndpoint(st, e, n)
 		},
 		Answer: func(st *state.State, _ string) (*dispatchpb.PutEndpointResponse, error) {
 			if stored := endpointOn(st, nodeID, e.GetId()); stored != nil {
@@ -93,13 +93,19 @@ func (s *Endpoints) PutEndpoint(ctx context.Context, r *dispatchpb.PutEndpointRe
 	}.Do(ctx, s.Store)
 }
 
-func validateEndpoint(e *clusterpb.NodeEndpoint, n *clusterpb.Network) error {
+func validateEndpoint(st *state.State, e *clusterpb.NodeEndpoint, n *clusterpb.Network) error {
 	switch names := e.GetNames(); {
 	case !id.IsStandalone(e.GetId()) || !id.IsStandalone(e.GetContainerId()):
 		return fmt.Errorf("the IDs of an endpoint and its container must have 64 hex digits: %w", errdefs.ErrInvalidArgument)
 	case len(names) == 0 || slices.Contains(names, "") || len(names) > maxNames || len(strings.Join(names, "")) > maxNamesSize:
 		return fmt.Errorf("a container must have 1 to %d names in network %s, with at most %d bytes in total: %w",
 			maxNames, n.GetSpec().GetName(), maxNamesSize, errdefs.ErrInvalidArgument)
+	}
+	for _, other := range state.EndpointsIn(st, n.GetId()) {
+		// The resolver's key contains only the short ID, so one endpoint would replace the other.
+		if other.GetId() != e.GetId() && id.Short(other.GetId()) == id.Short(e.GetId()) {
+			return fmt.Errorf("network %s already has an endpoint whose ID starts with %s: %w", n.GetSpec().GetName(), id.Short(e.GetId()), errdefs.ErrAlreadyExists)
+		}
 	}
 	return spec.ValidateConnection(nil, &clusterpb.AttachmentSpec{Network: n.GetSpec().GetName(), Addresses: e.GetAddresses()})
 }

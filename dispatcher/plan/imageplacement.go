@@ -86,7 +86,7 @@ func (s *imageInventory) take(node *clusterpb.Node, img *clusterpb.NodeImage, n 
 	if isBetterName(img.GetName(), s.name) {
 		s.name = img.GetName()
 	}
-	s.named = s.named || n.has(img.GetName(), img.GetDigest())
+	s.named = s.named || n.has(storedName(img), img.GetDigest())
 	s.loaded = s.loaded || img.GetLoaded()
 	if image.Given(img) {
 		s.loadedOn = append(s.loadedOn, node.GetId())

@@ -72,6 +72,7 @@ func TestImagePlacement(t *testing.T) {
 		"pulled and referenced":                 {[]*raftpb.Change{reportImages("n1", one+" pulled")}, []string{digest1}, "n1="},
 		"pulled and unreferenced":               {[]*raftpb.Change{reportImages("n1", one+" pulled")}, nil, ""},
 		"referenced by tag":                     {[]*raftpb.Change{reportImages("n1", one+" pulled")}, []string{""}, "n1="},
+		"referenced by a deployer's tag":        {[]*raftpb.Change{reportImages("n1", tag+"@"+digest1+"="+digest1+" loaded")}, []string{""}, "n1= n3+"},
 		"no other node with the same platform":  {[]*raftpb.Change{reportImages("n1", one+" loaded"), setArchitecture("n2", "arm64"), setArchitecture("n3", "arm64")}, nil, ""},
 		"one other node with the same platform": {[]*raftpb.Change{reportImages("n1", one+" loaded"), setArchitecture("n2", "arm64")}, nil, "n3+"},
 		"unwell node gets no copy":              {[]*raftpb.Change{reportImages("n1", one+" loaded"), nodeIs("n2", clusterpb.NodeStatus_STATE_UNWELL)}, nil, "n3+"},

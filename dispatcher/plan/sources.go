@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"hash/fnv"
 	"iter"
+	"path"
 	"slices"
+	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -38,7 +40,8 @@ func newSources(nodes iter.Seq[*clusterpb.Node]) *sources {
 		}
 		for _, img := range n.GetImages() {
 			h := holder{nodeID: n.GetId(), addr: n.GetDescription().GetControlAddr(), digest: img.GetDigest(), loaded: img.GetLoaded()}
-			s.byName[img.GetName()] = append(s.byName[img.GetName()], h)
+			name := storedName(img)
+			s.byName[name] = append(s.byName[name], h)
 			s.byDigest[img.GetDigest()] = append(s.byDigest[img.GetDigest()], h)
 		}
 	}
@@ -114,6 +117,14 @@ func (s *sources) lookup(nodeID, ref string) *dispatchpb.ImageSource {
 		src.Loaded = src.Loaded || h.loaded
 	}
 	return src
+}
+
+// storedName returns an image's name on its node. Nodes report a deployer's tag as REPOSITORY:TAG@DIGEST.
+func storedName(img *clusterpb.NodeImage) string {
+	if name, _, _ := strings.Cut(img.GetName(), "@"); strings.Contains(path.Base(name), ":") {
+		return name
+	}
+	return img.GetName()
 }
 
 // nameAndDigest returns a reference in full ("docker.io/library/nginx:latest"),

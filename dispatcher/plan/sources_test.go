@@ -43,6 +43,8 @@ func TestLookup(t *testing.T) {
 		"nobody has it":                  {"web", []*clusterpb.Node{nodeWithImages("n2", db+"="+digest1)}, ""},
 		"by its short name":              {"web", []*clusterpb.Node{nodeWithImages("n2", web+"="+digest1)}, "1 n2"},
 		"by its full name":               {web, []*clusterpb.Node{nodeWithImages("n2", web+"="+digest1)}, "1 n2"},
+		"a deployer's tag":               {"web", []*clusterpb.Node{nodeWithImages("n2", web+"@"+digest1+"="+digest1)}, "1 n2"},
+		"an untagged image":              {"web", []*clusterpb.Node{nodeWithImages("n2", "docker.io/library/web@"+digest1+"="+digest1)}, ""},
 		"another tag":                    {"web:2", []*clusterpb.Node{nodeWithImages("n2", web+"="+digest1)}, ""},
 		"by digest":                      {"web@" + digest1, []*clusterpb.Node{nodeWithImages("n2", web+"="+digest1), nodeWithImages("n3", web+"="+digest2)}, "1 n2"},
 		"by digest under another name":   {"web:9@" + digest1, []*clusterpb.Node{nodeWithImages("n2", db+"="+digest1)}, "1 n2"},

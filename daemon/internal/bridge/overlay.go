@@ -58,27 +58,29 @@ func overlayNetwork(record *clusterpb.Network) *network {
 	return n
 }
 
-// resolve finds a bridge or else a network of the cluster. A network that a container is in needs no manager.
+// resolve finds a bridge or else a network of the cluster, but prefers an exact match to an ID prefix. A network that a
+// container is in needs no manager.
 func (c *Connector) resolve(ctx context.Context, ref string) (*network, error) {
 	c.m.mu.Lock()
 	n, err := c.m.networks.find(ref)
-	if n == nil || n.id != ref && n.name != ref {
+	exact := n != nil && (n.id == ref || n.name == ref)
+	if !exact {
 		for _, e := range overlayEndpoints(c.m.sandboxes) {
 			if e.network.id == ref || e.network.name == ref || e.ref == ref {
-				n, err = e.network, nil
+				n, err, exact = e.network, nil, true
 			}
 		}
 	}
 	c.m.mu.Unlock()
-	if !errdefs.IsNotFound(err) || c.cluster == nil || ref == "" {
+	if exact || c.cluster == nil || ref == "" {
 		return n, err
 	}
 	record, findErr := c.cluster.Find(ctx, ref)
 	switch {
-	case findErr == nil:
+	case findErr == nil && (errdefs.IsNotFound(err) || record.GetSpec().GetName() == ref):
 		return overlayNetwork(record), nil
-	case errdefs.IsNotFound(findErr):
-		return nil, err
+	case errdefs.IsNotFound(findErr), !errdefs.IsNotFound(err) && !errdefs.IsPermissionDenied(findErr):
+		return n, err // a bridge's ID prefix also works while the managers are unavailable
 	}
 	return nil, fmt.Errorf("could not attach to network %s: %w", ref, findErr)
 }

@@ -66,11 +66,9 @@ func runParts(ctx context.Context, cfg Config, version string, installed program
 		return err
 	}
 	exporter := metrics.New(cfg.Metrics, log.With("part", "metrics"))
-	r.wake = func(ctx context.Context, serviceIDs []string) error { return node.Wake(ctx, n, serviceIDs) }
 	r.askEndpoints = func(ctx context.Context, do func(context.Context, dispatchpb.EndpointServiceClient) error) error {
 		return node.AskEndpoints(ctx, n, do)
 	}
-	r.awaitImage = func(ctx context.Context, name, digest string) { node.AwaitImage(ctx, n, name, digest) }
 	refused := func(ctx context.Context, who call.Principal, server, why string) {
 		node.Refuse(ctx, n, who, server, why)
 	}
@@ -118,6 +116,7 @@ func runParts(ctx context.Context, cfg Config, version string, installed program
 
 // runAll runs the components until ctx is done or one of them fails.
 func runAll(ctx context.Context, n *node.Node, r *runtime, parts []func(context.Context) error) error {
+	r.wake = func(ctx context.Context, serviceIDs []string) error { return node.Wake(ctx, n, serviceIDs) }
 	ctx, stop := withEvacuation(ctx, n, r.engine, r.log)
 	defer stop()
 	g, ctx := errgroup.WithContext(ctx)

@@ -11,6 +11,7 @@ import (
 
 // connectImages completes the image service. The node is created after the store that it depends on.
 func (r *runtime) connectImages(n *node.Node) {
+	r.awaitImage = func(ctx context.Context, name, digest string) { node.AwaitImage(ctx, n, name, digest) }
 	s := &r.imageService
 	s.Store, s.Events, s.Registries = r.images, &r.events, &resolver.Resolver{HostsDir: r.cfg.HostsDir}
 	s.Standalone = r.engine.List

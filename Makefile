@@ -160,11 +160,10 @@ test: unit main-scenarios ## Run the unit tests and the main scenarios on real n
 .PHONY: check
 check: setup-tests build $(PACKERS) ## Run the static checks, the race detector, the other scenarios and a short soak. Needs root.
 	$(MAKE) --no-print-directory --jobs 2 --output-sync=recurse foreground background
-	$(MAKE) --no-print-directory race-packages bulk
 
 .PHONY: foreground background
 foreground:
-	$(MAKE) --no-print-directory --jobs 1 short-soak other-scenarios
+	$(MAKE) --no-print-directory --jobs 1 short-soak other-scenarios race-packages bulk
 
 background:
 	nice -n 19 $(MAKE) --no-print-directory --jobs 2 race-cluster static

@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -70,46 +71,82 @@ func parse(expression string) (Schedule, error) {
 		}
 		return Schedule{every: every}, nil
 	}
-	parsed, err := cron.ParseStandard(sundayAsZero(expression))
+	return parseFields(expression)
+}
+
+// parseFields parses the five fields of crontab(5), or a descriptor such as @daily.
+func parseFields(expression string) (Schedule, error) {
+	words := strings.Fields(expression)
+	if len(words) == 5 {
+		words[4] = sundayAsZero(words[4])
+	}
+	parsed, err := cron.ParseStandard(strings.Join(words, " "))
 	fields, ok := parsed.(*cron.SpecSchedule)
 	if !ok {
 		return Schedule{}, fmt.Errorf("%w; %s", err, forms)
 	}
-	// The library searches only five years ahead. The five years after the Unix epoch include a leap day.
-	if fields.Minute == 0 || fields.Next(time.Unix(0, 0).UTC()).IsZero() {
+	if len(words) == 5 {
+		fields.Dom, fields.Dow = withStar(fields.Dom, words[2]), withStar(fields.Dow, words[4])
+	}
+	s := Schedule{fields: fields}
+	if fields.Minute == 0 || s.match(time.Unix(0, 0).UTC()).IsZero() {
 		return Schedule{}, errors.New("there is no such date")
 	}
-	return Schedule{fields: fields}, nil
+	return s, nil
 }
 
-// weekdaySeven matches weekday 7, and ranges that end with it.
-var weekdaySeven = regexp.MustCompile(`^(?:([0-7])-)?7(?:/([1-7]))?$`)
-
-// sundayAsZero rewrites weekday 7, which crontab(5) allows and the library does not.
-func sundayAsZero(expression string) string {
-	fields := strings.Fields(expression)
-	if len(fields) != 5 {
-		return expression
+// withStar returns the library's set for a day field, with the star bit set as in cron(8): if the field
+// starts with a star. A date must then match both day fields instead of either. The library itself clears
+// the bit for a step such as */2.
+func withStar(days uint64, field string) uint64 {
+	const star = 1 << 63
+	if strings.HasPrefix(field, "*") || strings.HasPrefix(field, "?") {
+		return days | star
 	}
+	return days &^ star
+}
+
+// untilSunday matches weekday 7, and ranges that end with 7 or sun.
+var untilSunday = regexp.MustCompile(`^(?:7|([0-7]|sun|mon|tue|wed|thu|fri|sat)-(7|sun))(?:/([1-7]))?$`)
+
+// sundayAsZero rewrites Sunday as the last day of the week, which crontab(5) allows and the library does not.
+func sundayAsZero(field string) string {
 	var days []string
-	for part := range strings.SplitSeq(fields[4], ",") {
-		m := weekdaySeven.FindStringSubmatch(part)
+	for part := range strings.SplitSeq(field, ",") {
+		m := untilSunday.FindStringSubmatch(strings.ToLower(part))
 		if m == nil {
 			days = append(days, part)
 			continue
 		}
-		first, _ := strconv.Atoi(cmp.Or(m[1], "7"))
-		step, _ := strconv.Atoi(cmp.Or(m[2], "1"))
+		first, err := strconv.Atoi(cmp.Or(m[1], "7"))
+		if err != nil {
+			first = slices.Index([]string{"sun", "mon", "tue", "wed", "thu", "fri", "sat"}, m[1])
+		}
+		if first == 0 && m[2] == "sun" { // one day, unlike 0-7
+			first = 7
+		}
+		step, _ := strconv.Atoi(cmp.Or(m[3], "1"))
 		for day := first; day <= 7; day += step {
 			days = append(days, strconv.Itoa(day%7))
 		}
 	}
-	fields[4] = strings.Join(days, ",")
-	return strings.Join(fields, " ")
+	return strings.Join(days, ",")
 }
 
-// Next returns the first time after t at which the schedule fires, or the zero time if it does not
-// within five years. An interval fires at its multiples in UTC, regardless of when Next is called.
+// match returns the first time after t that matches the fields in t's time zone, or the zero time if there is
+// none. The library searches only five years ahead, but February 29 can take 40 to fall on a given weekday.
+func (s Schedule) match(t time.Time) time.Time {
+	for range 8 {
+		if next := s.fields.Next(t); !next.IsZero() {
+			return next
+		}
+		t = t.AddDate(5, 0, 0)
+	}
+	return time.Time{}
+}
+
+// Next returns the first time after t at which the schedule fires, or the zero time if it never
+// does. An interval fires at its multiples in UTC, regardless of when Next is called.
 func (s Schedule) Next(t time.Time) time.Time {
 	switch {
 	case s.every > 0:
@@ -117,11 +154,11 @@ func (s Schedule) Next(t time.Time) time.Time {
 	case s.fields == nil:
 		return time.Time{}
 	case s.fields.Hour&allHours == allHours:
-		return s.fields.Next(t.In(s.zone))
+		return s.match(t.In(s.zone))
 	}
 	// Given the real time zone, the cron library would drop skipped times and fire repeated ones twice.
 	// Pass it wall-clock times labeled as UTC instead.
-	for wall := s.fields.Next(t.UTC().Add(s.offset(t))); !wall.IsZero(); wall = s.fields.Next(wall) {
+	for wall := s.match(t.UTC().Add(s.offset(t))); !wall.IsZero(); wall = s.match(wall) {
 		if at := s.reached(wall); at.After(t) {
 			return at
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/muster/muster/internal/text"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/constraint"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/template"
 )
@@ -49,6 +50,25 @@ func Expand(t *clusterpb.Task, node template.Node) (*clusterpb.Task, error) {
 		}
 	}
 	return t, validateMounts(pod.Main(t.GetSpec()))
+}
+
+// Hostname returns the hostname in a task's spec as node n expands it. It returns "" if the spec has none, if
+// the template fails, or if the template needs the node and n is nil.
+func Hostname(t *clusterpb.Task, n *clusterpb.Node) string {
+	name := t.GetSpec().GetHostname()
+	if !template.Has(name) {
+		return name
+	}
+	if n == nil && strings.Contains(name, ".Node.") {
+		return ""
+	}
+	d := n.GetDescription()
+	platform := template.Platform{OS: d.GetPlatform().GetOs(), Architecture: constraint.Uname(d.GetPlatform().GetArchitecture())}
+	name, err := template.New(valuesOf(t, template.Node{Hostname: d.GetHostname(), Platform: platform})).Expand(name)
+	if err != nil || validateHostname(name) != nil {
+		return "" // the task's node reports the error
+	}
+	return name
 }
 
 // envError identifies a variable by its position, because task statuses must not reveal the

@@ -1714,7 +1714,10 @@ type MeshService struct {
 	// on_demand is as in MeshPort.
 	OnDemand bool `protobuf:"varint,12,opt,name=on_demand,json=onDemand,proto3" json:"on_demand,omitempty"`
 	// stack is the name of the stack that owns the service, if any.
-	Stack         string `protobuf:"bytes,13,opt,name=stack,proto3" json:"stack,omitempty"`
+	Stack string `protobuf:"bytes,13,opt,name=stack,proto3" json:"stack,omitempty"`
+	// unready are the tasks that should run but are not in endpoints, ordered by task_id. They get no traffic
+	// through the service, but their own names resolve. An entry without addresses only reserves its hostname.
+	Unready       []*ServiceEndpoint `protobuf:"bytes,14,rep,name=unready,proto3" json:"unready,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1840,6 +1843,13 @@ func (x *MeshService) GetStack() string {
 	return ""
 }
 
+func (x *MeshService) GetUnready() []*ServiceEndpoint {
+	if x != nil {
+		return x.Unready
+	}
+	return nil
+}
+
 // MeshCaller is a network policy rule that allows clients to connect to a service's tasks in one network.
 type MeshCaller struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1911,7 +1921,9 @@ type ServiceEndpoint struct {
 	// slot is 0 in a global service, where node_id identifies the slot.
 	Slot uint32 `protobuf:"varint,3,opt,name=slot,proto3" json:"slot,omitempty"`
 	// addresses are the task's addresses in that network, IPv4 first.
-	Addresses     []string `protobuf:"bytes,4,rep,name=addresses,proto3" json:"addresses,omitempty"`
+	Addresses []string `protobuf:"bytes,4,rep,name=addresses,proto3" json:"addresses,omitempty"`
+	// hostname is the hostname in the task's spec, with its templates expanded. It is empty for the default.
+	Hostname      string `protobuf:"bytes,5,opt,name=hostname,proto3" json:"hostname,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1972,6 +1984,13 @@ func (x *ServiceEndpoint) GetAddresses() []string {
 		return x.Addresses
 	}
 	return nil
+}
+
+func (x *ServiceEndpoint) GetHostname() string {
+	if x != nil {
+		return x.Hostname
+	}
+	return ""
 }
 
 // ServicePort is a port on which a service's tasks listen.
@@ -2566,7 +2585,7 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x1c\n" +
 	"\taddresses\x18\x02 \x03(\tR\taddresses\x12\x16\n" +
 	"\x06target\x18\x03 \x01(\rR\x06target\x12\x17\n" +
-	"\anode_id\x18\x04 \x01(\tR\x06nodeId\"\xad\x03\n" +
+	"\anode_id\x18\x04 \x01(\tR\x06nodeId\"\xe5\x03\n" +
 	"\vMeshService\x12\x1d\n" +
 	"\n" +
 	"service_id\x18\x01 \x01(\tR\tserviceId\x12\x1d\n" +
@@ -2583,17 +2602,19 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	" \x01(\bR\aguarded\x121\n" +
 	"\acallers\x18\v \x03(\v2\x17.dispatch.v1.MeshCallerR\acallers\x12\x1b\n" +
 	"\ton_demand\x18\f \x01(\bR\bonDemand\x12\x14\n" +
-	"\x05stack\x18\r \x01(\tR\x05stack\"s\n" +
+	"\x05stack\x18\r \x01(\tR\x05stack\x126\n" +
+	"\aunready\x18\x0e \x03(\v2\x1c.dispatch.v1.ServiceEndpointR\aunready\"s\n" +
 	"\n" +
 	"MeshCaller\x12\x1a\n" +
 	"\bprefixes\x18\x01 \x03(\tR\bprefixes\x12\x12\n" +
 	"\x04port\x18\x02 \x01(\rR\x04port\x125\n" +
-	"\bprotocol\x18\x03 \x01(\x0e2\x19.cluster.v1.Port.ProtocolR\bprotocol\"u\n" +
+	"\bprotocol\x18\x03 \x01(\x0e2\x19.cluster.v1.Port.ProtocolR\bprotocol\"\x91\x01\n" +
 	"\x0fServiceEndpoint\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x17\n" +
 	"\anode_id\x18\x02 \x01(\tR\x06nodeId\x12\x12\n" +
 	"\x04slot\x18\x03 \x01(\rR\x04slot\x12\x1c\n" +
-	"\taddresses\x18\x04 \x03(\tR\taddresses\"\\\n" +
+	"\taddresses\x18\x04 \x03(\tR\taddresses\x12\x1a\n" +
+	"\bhostname\x18\x05 \x01(\tR\bhostname\"\\\n" +
 	"\vServicePort\x125\n" +
 	"\bprotocol\x18\x01 \x01(\x0e2\x19.cluster.v1.Port.ProtocolR\bprotocol\x12\x16\n" +
 	"\x06target\x18\x02 \x01(\rR\x06target\"\x90\x02\n" +
@@ -2747,25 +2768,26 @@ var file_dispatch_v1_dispatch_proto_depIdxs = []int32{
 	25, // 36: dispatch.v1.MeshService.endpoints:type_name -> dispatch.v1.ServiceEndpoint
 	26, // 37: dispatch.v1.MeshService.ports:type_name -> dispatch.v1.ServicePort
 	24, // 38: dispatch.v1.MeshService.callers:type_name -> dispatch.v1.MeshCaller
-	39, // 39: dispatch.v1.MeshCaller.protocol:type_name -> cluster.v1.Port.Protocol
-	39, // 40: dispatch.v1.ServicePort.protocol:type_name -> cluster.v1.Port.Protocol
-	31, // 41: dispatch.v1.Network.options:type_name -> dispatch.v1.Network.OptionsEntry
-	27, // 42: dispatch.v1.Settings.networks:type_name -> dispatch.v1.Network
-	35, // 43: dispatch.v1.Settings.heartbeat_period:type_name -> google.protobuf.Duration
-	40, // 44: dispatch.v1.Settings.volumes:type_name -> cluster.v1.Volume
-	41, // 45: dispatch.v1.Settings.endpoints:type_name -> cluster.v1.NodeEndpoint
-	42, // 46: dispatch.v1.LogSubscription.options:type_name -> logs.v1.LogOptions
-	4,  // 47: dispatch.v1.DispatcherService.Session:input_type -> dispatch.v1.SessionRequest
-	2,  // 48: dispatch.v1.InventoryService.FindImageUsers:input_type -> dispatch.v1.FindImageUsersRequest
-	0,  // 49: dispatch.v1.InventoryService.FetchFile:input_type -> dispatch.v1.FetchFileRequest
-	5,  // 50: dispatch.v1.DispatcherService.Session:output_type -> dispatch.v1.SessionResponse
-	3,  // 51: dispatch.v1.InventoryService.FindImageUsers:output_type -> dispatch.v1.FindImageUsersResponse
-	1,  // 52: dispatch.v1.InventoryService.FetchFile:output_type -> dispatch.v1.FetchFileResponse
-	50, // [50:53] is the sub-list for method output_type
-	47, // [47:50] is the sub-list for method input_type
-	47, // [47:47] is the sub-list for extension type_name
-	47, // [47:47] is the sub-list for extension extendee
-	0,  // [0:47] is the sub-list for field type_name
+	25, // 39: dispatch.v1.MeshService.unready:type_name -> dispatch.v1.ServiceEndpoint
+	39, // 40: dispatch.v1.MeshCaller.protocol:type_name -> cluster.v1.Port.Protocol
+	39, // 41: dispatch.v1.ServicePort.protocol:type_name -> cluster.v1.Port.Protocol
+	31, // 42: dispatch.v1.Network.options:type_name -> dispatch.v1.Network.OptionsEntry
+	27, // 43: dispatch.v1.Settings.networks:type_name -> dispatch.v1.Network
+	35, // 44: dispatch.v1.Settings.heartbeat_period:type_name -> google.protobuf.Duration
+	40, // 45: dispatch.v1.Settings.volumes:type_name -> cluster.v1.Volume
+	41, // 46: dispatch.v1.Settings.endpoints:type_name -> cluster.v1.NodeEndpoint
+	42, // 47: dispatch.v1.LogSubscription.options:type_name -> logs.v1.LogOptions
+	4,  // 48: dispatch.v1.DispatcherService.Session:input_type -> dispatch.v1.SessionRequest
+	2,  // 49: dispatch.v1.InventoryService.FindImageUsers:input_type -> dispatch.v1.FindImageUsersRequest
+	0,  // 50: dispatch.v1.InventoryService.FetchFile:input_type -> dispatch.v1.FetchFileRequest
+	5,  // 51: dispatch.v1.DispatcherService.Session:output_type -> dispatch.v1.SessionResponse
+	3,  // 52: dispatch.v1.InventoryService.FindImageUsers:output_type -> dispatch.v1.FindImageUsersResponse
+	1,  // 53: dispatch.v1.InventoryService.FetchFile:output_type -> dispatch.v1.FetchFileResponse
+	51, // [51:54] is the sub-list for method output_type
+	48, // [48:51] is the sub-list for method input_type
+	48, // [48:48] is the sub-list for extension type_name
+	48, // [48:48] is the sub-list for extension extendee
+	0,  // [0:48] is the sub-list for field type_name
 }
 
 func init() { file_dispatch_v1_dispatch_proto_init() }

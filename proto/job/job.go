@@ -3,7 +3,10 @@
 package job
 
 import (
+	"cmp"
+	"fmt"
 	"slices"
+	"time"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
@@ -43,8 +46,25 @@ func Find(s *clusterpb.JobStatus, number uint64) *clusterpb.JobRun {
 
 // IsOpen reports whether the current run may get more tasks. A job without a schedule reopens a
 // finished run when it is scaled up or, if it is global, when a node joins. A scheduled job waits
-// for its next run instead.
+// for its next run instead. A run that timed out stays closed.
 func IsOpen(svc *clusterpb.Service) bool {
 	r := Current(svc.GetJob())
-	return r.GetState() == Running || r != nil && r.GetScheduledAt() == nil && !IsScheduled(svc.GetSpec())
+	return r.GetState() == Running || r != nil && r.GetScheduledAt() == nil && !IsScheduled(svc.GetSpec()) && !TimedOut(r)
+}
+
+// TimedOut reports whether the run was stopped because it exceeded the job's run timeout.
+func TimedOut(r *clusterpb.JobRun) bool { return r.GetTimedOutAfter() != nil }
+
+// TimeoutMessage describes a run that timed out, or returns "" for any other run.
+func TimeoutMessage(r *clusterpb.JobRun) string {
+	if !TimedOut(r) {
+		return ""
+	}
+	return fmt.Sprintf("run %d timed out after %s", r.GetNumber(), r.GetTimedOutAfter().AsDuration())
+}
+
+// Deadline returns when a run in progress times out. ok is false if the policy has no run timeout.
+func Deadline(p *clusterpb.JobPolicy, r *clusterpb.JobRun) (at time.Time, ok bool) {
+	limit := p.GetRunTimeout().AsDuration()
+	return cmp.Or(r.GetResumedAt(), r.GetStartedAt()).AsTime().Add(limit), limit > 0
 }

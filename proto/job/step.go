@@ -63,6 +63,22 @@ func SetState(r *clusterpb.JobRun, to clusterpb.JobRun_State, now time.Time) {
 	}
 }
 
+// RestartTimeout gives a run that continues after a pause, or is reopened, the full run timeout again. It
+// records nothing for a job without a run timeout, whose cluster may have an older state format.
+func RestartTimeout(p *clusterpb.JobPolicy, r *clusterpb.JobRun, now time.Time) {
+	if p.GetRunTimeout().AsDuration() > 0 && r.GetState() == Running {
+		r.ResumedAt = timestamppb.New(now)
+	}
+}
+
+// Reopen puts a finished run in progress again. It does not change a run that is in progress.
+func Reopen(p *clusterpb.JobPolicy, r *clusterpb.JobRun, now time.Time) {
+	if r.GetState() != Running {
+		SetState(r, Running, now)
+		RestartTimeout(p, r, now)
+	}
+}
+
 // Reschedule restarts the schedule at now. Earlier scheduled times get no run.
 func Reschedule(s *clusterpb.JobStatus, now time.Time) {
 	s.CheckedAt, s.NextAt = timestamppb.New(now), nil

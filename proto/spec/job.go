@@ -52,7 +52,7 @@ func ValidateRun(s *clusterpb.ServiceSpec, args []string) error {
 
 func validateJob(s *clusterpb.ServiceSpec) error {
 	p := s.GetJob()
-	switch ttl := p.GetTtl().AsDuration(); {
+	switch ttl, timeout := p.GetTtl().AsDuration(), p.GetRunTimeout().AsDuration(); {
 	case p == nil:
 		return nil
 	case !IsJob(s):
@@ -61,6 +61,8 @@ func validateJob(s *clusterpb.ServiceSpec) error {
 		return invalid("run history %d: use 1 to %d", p.GetHistory(), MaxRunHistory)
 	case ttl != 0 && (ttl < time.Second || ttl > longest):
 		return invalid("ttl %s: use 1s to %gh, or 0s for no limit", ttl, longest.Hours())
+	case timeout != 0 && (timeout < time.Second || timeout > longest):
+		return invalid("run timeout %s: use 1s to %gh, or 0s for no limit", timeout, longest.Hours())
 	case p.GetSchedule() != "":
 		_, err := schedule.Parse(p.GetSchedule(), p.GetTimeZone())
 		return err

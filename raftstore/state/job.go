@@ -54,17 +54,17 @@ func jobAfterPut(tx *tx, old, svc *clusterpb.Service, rollback bool) *clusterpb.
 		job.Begin(status, &clusterpb.JobRun{Trigger: clusterpb.JobRun_TRIGGER_UPDATE}, tx.now)
 	case job.IsOpen(svc) && spec.Replicas(svc.GetSpec()) != spec.Replicas(old.GetSpec()):
 		// Reopen the run in the same write, so that no reader mistakes its old outcome for the new one.
-		job.SetState(job.Current(status), job.Running, tx.now)
+		job.Reopen(svc.GetSpec().GetJob(), job.Current(status), tx.now)
 	}
 	return status
 }
 
-// setJobBack shifts the times of runs, from which their TTL is measured. Schedule times stay
+// setJobBack shifts the times of runs, from which their timeout and TTL are measured. Schedule times stay
 // unchanged, because a time that has fired must not fire again.
 func setJobBack(old *clusterpb.JobStatus, by time.Duration) *clusterpb.JobStatus {
 	status := proto.CloneOf(old)
 	for _, r := range job.All(status) {
-		shiftBack(by, &r.StartedAt, &r.EndedAt)
+		shiftBack(by, &r.StartedAt, &r.ResumedAt, &r.EndedAt)
 	}
 	return status
 }

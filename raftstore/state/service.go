@@ -292,8 +292,8 @@ func PauseService(svc *clusterpb.Service, paused bool) *raftpb.Change {
 	}}
 }
 
-// pauseService also ensures that paused time counts neither toward a rollout's deadlines nor as
-// missed runs of a schedule.
+// pauseService also ensures that paused time counts neither toward a rollout's deadlines or a run's
+// timeout, nor as missed runs of a schedule.
 func pauseService(tx *tx, p *raftpb.PauseService) error {
 	old, ok := tx.services.get(p.GetId())
 	if !ok {
@@ -312,6 +312,9 @@ func pauseService(tx *tx, p *raftpb.PauseService) error {
 		svc.Job = job.Clone(svc.GetJob())
 		svc.Job.Version = tx.index
 		job.Reschedule(svc.Job, tx.now)
+		if old.GetPausedToZero() && !p.GetPaused() {
+			job.RestartTimeout(svc.GetSpec().GetJob(), job.Current(svc.Job), tx.now)
+		}
 	}
 	set(tx, &tx.services, svc)
 	return nil

@@ -1,6 +1,7 @@
 package fill
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/muster/muster/manager/orchestrator/slot"
@@ -20,7 +21,7 @@ func (p planner) run(tasks []*clusterpb.Task, slots []slot.Slot, missing []slot.
 	for _, s := range slots {
 		switch {
 		case !open:
-			changes = append(changes, finish(s, "its run has ended")...)
+			changes = append(changes, finish(s, cmp.Or(job.TimeoutMessage(job.Current(p.svc.GetJob())), "its run has ended"))...)
 		case s.Completed(p.svc):
 			// The slot may still have a replacement task. That happens if the original task was presumed
 			// lost with its node but completed anyway.

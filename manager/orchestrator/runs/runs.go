@@ -64,8 +64,29 @@ func (p *planner) updateCurrentRun(s *state.State) (busy bool) {
 	case slots.Failed > 0:
 		to = job.Failed
 	}
-	job.SetState(job.Current(p.status), to, p.now)
-	return slots.Active > 0
+	run := job.Current(p.status)
+	if to != job.Running {
+		job.SetState(run, to, p.now)
+		return false
+	}
+	job.Reopen(p.policy, run, p.now)
+	return !p.enforceTimeout(run) && slots.Active > 0
+}
+
+// enforceTimeout fails a run in progress that has exceeded the run timeout, and reports whether it did.
+// Package fill then stops the run's tasks.
+func (p *planner) enforceTimeout(run *clusterpb.JobRun) bool {
+	deadline, ok := job.Deadline(p.policy, run)
+	if !ok {
+		return false
+	}
+	if left := deadline.Sub(p.now); left > 0 {
+		p.wake(min(left, recheck))
+		return false
+	}
+	job.SetState(run, job.Failed, p.now)
+	run.TimedOutAfter = p.policy.GetRunTimeout()
+	return true
 }
 
 // pruneRuns drops the finished runs that exceed the history limit or the TTL. The last run stays while

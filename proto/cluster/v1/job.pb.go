@@ -11,6 +11,7 @@ import (
 	sync "sync"
 	unsafe "unsafe"
 
+	_ "github.com/muster/muster/proto/call/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	durationpb "google.golang.org/protobuf/types/known/durationpb"
@@ -193,7 +194,7 @@ const (
 	JobRun_STATE_QUEUED      JobRun_State = 1
 	JobRun_STATE_RUNNING     JobRun_State = 2
 	JobRun_STATE_COMPLETED   JobRun_State = 3
-	// FAILED: a slot failed and will not be retried, and all other slots have finished.
+	// FAILED: a slot failed and will not be retried, and all other slots have finished. Or the run timed out.
 	JobRun_STATE_FAILED JobRun_State = 4
 	// REPLACED: another run started before this run finished.
 	JobRun_STATE_REPLACED JobRun_State = 5
@@ -260,7 +261,9 @@ type JobPolicy struct {
 	History uint32 `protobuf:"varint,5,opt,name=history,proto3" json:"history,omitempty"`
 	// ttl is how long a finished run is retained. 0 means no limit. A job without a schedule is removed
 	// together with its last run.
-	Ttl           *durationpb.Duration `protobuf:"bytes,6,opt,name=ttl,proto3" json:"ttl,omitempty"`
+	Ttl *durationpb.Duration `protobuf:"bytes,6,opt,name=ttl,proto3" json:"ttl,omitempty"`
+	// run_timeout is how long a run may take before it is stopped and fails. 0 means no limit.
+	RunTimeout    *durationpb.Duration `protobuf:"bytes,7,opt,name=run_timeout,json=runTimeout,proto3" json:"run_timeout,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -333,6 +336,13 @@ func (x *JobPolicy) GetHistory() uint32 {
 func (x *JobPolicy) GetTtl() *durationpb.Duration {
 	if x != nil {
 		return x.Ttl
+	}
+	return nil
+}
+
+func (x *JobPolicy) GetRunTimeout() *durationpb.Duration {
+	if x != nil {
+		return x.RunTimeout
 	}
 	return nil
 }
@@ -460,9 +470,14 @@ type JobRun struct {
 	// returns the same run.
 	RequestId string `protobuf:"bytes,5,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
 	// scheduled_at is the scheduled time of the run.
-	ScheduledAt   *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=scheduled_at,json=scheduledAt,proto3" json:"scheduled_at,omitempty"`
-	StartedAt     *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
-	EndedAt       *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=ended_at,json=endedAt,proto3" json:"ended_at,omitempty"`
+	ScheduledAt *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=scheduled_at,json=scheduledAt,proto3" json:"scheduled_at,omitempty"`
+	StartedAt   *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
+	EndedAt     *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=ended_at,json=endedAt,proto3" json:"ended_at,omitempty"`
+	// resumed_at is when the run last continued after a pause or was reopened. The run timeout then counts from
+	// this time. It is recorded only if the job has a run timeout.
+	ResumedAt *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=resumed_at,json=resumedAt,proto3" json:"resumed_at,omitempty"`
+	// timed_out_after is the run timeout that the run exceeded, if any.
+	TimedOutAfter *durationpb.Duration `protobuf:"bytes,10,opt,name=timed_out_after,json=timedOutAfter,proto3" json:"timed_out_after,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -553,19 +568,35 @@ func (x *JobRun) GetEndedAt() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *JobRun) GetResumedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.ResumedAt
+	}
+	return nil
+}
+
+func (x *JobRun) GetTimedOutAfter() *durationpb.Duration {
+	if x != nil {
+		return x.TimedOutAfter
+	}
+	return nil
+}
+
 var File_cluster_v1_job_proto protoreflect.FileDescriptor
 
 const file_cluster_v1_job_proto_rawDesc = "" +
 	"\n" +
 	"\x14cluster/v1/job.proto\x12\n" +
-	"cluster.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x9c\x03\n" +
+	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xde\x03\n" +
 	"\tJobPolicy\x12\x1a\n" +
 	"\bschedule\x18\x01 \x01(\tR\bschedule\x12\x1b\n" +
 	"\ttime_zone\x18\x02 \x01(\tR\btimeZone\x127\n" +
 	"\aoverlap\x18\x03 \x01(\x0e2\x1d.cluster.v1.JobPolicy.OverlapR\aoverlap\x124\n" +
 	"\x06missed\x18\x04 \x01(\x0e2\x1c.cluster.v1.JobPolicy.MissedR\x06missed\x12\x18\n" +
 	"\ahistory\x18\x05 \x01(\rR\ahistory\x12+\n" +
-	"\x03ttl\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\x03ttl\"\\\n" +
+	"\x03ttl\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\x03ttl\x12@\n" +
+	"\vrun_timeout\x18\a \x01(\v2\x19.google.protobuf.DurationB\x04\xe0\xf9\x18\x03R\n" +
+	"runTimeout\"\\\n" +
 	"\aOverlap\x12\x17\n" +
 	"\x13OVERLAP_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fOVERLAP_SKIP\x10\x01\x12\x11\n" +
@@ -586,7 +617,7 @@ const file_cluster_v1_job_proto_rawDesc = "" +
 	"\anext_at\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\x06nextAt\x129\n" +
 	"\n" +
 	"skipped_at\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\tskippedAt\x12%\n" +
-	"\x0eskipped_reason\x18\b \x01(\tR\rskippedReason\"\xe0\x04\n" +
+	"\x0eskipped_reason\x18\b \x01(\tR\rskippedReason\"\xea\x05\n" +
 	"\x06JobRun\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x124\n" +
 	"\atrigger\x18\x02 \x01(\x0e2\x1a.cluster.v1.JobRun.TriggerR\atrigger\x12.\n" +
@@ -597,7 +628,11 @@ const file_cluster_v1_job_proto_rawDesc = "" +
 	"\fscheduled_at\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\vscheduledAt\x129\n" +
 	"\n" +
 	"started_at\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\tstartedAt\x125\n" +
-	"\bended_at\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\aendedAt\"t\n" +
+	"\bended_at\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\aendedAt\x12?\n" +
+	"\n" +
+	"resumed_at\x18\t \x01(\v2\x1a.google.protobuf.TimestampB\x04\xe0\xf9\x18\x03R\tresumedAt\x12G\n" +
+	"\x0ftimed_out_after\x18\n" +
+	" \x01(\v2\x19.google.protobuf.DurationB\x04\xe0\xf9\x18\x03R\rtimedOutAfter\"t\n" +
 	"\aTrigger\x12\x17\n" +
 	"\x13TRIGGER_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eTRIGGER_CREATE\x10\x01\x12\x12\n" +
@@ -647,21 +682,24 @@ var file_cluster_v1_job_proto_depIdxs = []int32{
 	0,  // 0: cluster.v1.JobPolicy.overlap:type_name -> cluster.v1.JobPolicy.Overlap
 	1,  // 1: cluster.v1.JobPolicy.missed:type_name -> cluster.v1.JobPolicy.Missed
 	7,  // 2: cluster.v1.JobPolicy.ttl:type_name -> google.protobuf.Duration
-	6,  // 3: cluster.v1.JobStatus.runs:type_name -> cluster.v1.JobRun
-	6,  // 4: cluster.v1.JobStatus.queue:type_name -> cluster.v1.JobRun
-	8,  // 5: cluster.v1.JobStatus.checked_at:type_name -> google.protobuf.Timestamp
-	8,  // 6: cluster.v1.JobStatus.next_at:type_name -> google.protobuf.Timestamp
-	8,  // 7: cluster.v1.JobStatus.skipped_at:type_name -> google.protobuf.Timestamp
-	2,  // 8: cluster.v1.JobRun.trigger:type_name -> cluster.v1.JobRun.Trigger
-	3,  // 9: cluster.v1.JobRun.state:type_name -> cluster.v1.JobRun.State
-	8,  // 10: cluster.v1.JobRun.scheduled_at:type_name -> google.protobuf.Timestamp
-	8,  // 11: cluster.v1.JobRun.started_at:type_name -> google.protobuf.Timestamp
-	8,  // 12: cluster.v1.JobRun.ended_at:type_name -> google.protobuf.Timestamp
-	13, // [13:13] is the sub-list for method output_type
-	13, // [13:13] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	7,  // 3: cluster.v1.JobPolicy.run_timeout:type_name -> google.protobuf.Duration
+	6,  // 4: cluster.v1.JobStatus.runs:type_name -> cluster.v1.JobRun
+	6,  // 5: cluster.v1.JobStatus.queue:type_name -> cluster.v1.JobRun
+	8,  // 6: cluster.v1.JobStatus.checked_at:type_name -> google.protobuf.Timestamp
+	8,  // 7: cluster.v1.JobStatus.next_at:type_name -> google.protobuf.Timestamp
+	8,  // 8: cluster.v1.JobStatus.skipped_at:type_name -> google.protobuf.Timestamp
+	2,  // 9: cluster.v1.JobRun.trigger:type_name -> cluster.v1.JobRun.Trigger
+	3,  // 10: cluster.v1.JobRun.state:type_name -> cluster.v1.JobRun.State
+	8,  // 11: cluster.v1.JobRun.scheduled_at:type_name -> google.protobuf.Timestamp
+	8,  // 12: cluster.v1.JobRun.started_at:type_name -> google.protobuf.Timestamp
+	8,  // 13: cluster.v1.JobRun.ended_at:type_name -> google.protobuf.Timestamp
+	8,  // 14: cluster.v1.JobRun.resumed_at:type_name -> google.protobuf.Timestamp
+	7,  // 15: cluster.v1.JobRun.timed_out_after:type_name -> google.protobuf.Duration
+	16, // [16:16] is the sub-list for method output_type
+	16, // [16:16] is the sub-list for method input_type
+	16, // [16:16] is the sub-list for extension type_name
+	16, // [16:16] is the sub-list for extension extendee
+	0,  // [0:16] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_job_proto_init() }

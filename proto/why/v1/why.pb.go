@@ -169,6 +169,9 @@ const (
 	Cause_CAUSE_ROLLING_OUT    Cause = 40
 	Cause_CAUSE_ROLLOUT_PAUSED Cause = 41
 	Cause_CAUSE_ROLLED_BACK    Cause = 42
+	// A job's runs do not finish.
+	Cause_CAUSE_RUN_TOO_LONG  Cause = 45
+	Cause_CAUSE_RUN_TIMED_OUT Cause = 46
 	// The cause is in the cluster or its nodes.
 	Cause_CAUSE_NO_QUORUM           Cause = 50
 	Cause_CAUSE_CERTIFICATE_EXPIRED Cause = 51
@@ -221,6 +224,8 @@ var (
 		40: "CAUSE_ROLLING_OUT",
 		41: "CAUSE_ROLLOUT_PAUSED",
 		42: "CAUSE_ROLLED_BACK",
+		45: "CAUSE_RUN_TOO_LONG",
+		46: "CAUSE_RUN_TIMED_OUT",
 		50: "CAUSE_NO_QUORUM",
 		51: "CAUSE_CERTIFICATE_EXPIRED",
 		52: "CAUSE_CERTIFICATE_REFUSED",
@@ -268,6 +273,8 @@ var (
 		"CAUSE_ROLLING_OUT":          40,
 		"CAUSE_ROLLOUT_PAUSED":       41,
 		"CAUSE_ROLLED_BACK":          42,
+		"CAUSE_RUN_TOO_LONG":         45,
+		"CAUSE_RUN_TIMED_OUT":        46,
 		"CAUSE_NO_QUORUM":            50,
 		"CAUSE_CERTIFICATE_EXPIRED":  51,
 		"CAUSE_CERTIFICATE_REFUSED":  52,
@@ -562,7 +569,7 @@ const file_why_v1_why_proto_rawDesc = "" +
 	"\n" +
 	"VERDICT_OK\x10\x01\x12\x13\n" +
 	"\x0fVERDICT_WAITING\x10\x02\x12\x12\n" +
-	"\x0eVERDICT_BROKEN\x10\x03*\xca\b\n" +
+	"\x0eVERDICT_BROKEN\x10\x03*\xfb\b\n" +
 	"\x05Cause\x12\x15\n" +
 	"\x11CAUSE_UNSPECIFIED\x10\x00\x12\x0e\n" +
 	"\n" +
@@ -593,7 +600,9 @@ const file_why_v1_why_proto_rawDesc = "" +
 	"\x13CAUSE_NOT_LISTENING\x10\x1f\x12\x15\n" +
 	"\x11CAUSE_ROLLING_OUT\x10(\x12\x18\n" +
 	"\x14CAUSE_ROLLOUT_PAUSED\x10)\x12\x15\n" +
-	"\x11CAUSE_ROLLED_BACK\x10*\x12\x13\n" +
+	"\x11CAUSE_ROLLED_BACK\x10*\x12\x16\n" +
+	"\x12CAUSE_RUN_TOO_LONG\x10-\x12\x17\n" +
+	"\x13CAUSE_RUN_TIMED_OUT\x10.\x12\x13\n" +
 	"\x0fCAUSE_NO_QUORUM\x102\x12\x1d\n" +
 	"\x19CAUSE_CERTIFICATE_EXPIRED\x103\x12\x1d\n" +
 	"\x19CAUSE_CERTIFICATE_REFUSED\x104\x12\x18\n" +

@@ -106,12 +106,29 @@ func validateFiles(list []*clusterpb.FileReference) error {
 			return invalid("%s: owner %d:%d: use numbers up to %d", name, ref.GetUid(), ref.GetGid(), uint32(math.MaxUint32-1))
 		}
 		for _, other := range list[:i] {
-			if there := file.Path(other); within(at, there) || within(there, at) {
+			if there := file.Path(other); conceals(other, at) || conceals(ref, there) {
 				return invalid("%s and %s: %s and %s overlap: neither may be at or inside the other", file.Name(other), name, there, at)
 			}
 		}
 	}
 	return nil
+}
+
+// conceals reports whether a secret or config leaves no mount point at a path. A config may be a tree, which
+// can contain mount points. The spec does not show that, so the managers check it with [MountsInside].
+func conceals(ref *clusterpb.FileReference, at string) bool {
+	return at == file.Path(ref) || ref.GetKind() != file.Config && within(at, file.Path(ref))
+}
+
+// MountsInside returns the paths of a container's mounts, secrets and configs that are below the target of ref.
+func MountsInside(c *clusterpb.ContainerSpec, ref *clusterpb.FileReference) (paths []string) {
+	for _, m := range c.GetMounts() {
+		paths = append(paths, MountPath(m))
+	}
+	for _, other := range c.GetFiles() {
+		paths = append(paths, file.Path(other))
+	}
+	return slices.DeleteFunc(paths, func(at string) bool { return !strings.HasPrefix(at, file.Path(ref)+"/") })
 }
 
 // isFilePath reports whether a path can name a file and has no ".." element.

@@ -54,7 +54,7 @@ func validateMounts(c *clusterpb.ContainerSpec) error {
 			}
 		}
 		for _, ref := range c.GetFiles() {
-			if within(at, file.Path(ref)) {
+			if conceals(ref, at) {
 				return invalid("mount at %s: %s is at %s, and nothing can be mounted on or inside it", at, file.Name(ref), file.Path(ref))
 			}
 		}

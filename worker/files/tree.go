@@ -2,24 +2,30 @@ package files
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/opencontainers/runtime-spec/specs-go"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/configtree"
 	"github.com/muster/muster/proto/file"
 )
 
-// unpack atomically extracts the config tree in the file content to path.
-func unpack(content, path string, ref *clusterpb.FileReference) error {
-	if _, err := os.Lstat(path); !errors.Is(err, fs.ErrNotExist) {
+// unpack atomically extracts the config tree in the file named content to the path at.
+func unpack(content, at string, ref *clusterpb.FileReference) error {
+	if _, err := os.Lstat(at); !errors.Is(err, fs.ErrNotExist) {
 		return err // if it exists, a container may have it mounted
 	}
 	archive, err := os.ReadFile(content)
 	if err != nil {
 		return err
 	}
-	half := path + ".half"
+	half := at + ".half"
 	if err := os.RemoveAll(half); err != nil {
 		return err
 	}
@@ -27,5 +33,39 @@ func unpack(content, path string, ref *clusterpb.FileReference) error {
 	if err := configtree.Unpack(archive, half, access); err != nil {
 		return err
 	}
-	return os.Rename(half, path)
+	return os.Rename(half, at)
+}
+
+// AddMountPoints creates the mount points that other mounts need inside config trees. The runtime cannot create
+// them, because trees are mounted read-only. made is the result of [Store.Make], and others are the container's
+// remaining mounts.
+func AddMountPoints(made, others []specs.Mount) error {
+	for _, tree := range made {
+		for _, m := range slices.Concat(made, others) {
+			if name, inside := strings.CutPrefix(m.Destination, tree.Destination+"/"); inside {
+				if err := addMountPoint(tree.Source, name, m); err != nil {
+					return fmt.Errorf("create the mount point %s: %w", m.Destination, err)
+				}
+			}
+		}
+	}
+	return nil
+}
+
+func addMountPoint(tree, name string, m specs.Mount) error {
+	root, err := os.OpenRoot(tree) // links in a tree must not lead to the node's files
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	if _, err := root.Lstat(name); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if info, err := os.Stat(m.Source); m.Type != "bind" || err != nil || info.IsDir() {
+		return root.MkdirAll(name, 0o755)
+	}
+	if err := root.MkdirAll(path.Dir(name), 0o755); err != nil {
+		return err
+	}
+	return root.WriteFile(name, nil, 0o444)
 }

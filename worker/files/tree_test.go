@@ -4,10 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"syscall"
 	"testing"
+
+	"github.com/opencontainers/runtime-spec/specs-go"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/configtree"
@@ -52,5 +55,36 @@ func TestTree(t *testing.T) {
 	}
 	if err := s.Release("t1"); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestAddMountPoints(t *testing.T) {
+	tree, outside := t.TempDir(), t.TempDir()
+	key := filepath.Join(outside, "key")
+	if err := errors.Join(os.WriteFile(key, nil, 0o600), os.WriteFile(tree+"/kept", []byte("x"), 0o600), os.Symlink(outside, tree+"/out")); err != nil {
+		t.Fatal(err)
+	}
+	made := []specs.Mount{{Type: "bind", Source: tree, Destination: "/app"}, {Type: "bind", Source: key, Destination: "/app/tls/key"}}
+	err := files.AddMountPoints(made, []specs.Mount{
+		{Type: "bind", Source: outside, Destination: "/app/node_modules"},
+		{Type: "tmpfs", Source: "tmpfs", Destination: "/app/var/cache"},
+		{Type: "bind", Source: key, Destination: "/app/kept"},
+		{Type: "bind", Source: outside, Destination: "/apple"},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var got []string
+	err = fs.WalkDir(os.DirFS(tree), ".", func(name string, d fs.DirEntry, err error) error {
+		got = append(got, d.Type().String()[:1]+name)
+		return err
+	})
+	if want := "[d. -kept dnode_modules Lout dtls -tls/key dvar dvar/cache]"; err != nil || fmt.Sprint(got) != want {
+		t.Errorf("the tree has %v, %v; want %s", got, err, want)
+	}
+
+	err = files.AddMountPoints(made, []specs.Mount{{Type: "tmpfs", Destination: "/app/out/new"}})
+	if _, missing := os.Stat(outside + "/new"); err == nil || missing == nil {
+		t.Errorf("a mount point behind a link that leaves the tree: %v, and outside the tree: %v", err, missing)
 	}
 }

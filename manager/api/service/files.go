@@ -7,6 +7,7 @@ import (
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/file"
+	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/raftstore/state"
 )
@@ -19,8 +20,12 @@ import (
 func checkFiles(st *state.State, have []*clusterpb.ResolvedFile, next *clusterpb.ServiceSpec) error {
 	for _, c := range next.GetTask().GetContainers() {
 		for _, ref := range c.GetFiles() {
-			if _, ok := st.FileByName(ref.GetKind(), ref.GetName()); !ok {
+			f, ok := st.FileByName(ref.GetKind(), ref.GetName())
+			if !ok {
 				return fmt.Errorf("no %s %q: %w", file.Word(ref.GetKind()), ref.GetName(), errdefs.ErrNotFound)
+			}
+			if err := checkMountsInside(st, f, ref, spec.MountsInside(c, ref)); err != nil {
+				return err
 			}
 		}
 	}
@@ -33,4 +38,17 @@ func checkFiles(st *state.State, have []*clusterpb.ResolvedFile, next *clusterpb
 		content, _ := st.FileContent(f.GetId(), revision)
 		return content, f.GetSpec().GetTemplate()
 	})
+}
+
+// checkMountsInside rejects mounts inside a config that is not a tree, and inside any config while the cluster
+// may have nodes that do not create mount points in trees.
+func checkMountsInside(st *state.State, f *clusterpb.File, ref *clusterpb.FileReference, inside []string) error {
+	switch {
+	case len(inside) == 0:
+		return nil
+	case !f.GetSpec().GetTree():
+		return fmt.Errorf("mount at %s: %s is a file at %s, and nothing can be mounted inside it: %w",
+			inside[0], file.Name(ref), file.Path(ref), errdefs.ErrInvalidArgument)
+	}
+	return format.Require(st.Cluster(), format.Third, "a mount inside a config tree")
 }

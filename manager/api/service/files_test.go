@@ -1,12 +1,14 @@
 package service_test
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/manager/api/apitest"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/configtree"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/file"
 	"github.com/muster/muster/proto/pod"
@@ -32,6 +34,25 @@ func TestSecretsMatchByNameOnly(t *testing.T) {
 			checkRejected(t, err, again, errdefs.IsNotFound, `no secret "`+name+`"`)
 		} else if err != nil || again != nil {
 			t.Error(err, again)
+		}
+	}
+}
+
+// TestMountsInsideConfigs checks that only a tree can contain mounts.
+func TestMountsInsideConfigs(t *testing.T) {
+	archive, err := configtree.Pack(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, want := range map[string]string{"tree": "", "plain": "mount at /app/cache: config plain is a file at /app"} {
+		s, app := newStore(t, web()), specNamed("app")
+		s.Commit(state.PutFile(&raftpb.PutFile{Id: "f1", Spec: &clusterpb.FileSpec{Kind: file.Config, Name: name, Tree: name == "tree"}, Content: archive}))
+		c := pod.Main(app.GetTask())
+		c.Files = []*clusterpb.FileReference{{Kind: file.Config, Name: name, Target: "/app"}}
+		c.Mounts = []*clusterpb.Mount{{Target: "/app/cache", Source: &clusterpb.Mount_Tmpfs{Tmpfs: &clusterpb.TmpfsMount{}}}}
+		_, err := serve(s).CreateService(apitest.Request(t, "r1"), createWithoutResolving(app))
+		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want %q", name, err, want)
 		}
 	}
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/worker/executor"
+	"github.com/muster/muster/worker/files"
 	"github.com/muster/muster/worker/images"
 	"github.com/muster/muster/worker/logship"
 	"github.com/muster/muster/worker/runconfig"
@@ -201,7 +202,7 @@ func (x *Executor) spec(ctx context.Context, t *clusterpb.Task, img *images.Imag
 	if err != nil {
 		return nil, err
 	}
-	files, err := x.writeFiles(t)
+	etc, err := x.writeFiles(t)
 	if err != nil {
 		return nil, err
 	}
@@ -209,9 +210,12 @@ func (x *Executor) spec(ctx context.Context, t *clusterpb.Task, img *images.Imag
 	if err != nil {
 		return nil, err
 	}
+	if err := files.AddMountPoints(secrets, slices.Concat(etc, mounts)); err != nil {
+		return nil, err
+	}
 	return specInputs{
 		task: t, image: img, host: x.host, user: user, netns: netns, cgroup: x.cgroup(t.GetId()),
-		files: slices.Concat(files, secrets), mounts: mounts, init: x.cfg.Init,
+		files: slices.Concat(etc, secrets), mounts: mounts, init: x.cfg.Init,
 	}.spec(ctx)
 }
 

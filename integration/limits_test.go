@@ -34,6 +34,7 @@ var limitRows = map[string]string{
 	"Containers per task":                        "count(proto/spec.maxContainers)",
 	"Networks per task":                          "count(proto/spec.maxNetworks)",
 	"Mounts per container":                       "count(proto/spec.maxMounts)",
+	"Options per tmpfs":                          "count(proto/spec.maxTmpfsOptions)",
 	"Secrets and configs per container":          "count(proto/spec.maxFiles)",
 	"Dependencies":                               "count(proto/spec.maxDependencies)",
 	"Allowed callers":                            "count(proto/spec.maxCallers)",

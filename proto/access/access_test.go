@@ -103,6 +103,14 @@ func TestNodeSetting(t *testing.T) {
 	}
 }
 
+func TestDefaultAppArmorProfileIsNotAPrivilege(t *testing.T) {
+	for profile, forAdmins := range map[string]bool{"": false, "docker-default": false, "unconfined": true, "web": true} {
+		if got := containerPrivilege(&clusterpb.ContainerSpec{Apparmor: profile}); (got != "") != forAdmins {
+			t.Errorf("profile %q: %q", profile, got)
+		}
+	}
+}
+
 // A new spec field must be reviewed, so that deployers are not allowed to set it by accident.
 func TestSpecFieldsAreReviewedForPrivilege(t *testing.T) {
 	for m, judged := range map[proto.Message]string{

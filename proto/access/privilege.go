@@ -45,7 +45,7 @@ func containerPrivilege(c *clusterpb.ContainerSpec) string {
 		return "a privileged container"
 	case len(c.GetDevices())+len(c.GetDeviceRules()) > 0:
 		return "a device"
-	case c.GetSeccomp() != "" || c.GetApparmor() != "" || c.GetOpenPaths():
+	case c.GetSeccomp() != "" || cmp.Or(c.GetApparmor(), spec.DefaultAppArmor) != spec.DefaultAppArmor || c.GetOpenPaths():
 		return "a security option"
 	case c.GetOomScoreAdj() < 0:
 		return "a negative OOM score adjustment"

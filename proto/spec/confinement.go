@@ -23,6 +23,9 @@ import (
 // Unconfined is the seccomp or AppArmor profile that allows everything.
 const Unconfined = "unconfined"
 
+// DefaultAppArmor is Docker's name for the default AppArmor profile. It selects the node's default profile.
+const DefaultAppArmor = "docker-default"
+
 // Short names of the modes of namespaces.
 const (
 	private = clusterpb.NamespaceMode_NAMESPACE_MODE_PRIVATE
@@ -110,8 +113,8 @@ func validateUserns(t *clusterpb.TaskSpec) error {
 	return nil
 }
 
-// highestID returns the highest numeric user or group ID in a container's spec, for its process or
-// its secrets and configs. Names are skipped, because only the image can resolve them.
+// highestID returns the highest numeric user or group ID in a container's spec, for its process, tmpfs
+// mounts, secrets and configs. Names are skipped, because only the image can resolve them.
 func highestID(c *clusterpb.ContainerSpec) (highest uint32) {
 	for _, name := range slices.Concat(strings.Split(c.GetUser(), ":"), c.GetGroups()) {
 		if id, err := strconv.ParseUint(name, 10, 32); err == nil {
@@ -120,6 +123,11 @@ func highestID(c *clusterpb.ContainerSpec) (highest uint32) {
 	}
 	for _, ref := range c.GetFiles() {
 		highest = max(highest, ref.GetUid(), ref.GetGid())
+	}
+	for _, m := range c.GetMounts() {
+		for _, o := range m.GetTmpfs().GetOptions() {
+			highest = max(highest, uint32(tmpfsOwner(o)))
+		}
 	}
 	return highest
 }

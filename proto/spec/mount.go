@@ -4,9 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"path"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -119,8 +121,40 @@ func validateTmpfs(t *clusterpb.TmpfsMount) error {
 		return invalid("tmpfs size %d bytes: use 0 for half of the memory, or up to 1 PiB", t.GetSizeBytes())
 	case t.GetMode() > maxFileMode:
 		return invalid("tmpfs mode %#o: use 0 to %#o", t.GetMode(), maxFileMode)
+	case len(t.GetOptions()) > maxTmpfsOptions:
+		return invalid("%d tmpfs options: use at most %d", len(t.GetOptions()), maxTmpfsOptions)
+	}
+	for _, o := range t.GetOptions() {
+		if err := ValidateTmpfsOption(o); err != nil {
+			return err
+		}
 	}
 	return nil
+}
+
+const maxTmpfsOptions = 16
+
+// tmpfsOption matches the options that affect only the tmpfs itself. runc would also accept options such as "bind".
+// The kernel reads a number with a leading zero as octal.
+var tmpfsOption = regexp.MustCompile(`^((no)?(exec|suid|dev|(dir|rel|strict)?atime)|(a|dir)?sync|[ug]id=(0|[1-9]\d{0,9})|nr_inodes=(0|[1-9]\d{0,8})[kKmMgG]?)$`)
+
+// ValidateTmpfsOption checks one element of TmpfsMount.options.
+func ValidateTmpfsOption(option string) error {
+	if !tmpfsOption.MatchString(option) {
+		return invalid("tmpfs option %s: use [no]exec, [no]suid, [no]dev, uid=N, gid=N, nr_inodes=N, or an atime or sync option", text.Quote(option))
+	}
+	if tmpfsOwner(option) > math.MaxInt32 {
+		return invalid("tmpfs option %s: use an ID from 0 to %d", option, math.MaxInt32)
+	}
+	return nil
+}
+
+// tmpfsOwner returns the ID in a uid or gid option, and 0 for any other option.
+func tmpfsOwner(option string) (id uint64) {
+	if key, value, _ := strings.Cut(option, "="); key == "uid" || key == "gid" {
+		id, _ = strconv.ParseUint(value, 10, 32) // the maximum if it is out of range
+	}
+	return id
 }
 
 // validateSubpath rejects a subpath that lexically escapes its volume or image.

@@ -24,8 +24,8 @@ func bindAt(target, source string) *clusterpb.Mount {
 	return &clusterpb.Mount{Target: target, Source: &clusterpb.Mount_Bind{Bind: &clusterpb.BindMount{Source: source}}}
 }
 
-func tmpfsAt(target string, size int64, mode uint32) *clusterpb.Mount {
-	return &clusterpb.Mount{Target: target, Source: &clusterpb.Mount_Tmpfs{Tmpfs: &clusterpb.TmpfsMount{SizeBytes: size, Mode: mode}}}
+func tmpfsAt(target string, size int64, mode uint32, options ...string) *clusterpb.Mount {
+	return &clusterpb.Mount{Target: target, Source: &clusterpb.Mount_Tmpfs{Tmpfs: &clusterpb.TmpfsMount{SizeBytes: size, Mode: mode, Options: options}}}
 }
 
 func imageAt(target, name, subpath string) *clusterpb.Mount {
@@ -78,6 +78,11 @@ func TestMounts(t *testing.T) {
 		"no source":                       {[]*clusterpb.Mount{bindAt("/a", "")}, `bind source ""`},
 		"negative tmpfs size":             {[]*clusterpb.Mount{tmpfsAt("/a", -1, 0)}, "tmpfs size -1 bytes"},
 		"invalid tmpfs mode":              {[]*clusterpb.Mount{tmpfsAt("/a", 0, 0o10000)}, "tmpfs mode 010000: use 0 to 07777"},
+		"tmpfs options":                   {[]*clusterpb.Mount{tmpfsAt("/a", 0, 0, "exec", "uid=1000", "gid=0", "noatime", "nr_inodes=4k")}, ""},
+		"tmpfs as a bind mount":           {[]*clusterpb.Mount{tmpfsAt("/a", 0, 0, "bind")}, `tmpfs option "bind": use [no]exec`},
+		"two tmpfs options in one":        {[]*clusterpb.Mount{tmpfsAt("/a", 0, 0, "exec,bind")}, `tmpfs option "exec,bind"`},
+		"tmpfs owner by name":             {[]*clusterpb.Mount{tmpfsAt("/a", 0, 0, "uid=www")}, `tmpfs option "uid=www"`},
+		"tmpfs owner out of range":        {[]*clusterpb.Mount{tmpfsAt("/a", 0, 0, "gid=9999999999")}, "use an ID from 0 to 2147483647"},
 		"no image":                        {[]*clusterpb.Mount{imageAt("/a", "", "")}, "mount at /a: image"},
 		"template in an image name":       {[]*clusterpb.Mount{imageAt("/a", "{{.Service.Name}}", "")}, "mount at /a: image"},
 		"too many":                        {make([]*clusterpb.Mount, 129), "129 mounts: a container can have at most 128"},

@@ -11,6 +11,7 @@ import (
 	sync "sync"
 	unsafe "unsafe"
 
+	_ "github.com/muster/muster/proto/call/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
@@ -433,7 +434,10 @@ type TmpfsMount struct {
 	// size_bytes is the size limit. 0 means half of the node's memory.
 	SizeBytes int64 `protobuf:"varint,1,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
 	// mode is the mode of the root directory. 0 means 01777.
-	Mode          uint32 `protobuf:"varint,2,opt,name=mode,proto3" json:"mode,omitempty"`
+	Mode uint32 `protobuf:"varint,2,opt,name=mode,proto3" json:"mode,omitempty"`
+	// options are additional mount(8) options, such as "exec" or "uid=1000". They override the defaults, which
+	// are noexec, nosuid and nodev.
+	Options       []string `protobuf:"bytes,3,rep,name=options,proto3" json:"options,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -480,6 +484,13 @@ func (x *TmpfsMount) GetMode() uint32 {
 		return x.Mode
 	}
 	return 0
+}
+
+func (x *TmpfsMount) GetOptions() []string {
+	if x != nil {
+		return x.Options
+	}
+	return nil
 }
 
 // ImageMount mounts the content of an image read-only.
@@ -589,7 +600,7 @@ var File_cluster_v1_mount_proto protoreflect.FileDescriptor
 const file_cluster_v1_mount_proto_rawDesc = "" +
 	"\n" +
 	"\x16cluster/v1/mount.proto\x12\n" +
-	"cluster.v1\x1a\x17cluster/v1/volume.proto\"\xb0\x02\n" +
+	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x17cluster/v1/volume.proto\"\xb0\x02\n" +
 	"\x05Mount\x12\x16\n" +
 	"\x06target\x18\x01 \x01(\tR\x06target\x12\x1b\n" +
 	"\tread_only\x18\x02 \x01(\bR\breadOnly\x121\n" +
@@ -622,12 +633,13 @@ const file_cluster_v1_mount_proto_rawDesc = "" +
 	"\x11RECURSION_ENABLED\x10\x01\x12\x16\n" +
 	"\x12RECURSION_DISABLED\x10\x02\x12\x16\n" +
 	"\x12RECURSION_WRITABLE\x10\x03\x12\x16\n" +
-	"\x12RECURSION_READONLY\x10\x04\"?\n" +
+	"\x12RECURSION_READONLY\x10\x04\"_\n" +
 	"\n" +
 	"TmpfsMount\x12\x1d\n" +
 	"\n" +
 	"size_bytes\x18\x01 \x01(\x03R\tsizeBytes\x12\x12\n" +
-	"\x04mode\x18\x02 \x01(\rR\x04mode\"<\n" +
+	"\x04mode\x18\x02 \x01(\rR\x04mode\x12\x1e\n" +
+	"\aoptions\x18\x03 \x03(\tB\x04\xe0\xf9\x18\x03R\aoptions\"<\n" +
 	"\n" +
 	"ImageMount\x12\x14\n" +
 	"\x05image\x18\x01 \x01(\tR\x05image\x12\x18\n" +

@@ -1902,7 +1902,8 @@ type ContainerSpec struct {
 	// seccomp is a seccomp profile in Docker's JSON format, or "unconfined". Empty selects
 	// Docker's default profile.
 	Seccomp string `protobuf:"bytes,33,opt,name=seccomp,proto3" json:"seccomp,omitempty"`
-	// apparmor is the name of a profile loaded on the node, or "unconfined". Empty also means unconfined.
+	// apparmor is the name of a profile loaded on the node, or "unconfined". "docker-default" selects the
+	// node's default profile, if it has one. So does an empty name, unless the container is privileged.
 	Apparmor string `protobuf:"bytes,34,opt,name=apparmor,proto3" json:"apparmor,omitempty"`
 	// open_paths disables the masked and read-only paths in /proc and /sys.
 	OpenPaths bool      `protobuf:"varint,35,opt,name=open_paths,json=openPaths,proto3" json:"open_paths,omitempty"`

@@ -3,12 +3,12 @@ package login
 import (
 	"bytes"
 	"context"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
-	"os"
 	"os/user"
 	"path/filepath"
 	"strings"
@@ -17,6 +17,7 @@ import (
 	"github.com/docker/cli/cli/config/credentials"
 	"github.com/docker/cli/cli/config/types"
 
+	"github.com/muster/muster/internal/textfile"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/credential"
 	"github.com/muster/muster/proto/image"
@@ -111,22 +112,23 @@ func find(ctx context.Context, dir, host string) (types.AuthConfig, error) {
 // damaged one must not affect other registries.
 func load(path string) (*configfile.ConfigFile, error) {
 	config := configfile.New(path)
-	data, err := os.ReadFile(path)
+	data, err := textfile.Read(path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
-	data = bytes.TrimPrefix(data, []byte("\ufeff")) // PowerShell writes a byte order mark
 	if err := json.NewDecoder(bytes.NewReader(data)).Decode(config); err != nil && !errors.Is(err, io.EOF) {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	return config, nil
 }
 
-// decode splits the Auth field of a login into user name and password.
+// decode splits the Auth field of a login into user name and password. Unlike Docker, it accepts a field
+// without a password.
 func decode(host string, a types.AuthConfig) (types.AuthConfig, error) {
-	single := configfile.ConfigFile{AuthConfigs: map[string]types.AuthConfig{host: a}}
-	if err := single.LoadFromReader(strings.NewReader("")); err != nil {
-		return types.AuthConfig{}, fmt.Errorf("the login of %s is not base64 of USERNAME:PASSWORD: %w", host, err)
+	plain, err := base64.StdEncoding.DecodeString(a.Auth)
+	if err != nil {
+		return types.AuthConfig{}, fmt.Errorf("the login of %s is not base64: %w", host, err)
 	}
-	return single.AuthConfigs[host], nil
+	a.Username, a.Password, _ = strings.Cut(strings.TrimRight(string(plain), "\x00"), ":")
+	return a, nil
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/muster/muster/internal/textfile/textfiletest"
 	"github.com/muster/muster/proto/credential"
 )
 
@@ -122,6 +123,8 @@ func TestFormsOfLogin(t *testing.T) {
 		"login under the name of Docker Hub":     {config: auths("docker.io", "ann:pw"), want: ann},
 		"variable before the helper":             {`{"credsStore": "test"}`, auths(credential.HubAddress, "ann:pw"), ann},
 		"variable for another registry":          {`{"credsStore": "test"}`, auths("other.example.com", "ann:pw"), hub},
+		"UTF-16":                                 {config: textfiletest.Forms(auths(credential.HubAddress, "ann:pw"))["UTF-16LE"], want: ann},
+		"login without a password":               {config: auths("docker.io", "ann"), want: credential.Login{Username: "ann", ServerAddress: "docker.io"}},
 		"byte order mark":                        {config: "\ufeff" + auths(credential.HubAddress, "ann:pw"), want: ann},
 		"empty file":                             {},
 		"registry token": {

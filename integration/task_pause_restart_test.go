@@ -87,3 +87,22 @@ func TestRestartOfATask(t *testing.T) {
 		}
 	})
 }
+
+// TestTasksAreFoundAfterAManagerRestart checks commands that arrive before the manager has applied its log.
+func TestTasksAreFoundAfterAManagerRestart(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 2, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
+		m1 := c.Nodes["m1"]
+		run := commandsOn(ctx, c, m1)
+		run(0, "service create --name near --constraint node.hostname==m1 nginx")
+		run(0, "service create --name far --constraint node.hostname==w1 nginx")
+		c.Crash(m1)
+		c.Restart(m1)
+		run(0, "pause far.1")
+
+		c.Crash(c.Nodes["m2"])
+		c.Crash(m1)
+		c.Restart(m1)
+		run(0, "pause near.1")
+		run(1, "pause nothing")
+	})
+}

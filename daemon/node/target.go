@@ -1,16 +1,13 @@
 package node
 
 import (
-	"context"
 	"fmt"
-	"iter"
 	"time"
 
 	"github.com/containerd/errdefs"
 	"google.golang.org/grpc"
 
 	"github.com/muster/muster/daemon/program"
-	"github.com/muster/muster/dispatcher/plan"
 	"github.com/muster/muster/manager/forward"
 	"github.com/muster/muster/manager/health"
 	"github.com/muster/muster/manager/why"
@@ -19,7 +16,6 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	containerspb "github.com/muster/muster/proto/containers/v1"
 	"github.com/muster/muster/proto/format"
-	"github.com/muster/muster/proto/image"
 	insidepb "github.com/muster/muster/proto/inside/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	nodepb "github.com/muster/muster/proto/node/v1"
@@ -29,20 +25,22 @@ import (
 	whypb "github.com/muster/muster/proto/why/v1"
 	"github.com/muster/muster/worker/containers"
 	"github.com/muster/muster/worker/examine"
-	"github.com/muster/muster/worker/inside"
 )
 
 // registerTargets registers the services for calls that target this node, whether they arrive on
 // its own socket or through a manager.
 func registerTargets(s grpc.ServiceRegistrar, m *member) {
-	insidepb.RegisterFinderServiceServer(s, standaloneFinder{finder(m), m.node.cfg.Standalone, m.identity().NodeID})
+	nodes := why.Nodes{
+		Self: m.identity().NodeID, Local: diagnosisServer(m), Client: m.connect.Node, Dial: m.node.cfg.Network.Dial, Credentials: m.holder.Current,
+	}
+	insidepb.RegisterFinderServiceServer(s, finderServer(m, nodes))
 	insidepb.RegisterInsideServiceServer(s, m.inside)
 	upgradepb.RegisterProgramServiceServer(s, programServer(m))
 	containerspb.RegisterContainerServiceServer(s, containerServer(m))
 	statspb.RegisterStatsServiceServer(s, m.stats)
 	nodepb.RegisterTraceServiceServer(s, examine.Tracer{Trace: m.machine.Trace, Names: m.machine.Names})
 	auditpb.RegisterAuditServiceServer(s, auditServer(m))
-	registerWhy(s, m)
+	registerWhy(s, m, nodes)
 }
 
 // route returns the handler for calls that neither the socket nor the port serves itself: calls for
@@ -67,35 +65,6 @@ func route(m *member, kind error) grpc.StreamHandler {
 		return nil, fmt.Errorf("no node has the id %q: %w", nodeID, errdefs.ErrNotFound)
 	}
 	return relay.Handler(m.manager.Handler())
-}
-
-// finder resolves task and image names from this node's local state.
-func finder(m *member) inside.Finder {
-	if m.store == nil {
-		return inside.Finder{
-			Tasks: m.inside.Tasks, Scope: " on this worker, which can access only its own tasks",
-			Hostname: func(string) string { return m.node.cfg.Name },
-		}
-	}
-	return inside.Finder{
-		Tasks: func() iter.Seq[*clusterpb.Task] { return m.store.State().Tasks() },
-		Hostname: func(nodeID string) string {
-			n, _ := m.store.State().Node(nodeID)
-			return n.GetDescription().GetHostname()
-		},
-		Image: func(ctx context.Context, r *insidepb.FindImageRequest) (*insidepb.Image, error) {
-			now, name := m.store.State(), r.GetImage()
-			if ref, err := image.Parse(name); err != nil || !ref.IsPinned() {
-				resolved, err := m.node.cfg.Images.Resolve(ctx, now, name, r.GetRegistryAuth())
-				if err != nil {
-					return nil, err
-				}
-				name = resolved.GetPinned()
-			}
-			from := plan.ImageSource(now.Nodes(), r.GetNodeId(), name)
-			return &insidepb.Image{Reference: name, Digest: from.GetDigest(), Addrs: from.GetAddrs(), Loaded: from.GetLoaded()}, nil
-		},
-	}
 }
 
 // containerServer returns the server for this node's containers. On a manager it also locates the
@@ -123,10 +92,7 @@ func containerServer(m *member) *containers.Server {
 }
 
 // registerWhy registers the services behind the "why" commands and "swarm health".
-func registerWhy(s grpc.ServiceRegistrar, m *member) {
-	nodes := why.Nodes{
-		Self: m.identity().NodeID, Local: diagnosisServer(m), Client: m.connect.Node, Dial: m.node.cfg.Network.Dial, Credentials: m.holder.Current,
-	}
+func registerWhy(s grpc.ServiceRegistrar, m *member, nodes why.Nodes) {
 	whypb.RegisterExamineServiceServer(s, nodes.Local)
 	if m.store != nil {
 		asker := &why.Manager{Store: m.store, Nodes: nodes}

@@ -78,7 +78,7 @@ func (m *Manager) Survey(ctx context.Context) (*state.State, judge.Evidence, err
 
 // begin returns this manager's state and evidence, before any node is examined.
 func (m *Manager) begin(ctx context.Context) (*state.State, judge.Evidence, error) {
-	m.catchUp(ctx)
+	m.CatchUp(ctx)
 	e := judge.Evidence{Self: m.Nodes.Self}
 	e.Leader, _ = m.Store.Leader()
 	for _, member := range m.Store.Members() {
@@ -109,10 +109,10 @@ func (m *Manager) queryAll(ctx context.Context, st *state.State, questions map[s
 	return reports
 }
 
-// catchUp waits until there is a leader and this manager has applied the leader's index, so that
+// CatchUp waits until there is a leader and this manager has applied the leader's index, so that
 // the response reflects the user's latest change. It gives up silently, because a response from
 // stale state is better than none.
-func (m *Manager) catchUp(ctx context.Context) {
+func (m *Manager) CatchUp(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, electionTimeout)
 	defer cancel()
 	var index uint64

@@ -1,16 +1,16 @@
 package main
 
 import (
-	"bytes"
 	"context"
 
 	gatewayclient "github.com/moby/buildkit/frontend/gateway/client"
 	"github.com/moby/buildkit/solver/result"
-	"golang.org/x/text/encoding/unicode"
+
+	"github.com/muster/muster/internal/textfile"
 )
 
-// buildDecoded runs a frontend that reads its Dockerfile and ignore files in UTF-8, even if they are saved in UTF-16.
-// Otherwise no pattern of such an ignore file would match. The files that a build copies are not affected.
+// buildDecoded runs a frontend that receives its Dockerfile and ignore files decoded. Otherwise no pattern of an
+// ignore file in UTF-16 would match. The files that a build copies are not affected.
 func buildDecoded(ctx context.Context, c gatewayclient.Client, build gatewayclient.BuildFunc) (*gatewayclient.Result, error) {
 	res, err := build(ctx, decodingClient{c})
 	if err != nil || res == nil {
@@ -44,17 +44,5 @@ func (r decodingRef) ReadFile(ctx context.Context, request gatewayclient.ReadReq
 	if err != nil || request.Range != nil && len(data) >= request.Range.Length {
 		return data, err
 	}
-	return toUTF8(data)
-}
-
-// toUTF8 decodes UTF-16, and returns other data unchanged. It recognizes a byte order mark, or two leading ASCII
-// characters.
-func toUTF8(data []byte) ([]byte, error) {
-	switch {
-	case bytes.HasPrefix(data, []byte("\xff\xfe")), len(data) >= 4 && data[0] != 0 && data[1] == 0 && data[2] != 0 && data[3] == 0:
-		return unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewDecoder().Bytes(data)
-	case bytes.HasPrefix(data, []byte("\xfe\xff")), len(data) >= 4 && data[0] == 0 && data[1] != 0 && data[2] == 0 && data[3] != 0:
-		return unicode.UTF16(unicode.BigEndian, unicode.UseBOM).NewDecoder().Bytes(data)
-	}
-	return data, nil
+	return textfile.Decode(data), nil
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/moby/buildkit/frontend/dockerui"
 
 	"github.com/muster/muster/gateway/docker/rest"
+	"github.com/muster/muster/internal/textfile"
 )
 
 // maxDockerfile is the largest Dockerfile that is parsed for its steps. BuildKit applies its own limit.
@@ -54,9 +55,7 @@ func readSteps(dir, name, target string) ([]step, error) {
 	if err != nil {
 		return nil, err
 	}
-	if data, err = toUTF8(data); err != nil {
-		return nil, err
-	}
+	data = textfile.Decode(data)
 	steps, err := parseSteps(data, target)
 	if _, _, _, custom := parser.DetectSyntax(data); err != nil && !custom {
 		return nil, rest.Invalidf("%s", withLine(err))

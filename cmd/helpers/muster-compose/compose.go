@@ -1,6 +1,8 @@
 package main
 
 import (
+	"errors"
+
 	"github.com/docker/cli/cli/command"
 	composecmd "github.com/docker/compose/v5/cmd/compose"
 	"github.com/docker/compose/v5/cmd/prompt"
@@ -16,9 +18,10 @@ func composeCommand(docker *command.DockerCli, plugin *pluginDir) *cobra.Command
 	})
 	cmd.Use, cmd.Short, cmd.Long = "compose [OPTIONS] COMMAND", "Run a compose file on this node", ""
 	frontend.Detach(cmd, "bridge") // converts projects to Kubernetes with images of Docker Desktop
-	prepare := cmd.PersistentPreRunE
+	decodeEnvFiles()
+	prepare, projectFlags := cmd.PersistentPreRunE, cmd.Flags()
 	cmd.PersistentPreRunE = func(cmd *cobra.Command, args []string) error {
-		if err := plugin.install(docker.ConfigFile()); err != nil {
+		if err := errors.Join(checkDotEnv(projectFlags), plugin.install(docker.ConfigFile())); err != nil {
 			return err
 		}
 		return prepare(cmd, args)

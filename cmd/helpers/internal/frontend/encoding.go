@@ -1,30 +1,78 @@
 package frontend
 
 import (
+	"bytes"
+	"cmp"
+	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"regexp"
+
+	"github.com/docker/cli/cli/command"
+	"github.com/docker/cli/cli/config"
+	"github.com/docker/cli/cli/config/credentials"
+	"github.com/docker/cli/cli/flags"
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/muster/muster/internal/textfile"
 )
 
-// unparsed matches the errors of the docker CLI and Compose for a file of variables. They have no error types.
-var unparsed = regexp.MustCompile(`invalid env file \((.+?)\): |failed to read (.+?): line \d+: `)
+// initialize is docker.Initialize, but also reads a config.json with a byte order mark or in UTF-16. Docker would
+// ignore such a file, and "login" would overwrite it.
+func initialize(docker *command.DockerCli, options *flags.ClientOptions) error {
+	path := filepath.Join(config.Dir(), config.ConfigFileName)
+	raw, _ := os.ReadFile(path)
+	decoded := textfile.Decode(raw)
+	if bytes.Equal(raw, decoded) {
+		return docker.Initialize(options)
+	}
+	stderr := docker.Err()
+	if err := docker.Initialize(options, command.WithErrorStream(io.Discard)); err != nil {
+		return err
+	}
+	file := docker.ConfigFile()
+	file.CredentialsStore = "" // detected for an empty file
+	if err := file.LoadFromReader(bytes.NewReader(decoded)); err != nil {
+		return fmt.Errorf("%s: %w", path, err)
+	}
+	if !file.ContainsAuth() {
+		file.CredentialsStore = credentials.DetectDefaultStore(file.CredentialsStore)
+	}
+	return command.WithErrorStream(stderr)(docker)
+}
 
-// utf16File returns the file of variables that err is about, if it starts with a byte order mark of UTF-16. The
-// parsers report such a file with a dump of its bytes.
-func utf16File(err error) (path string, ok bool) {
-	m := unparsed.FindStringSubmatch(err.Error())
-	if m == nil {
-		return "", false
+// guardFileFlags makes the flags of cmd and its subcommands reject a file of variables that Docker's parsers would
+// misread.
+func guardFileFlags(cmd *cobra.Command) {
+	for _, name := range []string{"env-file", "label-file", "env-from-file"} {
+		if f := cmd.Flags().Lookup(name); f != nil {
+			f.Value = plainFile{f.Value}
+		}
 	}
-	path = m[1] + m[2]
-	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() { // opening a pipe again would block
-		return "", false
+	for _, sub := range cmd.Commands() {
+		guardFileFlags(sub)
 	}
-	f, err := os.Open(path)
-	if err != nil {
-		return "", false
+}
+
+type plainFile struct{ pflag.Value }
+
+// Set implements pflag.Value.
+func (f plainFile) Set(path string) error {
+	if err := textfile.RequirePlain(path); err != nil {
+		return err
 	}
-	defer f.Close()
-	mark, _ := io.ReadAll(io.LimitReader(f, 2))
-	return path, string(mark) == "\xff\xfe" || string(mark) == "\xfe\xff"
+	return f.Value.Set(path)
+}
+
+// unparsed matches Compose's error for a .env file, which has no error type and dumps the bytes of UTF-16.
+var unparsed = regexp.MustCompile(`failed to read (.+?): line \d+: `)
+
+// explainEncoding replaces err if the encoding of a .env file has caused it.
+func explainEncoding(err error) error {
+	if m := unparsed.FindStringSubmatch(err.Error()); m != nil {
+		return cmp.Or(textfile.RequirePlain(m[1]), err)
+	}
+	return err
 }

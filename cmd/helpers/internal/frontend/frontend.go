@@ -66,7 +66,7 @@ func connect(ctx context.Context) (*command.DockerCli, error) {
 	if err != nil {
 		return nil, err
 	}
-	return docker, docker.Initialize(&flags.ClientOptions{Hosts: []string{host}})
+	return docker, initialize(docker, &flags.ClientOptions{Hosts: []string{host}})
 }
 
 // Root returns a muster command with the given subcommands.
@@ -78,6 +78,7 @@ func Root(commands ...*cobra.Command) *cobra.Command {
 	root.SetFlagErrorFunc(badFlag)
 	root.SetHelpFunc(func(cmd *cobra.Command, _ []string) { writeHelp(cmd) })
 	root.AddCommand(commands...)
+	guardFileFlags(root)
 	return root
 }
 
@@ -111,9 +112,7 @@ func Report(w io.Writer, err error) int {
 // message returns the text of err without Docker's prefixes, and without the hint that "run" appends
 // even to errors that are not about its usage.
 func message(err error) string {
-	if path, ok := utf16File(err); ok {
-		return path + " is encoded in UTF-16; save it as UTF-8"
-	}
+	err = explainEncoding(err)
 	text, _, _ := strings.Cut(err.Error(), "\n\nRun 'docker ")
 	text = strings.TrimPrefix(strings.TrimPrefix(text, "docker: "), "muster: ")
 	return strings.NewReplacer(

@@ -20,6 +20,7 @@ import (
 	"github.com/muster/muster/daemon/internal/builder"
 	"github.com/muster/muster/daemon/metrics"
 	"github.com/muster/muster/daemon/program"
+	"github.com/muster/muster/internal/textfile"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/resource"
 	"github.com/muster/muster/proto/spec"
@@ -174,12 +175,15 @@ func EnvName(flag string) string {
 
 // readFile returns the settings as lists, since some flags repeat.
 func readFile(path string, asked bool) (map[string][]string, error) {
-	data, err := os.ReadFile(path)
+	data, err := textfile.Read(path)
 	if errors.Is(err, fs.ErrNotExist) && !asked {
 		return nil, nil //nolint:nilnil // no settings
 	}
 	if err != nil {
 		return nil, fmt.Errorf("configuration file: %w", err)
+	}
+	if err := textfile.Check(path, data); err != nil {
+		return nil, fmt.Errorf("configuration file %w: %w", err, errdefs.ErrInvalidArgument)
 	}
 	var raw map[string]yaml.Node
 	if err := yaml.Unmarshal(data, &raw); err != nil {

@@ -10,6 +10,8 @@ import (
 
 	gocmp "github.com/google/go-cmp/cmp"
 	"github.com/spf13/pflag"
+
+	"github.com/muster/muster/internal/textfile/textfiletest"
 )
 
 // parse reads args, env and a file as the daemon does.
@@ -50,6 +52,17 @@ func TestPrecedence(t *testing.T) {
 	want := []any{"from-flag", "debug", uint16(8000), []string{"a=1", "b=2"}, "/muster"}
 	if d := gocmp.Diff(want, got); d != "" {
 		t.Error(d)
+	}
+}
+
+func TestConfigFileInEveryForm(t *testing.T) {
+	for name, file := range textfiletest.Forms("name: a\nlabel:\n  - b=é\n") {
+		if c, err := parse(t, nil, nil, file); err != nil || c.Name != "a" || strings.Join(c.Labels, " ") != "b=é" {
+			t.Errorf("%s: got %+v, %v", name, c, err)
+		}
+	}
+	if _, err := parse(t, nil, nil, "name: a\n# caf\xe9\n"); err == nil || !strings.Contains(err.Error(), "daemon.yaml:2: must be text in UTF-8") {
+		t.Errorf("Latin-1: got %v", err)
 	}
 }
 

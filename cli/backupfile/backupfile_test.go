@@ -12,6 +12,7 @@ import (
 
 	"github.com/muster/muster/cli/backupfile"
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/internal/textfile/textfiletest"
 	"github.com/muster/muster/proto/backup"
 )
 
@@ -53,8 +54,12 @@ func TestOpen(t *testing.T) {
 	key, other := must(age.GenerateX25519Identity()), must(age.GenerateX25519Identity())
 	scrypt := must(age.NewScryptRecipient("open sesame"))
 	scrypt.SetWorkFactor(2)
+	marked := must(age.NewScryptRecipient("\ufeffopen sesame"))
+	marked.SetWorkFactor(2)
 	keyed, worded := encrypt(key.Recipient()), encrypt(scrypt)
 	inDirWith(t, map[string]string{
+		"key16": textfiletest.Forms(key.String() + "\n")["UTF-16LE"], "words16": textfiletest.Forms("open sesame\n")["UTF-16LE"],
+		"marked": encrypt(marked), "mark": "\ufeffopen sesame\n",
 		"keyed": keyed, "worded": worded, "plain": archive, "cut": keyed[:len(keyed)-1], "header": keyed[:40],
 		"costly": strings.Replace(worded, " 2\n", " 22\n", 1),
 		"key":    "# a comment\n" + key.String() + "\n", "other": other.String(), "words": "open sesame\r\n", "empty": "",
@@ -65,6 +70,10 @@ func TestOpen(t *testing.T) {
 		{"- -i key", keyed, ""},
 		{"worded --passphrase-file words", "", ""},
 		{"worded --passphrase-file -", "open sesame", ""},
+		{"keyed -i key16", "", ""},
+		{"worded --passphrase-file words16", "", ""},
+		{"worded --passphrase-file mark", "", ""},
+		{"marked --passphrase-file mark", "", ""},
 		{"-", archive, ""},
 		{"keyed", "", "specify the private key file with --identity-file"},
 		{"keyed -i other", "", "no key in other decrypts"},

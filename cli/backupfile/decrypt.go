@@ -107,20 +107,21 @@ func (d *Decryption) unwrapWithPassphrase(ctx context.Context, env *command.Env,
 	if d.passphraseFile == "" && (len(d.identityFiles) > 0 || !env.AtTerminal()) {
 		return nil, command.Misusef("the backup is encrypted with a passphrase: specify --passphrase-file, or type it at a terminal")
 	}
-	passphrase, err := readPassphrase(ctx, env, d.passphraseFile)
+	passphrase, undecoded, err := readPassphrase(ctx, env, d.passphraseFile)
 	if err != nil {
 		return nil, err
 	}
-	id, err := age.NewScryptIdentity(passphrase)
-	if err != nil {
-		return nil, err
+	for _, candidate := range slices.Compact([]string{passphrase, undecoded}) {
+		id, err := age.NewScryptIdentity(candidate)
+		if err != nil {
+			return nil, err
+		}
+		id.SetMaxWorkFactor(maxWorkFactor)
+		if fileKey, err := id.Unwrap(stanzas); !errors.Is(err, age.ErrIncorrectIdentity) {
+			return fileKey, wrapCorrupt(err)
+		}
 	}
-	id.SetMaxWorkFactor(maxWorkFactor)
-	fileKey, err := id.Unwrap(stanzas)
-	if errors.Is(err, age.ErrIncorrectIdentity) {
-		return nil, errors.New("the passphrase does not decrypt the backup")
-	}
-	return fileKey, wrapCorrupt(err)
+	return nil, errors.New("the passphrase does not decrypt the backup")
 }
 
 func (d *Decryption) unwrapWithKeys(env *command.Env, stanzas []*age.Stanza) ([]byte, error) {

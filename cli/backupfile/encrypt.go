@@ -88,7 +88,7 @@ func (e *Encryption) Recipients(ctx context.Context, env *command.Env) ([]age.Re
 		}
 		return backup.ParseRecipients(keys)
 	}
-	passphrase, err := readPassphrase(ctx, env, e.passphraseFile)
+	passphrase, _, err := readPassphrase(ctx, env, e.passphraseFile)
 	if err != nil {
 		return nil, err
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/convert/flags"
+	"github.com/muster/muster/internal/textfile"
 )
 
 // Stdio is the file name that means standard input or output.
@@ -41,8 +42,13 @@ func open(env *command.Env, name string) (io.ReadCloser, error) {
 	return f, nil
 }
 
-// readKeyFile returns the contents of the file specified by a flag.
+// readKeyFile returns the text of the file specified by a flag.
 func readKeyFile(env *command.Env, flag, name string) (string, error) {
+	content, err := readUndecoded(env, flag, name)
+	return string(textfile.Decode([]byte(content))), err
+}
+
+func readUndecoded(env *command.Env, flag, name string) (string, error) {
 	f, err := open(env, name)
 	if err != nil {
 		return "", command.Misusef("--%s %s: %w", flag, name, err)
@@ -64,22 +70,23 @@ func promptsForPassphrase(env *command.Env, file string) bool {
 	return file == "" || file == Stdio && env.AtTerminal()
 }
 
-// readPassphrase returns the single line in file, or prompts on the terminal if file is "".
-func readPassphrase(ctx context.Context, env *command.Env, file string) (passphrase string, err error) {
+// readPassphrase returns the single line in file, or prompts on the terminal if file is "". undecoded keeps
+// the file's encoding and byte order mark, which are part of the passphrase in backups of state format 2.
+func readPassphrase(ctx context.Context, env *command.Env, file string) (passphrase, undecoded string, err error) {
 	if promptsForPassphrase(env, file) {
-		passphrase, err = command.ReadSecret(ctx, env, "Enter passphrase: ")
+		undecoded, err = command.ReadSecret(ctx, env, "Enter passphrase: ")
 	} else {
-		passphrase, err = readKeyFile(env, "passphrase-file", file)
-		passphrase = strings.TrimRight(passphrase, "\r\n")
+		undecoded, err = readUndecoded(env, "passphrase-file", file)
 	}
+	passphrase = strings.TrimRight(string(textfile.Decode([]byte(undecoded))), "\r\n")
 	switch {
 	case err != nil:
-		return "", err
+		return "", "", err
 	case passphrase == "":
-		return "", command.Misusef("the passphrase is empty")
+		return "", "", command.Misusef("the passphrase is empty")
 	case strings.ContainsAny(passphrase, "\r\n"):
 		// A multi-line passphrase could not be typed at muster's or age's prompt.
-		return "", command.Misusef("--passphrase-file %s has several lines: a passphrase is one line", file)
+		return "", "", command.Misusef("--passphrase-file %s has several lines: a passphrase is one line", file)
 	}
-	return passphrase, nil
+	return passphrase, strings.TrimRight(undecoded, "\r\n"), nil
 }

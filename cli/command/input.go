@@ -3,9 +3,11 @@ package command
 import (
 	"io"
 	"os"
+
+	"github.com/muster/muster/internal/textfile"
 )
 
-// ReadFile returns the contents of a file that should be at most limit bytes long. For a longer
+// ReadFile returns the decoded contents of a text file that should be at most limit bytes long. For a longer
 // file it returns limit+1 bytes, so that the caller can reject it with its own error.
 func ReadFile(path string, limit int) ([]byte, error) {
 	f, err := os.Open(path)
@@ -25,5 +27,9 @@ func ReadInput(env *Env, path string, limit int) ([]byte, error) {
 }
 
 func readBounded(r io.Reader, limit int) ([]byte, error) {
-	return io.ReadAll(io.LimitReader(r, int64(limit)+1))
+	data, err := io.ReadAll(io.LimitReader(r, int64(limit)+1))
+	if len(data) > limit {
+		return data, err
+	}
+	return textfile.Decode(data), err
 }

@@ -2,6 +2,7 @@ package command
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,8 @@ import (
 	"strings"
 
 	"golang.org/x/term"
+
+	"github.com/muster/muster/internal/textfile"
 )
 
 // maxSecret is the maximum number of bytes that [ReadSecret] reads.
@@ -43,6 +46,9 @@ func ReadSecret(ctx context.Context, env *Env, prompt string) (string, error) {
 		if err != nil && !errors.Is(err, io.EOF) {
 			return "", fmt.Errorf("read standard input: %w", err)
 		}
-		return strings.TrimRight(string(line), "\r\n"), nil
+		if len(line)%2 == 1 && bytes.HasSuffix(line, []byte("\x00\n")) { // the read has stopped inside the LF of UTF-16LE
+			line = append(line, 0)
+		}
+		return strings.TrimRight(string(textfile.Decode(line)), "\r\n"), nil
 	}
 }

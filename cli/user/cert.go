@@ -11,6 +11,7 @@ import (
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/internal/atomicfile"
+	"github.com/muster/muster/internal/textfile"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/userkey"
 )
@@ -47,7 +48,7 @@ If the file does not exist, it is generated locally along with key.pem. The key 
 // none.
 func certificateIn(dir, name string, notAfter time.Time) (id string, err error) {
 	certFile, keyFile := filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem")
-	switch data, err := os.ReadFile(certFile); {
+	switch data, err := textfile.Read(certFile); {
 	case err == nil:
 		cert, err := userkey.ParseCertificate(data)
 		if err != nil {

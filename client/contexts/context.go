@@ -15,6 +15,7 @@ import (
 
 	"github.com/muster/muster/client/endpoint"
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/internal/textfile"
 	"github.com/muster/muster/proto/access"
 )
 
@@ -55,8 +56,9 @@ func Parse(data []byte) (c Context, _ error) {
 	if len(data) > MaxSize {
 		return c, fmt.Errorf("a context must not be larger than %d KiB", MaxSize>>10)
 	}
+	data = textfile.Decode(data)
 	if decoded, err := base64.StdEncoding.AppendDecode(nil, bytes.TrimSpace(data)); err == nil {
-		data = decoded
+		data = textfile.Decode(decoded)
 	}
 	if !json.Valid(data) {
 		return c, errors.New(`not a context: expected the JSON that "muster context export" writes, optionally base64-encoded`)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/textfile/textfiletest"
 	"github.com/muster/muster/proto/userkey"
 )
 
@@ -54,6 +55,16 @@ func TestParse(t *testing.T) {
 		_, err := Parse([]byte(file))
 		if got := fmt.Sprint(err); (err == nil) != (want == "") || !strings.Contains(got, want) || strings.Contains(got, token) {
 			t.Errorf("%s: %v, want %q and no token", file, err, want)
+		}
+	}
+}
+
+func TestParseEveryForm(t *testing.T) {
+	for name, form := range textfiletest.Forms("{\n\"hosts\": [\"ssh://a\"]\n}\n") {
+		for _, file := range []string{form, base64.StdEncoding.EncodeToString([]byte(form))} {
+			if c, err := Parse([]byte(file)); err != nil || len(c.Hosts) != 1 {
+				t.Errorf("%s: got %v, %v", name, c.Hosts, err)
+			}
 		}
 	}
 }

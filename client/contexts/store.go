@@ -16,6 +16,7 @@ import (
 	"github.com/muster/muster/client/endpoint"
 	"github.com/muster/muster/internal/atomicfile"
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/internal/textfile"
 )
 
 // Default is the name of the built-in context for the local daemon.
@@ -167,7 +168,7 @@ func (s Store) Current() (string, error) {
 	if _, err := os.Stat(s.dir); err != nil {
 		return Default, nil //nolint:nilerr // this user has no store
 	}
-	name, err := os.ReadFile(filepath.Join(s.dir, currentFile))
+	name, err := textfile.Read(filepath.Join(s.dir, currentFile))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return "", err
 	}

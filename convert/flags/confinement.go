@@ -3,10 +3,10 @@ package flags
 import (
 	"bytes"
 	"encoding/json"
-	"os"
 	"strconv"
 	"strings"
 
+	"github.com/muster/muster/internal/textfile"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/device"
 	"github.com/muster/muster/proto/spec"
@@ -119,7 +119,7 @@ func SetSecurityOpt(c *clusterpb.ContainerSpec, option [2]string) {
 
 // readProfile reads a JSON seccomp profile.
 func readProfile(path string) (string, error) {
-	raw, err := os.ReadFile(path)
+	raw, err := textfile.Read(path)
 	if err != nil {
 		return "", err
 	}

@@ -1,16 +1,10 @@
 package flags
 
 import (
-	"bufio"
-	"errors"
-	"os"
 	"strings"
-	"unicode/utf8"
-
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
 
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/internal/textfile"
 )
 
 // Lookup reads a variable of the client's environment.
@@ -48,23 +42,22 @@ type EnvLineError struct {
 }
 
 // EnvFile is the path of a file with one Env per line. Empty lines and lines that start with # are
-// skipped. A byte order mark selects UTF-8 or UTF-16.
+// skipped.
 func EnvFile(lookup Lookup) Kind[[]string] {
 	env := Env(lookup)
 	return Kind[[]string]{"file", func(path string) ([]string, error) {
-		f, err := os.Open(path)
+		content, err := textfile.Read(path)
 		if err != nil {
 			return nil, err
 		}
-		defer f.Close()
 		var list []string
-		lines := bufio.NewScanner(transform.NewReader(f, unicode.BOMOverride(transform.Nop)))
-		lines.Buffer(nil, maxEnvLine)
-		n := 1
-		for ; lines.Scan(); n++ {
-			read := lines.Text()
-			if !utf8.ValidString(read) || strings.Contains(read, "\x00") {
-				return nil, EnvLineError{errorf("line %d: %s: must be text in UTF-8", n, text.Quote(read)), n, true}
+		n, invalid := 0, textfile.InvalidLine(content)
+		for read := range strings.SplitSeq(string(content), "\n") {
+			if n++; len(read) >= maxEnvLine {
+				return nil, errorf("line %d: has more than %d bytes", n, maxEnvLine)
+			}
+			if n == invalid {
+				return nil, EnvLineError{errorf("line %d: %s: %w", n, text.Quote(read), textfile.ErrEncoding), n, true}
 			}
 			line := strings.TrimLeft(read, " \t")
 			if line == "" || strings.HasPrefix(line, "#") {
@@ -77,11 +70,6 @@ func EnvFile(lookup Lookup) Kind[[]string] {
 			if entry != "" {
 				list = append(list, entry)
 			}
-		}
-		if err := lines.Err(); errors.Is(err, bufio.ErrTooLong) {
-			return nil, errorf("line %d: has more than %d bytes", n, maxEnvLine)
-		} else if err != nil {
-			return nil, err
 		}
 		return list, nil
 	}}

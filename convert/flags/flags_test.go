@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/muster/muster/internal/textfile/textfiletest"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
@@ -258,7 +259,7 @@ func TestEnvFile(t *testing.T) {
 	}
 	for content, want := range map[string]string{
 		"A=1\nB=\xff\n": `line 2: "B=\xff": must be text in UTF-8`, "A=\x00\n": `line 1: "A=\x00": must be text in UTF-8`,
-		"A\x00=\x001\x00": "line 1: ", "X=1\nA=" + strings.Repeat("x", 140<<10): "line 2: has more than 131072 bytes",
+		"A\x00=\x001": "line 1: ", "X=1\nA=" + strings.Repeat("x", 140<<10): "line 2: has more than 131072 bytes",
 		"\ufeffA=1\r\nB=2": "", "A=" + strings.Repeat("x", 120<<10): "",
 	} {
 		if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
@@ -312,6 +313,19 @@ func FuzzAmounts(f *testing.F) {
 		}
 		if d, err := Duration.Parse(s); err == nil && d.AsDuration() < 0 {
 			t.Errorf("Duration(%q) = %v", s, d)
+		}
+	})
+}
+
+func TestFilesInEveryForm(t *testing.T) {
+	textfiletest.Each(t, "A=é\n# comment\nB=2\n", func(t *testing.T, path string) {
+		if got, err := EnvFile(lookup(nil)).Parse(path); strings.Join(got, " ") != "A=é B=2" {
+			t.Errorf("env file: got %q, %v", got, err)
+		}
+	})
+	textfiletest.Each(t, "{\n\"a\": 1\n}\n", func(t *testing.T, path string) {
+		if got, err := readProfile(path); got != `{"a":1}` {
+			t.Errorf("seccomp profile: got %q, %v", got, err)
 		}
 	})
 }

@@ -9,11 +9,12 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
-	"os"
 	"strconv"
 	"strings"
 
 	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/internal/textfile"
 )
 
 // minToken is the minimum token length, because guesses are not rate-limited.
@@ -70,7 +71,7 @@ func (c Config) token() ([]byte, error) {
 	if c.TokenFile == "" {
 		return nil, nil
 	}
-	token, err := os.ReadFile(c.TokenFile)
+	token, err := textfile.Read(c.TokenFile)
 	if err != nil {
 		return nil, fmt.Errorf("--metrics-token-file: %w", err)
 	}
@@ -88,7 +89,7 @@ func (c Config) clientCAs() (*x509.CertPool, error) {
 	if c.ClientCA == "" {
 		return pool, nil
 	}
-	pem, err := os.ReadFile(c.ClientCA)
+	pem, err := textfile.Read(c.ClientCA)
 	if err != nil {
 		return pool, fmt.Errorf("--metrics-client-ca: %w", err)
 	}

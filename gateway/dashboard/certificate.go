@@ -13,6 +13,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/muster/muster/internal/textfile"
 )
 
 const (
@@ -31,7 +33,7 @@ type certificate struct {
 }
 
 func loadCertificate(certFile, keyFile string) (*certificate, error) {
-	pair, err := tls.LoadX509KeyPair(certFile, keyFile)
+	pair, err := textfile.KeyPair(certFile, keyFile)
 	if err != nil {
 		return nil, err
 	}
@@ -45,7 +47,7 @@ func (c *certificate) current() *tls.Certificate {
 	defer c.mu.Unlock()
 	if time.Since(c.loaded) >= reloadInterval {
 		c.loaded = time.Now()
-		if pair, err := tls.LoadX509KeyPair(c.certFile, c.keyFile); err == nil {
+		if pair, err := textfile.KeyPair(c.certFile, c.keyFile); err == nil {
 			c.pair = &pair
 		}
 	}

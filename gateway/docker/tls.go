@@ -10,10 +10,10 @@ import (
 	"net"
 	"net/http"
 	"net/url"
-	"os"
 
 	"github.com/muster/muster/dispatcher/mtls"
 	"github.com/muster/muster/internal/quota"
+	"github.com/muster/muster/internal/textfile"
 	"github.com/muster/muster/proto/audit"
 	"github.com/muster/muster/proto/call"
 	nodepb "github.com/muster/muster/proto/node/v1"
@@ -45,7 +45,7 @@ func (t TLS) listener(l net.Listener) net.Listener {
 
 //nolint:contextcheck,nolintlint // a handshake has its own context; the finding is at the callers
 func (t TLS) config(hello *tls.ClientHelloInfo) (*tls.Config, error) {
-	certificate, err := tls.LoadX509KeyPair(t.CertFile, t.KeyFile)
+	certificate, err := textfile.KeyPair(t.CertFile, t.KeyFile)
 	if err != nil {
 		return nil, fmt.Errorf("certificate %s with key %s: %w", t.CertFile, t.KeyFile, err)
 	}
@@ -70,7 +70,7 @@ func (t TLS) clientCAs() (*x509.CertPool, error) {
 	if t.ClientCA == "" {
 		return authorities, nil
 	}
-	pem, err := os.ReadFile(t.ClientCA)
+	pem, err := textfile.Read(t.ClientCA)
 	if err != nil {
 		return nil, fmt.Errorf("client CA: %w", err)
 	}

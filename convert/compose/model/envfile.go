@@ -1,6 +1,7 @@
 package model
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"path/filepath"
@@ -11,10 +12,9 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/dotenv"
 	"github.com/compose-spec/compose-go/v2/types"
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
 
 	"github.com/muster/muster/internal/errtext"
+	"github.com/muster/muster/internal/textfile"
 )
 
 // QuoteRemedy is the advice for an env file value that loses text during parsing.
@@ -38,20 +38,14 @@ var assignment = regexp.MustCompile(`#.*|(?:export\s+)?([^\s=:#]+)[^\S\n]*[=:][^
 // variables from lookup and to earlier lines. It warns about each value that loses text during
 // parsing, and appends remedy to the warning.
 func (m *Model) ReadEnvFile(path, name string, lookup dotenv.LookupFn, remedy string) (EnvFile, error) {
-	content, err := ReadFile(path)
+	content, err := textfile.Read(path)
 	if err != nil {
 		return EnvFile{}, err
 	}
-	if content, _, err = transform.Bytes(unicode.BOMOverride(transform.Nop), content); err != nil {
-		return EnvFile{}, fmt.Errorf("%s: %w", name, err)
-	}
 	f := EnvFile{Text: string(content)}
-	if !strings.Contains(f.Text, "\n") {
-		f.Text = strings.ReplaceAll(f.Text, "\r", "\n")
-	}
 	// compose-go misreads a name without a value on an unterminated last line.
 	if f.Variables, err = dotenv.UnmarshalWithLookup(strings.TrimSuffix(f.Text, "\n")+"\n", lookup); err != nil {
-		return EnvFile{}, EnvFileError(name, err)
+		return EnvFile{}, cmp.Or(textfile.Check(name, content), EnvFileError(name, err))
 	}
 	at, offset, defined := position{file: path, line: 1}, 0, make(types.Mapping)
 	for _, span := range assignment.FindAllStringIndex(f.Text, -1) {
@@ -149,6 +143,11 @@ func (m *Model) checkIncludedEnvFiles(docs, parents []node, dir string, environm
 			}
 			if len(envFiles) == 0 {
 				envFiles = existing(projectDir, ".env")
+			}
+			for _, path := range envFiles {
+				if err := textfile.RequirePlain(path); err != nil {
+					m.fail(include.position(), err.Error())
+				}
 			}
 			inner := environment.Clone()
 			_ = m.addVariables(inner, envFiles) // compose-go reports errors

@@ -1,6 +1,7 @@
 package model
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -13,6 +14,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/internal/textfile"
 )
 
 // explain finds the source position of a compose-go error. These errors have neither types nor
@@ -69,7 +71,7 @@ func EnvFileError(path string, err error) error {
 func redact(err error) error {
 	if rest, ok := strings.CutPrefix(err.Error(), "failed to read "); ok && errors.Unwrap(err) != nil {
 		path, _, _ := strings.Cut(rest, ": ")
-		return EnvFileError(path, errors.Unwrap(err))
+		return cmp.Or(textfile.RequirePlain(path), EnvFileError(path, errors.Unwrap(err)))
 	}
 	return err
 }

@@ -16,11 +16,12 @@ import (
 
 	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/internal/textfile"
 )
 
 const (
 	stdinName   = "stdin"
-	maxFileSize = 16 << 20
+	maxFileSize = textfile.MaxSize
 )
 
 // readInput reads the compose files and their variables in the same order as docker compose.
@@ -147,6 +148,7 @@ func readFiles(o Options, names []string) (files []types.ConfigFile, err error) 
 		if err != nil {
 			return nil, err
 		}
+		f.Content = textfile.Decode(f.Content)
 		files = append(files, f)
 	}
 	return files, nil

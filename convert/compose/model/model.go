@@ -16,6 +16,8 @@ import (
 	"github.com/compose-spec/compose-go/v2/paths"
 	"github.com/compose-spec/compose-go/v2/types"
 	"github.com/containerd/log"
+
+	"github.com/muster/muster/internal/textfile"
 )
 
 // Options specifies the input to load. See compose.Options for the fields.
@@ -57,7 +59,11 @@ func Load(ctx context.Context, o Options) (*Model, error) {
 	}
 	m.options.Name = cmp.Or(o.Name, m.details.Environment[consts.ComposeProjectName])
 	m.sources = &sources{details: m.details}
-	if m.refuseAliasCycles(); m.Failures() > 0 {
+	m.refuseAliasCycles()
+	for _, at := range m.sources.notUTF8 {
+		m.fail(at, textfile.ErrEncoding.Error())
+	}
+	if m.Failures() > 0 {
 		return nil, m.Err()
 	}
 	if err = m.checkObjectCount(); err != nil {

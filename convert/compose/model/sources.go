@@ -10,6 +10,8 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/types"
 	"gopkg.in/yaml.v3"
+
+	"github.com/muster/muster/internal/textfile"
 )
 
 // sources maps values of the merged model back to their source files, which compose-go does not
@@ -22,6 +24,8 @@ type sources struct {
 	roots []node
 	// files holds the documents by path, including files that are only used by extends.
 	files map[string][]node
+	// notUTF8 holds the first invalid line of each file that has one.
+	notUTF8 []position
 }
 
 func (s *sources) index() {
@@ -41,7 +45,10 @@ func (s *sources) parse(f types.ConfigFile, dir string) []node {
 		return docs
 	}
 	if f.Content == nil {
-		f.Content, _ = ReadFile(f.Filename) // compose-go has already reported any error
+		f.Content, _ = textfile.Read(f.Filename) // compose-go has already reported any error
+	}
+	if line := textfile.InvalidLine(f.Content); line != 0 {
+		s.notUTF8 = append(s.notUTF8, position{f.Filename, line})
 	}
 	decoder := yaml.NewDecoder(bytes.NewReader(f.Content))
 	for doc := new(yaml.Node); decoder.Decode(doc) == nil; doc = new(yaml.Node) {

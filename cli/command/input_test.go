@@ -1,0 +1,19 @@
+package command
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/muster/muster/internal/textfile/textfiletest"
+)
+
+func TestInputInEveryForm(t *testing.T) {
+	for name, form := range textfiletest.Forms("key\n") {
+		if got, err := ReadInput(&Env{In: strings.NewReader(form)}, "-", 100); string(got) != "key\n" {
+			t.Errorf("ReadInput, %s: got %q, %v", name, got, err)
+		}
+		if got, err := ReadSecret(t.Context(), &Env{In: strings.NewReader(form)}, ""); got != "key" {
+			t.Errorf("ReadSecret, %s: got %q, %v", name, got, err)
+		}
+	}
+}

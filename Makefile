@@ -272,19 +272,23 @@ demo-down: ## Stop the demo and remove its state.
 
 # --- Install ---------------------------------------------------------------------------------------------------------
 
+# Firewall profiles and drop-ins, by their paths below the root.
+HOST_CONFIG = $(shell cd tools/install && find etc -type f)
+
 .PHONY: install
-install: build ## Install into PREFIX (/usr/local), with a systemd unit.
+install: build ## Install into PREFIX (/usr/local), with a systemd unit, firewall profiles and drop-ins.
 	install -d $(DESTDIR)$(PREFIX)/bin $(DESTDIR)$(PREFIX)/lib/muster $(DESTDIR)$(UNITDIR)
 	install -m 0755 $(BIN)/muster $(DESTDIR)$(PREFIX)/bin/muster
 	install -m 0755 $(RUNTIME) $(HELPERS) $(DESTDIR)$(PREFIX)/lib/muster/
 	sed 's|@PREFIX@|$(PREFIX)|g' tools/install/muster.service > $(DESTDIR)$(UNITDIR)/muster.service
+	for file in $(HOST_CONFIG); do install -D -m 0644 tools/install/$$file $(DESTDIR)/$$file; done
 	@if [ -z "$(DESTDIR)" ] && [ -d /run/systemd/system ]; then systemctl daemon-reload; fi
 	@echo "Installed. Start it with: systemctl enable --now muster"
 
 .PHONY: uninstall
 uninstall: ## Remove the installed files, but not /var/lib/muster.
 	@if [ -z "$(DESTDIR)" ] && [ -d /run/systemd/system ]; then systemctl disable --now muster 2>/dev/null || true; fi
-	rm -f $(DESTDIR)$(UNITDIR)/muster.service $(DESTDIR)$(PREFIX)/bin/muster
+	rm -f $(DESTDIR)$(UNITDIR)/muster.service $(DESTDIR)$(PREFIX)/bin/muster $(HOST_CONFIG:%=$(DESTDIR)/%)
 	rm -rf $(DESTDIR)$(PREFIX)/lib/muster
 	@if [ -z "$(DESTDIR)" ] && [ -d /run/systemd/system ]; then systemctl daemon-reload; fi
 

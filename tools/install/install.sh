@@ -12,7 +12,7 @@ usage() {
   cat <<EOF
 Usage: sh install.sh [--from DIRECTORY|URL] [--prefix DIRECTORY]
 
-Install muster $version and its systemd unit.
+Install muster $version, its systemd unit, and its firewall profiles and drop-ins in /etc.
 
   --from    location of the tarball (default: next to this script${url:+, or else $url})
   --prefix  installation prefix (default: /usr/local)
@@ -91,6 +91,7 @@ main() {
     mkdir -p "$to/share/${part##*/}" # it may be a symbolic link, as man is on some systems
     cp -R "$part"/* "$to/share/${part##*/}/"
   done
+  cp -R "$work/$name"/etc/* "${DESTDIR:-}/etc/"
   sed "s|/usr/local|$prefix|g" "$work/$name/lib/systemd/system/muster.service" >"$work/muster.service"
   replace "$work/muster.service" "$units"
   for program in "$work/$name"/lib/muster/*; do replace "$program" "$to/lib/muster"; done

@@ -14,6 +14,12 @@ contents:
   - {src: root/bin/muster, dst: /usr/bin/muster}
   - {src: root/lib/muster, dst: /usr/lib/muster, type: tree}
   - {src: root/lib/systemd/system/muster.service, dst: /usr/lib/systemd/system/}
+  - {src: root/etc/systemd/network/*, dst: /usr/lib/systemd/network/}
+  - {src: root/etc/systemd/networkd.conf.d/*, dst: /usr/lib/systemd/networkd.conf.d/}
+  - {src: root/etc/sysctl.d/*, dst: /usr/lib/sysctl.d/}
+  - {src: root/etc/NetworkManager/conf.d/*, dst: /usr/lib/NetworkManager/conf.d/}
+  - {src: root/etc/firewalld/services/*, dst: /usr/lib/firewalld/services/}
+  - {src: root/etc/ufw/applications.d/muster, dst: /etc/ufw/applications.d/muster, type: config|noreplace}
   - {src: root/share/doc/muster, dst: /usr/share/doc/muster, type: tree}
   - {src: root/share/man/man1/*, dst: /usr/share/man/man1/}
   - {src: root/share/bash-completion/completions/muster, dst: /usr/share/bash-completion/completions/}

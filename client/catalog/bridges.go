@@ -59,7 +59,8 @@ func (s Networks) Create(ctx context.Context, r NewNetwork) (string, error) {
 		return "", fmt.Errorf("IPAM options are supported only for the bridges of a node: %w", errdefs.ErrNotImplemented)
 	}
 	created, err := s.cluster.CreateNetwork(ctx, &controlpb.CreateNetworkRequest{Spec: r.Spec})
-	if mayBeBridge && noManager(err) { // a worker with read access passes the probe
+	// A worker with read access passes the probe, and a cluster with an older state format rejects a dot in the name.
+	if mayBeBridge && (noManager(err) || r.Spec.GetLocal() && errdefs.IsFailedPrecondition(err)) {
 		return s.createBridge(ctx, r)
 	}
 	return created.GetNetwork().GetId(), err

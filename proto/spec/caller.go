@@ -42,7 +42,8 @@ func ParseCaller(s string) (*clusterpb.Caller, error) {
 	if p, isPrefix := prefixOf(c.GetFrom()); isPrefix {
 		c.From = p.String()
 	}
-	if err := validateCaller(c); err != nil {
+	isMistypedAddress := strings.Contains(c.GetFrom(), ".") && strings.Trim(c.GetFrom(), "0123456789.") == ""
+	if isMistypedAddress || validateCaller(c) != nil {
 		return nil, wrong()
 	}
 	return c, nil
@@ -122,7 +123,7 @@ func validateCaller(c *clusterpb.Caller) error {
 		if _, err := prefix("caller", c.GetFrom()); err != nil {
 			return err
 		}
-	} else if err := validateName("caller", c.GetFrom()); err != nil {
+	} else if err := validateNetworkName("caller", c.GetFrom()); err != nil {
 		return err
 	}
 	if c.GetPort() > port.Max || (c.GetPort() == 0) != (c.GetProtocol() == clusterpb.Port_PROTOCOL_UNSPECIFIED) {
@@ -144,6 +145,9 @@ func validateCallers(s *clusterpb.ServiceSpec) error {
 	for _, c := range callers {
 		if err := validateCaller(c); err != nil {
 			return err
+		}
+		if _, isPrefix := CallerPrefix(c); !isPrefix && strings.Contains(c.GetFrom(), ".") && !IsNetwork(s, c) {
+			return invalid("caller %s is not one of the service's networks, and a service name has no dots", c.GetFrom())
 		}
 		written := CallerText(c)
 		if seen[written] {

@@ -16,6 +16,7 @@ func TestParseCaller(t *testing.T) {
 		"10.1.0.0/24": "10.1.0.0/24", "10.1.0.0/24:80": "10.1.0.0/24:80/tcp", "10.1.0.7": "10.1.0.7/32", "10.1.0.7:80": "10.1.0.7/32:80/tcp",
 		"fd00:1::/64": "fd00:1::/64", "[fd00:1::/64]:80/sctp": "[fd00:1::/64]:80/sctp", "FD00::7": "fd00::7/128",
 		"": "", ":80": "", "app:": "", "app:0": "", "app:65536": "", "app:http": "", "app:80/dccp": "", "10.1.0.7/24": "", "my app": "", "a\x1bb": "",
+		"meet.jitsi:80": "meet.jitsi:80/tcp", "10.1.0.300": "", "10.1.0": "",
 		"[app]:80": "", "]fd00::7[:80": "", "::ffff:10.1.0.7": "",
 	}
 	for in, want := range tests {
@@ -47,6 +48,8 @@ func TestValidateAllowList(t *testing.T) {
 		want     string
 	}{
 		"valid":                   {networks, []*clusterpb.Caller{caller("app", 0, 0), caller("app", 80, 1), caller("10.0.0.0/8", 0, 0)}, ""},
+		"network with a dot":      {[]*clusterpb.AttachmentSpec{{Network: "a.b"}}, []*clusterpb.Caller{caller("a.b", 0, 0)}, ""},
+		"host name":               {networks, []*clusterpb.Caller{caller("example.com", 0, 0)}, "caller example.com is not one of the service's networks"},
 		"without a network":       {nil, []*clusterpb.Caller{caller("app", 0, 0)}, "caller app is allowed, but the service is not attached to a network"},
 		"duplicate":               {networks, []*clusterpb.Caller{caller("app", 80, 1), caller("app", 80, 1)}, "caller app:80/tcp is allowed twice"},
 		"no name":                 {networks, []*clusterpb.Caller{caller("", 0, 0)}, `caller "": use`},

@@ -55,7 +55,7 @@ func VirtualIn(s *clusterpb.Service, networkID string) *clusterpb.Attachment {
 // ValidateNetwork rejects an invalid network spec. The error names the value and the allowed
 // values.
 func ValidateNetwork(n *clusterpb.NetworkSpec) error {
-	if err := validateName("network name", n.GetName()); err != nil {
+	if err := validateNetworkName("network name", n.GetName()); err != nil {
 		return err
 	}
 	switch n.GetName() {
@@ -78,6 +78,11 @@ func ValidateNetwork(n *clusterpb.NetworkSpec) error {
 		return err
 	}
 	return validateSubnets(n)
+}
+
+// validateNetworkName also accepts dots, because a network's name is not a DNS label.
+func validateNetworkName(what, name string) error {
+	return validatePattern(what, hostname, maxName, "1 to 63 letters, digits, hyphens, underscores and dots, starting and ending with a letter or digit", name)
 }
 
 // validateIngress reserves the ingress network's name and rejects settings that the ingress network
@@ -227,7 +232,7 @@ func validateAttachments(s *clusterpb.ServiceSpec) error {
 	seen := make(map[string]bool)
 	for _, a := range list {
 		name := a.GetNetwork()
-		if err := validateName("network name", name); err != nil {
+		if err := validateNetworkName("network name", name); err != nil {
 			return err
 		}
 		if name == network.Ingress {

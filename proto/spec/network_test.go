@@ -33,7 +33,8 @@ func TestValidateNetwork(t *testing.T) {
 		"newline in a label value":            {&clusterpb.NetworkSpec{Name: "back", Labels: map[string]string{"a": "b\nc"}}, ""},
 
 		"no name":                             {&clusterpb.NetworkSpec{}, `network name "": use 1 to 63 letters`},
-		"dot in the name":                     {&clusterpb.NetworkSpec{Name: "back.net"}, `network name "back.net"`},
+		"dot in the name":                     {&clusterpb.NetworkSpec{Name: "back.net"}, ""},
+		"dot at the end":                      {&clusterpb.NetworkSpec{Name: "back."}, `network name "back."`},
 		"predefined name":                     {&clusterpb.NetworkSpec{Name: "host"}, `network name "host": the name has a special meaning`},
 		"a bad label":                         {&clusterpb.NetworkSpec{Name: "back", Labels: map[string]string{"a b": ""}}, `network label "a b"`},
 		"ingress network":                     {&clusterpb.NetworkSpec{Name: "mesh", Ingress: true, Ipv6: true}, ""},

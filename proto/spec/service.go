@@ -29,7 +29,7 @@ const (
 // MaxReplicas is the highest replica count of a service: the number of task addresses in a /16.
 const MaxReplicas = 65_533
 
-// objectName matches valid names of services and networks.
+// objectName matches valid names of services.
 var objectName = regexp.MustCompile(`^[a-zA-Z0-9]([-_a-zA-Z0-9]*[a-zA-Z0-9])?$`)
 
 // invalid returns an InvalidArgument error.

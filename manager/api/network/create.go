@@ -14,6 +14,7 @@ import (
 	"github.com/muster/muster/manager/api/once"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/id"
 	"github.com/muster/muster/proto/network"
 	raftpb "github.com/muster/muster/proto/raft/v1"
@@ -42,6 +43,11 @@ func (s *Server) CreateNetwork(ctx context.Context, r *controlpb.CreateNetworkRe
 func Creation(st *state.State, want *clusterpb.NetworkSpec) (*raftpb.CreateNetwork, error) {
 	if err := spec.ValidateNetwork(want); err != nil {
 		return nil, err
+	}
+	if strings.Contains(want.GetName(), ".") { // older managers would reject the services that use the network
+		if err := format.Require(st.Cluster(), format.Third, "a dot in the name of a network"); err != nil {
+			return nil, err
+		}
 	}
 	if err := checkMTU(st, want); err != nil {
 		return nil, err

@@ -55,7 +55,7 @@ func TestPastEventsAreOrderedAndNotRepeated(t *testing.T) {
 func TestFiltersApplyToNodeEvents(t *testing.T) {
 	for term, want := range map[string]string{
 		"type=container": "die", "container=web": "die", "image=nginx": "die", "label=tier=front": "die", "label=exitCode=0": "die", "node=here": "die",
-		"type=network": "", "container=db": "", "label=tier=back": "", "service=web": "",
+		"scope=local": "die", "scope=swarm": "", "type=network": "", "container=db": "", "label=tier=back": "", "service=web": "",
 	} {
 		e := onNode(1, "container", "die", "c")
 		e.Attributes = map[string]string{"name": "web", "image": "nginx:1", "tier": "front", "exitCode": "0"}

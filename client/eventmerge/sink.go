@@ -62,7 +62,7 @@ func (s *sink) deliver(r *eventspb.WatchEventsResponse) error {
 func (s *sink) selects(e *eventspb.Event) bool {
 	e = Filterable(e)
 	e.NodeId, e.NodeName = s.nodeID, s.nodeName
-	return s.filter.Match(e)
+	return s.filter.MatchLocal(e)
 }
 
 func (s *sink) record(e *eventspb.Event) {

@@ -20,11 +20,14 @@ type Event struct {
 func EventOf(e *eventspb.Event) Event {
 	attributes := labels(maps.Clone(e.GetLabels()))
 	maps.Copy(attributes, event.Details(e))
-	t := e.GetTime().AsTime()
+	t, scope := e.GetTime().AsTime(), event.Scope
+	if e.GetPosition() == nil {
+		scope = event.ScopeLocal
+	}
 	return Event{
 		Message: events.Message{
 			Type: events.Type(e.GetType()), Action: events.Action(e.GetAction()), Actor: events.Actor{ID: e.GetId(), Attributes: attributes},
-			Scope: event.Scope, Time: t.Unix(), TimeNano: t.UnixNano(),
+			Scope: scope, Time: t.Unix(), TimeNano: t.UnixNano(),
 		},
 		Position: event.FormatPosition(e.GetPosition()),
 	}

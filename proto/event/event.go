@@ -40,6 +40,8 @@ const (
 	Destroy = "destroy"
 	// Die reports that a task has ended, for any reason.
 	Die = "die"
+	// Launch reports that a task's main process has started, but the task is not Running. "start" follows once it is.
+	Launch = "launch"
 	// Drop reports how many events of a node were not recorded.
 	Drop = "drop"
 	// Diverged reports a manager that halts because its state differs from that of the other

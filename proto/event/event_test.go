@@ -26,6 +26,7 @@ func TestFilter(t *testing.T) {
 		"image":  {Type: event.Image, Action: "pull", Id: "sha256:abc", Name: "nginx:1.29", NodeName: "w1"},
 	}
 	for terms, want := range map[string]string{
+		"scope=local":                    "",
 		"scope=swarm":                    "image service task volume",
 		"type=container":                 "task",
 		"type=service,type=volume":       "service volume",
@@ -54,7 +55,7 @@ func TestFilter(t *testing.T) {
 			t.Errorf("%s selects %v (%v), want %q", terms, got, err, want)
 		}
 	}
-	for _, bad := range [][]string{{"type"}, {"node="}, {"colour=red"}, {"type=plugin"}, {"scope=local"}, slices.Repeat([]string{"node=a"}, 101)} {
+	for _, bad := range [][]string{{"type"}, {"node="}, {"colour=red"}, {"type=plugin"}, {"scope=global"}, slices.Repeat([]string{"node=a"}, 101)} {
 		if _, err := event.ParseFilter(bad); !errdefs.IsInvalidArgument(err) {
 			t.Errorf("%q: %v, want it rejected", bad, err)
 		}

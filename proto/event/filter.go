@@ -14,8 +14,10 @@ import (
 )
 
 const (
-	// Scope is Docker's name for the cluster-wide scope, which all events have.
+	// Scope is Docker's name for the cluster-wide scope, which all events in the journal have.
 	Scope = "swarm"
+	// ScopeLocal is the scope of the events that a node keeps about its own objects.
+	ScopeLocal = "local"
 	// container is the name for a task in Docker's filters.
 	container = "container"
 	// maxFilters limits the number of filters, and thus the work per event that one subscriber can cause.
@@ -63,21 +65,26 @@ func filterTermProblem(key, value string) string {
 		return "must be KEY=VALUE with one of the keys " + strings.Join(FilterKeys(), ", ")
 	case key == "type" && !slices.Contains(Types(), value):
 		return "type must be one of " + strings.Join(Types(), ", ")
-	case key == "scope" && value != Scope:
-		return "all events have the scope swarm; node=NAME selects the events of one node"
+	case key == "scope" && value != Scope && value != ScopeLocal:
+		return "scope must be swarm or local"
 	}
 	return ""
 }
 
-// Match reports whether f selects e.
-func (f Filter) Match(e *eventspb.Event) bool {
+// Match reports whether f selects an event of the journal.
+func (f Filter) Match(e *eventspb.Event) bool { return f.match(e, Scope) }
+
+// MatchLocal reports whether f selects one of the node's own events.
+func (f Filter) MatchLocal(e *eventspb.Event) bool { return f.match(e, ScopeLocal) }
+
+func (f Filter) match(e *eventspb.Event, scope string) bool {
 	if e.GetType() == Audit && f.values["type"] == nil {
 		return false
 	}
 	for key, values := range f.values {
 		matched := 0
 		for _, value := range values {
-			if matches(e, key, value) {
+			if key == "scope" && value == scope || matches(e, key, value) {
 				matched++
 			}
 		}
@@ -99,8 +106,6 @@ func matches(e *eventspb.Event, key, want string) bool {
 		return hasSegmentPrefix(e.GetAction(), want, ":")
 	case "by":
 		return hasSegmentPrefix(e.GetBy(), want, "@/")
-	case "scope":
-		return true
 	case "label":
 		return label.Match(e.GetLabels(), want)
 	case Image:

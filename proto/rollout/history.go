@@ -33,6 +33,7 @@ func Present(svc *clusterpb.Service) *clusterpb.SpecRecord {
 		Images:      svc.GetImages(),
 		Restarts:    svc.GetRestarts(),
 		Files:       svc.GetFiles(),
+		DockerForm:  svc.GetDockerForm(),
 		SpecVersion: svc.GetSpecVersion(),
 		CreatedAt:   svc.GetUpdatedAt(),
 	}

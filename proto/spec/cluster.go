@@ -59,9 +59,9 @@ func ValidateCluster(c *clusterpb.ClusterSpec) error {
 		return err
 	}
 	if d := CertExpiry(c); d < time.Hour {
-		return invalid("certificate expiry %s: at least 1h", d)
+		return invalid("certificate expiry %s: at least 1h, the minimum certificate expiry time", d)
 	}
-	return nil
+	return validateLabels("cluster", c.GetLabels())
 }
 
 const (
@@ -140,6 +140,11 @@ func ValidateNode(n *clusterpb.NodeSpec) error {
 	}
 	if value, ok := n.GetLabels()[role.SpareLabel]; ok && value != role.SpareValue {
 		return invalid("label %s=%.64q: use %q, or remove the label", role.SpareLabel, value, role.SpareValue)
+	}
+	if name := n.GetName(); name != "" {
+		if err := validatePattern("node name", hostname, maxDomain, "letters, digits, hyphens, underscores and dots", name); err != nil {
+			return err
+		}
 	}
 	if err := call.CheckAccess(n.GetLabels()); err != nil {
 		return err

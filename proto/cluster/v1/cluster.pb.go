@@ -423,7 +423,14 @@ type ClusterSpec struct {
 	// 10 min. 0 disables the timeout; any other value must be at least 10 s.
 	DeadManagerTimeout *durationpb.Duration `protobuf:"bytes,80,opt,name=dead_manager_timeout,json=deadManagerTimeout,proto3" json:"dead_manager_timeout,omitempty"`
 	// auto_promote replaces a dead manager with a worker that is labeled as a spare.
-	AutoPromote   bool `protobuf:"varint,81,opt,name=auto_promote,json=autoPromote,proto3" json:"auto_promote,omitempty"`
+	AutoPromote bool `protobuf:"varint,81,opt,name=auto_promote,json=autoPromote,proto3" json:"auto_promote,omitempty"`
+	// slow_follower_entries is the number of log entries that a manager retains after a snapshot. 0 means
+	// 10,240. The size of the retained entries is limited as well.
+	SlowFollowerEntries uint64 `protobuf:"varint,41,opt,name=slow_follower_entries,json=slowFollowerEntries,proto3" json:"slow_follower_entries,omitempty"`
+	// labels, election_tick and heartbeat_tick are stored for Engine API clients, and have no effect.
+	Labels        map[string]string `protobuf:"bytes,42,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	ElectionTick  uint32            `protobuf:"varint,43,opt,name=election_tick,json=electionTick,proto3" json:"election_tick,omitempty"`
+	HeartbeatTick uint32            `protobuf:"varint,44,opt,name=heartbeat_tick,json=heartbeatTick,proto3" json:"heartbeat_tick,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -540,6 +547,34 @@ func (x *ClusterSpec) GetAutoPromote() bool {
 		return x.AutoPromote
 	}
 	return false
+}
+
+func (x *ClusterSpec) GetSlowFollowerEntries() uint64 {
+	if x != nil {
+		return x.SlowFollowerEntries
+	}
+	return 0
+}
+
+func (x *ClusterSpec) GetLabels() map[string]string {
+	if x != nil {
+		return x.Labels
+	}
+	return nil
+}
+
+func (x *ClusterSpec) GetElectionTick() uint32 {
+	if x != nil {
+		return x.ElectionTick
+	}
+	return 0
+}
+
+func (x *ClusterSpec) GetHeartbeatTick() uint32 {
+	if x != nil {
+		return x.HeartbeatTick
+	}
+	return 0
 }
 
 // RemovedNode revokes a node's certificate. The entry is retained until the certificate expires.
@@ -755,7 +790,7 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\bAddrPool\x12\x16\n" +
 	"\x06prefix\x18\x01 \x01(\tR\x06prefix\x12\x1f\n" +
 	"\vsubnet_bits\x18\x02 \x01(\rR\n" +
-	"subnetBits\"\xbe\x05\n" +
+	"subnetBits\"\xce\a\n" +
 	"\vClusterSpec\x121\n" +
 	"\x12task_history_limit\x18\x01 \x01(\x05H\x00R\x10taskHistoryLimit\x88\x01\x01\x12D\n" +
 	"\x10heartbeat_period\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x0fheartbeatPeriod\x12 \n" +
@@ -769,7 +804,14 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\fforce_rotate\x18\x16 \x01(\x04B\x04\xe0\xf9\x18\x02R\vforceRotate\x12*\n" +
 	"\x04oidc\x18( \x01(\v2\x10.cluster.v1.OIDCB\x04\xe0\xf9\x18\x02R\x04oidc\x12Q\n" +
 	"\x14dead_manager_timeout\x18P \x01(\v2\x19.google.protobuf.DurationB\x04\xe0\xf9\x18\x02R\x12deadManagerTimeout\x12'\n" +
-	"\fauto_promote\x18Q \x01(\bB\x04\xe0\xf9\x18\x02R\vautoPromoteB\x15\n" +
+	"\fauto_promote\x18Q \x01(\bB\x04\xe0\xf9\x18\x02R\vautoPromote\x128\n" +
+	"\x15slow_follower_entries\x18) \x01(\x04B\x04\xe0\xf9\x18\x03R\x13slowFollowerEntries\x12A\n" +
+	"\x06labels\x18* \x03(\v2#.cluster.v1.ClusterSpec.LabelsEntryB\x04\xe0\xf9\x18\x03R\x06labels\x12)\n" +
+	"\relection_tick\x18+ \x01(\rB\x04\xe0\xf9\x18\x03R\felectionTick\x12+\n" +
+	"\x0eheartbeat_tick\x18, \x01(\rB\x04\xe0\xf9\x18\x03R\rheartbeatTick\x1a9\n" +
+	"\vLabelsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x15\n" +
 	"\x13_task_history_limitB\x10\n" +
 	"\x0e_max_snapshotsB\x14\n" +
 	"\x12_snapshot_interval\"X\n" +
@@ -806,7 +848,7 @@ func file_cluster_v1_cluster_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_cluster_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
+	file_cluster_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
 	file_cluster_v1_cluster_proto_goTypes  = []any{
 		(*Cluster)(nil),               // 0: cluster.v1.Cluster
 		(*RootRotation)(nil),          // 1: cluster.v1.RootRotation
@@ -816,38 +858,40 @@ var (
 		(*RemovedNode)(nil),           // 5: cluster.v1.RemovedNode
 		(*ClusterSecrets)(nil),        // 6: cluster.v1.ClusterSecrets
 		nil,                           // 7: cluster.v1.ExternalCA.OptionsEntry
-		(*timestamppb.Timestamp)(nil), // 8: google.protobuf.Timestamp
-		(*BackupSchedule)(nil),        // 9: cluster.v1.BackupSchedule
-		(*Recovery)(nil),              // 10: cluster.v1.Recovery
-		(*durationpb.Duration)(nil),   // 11: google.protobuf.Duration
-		(*OIDC)(nil),                  // 12: cluster.v1.OIDC
+		nil,                           // 8: cluster.v1.ClusterSpec.LabelsEntry
+		(*timestamppb.Timestamp)(nil), // 9: google.protobuf.Timestamp
+		(*BackupSchedule)(nil),        // 10: cluster.v1.BackupSchedule
+		(*Recovery)(nil),              // 11: cluster.v1.Recovery
+		(*durationpb.Duration)(nil),   // 12: google.protobuf.Duration
+		(*OIDC)(nil),                  // 13: cluster.v1.OIDC
 	}
 )
 
 var file_cluster_v1_cluster_proto_depIdxs = []int32{
-	8,  // 0: cluster.v1.Cluster.created_at:type_name -> google.protobuf.Timestamp
-	8,  // 1: cluster.v1.Cluster.updated_at:type_name -> google.protobuf.Timestamp
+	9,  // 0: cluster.v1.Cluster.created_at:type_name -> google.protobuf.Timestamp
+	9,  // 1: cluster.v1.Cluster.updated_at:type_name -> google.protobuf.Timestamp
 	4,  // 2: cluster.v1.Cluster.spec:type_name -> cluster.v1.ClusterSpec
 	1,  // 3: cluster.v1.Cluster.root_rotation:type_name -> cluster.v1.RootRotation
-	9,  // 4: cluster.v1.Cluster.backups:type_name -> cluster.v1.BackupSchedule
-	10, // 5: cluster.v1.Cluster.recovery:type_name -> cluster.v1.Recovery
-	8,  // 6: cluster.v1.Cluster.spent_id_tokens:type_name -> google.protobuf.Timestamp
+	10, // 4: cluster.v1.Cluster.backups:type_name -> cluster.v1.BackupSchedule
+	11, // 5: cluster.v1.Cluster.recovery:type_name -> cluster.v1.Recovery
+	9,  // 6: cluster.v1.Cluster.spent_id_tokens:type_name -> google.protobuf.Timestamp
 	5,  // 7: cluster.v1.Cluster.removed_nodes:type_name -> cluster.v1.RemovedNode
-	11, // 8: cluster.v1.Cluster.longest_cert_expiry:type_name -> google.protobuf.Duration
+	12, // 8: cluster.v1.Cluster.longest_cert_expiry:type_name -> google.protobuf.Duration
 	3,  // 9: cluster.v1.Cluster.addr_pools:type_name -> cluster.v1.AddrPool
 	7,  // 10: cluster.v1.ExternalCA.options:type_name -> cluster.v1.ExternalCA.OptionsEntry
-	11, // 11: cluster.v1.ClusterSpec.heartbeat_period:type_name -> google.protobuf.Duration
-	11, // 12: cluster.v1.ClusterSpec.cert_expiry:type_name -> google.protobuf.Duration
+	12, // 11: cluster.v1.ClusterSpec.heartbeat_period:type_name -> google.protobuf.Duration
+	12, // 12: cluster.v1.ClusterSpec.cert_expiry:type_name -> google.protobuf.Duration
 	2,  // 13: cluster.v1.ClusterSpec.external_cas:type_name -> cluster.v1.ExternalCA
-	12, // 14: cluster.v1.ClusterSpec.oidc:type_name -> cluster.v1.OIDC
-	11, // 15: cluster.v1.ClusterSpec.dead_manager_timeout:type_name -> google.protobuf.Duration
-	8,  // 16: cluster.v1.RemovedNode.expires_at:type_name -> google.protobuf.Timestamp
-	8,  // 17: cluster.v1.ClusterSecrets.gossip_keys_at:type_name -> google.protobuf.Timestamp
-	18, // [18:18] is the sub-list for method output_type
-	18, // [18:18] is the sub-list for method input_type
-	18, // [18:18] is the sub-list for extension type_name
-	18, // [18:18] is the sub-list for extension extendee
-	0,  // [0:18] is the sub-list for field type_name
+	13, // 14: cluster.v1.ClusterSpec.oidc:type_name -> cluster.v1.OIDC
+	12, // 15: cluster.v1.ClusterSpec.dead_manager_timeout:type_name -> google.protobuf.Duration
+	8,  // 16: cluster.v1.ClusterSpec.labels:type_name -> cluster.v1.ClusterSpec.LabelsEntry
+	9,  // 17: cluster.v1.RemovedNode.expires_at:type_name -> google.protobuf.Timestamp
+	9,  // 18: cluster.v1.ClusterSecrets.gossip_keys_at:type_name -> google.protobuf.Timestamp
+	19, // [19:19] is the sub-list for method output_type
+	19, // [19:19] is the sub-list for method input_type
+	19, // [19:19] is the sub-list for extension type_name
+	19, // [19:19] is the sub-list for extension extendee
+	0,  // [0:19] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_cluster_proto_init() }
@@ -864,7 +908,7 @@ func file_cluster_v1_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_cluster_proto_rawDesc), len(file_cluster_v1_cluster_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   8,
+			NumMessages:   9,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -11,6 +11,7 @@ import (
 	sync "sync"
 	unsafe "unsafe"
 
+	_ "github.com/muster/muster/proto/call/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
@@ -45,7 +46,8 @@ type Network struct {
 	Removed bool `protobuf:"varint,10,opt,name=removed,proto3" json:"removed,omitempty"`
 	// former are the subnets that the network had before it was recreated. They are retained while tasks have
 	// addresses in them.
-	Former        []string `protobuf:"bytes,11,rep,name=former,proto3" json:"former,omitempty"`
+	Former        []string    `protobuf:"bytes,11,rep,name=former,proto3" json:"former,omitempty"`
+	DockerForm    *DockerForm `protobuf:"bytes,41,opt,name=docker_form,json=dockerForm,proto3" json:"docker_form,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -146,6 +148,13 @@ func (x *Network) GetRemoved() bool {
 func (x *Network) GetFormer() []string {
 	if x != nil {
 		return x.Former
+	}
+	return nil
+}
+
+func (x *Network) GetDockerForm() *DockerForm {
+	if x != nil {
+		return x.DockerForm
 	}
 	return nil
 }
@@ -479,7 +488,7 @@ var File_cluster_v1_network_proto protoreflect.FileDescriptor
 const file_cluster_v1_network_proto_rawDesc = "" +
 	"\n" +
 	"\x18cluster/v1/network.proto\x12\n" +
-	"cluster.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe3\x02\n" +
+	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x17cluster/v1/docker.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa2\x03\n" +
 	"\aNetwork\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x129\n" +
@@ -493,7 +502,9 @@ const file_cluster_v1_network_proto_rawDesc = "" +
 	"\tencrypted\x18\t \x01(\bR\tencrypted\x12\x18\n" +
 	"\aremoved\x18\n" +
 	" \x01(\bR\aremoved\x12\x16\n" +
-	"\x06former\x18\v \x03(\tR\x06former\"c\n" +
+	"\x06former\x18\v \x03(\tR\x06former\x12=\n" +
+	"\vdocker_form\x18) \x01(\v2\x16.cluster.v1.DockerFormB\x04\xe0\xf9\x18\x03R\n" +
+	"dockerForm\"c\n" +
 	"\n" +
 	"Attachment\x12\x1d\n" +
 	"\n" +
@@ -561,6 +572,7 @@ var (
 		nil,                           // 6: cluster.v1.NetworkSpec.OptionsEntry
 		nil,                           // 7: cluster.v1.SubnetSpec.ReservedEntry
 		(*timestamppb.Timestamp)(nil), // 8: google.protobuf.Timestamp
+		(*DockerForm)(nil),            // 9: cluster.v1.DockerForm
 	}
 )
 
@@ -568,15 +580,16 @@ var file_cluster_v1_network_proto_depIdxs = []int32{
 	8, // 0: cluster.v1.Network.created_at:type_name -> google.protobuf.Timestamp
 	8, // 1: cluster.v1.Network.updated_at:type_name -> google.protobuf.Timestamp
 	2, // 2: cluster.v1.Network.spec:type_name -> cluster.v1.NetworkSpec
-	5, // 3: cluster.v1.NetworkSpec.labels:type_name -> cluster.v1.NetworkSpec.LabelsEntry
-	3, // 4: cluster.v1.NetworkSpec.subnets:type_name -> cluster.v1.SubnetSpec
-	6, // 5: cluster.v1.NetworkSpec.options:type_name -> cluster.v1.NetworkSpec.OptionsEntry
-	7, // 6: cluster.v1.SubnetSpec.reserved:type_name -> cluster.v1.SubnetSpec.ReservedEntry
-	7, // [7:7] is the sub-list for method output_type
-	7, // [7:7] is the sub-list for method input_type
-	7, // [7:7] is the sub-list for extension type_name
-	7, // [7:7] is the sub-list for extension extendee
-	0, // [0:7] is the sub-list for field type_name
+	9, // 3: cluster.v1.Network.docker_form:type_name -> cluster.v1.DockerForm
+	5, // 4: cluster.v1.NetworkSpec.labels:type_name -> cluster.v1.NetworkSpec.LabelsEntry
+	3, // 5: cluster.v1.NetworkSpec.subnets:type_name -> cluster.v1.SubnetSpec
+	6, // 6: cluster.v1.NetworkSpec.options:type_name -> cluster.v1.NetworkSpec.OptionsEntry
+	7, // 7: cluster.v1.SubnetSpec.reserved:type_name -> cluster.v1.SubnetSpec.ReservedEntry
+	8, // [8:8] is the sub-list for method output_type
+	8, // [8:8] is the sub-list for method input_type
+	8, // [8:8] is the sub-list for extension type_name
+	8, // [8:8] is the sub-list for extension extendee
+	0, // [0:8] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_network_proto_init() }
@@ -584,6 +597,7 @@ func file_cluster_v1_network_proto_init() {
 	if File_cluster_v1_network_proto != nil {
 		return
 	}
+	file_cluster_v1_docker_proto_init()
 	file_cluster_v1_network_proto_msgTypes[2].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

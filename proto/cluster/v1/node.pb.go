@@ -437,7 +437,9 @@ type NodeSpec struct {
 	// scheduled on the node (no-schedule), or are also evicted from it (no-execute).
 	Taints []string `protobuf:"bytes,3,rep,name=taints,proto3" json:"taints,omitempty"`
 	// role is the desired role. The leader reconciles Node.role with it. Unspecified keeps the current role.
-	Role          NodeRole `protobuf:"varint,4,opt,name=role,proto3,enum=cluster.v1.NodeRole" json:"role,omitempty"`
+	Role NodeRole `protobuf:"varint,4,opt,name=role,proto3,enum=cluster.v1.NodeRole" json:"role,omitempty"`
+	// name is stored for Engine API clients. As in Docker, it does not rename the node.
+	Name          string `protobuf:"bytes,41,opt,name=name,proto3" json:"name,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -498,6 +500,13 @@ func (x *NodeSpec) GetRole() NodeRole {
 		return x.Role
 	}
 	return NodeRole_NODE_ROLE_UNSPECIFIED
+}
+
+func (x *NodeSpec) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
 }
 
 // NodeDescription is the information that a node reports about itself when it connects.
@@ -941,12 +950,13 @@ const file_cluster_v1_node_proto_rawDesc = "" +
 	"\n" +
 	"network_id\x18\x03 \x01(\tR\tnetworkId\x12\x1c\n" +
 	"\taddresses\x18\x04 \x03(\tR\taddresses\x12\x14\n" +
-	"\x05names\x18\x05 \x03(\tR\x05names\"\x85\x03\n" +
+	"\x05names\x18\x05 \x03(\tR\x05names\"\x9f\x03\n" +
 	"\bNodeSpec\x128\n" +
 	"\x06labels\x18\x01 \x03(\v2 .cluster.v1.NodeSpec.LabelsEntryR\x06labels\x12E\n" +
 	"\favailability\x18\x02 \x01(\x0e2!.cluster.v1.NodeSpec.AvailabilityR\favailability\x12\x16\n" +
 	"\x06taints\x18\x03 \x03(\tR\x06taints\x12.\n" +
-	"\x04role\x18\x04 \x01(\x0e2\x14.cluster.v1.NodeRoleB\x04\xe0\xf9\x18\x02R\x04role\x1a9\n" +
+	"\x04role\x18\x04 \x01(\x0e2\x14.cluster.v1.NodeRoleB\x04\xe0\xf9\x18\x02R\x04role\x12\x18\n" +
+	"\x04name\x18) \x01(\tB\x04\xe0\xf9\x18\x03R\x04name\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"u\n" +

@@ -11,6 +11,7 @@ import (
 	sync "sync"
 	unsafe "unsafe"
 
+	_ "github.com/muster/muster/proto/call/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	durationpb "google.golang.org/protobuf/types/known/durationpb"
@@ -716,7 +717,9 @@ type Service struct {
 	Autoscale *Autoscale `protobuf:"bytes,26,opt,name=autoscale,proto3" json:"autoscale,omitempty"`
 	// repeated_spec is true if the last update changed nothing and therefore added nothing to history. Docker
 	// clients then see the current spec as the previous spec.
-	RepeatedSpec  bool `protobuf:"varint,40,opt,name=repeated_spec,json=repeatedSpec,proto3" json:"repeated_spec,omitempty"`
+	RepeatedSpec bool `protobuf:"varint,40,opt,name=repeated_spec,json=repeatedSpec,proto3" json:"repeated_spec,omitempty"`
+	// docker_form comes from the last write through the Engine API, or from the target of a later rollback.
+	DockerForm    *DockerForm `protobuf:"bytes,41,opt,name=docker_form,json=dockerForm,proto3" json:"docker_form,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -877,6 +880,13 @@ func (x *Service) GetRepeatedSpec() bool {
 	return false
 }
 
+func (x *Service) GetDockerForm() *DockerForm {
+	if x != nil {
+		return x.DockerForm
+	}
+	return nil
+}
+
 // ResolvedImage is the result of resolving an image reference in a spec, as of the time of resolution.
 type ResolvedImage struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -971,6 +981,7 @@ type SpecRecord struct {
 	Ports []*Port `protobuf:"bytes,9,rep,name=ports,proto3" json:"ports,omitempty"`
 	// files are the revisions of the secrets and configs that the spec's tasks used.
 	Files         []*ResolvedFile `protobuf:"bytes,10,rep,name=files,proto3" json:"files,omitempty"`
+	DockerForm    *DockerForm     `protobuf:"bytes,41,opt,name=docker_form,json=dockerForm,proto3" json:"docker_form,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1071,6 +1082,13 @@ func (x *SpecRecord) GetPorts() []*Port {
 func (x *SpecRecord) GetFiles() []*ResolvedFile {
 	if x != nil {
 		return x.Files
+	}
+	return nil
+}
+
+func (x *SpecRecord) GetDockerForm() *DockerForm {
+	if x != nil {
+		return x.DockerForm
 	}
 	return nil
 }
@@ -3546,7 +3564,7 @@ var File_cluster_v1_service_proto protoreflect.FileDescriptor
 const file_cluster_v1_service_proto_rawDesc = "" +
 	"\n" +
 	"\x18cluster/v1/service.proto\x12\n" +
-	"cluster.v1\x1a\x1acluster/v1/autoscale.proto\x1a\x15cluster/v1/file.proto\x1a\x14cluster/v1/job.proto\x1a\x16cluster/v1/mount.proto\x1a\x18cluster/v1/network.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa8\x06\n" +
+	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x1acluster/v1/autoscale.proto\x1a\x17cluster/v1/docker.proto\x1a\x15cluster/v1/file.proto\x1a\x14cluster/v1/job.proto\x1a\x16cluster/v1/mount.proto\x1a\x18cluster/v1/network.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe7\x06\n" +
 	"\aService\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x129\n" +
@@ -3568,12 +3586,14 @@ const file_cluster_v1_service_proto_rawDesc = "" +
 	"\x03job\x18\x18 \x01(\v2\x15.cluster.v1.JobStatusR\x03job\x12$\n" +
 	"\x0epaused_to_zero\x18\x19 \x01(\bR\fpausedToZero\x123\n" +
 	"\tautoscale\x18\x1a \x01(\v2\x15.cluster.v1.AutoscaleR\tautoscale\x12#\n" +
-	"\rrepeated_spec\x18( \x01(\bR\frepeatedSpecJ\x04\b\x0e\x10\x0fR\x06run_at\"\x8b\x01\n" +
+	"\rrepeated_spec\x18( \x01(\bR\frepeatedSpec\x12=\n" +
+	"\vdocker_form\x18) \x01(\v2\x16.cluster.v1.DockerFormB\x04\xe0\xf9\x18\x03R\n" +
+	"dockerFormJ\x04\b\x0e\x10\x0fR\x06run_at\"\x8b\x01\n" +
 	"\rResolvedImage\x12\x14\n" +
 	"\x05image\x18\x01 \x01(\tR\x05image\x12\x16\n" +
 	"\x06pinned\x18\x02 \x01(\tR\x06pinned\x122\n" +
 	"\tplatforms\x18\x03 \x03(\v2\x14.cluster.v1.PlatformR\tplatforms\x12\x18\n" +
-	"\avolumes\x18\x04 \x03(\tR\avolumes\"\xca\x04\n" +
+	"\avolumes\x18\x04 \x03(\tR\avolumes\"\x89\x05\n" +
 	"\n" +
 	"SpecRecord\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12+\n" +
@@ -3587,7 +3607,9 @@ const file_cluster_v1_service_proto_rawDesc = "" +
 	"\x06rolled\x18\b \x01(\bR\x06rolled\x12&\n" +
 	"\x05ports\x18\t \x03(\v2\x10.cluster.v1.PortR\x05ports\x12.\n" +
 	"\x05files\x18\n" +
-	" \x03(\v2\x18.cluster.v1.ResolvedFileR\x05files\"\x9f\x01\n" +
+	" \x03(\v2\x18.cluster.v1.ResolvedFileR\x05files\x12=\n" +
+	"\vdocker_form\x18) \x01(\v2\x16.cluster.v1.DockerFormB\x04\xe0\xf9\x18\x03R\n" +
+	"dockerForm\"\x9f\x01\n" +
 	"\aOutcome\x12\x17\n" +
 	"\x13OUTCOME_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11OUTCOME_COMPLETED\x10\x01\x12\x1e\n" +
@@ -3968,11 +3990,12 @@ var (
 		(*ResolvedFile)(nil),          // 47: cluster.v1.ResolvedFile
 		(*JobStatus)(nil),             // 48: cluster.v1.JobStatus
 		(*Autoscale)(nil),             // 49: cluster.v1.Autoscale
-		(*JobPolicy)(nil),             // 50: cluster.v1.JobPolicy
-		(*AttachmentSpec)(nil),        // 51: cluster.v1.AttachmentSpec
-		(*durationpb.Duration)(nil),   // 52: google.protobuf.Duration
-		(*FileReference)(nil),         // 53: cluster.v1.FileReference
-		(*Mount)(nil),                 // 54: cluster.v1.Mount
+		(*DockerForm)(nil),            // 50: cluster.v1.DockerForm
+		(*JobPolicy)(nil),             // 51: cluster.v1.JobPolicy
+		(*AttachmentSpec)(nil),        // 52: cluster.v1.AttachmentSpec
+		(*durationpb.Duration)(nil),   // 53: google.protobuf.Duration
+		(*FileReference)(nil),         // 54: cluster.v1.FileReference
+		(*Mount)(nil),                 // 55: cluster.v1.Mount
 	}
 )
 
@@ -3989,88 +4012,90 @@ var file_cluster_v1_service_proto_depIdxs = []int32{
 	47, // 9: cluster.v1.Service.files:type_name -> cluster.v1.ResolvedFile
 	48, // 10: cluster.v1.Service.job:type_name -> cluster.v1.JobStatus
 	49, // 11: cluster.v1.Service.autoscale:type_name -> cluster.v1.Autoscale
-	34, // 12: cluster.v1.ResolvedImage.platforms:type_name -> cluster.v1.Platform
-	15, // 13: cluster.v1.SpecRecord.spec:type_name -> cluster.v1.ServiceSpec
-	45, // 14: cluster.v1.SpecRecord.created_at:type_name -> google.protobuf.Timestamp
-	1,  // 15: cluster.v1.SpecRecord.outcome:type_name -> cluster.v1.SpecRecord.Outcome
-	13, // 16: cluster.v1.SpecRecord.images:type_name -> cluster.v1.ResolvedImage
-	35, // 17: cluster.v1.SpecRecord.ports:type_name -> cluster.v1.Port
-	47, // 18: cluster.v1.SpecRecord.files:type_name -> cluster.v1.ResolvedFile
-	40, // 19: cluster.v1.ServiceSpec.labels:type_name -> cluster.v1.ServiceSpec.LabelsEntry
-	22, // 20: cluster.v1.ServiceSpec.task:type_name -> cluster.v1.TaskSpec
-	18, // 21: cluster.v1.ServiceSpec.replicated:type_name -> cluster.v1.ReplicatedMode
-	19, // 22: cluster.v1.ServiceSpec.global:type_name -> cluster.v1.GlobalMode
-	20, // 23: cluster.v1.ServiceSpec.replicated_job:type_name -> cluster.v1.ReplicatedJobMode
-	21, // 24: cluster.v1.ServiceSpec.global_job:type_name -> cluster.v1.GlobalJobMode
-	36, // 25: cluster.v1.ServiceSpec.update:type_name -> cluster.v1.UpdateConfig
-	36, // 26: cluster.v1.ServiceSpec.rollback:type_name -> cluster.v1.UpdateConfig
-	35, // 27: cluster.v1.ServiceSpec.ports:type_name -> cluster.v1.Port
-	2,  // 28: cluster.v1.ServiceSpec.endpoint_mode:type_name -> cluster.v1.ServiceSpec.EndpointMode
-	17, // 29: cluster.v1.ServiceSpec.allow_from:type_name -> cluster.v1.Caller
-	50, // 30: cluster.v1.ServiceSpec.job:type_name -> cluster.v1.JobPolicy
-	16, // 31: cluster.v1.ServiceSpec.depends_on:type_name -> cluster.v1.Dependency
-	3,  // 32: cluster.v1.Dependency.condition:type_name -> cluster.v1.Dependency.Condition
-	6,  // 33: cluster.v1.Caller.protocol:type_name -> cluster.v1.Port.Protocol
-	24, // 34: cluster.v1.TaskSpec.containers:type_name -> cluster.v1.ContainerSpec
-	29, // 35: cluster.v1.TaskSpec.limits:type_name -> cluster.v1.Resources
-	29, // 36: cluster.v1.TaskSpec.reservations:type_name -> cluster.v1.Resources
-	32, // 37: cluster.v1.TaskSpec.restart:type_name -> cluster.v1.RestartPolicy
-	33, // 38: cluster.v1.TaskSpec.placement:type_name -> cluster.v1.Placement
-	26, // 39: cluster.v1.TaskSpec.dns:type_name -> cluster.v1.DNSConfig
-	41, // 40: cluster.v1.TaskSpec.sysctls:type_name -> cluster.v1.TaskSpec.SysctlsEntry
-	51, // 41: cluster.v1.TaskSpec.networks:type_name -> cluster.v1.AttachmentSpec
-	23, // 42: cluster.v1.TaskSpec.log:type_name -> cluster.v1.LogDriver
-	0,  // 43: cluster.v1.TaskSpec.pid:type_name -> cluster.v1.NamespaceMode
-	0,  // 44: cluster.v1.TaskSpec.ipc:type_name -> cluster.v1.NamespaceMode
-	0,  // 45: cluster.v1.TaskSpec.uts:type_name -> cluster.v1.NamespaceMode
-	0,  // 46: cluster.v1.TaskSpec.cgroupns:type_name -> cluster.v1.NamespaceMode
-	42, // 47: cluster.v1.LogDriver.options:type_name -> cluster.v1.LogDriver.OptionsEntry
-	43, // 48: cluster.v1.LogDriver.credentials:type_name -> cluster.v1.LogDriver.CredentialsEntry
-	4,  // 49: cluster.v1.ContainerSpec.role:type_name -> cluster.v1.ContainerSpec.Role
-	29, // 50: cluster.v1.ContainerSpec.limits:type_name -> cluster.v1.Resources
-	29, // 51: cluster.v1.ContainerSpec.reservations:type_name -> cluster.v1.Resources
-	44, // 52: cluster.v1.ContainerSpec.labels:type_name -> cluster.v1.ContainerSpec.LabelsEntry
-	52, // 53: cluster.v1.ContainerSpec.stop_grace_period:type_name -> google.protobuf.Duration
-	52, // 54: cluster.v1.ContainerSpec.drain_timeout:type_name -> google.protobuf.Duration
-	28, // 55: cluster.v1.ContainerSpec.health:type_name -> cluster.v1.HealthCheck
-	28, // 56: cluster.v1.ContainerSpec.readiness:type_name -> cluster.v1.HealthCheck
-	27, // 57: cluster.v1.ContainerSpec.ulimits:type_name -> cluster.v1.Ulimit
-	53, // 58: cluster.v1.ContainerSpec.files:type_name -> cluster.v1.FileReference
-	54, // 59: cluster.v1.ContainerSpec.mounts:type_name -> cluster.v1.Mount
-	25, // 60: cluster.v1.ContainerSpec.devices:type_name -> cluster.v1.Device
-	52, // 61: cluster.v1.HealthCheck.interval:type_name -> google.protobuf.Duration
-	52, // 62: cluster.v1.HealthCheck.timeout:type_name -> google.protobuf.Duration
-	52, // 63: cluster.v1.HealthCheck.start_period:type_name -> google.protobuf.Duration
-	52, // 64: cluster.v1.HealthCheck.start_interval:type_name -> google.protobuf.Duration
-	30, // 65: cluster.v1.Resources.blocks:type_name -> cluster.v1.BlockLimit
-	31, // 66: cluster.v1.Resources.generic:type_name -> cluster.v1.GenericResource
-	5,  // 67: cluster.v1.RestartPolicy.condition:type_name -> cluster.v1.RestartPolicy.Condition
-	52, // 68: cluster.v1.RestartPolicy.delay:type_name -> google.protobuf.Duration
-	52, // 69: cluster.v1.RestartPolicy.max_delay:type_name -> google.protobuf.Duration
-	52, // 70: cluster.v1.RestartPolicy.window:type_name -> google.protobuf.Duration
-	6,  // 71: cluster.v1.Port.protocol:type_name -> cluster.v1.Port.Protocol
-	7,  // 72: cluster.v1.Port.mode:type_name -> cluster.v1.Port.Mode
-	52, // 73: cluster.v1.UpdateConfig.delay:type_name -> google.protobuf.Duration
-	8,  // 74: cluster.v1.UpdateConfig.failure_action:type_name -> cluster.v1.UpdateConfig.FailureAction
-	52, // 75: cluster.v1.UpdateConfig.monitor:type_name -> google.protobuf.Duration
-	9,  // 76: cluster.v1.UpdateConfig.order:type_name -> cluster.v1.UpdateConfig.Order
-	52, // 77: cluster.v1.UpdateConfig.progress_deadline:type_name -> google.protobuf.Duration
-	10, // 78: cluster.v1.UpdateConfig.promote:type_name -> cluster.v1.UpdateConfig.Promote
-	11, // 79: cluster.v1.UpdateStatus.state:type_name -> cluster.v1.UpdateStatus.State
-	45, // 80: cluster.v1.UpdateStatus.started_at:type_name -> google.protobuf.Timestamp
-	45, // 81: cluster.v1.UpdateStatus.completed_at:type_name -> google.protobuf.Timestamp
-	39, // 82: cluster.v1.UpdateStatus.progress:type_name -> cluster.v1.SlotUpdate
-	11, // 83: cluster.v1.UpdateStatus.paused_from:type_name -> cluster.v1.UpdateStatus.State
-	45, // 84: cluster.v1.UpdateStatus.resumed_at:type_name -> google.protobuf.Timestamp
-	45, // 85: cluster.v1.RebalanceStatus.ended_at:type_name -> google.protobuf.Timestamp
-	45, // 86: cluster.v1.SlotUpdate.started_at:type_name -> google.protobuf.Timestamp
-	45, // 87: cluster.v1.SlotUpdate.running_at:type_name -> google.protobuf.Timestamp
-	45, // 88: cluster.v1.SlotUpdate.done_at:type_name -> google.protobuf.Timestamp
-	89, // [89:89] is the sub-list for method output_type
-	89, // [89:89] is the sub-list for method input_type
-	89, // [89:89] is the sub-list for extension type_name
-	89, // [89:89] is the sub-list for extension extendee
-	0,  // [0:89] is the sub-list for field type_name
+	50, // 12: cluster.v1.Service.docker_form:type_name -> cluster.v1.DockerForm
+	34, // 13: cluster.v1.ResolvedImage.platforms:type_name -> cluster.v1.Platform
+	15, // 14: cluster.v1.SpecRecord.spec:type_name -> cluster.v1.ServiceSpec
+	45, // 15: cluster.v1.SpecRecord.created_at:type_name -> google.protobuf.Timestamp
+	1,  // 16: cluster.v1.SpecRecord.outcome:type_name -> cluster.v1.SpecRecord.Outcome
+	13, // 17: cluster.v1.SpecRecord.images:type_name -> cluster.v1.ResolvedImage
+	35, // 18: cluster.v1.SpecRecord.ports:type_name -> cluster.v1.Port
+	47, // 19: cluster.v1.SpecRecord.files:type_name -> cluster.v1.ResolvedFile
+	50, // 20: cluster.v1.SpecRecord.docker_form:type_name -> cluster.v1.DockerForm
+	40, // 21: cluster.v1.ServiceSpec.labels:type_name -> cluster.v1.ServiceSpec.LabelsEntry
+	22, // 22: cluster.v1.ServiceSpec.task:type_name -> cluster.v1.TaskSpec
+	18, // 23: cluster.v1.ServiceSpec.replicated:type_name -> cluster.v1.ReplicatedMode
+	19, // 24: cluster.v1.ServiceSpec.global:type_name -> cluster.v1.GlobalMode
+	20, // 25: cluster.v1.ServiceSpec.replicated_job:type_name -> cluster.v1.ReplicatedJobMode
+	21, // 26: cluster.v1.ServiceSpec.global_job:type_name -> cluster.v1.GlobalJobMode
+	36, // 27: cluster.v1.ServiceSpec.update:type_name -> cluster.v1.UpdateConfig
+	36, // 28: cluster.v1.ServiceSpec.rollback:type_name -> cluster.v1.UpdateConfig
+	35, // 29: cluster.v1.ServiceSpec.ports:type_name -> cluster.v1.Port
+	2,  // 30: cluster.v1.ServiceSpec.endpoint_mode:type_name -> cluster.v1.ServiceSpec.EndpointMode
+	17, // 31: cluster.v1.ServiceSpec.allow_from:type_name -> cluster.v1.Caller
+	51, // 32: cluster.v1.ServiceSpec.job:type_name -> cluster.v1.JobPolicy
+	16, // 33: cluster.v1.ServiceSpec.depends_on:type_name -> cluster.v1.Dependency
+	3,  // 34: cluster.v1.Dependency.condition:type_name -> cluster.v1.Dependency.Condition
+	6,  // 35: cluster.v1.Caller.protocol:type_name -> cluster.v1.Port.Protocol
+	24, // 36: cluster.v1.TaskSpec.containers:type_name -> cluster.v1.ContainerSpec
+	29, // 37: cluster.v1.TaskSpec.limits:type_name -> cluster.v1.Resources
+	29, // 38: cluster.v1.TaskSpec.reservations:type_name -> cluster.v1.Resources
+	32, // 39: cluster.v1.TaskSpec.restart:type_name -> cluster.v1.RestartPolicy
+	33, // 40: cluster.v1.TaskSpec.placement:type_name -> cluster.v1.Placement
+	26, // 41: cluster.v1.TaskSpec.dns:type_name -> cluster.v1.DNSConfig
+	41, // 42: cluster.v1.TaskSpec.sysctls:type_name -> cluster.v1.TaskSpec.SysctlsEntry
+	52, // 43: cluster.v1.TaskSpec.networks:type_name -> cluster.v1.AttachmentSpec
+	23, // 44: cluster.v1.TaskSpec.log:type_name -> cluster.v1.LogDriver
+	0,  // 45: cluster.v1.TaskSpec.pid:type_name -> cluster.v1.NamespaceMode
+	0,  // 46: cluster.v1.TaskSpec.ipc:type_name -> cluster.v1.NamespaceMode
+	0,  // 47: cluster.v1.TaskSpec.uts:type_name -> cluster.v1.NamespaceMode
+	0,  // 48: cluster.v1.TaskSpec.cgroupns:type_name -> cluster.v1.NamespaceMode
+	42, // 49: cluster.v1.LogDriver.options:type_name -> cluster.v1.LogDriver.OptionsEntry
+	43, // 50: cluster.v1.LogDriver.credentials:type_name -> cluster.v1.LogDriver.CredentialsEntry
+	4,  // 51: cluster.v1.ContainerSpec.role:type_name -> cluster.v1.ContainerSpec.Role
+	29, // 52: cluster.v1.ContainerSpec.limits:type_name -> cluster.v1.Resources
+	29, // 53: cluster.v1.ContainerSpec.reservations:type_name -> cluster.v1.Resources
+	44, // 54: cluster.v1.ContainerSpec.labels:type_name -> cluster.v1.ContainerSpec.LabelsEntry
+	53, // 55: cluster.v1.ContainerSpec.stop_grace_period:type_name -> google.protobuf.Duration
+	53, // 56: cluster.v1.ContainerSpec.drain_timeout:type_name -> google.protobuf.Duration
+	28, // 57: cluster.v1.ContainerSpec.health:type_name -> cluster.v1.HealthCheck
+	28, // 58: cluster.v1.ContainerSpec.readiness:type_name -> cluster.v1.HealthCheck
+	27, // 59: cluster.v1.ContainerSpec.ulimits:type_name -> cluster.v1.Ulimit
+	54, // 60: cluster.v1.ContainerSpec.files:type_name -> cluster.v1.FileReference
+	55, // 61: cluster.v1.ContainerSpec.mounts:type_name -> cluster.v1.Mount
+	25, // 62: cluster.v1.ContainerSpec.devices:type_name -> cluster.v1.Device
+	53, // 63: cluster.v1.HealthCheck.interval:type_name -> google.protobuf.Duration
+	53, // 64: cluster.v1.HealthCheck.timeout:type_name -> google.protobuf.Duration
+	53, // 65: cluster.v1.HealthCheck.start_period:type_name -> google.protobuf.Duration
+	53, // 66: cluster.v1.HealthCheck.start_interval:type_name -> google.protobuf.Duration
+	30, // 67: cluster.v1.Resources.blocks:type_name -> cluster.v1.BlockLimit
+	31, // 68: cluster.v1.Resources.generic:type_name -> cluster.v1.GenericResource
+	5,  // 69: cluster.v1.RestartPolicy.condition:type_name -> cluster.v1.RestartPolicy.Condition
+	53, // 70: cluster.v1.RestartPolicy.delay:type_name -> google.protobuf.Duration
+	53, // 71: cluster.v1.RestartPolicy.max_delay:type_name -> google.protobuf.Duration
+	53, // 72: cluster.v1.RestartPolicy.window:type_name -> google.protobuf.Duration
+	6,  // 73: cluster.v1.Port.protocol:type_name -> cluster.v1.Port.Protocol
+	7,  // 74: cluster.v1.Port.mode:type_name -> cluster.v1.Port.Mode
+	53, // 75: cluster.v1.UpdateConfig.delay:type_name -> google.protobuf.Duration
+	8,  // 76: cluster.v1.UpdateConfig.failure_action:type_name -> cluster.v1.UpdateConfig.FailureAction
+	53, // 77: cluster.v1.UpdateConfig.monitor:type_name -> google.protobuf.Duration
+	9,  // 78: cluster.v1.UpdateConfig.order:type_name -> cluster.v1.UpdateConfig.Order
+	53, // 79: cluster.v1.UpdateConfig.progress_deadline:type_name -> google.protobuf.Duration
+	10, // 80: cluster.v1.UpdateConfig.promote:type_name -> cluster.v1.UpdateConfig.Promote
+	11, // 81: cluster.v1.UpdateStatus.state:type_name -> cluster.v1.UpdateStatus.State
+	45, // 82: cluster.v1.UpdateStatus.started_at:type_name -> google.protobuf.Timestamp
+	45, // 83: cluster.v1.UpdateStatus.completed_at:type_name -> google.protobuf.Timestamp
+	39, // 84: cluster.v1.UpdateStatus.progress:type_name -> cluster.v1.SlotUpdate
+	11, // 85: cluster.v1.UpdateStatus.paused_from:type_name -> cluster.v1.UpdateStatus.State
+	45, // 86: cluster.v1.UpdateStatus.resumed_at:type_name -> google.protobuf.Timestamp
+	45, // 87: cluster.v1.RebalanceStatus.ended_at:type_name -> google.protobuf.Timestamp
+	45, // 88: cluster.v1.SlotUpdate.started_at:type_name -> google.protobuf.Timestamp
+	45, // 89: cluster.v1.SlotUpdate.running_at:type_name -> google.protobuf.Timestamp
+	45, // 90: cluster.v1.SlotUpdate.done_at:type_name -> google.protobuf.Timestamp
+	91, // [91:91] is the sub-list for method output_type
+	91, // [91:91] is the sub-list for method input_type
+	91, // [91:91] is the sub-list for extension type_name
+	91, // [91:91] is the sub-list for extension extendee
+	0,  // [0:91] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_service_proto_init() }
@@ -4079,6 +4104,7 @@ func file_cluster_v1_service_proto_init() {
 		return
 	}
 	file_cluster_v1_autoscale_proto_init()
+	file_cluster_v1_docker_proto_init()
 	file_cluster_v1_file_proto_init()
 	file_cluster_v1_job_proto_init()
 	file_cluster_v1_mount_proto_init()

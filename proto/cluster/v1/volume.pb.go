@@ -280,6 +280,7 @@ type Volume struct {
 	Move *VolumeMove `protobuf:"bytes,9,opt,name=move,proto3" json:"move,omitempty"`
 	// copies are the copies that are missing or superseded, oldest entry first.
 	Copies        []*VolumeCopy `protobuf:"bytes,10,rep,name=copies,proto3" json:"copies,omitempty"`
+	DockerForm    *DockerForm   `protobuf:"bytes,41,opt,name=docker_form,json=dockerForm,proto3" json:"docker_form,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -380,6 +381,13 @@ func (x *Volume) GetMove() *VolumeMove {
 func (x *Volume) GetCopies() []*VolumeCopy {
 	if x != nil {
 		return x.Copies
+	}
+	return nil
+}
+
+func (x *Volume) GetDockerForm() *DockerForm {
+	if x != nil {
+		return x.DockerForm
 	}
 	return nil
 }
@@ -955,7 +963,7 @@ var File_cluster_v1_volume_proto protoreflect.FileDescriptor
 const file_cluster_v1_volume_proto_rawDesc = "" +
 	"\n" +
 	"\x17cluster/v1/volume.proto\x12\n" +
-	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x82\x04\n" +
+	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x17cluster/v1/docker.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xc1\x04\n" +
 	"\x06Volume\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x129\n" +
@@ -970,7 +978,9 @@ const file_cluster_v1_volume_proto_rawDesc = "" +
 	"secret_ids\x18\b \x03(\v2!.cluster.v1.Volume.SecretIdsEntryR\tsecretIds\x12*\n" +
 	"\x04move\x18\t \x01(\v2\x16.cluster.v1.VolumeMoveR\x04move\x124\n" +
 	"\x06copies\x18\n" +
-	" \x03(\v2\x16.cluster.v1.VolumeCopyB\x04\xe0\xf9\x18\x03R\x06copies\x1a<\n" +
+	" \x03(\v2\x16.cluster.v1.VolumeCopyB\x04\xe0\xf9\x18\x03R\x06copies\x12=\n" +
+	"\vdocker_form\x18) \x01(\v2\x16.cluster.v1.DockerFormB\x04\xe0\xf9\x18\x03R\n" +
+	"dockerForm\x1a<\n" +
 	"\x0eSecretIdsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xeb\x01\n" +
@@ -1102,7 +1112,8 @@ var (
 		nil,                           // 15: cluster.v1.VolumeSpec.LabelsEntry
 		nil,                           // 16: cluster.v1.VolumeSpec.OptionsEntry
 		(*timestamppb.Timestamp)(nil), // 17: google.protobuf.Timestamp
-		(*durationpb.Duration)(nil),   // 18: google.protobuf.Duration
+		(*DockerForm)(nil),            // 18: cluster.v1.DockerForm
+		(*durationpb.Duration)(nil),   // 19: google.protobuf.Duration
 	}
 )
 
@@ -1114,31 +1125,32 @@ var file_cluster_v1_volume_proto_depIdxs = []int32{
 	12, // 4: cluster.v1.Volume.secret_ids:type_name -> cluster.v1.Volume.SecretIdsEntry
 	8,  // 5: cluster.v1.Volume.move:type_name -> cluster.v1.VolumeMove
 	5,  // 6: cluster.v1.Volume.copies:type_name -> cluster.v1.VolumeCopy
-	17, // 7: cluster.v1.VolumeCopy.created_at:type_name -> google.protobuf.Timestamp
-	17, // 8: cluster.v1.VolumeCopy.used_at:type_name -> google.protobuf.Timestamp
-	0,  // 9: cluster.v1.VolumePolicy.availability:type_name -> cluster.v1.VolumePolicy.Availability
-	1,  // 10: cluster.v1.VolumePolicy.scope:type_name -> cluster.v1.VolumePolicy.Scope
-	2,  // 11: cluster.v1.VolumePolicy.sharing:type_name -> cluster.v1.VolumePolicy.Sharing
-	7,  // 12: cluster.v1.VolumePolicy.required:type_name -> cluster.v1.Topology
-	7,  // 13: cluster.v1.VolumePolicy.preferred:type_name -> cluster.v1.Topology
-	13, // 14: cluster.v1.VolumePolicy.secrets:type_name -> cluster.v1.VolumePolicy.SecretsEntry
-	14, // 15: cluster.v1.Topology.labels:type_name -> cluster.v1.Topology.LabelsEntry
-	3,  // 16: cluster.v1.VolumeMove.phase:type_name -> cluster.v1.VolumeMove.Phase
-	17, // 17: cluster.v1.VolumeMove.started_at:type_name -> google.protobuf.Timestamp
-	17, // 18: cluster.v1.VolumeMove.stopped_at:type_name -> google.protobuf.Timestamp
-	18, // 19: cluster.v1.VolumeMove.max_downtime:type_name -> google.protobuf.Duration
-	3,  // 20: cluster.v1.VolumeTransfer.finished:type_name -> cluster.v1.VolumeMove.Phase
-	11, // 21: cluster.v1.NodeVolume.spec:type_name -> cluster.v1.VolumeSpec
-	17, // 22: cluster.v1.NodeVolume.created_at:type_name -> google.protobuf.Timestamp
-	17, // 23: cluster.v1.NodeVolume.used_at:type_name -> google.protobuf.Timestamp
-	9,  // 24: cluster.v1.NodeVolume.transfer:type_name -> cluster.v1.VolumeTransfer
-	15, // 25: cluster.v1.VolumeSpec.labels:type_name -> cluster.v1.VolumeSpec.LabelsEntry
-	16, // 26: cluster.v1.VolumeSpec.options:type_name -> cluster.v1.VolumeSpec.OptionsEntry
-	27, // [27:27] is the sub-list for method output_type
-	27, // [27:27] is the sub-list for method input_type
-	27, // [27:27] is the sub-list for extension type_name
-	27, // [27:27] is the sub-list for extension extendee
-	0,  // [0:27] is the sub-list for field type_name
+	18, // 7: cluster.v1.Volume.docker_form:type_name -> cluster.v1.DockerForm
+	17, // 8: cluster.v1.VolumeCopy.created_at:type_name -> google.protobuf.Timestamp
+	17, // 9: cluster.v1.VolumeCopy.used_at:type_name -> google.protobuf.Timestamp
+	0,  // 10: cluster.v1.VolumePolicy.availability:type_name -> cluster.v1.VolumePolicy.Availability
+	1,  // 11: cluster.v1.VolumePolicy.scope:type_name -> cluster.v1.VolumePolicy.Scope
+	2,  // 12: cluster.v1.VolumePolicy.sharing:type_name -> cluster.v1.VolumePolicy.Sharing
+	7,  // 13: cluster.v1.VolumePolicy.required:type_name -> cluster.v1.Topology
+	7,  // 14: cluster.v1.VolumePolicy.preferred:type_name -> cluster.v1.Topology
+	13, // 15: cluster.v1.VolumePolicy.secrets:type_name -> cluster.v1.VolumePolicy.SecretsEntry
+	14, // 16: cluster.v1.Topology.labels:type_name -> cluster.v1.Topology.LabelsEntry
+	3,  // 17: cluster.v1.VolumeMove.phase:type_name -> cluster.v1.VolumeMove.Phase
+	17, // 18: cluster.v1.VolumeMove.started_at:type_name -> google.protobuf.Timestamp
+	17, // 19: cluster.v1.VolumeMove.stopped_at:type_name -> google.protobuf.Timestamp
+	19, // 20: cluster.v1.VolumeMove.max_downtime:type_name -> google.protobuf.Duration
+	3,  // 21: cluster.v1.VolumeTransfer.finished:type_name -> cluster.v1.VolumeMove.Phase
+	11, // 22: cluster.v1.NodeVolume.spec:type_name -> cluster.v1.VolumeSpec
+	17, // 23: cluster.v1.NodeVolume.created_at:type_name -> google.protobuf.Timestamp
+	17, // 24: cluster.v1.NodeVolume.used_at:type_name -> google.protobuf.Timestamp
+	9,  // 25: cluster.v1.NodeVolume.transfer:type_name -> cluster.v1.VolumeTransfer
+	15, // 26: cluster.v1.VolumeSpec.labels:type_name -> cluster.v1.VolumeSpec.LabelsEntry
+	16, // 27: cluster.v1.VolumeSpec.options:type_name -> cluster.v1.VolumeSpec.OptionsEntry
+	28, // [28:28] is the sub-list for method output_type
+	28, // [28:28] is the sub-list for method input_type
+	28, // [28:28] is the sub-list for extension type_name
+	28, // [28:28] is the sub-list for extension extendee
+	0,  // [0:28] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_volume_proto_init() }
@@ -1146,6 +1158,7 @@ func file_cluster_v1_volume_proto_init() {
 	if File_cluster_v1_volume_proto != nil {
 		return
 	}
+	file_cluster_v1_docker_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -462,8 +462,10 @@ func (x *NetworkTask) GetAddresses() []string {
 }
 
 type CreateNetworkRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Spec          *v1.NetworkSpec        `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Spec  *v1.NetworkSpec        `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
+	// docker_form is set by the Engine API. It needs state format 3.
+	DockerForm    *v1.DockerForm `protobuf:"bytes,41,opt,name=docker_form,json=dockerForm,proto3" json:"docker_form,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -501,6 +503,13 @@ func (*CreateNetworkRequest) Descriptor() ([]byte, []int) {
 func (x *CreateNetworkRequest) GetSpec() *v1.NetworkSpec {
 	if x != nil {
 		return x.Spec
+	}
+	return nil
+}
+
+func (x *CreateNetworkRequest) GetDockerForm() *v1.DockerForm {
+	if x != nil {
+		return x.DockerForm
 	}
 	return nil
 }
@@ -956,7 +965,7 @@ var File_control_v1_network_proto protoreflect.FileDescriptor
 const file_control_v1_network_proto_rawDesc = "" +
 	"\n" +
 	"\x18control/v1/network.proto\x12\n" +
-	"control.v1\x1a\x12call/v1/call.proto\x1a\x18cluster/v1/network.proto\"p\n" +
+	"control.v1\x1a\x12call/v1/call.proto\x1a\x17cluster/v1/docker.proto\x1a\x18cluster/v1/network.proto\"p\n" +
 	"\x13ListNetworksRequest\x12\x1b\n" +
 	"\tpage_size\x18\x01 \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
@@ -989,9 +998,11 @@ const file_control_v1_network_proto_rawDesc = "" +
 	"\x04name\x18\x05 \x01(\tR\x04name\x12\x12\n" +
 	"\x04slot\x18\x02 \x01(\rR\x04slot\x12\x17\n" +
 	"\anode_id\x18\x03 \x01(\tR\x06nodeId\x12\x1c\n" +
-	"\taddresses\x18\x04 \x03(\tR\taddresses\"I\n" +
+	"\taddresses\x18\x04 \x03(\tR\taddresses\"\x82\x01\n" +
 	"\x14CreateNetworkRequest\x121\n" +
-	"\x04spec\x18\x01 \x01(\v2\x17.cluster.v1.NetworkSpecB\x04\xe0\xf3\x18\x01R\x04spec\"F\n" +
+	"\x04spec\x18\x01 \x01(\v2\x17.cluster.v1.NetworkSpecB\x04\xe0\xf3\x18\x01R\x04spec\x127\n" +
+	"\vdocker_form\x18) \x01(\v2\x16.cluster.v1.DockerFormR\n" +
+	"dockerForm\"F\n" +
 	"\x15CreateNetworkResponse\x12-\n" +
 	"\anetwork\x18\x01 \x01(\v2\x13.cluster.v1.NetworkR\anetwork\"6\n" +
 	"\x14RemoveNetworkRequest\x12\x1e\n" +
@@ -1062,6 +1073,7 @@ var (
 		(*DisconnectTaskResponse)(nil),  // 16: control.v1.DisconnectTaskResponse
 		(*v1.Network)(nil),              // 17: cluster.v1.Network
 		(*v1.NetworkSpec)(nil),          // 18: cluster.v1.NetworkSpec
+		(*v1.DockerForm)(nil),           // 19: cluster.v1.DockerForm
 	}
 )
 
@@ -1073,26 +1085,27 @@ var file_control_v1_network_proto_depIdxs = []int32{
 	6,  // 4: control.v1.GetNetworkResponse.containers:type_name -> control.v1.NetworkTask
 	6,  // 5: control.v1.NetworkUser.tasks:type_name -> control.v1.NetworkTask
 	18, // 6: control.v1.CreateNetworkRequest.spec:type_name -> cluster.v1.NetworkSpec
-	17, // 7: control.v1.CreateNetworkResponse.network:type_name -> cluster.v1.Network
-	0,  // 8: control.v1.NetworkService.ListNetworks:input_type -> control.v1.ListNetworksRequest
-	3,  // 9: control.v1.NetworkService.GetNetwork:input_type -> control.v1.GetNetworkRequest
-	7,  // 10: control.v1.NetworkService.CreateNetwork:input_type -> control.v1.CreateNetworkRequest
-	9,  // 11: control.v1.NetworkService.RemoveNetwork:input_type -> control.v1.RemoveNetworkRequest
-	11, // 12: control.v1.NetworkService.TraceConnection:input_type -> control.v1.TraceConnectionRequest
-	13, // 13: control.v1.NetworkService.ConnectTask:input_type -> control.v1.ConnectTaskRequest
-	15, // 14: control.v1.NetworkService.DisconnectTask:input_type -> control.v1.DisconnectTaskRequest
-	1,  // 15: control.v1.NetworkService.ListNetworks:output_type -> control.v1.ListNetworksResponse
-	4,  // 16: control.v1.NetworkService.GetNetwork:output_type -> control.v1.GetNetworkResponse
-	8,  // 17: control.v1.NetworkService.CreateNetwork:output_type -> control.v1.CreateNetworkResponse
-	10, // 18: control.v1.NetworkService.RemoveNetwork:output_type -> control.v1.RemoveNetworkResponse
-	12, // 19: control.v1.NetworkService.TraceConnection:output_type -> control.v1.TraceConnectionResponse
-	14, // 20: control.v1.NetworkService.ConnectTask:output_type -> control.v1.ConnectTaskResponse
-	16, // 21: control.v1.NetworkService.DisconnectTask:output_type -> control.v1.DisconnectTaskResponse
-	15, // [15:22] is the sub-list for method output_type
-	8,  // [8:15] is the sub-list for method input_type
-	8,  // [8:8] is the sub-list for extension type_name
-	8,  // [8:8] is the sub-list for extension extendee
-	0,  // [0:8] is the sub-list for field type_name
+	19, // 7: control.v1.CreateNetworkRequest.docker_form:type_name -> cluster.v1.DockerForm
+	17, // 8: control.v1.CreateNetworkResponse.network:type_name -> cluster.v1.Network
+	0,  // 9: control.v1.NetworkService.ListNetworks:input_type -> control.v1.ListNetworksRequest
+	3,  // 10: control.v1.NetworkService.GetNetwork:input_type -> control.v1.GetNetworkRequest
+	7,  // 11: control.v1.NetworkService.CreateNetwork:input_type -> control.v1.CreateNetworkRequest
+	9,  // 12: control.v1.NetworkService.RemoveNetwork:input_type -> control.v1.RemoveNetworkRequest
+	11, // 13: control.v1.NetworkService.TraceConnection:input_type -> control.v1.TraceConnectionRequest
+	13, // 14: control.v1.NetworkService.ConnectTask:input_type -> control.v1.ConnectTaskRequest
+	15, // 15: control.v1.NetworkService.DisconnectTask:input_type -> control.v1.DisconnectTaskRequest
+	1,  // 16: control.v1.NetworkService.ListNetworks:output_type -> control.v1.ListNetworksResponse
+	4,  // 17: control.v1.NetworkService.GetNetwork:output_type -> control.v1.GetNetworkResponse
+	8,  // 18: control.v1.NetworkService.CreateNetwork:output_type -> control.v1.CreateNetworkResponse
+	10, // 19: control.v1.NetworkService.RemoveNetwork:output_type -> control.v1.RemoveNetworkResponse
+	12, // 20: control.v1.NetworkService.TraceConnection:output_type -> control.v1.TraceConnectionResponse
+	14, // 21: control.v1.NetworkService.ConnectTask:output_type -> control.v1.ConnectTaskResponse
+	16, // 22: control.v1.NetworkService.DisconnectTask:output_type -> control.v1.DisconnectTaskResponse
+	16, // [16:23] is the sub-list for method output_type
+	9,  // [9:16] is the sub-list for method input_type
+	9,  // [9:9] is the sub-list for extension type_name
+	9,  // [9:9] is the sub-list for extension extendee
+	0,  // [0:9] is the sub-list for field type_name
 }
 
 func init() { file_control_v1_network_proto_init() }

@@ -969,8 +969,10 @@ type CreateServiceRequest struct {
 	Platforms []*v1.Platform `protobuf:"bytes,4,rep,name=platforms,proto3" json:"platforms,omitempty"`
 	// allow_unresolved reports an image that cannot be resolved as a warning instead of an error.
 	AllowUnresolved bool `protobuf:"varint,5,opt,name=allow_unresolved,json=allowUnresolved,proto3" json:"allow_unresolved,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// docker_form is set by the Engine API. It needs state format 3.
+	DockerForm    *v1.DockerForm `protobuf:"bytes,41,opt,name=docker_form,json=dockerForm,proto3" json:"docker_form,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CreateServiceRequest) Reset() {
@@ -1036,6 +1038,13 @@ func (x *CreateServiceRequest) GetAllowUnresolved() bool {
 		return x.AllowUnresolved
 	}
 	return false
+}
+
+func (x *CreateServiceRequest) GetDockerForm() *v1.DockerForm {
+	if x != nil {
+		return x.DockerForm
+	}
+	return nil
 }
 
 type CreateServiceResponse struct {
@@ -1108,8 +1117,10 @@ type UpdateServiceRequest struct {
 	Platforms       []*v1.Platform                 `protobuf:"bytes,8,rep,name=platforms,proto3" json:"platforms,omitempty"`
 	AllowUnresolved bool                           `protobuf:"varint,9,opt,name=allow_unresolved,json=allowUnresolved,proto3" json:"allow_unresolved,omitempty"`
 	LoginFrom       UpdateServiceRequest_LoginFrom `protobuf:"varint,10,opt,name=login_from,json=loginFrom,proto3,enum=control.v1.UpdateServiceRequest_LoginFrom" json:"login_from,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// docker_form is set by the Engine API. It needs state format 3.
+	DockerForm    *v1.DockerForm `protobuf:"bytes,41,opt,name=docker_form,json=dockerForm,proto3" json:"docker_form,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *UpdateServiceRequest) Reset() {
@@ -1210,6 +1221,13 @@ func (x *UpdateServiceRequest) GetLoginFrom() UpdateServiceRequest_LoginFrom {
 		return x.LoginFrom
 	}
 	return UpdateServiceRequest_LOGIN_FROM_UNSPECIFIED
+}
+
+func (x *UpdateServiceRequest) GetDockerForm() *v1.DockerForm {
+	if x != nil {
+		return x.DockerForm
+	}
+	return nil
 }
 
 type UpdateServiceResponse struct {
@@ -2024,7 +2042,7 @@ var File_control_v1_service_proto protoreflect.FileDescriptor
 const file_control_v1_service_proto_rawDesc = "" +
 	"\n" +
 	"\x18control/v1/service.proto\x12\n" +
-	"control.v1\x1a\x12call/v1/call.proto\x1a\x18cluster/v1/service.proto\x1a\x15cluster/v1/task.proto\"\xd4\x01\n" +
+	"control.v1\x1a\x12call/v1/call.proto\x1a\x17cluster/v1/docker.proto\x1a\x18cluster/v1/service.proto\x1a\x15cluster/v1/task.proto\"\xd4\x01\n" +
 	"\x13ListServicesRequest\x12\x1b\n" +
 	"\tpage_size\x18\x01 \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
@@ -2078,16 +2096,18 @@ const file_control_v1_service_proto_rawDesc = "" +
 	"\ffrom_node_id\x18\x03 \x01(\tR\n" +
 	"fromNodeId\x12\x1c\n" +
 	"\n" +
-	"to_node_id\x18\x04 \x01(\tR\btoNodeId\"\x8b\x02\n" +
+	"to_node_id\x18\x04 \x01(\tR\btoNodeId\"\xc4\x02\n" +
 	"\x14CreateServiceRequest\x121\n" +
 	"\x04spec\x18\x01 \x01(\v2\x17.cluster.v1.ServiceSpecB\x04\xe0\xf3\x18\x01R\x04spec\x123\n" +
 	"\aresolve\x18\x02 \x01(\x0e2\x19.control.v1.ResolveImagesR\aresolve\x12,\n" +
 	"\x12keep_image_volumes\x18\x03 \x01(\bR\x10keepImageVolumes\x122\n" +
 	"\tplatforms\x18\x04 \x03(\v2\x14.cluster.v1.PlatformR\tplatforms\x12)\n" +
-	"\x10allow_unresolved\x18\x05 \x01(\bR\x0fallowUnresolved\"b\n" +
+	"\x10allow_unresolved\x18\x05 \x01(\bR\x0fallowUnresolved\x127\n" +
+	"\vdocker_form\x18) \x01(\v2\x16.cluster.v1.DockerFormR\n" +
+	"dockerForm\"b\n" +
 	"\x15CreateServiceResponse\x12-\n" +
 	"\aservice\x18\x01 \x01(\v2\x13.cluster.v1.ServiceR\aservice\x12\x1a\n" +
-	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"\x96\x04\n" +
+	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"\xcf\x04\n" +
 	"\x14UpdateServiceRequest\x12\x1e\n" +
 	"\aservice\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\aservice\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x121\n" +
@@ -2100,7 +2120,9 @@ const file_control_v1_service_proto_rawDesc = "" +
 	"\x10allow_unresolved\x18\t \x01(\bR\x0fallowUnresolved\x12I\n" +
 	"\n" +
 	"login_from\x18\n" +
-	" \x01(\x0e2*.control.v1.UpdateServiceRequest.LoginFromR\tloginFrom\"Z\n" +
+	" \x01(\x0e2*.control.v1.UpdateServiceRequest.LoginFromR\tloginFrom\x127\n" +
+	"\vdocker_form\x18) \x01(\v2\x16.cluster.v1.DockerFormR\n" +
+	"dockerForm\"Z\n" +
 	"\tLoginFrom\x12\x1a\n" +
 	"\x16LOGIN_FROM_UNSPECIFIED\x10\x00\x12\x13\n" +
 	"\x0fLOGIN_FROM_SPEC\x10\x01\x12\x1c\n" +
@@ -2236,8 +2258,9 @@ var (
 		(*v1.Service)(nil),                // 32: cluster.v1.Service
 		(*v1.ServiceSpec)(nil),            // 33: cluster.v1.ServiceSpec
 		(*v1.Platform)(nil),               // 34: cluster.v1.Platform
-		(*v1.Task)(nil),                   // 35: cluster.v1.Task
-		(*v1.SlotUpdate)(nil),             // 36: cluster.v1.SlotUpdate
+		(*v1.DockerForm)(nil),             // 35: cluster.v1.DockerForm
+		(*v1.Task)(nil),                   // 36: cluster.v1.Task
+		(*v1.SlotUpdate)(nil),             // 37: cluster.v1.SlotUpdate
 	}
 )
 
@@ -2252,50 +2275,52 @@ var file_control_v1_service_proto_depIdxs = []int32{
 	33, // 7: control.v1.CreateServiceRequest.spec:type_name -> cluster.v1.ServiceSpec
 	0,  // 8: control.v1.CreateServiceRequest.resolve:type_name -> control.v1.ResolveImages
 	34, // 9: control.v1.CreateServiceRequest.platforms:type_name -> cluster.v1.Platform
-	32, // 10: control.v1.CreateServiceResponse.service:type_name -> cluster.v1.Service
-	33, // 11: control.v1.UpdateServiceRequest.spec:type_name -> cluster.v1.ServiceSpec
-	0,  // 12: control.v1.UpdateServiceRequest.resolve:type_name -> control.v1.ResolveImages
-	34, // 13: control.v1.UpdateServiceRequest.platforms:type_name -> cluster.v1.Platform
-	1,  // 14: control.v1.UpdateServiceRequest.login_from:type_name -> control.v1.UpdateServiceRequest.LoginFrom
-	32, // 15: control.v1.UpdateServiceResponse.service:type_name -> cluster.v1.Service
-	19, // 16: control.v1.UpdateServiceResponse.plan:type_name -> control.v1.PlannedSlot
-	32, // 17: control.v1.ScaleServiceResponse.service:type_name -> cluster.v1.Service
-	32, // 18: control.v1.RollbackServiceResponse.service:type_name -> cluster.v1.Service
-	2,  // 19: control.v1.ControlRolloutRequest.action:type_name -> control.v1.ControlRolloutRequest.Action
-	32, // 20: control.v1.ControlRolloutResponse.service:type_name -> cluster.v1.Service
-	32, // 21: control.v1.RunServiceResponse.service:type_name -> cluster.v1.Service
-	32, // 22: control.v1.FollowServiceResponse.service:type_name -> cluster.v1.Service
-	35, // 23: control.v1.FollowServiceResponse.tasks:type_name -> cluster.v1.Task
-	36, // 24: control.v1.FollowServiceResponse.progress:type_name -> cluster.v1.SlotUpdate
-	3,  // 25: control.v1.ServiceService.ListServices:input_type -> control.v1.ListServicesRequest
-	6,  // 26: control.v1.ServiceService.GetService:input_type -> control.v1.GetServiceRequest
-	8,  // 27: control.v1.ServiceService.ExplainService:input_type -> control.v1.ExplainServiceRequest
-	12, // 28: control.v1.ServiceService.RebalanceService:input_type -> control.v1.RebalanceServiceRequest
-	15, // 29: control.v1.ServiceService.CreateService:input_type -> control.v1.CreateServiceRequest
-	17, // 30: control.v1.ServiceService.UpdateService:input_type -> control.v1.UpdateServiceRequest
-	20, // 31: control.v1.ServiceService.ScaleService:input_type -> control.v1.ScaleServiceRequest
-	22, // 32: control.v1.ServiceService.RollbackService:input_type -> control.v1.RollbackServiceRequest
-	24, // 33: control.v1.ServiceService.ControlRollout:input_type -> control.v1.ControlRolloutRequest
-	26, // 34: control.v1.ServiceService.RunService:input_type -> control.v1.RunServiceRequest
-	28, // 35: control.v1.ServiceService.RemoveService:input_type -> control.v1.RemoveServiceRequest
-	30, // 36: control.v1.ServiceService.FollowService:input_type -> control.v1.FollowServiceRequest
-	4,  // 37: control.v1.ServiceService.ListServices:output_type -> control.v1.ListServicesResponse
-	7,  // 38: control.v1.ServiceService.GetService:output_type -> control.v1.GetServiceResponse
-	9,  // 39: control.v1.ServiceService.ExplainService:output_type -> control.v1.ExplainServiceResponse
-	13, // 40: control.v1.ServiceService.RebalanceService:output_type -> control.v1.RebalanceServiceResponse
-	16, // 41: control.v1.ServiceService.CreateService:output_type -> control.v1.CreateServiceResponse
-	18, // 42: control.v1.ServiceService.UpdateService:output_type -> control.v1.UpdateServiceResponse
-	21, // 43: control.v1.ServiceService.ScaleService:output_type -> control.v1.ScaleServiceResponse
-	23, // 44: control.v1.ServiceService.RollbackService:output_type -> control.v1.RollbackServiceResponse
-	25, // 45: control.v1.ServiceService.ControlRollout:output_type -> control.v1.ControlRolloutResponse
-	27, // 46: control.v1.ServiceService.RunService:output_type -> control.v1.RunServiceResponse
-	29, // 47: control.v1.ServiceService.RemoveService:output_type -> control.v1.RemoveServiceResponse
-	31, // 48: control.v1.ServiceService.FollowService:output_type -> control.v1.FollowServiceResponse
-	37, // [37:49] is the sub-list for method output_type
-	25, // [25:37] is the sub-list for method input_type
-	25, // [25:25] is the sub-list for extension type_name
-	25, // [25:25] is the sub-list for extension extendee
-	0,  // [0:25] is the sub-list for field type_name
+	35, // 10: control.v1.CreateServiceRequest.docker_form:type_name -> cluster.v1.DockerForm
+	32, // 11: control.v1.CreateServiceResponse.service:type_name -> cluster.v1.Service
+	33, // 12: control.v1.UpdateServiceRequest.spec:type_name -> cluster.v1.ServiceSpec
+	0,  // 13: control.v1.UpdateServiceRequest.resolve:type_name -> control.v1.ResolveImages
+	34, // 14: control.v1.UpdateServiceRequest.platforms:type_name -> cluster.v1.Platform
+	1,  // 15: control.v1.UpdateServiceRequest.login_from:type_name -> control.v1.UpdateServiceRequest.LoginFrom
+	35, // 16: control.v1.UpdateServiceRequest.docker_form:type_name -> cluster.v1.DockerForm
+	32, // 17: control.v1.UpdateServiceResponse.service:type_name -> cluster.v1.Service
+	19, // 18: control.v1.UpdateServiceResponse.plan:type_name -> control.v1.PlannedSlot
+	32, // 19: control.v1.ScaleServiceResponse.service:type_name -> cluster.v1.Service
+	32, // 20: control.v1.RollbackServiceResponse.service:type_name -> cluster.v1.Service
+	2,  // 21: control.v1.ControlRolloutRequest.action:type_name -> control.v1.ControlRolloutRequest.Action
+	32, // 22: control.v1.ControlRolloutResponse.service:type_name -> cluster.v1.Service
+	32, // 23: control.v1.RunServiceResponse.service:type_name -> cluster.v1.Service
+	32, // 24: control.v1.FollowServiceResponse.service:type_name -> cluster.v1.Service
+	36, // 25: control.v1.FollowServiceResponse.tasks:type_name -> cluster.v1.Task
+	37, // 26: control.v1.FollowServiceResponse.progress:type_name -> cluster.v1.SlotUpdate
+	3,  // 27: control.v1.ServiceService.ListServices:input_type -> control.v1.ListServicesRequest
+	6,  // 28: control.v1.ServiceService.GetService:input_type -> control.v1.GetServiceRequest
+	8,  // 29: control.v1.ServiceService.ExplainService:input_type -> control.v1.ExplainServiceRequest
+	12, // 30: control.v1.ServiceService.RebalanceService:input_type -> control.v1.RebalanceServiceRequest
+	15, // 31: control.v1.ServiceService.CreateService:input_type -> control.v1.CreateServiceRequest
+	17, // 32: control.v1.ServiceService.UpdateService:input_type -> control.v1.UpdateServiceRequest
+	20, // 33: control.v1.ServiceService.ScaleService:input_type -> control.v1.ScaleServiceRequest
+	22, // 34: control.v1.ServiceService.RollbackService:input_type -> control.v1.RollbackServiceRequest
+	24, // 35: control.v1.ServiceService.ControlRollout:input_type -> control.v1.ControlRolloutRequest
+	26, // 36: control.v1.ServiceService.RunService:input_type -> control.v1.RunServiceRequest
+	28, // 37: control.v1.ServiceService.RemoveService:input_type -> control.v1.RemoveServiceRequest
+	30, // 38: control.v1.ServiceService.FollowService:input_type -> control.v1.FollowServiceRequest
+	4,  // 39: control.v1.ServiceService.ListServices:output_type -> control.v1.ListServicesResponse
+	7,  // 40: control.v1.ServiceService.GetService:output_type -> control.v1.GetServiceResponse
+	9,  // 41: control.v1.ServiceService.ExplainService:output_type -> control.v1.ExplainServiceResponse
+	13, // 42: control.v1.ServiceService.RebalanceService:output_type -> control.v1.RebalanceServiceResponse
+	16, // 43: control.v1.ServiceService.CreateService:output_type -> control.v1.CreateServiceResponse
+	18, // 44: control.v1.ServiceService.UpdateService:output_type -> control.v1.UpdateServiceResponse
+	21, // 45: control.v1.ServiceService.ScaleService:output_type -> control.v1.ScaleServiceResponse
+	23, // 46: control.v1.ServiceService.RollbackService:output_type -> control.v1.RollbackServiceResponse
+	25, // 47: control.v1.ServiceService.ControlRollout:output_type -> control.v1.ControlRolloutResponse
+	27, // 48: control.v1.ServiceService.RunService:output_type -> control.v1.RunServiceResponse
+	29, // 49: control.v1.ServiceService.RemoveService:output_type -> control.v1.RemoveServiceResponse
+	31, // 50: control.v1.ServiceService.FollowService:output_type -> control.v1.FollowServiceResponse
+	39, // [39:51] is the sub-list for method output_type
+	27, // [27:39] is the sub-list for method input_type
+	27, // [27:27] is the sub-list for extension type_name
+	27, // [27:27] is the sub-list for extension extendee
+	0,  // [0:27] is the sub-list for field type_name
 }
 
 func init() { file_control_v1_service_proto_init() }

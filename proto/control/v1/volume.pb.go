@@ -403,9 +403,11 @@ func (x *GetVolumeResponse) GetVolume() *VolumeView {
 }
 
 type CreateVolumeRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Spec          *v1.VolumeSpec         `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
-	Policy        *v1.VolumePolicy       `protobuf:"bytes,2,opt,name=policy,proto3" json:"policy,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Spec   *v1.VolumeSpec         `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
+	Policy *v1.VolumePolicy       `protobuf:"bytes,2,opt,name=policy,proto3" json:"policy,omitempty"`
+	// docker_form is set by the Engine API. It needs state format 3.
+	DockerForm    *v1.DockerForm `protobuf:"bytes,41,opt,name=docker_form,json=dockerForm,proto3" json:"docker_form,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -450,6 +452,13 @@ func (x *CreateVolumeRequest) GetSpec() *v1.VolumeSpec {
 func (x *CreateVolumeRequest) GetPolicy() *v1.VolumePolicy {
 	if x != nil {
 		return x.Policy
+	}
+	return nil
+}
+
+func (x *CreateVolumeRequest) GetDockerForm() *v1.DockerForm {
+	if x != nil {
+		return x.DockerForm
 	}
 	return nil
 }
@@ -1216,7 +1225,7 @@ var File_control_v1_volume_proto protoreflect.FileDescriptor
 const file_control_v1_volume_proto_rawDesc = "" +
 	"\n" +
 	"\x17control/v1/volume.proto\x12\n" +
-	"control.v1\x1a\x12call/v1/call.proto\x1a\x17cluster/v1/volume.proto\x1a\x1egoogle/protobuf/duration.proto\"P\n" +
+	"control.v1\x1a\x12call/v1/call.proto\x1a\x17cluster/v1/docker.proto\x1a\x17cluster/v1/volume.proto\x1a\x1egoogle/protobuf/duration.proto\"P\n" +
 	"\x12ListVolumesRequest\x12\x1b\n" +
 	"\tpage_size\x18\x01 \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
@@ -1244,10 +1253,12 @@ const file_control_v1_volume_proto_rawDesc = "" +
 	"\x10GetVolumeRequest\x12\x18\n" +
 	"\x04name\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x04name\"C\n" +
 	"\x11GetVolumeResponse\x12.\n" +
-	"\x06volume\x18\x01 \x01(\v2\x16.control.v1.VolumeViewR\x06volume\"y\n" +
+	"\x06volume\x18\x01 \x01(\v2\x16.control.v1.VolumeViewR\x06volume\"\xb2\x01\n" +
 	"\x13CreateVolumeRequest\x120\n" +
 	"\x04spec\x18\x01 \x01(\v2\x16.cluster.v1.VolumeSpecB\x04\xe0\xf3\x18\x01R\x04spec\x120\n" +
-	"\x06policy\x18\x02 \x01(\v2\x18.cluster.v1.VolumePolicyR\x06policy\"F\n" +
+	"\x06policy\x18\x02 \x01(\v2\x18.cluster.v1.VolumePolicyR\x06policy\x127\n" +
+	"\vdocker_form\x18) \x01(\v2\x16.cluster.v1.DockerFormR\n" +
+	"dockerForm\"F\n" +
 	"\x14CreateVolumeResponse\x12.\n" +
 	"\x06volume\x18\x01 \x01(\v2\x16.control.v1.VolumeViewR\x06volume\"/\n" +
 	"\x13RemoveVolumeRequest\x12\x18\n" +
@@ -1352,8 +1363,9 @@ var (
 		(*v1.NodeVolume)(nil),            // 25: cluster.v1.NodeVolume
 		(*v1.VolumeSpec)(nil),            // 26: cluster.v1.VolumeSpec
 		(*v1.VolumePolicy)(nil),          // 27: cluster.v1.VolumePolicy
-		v1.VolumePolicy_Availability(0),  // 28: cluster.v1.VolumePolicy.Availability
-		(*durationpb.Duration)(nil),      // 29: google.protobuf.Duration
+		(*v1.DockerForm)(nil),            // 28: cluster.v1.DockerForm
+		v1.VolumePolicy_Availability(0),  // 29: cluster.v1.VolumePolicy.Availability
+		(*durationpb.Duration)(nil),      // 30: google.protobuf.Duration
 	}
 )
 
@@ -1366,37 +1378,38 @@ var file_control_v1_volume_proto_depIdxs = []int32{
 	2,  // 5: control.v1.GetVolumeResponse.volume:type_name -> control.v1.VolumeView
 	26, // 6: control.v1.CreateVolumeRequest.spec:type_name -> cluster.v1.VolumeSpec
 	27, // 7: control.v1.CreateVolumeRequest.policy:type_name -> cluster.v1.VolumePolicy
-	2,  // 8: control.v1.CreateVolumeResponse.volume:type_name -> control.v1.VolumeView
-	28, // 9: control.v1.UpdateVolumeRequest.availability:type_name -> cluster.v1.VolumePolicy.Availability
-	22, // 10: control.v1.UpdateVolumeRequest.add_labels:type_name -> control.v1.UpdateVolumeRequest.AddLabelsEntry
-	2,  // 11: control.v1.UpdateVolumeResponse.volume:type_name -> control.v1.VolumeView
-	29, // 12: control.v1.MoveVolumesRequest.max_downtime:type_name -> google.protobuf.Duration
-	2,  // 13: control.v1.ChooseVolumeCopyResponse.volume:type_name -> control.v1.VolumeView
-	0,  // 14: control.v1.VolumeService.ListVolumes:input_type -> control.v1.ListVolumesRequest
-	4,  // 15: control.v1.VolumeService.GetVolume:input_type -> control.v1.GetVolumeRequest
-	6,  // 16: control.v1.VolumeService.CreateVolume:input_type -> control.v1.CreateVolumeRequest
-	8,  // 17: control.v1.VolumeService.RemoveVolume:input_type -> control.v1.RemoveVolumeRequest
-	10, // 18: control.v1.VolumeService.UpdateVolume:input_type -> control.v1.UpdateVolumeRequest
-	12, // 19: control.v1.VolumeService.MoveVolumes:input_type -> control.v1.MoveVolumesRequest
-	14, // 20: control.v1.VolumeService.CancelVolumeMove:input_type -> control.v1.CancelVolumeMoveRequest
-	16, // 21: control.v1.VolumeService.ChooseVolumeCopy:input_type -> control.v1.ChooseVolumeCopyRequest
-	18, // 22: control.v1.VolumeService.BackupVolume:input_type -> control.v1.BackupVolumeRequest
-	20, // 23: control.v1.VolumeService.RestoreVolume:input_type -> control.v1.RestoreVolumeRequest
-	1,  // 24: control.v1.VolumeService.ListVolumes:output_type -> control.v1.ListVolumesResponse
-	5,  // 25: control.v1.VolumeService.GetVolume:output_type -> control.v1.GetVolumeResponse
-	7,  // 26: control.v1.VolumeService.CreateVolume:output_type -> control.v1.CreateVolumeResponse
-	9,  // 27: control.v1.VolumeService.RemoveVolume:output_type -> control.v1.RemoveVolumeResponse
-	11, // 28: control.v1.VolumeService.UpdateVolume:output_type -> control.v1.UpdateVolumeResponse
-	13, // 29: control.v1.VolumeService.MoveVolumes:output_type -> control.v1.MoveVolumesResponse
-	15, // 30: control.v1.VolumeService.CancelVolumeMove:output_type -> control.v1.CancelVolumeMoveResponse
-	17, // 31: control.v1.VolumeService.ChooseVolumeCopy:output_type -> control.v1.ChooseVolumeCopyResponse
-	19, // 32: control.v1.VolumeService.BackupVolume:output_type -> control.v1.BackupVolumeResponse
-	21, // 33: control.v1.VolumeService.RestoreVolume:output_type -> control.v1.RestoreVolumeResponse
-	24, // [24:34] is the sub-list for method output_type
-	14, // [14:24] is the sub-list for method input_type
-	14, // [14:14] is the sub-list for extension type_name
-	14, // [14:14] is the sub-list for extension extendee
-	0,  // [0:14] is the sub-list for field type_name
+	28, // 8: control.v1.CreateVolumeRequest.docker_form:type_name -> cluster.v1.DockerForm
+	2,  // 9: control.v1.CreateVolumeResponse.volume:type_name -> control.v1.VolumeView
+	29, // 10: control.v1.UpdateVolumeRequest.availability:type_name -> cluster.v1.VolumePolicy.Availability
+	22, // 11: control.v1.UpdateVolumeRequest.add_labels:type_name -> control.v1.UpdateVolumeRequest.AddLabelsEntry
+	2,  // 12: control.v1.UpdateVolumeResponse.volume:type_name -> control.v1.VolumeView
+	30, // 13: control.v1.MoveVolumesRequest.max_downtime:type_name -> google.protobuf.Duration
+	2,  // 14: control.v1.ChooseVolumeCopyResponse.volume:type_name -> control.v1.VolumeView
+	0,  // 15: control.v1.VolumeService.ListVolumes:input_type -> control.v1.ListVolumesRequest
+	4,  // 16: control.v1.VolumeService.GetVolume:input_type -> control.v1.GetVolumeRequest
+	6,  // 17: control.v1.VolumeService.CreateVolume:input_type -> control.v1.CreateVolumeRequest
+	8,  // 18: control.v1.VolumeService.RemoveVolume:input_type -> control.v1.RemoveVolumeRequest
+	10, // 19: control.v1.VolumeService.UpdateVolume:input_type -> control.v1.UpdateVolumeRequest
+	12, // 20: control.v1.VolumeService.MoveVolumes:input_type -> control.v1.MoveVolumesRequest
+	14, // 21: control.v1.VolumeService.CancelVolumeMove:input_type -> control.v1.CancelVolumeMoveRequest
+	16, // 22: control.v1.VolumeService.ChooseVolumeCopy:input_type -> control.v1.ChooseVolumeCopyRequest
+	18, // 23: control.v1.VolumeService.BackupVolume:input_type -> control.v1.BackupVolumeRequest
+	20, // 24: control.v1.VolumeService.RestoreVolume:input_type -> control.v1.RestoreVolumeRequest
+	1,  // 25: control.v1.VolumeService.ListVolumes:output_type -> control.v1.ListVolumesResponse
+	5,  // 26: control.v1.VolumeService.GetVolume:output_type -> control.v1.GetVolumeResponse
+	7,  // 27: control.v1.VolumeService.CreateVolume:output_type -> control.v1.CreateVolumeResponse
+	9,  // 28: control.v1.VolumeService.RemoveVolume:output_type -> control.v1.RemoveVolumeResponse
+	11, // 29: control.v1.VolumeService.UpdateVolume:output_type -> control.v1.UpdateVolumeResponse
+	13, // 30: control.v1.VolumeService.MoveVolumes:output_type -> control.v1.MoveVolumesResponse
+	15, // 31: control.v1.VolumeService.CancelVolumeMove:output_type -> control.v1.CancelVolumeMoveResponse
+	17, // 32: control.v1.VolumeService.ChooseVolumeCopy:output_type -> control.v1.ChooseVolumeCopyResponse
+	19, // 33: control.v1.VolumeService.BackupVolume:output_type -> control.v1.BackupVolumeResponse
+	21, // 34: control.v1.VolumeService.RestoreVolume:output_type -> control.v1.RestoreVolumeResponse
+	25, // [25:35] is the sub-list for method output_type
+	15, // [15:25] is the sub-list for method input_type
+	15, // [15:15] is the sub-list for extension type_name
+	15, // [15:15] is the sub-list for extension extendee
+	0,  // [0:15] is the sub-list for field type_name
 }
 
 func init() { file_control_v1_volume_proto_init() }

@@ -1396,7 +1396,8 @@ type CreateNetwork struct {
 	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Spec  *v12.NetworkSpec       `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`
 	// subnets are the prefixes chosen by the proposer, in canonical CIDR form, such as "10.0.0.0/16".
-	Subnets       []string `protobuf:"bytes,3,rep,name=subnets,proto3" json:"subnets,omitempty"`
+	Subnets       []string        `protobuf:"bytes,3,rep,name=subnets,proto3" json:"subnets,omitempty"`
+	DockerForm    *v12.DockerForm `protobuf:"bytes,41,opt,name=docker_form,json=dockerForm,proto3" json:"docker_form,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1448,6 +1449,13 @@ func (x *CreateNetwork) GetSpec() *v12.NetworkSpec {
 func (x *CreateNetwork) GetSubnets() []string {
 	if x != nil {
 		return x.Subnets
+	}
+	return nil
+}
+
+func (x *CreateNetwork) GetDockerForm() *v12.DockerForm {
+	if x != nil {
+		return x.DockerForm
 	}
 	return nil
 }
@@ -1904,6 +1912,7 @@ type CreateVolume struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Spec          *v12.VolumeSpec        `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
 	Policy        *v12.VolumePolicy      `protobuf:"bytes,2,opt,name=policy,proto3" json:"policy,omitempty"`
+	DockerForm    *v12.DockerForm        `protobuf:"bytes,41,opt,name=docker_form,json=dockerForm,proto3" json:"docker_form,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1948,6 +1957,13 @@ func (x *CreateVolume) GetSpec() *v12.VolumeSpec {
 func (x *CreateVolume) GetPolicy() *v12.VolumePolicy {
 	if x != nil {
 		return x.Policy
+	}
+	return nil
+}
+
+func (x *CreateVolume) GetDockerForm() *v12.DockerForm {
+	if x != nil {
+		return x.DockerForm
 	}
 	return nil
 }
@@ -2627,7 +2643,9 @@ type PutService struct {
 	Restarts uint64 `protobuf:"varint,8,opt,name=restarts,proto3" json:"restarts,omitempty"`
 	// files are revisions of the spec's secrets and configs. For any that are not listed, the service keeps its
 	// existing revision, or gets the current revision if it has none.
-	Files         []*v12.ResolvedFile `protobuf:"bytes,9,rep,name=files,proto3" json:"files,omitempty"`
+	Files []*v12.ResolvedFile `protobuf:"bytes,9,rep,name=files,proto3" json:"files,omitempty"`
+	// docker_form, if set, replaces the service's.
+	DockerForm    *v12.DockerForm `protobuf:"bytes,41,opt,name=docker_form,json=dockerForm,proto3" json:"docker_form,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2721,6 +2739,13 @@ func (x *PutService) GetRestarts() uint64 {
 func (x *PutService) GetFiles() []*v12.ResolvedFile {
 	if x != nil {
 		return x.Files
+	}
+	return nil
+}
+
+func (x *PutService) GetDockerForm() *v12.DockerForm {
+	if x != nil {
+		return x.DockerForm
 	}
 	return nil
 }
@@ -3874,7 +3899,7 @@ var File_raft_v1_command_proto protoreflect.FileDescriptor
 
 const file_raft_v1_command_proto_rawDesc = "" +
 	"\n" +
-	"\x15raft/v1/command.proto\x12\araft.v1\x1a\x13call/v1/audit.proto\x1a\x13call/v1/since.proto\x1a\x1acluster/v1/autoscale.proto\x1a\x17cluster/v1/backup.proto\x1a\x18cluster/v1/cluster.proto\x1a\x15cluster/v1/file.proto\x1a\x14cluster/v1/job.proto\x1a\x18cluster/v1/network.proto\x1a\x15cluster/v1/node.proto\x1a\x18cluster/v1/service.proto\x1a\x16cluster/v1/stack.proto\x1a\x15cluster/v1/task.proto\x1a\x15cluster/v1/user.proto\x1a\x17cluster/v1/volume.proto\x1a\x16events/v1/events.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x8a\x02\n" +
+	"\x15raft/v1/command.proto\x12\araft.v1\x1a\x13call/v1/audit.proto\x1a\x13call/v1/since.proto\x1a\x1acluster/v1/autoscale.proto\x1a\x17cluster/v1/backup.proto\x1a\x18cluster/v1/cluster.proto\x1a\x17cluster/v1/docker.proto\x1a\x15cluster/v1/file.proto\x1a\x14cluster/v1/job.proto\x1a\x18cluster/v1/network.proto\x1a\x15cluster/v1/node.proto\x1a\x18cluster/v1/service.proto\x1a\x16cluster/v1/stack.proto\x1a\x15cluster/v1/task.proto\x1a\x15cluster/v1/user.proto\x1a\x17cluster/v1/volume.proto\x1a\x16events/v1/events.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x8a\x02\n" +
 	"\aCommand\x12;\n" +
 	"\vproposed_at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"proposedAt\x12)\n" +
@@ -3980,11 +4005,13 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\vroot_ca_key\x18\x04 \x01(\fB\x03\x80\x01\x01R\trootCaKey\"j\n" +
 	"\x12FinishRootRotation\x12(\n" +
 	"\rworker_secret\x18\x01 \x01(\tB\x03\x80\x01\x01R\fworkerSecret\x12*\n" +
-	"\x0emanager_secret\x18\x02 \x01(\tB\x03\x80\x01\x01R\rmanagerSecret\"f\n" +
+	"\x0emanager_secret\x18\x02 \x01(\tB\x03\x80\x01\x01R\rmanagerSecret\"\xa5\x01\n" +
 	"\rCreateNetwork\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12+\n" +
 	"\x04spec\x18\x02 \x01(\v2\x17.cluster.v1.NetworkSpecR\x04spec\x12\x18\n" +
-	"\asubnets\x18\x03 \x03(\tR\asubnets\"\x1f\n" +
+	"\asubnets\x18\x03 \x03(\tR\asubnets\x12=\n" +
+	"\vdocker_form\x18) \x01(\v2\x16.cluster.v1.DockerFormB\x04\xe0\xf9\x18\x03R\n" +
+	"dockerForm\"\x1f\n" +
 	"\rDeleteNetwork\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"\x95\x01\n" +
 	"\aPutFile\x12\x0e\n" +
@@ -4008,10 +4035,12 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\aattempt\x18\x02 \x01(\v2\x19.cluster.v1.BackupAttemptR\aattempt\"?\n" +
 	"\vSetRecovery\x120\n" +
 	"\brecovery\x18\x01 \x01(\v2\x14.cluster.v1.RecoveryR\brecovery\"\x14\n" +
-	"\x12CancelVolumeOrders\"l\n" +
+	"\x12CancelVolumeOrders\"\xab\x01\n" +
 	"\fCreateVolume\x12*\n" +
 	"\x04spec\x18\x01 \x01(\v2\x16.cluster.v1.VolumeSpecR\x04spec\x120\n" +
-	"\x06policy\x18\x02 \x01(\v2\x18.cluster.v1.VolumePolicyR\x06policy\"\xfd\x01\n" +
+	"\x06policy\x18\x02 \x01(\v2\x18.cluster.v1.VolumePolicyR\x06policy\x12=\n" +
+	"\vdocker_form\x18) \x01(\v2\x16.cluster.v1.DockerFormB\x04\xe0\xf9\x18\x03R\n" +
+	"dockerForm\"\xfd\x01\n" +
 	"\fUpdateVolume\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x129\n" +
@@ -4058,7 +4087,7 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"DeleteNode\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x129\n" +
 	"\n" +
-	"expires_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\texpiresAt\"\xc0\x02\n" +
+	"expires_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\texpiresAt\"\xff\x02\n" +
 	"\n" +
 	"PutService\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
@@ -4069,7 +4098,9 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\amessage\x18\x06 \x01(\tR\amessage\x121\n" +
 	"\x06images\x18\a \x03(\v2\x19.cluster.v1.ResolvedImageR\x06images\x12\x1a\n" +
 	"\brestarts\x18\b \x01(\x04R\brestarts\x12.\n" +
-	"\x05files\x18\t \x03(\v2\x18.cluster.v1.ResolvedFileR\x05files\"@\n" +
+	"\x05files\x18\t \x03(\v2\x18.cluster.v1.ResolvedFileR\x05files\x12=\n" +
+	"\vdocker_form\x18) \x01(\v2\x16.cluster.v1.DockerFormB\x04\xe0\xf9\x18\x03R\n" +
+	"dockerForm\"@\n" +
 	"\rDeleteService\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1f\n" +
 	"\vjob_version\x18\x02 \x01(\x04R\n" +
@@ -4240,37 +4271,38 @@ var (
 		v12.NodeRole(0),                  // 58: cluster.v1.NodeRole
 		(*v12.RootRotation)(nil),         // 59: cluster.v1.RootRotation
 		(*v12.NetworkSpec)(nil),          // 60: cluster.v1.NetworkSpec
-		(*v12.FileSpec)(nil),             // 61: cluster.v1.FileSpec
-		(*v12.User)(nil),                 // 62: cluster.v1.User
-		(*v12.BackupSpec)(nil),           // 63: cluster.v1.BackupSpec
-		(*v12.BackupAttempt)(nil),        // 64: cluster.v1.BackupAttempt
-		(*v12.Recovery)(nil),             // 65: cluster.v1.Recovery
-		(*v12.VolumeSpec)(nil),           // 66: cluster.v1.VolumeSpec
-		(*v12.VolumePolicy)(nil),         // 67: cluster.v1.VolumePolicy
-		v12.VolumePolicy_Availability(0), // 68: cluster.v1.VolumePolicy.Availability
-		(*v12.VolumeMove)(nil),           // 69: cluster.v1.VolumeMove
-		v12.VolumeMove_Phase(0),          // 70: cluster.v1.VolumeMove.Phase
-		(*v12.NodeSpec)(nil),             // 71: cluster.v1.NodeSpec
-		(*v12.NodeDescription)(nil),      // 72: cluster.v1.NodeDescription
-		(*v12.NodeStatus)(nil),           // 73: cluster.v1.NodeStatus
-		(*v12.NodeImage)(nil),            // 74: cluster.v1.NodeImage
-		(*v12.NodeVolume)(nil),           // 75: cluster.v1.NodeVolume
-		(*v12.ServiceSpec)(nil),          // 76: cluster.v1.ServiceSpec
-		(*v12.Port)(nil),                 // 77: cluster.v1.Port
-		(*v12.ResolvedImage)(nil),        // 78: cluster.v1.ResolvedImage
-		(*v12.ResolvedFile)(nil),         // 79: cluster.v1.ResolvedFile
-		(*v12.AutoscalePolicy)(nil),      // 80: cluster.v1.AutoscalePolicy
-		(*v12.JobStatus)(nil),            // 81: cluster.v1.JobStatus
-		(*v12.UpdateStatus)(nil),         // 82: cluster.v1.UpdateStatus
-		(*v12.RebalanceStatus)(nil),      // 83: cluster.v1.RebalanceStatus
-		(*v12.StackRevision)(nil),        // 84: cluster.v1.StackRevision
-		(*v12.ObjectRef)(nil),            // 85: cluster.v1.ObjectRef
-		(*v12.Task)(nil),                 // 86: cluster.v1.Task
-		(*v12.Attachment)(nil),           // 87: cluster.v1.Attachment
-		(*v12.GenericResource)(nil),      // 88: cluster.v1.GenericResource
-		(*v12.NodeEndpoint)(nil),         // 89: cluster.v1.NodeEndpoint
-		v12.TaskState(0),                 // 90: cluster.v1.TaskState
-		(*v12.TaskStatus)(nil),           // 91: cluster.v1.TaskStatus
+		(*v12.DockerForm)(nil),           // 61: cluster.v1.DockerForm
+		(*v12.FileSpec)(nil),             // 62: cluster.v1.FileSpec
+		(*v12.User)(nil),                 // 63: cluster.v1.User
+		(*v12.BackupSpec)(nil),           // 64: cluster.v1.BackupSpec
+		(*v12.BackupAttempt)(nil),        // 65: cluster.v1.BackupAttempt
+		(*v12.Recovery)(nil),             // 66: cluster.v1.Recovery
+		(*v12.VolumeSpec)(nil),           // 67: cluster.v1.VolumeSpec
+		(*v12.VolumePolicy)(nil),         // 68: cluster.v1.VolumePolicy
+		v12.VolumePolicy_Availability(0), // 69: cluster.v1.VolumePolicy.Availability
+		(*v12.VolumeMove)(nil),           // 70: cluster.v1.VolumeMove
+		v12.VolumeMove_Phase(0),          // 71: cluster.v1.VolumeMove.Phase
+		(*v12.NodeSpec)(nil),             // 72: cluster.v1.NodeSpec
+		(*v12.NodeDescription)(nil),      // 73: cluster.v1.NodeDescription
+		(*v12.NodeStatus)(nil),           // 74: cluster.v1.NodeStatus
+		(*v12.NodeImage)(nil),            // 75: cluster.v1.NodeImage
+		(*v12.NodeVolume)(nil),           // 76: cluster.v1.NodeVolume
+		(*v12.ServiceSpec)(nil),          // 77: cluster.v1.ServiceSpec
+		(*v12.Port)(nil),                 // 78: cluster.v1.Port
+		(*v12.ResolvedImage)(nil),        // 79: cluster.v1.ResolvedImage
+		(*v12.ResolvedFile)(nil),         // 80: cluster.v1.ResolvedFile
+		(*v12.AutoscalePolicy)(nil),      // 81: cluster.v1.AutoscalePolicy
+		(*v12.JobStatus)(nil),            // 82: cluster.v1.JobStatus
+		(*v12.UpdateStatus)(nil),         // 83: cluster.v1.UpdateStatus
+		(*v12.RebalanceStatus)(nil),      // 84: cluster.v1.RebalanceStatus
+		(*v12.StackRevision)(nil),        // 85: cluster.v1.StackRevision
+		(*v12.ObjectRef)(nil),            // 86: cluster.v1.ObjectRef
+		(*v12.Task)(nil),                 // 87: cluster.v1.Task
+		(*v12.Attachment)(nil),           // 88: cluster.v1.Attachment
+		(*v12.GenericResource)(nil),      // 89: cluster.v1.GenericResource
+		(*v12.NodeEndpoint)(nil),         // 90: cluster.v1.NodeEndpoint
+		v12.TaskState(0),                 // 91: cluster.v1.TaskState
+		(*v12.TaskStatus)(nil),           // 92: cluster.v1.TaskStatus
 	}
 )
 
@@ -4332,59 +4364,62 @@ var file_raft_v1_command_proto_depIdxs = []int32{
 	56,  // 54: raft.v1.StartRootRotation.spec:type_name -> cluster.v1.ClusterSpec
 	59,  // 55: raft.v1.StartRootRotation.rotation:type_name -> cluster.v1.RootRotation
 	60,  // 56: raft.v1.CreateNetwork.spec:type_name -> cluster.v1.NetworkSpec
-	61,  // 57: raft.v1.PutFile.spec:type_name -> cluster.v1.FileSpec
-	62,  // 58: raft.v1.PutUser.user:type_name -> cluster.v1.User
-	63,  // 59: raft.v1.PutBackupSpec.spec:type_name -> cluster.v1.BackupSpec
-	64,  // 60: raft.v1.RecordBackup.attempt:type_name -> cluster.v1.BackupAttempt
-	65,  // 61: raft.v1.SetRecovery.recovery:type_name -> cluster.v1.Recovery
-	66,  // 62: raft.v1.CreateVolume.spec:type_name -> cluster.v1.VolumeSpec
-	67,  // 63: raft.v1.CreateVolume.policy:type_name -> cluster.v1.VolumePolicy
-	50,  // 64: raft.v1.UpdateVolume.labels:type_name -> raft.v1.UpdateVolume.LabelsEntry
-	68,  // 65: raft.v1.UpdateVolume.availability:type_name -> cluster.v1.VolumePolicy.Availability
-	69,  // 66: raft.v1.StartVolumeMove.move:type_name -> cluster.v1.VolumeMove
-	70,  // 67: raft.v1.AdvanceVolumeMove.from:type_name -> cluster.v1.VolumeMove.Phase
-	70,  // 68: raft.v1.AdvanceVolumeMove.to:type_name -> cluster.v1.VolumeMove.Phase
-	71,  // 69: raft.v1.PutNode.spec:type_name -> cluster.v1.NodeSpec
-	58,  // 70: raft.v1.PutNode.role:type_name -> cluster.v1.NodeRole
-	72,  // 71: raft.v1.ObserveNode.description:type_name -> cluster.v1.NodeDescription
-	73,  // 72: raft.v1.ObserveNode.status:type_name -> cluster.v1.NodeStatus
-	28,  // 73: raft.v1.ObserveNode.images:type_name -> raft.v1.NodeImages
-	27,  // 74: raft.v1.ObserveNode.found:type_name -> raft.v1.NodeAddresses
-	29,  // 75: raft.v1.ObserveNode.volumes:type_name -> raft.v1.NodeVolumes
-	74,  // 76: raft.v1.NodeImages.images:type_name -> cluster.v1.NodeImage
-	75,  // 77: raft.v1.NodeVolumes.volumes:type_name -> cluster.v1.NodeVolume
-	52,  // 78: raft.v1.DeleteNode.expires_at:type_name -> google.protobuf.Timestamp
-	76,  // 79: raft.v1.PutService.spec:type_name -> cluster.v1.ServiceSpec
-	77,  // 80: raft.v1.PutService.ports:type_name -> cluster.v1.Port
-	78,  // 81: raft.v1.PutService.images:type_name -> cluster.v1.ResolvedImage
-	79,  // 82: raft.v1.PutService.files:type_name -> cluster.v1.ResolvedFile
-	80,  // 83: raft.v1.AutoscaleService.policy:type_name -> cluster.v1.AutoscalePolicy
-	81,  // 84: raft.v1.SetJobStatus.status:type_name -> cluster.v1.JobStatus
-	82,  // 85: raft.v1.SetUpdateStatus.status:type_name -> cluster.v1.UpdateStatus
-	76,  // 86: raft.v1.SetUpdateStatus.spec:type_name -> cluster.v1.ServiceSpec
-	78,  // 87: raft.v1.SetUpdateStatus.images:type_name -> cluster.v1.ResolvedImage
-	79,  // 88: raft.v1.SetUpdateStatus.files:type_name -> cluster.v1.ResolvedFile
-	83,  // 89: raft.v1.SetRebalanceStatus.status:type_name -> cluster.v1.RebalanceStatus
-	84,  // 90: raft.v1.ChangeStack.revisions:type_name -> cluster.v1.StackRevision
-	85,  // 91: raft.v1.ChangeStack.retired:type_name -> cluster.v1.ObjectRef
-	9,   // 92: raft.v1.ChangeStack.networks:type_name -> raft.v1.CreateNetwork
-	11,  // 93: raft.v1.ChangeStack.files:type_name -> raft.v1.PutFile
-	19,  // 94: raft.v1.ChangeStack.new_volumes:type_name -> raft.v1.CreateVolume
-	20,  // 95: raft.v1.ChangeStack.volumes:type_name -> raft.v1.UpdateVolume
-	31,  // 96: raft.v1.ChangeStack.services:type_name -> raft.v1.PutService
-	51,  // 97: raft.v1.ChangeStack.policies:type_name -> raft.v1.ChangeStack.PoliciesEntry
-	86,  // 98: raft.v1.CreateTask.task:type_name -> cluster.v1.Task
-	87,  // 99: raft.v1.AssignTask.attachments:type_name -> cluster.v1.Attachment
-	88,  // 100: raft.v1.AssignTask.generic:type_name -> cluster.v1.GenericResource
-	89,  // 101: raft.v1.PutEndpoint.endpoint:type_name -> cluster.v1.NodeEndpoint
-	90,  // 102: raft.v1.SetDesired.desired:type_name -> cluster.v1.TaskState
-	91,  // 103: raft.v1.ObserveTask.status:type_name -> cluster.v1.TaskStatus
-	80,  // 104: raft.v1.ChangeStack.PoliciesEntry.value:type_name -> cluster.v1.AutoscalePolicy
-	105, // [105:105] is the sub-list for method output_type
-	105, // [105:105] is the sub-list for method input_type
-	105, // [105:105] is the sub-list for extension type_name
-	105, // [105:105] is the sub-list for extension extendee
-	0,   // [0:105] is the sub-list for field type_name
+	61,  // 57: raft.v1.CreateNetwork.docker_form:type_name -> cluster.v1.DockerForm
+	62,  // 58: raft.v1.PutFile.spec:type_name -> cluster.v1.FileSpec
+	63,  // 59: raft.v1.PutUser.user:type_name -> cluster.v1.User
+	64,  // 60: raft.v1.PutBackupSpec.spec:type_name -> cluster.v1.BackupSpec
+	65,  // 61: raft.v1.RecordBackup.attempt:type_name -> cluster.v1.BackupAttempt
+	66,  // 62: raft.v1.SetRecovery.recovery:type_name -> cluster.v1.Recovery
+	67,  // 63: raft.v1.CreateVolume.spec:type_name -> cluster.v1.VolumeSpec
+	68,  // 64: raft.v1.CreateVolume.policy:type_name -> cluster.v1.VolumePolicy
+	61,  // 65: raft.v1.CreateVolume.docker_form:type_name -> cluster.v1.DockerForm
+	50,  // 66: raft.v1.UpdateVolume.labels:type_name -> raft.v1.UpdateVolume.LabelsEntry
+	69,  // 67: raft.v1.UpdateVolume.availability:type_name -> cluster.v1.VolumePolicy.Availability
+	70,  // 68: raft.v1.StartVolumeMove.move:type_name -> cluster.v1.VolumeMove
+	71,  // 69: raft.v1.AdvanceVolumeMove.from:type_name -> cluster.v1.VolumeMove.Phase
+	71,  // 70: raft.v1.AdvanceVolumeMove.to:type_name -> cluster.v1.VolumeMove.Phase
+	72,  // 71: raft.v1.PutNode.spec:type_name -> cluster.v1.NodeSpec
+	58,  // 72: raft.v1.PutNode.role:type_name -> cluster.v1.NodeRole
+	73,  // 73: raft.v1.ObserveNode.description:type_name -> cluster.v1.NodeDescription
+	74,  // 74: raft.v1.ObserveNode.status:type_name -> cluster.v1.NodeStatus
+	28,  // 75: raft.v1.ObserveNode.images:type_name -> raft.v1.NodeImages
+	27,  // 76: raft.v1.ObserveNode.found:type_name -> raft.v1.NodeAddresses
+	29,  // 77: raft.v1.ObserveNode.volumes:type_name -> raft.v1.NodeVolumes
+	75,  // 78: raft.v1.NodeImages.images:type_name -> cluster.v1.NodeImage
+	76,  // 79: raft.v1.NodeVolumes.volumes:type_name -> cluster.v1.NodeVolume
+	52,  // 80: raft.v1.DeleteNode.expires_at:type_name -> google.protobuf.Timestamp
+	77,  // 81: raft.v1.PutService.spec:type_name -> cluster.v1.ServiceSpec
+	78,  // 82: raft.v1.PutService.ports:type_name -> cluster.v1.Port
+	79,  // 83: raft.v1.PutService.images:type_name -> cluster.v1.ResolvedImage
+	80,  // 84: raft.v1.PutService.files:type_name -> cluster.v1.ResolvedFile
+	61,  // 85: raft.v1.PutService.docker_form:type_name -> cluster.v1.DockerForm
+	81,  // 86: raft.v1.AutoscaleService.policy:type_name -> cluster.v1.AutoscalePolicy
+	82,  // 87: raft.v1.SetJobStatus.status:type_name -> cluster.v1.JobStatus
+	83,  // 88: raft.v1.SetUpdateStatus.status:type_name -> cluster.v1.UpdateStatus
+	77,  // 89: raft.v1.SetUpdateStatus.spec:type_name -> cluster.v1.ServiceSpec
+	79,  // 90: raft.v1.SetUpdateStatus.images:type_name -> cluster.v1.ResolvedImage
+	80,  // 91: raft.v1.SetUpdateStatus.files:type_name -> cluster.v1.ResolvedFile
+	84,  // 92: raft.v1.SetRebalanceStatus.status:type_name -> cluster.v1.RebalanceStatus
+	85,  // 93: raft.v1.ChangeStack.revisions:type_name -> cluster.v1.StackRevision
+	86,  // 94: raft.v1.ChangeStack.retired:type_name -> cluster.v1.ObjectRef
+	9,   // 95: raft.v1.ChangeStack.networks:type_name -> raft.v1.CreateNetwork
+	11,  // 96: raft.v1.ChangeStack.files:type_name -> raft.v1.PutFile
+	19,  // 97: raft.v1.ChangeStack.new_volumes:type_name -> raft.v1.CreateVolume
+	20,  // 98: raft.v1.ChangeStack.volumes:type_name -> raft.v1.UpdateVolume
+	31,  // 99: raft.v1.ChangeStack.services:type_name -> raft.v1.PutService
+	51,  // 100: raft.v1.ChangeStack.policies:type_name -> raft.v1.ChangeStack.PoliciesEntry
+	87,  // 101: raft.v1.CreateTask.task:type_name -> cluster.v1.Task
+	88,  // 102: raft.v1.AssignTask.attachments:type_name -> cluster.v1.Attachment
+	89,  // 103: raft.v1.AssignTask.generic:type_name -> cluster.v1.GenericResource
+	90,  // 104: raft.v1.PutEndpoint.endpoint:type_name -> cluster.v1.NodeEndpoint
+	91,  // 105: raft.v1.SetDesired.desired:type_name -> cluster.v1.TaskState
+	92,  // 106: raft.v1.ObserveTask.status:type_name -> cluster.v1.TaskStatus
+	81,  // 107: raft.v1.ChangeStack.PoliciesEntry.value:type_name -> cluster.v1.AutoscalePolicy
+	108, // [108:108] is the sub-list for method output_type
+	108, // [108:108] is the sub-list for method input_type
+	108, // [108:108] is the sub-list for extension type_name
+	108, // [108:108] is the sub-list for extension extendee
+	0,   // [0:108] is the sub-list for field type_name
 }
 
 func init() { file_raft_v1_command_proto_init() }

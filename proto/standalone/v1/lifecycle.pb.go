@@ -697,9 +697,12 @@ type UpdateContainerRequest struct {
 	ContainerId string                 `protobuf:"bytes,1,opt,name=container_id,json=containerId,proto3" json:"container_id,omitempty"`
 	// spec provides task.limits, task.reservations, the CPU limits of runtime, restart and docker_config. Its other
 	// fields are ignored.
-	Spec          *Spec `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Spec *Spec `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`
+	// base_docker_config, if set, is the docker_config that spec was derived from. The update fails with a
+	// conflict if the container has a different one.
+	BaseDockerConfig []byte `protobuf:"bytes,3,opt,name=base_docker_config,json=baseDockerConfig,proto3" json:"base_docker_config,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *UpdateContainerRequest) Reset() {
@@ -742,6 +745,13 @@ func (x *UpdateContainerRequest) GetContainerId() string {
 func (x *UpdateContainerRequest) GetSpec() *Spec {
 	if x != nil {
 		return x.Spec
+	}
+	return nil
+}
+
+func (x *UpdateContainerRequest) GetBaseDockerConfig() []byte {
+	if x != nil {
+		return x.BaseDockerConfig
 	}
 	return nil
 }
@@ -1117,10 +1127,11 @@ const file_standalone_v1_lifecycle_proto_rawDesc = "" +
 	"\x16RenameContainerRequest\x12'\n" +
 	"\fcontainer_id\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\vcontainerId\x12\x18\n" +
 	"\x04name\x18\x02 \x01(\tB\x04\xe0\xf3\x18\x01R\x04name\"\x19\n" +
-	"\x17RenameContainerResponse\"p\n" +
+	"\x17RenameContainerResponse\"\x9e\x01\n" +
 	"\x16UpdateContainerRequest\x12'\n" +
 	"\fcontainer_id\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\vcontainerId\x12-\n" +
-	"\x04spec\x18\x02 \x01(\v2\x13.standalone.v1.SpecB\x04\xe0\xf3\x18\x01R\x04spec\"5\n" +
+	"\x04spec\x18\x02 \x01(\v2\x13.standalone.v1.SpecB\x04\xe0\xf3\x18\x01R\x04spec\x12,\n" +
+	"\x12base_docker_config\x18\x03 \x01(\fR\x10baseDockerConfig\"5\n" +
 	"\x17UpdateContainerResponse\x12\x1a\n" +
 	"\bwarnings\x18\x01 \x03(\tR\bwarnings\"\xe6\x01\n" +
 	"\x15AwaitContainerRequest\x12'\n" +

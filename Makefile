@@ -189,7 +189,7 @@ WITH_RACE := CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 MUSTER_TEST_SEED=$${MUSTER_T
 	go test -vet=off -race -ldflags '-s -w' -shuffle=on -timeout 60m -skip '^Test($(LARGE)|$(LONG))$$'
 
 .PHONY: race race-cluster race-packages
-race: race-cluster race-packages ## Run the unit tests with the race detector, in random order.
+race: race-cluster race-packages ## Run the unit tests of concurrent code with the race detector, in random order.
 
 # The scenarios of the in-process cluster run on a fake clock.
 race-cluster:
@@ -197,10 +197,11 @@ race-cluster:
 
 # This includes the tests of single packages against the kernel or containerd. They skip themselves without root.
 race-packages: $(RUNTIME)
-	$(WITH_RACE) -p $$(($$(nproc) + 1)) $$(go list ./... | grep -v -e '$(REAL)' -e '/integration$$')
+	$(WITH_RACE) -p $$(($$(nproc) + 1)) $$(tools/packages concurrent)
 
 .PHONY: bulk
-bulk: $(RUNTIME) ## Run the largest and the seeded unit tests, without the race detector.
+bulk: $(RUNTIME) ## Run the largest and the seeded unit tests, and those without concurrency, without the race detector.
+	go test -vet=off -ldflags '-s -w' -shuffle=on -timeout 20m -skip '^$(BULK)$$' $$(tools/packages sequential)
 	go test -vet=off -count=1 -timeout 20m -run '^$(BULK)$$' \
 		$$(grep -rlE --include='*_test.go' '^func $(BULK)\(' . | xargs dirname | sort -u)
 

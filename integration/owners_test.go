@@ -19,6 +19,7 @@ var ownedIdentifiers = []struct {
 	}},
 	{`"github.com/distribution/reference"`, "proto/image", nil},
 	{`"google.golang.org/grpc/metadata"`, "proto/call", map[string]string{"manager/forward": "forwards trailers without reading them"}},
+	{"time.ParseDuration(", "internal/duration", nil},
 	{".ListNodes(", "client", nil}, // package client reads all pages of this list and of the next four
 	{".ListServices(", "client", nil},
 	{".ListTasks(", "client", nil},

@@ -14,6 +14,7 @@ import (
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/render"
 	"github.com/muster/muster/convert/flags"
+	"github.com/muster/muster/internal/duration"
 	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/proto/usage"
 )
@@ -56,7 +57,7 @@ this node, so it works on a worker and without a leader.`,
 // historyDuration is the flag kind for a duration of stats history. It must be within a node's retention
 // period.
 var historyDuration = flags.Kind[time.Duration]{Name: "duration", Parse: func(s string) (time.Duration, error) {
-	d, err := time.ParseDuration(s)
+	d, err := duration.Parse(s)
 	if err != nil || d < usage.Period || d > usage.Retention {
 		return 0, errors.New("must be a duration from 10s to 1h")
 	}

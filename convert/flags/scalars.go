@@ -13,6 +13,7 @@ import (
 	"github.com/docker/go-units"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/muster/muster/internal/duration"
 	"github.com/muster/muster/proto/spec"
 )
 
@@ -109,9 +110,9 @@ func parseRatio(s string) (float64, error) {
 }
 
 func parseDuration(s string) (*durationpb.Duration, error) {
-	d, err := time.ParseDuration(s)
+	d, err := duration.Parse(s)
 	if err != nil || d < 0 {
-		return nil, errorf("must be a duration of 0 or more such as 500ms, 10s or 1m30s")
+		return nil, errorf("must be a duration of 0 or more such as 500ms, 10s, 1m30s or 7d")
 	}
 	return durationpb.New(d), nil
 }

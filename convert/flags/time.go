@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/muster/muster/internal/duration"
 	"github.com/muster/muster/internal/errtext"
 )
 
@@ -16,7 +17,7 @@ func ParseTime(s string, now time.Time) (time.Time, error) {
 	if t, ok := parseUnix(s); ok {
 		return t, nil
 	}
-	if d, err := time.ParseDuration(s); err == nil && d >= 0 {
+	if d, err := duration.Parse(s); err == nil && d >= 0 {
 		return now.Add(-d), nil
 	}
 	for _, layout := range []string{"2006-01-02T15:04:05", "2006-01-02T15:04", "2006-01-02"} {
@@ -26,7 +27,7 @@ func ParseTime(s string, now time.Time) (time.Time, error) {
 			}
 		}
 	}
-	return time.Time{}, errtext.Invalidf("must be a time such as 2026-01-02T15:04:05Z, a Unix timestamp, or a duration such as 42m")
+	return time.Time{}, errtext.Invalidf("must be a time such as 2026-01-02T15:04:05Z, a Unix timestamp, or a duration such as 42m or 7d")
 }
 
 // parseUnix reads SECONDS[.FRACTION] since 1970.

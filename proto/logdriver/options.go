@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/docker/go-units"
+
+	"github.com/muster/muster/internal/duration"
 )
 
 const (
@@ -133,7 +135,7 @@ func parseBool(s string) (bool, error) {
 }
 
 func parseDuration(s string) (time.Duration, error) {
-	d, err := time.ParseDuration(s)
+	d, err := duration.Parse(s)
 	if err != nil || d < 10*time.Millisecond || d > 10*time.Minute {
 		return 0, errors.New("use a duration from 10ms to 10m")
 	}

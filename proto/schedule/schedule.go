@@ -19,6 +19,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/robfig/cron/v3"
 
+	"github.com/muster/muster/internal/duration"
 	"github.com/muster/muster/internal/text"
 )
 
@@ -55,6 +56,12 @@ func Parse(expression, zone string) (Schedule, error) {
 	return s, nil
 }
 
+// HasDays reports whether a valid expression is an interval with the unit d.
+func HasDays(expression string) bool {
+	interval, isInterval := strings.CutPrefix(strings.TrimSpace(expression), "@every ")
+	return isInterval && duration.Expand(interval) != interval
+}
+
 func parse(expression string) (Schedule, error) {
 	interval, isInterval := strings.CutPrefix(expression, "@every ")
 	switch {
@@ -65,9 +72,9 @@ func parse(expression string) (Schedule, error) {
 	case strings.Contains(expression, "TZ="):
 		return Schedule{}, errors.New("specify the time zone with --time-zone")
 	case isInterval:
-		every, err := time.ParseDuration(interval)
+		every, err := duration.Parse(interval)
 		if err != nil || every < time.Second || every%time.Second != 0 {
-			return Schedule{}, errors.New("use an interval of whole seconds, such as 30s or 1h30m")
+			return Schedule{}, errors.New("use an interval of whole seconds, such as 30s, 1h30m or 7d")
 		}
 		return Schedule{every: every}, nil
 	}

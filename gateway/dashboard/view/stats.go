@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/muster/muster/convert/human"
+	"github.com/muster/muster/internal/duration"
 	"github.com/muster/muster/internal/errtext"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	statspb "github.com/muster/muster/proto/stats/v1"
@@ -35,7 +36,7 @@ type usageRow struct {
 
 func loadStats(ctx context.Context, r *Request, s *Subject) (any, error) {
 	data := stats{Range: cmp.Or(r.Param("range"), "15m")}
-	window, err := time.ParseDuration(data.Range)
+	window, err := duration.Parse(data.Range)
 	if err != nil || window < time.Minute || window > usage.Retention {
 		return nil, errtext.Invalidf("range %.64q: must be a duration from 1m to 1h", data.Range)
 	}

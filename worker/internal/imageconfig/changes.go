@@ -16,6 +16,7 @@ import (
 	dockerspec "github.com/moby/docker-image-spec/specs-go/v1"
 	"github.com/moby/sys/signal"
 
+	"github.com/muster/muster/internal/duration"
 	"github.com/muster/muster/internal/text"
 )
 
@@ -227,7 +228,7 @@ func healthOption(h *dockerspec.HealthcheckConfig, option string) (err error) {
 	if !ok {
 		return fmt.Errorf("unknown option %s: use --interval, --timeout, --start-period, --start-interval or --retries", text.Quote(name))
 	}
-	if *d, err = time.ParseDuration(value); err != nil || *d != 0 && *d < time.Millisecond {
+	if *d, err = duration.Parse(value); err != nil || *d != 0 && *d < time.Millisecond {
 		return fmt.Errorf("%s must be 0 or a duration of at least 1ms", name)
 	}
 	return nil

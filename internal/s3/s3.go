@@ -1,5 +1,5 @@
-// Package s3 puts, lists and deletes objects on a server that implements the Amazon S3 protocol:
-// https://docs.aws.amazon.com/AmazonS3/latest/API/. Three requests do not justify an SDK in the
+// Package s3 puts, gets, lists and deletes objects on a server that implements the Amazon S3 protocol:
+// https://docs.aws.amazon.com/AmazonS3/latest/API/. Four requests do not justify an SDK in the
 // binary; only request signing uses Amazon's library.
 package s3
 
@@ -27,6 +27,8 @@ import (
 const (
 	// maxResponseBytes limits one response, in bytes: a page has up to 1,000 keys of 1 KiB.
 	maxResponseBytes = 4 << 20
+	// maxObjectBytes limits a downloaded object. It is Amazon's limit for one PUT.
+	maxObjectBytes = 5 << 30
 	// maxPages and maxObjects limit a listing.
 	maxPages, maxObjects = 1000, 100_000
 )
@@ -40,6 +42,8 @@ type Bucket struct {
 	Endpoint, Region string
 	Name             string
 	Key              Key
+	// VirtualHosted puts the bucket name into the hostname of Endpoint instead of the path.
+	VirtualHosted bool
 }
 
 // Object is an entry of a listing.
@@ -52,6 +56,11 @@ type Object struct {
 func (b Bucket) Put(ctx context.Context, key string, data []byte) error {
 	_, err := b.do(ctx, http.MethodPut, key, nil, data)
 	return err
+}
+
+// Get returns the content of an object.
+func (b Bucket) Get(ctx context.Context, key string) ([]byte, error) {
+	return b.do(ctx, http.MethodGet, key, nil, nil)
 }
 
 // Delete removes an object. A missing object is not an error.
@@ -90,11 +99,13 @@ func (b Bucket) List(ctx context.Context, prefix string) (objects []Object, err 
 
 func (b Bucket) region() string { return cmp.Or(b.Region, "us-east-1") }
 
-// url returns the URL of an object. For a custom endpoint it uses path-style addressing, which every
-// S3-compatible server supports. Amazon prefers the bucket in the hostname, but Amazon's certificate does
-// not cover bucket names that contain a dot.
+// url returns the URL of an object. A custom endpoint defaults to path-style addressing, which needs no
+// wildcard DNS record. Amazon prefers the bucket in the hostname, but Amazon's certificate does not cover
+// bucket names that contain a dot.
 func (b Bucket) url(key string) string {
 	switch {
+	case b.Endpoint != "" && b.VirtualHosted:
+		return strings.Replace(strings.TrimSuffix(b.Endpoint, "/"), "://", "://"+b.Name+".", 1) + "/" + key
 	case b.Endpoint != "":
 		return strings.TrimSuffix(b.Endpoint, "/") + "/" + b.Name + "/" + key
 	case strings.Contains(b.Name, "."):
@@ -118,7 +129,11 @@ func (b Bucket) do(ctx context.Context, method, key string, query url.Values, bo
 		return nil, fmt.Errorf("ask %s: %w", request.URL.Host, err)
 	}
 	defer response.Body.Close()
-	answer, err := io.ReadAll(io.LimitReader(response.Body, maxResponseBytes))
+	limit := int64(maxResponseBytes)
+	if method == http.MethodGet && key != "" && response.StatusCode == http.StatusOK {
+		limit = maxObjectBytes
+	}
+	answer, err := io.ReadAll(http.MaxBytesReader(nil, response.Body, limit))
 	if response.StatusCode/100 != 2 {
 		r := &responseError{host: request.URL.Host, status: response.StatusCode}
 		// A proxy's error response may not be XML. The status code is then sufficient.
@@ -160,6 +175,9 @@ func (r *responseError) Error() string {
 	s := fmt.Sprintf("%s returned HTTP status %d", r.host, r.status)
 	if r.Code != "" {
 		s += ": " + strings.Join(strings.Fields(text.Clean(r.Code+": "+r.Message, 300)), " ")
+	}
+	if r.Code == "SecondLevelDomainForbidden" || r.Code == "PathStyleDomainForbidden" { // Alibaba OSS and Tencent COS
+		s += " (specify --s3-virtual-hosted)"
 	}
 	return s
 }

@@ -40,6 +40,7 @@ func TestParseKey(t *testing.T) {
 func TestPut(t *testing.T) {
 	for want, b := range map[string]Bucket{
 		"http://minio:9000/bucket/a/b":                     {Endpoint: "http://minio:9000/", Name: "bucket"},
+		"https://bucket.oss.example:8443/a/b":              {Endpoint: "https://oss.example:8443/", Name: "bucket", VirtualHosted: true},
 		"https://bucket.s3.us-east-1.amazonaws.com/a/b":    {Name: "bucket"},
 		"https://s3.eu-west-1.amazonaws.com/my.bucket/a/b": {Name: "my.bucket", Region: "eu-west-1"},
 	} {
@@ -77,11 +78,19 @@ func bucketWithResponse(status int, body string) Bucket {
 	})}
 }
 
+func TestGetIsNotLimitedLikeAListing(t *testing.T) {
+	content := strings.Repeat("x", maxResponseBytes+1)
+	if got, err := bucketWithResponse(200, content).Get(t.Context(), "a"); err != nil || string(got) != content {
+		t.Errorf("got %d of %d bytes, %v", len(got), len(content), err)
+	}
+}
+
 func TestBadResponses(t *testing.T) {
 	const endless = `<ListBucketResult><IsTruncated>true</IsTruncated><NextContinuationToken>x</NextContinuationToken></ListBucketResult>`
 	for want, b := range map[string]Bucket{
 		"host returned HTTP status 403: AccessDenied: Go away": bucketWithResponse(403, "<Error><Code>AccessDenied</Code><Message>Go\naway</Message></Error>"),
 		"host returned HTTP status 307":                        bucketWithResponse(307, "elsewhere"),
+		"specify --s3-virtual-hosted":                          bucketWithResponse(403, "<Error><Code>SecondLevelDomainForbidden</Code></Error>"),
 		"not an S3 listing":                                    bucketWithResponse(200, "<html></html>"),
 		"more than":                                            bucketWithResponse(200, endless),
 	} {

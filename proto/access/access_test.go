@@ -3,6 +3,7 @@ package access
 import (
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -40,18 +41,65 @@ func TestAllows(t *testing.T) {
 		{"deployer,stack=shop", DeployStack, Stack("shop"), true},
 		{"deployer,name=shop*", DeployStack, Stack("shop"), false},
 		{"deployer,stack=shop,label=team=a", DeployStack, Stack("shop"), false},
+		{"network-user,name=shop_web", UseNetwork, web, true},
+		{"network-user,name=other", UseNetwork, web, false},
 	} {
-		u := new(clusterpb.User)
-		for s := range strings.FieldsSeq(tt.grants) {
-			g, err := ParseGrant(s)
-			if err != nil {
-				t.Fatal(err)
-			}
-			u.Grants = append(u.Grants, g)
-		}
-		if got := Allows(u, tt.p, tt.o); got != tt.want {
+		if got := Allows(userWith(t, tt.grants), tt.p, tt.o); got != tt.want {
 			t.Errorf("%q may %q %s: %v", tt.grants, tt.p, tt.o.Name, got)
 		}
+	}
+}
+
+func userWith(t *testing.T, grants string) *clusterpb.User {
+	t.Helper()
+	u := new(clusterpb.User)
+	for s := range strings.FieldsSeq(grants) {
+		g, err := ParseGrant(s)
+		if err != nil {
+			t.Fatal(err)
+		}
+		u.Grants = append(u.Grants, g)
+	}
+	return u
+}
+
+// The role has the highest number, but it must not inherit any permission.
+func TestNetworkUserHasOnlyNetworkPermissions(t *testing.T) {
+	u := userWith(t, "network-user")
+	for _, line := range policy {
+		for _, p := range line.permissions {
+			if want := slices.Contains([]Permission{"read self", RevokeSelf, ReadNetwork, UseNetwork}, p); (Check(u, p) == nil) != want {
+				t.Errorf("%q: %v", p, Check(u, p))
+			}
+		}
+	}
+	if IsAdmin(u) {
+		t.Error("a network user is an admin")
+	}
+}
+
+func TestCheckNewNamesMissingLabels(t *testing.T) {
+	for grants, want := range map[string]string{
+		"deployer,stack=a":                    " --label com.docker.stack.namespace=a",
+		"viewer,stack=a deployer,stack=pr-*":  " --label com.docker.stack.namespace=pr-NAME",
+		"deployer,label=team=x,label=tier=db": " --label team=x",
+		"deployer,label=tier=web":             "",
+		"deployer,stack=a,name=a_*":           "",
+	} {
+		err := CheckNew(userWith(t, grants), CreateNetwork, Object{Kind: "network", Name: "new", Labels: map[string]string{"tier": "db"}})
+		if _, got, _ := strings.Cut(fmt.Sprint(err), ", add"); !errdefs.IsPermissionDenied(err) || got != want {
+			t.Errorf("%s: %v, want %q", grants, err, want)
+		}
+	}
+}
+
+func TestRevokedIDsAreLimited(t *testing.T) {
+	u := new(clusterpb.User)
+	for n := range maxRevoked + 1 {
+		u = WithoutCredential(u, strconv.Itoa(n))
+	}
+	if ids := u.GetRevokedIds(); len(ids) != maxRevoked || ids[0] != "1" {
+		t.Errorf("revoked IDs: %v", ids)
 	}
 }
 

@@ -3,6 +3,7 @@ package access
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -45,7 +46,7 @@ func Stack(name string) Object {
 }
 
 // IsAdmin reports whether the user may do everything.
-func IsAdmin(u *clusterpb.User) bool { return hasGrantFor(u, Admin, unscoped) }
+func IsAdmin(u *clusterpb.User) bool { return AllowsAll(u, ManageUser) }
 
 // Allows reports whether the user has a permission for an object.
 func Allows(u *clusterpb.User, p Permission, o Object) bool {
@@ -77,7 +78,45 @@ func CheckObject(u *clusterpb.User, p Permission, o Object) error {
 	if Allows(u, p, Object{Kind: o.Kind, Name: o.Name, Labels: o.Labels}) {
 		return deny(u, fmt.Sprintf("the name of the new %s %s must begin with %s", o.Kind, text.Quote(o.Name), text.Quote(o.Labels[stack.Label]+"_")))
 	}
-	return deny(u, fmt.Sprintf("%s %s needs the role %s with a scope that covers it", o.Kind, text.Quote(o.Name), RoleName(p.Role())))
+	err := deny(u, fmt.Sprintf("%s %s needs the role %s with a scope that covers it", o.Kind, text.Quote(o.Name), RoleName(p.Role())))
+	if p == UseNetwork {
+		return fmt.Errorf("%w; to share the network, an admin can grant %s,name=%s", err, RoleName(NetworkUser), o.Name)
+	}
+	return err
+}
+
+// CheckNew is [CheckObject] for an object that the user is creating. If labels would put the object into one of
+// the user's scopes, the error names them.
+func CheckNew(u *clusterpb.User, p Permission, o Object) error {
+	err := CheckObject(u, p, o)
+	if err == nil {
+		return nil
+	}
+	for _, g := range u.GetGrants() {
+		if options := missingLabels(g, o); options != "" && p.grantedBy(g.GetRole()) {
+			return fmt.Errorf("%w; to create it in that scope, add%s", err, options)
+		}
+	}
+	return err
+}
+
+// missingLabels returns the --label options that add o to the scope of g, or "" if labels are not enough.
+func missingLabels(g *clusterpb.Grant, o Object) (options string) {
+	labels := map[string]string{}
+	if g.GetStack() != "" {
+		labels[stack.Label] = strings.ReplaceAll(g.GetStack(), "*", "NAME")
+	}
+	maps.Copy(labels, g.GetLabels())
+	maps.Copy(labels, o.Labels)
+	if !covers(g, Object{Kind: o.Kind, Name: o.Name, Labels: labels}) {
+		return ""
+	}
+	for _, key := range slices.Sorted(maps.Keys(labels)) {
+		if _, set := o.Labels[key]; !set {
+			options += " --label " + key + "=" + labels[key]
+		}
+	}
+	return options
 }
 
 // CheckAdmin rejects an admin-only setting unless the user is an admin. The second argument describes the
@@ -96,20 +135,20 @@ func deny(u *clusterpb.User, why string) error {
 func allows(u *clusterpb.User, p Permission, inScope func(*clusterpb.Grant) bool) bool {
 	switch role, r := p.rule(); r {
 	case perObject:
-		return hasGrantFor(u, role, inScope)
+		return hasGrantFor(u, p, inScope)
 	case anyScope:
-		return role == noRole || hasGrantFor(u, role, always)
+		return role == noRole || hasGrantFor(u, p, always)
 	case clusterWide:
-		return hasGrantFor(u, role, unscoped)
+		return hasGrantFor(u, p, unscoped)
 	default:
 		return false
 	}
 }
 
-// hasGrantFor reports whether a single grant has both the role and the scope.
-func hasGrantFor(u *clusterpb.User, role clusterpb.Role, inScope func(*clusterpb.Grant) bool) bool {
+// hasGrantFor reports whether a single grant has both the permission and the scope.
+func hasGrantFor(u *clusterpb.User, p Permission, inScope func(*clusterpb.Grant) bool) bool {
 	return slices.ContainsFunc(u.GetGrants(), func(g *clusterpb.Grant) bool {
-		return role <= g.GetRole() && g.GetRole() <= Admin && inScope(g)
+		return p.grantedBy(g.GetRole()) && inScope(g)
 	})
 }
 

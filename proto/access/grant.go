@@ -21,25 +21,32 @@ const (
 	noRole = clusterpb.Role_ROLE_UNSPECIFIED
 )
 
+// NetworkUser is outside the order of the other roles. It lets a user read networks and connect services to them.
+// The services must be in the scope of another grant.
+const NetworkUser = clusterpb.Role_ROLE_NETWORK_USER
+
 // maxGrant limits the length of a grant as [FormatGrant] formats it, in bytes.
 const maxGrant = 512
 
-// Roles returns the roles, lowest first.
+// Roles returns the ordered roles, lowest first.
 func Roles() []clusterpb.Role { return []clusterpb.Role{Viewer, Deployer, Operator, Admin} }
+
+// AllRoles returns [Roles] and [NetworkUser].
+func AllRoles() []clusterpb.Role { return append(Roles(), NetworkUser) }
 
 // RoleName returns the user-facing name of a role.
 func RoleName(r clusterpb.Role) string {
-	return strings.ToLower(strings.TrimPrefix(r.String(), "ROLE_"))
+	return strings.ToLower(strings.ReplaceAll(strings.TrimPrefix(r.String(), "ROLE_"), "_", "-"))
 }
 
 // ParseRole is the inverse of [RoleName]. The error is an InvalidArgument.
 func ParseRole(name string) (clusterpb.Role, error) {
-	for _, r := range Roles() {
+	for _, r := range AllRoles() {
 		if RoleName(r) == name {
 			return r, nil
 		}
 	}
-	return noRole, invalid("role %s: use viewer, deployer, operator or admin", text.Quote(name))
+	return noRole, invalid("role %s: use viewer, deployer, operator or admin, or network-user", text.Quote(name))
 }
 
 // ParseGrant reads ROLE[,stack=PATTERN][,name=PATTERN][,label=KEY=VALUE]... The error is

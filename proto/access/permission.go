@@ -99,6 +99,15 @@ func (p Permission) Role() clusterpb.Role {
 	return role
 }
 
+// grantedBy reports whether a role has the permission.
+func (p Permission) grantedBy(role clusterpb.Role) bool {
+	lowest := p.Role()
+	if role == NetworkUser {
+		return lowest == noRole || p == ReadNetwork || p == UseNetwork
+	}
+	return lowest <= role && role <= Admin
+}
+
 // PerObject reports whether the permission applies only to the objects in a scope.
 func (p Permission) PerObject() bool {
 	_, r := p.rule()
@@ -122,11 +131,23 @@ func (p Permission) Kinds() []string {
 
 // Verbs returns the verbs allowed to an unscoped role, by object kind.
 func Verbs(role clusterpb.Role) map[string][]string {
+	return verbsOf(func(p Permission) bool { return p.grantedBy(role) })
+}
+
+// UnscopedVerbs returns the subset of [Verbs] that a grant with a scope does not have.
+func UnscopedVerbs(role clusterpb.Role) map[string][]string {
+	return verbsOf(func(p Permission) bool {
+		_, r := p.rule()
+		return r == clusterWide && role != Admin && p.grantedBy(role)
+	})
+}
+
+func verbsOf(selected func(Permission) bool) map[string][]string {
 	verbs := make(map[string][]string)
 	for _, line := range policy {
 		for _, p := range line.permissions {
 			for _, kind := range p.Kinds() {
-				if line.role <= role {
+				if selected(p) {
 					verbs[kind] = append(verbs[kind], p.Verb())
 				}
 			}

@@ -25,6 +25,7 @@ const (
 
 	maxName, maxDescription   = 100, 200 // bytes
 	maxGrants, maxCredentials = 64, 100  // per user
+	maxRevoked                = 20       // IDs per user
 )
 
 // ValidateUser returns InvalidArgument for a user whose name or grants cannot be stored.
@@ -69,6 +70,14 @@ func WithCredential(u *clusterpb.User, c *clusterpb.Credential, ttl time.Duratio
 		return nil, fmt.Errorf("user %s already has %d credentials: revoke one: %w", u.GetName(), maxCredentials, errdefs.ErrResourceExhausted)
 	}
 	return u, ValidateUser(u)
+}
+
+// WithoutCredential returns a copy of u in which a credential is revoked. The copy lists the ID in RevokedIds.
+func WithoutCredential(u *clusterpb.User, id string) *clusterpb.User {
+	u = proto.CloneOf(u)
+	u.Credentials = slices.DeleteFunc(u.GetCredentials(), func(c *clusterpb.Credential) bool { return c.GetId() == id })
+	u.RevokedIds = append(u.GetRevokedIds()[max(0, len(u.GetRevokedIds())+1-maxRevoked):], id)
+	return u
 }
 
 // Credential returns the user's credential with that id, or nil.

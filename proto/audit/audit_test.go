@@ -40,6 +40,17 @@ func TestChangesListRedactedFields(t *testing.T) {
 	}
 }
 
+func TestStackLabelIsShown(t *testing.T) {
+	const labels = `labels{key:"com.docker.stack.namespace" value:"shop"} labels{key:"auth" value:"hunter2"}`
+	spec := parse(t, new(clusterpb.ServiceSpec), labels+` task{containers{mounts{target:"/d" volume{volume{`+labels+`}}}}}`)
+	if got := fmt.Sprint(Request(spec)); strings.Count(got, "shop") != 2 || strings.Contains(got, "hunter2") {
+		t.Errorf("the record has %s", got)
+	}
+	if why := "user ci has deployer,stack=shop"; Reason(errdefs.ErrPermissionDenied.WithMessage(why), spec) != why {
+		t.Error("a denial that names the stack is redacted")
+	}
+}
+
 func TestReason(t *testing.T) {
 	request := parse(t, new(insidepb.OpenSessionRequest), `start{container_id:"web-server" exec{command{args:"sh" args:"-c" args:"login correct-horse" env:"PIN=4711"}}}`)
 	denied := errdefs.ErrPermissionDenied.WithMessage

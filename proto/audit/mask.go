@@ -24,7 +24,7 @@ var shownFields = strings.Fields( //nolint:gochecknoglobals // a constant
 	`addr addresses advertise_addr affinities aliases allow apparmor cap_add cap_drop client_id constraints container_id
 	credential_id data_path_addr description digest dir driver file from group groups groups_claim host_ip hostname id image
 	images issuer listen_addr name name_pattern names network network_id node node_id path pinned reference remote_addr
-	remove_labels schedule service services session_id signal source spread stack stop_signal subject subnet subnets subpath
+	remove_labels revoked_ids schedule service services session_id signal source spread stack stop_signal subject subnet subnets subpath
 	taints target task task_id time_zone tls_sans to tolerations user username_claim version CreateDashboardLinkRequest.role
 	Grant.labels NodeSpec.labels`)
 
@@ -119,8 +119,12 @@ func leaksRedacted(message string, request proto.Message) (found bool) {
 			parts[message[i:i+n]] = true
 		}
 	}
+	var lastKey string // a map's key is visited directly before its value
 	_ = text.Each(request, func(f protoreflect.FieldDescriptor, key bool, s string) error {
-		if key || Shown(f) {
+		if key {
+			lastKey = s
+		}
+		if key || Shown(f) || fields.IsStackLabel(f, lastKey) {
 			return nil
 		}
 		if f.Name() == "env" {

@@ -2,6 +2,7 @@ package backup
 
 import (
 	"cmp"
+	"net"
 	"net/url"
 	"path"
 	"regexp"
@@ -52,38 +53,53 @@ func ValidateSpec(s *clusterpb.BackupSpec) error {
 
 func validateDestination(s *clusterpb.BackupSpec) error {
 	to := s.GetDestination()
-	bucket, prefix, isS3 := S3Location(to)
+	_, _, isS3 := S3Location(to)
 	switch {
 	case len(to) > maxLocation:
 		return invalid("destination %s: use at most %d bytes", text.Quote(to), maxLocation)
 	case !isS3 && !path.IsAbs(to):
 		return invalid("destination %s: use an absolute directory or s3://BUCKET[/PREFIX]", text.Quote(to))
-	case !isS3 && s.GetS3Endpoint()+s.GetS3Region()+s.GetS3Secret() != "":
+	case !isS3 && (s.GetS3Endpoint()+s.GetS3Region()+s.GetS3Secret() != "" || s.GetS3VirtualHosted()):
 		return invalid("destination %s is a directory: an S3 endpoint, region or secret requires s3://BUCKET[/PREFIX]", text.Quote(to))
 	case !isS3:
 		return text.CheckLine("destination", to)
-	case strings.Contains(to, "@"): // do not quote the destination, which may contain a password
-		return invalid("the destination contains an @: store the access key in a secret and specify it with --s3-secret")
+	}
+	err := ValidateS3(s, "store the access key in a secret and specify it with --s3-secret")
+	if err == nil && s.GetS3Secret() == "" {
+		return invalid("destination %s needs an access key: specify the secret that contains it with --s3-secret", text.Quote(to))
+	}
+	return err
+}
+
+// ValidateS3 checks the bucket, prefix, region and endpoint of an S3 destination. keyRemedy completes the error
+// for an access key in a URL. Errors are of kind InvalidArgument.
+func ValidateS3(s *clusterpb.BackupSpec, keyRemedy string) error {
+	bucket, prefix, _ := S3Location(s.GetDestination())
+	switch {
+	case strings.Contains(s.GetDestination(), "@"): // do not quote the destination, which may contain a password
+		return invalid("the destination contains an @: %s", keyRemedy)
+	case strings.Contains(s.GetS3Endpoint(), "@"):
+		return invalid("the S3 endpoint contains an @: %s", keyRemedy)
 	case !bucketName.MatchString(bucket):
 		return invalid("bucket %s: use 3 to 255 letters, digits, dots, dashes and underscores; specify the server with --s3-endpoint", text.Quote(bucket))
 	case !keyPrefix.MatchString(prefix):
 		return invalid("prefix %s: use names of letters, digits, dots, dashes and underscores, separated by slashes", text.Quote(prefix))
 	case !regionName.MatchString(s.GetS3Region()):
 		return invalid("S3 region %s: use a name such as eu-central-1", text.Quote(s.GetS3Region()))
-	case s.GetS3Secret() == "":
-		return invalid("destination %s needs an access key: specify the secret that contains it with --s3-secret", text.Quote(to))
 	}
-	return validateEndpoint(s.GetS3Endpoint())
+	return validateEndpoint(s.GetS3Endpoint(), s.GetS3VirtualHosted())
 }
 
-func validateEndpoint(endpoint string) error {
+func validateEndpoint(endpoint string, virtualHosted bool) error {
 	switch u, err := url.Parse(endpoint); {
+	case endpoint == "" && virtualHosted:
+		return invalid("--s3-virtual-hosted requires --s3-endpoint")
 	case endpoint == "":
-	case strings.Contains(endpoint, "@"):
-		return invalid("the S3 endpoint contains an @: store the access key in a secret and specify it with --s3-secret")
 	case err != nil || len(endpoint) > maxLocation || u.Hostname() == "" || u.Scheme != "http" && u.Scheme != "https" ||
 		strings.TrimSuffix(endpoint, "/") != u.Scheme+"://"+u.Host:
 		return invalid("S3 endpoint %s: use https://HOST[:PORT] or http://HOST[:PORT]", text.Quote(endpoint))
+	case virtualHosted && net.ParseIP(u.Hostname()) != nil:
+		return invalid("S3 endpoint %s: --s3-virtual-hosted requires a hostname, not an IP address", text.Quote(endpoint))
 	}
 	return nil
 }

@@ -31,6 +31,10 @@ type Rule struct {
 	// recorded. By default a method is audited if it writes, or if users can call it and its permission
 	// allows more than viewing. The proto file can override the default.
 	Audited bool
+	// Probe methods are reads that clients make speculatively, such as the lookup of a node's bridge before a
+	// network of the cluster. If a user lacks the role for one, the denial is not recorded unless the call has an
+	// [Intent].
+	Probe bool
 }
 
 // Lookup returns the rule of a method, given its gRPC name: "/control.v1.NodeService/GetNode". It
@@ -79,6 +83,7 @@ func ruleOf(method protoreflect.MethodDescriptor) (r Rule, ok bool) {
 	if proto.HasExtension(options, callpb.E_Audited) {
 		r.Audited, _ = proto.GetExtension(options, callpb.E_Audited).(bool)
 	}
+	r.Probe, _ = proto.GetExtension(options, callpb.E_Probe).(bool)
 	known := effect != callpb.Effect_EFFECT_UNSPECIFIED && answer != callpb.Answer_ANSWER_UNSPECIFIED && r.Callers != 0
 	return r, known
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/muster/muster/internal/text"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/credential"
+	"github.com/muster/muster/proto/stack"
 )
 
 const (
@@ -99,7 +100,7 @@ func (d *differences) entries(path string, f protoreflect.FieldDescriptor, from,
 		}
 		switch {
 		case !isStruct(f) || !a.IsValid() || !b.IsValid():
-			d.add(path+"."+key, d.valueText(f, a), d.valueText(f, b))
+			d.add(path+"."+key, d.entryText(f, key, a), d.entryText(f, key, b))
 		case f.Name() == "containers" && key == diff.Union(from, to)[0]:
 			d.messages(strings.TrimSuffix(path, ".containers"), a.Message(), b.Message())
 		default:
@@ -142,7 +143,7 @@ func (d *differences) fieldText(m protoreflect.Message, f protoreflect.FieldDesc
 	case f.IsMap():
 		for key, value := range v.Map().Range {
 			if d.masked() {
-				parts = append(parts, quote(key.String())+"="+d.valueText(f, value))
+				parts = append(parts, quote(key.String())+"="+d.entryText(f, key.String(), value))
 			} else {
 				parts = append(parts, quote(key.String()+"="+value.String()))
 			}
@@ -156,6 +157,20 @@ func (d *differences) fieldText(m protoreflect.Message, f protoreflect.FieldDesc
 		return d.valueText(f, v)
 	}
 	return "[" + strings.Join(parts, " ") + "]"
+}
+
+// entryText formats the element of f that has the given key.
+func (d *differences) entryText(f protoreflect.FieldDescriptor, key string, v protoreflect.Value) string {
+	if v.IsValid() && IsStackLabel(f, key) {
+		return quote(v.String())
+	}
+	return d.valueText(f, v)
+}
+
+// IsStackLabel reports whether the entry of map f with the given key is the name of a stack. [Masked] never
+// redacts such an entry.
+func IsStackLabel(f protoreflect.FieldDescriptor, key string) bool {
+	return f.IsMap() && f.Name() == "labels" && key == stack.Label
 }
 
 // valueText formats the value of f, or one of its elements.

@@ -14,7 +14,7 @@ const (
 	First uint32 = 1
 	// Second adds role changes, CA rotation, encryption at rest, backups and users.
 	Second uint32 = 2
-	// Third adds the fields that protect the data in volumes; testdata/3.txt lists them.
+	// Third adds the fields that testdata/3.txt lists, and the unit d in schedules.
 	Third uint32 = 3
 	// Newest is the newest format that this binary reads. New clusters start with it.
 	Newest = Third

@@ -6,6 +6,7 @@ import (
 
 	callpb "github.com/muster/muster/proto/call/v1"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/schedule"
 )
 
 // Check returns [Require]'s error if m populates a field, at any depth, that is newer than the
@@ -13,7 +14,11 @@ import (
 func Check(c *clusterpb.Cluster, m proto.Message) (err error) {
 	if Of(c) < Newest {
 		eachNewer(m.ProtoReflect(), Of(c), func(_ protoreflect.Message, f protoreflect.FieldDescriptor, needed uint32) {
-			err = Require(c, needed, string(f.Name()))
+			feature := string(f.Name())
+			if since(f) < needed {
+				feature = "this " + feature // only the value is new
+			}
+			err = Require(c, needed, feature)
 		})
 	}
 	return err
@@ -40,6 +45,10 @@ func eachNewer(m protoreflect.Message, have uint32, visit func(in protoreflect.M
 					eachNewer(e, have, visit)
 				case protoreflect.EnumNumber:
 					needed = max(needed, since(elementType(f).Enum().Values().ByNumber(e)))
+				case string:
+					if f.Name() == "schedule" && schedule.HasDays(e) { // an older leader could not parse it
+						needed = max(needed, Third)
+					}
 				}
 			}
 		}

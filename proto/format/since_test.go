@@ -106,3 +106,18 @@ func TestCheckAndStrip(t *testing.T) {
 		}
 	}
 }
+
+// A leader of format 2 could not parse the unit d, and would not know the role.
+func TestNewValuesNeedTheirFormat(t *testing.T) {
+	for m, allowed := range map[proto.Message]bool{
+		&clusterpb.JobPolicy{Schedule: "@every 168h"}:            true,
+		&clusterpb.JobPolicy{Schedule: "0 3 1 dec wed"}:          true,
+		&clusterpb.JobPolicy{Schedule: "@every 7d"}:              false,
+		&clusterpb.BackupSpec{Schedule: " @every 1d12h"}:         false,
+		&clusterpb.Grant{Role: clusterpb.Role_ROLE_NETWORK_USER}: false,
+	} {
+		if err := Check(&clusterpb.Cluster{Format: Second}, m); (err == nil) != allowed {
+			t.Errorf("%v: %v", m, err)
+		}
+	}
+}

@@ -234,6 +234,230 @@ func (x *SetBackupScheduleResponse) GetSchedule() *v1.BackupSchedule {
 	return nil
 }
 
+type RunBackupScheduleRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RunBackupScheduleRequest) Reset() {
+	*x = RunBackupScheduleRequest{}
+	mi := &file_backup_v1_backup_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RunBackupScheduleRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RunBackupScheduleRequest) ProtoMessage() {}
+
+func (x *RunBackupScheduleRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_backup_v1_backup_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RunBackupScheduleRequest.ProtoReflect.Descriptor instead.
+func (*RunBackupScheduleRequest) Descriptor() ([]byte, []int) {
+	return file_backup_v1_backup_proto_rawDescGZIP(), []int{5}
+}
+
+type RunBackupScheduleResponse struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Attempt *v1.BackupAttempt      `protobuf:"bytes,1,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	// destination is the location of the file.
+	Destination   string `protobuf:"bytes,2,opt,name=destination,proto3" json:"destination,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RunBackupScheduleResponse) Reset() {
+	*x = RunBackupScheduleResponse{}
+	mi := &file_backup_v1_backup_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RunBackupScheduleResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RunBackupScheduleResponse) ProtoMessage() {}
+
+func (x *RunBackupScheduleResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_backup_v1_backup_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RunBackupScheduleResponse.ProtoReflect.Descriptor instead.
+func (*RunBackupScheduleResponse) Descriptor() ([]byte, []int) {
+	return file_backup_v1_backup_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *RunBackupScheduleResponse) GetAttempt() *v1.BackupAttempt {
+	if x != nil {
+		return x.Attempt
+	}
+	return nil
+}
+
+func (x *RunBackupScheduleResponse) GetDestination() string {
+	if x != nil {
+		return x.Destination
+	}
+	return ""
+}
+
+type ListBackupsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListBackupsRequest) Reset() {
+	*x = ListBackupsRequest{}
+	mi := &file_backup_v1_backup_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListBackupsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListBackupsRequest) ProtoMessage() {}
+
+func (x *ListBackupsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_backup_v1_backup_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListBackupsRequest.ProtoReflect.Descriptor instead.
+func (*ListBackupsRequest) Descriptor() ([]byte, []int) {
+	return file_backup_v1_backup_proto_rawDescGZIP(), []int{7}
+}
+
+type ListBackupsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// files contains at most 1,000 files, in no particular order.
+	Files         []*File `protobuf:"bytes,1,rep,name=files,proto3" json:"files,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListBackupsResponse) Reset() {
+	*x = ListBackupsResponse{}
+	mi := &file_backup_v1_backup_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListBackupsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListBackupsResponse) ProtoMessage() {}
+
+func (x *ListBackupsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_backup_v1_backup_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListBackupsResponse.ProtoReflect.Descriptor instead.
+func (*ListBackupsResponse) Descriptor() ([]byte, []int) {
+	return file_backup_v1_backup_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *ListBackupsResponse) GetFiles() []*File {
+	if x != nil {
+		return x.Files
+	}
+	return nil
+}
+
+// File is a backup at a destination.
+type File struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// name is muster-CLUSTER-TIME-INDEX.age.
+	Name          string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	SizeBytes     int64  `protobuf:"varint,2,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *File) Reset() {
+	*x = File{}
+	mi := &file_backup_v1_backup_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *File) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*File) ProtoMessage() {}
+
+func (x *File) ProtoReflect() protoreflect.Message {
+	mi := &file_backup_v1_backup_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use File.ProtoReflect.Descriptor instead.
+func (*File) Descriptor() ([]byte, []int) {
+	return file_backup_v1_backup_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *File) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *File) GetSizeBytes() int64 {
+	if x != nil {
+		return x.SizeBytes
+	}
+	return 0
+}
+
 var File_backup_v1_backup_proto protoreflect.FileDescriptor
 
 const file_backup_v1_backup_proto_rawDesc = "" +
@@ -246,10 +470,23 @@ const file_backup_v1_backup_proto_rawDesc = "" +
 	"\x18SetBackupScheduleRequest\x12*\n" +
 	"\x04spec\x18\x01 \x01(\v2\x16.cluster.v1.BackupSpecR\x04spec\"S\n" +
 	"\x19SetBackupScheduleResponse\x126\n" +
-	"\bschedule\x18\x01 \x01(\v2\x1a.cluster.v1.BackupScheduleR\bschedule2\xf8\x01\n" +
+	"\bschedule\x18\x01 \x01(\v2\x1a.cluster.v1.BackupScheduleR\bschedule\"\x1a\n" +
+	"\x18RunBackupScheduleRequest\"r\n" +
+	"\x19RunBackupScheduleResponse\x123\n" +
+	"\aattempt\x18\x01 \x01(\v2\x19.cluster.v1.BackupAttemptR\aattempt\x12 \n" +
+	"\vdestination\x18\x02 \x01(\tR\vdestination\"\x14\n" +
+	"\x12ListBackupsRequest\"<\n" +
+	"\x13ListBackupsResponse\x12%\n" +
+	"\x05files\x18\x01 \x03(\v2\x0f.backup.v1.FileR\x05files\"9\n" +
+	"\x04File\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
+	"\n" +
+	"size_bytes\x18\x02 \x01(\x03R\tsizeBytes2\xed\x03\n" +
 	"\rBackupService\x12d\n" +
 	"\fCreateBackup\x12\x1e.backup.v1.CreateBackupRequest\x1a\x10.backup.v1.Chunk\" \xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\x0emanage cluster0\x01\x12\x80\x01\n" +
-	"\x11SetBackupSchedule\x12#.backup.v1.SetBackupScheduleRequest\x1a$.backup.v1.SetBackupScheduleResponse\" \xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\x0emanage cluster2q\n" +
+	"\x11SetBackupSchedule\x12#.backup.v1.SetBackupScheduleRequest\x1a$.backup.v1.SetBackupScheduleResponse\" \xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\x0emanage cluster\x12\x80\x01\n" +
+	"\x11RunBackupSchedule\x12#.backup.v1.RunBackupScheduleRequest\x1a$.backup.v1.RunBackupScheduleResponse\" \xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\x0emanage cluster\x12p\n" +
+	"\vListBackups\x12\x1d.backup.v1.ListBackupsRequest\x1a\x1e.backup.v1.ListBackupsResponse\" \xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\x0emanage cluster0\x012q\n" +
 	"\x12StaleBackupService\x12[\n" +
 	"\x11CreateStaleBackup\x12#.backup.v1.CreateStaleBackupRequest\x1a\x10.backup.v1.Chunk\"\r\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x040\x01B\x94\x01\n" +
 	"\rcom.backup.v1B\vBackupProtoP\x01Z1github.com/muster/muster/proto/backup/v1;backupv1\xa2\x02\x03BXX\xaa\x02\tBackup.V1\xca\x02\tBackup\\V1\xe2\x02\x15Backup\\V1\\GPBMetadata\xea\x02\n" +
@@ -268,32 +505,44 @@ func file_backup_v1_backup_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_backup_v1_backup_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
+	file_backup_v1_backup_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 	file_backup_v1_backup_proto_goTypes  = []any{
 		(*Chunk)(nil),                     // 0: backup.v1.Chunk
 		(*CreateBackupRequest)(nil),       // 1: backup.v1.CreateBackupRequest
 		(*CreateStaleBackupRequest)(nil),  // 2: backup.v1.CreateStaleBackupRequest
 		(*SetBackupScheduleRequest)(nil),  // 3: backup.v1.SetBackupScheduleRequest
 		(*SetBackupScheduleResponse)(nil), // 4: backup.v1.SetBackupScheduleResponse
-		(*v1.BackupSpec)(nil),             // 5: cluster.v1.BackupSpec
-		(*v1.BackupSchedule)(nil),         // 6: cluster.v1.BackupSchedule
+		(*RunBackupScheduleRequest)(nil),  // 5: backup.v1.RunBackupScheduleRequest
+		(*RunBackupScheduleResponse)(nil), // 6: backup.v1.RunBackupScheduleResponse
+		(*ListBackupsRequest)(nil),        // 7: backup.v1.ListBackupsRequest
+		(*ListBackupsResponse)(nil),       // 8: backup.v1.ListBackupsResponse
+		(*File)(nil),                      // 9: backup.v1.File
+		(*v1.BackupSpec)(nil),             // 10: cluster.v1.BackupSpec
+		(*v1.BackupSchedule)(nil),         // 11: cluster.v1.BackupSchedule
+		(*v1.BackupAttempt)(nil),          // 12: cluster.v1.BackupAttempt
 	}
 )
 
 var file_backup_v1_backup_proto_depIdxs = []int32{
-	5, // 0: backup.v1.SetBackupScheduleRequest.spec:type_name -> cluster.v1.BackupSpec
-	6, // 1: backup.v1.SetBackupScheduleResponse.schedule:type_name -> cluster.v1.BackupSchedule
-	1, // 2: backup.v1.BackupService.CreateBackup:input_type -> backup.v1.CreateBackupRequest
-	3, // 3: backup.v1.BackupService.SetBackupSchedule:input_type -> backup.v1.SetBackupScheduleRequest
-	2, // 4: backup.v1.StaleBackupService.CreateStaleBackup:input_type -> backup.v1.CreateStaleBackupRequest
-	0, // 5: backup.v1.BackupService.CreateBackup:output_type -> backup.v1.Chunk
-	4, // 6: backup.v1.BackupService.SetBackupSchedule:output_type -> backup.v1.SetBackupScheduleResponse
-	0, // 7: backup.v1.StaleBackupService.CreateStaleBackup:output_type -> backup.v1.Chunk
-	5, // [5:8] is the sub-list for method output_type
-	2, // [2:5] is the sub-list for method input_type
-	2, // [2:2] is the sub-list for extension type_name
-	2, // [2:2] is the sub-list for extension extendee
-	0, // [0:2] is the sub-list for field type_name
+	10, // 0: backup.v1.SetBackupScheduleRequest.spec:type_name -> cluster.v1.BackupSpec
+	11, // 1: backup.v1.SetBackupScheduleResponse.schedule:type_name -> cluster.v1.BackupSchedule
+	12, // 2: backup.v1.RunBackupScheduleResponse.attempt:type_name -> cluster.v1.BackupAttempt
+	9,  // 3: backup.v1.ListBackupsResponse.files:type_name -> backup.v1.File
+	1,  // 4: backup.v1.BackupService.CreateBackup:input_type -> backup.v1.CreateBackupRequest
+	3,  // 5: backup.v1.BackupService.SetBackupSchedule:input_type -> backup.v1.SetBackupScheduleRequest
+	5,  // 6: backup.v1.BackupService.RunBackupSchedule:input_type -> backup.v1.RunBackupScheduleRequest
+	7,  // 7: backup.v1.BackupService.ListBackups:input_type -> backup.v1.ListBackupsRequest
+	2,  // 8: backup.v1.StaleBackupService.CreateStaleBackup:input_type -> backup.v1.CreateStaleBackupRequest
+	0,  // 9: backup.v1.BackupService.CreateBackup:output_type -> backup.v1.Chunk
+	4,  // 10: backup.v1.BackupService.SetBackupSchedule:output_type -> backup.v1.SetBackupScheduleResponse
+	6,  // 11: backup.v1.BackupService.RunBackupSchedule:output_type -> backup.v1.RunBackupScheduleResponse
+	8,  // 12: backup.v1.BackupService.ListBackups:output_type -> backup.v1.ListBackupsResponse
+	0,  // 13: backup.v1.StaleBackupService.CreateStaleBackup:output_type -> backup.v1.Chunk
+	9,  // [9:14] is the sub-list for method output_type
+	4,  // [4:9] is the sub-list for method input_type
+	4,  // [4:4] is the sub-list for extension type_name
+	4,  // [4:4] is the sub-list for extension extendee
+	0,  // [0:4] is the sub-list for field type_name
 }
 
 func init() { file_backup_v1_backup_proto_init() }
@@ -307,7 +556,7 @@ func file_backup_v1_backup_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_backup_v1_backup_proto_rawDesc), len(file_backup_v1_backup_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   5,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -26,6 +26,8 @@ const _ = grpc.SupportPackageIsVersion9
 const (
 	BackupService_CreateBackup_FullMethodName      = "/backup.v1.BackupService/CreateBackup"
 	BackupService_SetBackupSchedule_FullMethodName = "/backup.v1.BackupService/SetBackupSchedule"
+	BackupService_RunBackupSchedule_FullMethodName = "/backup.v1.BackupService/RunBackupSchedule"
+	BackupService_ListBackups_FullMethodName       = "/backup.v1.BackupService/ListBackups"
 )
 
 // BackupServiceClient is the client API for BackupService service.
@@ -39,6 +41,13 @@ type BackupServiceClient interface {
 	// SetBackupSchedule replaces or removes the schedule. The first backup of a new schedule is taken
 	// immediately. Cluster.backups shows the outcome.
 	SetBackupSchedule(ctx context.Context, in *SetBackupScheduleRequest, opts ...grpc.CallOption) (*SetBackupScheduleResponse, error)
+	// RunBackupSchedule stores a backup at the schedule's destination now, and applies the schedule's retention.
+	// It returns NotFound without a schedule, and FailedPrecondition if the destination fails. A retried call
+	// may store a second file.
+	RunBackupSchedule(ctx context.Context, in *RunBackupScheduleRequest, opts ...grpc.CallOption) (*RunBackupScheduleResponse, error)
+	// ListBackups lists this cluster's backups at the schedule's destination. Its errors are those of
+	// RunBackupSchedule.
+	ListBackups(ctx context.Context, in *ListBackupsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ListBackupsResponse], error)
 }
 
 type backupServiceClient struct {
@@ -78,6 +87,35 @@ func (c *backupServiceClient) SetBackupSchedule(ctx context.Context, in *SetBack
 	return out, nil
 }
 
+func (c *backupServiceClient) RunBackupSchedule(ctx context.Context, in *RunBackupScheduleRequest, opts ...grpc.CallOption) (*RunBackupScheduleResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RunBackupScheduleResponse)
+	err := c.cc.Invoke(ctx, BackupService_RunBackupSchedule_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *backupServiceClient) ListBackups(ctx context.Context, in *ListBackupsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ListBackupsResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &BackupService_ServiceDesc.Streams[1], BackupService_ListBackups_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[ListBackupsRequest, ListBackupsResponse]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type BackupService_ListBackupsClient = grpc.ServerStreamingClient[ListBackupsResponse]
+
 // BackupServiceServer is the server API for BackupService service.
 // All implementations must embed UnimplementedBackupServiceServer
 // for forward compatibility.
@@ -89,6 +127,13 @@ type BackupServiceServer interface {
 	// SetBackupSchedule replaces or removes the schedule. The first backup of a new schedule is taken
 	// immediately. Cluster.backups shows the outcome.
 	SetBackupSchedule(context.Context, *SetBackupScheduleRequest) (*SetBackupScheduleResponse, error)
+	// RunBackupSchedule stores a backup at the schedule's destination now, and applies the schedule's retention.
+	// It returns NotFound without a schedule, and FailedPrecondition if the destination fails. A retried call
+	// may store a second file.
+	RunBackupSchedule(context.Context, *RunBackupScheduleRequest) (*RunBackupScheduleResponse, error)
+	// ListBackups lists this cluster's backups at the schedule's destination. Its errors are those of
+	// RunBackupSchedule.
+	ListBackups(*ListBackupsRequest, grpc.ServerStreamingServer[ListBackupsResponse]) error
 	mustEmbedUnimplementedBackupServiceServer()
 }
 
@@ -105,6 +150,14 @@ func (UnimplementedBackupServiceServer) CreateBackup(*CreateBackupRequest, grpc.
 
 func (UnimplementedBackupServiceServer) SetBackupSchedule(context.Context, *SetBackupScheduleRequest) (*SetBackupScheduleResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method SetBackupSchedule not implemented")
+}
+
+func (UnimplementedBackupServiceServer) RunBackupSchedule(context.Context, *RunBackupScheduleRequest) (*RunBackupScheduleResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RunBackupSchedule not implemented")
+}
+
+func (UnimplementedBackupServiceServer) ListBackups(*ListBackupsRequest, grpc.ServerStreamingServer[ListBackupsResponse]) error {
+	return status.Error(codes.Unimplemented, "method ListBackups not implemented")
 }
 func (UnimplementedBackupServiceServer) mustEmbedUnimplementedBackupServiceServer() {}
 func (UnimplementedBackupServiceServer) testEmbeddedByValue()                       {}
@@ -156,6 +209,35 @@ func _BackupService_SetBackupSchedule_Handler(srv interface{}, ctx context.Conte
 	return interceptor(ctx, in, info, handler)
 }
 
+func _BackupService_RunBackupSchedule_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RunBackupScheduleRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(BackupServiceServer).RunBackupSchedule(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: BackupService_RunBackupSchedule_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(BackupServiceServer).RunBackupSchedule(ctx, req.(*RunBackupScheduleRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _BackupService_ListBackups_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(ListBackupsRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(BackupServiceServer).ListBackups(m, &grpc.GenericServerStream[ListBackupsRequest, ListBackupsResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type BackupService_ListBackupsServer = grpc.ServerStreamingServer[ListBackupsResponse]
+
 // BackupService_ServiceDesc is the grpc.ServiceDesc for BackupService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -167,11 +249,20 @@ var BackupService_ServiceDesc = grpc.ServiceDesc{
 			MethodName: "SetBackupSchedule",
 			Handler:    _BackupService_SetBackupSchedule_Handler,
 		},
+		{
+			MethodName: "RunBackupSchedule",
+			Handler:    _BackupService_RunBackupSchedule_Handler,
+		},
 	},
 	Streams: []grpc.StreamDesc{
 		{
 			StreamName:    "CreateBackup",
 			Handler:       _BackupService_CreateBackup_Handler,
+			ServerStreams: true,
+		},
+		{
+			StreamName:    "ListBackups",
+			Handler:       _BackupService_ListBackups_Handler,
 			ServerStreams: true,
 		},
 	},

@@ -114,15 +114,28 @@ var file_call_v1_audit_proto_extTypes = []protoimpl.ExtensionInfo{
 		Tag:           "varint,51040,opt,name=audited",
 		Filename:      "call/v1/audit.proto",
 	},
+	{
+		ExtendedType:  (*descriptorpb.MethodOptions)(nil),
+		ExtensionType: (*bool)(nil),
+		Field:         51041,
+		Name:          "call.v1.probe",
+		Tag:           "varint,51041,opt,name=probe",
+		Filename:      "call/v1/audit.proto",
+	},
 }
 
 // Extension fields to descriptorpb.MethodOptions.
 var (
 	// audited overrides whether calls are recorded in the audit log. By default, writes and privileged reads
-	// are recorded; see Rule.Audited. Denied calls are always recorded.
+	// are recorded; see Rule.Audited. Denied calls are always recorded, except for probes.
 	//
 	// optional bool audited = 51040;
 	E_Audited = &file_call_v1_audit_proto_extTypes[0]
+	// probe marks a read that clients make in addition to the user's request, and whose denial they ignore.
+	// See Rule.Probe.
+	//
+	// optional bool probe = 51041;
+	E_Probe = &file_call_v1_audit_proto_extTypes[1]
 )
 
 var File_call_v1_audit_proto protoreflect.FileDescriptor
@@ -139,7 +152,8 @@ const file_call_v1_audit_proto_rawDesc = "" +
 	"\x06source\x18\x04 \x01(\tR\x06source\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x05 \x01(\tR\trequestId::\n" +
-	"\aaudited\x12\x1e.google.protobuf.MethodOptions\x18\xe0\x8e\x03 \x01(\bR\aauditedB\x85\x01\n" +
+	"\aaudited\x12\x1e.google.protobuf.MethodOptions\x18\xe0\x8e\x03 \x01(\bR\aaudited:6\n" +
+	"\x05probe\x12\x1e.google.protobuf.MethodOptions\x18\xe1\x8e\x03 \x01(\bR\x05probeB\x85\x01\n" +
 	"\vcom.call.v1B\n" +
 	"AuditProtoP\x01Z-github.com/muster/muster/proto/call/v1;callv1\xa2\x02\x03CXX\xaa\x02\aCall.V1\xca\x02\aCall\\V1\xe2\x02\x13Call\\V1\\GPBMetadata\xea\x02\bCall::V1b\x06proto3"
 
@@ -165,10 +179,11 @@ var (
 
 var file_call_v1_audit_proto_depIdxs = []int32{
 	1, // 0: call.v1.audited:extendee -> google.protobuf.MethodOptions
-	1, // [1:1] is the sub-list for method output_type
-	1, // [1:1] is the sub-list for method input_type
-	1, // [1:1] is the sub-list for extension type_name
-	0, // [0:1] is the sub-list for extension extendee
+	1, // 1: call.v1.probe:extendee -> google.protobuf.MethodOptions
+	2, // [2:2] is the sub-list for method output_type
+	2, // [2:2] is the sub-list for method input_type
+	2, // [2:2] is the sub-list for extension type_name
+	0, // [0:2] is the sub-list for extension extendee
 	0, // [0:0] is the sub-list for field type_name
 }
 
@@ -184,7 +199,7 @@ func file_call_v1_audit_proto_init() {
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_call_v1_audit_proto_rawDesc), len(file_call_v1_audit_proto_rawDesc)),
 			NumEnums:      0,
 			NumMessages:   1,
-			NumExtensions: 1,
+			NumExtensions: 2,
 			NumServices:   0,
 		},
 		GoTypes:           file_call_v1_audit_proto_goTypes,

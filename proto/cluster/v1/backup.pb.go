@@ -11,6 +11,7 @@ import (
 	sync "sync"
 	unsafe "unsafe"
 
+	_ "github.com/muster/muster/proto/call/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
@@ -120,9 +121,11 @@ type BackupSpec struct {
 	// s3_region defaults to us-east-1.
 	S3Region string `protobuf:"bytes,7,opt,name=s3_region,json=s3Region,proto3" json:"s3_region,omitempty"`
 	// s3_secret is the name of the secret that contains the access key.
-	S3Secret      string `protobuf:"bytes,8,opt,name=s3_secret,json=s3Secret,proto3" json:"s3_secret,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	S3Secret string `protobuf:"bytes,8,opt,name=s3_secret,json=s3Secret,proto3" json:"s3_secret,omitempty"`
+	// s3_virtual_hosted puts the bucket name into the hostname of s3_endpoint instead of the path.
+	S3VirtualHosted bool `protobuf:"varint,9,opt,name=s3_virtual_hosted,json=s3VirtualHosted,proto3" json:"s3_virtual_hosted,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *BackupSpec) Reset() {
@@ -209,6 +212,13 @@ func (x *BackupSpec) GetS3Secret() string {
 		return x.S3Secret
 	}
 	return ""
+}
+
+func (x *BackupSpec) GetS3VirtualHosted() bool {
+	if x != nil {
+		return x.S3VirtualHosted
+	}
+	return false
 }
 
 // BackupAttempt is the outcome of one scheduled backup.
@@ -431,13 +441,13 @@ var File_cluster_v1_backup_proto protoreflect.FileDescriptor
 const file_cluster_v1_backup_proto_rawDesc = "" +
 	"\n" +
 	"\x17cluster/v1/backup.proto\x12\n" +
-	"cluster.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xee\x01\n" +
+	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xee\x01\n" +
 	"\x0eBackupSchedule\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12*\n" +
 	"\x04spec\x18\x02 \x01(\v2\x16.cluster.v1.BackupSpecR\x04spec\x12<\n" +
 	"\flast_success\x18\x03 \x01(\v2\x19.cluster.v1.BackupAttemptR\vlastSuccess\x12<\n" +
 	"\flast_failure\x18\x04 \x01(\v2\x19.cluster.v1.BackupAttemptR\vlastFailure\x12\x1a\n" +
-	"\bfailures\x18\x05 \x01(\rR\bfailures\"\xf6\x01\n" +
+	"\bfailures\x18\x05 \x01(\rR\bfailures\"\xa8\x02\n" +
 	"\n" +
 	"BackupSpec\x12\x1a\n" +
 	"\bschedule\x18\x01 \x01(\tR\bschedule\x12\x1b\n" +
@@ -450,7 +460,8 @@ const file_cluster_v1_backup_proto_rawDesc = "" +
 	"\vs3_endpoint\x18\x06 \x01(\tR\n" +
 	"s3Endpoint\x12\x1b\n" +
 	"\ts3_region\x18\a \x01(\tR\bs3Region\x12\x1b\n" +
-	"\ts3_secret\x18\b \x01(\tR\bs3Secret\"\x9c\x01\n" +
+	"\ts3_secret\x18\b \x01(\tR\bs3Secret\x120\n" +
+	"\x11s3_virtual_hosted\x18\t \x01(\bB\x04\xe0\xf9\x18\x03R\x0fs3VirtualHosted\"\x9c\x01\n" +
 	"\rBackupAttempt\x12*\n" +
 	"\x02at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x1a\n" +
 	"\bhostname\x18\x02 \x01(\tR\bhostname\x12\x12\n" +

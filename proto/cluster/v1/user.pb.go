@@ -11,6 +11,7 @@ import (
 	sync "sync"
 	unsafe "unsafe"
 
+	_ "github.com/muster/muster/proto/call/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
@@ -23,7 +24,7 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Role is a set of permissions. Each role includes the roles with lower numbers.
+// Role is a set of permissions. From VIEWER to ADMIN, each role includes the roles with lower numbers.
 type Role int32
 
 const (
@@ -32,6 +33,8 @@ const (
 	Role_ROLE_DEPLOYER    Role = 2
 	Role_ROLE_OPERATOR    Role = 3
 	Role_ROLE_ADMIN       Role = 4
+	// NETWORK_USER may only read networks and connect the user's own services to them.
+	Role_ROLE_NETWORK_USER Role = 5
 )
 
 // Enum value maps for Role.
@@ -42,13 +45,15 @@ var (
 		2: "ROLE_DEPLOYER",
 		3: "ROLE_OPERATOR",
 		4: "ROLE_ADMIN",
+		5: "ROLE_NETWORK_USER",
 	}
 	Role_value = map[string]int32{
-		"ROLE_UNSPECIFIED": 0,
-		"ROLE_VIEWER":      1,
-		"ROLE_DEPLOYER":    2,
-		"ROLE_OPERATOR":    3,
-		"ROLE_ADMIN":       4,
+		"ROLE_UNSPECIFIED":  0,
+		"ROLE_VIEWER":       1,
+		"ROLE_DEPLOYER":     2,
+		"ROLE_OPERATOR":     3,
+		"ROLE_ADMIN":        4,
+		"ROLE_NETWORK_USER": 5,
 	}
 )
 
@@ -145,7 +150,10 @@ type User struct {
 	Disabled bool `protobuf:"varint,7,opt,name=disabled,proto3" json:"disabled,omitempty"`
 	// identity is set if and only if the user comes from an OpenID Connect provider. Such a user has one
 	// credential per login, and the state machine derives the user's grants; see oidc.Conform.
-	Identity      *Identity `protobuf:"bytes,8,opt,name=identity,proto3" json:"identity,omitempty"`
+	Identity *Identity `protobuf:"bytes,8,opt,name=identity,proto3" json:"identity,omitempty"`
+	// revoked_ids are the IDs of the most recently revoked credentials, oldest first. They grant nothing. The
+	// audit log uses them to attribute rejected calls.
+	RevokedIds    []string `protobuf:"bytes,9,rep,name=revoked_ids,json=revokedIds,proto3" json:"revoked_ids,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -232,6 +240,13 @@ func (x *User) GetDisabled() bool {
 func (x *User) GetIdentity() *Identity {
 	if x != nil {
 		return x.Identity
+	}
+	return nil
+}
+
+func (x *User) GetRevokedIds() []string {
+	if x != nil {
+		return x.RevokedIds
 	}
 	return nil
 }
@@ -470,7 +485,7 @@ var File_cluster_v1_user_proto protoreflect.FileDescriptor
 const file_cluster_v1_user_proto_rawDesc = "" +
 	"\n" +
 	"\x15cluster/v1/user.proto\x12\n" +
-	"cluster.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xdd\x02\n" +
+	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x84\x03\n" +
 	"\x04User\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x129\n" +
@@ -481,7 +496,9 @@ const file_cluster_v1_user_proto_rawDesc = "" +
 	"\x06grants\x18\x05 \x03(\v2\x11.cluster.v1.GrantR\x06grants\x128\n" +
 	"\vcredentials\x18\x06 \x03(\v2\x16.cluster.v1.CredentialR\vcredentials\x12\x1a\n" +
 	"\bdisabled\x18\a \x01(\bR\bdisabled\x120\n" +
-	"\bidentity\x18\b \x01(\v2\x14.cluster.v1.IdentityR\bidentity\"\xa9\x01\n" +
+	"\bidentity\x18\b \x01(\v2\x14.cluster.v1.IdentityR\bidentity\x12%\n" +
+	"\vrevoked_ids\x18\t \x03(\tB\x04\xe0\xf9\x18\x03R\n" +
+	"revokedIds\"\xa9\x01\n" +
 	"\bIdentity\x12\x16\n" +
 	"\x06issuer\x18\x01 \x01(\tR\x06issuer\x12\x18\n" +
 	"\asubject\x18\x02 \x01(\tR\asubject\x12\x16\n" +
@@ -509,14 +526,15 @@ const file_cluster_v1_user_proto_rawDesc = "" +
 	"\x10KIND_UNSPECIFIED\x10\x00\x12\x0e\n" +
 	"\n" +
 	"KIND_TOKEN\x10\x01\x12\x14\n" +
-	"\x10KIND_CERTIFICATE\x10\x02*c\n" +
+	"\x10KIND_CERTIFICATE\x10\x02*\x80\x01\n" +
 	"\x04Role\x12\x14\n" +
 	"\x10ROLE_UNSPECIFIED\x10\x00\x12\x0f\n" +
 	"\vROLE_VIEWER\x10\x01\x12\x11\n" +
 	"\rROLE_DEPLOYER\x10\x02\x12\x11\n" +
 	"\rROLE_OPERATOR\x10\x03\x12\x0e\n" +
 	"\n" +
-	"ROLE_ADMIN\x10\x04B\x99\x01\n" +
+	"ROLE_ADMIN\x10\x04\x12\x1b\n" +
+	"\x11ROLE_NETWORK_USER\x10\x05\x1a\x04\xe8\xf9\x18\x03B\x99\x01\n" +
 	"\x0ecom.cluster.v1B\tUserProtoP\x01Z3github.com/muster/muster/proto/cluster/v1;clusterv1\xa2\x02\x03CXX\xaa\x02\n" +
 	"Cluster.V1\xca\x02\n" +
 	"Cluster\\V1\xe2\x02\x16Cluster\\V1\\GPBMetadata\xea\x02\vCluster::V1b\x06proto3"

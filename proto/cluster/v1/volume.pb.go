@@ -830,7 +830,9 @@ type NodeVolume struct {
 	// been mounted read-only.
 	UsedAt *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=used_at,json=usedAt,proto3" json:"used_at,omitempty"`
 	// transfer is set if the entry is an incoming copy that is not yet a volume.
-	Transfer      *VolumeTransfer `protobuf:"bytes,4,opt,name=transfer,proto3" json:"transfer,omitempty"`
+	Transfer *VolumeTransfer `protobuf:"bytes,4,opt,name=transfer,proto3" json:"transfer,omitempty"`
+	// standalone is set if the node created the volume for its standalone containers and no task has mounted it.
+	Standalone    bool `protobuf:"varint,5,opt,name=standalone,proto3" json:"standalone,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -891,6 +893,13 @@ func (x *NodeVolume) GetTransfer() *VolumeTransfer {
 		return x.Transfer
 	}
 	return nil
+}
+
+func (x *NodeVolume) GetStandalone() bool {
+	if x != nil {
+		return x.Standalone
+	}
+	return false
 }
 
 // VolumeSpec specifies how a volume is created.
@@ -1055,14 +1064,17 @@ const file_cluster_v1_volume_proto_rawDesc = "" +
 	"\amove_id\x18\x01 \x01(\tR\x06moveId\x128\n" +
 	"\bfinished\x18\x02 \x01(\x0e2\x1c.cluster.v1.VolumeMove.PhaseR\bfinished\x12%\n" +
 	"\x0ereceived_bytes\x18\x03 \x01(\x03R\rreceivedBytes\x12\x10\n" +
-	"\x03err\x18\x04 \x01(\tR\x03err\"\xe0\x01\n" +
+	"\x03err\x18\x04 \x01(\tR\x03err\"\x86\x02\n" +
 	"\n" +
 	"NodeVolume\x12*\n" +
 	"\x04spec\x18\x01 \x01(\v2\x16.cluster.v1.VolumeSpecR\x04spec\x129\n" +
 	"\n" +
 	"created_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x123\n" +
 	"\aused_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x06usedAt\x126\n" +
-	"\btransfer\x18\x04 \x01(\v2\x1a.cluster.v1.VolumeTransferR\btransfer\"\x92\x02\n" +
+	"\btransfer\x18\x04 \x01(\v2\x1a.cluster.v1.VolumeTransferR\btransfer\x12$\n" +
+	"\n" +
+	"standalone\x18\x05 \x01(\bB\x04\xe0\xf9\x18\x03R\n" +
+	"standalone\"\x92\x02\n" +
 	"\n" +
 	"VolumeSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12:\n" +

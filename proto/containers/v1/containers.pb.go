@@ -814,7 +814,7 @@ var File_containers_v1_containers_proto protoreflect.FileDescriptor
 
 const file_containers_v1_containers_proto_rawDesc = "" +
 	"\n" +
-	"\x1econtainers/v1/containers.proto\x12\rcontainers.v1\x1a\x12call/v1/call.proto\x1a\x18cluster/v1/network.proto\x1a\x15cluster/v1/task.proto\x1a\x12logs/v1/logs.proto\x1a\x1dstandalone/v1/container.proto\x1a\x14stats/v1/stats.proto\"\xcd\x02\n" +
+	"\x1econtainers/v1/containers.proto\x12\rcontainers.v1\x1a\x13call/v1/audit.proto\x1a\x12call/v1/call.proto\x1a\x18cluster/v1/network.proto\x1a\x15cluster/v1/task.proto\x1a\x12logs/v1/logs.proto\x1a\x1dstandalone/v1/container.proto\x1a\x14stats/v1/stats.proto\"\xcd\x02\n" +
 	"\tContainer\x12$\n" +
 	"\x04task\x18\x01 \x01(\v2\x10.cluster.v1.TaskR\x04task\x12!\n" +
 	"\fimage_digest\x18\x02 \x01(\tR\vimageDigest\x12#\n" +
@@ -865,9 +865,9 @@ const file_containers_v1_containers_proto_rawDesc = "" +
 	"\fcontainer_id\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\vcontainerId\x12\x18\n" +
 	"\aremoved\x18\x02 \x01(\bR\aremoved\"L\n" +
 	"\x15WaitContainerResponse\x123\n" +
-	"\x06status\x18\x01 \x01(\v2\x1b.cluster.v1.ContainerStatusR\x06status2\xfb\x05\n" +
-	"\x10ContainerService\x12\x80\x01\n" +
-	"\x0fLocateContainer\x12%.containers.v1.LocateContainerRequest\x1a&.containers.v1.LocateContainerResponse\"\x1e\xc8\xf3\x18\x01\xd0\xf3\x18\x03\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\fread service\x12}\n" +
+	"\x06status\x18\x01 \x01(\v2\x1b.cluster.v1.ContainerStatusR\x06status2\xff\x05\n" +
+	"\x10ContainerService\x12\x84\x01\n" +
+	"\x0fLocateContainer\x12%.containers.v1.LocateContainerRequest\x1a&.containers.v1.LocateContainerResponse\"\"\xc8\xf3\x18\x01\xd0\xf3\x18\x03\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\fread service\x88\xf6\x18\x01\x12}\n" +
 	"\x0eListContainers\x12$.containers.v1.ListContainersRequest\x1a%.containers.v1.ListContainersResponse\"\x1e\xc8\xf3\x18\x01\xd0\xf3\x18\x03\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\fread service\x12w\n" +
 	"\fGetContainer\x12\".containers.v1.GetContainerRequest\x1a#.containers.v1.GetContainerResponse\"\x1e\xc8\xf3\x18\x01\xd0\xf3\x18\x03\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\fread service\x12j\n" +
 	"\aReadLog\x12\x1d.containers.v1.ReadLogRequest\x1a\x1e.containers.v1.ReadLogResponse\"\x1e\xc8\xf3\x18\x01\xd0\xf3\x18\x03\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\flogs service0\x01\x12\x83\x01\n" +

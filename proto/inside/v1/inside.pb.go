@@ -33,7 +33,9 @@ type FindContainerRequest struct {
 	// target is TASK or SERVICE[.SLOT]. Append :CONTAINER to select a container other than the main container.
 	Target string `protobuf:"bytes,1,opt,name=target,proto3" json:"target,omitempty"`
 	// exact rejects a service that has several tasks. Otherwise one of the tasks is chosen.
-	Exact         bool `protobuf:"varint,2,opt,name=exact,proto3" json:"exact,omitempty"`
+	Exact bool `protobuf:"varint,2,opt,name=exact,proto3" json:"exact,omitempty"`
+	// check_exec also requires the caller to have the permission "exec service" for the container.
+	CheckExec     bool `protobuf:"varint,3,opt,name=check_exec,json=checkExec,proto3" json:"check_exec,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -78,6 +80,13 @@ func (x *FindContainerRequest) GetTarget() string {
 func (x *FindContainerRequest) GetExact() bool {
 	if x != nil {
 		return x.Exact
+	}
+	return false
+}
+
+func (x *FindContainerRequest) GetCheckExec() bool {
+	if x != nil {
+		return x.CheckExec
 	}
 	return false
 }
@@ -2219,10 +2228,12 @@ var File_inside_v1_inside_proto protoreflect.FileDescriptor
 
 const file_inside_v1_inside_proto_rawDesc = "" +
 	"\n" +
-	"\x16inside/v1/inside.proto\x12\tinside.v1\x1a\x13call/v1/audit.proto\x1a\x12call/v1/call.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"J\n" +
+	"\x16inside/v1/inside.proto\x12\tinside.v1\x1a\x13call/v1/audit.proto\x1a\x12call/v1/call.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"i\n" +
 	"\x14FindContainerRequest\x12\x1c\n" +
 	"\x06target\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x06target\x12\x14\n" +
-	"\x05exact\x18\x02 \x01(\bR\x05exact\"\xa8\x01\n" +
+	"\x05exact\x18\x02 \x01(\bR\x05exact\x12\x1d\n" +
+	"\n" +
+	"check_exec\x18\x03 \x01(\bR\tcheckExec\"\xa8\x01\n" +
 	"\x15FindContainerResponse\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x17\n" +
 	"\atask_id\x18\x02 \x01(\tR\x06taskId\x12!\n" +

@@ -133,9 +133,9 @@ const file_standalone_v1_events_proto_rawDesc = "" +
 	"\x05since\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x120\n" +
 	"\x05until\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05until\"C\n" +
 	"\x17WatchNodeEventsResponse\x12(\n" +
-	"\x06events\x18\x01 \x03(\v2\x10.events.v1.EventR\x06events2\x9e\x01\n" +
-	"\x10NodeEventService\x12\x89\x01\n" +
-	"\x0fWatchNodeEvents\x12%.standalone.v1.WatchNodeEventsRequest\x1a&.standalone.v1.WatchNodeEventsResponse\"%\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\x10manage container\x80\xf6\x18\x000\x01B\xb0\x01\n" +
+	"\x06events\x18\x01 \x03(\v2\x10.events.v1.EventR\x06events2\xa2\x01\n" +
+	"\x10NodeEventService\x12\x8d\x01\n" +
+	"\x0fWatchNodeEvents\x12%.standalone.v1.WatchNodeEventsRequest\x1a&.standalone.v1.WatchNodeEventsResponse\")\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\x10manage container\x80\xf6\x18\x00\x88\xf6\x18\x010\x01B\xb0\x01\n" +
 	"\x11com.standalone.v1B\vEventsProtoP\x01Z9github.com/muster/muster/proto/standalone/v1;standalonev1\xa2\x02\x03SXX\xaa\x02\rStandalone.V1\xca\x02\rStandalone\\V1\xe2\x02\x19Standalone\\V1\\GPBMetadata\xea\x02\x0eStandalone::V1b\x06proto3"
 
 var (

@@ -1381,7 +1381,9 @@ type DiagnoseResponse struct {
 	Repairs      uint64   `protobuf:"varint,3,opt,name=repairs,proto3" json:"repairs,omitempty"`
 	// findings lists broken routes, their possible causes, and the node's conditions (troubles
 	// and warnings), one line each.
-	Findings      []string `protobuf:"bytes,4,rep,name=findings,proto3" json:"findings,omitempty"`
+	Findings []string `protobuf:"bytes,4,rep,name=findings,proto3" json:"findings,omitempty"`
+	// commands are shell command lines that fix the findings when root runs them on the node. Not every finding has any.
+	Commands      []string `protobuf:"bytes,5,rep,name=commands,proto3" json:"commands,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1440,6 +1442,13 @@ func (x *DiagnoseResponse) GetRepairs() uint64 {
 func (x *DiagnoseResponse) GetFindings() []string {
 	if x != nil {
 		return x.Findings
+	}
+	return nil
+}
+
+func (x *DiagnoseResponse) GetCommands() []string {
+	if x != nil {
+		return x.Commands
 	}
 	return nil
 }
@@ -1646,12 +1655,13 @@ const file_node_v1_local_proto_rawDesc = "" +
 	"\x11CheckLoginRequest\x12,\n" +
 	"\rregistry_auth\x18\x01 \x01(\tB\a\xe0\xf3\x18\x01\x80\x01\x01R\fregistryAuth\"\x14\n" +
 	"\x12CheckLoginResponse\"\x11\n" +
-	"\x0fDiagnoseRequest\"\x8f\x01\n" +
+	"\x0fDiagnoseRequest\"\xab\x01\n" +
 	"\x10DiagnoseResponse\x12 \n" +
 	"\vdifferences\x18\x01 \x03(\tR\vdifferences\x12#\n" +
 	"\rapplied_index\x18\x02 \x01(\x04R\fappliedIndex\x12\x18\n" +
 	"\arepairs\x18\x03 \x01(\x04R\arepairs\x12\x1a\n" +
-	"\bfindings\x18\x04 \x03(\tR\bfindings\"H\n" +
+	"\bfindings\x18\x04 \x03(\tR\bfindings\x12\x1a\n" +
+	"\bcommands\x18\x05 \x03(\tR\bcommands\"H\n" +
 	"\x10FetchBlobRequest\x12\x1c\n" +
 	"\x06digest\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x06digest\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x03R\x06offset\"F\n" +

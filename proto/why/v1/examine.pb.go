@@ -229,7 +229,9 @@ type Finding struct {
 	// peer_id is the other node that the problem concerns, if any.
 	PeerId string `protobuf:"bytes,3,opt,name=peer_id,json=peerId,proto3" json:"peer_id,omitempty"`
 	// ports are the ports that the problem concerns, such as "4789/udp".
-	Ports         []string `protobuf:"bytes,4,rep,name=ports,proto3" json:"ports,omitempty"`
+	Ports []string `protobuf:"bytes,4,rep,name=ports,proto3" json:"ports,omitempty"`
+	// commands are shell command lines that fix the problem when root runs them on the node. There may be none.
+	Commands      []string `protobuf:"bytes,5,rep,name=commands,proto3" json:"commands,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -292,6 +294,13 @@ func (x *Finding) GetPorts() []string {
 	return nil
 }
 
+func (x *Finding) GetCommands() []string {
+	if x != nil {
+		return x.Commands
+	}
+	return nil
+}
+
 var File_why_v1_examine_proto protoreflect.FileDescriptor
 
 const file_why_v1_examine_proto_rawDesc = "" +
@@ -318,12 +327,13 @@ const file_why_v1_examine_proto_rawDesc = "" +
 	"incomplete\x12,\n" +
 	"\areplica\x18\t \x01(\v2\x12.quorum.v1.ReplicaR\areplica\x12+\n" +
 	"\x11conflicting_ports\x18\n" +
-	" \x03(\tR\x10conflictingPorts\"q\n" +
+	" \x03(\tR\x10conflictingPorts\"\x8d\x01\n" +
 	"\aFinding\x12#\n" +
 	"\x05cause\x18\x01 \x01(\x0e2\r.why.v1.CauseR\x05cause\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x12\x17\n" +
 	"\apeer_id\x18\x03 \x01(\tR\x06peerId\x12\x14\n" +
-	"\x05ports\x18\x04 \x03(\tR\x05ports2[\n" +
+	"\x05ports\x18\x04 \x03(\tR\x05ports\x12\x1a\n" +
+	"\bcommands\x18\x05 \x03(\tR\bcommands2[\n" +
 	"\x0eExamineService\x12I\n" +
 	"\aExamine\x12\x16.why.v1.ExamineRequest\x1a\x17.why.v1.ExamineResponse\"\r\xc8\xf3\x18\x01\xd0\xf3\x18\x03\xda\xf3\x18\x01\x03B\x80\x01\n" +
 	"\n" +

@@ -20,9 +20,9 @@ import (
 var sensitiveName = regexp.MustCompile(`(auth|secret|passw|token|credential|private|_keys?$)`)
 
 // safeFields matches the fields that have such names but are safe to show: join tokens in the calls that
-// exist to return them, page tokens, a node's WireGuard public key, and the name of a secret in a backup
-// schedule.
-var safeFields = regexp.MustCompile(`^control\.v1\.(\w*JoinToken\w*\.\w*token\w*|List\w*\.(next_)?page_token)$|^cluster\.v1\.(NodeDescription\.wireguard_key|BackupSpec\.s3_secret)$`)
+// exist to return them, page tokens, a node's WireGuard public key, the name of a secret in a backup
+// schedule, and the secret of the public OIDC client.
+var safeFields = regexp.MustCompile(`^control\.v1\.(\w*JoinToken\w*\.\w*token\w*|List\w*\.(next_)?page_token)$|^cluster\.v1\.(NodeDescription\.wireguard_key|BackupSpec\.s3_secret|OIDC\.client_secret)$`)
 
 // TestEverySecretIsMarked fails if a field of an object or of a control API response is named like
 // a secret but is not redacted.

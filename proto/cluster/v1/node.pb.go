@@ -843,7 +843,9 @@ type NodeImage struct {
 	// 0 for a copy fetched for a task. If nodes disagree about a name, the latest binding wins.
 	TaggedAt int64 `protobuf:"varint,5,opt,name=tagged_at,json=taggedAt,proto3" json:"tagged_at,omitempty"`
 	// volumes are the paths that the image declares as volumes, in order.
-	Volumes       []string `protobuf:"bytes,6,rep,name=volumes,proto3" json:"volumes,omitempty"`
+	Volumes []string `protobuf:"bytes,6,rep,name=volumes,proto3" json:"volumes,omitempty"`
+	// platforms are the platforms that the image lists. Empty means unknown.
+	Platforms     []*Platform `protobuf:"bytes,7,rep,name=platforms,proto3" json:"platforms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -916,6 +918,13 @@ func (x *NodeImage) GetTaggedAt() int64 {
 func (x *NodeImage) GetVolumes() []string {
 	if x != nil {
 		return x.Volumes
+	}
+	return nil
+}
+
+func (x *NodeImage) GetPlatforms() []*Platform {
+	if x != nil {
+		return x.Platforms
 	}
 	return nil
 }
@@ -1008,7 +1017,7 @@ const file_cluster_v1_node_proto_rawDesc = "" +
 	"STATE_DOWN\x10\x02\x12\x0f\n" +
 	"\vSTATE_READY\x10\x03\x12\x16\n" +
 	"\x12STATE_DISCONNECTED\x10\x04\x12\x10\n" +
-	"\fSTATE_UNWELL\x10\x05\"\xa5\x01\n" +
+	"\fSTATE_UNWELL\x10\x05\"\xdf\x01\n" +
 	"\tNodeImage\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\tR\x06digest\x12\x1d\n" +
@@ -1016,7 +1025,8 @@ const file_cluster_v1_node_proto_rawDesc = "" +
 	"size_bytes\x18\x03 \x01(\x03R\tsizeBytes\x12\x16\n" +
 	"\x06loaded\x18\x04 \x01(\bR\x06loaded\x12\x1b\n" +
 	"\ttagged_at\x18\x05 \x01(\x03R\btaggedAt\x12\x18\n" +
-	"\avolumes\x18\x06 \x03(\tR\avolumes*R\n" +
+	"\avolumes\x18\x06 \x03(\tR\avolumes\x128\n" +
+	"\tplatforms\x18\a \x03(\v2\x14.cluster.v1.PlatformB\x04\xe0\xf9\x18\x03R\tplatforms*R\n" +
 	"\bNodeRole\x12\x19\n" +
 	"\x15NODE_ROLE_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10NODE_ROLE_WORKER\x10\x01\x12\x15\n" +
@@ -1077,11 +1087,12 @@ var file_cluster_v1_node_proto_depIdxs = []int32{
 	10, // 14: cluster.v1.NodeDescription.labels:type_name -> cluster.v1.NodeDescription.LabelsEntry
 	2,  // 15: cluster.v1.NodeStatus.state:type_name -> cluster.v1.NodeStatus.State
 	11, // 16: cluster.v1.NodeStatus.since:type_name -> google.protobuf.Timestamp
-	17, // [17:17] is the sub-list for method output_type
-	17, // [17:17] is the sub-list for method input_type
-	17, // [17:17] is the sub-list for extension type_name
-	17, // [17:17] is the sub-list for extension extendee
-	0,  // [0:17] is the sub-list for field type_name
+	13, // 17: cluster.v1.NodeImage.platforms:type_name -> cluster.v1.Platform
+	18, // [18:18] is the sub-list for method output_type
+	18, // [18:18] is the sub-list for method input_type
+	18, // [18:18] is the sub-list for extension type_name
+	18, // [18:18] is the sub-list for extension extendee
+	0,  // [0:18] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_node_proto_init() }

@@ -11,6 +11,7 @@ import (
 	sync "sync"
 	unsafe "unsafe"
 
+	_ "github.com/muster/muster/proto/call/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	durationpb "google.golang.org/protobuf/types/known/durationpb"
@@ -23,8 +24,8 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// OIDC configures user login through an OpenID Connect provider. muster is a public client, so the
-// configuration contains no secrets.
+// OIDC configures user login through an OpenID Connect provider. muster is a public client, so nothing in the
+// configuration is confidential.
 type OIDC struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// issuer is the provider's HTTPS URL.
@@ -42,7 +43,10 @@ type OIDC struct {
 	// groups assign grants to the members of the provider's groups. A user in none of them cannot log in.
 	Groups []*GroupGrant `protobuf:"bytes,7,rep,name=groups,proto3" json:"groups,omitempty"`
 	// token_ttl is the lifetime of a login, from 1 min to 720 h. The default is 8 h.
-	TokenTtl      *durationpb.Duration `protobuf:"bytes,8,opt,name=token_ttl,json=tokenTtl,proto3" json:"token_ttl,omitempty"`
+	TokenTtl *durationpb.Duration `protobuf:"bytes,8,opt,name=token_ttl,json=tokenTtl,proto3" json:"token_ttl,omitempty"`
+	// client_secret is for providers, such as Google, that issue one to public clients too. Every client receives
+	// it before it logs in.
+	ClientSecret  string `protobuf:"bytes,9,opt,name=client_secret,json=clientSecret,proto3" json:"client_secret,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -133,6 +137,13 @@ func (x *OIDC) GetTokenTtl() *durationpb.Duration {
 	return nil
 }
 
+func (x *OIDC) GetClientSecret() string {
+	if x != nil {
+		return x.ClientSecret
+	}
+	return ""
+}
+
 // GroupGrant grants a role to the members of a provider's group.
 type GroupGrant struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -191,7 +202,7 @@ var File_cluster_v1_oidc_proto protoreflect.FileDescriptor
 const file_cluster_v1_oidc_proto_rawDesc = "" +
 	"\n" +
 	"\x15cluster/v1/oidc.proto\x12\n" +
-	"cluster.v1\x1a\x15cluster/v1/user.proto\x1a\x1egoogle/protobuf/duration.proto\"\x95\x02\n" +
+	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x15cluster/v1/user.proto\x1a\x1egoogle/protobuf/duration.proto\"\xc0\x02\n" +
 	"\x04OIDC\x12\x16\n" +
 	"\x06issuer\x18\x01 \x01(\tR\x06issuer\x12\x1b\n" +
 	"\tclient_id\x18\x02 \x01(\tR\bclientId\x12\x0e\n" +
@@ -200,7 +211,8 @@ const file_cluster_v1_oidc_proto_rawDesc = "" +
 	"\x0eusername_claim\x18\x05 \x01(\tR\rusernameClaim\x12!\n" +
 	"\fgroups_claim\x18\x06 \x01(\tR\vgroupsClaim\x12.\n" +
 	"\x06groups\x18\a \x03(\v2\x16.cluster.v1.GroupGrantR\x06groups\x126\n" +
-	"\ttoken_ttl\x18\b \x01(\v2\x19.google.protobuf.DurationR\btokenTtl\"K\n" +
+	"\ttoken_ttl\x18\b \x01(\v2\x19.google.protobuf.DurationR\btokenTtl\x12)\n" +
+	"\rclient_secret\x18\t \x01(\tB\x04\xe0\xf9\x18\x03R\fclientSecret\"K\n" +
 	"\n" +
 	"GroupGrant\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12'\n" +

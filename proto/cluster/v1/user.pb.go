@@ -261,7 +261,9 @@ type Identity struct {
 	// prevents replay.
 	IssuedAt *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=issued_at,json=issuedAt,proto3" json:"issued_at,omitempty"`
 	// settings is the digest of the OIDC settings that were used to interpret the token.
-	Settings      string `protobuf:"bytes,5,opt,name=settings,proto3" json:"settings,omitempty"`
+	Settings string `protobuf:"bytes,5,opt,name=settings,proto3" json:"settings,omitempty"`
+	// stale_at is when the ID token becomes too old for a login. The default is 5 min after issued_at.
+	StaleAt       *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=stale_at,json=staleAt,proto3" json:"stale_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -329,6 +331,13 @@ func (x *Identity) GetSettings() string {
 		return x.Settings
 	}
 	return ""
+}
+
+func (x *Identity) GetStaleAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.StaleAt
+	}
+	return nil
 }
 
 // Grant is a role and its scope. The scope is the objects that match all of stack, labels and name_pattern.
@@ -498,13 +507,14 @@ const file_cluster_v1_user_proto_rawDesc = "" +
 	"\bdisabled\x18\a \x01(\bR\bdisabled\x120\n" +
 	"\bidentity\x18\b \x01(\v2\x14.cluster.v1.IdentityR\bidentity\x12%\n" +
 	"\vrevoked_ids\x18\t \x03(\tB\x04\xe0\xf9\x18\x03R\n" +
-	"revokedIds\"\xa9\x01\n" +
+	"revokedIds\"\xe6\x01\n" +
 	"\bIdentity\x12\x16\n" +
 	"\x06issuer\x18\x01 \x01(\tR\x06issuer\x12\x18\n" +
 	"\asubject\x18\x02 \x01(\tR\asubject\x12\x16\n" +
 	"\x06groups\x18\x03 \x03(\tR\x06groups\x127\n" +
 	"\tissued_at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\bissuedAt\x12\x1a\n" +
-	"\bsettings\x18\x05 \x01(\tR\bsettings\"\xd8\x01\n" +
+	"\bsettings\x18\x05 \x01(\tR\bsettings\x12;\n" +
+	"\bstale_at\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampB\x04\xe0\xf9\x18\x03R\astaleAt\"\xd8\x01\n" +
 	"\x05Grant\x12$\n" +
 	"\x04role\x18\x01 \x01(\x0e2\x10.cluster.v1.RoleR\x04role\x12\x14\n" +
 	"\x05stack\x18\x02 \x01(\tR\x05stack\x125\n" +
@@ -573,16 +583,17 @@ var file_cluster_v1_user_proto_depIdxs = []int32{
 	5,  // 3: cluster.v1.User.credentials:type_name -> cluster.v1.Credential
 	3,  // 4: cluster.v1.User.identity:type_name -> cluster.v1.Identity
 	7,  // 5: cluster.v1.Identity.issued_at:type_name -> google.protobuf.Timestamp
-	0,  // 6: cluster.v1.Grant.role:type_name -> cluster.v1.Role
-	6,  // 7: cluster.v1.Grant.labels:type_name -> cluster.v1.Grant.LabelsEntry
-	1,  // 8: cluster.v1.Credential.kind:type_name -> cluster.v1.Credential.Kind
-	7,  // 9: cluster.v1.Credential.created_at:type_name -> google.protobuf.Timestamp
-	7,  // 10: cluster.v1.Credential.expires_at:type_name -> google.protobuf.Timestamp
-	11, // [11:11] is the sub-list for method output_type
-	11, // [11:11] is the sub-list for method input_type
-	11, // [11:11] is the sub-list for extension type_name
-	11, // [11:11] is the sub-list for extension extendee
-	0,  // [0:11] is the sub-list for field type_name
+	7,  // 6: cluster.v1.Identity.stale_at:type_name -> google.protobuf.Timestamp
+	0,  // 7: cluster.v1.Grant.role:type_name -> cluster.v1.Role
+	6,  // 8: cluster.v1.Grant.labels:type_name -> cluster.v1.Grant.LabelsEntry
+	1,  // 9: cluster.v1.Credential.kind:type_name -> cluster.v1.Credential.Kind
+	7,  // 10: cluster.v1.Credential.created_at:type_name -> google.protobuf.Timestamp
+	7,  // 11: cluster.v1.Credential.expires_at:type_name -> google.protobuf.Timestamp
+	12, // [12:12] is the sub-list for method output_type
+	12, // [12:12] is the sub-list for method input_type
+	12, // [12:12] is the sub-list for extension type_name
+	12, // [12:12] is the sub-list for extension extendee
+	0,  // [0:12] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_user_proto_init() }

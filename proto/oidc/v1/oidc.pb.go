@@ -69,6 +69,7 @@ type GetProviderResponse struct {
 	ClientId      string                 `protobuf:"bytes,2,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
 	Ca            []byte                 `protobuf:"bytes,3,opt,name=ca,proto3" json:"ca,omitempty"`
 	Scopes        []string               `protobuf:"bytes,4,rep,name=scopes,proto3" json:"scopes,omitempty"`
+	ClientSecret  string                 `protobuf:"bytes,5,opt,name=client_secret,json=clientSecret,proto3" json:"client_secret,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -129,6 +130,13 @@ func (x *GetProviderResponse) GetScopes() []string {
 		return x.Scopes
 	}
 	return nil
+}
+
+func (x *GetProviderResponse) GetClientSecret() string {
+	if x != nil {
+		return x.ClientSecret
+	}
+	return ""
 }
 
 type LoginRequest struct {
@@ -241,12 +249,13 @@ var File_oidc_v1_oidc_proto protoreflect.FileDescriptor
 const file_oidc_v1_oidc_proto_rawDesc = "" +
 	"\n" +
 	"\x12oidc/v1/oidc.proto\x12\aoidc.v1\x1a\x12call/v1/call.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x14\n" +
-	"\x12GetProviderRequest\"r\n" +
+	"\x12GetProviderRequest\"\x97\x01\n" +
 	"\x13GetProviderResponse\x12\x16\n" +
 	"\x06issuer\x18\x01 \x01(\tR\x06issuer\x12\x1b\n" +
 	"\tclient_id\x18\x02 \x01(\tR\bclientId\x12\x0e\n" +
 	"\x02ca\x18\x03 \x01(\fR\x02ca\x12\x16\n" +
-	"\x06scopes\x18\x04 \x03(\tR\x06scopes\"]\n" +
+	"\x06scopes\x18\x04 \x03(\tR\x06scopes\x12#\n" +
+	"\rclient_secret\x18\x05 \x01(\tR\fclientSecret\"]\n" +
 	"\fLoginRequest\x12\"\n" +
 	"\bid_token\x18\x01 \x01(\fB\a\xe0\xf3\x18\x01\x80\x01\x01R\aidToken\x12)\n" +
 	"\rcredential_id\x18\x02 \x01(\tB\x04\xe0\xf3\x18\x01R\fcredentialId\"^\n" +

@@ -19,6 +19,8 @@ const (
 	batchDelay = 100 * time.Millisecond
 	// maxRetryWait is the maximum backoff, unless the initial backoff is longer.
 	maxRetryWait = 5 * time.Second
+	// maxRetryAfter limits the delay that a receiver may request, because the log files keep rotating.
+	maxRetryAfter = time.Minute
 	// stopGrace is how long an in-flight batch may take when the daemon stops. An interrupted batch
 	// is sent again.
 	stopGrace = time.Second
@@ -183,7 +185,7 @@ func (f *forwarder) send(ctx context.Context, lines []driver.Line) ([]driver.Lin
 // retry calls attempt until it succeeds or ctx is done, and reports its failures.
 func (f *forwarder) retry(ctx context.Context, attempt func() error) error {
 	b := wait.Jittered(f.cfg.RetryWait, max(f.cfg.RetryWait, maxRetryWait))
-	for ; ctx.Err() == nil; wait.Sleep(ctx, b.Next()) {
+	for ctx.Err() == nil {
 		err := attempt()
 		if err == nil {
 			f.health.clear(f.source)
@@ -192,6 +194,11 @@ func (f *forwarder) retry(ctx context.Context, attempt func() error) error {
 		if ctx.Err() == nil {
 			f.health.fail(f.source, describe(f.cfg, err))
 		}
+		delay := b.Next()
+		if status, ok := errors.AsType[*driver.StatusError](err); ok {
+			delay += min(status.RetryAfter, maxRetryAfter) // the jittered backoff spreads the containers' requests
+		}
+		wait.Sleep(ctx, delay)
 	}
 	return ctx.Err()
 }

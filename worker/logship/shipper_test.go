@@ -251,3 +251,18 @@ func TestDetailsOfTheLocalDriver(t *testing.T) {
 		}
 	}
 }
+
+func TestRetryAfterDelaysTheNextAttempt(t *testing.T) {
+	for requested, want := range map[time.Duration]time.Duration{30 * time.Second: 30 * time.Second, 24 * time.Hour: maxRetryAfter} {
+		synctest.Test(t, func(t *testing.T) {
+			n := newNode(t, "otlp")
+			n.write(1, 1, "F")
+			n.start(func([]driver.Line) error {
+				n.answer = nil
+				return &driver.StatusError{Reason: "HTTP 429", RetryAfter: requested}
+			})
+			n.after(want, true, "service web: otlp at http://127.0.0.1:4318: the receiver returned HTTP 429")
+			n.after(maxRetryWait, false, "")
+		})
+	}
+}

@@ -36,6 +36,15 @@ type RejectedError struct {
 
 func (e *RejectedError) Error() string { return "rejected by the receiver: " + e.Reason }
 
+// StatusError reports that a receiver did not accept a batch, but may accept it later.
+type StatusError struct {
+	Reason string
+	// RetryAfter is the delay that the receiver requested, or 0.
+	RetryAfter time.Duration
+}
+
+func (e *StatusError) Error() string { return "the receiver returned " + e.Reason }
+
 // Line is a line of output, or a piece of one.
 type Line struct {
 	At     time.Time

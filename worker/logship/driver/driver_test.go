@@ -173,6 +173,7 @@ func TestOTLPFailures(t *testing.T) {
 		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			equal(t, r.URL.Path, "/v1/logs")
 			w.Header().Set("Location", "/elsewhere")
+			w.Header().Set("Retry-After", "30")
 			w.WriteHeader(status)
 			_, _ = w.Write(partial)
 		}))
@@ -181,6 +182,9 @@ func TestOTLPFailures(t *testing.T) {
 		rejected := &RejectedError{}
 		if errors.As(err, &rejected); err == nil || rejected.Lines != want || rejected.TooLarge != (status == 413) {
 			t.Errorf("HTTP %d: got %v and %d lines rejected, want an error and %d", status, err, rejected.Lines, want)
+		}
+		if retry, ok := errors.AsType[*StatusError](err); want == 0 && (!ok || retry.RetryAfter != 30*time.Second) {
+			t.Errorf("HTTP %d: got %#v, want the delay of Retry-After", status, err)
 		}
 	}
 }

@@ -17,6 +17,7 @@ import (
 	resource "go.opentelemetry.io/proto/slim/otlp/resource/v1"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/retryafter"
 	"github.com/muster/muster/proto/logdriver"
 )
 
@@ -52,7 +53,7 @@ func (o *otlp) Send(ctx context.Context, lines []Line) error {
 	if err != nil {
 		return err
 	}
-	status, answer, err := o.post(ctx, body)
+	status, header, answer, err := o.post(ctx, body)
 	if err != nil {
 		o.Close() // the next attempt reads the certificates again
 		return err
@@ -63,7 +64,7 @@ func (o *otlp) Send(ctx context.Context, lines []Line) error {
 	case status/100 != 2:
 		// Retry the batch. The OTLP spec calls for dropping it on 401, 404 or 500, but the lines are not
 		// the cause of those errors, and waiting for a fix costs nothing here.
-		return fmt.Errorf("the receiver returned %s", reason)
+		return &StatusError{Reason: reason, RetryAfter: retryafter.Of(header)}
 	}
 	var response collector.ExportLogsServiceResponse
 	_ = proto.Unmarshal(answer, &response) // the status already confirms acceptance
@@ -99,11 +100,11 @@ func stringValue(s string) *common.AnyValue {
 	return &common.AnyValue{Value: &common.AnyValue_StringValue{StringValue: strings.ToValidUTF8(s, "\uFFFD")}}
 }
 
-func (o *otlp) post(ctx context.Context, body []byte) (status int, answer []byte, err error) {
+func (o *otlp) post(ctx context.Context, body []byte) (status int, header http.Header, answer []byte, err error) {
 	if o.transport == nil {
 		config, err := tlsConfig(o.cfg.TLS)
 		if err != nil {
-			return 0, nil, err
+			return 0, nil, nil, err
 		}
 		o.transport = &http.Transport{
 			Proxy: http.ProxyFromEnvironment, TLSClientConfig: config, TLSHandshakeTimeout: o.cfg.Timeout, IdleConnTimeout: time.Minute,
@@ -113,7 +114,7 @@ func (o *otlp) post(ctx context.Context, body []byte) (status int, answer []byte
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, o.cfg.Address.Target, bytes.NewReader(body))
 	if err != nil {
-		return 0, nil, err
+		return 0, nil, nil, err
 	}
 	for name, value := range o.cfg.Headers {
 		req.Header.Set(name, value)
@@ -124,11 +125,11 @@ func (o *otlp) post(ctx context.Context, body []byte) (status int, answer []byte
 	}
 	resp, err := o.transport.RoundTrip(req)
 	if err != nil {
-		return 0, nil, err
+		return 0, nil, nil, err
 	}
 	defer resp.Body.Close()
 	answer, err = io.ReadAll(io.LimitReader(resp.Body, maxResponse))
-	return resp.StatusCode, answer, err
+	return resp.StatusCode, resp.Header, answer, err
 }
 
 // Close implements Driver.

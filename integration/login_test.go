@@ -74,7 +74,20 @@ func TestLoginThroughAProvider(t *testing.T) {
 		provider.Answer(logintest.Claims{"groups": "sales"}, "")
 		alice("auth login", 1, "not in any group that has a role")
 		provider.Answer(nil, "")
-		alice("auth login", 0, "/activate and confirm the code WDJB-MJHT.*Logged in as "+name)
+		provider.RequireSecret("published")
+		alice("auth login", 1, "invalid_client")
+		admin("auth oidc set --client-secret published", 0, "")
+		provider.LosePolls(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }, func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Retry-After", "10")
+			w.WriteHeader(http.StatusServiceUnavailable)
+		})
+		start := time.Now()
+		alice("auth login", 0, "/activate and confirm the code WDJB-MJHT.*EOF.*503.*Logged in as "+name)
+		if took := time.Since(start); took < 21*time.Second { // the interval doubles twice from 1 s
+			t.Errorf("the login took %s, so it did not back off", took)
+		}
+		provider.RequireSecret("")
+		admin("auth oidc set --client-secret=", 0, "")
 		alice("auth whoami", 0, name+".*viewer deployer,stack=shop")
 		alice("auth oidc grant dev admin", 1, "needs the role admin")
 		admin("audit -f method=Login", 0, `denied Login \(user=anonymous.*not in any group.*id_token=\(hidden\)\n\S+ ok Login \(user=`+name+`, credential=\w+, source=\d`)

@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
+	"net/url"
 	"time"
 
 	gooidc "github.com/coreos/go-oidc/v3/oidc"
@@ -12,7 +14,9 @@ import (
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/internal/https"
+	"github.com/muster/muster/internal/retryafter"
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/proto/oidc"
 	oidcpb "github.com/muster/muster/proto/oidc/v1"
 )
@@ -22,6 +26,9 @@ const (
 	requestTimeout = 30 * time.Second
 	// maxWait limits the wait for the user if the provider's device code is valid for longer.
 	maxWait = 15 * time.Minute
+	// defaultInterval is the polling interval if the provider specifies none, and maxBackoff limits its growth after
+	// failures. Both are in seconds.
+	defaultInterval, maxBackoff = 5, 30
 	// maxProviderError limits the displayed length of a provider's error message, in bytes.
 	maxProviderError = 300
 )
@@ -35,12 +42,18 @@ func deviceFlow(ctx context.Context, env *command.Env, p *oidcpb.GetProviderResp
 	if err != nil {
 		return "", providerError(ctx, p, err)
 	}
-	config := oauth2.Config{ClientID: p.GetClientId(), Scopes: p.GetScopes(), Endpoint: provider.Endpoint()}
-	config.Endpoint.AuthStyle = oauth2.AuthStyleInParams // a public client has no secret
+	config := oauth2.Config{ClientID: p.GetClientId(), ClientSecret: p.GetClientSecret(), Scopes: p.GetScopes(), Endpoint: provider.Endpoint()}
+	config.Endpoint.AuthStyle = oauth2.AuthStyleInParams // auto-detection would send each poll twice
 	if config.Endpoint.DeviceAuthURL == "" {
 		return "", providerError(ctx, p, errors.New("it does not support the device authorization grant"))
 	}
-	code, err := config.DeviceAuth(ctx, gooidc.Nonce(oidc.Nonce(credentialID)))
+	// Keycloak can require PKCE in this flow. Other providers must ignore unknown parameters (RFC 8628, 3.1).
+	verifier := oauth2.GenerateVerifier()
+	options := []oauth2.AuthCodeOption{gooidc.Nonce(oidc.Nonce(credentialID)), oauth2.S256ChallengeOption(verifier)}
+	if config.ClientSecret != "" { // oauth2 adds it only to the polls
+		options = append(options, oauth2.SetAuthURLParam("client_secret", config.ClientSecret))
+	}
+	code, err := config.DeviceAuth(ctx, options...)
 	if err != nil {
 		return "", providerError(ctx, p, err)
 	}
@@ -52,7 +65,9 @@ func deviceFlow(ctx context.Context, env *command.Env, p *oidcpb.GetProviderResp
 	}
 	fmt.Fprintf(env.Err, "Open %s and confirm the code %s.\nWaiting up to %s for confirmation.\n",
 		command.Printable(cmp.Or(code.VerificationURIComplete, code.VerificationURI)), command.Printable(code.UserCode), time.Until(code.Expiry).Round(time.Second))
-	token, err := config.DeviceAccessToken(ctx, code)
+	token, err := poll(ctx, &config, code, verifier, func(err error) {
+		fmt.Fprintf(env.Err, "Retrying after a failure of the %v\n", providerError(ctx, p, err))
+	})
 	if err != nil && !time.Now().Before(code.Expiry) {
 		return "", errNotConfirmed
 	}
@@ -64,6 +79,26 @@ func deviceFlow(ctx context.Context, env *command.Env, p *oidcpb.GetProviderResp
 		return "", providerError(ctx, p, errors.New("it sent no ID token"))
 	}
 	return idToken, nil
+}
+
+// poll waits for the token until the code expires. oauth2 gives up at the first failed request, so poll reports a
+// temporary failure to warn, and continues with a longer interval (RFC 8628, 3.5).
+func poll(ctx context.Context, config *oauth2.Config, code *oauth2.DeviceAuthResponse, verifier string, warn func(error)) (*oauth2.Token, error) {
+	for {
+		token, err := config.DeviceAccessToken(ctx, code, oauth2.VerifierOption(verifier))
+		_, temporary := errors.AsType[*url.Error](err)
+		var delay time.Duration
+		if refusal, ok := errors.AsType[*oauth2.RetrieveError](err); ok {
+			status := refusal.Response.StatusCode
+			temporary, delay = status >= http.StatusInternalServerError || status == http.StatusTooManyRequests, retryafter.Of(refusal.Response.Header)
+		}
+		if !temporary || ctx.Err() != nil || !time.Now().Before(code.Expiry) {
+			return token, err
+		}
+		warn(err)
+		code.Interval = max(code.Interval, min(2*cmp.Or(code.Interval, defaultInterval), maxBackoff))
+		wait.Sleep(ctx, min(delay, time.Until(code.Expiry)))
+	}
 }
 
 // providerError converts a provider failure to a one-line error.

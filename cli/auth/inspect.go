@@ -24,6 +24,7 @@ type providerView struct {
 	Scopes                     []string
 	UsernameClaim, GroupsClaim string
 	TTL                        string
+	ClientSecret               string `json:",omitempty"`
 	// Groups maps each group to its roles.
 	Groups map[string][]string
 }
@@ -51,6 +52,7 @@ func getProvider(ctx context.Context, cluster controlpb.ClusterServiceClient, _ 
 	}
 	v = providerView{
 		Issuer: o.GetIssuer(), ClientID: o.GetClientId(), CA: string(o.GetCa()), Scopes: oidc.Scopes(o),
+		ClientSecret:  o.GetClientSecret(),
 		UsernameClaim: oidc.UsernameClaim(o), GroupsClaim: oidc.GroupsClaim(o), TTL: oidc.TTL(o).String(), Groups: make(map[string][]string),
 	}
 	for _, g := range o.GetGroups() {
@@ -67,6 +69,9 @@ func pretty(w io.Writer, v providerView, _ time.Time) {
 	line := render.Fields(w)
 	line("Issuer", v.Issuer)
 	line("Client ID", v.ClientID)
+	if v.ClientSecret != "" {
+		line("Client secret", v.ClientSecret)
+	}
 	line("CA", ca)
 	line("Scopes", strings.Join(v.Scopes, " "))
 	line("Username claim", v.UsernameClaim)

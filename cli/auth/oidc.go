@@ -46,13 +46,14 @@ Changing the issuer, the client ID or a claim revokes all logins.`,
 	fs := cmd.Flags()
 	flags.Var(fs, "issuer", "", "https URL of the provider", flags.Name, flags.Into(&given.Issuer))
 	flags.Var(fs, "client-id", "", "ID of the public client registered with the provider for this cluster", flags.Name, flags.Into(&given.ClientId))
+	flags.Var(fs, "client-secret", "", `secret of that client if the provider requires one; it is not confidential; "" for none`, flags.Text, flags.Into(&given.ClientSecret))
 	flags.Var(fs, "ca", "", `PEM CA certificates to verify the provider with; "" for the system roots`, flags.Kind[[]byte]{Name: "file", Parse: readCA}, flags.Into(&given.Ca))
 	flags.Repeatable(flags.Var(fs, "scope", "", "scope to request instead of email and profile", flags.Name, flags.Append(&given.Scopes)))
 	flags.Default(flags.Var(fs, "username-claim", "", "claim that contains the user name", flags.Name, flags.Into(&given.UsernameClaim)), oidc.UsernameClaim(nil))
 	flags.Default(flags.Var(fs, "groups-claim", "", "claim that lists the user's groups", flags.Name, flags.Into(&given.GroupsClaim)), oidc.GroupsClaim(nil))
 	flags.Default(flags.Var(fs, "ttl", "", "lifetime of a login", flags.AtLeast(time.Minute), flags.Into(&given.TokenTtl)), "8h")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if proto.Size(given) == 0 && !fs.Changed("ca") {
+		if proto.Size(given) == 0 && !fs.Changed("ca") && !fs.Changed("client-secret") {
 			return command.Misusef(`nothing to change: see "muster auth oidc set --help" for the settings`)
 		}
 		return update(cmd.Context(), env, "The identity provider is set.", func(o *clusterpb.OIDC) (*clusterpb.OIDC, error) { return set(o, given, fs) })
@@ -76,6 +77,9 @@ func set(o, given *clusterpb.OIDC, fs *pflag.FlagSet) (*clusterpb.OIDC, error) {
 	// old ones, or keep an old value if the new one is empty.
 	if fs.Changed("ca") {
 		o.Ca = nil
+	}
+	if fs.Changed("client-secret") || fs.Changed("issuer") && given.GetIssuer() != o.GetIssuer() { // do not send it to another provider
+		o.ClientSecret = ""
 	}
 	if fs.Changed("scope") {
 		o.Scopes = nil

@@ -59,7 +59,7 @@ func (s *Server) GetProvider(context.Context, *oidcpb.GetProviderRequest) (*oidc
 	if o == nil {
 		return nil, oidc.ErrNoProvider
 	}
-	return &oidcpb.GetProviderResponse{Issuer: o.GetIssuer(), ClientId: o.GetClientId(), Ca: o.GetCa(), Scopes: oidc.Scopes(o)}, nil
+	return &oidcpb.GetProviderResponse{Issuer: o.GetIssuer(), ClientId: o.GetClientId(), Ca: o.GetCa(), Scopes: oidc.Scopes(o), ClientSecret: o.GetClientSecret()}, nil
 }
 
 // Login exchanges an ID token for a credential, and logs the outcome.

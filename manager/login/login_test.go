@@ -49,11 +49,16 @@ type leader struct {
 
 func run(t *testing.T, test func(*leader)) {
 	t.Helper()
+	runWithFormat(t, format.Newest, test)
+}
+
+func runWithFormat(t *testing.T, stateFormat uint32, test func(*leader)) {
+	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		port := bufconn.Listen(1 << 16)
 		l := &leader{Provider: logintest.New(t, port, "192.0.2.1:443"), t: t}
 		defer l.Close()
-		l.store = apitest.New(t, state.CreateCluster(&raftpb.CreateCluster{Id: "c", Format: format.Newest, Spec: &clusterpb.ClusterSpec{Oidc: &clusterpb.OIDC{
+		l.store = apitest.New(t, state.CreateCluster(&raftpb.CreateCluster{Id: "c", Format: stateFormat, Spec: &clusterpb.ClusterSpec{Oidc: &clusterpb.OIDC{
 			Issuer: l.Issuer, ClientId: logintest.ClientID, Ca: l.CA,
 			Groups: []*clusterpb.GroupGrant{{Group: "dev", Grant: &clusterpb.Grant{Role: access.Deployer}}},
 		}}}))
@@ -134,18 +139,21 @@ func TestBadTokensAreRejectedAndLogged(t *testing.T) {
 			{claims{"aud": []string{"other", logintest.ClientID}, "azp": "other"}, "issued to the client"},
 			{claims{"exp": ago(time.Second)}, "token is expired"},
 			{claims{"exp": nil}, "token is expired"},
-			{claims{"iat": ago(5 * time.Minute)}, "correct the clocks"},
+			{claims{"iat": ago(15 * time.Minute)}, "correct the clocks"},
 			{claims{"iat": ago(-2 * time.Minute)}, "correct the clocks"},
-			{claims{"iat": nil}, "correct the clocks"},
+			{claims{"iat": nil}, "has no numeric claim"},
+			{claims{"nbf": ago(-6 * time.Minute)}, "before the nbf"},
 			{claims{"nonce": oidc.Nonce(userkey.NewToken().ID())}, "for another login"},
 			{claims{"email_verified": false}, "not verified"},
 			{claims{"email_verified": "false"}, "not verified"},
-			{claims{"email_verified": nil}, "not verified"},
+			{claims{"email_verified": nil}, "is not verified: an admin can select another claim"},
 			{claims{"email": nil}, "has no claim"},
 			{claims{"email": "alice\n@example.com"}, "does not map to a valid user"},
 			{claims{"sub": nil}, "does not map to a valid user"},
 			{claims{"groups": []string{"sales", "Dev"}}, "lists Dev, sales"},
-			{claims{"groups": nil}, "not in any group that has a role"},
+			{claims{"groups": nil}, "not in any group that has a role: the ID token has no claim"},
+			{claims{"groups": []string{}}, "lists none"},
+			{claims{"groups": nil, "_claim_names": claims{"groups": "src1"}}, "list fewer groups"},
 		} {
 			l.refuses(l.Token(tt.claims), tt.reason)
 		}
@@ -177,6 +185,41 @@ func TestIDTokenIsSingleUse(t *testing.T) {
 		l.store.Commit(state.DeleteUser(alice))
 		l.refuses(token, "already been used")
 		l.has(l.login(nil), "[deployer]")
+	})
+}
+
+// TestBackdatedToken logs in with the claims of Microsoft Entra ID, and replays the token for as long as it is fresh.
+func TestBackdatedToken(t *testing.T) {
+	entra := func() claims {
+		at := time.Now().Add(-5*time.Minute - 2*time.Second).Unix()
+		return claims{"iat": at, "nbf": at, "email_verified": nil, "preferred_username": "alice@example.com"}
+	}
+	useUsername := func(s *clusterpb.ClusterSpec) { s.Oidc.UsernameClaim = "preferred_username" }
+	for _, deleted := range []bool{false, true} {
+		run(t, func(l *leader) {
+			l.store.Commit(l.settings(useUsername))
+			token := l.Token(entra())
+			if _, err := l.loginFrom("192.0.2.9", token); err != nil {
+				l.t.Fatal(err)
+			}
+			time.Sleep(9 * time.Minute)
+			loggedOut := proto.CloneOf(l.user())
+			loggedOut.Credentials = nil
+			if l.store.Commit(state.PutUser(loggedOut)); deleted {
+				l.store.Commit(state.DeleteUser(alice))
+			}
+			l.refuses(token, "already been used")
+			time.Sleep(time.Minute)
+			l.refuses(token, "correct the clocks")
+		})
+	}
+	runWithFormat(t, format.Second, func(l *leader) {
+		l.store.Commit(l.settings(useUsername))
+		l.refuses(l.Token(entra()), "needs state format 3")
+		l.has(l.login(claims{"preferred_username": "alice@example.com", "nbf": time.Now().Add(time.Minute).Unix()}), "[deployer]")
+		if err := format.Check(l.store.State().Cluster(), l.user()); err != nil {
+			l.t.Error(err)
+		}
 	})
 }
 

@@ -18,8 +18,10 @@ import (
 
 const (
 	// maxAge is the maximum age of an accepted ID token, regardless of the token's own expiry. It limits
-	// how long the cluster must record that a token was used.
-	maxAge = 5 * time.Minute
+	// how long the cluster must record that a token was used. Microsoft Entra ID backdates its tokens by 5 minutes.
+	maxAge = 15 * time.Minute
+	// secondFormatMaxAge replaces maxAge in state format 2, which cannot record a used token for longer.
+	secondFormatMaxAge = 5 * time.Minute
 	// maxSkew is how far the provider's clock may be ahead.
 	maxSkew = time.Minute
 
@@ -54,10 +56,22 @@ func (c Claims) User(o *clusterpb.OIDC, credentialID string, now time.Time) (*cl
 		return nil, errUnauthenticated("the ID token does not map to a valid user: %s", strings.TrimSuffix(err.Error(), ": "+errdefs.ErrInvalidArgument.Error()))
 	}
 	if len(grantsOf(u.GetIdentity(), o)) == 0 {
-		return nil, errdefs.ErrPermissionDenied.WithMessage(fmt.Sprintf("user %s is not in any group that has a role: the claim %s of the ID token lists %.300s",
-			u.GetName(), text.Quote(GroupsClaim(o)), cmp.Or(strings.Join(u.GetIdentity().GetGroups(), ", "), "none")))
+		return nil, errdefs.ErrPermissionDenied.WithMessage(fmt.Sprintf("user %s is not in any group that has a role: %s",
+			u.GetName(), c.describeGroups(GroupsClaim(o))))
 	}
 	return u, nil
+}
+
+// describeGroups lists the groups for an error message, or explains why the token has none.
+func (c Claims) describeGroups(claim string) string {
+	// Microsoft Entra ID replaces a list of more than 200 groups by a reference (OpenID Connect Core, 5.6.2).
+	if references, _ := c["_claim_names"].(map[string]any); references[claim] != nil {
+		return fmt.Sprintf("the ID token only refers to the claim %s: have the provider list fewer groups", text.Quote(claim))
+	}
+	if c[claim] == nil {
+		return fmt.Sprintf(`the ID token has no claim %s: an admin can set --scope or --groups-claim with "muster auth oidc set"`, text.Quote(claim))
+	}
+	return fmt.Sprintf("the claim %s of the ID token lists %.300s", text.Quote(claim), cmp.Or(strings.Join(c.groups(claim), ", "), "none"))
 }
 
 func (c Claims) checkRecipient(o *clusterpb.OIDC, credentialID string) error {
@@ -71,6 +85,9 @@ func (c Claims) checkRecipient(o *clusterpb.OIDC, credentialID string) error {
 }
 
 func (c Claims) checkAge(now time.Time) error {
+	if _, ok := c["iat"].(float64); !ok {
+		return errUnauthenticated(`the ID token has no numeric claim "iat" with its issue time`)
+	}
 	if age := now.Sub(c.issuedAt()); age >= maxAge || age < -maxSkew {
 		return errUnauthenticated("the ID token was issued at %s and the current time is %s: log in again, or correct the clocks",
 			c.issuedAt().Format(time.RFC3339), now.UTC().Format(time.RFC3339))
@@ -80,13 +97,18 @@ func (c Claims) checkAge(now time.Time) error {
 
 func (c Claims) checkName(claim string) error {
 	if c.text(claim) == "" {
-		return errUnauthenticated("the ID token has no claim %s for the user name: an admin can set other scopes or another claim", text.Quote(claim))
+		return errUnauthenticated("the ID token has no claim %s for the user name: an admin can set --scope or --username-claim with %q",
+			text.Quote(claim), "muster auth oidc set")
 	}
 	// Many providers let users enter any address. Some encode the flag as a string.
-	if verified := c["email_verified"]; claim == emailClaim && verified != true && verified != "true" {
-		return errUnauthenticated("the provider has not verified the e-mail address %s", text.Quote(c.text(claim)))
+	switch verified := c["email_verified"]; {
+	case claim != emailClaim, verified == true, verified == "true":
+		return nil
+	case verified == nil: // Microsoft Entra ID and Okta omit it
+		return errUnauthenticated(`the ID token has no claim "email_verified", so the e-mail address %s is not verified: `+
+			`an admin can select another claim with "muster auth oidc set --username-claim"`, text.Quote(c.text(claim)))
 	}
-	return nil
+	return errUnauthenticated("the provider has not verified the e-mail address %s", text.Quote(c.text(claim)))
 }
 
 func (c Claims) text(claim string) string {

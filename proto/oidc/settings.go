@@ -87,6 +87,8 @@ func Validate(o *clusterpb.OIDC) error {
 		return invalid("provider CA: it contains a private key, and this setting is public: use only the certificates")
 	case TTL(o) < minTTL || TTL(o) > maxTTL:
 		return invalid("login ttl %s: use 1m to %dh", TTL(o), maxTTL/time.Hour)
+	case o.GetClientSecret() != "" && checkText("client secret", o.GetClientSecret()) != nil:
+		return invalid("client secret: use one line of at most %d bytes", maxText)
 	}
 	return cmp.Or(
 		checkText("issuer", o.GetIssuer()), checkText("client id", o.GetClientId()),

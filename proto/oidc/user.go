@@ -10,6 +10,7 @@ import (
 
 	"github.com/muster/muster/proto/access"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/format"
 )
 
 const (
@@ -21,10 +22,14 @@ const (
 )
 
 // Login returns the user to store after a login with the given credential. The claimed user is the result
-// of [Claims.User], and users yields all users of the cluster. Errors are Unauthenticated, or
-// InvalidArgument for an invalid credential ID.
+// of [Claims.User], and users yields all users of the cluster. Errors are Unauthenticated,
+// InvalidArgument for an invalid credential ID, or FailedPrecondition if the token is too old for the state format.
 func Login(c *clusterpb.Cluster, users iter.Seq[*clusterpb.User], claimed *clusterpb.User, credentialID string, now time.Time) (*clusterpb.User, error) {
-	u, identity := &clusterpb.User{Name: claimed.GetName()}, claimed.GetIdentity()
+	identity, err := withStaleAt(c, claimed.GetIdentity(), now)
+	if err != nil {
+		return nil, err
+	}
+	u := &clusterpb.User{Name: claimed.GetName()}
 	for other := range users {
 		if err := checkBinding(other, claimed); err != nil {
 			return nil, err
@@ -48,6 +53,20 @@ func Login(c *clusterpb.Cluster, users iter.Seq[*clusterpb.User], claimed *clust
 	u.Credentials = u.GetCredentials()[max(0, len(u.GetCredentials())+1-maxLogins):]
 	login := &clusterpb.Credential{Id: credentialID, Kind: clusterpb.Credential_KIND_TOKEN, Description: "login"}
 	return access.WithCredential(u, login, TTL(c.GetSpec().GetOidc()), now)
+}
+
+// withStaleAt adds the time until which the state machine must prevent a replay of the identity's token.
+func withStaleAt(c *clusterpb.Cluster, identity *clusterpb.Identity, now time.Time) (*clusterpb.Identity, error) {
+	issued := identity.GetIssuedAt().AsTime()
+	err := format.Require(c, format.Third, "an ID token that is dated 5 minutes back or more")
+	switch {
+	case err == nil:
+		identity = proto.CloneOf(identity)
+		identity.StaleAt = timestamppb.New(issued.Add(maxAge))
+	case now.Sub(issued) >= secondFormatMaxAge:
+		return nil, err
+	}
+	return identity, nil
 }
 
 // checkBinding keeps a user name bound to one OIDC subject for as long as the user exists. Only the subject
@@ -118,7 +137,12 @@ func Replayable(u *clusterpb.User, now time.Time) bool {
 	return u.GetIdentity() != nil && now.Before(staleAt(u))
 }
 
-func staleAt(u *clusterpb.User) time.Time { return u.GetIdentity().GetIssuedAt().AsTime().Add(maxAge) }
+func staleAt(u *clusterpb.User) time.Time {
+	if at := u.GetIdentity().GetStaleAt(); at != nil {
+		return at.AsTime()
+	}
+	return u.GetIdentity().GetIssuedAt().AsTime().Add(secondFormatMaxAge)
+}
 
 func grantsOf(identity *clusterpb.Identity, o *clusterpb.OIDC) (grants []*clusterpb.Grant) {
 	for _, g := range o.GetGroups() {

@@ -20,6 +20,7 @@ import (
 
 	"github.com/coreos/go-oidc/v3/oidc"
 	"github.com/coreos/go-oidc/v3/oidc/oidctest"
+	"golang.org/x/oauth2"
 )
 
 // ClientID is the provider's only registered client.
@@ -46,6 +47,8 @@ type Provider struct {
 	refusal  string
 	asked    url.Values // parameters of the last device flow request
 	polls    int
+	secret   string
+	lost     []http.HandlerFunc
 }
 
 // New serves a provider on l, which clients reach at addr, an IP address with a port.
@@ -105,6 +108,20 @@ func (p *Provider) Answer(claims Claims, refusal string) {
 	p.claims, p.refusal = claims, refusal
 }
 
+// RequireSecret makes polls fail without the client secret, as at Google.
+func (p *Provider) RequireSecret(secret string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.secret = secret
+}
+
+// LosePolls routes each of the next polls to one of the handlers.
+func (p *Provider) LosePolls(faults ...http.HandlerFunc) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.lost = faults
+}
+
 // Token returns an ID token.
 func (p *Provider) Token(claims Claims) string {
 	p.mu.Lock()
@@ -150,10 +167,22 @@ func (p *Provider) handlerLocked(r *http.Request) http.HandlerFunc {
 		if r.PostFormValue("client_id") != ClientID {
 			return p.refuse("invalid_client")
 		}
+		if r.PostFormValue("code_challenge_method") != "S256" { // as in Keycloak, for a client with a challenge method
+			return p.refuse("invalid_request")
+		}
 		p.asked, p.polls = r.PostForm, 0
 		return p.reply(http.StatusOK, map[string]any{"device_code": "secret", "user_code": "WDJB-MJHT", "verification_uri": p.Issuer + "/activate", "expires_in": 30, "interval": 1})
 	case "/token":
+		if len(p.lost) > 0 {
+			fault := p.lost[0]
+			p.lost = p.lost[1:]
+			return fault
+		}
 		switch p.polls++; {
+		case r.PostFormValue("client_secret") != p.secret:
+			return p.refuse("invalid_client")
+		case oauth2.S256ChallengeFromVerifier(r.PostFormValue("code_verifier")) != p.asked.Get("code_challenge"):
+			return p.refuse("invalid_grant")
 		case r.PostFormValue("device_code") != "secret" || r.PostFormValue("client_id") != ClientID:
 			return p.refuse("invalid_grant")
 		case p.polls == 1:

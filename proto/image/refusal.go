@@ -31,6 +31,8 @@ type Refusal struct {
 	StatusCode int
 	// Unauthorized is set if the registry requires a login that the client does not have.
 	Unauthorized bool
+	// RetryAfter is the delay that the registry requested with its Retry-After header, or 0.
+	RetryAfter time.Duration
 }
 
 // NoAnswer is the error for a registry that did not respond within this duration.
@@ -67,6 +69,9 @@ func (r *Refusal) diagnose() (what, remedy string, kind error) {
 	case r.StatusCode == http.StatusUnauthorized || r.StatusCode == http.StatusForbidden:
 		return fmt.Sprintf("rejected the credentials sent with --with-registry-auth (%d %s)", r.StatusCode, http.StatusText(r.StatusCode)),
 			"log in again", errdefs.ErrPermissionDenied
+	case r.StatusCode == http.StatusTooManyRequests:
+		return "applied its rate limit (429 Too Many Requests)",
+			r.tryAgain() + ", log in to raise the limit (services need --with-registry-auth), use a mirror", errdefs.ErrUnavailable
 	case strings.Contains(r.Err.Error(), plainHTTP):
 		return "uses HTTP, not HTTPS",
 			`to allow that, set server = "http://…" in its hosts.toml, see --registry-dir of the daemon`, errdefs.ErrUnavailable
@@ -74,8 +79,15 @@ func (r *Refusal) diagnose() (what, remedy string, kind error) {
 		return "cannot be reached: " + request.Err.Error(), connectivityRemedy, errdefs.ErrUnavailable
 	case silent:
 		return "cannot be reached: " + r.Err.Error(), connectivityRemedy, errdefs.ErrUnavailable
-	case r.StatusCode >= http.StatusBadRequest && r.StatusCode < http.StatusInternalServerError && r.StatusCode != http.StatusTooManyRequests:
+	case r.StatusCode >= http.StatusBadRequest && r.StatusCode < http.StatusInternalServerError:
 		return "cannot be queried: " + r.Err.Error(), "check the name", errdefs.ErrUnavailable
 	}
-	return "cannot be queried: " + r.Err.Error(), "try again later", errdefs.ErrUnavailable
+	return "cannot be queried: " + r.Err.Error(), r.tryAgain(), errdefs.ErrUnavailable
+}
+
+func (r *Refusal) tryAgain() string {
+	if r.RetryAfter > 0 {
+		return "try again in " + r.RetryAfter.String()
+	}
+	return "try again later"
 }

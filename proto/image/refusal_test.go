@@ -53,7 +53,12 @@ func TestRefusal(t *testing.T) {
 		},
 		"rate limited": {
 			image.Refusal{Err: errors.New("unexpected status: 429 Too Many Requests"), StatusCode: 429},
-			"cannot be queried: unexpected status: 429 Too Many Requests; try again later", errdefs.IsUnavailable,
+			"applied its rate limit (429 Too Many Requests); try again later, log in to raise the limit (services need --with-registry-auth), use a mirror",
+			errdefs.IsUnavailable,
+		},
+		"maintenance": {
+			image.Refusal{Err: errors.New("503 Service Unavailable"), StatusCode: 503, RetryAfter: time.Minute},
+			"cannot be queried: 503 Service Unavailable; try again in 1m0s", errdefs.IsUnavailable,
 		},
 		"method not allowed": {
 			image.Refusal{Err: errors.New("unexpected status: 405 Method Not Allowed"), StatusCode: 405},

@@ -1,8 +1,11 @@
 package task
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"net/http"
 	"slices"
 	"time"
 
@@ -12,6 +15,7 @@ import (
 	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
+	"github.com/muster/muster/proto/image"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/port"
@@ -22,6 +26,9 @@ const (
 	// runtimeTimeout is how long to wait for an unavailable runtime, such as a restarting containerd,
 	// before failing a task.
 	runtimeTimeout = 60 * time.Second
+	// throttleTimeout replaces runtimeTimeout while a registry applies its rate limit. A replacement task would only
+	// add requests. maxThrottleDelay limits the Retry-After of the registry.
+	throttleTimeout, maxThrottleDelay = 15 * time.Minute, 5 * time.Minute
 	// forever is the timeout for an unavailable runtime when giving up would affect a running task.
 	forever = 365 * 24 * time.Hour
 	// progressPeriod limits how often progress is reported to managers.
@@ -44,20 +51,31 @@ func cancelOnClose(ctx context.Context, c <-chan struct{}) (context.Context, con
 	return ctx, func() { close(done); <-finished; cancel() }
 }
 
-// retryUnavailable calls f again while the runtime is unavailable.
+// retryUnavailable calls f again while the runtime or a registry is unavailable. The timeout starts with the first
+// failure, because a pull may fail long after it has started.
 func retryUnavailable(ctx context.Context, timeout time.Duration, f func(ctx context.Context) error) error {
 	b := wait.Jittered(100*time.Millisecond, 5*time.Second).WithFactor(2)
-	deadline := time.Now().Add(timeout)
-	for {
-		err := f(ctx)
-		d := b.Next()
-		if err == nil || !errdefs.IsUnavailable(err) || time.Now().Add(d).After(deadline) {
-			return err
+	err := f(ctx)
+	for since := time.Now(); errdefs.IsUnavailable(err); err = f(ctx) {
+		delay, limit := b.Next(), timeout
+		if d := throttleDelay(err); d > 0 {
+			delay, limit = d, throttleTimeout
 		}
-		if !wait.Sleep(ctx, d) {
-			return err
+		if time.Since(since)+delay > limit || !wait.Sleep(ctx, delay) {
+			break
 		}
 	}
+	return err
+}
+
+// throttleDelay returns the delay before the next pull if err reports a registry's rate limit or Retry-After, and
+// else 0.
+func throttleDelay(err error) time.Duration {
+	refusal, ok := errors.AsType[*image.Refusal](err)
+	if !ok || refusal.RetryAfter == 0 && refusal.StatusCode != http.StatusTooManyRequests {
+		return 0
+	}
+	return min(cmp.Or(refusal.RetryAfter, time.Minute), maxThrottleDelay)
 }
 
 // prepare creates all containers. It is canceled if the task should stop.
@@ -72,7 +90,11 @@ func (c *Controller) prepare(ctx context.Context, t *clusterpb.Task) error {
 	for i := range c.processes {
 		err := retryUnavailable(ctx, runtimeTimeout, func(ctx context.Context) error {
 			// A retry may have new source nodes for the image.
-			return c.cfg.Executor.Prepare(ctx, executor.Request{Task: pod.Narrow(t, i), Sources: c.imageSources()}, c.progress)
+			err := c.cfg.Executor.Prepare(ctx, executor.Request{Task: pod.Narrow(t, i), Sources: c.imageSources()}, c.progress)
+			if throttleDelay(err) > 0 && c.observed() == lifecycle.Preparing {
+				c.report(lifecycle.Preparing, func(s *clusterpb.TaskStatus) { s.Message = "waiting to pull again: " + err.Error() })
+			}
+			return err
 		})
 		if err != nil {
 			return attributeError(t.GetSpec(), i, err)

@@ -2,14 +2,19 @@ package task
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/containerd/errdefs"
 
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
+	"github.com/muster/muster/proto/image"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/worker/executor"
 	"github.com/muster/muster/worker/executor/executortest"
@@ -111,6 +116,55 @@ func TestLateProgressIsIgnored(t *testing.T) {
 			}
 			n.ctl.report(lifecycle.Preparing, nil)
 			n.want(want)
+		})
+	}
+}
+
+// failingRegistry fails the first pulls, each after a time.
+type failingRegistry struct {
+	*executortest.Fake
+	refusal  image.Refusal
+	after    time.Duration
+	failures int
+	pulls    int
+}
+
+func (f *failingRegistry) Prepare(ctx context.Context, r executor.Request, progress func(string)) error {
+	if f.pulls++; f.pulls > f.failures {
+		return f.Fake.Prepare(ctx, r, progress)
+	}
+	time.Sleep(f.after)
+	f.refusal.Err = errors.New("failed")
+	return &f.refusal
+}
+
+func TestPullIsRetried(t *testing.T) {
+	const running, rejected = "accepted preparing ready starting running", "accepted preparing rejected"
+	for name, tt := range map[string]struct {
+		registry failingRegistry
+		pulls    int
+		want     string
+	}{
+		"stall after ten minutes": {failingRegistry{after: 10 * time.Minute, failures: 1}, 2, running},
+		"repeated stalls":         {failingRegistry{after: 5 * time.Minute, failures: 99}, 2, rejected},
+		"rate limit ends":         {failingRegistry{refusal: image.Refusal{StatusCode: 429}, failures: 10}, 11, running},
+		"rate limit stays":        {failingRegistry{refusal: image.Refusal{StatusCode: 429}, failures: 99}, 16, rejected},
+		"Retry-After":             {failingRegistry{refusal: image.Refusal{StatusCode: 503, RetryAfter: 3 * time.Minute}, failures: 99}, 6, rejected},
+		"Retry-After of hours":    {failingRegistry{refusal: image.Refusal{StatusCode: 429, RetryAfter: 6 * time.Hour}, failures: 99}, 4, rejected},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				n := newNode(t)
+				tt.registry.Fake = n.fake
+				n.run(&tt.registry, web(lifecycle.Running), assigned)
+				defer func() { n.stop() }()
+				time.Sleep(20 * time.Minute)
+				n.want(tt.want)
+				waited := slices.ContainsFunc(n.reports, func(s *clusterpb.TaskStatus) bool { return strings.HasPrefix(s.GetMessage(), "waiting to pull again") })
+				if tt.registry.pulls != tt.pulls || waited != (tt.registry.refusal.StatusCode != 0) {
+					t.Errorf("%d pulls, want %d; the wait was reported: %v", tt.registry.pulls, tt.pulls, waited)
+				}
+			})
 		})
 	}
 }

@@ -10,9 +10,11 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"time"
 
 	"github.com/containerd/errdefs"
 	"github.com/spf13/pflag"
+	"google.golang.org/protobuf/types/known/durationpb"
 	"gopkg.in/yaml.v3"
 
 	"github.com/muster/muster/convert/flags"
@@ -46,6 +48,8 @@ type Config struct {
 	CgroupParent string
 	// HostsDir holds registry settings in containerd's hosts.toml format.
 	HostsDir string
+	// RegistryStall is how long a pull or a push may transfer no data. 0 selects the default.
+	RegistryStall time.Duration
 	// PluginDir holds the sockets of secret drivers.
 	PluginDir string
 	// GossipPort is the membership port, tcp and udp.
@@ -89,6 +93,8 @@ func (c *Config) AddFlags(set *pflag.FlagSet) {
 	set.StringVar(&c.BinDir, "bin-dir", "", "directory with containerd, its shim and runc (default next to muster, ../lib/muster, then PATH)")
 	set.StringVar(&c.CgroupParent, "cgroup-parent", "/muster", "parent cgroup for all containers")
 	set.StringVar(&c.HostsDir, "registry-dir", "/etc/muster/certs.d", "directory with registry settings, REGISTRY/hosts.toml")
+	flags.Default(flags.Var(set, "registry-stall-timeout", "", "time without data after which a pull or a push fails", flags.AtLeast(time.Second),
+		func(d *durationpb.Duration) { c.RegistryStall = d.AsDuration() }), "5m")
 	set.Uint16Var(&c.GossipPort, "gossip-port", 7946, "gossip port, TCP and UDP")
 	set.StringVar(&c.Metrics.Addr, "metrics-addr", "", "serve /metrics for Prometheus over HTTPS at `[ip]:port`")
 	set.StringVar(&c.Metrics.TokenFile, "metrics-token-file", "", "`file` with the bearer token for /metrics")

@@ -123,7 +123,7 @@ func newRuntime(ctx context.Context, cfg Config, sock, dockerSock *socket, peers
 	}
 	r.images = images.New(images.Config{
 		Client: r.client, Namespace: containerd.Namespace, CertsDir: cfg.HostsDir, Fetcher: peers, Log: log.With("part", "images"),
-		Observer: &r.imageService.Node,
+		Observer: &r.imageService.Node, RegistryStall: cfg.RegistryStall,
 	})
 	r.builder = r.newBuilder()
 	return r, r.initEngine(ctx)

@@ -66,8 +66,11 @@ var limitRows = map[string]string{
 	"Additional TLS names":                         "count(proto/spec.maxTLSSANs)",
 	"External CAs":                                 "count(proto/spec.maxExternalCAs)",
 
-	"Build cache":          "size(daemon/internal/builder.DefaultCacheBytes) by default",
-	"Unused cache records": "duration(cmd/helpers/muster-builder.maxCacheAge)",
+	"Concurrent pulls per node":                "count(worker/images.maxTransfers), with count(worker/images.maxBlobs) layers each",
+	"Pull or push without data":                "duration(worker/images.defaultRegistryStall) by default",
+	"Task waiting for a rate-limited registry": "duration(worker/task.throttleTimeout)",
+	"Build cache":                              "size(daemon/internal/builder.DefaultCacheBytes) by default",
+	"Unused cache records":                     "duration(cmd/helpers/muster-builder.maxCacheAge)",
 
 	"Earlier specs per service":              "count(proto/rollout.MaxHistory)",
 	"Revisions per stack":                    "count(proto/stack.MaxRevisions)",
@@ -88,6 +91,7 @@ var limitRows = map[string]string{
 	"Token or user certificate lifetime":       "duration(proto/access.maxTTL)",
 	"OpenID Connect logins per user":           "count(proto/oidc.maxLogins), each for duration(proto/oidc.maxTTL)",
 	"OpenID Connect group mappings":            "count(proto/oidc.maxGroups)",
+	"Age of an ID token":                       "duration(proto/oidc.maxAge)",
 	"Failed logins per address":                "count(manager/login.maxFailures) in duration(manager/login.failurePeriod)",
 	"Managers per context":                     "count(client/contexts.maxHosts)",
 	"User connections per manager":             "count(dispatcher/listen.maxUsers) total, count(dispatcher/listen.maxUsersEach) per user",

@@ -1,10 +1,14 @@
-// Package registryhosts configures containerd's registry client with a user's login.
+// Package registryhosts configures containerd's registry client with a user's login, and applies the same timeouts,
+// mirror fallback and rate limit handling to lookups, pulls and pushes.
 package registryhosts
 
 import (
 	"context"
 	"fmt"
+	"net"
 	"net/http"
+	"sync"
+	"time"
 
 	"github.com/containerd/containerd/v2/core/remotes/docker"
 	"github.com/containerd/containerd/v2/core/remotes/docker/config"
@@ -12,28 +16,79 @@ import (
 	"github.com/muster/muster/proto/credential"
 )
 
-// New returns the endpoints of a registry and of the mirrors that hosts.toml in certsDir configures. Only the
-// registry receives the login.
-func New(ctx context.Context, certsDir, registry string, login credential.Login) docker.RegistryHosts {
-	configured := config.ConfigureHosts(ctx, config.HostOptions{
+const (
+	// ResponseTimeout is how long each host may take to resolve a name. It is containerd's limit for a response.
+	ResponseTimeout = 30 * time.Second
+	// connectTimeout limits the name lookup and the TCP handshake. It allows for one unresponsive DNS server.
+	connectTimeout = 10 * time.Second
+	// mirrorConnectTimeout replaces connectTimeout if another host can be tried.
+	mirrorConnectTimeout = 5 * time.Second
+	// demotionPeriod is how long an unresponsive mirror is tried after the registry instead of before it.
+	demotionPeriod = time.Minute
+)
+
+// Client opens registries and tracks their unresponsive mirrors. Its zero value is ready to use, and it is safe for
+// concurrent use.
+type Client struct {
+	// dial replaces the host's network in tests.
+	dial func(ctx context.Context, network, addr string) (net.Conn, error)
+	// unresponsive maps a mirror's host to the time of its last timeout.
+	unresponsive sync.Map
+}
+
+// Open returns the registry with the given name, and the mirrors that hosts.toml in certsDir configures. Only the
+// registry receives the login. The result serves one operation, such as a pull.
+func (c *Client) Open(ctx context.Context, certsDir, name string, login credential.Login) *Registry {
+	isDefault := true
+	hosts, err := config.ConfigureHosts(ctx, config.HostOptions{
 		HostDir: config.HostDirFromRoot(certsDir),
 		Credentials: func(host string) (user, secret string, err error) {
-			user, secret = login.For(registry, host)
+			user, secret = login.For(name, host)
 			return user, secret, nil
 		},
-	})
-	if login.RegistryToken == "" {
-		return configured
-	}
-	return func(name string) ([]docker.RegistryHost, error) {
-		hosts, err := configured(name)
-		for i, h := range hosts {
-			if _, secret := login.For(registry, h.Host); secret != "" {
-				hosts[i].Authorizer = bearer{h.Host, login.RegistryToken}
+		// containerd passes the default client first. The others are its copies with the settings of one host,
+		// which may include dial_timeout.
+		UpdateClient: func(client *http.Client) error {
+			if t, ok := client.Transport.(*http.Transport); ok && isDefault {
+				// A cache fetches or scans a layer before it responds, and a registry verifies an uploaded one. The
+				// caller's stall timeout limits these requests.
+				t.DialContext, t.ResponseHeaderTimeout = c.connect, 0
 			}
-		}
-		return hosts, err
+			isDefault = false
+			return nil
+		},
+	})(name)
+	if err == nil && len(hosts) == 0 {
+		err = fmt.Errorf("the hosts.toml of %s has no hosts", name)
 	}
+	for i, h := range hosts {
+		if _, secret := login.For(name, h.Host); secret != "" && login.RegistryToken != "" {
+			hosts[i].Authorizer = bearer{h.Host, login.RegistryToken}
+		}
+	}
+	return &Registry{Timeout: ResponseTimeout, client: c, name: name, hosts: hosts, err: err}
+}
+
+// mirrorKey marks the context of a request to a mirror.
+type mirrorKey struct{}
+
+func (c *Client) connect(ctx context.Context, network, addr string) (net.Conn, error) {
+	timeout := connectTimeout
+	if ctx.Value(mirrorKey{}) != nil {
+		timeout = mirrorConnectTimeout
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	if c.dial != nil {
+		return c.dial(ctx, network, addr)
+	}
+	return new(net.Dialer).DialContext(ctx, network, addr)
+}
+
+func (c *Client) isDemoted(mirror string) bool {
+	value, _ := c.unresponsive.Load(mirror)
+	at, ok := value.(time.Time)
+	return ok && time.Since(at) < demotionPeriod
 }
 
 // bearer presents a token that the registry itself accepts. containerd's authorizer would send it to the

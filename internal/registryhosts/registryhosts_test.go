@@ -42,8 +42,7 @@ func TestRegistryTokenIsSentOnlyToTheRegistry(t *testing.T) {
 		if err := errors.Join(os.Mkdir(filepath.Join(certs, host), 0o700), os.WriteFile(filepath.Join(certs, host, "hosts.toml"), config, 0o600)); err != nil {
 			t.Fatal(err)
 		}
-		hosts := New(t.Context(), certs, host, credential.Login{RegistryToken: token})
-		_, _, err := docker.NewResolver(docker.ResolverOptions{Hosts: hosts}).Resolve(t.Context(), host+"/app:1")
+		_, _, err := new(Client).Open(t.Context(), certs, host, credential.Login{RegistryToken: token}).Resolve(t.Context(), host+"/app:1")
 		return err
 	}
 	if err := resolve("valid", fmt.Sprintf("[host.%q]\n", mirror.URL)); err != nil {

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/containerd/containerd/v2/core/remotes/docker"
 	remoteerrors "github.com/containerd/containerd/v2/core/remotes/errors"
@@ -43,7 +44,8 @@ func (r *Resolver) Tags(ctx context.Context, repository, auth string) (tags []st
 	if ref.Tag != "" || ref.IsPinned() {
 		return nil, fmt.Errorf("image %q: to select all tags, omit the tag: %w", repository, errdefs.ErrInvalidArgument)
 	}
-	hosts, err := r.hosts(ctx, ref, login)(ref.Registry())
+	source := r.open(ctx, ref, login)
+	hosts, err := source.Hosts()
 	if err != nil {
 		return nil, err
 	}
@@ -52,19 +54,19 @@ func (r *Resolver) Tags(ctx context.Context, repository, auth string) (tags []st
 		if !host.Capabilities.Has(docker.HostCapabilityResolve) {
 			continue
 		}
-		if tags, err = r.tagsAt(ctx, host, ref); err == nil {
+		if tags, err = tagsAt(ctx, host, ref, source.Timeout); err == nil {
 			return tags, nil
 		}
 	}
-	return nil, fmt.Errorf("image %q: %w", repository, refusalOf(ref, err))
+	return nil, fmt.Errorf("image %q: %w", repository, source.Refusal(err))
 }
 
-func (r *Resolver) tagsAt(ctx context.Context, host docker.RegistryHost, ref image.Ref) (tags []string, err error) {
+func tagsAt(ctx context.Context, host docker.RegistryHost, ref image.Ref, timeout time.Duration) (tags []string, err error) {
 	path := strings.TrimPrefix(ref.Repository, ref.Registry()+"/")
 	ctx = docker.WithScope(ctx, "repository:"+path+":pull")
 	for query := ""; len(tags) <= maxTags; {
 		var page struct{ Tags []string }
-		next, err := r.getJSON(ctx, host, host.Path+"/"+path+"/tags/list"+query, &page)
+		next, err := getJSON(ctx, host, timeout, host.Path+"/"+path+"/tags/list"+query, &page)
 		if err != nil {
 			return nil, err
 		}
@@ -94,19 +96,19 @@ func (r *Resolver) Search(ctx context.Context, request *controlpb.SearchRegistry
 	if err != nil || ref.Registry() != first || term == "" { // the term has no registry
 		ref, term = image.Ref{Repository: "docker.io/library/any"}, strings.TrimPrefix(request.GetTerm(), "library/")
 	}
-	hosts, err := r.hosts(ctx, ref, login)(ref.Registry())
+	source := r.open(ctx, ref, login)
+	host, err := source.Origin()
 	if err != nil {
 		return nil, err
 	}
-	host := hosts[len(hosts)-1] // the others are mirrors
 	if host.Host == "registry-1.docker.io" {
 		host.Host = "index.docker.io"
 	}
 	var found struct{ Results []registry.SearchResult }
-	if _, err := r.getJSON(ctx, host, "/v1/search?"+url.Values{"q": {term}, "n": {strconv.Itoa(limit)}}.Encode(), &found); errdefs.IsNotFound(err) {
+	if _, err := getJSON(ctx, host, source.Timeout, "/v1/search?"+url.Values{"q": {term}, "n": {strconv.Itoa(limit)}}.Encode(), &found); errdefs.IsNotFound(err) {
 		return nil, fmt.Errorf("registry %s does not support searching: %w", ref.Registry(), errdefs.ErrNotFound)
 	} else if err != nil {
-		return nil, refusalOf(ref, err)
+		return nil, source.Refusal(err)
 	}
 	for _, f := range found.Results[:min(limit, len(found.Results))] {
 		results = append(results, &controlpb.SearchResult{
@@ -117,8 +119,8 @@ func (r *Resolver) Search(ctx context.Context, request *controlpb.SearchRegistry
 }
 
 // getJSON decodes a document from a registry, and returns the query of the next page, if any.
-func (r *Resolver) getJSON(ctx context.Context, host docker.RegistryHost, path string, into any) (next string, err error) {
-	ctx, cancel := context.WithTimeout(ctx, cmp.Or(r.Timeout, DefaultTimeout))
+func getJSON(ctx context.Context, host docker.RegistryHost, timeout time.Duration, path string, into any) (next string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	response, err := get(ctx, host, path)
 	if refused, ok := errors.AsType[remoteerrors.ErrUnexpectedStatus](err); ok && refused.StatusCode == http.StatusNotFound {

@@ -3,7 +3,6 @@ package resolver
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
 
@@ -30,22 +29,21 @@ func (r *Resolver) CheckLogin(ctx context.Context, auth string) error {
 	if err != nil || ref.Registry() != host && host != credential.Host(credential.HubAddress) {
 		return fmt.Errorf("registry %s: use a host name with a dot or a port: %w", text.Quote(login.ServerAddress), errdefs.ErrInvalidArgument)
 	}
-	ctx, cancel := context.WithTimeout(ctx, cmp.Or(r.Timeout, DefaultTimeout))
-	defer cancel()
-	hosts, err := r.hosts(ctx, ref, login)(ref.Registry())
+	registry := r.open(ctx, ref, login)
+	origin, err := registry.Origin()
 	if err != nil {
 		return err
 	}
-	err = logIn(ctx, hosts[len(hosts)-1]) // the others are mirrors
-	answer, _ := errors.AsType[remoteerrors.ErrUnexpectedStatus](err)
-	switch {
-	case err == nil:
+	ctx, cancel := context.WithTimeout(ctx, registry.Timeout)
+	defer cancel()
+	if err = logIn(ctx, origin); err == nil {
 		return nil
-	case answer.StatusCode == http.StatusUnauthorized, answer.StatusCode == http.StatusForbidden, errors.Is(err, docker.ErrInvalidAuthorization):
-		return errdefs.ErrUnauthenticated.WithMessage(fmt.Sprintf("login to %s failed: unauthorized: incorrect username or password", ref.Registry()))
-	default:
-		return &image.Refusal{Registry: ref.Registry(), Err: err, StatusCode: answer.StatusCode}
 	}
+	refusal := registry.Refusal(err)
+	if errdefs.IsPermissionDenied(refusal) {
+		return errdefs.ErrUnauthenticated.WithMessage(fmt.Sprintf("login to %s failed: unauthorized: incorrect username or password", ref.Registry()))
+	}
+	return refusal
 }
 
 // logIn requests the root of a registry's API.

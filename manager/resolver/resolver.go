@@ -5,51 +5,41 @@ package resolver
 import (
 	"cmp"
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
-	"io"
 	"log/slog"
-	"slices"
 	"strings"
 	"time"
 
-	"github.com/containerd/containerd/v2/core/images"
-	"github.com/containerd/containerd/v2/core/remotes"
-	"github.com/containerd/containerd/v2/core/remotes/docker"
-	remoteerrors "github.com/containerd/containerd/v2/core/remotes/errors"
 	"github.com/containerd/errdefs"
 	"github.com/opencontainers/go-digest"
-	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"github.com/muster/muster/internal/registryhosts"
 	"github.com/muster/muster/internal/repeat"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
-	"github.com/muster/muster/proto/credential"
 	"github.com/muster/muster/proto/image"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/raftstore/state"
 )
 
-// DefaultTimeout is the default timeout of a registry lookup.
+// DefaultTimeout was the default timeout of an entire registry lookup.
+//
+// Deprecated: Each mirror and the registry now have their own timeout; see [Resolver].
 const DefaultTimeout = 10 * time.Second
-
-// maxManifest is the largest manifest read. The distribution specification lets registries reject
-// more than 4 MiB.
-const maxManifest = 4 << 20
 
 // Resolver implements service.FallbackImages of the API.
 type Resolver struct {
 	// HostsDir holds a directory with a hosts.toml for each registry that has
 	// mirrors or settings of its own (containerd's format).
 	HostsDir string
-	// Timeout limits a registry lookup. 0 means DefaultTimeout.
+	// Timeout limits the wait for each mirror and for the registry. 0 means 30 s.
 	Timeout time.Duration
 	// Log receives a warning when an image name that a worker reports is ignored. It may be nil.
 	Log *slog.Logger
 
-	claims repeat.Filter
+	claims     repeat.Filter
+	registries registryhosts.Client
+	contents   contentCache
 }
 
 // Resolve is [Resolver.LookUp] for callers that accept a fallback without a warning.
@@ -99,11 +89,10 @@ func (r *Resolver) resolve(ctx context.Context, s *state.State, name string, ref
 	if held.loaded != nil {
 		return heldContent(held.loaded), nil
 	}
-	found, err := r.queryRegistry(ctx, ref, auth)
-	if err == nil {
+	found, refusal := r.queryRegistry(ctx, ref, auth)
+	if refusal == nil {
 		return found, nil
 	}
-	refusal := refusalOf(ref, err)
 	switch {
 	case held.pulled == nil:
 		found = inUse(s, ref.Name(), held.copies)
@@ -117,6 +106,10 @@ func (r *Resolver) resolve(ctx context.Context, s *state.State, name string, ref
 	case found.digest != "":
 		found.registryErr = refusal
 		return found, nil
+	case held.replica != "":
+		return content{}, fmt.Errorf("image %q: manager %s has only a copy from another node, which does not resolve the name: "+
+			"if you trust that copy, run \"muster image tag %[3]s %[3]s\" there (%[4]s): %[5]w",
+			name, held.replica, ref.Familiar(), refusal.Error(), errdefs.ErrFailedPrecondition)
 	case held.worker != "":
 		return content{}, fmt.Errorf("image %q: only worker %s has an image of that name, and only managers resolve image names: run \"muster image load\" on a manager (%s): %w",
 			name, held.worker, refusal.Error(), errdefs.ErrFailedPrecondition)
@@ -134,13 +127,14 @@ type content struct {
 }
 
 func heldContent(i *clusterpb.NodeImage) content {
-	return content{digest: i.GetDigest(), volumes: i.GetVolumes()}
+	return content{digest: i.GetDigest(), platforms: i.GetPlatforms(), volumes: i.GetVolumes()}
 }
 
 // holders records the images that managers store under a name, and a worker that reports one.
 type holders struct {
 	loaded, pulled *clusterpb.NodeImage
-	worker         string
+	// replica and worker are host names. A replica is a manager's copy of an image that was loaded elsewhere.
+	replica, worker string
 	// copies holds the digests of all images that were loaded from an archive, on any node.
 	copies map[string]bool
 }
@@ -161,7 +155,8 @@ func findHolders(s *state.State, name string) (h holders) {
 				h.worker = n.GetDescription().GetHostname()
 			case image.Given(i):
 				h.loaded = later(h.loaded, i) // an image loaded on this manager counts even if it is down
-			case i.GetLoaded(): // ignore a replicated copy: the original may come from a worker
+			case i.GetLoaded(): // a replica does not resolve the name: the original may come from a worker
+				h.replica = n.GetDescription().GetHostname()
 			case !lifecycle.Down(n):
 				h.pulled = later(h.pulled, i)
 			}
@@ -183,7 +178,7 @@ func inUse(s *state.State, name string, copies map[string]bool) (used content) {
 			if used.digest != "" && used.digest != pinned || !copies[pinned] {
 				return content{}
 			}
-			used = content{digest: pinned, volumes: i.GetVolumes()}
+			used = content{digest: pinned, platforms: i.GetPlatforms(), volumes: i.GetVolumes()}
 		}
 	}
 	return used
@@ -204,14 +199,6 @@ func pin(name string, ref image.Ref, c content) (*clusterpb.ResolvedImage, error
 	return &clusterpb.ResolvedImage{Image: name, Pinned: ref.Pin(dgst).Familiar(), Platforms: c.platforms, Volumes: c.volumes}, nil
 }
 
-func refusalOf(ref image.Ref, err error) *image.Refusal {
-	answer, _ := errors.AsType[remoteerrors.ErrUnexpectedStatus](err)
-	return &image.Refusal{
-		Registry: ref.Registry(), Err: err, StatusCode: answer.StatusCode,
-		Unauthorized: errors.Is(err, docker.ErrInvalidAuthorization),
-	}
-}
-
 // kindOf returns the error kind of a failed lookup. It is never Unavailable, because clients would
 // mistake that for a missing leader and retry.
 func kindOf(refusal *image.Refusal) error {
@@ -219,99 +206,4 @@ func kindOf(refusal *image.Refusal) error {
 		return errdefs.ErrNotFound
 	}
 	return errdefs.ErrFailedPrecondition
-}
-
-// queryRegistry queries the registry.
-func (r *Resolver) queryRegistry(ctx context.Context, ref image.Ref, auth string) (content, error) {
-	timeout := r.Timeout
-	if timeout == 0 {
-		timeout = DefaultTimeout
-	}
-	ctx, cancel := context.WithTimeoutCause(ctx, timeout, image.NoAnswer(timeout))
-	defer cancel()
-	resolver, err := r.resolver(ctx, ref, auth)
-	if err != nil {
-		return content{}, err
-	}
-	name, desc, err := resolver.Resolve(ctx, ref.Exact())
-	if err != nil {
-		if ctx.Err() != nil {
-			err = context.Cause(ctx)
-		}
-		return content{}, err
-	}
-	return readContent(ctx, resolver, name, desc)
-}
-
-func (r *Resolver) resolver(ctx context.Context, ref image.Ref, auth string) (remotes.Resolver, error) {
-	login, err := credential.Parse(auth)
-	if err != nil {
-		return nil, err
-	}
-	return docker.NewResolver(docker.ResolverOptions{Hosts: r.hosts(ctx, ref, login)}), nil
-}
-
-// hosts returns the endpoints of ref's registry and its mirrors, and selects which of them receive
-// the login.
-func (r *Resolver) hosts(ctx context.Context, ref image.Ref, login credential.Login) docker.RegistryHosts {
-	return registryhosts.New(ctx, r.HostsDir, ref.Registry(), login)
-}
-
-// readContent reads the platforms of an image and the volumes that its first Linux variant
-// declares. Unavailable details are omitted and left for the node to determine.
-func readContent(ctx context.Context, resolver remotes.Resolver, name string, desc ocispec.Descriptor) (content, error) {
-	c := content{digest: desc.Digest.String()}
-	fetcher, err := resolver.Fetcher(ctx, name)
-	if err != nil {
-		return c, err
-	}
-	if !images.IsIndexType(desc.MediaType) {
-		single := configOf(ctx, fetcher, desc)
-		if single.OS != "" && single.Architecture != "" {
-			c.platforms = []*clusterpb.Platform{{Os: single.OS, Architecture: single.Architecture}}
-		}
-		c.volumes = image.RecordedVolumes(single.Config.Volumes)
-		return c, nil
-	}
-	var index ocispec.Index
-	if read(ctx, fetcher, desc, &index) != nil {
-		// Ignore the error: the digest is still current, even if a rate limit rejected this request.
-		index.Manifests = nil
-	}
-	for _, m := range index.Manifests {
-		if p := m.Platform; p != nil && p.OS != "" && p.OS != "unknown" {
-			c.platforms = append(c.platforms, &clusterpb.Platform{Os: p.OS, Architecture: p.Architecture})
-		}
-	}
-	if i := slices.IndexFunc(index.Manifests, func(m ocispec.Descriptor) bool { return m.Platform == nil || m.Platform.OS == "linux" }); i >= 0 {
-		c.volumes = image.RecordedVolumes(configOf(ctx, fetcher, index.Manifests[i]).Config.Volumes)
-	}
-	return c, nil
-}
-
-// configOf returns the config of a single-platform image, or the zero value. Read errors are left
-// to the node that runs the image.
-func configOf(ctx context.Context, fetcher remotes.Fetcher, desc ocispec.Descriptor) (single ocispec.Image) {
-	var manifest ocispec.Manifest
-	if !images.IsManifestType(desc.MediaType) || read(ctx, fetcher, desc, &manifest) != nil || read(ctx, fetcher, manifest.Config, &single) != nil {
-		return ocispec.Image{}
-	}
-	return single
-}
-
-// read fetches a document of at most maxManifest bytes.
-func read(ctx context.Context, fetcher remotes.Fetcher, desc ocispec.Descriptor, into any) error {
-	body, err := fetcher.Fetch(ctx, desc)
-	if err != nil {
-		return err
-	}
-	defer body.Close()
-	data, err := io.ReadAll(io.LimitReader(body, maxManifest))
-	if err != nil {
-		return err
-	}
-	if got := digest.FromBytes(data); got != desc.Digest {
-		return fmt.Errorf("registry sent content %s for %s", got, desc.Digest)
-	}
-	return json.Unmarshal(data, into)
 }

@@ -80,10 +80,7 @@ func (s storeAdapter) discard(ctx context.Context, content digest.Digest) error 
 		if record.Labels[taggedAtLabel] != "" {
 			return fmt.Errorf("image %q was tagged on this node: %w", image.Familiar(record.Name), errdefs.ErrFailedPrecondition)
 		}
-		if err := s.records().drop(ctx, record); err != nil {
-			return err
-		}
 	}
-	s.changed.Notify()
-	return nil
+	defer s.changed.Notify()
+	return s.records().drop(ctx, nil, records...)
 }

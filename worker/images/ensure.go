@@ -77,7 +77,7 @@ func PullPlatform(ctx context.Context, s *Store, name, platform, auth string, pr
 		if err == nil {
 			_, err = s.records().bind(ctx, r, record.Target, taggedNow())
 		} else if record.CreatedAt.After(started) { // do not keep an unusable image
-			err = errors.Join(err, s.records().drop(context.WithoutCancel(ctx), record))
+			err = errors.Join(err, s.records().drop(context.WithoutCancel(ctx), nil, record))
 		}
 		return nil, err
 	})

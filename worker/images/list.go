@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"runtime"
 	"slices"
 	"strconv"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"github.com/containerd/containerd/v2/core/images/usage"
 	"github.com/containerd/platforms"
 	"github.com/opencontainers/go-digest"
+	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -130,33 +132,47 @@ func limitLabels(labels map[string]string) map[string]string {
 // nodeImage describes an image record as it is reported to managers.
 func (s *Store) nodeImage(ctx context.Context, record images.Image) *clusterpb.NodeImage {
 	taggedAt, _ := strconv.ParseInt(record.Labels[taggedAtLabel], 10, 64)
+	declared := declarationOf(ctx, s, record)
 	return &clusterpb.NodeImage{
 		Name:      record.Name,
 		Digest:    record.Target.Digest.String(),
 		SizeBytes: s.size(ctx, record),
 		Loaded:    record.Labels[loadedLabel] != "",
 		TaggedAt:  taggedAt,
-		Volumes:   declaredVolumes(ctx, s, record),
+		Volumes:   declared.volumes,
+		Platforms: declared.platforms,
 	}
 }
 
-// declaredVolumes returns the volumes that an image declares, or nil if it cannot be read.
-func declaredVolumes(ctx context.Context, s *Store, record images.Image) []string {
+// declaration holds the details of an image that managers would otherwise read from its registry.
+type declaration struct {
+	volumes   []string
+	platforms []*clusterpb.Platform
+}
+
+// declarationOf omits the details that it cannot read.
+func declarationOf(ctx context.Context, s *Store, record images.Image) declaration {
 	s.mu.Lock()
-	paths, ok := s.volumes[record.Target.Digest]
+	d, ok := s.declarations[record.Target.Digest]
 	s.mu.Unlock()
 	if ok {
-		return paths
+		return d
+	}
+	listed, _ := images.Platforms(ctx, s.cfg.Client.ContentStore(), record.Target)
+	// The scheduler requires the same architecture, but this node also runs compatible ones, such as 386 on amd64.
+	native := func(p ocispec.Platform) bool { return p.Architecture == runtime.GOARCH }
+	if slices.ContainsFunc(listed, native) || !slices.ContainsFunc(listed, platforms.Default().Match) {
+		d.platforms = image.RecordedPlatforms(listed...)
 	}
 	img, err := describe(ctx, client.NewImage(s.cfg.Client, record))
 	if err != nil {
-		return nil
+		return d // not cached, because the node's platform may be pulled later
 	}
-	paths = image.RecordedVolumes(img.Config.Volumes)
+	d.volumes = image.RecordedVolumes(img.Config.Volumes)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.volumes[record.Target.Digest] = paths
-	return paths
+	s.declarations[record.Target.Digest] = d
+	return d
 }
 
 // size returns the size of the image's content in bytes, or 0 if it cannot be read.

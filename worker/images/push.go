@@ -16,18 +16,11 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 	"golang.org/x/sync/semaphore"
 
+	"github.com/muster/muster/internal/registryhosts"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/credential"
 	"github.com/muster/muster/proto/image"
-)
-
-const (
-	// maxUploads is how many layers of an image are sent at the same time.
-	maxUploads = 3
-	// pushStallFactor multiplies the stall timeout for pushes. Registries verify and move a layer before
-	// they respond, so a push can stall longer than a pull.
-	pushStallFactor = 30
 )
 
 // Push sends a tag, or all tags of a repository, to their registry. It returns each name with the
@@ -55,7 +48,7 @@ func Push(ctx context.Context, s *Store, r *controlpb.PushImageRequest, progress
 	defer release()
 	defer s.changed.Notify()
 	for _, record := range found {
-		manifest, err := push(ctx, s.cfg, record, r.GetPlatform(), login, progress)
+		manifest, err := push(ctx, s, record, r.GetPlatform(), login, progress)
 		if err != nil {
 			return nil, err
 		}
@@ -94,8 +87,8 @@ func toPush(ctx context.Context, rs records, r *controlpb.PushImageRequest) ([]i
 	return []images.Image{record}, err
 }
 
-func push(ctx context.Context, cfg Config, record images.Image, platform string, login credential.Login, progress func(Progress)) (ocispec.Descriptor, error) {
-	cs := cfg.Client.ContentStore()
+func push(ctx context.Context, s *Store, record images.Image, platform string, login credential.Login, progress func(Progress)) (ocispec.Descriptor, error) {
+	cs := s.cfg.Client.ContentStore()
 	manifest, parts, err := pushable(ctx, cs, record, platform)
 	if err != nil {
 		return manifest, err
@@ -112,7 +105,7 @@ func push(ctx context.Context, cfg Config, record images.Image, platform string,
 	}
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	stall := pushStallFactor * cfg.Stall
+	stall := s.cfg.RegistryStall
 	watchdog := time.AfterFunc(stall, func() { stop(image.NoAnswer(stall)) })
 	defer watchdog.Stop()
 	var done atomic.Int64
@@ -121,13 +114,14 @@ func push(ctx context.Context, cfg Config, record images.Image, platform string,
 		progress(Progress{Stage: "pushing", Done: min(done.Add(int64(n)), total), Total: total, Layer: layerProgress(blob, end)})
 	}}
 	ref, _ := image.Parse(record.Name) // valid: it was looked up by reference
-	if manifest, err = upload(ctx, registryOf(ctx, cfg.CertsDir, ref, login), source, ref, record.Target, manifest); err == nil {
+	registry := s.registries.Open(ctx, s.cfg.CertsDir, ref.Registry(), login)
+	if manifest, err = upload(ctx, registry, source, ref, record.Target, manifest); err == nil {
 		return manifest, nil
 	}
 	if silent, ok := errors.AsType[image.NoAnswer](context.Cause(ctx)); ok {
 		err = silent
 	}
-	if err = registryError(ref, err); errdefs.IsPermissionDenied(err) {
+	if err = registry.Refusal(err); errdefs.IsPermissionDenied(err) {
 		err = fmt.Errorf(`registry %[1]s denied the push; check the name, and run "muster login %[1]s": %w`, ref.Registry(), errdefs.ErrPermissionDenied)
 	}
 	return manifest, fmt.Errorf("image %q: %w", ref.Familiar(), err)
@@ -136,14 +130,14 @@ func push(ctx context.Context, cfg Config, record images.Image, platform string,
 // upload pushes a tag and returns the descriptor that the tag now resolves to. If the repository already
 // has the image's complete index, the tag points to that index and keeps its other platforms. Otherwise the
 // tag points to own, which the node stores completely.
-func upload(ctx context.Context, registry remotes.Resolver, source content.Provider, tag image.Ref, whole, own ocispec.Descriptor) (ocispec.Descriptor, error) {
+func upload(ctx context.Context, registry *registryhosts.Registry, source content.Provider, tag image.Ref, whole, own ocispec.Descriptor) (ocispec.Descriptor, error) {
 	tagOnly := false
 	if whole.Digest != own.Digest {
 		_, _, err := registry.Resolve(ctx, tag.Pin(whole.Digest).Exact())
 		if err == nil {
 			own, tagOnly = whole, true
 			// A repository that does not exist yet may return NotFound or PermissionDenied.
-		} else if !errdefs.IsNotFound(err) && !errdefs.IsPermissionDenied(registryError(tag, err)) {
+		} else if !errdefs.IsNotFound(err) && !errdefs.IsPermissionDenied(registry.Refusal(err)) {
 			return own, err
 		}
 	}
@@ -155,7 +149,7 @@ func upload(ctx context.Context, registry remotes.Resolver, source content.Provi
 		_, err = remotes.PushHandler(pusher, source)(ctx, own)
 		return own, err
 	}
-	return own, remotes.PushContent(ctx, pusher, own, source, semaphore.NewWeighted(maxUploads), platforms.All, nil)
+	return own, remotes.PushContent(ctx, pusher, own, source, semaphore.NewWeighted(maxBlobs), platforms.All, nil)
 }
 
 // pushable returns the largest part of an image that the node stores completely, and its variants: the entire

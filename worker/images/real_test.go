@@ -139,6 +139,9 @@ func TestLoadListRemove(t *testing.T) {
 	if one.GetName() != "docker.io/library/web:1" || !one.GetLoaded() || one.GetTaggedAt() == 0 || one.GetSizeBytes() < 3<<20 {
 		t.Errorf("loaded %v", one)
 	}
+	if p := one.GetPlatforms(); len(p) != 1 || p[0].GetArchitecture() != "amd64" {
+		t.Errorf("the platforms are %v", p)
+	}
 	if last.Stage != "done" {
 		t.Errorf("last progress %+v", last)
 	}

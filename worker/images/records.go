@@ -121,11 +121,20 @@ func (rs records) put(ctx context.Context, record images.Image) (images.Image, e
 	return put, nil
 }
 
-// drop deletes a record. Content that no other record references is garbage-collected immediately.
-func (rs records) drop(ctx context.Context, record images.Image) error {
-	err := rs.Delete(ctx, record.Name, images.SynchronousDelete())
-	if err != nil && !errdefs.IsNotFound(err) {
-		return fmt.Errorf("image %q: remove: %w", image.Familiar(record.Name), err)
+// drop deletes records in order, and calls dropped, which may be nil, for each. Content that no other record
+// references is garbage-collected before it returns. A collection scans all content, so it runs only once.
+func (rs records) drop(ctx context.Context, dropped func(images.Image), list ...images.Image) error {
+	for i, record := range list {
+		var opts []images.DeleteOpt
+		if i == len(list)-1 {
+			opts = append(opts, images.SynchronousDelete())
+		}
+		if err := rs.Delete(ctx, record.Name, opts...); err != nil && !errdefs.IsNotFound(err) {
+			return fmt.Errorf("image %q: remove: %w", image.Familiar(record.Name), err)
+		}
+		if dropped != nil {
+			dropped(record)
+		}
 	}
 	return nil
 }

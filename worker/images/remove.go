@@ -242,27 +242,20 @@ func formatServices(a *dispatchpb.FindImageUsersResponse) string {
 // remove performs a removal and adds the result to the response.
 func (s *Store) remove(ctx context.Context, r removal, went *controlpb.RemoveImageResponse) error {
 	defer s.Forget(&Image{Digest: r.content})
-	for _, record := range r.asked {
-		if err := s.records().drop(ctx, record); err != nil {
-			return err
-		}
-		if !slices.ContainsFunc(r.asked, isDangling) { // lists show no name for such an image
+	list := slices.Concat(r.asked, r.emptied)
+	kept := r.left != "" || r.shared || len(r.users) > 0
+	if !kept {
+		list = append(list, r.rest...)
+	}
+	err := s.records().drop(ctx, func(record images.Image) {
+		asked := slices.ContainsFunc(r.asked, func(other images.Image) bool { return other.Name == record.Name })
+		if asked && !slices.ContainsFunc(r.asked, isDangling) { // lists show no name for a dangling image
 			went.Untagged = append(went.Untagged, record.Name)
 			emit(s, "untag", record)
 		}
-	}
-	for _, record := range r.emptied {
-		if err := s.records().drop(ctx, record); err != nil {
-			return err
-		}
-	}
-	if r.left != "" || r.shared || len(r.users) > 0 {
-		return nil
-	}
-	for _, record := range r.rest {
-		if err := s.records().drop(ctx, record); err != nil {
-			return err
-		}
+	}, list...)
+	if err != nil || kept {
+		return err
 	}
 	went.Deleted = append(went.Deleted, r.content.String())
 	emit(s, "delete", archiveEntry{target: r.asked[0].Target}.record())

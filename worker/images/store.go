@@ -1,6 +1,7 @@
 package images
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -12,6 +13,7 @@ import (
 	"github.com/containerd/containerd/v2/pkg/namespaces"
 	"github.com/opencontainers/go-digest"
 
+	"github.com/muster/muster/internal/registryhosts"
 	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/proto/image"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
@@ -31,11 +33,14 @@ const authorLabel = "io.muster.author"
 // with the digest of any image in the cluster.
 const peerAuthor = "another node"
 
-// defaultStall is how long a registry or a node may send no data.
+// defaultStall is how long a node may send no data.
 const defaultStall = 10 * time.Second
 
-// maxTransfers is how many images are fetched concurrently; the others wait. Each transfer fetches
-// three blobs concurrently.
+// defaultRegistryStall is how long a pull or a push may transfer no data. Caches fetch or scan a layer before they
+// respond, and registries verify an uploaded one. containerd's CRI plugin has the same default.
+const defaultRegistryStall = 5 * time.Minute
+
+// maxTransfers is how many images are fetched concurrently; the others wait.
 const maxTransfers = 4
 
 // Config of a Store.
@@ -52,8 +57,10 @@ type Config struct {
 	// Fetcher reaches other nodes. Without one, images come from archives and
 	// registries only.
 	Fetcher Fetcher
-	// Stall is how long a registry or a node may send no data before the transfer fails; 10 s when 0.
+	// Stall is how long a node may send no data before the transfer fails; 10 s when 0.
 	Stall time.Duration
+	// RegistryStall is the same limit for pulls and pushes. It defaults to Stall if that is set, and else to 5 min.
+	RegistryStall time.Duration
 	// Observer connects the store to the rest of the node; may be nil.
 	Observer Observer
 	Log      *slog.Logger
@@ -75,12 +82,13 @@ type Store struct {
 	// transfers limits the number of concurrent transfers.
 	transfers    transferSlots
 	imageManager *imageManager
+	registries   registryhosts.Client
 
 	mu sync.Mutex
 	// ready caches unpacked images by digest.
-	ready   map[digest.Digest]*Image
-	sizes   map[digest.Digest]int64
-	volumes map[digest.Digest][]string // volumes that each image declares
+	ready        map[digest.Digest]*Image
+	sizes        map[digest.Digest]int64
+	declarations map[digest.Digest]declaration
 }
 
 // New returns a store backed by containerd.
@@ -91,19 +99,18 @@ func New(cfg Config) *Store {
 	if cfg.CertsDir == "" {
 		cfg.CertsDir = "/etc/muster/certs.d"
 	}
-	if cfg.Stall == 0 {
-		cfg.Stall = defaultStall
-	}
+	cfg.RegistryStall = cmp.Or(cfg.RegistryStall, cfg.Stall, defaultRegistryStall)
+	cfg.Stall = cmp.Or(cfg.Stall, defaultStall)
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
 	s := &Store{
-		cfg:       cfg,
-		changed:   wait.NewSignal(),
-		transfers: make(transferSlots, maxTransfers),
-		ready:     make(map[digest.Digest]*Image),
-		sizes:     make(map[digest.Digest]int64),
-		volumes:   make(map[digest.Digest][]string),
+		cfg:          cfg,
+		changed:      wait.NewSignal(),
+		transfers:    make(transferSlots, maxTransfers),
+		ready:        make(map[digest.Digest]*Image),
+		sizes:        make(map[digest.Digest]int64),
+		declarations: make(map[digest.Digest]declaration),
 	}
 	s.imageManager = newImageManager(storeAdapter{s}, cfg.Log)
 	return s

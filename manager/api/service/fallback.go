@@ -61,7 +61,8 @@ func (p *FallbackPolicy) Resolve(ctx context.Context, st *state.State, name, aut
 	}
 	// A registry can return the digest and then fail to return the platforms and volumes.
 	known := pod.Resolved(p.Current.GetImages(), name)
-	if known.GetPinned() == found.Image.GetPinned() && len(found.Image.GetPlatforms())+len(found.Image.GetVolumes()) == 0 {
+	incomplete := len(found.Image.GetVolumes()) == 0 && (len(found.Image.GetPlatforms()) == 0 || len(known.GetVolumes()) > 0)
+	if known.GetPinned() == found.Image.GetPinned() && incomplete {
 		return known, nil
 	}
 	return found.Image, nil

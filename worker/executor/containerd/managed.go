@@ -137,7 +137,6 @@ address = %q
 
 [plugins."io.containerd.gc.v1.scheduler"]
 startup_delay = "10s"
-schedule_delay = "1s"
 
 [plugins."io.containerd.monitor.task.v1.cgroups"]
 no_prometheus = true

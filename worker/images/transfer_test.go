@@ -1,0 +1,114 @@
+package images_test
+
+import (
+	"fmt"
+	"io"
+	"log"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/google/go-containerregistry/pkg/name"
+	"github.com/google/go-containerregistry/pkg/registry"
+	v1 "github.com/google/go-containerregistry/pkg/v1"
+	"github.com/google/go-containerregistry/pkg/v1/mutate"
+	"github.com/google/go-containerregistry/pkg/v1/random"
+	"github.com/google/go-containerregistry/pkg/v1/remote"
+
+	"github.com/muster/muster/worker/images"
+)
+
+// serveLayers starts a registry with a new image, whose layers it serves by calling send with the requested part.
+func serveLayers(t *testing.T, layers int64, send func(w http.ResponseWriter, r *http.Request, rest []byte)) (image string) {
+	t.Helper()
+	img, err := random.Image(1<<20+1<<18, layers) // containerd writes 1 MiB at a time
+	if err != nil {
+		t.Fatal(err)
+	}
+	file, _ := img.ConfigFile()
+	file.OS, file.Architecture = "linux", "amd64"
+	if img, err = mutate.ConfigFile(img, file); err != nil {
+		t.Fatal(err)
+	}
+	plain := registry.New(registry.Logger(log.New(io.Discard, "", 0)))
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_, blob, _ := strings.Cut(r.URL.Path, "/blobs/")
+		hash, _ := v1.NewHash(blob)
+		config, _ := img.ConfigName()
+		layer, err := img.LayerByDigest(hash)
+		if r.Method != http.MethodGet || hash == config || err != nil {
+			plain.ServeHTTP(w, r)
+			return
+		}
+		body, _ := layer.Compressed()
+		data, _ := io.ReadAll(body)
+		var offset int
+		_, _ = fmt.Sscanf(r.Header.Get("Range"), "bytes=%d-", &offset)
+		w.Header().Set("Content-Range", fmt.Sprintf("bytes %d-%d/%d", offset, len(data)-1, len(data)))
+		w.Header().Set("Content-Length", fmt.Sprint(len(data)-offset))
+		send(w, r, data[offset:])
+	}))
+	t.Cleanup(server.Close)
+	image = server.Listener.Addr().String() + "/web:1"
+	tag, err := name.NewTag(image)
+	if err == nil {
+		err = remote.Write(tag, img)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return image
+}
+
+func TestPullOverABadLink(t *testing.T) {
+	s := store(t, func(c *images.Config) { c.RegistryStall = time.Second })
+	t.Run("three layers at a time", func(t *testing.T) {
+		var mu sync.Mutex
+		var active, most int
+		count := func(n int) {
+			mu.Lock()
+			defer mu.Unlock()
+			active += n
+			most = max(most, active)
+		}
+		image := serveLayers(t, 6, func(w http.ResponseWriter, _ *http.Request, rest []byte) {
+			count(1)
+			time.Sleep(200 * time.Millisecond)
+			count(-1)
+			_, _ = w.Write(rest)
+		})
+		_, err := s.Pull(t.Context(), image, "", quiet)
+		if count(0); err != nil || most > 3 {
+			t.Errorf("Pull = %v, with %d concurrent layers", err, most)
+		}
+	})
+	t.Run("stalled layer resumes", func(t *testing.T) {
+		const sent = 1<<20 + 1<<17
+		image := serveLayers(t, 1, func(w http.ResponseWriter, r *http.Request, rest []byte) {
+			_, _ = w.Write(rest[:min(sent, len(rest))])
+			_ = http.NewResponseController(w).Flush()
+			if len(rest) > sent { // so a download that starts over never completes
+				<-r.Context().Done()
+			}
+		})
+		var last images.Progress
+		if _, err := s.Ensure(t.Context(), image, images.Source{}, "", func(p images.Progress) { last = p }); err != nil || last.Layer.Done != last.Layer.Total {
+			t.Errorf("Ensure = %v, with the progress %+v", err, last)
+		}
+	})
+	t.Run("rate limit", func(t *testing.T) {
+		var requests atomic.Int32
+		image := serveLayers(t, 1, func(w http.ResponseWriter, _ *http.Request, _ []byte) {
+			requests.Add(1)
+			w.Header().Set("Retry-After", "60")
+			w.WriteHeader(http.StatusTooManyRequests)
+		})
+		if _, err := s.Pull(t.Context(), image, "", quiet); !strings.Contains(fmt.Sprint(err), "try again in 1m0s") || requests.Load() != 1 {
+			t.Errorf("Pull = %v after %d requests", err, requests.Load())
+		}
+	})
+}

@@ -1,0 +1,28 @@
+package images
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestOnlyTheEntireTransferStalls(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, stop := context.WithCancel(t.Context())
+		defer stop()
+		w := newWatchdog(defaultRegistryStall, stop)
+		w.watch()()
+		time.Sleep(time.Hour) // unpacking
+		defer w.watch()()     // a silent layer
+		for range 10 {
+			done := w.watch()
+			time.Sleep(defaultRegistryStall - time.Second)
+			done()
+		}
+		last := time.Now()
+		if <-ctx.Done(); time.Since(last) != defaultRegistryStall {
+			t.Errorf("canceled %s after the last data", time.Since(last))
+		}
+	})
+}

@@ -280,7 +280,7 @@ func validateAliases(a *clusterpb.AttachmentSpec) error {
 }
 
 // validateAlias accepts a name or a domain name, unless it could shadow the names of another
-// service's tasks: tasks.NAME, SLOT.NAME and NAME.SLOT.
+// service's tasks: tasks.NAME, all.tasks.NAME, SLOT.NAME and NAME.SLOT.
 func validateAlias(alias string) error {
 	labels := strings.Split(alias, ".")
 	if len(labels) == 1 {
@@ -290,13 +290,17 @@ func validateAlias(alias string) error {
 		return invalid("alias %s: use a name such as db, or a domain name such as db.example.com", text.Quote(alias))
 	}
 	if IsTaskName(alias) {
-		return invalid("alias %s: tasks.NAME, NUMBER.NAME and NAME.NUMBER are reserved for task names; use another", text.Quote(alias))
+		return invalid("alias %s: tasks.NAME, all.tasks.NAME, NUMBER.NAME and NAME.NUMBER are reserved for task names; use another", text.Quote(alias))
 	}
 	return nil
 }
 
-// IsTaskName reports whether a DNS name has a form that is reserved for tasks: tasks.NAME, SLOT.NAME or NAME.SLOT.
+// IsTaskName reports whether a DNS name has a form that is reserved for tasks: tasks.NAME, all.tasks.NAME,
+// SLOT.NAME or NAME.SLOT.
 func IsTaskName(name string) bool {
+	if strings.HasPrefix(strings.ToLower(name), "all.tasks.") {
+		name = name[len("all."):]
+	}
 	labels := strings.Split(strings.TrimSuffix(name, "."), ".")
 	isNumber := func(label string) bool { return strings.Trim(label, "0123456789") == "" }
 	return len(labels) > 1 && (strings.EqualFold(labels[0], "tasks") || isNumber(labels[0]) || isNumber(labels[len(labels)-1]))

@@ -111,6 +111,7 @@ func TestValidateServiceNetworks(t *testing.T) {
 		"alias with an empty DNS label":  {[]*clusterpb.AttachmentSpec{in("back", "db..com")}, "or a domain name"},
 		"alias shadows a slot name":      {[]*clusterpb.AttachmentSpec{in("back", "db.1")}, "are reserved for task names"},
 		"alias shadows tasks.NAME":       {[]*clusterpb.AttachmentSpec{in("back", "tasks.db")}, `alias "tasks.db": tasks.NAME`},
+		"alias shadows all.tasks.NAME":   {[]*clusterpb.AttachmentSpec{in("back", "All.tasks.db")}, "are reserved for task names"},
 		"duplicate alias":                {[]*clusterpb.AttachmentSpec{in("back", "db", "DB")}, "alias DB is given twice in network back"},
 	}
 	for name, tt := range tests {

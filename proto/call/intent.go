@@ -2,6 +2,7 @@ package call
 
 import (
 	"context"
+	"strings"
 
 	"google.golang.org/grpc/metadata"
 )
@@ -17,14 +18,15 @@ func Intend(ctx context.Context, method string) context.Context {
 }
 
 // Intent returns the method that the caller passed to [Intend], and its permission. The argument lookup is
-// the rule of the call that ctx serves. Both results are empty unless that call is view-only and users can
-// call the intended method, so an intent cannot disguise a write.
+// the rule of the call that ctx serves. Both results are empty unless that call is view-only and concerns the
+// same kind of object as the intended method. An intent therefore cannot disguise a write.
 func Intent(ctx context.Context, lookup Rule) (method, permission string) {
 	named := metadata.ValueFromIncomingContext(ctx, intentKey)
 	if len(named) == 0 || lookup.Write || !isViewOnly(lookup.Permission) {
 		return "", ""
 	}
-	if rule, _ := Lookup(named[0]); rule.Permission != "" {
+	_, kind, _ := strings.Cut(lookup.Permission, " ")
+	if rule, _ := Lookup(named[0]); strings.HasSuffix(rule.Permission, " "+kind) {
 		return named[0], rule.Permission
 	}
 	return "", ""

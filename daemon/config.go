@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -22,6 +23,7 @@ import (
 	"github.com/muster/muster/daemon/internal/builder"
 	"github.com/muster/muster/daemon/metrics"
 	"github.com/muster/muster/daemon/program"
+	"github.com/muster/muster/internal/cgroup"
 	"github.com/muster/muster/internal/textfile"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/resource"
@@ -44,7 +46,7 @@ type Config struct {
 	// BinDir holds containerd, its shim and runc. If empty, they are searched for next to muster, in
 	// ../lib/muster and in PATH.
 	BinDir string
-	// CgroupParent is the cgroup that containers are put under.
+	// CgroupParent is the cgroup that containers are put under: a path, or the name of a systemd slice.
 	CgroupParent string
 	// HostsDir holds registry settings in containerd's hosts.toml format.
 	HostsDir string
@@ -91,7 +93,7 @@ func (c *Config) AddFlags(set *pflag.FlagSet) {
 	set.StringVar(&c.Name, "name", "", "name of this node (default the hostname)")
 	set.StringVar(&c.Containerd, "containerd", "", "socket of an external containerd to use instead of the bundled one")
 	set.StringVar(&c.BinDir, "bin-dir", "", "directory with containerd, its shim and runc (default next to muster, ../lib/muster, then PATH)")
-	set.StringVar(&c.CgroupParent, "cgroup-parent", "/muster", "parent cgroup for all containers")
+	set.StringVar(&c.CgroupParent, "cgroup-parent", "", "parent cgroup or systemd slice for all containers (default muster.slice with systemd and cgroup v2, otherwise /muster)")
 	set.StringVar(&c.HostsDir, "registry-dir", "/etc/muster/certs.d", "directory with registry settings, REGISTRY/hosts.toml")
 	flags.Default(flags.Var(set, "registry-stall-timeout", "", "time without data after which a pull or a push fails", flags.AtLeast(time.Second),
 		func(d *durationpb.Duration) { c.RegistryStall = d.AsDuration() }), "5m")
@@ -273,8 +275,9 @@ func (c *Config) Complete() (err error) {
 	if n := len(filepath.Join(c.RunDir, "containerd", "containerd.sock.ttrpc")); n > 107 {
 		return fmt.Errorf("--run-dir %s is too long by %d characters for the sockets in it: %w", c.RunDir, n-107, errdefs.ErrInvalidArgument)
 	}
-	if !strings.HasPrefix(c.CgroupParent, "/") {
-		return fmt.Errorf("--cgroup-parent %q: use an absolute cgroup path such as /muster: %w", c.CgroupParent, errdefs.ErrInvalidArgument)
+	c.CgroupParent = cmp.Or(c.CgroupParent, string(cgroup.Default()))
+	if err := cgroup.Parent(c.CgroupParent).Validate(); err != nil {
+		return fmt.Errorf("--cgroup-parent %q: %w", c.CgroupParent, err)
 	}
 	if c.GossipPort == 0 {
 		return fmt.Errorf("--gossip-port 0: use 1 to 65535: %w", errdefs.ErrInvalidArgument)

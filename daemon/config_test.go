@@ -11,6 +11,7 @@ import (
 	gocmp "github.com/google/go-cmp/cmp"
 	"github.com/spf13/pflag"
 
+	"github.com/muster/muster/internal/cgroup"
 	"github.com/muster/muster/internal/textfile/textfiletest"
 )
 
@@ -49,7 +50,7 @@ func TestPrecedence(t *testing.T) {
 		t.Fatal(err)
 	}
 	got := []any{c.Name, c.LogLevel, c.GossipPort, c.Labels, c.CgroupParent}
-	want := []any{"from-flag", "debug", uint16(8000), []string{"a=1", "b=2"}, "/muster"}
+	want := []any{"from-flag", "debug", uint16(8000), []string{"a=1", "b=2"}, string(cgroup.Default())}
 	if d := gocmp.Diff(want, got); d != "" {
 		t.Error(d)
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/muster/muster/daemon/node"
 	"github.com/muster/muster/gateway/dashboard"
+	"github.com/muster/muster/internal/cgroup"
 	"github.com/muster/muster/manager/resolver"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
@@ -42,6 +43,7 @@ func (l *local) DescribeMachine(ctx context.Context, _ *nodepb.DescribeMachineRe
 	})
 	return &nodepb.DescribeMachineResponse{
 		Description: d, OperatingSystem: describe.OperatingSystem(), StateDir: cfg.StateDir, CgroupVersion: describe.CgroupVersion(),
+		SystemdCgroups: cgroup.Parent(cfg.CgroupParent).IsSlice(), ApparmorProfile: l.runtime.appArmor,
 	}, err
 }
 

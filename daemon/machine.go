@@ -79,6 +79,8 @@ func (r *runtime) newExecutor(tasks executor.Network, logs *logship.Shipper) (*c
 		Devices:      r.cfg.catalog(),
 		Init:         first,
 		Log:          r.log.With("part", "executor"),
+
+		AppArmorProfile: r.appArmor,
 	}
 	if r.managed != nil {
 		cfg.ShimSocket = r.managed.ShimSocket

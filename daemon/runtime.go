@@ -23,6 +23,7 @@ import (
 	"github.com/muster/muster/daemon/internal/standalone"
 	"github.com/muster/muster/ingress"
 	"github.com/muster/muster/ingress/wireguard"
+	"github.com/muster/muster/internal/apparmor"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/worker/executor/containerd"
 	"github.com/muster/muster/worker/files"
@@ -45,6 +46,8 @@ type runtime struct {
 	cfg  Config
 	log  *slog.Logger
 	sock *socket
+	// appArmor is the default AppArmor profile of containers, or "" if the host has none.
+	appArmor string
 	// dockerSock is kept open by the logger.
 	dockerSock *socket
 	// managed is nil if containerd is external.
@@ -89,6 +92,9 @@ func newRuntime(ctx context.Context, cfg Config, sock, dockerSock *socket, peers
 	var err error
 	if r.key, err = wireguard.LoadKey(filepath.Join(cfg.RunDir, "wireguard", "key")); err != nil {
 		return nil, err
+	}
+	if r.appArmor, err = apparmor.LoadDefault(); err != nil {
+		log.WarnContext(ctx, "containers run without the default AppArmor profile", "err", err)
 	}
 	if r.volumes, err = r.volumeStore(); err != nil {
 		return nil, err

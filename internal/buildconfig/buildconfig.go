@@ -21,8 +21,10 @@ type Config struct {
 	Namespace string
 	// Runc is the runc binary, and RuncRoot is its state directory.
 	Runc, RuncRoot string
-	// CgroupParent is the cgroup that RUN steps are put under.
+	// CgroupParent is the cgroup that RUN steps are put under: an absolute path, or the name of a systemd slice.
 	CgroupParent string
+	// AppArmorProfile confines RUN steps, unless it is empty.
+	AppArmorProfile string
 	// HostsDir holds registry settings in containerd's hosts.toml format.
 	HostsDir string
 	// CacheBytes is the size above which the least recently used cache records are removed.

@@ -14,6 +14,7 @@ import (
 	"github.com/containerd/cgroups/v3"
 	"golang.org/x/sys/unix"
 
+	"github.com/muster/muster/internal/cgroup"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/pod"
 	statspb "github.com/muster/muster/proto/stats/v1"
@@ -23,22 +24,23 @@ import (
 type Meter struct {
 	cgroups, proc string // mount points
 	unified       bool
-	parent        string
+	parent        cgroup.Parent
 }
 
-// New returns a meter of containers whose cgroups are below parent, named by their ids.
+// New returns a meter of containers whose cgroups are below parent, which is a path or a systemd slice.
 func New(parent string) Meter {
-	return Meter{cgroups: "/sys/fs/cgroup", proc: "/proc", unified: cgroups.Mode() == cgroups.Unified, parent: parent}
+	return Meter{cgroups: "/sys/fs/cgroup", proc: "/proc", unified: cgroups.Mode() == cgroups.Unified, parent: cgroup.Parent(parent)}
 }
 
 // Container measures container i of a task. Values whose controller is missing are 0. It returns
 // fs.ErrNotExist if the container has no cgroup.
 func (m Meter) Container(t *clusterpb.Task, i int) (*statspb.Sample, error) {
-	cgroup := filepath.Join(m.parent, pod.ContainerID(t.GetId(), pod.At(t.GetSpec(), i).GetName()))
+	id := pod.ContainerID(t.GetId(), pod.At(t.GetSpec(), i).GetName())
+	path := m.parent.Holding(m.cgroups, id).Path(id)
 	if m.unified {
-		return readV2(filepath.Join(m.cgroups, cgroup))
+		return readV2(filepath.Join(m.cgroups, path))
 	}
-	return readV1(m.cgroups, cgroup)
+	return readV1(m.cgroups, path)
 }
 
 // Network measures the network interface that attaches a task to the node. pid is a process of the task.

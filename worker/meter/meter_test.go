@@ -3,6 +3,7 @@ package meter
 import (
 	"errors"
 	"io/fs"
+	"os"
 	"path/filepath"
 	"strconv"
 	"testing"
@@ -49,6 +50,21 @@ func TestContainer(t *testing.T) {
 			if !errors.Is(err, tt.err) || err == nil && !proto.Equal(got, tt.want) {
 				t.Errorf("%s, %s: %v, %v; want %v, %v", version, tt.task, got, err, tt.want, tt.err)
 			}
+		}
+	}
+}
+
+// The container "t" was started by an earlier release.
+func TestContainerInSlice(t *testing.T) {
+	m := fixture(t, "v2")
+	m.parent = "muster.slice"
+	if err := os.CopyFS(m.cgroups+m.parent.Path("new.proxy"), os.DirFS(m.cgroups+"/muster/t.proxy")); err != nil {
+		t.Fatal(err)
+	}
+	spec := &clusterpb.TaskSpec{Containers: []*clusterpb.ContainerSpec{{}, {Name: "proxy"}}}
+	for _, task := range []string{"t", "new"} {
+		if got, err := m.Container(&clusterpb.Task{Id: task, Spec: spec}, 1); err != nil || got.GetMemoryBytes() != 800000 {
+			t.Errorf("%s: %v, %v", task, got, err)
 		}
 	}
 }

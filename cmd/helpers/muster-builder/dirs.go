@@ -66,7 +66,9 @@ func removeLeftovers(ctx context.Context, cfg buildconfig.Config) error {
 	if err := unmountAll(cfg.RunDir); err != nil {
 		return err
 	}
-	removeCgroups(cfg.CgroupParent)
+	if filepath.IsAbs(cfg.CgroupParent) { // systemd removes the scopes in a slice
+		removeCgroups(cfg.CgroupParent)
+	}
 	return errors.Join(os.RemoveAll(cfg.RunDir), os.RemoveAll(contextsDir(cfg)))
 }
 

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -15,36 +16,52 @@ import (
 	"github.com/moby/buildkit/solver/pb"
 	"github.com/moby/buildkit/worker/base"
 
+	"github.com/muster/muster/internal/apparmor"
 	"github.com/muster/muster/internal/buildconfig"
 )
 
-// runcScript adds the state directory, for which BuildKit's executor has no option.
-const runcScript = "#!/bin/sh\nexec \"$MUSTER_RUNC\" --root \"$MUSTER_RUNC_ROOT\" \"$@\"\n"
+// runcScript adds the state directory and other flags, for which BuildKit's executor has no options.
+const runcScript = "#!/bin/sh\nexec \"$MUSTER_RUNC\" --root \"$MUSTER_RUNC_ROOT\" %s\"$@\"\n"
 
 // newExecutor returns an executor that calls runc directly, as Docker's does. containerd would store each step's
 // environment on disk, including the secrets that are mounted as variables.
 func newExecutor(cfg buildconfig.Config, opt base.WorkerOpt) (executor.Executor, error) {
-	script := filepath.Join(cfg.StateDir, "runc")
-	err := errors.Join(os.Setenv("MUSTER_RUNC", cfg.Runc), os.Setenv("MUSTER_RUNC_ROOT", cfg.RuncRoot))
-	if old, _ := os.ReadFile(script); string(old) != runcScript { // a prune must work on a full disk
-		err = errors.Join(err, os.WriteFile(script, []byte(runcScript), 0o700))
-	}
-	if err != nil {
+	if err := errors.Join(os.Setenv("MUSTER_RUNC", cfg.Runc), os.Setenv("MUSTER_RUNC_ROOT", cfg.RuncRoot)); err != nil {
 		return nil, err
 	}
-	runc, err := runcexecutor.New(runcexecutor.Opt{
-		Root: bundlesDir(cfg), CommandCandidates: []string{script}, DefaultCgroupParent: cfg.CgroupParent,
+	cgroupfs, err := newRunc(cfg, opt, filepath.Join(cfg.StateDir, "runc"), "", cfg.CgroupParent)
+	e := stepExecutor{Executor: cgroupfs, cgroupfs: cgroupfs, restricted: cfg.Restricted, profile: cfg.AppArmorProfile}
+	if err == nil && !filepath.IsAbs(cfg.CgroupParent) {
+		// BuildKit appends the step's ID, and runc creates the scope build-ID.scope.
+		e.Executor, err = newRunc(cfg, opt, filepath.Join(cfg.StateDir, "runc-systemd"), "--systemd-cgroup ", cfg.CgroupParent+":build:")
+	}
+	return e, err
+}
+
+// newRunc returns an executor that calls runc with flags, through a script that it writes.
+func newRunc(cfg buildconfig.Config, opt base.WorkerOpt, script, flags, cgroupParent string) (executor.Executor, error) {
+	content := fmt.Sprintf(runcScript, flags)
+	if old, _ := os.ReadFile(script); string(old) != content { // a prune must work on a full disk
+		if err := os.WriteFile(script, []byte(content), 0o700); err != nil {
+			return nil, err
+		}
+	}
+	return runcexecutor.New(runcexecutor.Opt{
+		Root: bundlesDir(cfg), CommandCandidates: []string{script}, DefaultCgroupParent: cgroupParent,
 		DNS:             &oci.DNSConfig{Nameservers: []string{nameServer}},
 		OOMScoreAdj:     new(0), // do not inherit the daemon's protection
+		ApparmorProfile: cfg.AppArmorProfile,
 		ResourceMonitor: opt.ResourceMonitor,
 	}, opt.NetworkProviders)
-	return stepExecutor{Executor: runc, restricted: cfg.Restricted}, err
 }
 
 // stepExecutor applies the settings of a step that BuildKit has no entitlement or option for.
 type stepExecutor struct {
 	executor.Executor
+	// cgroupfs runs the steps of a build with --cgroup-parent, which is a path even if the daemon's parent is a slice.
+	cgroupfs   executor.Executor
 	restricted bool
+	profile    string
 }
 
 // Run implements executor.Executor.
@@ -59,7 +76,14 @@ func (e stepExecutor) Run(ctx context.Context, id string, root executor.Mount, m
 	case e.restricted && slices.ContainsFunc(process.Meta.Ulimit, raisesPriority):
 		return nil, errNeedsAdmin("a ulimit for rtprio or nice")
 	}
-	return e.Executor.Run(context.WithValue(ctx, networkKey{}, network), id, root, mounts, process, started)
+	if err := apparmor.Ensure(e.profile); err != nil {
+		return nil, err
+	}
+	runc := e.Executor
+	if process.Meta.CgroupParent != "" {
+		runc = e.cgroupfs
+	}
+	return runc.Run(context.WithValue(ctx, networkKey{}, network), id, root, mounts, process, started)
 }
 
 // raisesPriority reports whether a ulimit lets a step starve the daemon of CPU. BuildKit ignores the case of its name.

@@ -91,11 +91,8 @@ func setPrivileges(r *reader, c *clusterpb.ContainerSpec, p swarm.Privileges) {
 
 	apparmor := orZero(p.AppArmor).Mode
 	oneOf(r, "Privileges.AppArmor.Mode", apparmor, "default", "disabled")
-	switch apparmor {
-	case swarm.AppArmorModeDisabled:
+	if apparmor == swarm.AppArmorModeDisabled {
 		c.Apparmor = spec.Unconfined
-	case swarm.AppArmorModeDefault:
-		r.warn("Privileges.AppArmor.Mode", "by default containers run without an AppArmor profile")
 	}
 }
 

@@ -4,6 +4,7 @@ package containerio
 
 import (
 	"context"
+	"path"
 	"time"
 
 	"github.com/containerd/containerd/api/services/tasks/v1"
@@ -60,7 +61,7 @@ type Meter struct {
 // Container implements stats.Meter.
 func (m Meter) Container(t *clusterpb.Task, i int) (*statspb.Sample, error) {
 	if c, _ := m.Engine.Get(t.GetId()); c.GetSpec().GetRuntime().GetCgroupParent() != "" {
-		return meter.New(c.GetSpec().GetRuntime().GetCgroupParent()).Container(t, i)
+		return meter.New(path.Join("/", c.GetSpec().GetRuntime().GetCgroupParent())).Container(t, i)
 	}
 	return m.Meter.Container(t, i)
 }

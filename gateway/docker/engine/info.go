@@ -63,11 +63,19 @@ func machineInfo(machine *nodepb.DescribeMachineResponse) system.Info {
 		labels = append(labels, key+"="+value)
 	}
 	slices.Sort(labels)
+	driver, security := "cgroupfs", []string{"name=seccomp,profile=builtin", "name=cgroupns"}
+	if machine.GetSystemdCgroups() {
+		driver = "systemd"
+	}
+	if machine.GetApparmorProfile() != "" {
+		security = slices.Insert(security, 0, "name=apparmor")
+	}
 	return system.Info{
 		Name: d.Hostname, Labels: labels, ServerVersion: engineVersion, DockerRootDir: machine.GetStateDir(),
 		OperatingSystem: machine.GetOperatingSystem(), OSType: d.Platform.OS, Architecture: d.Platform.Architecture, KernelVersion: d.Kernel,
 		NCPU: int(d.Resources.NanoCPUs / 1e9), MemTotal: d.Resources.MemoryBytes, GenericResources: d.Resources.GenericResources,
-		CgroupDriver: "cgroupfs", CgroupVersion: fmt.Sprint(machine.GetCgroupVersion()), OomKillDisable: machine.GetCgroupVersion() == 1,
+		SecurityOptions: security,
+		CgroupDriver:    driver, CgroupVersion: fmt.Sprint(machine.GetCgroupVersion()), OomKillDisable: machine.GetCgroupVersion() == 1,
 		ContainerdCommit: system.Commit{ID: d.Engine.ContainerdVersion},
 		SystemTime:       time.Now().Format(time.RFC3339Nano), NGoroutines: runtime.NumGoroutine(),
 
@@ -77,7 +85,6 @@ func machineInfo(machine *nodepb.DescribeMachineResponse) system.Info {
 		LoggingDriver: logdriver.Name(nil), LiveRestoreEnabled: true, IPv4Forwarding: true,
 		MemoryLimit: true, SwapLimit: true, CPUCfsPeriod: true, CPUCfsQuota: true, CPUShares: true, CPUSet: true, PidsLimit: true,
 		DefaultRuntime: "runc", Runtimes: map[string]system.RuntimeWithStatus{"runc": {Runtime: system.Runtime{Path: "runc"}}},
-		SecurityOptions:    []string{"name=seccomp,profile=builtin", "name=cgroupns"},
 		IndexServerAddress: credential.HubAddress, RegistryConfig: new(registry.ServiceConfig),
 	}
 }

@@ -56,15 +56,17 @@ func applyOpts(ctx context.Context, s *specs.Spec, opts ...oci.SpecOpts) error {
 	return nil
 }
 
-// setAppArmor sets the AppArmor profile of the process.
+// setAppArmor sets the AppArmor profile of the process. A process without a profile is unconfined, but the host's
+// profile for a path attaches when the process executes that path in its image.
 func setAppArmor(s *specs.Spec, c *clusterpb.ContainerSpec, m Machine) error {
-	name := c.GetApparmor()
-	if name == "" || name == spec.Unconfined {
-		return nil
-	}
-	if !m.AppArmor {
+	switch name := c.GetApparmor(); {
+	case name == spec.Unconfined || name == "" && c.GetPrivileged():
+	case name == "" || name == spec.DefaultAppArmor:
+		s.Process.ApparmorProfile = m.DefaultAppArmor
+	case !m.AppArmor:
 		return errUnsupported("the service requests the AppArmor profile %s, and this node's kernel has no AppArmor", name)
+	default:
+		s.Process.ApparmorProfile = name
 	}
-	s.Process.ApparmorProfile = name
 	return nil
 }

@@ -24,6 +24,11 @@ func TestHostFeatures(t *testing.T) {
 		}
 		return *s.Linux.Resources.Memory.Swap
 	}
+	confined := Machine{AppArmor: true, DefaultAppArmor: "default"}
+	profile := func(s *specs.Spec) any { return s.Process.ApparmorProfile }
+	request := func(name string, privileged bool) func(*clusterpb.TaskSpec) {
+		return func(s *clusterpb.TaskSpec) { pod.Main(s).Apparmor, pod.Main(s).Privileged = name, privileged }
+	}
 	tests := map[string]struct {
 		machine Machine
 		change  func(*clusterpb.TaskSpec)
@@ -45,7 +50,13 @@ func TestHostFeatures(t *testing.T) {
 		"AppArmor": {
 			Machine{AppArmor: true}, func(s *clusterpb.TaskSpec) { pod.Main(s).Apparmor = "web" }, func(s *specs.Spec) any { return s.Process.ApparmorProfile }, "web",
 		},
-		"no AppArmor": {Machine{}, func(s *clusterpb.TaskSpec) { pod.Main(s).Apparmor = "web" }, swap, "this node's kernel has no AppArmor"},
+		"default profile":                 {confined, request("", false), profile, "default"},
+		"docker-default":                  {confined, request("docker-default", false), profile, "default"},
+		"docker-default without AppArmor": {Machine{}, request("docker-default", false), profile, ""},
+		"unconfined":                      {confined, request("unconfined", false), profile, ""},
+		"privileged":                      {confined, request("", true), profile, ""},
+		"privileged with a profile":       {confined, request("docker-default", true), profile, "default"},
+		"no AppArmor":                     {Machine{}, func(s *clusterpb.TaskSpec) { pod.Main(s).Apparmor = "web" }, swap, "this node's kernel has no AppArmor"},
 		"unsupported seccomp profile": {
 			Machine{}, func(s *clusterpb.TaskSpec) { pod.Main(s).Seccomp = `{"defaultAction":"SCMP_ACT_ALLOW"}` }, swap, "this node's kernel does not support seccomp",
 		},

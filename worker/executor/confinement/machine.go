@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/containerd/cgroups/v3"
@@ -28,6 +29,8 @@ type Machine struct {
 	Caps []string
 	// AppArmor is true if the kernel has AppArmor enabled.
 	AppArmor bool
+	// DefaultAppArmor is the profile of containers that specify none, or "". Inspect does not set it.
+	DefaultAppArmor string
 	// CPUs and Mems are the cores and memory nodes available to tasks, in the kernel's list format.
 	// They are empty if unknown.
 	CPUs, Mems string
@@ -46,14 +49,22 @@ func Inspect() Machine {
 		AppArmor: strings.HasPrefix(read("/sys/module/apparmor/parameters/enabled"), "Y"),
 	}
 	if m.Unified {
-		// The root cgroup has no limit files, so check a child.
-		m.Swap = exists(filepath.Join(cgroupRoot, "init.scope/memory.swap.max")) || exists(filepath.Join(cgroupRoot, "system.slice/memory.swap.max"))
+		m.Swap = limitsSwap(cgroupRoot, "/proc")
 		m.CPUs, m.Mems = read(filepath.Join(cgroupRoot, "cpuset.cpus.effective")), read(filepath.Join(cgroupRoot, "cpuset.mems.effective"))
 		return m
 	}
 	m.Swap = exists(filepath.Join(cgroupRoot, "memory/memory.memsw.limit_in_bytes"))
 	m.CPUs, m.Mems = read(filepath.Join(cgroupRoot, "cpuset/cpuset.effective_cpus")), read(filepath.Join(cgroupRoot, "cpuset/cpuset.effective_mems"))
 	return m
+}
+
+// limitsSwap reports whether a cgroup v2 hierarchy can limit swap. The root cgroup has no limit files, so any child with
+// the memory controller decides. Some init systems create no such child. Kernels with swap then account it by default.
+func limitsSwap(root, proc string) bool {
+	if limits, _ := filepath.Glob(filepath.Join(root, "*", "memory.max")); len(limits) > 0 {
+		return slices.ContainsFunc(limits, func(file string) bool { return exists(filepath.Join(filepath.Dir(file), "memory.swap.max")) })
+	}
+	return slices.Contains(strings.Fields(read(filepath.Join(root, "cgroup.controllers"))), "memory") && exists(filepath.Join(proc, "swaps"))
 }
 
 func exists(path string) bool {

@@ -48,7 +48,8 @@ func (in inside) debug(ctx context.Context, sessionID string, start *insidepb.St
 		Containers: []*clusterpb.ContainerSpec{{
 			Image: asked.GetReference(), Command: cmd.GetArgs(), Env: cmd.GetEnv(), User: cmd.GetUser(), Dir: cmd.GetDir(),
 			Tty: cmd.GetTty(), Privileged: cmd.GetPrivileged(),
-			CapAdd: []string{"SYS_PTRACE"}, // for debuggers, and for the target's files at /proc/1/root
+			StopSignal: "SIGHUP",               // an interactive shell ignores SIGTERM
+			CapAdd:     []string{"SYS_PTRACE"}, // for debuggers, and for the target's files at /proc/1/root
 		}},
 	}}}
 	return startSession(ctx, session.Config{
@@ -102,15 +103,10 @@ func (d debugContainer) create(ctx context.Context, io session.Stdio) error {
 	if err != nil {
 		return fmt.Errorf("find root file system: %w", err)
 	}
-	runcOptions, err := runcOptionsOf(x, d.task)
-	if err != nil {
-		return fmt.Errorf("build runc options: %w", err)
-	}
-	_, err = x.tasks().Create(ctx, &tasks.CreateTaskRequest{
-		ContainerID: id, Rootfs: mount.ToProto(layers), Options: runcOptions,
+	return toErrdefs(createProcess(ctx, x, &tasks.CreateTaskRequest{
+		ContainerID: id, Rootfs: mount.ToProto(layers),
 		Terminal: pod.Main(d.task.GetSpec()).GetTty(), Stdin: io.Stdin, Stdout: io.Stdout, Stderr: io.Stderr,
-	})
-	return toErrdefs(err)
+	}))
 }
 
 func (d debugContainer) spec(ctx context.Context) (typeurl.Any, error) {
@@ -122,12 +118,15 @@ func (d debugContainer) spec(ctx context.Context) (typeurl.Any, error) {
 	files := slices.DeleteFunc(slices.Clone(target.Mounts), func(m specs.Mount) bool {
 		return !slices.Contains([]string{hostnameFile, hostsFile, resolvFile}, m.Destination)
 	})
-	s, err := specInputs{task: d.task, image: d.image, host: d.x.host, user: user, cgroup: d.x.cgroup(id), files: files}.spec(ctx)
+	s, err := specInputs{task: d.task, image: d.image, host: d.x.host, user: user, cgroup: nextParent(d.x, id), files: files}.spec(ctx)
 	if err != nil {
 		return nil, err
 	}
 	s.Hostname, s.Linux.Sysctl = "", nil // setting these would change the target container
 	s.Linux.Namespaces, s.Linux.UIDMappings, s.Linux.GIDMappings = d.target.Namespaces(), target.Linux.UIDMappings, target.Linux.GIDMappings
+	if s.Process.ApparmorProfile != target.Process.ApparmorProfile {
+		s.Process.ApparmorProfile = "" // the default profile denies ptrace and /proc/1/root across profiles
+	}
 	s.Process.ConsoleSize = consoleSize(d.size)
 	return typeurl.MarshalAny(s)
 }

@@ -1,7 +1,6 @@
 package containerd
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/containerd/containerd/api/services/tasks/v1"
@@ -22,6 +20,7 @@ import (
 	"github.com/opencontainers/runtime-spec/specs-go"
 	"google.golang.org/grpc/status"
 
+	"github.com/muster/muster/internal/cgroup"
 	"github.com/muster/muster/proto/id"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/template"
@@ -66,9 +65,11 @@ type Config struct {
 	// must not: the logger's pipes.
 	StateDir string
 	RunDir   string
-	// CgroupParent is the cgroup that tasks are put under, such as
-	// "/muster/NODE".
+	// CgroupParent is the cgroup that tasks are put under: a path such as "/muster", or a systemd slice
+	// such as "muster.slice".
 	CgroupParent string
+	// AppArmorProfile is the profile of containers that specify none. If it is empty, they are unconfined.
+	AppArmorProfile string
 	// ShimSocket returns the socket path of a task's shim. It is nil if the path is unknown.
 	ShimSocket func(taskID string) string
 	// NodeName is set as a label on containers.
@@ -138,8 +139,9 @@ func New(cfg Config) (*Executor, error) {
 	if cfg.Parallel <= 0 {
 		cfg.Parallel = 2 * host.cores
 	}
-	if !strings.HasPrefix(cfg.CgroupParent, "/") {
-		return nil, fmt.Errorf("cgroup parent %q: want an absolute path such as /muster", cfg.CgroupParent)
+	host.DefaultAppArmor = cfg.AppArmorProfile
+	if err := cgroup.Parent(cfg.CgroupParent).Validate(); err != nil {
+		return nil, fmt.Errorf("cgroup parent %q: %w", cfg.CgroupParent, err)
 	}
 	for _, dir := range []string{cfg.StateDir, cfg.RunDir} {
 		if err := os.MkdirAll(dir, 0o711); err != nil {
@@ -189,16 +191,9 @@ func (x *Executor) taskDir(taskID string) string {
 	return filepath.Join(x.cfg.StateDir, "tasks", taskID)
 }
 
-// cgroup is the task's cgroup, relative to the mount of the hierarchy.
-func (x *Executor) cgroup(taskID string) string {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	return filepath.Join(cmp.Or(x.parents[taskID], x.cfg.CgroupParent), taskID)
-}
-
 // owned removes from ids the containers that belong to the other kind of executor; see Config.Standalone.
 func owned(x *Executor, ids []string) []string {
-	return slices.DeleteFunc(ids, func(s string) bool { return s == buildCgroup || id.IsStandalone(pod.TaskID(s)) != x.cfg.Standalone })
+	return slices.DeleteFunc(ids, func(s string) bool { return id.IsStandalone(pod.TaskID(s)) != x.cfg.Standalone })
 }
 
 // rootKey returns the snapshot key of a container's root file system. For a standalone container it is not the ID,
@@ -209,9 +204,6 @@ func rootKey(containerID string) string {
 	}
 	return containerID
 }
-
-// buildCgroup is the cgroup of build steps. It is next to the cgroups of containers, and belongs to no executor.
-const buildCgroup = "buildkit"
 
 // toErrdefs converts a gRPC error to its errdefs kind. Other errors are returned unchanged.
 func toErrdefs(err error) error {

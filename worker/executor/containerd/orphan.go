@@ -16,6 +16,8 @@ import (
 
 	"github.com/containerd/containerd/api/services/tasks/v1"
 	taskpb "github.com/containerd/containerd/api/types/task"
+
+	"github.com/muster/muster/internal/cgroup"
 )
 
 // hierarchies lists the cgroup mount points: one for v2, one per controller for v1.
@@ -35,45 +37,23 @@ func (h host) hierarchies() ([]string, error) {
 }
 
 // directories lists a cgroup's directory in each hierarchy in which it exists.
-func (h host) directories(cgroup string) (paths []string, err error) {
+func (h host) directories(group string) (paths []string, err error) {
 	roots, err := h.hierarchies()
 	if err != nil {
 		return nil, err
 	}
 	for _, root := range roots {
-		if path := filepath.Join(root, cgroup); exists(path) {
+		if path := filepath.Join(root, group); exists(path) {
 			paths = append(paths, path)
 		}
 	}
 	return paths, nil
 }
 
-// TasksWithCgroup lists the tasks that have a cgroup below parent, whether or not containerd tracks
-// them.
-func TasksWithCgroup(parent string) (taskIDs []string, err error) {
-	paths, err := inspectHost().directories(parent)
-	if err != nil {
-		return nil, err
-	}
-	for _, path := range paths {
-		entries, err := os.ReadDir(path)
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return nil, fmt.Errorf("list cgroups of tasks: %w", err)
-		}
-		for _, e := range entries {
-			if e.IsDir() {
-				taskIDs = append(taskIDs, e.Name())
-			}
-		}
-	}
-	slices.Sort(taskIDs)
-	return slices.Compact(taskIDs), nil
-}
-
 // Lost returns an error if there are running tasks that containerd does not track. The error reports how
 // many there are. The start parameter is the time that starting a task may take; younger tasks are ignored.
 func Lost(ctx context.Context, x *Executor, start time.Duration) error {
-	ids, err := TasksWithCgroup(x.cfg.CgroupParent)
+	ids, err := x.host.containers(cgroup.Parent(x.cfg.CgroupParent))
 	if ids = owned(x, ids); err != nil || len(ids) == 0 {
 		return err
 	}
@@ -95,8 +75,8 @@ func Lost(ctx context.Context, x *Executor, start time.Duration) error {
 }
 
 // cgroupCreatedAt returns a cgroup's creation time, or the zero time if it does not exist.
-func (h host) cgroupCreatedAt(cgroup string) (at time.Time) {
-	paths, err := h.directories(cgroup)
+func (h host) cgroupCreatedAt(group string) (at time.Time) {
+	paths, err := h.directories(group)
 	if err != nil || len(paths) == 0 {
 		return at
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/opencontainers/go-digest"
 	"github.com/opencontainers/runtime-spec/specs-go"
 
+	"github.com/muster/muster/internal/apparmor"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/proto/image"
@@ -133,6 +134,9 @@ func (x *Executor) create(ctx context.Context, t *clusterpb.Task, img *images.Im
 	if err := x.cfg.Devices.Inject(ctx, runs, t); err != nil {
 		return err
 	}
+	if err := apparmor.Ensure(runs.Process.ApparmorProfile); err != nil { // a failure here rejects the task
+		return err
+	}
 	raw, err := typeurl.MarshalAny(runs)
 	if err != nil {
 		return fmt.Errorf("encode OCI spec: %w", err)
@@ -214,7 +218,7 @@ func (x *Executor) spec(ctx context.Context, t *clusterpb.Task, img *images.Imag
 		return nil, err
 	}
 	return specInputs{
-		task: t, image: img, host: x.host, user: user, netns: netns, cgroup: x.cgroup(t.GetId()),
+		task: t, image: img, host: x.host, user: user, netns: netns, cgroup: nextParent(x, t.GetId()),
 		files: slices.Concat(etc, secrets), mounts: mounts, init: x.cfg.Init,
 	}.spec(ctx)
 }

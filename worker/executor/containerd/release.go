@@ -2,16 +2,13 @@ package containerd
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"syscall"
 	"time"
 
 	"github.com/containerd/containerd/api/services/tasks/v1"
 	"github.com/containerd/errdefs"
-	"golang.org/x/sys/unix"
 
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/worker/executor/userns"
@@ -79,8 +76,12 @@ func (x *Executor) Release(ctx context.Context, taskID string) error {
 	return nil
 }
 
-// deleteTask kills the process and deletes its shim.
+// deleteTask kills the process and deletes its shim and cgroups.
 func (x *Executor) deleteTask(ctx context.Context, taskID string) error {
+	return cgroupTreeOf(x, taskID).Remove(ctx, taskID, func() error { return deleteProcess(ctx, x, taskID) })
+}
+
+func deleteProcess(ctx context.Context, x *Executor, taskID string) error {
 	p, err := x.mayBeRunning(ctx, taskID)
 	if errdefs.IsNotFound(err) {
 		return endOrphans(x, taskID)
@@ -128,42 +129,4 @@ func (x *Executor) Remove(ctx context.Context, taskID string) error {
 		return err
 	}
 	return x.cfg.Logs.Remove(taskID)
-}
-
-// RemoveCgroups removes the parent cgroup that tasks were put under, in every
-// hierarchy, once no task is left. It does nothing while the other kind of executor has containers there.
-func (x *Executor) RemoveCgroups() error {
-	ids, err := TasksWithCgroup(x.cfg.CgroupParent)
-	if all := len(ids); err != nil || len(owned(x, ids)) < all {
-		return err
-	}
-	roots, err := x.host.hierarchies()
-	if err != nil {
-		return err
-	}
-	var errs []error
-	deadline := time.Now().Add(cgroupEmptyTimeout)
-	for _, root := range roots {
-		if err := removeCgroup(filepath.Join(root, x.cfg.CgroupParent), deadline); err != nil {
-			errs = append(errs, fmt.Errorf("remove cgroup: %w", err))
-		}
-	}
-	return errors.Join(errs...)
-}
-
-// cgroupEmptyTimeout is how long a cgroup may stay busy after its last process was killed. The kernel removes
-// a process from the cgroup only after tearing it down.
-const cgroupEmptyTimeout = 5 * time.Second
-
-// removeCgroup removes a cgroup, if it exists, as soon as it is empty.
-func removeCgroup(path string, deadline time.Time) error {
-	for ; ; <-time.After(20 * time.Millisecond) {
-		err := os.Remove(path)
-		switch {
-		case err == nil || errors.Is(err, os.ErrNotExist):
-			return nil
-		case !errors.Is(err, unix.EBUSY) || time.Now().After(deadline):
-			return err
-		}
-	}
 }

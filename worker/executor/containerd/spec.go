@@ -15,6 +15,7 @@ import (
 	"github.com/muster/muster/worker/executor/confinement"
 	"github.com/muster/muster/worker/images"
 
+	"github.com/muster/muster/internal/cgroup"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/network"
 	"github.com/muster/muster/proto/pod"
@@ -30,11 +31,12 @@ type specInputs struct {
 	user  specs.User
 	// netns is the path of the network namespace; "" creates a new one.
 	netns  string
-	cgroup string
+	cgroup cgroup.Parent
 	// files are bind-mounted over the image's files. mounts come from the service and the image.
 	files, mounts []specs.Mount
 	// init is the init binary for containers that request one.
-	init string
+	init        string
+	annotations map[string]string
 }
 
 // spec builds the OCI spec. It has no side effects and inspects only devices on the host.
@@ -46,7 +48,6 @@ func (r specInputs) spec(ctx context.Context) (*specs.Spec, error) {
 	s, err := oci.GenerateSpec(ctx, nil, &containers.Container{ID: r.task.GetId()},
 		oci.WithoutRunMount,
 		oci.WithHostname(runconfig.Hostname(r.task)),
-		oci.WithCgroup(r.cgroup),
 		oci.WithLinuxNamespace(specs.LinuxNamespace{Type: specs.CgroupNamespace}),
 		oci.WithLinuxNamespace(specs.LinuxNamespace{Type: specs.NetworkNamespace, Path: r.netns}),
 		oci.WithMounts([]specs.Mount{{
@@ -67,7 +68,12 @@ func (r specInputs) spec(ctx context.Context) (*specs.Spec, error) {
 	if err := r.process(s); err != nil {
 		return nil, err
 	}
-	return s, confinement.Apply(ctx, s, r.task.GetSpec(), r.host.Machine)
+	if err := confinement.Apply(ctx, s, r.task.GetSpec(), r.host.Machine); err != nil {
+		return nil, err
+	}
+	s.Annotations = maps.Clone(r.annotations)
+	r.cgroup.Place(s, r.task.GetId(), stopOf(r.task, r.image))
+	return s, nil
 }
 
 // process sets the command to run and its user.

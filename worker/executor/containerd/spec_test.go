@@ -53,7 +53,7 @@ func TestSpecLimits(t *testing.T) {
 		Containers: []*clusterpb.ContainerSpec{{Command: []string{"x"}}},
 		Limits:     &clusterpb.Resources{NanoCpus: 1_500_000_000, MemoryBytes: 1 << 30, Pids: 9},
 	}}
-	s, err := specInputs{task: one, image: &images.Image{}, host: host{Machine: confinement.Machine{Swap: true, Seccomp: true}}, netns: "/run/netns/x", cgroup: "/m/t"}.spec(t.Context())
+	s, err := specInputs{task: one, image: &images.Image{}, host: host{Machine: confinement.Machine{Swap: true, Seccomp: true}}, netns: "/run/netns/x", cgroup: "/m"}.spec(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -303,14 +303,16 @@ func (s *Standalone) Update(ctx context.Context, c Container) error {
 	if err != nil {
 		return err
 	}
+	id := c.Task.GetId()
+	currentParent(s.x, id).KeepLimits(limits)
 	raw, err := typeurl.MarshalAnyToProto(limits)
 	if err != nil {
 		return fmt.Errorf("encode resource limits: %w", err)
 	}
-	if _, err := s.x.tasks().Update(s.x.inNamespace(ctx), &tasks.UpdateTaskRequest{ContainerID: c.Task.GetId(), Resources: raw}); err != nil {
+	if _, err := s.x.tasks().Update(s.x.inNamespace(ctx), &tasks.UpdateTaskRequest{ContainerID: id, Resources: raw}); err != nil {
 		return shortenError(toErrdefs(err))
 	}
-	return nil
+	return cgroupTreeOf(s.x, id).Propagate(ctx, id)
 }
 
 // Exec runs a health check; see [Executor.Exec].

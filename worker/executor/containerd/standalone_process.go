@@ -82,7 +82,7 @@ func missedExits(ctx context.Context, x *Executor) map[string]Exit {
 		if state, err := shimState(ctx, shimSocket(x, id), id); err == nil && state.GetStatus() == taskpb.Status_STOPPED {
 			code := state.GetExitStatus()
 			exits[id] = Exit{
-				Exit: executor.Exit{Code: int32(code), OOMKilled: code == killed && x.host.oomKilled(x.cgroup(id))},
+				Exit: executor.Exit{Code: int32(code), OOMKilled: code == killed && oomKilled(x, id)},
 				At:   state.GetExitedAt().AsTime(),
 			}
 		}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -45,8 +44,8 @@ func (s *Standalone) spec(ctx context.Context, c Container) (_ *specs.Spec, err 
 		access = "ro"
 	}
 	runs, err := specInputs{
-		task: c.Task, image: c.Image, host: x.host, user: user, netns: c.Netns, cgroup: x.cgroup(id),
-		files: etcMounts(x.taskDir(owner), access), mounts: mounts, init: x.cfg.Init,
+		task: c.Task, image: c.Image, host: x.host, user: user, netns: c.Netns, cgroup: nextParent(x, id),
+		files: etcMounts(x.taskDir(owner), access), mounts: mounts, init: x.cfg.Init, annotations: c.Runtime.GetAnnotations(),
 	}.spec(ctx)
 	if err != nil {
 		return nil, err
@@ -134,7 +133,6 @@ func applyRuntime(s *specs.Spec, c Container) {
 	if s.Hostname != "" { // otherwise the container is in the host's UTS namespace
 		s.Domainname = c.DomainName
 	}
-	s.Annotations = maps.Clone(r.GetAnnotations())
 	if r != nil {
 		s.Process.User.Umask = r.Umask
 	}

@@ -13,18 +13,14 @@ import (
 
 	"github.com/containerd/containerd/api/services/tasks/v1"
 	"github.com/containerd/containerd/api/types"
-	"github.com/containerd/containerd/api/types/runc/options"
 	taskpb "github.com/containerd/containerd/api/types/task"
 	"github.com/containerd/errdefs"
-	"github.com/containerd/typeurl/v2"
 	"golang.org/x/sys/unix"
-	"google.golang.org/protobuf/types/known/anypb"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/worker/executor"
-	"github.com/muster/muster/worker/executor/userns"
 	"github.com/muster/muster/worker/tasklog"
 )
 
@@ -83,17 +79,11 @@ func (x *Executor) createTask(ctx context.Context, t *clusterpb.Task) error {
 		return err
 	}
 	defer hold.Close()
-	runcOptions, err := runcOptionsOf(x, t)
-	if err != nil {
-		return fmt.Errorf("build runc options: %w", err)
-	}
-	req := &tasks.CreateTaskRequest{
-		ContainerID: t.GetId(), Terminal: tty, Stdin: stdin, Stdout: pipes.Stdout, Stderr: pipes.Stderr, Options: runcOptions,
-	}
+	req := &tasks.CreateTaskRequest{ContainerID: t.GetId(), Terminal: tty, Stdin: stdin, Stdout: pipes.Stdout, Stderr: pipes.Stderr}
 	for _, m := range mounts {
 		req.Rootfs = append(req.Rootfs, &types.Mount{Type: m.Type, Source: m.Source, Target: m.Target, Options: m.Options})
 	}
-	if _, err := x.tasks().Create(ctx, req); err != nil {
+	if err := createProcess(ctx, x, req); err != nil {
 		return err
 	}
 	// The logger has had time to open the pipes while the process was being created.
@@ -101,16 +91,6 @@ func (x *Executor) createTask(ctx context.Context, t *clusterpb.Task) error {
 		x.cfg.Log.WarnContext(ctx, "the first output of the task may be lost", "task", t.GetId(), "err", err)
 	}
 	return nil
-}
-
-// runcOptionsOf returns options that make the container's root user the owner of its pipes.
-// Otherwise it could not open /dev/stdout in a user namespace.
-func runcOptionsOf(x *Executor, t *clusterpb.Task) (*anypb.Any, error) {
-	root, err := userns.Root(x.taskDir(pod.TaskID(t.GetId())))
-	if err != nil {
-		return nil, err
-	}
-	return typeurl.MarshalAnyToProto(&options.Options{Root: runcRoot(x), IoUid: root, IoGid: root})
 }
 
 // openInput creates the stdin pipe of a container whose spec keeps stdin open. The shim forwards the input

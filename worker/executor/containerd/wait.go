@@ -35,7 +35,7 @@ func (x *Executor) Wait(ctx context.Context, taskID string) (executor.Exit, erro
 			exit := executor.Exit{
 				Code: int32(resp.GetExitStatus()),
 				// An OOM-killed child process does not count as long as the main process keeps running.
-				OOMKilled: resp.GetExitStatus() == killed && x.host.oomKilled(x.cgroup(taskID)),
+				OOMKilled: resp.GetExitStatus() == killed && oomKilled(x, taskID),
 			}
 			if exit.Code == notExecuted {
 				exit.Reason = unexecutable(ctx, x, taskID)

@@ -11,7 +11,6 @@ import (
 	"github.com/muster/muster/convert/flags"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/device"
-	"github.com/muster/muster/proto/spec"
 )
 
 // maxGPUs limits the count of a device request.
@@ -68,9 +67,6 @@ func applySecurityOpt(c *converter, written string) {
 		writable, err := strconv.ParseBool(cmp.Or(value, "true"))
 		c.rejectIf(err != nil, "invalid --security-opt %q: must be true or false", written)
 		c.spec.Runtime.WritableCgroups = writable
-	case key == "apparmor" && value == "docker-default":
-		c.container().Apparmor = spec.Unconfined
-		c.warnIf(true, "Security option %s is discarded: by default containers run without an AppArmor profile.", written)
 	default:
 		option, err := flags.SecurityOpt.Parse(written)
 		c.rejectIf(err != nil, "invalid --security-opt %q: %v", written, err)

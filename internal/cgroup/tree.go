@@ -1,0 +1,93 @@
+package cgroup
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"strconv"
+	"sync"
+
+	"github.com/coreos/go-systemd/v22/dbus"
+)
+
+// Tree manages the cgroups above those that runc creates. With cgroup v1 its methods have no effect.
+type Tree struct {
+	root   string
+	parent Parent
+	units  units
+}
+
+// NewTree returns the tree below parent in the hierarchy that is mounted at root.
+func NewTree(root string, parent Parent) Tree { return Tree{root: root, parent: parent, units: bus{}} }
+
+// protecting serializes the updates of a parent's memory.low, which tasks and standalone containers share.
+var protecting sync.Mutex //nolint:gochecknoglobals // it guards a file of the host
+
+// Create creates the slice for a container's scope. It replaces the slice of an earlier run, with its counters.
+func (t Tree) Create(ctx context.Context, id string) error {
+	if !t.parent.IsSlice() {
+		return nil
+	}
+	if err := t.Remove(ctx, id, func() error { return nil }); err != nil {
+		return err
+	}
+	return t.units.start(ctx, t.parent.slice(id))
+}
+
+// Propagate applies the settings of a container's cgroup that depend on its ancestors. Weights are relative to a
+// cgroup's siblings, and the memory.low of each ancestor caps the cgroup's own. Call Propagate after runc has created
+// or updated the cgroup.
+func (t Tree) Propagate(ctx context.Context, id string) error {
+	own := readShares(filepath.Join(t.root, t.parent.Path(id)))
+	outer := readShares(filepath.Join(t.root, t.parent.Outer(id)))
+	if !own.equal(outer) {
+		// runc does not pass I/O weights to systemd, so the scope needs them too, or a daemon-reload resets them.
+		if err := t.units.set(ctx, own.properties(), t.parent.slice(id), scope(id)); err != nil {
+			return err
+		}
+	}
+	if own.memoryLow == 0 && outer.memoryLow == 0 {
+		return nil
+	}
+	return t.protect(ctx)
+}
+
+// Remove calls remove, which must remove a container's own cgroup. It then removes the container's slice, if there is
+// one, and releases its memory protection.
+func (t Tree) Remove(ctx context.Context, id string, remove func() error) error {
+	outer := filepath.Join(t.root, t.parent.Outer(id))
+	reserved := memoryLow(outer)
+	if err := remove(); err != nil {
+		return err
+	}
+	if t.parent.IsSlice() && exists(outer) {
+		if err := t.units.stop(ctx, t.parent.slice(id)); err != nil {
+			return err
+		}
+	}
+	if reserved == 0 {
+		return nil
+	}
+	return t.protect(ctx)
+}
+
+// protect sets the parent's memory.low to the sum of its children's.
+func (t Tree) protect(ctx context.Context) error {
+	protecting.Lock()
+	defer protecting.Unlock()
+	dir := filepath.Join(t.root, t.parent.Dir())
+	var sum uint64
+	for _, name := range children(dir) {
+		sum += memoryLow(filepath.Join(dir, name))
+	}
+	if sum == memoryLow(dir) {
+		return nil
+	}
+	if t.parent.IsSlice() {
+		return t.units.set(ctx, []dbus.Property{property("MemoryLow", sum)}, string(t.parent))
+	}
+	if file := filepath.Join(dir, "memory.low"); exists(file) { // the root cgroup has none, and needs none
+		return os.WriteFile(file, []byte(strconv.FormatUint(sum, 10)), 0)
+	}
+	return nil
+}

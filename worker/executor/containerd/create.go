@@ -1,0 +1,50 @@
+package containerd
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/containerd/containerd/api/services/tasks/v1"
+	"github.com/containerd/containerd/api/types/runc/options"
+	"github.com/containerd/typeurl/v2"
+
+	"github.com/muster/muster/internal/apparmor"
+	"github.com/muster/muster/internal/cgroup"
+	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/worker/executor/userns"
+)
+
+// createProcess creates the shim, the cgroups and the process of a container, paused before its first instruction. The
+// stored spec selects the cgroup driver and the profile, because an earlier daemon may have written it.
+func createProcess(ctx context.Context, x *Executor, req *tasks.CreateTaskRequest) error {
+	id := req.GetContainerID()
+	runs, err := storedSpec(ctx, x, id)
+	if err != nil {
+		return err
+	}
+	if err := apparmor.Ensure(runs.Process.ApparmorProfile); err != nil {
+		return err
+	}
+	// The container's root user must own the pipes. Otherwise it could not open /dev/stdout in a user namespace.
+	root, err := userns.Root(x.taskDir(pod.TaskID(id)))
+	if err != nil {
+		return fmt.Errorf("build runc options: %w", err)
+	}
+	scoped := cgroup.IsScope(runs)
+	req.Options, err = typeurl.MarshalAnyToProto(&options.Options{Root: runcRoot(x), IoUid: root, IoGid: root, SystemdCgroup: scoped})
+	if err != nil {
+		return fmt.Errorf("build runc options: %w", err)
+	}
+	if scoped {
+		if err := cgroupTreeOf(x, id).Create(ctx, id); err != nil {
+			return err
+		}
+	}
+	if _, err := x.tasks().Create(ctx, req); err != nil {
+		return err
+	}
+	if err := cgroupTreeOf(x, id).Propagate(ctx, id); err != nil {
+		x.cfg.Log.WarnContext(ctx, "the container's weights and memory reservation may have no effect", "container", id, "err", err)
+	}
+	return nil
+}

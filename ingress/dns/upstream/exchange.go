@@ -43,6 +43,11 @@ type server struct {
 	addr  netip.AddrPort
 }
 
+// isStub reports whether s is the stub listener of the node's systemd-resolved.
+func isStub(s server) bool {
+	return s.netns == "" && s.addr.Addr() == netip.AddrFrom4([4]byte{127, 0, 0, 53})
+}
+
 // query queries the servers in turn until one gives a definitive answer or ctx is done. Without a
 // definitive answer it returns the last error response, or nil if no server responded.
 func (f *Forwarder) query(ctx context.Context, query *dns.Msg, servers []server) (errResponse *dns.Msg) {
@@ -60,6 +65,11 @@ func (f *Forwarder) query(ctx context.Context, query *dns.Msg, servers []server)
 			}
 			if m.Rcode == dns.RcodeSuccess || m.Rcode == dns.RcodeNameError {
 				return m
+			}
+			if isStub(try.server) && dns.CountLabel(query.Question[0].Name) == 1 {
+				// The stub has no server for a name without dots, and reports that as a failure. To the
+				// client, a service that does not exist is not a temporary error.
+				m.Rcode = dns.RcodeNameError
 			}
 			errResponse, answered = m, true
 		}

@@ -21,8 +21,7 @@ type Config struct {
 	// namespace.
 	Dial func(ctx context.Context, netns, network, addr string) (net.Conn, error)
 	// Resolv is the file that lists the node's servers (default /etc/resolv.conf). If it lists
-	// systemd-resolved's stub, the real servers come from the file Resolved (default
-	// /run/systemd/resolve/resolv.conf).
+	// none, they come from the file Resolved (default /run/systemd/resolve/resolv.conf).
 	Resolv, Resolved string
 	// MaxQueries limits concurrent queries (default 1,000), and MaxOfClient those of one client
 	// (default 100). Additional queries get SERVFAIL immediately.

@@ -58,22 +58,16 @@ func content(path string) string {
 	return string(raw)
 }
 
-// selectServers returns the servers listed in a resolv.conf. It replaces systemd-resolved's stub
-// with the servers in resolved, if there are any. It uses Docker's fallback servers if the list is
-// empty. A server on a loopback address is the node's own, and is reachable from the node's
-// namespace.
+// selectServers returns the servers listed in a resolv.conf. A server on a loopback address is the node's own, and is
+// reachable from the node's namespace. That includes systemd-resolved's stub, which applies the node's split DNS and
+// DNS over TLS. If there are no servers, it returns those in resolved, or else Docker's fallback servers.
 func selectServers(conf, resolved string) []netip.AddrPort {
-	servers := parse(conf)
-	stub := func(a netip.AddrPort) bool {
-		return a.Addr() == netip.AddrFrom4([4]byte{127, 0, 0, 53}) || a.Addr() == netip.AddrFrom4([4]byte{127, 0, 0, 54})
+	for _, text := range []string{conf, resolved} {
+		if servers := parse(text); len(servers) > 0 {
+			return servers
+		}
 	}
-	if real := parse(resolved); slices.ContainsFunc(servers, stub) && len(real) > 0 {
-		servers = append(slices.DeleteFunc(servers, stub), real...)
-	}
-	if len(servers) == 0 {
-		servers = parse("nameserver 8.8.8.8\nnameserver 8.8.4.4")
-	}
-	return servers
+	return parse("nameserver 8.8.8.8\nnameserver 8.8.4.4")
 }
 
 func parse(conf string) (servers []netip.AddrPort) {

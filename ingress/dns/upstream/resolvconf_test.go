@@ -17,11 +17,12 @@ func TestSelectServers(t *testing.T) {
 		"as listed":                {"search a.example\n# comment\nnameserver 192.0.2.1\nnameserver\t2001:db8::1\n", "", "[192.0.2.1:53 [2001:db8::1]:53]"},
 		"twice":                    {"nameserver 192.0.2.1\nnameserver 192.0.2.1", "", "[192.0.2.1:53]"},
 		"zone":                     {"nameserver fe80::1%eth0", "", "[[fe80::1%eth0]:53]"},
-		"stub":                     {"nameserver 127.0.0.53\noptions edns0", "nameserver 192.0.2.7\nnameserver 192.0.2.8", "[192.0.2.7:53 192.0.2.8:53]"},
+		"stub":                     {"nameserver 127.0.0.53\noptions edns0", "nameserver 192.0.2.7\nnameserver 192.0.2.8", "[127.0.0.53:53]"},
 		"stub without file":        {"nameserver 127.0.0.53", "", "[127.0.0.53:53]"},
-		"stub and another server":  {"nameserver 127.0.0.53\nnameserver 192.0.2.1", "nameserver 192.0.2.7", "[192.0.2.1:53 192.0.2.7:53]"},
+		"stub and another server":  {"nameserver 127.0.0.53\nnameserver 192.0.2.1", "nameserver 192.0.2.7", "[127.0.0.53:53 192.0.2.1:53]"},
 		"local server on loopback": {"nameserver 127.0.0.1", "nameserver 192.0.2.7", "[127.0.0.1:53]"},
-		"none":                     {"nameserver nonsense\nnameserver", "nameserver 192.0.2.7", "[8.8.8.8:53 8.8.4.4:53]"},
+		"none":                     {"nameserver nonsense\nnameserver", "", "[8.8.8.8:53 8.8.4.4:53]"},
+		"only systemd-resolved's":  {"", "nameserver 192.0.2.7", "[192.0.2.7:53]"},
 	} {
 		if got := fmt.Sprint(selectServers(tt.conf, tt.resolved)); got != tt.want {
 			t.Errorf("%s: %s, want %s", name, got, tt.want)
@@ -62,6 +63,21 @@ func TestNodeServersAreDefault(t *testing.T) {
 		}
 		if asked := s.takeQueried(); len(asked) != 1 || asked[0] != " "+second+" udp" {
 			t.Errorf("queried %q, want one query to the second server from the node's namespace", asked)
+		}
+	})
+}
+
+func TestStubFailureForShortNameIsNXDOMAIN(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "resolv.conf")
+	if err := os.WriteFile(path, []byte("nameserver 127.0.0.53"), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	s := &servers{says: map[string]func(string, *dns.Msg) []*dns.Msg{"127.0.0.53:53": always(dns.RcodeServerFailure)}}
+	bubble(t, s, Config{Resolv: path}, func(fw *Forwarder) {
+		for name, want := range map[string]int{"db.": dns.RcodeNameError, "example.com.": dns.RcodeServerFailure} {
+			if m, _ := ask(t, fw, Source{Client: "a"}, query(name, dns.TypeA)); m.Rcode != want {
+				t.Errorf("%s: %s, want %s", name, dns.RcodeToString[m.Rcode], dns.RcodeToString[want])
+			}
 		}
 	})
 }

@@ -25,7 +25,7 @@ const (
 // writeFiles writes a task's hostname, hosts and resolv.conf files and returns their bind mounts.
 // All containers of the task share them.
 func (x *Executor) writeFiles(t *clusterpb.Task) ([]specs.Mount, error) {
-	return writeEtc(x.taskDir(pod.TaskID(t.GetId())), t, taskResolvConf(t, x.cfg.NameServer.String()))
+	return writeEtc(x.taskDir(pod.TaskID(t.GetId())), t, taskResolvConf(t, x.cfg.NameServer.String(), readFile(resolvFile)))
 }
 
 func writeEtc(dir string, t *clusterpb.Task, resolv string) ([]specs.Mount, error) {
@@ -79,41 +79,67 @@ func hosts(t *clusterpb.Task) string {
 }
 
 // taskResolvConf returns the task's resolv.conf, which normally points to server. A task on the host
-// network uses the host's name servers unless its spec overrides them.
-func taskResolvConf(t *clusterpb.Task, server string) string {
+// network uses the host's name servers unless its spec overrides them. node is the host's resolv.conf.
+func taskResolvConf(t *clusterpb.Task, server, node string) string {
 	dns := t.GetSpec().GetDns()
-	if network.Instead(t.GetSpec()) != network.Host {
-		return resolvConf([]string{server}, dns)
+	switch {
+	case network.Instead(t.GetSpec()) != network.Host:
+		return resolvConf([]string{server}, dns, node)
+	case dns == nil:
+		return node
+	case len(dns.GetServers()) == 0:
+		return resolvConf(parseResolvConf(node).GetServers(), dns, node)
 	}
-	if dns == nil {
-		return readFile(resolvFile)
-	}
-	servers := dns.GetServers()
-	for line := range strings.Lines(readFile(resolvFile)) {
-		if words := strings.Fields(line); len(dns.GetServers()) == 0 && len(words) > 1 && words[0] == "nameserver" {
-			servers = append(servers, words[1])
-		}
-	}
-	return resolvConf(servers, dns)
+	return resolvConf(dns.GetServers(), dns, node)
 }
 
-// resolvConf returns the content of /etc/resolv.conf. The embedded resolver handles all names and
-// forwards queries to the spec's servers or the host's. As in Docker, a name without dots is looked
-// up as is before any search domain is tried.
-func resolvConf(servers []string, dns *clusterpb.DNSConfig) string {
-	options := dns.GetOptions()
-	if !slices.ContainsFunc(options, func(o string) bool { return strings.HasPrefix(o, "ndots:") }) {
+// resolvConf returns the content of /etc/resolv.conf. The search domains and options are the spec's, or else those in
+// the host's file, node. ndots is 0 unless the spec sets it, so the name of a service is looked up as is, and search
+// domains neither delay nor shadow it.
+func resolvConf(servers []string, dns *clusterpb.DNSConfig, node string) string {
+	isNdots := func(option string) bool { return strings.HasPrefix(option, "ndots:") }
+	search, options, inherited := dns.GetSearch(), dns.GetOptions(), parseResolvConf(node)
+	if len(search) == 0 {
+		search = inherited.GetSearch()
+	}
+	if len(options) == 0 {
+		options = slices.DeleteFunc(inherited.GetOptions(), isNdots)
+	}
+	if !slices.ContainsFunc(options, isNdots) {
 		options = append([]string{"ndots:0"}, options...)
 	}
 	var text strings.Builder
 	for _, server := range servers {
 		text.WriteString("nameserver " + server + "\n")
 	}
-	if search := dns.GetSearch(); len(search) > 0 {
+	if len(search) > 0 && !slices.Equal(search, []string{"."}) {
 		text.WriteString("search " + strings.Join(search, " ") + "\n")
 	}
 	text.WriteString("options " + strings.Join(options, " ") + "\n")
 	return text.String()
+}
+
+// parseResolvConf parses resolv.conf(5). Servers and options accumulate, and the last search list applies.
+func parseResolvConf(content string) *clusterpb.DNSConfig {
+	c := new(clusterpb.DNSConfig)
+	for line := range strings.Lines(content) {
+		if at := strings.IndexAny(line, "#;"); at >= 0 {
+			line = line[:at]
+		}
+		words := strings.Fields(line)
+		if len(words) < 2 {
+			continue
+		}
+		switch words[0] {
+		case "nameserver":
+			c.Servers = append(c.Servers, words[1])
+		case "search", "domain":
+			c.Search = words[1:]
+		case "options":
+			c.Options = append(c.Options, words[1:]...)
+		}
+	}
+	return c
 }
 
 // readFile returns the content of a file that may not exist.

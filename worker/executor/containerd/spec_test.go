@@ -41,10 +41,24 @@ func TestResolvConf(t *testing.T) {
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
-			if got := resolvConf([]string{"127.0.0.11"}, tt.dns); got != tt.want {
+			if got := resolvConf([]string{"127.0.0.11"}, tt.dns, ""); got != tt.want {
 				t.Errorf("resolv.conf is %q, want %q", got, tt.want)
 			}
 		})
+	}
+}
+
+func TestResolvConfInheritsFromTheNode(t *testing.T) {
+	const node = "domain old.example\r\nnameserver 127.0.0.53\nsearch corp.example lan # by DHCP\noptions ndots:5 edns0\n;options rotate\noptions timeout:1"
+	for want, dns := range map[string]*clusterpb.DNSConfig{
+		"search corp.example lan\noptions ndots:0 edns0 timeout:1\n": nil,
+		"search own.example\noptions ndots:0 edns0 timeout:1\n":      {Search: []string{"own.example"}},
+		"options ndots:0 edns0 timeout:1\n":                          {Search: []string{"."}},
+		"search corp.example lan\noptions ndots:1\n":                 {Options: []string{"ndots:1"}},
+	} {
+		if got := taskResolvConf(&clusterpb.Task{Spec: &clusterpb.TaskSpec{Dns: dns}}, "127.0.0.11", node); got != "nameserver 127.0.0.11\n"+want {
+			t.Errorf("%v: %q, want %q", dns, got, want)
+		}
 	}
 }
 

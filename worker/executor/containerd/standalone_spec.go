@@ -12,7 +12,6 @@ import (
 	"github.com/opencontainers/runtime-spec/specs-go"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
-	"github.com/muster/muster/proto/network"
 	"github.com/muster/muster/proto/pod"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 	"github.com/muster/muster/worker/executor/confinement"
@@ -90,20 +89,10 @@ func changesAccounts(upper string) bool {
 
 // WriteFiles writes a container's hostname, hosts and resolv.conf files. A running container sees the new content.
 func (s *Standalone) WriteFiles(c Container) error {
-	resolv := taskResolvConf(c.Task, "")
-	if network.Instead(c.Task.GetSpec()) != network.Host {
-		own := c.Task.GetSpec().GetDns()
-		dns, servers := &clusterpb.DNSConfig{Search: own.GetSearch(), Options: own.GetOptions()}, own.GetServers()
-		if len(dns.GetSearch()) == 0 {
-			dns.Search = searchDomains(readFile(resolvFile))
-		}
-		if slices.Equal(dns.GetSearch(), []string{"."}) {
-			dns.Search = nil
-		}
-		if !c.DirectDNS || len(servers) == 0 {
-			servers = []string{s.x.cfg.NameServer.String()}
-		}
-		resolv = resolvConf(servers, dns)
+	node, dns := readFile(resolvFile), c.Task.GetSpec().GetDns()
+	resolv := taskResolvConf(c.Task, s.x.cfg.NameServer.String(), node)
+	if c.DirectDNS && len(dns.GetServers()) > 0 {
+		resolv = resolvConf(dns.GetServers(), dns, node)
 	}
 	_, err := writeEtc(s.x.taskDir(c.Task.GetId()), c.Task, resolv)
 	return err
@@ -115,16 +104,6 @@ func (s *Standalone) EtcDir(id string) string {
 		return dir
 	}
 	return ""
-}
-
-// searchDomains returns the search domains of a resolv.conf file. The last line that sets them applies.
-func searchDomains(resolv string) (domains []string) {
-	for line := range strings.Lines(resolv) {
-		if words := strings.Fields(line); len(words) > 1 && (words[0] == "search" || words[0] == "domain") {
-			domains = words[1:]
-		}
-	}
-	return domains
 }
 
 // applyRuntime applies the settings that tasks do not have, except for resource limits and namespaces.

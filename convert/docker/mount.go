@@ -2,6 +2,7 @@ package docker
 
 import (
 	"os"
+	"strings"
 
 	"github.com/moby/moby/api/types/mount"
 
@@ -26,8 +27,7 @@ func mounts(list []*clusterpb.Mount) (out []mount.Mount) {
 			shown.BindOptions = bindOptions(from.Bind)
 		case *clusterpb.Mount_Tmpfs:
 			shown.Type = mount.TypeTmpfs
-			shown.TmpfsOptions = nilIfEmpty(mount.TmpfsOptions{SizeBytes: from.Tmpfs.GetSizeBytes(), Mode: os.FileMode(from.Tmpfs.GetMode())},
-				from.Tmpfs.GetSizeBytes() != 0 || from.Tmpfs.GetMode() != 0)
+			shown.TmpfsOptions = tmpfsOptions(from.Tmpfs)
 		case *clusterpb.Mount_Pod:
 			shown.Type, shown.Source = "pod", from.Pod.GetName()
 		case *clusterpb.Mount_Image:
@@ -49,6 +49,14 @@ func nilIfEmpty[T any](options T, isSet bool) *T {
 
 func driver(options map[string]string) *mount.Driver {
 	return nilIfEmpty(mount.Driver{Name: VolumeDriver, Options: options}, len(options) > 0)
+}
+
+func tmpfsOptions(t *clusterpb.TmpfsMount) *mount.TmpfsOptions {
+	o := mount.TmpfsOptions{SizeBytes: t.GetSizeBytes(), Mode: os.FileMode(t.GetMode())}
+	for _, option := range t.GetOptions() {
+		o.Options = append(o.Options, strings.SplitN(option, "=", 2))
+	}
+	return nilIfEmpty(o, o.SizeBytes != 0 || o.Mode != 0 || len(o.Options) > 0)
 }
 
 func bindOptions(b *clusterpb.BindMount) *mount.BindOptions {

@@ -11,7 +11,7 @@ import (
 // mounts defines the flags for the container's mounts.
 func (e *Edits) mounts() {
 	const forms = ": KEY=VALUE[,...] with the keys type (volume, bind, tmpfs, image or pod), source (a volume name, a host path or an image), target, readonly, " +
-		"volume-subpath, volume-nocopy, volume-label, volume-opt, bind-propagation, bind-recursive, bind-create-src, tmpfs-size, tmpfs-mode and image-subpath"
+		"volume-subpath, volume-nocopy, volume-label, volume-opt, bind-propagation, bind-recursive, bind-create-src, tmpfs-size, tmpfs-mode, tmpfs-opt and image-subpath"
 	listFlagWithKey(e, list{"mount", "", "attach a filesystem mount to the container" + forms, "add or replace a mount" + forms, "remove a mount by its target"},
 		rejectDuplicates(flags.Mount, "mount target", spec.MountPath),
 		func(s *Spec, m *clusterpb.Mount) {

@@ -136,6 +136,10 @@ var mountKeys = map[string]setMount{
 		m.GetTmpfs().Mode = uint32(n)
 		return nil
 	},
+	"tmpfs-opt": func(m *clusterpb.Mount, v string) error {
+		m.GetTmpfs().Options = append(m.GetTmpfs().Options, v)
+		return nil
+	},
 	"image-subpath": func(m *clusterpb.Mount, v string) error { m.GetImage().Subpath = v; return nil },
 }
 

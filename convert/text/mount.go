@@ -41,6 +41,9 @@ func mountText(m mount.Mount) string {
 	if o := m.TmpfsOptions; o != nil {
 		add(o.SizeBytes != 0, "tmpfs-size=%d", o.SizeBytes)
 		add(o.Mode != 0, "tmpfs-mode=%o", o.Mode)
+		for _, option := range o.Options {
+			add(true, "tmpfs-opt=%s", strings.Join(option, "="))
+		}
 	}
 	if o := m.ImageOptions; o != nil {
 		add(true, "image-subpath=%s", o.Subpath)

@@ -22,10 +22,8 @@ func mountSpec(r *reader, m mount.Mount) *clusterpb.Mount {
 	case mount.TypeVolume, mount.TypeCluster: // every named volume is registered in the cluster
 		out.Source = &clusterpb.Mount_Volume{Volume: volumeMount(r, m.Source, orZero(m.VolumeOptions))}
 	case mount.TypeTmpfs:
-		o := orZero(m.TmpfsOptions)
 		r.unsupported(m.Source != "", "Mounts.Source", "a tmpfs has no source")
-		r.unsupported(len(o.Options) > 0, "Mounts.TmpfsOptions.Options", "use SizeBytes and Mode")
-		out.Source = &clusterpb.Mount_Tmpfs{Tmpfs: &clusterpb.TmpfsMount{SizeBytes: o.SizeBytes, Mode: uint32(o.Mode)}}
+		out.Source = &clusterpb.Mount_Tmpfs{Tmpfs: tmpfsMount(orZero(m.TmpfsOptions))}
 	case mount.TypeImage:
 		out.Source = &clusterpb.Mount_Image{Image: &clusterpb.ImageMount{Image: m.Source, Subpath: orZero(m.ImageOptions).Subpath}}
 	default:
@@ -55,6 +53,14 @@ func bindMount(r *reader, source string, o mount.BindOptions) *clusterpb.BindMou
 		out.Recursion = clusterpb.BindMount_RECURSION_WRITABLE
 	case o.ReadOnlyForceRecursive:
 		out.Recursion = clusterpb.BindMount_RECURSION_READONLY
+	}
+	return out
+}
+
+func tmpfsMount(o mount.TmpfsOptions) *clusterpb.TmpfsMount {
+	out := &clusterpb.TmpfsMount{SizeBytes: o.SizeBytes, Mode: uint32(o.Mode)}
+	for _, option := range o.Options {
+		out.Options = append(out.Options, strings.Join(option, "="))
 	}
 	return out
 }

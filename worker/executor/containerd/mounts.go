@@ -319,7 +319,7 @@ func tmpfsOptions(t *clusterpb.TmpfsMount, readOnly bool) []string {
 	if readOnly {
 		options = append(options, "ro")
 	}
-	return options
+	return append(options, t.GetOptions()...) // runc lets later options win
 }
 
 // mergeMounts merges mounts into a container's default mounts. Each replaces a default at the same path,

@@ -9,9 +9,12 @@ import (
 	"path/filepath"
 	"runtime"
 	"slices"
+	"syscall"
 
 	continuity "github.com/containerd/continuity/fs"
 	"golang.org/x/sys/unix"
+
+	"github.com/muster/muster/proto/volume"
 )
 
 // Content is first copied to a temporary directory in the volume. That directory is renamed once
@@ -44,9 +47,12 @@ func IsEmpty(dir string) (bool, error) {
 }
 
 // Fill copies the owner, mode and content of from to the volume in dir, unless the volume already
-// has content.
+// has content. A foreign directory keeps its owner and mode; see [IsForeign].
 func (s *Store) Fill(dir, from string) error {
-	_, err, _ := s.fills.Do(dir, func() (any, error) { return nil, confined(dir, from, s.dir, fill) })
+	keepOwner := IsForeign(s, dir)
+	_, err, _ := s.fills.Do(dir, func() (any, error) {
+		return nil, confined(dir, from, s.dir, func(dir, from string) error { return fill(dir, from, keepOwner) })
+	})
 	if errors.Is(err, fs.ErrPermission) || errors.Is(err, unix.EROFS) {
 		return fmt.Errorf("populate it from the image (volume-nocopy skips this): %w", err)
 	}
@@ -56,8 +62,21 @@ func (s *Store) Fill(dir, from string) error {
 	return nil
 }
 
-func fill(dir, from string) error {
-	if err := moveIntoPlace(dir); err != nil {
+// IsForeign reports whether a path that [Store.Volume] returned is on a file server, on a device or in another directory
+// of the node. The store did not create such a directory.
+func IsForeign(s *Store, dir string) bool {
+	at := filepath.Dir(dir)
+	v := directory(at)
+	if filepath.Base(dir) == partPath {
+		name, _ := os.ReadFile(filepath.Join(at, nameFile)) // only a named volume can have a subpath
+		v = s.named(string(name))
+	}
+	made, err := v.spec()
+	return err == nil && volume.IsExternal(made) && made.GetOptions()["type"] != "tmpfs"
+}
+
+func fill(dir, from string, keepOwner bool) error {
+	if err := moveIntoPlace(dir, keepOwner); err != nil {
 		return err
 	}
 	if empty, err := IsEmpty(dir); !empty || err != nil {
@@ -74,11 +93,11 @@ func fill(dir, from string) error {
 	if err := os.Rename(half, filepath.Join(dir, wholeCopy)); err != nil {
 		return err
 	}
-	return moveIntoPlace(dir)
+	return moveIntoPlace(dir, keepOwner)
 }
 
 // moveIntoPlace moves a complete copy into place.
-func moveIntoPlace(dir string) error {
+func moveIntoPlace(dir string, keepOwner bool) error {
 	whole := filepath.Join(dir, wholeCopy)
 	info, err := os.Lstat(whole)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -87,12 +106,10 @@ func moveIntoPlace(dir string) error {
 	if err != nil {
 		return err
 	}
-	var owner unix.Stat_t
-	if err := unix.Lstat(whole, &owner); err != nil {
-		return err
-	}
-	if err := errors.Join(os.Chown(dir, int(owner.Uid), int(owner.Gid)), os.Chmod(dir, info.Mode())); err != nil {
-		return err
+	if owner, ok := info.Sys().(*syscall.Stat_t); ok && !keepOwner {
+		if err := errors.Join(os.Chown(dir, int(owner.Uid), int(owner.Gid)), os.Chmod(dir, info.Mode())); err != nil {
+			return err
+		}
 	}
 	entries, err := os.ReadDir(whole)
 	if err != nil {

@@ -247,7 +247,7 @@ func TestFillResumesInterruptedMove(t *testing.T) {
 	write(t, whole, "a", "image")
 	write(t, whole, "b", "image")
 	write(t, dir, "a", "mine")
-	if err := moveIntoPlace(dir); err != nil || read(t, dir, "a") != "mine" || read(t, dir, "b") != "image" {
+	if err := moveIntoPlace(dir, false); err != nil || read(t, dir, "a") != "mine" || read(t, dir, "b") != "image" {
 		t.Errorf("a is %q, b %q, %v", read(t, dir, "a"), read(t, dir, "b"), err)
 	}
 	if _, err := os.Stat(whole); !errors.Is(err, fs.ErrNotExist) {

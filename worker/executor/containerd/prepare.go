@@ -217,10 +217,14 @@ func (x *Executor) spec(ctx context.Context, t *clusterpb.Task, img *images.Imag
 	if err := files.AddMountPoints(secrets, slices.Concat(etc, mounts)); err != nil {
 		return nil, err
 	}
-	return specInputs{
+	runs, err := specInputs{
 		task: t, image: img, host: x.host, user: user, netns: netns, cgroup: nextParent(x, t.GetId()),
 		files: slices.Concat(etc, secrets), mounts: mounts, init: x.cfg.Init,
 	}.spec(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return runs, createMountPoints(x.cfg.Volumes, held, runs.Mounts)
 }
 
 // labels merges the image's, the spec's and muster's labels; later ones win. It drops labels that

@@ -24,7 +24,7 @@ func (s *Standalone) spec(ctx context.Context, c Container) (_ *specs.Spec, err 
 	if c.Task, err = runconfig.WithMachineHostname(c.Task); err != nil {
 		return nil, err
 	}
-	_, mounts, err := s.mounts(ctx, c)
+	resolved, mounts, err := s.mounts(ctx, c)
 	if err != nil {
 		return nil, err
 	}
@@ -47,6 +47,9 @@ func (s *Standalone) spec(ctx context.Context, c Container) (_ *specs.Spec, err 
 		files: etcMounts(x.taskDir(owner), access), mounts: mounts, init: x.cfg.Init, annotations: c.Runtime.GetAnnotations(),
 	}.spec(ctx)
 	if err != nil {
+		return nil, err
+	}
+	if err := createMountPoints(x.cfg.Volumes, resolved, runs.Mounts); err != nil {
 		return nil, err
 	}
 	applyRuntime(runs, c)

@@ -131,6 +131,9 @@ func (x *Executor) create(ctx context.Context, t *clusterpb.Task, img *images.Im
 		return err
 	}
 	users.Apply(runs, unmapped(mounts))
+	if err := users.Check(runs); err != nil {
+		return err
+	}
 	if err := x.cfg.Devices.Inject(ctx, runs, t); err != nil {
 		return err
 	}

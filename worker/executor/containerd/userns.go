@@ -44,7 +44,7 @@ func userNamespace(ctx context.Context, x *Executor, taskID string, attached boo
 		return nil, fmt.Errorf("query snapshotter capabilities: %w", err)
 	}
 	if !slices.Contains(can, remapIDs) {
-		return nil, fmt.Errorf("the service requests a user namespace, but this node cannot idmap images: use Linux 6.3 or later: %w", errdefs.ErrInvalidArgument)
+		return nil, fmt.Errorf("the service requests a user namespace, but this node cannot idmap images: use Linux 5.19 or later: %w", errdefs.ErrInvalidArgument)
 	}
 	return x.ranges.Ensure(x.taskDir(taskID), func(netns string) error {
 		if !attached {

@@ -117,6 +117,7 @@ func (r *runtime) newChildren() *children {
 				}
 			})
 		}
+		wg.Go(func() { tasklog.WarnOfLoss(ctx, r.cfg.RunDir, r.log) })
 		return func() { cancel(); wg.Wait() }, nil
 	}}
 }

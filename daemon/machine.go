@@ -22,6 +22,7 @@ import (
 	"github.com/muster/muster/worker/executor/containerd"
 	"github.com/muster/muster/worker/logship"
 	"github.com/muster/muster/worker/meter"
+	"github.com/muster/muster/worker/tasklog"
 	"github.com/muster/muster/worker/trouble"
 	"github.com/muster/muster/worker/volumes"
 )
@@ -54,6 +55,10 @@ func (r *runtime) machine(applied, named func(index uint64)) (*node.Machine, err
 		Conflicts: func(ports []ingress.Port) ([]string, error) { return ingress.Conflicts(plane, ports) },
 		MeshSyncs: func() histogram.Counts { return ingress.SyncTimes(plane) },
 		DNSStats:  names.Stats,
+		LostLogLines: func() uint64 {
+			lines, _ := tasklog.Lost(r.cfg.RunDir)
+			return lines
+		},
 	}, nil
 }
 

@@ -34,6 +34,8 @@ type Figures struct {
 	Troubles, Warnings int
 	// Unrecorded is the number of task statuses that no manager has recorded yet.
 	Unrecorded int
+	// LostLogLines counts the lines of container logs that could not be stored.
+	LostLogLines uint64
 	// MeshIndex is the log index that is programmed in the kernel. MeshRepairs counts the kernel
 	// objects that had drifted. MeshSyncs is the time taken to program the kernel.
 	MeshIndex, MeshRepairs uint64
@@ -53,6 +55,7 @@ func (m *Member) collect(out metric.Out) {
 	out.Gauge("muster_node_troubles", "Node conditions that prevent this node from working.").Set(float64(f.Troubles))
 	out.Gauge("muster_node_warnings", "Node conditions that do not prevent this node from working.").Set(float64(f.Warnings))
 	out.Gauge("muster_worker_queue_depth", "Task status updates not yet recorded by a manager.").Set(float64(f.Unrecorded))
+	out.Counter("muster_log_lines_lost_total", "Lines of container logs that could not be stored.").Set(float64(f.LostLogLines))
 
 	out.Gauge("muster_mesh_applied_index", "Log index of the last change applied to the kernel.").Set(float64(f.MeshIndex))
 	out.Counter("muster_mesh_repairs_total", "Rules, routes and devices that had drifted and were repaired.").Set(float64(f.MeshRepairs))

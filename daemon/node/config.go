@@ -169,6 +169,8 @@ type Machine struct {
 	// Config.Metrics.
 	MeshSyncs func() histogram.Counts
 	DNSStats  func() dns.Stats
+	// LostLogLines returns the number of log lines that the node could not store; may be nil.
+	LostLogLines func() uint64
 	// Volumes stores the node's volumes, which outlive tasks.
 	Volumes *volumes.Store
 	// Disk reports disk usage.

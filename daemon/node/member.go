@@ -334,11 +334,15 @@ func metricsSource(m *member) metrics.Member {
 	e := metrics.Member{Name: m.node.cfg.Name, Version: m.node.cfg.Version, Credentials: m.holder.Current}
 	e.Figures = func() metrics.Figures {
 		troubles, warnings := m.machine.Troubles.Now()
-		return metrics.Figures{
+		f := metrics.Figures{
 			Troubles: len(troubles), Warnings: len(warnings) + len(m.gossip.warnings()), Unrecorded: m.worker.Unrecorded(),
 			MeshIndex: m.machine.Plane.Index(), MeshRepairs: m.machine.Plane.Repairs(), MeshSyncs: m.machine.MeshSyncs(),
 			DNS: m.machine.DNSStats(), Tasks: m.stats.Running(),
 		}
+		if m.machine.LostLogLines != nil {
+			f.LostLogLines = m.machine.LostLogLines()
+		}
+		return f
 	}
 	if m.manager != nil {
 		e.Manager = m.manager.Metrics()

@@ -1,6 +1,7 @@
 package tasklog
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -58,6 +59,7 @@ func RunLogger(ctx context.Context, cfg Config) error {
 		return err
 	}
 	defer unlock()
+	countLost(cfg.RunDir, 0, "") // allocates the file
 	l := &logger{
 		cfg: cfg, pipes: make(map[int32]*pipe), sinks: make(map[string]*sink), buf: make([]byte, readSize),
 	}
@@ -300,7 +302,11 @@ func (l *logger) write(p *pipe, records []byte) {
 	}
 	l.unfinished.forget(p) // any buffered data now starts a new line
 	s := l.sinks[p.taskID]
-	l.logStoreError(p.taskID, s, s.write(records))
+	err := s.write(records)
+	if loss, ok := errors.AsType[lossError](err); ok {
+		countLost(l.cfg.RunDir, bytes.Count(loss.records, []byte("\n")), err.Error())
+	}
+	l.logStoreError(p.taskID, s, err)
 }
 
 // logStoreError logs a failure to store a task's output, once per reason.

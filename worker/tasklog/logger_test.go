@@ -410,8 +410,12 @@ func TestStorageFailureDoesNotBlockTask(t *testing.T) {
 	}
 	w.print(t, "at last\n")
 	w.close()
-	if got := p.read(t, "t1", all()); !strings.HasSuffix(got, "at last\n") {
+	got := p.read(t, "t1", all())
+	if !strings.HasSuffix(got, "at last\n") {
 		t.Errorf("logs = %q", got)
+	}
+	if lost, cause := Lost(p.RunDir); int(lost)+strings.Count(got, "\n") != 1001 || !strings.Contains(cause, "not a directory") {
+		t.Errorf("%d lines were stored, and %d of 1001 were counted as lost: %s", strings.Count(got, "\n"), lost, cause)
 	}
 }
 

@@ -85,24 +85,24 @@ func (s *sink) write(records []byte) error {
 	}
 	if s.file == nil {
 		if err := s.begin(); err != nil {
-			return err
+			return lossError{err, records}
 		}
 	}
-	err := s.append(records)
-	if err != nil {
+	if rest, err := s.append(records); err != nil {
 		_ = s.file.Close()
 		s.file = nil
+		return lossError{err, rest}
 	}
-	return err
+	return nil
 }
 
-// append appends complete records, rotating when the file is full.
-func (s *sink) append(records []byte) error {
+// append appends complete records, rotating when the file is full. It returns the bytes that it did not write.
+func (s *sink) append(records []byte) (rest []byte, err error) {
 	for len(records) > 0 {
 		n := fit(records, s.maxSize-s.size)
 		if n == 0 && s.size > 0 {
 			if err := s.rotate(); err != nil {
-				return err
+				return records, err
 			}
 			continue
 		}
@@ -113,12 +113,12 @@ func (s *sink) append(records []byte) error {
 		written, err := s.file.Write(records[:n])
 		s.size += int64(written)
 		if err != nil {
-			return err
+			return records[written:], err
 		}
 		s.written += uint64(bytes.Count(records[:n], []byte("\n")))
 		records = records[n:]
 	}
-	return nil
+	return nil, nil
 }
 
 // fit returns the length of the longest run of complete records that does not exceed room bytes.

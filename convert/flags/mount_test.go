@@ -40,6 +40,7 @@ func TestMount(t *testing.T) {
 		"type=bind,source=/srv,target=/a,bind-recursive=writable":  bind(&clusterpb.BindMount{Source: "/srv", Recursion: clusterpb.BindMount_RECURSION_WRITABLE}),
 		"type=bind,source=/srv,target=/a,bind-nonrecursive":        bind(&clusterpb.BindMount{Source: "/srv", Recursion: clusterpb.BindMount_RECURSION_DISABLED}),
 		"type=bind,source=/srv,target=/a,bind-create-src=true":     bind(&clusterpb.BindMount{Source: "/srv", CreateSource: true}),
+		"type=tmpfs,target=/a,tmpfs-opt=exec,tmpfs-opt=uid=1":      {Target: "/a", Source: &clusterpb.Mount_Tmpfs{Tmpfs: &clusterpb.TmpfsMount{Options: []string{"exec", "uid=1"}}}},
 		"type=tmpfs,target=/a,tmpfs-size=64m,tmpfs-mode=1770":      {Target: "/a", Source: &clusterpb.Mount_Tmpfs{Tmpfs: &clusterpb.TmpfsMount{SizeBytes: 64 << 20, Mode: 0o1770}}},
 		"type=image,source=model:7,target=/a,image-subpath=weight": {Target: "/a", Source: &clusterpb.Mount_Image{Image: &clusterpb.ImageMount{Image: "model:7", Subpath: "weight"}}},
 	} {

@@ -36,6 +36,9 @@ func TestConfinement(t *testing.T) {
 			s.Pid, s.Ipc, s.Uts, s.Cgroupns = onHost, onHost, onHost, onHost
 			s.Sysctls = map[string]string{"net.core.somaxconn": "1"}
 		}), ""},
+		"unmapped tmpfs owner": {task(func(s *clusterpb.TaskSpec) {
+			s.Userns, pod.Main(s).Mounts = true, []*clusterpb.Mount{tmpfsAt("/a", 0, 0, "uid=70000")}
+		}), "user or group 70000: use 0 to 65535"},
 		"ipc none":               {task(func(s *clusterpb.TaskSpec) { s.Ipc = without }), ""},
 		"pid none":               {task(func(s *clusterpb.TaskSpec) { s.Pid = without }), "pid none: use private or host"},
 		"uts none":               {task(func(s *clusterpb.TaskSpec) { s.Uts = without }), "uts none: use private or host"},

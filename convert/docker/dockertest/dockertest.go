@@ -58,7 +58,7 @@ func Everything() *clusterpb.Service {
 					{Target: "/host", ReadOnly: true, Source: &clusterpb.Mount_Bind{Bind: &clusterpb.BindMount{
 						Source: "/srv", Propagation: clusterpb.BindMount_PROPAGATION_RSLAVE, Recursion: clusterpb.BindMount_RECURSION_WRITABLE, CreateSource: true,
 					}}},
-					{Target: "/scratch", Source: &clusterpb.Mount_Tmpfs{Tmpfs: &clusterpb.TmpfsMount{SizeBytes: 64 << 20, Mode: 0o1770}}},
+					{Target: "/scratch", Source: &clusterpb.Mount_Tmpfs{Tmpfs: &clusterpb.TmpfsMount{SizeBytes: 64 << 20, Mode: 0o1770, Options: []string{"exec", "uid=33"}}}},
 					{Target: "/model", Source: &clusterpb.Mount_Image{Image: &clusterpb.ImageMount{Image: "model:7", Subpath: "weights"}}},
 				},
 			}},

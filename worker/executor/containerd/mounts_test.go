@@ -1,17 +1,20 @@
 package containerd_test
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/containerd/errdefs"
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 	"golang.org/x/sys/unix"
 
 	"github.com/muster/muster/worker/executor"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/network"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/volume"
 	"github.com/muster/muster/worker/volumes"
@@ -54,6 +57,7 @@ func TestMounts(t *testing.T) {
 	for name, test := range map[string]func(*testing.T, *node){
 		"seen": testSeenMounts, "rejected": testRejectedMounts, "after a reboot": testMountsAfterReboot,
 		"above a declared volume": testMountAboveADeclaredVolume, "propagation": testPropagation, "read-only use": testReadOnlyUse,
+		"inside read-only mounts": testMountsInsideReadOnlyMounts, "foreign owner": testForeignDirectoryKeepsItsOwner, "idmap": testMountWithoutIdmap,
 	} {
 		t.Run(name, func(t *testing.T) { test(t, n) })
 	}
@@ -77,6 +81,10 @@ func testSeenMounts(t *testing.T, n *node) {
 			[]*clusterpb.Mount{{Target: "/fast", Source: &clusterpb.Mount_Tmpfs{Tmpfs: &clusterpb.TmpfsMount{SizeBytes: 1 << 20, Mode: 0o1750}}}},
 			"stat -f -c %T /fast; stat -c %a /fast; grep -o 'noexec.*size=1024k' /proc/self/mounts", "tmpfs\n1750\nnoexec,relatime,size=1024k\n",
 		},
+		"in memory, with options": {
+			[]*clusterpb.Mount{{Target: "/fast", Source: &clusterpb.Mount_Tmpfs{Tmpfs: &clusterpb.TmpfsMount{Options: []string{"exec", "uid=33", "gid=34"}}}}},
+			"stat -c %u:%g /fast; cp /bin/busybox /fast/echo; /fast/echo executed", "33:34\nexecuted\n",
+		},
 		"a volume with what is in the image": {
 			[]*clusterpb.Mount{volumeAt("/root", "{{.Service.Name}}-home"), volumeAt("/etc", "etc")},
 			"stat -c %a /root; grep -c root /etc/passwd; grep -c localhost /etc/hosts; echo x > /root/x", "1777\n1\n2\n",
@@ -98,7 +106,7 @@ func testSeenMounts(t *testing.T, n *node) {
 	}
 	n.busybox(t, "data:1")
 	for _, name := range []string{ // in order, because volumes persist
-		"of the node", "of the node, made", "a file", "in memory", "a volume with what is in the image", "the same volume later",
+		"of the node", "of the node, made", "a file", "in memory", "in memory, with options", "a volume with what is in the image", "the same volume later",
 		"a volume of a device", "an image", "memory for all processes", "over a container's own",
 	} {
 		tt := tests[name]
@@ -132,6 +140,63 @@ func testRejectedMounts(t *testing.T, n *node) {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v, want %q", err, want)
 		}
+	}
+}
+
+func testMountsInsideReadOnlyMounts(t *testing.T, n *node) {
+	t.Helper()
+	host := hostFile(t, "x", "of the node\n")
+	inner := []*clusterpb.Mount{
+		bindAt("/d/etc/file", &clusterpb.BindMount{Source: host + "/x"}), volumeAt("/d/volume", ""),
+		{Target: "/d/tmp", Source: &clusterpb.Mount_Tmpfs{Tmpfs: &clusterpb.TmpfsMount{}}},
+	}
+	one := task(box, "exec 2>&1; cat /d/etc/file; touch /d/volume/a /d/tmp/a /d/a", withMounts(append(inner, readOnly(volumeAt("/d", "outer")))...))
+	if got, want := n.output(t, one), "of the node\ntouch: /d/a: Read-only file system\n"; got != want {
+		t.Errorf("printed %q, want %q", got, want)
+	}
+	for _, outer := range []*clusterpb.Mount{
+		readOnly(bindAt("/d", &clusterpb.BindMount{Source: host})), readOnly(volumeAt("/d", "outer-bind", "none", host, "bind")),
+		{Target: "/d", Source: &clusterpb.Mount_Image{Image: &clusterpb.ImageMount{Image: box}}},
+	} {
+		err := n.Prepare(t.Context(), executor.Request{Task: task(box, "true", withMounts(outer, inner[1]))}, func(string) {})
+		if want := "mount at /d/volume, inside the read-only mount at /d: volume must already exist"; err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%v: %v, want %q", outer, err, want)
+		}
+	}
+	if entries, err := os.ReadDir(host); err != nil || len(entries) != 1 {
+		t.Errorf("the node's directory has %v, %v", entries, err)
+	}
+}
+
+// The image's /root and /tmp belong to root and have the mode 1777.
+func testForeignDirectoryKeepsItsOwner(t *testing.T, n *node) {
+	t.Helper()
+	whole, parent := t.TempDir(), t.TempDir()
+	for _, dir := range []string{whole, parent + "/part"} {
+		if err := errors.Join(os.MkdirAll(dir, 0o700), os.Chown(dir, 1000, 1000), os.Chmod(dir, 0o775)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	part := volumeAt("/root", "foreign-part", "none", parent, "bind")
+	part.GetVolume().Subpath = "part"
+	one := task(box, "stat -c '%u:%g %a' /tmp /root", withMounts(volumeAt("/tmp", "foreign", "none", whole, "bind"), part))
+	if got := n.output(t, one); got != "1000:1000 775\n1000:1000 775\n" {
+		t.Errorf("owners and modes: %q", got)
+	}
+	if err := n.Release(t.Context(), one.GetId()); err != nil {
+		t.Error(err)
+	}
+}
+
+// No kernel can idmap procfs.
+func testMountWithoutIdmap(t *testing.T, n *node) {
+	t.Helper()
+	one := task(box, "true", withMounts(bindAt("/a", &clusterpb.BindMount{Source: "/proc/version"})), func(s *clusterpb.TaskSpec) {
+		s.Userns, s.Networks = true, []*clusterpb.AttachmentSpec{{Network: network.None}}
+	})
+	err := n.Prepare(t.Context(), executor.Request{Task: one}, func(string) {})
+	if !errdefs.IsInvalidArgument(err) || !strings.Contains(err.Error(), "this node cannot idmap") {
+		t.Errorf("got %v, want the task to be rejected", err)
 	}
 }
 

@@ -433,6 +433,8 @@ func embedInSpec(s *clusterpb.ServiceSpec, m protoreflect.Message) *clusterpb.Se
 		return embedInSpec(s, (&clusterpb.VolumeMount{Volume: m}).ProtoReflect())
 	case *clusterpb.BindMount:
 		return embedInSpec(s, (&clusterpb.Mount{Source: &clusterpb.Mount_Bind{Bind: m}}).ProtoReflect())
+	case *clusterpb.TmpfsMount:
+		return embedInSpec(s, (&clusterpb.Mount{Source: &clusterpb.Mount_Tmpfs{Tmpfs: m}}).ProtoReflect())
 	case *clusterpb.PodMount:
 		return embedInSpec(s, (&clusterpb.Mount{Source: &clusterpb.Mount_Pod{Pod: m}}).ProtoReflect())
 	case *clusterpb.ImageMount:

@@ -41,3 +41,28 @@ func TestPutWithConcurrentWriter(t *testing.T) {
 		t.Errorf("put %+v, %v", put, err)
 	}
 }
+
+// collectingImageStore counts the deletions that wait for a garbage collection.
+type collectingImageStore struct {
+	images.Store
+
+	deleted, collections int
+}
+
+func (s *collectingImageStore) Delete(ctx context.Context, _ string, opts ...images.DeleteOpt) (err error) {
+	var options images.DeleteOptions
+	for _, opt := range opts {
+		err = opt(ctx, &options)
+	}
+	if s.deleted++; options.Synchronous {
+		s.collections++
+	}
+	return err
+}
+
+func TestDropCollectsGarbageOnce(t *testing.T) {
+	s := new(collectingImageStore)
+	if err := (records{s}).drop(t.Context(), nil, make([]images.Image, 3)...); err != nil || s.deleted != 3 || s.collections != 1 {
+		t.Errorf("%d deletions with %d collections: %v", s.deleted, s.collections, err)
+	}
+}

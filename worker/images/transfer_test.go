@@ -1,11 +1,18 @@
 package images_test
 
 import (
+	"bytes"
+	"context"
 	"fmt"
 	"io"
 	"log"
+	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/http/httputil"
+	"os"
+	"os/exec"
+	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -19,6 +26,9 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/random"
 	"github.com/google/go-containerregistry/pkg/v1/remote"
 
+	"github.com/muster/muster/integration/needs"
+	"github.com/muster/muster/internal/wait"
+	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/worker/images"
 )
 
@@ -111,4 +121,55 @@ func TestPullOverABadLink(t *testing.T) {
 			t.Errorf("Pull = %v after %d requests", err, requests.Load())
 		}
 	})
+}
+
+// startDistribution starts Docker's registry, and returns a proxy for it.
+func startDistribution(t *testing.T) http.Handler {
+	t.Helper()
+	needs.Programs(t, "docker-registry")
+	dir := t.TempDir()
+	socket, config := filepath.Join(dir, "sock"), filepath.Join(dir, "config.yml")
+	if err := os.WriteFile(config, fmt.Appendf(nil, "{version: 0.1, http: {net: unix, addr: %q}, storage: {inmemory: {}}}", socket), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	server := exec.CommandContext(t.Context(), "docker-registry", "serve", config)
+	if err := server.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = server.Wait() })
+	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
+		return wait.Retry(ctx, wait.Exact(10*time.Millisecond, 100*time.Millisecond), time.Minute, func() (net.Conn, error) {
+			return new(net.Dialer).DialContext(ctx, "unix", socket)
+		})
+	}
+	return &httputil.ReverseProxy{
+		Transport: &http.Transport{DialContext: dial},
+		Rewrite:   func(r *httputil.ProxyRequest) { r.Out.URL.Scheme, r.Out.URL.Host = "http", r.In.Host },
+	}
+}
+
+// TestThrottledRegistry pushes to and pulls from a real registry behind a rate limiter, which rejects each
+// transfer for a moment, without reading its body.
+func TestThrottledRegistry(t *testing.T) {
+	distribution := startDistribution(t)
+	var rejected sync.Map
+	limiter := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		until, _ := rejected.LoadOrStore(r.Method+r.RequestURI, time.Now().Add(400*time.Millisecond))
+		if r.Method != http.MethodHead && strings.Contains(r.RequestURI, "sha256") && time.Now().Before(until.(time.Time)) {
+			w.WriteHeader(http.StatusTooManyRequests)
+			return
+		}
+		distribution.ServeHTTP(w, r)
+	}))
+	defer limiter.Close()
+	ctx, s := t.Context(), store(t, func(c *images.Config) { c.RegistryStall = time.Minute })
+	image := limiter.Listener.Addr().String() + "/web:1"
+	loaded := must(s.Load(ctx, bytes.NewReader(archive(t, image, sample(t))), quiet))
+	if _, err := images.Push(ctx, s, &controlpb.PushImageRequest{Image: image}, quiet); err != nil {
+		t.Fatal(err)
+	}
+	must(s.Remove(ctx, image, false, noUsers))
+	if pulled, err := s.Pull(ctx, image, "", quiet); err != nil || pulled.GetDigest() != loaded[0].GetDigest() {
+		t.Errorf("Pull = %v, %v; want %v", pulled, err, loaded)
+	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/manager/api/apitest"
+	"github.com/muster/muster/manager/api/service"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/pod"
@@ -49,5 +50,24 @@ func TestPlatformsOfAPinnedImageAreKept(t *testing.T) {
 	}
 	if images := s.service().GetImages(); len(images) != 1 || len(images[0].GetPlatforms()) != 1 {
 		t.Errorf("images are %v", images)
+	}
+}
+
+// fixedRegistry resolves every name to the same image.
+type fixedRegistry struct{ image *clusterpb.ResolvedImage }
+
+func (r fixedRegistry) Resolve(context.Context, *state.State, string, string) (*clusterpb.ResolvedImage, error) {
+	return r.image, nil
+}
+
+// TestRateLimitKeepsKnownVolumes has a registry that returns the index, and then rejects the manifest.
+func TestRateLimitKeepsKnownVolumes(t *testing.T) {
+	pinned, linux := "db@sha256:"+strings.Repeat("a", 64), []*clusterpb.Platform{{Os: "linux"}}
+	policy := service.FallbackPolicy{
+		Images:  fixedRegistry{&clusterpb.ResolvedImage{Image: "db", Pinned: pinned, Platforms: linux}},
+		Current: &clusterpb.Service{Images: []*clusterpb.ResolvedImage{{Image: "db", Pinned: pinned, Platforms: linux, Volumes: []string{"/data"}}}},
+	}
+	if got, err := policy.Resolve(t.Context(), nil, "db", ""); err != nil || len(got.GetVolumes()) != 1 {
+		t.Errorf("got %v, %v; want the known volume", got, err)
 	}
 }

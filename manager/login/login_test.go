@@ -153,7 +153,7 @@ func TestBadTokensAreRejectedAndLogged(t *testing.T) {
 			{claims{"groups": []string{"sales", "Dev"}}, "lists Dev, sales"},
 			{claims{"groups": nil}, "not in any group that has a role: the ID token has no claim"},
 			{claims{"groups": []string{}}, "lists none"},
-			{claims{"groups": nil, "_claim_names": claims{"groups": "src1"}}, "list fewer groups"},
+			{claims{"groups": nil, "_claim_names": claims{"groups": "src1"}, "_claim_sources": claims{"src1": claims{"endpoint": "https://example.org"}}}, "list fewer groups"},
 		} {
 			l.refuses(l.Token(tt.claims), tt.reason)
 		}

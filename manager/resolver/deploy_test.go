@@ -65,6 +65,7 @@ func (d *deployment) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.Header.Get("Authorization") != "" {
 		d.sawLogin.Store(true)
 	}
+	w.Header().Set("Retry-After", "21600") // too long to wait for
 	switch status := int(d.status.Load()); {
 	case status != 0:
 		w.Header().Set("WWW-Authenticate", `Basic realm="test"`)

@@ -261,7 +261,7 @@ func TestRetryAfterDelaysTheNextAttempt(t *testing.T) {
 				n.answer = nil
 				return &driver.StatusError{Reason: "HTTP 429", RetryAfter: requested}
 			})
-			n.after(want, true, "service web: otlp at http://127.0.0.1:4318: the receiver returned HTTP 429")
+			n.after(want, true, "service web: otlp at http://127.0.0.1:4318/v1/logs: the receiver returned HTTP 429")
 			n.after(maxRetryWait, false, "")
 		})
 	}

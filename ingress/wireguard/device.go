@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"reflect"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -115,8 +114,8 @@ func (l *Link) configure(name string, w *Want) error {
 	if port := int(w.Port); have.ListenPort != port {
 		cfg.ListenPort = &port
 	}
-	if !reflect.ValueOf(cfg).IsZero() {
-		if err := c.ConfigureDevice(name, cfg); err != nil {
+	for _, step := range removalsFirst(cfg) {
+		if err := c.ConfigureDevice(name, step); err != nil {
 			return err
 		}
 	}

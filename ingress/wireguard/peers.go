@@ -1,8 +1,10 @@
 package wireguard
 
 import (
+	"maps"
 	"net"
 	"net/netip"
+	"reflect"
 	"slices"
 	"time"
 
@@ -47,7 +49,7 @@ func changes(have []wgtypes.Peer, want, configured map[Key]Peer) (list []wgtypes
 		switch {
 		case !ok:
 			list = append(list, wgtypes.PeerConfig{PublicKey: p.PublicKey, Remove: true})
-		case !isOnly(p.AllowedIPs, w.Addr):
+		case !isOnly(p.AllowedIPs, w.Addr) || p.Endpoint == nil || p.PersistentKeepaliveInterval != keepalive:
 			list = append(list, w.config(p.PublicKey))
 		case configured[p.PublicKey] != w:
 			list = append(list, wgtypes.PeerConfig{PublicKey: p.PublicKey, UpdateOnly: true, Endpoint: net.UDPAddrFromAddrPort(w.Endpoint)})
@@ -59,6 +61,23 @@ func changes(have []wgtypes.Peer, want, configured map[Key]Peer) (list []wgtypes
 		}
 	}
 	return list
+}
+
+// removalsFirst splits a configuration into steps that each list a peer at most once, with its last update. wgctrl
+// sends more than 32 updates to the kernel in batches, and then omits the endpoint and the keepalive from all but
+// the first update of a peer.
+func removalsFirst(cfg wgtypes.Config) (steps []wgtypes.Config) {
+	var removals wgtypes.Config
+	updates := make(map[Key]wgtypes.PeerConfig)
+	for _, p := range cfg.Peers {
+		if p.Remove {
+			removals.Peers = append(removals.Peers, p)
+		} else {
+			updates[p.PublicKey] = p
+		}
+	}
+	cfg.Peers = slices.Collect(maps.Values(updates))
+	return slices.DeleteFunc([]wgtypes.Config{removals, cfg}, func(c wgtypes.Config) bool { return reflect.ValueOf(c).IsZero() })
 }
 
 func (p Peer) config(key Key) wgtypes.PeerConfig {

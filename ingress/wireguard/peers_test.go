@@ -21,7 +21,22 @@ func peer(endpoint, addr string) Peer {
 // devicePeer returns a peer as a device reports it.
 func devicePeer(key Key, endpoint, allowed string) wgtypes.Peer {
 	_, only, _ := net.ParseCIDR(allowed)
-	return wgtypes.Peer{PublicKey: key, Endpoint: net.UDPAddrFromAddrPort(netip.MustParseAddrPort(endpoint)), AllowedIPs: []net.IPNet{*only}}
+	return wgtypes.Peer{PublicKey: key, Endpoint: net.UDPAddrFromAddrPort(netip.MustParseAddrPort(endpoint)), AllowedIPs: []net.IPNet{*only}, PersistentKeepaliveInterval: keepalive}
+}
+
+// TestPeersAreListedOncePerStep covers a peer that is updated, removed and added again in one pass.
+func TestPeersAreListedOncePerStep(t *testing.T) {
+	key, port := Key{1}, 7947
+	update, removal := wgtypes.PeerConfig{PublicKey: key, UpdateOnly: true}, wgtypes.PeerConfig{PublicKey: key, Remove: true}
+	addition := peer("192.0.2.1:7947", "240.109.0.1").config(key)
+	got := removalsFirst(wgtypes.Config{ListenPort: &port, Peers: []wgtypes.PeerConfig{update, removal, addition}})
+	want := []wgtypes.Config{{Peers: []wgtypes.PeerConfig{removal}}, {ListenPort: &port, Peers: []wgtypes.PeerConfig{addition}}}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("steps (-want +got):\n%s", diff)
+	}
+	if got := removalsFirst(wgtypes.Config{}); len(got) > 0 {
+		t.Errorf("steps without a change: %v", got)
+	}
 }
 
 func TestChanges(t *testing.T) {
@@ -35,6 +50,8 @@ func TestChanges(t *testing.T) {
 			ReplaceAllowedIPs: true, AllowedIPs: []net.IPNet{{IP: p.Addr.AsSlice(), Mask: net.CIDRMask(32, 32)}},
 		}
 	}
+	noEndpoint, noKeepalive := devicePeer(a, "192.0.2.1:7947", "240.109.0.1/32"), devicePeer(a, "192.0.2.1:7947", "240.109.0.1/32")
+	noEndpoint.Endpoint, noKeepalive.PersistentKeepaliveInterval = nil, 0
 	tests := map[string]struct {
 		have             []wgtypes.Peer
 		want, configured map[Key]Peer
@@ -43,6 +60,8 @@ func TestChanges(t *testing.T) {
 		"a new device":                   {nil, map[Key]Peer{a: one, b: two}, nil, []wgtypes.PeerConfig{whole(a, one), whole(b, two)}},
 		"unchanged":                      {[]wgtypes.Peer{devicePeer(a, "192.0.2.1:7947", "240.109.0.1/32")}, map[Key]Peer{a: one}, map[Key]Peer{a: one}, nil},
 		"peer sent from another address": {[]wgtypes.Peer{devicePeer(a, "198.51.100.1:9", "240.109.0.1/32")}, map[Key]Peer{a: one}, map[Key]Peer{a: one}, nil},
+		"no endpoint":                    {[]wgtypes.Peer{noEndpoint}, map[Key]Peer{a: one}, map[Key]Peer{a: one}, []wgtypes.PeerConfig{whole(a, one)}},
+		"no keepalive":                   {[]wgtypes.Peer{noKeepalive}, map[Key]Peer{a: one}, map[Key]Peer{a: one}, []wgtypes.PeerConfig{whole(a, one)}},
 		"a node that left":               {[]wgtypes.Peer{devicePeer(a, "192.0.2.1:7947", "240.109.0.1/32")}, nil, map[Key]Peer{a: one}, []wgtypes.PeerConfig{{PublicKey: a, Remove: true}}},
 		"a node that moved": {
 			[]wgtypes.Peer{devicePeer(a, "192.0.2.1:7947", "240.109.0.1/32")},

@@ -179,7 +179,8 @@ func (p *Plane) attachMissing(ctx context.Context, k *kernel.Handle, w *Want, in
 	for _, t := range w.Tasks {
 		before, recorded := p.tasks.Observe(t, attached[t.ID], extra[t.ID])
 		moved := recorded && !slices.Equal(desired.TaskAddrs(before), desired.TaskAddrs(t))
-		if !moved && (attached[t.ID] || !inspect && recorded) || isTerminating(p, t.ID) {
+		drift := taskDrift(k, t.ID, attached[t.ID])
+		if !moved && (len(drift) == 0 || !inspect && recorded) || isTerminating(p, t.ID) {
 			continue
 		}
 		routes, err := tasknet.Routes(t, w.Networks)
@@ -189,7 +190,7 @@ func (p *Plane) attachMissing(ctx context.Context, k *kernel.Handle, w *Want, in
 		if err != nil {
 			errs = append(errs, err)
 		} else if recorded && !moved {
-			p.countRepairs(ctx, []string{"task " + t.ID + " was not attached"})
+			p.countRepairs(ctx, drift)
 		}
 	}
 	return errors.Join(errs...)

@@ -68,6 +68,7 @@ func TestDrift(t *testing.T) {
 		"veth ARP off":              {"ip link set " + link + " arp off", "task a is not attached"},
 		"veth MAC changed":          {"ip link set " + link + " address 02:00:00:00:00:99", "task a is not attached"},
 		"veth in a bridge":          {"ip link add br8 type bridge; ip link set " + link + " master br8", "task a is not attached"},
+		"veth sysctl changed":       {"sysctl -qw net.ipv4.conf." + link + ".rp_filter=1", "sysctl net/ipv4/conf/" + link + "/rp_filter of task a is not 0"},
 		"ruleset flushed":           {"nft flush ruleset", "the table is missing"},
 	}
 	for name, tt := range tests {
@@ -112,6 +113,23 @@ func TestDetachedTaskIsNotDrift(t *testing.T) {
 	}
 	if lines := l.diff(0); len(lines) > 0 {
 		t.Errorf("drift reported for a detached task: %q", lines)
+	}
+}
+
+// TestLooseFilterIsNotDrift sets the value that udev applies to each new veth on hosts with systemd's defaults.
+func TestLooseFilterIsNotDrift(t *testing.T) {
+	l := newLab(t, 1, false)
+	l.apply()
+	l.publish(8001, l.task(0, "a"))
+	l.apply()
+	n := l.nodes[0]
+	l.in(n.netns, "sysctl", "-qw", "net.ipv4.conf."+reserved.TaskLink("a")+".rp_filter=2")
+	if lines := l.diff(0); len(lines) > 0 || !verify(t.Context(), n.plane) {
+		t.Errorf("drift is reported: %q", lines)
+	}
+	l.applyNode(0, true)
+	if got := l.get(l.client, "tcp", "10.77.0.101:8001"); got != "a saw 10.77.0.1" || n.plane.Repairs() != 0 {
+		t.Errorf("got %q after %d repairs, want a response and no repair", got, n.plane.Repairs())
 	}
 }
 

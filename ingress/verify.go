@@ -48,8 +48,8 @@ func (p *Plane) Diff(ctx context.Context) ([]string, error) {
 		lines = netstate.Drift(have, want)
 		attached, _, err := tasknet.Inspect(k, w.Tasks)
 		for _, t := range w.Tasks {
-			if !attached[t.ID] && !isTerminating(p, t.ID) {
-				lines = append(lines, fmt.Sprintf("task %s is not attached", t.ID))
+			if drift := taskDrift(k, t.ID, attached[t.ID]); len(drift) > 0 && !isTerminating(p, t.ID) {
+				lines = append(lines, drift...)
 			}
 		}
 		return err
@@ -125,9 +125,21 @@ func verifyHost(known *netstate.State, p *Plane, k *kernel.Handle) bool {
 func verifyTasks(p *Plane, k *kernel.Handle) bool {
 	attached, _, err := tasknet.Inspect(k, p.knownWant.Tasks)
 	for _, t := range p.knownWant.Tasks {
-		if err != nil || !attached[t.ID] && !isTerminating(p, t.ID) {
+		if err != nil || len(taskDrift(k, t.ID, attached[t.ID])) > 0 && !isTerminating(p, t.ID) {
 			return false
 		}
 	}
 	return err == nil
+}
+
+// taskDrift lists the differences between a task's veth and its desired state. attached is the task's
+// result of tasknet.Inspect.
+func taskDrift(k *kernel.Handle, taskID string, attached bool) (lines []string) {
+	if !attached {
+		return []string{fmt.Sprintf("task %s is not attached", taskID)}
+	}
+	for _, s := range tasknet.WrongSysctls(k, taskID) {
+		lines = append(lines, fmt.Sprintf("sysctl %s of task %s is not %s", s.Path, taskID, s.Value))
+	}
+	return lines
 }

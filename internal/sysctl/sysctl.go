@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 )
 
@@ -26,14 +25,6 @@ func Write(path, value string) error {
 		return fmt.Errorf("set sysctl: %w", err)
 	}
 	return nil
-}
-
-// Match reports whether all sysctls have the desired values.
-func Match(list []Setting) bool {
-	return !slices.ContainsFunc(list, func(s Setting) bool {
-		v, err := Read(s.Path)
-		return err != nil || v != s.Value
-	})
 }
 
 // RPFilterAll is the minimum reverse-path filter setting of all devices. Note that 2 is looser than

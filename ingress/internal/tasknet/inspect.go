@@ -2,6 +2,8 @@ package tasknet
 
 import (
 	"net/netip"
+	"path"
+	"slices"
 
 	"golang.org/x/sys/unix"
 
@@ -13,7 +15,7 @@ import (
 	"github.com/muster/muster/internal/sysctl"
 )
 
-// Inspect reports which tasks have a correctly configured veth, with routes to exactly their
+// Inspect reports which tasks have an intact veth, with routes to exactly their
 // addresses. extra lists the other routed addresses, which a task had in networks that it has left.
 func Inspect(k *kernel.Handle, tasks []desired.Task) (attached map[string]bool, extra map[string][]netip.Addr, err error) {
 	links, err := k.TaskLinks()
@@ -43,7 +45,7 @@ func Inspect(k *kernel.Handle, tasks []desired.Task) (attached map[string]bool, 
 		if link == nil {
 			continue
 		}
-		attached[t.ID] = isIntact(link) && sysctl.Match(hostEndSysctls(reserved.TaskLink(t.ID), k.IPv6))
+		attached[t.ID] = isIntact(link)
 		routed := routes[link.Attrs().Index]
 		for _, a := range desired.TaskAddrs(t) {
 			if to := cidr.Host(a.Unmap()); to.Addr().Is4() || k.IPv6 {
@@ -56,4 +58,13 @@ func Inspect(k *kernel.Handle, tasks []desired.Task) (attached map[string]bool, 
 		}
 	}
 	return attached, extra, nil
+}
+
+// WrongSysctls returns the desired sysctls that the host end of a task's veth does not have. A loose
+// reverse-path filter is always correct: udev applies systemd's default of 2 to every new device.
+func WrongSysctls(k *kernel.Handle, taskID string) []sysctl.Setting {
+	return slices.DeleteFunc(hostEndSysctls(reserved.TaskLink(taskID), k.IPv6), func(s sysctl.Setting) bool {
+		v, err := sysctl.Read(s.Path)
+		return err == nil && (v == s.Value || v == "2" && path.Base(s.Path) == "rp_filter")
+	})
 }

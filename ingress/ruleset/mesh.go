@@ -95,10 +95,11 @@ func (t *Table) Hook(n Names) *Table {
 	hook := func(name string, typ nftables.ChainType, h *nftables.ChainHook, prio *nftables.ChainPriority, rules ...Rule) {
 		t.Chains[name] = &Chain{Type: typ, Hook: h, Priority: prio, Rules: rules}
 	}
-	hook("guard", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, nftables.ChainPriorityRaw, antiSpoofing(f, n)...)
+	hook("guard", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, nftables.ChainPriorityRaw, append(antiSpoofing(f, n), markReversePath(f, n))...)
 	hook("untracked", nftables.ChainTypeFilter, nftables.ChainHookOutput, nftables.ChainPriorityRaw, untracked(f, n)...)
 	hook("remember", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, nftables.ChainPriorityMangle, markOrigin(f, n)...)
 	hook("publish", nftables.ChainTypeNAT, nftables.ChainHookPrerouting, nftables.ChainPriorityNATDest, publish(f, n)...)
+	hook("steer", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, nftables.ChainPriorityRef(afterFirewalls), markRoute(f, n)...)
 	hook("publish_local", nftables.ChainTypeNAT, nftables.ChainHookOutput, nftables.ChainPriorityNATDest, publishLocal(f)...)
 	hook("input", nftables.ChainTypeFilter, nftables.ChainHookInput, nftables.ChainPriorityFilter, input(f, n)...)
 	hook("forward", nftables.ChainTypeFilter, nftables.ChainHookForward, nftables.ChainPriorityFilter, forward(f, n)...)
@@ -184,45 +185,6 @@ func antiSpoofing(f family, n Names) []Rule {
 func untracked(f family, n Names) []Rule {
 	return []Rule{encryptedEgress(f, n), rule(f.nft, "frames are not tracked", toPort(n.VXLANPort),
 		[]expr.Any{f.addr(true, 0), in(Peers, false), &expr.Notrack{}})}
-}
-
-// markOrigin records in the connection mark which node a connection arrived through, or which node
-// a task is connecting to. It copies that mark to the packets that tasks send on the connection, so
-// that policy routing sends them to that node. An address that this node also has is treated as
-// local.
-func markOrigin(f family, n Names) []Rule {
-	noteMark := &expr.Ct{Key: expr.CtKeyMARK, SourceRegister: true, Register: reg(0)}
-	return []Rule{
-		rule(f.nft, "note the ingress node", ctAny(expr.CtKeySTATE, ctNew), iif(n.Overlay), []expr.Any{
-			sourceMAC(), pick(Origin), noteMark,
-		}),
-		rule(f.nft, "note the node that a task calls", ctAny(expr.CtKeySTATE, ctNew), iif(n.Tasks), []expr.Any{
-			f.addr(true, 0), pick(Machines),
-			&expr.Fib{Register: reg(1), ResultADDRTYPE: true, FlagDADDR: true},
-			&expr.Cmp{Op: expr.CmpOpNeq, Register: reg(1), Data: native(typeLocal)},
-			noteMark,
-		}),
-		rule(f.nft, "go by the node noted", iif(n.Tasks), []expr.Any{
-			&expr.Ct{Key: expr.CtKeyMARK, Register: reg(0)},
-			and(n.MarkTagMask),
-			match(expr.CmpOpEq, native(n.MarkTag)),
-			&expr.Ct{Key: expr.CtKeyMARK, Register: reg(0)},
-			&expr.Meta{Key: expr.MetaKeyMARK, SourceRegister: true, Register: reg(0)},
-		}),
-	}
-}
-
-// clearMark clears the mark after it has selected the route. Otherwise the outer packet would
-// inherit it and be routed into the tunnel again.
-func clearMark(f family, n Names) []Rule {
-	return []Rule{rule(f.nft, "the outer packet has no mark", []expr.Any{
-		&expr.Meta{Key: expr.MetaKeyMARK, Register: reg(0)},
-		and(n.MarkTagMask),
-		match(expr.CmpOpEq, native(n.MarkTag)),
-	}, oif(n.Overlay), []expr.Any{
-		&expr.Immediate{Register: reg(0), Data: native(0)},
-		&expr.Meta{Key: expr.MetaKeyMARK, SourceRegister: true, Register: reg(0)},
-	})}
 }
 
 func publish(f family, n Names) []Rule {

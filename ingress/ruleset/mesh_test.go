@@ -371,7 +371,7 @@ func TestReplyReturnsViaIngressNode(t *testing.T) {
 			t.Errorf("a connection via node 7 is marked %#x, its packet %#x", noted.ctMark, noted.mark)
 		}
 		out := packet{in: "mt12", from: task, to: client, proto: tcp, state: ctEstablished, reply: true, ctMark: noted.ctMark}
-		if _, reply := m.send("remember", out); reply.mark != mark7 {
+		if _, reply := m.send("steer", out); reply.mark != mark7 {
 			t.Errorf("the reply is marked %#x", reply.mark)
 		}
 		routed := packet{out: "mu0", from: task, to: client, mark: mark7}
@@ -385,12 +385,13 @@ func TestTaskReachesAnotherNodeViaTunnel(t *testing.T) {
 	for _, fam := range families {
 		m := newMachine(t, node()[fam])
 		call := packet{in: "mt12", from: inFamily(fam, "10.88.0.1"), to: inFamily(fam, "192.0.2.7:22"), proto: tcp, state: ctNew}
-		_, first := m.send("remember", call)
+		_, noted := m.send("remember", call)
+		_, first := m.send("steer", noted)
 		if first.mark != mark7 || first.ctMark != mark7 {
 			t.Errorf("the first packet to node 7 is marked %#x, the connection %#x", first.mark, first.ctMark)
 		}
 		call.state, call.ctMark = ctEstablished, first.ctMark
-		if _, next := m.send("remember", call); next.mark != mark7 {
+		if _, next := m.send("steer", call); next.mark != mark7 {
 			t.Errorf("the next packet is marked %#x", next.mark)
 		}
 	}
@@ -405,12 +406,13 @@ func TestOtherPacketsKeepTheirMarks(t *testing.T) {
 		"from an unknown node":                             {"remember", packet{in: "mu0", mac: "02:00:00:00:00:08", from: client, to: task, state: ctNew}},
 		"not from the overlay":                             {"remember", packet{in: "eth0", mac: "02:00:00:00:00:07", from: client, to: task, state: ctNew}},
 		"not the first packet":                             {"remember", packet{in: "mu0", mac: "02:00:00:00:00:07", from: client, to: task, state: ctEstablished}},
-		"a reply to a local client":                        {"remember", packet{in: "mt12", from: task, to: client, state: ctEstablished, reply: true}},
+		"a reply to a local client":                        {"steer", packet{in: "mt12", from: task, to: client, state: ctEstablished, reply: true}},
 		"a task's own connection":                          {"remember", packet{in: "mt12", from: task, to: client, state: ctNew}},
 		"to an address that this node shares with another": {"remember", packet{in: "mt12", from: task, to: "192.0.2.7:80", local: true, state: ctNew}},
 		"from a client to another node":                    {"remember", packet{in: "eth0", from: client, to: "192.0.2.7:80", state: ctNew}},
-		"third-party mark":                                 {"remember", packet{in: "mt12", from: task, to: client, state: ctEstablished, reply: true, ctMark: 0x1f}},
-		"Tailscale mark with node 7's bits":                {"remember", packet{in: "mt12", from: task, to: client, state: ctEstablished, reply: true, ctMark: 7 << 16}},
+		"third-party mark":                                 {"steer", packet{in: "mt12", from: task, to: client, state: ctEstablished, reply: true, ctMark: 0x1f}},
+		"Tailscale mark with node 7's bits":                {"steer", packet{in: "mt12", from: task, to: client, state: ctEstablished, reply: true, ctMark: 7 << 16}},
+		"third-party mark, from the overlay":               {"steer", packet{in: "mu0", from: client, to: task, mark: 7 << 16}},
 		"third-party mark, into the overlay":               {"forget", packet{out: "mu0", from: task, to: client, mark: 7 << 16}},
 	}
 	for name, tt := range tests {

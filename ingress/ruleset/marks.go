@@ -1,0 +1,65 @@
+package ruleset
+
+import (
+	"github.com/google/nftables/expr"
+)
+
+// afterFirewalls is a priority after the prerouting chains of host firewalls.
+const afterFirewalls = 1000
+
+// isOurs matches if the first register holds the mark of a node.
+func (n Names) isOurs() []expr.Any {
+	return []expr.Any{and(n.MarkTagMask), match(expr.CmpOpEq, native(n.MarkTag))}
+}
+
+func loadMark() []expr.Any   { return []expr.Any{&expr.Meta{Key: expr.MetaKeyMARK, Register: reg(0)}} }
+func loadCtMark() []expr.Any { return []expr.Any{&expr.Ct{Key: expr.CtKeyMARK, Register: reg(0)}} }
+
+// setMark sets the packet's mark to the first register.
+func setMark() []expr.Any {
+	return []expr.Any{&expr.Meta{Key: expr.MetaKeyMARK, SourceRegister: true, Register: reg(0)}}
+}
+
+func unsetMark() []expr.Any {
+	return append([]expr.Any{&expr.Immediate{Register: reg(0), Data: native(0)}}, setMark()...)
+}
+
+// markReversePath gives a packet from another node that node's mark, while it passes the host's firewall.
+// A strict reverse-path filter, such as firewalld's IPv6_rpfilter, then finds that the route back to the
+// client uses the overlay. markRoute removes the mark.
+func markReversePath(f family, n Names) Rule {
+	return rule(f.nft, "the reverse path is through the sender", iif(n.Overlay), []expr.Any{sourceMAC(), pick(Origin)}, setMark())
+}
+
+// markOrigin records in the connection mark which node a connection arrived through, or which node
+// a task is connecting to. An address that this node also has is treated as local.
+func markOrigin(f family, n Names) []Rule {
+	noteMark := &expr.Ct{Key: expr.CtKeyMARK, SourceRegister: true, Register: reg(0)}
+	return []Rule{
+		rule(f.nft, "note the ingress node", ctAny(expr.CtKeySTATE, ctNew), iif(n.Overlay), []expr.Any{
+			sourceMAC(), pick(Origin), noteMark,
+		}),
+		rule(f.nft, "note the node that a task calls", ctAny(expr.CtKeySTATE, ctNew), iif(n.Tasks), []expr.Any{
+			f.addr(true, 0), pick(Machines),
+			&expr.Fib{Register: reg(1), ResultADDRTYPE: true, FlagDADDR: true},
+			&expr.Cmp{Op: expr.CmpOpNeq, Register: reg(1), Data: native(typeLocal)},
+			noteMark,
+		}),
+	}
+}
+
+// markRoute sets the mark for policy routing: the packets that a task sends on a marked connection go to the
+// connection's node. It runs after the host's firewall, whose reverse-path filter would follow this mark to
+// the overlay instead of the task's veth.
+func markRoute(f family, n Names) []Rule {
+	return []Rule{
+		rule(f.nft, "the reverse path is checked", loadMark(), n.isOurs(), iif(n.Overlay), unsetMark()),
+		rule(f.nft, "go by the node noted", iif(n.Tasks), loadCtMark(), n.isOurs(), loadCtMark(), setMark()),
+	}
+}
+
+// clearMark clears the mark after it has selected the route. Otherwise the outer packet would
+// inherit it and be routed into the tunnel again.
+func clearMark(f family, n Names) []Rule {
+	return []Rule{rule(f.nft, "the outer packet has no mark", loadMark(), n.isOurs(), oif(n.Overlay), unsetMark())}
+}

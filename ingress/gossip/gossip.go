@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -63,6 +64,8 @@ type Gossip struct {
 
 	mu   sync.Mutex // guards the order of changes to keys
 	keys *memberlist.Keyring
+
+	running atomic.Pointer[running] // nil unless Run has started to listen
 }
 
 // New validates the configuration. It returns ErrInvalidArgument if there is no key, a key has the
@@ -102,11 +105,14 @@ func New(cfg Config) (*Gossip, error) {
 // Run participates in gossip until ctx is done, then announces a graceful leave.
 func (g *Gossip) Run(ctx context.Context) error {
 	self := &delegate{meta: g.cfg.Meta}
-	list, err := g.create(g.config(self))
+	config := g.config(self)
+	list, err := g.create(config)
 	if err != nil {
 		return fmt.Errorf("listen for gossip on %s: %w", net.JoinHostPort(g.cfg.BindAddr, strconv.Itoa(g.cfg.BindPort)), err)
 	}
+	g.running.Store(&running{list, config.Transport})
 	g.rejoin(ctx, list)
+	g.running.Store(nil)
 	self.leaving.Store(true)
 	if err := errors.Join(list.UpdateNode(leaveTimeout), list.Leave(leaveTimeout)); err != nil {
 		g.cfg.Log.DebugContext(ctx, "cannot announce leaving the gossip cluster", "err", err)
@@ -159,15 +165,19 @@ func (g *Gossip) seedsToContact() []string {
 	alive := g.view.addresses()
 	var absent []string
 	for _, s := range g.cfg.Seeds() {
-		addr := s
-		if _, _, err := net.SplitHostPort(s); err != nil {
-			addr = net.JoinHostPort(s, strconv.Itoa(g.cfg.BindPort))
-		}
-		if !alive[addr] {
+		if addr := g.withPort(s); !alive[addr] {
 			absent = append(absent, addr)
 		}
 	}
 	return absent
+}
+
+// withPort returns a seed as HOST:PORT.
+func (g *Gossip) withPort(seed string) string {
+	if _, _, err := net.SplitHostPort(seed); err != nil {
+		return net.JoinHostPort(seed, strconv.Itoa(g.cfg.BindPort))
+	}
+	return seed
 }
 
 func (g *Gossip) config(self *delegate) *memberlist.Config {

@@ -3,6 +3,7 @@ package gossip
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"log/slog"
 	"strings"
 	"sync"
@@ -210,4 +211,22 @@ func TestInvalidConfig(t *testing.T) {
 	if err := g.SetKeys(nil); !errdefs.IsInvalidArgument(err) {
 		t.Errorf("SetKeys(nil) = %v, want an invalid argument", err)
 	}
+}
+
+func TestProbeFindsBlockedProtocols(t *testing.T) {
+	bubble(t, func(n *network) {
+		a, b := n.start("a", "x", key(1)), n.start("b", "x", key(1))
+		defer a.stop()
+		defer b.stop()
+		eventually(t, 5*time.Second, b, "a alive, b alive")
+		for want, blocked := range map[string]struct{ tcp, udp bool }{
+			"[]": {}, "[{10.0.0.1:7946 [tcp]}]": {tcp: true}, "[{10.0.0.1:7946 [udp]}]": {udp: true}, "[{10.0.0.1:7946 [tcp udp]}]": {true, true},
+		} {
+			a.wire.noTCP.Store(blocked.tcp)
+			a.wire.noUDP.Store(blocked.udp)
+			if got := fmt.Sprint(b.Probe()); got != want {
+				t.Errorf("Probe = %s, want %s", got, want)
+			}
+		}
+	})
 }

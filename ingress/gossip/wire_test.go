@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/memberlist"
@@ -18,11 +19,12 @@ type wires struct {
 
 // wire is a node's transport. Once cut, nothing goes in or out.
 type wire struct {
-	net     *wires
-	ip      net.IP
-	packets chan *memberlist.Packet
-	streams chan net.Conn
-	cut     bool // guarded by net.mu
+	net          *wires
+	ip           net.IP
+	packets      chan *memberlist.Packet
+	streams      chan net.Conn
+	cut          bool        // guarded by net.mu
+	noUDP, noTCP atomic.Bool // the node's firewall drops the protocol
 }
 
 const wirePort = 7946
@@ -65,7 +67,7 @@ func (w *wire) FinalAdvertiseAddr(string, int) (net.IP, int, error) { return w.i
 
 func (w *wire) WriteTo(b []byte, addr string) (time.Time, error) {
 	now := time.Now()
-	if p := w.peer(addr); p != nil {
+	if p := w.peer(addr); p != nil && !p.noUDP.Load() {
 		packet := &memberlist.Packet{Buf: append([]byte(nil), b...), From: &net.UDPAddr{IP: w.ip, Port: wirePort}, Timestamp: now}
 		select {
 		case p.packets <- packet:
@@ -77,7 +79,7 @@ func (w *wire) WriteTo(b []byte, addr string) (time.Time, error) {
 
 func (w *wire) DialTimeout(addr string, _ time.Duration) (net.Conn, error) {
 	p := w.peer(addr)
-	if p == nil {
+	if p == nil || p.noTCP.Load() {
 		return nil, errCut
 	}
 	here, there := net.Pipe()

@@ -8,6 +8,8 @@ import (
 	"github.com/muster/muster/daemon/internal/bridge"
 	"github.com/muster/muster/ingress"
 	"github.com/muster/muster/ingress/dns/names"
+	"github.com/muster/muster/proto/call"
+	nodepb "github.com/muster/muster/proto/node/v1"
 )
 
 // sandboxDir holds the network namespaces of standalone containers. The data plane owns netnsDir, and
@@ -48,6 +50,33 @@ func (p observedPlane) Set(w *ingress.Want) {
 	p.r.plane.Store(p.Plane)
 	p.r.clusterState.Store(w)
 	p.r.bridges.Connector.Changed()
+}
+
+// Probe implements node.Plane. It also probes the bridge networks that are in use.
+func (p observedPlane) Probe(ctx context.Context) []ingress.Finding {
+	findings := p.Plane.Probe(ctx)
+	if bridges := p.r.bridges.Prober; bridges.InUse() {
+		findings = append(findings, bridges.Diagnose()...)
+	}
+	return findings
+}
+
+// Diagnose diagnoses the node. Outside a cluster, that covers only its bridge networks.
+func (l *local) Diagnose(ctx context.Context, r *nodepb.DiagnoseRequest) (*nodepb.DiagnoseResponse, error) {
+	resp, err := l.Local.Diagnose(ctx, r)
+	if call.ReasonOf(err) != call.ReasonNoCluster {
+		return resp, err
+	}
+	bridges := l.runtime.bridges.Prober
+	findings := bridges.Diagnose()
+	if len(findings) == 0 && !bridges.InUse() {
+		return nil, err
+	}
+	resp = &nodepb.DiagnoseResponse{}
+	for _, f := range findings {
+		resp.Findings, resp.Commands = append(resp.Findings, f.Text), append(resp.Commands, f.Commands...)
+	}
+	return resp, nil
 }
 
 // forgetCluster frees the subnets, ports and names of a cluster that the node has left.

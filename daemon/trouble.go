@@ -15,9 +15,12 @@ import (
 	"github.com/muster/muster/worker/trouble"
 )
 
-// conflictPeriod is how often the node reads third-party rules and routes and checks for tasks that
+// conflictPeriod is how often the node reads third-party routes and checks for tasks that
 // containerd has lost.
 const conflictPeriod = time.Minute
+
+// firewallPeriod is how often the node checks whether the host's firewalls have changed.
+const firewallPeriod = 15 * time.Second
 
 // listenerPeriod is how often published ports are compared with the node's listening sockets.
 // Two periods fit into the default monitor period, so a conflict is listed when "service create" returns.
@@ -41,7 +44,8 @@ func (r *runtime) checks(plane *ingress.Plane, names resolverFeed, x *containerd
 		{Name: "tasks", Look: func(ctx context.Context) error { return containerd.Lost(ctx, x, conflictPeriod) }, Period: conflictPeriod, Warning: true},
 		{Name: "log drivers", Look: logs.Trouble, Warning: true},
 		{Name: "CDI specs", Look: r.cfg.catalog().Check, Period: conflictPeriod, Warning: true},
-		{Name: "firewall", Look: plane.Obstructed, Period: conflictPeriod, Warning: true},
+		{Name: "firewall", Look: plane.Obstructed, Period: firewallPeriod, Warning: true},
+		{Name: "bridge firewall", Look: r.bridges.Prober.Obstructed, Period: firewallPeriod, Warning: true},
 	}
 }
 

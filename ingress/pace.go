@@ -6,9 +6,12 @@ import (
 	"github.com/muster/muster/internal/wait"
 )
 
-// resyncDelayFactor is the ratio of the delay after a resync to the resync's duration. Resyncs
-// therefore use at most a tenth of one CPU.
-const resyncDelayFactor = 9
+// Resyncs use at most one part in resyncShare of a CPU, after a burst of resyncBurst of CPU time. The burst
+// lets a repair start immediately after another, as when a host restarts several network services.
+const (
+	resyncShare = 10
+	resyncBurst = 3 * time.Second
+)
 
 // resyncIntervalFactor is the minimum ratio of the periodic resync interval to the CPU time of a
 // resync. In a cluster with very many tasks a resync is slow, and changes wait for it.
@@ -24,16 +27,19 @@ type pace struct {
 	rest time.Duration // delay after the last resync
 	last time.Time     // end of the last resync
 	due  time.Time     // earliest next resync; valid only if later than last
+	debt time.Duration // time that must pass after last until all resyncs are within their share
 }
 
-// recordResync records a resync and whether it repaired anything.
-func (p *pace) recordResync(begin, end time.Time, repaired bool) {
+// recordResync records a resync, its CPU time and whether it repaired anything. Time spent waiting for a CPU
+// does not count, or a busy host would also delay its repairs.
+func (p *pace) recordResync(begin, end time.Time, spent time.Duration, repaired bool) {
+	const credit = resyncShare * resyncBurst
 	rest := minRetry
 	if repaired && begin.Sub(p.last) < 2*p.rest+settleDelay {
 		rest = wait.Double(p.rest, minRetry, maxRetry)
 	}
-	p.rest = min(max(rest, resyncDelayFactor*end.Sub(begin)), maxRetry)
-	p.last = end
+	p.debt = min(max(0, p.debt-end.Sub(p.last))+resyncShare*spent, credit+maxRetry)
+	p.rest, p.last = max(rest, p.debt-credit), end
 }
 
 // wait returns the delay before the next resync. Later notifications do not postpone it, because

@@ -16,15 +16,16 @@ func TestPace(t *testing.T) {
 		after time.Duration // time since the last check ended
 		want  time.Duration
 	}{
-		"before the first resync":         {nil, 0, settleDelay},
-		"resync without drift":            {[]look{{ms, false}}, 0, 100 * ms},
-		"delay partly elapsed":            {[]look{{ms, false}}, 60 * ms, 40 * ms},
-		"delay fully elapsed":             {[]look{{ms, false}}, time.Hour, settleDelay},
-		"one repair":                      {[]look{{ms, true}}, 0, 100 * ms},
-		"repeated repairs back off":       {[]look{{ms, true}, {ms, true}, {ms, true}}, 0, 400 * ms},
-		"clean resync resets the backoff": {[]look{{ms, true}, {ms, true}, {ms, true}, {ms, false}}, 0, 100 * ms},
-		"resyncs use a tenth of the time": {[]look{{50 * ms, false}}, 0, 450 * ms},
-		"capped at maxRetry":              {[]look{{time.Minute, true}}, 0, maxRetry},
+		"before the first resync":             {nil, 0, settleDelay},
+		"resync without drift":                {[]look{{ms, false}}, 0, 100 * ms},
+		"delay partly elapsed":                {[]look{{ms, false}}, 60 * ms, 40 * ms},
+		"delay fully elapsed":                 {[]look{{ms, false}}, time.Hour, settleDelay},
+		"one repair":                          {[]look{{ms, true}}, 0, 100 * ms},
+		"repeated repairs back off":           {[]look{{ms, true}, {ms, true}, {ms, true}}, 0, 400 * ms},
+		"clean resync resets the backoff":     {[]look{{ms, true}, {ms, true}, {ms, true}, {ms, false}}, 0, 100 * ms},
+		"a slow repair is within the burst":   {[]look{{950 * ms, true}}, 0, 100 * ms},
+		"resyncs after the burst are delayed": {[]look{{resyncBurst, false}, {50 * ms, false}}, 0, 450 * ms},
+		"capped at maxRetry":                  {[]look{{time.Minute, true}}, 0, maxRetry},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -32,13 +33,38 @@ func TestPace(t *testing.T) {
 			now := time.Now()
 			for _, l := range tt.looks {
 				end := now.Add(l.took)
-				p.recordResync(now, end, l.repaired)
+				p.recordResync(now, end, l.took, l.repaired)
 				now = end
 			}
 			if got := p.wait(now.Add(tt.after)); got != tt.want {
 				t.Errorf("waits %s, want %s", got, tt.want)
 			}
 		})
+	}
+}
+
+// TestWaitingForCPUDoesNotDelayRepairs checks a repair that was slow only because the host was busy.
+func TestWaitingForCPUDoesNotDelayRepairs(t *testing.T) {
+	var p pace
+	end := time.Now()
+	p.recordResync(end.Add(-20*time.Second), end, 10*time.Millisecond, true)
+	if got := p.wait(end); got != minRetry {
+		t.Errorf("waits %s, want %s", got, minRetry)
+	}
+}
+
+// TestResyncsUseATenthOfACPU runs resyncs back to back for an hour.
+func TestResyncsUseATenthOfACPU(t *testing.T) {
+	const each = 500 * time.Millisecond
+	var p pace
+	var spent time.Duration
+	start := time.Now()
+	for now := start; now.Sub(start) < time.Hour; now = now.Add(each + p.wait(now.Add(each))) {
+		p.recordResync(now, now.Add(each), each, false)
+		spent += each
+	}
+	if extra := spent - time.Hour/resyncShare; extra < 0 || extra > resyncBurst+2*each {
+		t.Errorf("resyncs used %s in an hour", spent)
 	}
 }
 
@@ -56,7 +82,7 @@ func TestConstantNotificationsDoNotStarveResync(t *testing.T) {
 		if got := p.wait(now); got != 0 {
 			t.Errorf("another notification after %s: remaining delay %s, want 0", wait, got)
 		}
-		p.recordResync(now, now.Add(time.Millisecond), false)
+		p.recordResync(now, now.Add(time.Millisecond), time.Millisecond, false)
 	}
 }
 

@@ -20,6 +20,7 @@ import (
 	"github.com/muster/muster/ingress/internal/netstate"
 	"github.com/muster/muster/ingress/internal/pathmtu"
 	"github.com/muster/muster/ingress/internal/plan"
+	"github.com/muster/muster/ingress/internal/probe"
 	"github.com/muster/muster/ingress/internal/tasknet"
 	"github.com/muster/muster/ingress/internal/watch"
 	"github.com/muster/muster/ingress/wireguard"
@@ -67,6 +68,7 @@ type Plane struct {
 	encryption *wireguard.Link
 	want       atomic.Pointer[Want]
 	repairs    atomic.Uint64
+	lostRules  atomic.Bool           // another program has deleted routing rules
 	index      atomic.Uint64         // index of the last applied Want
 	failure    atomic.Pointer[error] // error of the last apply
 	spent      atomic.Int64          // CPU time spent on reconciling the kernel, in ns
@@ -85,6 +87,7 @@ type Plane struct {
 	noZones    bool            // the kernel has no conntrack zones
 
 	connections *census.Census[int]
+	forwarding  probe.Forwarding
 	holder      *hold.Holder
 	tasks       *tasknet.Registry
 

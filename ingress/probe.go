@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
+	"os"
 	"path/filepath"
 	"slices"
 
@@ -48,15 +49,18 @@ func (p *Plane) Probe(ctx context.Context) []Finding {
 	if w == nil {
 		return nil
 	}
-	return p.prober(w).Run(ctx)
+	findings := p.prober(w).Run(ctx)
+	if p.lostRules.Load() {
+		findings = append(findings, probe.Networkd(os.DirFS("/"))...)
+	}
+	return findings
 }
 
 // prober returns a prober for the paths of w.
 func (p *Plane) prober(w *Want) probe.Prober {
 	return probe.Prober{
-		Netns: p.cfg.Netns, Want: w, Port: p.cfg.Port, SilentPeers: p.encryption.Silent,
-		MTU:  func() int { return int(p.mtu.Load()) },
-		Lock: func(ctx context.Context) (func(), error) { return lockKernel(ctx, p) },
+		Netns: p.cfg.Netns, Want: w, Port: p.cfg.Port, VNI: p.cfg.VNI, Forwarding: &p.forwarding, SilentPeers: p.encryption.Silent,
+		MTU: func() int { return int(p.mtu.Load()) },
 	}
 }
 
@@ -94,8 +98,33 @@ func (t Trace) Ways(ctx context.Context, nodeIDs []string) (lines []string) {
 }
 
 // Obstructed reports the third-party rules that drop the packets this node forwards, or returns
-// nil. It sends test packets only if a rule could drop them.
-func (p *Plane) Obstructed(ctx context.Context) error { return p.prober(nil).Firewall(ctx) }
+// nil. It sends test packets only if such rules exist and have changed since the last probe.
+func (p *Plane) Obstructed(context.Context) error {
+	w := p.want.Load()
+	if w == nil {
+		return nil
+	}
+	return p.prober(w).Firewall()
+}
+
+// Bridge is a bridge network with external access, and one of its containers.
+type Bridge = probe.Bridge
+
+// BridgeProbe detects third-party rules that drop the traffic of bridge networks, in the process's network namespace.
+// The zero value is ready to use.
+type BridgeProbe struct{ forwarding probe.Forwarding }
+
+// Obstructed is like [Plane.Obstructed] for the bridges. Without bridges, it tests whether a new one would work.
+func (p *BridgeProbe) Obstructed(bridges []Bridge) error { return p.forwarding.Bridges(bridges) }
+
+// Forget makes the next call of Obstructed send test packets, even if no rule has changed.
+func (p *BridgeProbe) Forget() { p.forwarding.Forget() }
+
+// OpenPort returns the shell command lines that make the host's firewalls accept traffic from an address to a port.
+// It returns none if no firewall drops input by default. protocol is "tcp" or "udp".
+func OpenPort(from netip.Addr, protocol string, port uint16) []string {
+	return probe.OpenPort("", cidr.Host(from.Unmap()), protocol, port)
+}
 
 // Shadowed reports the published ports that this host also uses, or returns nil. If the node uses the port
 // for cluster traffic, the port is not published on this node. If any other TCP or UDP socket listens on

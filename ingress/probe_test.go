@@ -13,7 +13,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/muster/muster/ingress/internal/cidr"
-	"github.com/muster/muster/ingress/internal/reserved"
 	"github.com/muster/muster/ingress/namespace"
 )
 
@@ -75,8 +74,12 @@ func TestProbe(t *testing.T) {
 			n1.netns, "nft add table ip6 filter; nft add chain ip6 filter FORWARD '{ type filter hook forward priority 0; policy drop; }'", "nft delete table ip6 filter",
 			[]string{"chain FORWARD of table ip6 filter"},
 		},
+		"other node drops forwarded IPv6 packets": {
+			n2.netns, "nft add table ip6 filter; nft add chain ip6 filter FORWARD '{ type filter hook forward priority 0; policy drop; }'", "nft delete table ip6 filter",
+			[]string{"task fd88::11 of node 10.77.0.102 (n2), published at 8001/tcp, does not respond"},
+		},
 		"drop policy that allows task traffic": {
-			n1.netns, dropForwarded + `; nft add rule ip filter FORWARD iifname '"mt*"' accept; nft add rule ip filter FORWARD oifname '"mt*"' accept`, "nft delete table ip filter", nil,
+			n1.netns, dropForwarded + `; nft add rule ip filter FORWARD oifname mu0 accept; nft add rule ip filter FORWARD iifname '"mt*"' accept; nft add rule ip filter FORWARD oifname '"mt*"' accept`, "nft delete table ip filter", nil,
 		},
 		"a device that does not forward": {
 			n1.netns, "ip link add wan type bridge; ip addr add 192.0.2.9/24 dev wan; sysctl -qw net.ipv4.conf.wan.forwarding=0", "ip link del wan",
@@ -104,7 +107,7 @@ func TestProbe(t *testing.T) {
 			}
 		})
 	}
-	if left := l.ip(n1.netns, "-o link"); strings.Contains(left, reserved.TaskLink("probe-1")) {
+	if left := l.ip(n1.netns, "-o link"); strings.Contains(left, "probe") {
 		t.Errorf("a probe link was not removed:\n%s", left)
 	}
 }

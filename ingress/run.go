@@ -62,16 +62,17 @@ func (p *Plane) Run(ctx context.Context) error {
 		case <-timer.C:
 			full = true
 		}
-		begin, repairs, spent := time.Now(), p.Repairs(), p.spent.Load()
+		begin, repairs, before := time.Now(), p.Repairs(), p.spent.Load()
+		spent := func() time.Duration { return time.Duration(p.spent.Load() - before) }
 		if full && retry == 0 && verify(ctx, p) {
-			pace.recordResync(begin, time.Now(), false)
-			timer.Reset(max(p.cfg.Resync, resyncIntervalFactor*time.Duration(p.spent.Load()-spent)))
+			pace.recordResync(begin, time.Now(), spent(), false)
+			timer.Reset(max(p.cfg.Resync, resyncIntervalFactor*spent()))
 			continue
 		}
 		err := p.apply(ctx, full || retry > 0)
-		resting = time.After(delayAfterChange(time.Duration(p.spent.Load() - spent)))
+		resting = time.After(delayAfterChange(spent()))
 		if full || retry > 0 {
-			pace.recordResync(begin, time.Now(), p.Repairs() > repairs)
+			pace.recordResync(begin, time.Now(), spent(), p.Repairs() > repairs)
 		}
 		switch {
 		case ctx.Err() != nil:
@@ -85,7 +86,7 @@ func (p *Plane) Run(ctx context.Context) error {
 			timer.Reset(retry)
 		case full || retry > 0:
 			retry, told = 0, ""
-			timer.Reset(max(p.cfg.Resync, resyncIntervalFactor*time.Duration(p.spent.Load()-spent)))
+			timer.Reset(max(p.cfg.Resync, resyncIntervalFactor*spent()))
 		}
 	}
 }
@@ -245,6 +246,9 @@ func stepTo(ctx context.Context, p *Plane, k *kernel.Handle, w *Want, f plan.Fac
 		p.tasks.IgnoreConfined(s.have, w)
 		if p.known != nil {
 			p.countRepairs(ctx, netstate.Drift(s.have, p.known))
+			if len(p.known.Rules.Minus(s.have.Rules)) > 0 {
+				p.lostRules.Store(true)
+			}
 		}
 	}
 	s.known, s.tables = s.want, netstate.DiffTables(s.have, s.want)

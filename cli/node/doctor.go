@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -19,7 +20,8 @@ func newDoctorCommand(env *command.Env) *cobra.Command {
 		Short: "Diagnose problems with this node and its network",
 		Long: "Compare the network state in this node's kernel with the desired state and list the differences that " +
 			"persist after one second. The daemon repairs differences automatically, so a persistent difference is a fault. The command also probes other nodes and their tasks through " +
-			"the tunnel, including with full-size packets. It tests DNS resolution in this node's tasks, and checks for third-party firewall rules that drop traffic forwarded by muster. " +
+			"the tunnel, including with full-size packets. It tests gossip and DNS resolution in this node's tasks. It detects host firewalls that drop the traffic of tasks or " +
+			"bridge networks, and prints the commands that allow it. Outside a cluster, it tests only bridge networks. " +
 			"The exit status is 1 if a problem is found.",
 		Args: command.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -34,6 +36,7 @@ func newDoctorCommand(env *command.Env) *cobra.Command {
 type diagnosis struct {
 	Differences, Findings []string
 	AppliedIndex, Repairs uint64
+	Commands              []string `json:",omitempty"`
 }
 
 func runDoctor(ctx context.Context, env *command.Env, format string) error {
@@ -59,13 +62,16 @@ func showDiagnosis(env *command.Env, r *nodepb.DiagnoseResponse, format string) 
 	if format != "" {
 		return render.Inspect(env.Out, format, []any{diagnosis{
 			Differences: append([]string{}, r.GetDifferences()...), Findings: append([]string{}, r.GetFindings()...), // empty lists are [] in JSON
-			AppliedIndex: r.GetAppliedIndex(), Repairs: r.GetRepairs(),
+			AppliedIndex: r.GetAppliedIndex(), Repairs: r.GetRepairs(), Commands: r.GetCommands(),
 		}})
 	}
 	for _, line := range lines {
 		fmt.Fprintln(env.Out, line)
 	}
 	fmt.Fprintf(env.Out, "applied index %d, repairs so far %d\n", r.GetAppliedIndex(), r.GetRepairs())
+	if commands := r.GetCommands(); len(commands) > 0 {
+		fmt.Fprintf(env.Out, "\nTo fix this node, run as root:\n  %s\n", strings.Join(commands, "\n  "))
+	}
 	if len(lines) == 0 {
 		fmt.Fprintln(env.Out, "No problems found.")
 	}

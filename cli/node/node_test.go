@@ -21,8 +21,8 @@ type daemon struct {
 	nodepb.UnimplementedLocalServiceServer
 	controlpb.UnimplementedNodeServiceServer
 
-	nodes                 []*controlpb.NodeView
-	differences, findings []string
+	nodes                           []*controlpb.NodeView
+	differences, findings, commands []string
 }
 
 func serve(t *testing.T) (*daemon, clitest.Daemon) {
@@ -45,7 +45,7 @@ func (d *daemon) GetStatus(context.Context, *nodepb.GetStatusRequest) (*nodepb.G
 
 // Diagnose returns the differences.
 func (d *daemon) Diagnose(context.Context, *nodepb.DiagnoseRequest) (*nodepb.DiagnoseResponse, error) {
-	return &nodepb.DiagnoseResponse{Differences: d.differences, Findings: d.findings, AppliedIndex: 42, Repairs: 1}, nil
+	return &nodepb.DiagnoseResponse{Differences: d.differences, Findings: d.findings, Commands: d.commands, AppliedIndex: 42, Repairs: 1}, nil
 }
 
 // ListNodes returns both nodes.
@@ -155,7 +155,14 @@ func TestDoctorReportsDifferences(t *testing.T) {
 	if r := d.Run(t, "node", "doctor"); r.Status != command.ExitFailure || !strings.HasPrefix(r.Out, "beta does not answer\n") {
 		t.Errorf("%+v, want the finding and failure", r)
 	}
-	fake.findings = nil
+	fake.commands = []string{"ufw allow 4789/udp"}
+	if r := d.Run(t, "node", "doctor"); !strings.HasSuffix(r.Out, "run as root:\n  ufw allow 4789/udp\n") {
+		t.Errorf("%+v, want the command", r)
+	}
+	if r := d.Run(t, "node", "doctor", "-f", "json"); !strings.Contains(r.Out, `"Commands":["ufw allow 4789/udp"]`) {
+		t.Errorf("%+v, want the command", r)
+	}
+	fake.findings, fake.commands = nil, nil
 	if r := d.Run(t, "node", "doctor"); r.Status != command.ExitOK {
 		t.Errorf("%+v, want success without findings", r)
 	}

@@ -3,16 +3,20 @@ package node
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/muster/muster/ingress"
 	"github.com/muster/muster/ingress/gossip"
 	"github.com/muster/muster/internal/wait"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/proto/network"
+	whypb "github.com/muster/muster/proto/why/v1"
 )
 
 // gossiper runs the membership gossip with the keys and peers sent by the managers, and reports
@@ -93,6 +97,25 @@ func (g *gossiper) view() map[string]string {
 		said[id] = m.Liveness.String()
 	}
 	return said
+}
+
+// probe reports the nodes whose gossip port does not respond.
+func (g *gossiper) probe() (findings []*whypb.Finding) {
+	g.mu.Lock()
+	running, ok := g.running.(interface{ Probe() []gossip.Blocked })
+	g.mu.Unlock()
+	if !ok {
+		return nil
+	}
+	for _, b := range running.Probe() {
+		f := &whypb.Finding{Text: fmt.Sprintf("node %s does not respond to gossip over %s: port %d is blocked between this node and that one, or its daemon is not running",
+			b.Addr.Addr(), strings.ToUpper(strings.Join(b.Protocols, " and ")), b.Addr.Port())}
+		for _, protocol := range b.Protocols {
+			f.Commands = append(f.Commands, ingress.OpenPort(b.Addr.Addr(), protocol, g.member.node.cfg.GossipPort)...)
+		}
+		findings = append(findings, f)
+	}
+	return findings
 }
 
 // gossipRetry is the maximum backoff before this node restarts gossip.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"slices"
 	"strings"
 
 	"github.com/containerd/errdefs"
@@ -194,8 +195,13 @@ func (l *Local) Diagnose(ctx context.Context, _ *nodepb.DiagnoseRequest) (*nodep
 		return nil, err
 	}
 	resp := &nodepb.DiagnoseResponse{Differences: differences, AppliedIndex: plane.Index(), Repairs: plane.Repairs()}
-	for _, f := range findings {
+	for _, f := range append(findings, m.gossip.probe()...) {
 		resp.Findings = append(resp.Findings, f.GetText())
+		for _, c := range f.GetCommands() {
+			if !slices.Contains(resp.Commands, c) {
+				resp.Commands = append(resp.Commands, c)
+			}
+		}
 	}
 	return resp, nil
 }

@@ -30,6 +30,10 @@ const (
 // Request is one ICMP echo request.
 type Request struct {
 	To netip.Addr
+	// From and Device, an interface index, override the source address and the output device of an IPv4 request.
+	// Either may be zero.
+	From   netip.Addr
+	Device int
 	// Mark is the firewall mark that selects the route, through policy routing.
 	Mark uint32
 	// Size is the IP packet size in bytes. The packet is not fragmented locally.
@@ -120,7 +124,8 @@ func (f family) send(conn *net.IPConn, e Request, id, seq int) error {
 	if err != nil {
 		return fmt.Errorf("build echo request: %w", err)
 	}
-	_, err = conn.WriteTo(msg, &net.IPAddr{IP: e.To.AsSlice()})
+	control := &ipv4.ControlMessage{Src: e.From.AsSlice(), IfIndex: e.Device}
+	_, _, err = conn.WriteMsgIP(msg, control.Marshal(), &net.IPAddr{IP: e.To.AsSlice()})
 	if isUnroutable(err) {
 		return nil // a missing route is a probe result, not an error
 	}

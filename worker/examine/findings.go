@@ -25,7 +25,7 @@ func (s *Server) Diagnose(ctx context.Context) (differences []string, findings [
 // network probes the data plane and the resolver.
 func (s *Server) network(ctx context.Context) (findings []*whypb.Finding) {
 	for _, f := range s.Plane.Probe(ctx) {
-		findings = append(findings, &whypb.Finding{Cause: causeOfFault(f.Fault), Text: f.Text, PeerId: f.NodeID, Ports: f.Ports})
+		findings = append(findings, &whypb.Finding{Cause: causeOfFault(f.Fault), Text: f.Text, PeerId: f.NodeID, Ports: f.Ports, Commands: f.Commands})
 	}
 	if s.Names != nil {
 		for _, line := range s.Names.Probe(ctx) {

@@ -3,7 +3,6 @@ package bridge
 import (
 	"errors"
 	"fmt"
-	"log/slog"
 	"net"
 	"net/netip"
 	"slices"
@@ -115,16 +114,6 @@ func (f *firewall) apply() (err error) {
 		f.applied = want
 	}
 	return err
-}
-
-// warnAboutFirewalls logs the chains of other programs that drop forwarded packets by default. An accept
-// in our tables does not override them.
-func warnAboutFirewalls(log *slog.Logger) {
-	droppers, _ := ruleset.Droppers(nftables.ChainHookForward) // verify reports an unreadable ruleset
-	for _, d := range droppers {
-		log.Warn("a firewall may drop the traffic of bridge networks: allow forwarding to and from their devices",
-			"firewall", d.String(), "devices", defaultDevice+", "+devicePrefix+"*")
-	}
 }
 
 // deleteFlows deletes the UDP and SCTP flows to host ports whose target has changed. A busy flow never

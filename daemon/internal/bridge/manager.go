@@ -58,6 +58,7 @@ type Config struct {
 // Manager implements standalone.Networks.
 type Manager struct {
 	Connector *Connector
+	Prober    *Prober
 
 	cfg       Config
 	firewalls []*firewall
@@ -96,6 +97,7 @@ func New(cfg Config) (*Manager, error) {
 		}})
 	}
 	m.Connector = &Connector{m: m, cluster: cfg.Overlays, changed: wait.NewSignal()}
+	m.Prober = &Prober{m: m}
 	m.markRestored = sync.OnceFunc(func() { close(m.restored) })
 	if _, err := os.Stat(cfg.NetnsDir); err != nil { // it exists before any other kernel state does
 		m.markRestored()
@@ -124,8 +126,8 @@ func (m *Manager) Run(ctx context.Context) error {
 			due = nil
 			continue
 		}
-		if due == nil {
-			warnAboutFirewalls(m.cfg.Log)
+		if due != nil { // the first container has had time to start
+			m.Prober.warn(ctx)
 		}
 		due = time.After(verifyPeriod)
 	}

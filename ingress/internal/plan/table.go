@@ -271,7 +271,7 @@ func (r *tableBuilder) putPolicy(g desired.Guard) {
 	}
 }
 
-// ProbeTasks returns the two endpoints of the forwarding test. Their addresses are not used
+// ProbeTasks returns the two tasks that the firewall probe simulates. Their addresses are not used
 // elsewhere on a node.
 func ProbeTasks() (ends [2]desired.Task) {
 	for i := range ends {

@@ -1,12 +1,6 @@
 package probe
 
-import (
-	"errors"
-
-	"golang.org/x/sys/unix"
-
-	"github.com/muster/muster/ingress/internal/desired"
-)
+import "errors"
 
 // Fault is a kind of [Finding].
 type Fault int
@@ -34,6 +28,8 @@ type Finding struct {
 	NodeID string
 	// Ports are the affected ports, such as "4789/udp".
 	Ports []string
+	// Commands are shell command lines that fix this node's part of the problem. There may be none.
+	Commands []string
 }
 
 // Error returns the text.
@@ -48,9 +44,4 @@ func appendError(list []Finding, err error) []Finding {
 		return append(list, Finding{Text: err.Error()})
 	}
 	return list
-}
-
-// tunnelFinding returns the finding that a node does not respond on a UDP port.
-func tunnelFinding(n desired.Node, port uint16, text string) Finding {
-	return Finding{Fault: TunnelSilent, Text: text, NodeID: n.ID, Ports: []string{desired.PortKey{Protocol: unix.IPPROTO_UDP, Port: port}.String()}}
 }

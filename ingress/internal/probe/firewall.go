@@ -1,101 +1,126 @@
 package probe
 
 import (
-	"context"
 	"fmt"
-	"os"
-	"path/filepath"
+	"net/netip"
 	"slices"
 	"strings"
+	"sync"
 
-	"github.com/google/nftables"
+	"golang.org/x/sys/unix"
 
-	"github.com/muster/muster/ingress/echo"
 	"github.com/muster/muster/ingress/internal/desired"
+	"github.com/muster/muster/ingress/internal/hostfw"
 	"github.com/muster/muster/ingress/internal/kernel"
-	"github.com/muster/muster/ingress/internal/pathmtu"
-	"github.com/muster/muster/ingress/internal/plan"
 	"github.com/muster/muster/ingress/internal/reserved"
-	"github.com/muster/muster/ingress/internal/tasknet"
 	"github.com/muster/muster/ingress/namespace"
-	"github.com/muster/muster/ingress/ruleset"
 )
 
-// Firewall reports the third-party rules that drop forwarded packets. It does not use the Want.
-func (p Prober) Firewall(ctx context.Context) error {
+// Forwarding detects third-party firewalls that drop forwarded traffic. A probe creates devices, which udev, network
+// managers and the kernel log. Its result is therefore reused until the firewalls or the paths change. The zero value
+// is ready to use.
+type Forwarding struct {
+	mu      sync.Mutex // held during a probe
+	subject string     // the firewalls and paths of the last complete probe
+	finding *Finding
+}
+
+// Forget discards the last result, so that the next check sends packets.
+func (f *Forwarding) Forget() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.subject = ""
+}
+
+// Bridges reports the firewalls that drop the traffic of bridge networks, as a [*Finding]. Without bridges, it tests
+// a device that is named like one.
+func (f *Forwarding) Bridges(bridges []Bridge) error {
+	return kernel.In("", func(k *kernel.Handle) error {
+		return f.check(k, bridgeRig(), bridgePaths(bridges), forwardingDevices(bridges))
+	})
+}
+
+// Firewall reports the firewalls that drop the traffic of tasks, as a [*Finding].
+func (p Prober) Firewall() error {
 	if p.MTU() == 0 {
 		return nil // nothing is forwarded yet
 	}
-	var droppers []ruleset.Dropper
-	err := namespace.In(p.Netns, func() (err error) {
-		droppers, err = ruleset.Droppers(nftables.ChainHookForward)
-		return err
-	})
-	if err != nil || len(droppers) == 0 {
-		return err
-	}
-	lost, err := p.forwardingLost(ctx)
-	if err != nil || !slices.Contains(lost[:], true) {
-		return err
-	}
-	var names []string
-	for _, d := range droppers {
-		concerns := map[nftables.TableFamily]bool{nftables.TableFamilyIPv4: lost[0], nftables.TableFamilyIPv6: lost[1], nftables.TableFamilyINet: true}
-		if concerns[d.Family] {
-			names = append(names, d.String())
+	return kernel.In(p.Netns, func(k *kernel.Handle) error {
+		vni, port := uint32(p.VNI), uint16(desired.VXLANPort(p.Want, p.Port))
+		paths := taskPaths(p.Want, vni, port, false)
+		if p.hasIPv6(k) {
+			paths = append(paths, taskPaths(p.Want, vni, port, true)...)
 		}
-	}
-	text := fmt.Sprintf("nftables %s drops traffic that this node forwards: allow traffic from and to the devices %s and %s*; docs/guides/ports.md has the commands",
-		strings.Join(names, ", "), reserved.Overlay, reserved.TaskLinkPrefix)
-	return &Finding{Fault: ForwardDropped, Text: text}
+		return p.Forwarding.check(k, taskRig(), paths, forwardingDevices(nil))
+	})
 }
 
-// forwardingLost sends packets between two network namespaces that are attached like tasks. It
-// reports, for IPv4 and IPv6, whether the packets are lost.
-func (p Prober) forwardingLost(ctx context.Context) (lost [2]bool, err error) {
-	release, err := p.Lock(ctx) // only one probe may use these endpoints
-	if err != nil {
-		return lost, err
+func (p Prober) hasIPv6(k *kernel.Handle) bool { return k.IPv6 && p.MTU() >= reserved.MinMTU6 }
+
+func (f *Forwarding) check(k *kernel.Handle, r rig, paths []path, devices []string) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	rules, err := hostfw.Read(hostfw.Prerouting, hostfw.Forward)
+	if err != nil || len(rules.Chains) == 0 {
+		return err
 	}
-	defer release()
-	dir, err := os.MkdirTemp("", "muster-probe-")
-	if err != nil {
-		return lost, fmt.Errorf("create directory for network namespaces: %w", err)
+	subject := string(rules.Digest[:])
+	for _, p := range paths {
+		subject += fmt.Sprint(p.name, p.from.Is6())
 	}
-	defer os.Remove(dir)
-	ipv6 := false
-	ends := plan.ProbeTasks()
-	for _, t := range ends {
-		netns := filepath.Join(dir, t.ID)
-		if err := namespace.Create(netns); err != nil {
-			return lost, err
-		}
-		defer namespace.Delete(netns)         //nolint:errcheck // best effort; a reboot removes the namespace
-		routes, err := tasknet.Routes(t, nil) // the routes of its only network
+	if subject != f.subject {
+		losses, err := r.trace(k, paths, rules.Chains)
 		if err != nil {
-			return lost, err
+			return fmt.Errorf("probe the firewall: %w", err)
 		}
-		err = kernel.In(p.Netns, func(k *kernel.Handle) error {
-			ipv6 = k.IPv6 && p.MTU() >= reserved.MinMTU6
-			return tasknet.Attach(ctx, k, t, routes, netns, p.MTU(), 0)
-		})
-		defer kernel.In(p.Netns, func(k *kernel.Handle) error { return k.DeleteLink(reserved.TaskLink(t.ID)) }) //nolint:errcheck // the veth is deleted with the namespace anyway
-		if err != nil {
-			return lost, fmt.Errorf("attach an endpoint for the forwarding probe: %w", err)
+		f.subject, f.finding = subject, describeLosses(losses, devices)
+		if after, _ := hostfw.Read(hostfw.Prerouting, hostfw.Forward); after.Digest != rules.Digest {
+			f.subject = "" // the packets may have met a half-loaded ruleset
 		}
 	}
-	err = namespace.In(filepath.Join(dir, ends[0].ID), func() error {
-		for i, to := range desired.TaskAddrs(ends[1]) {
-			if to.Is6() && !ipv6 {
-				continue
-			}
-			got, err := echo.Answered(ctx, []echo.Request{{To: to, Size: pathmtu.SmallEcho}})
-			if err != nil {
-				return err
-			}
-			lost[i] = !got[0]
-		}
+	if f.finding == nil {
 		return nil
+	}
+	return f.finding
+}
+
+// describeLosses returns nil if there are no losses.
+func describeLosses(losses []loss, devices []string) *Finding {
+	if len(losses) == 0 {
+		return nil
+	}
+	var chains, protocols, families, paths, commands []string
+	for _, l := range losses {
+		protocols = appendNew(protocols, map[byte]string{unix.IPPROTO_TCP: "TCP", unix.IPPROTO_UDP: "UDP"}[l.protocol])
+		families = appendNew(families, map[bool]string{false: "IPv4", true: "IPv6"}[l.from.Is6()])
+		paths = appendNew(paths, l.name)
+		for _, c := range l.chains {
+			chains, commands = appendNew(chains, c.String()), appendNew(commands, c.AllowDevices(devices))
+		}
+	}
+	text := fmt.Sprintf("%s drops traffic that this node forwards: allow traffic %s (%s over %s); \"muster node doctor\" prints the commands",
+		strings.Join(chains, " or "), strings.Join(paths, ", "), strings.Join(protocols, " and "), strings.Join(families, " and "))
+	return &Finding{Fault: ForwardDropped, Text: text, Commands: commands}
+}
+
+func appendNew(list []string, s string) []string {
+	if slices.Contains(list, s) {
+		return list
+	}
+	return append(list, s)
+}
+
+// OpenPort returns the commands that make this node's firewalls accept traffic from a prefix to a port. It returns none
+// if no firewall drops input by default, or if the rules cannot be read. protocol is "tcp" or "udp".
+func OpenPort(netns string, from netip.Prefix, protocol string, port uint16) (commands []string) {
+	_ = namespace.In(netns, func() error {
+		rules, err := hostfw.Read(hostfw.Input)
+		for _, c := range rules.Chains {
+			if c.Drops && c.Sees(from.Addr().Is6()) {
+				commands = appendNew(commands, c.AllowPort(from, protocol, port))
+			}
+		}
+		return err
 	})
-	return lost, err
+	return commands
 }

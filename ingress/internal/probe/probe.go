@@ -20,8 +20,6 @@ import (
 	"github.com/muster/muster/ingress/internal/desired"
 	"github.com/muster/muster/ingress/internal/kernel"
 	"github.com/muster/muster/ingress/internal/listeners"
-	"github.com/muster/muster/ingress/internal/pathmtu"
-	"github.com/muster/muster/ingress/internal/reserved"
 	"github.com/muster/muster/ingress/namespace"
 	"github.com/muster/muster/ingress/wireguard"
 	"github.com/muster/muster/internal/sysctl"
@@ -45,12 +43,14 @@ type Prober struct {
 	Want  *desired.Want
 	// Port is the UDP port of VXLAN if the Want has none.
 	Port int
+	// VNI is the VXLAN network identifier of the overlay.
+	VNI int
 	// MTU returns the MTU of the overlay, or 0 if it does not exist yet.
 	MTU func() int
 	// SilentPeers returns the WireGuard peers that do not respond.
 	SilentPeers func() []wireguard.Key
-	// Lock acquires exclusive access to the kernel state.
-	Lock func(context.Context) (release func(), err error)
+	// Forwarding holds the node's last firewall probe.
+	Forwarding *Forwarding
 }
 
 // Run runs all probes and returns at most maxFindings findings, followed by a count of the rest.
@@ -59,9 +59,8 @@ func (p Prober) Run(ctx context.Context) (findings []Finding) {
 		found, err := check(ctx)
 		findings = appendError(append(findings, found...), err)
 	}
-	for _, check := range []func(context.Context) error{p.Firewall, p.Shadowed} {
-		findings = appendError(findings, check(ctx))
-	}
+	p.Forwarding.Forget()
+	findings = appendError(appendError(findings, p.Firewall()), p.Shadowed(ctx))
 	if more := len(findings) - maxFindings; more > 0 {
 		findings = append(findings[:maxFindings], Finding{Text: fmt.Sprintf("and %d more", more)})
 	}
@@ -71,63 +70,18 @@ func (p Prober) Run(ctx context.Context) (findings []Finding) {
 // Paths probes the tunnels and the firewall.
 func (p Prober) Paths(ctx context.Context) []Finding {
 	found, err := p.tunnels(ctx)
-	return appendError(appendError(found, err), p.Firewall(ctx))
-}
-
-// tunnels probes each node through the tunnel.
-func (p Prober) tunnels(ctx context.Context) (findings []Finding, err error) {
-	w, mtu := p.Want, p.MTU()
-	if mtu == 0 {
-		return nil, nil // there is no tunnel yet
-	}
-	found, err := pathmtu.Survey(ctx, p.Netns, w, w.Nodes, mtu)
-	if err != nil {
-		return nil, err
-	}
-	for _, n := range found.Silent {
-		if desired.AllEncrypted(w.Networks) {
-			continue // Prober.encrypted reports unreachable nodes in this case
-		}
-		text := fmt.Sprintf("node %s does not respond through the tunnel: UDP port %d is blocked between %s and that node, or is open only for conntrack state NEW (tunnel packets are UNTRACKED), or its data plane does not work",
-			describeNode(n), desired.VXLANPort(w, p.Port), w.Self.Underlay.Unmap())
-		findings = append(findings, tunnelFinding(n, uint16(desired.VXLANPort(w, p.Port)), text))
-	}
-	for i, n := range found.Narrow {
-		lower := "lower"
-		if found.MTUs[i] > 0 {
-			lower = fmt.Sprintf("%d at most", found.MTUs[i]+reserved.Overhead(w.Self.Underlay))
-		}
-		text := fmt.Sprintf("node %s responds through the tunnel, but not to packets of %d bytes: the path MTU is below the %d bytes of this node's device, so the device's MTU must be %s",
-			describeNode(n), mtu, mtu+reserved.Overhead(w.Self.Underlay), lower)
-		findings = append(findings, Finding{Fault: PathNarrow, Text: text, NodeID: n.ID})
-	}
-	return findings, nil
-}
-
-// encrypted reports the nodes that encrypted traffic does not reach.
-func (p Prober) encrypted(context.Context) (findings []Finding, err error) {
-	if !slices.ContainsFunc(p.Want.Networks, func(n desired.Network) bool { return n.Encrypted }) {
-		return nil, nil
-	}
-	silent := p.SilentPeers()
-	for _, n := range p.Want.Nodes {
-		switch {
-		case n.Key == (wireguard.Key{}):
-			findings = append(findings, Finding{NodeID: n.ID, Text: fmt.Sprintf("node %s has no WireGuard key: no traffic is sent to it on encrypted networks", describeNode(n))})
-		case slices.Contains(silent, n.Key):
-			text := fmt.Sprintf("node %s does not respond over WireGuard: UDP port %d is blocked between %s and that node, or it cannot encrypt, which \"muster node ls\" would show",
-				describeNode(n), p.Want.EncryptedPort, p.Want.Self.Underlay.Unmap())
-			findings = append(findings, tunnelFinding(n, p.Want.EncryptedPort, text))
-		}
-	}
-	return findings, nil
+	return appendError(appendError(found, err), p.Firewall())
 }
 
 // describeNode formats a node with the address that operators recognize.
 func describeNode(n desired.Node) string { return fmt.Sprintf("%s (%s)", n.Underlay.Unmap(), n.ID) }
 
-// tasks connects to one published task of each node.
+// tasks connects to one published task of each node, in each address family.
 func (p Prober) tasks(ctx context.Context) (findings []Finding, err error) {
+	ipv6 := false
+	if err := kernel.In(p.Netns, func(k *kernel.Handle) error { ipv6 = p.hasIPv6(k); return nil }); err != nil {
+		return nil, err
+	}
 	var mu sync.Mutex
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(maxConcurrentDials)
@@ -137,11 +91,15 @@ func (p Prober) tasks(ctx context.Context) (findings []Finding, err error) {
 			continue
 		}
 		g.Go(func() error {
-			if err := p.dial(ctx, e); err != nil {
+			to, err := e.Addr4, p.dial(ctx, e.Addr4)
+			if err == nil && ipv6 && e.Addr6.IsValid() {
+				to, err = e.Addr6, p.dial(ctx, e.Addr6)
+			}
+			if err != nil {
 				mu.Lock()
 				defer mu.Unlock()
 				text := fmt.Sprintf("task %s of node %s, published at %d/tcp, does not respond: %v; that node may be dropping forwarded traffic, run \"muster node doctor\" there",
-					e.Addr(), describeNode(n), published, err)
+					to.Addr(), describeNode(n), published, err)
 				findings = append(findings, Finding{Text: text, NodeID: n.ID, Ports: []string{desired.PortKey{Protocol: unix.IPPROTO_TCP, Port: published}.String()}})
 			}
 			return nil
@@ -153,16 +111,16 @@ func (p Prober) tasks(ctx context.Context) (findings []Finding, err error) {
 }
 
 // endpointOn returns a published TCP endpoint of the node's tasks.
-func endpointOn(w *desired.Want, n desired.Node) (e netip.AddrPort, published uint16, ok bool) {
+func endpointOn(w *desired.Want, n desired.Node) (e desired.Endpoint, published uint16, ok bool) {
 	addrs := desired.NodeTaskAddrs(n)
 	for _, port := range w.Ports {
 		for _, e := range port.Endpoints {
 			if port.Protocol == unix.IPPROTO_TCP && slices.Contains(addrs, e.Addr4.Addr()) {
-				return e.Addr4, port.Published, true
+				return e, port.Published, true
 			}
 		}
 	}
-	return netip.AddrPort{}, 0, false
+	return desired.Endpoint{}, 0, false
 }
 
 // dial connects from this node. A refused connection counts as a response.

@@ -36,7 +36,8 @@ func TestBridgeNextToCluster(t *testing.T) {
 		docker run -d --name web --network my.net -p 8080:80 busybox sh -c 'echo web >/tmp/index.html; exec httpd -f -h /tmp'
 		docker run -di --name app --network my.net busybox cat
 		fails 'port is already allocated' docker run --rm -p 8080:80 busybox true
-		eventually docker exec app wget -qO- http://web/`)
+		eventually docker exec app wget -qO- http://web/
+		muster node doctor`)
 	step("init", `
 		muster swarm init
 		muster service create -q --name svc -p 8111:80 --stop-grace-period 0s busybox sh -c 'echo svc >/tmp/index.html; exec httpd -f -h /tmp'

@@ -161,8 +161,8 @@ var causes = map[whypb.Cause]struct {
 		runDoctor,
 	}},
 	whypb.Cause_CAUSE_FORWARD_DROP: {"FORWARD drop", broken, []string{
-		"Let the firewall of {node} forward from and to the devices mu0, mu1 and mt*. Where Docker is installed:",
-		"for d in mu0 mu1 mt+; do iptables -I DOCKER-USER -i $d -j ACCEPT; iptables -I DOCKER-USER -o $d -j ACCEPT; done",
+		"Let the firewall of {node} forward from and to the devices mu0, mu1 and mt*. The doctor prints the commands.",
+		runDoctor,
 	}},
 	whypb.Cause_CAUSE_TUNNEL_CLOSED: {"tunnel port closed", broken, []string{
 		"Open the port between the nodes, in both directions and for packets of any state, in security groups too.",

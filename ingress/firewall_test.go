@@ -1,0 +1,231 @@
+package ingress
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/muster/muster/integration/needs"
+)
+
+// These rule sets have the structure that ufw 0.36, Docker and firewalld 1.3 load.
+const (
+	ufwRules = `for ipt in iptables-nft ip6tables-nft; do
+		$ipt -P FORWARD DROP; $ipt -N ufw-before-forward; $ipt -N ufw-user-forward; $ipt -A FORWARD -j ufw-before-forward
+		$ipt -A ufw-before-forward -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT
+		$ipt -A ufw-before-forward -p icmp -j ACCEPT; $ipt -A ufw-before-forward -p icmpv6 -j ACCEPT
+		$ipt -A ufw-before-forward -j ufw-user-forward; done`
+	dockerRules    = `$ipt -P FORWARD DROP; $ipt -N DOCKER-USER; $ipt -A FORWARD -j DOCKER-USER; $ipt -A DOCKER-USER -j RETURN`
+	firewalldRules = `nft 'table inet firewalld { chain filter_FORWARD { type filter hook forward priority 10;
+		ct state established,related accept; ct status dnat accept; iifname "mt*" accept; reject with icmpx admin-prohibited; }; }'`
+	flushFirewalls = `for t in 'ip filter' 'ip6 filter' 'inet firewalld' 'inet host'; do nft add table $t; nft delete table $t; done
+		for ipt in iptables-legacy ip6tables-legacy; do $ipt -P FORWARD ACCEPT; $ipt -F; $ipt -X; done`
+)
+
+func hostChain(hook, rules string) string {
+	return "nft 'table inet host { chain c { type filter hook " + hook + " priority 0; " + rules + "; }; }'"
+}
+
+// TestFirewalls loads a firewall, and checks the finding. If its commands need no front end, the test runs them, and
+// checks that they restore the traffic.
+func TestFirewalls(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, 2, false)
+	needs.Programs(t, "iptables-nft", "iptables-legacy")
+	l.apply()
+	l.publish(8001, l.task(0, "a"))
+	l.publish(8002, l.task(1, "b"))
+	l.apply()
+	n := l.nodes[0]
+	const everything = "from clients to tasks, from tasks to external hosts, between tasks, from clients to other nodes, from other nodes to tasks"
+	for name, tt := range map[string]struct{ rules, chain, lost, command string }{
+		"ufw accepts ping": {ufwRules, "FORWARD of table ip6 filter (ufw)", everything + " (TCP and UDP over IPv4 and IPv6)", "ufw route allow in on $d; ufw route allow out on $d"},
+		"ufw, one direction": {
+			ufwRules + "; for ipt in iptables-nft ip6tables-nft; do $ipt -A ufw-user-forward -i mt+ -j ACCEPT; done",
+			"(ufw)", "from clients to tasks, from clients to other nodes, from other nodes to tasks (", "ufw route",
+		},
+		"firewalld without the overlay": {firewalldRules, "filter_FORWARD of table inet firewalld", "from other nodes to tasks (", "--zone=trusted --add-interface=$d"},
+		"Docker":                        {"ipt=iptables-nft; " + dockerRules, "FORWARD of table ip filter (Docker)", "over IPv4)", "iptables-nft -I DOCKER-USER"},
+		"Docker on iptables-legacy":     {"ipt=iptables-legacy; " + dockerRules, "iptables-legacy chain FORWARD of table filter (Docker)", everything, "iptables-legacy -I DOCKER-USER"},
+		"ip6tables-legacy rejects":      {"ip6tables-legacy -A FORWARD -j REJECT", "ip6tables-legacy chain FORWARD", "over IPv6)", "ip6tables-legacy -I FORWARD"},
+		"nftables policy":               {hostChain("forward", "policy drop"), "chain c of table inet host", everything, "nft insert rule inet host c"},
+		"only UDP":                      {hostChain("forward", "meta l4proto udp drop"), "inet host", "(UDP over", "nft insert"},
+		"reverse path without the mark": {hostChain("prerouting", "fib saddr . iif oif missing drop"), "inet host", "from other nodes to tasks (", "nft insert"},
+		"the second of two firewalls": {
+			firewalldRules + `; nft insert rule inet firewalld filter_FORWARD iifname mu0 accept; iptables-legacy -A FORWARD -p tcp -j DROP`,
+			"iptables-legacy chain FORWARD of table filter drops", "(TCP over IPv4)", "iptables-legacy -I FORWARD",
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l.in(n.netns, "sh", "-ec", tt.rules)
+			defer l.in(n.netns, "sh", "-ec", flushFirewalls)
+			err := n.plane.Obstructed(t.Context())
+			f, ok := errors.AsType[*Finding](err)
+			if !ok || !strings.Contains(f.Text, tt.chain) || !strings.Contains(f.Text, tt.lost) || len(f.Commands) != 1 || !strings.Contains(f.Commands[0], tt.command) {
+				t.Fatalf("got %v (%+v), want %q, %q and the command %q", err, f, tt.chain, tt.lost, tt.command)
+			}
+			if strings.Contains(f.Commands[0], "ufw") || strings.Contains(f.Commands[0], "firewall-cmd") {
+				return
+			}
+			l.in(n.netns, "sh", "-ec", f.Commands[0])
+			if err := n.plane.Obstructed(t.Context()); err != nil {
+				t.Errorf("after %s: %v", f.Commands[0], err)
+			}
+			l.expectAllPaths(t)
+		})
+	}
+	if left := l.in(n.netns, "sh", "-c", "ip -o link; nft list tables"); strings.Contains(left, "probe") {
+		t.Errorf("the probe left something behind:\n%s", left)
+	}
+}
+
+// expectAllPaths connects to ports 8001 and 8002 through both nodes, with each protocol and family.
+func (l *lab) expectAllPaths(t *testing.T) {
+	t.Helper()
+	for _, node := range []string{"10.77.0.101", "10.77.0.102", "[fd77::101]", "[fd77::102]"} {
+		for port, task := range map[string]string{":8001": "a saw", ":8002": "b saw"} {
+			for _, protocol := range []string{"tcp", "udp"} {
+				if got := l.get(l.client, protocol, node+port); !strings.HasPrefix(got, task) {
+					t.Errorf("%s to %s: %s", protocol, node+port, got)
+				}
+			}
+		}
+	}
+}
+
+// TestStrictReversePathFilter loads firewalld's IPv6_rpfilter rule, for both families, at the priorities that its
+// versions use.
+func TestStrictReversePathFilter(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, 2, false)
+	l.apply()
+	l.publish(8001, l.task(0, "a"))
+	l.publish(8002, l.task(1, "b"))
+	l.apply()
+	for _, n := range l.nodes {
+		for chain, priority := range map[string]string{"raw_PREROUTING": "-290", "mangle_PREROUTING": "-140", "filter_PREROUTING": "10"} {
+			l.in(n.netns, "nft", "table inet firewalld { chain "+chain+" { type filter hook prerouting priority "+priority+
+				"; icmpv6 type nd-neighbor-solicit accept; fib saddr . mark . iif oif missing drop; }; }")
+		}
+	}
+	l.expectAllPaths(t)
+	if got := l.nodes[0].plane.Probe(t.Context()); len(got) > 0 {
+		t.Errorf("findings: %v", got)
+	}
+}
+
+// TestIdleFirewallCheckCreatesNoDevices checks that only a change of the rules repeats the probe. The host logs every
+// new device.
+func TestIdleFirewallCheckCreatesNoDevices(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, 1, false)
+	needs.Programs(t, "iptables-nft", "iptables-legacy")
+	l.apply()
+	l.publish(8001, l.task(0, "a"))
+	l.apply()
+	n := l.nodes[0]
+	l.in(n.netns, "sh", "-ec", `iptables-legacy -A FORWARD -j ACCEPT; iptables-nft -A FORWARD -m limit --limit 3/min -j ACCEPT
+		nft 'table inet host { set allowed { type ifname; }; set banned { type ipv4_addr; }; chain c { type filter hook forward priority 0; counter; }; }'`)
+	// The kernel does not reuse interface indexes, so the index of a new device counts the earlier ones.
+	nextIndex := func() (index int) {
+		out := l.in(n.netns, "sh", "-ec", "ip link add counter type bridge; ip -o link show counter; ip link del counter")
+		if _, err := fmt.Sscanf(out, "%d:", &index); err != nil {
+			t.Fatal(err)
+		}
+		return index
+	}
+	for _, tt := range []struct {
+		change string
+		probes bool
+	}{
+		{"true", true},
+		{"true", false},
+		{"nft add element inet host banned { 192.0.2.1 }", false},
+		{"nft add element inet host allowed { mu0 }", true},
+		{"iptables-legacy -P FORWARD DROP", true},
+		{"iptables-nft -R FORWARD 1 -m limit --limit 4/min -j ACCEPT", true},
+	} {
+		l.in(n.netns, "sh", "-ec", tt.change)
+		l.get(l.client, "tcp", "10.77.0.101:8001") // advances the counters
+		before := nextIndex()
+		if err := n.plane.Obstructed(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if probed := nextIndex() > before+1; probed != tt.probes {
+			t.Errorf("after %q: created devices: %t, want %t", tt.change, probed, tt.probes)
+		}
+	}
+}
+
+// TestBlockedTunnelCommands blocks the input of each tunnel on both nodes, and runs the commands of the findings.
+func TestBlockedTunnelCommands(t *testing.T) {
+	t.Parallel()
+	const allowed = "policy drop; ct state established,related accept; meta l4proto { icmp, icmpv6 } accept"
+	for name, tt := range map[string]struct {
+		encrypt, all bool
+		rules, want  string
+	}{
+		"VXLAN":                        {false, false, allowed, "does not respond through the tunnel"},
+		"VXLAN inside WireGuard":       {true, false, allowed + "; ip saddr 10.77.0.0/24 accept", "blocks UDP port 4789 on the device muwg0"},
+		"all traffic inside WireGuard": {true, true, allowed + "; ip saddr 10.77.0.0/24 accept", "blocks UDP port 4789 on the device muwg0"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			l := newLab(t, 2, false)
+			if tt.encrypt {
+				l.encrypt(tt.all)
+			}
+			l.apply()
+			for _, n := range l.nodes {
+				if tt.encrypt {
+					if err := n.plane.encryption.Ready(t.Context()); err != nil {
+						t.Fatal(err)
+					}
+				}
+			}
+			awaitNoFindings := func(when string) {
+				var got []Finding
+				for range 10 { // the first handshake may be retried
+					if got = l.nodes[0].plane.Probe(t.Context()); len(got) == 0 {
+						return
+					}
+				}
+				t.Fatalf("findings %s: %v", when, got)
+			}
+			awaitNoFindings("without a firewall")
+			for _, n := range l.nodes {
+				l.in(n.netns, "sh", "-ec", hostChain("input", tt.rules))
+			}
+			commands := make(map[string]string)
+			for _, n := range l.nodes {
+				got := n.plane.Probe(t.Context())
+				if len(got) != 1 || !strings.Contains(got[0].Text, tt.want) {
+					t.Fatalf("findings: %v, want %q", got, tt.want)
+				}
+				commands[n.netns] = strings.Join(got[0].Commands, "\n")
+			}
+			for netns, script := range commands {
+				l.in(netns, "sh", "-ec", script)
+			}
+			awaitNoFindings(fmt.Sprint("after ", commands))
+		})
+	}
+}
+
+// TestDeletedRulesAreRecorded checks the precondition for the finding about systemd-networkd.
+func TestDeletedRulesAreRecorded(t *testing.T) {
+	l := newLab(t, 1, false)
+	l.apply()
+	n := l.nodes[0]
+	for _, tt := range []struct {
+		harm string
+		want bool
+	}{{"nft flush ruleset", false}, {"ip rule del priority 4791", true}} {
+		l.in(n.netns, "sh", "-ec", tt.harm)
+		l.applyNode(0, true)
+		if got := n.plane.lostRules.Load(); got != tt.want {
+			t.Errorf("after %q: rules were lost: %t, want %t", tt.harm, got, tt.want)
+		}
+	}
+}

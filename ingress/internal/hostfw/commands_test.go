@@ -1,0 +1,44 @@
+package hostfw
+
+import (
+	"net/netip"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/google/nftables"
+)
+
+// TestCommandsMatchTheManual covers the front ends, which the tests of package ingress do not run.
+func TestCommandsMatchTheManual(t *testing.T) {
+	manual, err := os.ReadFile("../../../docs/guides/install.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	command := Chain{Hook: Forward, Manager: UFW}.AllowDevices([]string{"mu0", "mu1", "mt+", "muster0", "mb-+"})
+	if !strings.Contains(string(manual), command) {
+		t.Errorf("install.md does not have the command %s", command)
+	}
+}
+
+func TestAllowPort(t *testing.T) {
+	for want, c := range map[string]Chain{
+		"ufw allow proto udp from 2001:db8::1/128 to any port 4789": {Manager: UFW},
+		"firewall-cmd --permanent --add-rich-rule='rule family=ipv6 source address=2001:db8::1/128 port port=4789 protocol=udp accept' && firewall-cmd --reload": {Manager: Firewalld},
+		"ip6tables-legacy -I INPUT -s 2001:db8::1/128 -p udp --dport 4789 -j ACCEPT" + transient: {
+			Manager: Iptables, Legacy: true, Family: nftables.TableFamilyIPv6, Table: "filter", Name: "INPUT",
+		},
+	} {
+		if got := c.AllowPort(netip.MustParsePrefix("2001:db8::1/128"), "udp", 4789); got != want {
+			t.Errorf("got  %s\nwant %s", got, want)
+		}
+	}
+}
+
+// TestDeviceNamesAreQuoted covers bridges, whose names come from users while root runs the command.
+func TestDeviceNamesAreQuoted(t *testing.T) {
+	const want = `for d in mt+ '$(a)'\''b'; do`
+	if got := (Chain{Hook: Forward, Manager: UFW}).AllowDevices([]string{"mt+", "$(a)'b"}); !strings.HasPrefix(got, want) {
+		t.Errorf("got %s, want the prefix %s", got, want)
+	}
+}

@@ -1,0 +1,105 @@
+// Package hostfw reads the rules of third-party firewalls, from nftables and from iptables-legacy, and
+// builds the commands that make them allow muster's traffic.
+package hostfw
+
+import (
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/google/nftables"
+)
+
+// Hook is a netfilter hook.
+type Hook uint32
+
+// The hooks that Read examines (linux/netfilter.h).
+const (
+	Prerouting Hook = iota
+	Input
+	Forward
+)
+
+// Manager is the program that maintains a chain, and whose commands change it.
+type Manager string
+
+// The recognized managers.
+const (
+	UFW       Manager = "ufw"
+	Firewalld Manager = "firewalld"
+	Docker    Manager = "Docker"
+	Iptables  Manager = "iptables"
+	Nft       Manager = "nft"
+)
+
+// Chain is a third-party base chain that may drop packets.
+type Chain struct {
+	Family      nftables.TableFamily // ip, ip6 or inet
+	Table, Name string
+	// Legacy is set for a chain of iptables-legacy.
+	Legacy   bool
+	Hook     Hook
+	Priority int32
+	// Drops is set if the chain drops the packets that no rule accepts.
+	Drops   bool
+	Manager Manager
+}
+
+// Ruleset is a snapshot of the third-party firewalls.
+type Ruleset struct {
+	Chains []Chain
+	// Digest changes with the rules of the chains' tables, but not with their counters.
+	Digest [sha256.Size]byte
+}
+
+// Read lists the third-party filter chains at the hooks that have a rule or a drop policy. It operates in the
+// network namespace of the calling thread.
+func Read(hooks ...Hook) (r Ruleset, err error) {
+	digest := sha256.New()
+	modern, err := readNftables(hooks, digest)
+	legacy, legacyErr := readLegacy(hooks, digest)
+	r.Chains = slices.Concat(modern, legacy)
+	fmt.Fprintf(digest, "%#v", r.Chains)
+	digest.Sum(r.Digest[:0])
+	return r, errors.Join(err, legacyErr)
+}
+
+// Sees reports whether packets of the address family traverse the chain.
+func (c Chain) Sees(v6 bool) bool {
+	return c.Family == nftables.TableFamilyINet || v6 == (c.Family == nftables.TableFamilyIPv6)
+}
+
+// String names the chain, and its manager if that is a firewall front end.
+func (c Chain) String() string {
+	name := fmt.Sprintf("nftables chain %s of table %s %s", c.Name, c.familyName(), c.Table)
+	if c.Legacy {
+		name = fmt.Sprintf("%s chain %s of table %s", c.iptables(), c.Name, c.Table)
+	}
+	if c.Manager != Iptables && c.Manager != Nft && string(c.Manager) != c.Table {
+		name += " (" + string(c.Manager) + ")"
+	}
+	return name
+}
+
+func (c Chain) familyName() string {
+	return map[nftables.TableFamily]string{nftables.TableFamilyIPv4: "ip", nftables.TableFamilyIPv6: "ip6", nftables.TableFamilyINet: "inet"}[c.Family]
+}
+
+// managerOf identifies a base chain's manager. has reports whether its table has a chain with a name.
+func managerOf(c Chain, has func(chain string) bool) Manager {
+	switch {
+	case c.Table == "firewalld" || has("FORWARD_ZONES"): // its nftables and iptables backends
+		return Firewalld
+	// iptables-nft creates its built-in chains under their iptables names.
+	case c.Family == nftables.TableFamilyINet || !slices.Contains([]string{"filter", "mangle", "raw", "security"}, c.Table) || c.Name != strings.ToUpper(c.Name):
+		return Nft
+	// A disabled ufw leaves its other chains. ufw precedes Docker, because its rules survive a reboot.
+	case has("ufw-user-forward") || has("ufw6-user-forward"):
+		return UFW
+	case has("DOCKER-USER") && c.Hook == Forward:
+		return Docker
+	}
+	return Iptables
+}

@@ -1,0 +1,32 @@
+package probe
+
+import (
+	"io/fs"
+	"regexp"
+	"slices"
+)
+
+var keepsForeignRules = regexp.MustCompile(`(?im)^\s*ManageForeignRoutingPolicyRules\s*=\s*(no|false|off|0)\s*$`)
+
+// Networkd returns the finding that systemd-networkd deletes routing rules, if it runs with that default on the host
+// with the given root directory. Call it only after rules were deleted: the kernel does not report the process.
+func Networkd(root fs.FS) []Finding {
+	if _, err := fs.Stat(root, "run/systemd/netif/state"); err != nil {
+		return nil
+	}
+	for _, dir := range []string{"etc", "run", "usr/local/lib", "usr/lib"} {
+		dropIns, _ := fs.Glob(root, dir+"/systemd/networkd.conf.d/*.conf") // the pattern is valid
+		if slices.ContainsFunc(append(dropIns, dir+"/systemd/networkd.conf"), func(name string) bool {
+			text, _ := fs.ReadFile(root, name) // a missing file has no settings
+			return keepsForeignRules.Match(text)
+		}) {
+			return nil
+		}
+	}
+	return []Finding{{
+		Text: "muster's routing rules were deleted, and systemd-networkd does that whenever it restarts or reconfigures a device: " +
+			"connections through other nodes fail until each repair; set ManageForeignRoutingPolicyRules=no and ManageForeignRoutes=no in networkd.conf",
+		Commands: []string{`mkdir -p /etc/systemd/networkd.conf.d && printf '[Network]\nManageForeignRoutingPolicyRules=no\nManageForeignRoutes=no\n' ` +
+			`>/etc/systemd/networkd.conf.d/60-muster.conf && systemctl restart systemd-networkd`},
+	}}
+}

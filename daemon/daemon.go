@@ -7,7 +7,6 @@ import (
 	"net"
 	"os"
 
-	systemd "github.com/coreos/go-systemd/v22/daemon"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/muster/muster/daemon/address"
@@ -46,16 +45,12 @@ func Run(ctx context.Context, cfg Config, version string, installed program.Inst
 	}
 	defer func() { err = errors.Join(err, dockerSock.Close()) }()
 	log.InfoContext(ctx, "starting muster", "version", version, "state", cfg.StateDir, "pid", os.Getpid())
-	// The daemon accepts commands from here on. SdNotify also unsets NOTIFY_SOCKET, because runc would
-	// otherwise pass it to containers.
-	if _, err := systemd.SdNotify(true, systemd.SdNotifyReady); err != nil {
-		log.WarnContext(ctx, "cannot notify systemd that the daemon is ready", "err", err)
-	}
 	return runParts(ctx, cfg, version, installed, sock, dockerSock, log)
 }
 
 // runParts assembles and runs the daemon's components. The directories are already locked.
 func runParts(ctx context.Context, cfg Config, version string, installed program.Installed, sock, dockerSock *socket, log *slog.Logger) error {
+	ready := newReadiness(log)
 	var n *node.Node
 	r, err := newRuntime(ctx, cfg, sock, dockerSock, images.PeerClient{
 		Dial: func(addr string) (nodepb.PeerServiceClient, error) { return n.Peer(addr) },
@@ -110,14 +105,16 @@ func runParts(ctx context.Context, cfg Config, version string, installed program
 	}
 	if exporter != nil {
 		parts = append(parts, exporter.Run)
+		ready.require(exporter.Listening())
 	}
-	return runAll(ctx, n, r, parts)
+	ready.require(n.Resumed())
+	return runAll(ctx, n, r, append(parts, ready.notify))
 }
 
 // runAll runs the components until ctx is done or one of them fails.
 func runAll(ctx context.Context, n *node.Node, r *runtime, parts []func(context.Context) error) error {
 	r.wake = func(ctx context.Context, serviceIDs []string) error { return node.Wake(ctx, n, serviceIDs) }
-	ctx, stop := withEvacuation(ctx, n, r.engine, r.log)
+	ctx, stop := shutdown{hostIsShuttingDown, n.Evacuate, r.engine.Shutdown, r.log}.delay(ctx)
 	defer stop()
 	g, ctx := errgroup.WithContext(ctx)
 	for _, run := range parts {

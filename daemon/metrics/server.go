@@ -36,6 +36,7 @@ type Server struct {
 	log    *slog.Logger
 	member atomic.Pointer[Member] // nil while the node is not in a cluster
 	warned repeat.Filter
+	bound  chan struct{}
 }
 
 // New returns a server for a valid configuration; nil if it has no address.
@@ -43,7 +44,7 @@ func New(cfg Config, log *slog.Logger) *Server {
 	if cfg.Addr == "" {
 		return nil
 	}
-	return &Server{cfg: cfg, log: log}
+	return &Server{cfg: cfg, log: log, bound: make(chan struct{})}
 }
 
 // Export serves the metrics of m until ctx is done.
@@ -63,8 +64,12 @@ func (s *Server) Run(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("--metrics-addr: %w", err)
 	}
+	close(s.bound)
 	return s.serve(ctx, l)
 }
+
+// Listening returns a channel that is closed once Run has bound the address.
+func (s *Server) Listening() <-chan struct{} { return s.bound }
 
 func (s *Server) serve(ctx context.Context, l net.Listener) error {
 	mux := http.NewServeMux()

@@ -132,7 +132,7 @@ func (n *Node) ShutDown(limit time.Duration) error {
 	return err
 }
 
-// stopLimit is the TimeoutStopSec of the daemon's unit.
+// stopLimit is less than the TimeoutStopSec of the daemon's unit.
 const stopLimit = 90 * time.Second
 
 // StopGracefully stops a node's daemon, as systemd does. If systemd would have to kill the daemon,

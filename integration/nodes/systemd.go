@@ -10,7 +10,7 @@ import (
 
 // shutdownTimeout is how long systemd waits for the daemon: TimeoutStopSec of
 // muster.service.
-const shutdownTimeout = 90 * time.Second
+const shutdownTimeout = 120 * time.Second
 
 // systemd is the directory of a node's fake systemctl, which is only in that daemon's PATH.
 type systemd string

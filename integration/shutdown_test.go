@@ -2,6 +2,7 @@ package integration_test
 
 import (
 	"context"
+	"strings"
 	"testing"
 	"time"
 
@@ -71,5 +72,17 @@ func TestShutdownOfSoleHost(t *testing.T) {
 		c.Heal(m1)
 		c.Restart(m1)
 		c.Eventually("two tasks again", func() bool { return len(c.Serving("web")) == 2 })
+	})
+}
+
+// TestShutdownAfterTheManagers checks that a worker does not use up its time limit if no manager can move its tasks.
+func TestShutdownAfterTheManagers(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1}, func(_ context.Context, c *cluster.Cluster) {
+		c.CreateService("web", 2)
+		c.Eventually("two tasks", func() bool { return len(c.Serving("web")) == 2 })
+		c.PowerOff(c.Nodes["m1"])
+		if err := c.Nodes["w1"].ShutDown(time.Minute); err == nil || !strings.Contains(err.Error(), "no manager was reachable") {
+			t.Errorf("got %v, want the evacuation to end because no manager is reachable", err)
+		}
 	})
 }

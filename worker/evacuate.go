@@ -8,20 +8,30 @@ import (
 	"github.com/muster/muster/proto/lifecycle"
 )
 
-// evacuationPeriod is how often the tasks that are left are counted.
-const evacuationPeriod = 100 * time.Millisecond
+const (
+	// evacuationPeriod is how often the tasks that are left are counted.
+	evacuationPeriod = 100 * time.Millisecond
+	// managerTimeout is how long an evacuation waits for a session. It covers an election, but not a shutdown of
+	// the entire cluster, in which no manager will respond.
+	managerTimeout = 15 * time.Second
+)
 
 // Evacuate notifies managers that the host is shutting down. It waits until they have moved or
-// stopped its tasks, or ctx is done. The node keeps reporting the shutdown for the rest of this
-// run.
+// stopped its tasks, no manager is reachable, or ctx is done. The node keeps reporting the shutdown for
+// the rest of this run.
 func (w *Worker) Evacuate(ctx context.Context) error {
 	w.describer.stopping.set()
 	tick := time.NewTicker(evacuationPeriod)
 	defer tick.Stop()
-	for {
-		left := w.tasks.running()
-		if left == 0 {
+	for progress := time.Now(); ; {
+		left, stopping := w.tasks.running()
+		switch {
+		case left == 0:
 			return nil
+		case stopping > 0 || hasSession(w):
+			progress = time.Now()
+		case time.Since(progress) > managerTimeout:
+			return fmt.Errorf("%d tasks are still running on this node: no manager was reachable for %s", left, managerTimeout)
 		}
 		select {
 		case <-tick.C:
@@ -31,12 +41,26 @@ func (w *Worker) Evacuate(ctx context.Context) error {
 	}
 }
 
-// running counts the tasks that have a process, or are about to.
-func (t *tasks) running() (n int) {
+func hasSession(w *Worker) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	select {
+	case <-w.sessionEnded:
+		return false
+	default:
+		return w.sessionEnded != nil
+	}
+}
+
+// running counts the tasks that have a process, or are about to, and those of them that are being stopped.
+func (t *tasks) running() (n, stopping int) {
 	for _, s := range t.snapshots() {
 		if st := s.Status.GetState(); st >= lifecycle.Starting && !lifecycle.Ended(st) {
 			n++
+			if s.Stopping {
+				stopping++
+			}
 		}
 	}
-	return n
+	return n, stopping
 }

@@ -39,7 +39,7 @@ func newInstance() string { return id.New() }
 // Connected implements agent.Handler.
 func (h *handler) Connected(ctx context.Context, conn grpc.ClientConnInterface) {
 	h.mu.Lock()
-	h.acked, h.applied, h.refusal = 0, 0, nil
+	h.acked, h.applied, h.refusal, h.sessionEnded = 0, 0, nil, ctx.Done()
 	h.mu.Unlock()
 	h.session.set()
 	h.reports.Resend()

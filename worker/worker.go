@@ -49,6 +49,8 @@ type Worker struct {
 	applied, acked uint64
 	refusal        error // see Refusal
 	failure        error // see AwaitSession
+	// sessionEnded is closed when the latest session ends. It is nil before the first.
+	sessionEnded <-chan struct{}
 }
 
 // New returns a worker that resumes from cfg.State.

@@ -36,7 +36,7 @@ $(BIN)/muster $(RUNTIME) helpers proto-check compat lint unit race-cluster race-
 
 .PHONY: help
 help: ## List the targets.
-	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## /{printf "  %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 # --- Build -----------------------------------------------------------------------------------------------------------
 
@@ -95,6 +95,11 @@ setup-tests: setup ## Install the additional packages that "check" needs.
 .PHONY: setup-bench
 setup-bench: setup-tests ## Also unpack dockerd and build stock BuildKit, which the benchmarks compare muster with.
 	@tools/setup-clients --bench
+
+.PHONY: setup-vm
+setup-vm: ## Install QEMU, and build the Debian guest of "test-vm" into .cache.
+	@tools/setup --vm
+	@tools/setup-vm
 
 .PHONY: clean
 clean: ## Remove everything that was built.
@@ -182,8 +187,14 @@ BULK := Test($(LARGE)|$(LONG)|$(SEEDED))
 # Under -short, a test that needs anything from the host skips itself. "go test -short -v" prints the reasons.
 .PHONY: unit
 unit: ## Run the unit tests that need only Go: no root, no system packages, no container runtime.
-	go test -vet=off -short -ldflags '-s -w' -skip '^$(BULK)$$' $$(go list ./... | grep -v '$(REAL)')
-	go test -C cmd/helpers -vet=off -short -ldflags '-s -w' ./...
+	go test -vet=off -short -ldflags '-s -w' $(UNIT_FLAGS) -skip '^$(BULK)$$' $$(go list ./... | grep -v '$(REAL)')
+	go test -C cmd/helpers -vet=off -short -ldflags '-s -w' $(UNIT_FLAGS) ./...
+
+# Tests that start their own binary again also need qemu-aarch64 to be registered with binfmt_misc.
+.PHONY: unit-arm64
+unit-arm64: ## Run the unit tests for arm64 under qemu-user.
+	@tools/setup --qemu-user
+	GOARCH=arm64 $(MAKE) --no-print-directory unit UNIT_FLAGS='-exec qemu-aarch64 -timeout 2h'
 
 WITH_RACE := CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 MUSTER_TEST_SEED=$${MUSTER_TEST_SEED:-$$RANDOM} \
 	go test -vet=off -race -ldflags '-s -w' -shuffle=on -timeout 60m -skip '^Test($(LARGE)|$(LONG))$$'
@@ -218,7 +229,7 @@ main-scenarios: setup build
 	$(ON_REAL_NODES) -run '$(MAIN)' ./integration/nodes/stories
 
 other-scenarios: setup-tests build $(PACKERS) $(TOOLS)/testcontainers
-	$(ON_REAL_NODES) -skip '$(MAIN)' $$(go list ./... | grep '$(REAL)' | grep -v /soak$$)
+	$(ON_REAL_NODES) -skip '$(MAIN)' $$(go list ./... | grep '$(REAL)' | grep -v -e /soak$$ -e /vm$$)
 
 .PHONY: $(TOOLS)/testcontainers
 $(TOOLS)/testcontainers:
@@ -226,6 +237,13 @@ $(TOOLS)/testcontainers:
 
 short-soak: setup-tests build
 	$(ON_REAL_NODES) ./integration/nodes/soak
+
+.PHONY: test-vm test-vm-short
+test-vm: export MUSTER_LONG := 1
+test-vm: test-vm-short ## Install the .deb in an emulated Debian guest, and test it with systemd, ufw, firewalld and a second node. Needs root.
+
+test-vm-short: setup-vm build $(PACKERS) $(TOOLS)/nfpm ## Run the part of "test-vm" that needs only the guest and ufw.
+	go test -vet=off -count=1 -timeout 60m -v ./integration/nodes/vm
 
 # "make test" runs the short form, with fewer requests.
 .PHONY: zero

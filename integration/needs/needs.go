@@ -48,13 +48,13 @@ func Runtime(t testing.TB, more ...string) string {
 	return dir
 }
 
-// Cached returns the path of a file or directory that tools/setup-clients puts into .cache. It skips
+// Cached returns the path of a file or directory that a setup target puts into .cache. It skips
 // the test if the file is missing.
 func Cached(t testing.TB, name string) string {
 	t.Helper()
 	path := filepath.Join(checkout.Dir(), ".cache", name)
 	if _, err := os.Stat(path); err != nil {
-		t.Skipf("needs .cache/%s: run make setup-tests, or make setup-bench for a benchmark", name)
+		t.Skipf("needs .cache/%s: run make setup-tests, setup-bench or setup-vm", name)
 	}
 	return path
 }

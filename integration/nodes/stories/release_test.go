@@ -6,8 +6,6 @@ import (
 	"net/http/httptest"
 	"os"
 	"os/exec"
-	"path/filepath"
-	"regexp"
 	"runtime"
 	"strconv"
 	"strings"
@@ -17,6 +15,7 @@ import (
 	"github.com/muster/muster/integration/needs"
 	"github.com/muster/muster/integration/nodes"
 	"github.com/muster/muster/integration/nodes/fleet"
+	"github.com/muster/muster/integration/nodes/internal/manual"
 	"github.com/muster/muster/integration/pack"
 )
 
@@ -43,12 +42,7 @@ func mustRunAtRepoRoot(t *testing.T, script string, args ...string) string {
 // installBlock returns the first code block below a heading of docs/guides/install.md, without prompts.
 func installBlock(t *testing.T, heading string) string {
 	t.Helper()
-	page, err := os.ReadFile(filepath.Join(checkout.Dir(), "docs/guides/install.md"))
-	block := regexp.MustCompile("(?s)## " + regexp.QuoteMeta(heading) + "\n.*?```.*?(\n.*?)```").FindSubmatch(page)
-	if block == nil {
-		t.Fatalf("docs/guides/install.md has no block below %q: %v", heading, err)
-	}
-	return strings.NewReplacer("\n# ", "\n", "amd64", runtime.GOARCH).Replace(string(block[1]))
+	return strings.ReplaceAll(manual.Commands(t, "guides/install.md", heading), "amd64", runtime.GOARCH)
 }
 
 // packRelease packs the programs in bin/, and returns the directory and its checksums.
@@ -219,6 +213,10 @@ func (m *bootedMachine) checkInstalled(prefix string) {
 		for part in containerd/v2 opencontainers/runc hashicorp/raft libseccomp-dev; do
 			grep -q "$part@" doc/muster/sbom.cdx.json
 			grep -q "^==== .*$part " doc/muster/THIRD-PARTY-LICENSES
+		done
+		test -f /etc/ufw/applications.d/muster
+		for file in firewalld/services/muster.xml systemd/network/05-muster.network {sysctl.d,systemd/networkd.conf.d,NetworkManager/conf.d}/60-muster.conf; do
+			test -f /etc/$file -o -f /usr/lib/$file
 		done
 		systemctl is-enabled muster`)
 	addr := m.rack.Nodes[0].Addr.String()

@@ -1,0 +1,4 @@
+FROM busybox:latest
+RUN mkdir /www && wget -O /www/index.html http://www.outside.example/
+COPY serve /
+CMD ["sh", "/serve"]

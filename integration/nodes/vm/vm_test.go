@@ -1,0 +1,289 @@
+package vm
+
+import (
+	"fmt"
+	"net/netip"
+	"os/exec"
+	"runtime"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/muster/muster/integration/checkout"
+	"github.com/muster/muster/integration/needs"
+	"github.com/muster/muster/integration/nodes"
+	"github.com/muster/muster/integration/nodes/internal/manual"
+	"github.com/muster/muster/integration/pack"
+)
+
+const (
+	servicePort, containerPort, encryptedPort = 8111, 8080, 8112
+
+	installPage = "guides/install.md"
+	// servers prints the PIDs of the containers' main processes.
+	servers = "pgrep -xf 'sh /serve'"
+)
+
+// scenario is the state that the steps share.
+type scenario struct {
+	*guest
+	second  *nodes.Node
+	outside *outside
+}
+
+// TestDebianHost follows the install page and the README. Each step builds on the previous ones.
+func TestDebianHost(t *testing.T) {
+	s := start(t)
+	for _, step := range []struct {
+		name string
+		run  func()
+		long bool
+	}{
+		{"install", s.install, false},
+		{"ufw", s.enableUFW, false},
+		{"build and run", s.buildAndRun, false},
+		{"service", s.createService, false},
+		{"limits and confinement", s.checkConfinement, false},
+		{"daemon restart", s.restartDaemon, false},
+		{"networkd restart", s.restartNetworkd, true},
+		{"names", s.resolveNames, true},
+		{"idle journal", s.awaitIdleJournal, true},
+		{"second node", s.joinSecondNode, true},
+		{"firewalld", s.switchToFirewalld, true},
+		{"reboot", s.rebootRunning, false},
+		{"reboot without the daemon", s.rebootStopped, true},
+		{"failed start", s.failToStart, true},
+	} {
+		passed := t.Run(step.name, func(t *testing.T) {
+			if step.long {
+				needs.Long(t)
+			}
+			s.t = t
+			step.run()
+		})
+		if !passed {
+			return
+		}
+	}
+}
+
+func start(t *testing.T) *scenario {
+	t.Helper()
+	if runtime.GOARCH != "amd64" {
+		t.Skip("the guest is amd64")
+	}
+	needs.Runtime(t, "muster", "muster-builder", "muster-container", "tools/manual", "tools/sbom", "tools/nfpm")
+	needs.Cached(t, "vm")
+	dist := t.TempDir()
+	release := exec.Command("sh", "-ec", `PACKAGES=deb SOURCE_DATE_EPOCH=1700000000 tools/release/pack 1.2.0 "$0" amd64=bin; rm "$0"/*.tar.gz`, dist)
+	release.Dir = checkout.Dir()
+	if out, err := release.CombinedOutput(); err != nil {
+		t.Fatalf("pack: %v\n%s", err, out)
+	}
+	rack := nodes.Build(t, nodes.Config{Nodes: 1, Spare: 1})
+	return &scenario{outside: serveOutside(t, rack.Clients[0]), second: rack.Nodes[0], guest: boot(t, rack, dist)}
+}
+
+func (s *scenario) install() {
+	s.t.Logf("Linux %s", s.must("uname -r"))
+	s.must(manual.Commands(s.t, installPage, "On Debian and Ubuntu"))
+}
+
+// configureFirewall runs a firewall section of the install page.
+func (s *scenario) configureFirewall(heading string) {
+	s.must("NODES=" + s.second.Addr.String() + manual.Commands(s.t, installPage, heading))
+}
+
+// checkClusterPortIsClosed proves that the firewall is active.
+func (s *scenario) checkClusterPortIsClosed() {
+	if _, err := s.client.Output(s.t.Context(), "timeout", "5", "bash", "-c", fmt.Sprintf(": </dev/tcp/%s/2377", s.host.Addr)); err == nil {
+		s.t.Error("a host outside the cluster can connect to port 2377")
+	}
+}
+
+func (s *scenario) enableUFW() {
+	s.configureFirewall("With ufw")
+	s.must("ufw allow 22/tcp; ufw --force enable")
+}
+
+// reportsStop returns the options with which the image requests /NAME from the outside server when it is stopped.
+func (s *scenario) reportsStop(name, signal string) string {
+	return fmt.Sprintf("--name %s --stop-signal %s -e SIGNAL=%[2]s -e ON_STOP=http://%s/%[1]s", name, signal, s.client.Addr)
+}
+
+// awaitServed waits until the client gets the page that the build downloaded, on each address.
+func (s *scenario) awaitServed(port uint16, addrs ...netip.Addr) {
+	s.t.Helper()
+	for _, addr := range addrs {
+		url := "http://" + netip.AddrPortFrom(addr, port).String()
+		s.eventually(url, "outside", func() (string, error) { return s.client.Get(url) })
+	}
+}
+
+func (s *scenario) buildAndRun() {
+	busybox, err := pack.Debian(s.t.Context(), pack.DefaultCache(), pack.Busybox("busybox:latest"))
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	s.muster("image load -i %s", busybox)
+	s.muster("build -t web:1.0 testdata/web")
+	s.muster("run -d -p %d:80 --restart always --stop-timeout 50 %s web:1.0", containerPort, s.reportsStop("standalone", "USR1"))
+	s.awaitServed(containerPort, s.host.Addr)
+}
+
+func (s *scenario) createService() {
+	s.muster("swarm init --advertise-addr %s", s.host.Addr)
+	s.muster("swarm update --dispatcher-heartbeat 30s")
+	s.muster("service create -q -p %d:80 --update-monitor 0s --stop-grace-period 50s %s "+
+		"--limit-memory 64M --reserve-memory 32M --limit-cpu 0.5 --limit-pids 50 web:1.0", servicePort, s.reportsStop("task", "USR2"))
+	s.awaitServed(servicePort, s.host.Addr, s.host.Addr6)
+	s.checkClusterPortIsClosed()
+	s.awaitHealthy()
+}
+
+func (s *scenario) awaitHealthy() {
+	s.t.Helper()
+	nodes.Eventually(s.t, "node doctor to find nothing", timeout, func() error {
+		_, err := s.try("node doctor")
+		return err
+	})
+}
+
+func (s *scenario) checkConfinement() {
+	const task = "pid=$(pgrep -nxf 'sh /serve'); cd /sys/fs/cgroup$(cut -d: -f3 /proc/$pid/cgroup)\n"
+	s.expect(task+"cat memory.max memory.low cpu.max pids.max", "67108864\n33554432\n50000 100000\n50")
+	// A cgroup's protection is limited by that of its ancestors.
+	s.expect(task+`while cd ..; [ $PWD != /sys/fs/cgroup ]; do
+		low=$(<memory.low); [ $low = max ] || [ $low -ge 33554432 ] || echo $PWD $low; done`, "")
+	for pid := range strings.FieldsSeq(s.must(servers)) {
+		s.expect("cat /proc/"+pid+"/attr/current", "muster-default (enforce)")
+		s.expect("awk '/Max processes/ { print $3 }' /proc/"+pid+"/limits", "unlimited")
+		s.expect("systemctl show --value -p ActiveState $(ps -o unit= "+pid+")", "active")
+	}
+}
+
+func (s *scenario) restartDaemon() {
+	before := s.must(servers)
+	s.must("systemctl daemon-reload; systemctl stop muster")
+	s.awaitServed(servicePort, s.host.Addr)
+	s.awaitServed(containerPort, s.host.Addr)
+	s.must("systemctl start muster")
+	s.awaitHealthy()
+	s.expect(servers, before)
+	s.expect("journalctl -b -o cat -u muster | grep -E 'left-over|remains running|drifted' || true", "")
+}
+
+// restartNetworkd stops the daemon first, so that it cannot repair anything.
+func (s *scenario) restartNetworkd() {
+	const state = "for family in -4 -6; do ip $family rule; ip $family route show table all proto 109; done"
+	s.must("systemctl stop muster")
+	before := s.must(state)
+	s.must("systemctl restart systemd-networkd; /usr/lib/systemd/systemd-networkd-wait-online")
+	s.expect(state, before)
+	s.must("systemctl start muster")
+}
+
+// resolveNames uses a name that only resolved's stub listener knows.
+func (s *scenario) resolveNames() {
+	for _, name := range []string{outsideName, "_gateway"} {
+		s.eventually("a task to reach "+name, "outside", func() (string, error) { return s.try("exec task.1 wget -qO- http://%s/", name) })
+	}
+}
+
+// awaitIdleJournal waits for a period without messages that is longer than the period of any of the daemon's checks.
+func (s *scenario) awaitIdleJournal() {
+	const period = 75 * time.Second
+	s.await(fmt.Sprintf("journalctl -q -n 1 --cursor-file /run/cursor >/dev/null; sleep %.0f; journalctl -q --cursor-file /run/cursor",
+		period.Seconds()), "")
+}
+
+func (s *scenario) joinSecondNode() {
+	s.second.Start()
+	s.second.MustMuster("swarm", "join", "--token", s.muster("swarm join-token -q worker"),
+		"--advertise-addr", s.second.Addr.String(), s.host.Addr.String()+":2377")
+	s.muster("network create --opt encrypted safe")
+	s.muster("service create -q --mode global --network safe -p %d:80 --update-monitor 0s --name everywhere busybox:latest "+
+		"httpd -f -h /etc", encryptedPort)
+	s.checkBothNodes()
+}
+
+// checkBothNodes sends traffic through the guest's firewall in every direction.
+func (s *scenario) checkBothNodes() {
+	s.t.Helper()
+	s.awaitServed(servicePort, s.host.Addr, s.host.Addr6, s.second.Addr, s.second.Addr6)
+	s.awaitServed(containerPort, s.host.Addr)
+	tasks := strings.Fields(s.muster("service ps -q --no-trunc --filter desired-state=running everywhere"))
+	if len(tasks) != 2 {
+		s.t.Fatalf("the global service has the tasks %v, want two", tasks)
+	}
+	// Each of these is balanced over both tasks, and so returns both host names.
+	reachesBoth := func(what string, get func() (string, error)) {
+		seen := make(map[string]bool)
+		s.eventually(what+" to reach both tasks", "2", func() (string, error) {
+			hostname, err := get()
+			if err == nil {
+				seen[hostname] = true
+			}
+			return fmt.Sprint(len(seen)), err
+		})
+	}
+	for _, addr := range []netip.Addr{s.host.Addr, s.host.Addr6} {
+		url := "http://" + netip.AddrPortFrom(addr, encryptedPort).String() + "/hostname"
+		reachesBoth(url, func() (string, error) { return s.client.Get(url) })
+	}
+	for _, task := range tasks {
+		reachesBoth("task "+task, func() (string, error) { return s.try("exec %s wget -T 10 -qO- http://everywhere/hostname", task) })
+	}
+	s.awaitHealthy()
+}
+
+func (s *scenario) switchToFirewalld() {
+	s.must("ufw disable; systemctl enable --now firewalld")
+	s.configureFirewall("With firewalld")
+	s.checkBothNodes()
+	s.checkClusterPortIsClosed()
+	s.muster("service rm everywhere")
+	s.muster("build --no-cache -t web:2.0 testdata/web")
+	s.muster("network create --driver bridge --scope local private")
+	s.muster("run --rm --network private busybox:latest wget -T 60 -qO- http://%s/", outsideName)
+}
+
+// checkStopped checks that each container received its stop signal once, and could still use the network afterward.
+func (s *scenario) checkStopped(names ...string) {
+	s.t.Helper()
+	for _, name := range names {
+		if n := s.outside.take("/" + name); n != 1 {
+			s.t.Errorf("%s reported a graceful stop %d times, want once", name, n)
+		}
+	}
+}
+
+func (s *scenario) rebootRunning() {
+	s.reboot()
+	s.checkStopped("task", "standalone")
+	s.expect("journalctl -b -1 -o cat -u muster | grep -o 'the host is shutting down[^\"]*'", "the host is shutting down: moving tasks to other nodes")
+	s.awaitServed(servicePort, s.host.Addr, s.host.Addr6)
+	s.awaitServed(containerPort, s.host.Addr)
+}
+
+// rebootStopped leaves it to systemd to stop the containers.
+func (s *scenario) rebootStopped() {
+	if node := s.muster("service ps --filter desired-state=running --format {{.Node}} task"); node != s.second.Name {
+		s.t.Errorf("after the reboot, the task runs on %q, want it evacuated to %s", node, s.second.Name)
+	}
+	s.muster("service create -q --constraint node.role==manager --update-monitor 0s --stop-grace-period 50s %s web:1.0", s.reportsStop("pinned", "TERM"))
+	s.must("systemctl stop muster")
+	s.reboot()
+	s.checkStopped("pinned", "standalone")
+	s.awaitServed(containerPort, s.host.Addr)
+}
+
+// failToStart configures an address that appears only after more failed starts than systemd allows by default.
+func (s *scenario) failToStart() {
+	s.must(`mkdir -p /etc/muster; echo secret >/etc/muster/token
+		printf 'metrics-addr: 192.0.2.1:9323\nmetrics-token-file: /etc/muster/token\n' >/etc/muster/daemon.yaml`)
+	s.expect("systemctl restart muster || echo failed", "failed")
+	s.await("[ $(systemctl show --value -p NRestarts muster) -gt 5 ]", "")
+	s.must("ip addr add 192.0.2.1/32 dev lo")
+	s.await("systemctl is-active muster", "active")
+}

@@ -15,6 +15,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/muster/muster/internal/cgroup"
 	"github.com/muster/muster/internal/wait"
 )
 
@@ -136,6 +137,9 @@ func (c *Child) runOnce(ctx context.Context) error {
 			return errors.Join(err, cmd.Wait())
 		}
 		c.cfg.Log.InfoContext(ctx, "started child", "pid", p.pid)
+		if err := cgroup.Detach(ctx, c.cfg.Name, p.pid); err != nil && ctx.Err() == nil {
+			c.cfg.Log.WarnContext(ctx, "the child stays in the daemon's systemd unit", "err", err)
+		}
 	}
 	defer p.close()
 	c.setPid(p.pid)

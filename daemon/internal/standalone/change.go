@@ -134,13 +134,15 @@ func connect(ctx context.Context, c *container, endpoint *standalonepb.EndpointS
 	if err != nil {
 		return err
 	}
+	endpoint = proto.CloneOf(endpoint)
+	nameDefaultBridge(ctx, c.e, endpoint, networkID)
 	switch at := endpointIndex(ctx, c, networkID); {
 	case at < 0:
-		s.Spec.Endpoints = append(s.Spec.Endpoints, proto.CloneOf(endpoint))
+		s.Spec.Endpoints = append(s.Spec.Endpoints, endpoint)
 	case hasProcess(s) && !replace:
 		return fmt.Errorf("endpoint with name %s already exists in network %s: %w", s.GetName(), endpoint.GetNetwork(), errdefs.ErrAlreadyExists)
 	default: // as in Docker, a stopped container gets the new settings
-		s.Spec.Endpoints[at] = proto.CloneOf(endpoint)
+		s.Spec.Endpoints[at] = endpoint
 	}
 	return commit(ctx, c, s, reattach)
 }

@@ -117,6 +117,7 @@ func checkEndpoints(ctx context.Context, e *Engine, endpoints []*standalonepb.En
 			return invalid("network %s is specified more than once", endpoint.GetNetwork())
 		}
 		networks = append(networks, networkID)
+		nameDefaultBridge(ctx, e, endpoint, networkID)
 	}
 	for _, link := range legacyLinks(endpoints) {
 		ref, _, _ := strings.Cut(link, ":")

@@ -338,6 +338,35 @@ func TestLinksFollowARename(t *testing.T) {
 	})
 }
 
+func TestLinksInTheDefaultBridgeByID(t *testing.T) {
+	run(t, func(r *rig) {
+		r.started("db")
+		endpoint := &standalonepb.EndpointSpec{Network: "id-of-" + defaultBridge, Links: []string{"db:sql"}}
+		created := r.create("created", func(s *standalonepb.Spec) { s.Endpoints[0] = endpoint })
+		connected := r.create("connected")
+		_, err := r.ConnectContainer(r.Context(), &standalonepb.ConnectContainerRequest{ContainerId: connected, Endpoint: endpoint})
+		r.must(err)
+		for _, id := range []string{created, connected} {
+			r.must(r.start(id))
+			if env := pod.Main(r.runs[id].Task.GetSpec()).GetEnv(); !slices.Contains(env, "SQL_PORT_80_TCP=tcp://192.0.2.2:80") {
+				r.Errorf("the environment is %q", env)
+			}
+		}
+	})
+}
+
+func TestUpdateOfOutdatedSettingsIsAborted(t *testing.T) {
+	run(t, func(r *rig) {
+		id := r.create("web", func(s *standalonepb.Spec) { s.DockerConfig = []byte("old") })
+		request := &standalonepb.UpdateContainerRequest{ContainerId: id, Spec: &standalonepb.Spec{DockerConfig: []byte("new")}, BaseDockerConfig: []byte("old")}
+		_, err := r.UpdateContainer(r.Context(), request)
+		r.must(err)
+		if _, err := r.UpdateContainer(r.Context(), request); !errdefs.IsAborted(err) {
+			r.Errorf("the second update of the same settings: %v", err)
+		}
+	})
+}
+
 func TestRunHasLinksHostsPortsAndInheritedVolumes(t *testing.T) {
 	run(t, func(r *rig) {
 		db := r.expect(r.started("db", func(s *standalonepb.Spec) { s.Task.Hostname = "dbhost" }), running, 0)

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net/netip"
 	"slices"
+	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -174,7 +175,7 @@ func (fakeNetworks) Check(_ context.Context, e *standalonepb.EndpointSpec) (stri
 	if e.GetNetwork() == "missing" {
 		return "", fmt.Errorf("network missing: %w", errdefs.ErrNotFound)
 	}
-	return e.GetNetwork(), nil
+	return strings.TrimPrefix(e.GetNetwork(), "id-of-"), nil
 }
 
 func (n fakeNetworks) Attach(_ context.Context, c *standalonepb.Container) (*standalonepb.Sandbox, error) {

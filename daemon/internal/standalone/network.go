@@ -171,6 +171,17 @@ func addresses(e *standalonepb.Endpoint) (list []string) {
 	return list
 }
 
+// nameDefaultBridge makes an endpoint with links refer to the default bridge by name instead of ID, because legacy
+// links are recognized by that name. networkID is the network that the endpoint refers to.
+func nameDefaultBridge(ctx context.Context, e *Engine, endpoint *standalonepb.EndpointSpec, networkID string) {
+	if len(endpoint.GetLinks()) == 0 {
+		return
+	}
+	if id, err := e.cfg.Networks.Check(ctx, &standalonepb.EndpointSpec{Network: defaultBridge}); err == nil && id == networkID {
+		endpoint.Network = defaultBridge
+	}
+}
+
 // legacyLinks returns the links in the default bridge. In other networks, a link is only a DNS name.
 func legacyLinks(endpoints []*standalonepb.EndpointSpec) []string {
 	for _, e := range endpoints {

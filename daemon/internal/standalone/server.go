@@ -1,7 +1,11 @@
 package standalone
 
 import (
+	"bytes"
 	"context"
+	"fmt"
+
+	"github.com/containerd/errdefs"
 
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
@@ -73,6 +77,9 @@ func (s Server) RenameContainer(ctx context.Context, r *standalonepb.RenameConta
 func (s Server) UpdateContainer(ctx context.Context, r *standalonepb.UpdateContainerRequest) (*standalonepb.UpdateContainerResponse, error) {
 	resp := &standalonepb.UpdateContainerResponse{}
 	return resp, s.Engine.change(ctx, r.GetContainerId(), func(ctx context.Context, c *container) (err error) {
+		if base := r.GetBaseDockerConfig(); len(base) > 0 && !bytes.Equal(base, c.get().GetSpec().GetDockerConfig()) {
+			return fmt.Errorf("container %s was updated concurrently: %w", c.id, errdefs.ErrAborted)
+		}
 		resp.Warnings, err = update(ctx, c, r.GetSpec())
 		return err
 	})

@@ -130,19 +130,31 @@ func (l lifecycleAPI) update(ctx context.Context, c *rest.Call, containerID stri
 	if err := c.Decode(&request); err != nil {
 		return err
 	}
+	for {
+		warnings, err := l.tryUpdate(ctx, containerID, request)
+		if err == nil {
+			return c.JSON(http.StatusOK, container.UpdateResponse{Warnings: warnings})
+		}
+		if !errdefs.IsAborted(err) { // otherwise a concurrent update has succeeded
+			return err
+		}
+	}
+}
+
+// tryUpdate applies a request to the container's current settings.
+func (l lifecycleAPI) tryUpdate(ctx context.Context, containerID string, request runspec.UpdateRequest) (warnings []string, err error) {
 	v, err := find(ctx, l.shared.containers, containerID, false)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	spec, warnings, err := runspec.Update(settingsOf(v), request)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	r, err := l.node.UpdateContainer(ctx, &standalonepb.UpdateContainerRequest{ContainerId: containerID, Spec: spec})
-	if err != nil {
-		return err
-	}
-	return c.JSON(http.StatusOK, container.UpdateResponse{Warnings: append(warnings, r.GetWarnings()...)})
+	r, err := l.node.UpdateContainer(ctx, &standalonepb.UpdateContainerRequest{
+		ContainerId: containerID, Spec: spec, BaseDockerConfig: v.GetStandalone().GetSpec().GetDockerConfig(),
+	})
+	return append(warnings, r.GetWarnings()...), err
 }
 
 // wait sends the headers once the node has registered the wait, because clients then start the container.

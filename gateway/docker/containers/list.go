@@ -27,8 +27,9 @@ import (
 func List(ctx context.Context, conn grpc.ClientConnInterface, size bool) ([]container.Summary, error) {
 	all, err := fetch(ctx, containerspb.NewContainerServiceClient(conn), size)
 	list := make([]container.Summary, len(all))
+	refs := newReferences(ctx, conn)
 	for i, v := range all {
-		list[i] = summaryOf(v, time.Now())
+		list[i] = refs.summary(v)
 	}
 	return list, err
 }
@@ -75,11 +76,14 @@ func (a api) list(ctx context.Context, c *rest.Call) error {
 	if limit > 0 {
 		all = all[:min(limit, len(all))]
 	}
-	return rest.List(c, all, func(v view) container.Summary {
-		s := summaryOf(v, time.Now())
-		refs.complete(v, s.Mounts, s.NetworkSettings.Networks)
-		return s
-	})
+	return rest.List(c, all, refs.summary)
+}
+
+// summary returns a container's entry in a list.
+func (r references) summary(v view) container.Summary {
+	s := summaryOf(v, time.Now())
+	r.complete(v, s.Mounts, s.NetworkSettings.Networks)
+	return s
 }
 
 // addSynonyms extends the filters for images and networks, because a container may refer to the same object differently.

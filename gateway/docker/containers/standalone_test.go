@@ -1,0 +1,95 @@
+package containers
+
+import (
+	"bytes"
+	"context"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"github.com/containerd/errdefs"
+	"google.golang.org/grpc"
+
+	"github.com/muster/muster/gateway/docker/internal/runspec"
+	"github.com/muster/muster/gateway/docker/rest"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	containerspb "github.com/muster/muster/proto/containers/v1"
+	"github.com/muster/muster/proto/id"
+	standalonepb "github.com/muster/muster/proto/standalone/v1"
+)
+
+// standaloneNode serves one stopped standalone container, and a default bridge.
+type standaloneNode struct {
+	grpc.ClientConnInterface
+
+	id   string
+	spec *standalonepb.Spec
+	// beforeUpdate runs once, between the read of the container and its update.
+	beforeUpdate func()
+}
+
+func newStandaloneNode(t *testing.T) *standaloneNode {
+	t.Helper()
+	var request runspec.Request
+	if err := rest.Unmarshal([]byte(`{"Image":"app"}`), &request); err != nil {
+		t.Fatal(err)
+	}
+	spec, _, err := runspec.Convert(request)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return &standaloneNode{id: id.NewStandalone(), spec: spec}
+}
+
+func (n *standaloneNode) container() *containerspb.Container {
+	return &containerspb.Container{
+		Task: &clusterpb.Task{Id: n.id, Spec: n.spec.GetTask()}, Standalone: &standalonepb.Container{Id: n.id, Spec: n.spec},
+	}
+}
+
+func (n *standaloneNode) Invoke(_ context.Context, _ string, request, response any, _ ...grpc.CallOption) error {
+	switch r := response.(type) {
+	case *containerspb.GetContainerResponse:
+		r.Container = n.container()
+	case *containerspb.ListContainersResponse:
+		r.Containers = []*containerspb.Container{n.container()}
+	case *standalonepb.ListBridgesResponse:
+		r.Bridges = []*standalonepb.Bridge{{Id: "id-of-bridge", Spec: &standalonepb.BridgeSpec{Name: "bridge"}}}
+	}
+	if update, ok := request.(*standalonepb.UpdateContainerRequest); ok {
+		if hook := n.beforeUpdate; hook != nil {
+			n.beforeUpdate = nil
+			hook()
+		}
+		if base := update.GetBaseDockerConfig(); len(base) > 0 && !bytes.Equal(base, n.spec.GetDockerConfig()) {
+			return errdefs.ErrAborted
+		}
+		n.spec.DockerConfig = update.GetSpec().GetDockerConfig()
+	}
+	return nil
+}
+
+func TestConcurrentUpdatesAreBothApplied(t *testing.T) {
+	node := newStandaloneNode(t)
+	update := func(body string) {
+		r, w := httptest.NewRequest(http.MethodPost, "/containers/"+node.id+"/update", strings.NewReader(body)), httptest.NewRecorder()
+		r.Header.Set("Content-Type", "application/json")
+		if (rest.Handler{Routes: Routes(node), Log: slog.New(slog.DiscardHandler)}).ServeHTTP(w, r); w.Code != http.StatusOK {
+			t.Errorf("%s: status %d, %s", body, w.Code, w.Body)
+		}
+	}
+	node.beforeUpdate = func() { update(`{"CpuShares":512}`) }
+	update(`{"PidsLimit":9}`)
+	if h := settingsOf(view{node.container()}).HostConfig; h.CPUShares != 512 || h.PidsLimit == nil {
+		t.Errorf("CPU shares %d and PID limit %v, want both to be set", h.CPUShares, h.PidsLimit)
+	}
+}
+
+func TestListHasTheNetworkIDsOfAStoppedContainer(t *testing.T) {
+	list, err := List(t.Context(), newStandaloneNode(t), false)
+	if err != nil || list[0].NetworkSettings.Networks["bridge"].NetworkID != "id-of-bridge" {
+		t.Errorf("%+v, %v", list, err)
+	}
+}

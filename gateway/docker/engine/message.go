@@ -12,10 +12,8 @@ import (
 	"github.com/muster/muster/convert/docker"
 	"github.com/muster/muster/proto/event"
 	eventspb "github.com/muster/muster/proto/events/v1"
+	"github.com/muster/muster/proto/pod"
 )
-
-// localScope is Docker's scope for events that are visible only on their own node.
-const localScope = "local"
 
 // dockerEvent is an event with Docker's action and labels.
 type dockerEvent struct {
@@ -26,14 +24,14 @@ type dockerEvent struct {
 
 // fromNode returns a node event, which already has Docker's type, action and attributes.
 func fromNode(e *eventspb.Event) dockerEvent {
-	return dockerEvent{eventmerge.Filterable(e), events.Type(e.GetType()), localScope}
+	return dockerEvent{eventmerge.Filterable(e), events.Type(e.GetType()), event.ScopeLocal}
 }
 
 // translate returns an event from the journal as Docker would show it on the given node, or false if Docker would not
 // show it.
 func translate(e *eventspb.Event, nodeID string) (dockerEvent, bool) {
 	action, scope := dockerAction(e.GetType(), e.GetAction())
-	if action == "" || scope == localScope && e.GetNodeId() != nodeID {
+	if action == "" || scope == event.ScopeLocal && e.GetNodeId() != nodeID || concernsOnlyTask(e) {
 		return dockerEvent{}, false
 	}
 	out := dockerEvent{proto.CloneOf(e), events.Type(e.GetType()), scope}
@@ -46,8 +44,18 @@ func translate(e *eventspb.Event, nodeID string) (dockerEvent, bool) {
 			"com.docker.swarm.node.id": nodeID, "com.docker.swarm.task.id": e.GetId(), "com.docker.swarm.task.name": out.GetName(),
 			"com.docker.swarm.service.id": e.GetServiceId(), "com.docker.swarm.service.name": e.GetServiceName(),
 		})
+		if name := e.GetAttributes()["container"]; name != "" && name != pod.MainName {
+			out.Id, out.Name = pod.DistinctID(pod.ContainerID(e.GetId(), name)), out.GetName()+"."+name
+		}
 	}
 	return out, true
+}
+
+// concernsOnlyTask reports whether a task's container did not change with the task. The process had already started
+// when the task became Running, or had never started when the task ended.
+func concernsOnlyTask(e *eventspb.Event) bool {
+	launched := e.GetAttributes()["launched"]
+	return e.GetType() == event.Task && (e.GetAction() == "start" && launched == "true" || e.GetAction() == event.Die && launched == "false")
 }
 
 // dockerAction returns Docker's name and scope for an action, or "" if Docker has no such event.
@@ -64,15 +72,15 @@ func dockerAction(kind, action string) (word, scope string) {
 		case event.Destroy:
 			return event.Remove, event.Scope
 		}
-		return action, localScope // connect and disconnect
+		return action, event.ScopeLocal // connect and disconnect
 	case event.Volume:
 		if action == event.Create || action == event.Destroy {
-			return action, localScope
+			return action, event.ScopeLocal
 		}
 	case event.Image:
-		return action, localScope
+		return action, event.ScopeLocal
 	case event.Task:
-		return containerAction(action), localScope
+		return containerAction(action), event.ScopeLocal
 	}
 	return "", ""
 }
@@ -83,6 +91,10 @@ func containerAction(action string) string {
 		// Report "assigned" as Docker's "create". Of the events before "start", it is the last one that is
 		// sent even for a task that starts quickly.
 		return event.Create
+	case event.Launch:
+		return "start"
+	case "exit": // of a sidecar or an init container
+		return event.Die
 	case "start", "restart", "health_status", "oom", event.Kill, event.Pause, event.Unpause, event.Die, event.Destroy,
 		event.Attach, event.Detach, event.ExecStart, event.ExecDetach, event.ExecDie, event.ArchivePath, event.ExtractToDir, event.Top:
 		return action

@@ -6,6 +6,7 @@ import (
 
 	"github.com/muster/muster/client/filter"
 	eventspb "github.com/muster/muster/proto/events/v1"
+	"github.com/muster/muster/proto/pod"
 )
 
 func TestEventsUseDockerFormat(t *testing.T) {
@@ -31,6 +32,30 @@ func TestEventsUseDockerFormat(t *testing.T) {
 		}
 		if got != tc.want {
 			t.Errorf("%s %s on %q: %q, want %q", tc.kind, tc.action, tc.node, got, tc.want)
+		}
+	}
+}
+
+func TestContainerEventsFollowTheProcess(t *testing.T) {
+	sidecar := pod.DistinctID("abc.proxy") + " web.1.abc.proxy"
+	for _, tc := range []struct{ action, key, value, want string }{
+		{"launch", "", "", "start abc web.1.abc"},
+		{"start", "", "", "start abc web.1.abc"},
+		{"start", "launched", "true", ""},
+		{"die", "", "", "die abc web.1.abc"},
+		{"die", "launched", "false", ""},
+		{"launch", "container", "main", "start abc web.1.abc"},
+		{"launch", "container", "proxy", "start " + sidecar},
+		{"health_status: healthy", "container", "proxy", "health_status: healthy " + sidecar},
+		{"exit", "container", "proxy", "die " + sidecar},
+	} {
+		got, in := "", &eventspb.Event{Type: "task", Action: tc.action, Id: "abc", Name: "web.1", Attributes: map[string]string{tc.key: tc.value}}
+		if e, ok := translate(in, ""); ok {
+			m := e.message()
+			got = fmt.Sprintf("%s %s %s", m.Action, m.Actor.ID, m.Actor.Attributes["name"])
+		}
+		if got != tc.want {
+			t.Errorf("%s with %s=%s: %q, want %q", tc.action, tc.key, tc.value, got, tc.want)
 		}
 	}
 }

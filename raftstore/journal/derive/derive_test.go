@@ -2,11 +2,13 @@ package derive_test
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/encoding/prototext"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -57,7 +59,7 @@ func TestEvents(t *testing.T) {
 	expect("noted", note("t"), note("gone"))
 	expect("preparing", observe(&status{State: lifecycle.Accepted}), observe(&status{State: lifecycle.Preparing}))
 	expect("", observe(&status{State: lifecycle.Preparing, Message: "pulling 42 %"}))
-	expect("health_status: healthy; start", observe(&status{State: lifecycle.Running, Health: &clusterpb.HealthStatus{State: clusterpb.HealthStatus_STATE_HEALTHY}}))
+	expect("launch; health_status: healthy; start map[launched:true]", observe(&status{State: lifecycle.Running, Health: &clusterpb.HealthStatus{State: clusterpb.HealthStatus_STATE_HEALTHY}}))
 	expect("readiness: unready busy", observe(&status{State: lifecycle.Running, Unready: true, Message: "busy"}))
 	expect("readiness: ready", observe(&status{State: lifecycle.Running}))
 	expect("oom; die map[exitCode:137 state:failed] out of memory", observe(&status{
@@ -77,13 +79,56 @@ func TestEvents(t *testing.T) {
 	expect("untag", images(loaded))
 	expect("delete", images())
 	expect(strings.Repeat("load; ", 50)+"drop map[count:10] too many images and volumes changed at once", images(slices.Repeat([]*clusterpb.NodeImage{loaded}, 60)...))
-	expect("remove; die map[state:orphaned] node n was removed", state.ForgetNode(st, "n", st.Time))
+	expect("remove; die map[launched:false state:orphaned] node n was removed", state.ForgetNode(st, "n", st.Time))
 
 	// Setting the clock back touches every object, but causes no user-visible change.
 	back := &raftpb.Command{ProposedAt: timestamppb.New(st.Time.Add(-time.Hour)), Changes: []*raftpb.Change{state.SetClock()}}
 	next, out := st.Apply(st.Index+1, back)
 	if events := derive.Events(st, next, back, out); len(out.Touched) == 0 || len(events) > 0 {
 		t.Errorf("the clock change touched %v and caused events %v", out.Touched, events)
+	}
+}
+
+func TestProcessEventsPrecedeTaskEvents(t *testing.T) {
+	const started, exited = `containers { started_at {} state: STATE_STARTING } `, `containers { started_at {} state: STATE_EXITED } `
+	const starting, running, failed = `state: TASK_STATE_STARTING `, `state: TASK_STATE_RUNNING `, `state: TASK_STATE_FAILED `
+	for want, reports := range map[string][]string{
+		"start":                   {running + started},
+		"launch; die":             {failed + exited},
+		"die map[launched:false]": {`state: TASK_STATE_REJECTED`},
+		"launch; starting; health_status: healthy; start map[launched:true]": {starting + started, running + started + `health { state: STATE_HEALTHY }`},
+		"starting; launch; health_status: unhealthy; die":                    {starting, starting + started, failed + exited + `health { state: STATE_UNHEALTHY }`},
+		"launch map[container:init]; starting; exit map[container:init]; start": {
+			starting + `containers {} ` + started, running + started + exited,
+		},
+	} {
+		st := storetest.State(t, state.CreateCluster(&raftpb.CreateCluster{Id: "c"}),
+			state.PutNode(&raftpb.PutNode{Id: "n", Role: clusterpb.NodeRole_NODE_ROLE_WORKER}))
+		spec := &clusterpb.TaskSpec{Containers: []*clusterpb.ContainerSpec{{Image: "app"}}}
+		if strings.Contains(want, "init") {
+			spec.Containers = append(spec.Containers, &clusterpb.ContainerSpec{Name: "init"})
+		}
+		changes := []*raftpb.Change{state.CreateTask(&clusterpb.Task{Id: "t", NodeId: "n", Desired: lifecycle.Running, Spec: spec})}
+		for _, report := range reports {
+			status := new(clusterpb.TaskStatus)
+			if err := prototext.Unmarshal([]byte(report), status); err != nil {
+				t.Fatal(err)
+			}
+			changes = append(changes, state.ObserveTask("t", status))
+		}
+		var got []string
+		for _, change := range changes {
+			cmd := &raftpb.Command{ProposedAt: timestamppb.New(st.Time), Changes: []*raftpb.Change{change}}
+			next, out := st.Apply(st.Index+1, cmd)
+			for _, e := range derive.Events(st, next, cmd, out) {
+				maps.DeleteFunc(e.GetAttributes(), func(key, _ string) bool { return key == "state" || key == event.ExitCode })
+				got = append(got, strings.TrimSuffix(fmt.Sprint(e.GetAction(), " ", e.GetAttributes()), " map[]"))
+			}
+			st = next
+		}
+		if strings.Join(got, "; ") != "create; "+want {
+			t.Errorf("got %q, want create; %s", got, want)
+		}
 	}
 }
 

@@ -39,7 +39,7 @@ func taskEvents(d *diff, old, now *clusterpb.Task) {
 			d.update(s, now.GetDesiredReason(), a)
 		}
 		containerEvents(d, s, old, now)
-		statusEvents(d, s, old.GetStatus(), now)
+		statusEvents(d, s, old, now)
 	}
 	attachmentEvents(d, s, "connect", attached(now), attached(old))
 	attachmentEvents(d, s, "disconnect", attached(old), attached(now))
@@ -64,10 +64,24 @@ func whyEnded(t *clusterpb.Task) string {
 	return t.GetStatus().GetErr()
 }
 
+// hasStarted reports whether the task's main process runs or has run. Older nodes report no start time.
+func hasStarted(t *clusterpb.Task) bool {
+	main := pod.MainStatus(t.GetStatus())
+	return main.GetStartedAt() != nil || main.GetPid() != 0 || t.GetRunningAt() != nil
+}
+
+// isLaunch reports whether the main process has just started, and the task's "start" event would come too late for it:
+// after a health status, or never.
+func isLaunch(old, now *clusterpb.Task) bool {
+	status := now.GetStatus()
+	return !hasStarted(old) && hasStarted(now) && !lifecycle.Ended(old.GetStatus().GetState()) &&
+		(status.GetState() != lifecycle.Running || pod.Health(status, 0).GetState() > clusterpb.HealthStatus_STATE_STARTING)
+}
+
 // statusEvents adds an event for a new state, or for a new error in the same state. Progress within
 // a state, such as pull progress, produces no event.
-func statusEvents(d *diff, s subject, old *clusterpb.TaskStatus, t *clusterpb.Task) {
-	now := t.GetStatus()
+func statusEvents(d *diff, s subject, before, t *clusterpb.Task) {
+	old, now := before.GetStatus(), t.GetStatus()
 	entered := old.GetState() != now.GetState()
 	switch {
 	case lifecycle.Ended(old.GetState()): // report a task's exit only once
@@ -76,9 +90,14 @@ func statusEvents(d *diff, s subject, old *clusterpb.TaskStatus, t *clusterpb.Ta
 		if pod.HasExitCode(now) {
 			a[event.ExitCode] = number(pod.ExitCode(now))
 		}
+		if !hasStarted(before) && !hasStarted(t) {
+			a["launched"] = "false"
+		}
 		d.add(s, event.Die, whyEnded(t), a)
 	case now.GetState() == lifecycle.Running:
-		if entered {
+		if entered && (hasStarted(before) || isLaunch(before, t)) {
+			d.add(s, "start", "", attributes{"launched": "true"})
+		} else if entered {
 			d.add(s, "start", "", nil)
 		}
 		if now.GetUnready() && !old.GetUnready() {
@@ -91,18 +110,26 @@ func statusEvents(d *diff, s subject, old *clusterpb.TaskStatus, t *clusterpb.Ta
 	}
 }
 
+// containerEvents adds the events of a task's processes. The exit of the main one is the task's "die" event.
 func containerEvents(d *diff, s subject, old, now *clusterpb.Task) {
-	for i, c := range now.GetSpec().GetContainers() {
+	for _, i := range pod.StartOrder(now.GetSpec()) {
+		c, was, is := pod.At(now.GetSpec(), i), pod.StatusAt(old.GetStatus(), i), pod.StatusAt(now.GetStatus(), i)
 		var a attributes
-		if pod.Several(now.GetSpec()) {
+		if s.image = c.GetImage(); pod.Several(now.GetSpec()) {
 			a = attributes{"container": pod.ContainerName(c)}
+		}
+		if i == 0 && isLaunch(old, now) || i > 0 && was.GetStartedAt() == nil && is.GetStartedAt() != nil {
+			d.add(s, event.Launch, "", a)
 		}
 		health := pod.Health(now.GetStatus(), i).GetState()
 		if health > clusterpb.HealthStatus_STATE_STARTING && health != pod.Health(old.GetStatus(), i).GetState() {
 			d.add(s, "health_status: "+enumName(health), "", a)
 		}
-		if pod.StatusAt(now.GetStatus(), i).GetOomKilled() && !pod.StatusAt(old.GetStatus(), i).GetOomKilled() {
+		if is.GetOomKilled() && !was.GetOomKilled() {
 			d.add(s, "oom", "", a)
+		}
+		if i > 0 && is.GetStartedAt() != nil && pod.Ended(is) && !pod.Ended(was) {
+			d.add(s, "exit", is.GetErr(), attributes{"container": c.GetName(), event.ExitCode: number(is.GetExitCode())})
 		}
 	}
 }

@@ -30,7 +30,7 @@ const imageConfig = `{"os": "linux", "architecture": "amd64", "config": {"Cmd": 
 const imageBytes = 1000
 
 // imageStore is a node's fake ImageService. It stores only names, and tasks do not use it. Any
-// image can be pulled, but images from private.example.com require a login. An archive is a list of
+// Linux image can be pulled, but images from private.example.com require a login. An archive is a list of
 // names; those with the tag arm64 are skipped.
 type imageStore struct {
 	controlpb.UnimplementedImageServiceServer
@@ -75,7 +75,15 @@ func checkLogin(name, auth string) error {
 }
 
 func transferred(images ...*clusterpb.NodeImage) *controlpb.ImageProgress {
-	return &controlpb.ImageProgress{Stage: "done", DoneBytes: imageBytes, TotalBytes: imageBytes, Images: images}
+	p := transferring("done", imageBytes)
+	p.Images = images
+	return p
+}
+
+// transferring reports the progress of an image's only layer.
+func transferring(stage string, done int64) *controlpb.ImageProgress {
+	layer := &controlpb.LayerProgress{Digest: digest.FromString("layer").String(), DoneBytes: done, TotalBytes: imageBytes}
+	return &controlpb.ImageProgress{Stage: stage, DoneBytes: done, TotalBytes: imageBytes, Layers: []*controlpb.LayerProgress{layer}}
 }
 
 func (s *imageStore) ListImages(context.Context, *controlpb.ListImagesRequest) (*controlpb.ListImagesResponse, error) {
@@ -112,6 +120,14 @@ func (s *imageStore) PullImage(r *controlpb.PullImageRequest, stream controlpb.I
 	err := stream.Send(&controlpb.PullImageResponse{Progress: &controlpb.ImageProgress{Stage: "resolving"}})
 	if err = cmp.Or(err, checkLogin(r.GetImage(), r.GetRegistryAuth())); err != nil {
 		return err
+	}
+	if p := r.GetPlatform(); p != "" && !strings.HasPrefix(p, "linux") {
+		return fmt.Errorf("image %s has no manifest for %s: %w", r.GetImage(), p, errdefs.ErrNotFound)
+	}
+	if _, err := s.find(r.GetImage()); err != nil {
+		if err := stream.Send(&controlpb.PullImageResponse{Progress: transferring("fetching", imageBytes/4)}); err != nil {
+			return err
+		}
 	}
 	return stream.Send(&controlpb.PullImageResponse{Progress: transferred(s.put(r.GetImage(), ""))})
 }

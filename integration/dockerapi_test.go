@@ -35,18 +35,22 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/credential"
+	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/stack"
 	"github.com/muster/muster/proto/userkey"
 )
 
-// dockerBody sends a GET to a node's Engine API, expects 200, and returns the body.
-func dockerBody(ctx context.Context, t *testing.T, n *cluster.Node, path string) io.Reader {
-	t.Helper()
-	api := http.Client{Transport: &http.Transport{
+func engineClient(ctx context.Context, n *cluster.Node) *http.Client {
+	return &http.Client{Transport: &http.Transport{
 		DisableKeepAlives: true,
 		DialContext:       func(context.Context, string, string) (net.Conn, error) { return cluster.DialDocker(ctx, n) },
 	}}
-	r, err := api.Get("http://docker" + path)
+}
+
+// dockerBody sends a GET to a node's Engine API, expects 200, and returns the body.
+func dockerBody(ctx context.Context, t *testing.T, n *cluster.Node, path string) io.Reader {
+	t.Helper()
+	r, err := engineClient(ctx, n).Get("http://docker" + path)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -112,6 +116,42 @@ func TestEngineAPISurvivesManagerFailures(t *testing.T) {
 }
 
 // Each stream delivers what happens after it was opened, while it is still open.
+// Until an upgrade is finalized, a request must not fail because its spelling cannot be stored.
+func TestEngineAPIInFormatTwo(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 1}, func(ctx context.Context, c *cluster.Cluster) {
+		t, m1 := c.T(), c.Nodes["m1"]
+		c.StopGracefully(m1)
+		cluster.FoundedWithFormat(m1, format.Second)
+		c.Restart(m1)
+		c.Leader()
+		post := func(want int, path, body string) {
+			t.Helper()
+			if object, ok := strings.CutSuffix(path, "/update"); ok {
+				var meta swarm.Meta
+				dockerGet(ctx, t, m1, object)(&meta)
+				path += "?version=" + meta.Version.String()
+			}
+			r, err := engineClient(ctx, m1).Post("http://docker"+path, "application/json", strings.NewReader(body))
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer r.Body.Close()
+			if text, _ := io.ReadAll(r.Body); r.StatusCode != want {
+				t.Errorf("POST %s: %s, want %d: %s", path, r.Status, want, text)
+			}
+		}
+		const service = `{"Name":"web","TaskTemplate":{"ContainerSpec":{"Image":"app:1","Hosts":["::1 a b"]}}}`
+		post(http.StatusCreated, "/services/create", service)
+		post(http.StatusOK, "/services/web/update", service)
+		post(http.StatusCreated, "/networks/create", `{"Name":"a","Driver":"overlay","IPAM":{"Options":{"a":"b"}}}`)
+		post(http.StatusConflict, "/networks/create", `{"Name":"a.b","Driver":"overlay"}`)
+		post(http.StatusCreated, "/volumes/create", `{"Name":"v","ClusterVolumeSpec":{"Availability":"Active"}}`)
+		post(http.StatusOK, "/nodes/m1/update", `{"Name":"first"}`)
+		post(http.StatusOK, "/swarm/update", `{"Raft":{"ElectionTick":10,"HeartbeatTick":1,"LogEntriesForSlowFollowers":500}}`)
+		post(http.StatusConflict, "/swarm/update", `{"Labels":{"a":"b"}}`)
+	})
+}
+
 func TestLogsAndStatsAreFollowed(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Mixed: true}, func(ctx context.Context, c *cluster.Cluster) {
 		t, m1 := c.T(), c.Nodes["m1"]

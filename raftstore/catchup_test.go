@@ -10,7 +10,11 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/format"
+	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/raftstore"
+	"github.com/muster/muster/raftstore/state"
 )
 
 // lossyTransport drops the response to the first entries that follow a snapshot.
@@ -56,6 +60,32 @@ func TestResponseLostAfterSnapshot(t *testing.T) {
 		propose(b, l, node("next"))
 		eventually(b, "entry after the snapshot", func() bool { return has(behind, "next") })
 	})
+}
+
+func TestSlowFollowerEntriesDecideWhetherASnapshotIsSent(t *testing.T) {
+	for entries, wantSnapshot := range map[uint64]bool{2: true, 100: false} {
+		run(t, 3, func(b *bubble) {
+			transports := make(map[*member]*lossyTransport)
+			for _, m := range b.members {
+				m.stop()
+				m.config.WrapTransport = func(t raftstore.Transport) raftstore.Transport {
+					transports[m] = &lossyTransport{Transport: t}
+					return transports[m]
+				}
+				m.start()
+			}
+			heal(b.members[:2])
+			l := leader(b, b.members)
+			settings := &clusterpb.ClusterSpec{SnapshotInterval: new(uint64(5)), SlowFollowerEntries: entries}
+			propose(b, l, state.CreateCluster(&raftpb.CreateCluster{Id: "c", Format: format.Newest, Spec: settings}))
+			addNodes(b.T, l, "n", 20)
+			heal(b.members)
+			eventually(b, "the follower catches up", func() bool { return has(b.members[2], "n19") })
+			if sent := transports[l].snapshots.Load() > 0; sent != wantSnapshot {
+				b.Errorf("with %d retained entries: snapshot sent %t", entries, sent)
+			}
+		})
+	}
 }
 
 func TestFollowerCatchesUpQuicklyAfterLongOutage(t *testing.T) {

@@ -105,7 +105,7 @@ func (c *compactor) configure(settings *clusterpb.ClusterSpec) error {
 		files.Snapshots.Retain(1 + int(spec.MaxSnapshots(settings)))
 	}
 	return c.tuning.change(func(rc *raft.ReloadableConfig) {
-		rc.TrailingLogs = c.log.newest(c.keep, c.trailing)
+		rc.TrailingLogs = c.log.newest(c.keep, cmp.Or(settings.GetSlowFollowerEntries(), c.trailing))
 		rc.SnapshotThreshold = cmp.Or(settings.GetSnapshotInterval(), c.threshold)
 	})
 }

@@ -10,6 +10,7 @@ import (
 	mobynetwork "github.com/moby/moby/api/types/network"
 
 	"github.com/muster/muster/convert/docker"
+	"github.com/muster/muster/convert/docker/decode"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/id"
@@ -30,6 +31,8 @@ type NewNetwork struct {
 	Scope string
 	// IPAMOptions are stored with a bridge.
 	IPAMOptions map[string]string
+	// DockerForm is stored with a network of the cluster.
+	DockerForm *clusterpb.DockerForm
 }
 
 // Create creates a network and returns its ID. A name that the node or the cluster has is AlreadyExists.
@@ -58,7 +61,7 @@ func (s Networks) Create(ctx context.Context, r NewNetwork) (string, error) {
 	if len(r.IPAMOptions) > 0 {
 		return "", fmt.Errorf("IPAM options are supported only for the bridges of a node: %w", errdefs.ErrNotImplemented)
 	}
-	created, err := s.cluster.CreateNetwork(ctx, &controlpb.CreateNetworkRequest{Spec: r.Spec})
+	created, err := s.cluster.CreateNetwork(ctx, &controlpb.CreateNetworkRequest{Spec: r.Spec, DockerForm: r.DockerForm})
 	// A worker with read access passes the probe, and a cluster with an older state format rejects a dot in the name.
 	if mayBeBridge && (noManager(err) || r.Spec.GetLocal() && errdefs.IsFailedPrecondition(err)) {
 		return s.createBridge(ctx, r)
@@ -173,8 +176,10 @@ func bridgeNetwork(b *standalonepb.Bridge) Network {
 
 // Docker returns the network in Docker's shape, with the standalone containers in it.
 func (n Network) Docker() docker.Network {
-	out := docker.NetworkOf(n.GetNetwork())
-	out.IPAM.Options = n.Bridge.GetSpec().GetIpamOptions()
+	out := decode.ShowNetwork(n.GetNetwork())
+	if n.Bridge != nil {
+		out.IPAM.Options = n.Bridge.GetSpec().GetIpamOptions()
+	}
 	for _, m := range n.Members {
 		e := mobynetwork.EndpointResource{Name: m.GetContainerName(), EndpointID: m.GetEndpoint().GetId()}
 		_ = e.MacAddress.UnmarshalText([]byte(m.GetEndpoint().GetMacAddress())) // the node has validated it

@@ -118,7 +118,9 @@ func TestCreateChoosesNodeOrCluster(t *testing.T) {
 	}{
 		"bridge on a manager":       {&daemon{}, NewNetwork{Spec: bridge}, "cluster", false},
 		"scope local":               {&daemon{}, NewNetwork{Spec: bridge, Scope: docker.ScopeLocal}, "node", false},
-		"name with a dot":           {&daemon{}, NewNetwork{Spec: localNetwork("a.b").GetSpec()}, "node", false},
+		"name with a dot":           {&daemon{}, NewNetwork{Spec: localNetwork("a.b").GetSpec()}, "cluster", false},
+		"name only for a bridge":    {&daemon{}, NewNetwork{Spec: localNetwork("a_").GetSpec()}, "node", false},
+		"older state format":        {&daemon{errCluster: errdefs.ErrFailedPrecondition}, NewNetwork{Spec: localNetwork("a.b").GetSpec()}, "node", false},
 		"no cluster":                {&daemon{errCluster: call.ErrNoCluster()}, NewNetwork{Spec: bridge}, "node", false},
 		"overlay without a cluster": {&daemon{errCluster: call.ErrNoCluster()}, NewNetwork{Spec: overlay, Scope: docker.ScopeSwarm}, "", true},
 		"bridge without a leader":   {&daemon{errCluster: call.ErrNoLeader()}, NewNetwork{Spec: bridge}, "node", false},

@@ -13,6 +13,10 @@ import (
 	"github.com/muster/muster/proto/role"
 )
 
+// EngineVersion is the release of Docker that introduced the newest API version that muster serves. Tools compare it
+// with Docker's releases to choose features, so muster's own version would mislead them.
+const EngineVersion = "28.3.0+muster"
+
 // Node is a node, with the images it holds.
 type Node struct {
 	ID string
@@ -43,6 +47,8 @@ type NodeDescription struct {
 type EngineDescription struct {
 	swarm.EngineDescription
 	ContainerdVersion string `json:",omitempty"`
+	// MusterVersion is set in the Engine API, where EngineVersion is the equivalent version of Docker.
+	MusterVersion string `json:",omitempty"`
 }
 
 // NodeStatus is the observed state of a node. Gossip is its state according to membership gossip.
@@ -66,7 +72,7 @@ func NodeOf(v *controlpb.NodeView) Node {
 		Meta: meta(n),
 		Spec: NodeSpec{
 			NodeSpec: swarm.NodeSpec{
-				Annotations:  swarm.Annotations{Labels: labels(n.GetSpec().GetLabels())},
+				Annotations:  swarm.Annotations{Name: n.GetSpec().GetName(), Labels: labels(n.GetSpec().GetLabels())},
 				Role:         Role(role.Desired(n)),
 				Availability: cmp.Or(word[swarm.NodeAvailability](n.GetSpec().GetAvailability(), "AVAILABILITY_"), swarm.NodeAvailabilityActive),
 			},

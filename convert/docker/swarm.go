@@ -1,6 +1,7 @@
 package docker
 
 import (
+	"cmp"
 	"crypto/x509"
 	"encoding/pem"
 	"net/netip"
@@ -48,9 +49,9 @@ func ClusterInfoOf(c *clusterpb.Cluster) swarm.ClusterInfo {
 	out := swarm.ClusterInfo{
 		ID: c.GetId(), Meta: meta(c), DataPathPort: c.GetDataPathPort(),
 		Spec: swarm.Spec{
-			Annotations:      swarm.Annotations{Name: ClusterName, Labels: labels(nil)},
+			Annotations:      swarm.Annotations{Name: ClusterName, Labels: labels(c.GetSpec().GetLabels())},
 			Orchestration:    swarm.OrchestrationConfig{TaskHistoryRetentionLimit: new(int64(spec.HistoryLimit(c.GetSpec())))},
-			Raft:             swarm.RaftConfig{SnapshotInterval: spec.SnapshotInterval(c.GetSpec()), KeepOldSnapshots: new(spec.MaxSnapshots(c.GetSpec()))},
+			Raft:             RaftConfigOf(c.GetSpec()),
 			EncryptionConfig: swarm.EncryptionConfig{AutoLockManagers: c.GetSpec().GetAutolock()},
 			Dispatcher:       swarm.DispatcherConfig{HeartbeatPeriod: spec.HeartbeatPeriod(c.GetSpec())},
 			CAConfig:         caConfig(c.GetSpec()),
@@ -64,6 +65,17 @@ func ClusterInfoOf(c *clusterpb.Cluster) swarm.ClusterInfo {
 		}
 	}
 	return out
+}
+
+// RaftConfigOf returns the raft settings of s, with the defaults filled in. The default ticks are Docker's.
+func RaftConfigOf(s *clusterpb.ClusterSpec) swarm.RaftConfig {
+	const electionTick, heartbeatTick, slowFollowerEntries = 10, 1, 10_240
+	return swarm.RaftConfig{
+		SnapshotInterval: spec.SnapshotInterval(s), KeepOldSnapshots: new(spec.MaxSnapshots(s)),
+		LogEntriesForSlowFollowers: cmp.Or(s.GetSlowFollowerEntries(), slowFollowerEntries),
+		ElectionTick:               int(cmp.Or(s.GetElectionTick(), electionTick)),
+		HeartbeatTick:              int(cmp.Or(s.GetHeartbeatTick(), heartbeatTick)),
+	}
 }
 
 func caConfig(s *clusterpb.ClusterSpec) swarm.CAConfig {

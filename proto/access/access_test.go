@@ -173,7 +173,7 @@ func TestSpecFieldsAreReviewedForPrivilege(t *testing.T) {
 		&clusterpb.Mount{}:       `target read_only volume bind tmpfs image pod`,
 		&clusterpb.NetworkSpec{}: `name labels subnets ipv4 ipv6 internal options local attachable ingress`,
 		&clusterpb.FileSpec{}:    `kind name labels template driver tree`,
-		&clusterpb.NodeSpec{}:    `labels availability taints role`,
+		&clusterpb.NodeSpec{}:    `labels availability taints role name`,
 	} {
 		fields := m.ProtoReflect().Descriptor().Fields()
 		for i := range fields.Len() {

@@ -144,7 +144,7 @@ func (tx *tx) createNetwork(c *raftpb.CreateNetwork) error {
 	ports, _ := tx.networks.get(network.Ingress)
 	n := &clusterpb.Network{
 		Id: c.GetId(), Version: tx.index, CreatedAt: now, UpdatedAt: now, Spec: c.GetSpec(), Subnets: c.GetSubnets(),
-		Encrypted: network.IsEncrypted(c.GetSpec()) || ports.GetEncrypted(),
+		Encrypted: network.IsEncrypted(c.GetSpec()) || ports.GetEncrypted(), DockerForm: c.GetDockerForm(),
 	}
 	if exists {
 		n.Encrypted = network.IsEncrypted(c.GetSpec())

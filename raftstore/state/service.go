@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"iter"
 	"slices"
 	"strings"
@@ -224,7 +225,7 @@ func (tx *tx) withNewSpec(old *clusterpb.Service, next *raftpb.PutService) (*clu
 	if old.GetAutoscale() != nil { // a rollback restores the spec, but keeps the autoscaled replicas
 		svc.Spec = withReplicas(svc.GetSpec(), spec.Replicas(old.GetSpec()))
 	}
-	svc.Ports, svc.Virtual, svc.Files = ports, virtual, files
+	svc.Ports, svc.Virtual, svc.Files, svc.DockerForm = ports, virtual, files, dockerFormAfter(old, next)
 	svc.Version = tx.index
 	svc.UpdatedAt = timestamppb.New(tx.now)
 	copyPortRestrictions(tx, old.GetId(), ports)
@@ -236,6 +237,18 @@ func (tx *tx) withNewSpec(old *clusterpb.Service, next *raftpb.PutService) (*clu
 		svc.History = rollout.Record(old, svc.GetSpecVersion(), next.GetRollback())
 	}
 	return svc, nil
+}
+
+// dockerFormAfter returns a service's Docker form after a write. A rollback restores the form of its target.
+func dockerFormAfter(old *clusterpb.Service, next *raftpb.PutService) *clusterpb.DockerForm {
+	if next.GetRollback() {
+		for _, r := range slices.Backward(old.GetHistory()) {
+			if r.GetRestarts() == next.GetRestarts() && proto.Equal(r.GetSpec().GetTask(), next.GetSpec().GetTask()) {
+				return r.GetDockerForm()
+			}
+		}
+	}
+	return cmp.Or(next.GetDockerForm(), old.GetDockerForm())
 }
 
 // replacesTasks reports whether tasks created from old's spec, images, files and restarts are out

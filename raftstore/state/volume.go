@@ -155,7 +155,9 @@ func createVolume(tx *tx, c *raftpb.CreateVolume) error {
 		}
 		ids[key] = f.GetId()
 	}
-	putVolume(tx, &clusterpb.Volume{Id: name, CreatedAt: timestamppb.New(tx.now), Spec: c.GetSpec(), Policy: c.GetPolicy(), SecretIds: ids})
+	putVolume(tx, &clusterpb.Volume{
+		Id: name, CreatedAt: timestamppb.New(tx.now), Spec: c.GetSpec(), Policy: c.GetPolicy(), SecretIds: ids, DockerForm: c.GetDockerForm(),
+	})
 	return nil
 }
 

@@ -75,8 +75,9 @@ func capabilities(r *reader, names []string) (out []string) {
 
 func setPrivileges(r *reader, c *clusterpb.ContainerSpec, p swarm.Privileges) {
 	r.unsupported(orZero(p.CredentialSpec) != swarm.CredentialSpec{}, "Privileges.CredentialSpec", "it applies only to Windows")
-	selinux := orZero(p.SELinuxContext)
-	r.unsupported(selinux != swarm.SELinuxContext{Disable: selinux.Disable}, "Privileges.SELinuxContext", "containers have no SELinux labels")
+	if selinux := orZero(p.SELinuxContext); selinux != (swarm.SELinuxContext{Disable: selinux.Disable}) {
+		r.warn("Privileges.SELinuxContext", "ignored: containers have no SELinux labels")
+	}
 	c.NoNewPrivileges = p.NoNewPrivileges
 
 	seccomp := orZero(p.Seccomp)

@@ -5,4 +5,7 @@
 // clients send back the objects they have read. The other functions convert Docker's requests to
 // muster's. Each request field is accepted, rejected by name (InvalidArgument), or ignored with a
 // warning. A test checks this for every field of Docker's types. The managers validate the values.
+//
+// An accepted request reads back as it was sent. The values that its conversion loses are stored with
+// the object, in a DockerForm.
 package decode

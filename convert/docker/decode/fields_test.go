@@ -11,6 +11,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
+	"github.com/moby/moby/api/types/volume"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/internal/goldentest"
@@ -24,6 +25,8 @@ var noEffect = map[string]string{
 	".ConfigID":               "the handler checks it and fills in the name",
 	".ForceUpdate":            "a new service has no tasks to replace",
 	".SELinuxContext.Disable": "containers get no labels anyway",
+	".Ports.Name":             "it only reads back, as in Docker",
+	".IPAM.Options":           "they only read back, as with Docker's default driver",
 	".CheckDuplicate":         "names are always unique",
 }
 
@@ -34,12 +37,18 @@ func TestEveryFieldIsHandled(t *testing.T) {
 	report := slices.Concat(
 		probe(t, "service", func(s ServiceSpec) (*controlpb.CreateServiceRequest, []string, error) {
 			typeMounts(orZero(s.TaskTemplate.ContainerSpec).Mounts)
-			return CreateService(s)
+			r, warnings, err := CreateService(s)
+			r.DockerForm = nil // any field changes it
+			return r, warnings, err
 		}),
 		probe(t, "secret", withoutWarnings(func(s swarm.SecretSpec) (*controlpb.CreateFileRequest, error) { return CreateFile(file.Secret, s) })),
 		probe(t, "network", withoutWarnings(NetworkSpec)),
 		probe(t, "connect", withoutWarnings(ConnectTask)),
-		probe(t, "volume", withoutWarnings(CreateVolume)),
+		probe(t, "volume", withoutWarnings(func(v volume.CreateRequest) (*controlpb.CreateVolumeRequest, error) {
+			r, err := CreateVolume(v)
+			r.DockerForm = nil
+			return r, err
+		})),
 	)
 	goldentest.Compare(t, "fields.txt", strings.Join(report, ""))
 }

@@ -47,6 +47,8 @@ func FuzzService(f *testing.F) {
 		svc := &clusterpb.Service{Spec: r.GetSpec()}
 		wantEqual(t, svc.GetSpec(), update(t, svc, sent, latest).GetSpec())
 		wantEqual(t, svc.GetSpec(), update(t, svc, read(t, svc, false), latest).GetSpec())
+		svc.DockerForm = r.GetDockerForm()
+		wantEqual(t, svc.GetSpec(), update(t, svc, read(t, svc, false), latest).GetSpec())
 		spelled := update(t, svc, read(t, svc, true), latest).GetSpec()
 		if err := spec.ValidateService(spelled); err != nil || !spec.SameTask(svc.GetSpec().GetTask(), spelled.GetTask(), nil, nil) {
 			t.Errorf("sending back the defaults replaces tasks or fails (%v): %v", err, spelled)

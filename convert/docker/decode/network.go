@@ -9,6 +9,7 @@ import (
 
 	mobynetwork "github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/convert/docker"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -51,7 +52,6 @@ func NetworkSpec(n Network) (*clusterpb.NetworkSpec, error) {
 	oneOf(r, "Scope", n.Scope, docker.ScopeSwarm, docker.ScopeLocal)
 	oneOf(r, "IPAM.Driver", ipam.Driver, "default")
 	r.unsupported(n.Driver == docker.DriverOverlay && n.Scope == docker.ScopeLocal, "Scope", "an overlay network has the scope swarm")
-	r.unsupported(len(ipam.Options) > 0, "IPAM.Options", "the default driver has no options")
 	r.unsupported(n.ConfigOnly, "ConfigOnly", "a network has one configuration for all nodes")
 	r.unsupported(orZero(n.ConfigFrom).Network != "", "ConfigFrom", "a network has one configuration for all nodes")
 	out := &clusterpb.NetworkSpec{
@@ -68,6 +68,40 @@ func NetworkSpec(n Network) (*clusterpb.NetworkSpec, error) {
 	}
 	return out, r.err
 }
+
+// NetworkForm returns the record from which a request that was converted to s reads back as it was sent, or nil if
+// none is needed.
+func NetworkForm(n Network, s *clusterpb.NetworkSpec) *clusterpb.DockerForm {
+	created := &clusterpb.Network{Spec: s}
+	for _, subnet := range s.GetSubnets() {
+		created.Subnets = append(created.Subnets, subnet.GetSubnet())
+	}
+	shown := docker.NetworkOf(created)
+	slices.SortStableFunc(shown.IPAM.Config, ipv4First)
+	sent := mobynetwork.CreateRequest{Scope: n.Scope, Options: n.Options, IPAM: n.IPAM}
+	return orNil(&clusterpb.DockerForm{Fields: lostFields(sent, networkRequest(shown))})
+}
+
+// ShowNetwork returns n in Docker's format, without Services.
+func ShowNetwork(n *clusterpb.Network) docker.Network {
+	out := docker.NetworkOf(n)
+	shown := networkRequest(out)
+	sent := restoreFields(shown, n.GetDockerForm().GetFields(), func(r mobynetwork.CreateRequest) bool {
+		r.IPAM = &mobynetwork.IPAM{Driver: r.IPAM.Driver, Config: slices.SortedStableFunc(slices.Values(r.IPAM.Config), ipv4First)}
+		meaning, _ := NetworkSpec(Network{CreateRequest: shown})
+		other, err := NetworkSpec(Network{CreateRequest: r})
+		return err == nil && proto.Equal(other, meaning)
+	})
+	out.Scope, out.Options, out.IPAM = sent.Scope, sent.Options, *sent.IPAM
+	return out
+}
+
+// networkRequest returns the settings of n that a conversion may change.
+func networkRequest(n docker.Network) mobynetwork.CreateRequest {
+	return mobynetwork.CreateRequest{Driver: n.Driver, Scope: n.Scope, Options: n.Options, IPAM: &n.IPAM}
+}
+
+func ipv4First(a, b mobynetwork.IPAMConfig) int { return a.Subnet.Addr().Compare(b.Subnet.Addr()) }
 
 func subnetSpec(r *reader, c mobynetwork.IPAMConfig) *clusterpb.SubnetSpec {
 	if !c.Subnet.IsValid() {

@@ -2,14 +2,20 @@ package decode
 
 import (
 	"cmp"
+	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/muster/muster/convert/docker"
 	"github.com/muster/muster/internal/text"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/logdriver"
+	"github.com/muster/muster/proto/network"
+	"github.com/muster/muster/proto/port"
+	"github.com/muster/muster/proto/spec"
 )
 
 // ServiceSpec is the body of a request that creates or updates a service. The caller has replaced
@@ -20,19 +26,28 @@ type ServiceSpec struct {
 	Networks []swarm.NetworkAttachmentConfig
 }
 
+func (s ServiceSpec) attachments() []swarm.NetworkAttachmentConfig {
+	if len(s.TaskTemplate.Networks) == 0 {
+		return s.Networks
+	}
+	return s.TaskTemplate.Networks
+}
+
 // CreateService returns the request that creates the service, and warnings for the user.
 func CreateService(s ServiceSpec) (*controlpb.CreateServiceRequest, []string, error) {
 	var r reader
 	request := &controlpb.CreateServiceRequest{Spec: serviceSpec(&r, s), Platforms: platforms(s), AllowUnresolved: true}
+	if r.err == nil {
+		request.DockerForm = serviceForm(s, 0)
+	}
 	return request, r.warnings, r.err
 }
 
 func serviceSpec(r *reader, s ServiceSpec) *clusterpb.ServiceSpec {
-	if len(s.TaskTemplate.Networks) == 0 {
-		s.TaskTemplate.Networks = s.Networks
-	} else if len(s.Networks) > 0 {
+	if len(s.TaskTemplate.Networks) > 0 && len(s.Networks) > 0 {
 		r.warn("Networks", "ignored because TaskTemplate.Networks is set")
 	}
+	s.TaskTemplate.Networks = s.attachments()
 	endpoint := orZero(s.EndpointSpec)
 	out := &clusterpb.ServiceSpec{
 		Name:         s.Name,
@@ -44,7 +59,21 @@ func serviceSpec(r *reader, s ServiceSpec) *clusterpb.ServiceSpec {
 		Ports:        ports(r, endpoint.Ports),
 	}
 	setMode(r, out, s.Mode)
+	dropIneffective(r, out)
 	return out
+}
+
+// dropIneffective removes the settings that Docker accepts and ignores in combination with others. The managers
+// would reject them.
+func dropIneffective(r *reader, s *clusterpb.ServiceSpec) {
+	if p := s.GetTask().GetPlacement(); spec.IsGlobal(s) && (len(p.GetSpread()) > 0 || p.GetMaxPerNode() > 0) {
+		r.warn("Placement", "Preferences and MaxReplicas are ignored: a global service has one task on each node")
+		s.Task.Placement = orNil(&clusterpb.Placement{Constraints: p.GetConstraints()})
+	}
+	if network.Instead(s.GetTask()) == network.Host && slices.ContainsFunc(s.GetPorts(), port.HasHostMode) {
+		r.warn("EndpointSpec.Ports", "host-mode ports are ignored: with network host, tasks listen on the node's ports")
+		s.Ports = slices.DeleteFunc(s.GetPorts(), port.HasHostMode)
+	}
 }
 
 // setMode applies Docker's defaults: one replica; for a job, one concurrent task and as many
@@ -89,17 +118,19 @@ func updateConfig(r *reader, field string, u *swarm.UpdateConfig) *clusterpb.Upd
 
 func ports(r *reader, list []swarm.PortConfig) (out []*clusterpb.Port) {
 	for _, p := range list {
-		if p.Name != "" {
-			r.warn("Ports.Name", "%s is ignored: ports have no names", text.Quote(p.Name))
-		}
+		setPortDefaults(&p)
 		out = append(out, &clusterpb.Port{
-			Protocol:  enum[clusterpb.Port_Protocol](r, "Ports.Protocol", cmp.Or(p.Protocol, "tcp")),
-			Mode:      enum[clusterpb.Port_Mode](r, "Ports.PublishMode", cmp.Or(p.PublishMode, swarm.PortConfigPublishModeIngress)),
+			Protocol:  enum[clusterpb.Port_Protocol](r, "Ports.Protocol", p.Protocol),
+			Mode:      enum[clusterpb.Port_Mode](r, "Ports.PublishMode", p.PublishMode),
 			Target:    p.TargetPort,
 			Published: p.PublishedPort,
 		})
 	}
 	return out
+}
+
+func setPortDefaults(p *swarm.PortConfig) {
+	p.Protocol, p.PublishMode = cmp.Or(p.Protocol, "tcp"), cmp.Or(p.PublishMode, swarm.PortConfigPublishModeIngress)
 }
 
 // TaskSpec converts a task template on its own. It drops the warnings.
@@ -145,9 +176,16 @@ func limits(r *reader, all swarm.ResourceRequirements) *clusterpb.Resources {
 func reservations(r *reader, asked swarm.Resources) *clusterpb.Resources {
 	out := &clusterpb.Resources{NanoCpus: asked.NanoCPUs, MemoryBytes: asked.MemoryBytes}
 	for _, g := range asked.GenericResources {
-		r.unsupported(g.NamedResourceSpec != nil, "GenericResources.NamedResourceSpec", "reserve a count with DiscreteResourceSpec")
-		discrete := orZero(g.DiscreteResourceSpec)
-		out.Generic = append(out.Generic, &clusterpb.GenericResource{Kind: discrete.Kind, Amount: discrete.Value})
+		unit := orZero(g.DiscreteResourceSpec)
+		if named := g.NamedResourceSpec; named != nil {
+			r.warn("GenericResources.NamedResourceSpec", "reserves any one unit of %s, not necessarily %s", text.Quote(named.Kind), text.Quote(named.Value))
+			unit = swarm.DiscreteGenericResource{Kind: named.Kind, Value: 1}
+		}
+		if i := slices.IndexFunc(out.GetGeneric(), func(o *clusterpb.GenericResource) bool { return o.GetKind() == unit.Kind }); i >= 0 && unit.Value > 0 {
+			out.Generic[i].Amount += unit.Value
+		} else {
+			out.Generic = append(out.Generic, &clusterpb.GenericResource{Kind: unit.Kind, Amount: unit.Value})
+		}
 	}
 	return orNil(out)
 }
@@ -164,7 +202,12 @@ func restartPolicy(r *reader, p swarm.RestartPolicy) *clusterpb.RestartPolicy {
 func placement(r *reader, p swarm.Placement) *clusterpb.Placement {
 	out := &clusterpb.Placement{Constraints: p.Constraints, MaxPerNode: count(r, "Placement.MaxReplicas", p.MaxReplicas)}
 	for _, preference := range p.Preferences {
-		out.Spread = append(out.Spread, orZero(preference.Spread).SpreadDescriptor)
+		key := orZero(preference.Spread).SpreadDescriptor
+		if lower := strings.ToLower(key); strings.HasPrefix(lower, "node.labels.") || strings.HasPrefix(lower, "engine.labels.") {
+			out.Spread = append(out.Spread, key)
+		} else {
+			r.warn("Placement.Preferences", "%s is ignored, as in Docker: use node.labels.NAME or engine.labels.NAME", text.Quote(key))
+		}
 	}
 	return orNil(out)
 }
@@ -180,7 +223,13 @@ func platforms(s ServiceSpec) (out []*clusterpb.Platform) {
 
 func attachments(r *reader, list []swarm.NetworkAttachmentConfig) (out []*clusterpb.AttachmentSpec) {
 	for _, a := range list {
-		r.unsupported(len(a.DriverOpts) > 0, "Networks.DriverOpts", "set options on the network, and sysctls on the service")
+		if len(a.DriverOpts) > 0 {
+			r.warn("Networks.DriverOpts", "ignored: set options on the network, and sysctls on the service")
+		}
+		if a.Target == docker.DriverBridge {
+			r.warn("Networks", "bridge is ignored: tasks have outbound access without it, and reach standalone containers through an attachable network")
+			continue
+		}
 		out = append(out, &clusterpb.AttachmentSpec{Network: a.Target, Aliases: a.Aliases})
 	}
 	return out

@@ -31,10 +31,15 @@ func Previous(s *clusterpb.Service) *clusterpb.SpecRecord {
 func ShowService(s *clusterpb.Service, networks Networks, defaults bool) swarm.Service {
 	ours := docker.ServiceOf(s)
 	out := swarm.Service{
-		ID: ours.ID, Meta: ours.Meta, Spec: plainSpec(ours.Spec, s.GetSpec(), defaults),
+		ID: ours.ID, Meta: ours.Meta, Spec: clientSpec(ours.Spec, rollout.Present(s), defaults),
 		Endpoint: swarm.Endpoint{Ports: plainPorts(ours.Endpoint.Ports), VirtualIPs: ours.Endpoint.VirtualIPs},
 	}
 	out.Endpoint.Spec = *out.Spec.EndpointSpec
+	if named := out.Endpoint.Spec.Ports; len(named) == len(out.Endpoint.Ports) {
+		for i, p := range named {
+			out.Endpoint.Ports[i].Name = p.Name
+		}
+	}
 	networks.useIDs(out.Spec.TaskTemplate.Networks)
 	if previous := Previous(s); previous != nil {
 		out.PreviousSpec = new(showSpec(previous))
@@ -80,7 +85,19 @@ func ShowTask(t *clusterpb.Task, networks Networks) swarm.Task {
 
 // showSpec returns r in Docker's format, with networks referenced by name.
 func showSpec(r *clusterpb.SpecRecord) swarm.ServiceSpec {
-	return plainSpec(docker.ServiceSpecOf(r.GetSpec(), r.GetImages(), r.GetFiles(), r.GetRestarts()), r.GetSpec(), false)
+	return clientSpec(docker.ServiceSpecOf(r.GetSpec(), r.GetImages(), r.GetFiles(), r.GetRestarts()), r, false)
+}
+
+// clientSpec returns s, the conversion of r, as an Engine API client reads it.
+func clientSpec(s docker.ServiceSpec, r *clusterpb.SpecRecord, defaults bool) swarm.ServiceSpec {
+	out := plainSpec(s, r.GetSpec(), defaults)
+	if r.GetDockerForm() == nil {
+		return out
+	}
+	if !defaults {
+		omitDefaults(&out, r.GetSpec())
+	}
+	return asSent(out, r)
 }
 
 func plainSpec(s docker.ServiceSpec, written *clusterpb.ServiceSpec, defaults bool) swarm.ServiceSpec {

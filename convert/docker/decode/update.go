@@ -32,10 +32,13 @@ func UpdateService(old *clusterpb.Service, s ServiceSpec, minor int) (*controlpb
 	}
 	// A changed ForceUpdate counter requests a restart. 0 does not, because a client that has not read the
 	// counter sends 0.
-	restarts := s.TaskTemplate.ForceUpdate
+	counter, restarts := s.TaskTemplate.ForceUpdate, old.GetRestarts()
+	force := counter != 0 && counter != shown.TaskTemplate.ForceUpdate
+	if force {
+		restarts = rollout.NextRestart(old)
+	}
 	request := &controlpb.UpdateServiceRequest{
-		Service: old.GetId(), Version: old.GetVersion(), AllowUnresolved: true,
-		Force: restarts != 0 && restarts != old.GetRestarts(),
+		Service: old.GetId(), Version: old.GetVersion(), AllowUnresolved: true, Force: force, DockerForm: serviceForm(s, restarts),
 	}
 
 	was, is := pod.Main(read.GetTask()), pod.Main(sent.GetTask())
@@ -46,7 +49,7 @@ func UpdateService(old *clusterpb.Service, s ServiceSpec, minor int) (*controlpb
 	if isSameReference(ref, was.GetImage()) || isSameReference(ref, pod.Image(old.GetSpec().GetTask(), old.GetImages())) {
 		is.Image = was.GetImage()
 	}
-	if request.GetForce() && !ref.IsPinned() {
+	if force && !ref.IsPinned() {
 		// Docker's nodes pull a tag for each new task, and deploy tools rely on that.
 		request.Resolve = controlpb.ResolveImages_RESOLVE_IMAGES_ALWAYS
 	}

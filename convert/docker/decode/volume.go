@@ -16,6 +16,11 @@ import (
 // ShowVolume returns v as Docker shows a cluster volume.
 func ShowVolume(v *controlpb.VolumeView) mobyvolume.Volume {
 	out := docker.VolumeOf(v).Volume
+	shown := out.ClusterVolume.Spec
+	out.ClusterVolume.Spec = restoreFields(shown, v.GetVolume().GetDockerForm().GetFields(), func(s mobyvolume.ClusterVolumeSpec) bool {
+		var r reader
+		return proto.Equal(volumePolicy(&r, s), volumePolicy(new(reader), shown)) && r.err == nil && *s.CapacityRange == *shown.CapacityRange
+	})
 	// "docker volume ls --cluster" derives its status from the two fields set below.
 	for _, holder := range v.GetHolders() {
 		out.ClusterVolume.Info = &mobyvolume.Info{VolumeID: out.Name}
@@ -39,6 +44,8 @@ func CreateVolume(v mobyvolume.CreateRequest) (*controlpb.CreateVolumeRequest, e
 		r.unsupported(v.DriverOpts[volume.SizeOption] != "", "CapacityRange.LimitBytes", "the size option already sets a limit")
 		out.Spec.Options[volume.SizeOption] = strconv.FormatInt(limit, 10)
 	}
+	shown := ShowVolume(&controlpb.VolumeView{Volume: &clusterpb.Volume{Spec: out.GetSpec(), Policy: out.GetPolicy()}})
+	out.DockerForm = orNil(&clusterpb.DockerForm{Fields: lostFields(cluster, shown.ClusterVolume.Spec)})
 	return out, r.err
 }
 

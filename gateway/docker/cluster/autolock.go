@@ -7,7 +7,9 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/convert/docker"
 	"github.com/muster/muster/gateway/docker/rest"
+	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
@@ -54,6 +56,14 @@ func (h handlers) unlock(ctx context.Context, c *rest.Call) error {
 	var body swarm.UnlockRequest
 	if err := c.Decode(&body); err != nil {
 		return err
+	}
+	switch status, err := h.local.GetStatus(ctx, &nodepb.GetStatusRequest{}); {
+	case err != nil:
+		return err
+	case docker.SwarmOf(status).LocalNodeState == swarm.LocalNodeStateInactive:
+		return call.ErrNoCluster()
+	case docker.SwarmOf(status).LocalNodeState == swarm.LocalNodeStateActive:
+		return rest.Errorf(http.StatusConflict, "swarm is not locked")
 	}
 	if _, err := h.local.Unlock(ctx, &nodepb.UnlockRequest{Key: body.UnlockKey}); err != nil {
 		return err

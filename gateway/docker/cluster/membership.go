@@ -47,6 +47,9 @@ func (h handlers) join(ctx context.Context, c *rest.Call) error {
 	if len(body.RemoteAddrs) == 0 {
 		return rest.Invalidf("at least 1 RemoteAddr is required to join")
 	}
+	if body.JoinToken == "" {
+		return rest.Invalidf(`a join token is necessary to join this swarm: run "docker swarm join-token worker" on a manager`)
+	}
 	availability, err := availabilityOf(body.Availability)
 	if err != nil {
 		return err

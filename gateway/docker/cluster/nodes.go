@@ -11,6 +11,7 @@ import (
 	"github.com/muster/muster/gateway/docker/rest"
 	"github.com/muster/muster/proto/call"
 	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/format"
 )
 
 func (h handlers) listNodes(ctx context.Context, c *rest.Call) error {
@@ -48,16 +49,25 @@ func (h handlers) inspectNode(ctx context.Context, c *rest.Call) error {
 func (h handlers) nodeConverter(ctx context.Context) (func(*controlpb.NodeView) docker.Node, error) {
 	r, err := h.cluster.GetCluster(ctx, &controlpb.GetClusterRequest{})
 	if call.IsOnWorker(err) {
-		return docker.NodeOf, nil
+		return engineNode, nil
 	}
 	if err != nil {
 		return nil, err
 	}
 	return func(v *controlpb.NodeView) docker.Node {
-		n := docker.NodeOf(v)
+		n := engineNode(v)
 		n.Description.TLSInfo = docker.NodeTLSInfo(r.GetCluster(), v.GetNode())
 		return n
 	}, nil
+}
+
+// engineNode reports the same engine version as the node's /version and /info.
+func engineNode(v *controlpb.NodeView) docker.Node {
+	n := docker.NodeOf(v)
+	if e := &n.Description.Engine; e.EngineVersion != "" {
+		e.EngineVersion, e.MusterVersion = docker.EngineVersion, e.EngineVersion
+	}
+	return n
 }
 
 func (h handlers) updateNode(ctx context.Context, c *rest.Call) error {
@@ -80,6 +90,15 @@ func (h handlers) updateNode(ctx context.Context, c *rest.Call) error {
 	next, err := nodeSpec(*body, current)
 	if err != nil {
 		return err
+	}
+	if next.GetName() != "" {
+		cluster, err := h.cluster.GetCluster(ctx, &controlpb.GetClusterRequest{})
+		if err != nil {
+			return err
+		}
+		if format.Of(cluster.GetCluster()) < format.Third { // the name has no effect, so it must not fail the update
+			next.Name = ""
+		}
 	}
 	if _, err := h.nodes.UpdateNode(ctx, &controlpb.UpdateNodeRequest{Node: current.GetId(), Version: version, Spec: next}); err != nil {
 		return rest.Missing(err, "node", c.Name)

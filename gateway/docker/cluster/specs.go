@@ -51,12 +51,10 @@ func clusterSpec(in swarm.Spec, current *clusterpb.ClusterSpec) (*clusterpb.Clus
 		}
 		next.TaskHistoryLimit = new(int32(*limit))
 	}
-	if keep := in.Raft.KeepOldSnapshots; keep != nil && *keep != spec.MaxSnapshots(current) {
-		next.MaxSnapshots = keep
+	if in.Labels != nil {
+		next.Labels = in.Labels
 	}
-	if interval := in.Raft.SnapshotInterval; interval != 0 && interval != spec.SnapshotInterval(current) {
-		next.SnapshotInterval = &interval
-	}
+	setRaftConfig(next, in.Raft)
 	next.Autolock = in.EncryptionConfig.AutoLockManagers
 	if period := in.Dispatcher.HeartbeatPeriod; period != 0 && period != spec.HeartbeatPeriod(current) {
 		next.HeartbeatPeriod = durationpb.New(period)
@@ -74,33 +72,42 @@ func checkSupported(in swarm.Spec) error {
 	switch logs := in.TaskDefaults.LogDriver; {
 	case in.Name != "" && in.Name != docker.ClusterName:
 		return rest.Invalidf("swarm spec must be named %q", docker.ClusterName)
-	case len(in.Labels) > 0:
-		return rest.Unsupportedf("Labels: a muster cluster has no labels; label its nodes or services")
-	case !hasDefaultTuning(in.Raft):
-		return rest.Unsupportedf("Raft: only SnapshotInterval and KeepOldSnapshots can be set; omit the other fields")
+	case min(in.Raft.ElectionTick, in.Raft.HeartbeatTick) < 0 || max(in.Raft.ElectionTick, in.Raft.HeartbeatTick) > math.MaxInt32:
+		return rest.Invalidf("Raft: ElectionTick %d and HeartbeatTick %d must be from 0 to %d", in.Raft.ElectionTick, in.Raft.HeartbeatTick, math.MaxInt32)
 	case logs != nil && (logs.Name != "" || len(logs.Options) > 0):
 		return rest.Unsupportedf("TaskDefaults.LogDriver: a muster cluster has no default log driver; set it on each service")
 	}
 	return nil
 }
 
-// hasDefaultTuning reports whether the raft settings that muster lacks are unset or have Docker's defaults, which tools
-// send without being asked to.
-func hasDefaultTuning(r swarm.RaftConfig) bool {
-	const electionTick, heartbeatTick, slowFollowerEntries = 10, 1, 500
-	return cmp.Or(r.ElectionTick, electionTick) == electionTick && cmp.Or(r.HeartbeatTick, heartbeatTick) == heartbeatTick &&
-		cmp.Or(r.LogEntriesForSlowFollowers, slowFollowerEntries) == slowFollowerEntries
+func setRaftConfig(next *clusterpb.ClusterSpec, in swarm.RaftConfig) {
+	current := docker.RaftConfigOf(next)
+	if keep := in.KeepOldSnapshots; keep != nil && *keep != *current.KeepOldSnapshots {
+		next.MaxSnapshots = keep
+	}
+	if n := in.SnapshotInterval; n != 0 && n != current.SnapshotInterval {
+		next.SnapshotInterval = &n
+	}
+	if n := in.LogEntriesForSlowFollowers; n != 0 && n != current.LogEntriesForSlowFollowers {
+		next.SlowFollowerEntries = n
+	}
+	if n := in.ElectionTick; n != 0 && n != current.ElectionTick {
+		next.ElectionTick = uint32(n)
+	}
+	if n := in.HeartbeatTick; n != 0 && n != current.HeartbeatTick {
+		next.HeartbeatTick = uint32(n)
+	}
 }
 
-// nodeSpec converts a Docker node spec. The labels are replaced. Other omitted fields keep their current
-// values, because Docker's clients do not support taints. Name is discarded: in Docker, too, it does not rename the node.
+// nodeSpec converts a Docker node spec. The name and the labels are replaced. Other omitted fields keep their
+// current values, because Docker's clients do not support taints.
 func nodeSpec(in docker.NodeSpec, current *clusterpb.Node) (*clusterpb.NodeSpec, error) {
 	availability, err := availabilityOf(in.Availability)
 	if err != nil {
 		return nil, err
 	}
 	next := cmp.Or(proto.CloneOf(current.GetSpec()), new(clusterpb.NodeSpec))
-	next.Labels, next.Availability = in.Labels, cmp.Or(availability, next.GetAvailability())
+	next.Name, next.Labels, next.Availability = in.Name, in.Labels, cmp.Or(availability, next.GetAvailability())
 	if in.Role != "" {
 		if next.Role, err = flags.NodeRole.Parse(strings.ToLower(string(in.Role))); err != nil {
 			return nil, rest.Invalidf("invalid Role %s: %v", text.Quote(string(in.Role)), err)

@@ -4,12 +4,14 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/google/go-cmp/cmp"
 	"github.com/moby/moby/api/types/swarm"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/convert/docker"
 	"github.com/muster/muster/gateway/docker/rest"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
 func TestNoSettingIsIgnored(t *testing.T) {
@@ -18,9 +20,9 @@ func TestNoSettingIsIgnored(t *testing.T) {
 		`{"Spec":{"Name":"mine"}}`:  400,
 		`{"Spec":{"Orchestration":{"TaskHistoryRetentionLimit":4294967297}}}`: 400,
 		`{"Spec":{"Raft":{"SnapshotInterval":1000000001}}}`:                   400,
-		`{"Spec":{"Labels":{"a":"b"}}}`:                                       501,
+		`{"Spec":{"Labels":{"a b":"c"}}}`:                                     400,
 		`{"Spec":{"Raft":{"KeepOldSnapshots":101}}}`:                          400,
-		`{"Spec":{"Raft":{"ElectionTick":20}}}`:                               501,
+		`{"Spec":{"Raft":{"ElectionTick":-1}}}`:                               400,
 		`{"Spec":{"CAConfig":{"SigningCAKey":"k"}}}`:                          400,
 		`{"Spec":{"CAConfig":{"ExternalCAs":[{"URL":"https://ca"}]}}}`:        400,
 		`{"Spec":{"TaskDefaults":{"LogDriver":{"Name":"syslog"}}}}`:           501,
@@ -35,15 +37,31 @@ func TestNoSettingIsIgnored(t *testing.T) {
 	}
 }
 
-func TestHarmlessSettingsDoNotFailACall(t *testing.T) {
-	defaults := swarm.RaftConfig{ElectionTick: 10, HeartbeatTick: 1, LogEntriesForSlowFollowers: 500, SnapshotInterval: 5000}
-	if next, err := clusterSpec(swarm.Spec{Raft: defaults}, nil); err != nil || next.GetSnapshotInterval() != 5000 {
-		t.Errorf("Docker's raft defaults: %v, %v", next, err)
+func TestSettingsReadBack(t *testing.T) {
+	for _, raft := range []string{
+		`"ElectionTick":10,"HeartbeatTick":1,"LogEntriesForSlowFollowers":500`, // Docker's defaults
+		`"ElectionTick":20,"HeartbeatTick":2,"LogEntriesForSlowFollowers":1200`,
+	} {
+		var sent swarm.Spec
+		err := rest.Unmarshal([]byte(`{"Name":"default","Labels":{"a":"b"},"Orchestration":{"TaskHistoryRetentionLimit":0},
+			"Raft":{"SnapshotInterval":5000,"KeepOldSnapshots":0,`+raft+`},"Dispatcher":{"HeartbeatPeriod":2000000000},
+			"CAConfig":{"NodeCertExpiry":7200000000000,"ForceRotate":3,"ExternalCAs":[{"Protocol":"cfssl","URL":"https://ca","Options":{"label":"a"},"CACert":"c"}]},
+			"EncryptionConfig":{"AutoLockManagers":true}}`), &sent)
+		if err != nil {
+			t.Fatal(err)
+		}
+		next, err := clusterSpec(sent, nil)
+		if diff := cmp.Diff(sent, docker.ClusterInfoOf(&clusterpb.Cluster{Spec: next}).Spec); err != nil || diff != "" {
+			t.Errorf("%v, -sent +read:\n%s", err, diff)
+		}
 	}
-	var named docker.NodeSpec
-	named.Name, named.Labels = "other", map[string]string{"a": "b"}
-	if next, err := nodeSpec(named, new(clusterpb.Node)); err != nil || next.GetLabels()["a"] != "b" {
-		t.Errorf("a node's name: %v, %v", next, err)
+	var sent docker.NodeSpec
+	if err := rest.Unmarshal([]byte(`{"Name":"other","Labels":{"a":"b"},"Role":"manager","Availability":"pause","Taints":["a:no-schedule"]}`), &sent); err != nil {
+		t.Fatal(err)
+	}
+	next, err := nodeSpec(sent, new(clusterpb.Node))
+	if diff := cmp.Diff(sent, engineNode(&controlpb.NodeView{Node: &clusterpb.Node{Spec: next}}).Spec); err != nil || diff != "" {
+		t.Errorf("%v, -sent +read:\n%s", err, diff)
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/muster/muster/gateway/docker/rest"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/format"
 )
 
 func (h handlers) inspectSwarm(ctx context.Context, c *rest.Call) error {
@@ -52,6 +53,14 @@ func (h handlers) updateSwarm(ctx context.Context, c *rest.Call) error {
 	}
 	next, err := clusterSpec(body.over(current.GetCluster().GetSpec()), current.GetCluster().GetSpec())
 	if err != nil {
+		return err
+	}
+	// Tools send Docker's default unasked, so it must not fail an update in a cluster that cannot store it yet.
+	const dockerSlowFollowerEntries = 500
+	if format.Of(current.GetCluster()) < format.Third && next.GetSlowFollowerEntries() == dockerSlowFollowerEntries {
+		next.SlowFollowerEntries = 0
+	}
+	if err := format.Check(current.GetCluster(), next); err != nil { // an older leader would report only unknown fields
 		return err
 	}
 	if err := h.putSpec(ctx, version, current.GetCluster().GetSpec(), next, body.CAConfig); err != nil {

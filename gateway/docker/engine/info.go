@@ -71,7 +71,7 @@ func machineInfo(machine *nodepb.DescribeMachineResponse) system.Info {
 		security = slices.Insert(security, 0, "name=apparmor")
 	}
 	return system.Info{
-		Name: d.Hostname, Labels: labels, ServerVersion: engineVersion, DockerRootDir: machine.GetStateDir(),
+		Name: d.Hostname, Labels: labels, ServerVersion: docker.EngineVersion, DockerRootDir: machine.GetStateDir(),
 		OperatingSystem: machine.GetOperatingSystem(), OSType: d.Platform.OS, Architecture: d.Platform.Architecture, KernelVersion: d.Kernel,
 		NCPU: int(d.Resources.NanoCPUs / 1e9), MemTotal: d.Resources.MemoryBytes, GenericResources: d.Resources.GenericResources,
 		SecurityOptions: security,

@@ -13,10 +13,6 @@ import (
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
 
-// engineVersion is the release of Docker that introduced rest.MaxVersion. Tools compare it
-// with Docker's releases to choose features, so muster's own version would mislead them.
-const engineVersion = "28.3.0+muster"
-
 // ping reports the node's role and, like every response, the API version.
 func (h handlers) ping(ctx context.Context, c *rest.Call) error {
 	status, err := h.local.GetStatus(ctx, &nodepb.GetStatusRequest{})
@@ -40,7 +36,7 @@ func (h handlers) version(ctx context.Context, c *rest.Call) error {
 	}
 	d := machine.GetDescription()
 	v := system.VersionResponse{
-		Platform: system.PlatformInfo{Name: "muster"}, Version: engineVersion,
+		Platform: system.PlatformInfo{Name: "muster"}, Version: docker.EngineVersion,
 		APIVersion: rest.MaxVersion.String(), MinAPIVersion: rest.MinVersion.String(), GoVersion: runtime.Version(),
 		Os: d.GetPlatform().GetOs(), Arch: d.GetPlatform().GetArchitecture(), KernelVersion: d.GetKernel(),
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/muster/muster/client/filter"
 	"github.com/muster/muster/convert/docker"
 	"github.com/muster/muster/convert/docker/decode"
+	"github.com/muster/muster/gateway/docker/internal/form"
 	"github.com/muster/muster/gateway/docker/internal/runspec"
 	"github.com/muster/muster/gateway/docker/removal"
 	"github.com/muster/muster/gateway/docker/rest"
@@ -51,14 +52,19 @@ func (a api) create(ctx context.Context, c *rest.Call) error {
 	request := catalog.NewNetwork{Scope: body.Scope}
 	if body.Driver == docker.DriverOverlay {
 		request.Scope = docker.ScopeSwarm
-	} else if body.Scope != docker.ScopeSwarm && body.IPAM != nil && len(body.IPAM.Options) > 0 { // only a bridge stores them
-		request.Scope, request.IPAMOptions, body.IPAM.Options = docker.ScopeLocal, body.IPAM.Options, nil
+	} else if body.Scope != docker.ScopeSwarm && body.IPAM != nil && len(body.IPAM.Options) > 0 { // a move to the node would lose them
+		request.Scope, request.IPAMOptions = docker.ScopeLocal, body.IPAM.Options
 	}
 	spec, err := decode.NetworkSpec(body)
 	if err != nil {
 		return err
 	}
 	request.Spec = spec
+	if request.Scope == docker.ScopeSwarm { // any other network may become a bridge of the node, and needs no cluster
+		if request.DockerForm, err = form.IfSupported(ctx, a.conn, decode.NetworkForm(body, spec)); err != nil {
+			return err
+		}
+	}
 	id, err := a.networks.Create(ctx, request)
 	if errdefs.IsAlreadyExists(err) && !spec.GetIngress() {
 		return rest.Errorf(http.StatusConflict, "network with name %s already exists", spec.GetName())

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"regexp"
 
 	"github.com/containerd/errdefs"
 
@@ -23,6 +24,10 @@ const (
 	stale      = "rpc error: code = Unknown desc = update out of sequence"
 	nameTaken  = "rpc error: code = AlreadyExists desc = name conflicts with an existing object"
 )
+
+// existsAlready matches the state machine's message for a name in use. That text cannot change, because logs are
+// replayed, but scripts match on Docker's "service web already exists".
+var existsAlready = regexp.MustCompile(`an? (\w+) named "([^"]*)" exists already`)
 
 // Error is a response with exactly this status and message.
 type Error struct {
@@ -85,7 +90,7 @@ func ErrorOf(err error) *Error {
 		// this message.
 		return &Error{http.StatusInternalServerError, stale + ": " + message}
 	case errdefs.IsAlreadyExists(err):
-		return &Error{http.StatusConflict, nameTaken + ": " + message}
+		return &Error{http.StatusConflict, nameTaken + ": " + existsAlready.ReplaceAllString(message, "$1 $2 already exists")}
 	default:
 		return &Error{statusOf(err), message}
 	}

@@ -4,14 +4,17 @@ import (
 	"cmp"
 	"context"
 
+	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/muster/muster/convert/docker"
 	"github.com/muster/muster/convert/docker/decode"
 	"github.com/muster/muster/gateway/docker/rest"
 	"github.com/muster/muster/internal/text"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/file"
+	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
 
 // readSpec decodes a service spec from the body. It rewrites references to networks, secrets and configs
@@ -42,13 +45,25 @@ func (a *api) nameNetworks(ctx context.Context, list []swarm.NetworkAttachmentCo
 		if attachment.Target == "" {
 			return rest.Invalidf("Networks[%d].Target is missing: specify a network name or ID", i)
 		}
+		if attachment.Target == docker.DriverBridge {
+			continue
+		}
 		r, err := controlpb.NewNetworkServiceClient(a.conn).GetNetwork(ctx, &controlpb.GetNetworkRequest{Network: attachment.Target})
+		if errdefs.IsNotFound(err) && a.isDefaultBridge(ctx, attachment.Target) {
+			list[i].Target = docker.DriverBridge
+			continue
+		}
 		if err != nil {
 			return rest.Missing(err, "network", attachment.Target)
 		}
 		list[i].Target = r.GetNetwork().GetSpec().GetName()
 	}
 	return nil
+}
+
+func (a *api) isDefaultBridge(ctx context.Context, id string) bool {
+	r, _ := standalonepb.NewBridgeServiceClient(a.conn).GetBridge(ctx, &standalonepb.GetBridgeRequest{Bridge: id})
+	return r.GetBridge().GetSpec().GetName() == docker.DriverBridge
 }
 
 // fileName returns the name of a secret or config that is specified by full ID, by name, or by

@@ -10,6 +10,7 @@ import (
 
 	"github.com/muster/muster/client"
 	"github.com/muster/muster/convert/docker/decode"
+	"github.com/muster/muster/gateway/docker/internal/form"
 	"github.com/muster/muster/gateway/docker/rest"
 	"github.com/muster/muster/internal/text"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -27,6 +28,9 @@ func (a *api) create(ctx context.Context, c *rest.Call) error {
 		return err
 	}
 	if pod.Main(request.GetSpec().GetTask()).RegistryAuth, err = c.RegistryAuth(); err != nil {
+		return err
+	}
+	if request.DockerForm, err = form.IfSupported(ctx, a.conn, request.GetDockerForm()); err != nil {
 		return err
 	}
 	if spec.Name == "" {
@@ -77,6 +81,9 @@ func (a *api) change(ctx context.Context, c *rest.Call, old *clusterpb.Service) 
 		return nil, err
 	}
 	if pod.Main(request.GetSpec().GetTask()).RegistryAuth, err = c.RegistryAuth(); err != nil {
+		return nil, err
+	}
+	if request.DockerForm, err = form.IfSupported(ctx, a.conn, request.GetDockerForm()); err != nil {
 		return nil, err
 	}
 	switch from := c.Query.Get("registryAuthFrom"); swarm.RegistryAuthSource(from) {

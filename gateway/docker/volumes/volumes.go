@@ -18,6 +18,7 @@ import (
 	"github.com/muster/muster/client/catalog"
 	"github.com/muster/muster/client/filter"
 	"github.com/muster/muster/convert/docker/decode"
+	"github.com/muster/muster/gateway/docker/internal/form"
 	"github.com/muster/muster/gateway/docker/rest"
 	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -27,6 +28,7 @@ import (
 )
 
 type api struct {
+	conn    grpc.ClientConnInterface
 	volumes catalog.Volumes
 	cluster controlpb.VolumeServiceClient
 	items   catalog.Items
@@ -35,7 +37,7 @@ type api struct {
 
 // Routes returns the operations on volumes.
 func Routes(conn grpc.ClientConnInterface) []rest.Route {
-	a := api{catalog.NewVolumes(conn), controlpb.NewVolumeServiceClient(conn), catalog.Items{Conn: conn}, nodepb.NewLocalServiceClient(conn)}
+	a := api{conn, catalog.NewVolumes(conn), controlpb.NewVolumeServiceClient(conn), catalog.Items{Conn: conn}, nodepb.NewLocalServiceClient(conn)}
 	return []rest.Route{
 		{Pattern: "GET /volumes", Handle: a.list},
 		{Pattern: "GET /volumes/{name}", Handle: a.inspect},
@@ -57,6 +59,9 @@ func (a api) create(ctx context.Context, c *rest.Call) error {
 	}
 	request, err := decode.CreateVolume(body)
 	if err != nil {
+		return err
+	}
+	if request.DockerForm, err = form.IfSupported(ctx, a.conn, request.GetDockerForm()); err != nil && !rest.IsNoManager(err) {
 		return err
 	}
 	v, err := a.volumes.Create(ctx, request)

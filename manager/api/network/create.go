@@ -28,6 +28,9 @@ func (s *Server) CreateNetwork(ctx context.Context, r *controlpb.CreateNetworkRe
 	n, err := once.Write[*clusterpb.Network]{
 		Decide: func(st *state.State) (*raftpb.Change, error) {
 			create, err := Creation(st, r.GetSpec())
+			if err == nil {
+				create.DockerForm = r.GetDockerForm()
+			}
 			return state.CreateNetwork(create), err
 		},
 		Answer: lookup.Network,

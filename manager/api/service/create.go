@@ -29,7 +29,7 @@ func (s *Server) CreateService(ctx context.Context, r *controlpb.CreateServiceRe
 		if err != nil {
 			return nil, err
 		}
-		return state.PutService(&raftpb.PutService{Id: next, Spec: want, Images: images}), nil
+		return state.PutService(&raftpb.PutService{Id: next, Spec: want, Images: images, DockerForm: r.GetDockerForm()}), nil
 	})
 	if err != nil {
 		return nil, err

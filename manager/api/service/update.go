@@ -82,7 +82,9 @@ func (s *Server) next(
 	if err != nil {
 		return nil, nil, err
 	}
-	put = &raftpb.PutService{Id: svc.GetId(), Version: svc.GetVersion(), Spec: want, Images: images, Restarts: svc.GetRestarts()}
+	put = &raftpb.PutService{
+		Id: svc.GetId(), Version: svc.GetVersion(), Spec: want, Images: images, Restarts: svc.GetRestarts(), DockerForm: r.GetDockerForm(),
+	}
 	if r.GetForce() {
 		put.Restarts = rollout.NextRestart(svc)
 	}

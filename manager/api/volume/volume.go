@@ -62,7 +62,9 @@ func (s *Server) GetVolume(_ context.Context, r *controlpb.GetVolumeRequest) (*c
 func (s *Server) CreateVolume(ctx context.Context, r *controlpb.CreateVolumeRequest) (*controlpb.CreateVolumeResponse, error) {
 	v, err := once.Write[*controlpb.VolumeView]{
 		Decide: func(*state.State) (*raftpb.Change, error) {
-			return state.CreateVolume(r.GetSpec(), r.GetPolicy()), cmp.Or(spec.ValidateVolume(r.GetSpec()), spec.ValidateVolumePolicy(r.GetSpec(), r.GetPolicy()))
+			change := state.CreateVolume(r.GetSpec(), r.GetPolicy())
+			change.GetCreateVolume().DockerForm = r.GetDockerForm()
+			return change, cmp.Or(spec.ValidateVolume(r.GetSpec()), spec.ValidateVolumePolicy(r.GetSpec(), r.GetPolicy()))
 		},
 		Answer: func(st *state.State, _ string) (*controlpb.VolumeView, error) {
 			return findWithUsers(st, r.GetSpec().GetName())

@@ -1,0 +1,89 @@
+package decode
+
+import (
+	"encoding/json"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+)
+
+// A conversion to muster's types loses the spelling of a request, and the settings that have no effect. The
+// functions in this file record the lost values in DockerForm.fields, and restore them when a client reads the object.
+
+// maxFields is more than any of Docker's types has. It limits the work that a forged record causes.
+const maxFields = 256
+
+// lostFields returns the JSON of each field that is set in sent and differs in shown, by path. A list or a map is one
+// value.
+func lostFields[T any](sent, shown T) map[string][]byte {
+	out := make(map[string][]byte)
+	compareField(out, "", reflect.ValueOf(sent), reflect.ValueOf(shown))
+	return out
+}
+
+func compareField(out map[string][]byte, path string, sent, shown reflect.Value) {
+	switch {
+	case sent.IsZero(): // the default is shown
+	case sent.Kind() == reflect.Struct:
+		for field, value := range sent.Fields() {
+			compareField(out, strings.TrimPrefix(path+"."+field.Name, "."), value, shown.FieldByIndex(field.Index))
+		}
+	case isStructPointer(sent):
+		if shown.IsNil() {
+			out[path], shown = []byte("{}"), reflect.New(sent.Type().Elem())
+		}
+		compareField(out, path, sent.Elem(), shown.Elem())
+	case (sent.Kind() == reflect.Slice || sent.Kind() == reflect.Map) && sent.Len()+shown.Len() == 0:
+	case !reflect.DeepEqual(sent.Interface(), shown.Interface()):
+		out[path], _ = json.Marshal(sent.Interface()) // cannot fail: the value was decoded from JSON
+	}
+}
+
+func isStructPointer(v reflect.Value) bool {
+	return v.Kind() == reflect.Pointer && v.Type().Elem().Kind() == reflect.Struct
+}
+
+// restoreFields returns shown with each of the recorded fields that does not change its meaning. A field is therefore
+// dropped once muster's own API has changed the setting, and a forged record cannot misrepresent an object.
+func restoreFields[T any](shown T, fields map[string][]byte, isEquivalent func(T) bool) T {
+	if len(fields) == 0 || len(fields) > maxFields {
+		return shown
+	}
+	all := shown
+	for path, value := range fields {
+		setField(reflect.ValueOf(&all).Elem(), path, value)
+	}
+	if isEquivalent(all) {
+		return all
+	}
+	for _, path := range slices.Sorted(maps.Keys(fields)) {
+		next := shown
+		if setField(reflect.ValueOf(&next).Elem(), path, fields[path]); isEquivalent(next) {
+			shown = next
+		}
+	}
+	return shown
+}
+
+// setField replaces the field of v at path, and ignores an invalid path or value. It copies the structs that it
+// passes, because other values share them, and it never clears a pointer to one.
+func setField(v reflect.Value, path string, value []byte) {
+	switch {
+	case !v.CanSet():
+	case isStructPointer(v):
+		own := reflect.New(v.Type().Elem())
+		if !v.IsNil() {
+			own.Elem().Set(v.Elem())
+		}
+		v.Set(own)
+		setField(own.Elem(), path, value)
+	case v.Kind() == reflect.Struct:
+		name, rest, _ := strings.Cut(path, ".")
+		setField(v.FieldByName(name), rest, value)
+	default:
+		if next := reflect.New(v.Type()); path == "" && json.Unmarshal(value, next.Interface()) == nil {
+			v.Set(next.Elem())
+		}
+	}
+}

@@ -1,0 +1,139 @@
+package decode
+
+import (
+	"cmp"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/muster/muster/convert/docker"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/image"
+	"github.com/muster/muster/proto/pod"
+)
+
+// serviceForm returns the record from which a valid request reads back as it was sent. restarts is the service's
+// restart number after the request.
+func serviceForm(s ServiceSpec, restarts uint64) *clusterpb.DockerForm {
+	sent := recordable(s)
+	shown, _ := normalized(sent)
+	return &clusterpb.DockerForm{
+		Fields: lostFields(sent, shown), Image: sent.TaskTemplate.ContainerSpec.Image,
+		OmitPlatforms: len(platforms(s)) == 0, ForceUpdateOffset: s.TaskTemplate.ForceUpdate - restarts,
+	}
+}
+
+// recordable returns a copy of s without the values that must not be recorded, because they are confidential or can
+// change while the spec does not. Elements of lists get the defaults that Docker stores.
+func recordable(s ServiceSpec) swarm.ServiceSpec {
+	out, c := s.ServiceSpec, orZero(s.TaskTemplate.ContainerSpec)
+	t := &out.TaskTemplate
+	t.ContainerSpec, t.Networks, t.ForceUpdate = &c, s.attachments(), 0
+	if t.Placement != nil {
+		t.Placement = new(*t.Placement)
+		t.Placement.Platforms = nil
+	}
+	if t.LogDriver != nil { // the options may include credentials
+		t.LogDriver = &swarm.Driver{Name: t.LogDriver.Name}
+	}
+	c.Env = maskValues(c.Env)
+	c.Mounts = edited(c.Mounts, func(m *mount.Mount) { m.Type = cmp.Or(m.Type, mount.TypeBind) })
+	c.Secrets = edited(c.Secrets, func(ref **swarm.SecretReference) {
+		*ref = &swarm.SecretReference{SecretName: orZero(*ref).SecretName, File: orZero(*ref).File}
+	})
+	c.Configs = edited(c.Configs, func(ref **swarm.ConfigReference) {
+		*ref = &swarm.ConfigReference{ConfigName: orZero(*ref).ConfigName, File: orZero(*ref).File}
+	})
+	if e := out.EndpointSpec; e != nil {
+		out.EndpointSpec = &swarm.EndpointSpec{Mode: e.Mode, Ports: edited(e.Ports, setPortDefaults)}
+	}
+	return out
+}
+
+// edited returns a copy of list in which edit has changed each element.
+func edited[T any](list []T, edit func(*T)) []T {
+	list = slices.Clone(list)
+	for i := range list {
+		edit(&list[i])
+	}
+	return list
+}
+
+// maskValues replaces each variable that has a value with "". It returns nil if all of them have one. The spec
+// already stores the values, and a second copy would outlive their removal.
+func maskValues(env []string) []string {
+	masked := edited(env, func(entry *string) {
+		if strings.Contains(*entry, "=") {
+			*entry = ""
+		}
+	})
+	if strings.Join(masked, "") == "" {
+		return nil
+	}
+	return masked
+}
+
+// unmaskValues fills the gaps in the result of maskValues with the variables in env, and appends the remaining ones.
+func unmaskValues(masked, env []string) (out []string) {
+	for _, name := range masked {
+		if name != "" {
+			out = append(out, name)
+		} else if len(env) > 0 {
+			out, env = append(out, env[0]), env[1:]
+		}
+	}
+	return append(out, env...)
+}
+
+// normalized converts s to muster's spec and back. Two specs have the same meaning if the results are equal.
+func normalized(s swarm.ServiceSpec) (_ swarm.ServiceSpec, valid bool) {
+	var r reader
+	ours := serviceSpec(&r, ServiceSpec{ServiceSpec: s})
+	return plainSpec(docker.ServiceSpecOf(ours, nil, nil, 0), ours, false), r.err == nil
+}
+
+// asSent returns shown, the conversion of r, in the form of the last request that an Engine API client sent.
+func asSent(shown swarm.ServiceSpec, r *clusterpb.SpecRecord) swarm.ServiceSpec {
+	form, task, c := r.GetDockerForm(), r.GetSpec().GetTask(), *shown.TaskTemplate.ContainerSpec
+	shown.TaskTemplate.ContainerSpec.Env = nil
+	if len(form.GetFields()) > 0 {
+		meaning, _ := normalized(shown)
+		shown = restoreFields(shown, form.GetFields(), func(s swarm.ServiceSpec) bool {
+			other, valid := normalized(s)
+			return valid && reflect.DeepEqual(other, meaning)
+		})
+	}
+	t := &shown.TaskTemplate
+	t.ContainerSpec.Env = unmaskValues(t.ContainerSpec.Env, c.Env)
+	for i, ref := range c.Secrets {
+		t.ContainerSpec.Secrets[i].SecretID = ref.SecretID
+	}
+	for i, ref := range c.Configs {
+		t.ContainerSpec.Configs[i].ConfigID = ref.ConfigID
+	}
+	if ref, err := image.Parse(form.GetImage()); err == nil &&
+		(isSameReference(ref, pod.Main(task).GetImage()) || isSameReference(ref, pod.Image(task, r.GetImages()))) {
+		t.ContainerSpec.Image = form.GetImage()
+	}
+	if form.GetOmitPlatforms() {
+		t.Placement.Platforms = nil
+	}
+	t.ForceUpdate += form.GetForceUpdateOffset()
+	return shown
+}
+
+// omitDefaults clears the durations that are not set in written, and that Docker does not fill in either.
+func omitDefaults(shown *swarm.ServiceSpec, written *clusterpb.ServiceSpec) {
+	if p := shown.TaskTemplate.RestartPolicy; p != nil && written.GetTask().GetRestart().GetDelay() == nil {
+		p.Delay = nil
+	}
+	if u := shown.UpdateConfig; u != nil && written.GetUpdate().GetMonitor() == nil {
+		u.Monitor = 0
+	}
+	if u := shown.RollbackConfig; u != nil && written.GetRollback().GetMonitor() == nil {
+		u.Monitor = 0
+	}
+}

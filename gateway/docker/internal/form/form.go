@@ -1,0 +1,25 @@
+// Package form decides whether a request can carry the record from which it reads back as it was sent.
+package form
+
+import (
+	"context"
+
+	"google.golang.org/grpc"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/format"
+)
+
+// IfSupported returns f if the cluster's state format can store it, and otherwise nil. During an upgrade, the leader
+// would reject the entire request.
+func IfSupported(ctx context.Context, conn grpc.ClientConnInterface, f *clusterpb.DockerForm) (*clusterpb.DockerForm, error) {
+	if f == nil {
+		return f, nil
+	}
+	r, err := controlpb.NewClusterServiceClient(conn).GetCluster(ctx, &controlpb.GetClusterRequest{})
+	if format.Of(r.GetCluster()) < format.Third {
+		return nil, err
+	}
+	return f, nil
+}

@@ -106,6 +106,9 @@ func (r *Resolver) resolve(ctx context.Context, s *state.State, name string, ref
 	case found.digest != "":
 		found.registryErr = refusal
 		return found, nil
+	case held.replica != "" && held.original != "":
+		return content{}, fmt.Errorf("image %q: only worker %s has the original, and the copy on manager %s does not resolve the name: "+
+			"run \"muster image load\" on a manager (%s): %w", name, held.original, held.replica, refusal.Error(), errdefs.ErrFailedPrecondition)
 	case held.replica != "":
 		return content{}, fmt.Errorf("image %q: manager %s has only a copy from another node, which does not resolve the name: "+
 			"if you trust that copy, run \"muster image tag %[3]s %[3]s\" there (%[4]s): %[5]w",
@@ -133,8 +136,9 @@ func heldContent(i *clusterpb.NodeImage) content {
 // holders records the images that managers store under a name, and a worker that reports one.
 type holders struct {
 	loaded, pulled *clusterpb.NodeImage
-	// replica and worker are host names. A replica is a manager's copy of an image that was loaded elsewhere.
-	replica, worker string
+	// These are host names: a manager with a copy of an image that was loaded elsewhere, a worker with any image, and
+	// a worker on which the image was loaded.
+	replica, worker, original string
 	// copies holds the digests of all images that were loaded from an archive, on any node.
 	copies map[string]bool
 }
@@ -153,6 +157,9 @@ func findHolders(s *state.State, name string) (h holders) {
 			case i.GetName() != name && i.GetName() != name+"@"+i.GetDigest(): // the latter is a deployer's tag: see authz.WithTagCheck
 			case n.GetRole() != clusterpb.NodeRole_NODE_ROLE_MANAGER:
 				h.worker = n.GetDescription().GetHostname()
+				if image.Given(i) {
+					h.original = h.worker
+				}
 			case image.Given(i):
 				h.loaded = later(h.loaded, i) // an image loaded on this manager counts even if it is down
 			case i.GetLoaded(): // a replica does not resolve the name: the original may come from a worker

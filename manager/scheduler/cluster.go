@@ -122,9 +122,13 @@ func (c *cluster) count(t *clusterpb.Task, h *host, groups []*group, now time.Ti
 		now.Sub(t.GetStatus().GetAppliedAt().AsTime()) > failureWindow {
 		return
 	}
+	weight := 1
+	if observed == lifecycle.Rejected { // the cause is often on the node, such as a missing bind source
+		weight = failureLimit
+	}
 	for _, g := range groups {
 		if g.version == t.GetSpecVersion() {
-			g.failures[h]++
+			g.failures[h] += weight
 		}
 	}
 }

@@ -72,6 +72,9 @@ func FollowAll(ctx context.Context, env *command.Env, targets []Target, wait Wai
 func (b *board) follow(ctx context.Context, api clients, i int, t Target, wait Wait) error {
 	var outcome strings.Builder
 	f := newFollower(&command.Env{Err: &outcome}, api, t.Service, Options{Goal: t.Goal, Quiet: wait.Quiet, Timeout: wait.Timeout})
+	if wait.Timeout == 0 {
+		f.placementTimeout = placementTimeout
+	}
 	if !wait.Quiet {
 		f.drawer = b.drawer(i, view{f.name, f.nodeName})
 	}

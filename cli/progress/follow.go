@@ -1,6 +1,7 @@
 package progress
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -87,6 +88,11 @@ type follower struct {
 	phase  clusterpb.UpdateStatus_State
 	best   int       // the highest progress in this phase
 	bestAt time.Time // when it was reached
+	// earlier holds the IDs of the tasks that had failed to start before the wait began.
+	earlier map[string]bool
+	// unplacedAt is since when a task has had no suitable node. placementTimeout limits that time; 0 is no limit.
+	unplacedAt       time.Time
+	placementTimeout time.Duration
 }
 
 // errTimeout is the cause when a wait times out.
@@ -113,7 +119,12 @@ func (f *follower) run(ctx context.Context) error {
 		return f.outcome(ctx)
 	case errors.Is(context.Cause(ctx), errTimeout) || errors.Is(err, errTimeout):
 		return f.timedOut(ctx, err)
+	case errors.Is(err, ErrCannotStart):
+		return err
 	case ctx.Err() != nil:
+		if f.opts.Quiet { // no progress has shown the cause of the delay
+			f.showWaitingSlot()
+		}
 		return f.interrupted()
 	case errdefs.IsNotFound(err):
 		return fmt.Errorf("service %s was removed while waiting for it", f.name)
@@ -123,7 +134,8 @@ func (f *follower) run(ctx context.Context) error {
 	return fmt.Errorf("follow service %s: %w", f.name, err)
 }
 
-// show draws the latest report. It returns errTimeout if the rollout has stopped making progress.
+// show draws the latest report. It returns an error if tasks cannot start, or if the rollout has stopped making
+// progress.
 func (f *follower) show(ctx context.Context) error {
 	now := time.Now()
 	f.fetchNodeNames(ctx)
@@ -132,6 +144,9 @@ func (f *follower) show(ctx context.Context) error {
 	}
 	if f.report.Verdict != converge.Waiting {
 		return nil
+	}
+	if err := cmp.Or(f.checkStarts(), f.checkPlacement(now)); err != nil {
+		return err
 	}
 	if f.report.Phase != f.phase || f.report.Headway > f.best || f.report.Job && f.report.Running > 0 || f.report.Pending {
 		f.phase, f.best, f.bestAt = f.report.Phase, f.report.Headway, now

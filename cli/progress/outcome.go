@@ -151,12 +151,7 @@ func (f *follower) explain(ctx context.Context) {
 	defer cancel()
 	failure := f.report.Failure
 	if failure.TaskID == "" {
-		for _, s := range f.report.Slots {
-			if !s.Done && !s.Deferred && s.Reason != "" {
-				fmt.Fprintf(f.env.Err, "%s\n", view{f.name, f.nodeName}.slot(s))
-				return
-			}
-		}
+		f.showWaitingSlot()
 		return
 	}
 	where := ""
@@ -173,6 +168,16 @@ func (f *follower) explain(ctx context.Context) {
 	}
 	if err != nil {
 		fmt.Fprintf(f.env.Err, "cannot read its logs: %s\n", command.Text(err))
+	}
+}
+
+// showWaitingSlot shows the first slot that has a reason not to be running.
+func (f *follower) showWaitingSlot() {
+	for _, s := range f.report.Slots {
+		if !s.Done && !s.Deferred && s.Reason != "" {
+			fmt.Fprintf(f.env.Err, "%s\n", view{f.name, f.nodeName}.slot(s))
+			return
+		}
 	}
 }
 

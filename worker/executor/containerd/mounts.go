@@ -116,7 +116,8 @@ func bindSource(b *clusterpb.BindMount) (string, error) {
 	_, err := os.Stat(source)
 	if errors.Is(err, fs.ErrNotExist) {
 		if !b.GetCreateSource() {
-			return "", fmt.Errorf("bind source path does not exist: %s", source)
+			return "", fmt.Errorf("bind source path does not exist: %s; create it on the node, "+
+				"or set bind.create_host_path in a compose file or bind-create-src in a mount", source)
 		}
 		err = os.MkdirAll(source, 0o755)
 	}

@@ -1,0 +1,96 @@
+package progress
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/client/converge"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/proto/rollout"
+)
+
+// maxFailedStarts is how many tasks of a slot may fail to start in a row before the wait ends.
+const maxFailedStarts = 3
+
+// placementTimeout is how long [FollowAll] waits for a task that fits on no node, unless the user sets a timeout.
+const placementTimeout = 30 * time.Second
+
+// ErrCannotStart ends the wait for a service whose tasks repeatedly fail before their process starts.
+var ErrCannotStart = errors.New("its tasks cannot start")
+
+// checkStarts returns [ErrCannotStart] if a slot is not going to start without the user's help. A process that
+// starts and exits does not count, because it may be waiting for another service. A rollout has its own failure
+// action.
+func (f *follower) checkStarts() error {
+	svc := f.seen.GetService()
+	bySlot := make(map[string][]*clusterpb.Task)
+	for _, t := range f.seen.GetTasks() {
+		if t.GetSpecVersion() == svc.GetSpecVersion() && t.GetRun() == f.opts.Run && t.GetDesired() < lifecycle.Remove {
+			bySlot[pod.Slot(t)] = append(bySlot[pod.Slot(t)], t)
+		}
+	}
+	// The user may have removed the cause of failures that precede the wait.
+	if f.earlier == nil {
+		f.earlier = make(map[string]bool)
+		for _, t := range f.seen.GetTasks() {
+			f.earlier[t.GetId()] = failedToStart(t)
+		}
+	}
+	if rollout.TakesSlots(f.report.Phase) {
+		return nil
+	}
+	for _, slot := range slices.Sorted(maps.Keys(bySlot)) {
+		if t := hopelessStart(bySlot[slot]); t != nil && !f.earlier[t.GetId()] {
+			return fmt.Errorf("service %s: %w on node %s: %s; the cluster keeps retrying", f.name, ErrCannotStart,
+				command.Printable(f.nodeName(t.GetNodeId())), command.Printable(t.GetStatus().GetErr()))
+		}
+	}
+	return nil
+}
+
+// hopelessStart returns the last of the failed starts of a slot if there were enough in a row, and if its node had
+// failed before. The scheduler returns to a node that rejected a task only after it has tried the others.
+func hopelessStart(slot []*clusterpb.Task) *clusterpb.Task {
+	slices.SortFunc(slot, lifecycle.NewestFirst)
+	var failed []*clusterpb.Task
+	for _, t := range slot {
+		if failedToStart(t) {
+			failed = append(failed, t)
+		} else if len(failed) > 0 || t.GetStatus().GetState() >= lifecycle.Starting {
+			break
+		}
+	}
+	if len(failed) < maxFailedStarts || !slices.ContainsFunc(failed[1:], func(t *clusterpb.Task) bool { return t.GetNodeId() == failed[0].GetNodeId() }) {
+		return nil
+	}
+	return failed[0]
+}
+
+func failedToStart(t *clusterpb.Task) bool {
+	s := t.GetStatus()
+	started := t.GetRunningAt() != nil || slices.ContainsFunc(s.GetContainers(), func(c *clusterpb.ContainerStatus) bool { return c.GetStartedAt() != nil })
+	return s.GetState() == lifecycle.Rejected || s.GetState() == lifecycle.Failed && !started && !pod.HasExitCode(s)
+}
+
+// checkPlacement returns errTimeout once a task has had no suitable node for f.placementTimeout. The tasks of a
+// job may wait for each other's resources, and a rollout has its own deadline.
+func (f *follower) checkPlacement(now time.Time) error {
+	r := f.report
+	unplaced := slices.ContainsFunc(r.Slots, func(s converge.Slot) bool { return !s.Deferred && strings.HasPrefix(s.Reason, "no suitable node") })
+	switch {
+	case f.placementTimeout == 0 || !unplaced || r.Job && r.Running > 0 || rollout.TakesSlots(r.Phase):
+		f.unplacedAt = time.Time{}
+	case f.unplacedAt.IsZero():
+		f.unplacedAt = now
+	case now.Sub(f.unplacedAt) >= f.placementTimeout:
+		return fmt.Errorf("no suitable node for %s: %w", f.placementTimeout, errTimeout)
+	}
+	return nil
+}

@@ -11,6 +11,7 @@ import (
 	"github.com/muster/muster/proto/configtree"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/file"
+	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/pod"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/raftstore/state"
@@ -38,15 +39,21 @@ func TestSecretsMatchByNameOnly(t *testing.T) {
 	}
 }
 
-// TestMountsInsideConfigs checks that only a tree can contain mounts.
+// TestMountsInsideConfigs checks that only a tree can contain mounts, and only once all nodes support that.
 func TestMountsInsideConfigs(t *testing.T) {
 	archive, err := configtree.Pack(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}
-	for name, want := range map[string]string{"tree": "", "plain": "mount at /app/cache: config plain is a file at /app"} {
-		s, app := newStore(t, web()), specNamed("app")
-		s.Commit(state.PutFile(&raftpb.PutFile{Id: "f1", Spec: &clusterpb.FileSpec{Kind: file.Config, Name: name, Tree: name == "tree"}, Content: archive}))
+	for name, want := range map[string]string{
+		"tree": "", "plain": "mount at /app/cache: config plain is a file at /app", "early": "a mount inside a config tree needs state format 3",
+	} {
+		s, app, cluster := newStore(t, web()), specNamed("app"), &raftpb.CreateCluster{Id: "c", Format: format.Third}
+		if name == "early" {
+			cluster.Format = format.Second
+		}
+		s.Commit(state.CreateCluster(cluster))
+		s.Commit(state.PutFile(&raftpb.PutFile{Id: "f1", Spec: &clusterpb.FileSpec{Kind: file.Config, Name: name, Tree: name != "plain"}, Content: archive}))
 		c := pod.Main(app.GetTask())
 		c.Files = []*clusterpb.FileReference{{Kind: file.Config, Name: name, Target: "/app"}}
 		c.Mounts = []*clusterpb.Mount{{Target: "/app/cache", Source: &clusterpb.Mount_Tmpfs{Tmpfs: &clusterpb.TmpfsMount{}}}}

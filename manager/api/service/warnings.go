@@ -31,9 +31,10 @@ func warnings(s *clusterpb.ServiceSpec) []string {
 	return all
 }
 
-// monitorWarnings warns if the rollout's monitor period is shorter than the time that a health check
+// monitorWarnings warns if a monitor period that the spec sets is shorter than the time that a health check
 // needs to mark a task unhealthy. It cannot consider the image's own health check, which is not
 // available here. It ignores the start period, because a task counts as running only once it is healthy.
+// For the same reason the default period gets no warning: a rollout still waits for the first successful check.
 func monitorWarnings(s *clusterpb.ServiceSpec, h *clusterpb.HealthCheck) (warnings []string) {
 	if !spec.Checks(h) {
 		return nil
@@ -45,7 +46,7 @@ func monitorWarnings(s *clusterpb.ServiceSpec, h *clusterpb.HealthCheck) (warnin
 		flag string
 		cfg  *clusterpb.UpdateConfig
 	}{{"update", s.GetUpdate()}, {"rollback", s.GetRollback()}} {
-		if watched := spec.Monitor(c.cfg); watched < needs {
+		if watched := spec.Monitor(c.cfg); c.cfg.GetMonitor() != nil && watched < needs {
 			warnings = append(warnings, fmt.Sprintf(
 				"the %s monitor period of %s is shorter than the %s that the health check needs to mark a task unhealthy (--health-interval %s, --health-retries %d): "+
 					"later failures are not detected (--%[1]s-monitor)", c.flag, watched, needs, interval, retries))

@@ -17,17 +17,18 @@ import (
 // health check needs.
 func TestMonitorWarnings(t *testing.T) {
 	seconds := func(n int) *durationpb.Duration { return durationpb.New(time.Duration(n) * time.Second) }
-	long := &clusterpb.UpdateConfig{Monitor: seconds(90)}
+	short, long := &clusterpb.UpdateConfig{Monitor: seconds(5)}, &clusterpb.UpdateConfig{Monitor: seconds(90)}
 	tests := map[string]struct {
 		health           *clusterpb.HealthCheck
 		update, rollback *clusterpb.UpdateConfig
 		want             []string
 	}{
-		"no check":       {nil, nil, nil, nil},
-		"check disabled": {&clusterpb.HealthCheck{Test: []string{"NONE"}}, nil, nil, nil},
-		"long enough":    {&clusterpb.HealthCheck{Tcp: 80}, long, long, nil},
-		"just enough":    {&clusterpb.HealthCheck{Tcp: 80, Interval: seconds(5), Retries: 1}, nil, nil, nil},
-		"defaults": {&clusterpb.HealthCheck{Http: "80"}, nil, long, []string{
+		"no check":        {nil, nil, nil, nil},
+		"check disabled":  {&clusterpb.HealthCheck{Test: []string{"NONE"}}, nil, nil, nil},
+		"long enough":     {&clusterpb.HealthCheck{Tcp: 80}, long, long, nil},
+		"just enough":     {&clusterpb.HealthCheck{Tcp: 80, Interval: seconds(5), Retries: 1}, short, short, nil},
+		"monitor not set": {&clusterpb.HealthCheck{Http: "80"}, nil, &clusterpb.UpdateConfig{Delay: seconds(1)}, nil},
+		"default check": {&clusterpb.HealthCheck{Http: "80"}, short, long, []string{
 			"the update monitor period of 5s is shorter than the 1m30s that the health check needs",
 		}},
 		"duration overflows": {&clusterpb.HealthCheck{Tcp: 80, Interval: seconds(315_360_000), Retries: 1 << 31}, long, long, []string{
@@ -36,7 +37,7 @@ func TestMonitorWarnings(t *testing.T) {
 		"overflow would wrap to a short duration": {&clusterpb.HealthCheck{Tcp: 80, Interval: seconds(1 << 28), Retries: 1 << 31}, long, long, []string{
 			"(--update-monitor)", "(--rollback-monitor)",
 		}},
-		"rollback too": {&clusterpb.HealthCheck{Tcp: 80, Interval: seconds(3), Retries: 2}, nil, nil, []string{
+		"rollback too": {&clusterpb.HealthCheck{Tcp: 80, Interval: seconds(3), Retries: 2}, short, short, []string{
 			"(--health-interval 3s, --health-retries 2)", "(--rollback-monitor)",
 		}},
 	}

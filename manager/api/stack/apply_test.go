@@ -231,6 +231,22 @@ func TestImageResolution(t *testing.T) {
 	f.rollback(1, "to 1: change db [image], change web [task.image]")
 }
 
+func TestErrorsOfAllServicesAreReported(t *testing.T) {
+	f := newFixture(t)
+	mainOf(f.web).Image, mainOf(f.db).Image = "missing", "missing"
+	_, err := f.try(always)
+	equal(t, "error", fmt.Sprint(err), "service db: no such image: not found; service web: no such image")
+	equal(t, "is NotFound", errdefs.IsNotFound(err), true)
+
+	for i := range 10 {
+		mainOf(f.declare(fmt.Sprint("s", i))).Files = []*clusterpb.FileReference{{Kind: file.Secret, Name: "gone"}}
+	}
+	_, err = f.try(always)
+	if want := `service s7: no secret "gone"; and 2 more services have errors`; !strings.HasSuffix(fmt.Sprint(err), want) {
+		t.Errorf("got %v, want it to end in %s", err, want)
+	}
+}
+
 func TestImageLookupsAreCachedAndLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := deployed(t)

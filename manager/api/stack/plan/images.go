@@ -25,7 +25,8 @@ const (
 func (p *planner) resolveImages(ctx context.Context, images service.Images, services []*nextService) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, lookupTimeout, image.NoAnswer(lookupTimeout))
 	defer cancel()
-	g, ctx := errgroup.WithContext(ctx)
+	var g errgroup.Group
+	errs := make([]error, len(services))
 	g.SetLimit(maxLookups)
 	policies := make([]service.FallbackPolicy, len(services))
 	for i, s := range services {
@@ -36,16 +37,17 @@ func (p *planner) resolveImages(ctx context.Context, images service.Images, serv
 		}
 		g.Go(func() (err error) {
 			s.images, err = service.Resolve(ctx, &policies[i], p.before, known, s.GetSpec(), p.request.GetResolve())
-			return serviceKey(s.GetSpec()).wrap(err)
+			errs[i] = serviceKey(s.GetSpec()).wrap(err)
+			return nil // the other lookups continue, so that all errors are reported together
 		})
 	}
-	err := g.Wait()
+	_ = g.Wait()
 	for i, s := range services {
 		for _, warning := range policies[i].Warnings {
 			p.warn("%s: %s", serviceKey(s.GetSpec()), warning)
 		}
 	}
-	return err
+	return joinErrors(errs)
 }
 
 // samePins reports whether both lists resolve to the same digests. The other image metadata depends

@@ -3,10 +3,12 @@ package plan
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/text"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
@@ -56,6 +58,24 @@ func (k key) wrap(err error) error {
 		return err
 	}
 	return fmt.Errorf("%s: %w", k, err)
+}
+
+// joinErrors joins the errors of several services with semicolons, because a gRPC status has one line. The result
+// has the kind and reason of the first error. It is nil if all errors are.
+func joinErrors(errs []error) (joined error) {
+	const most = 8 // keeps the message within the size limit of a status
+	errs = slices.DeleteFunc(errs, func(err error) bool { return err == nil })
+	for i, err := range errs {
+		switch i {
+		case 0:
+			joined = err
+		case most:
+			return fmt.Errorf("%w; and %d more services have errors", joined, len(errs)-most)
+		default:
+			joined = fmt.Errorf("%w; %s", joined, errtext.Line(err))
+		}
+	}
+	return joined
 }
 
 // checkOwner rejects the declaration of an existing object that the stack does not own.

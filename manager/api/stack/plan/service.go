@@ -33,15 +33,13 @@ type nextService struct {
 }
 
 // planServices computes the spec and the autoscaling policy of each service.
-func (p *planner) planServices(all []*clusterpb.DeclaredService) (services []*nextService, err error) {
+func (p *planner) planServices(all []*clusterpb.DeclaredService) (services []*nextService, _ error) {
+	var errs []error
 	for _, want := range fixedFirst(all, requestsAddresses) {
 		s, err := p.planService(want)
-		if err != nil {
-			return nil, serviceKey(want.GetSpec()).wrap(err)
-		}
-		services = append(services, s)
+		services, errs = append(services, s), append(errs, serviceKey(want.GetSpec()).wrap(err))
 	}
-	return services, nil
+	return services, joinErrors(errs)
 }
 
 func requestsAddresses(s *clusterpb.DeclaredService) bool {

@@ -38,6 +38,7 @@ func copyBind(p *project, v value) *clusterpb.FileReference {
 			return ref
 		}
 		checkConfidential(p, v, source)
+		p.declarations["config "+ref.GetName()] = v
 		p.trees[ref.GetName()] = &clusterpb.DeclaredFile{
 			Spec:    &clusterpb.FileSpec{Kind: file.Config, Name: ref.GetName(), Labels: map[string]string{stack.Label: p.name}, Tree: true},
 			Content: content,

@@ -3,6 +3,7 @@
 package compose
 
 import (
+	"cmp"
 	"context"
 	"io"
 
@@ -27,7 +28,8 @@ type Options struct {
 	Environ, EnvFiles []string
 	// Profiles lists the active profiles; "*" activates all. The default is $COMPOSE_PROFILES.
 	Profiles []string
-	// BindHost mounts relative binds as host paths on the nodes instead of config trees.
+	// BindHost mounts relative binds as host paths on the nodes instead of config trees. As in docker
+	// compose, the missing source of any bind in the short syntax is created.
 	BindHost bool
 	// SkipInterpolation leaves variables unexpanded. It is intended for [Config].
 	SkipInterpolation bool
@@ -47,6 +49,10 @@ type Stack struct {
 	// UnmountedExternal lists the external volumes that no service mounts. They do not appear in
 	// Objects.
 	UnmountedExternal []string
+
+	// declarations holds the values that declare objects and ports, by the managers' term for them, such as
+	// "service shop_web" or "port 80/tcp".
+	declarations map[string]value
 }
 
 // Load translates compose files. The result is deterministic. The error joins one invalid argument
@@ -59,28 +65,31 @@ func Load(ctx context.Context, o Options) (*Stack, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := translate(m, o)
+	s := newProject(m, o).translate()
 	if err := m.Err(); err != nil {
 		return nil, err
 	}
 	return s, nil
 }
 
+// anyStack is the stack name in the messages of [Config].
+const anyStack = "STACK"
+
 // Config merges compose files into a single file that can be used in place of the first input file. It
-// validates the keys like [Load], but does not require the files that services refer to. It also parses the
-// env files that exist, and returns their warnings.
+// validates like [Load], but does not require the files that services refer to or the content of secrets. With
+// SkipInterpolation it validates only the keys.
 func Config(ctx context.Context, o Options) (merged []byte, warnings []string, err error) {
 	m, err := load(ctx, o, 0)
 	if err != nil {
 		return nil, nil, err
 	}
+	if !o.SkipInterpolation {
+		p := newProject(m, Options{Name: cmp.Or(o.Name, anyStack), BindHost: true})
+		p.checkOnly = true
+		p.translate()
+	}
 	if err := m.Err(); err != nil {
 		return nil, nil, err
-	}
-	if !o.SkipInterpolation {
-		for _, v := range m.Workloads() {
-			readEnvironment(&project{Model: m, literalEnv: make(map[string]bool)}, nil, v, func(value, error) {})
-		}
 	}
 	merged, err = m.YAML()
 	return merged, m.Warnings(), err
@@ -89,7 +98,7 @@ func Config(ctx context.Context, o Options) (merged []byte, warnings []string, e
 func load(ctx context.Context, o Options, maxObjects int) (*model.Model, error) {
 	m, err := model.Load(ctx, model.Options{
 		Name: o.Name, Dir: o.Dir, Files: o.Files, Stdin: o.Stdin, Environ: o.Environ, EnvFiles: o.EnvFiles,
-		Profiles: o.Profiles, SkipInterpolation: o.SkipInterpolation, MaxObjects: maxObjects,
+		Profiles: o.Profiles, SkipInterpolation: o.SkipInterpolation, BindHost: o.BindHost, MaxObjects: maxObjects,
 	})
 	if err == nil {
 		keys.Check(m)

@@ -67,6 +67,42 @@ secrets: {token: {environment: TOKEN}}`)
 	goldentest.Compare(t, "config.golden", strings.Join(got, "---\n"))
 }
 
+// TestConfigValidates checks that Config reports the errors of Load, except those about other files.
+func TestConfigValidates(t *testing.T) {
+	for text, want := range map[string]string{
+		`services: {a: {image: a, volumes: ["data:/x"]}}`:                              `"data" is not declared`,
+		`services: {a: {image: a, networks: [lan]}}`:                                   `"lan" is not declared`,
+		`services: {a: {image: a, deploy: {resources: {limits: {memory: 128x}}}}}`:     `services.a.deploy.resources.limits.memory: "128x"`,
+		`services: {a: {image: a, deploy: {resources: {limits: {cpus: "0,5"}}}}}`:      `services.a.deploy.resources.limits.cpus: "0,5"`,
+		`services: {a: {image: a, depends_on: [a]}}`:                                   "would wait for each other",
+		`services: {a: {image: a, working_dir: srv}}`:                                  "use an absolute path",
+		`services: {a: {image: a, ports: ["80:80"]}, b: {image: b, ports: ["80:81"]}}`: "port 80/tcp is also published at stdin:1",
+		`services: {a: {image: a, profiles: [debug]}}`:                                 "",
+		`services: {a: {image: a, labels: [com.docker.stack.namespace=shop]}}`:         "",
+		`{services: {a: {image: a, env_file: gone, label_file: gone, volumes: ["./gone:/data:rw"], security_opt: [seccomp=gone], secrets: [f, e]}},
+		  secrets: {f: {file: gone}, e: {environment: UNSET}}}`: "",
+	} {
+		o := fromText(t.TempDir(), strings.ReplaceAll(text, "\t", " "))
+		o.Name = ""
+		if _, _, err := compose.Config(t.Context(), o); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want %q", text, err, want)
+		}
+	}
+}
+
+func TestWithKeys(t *testing.T) {
+	for message, want := range map[string]string{
+		"set --metric or --metric-server":              "set x-muster.autoscale.metric.query or x-muster.autoscale.metric.server",
+		`query "a --max \" --min": use --max`:          `query "a --max \" --min": use x-muster.autoscale.max`,
+		"service a--max: use --on-drift keep":          "service a--max: use --on-drift keep",
+		"keep it with --keep-image-volumes or a mount": "keep it with a named volume or a mount",
+	} {
+		if got := compose.WithKeys(message); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
 func BenchmarkLoad(b *testing.B) {
 	for b.Loop() {
 		must(compose.Load(b.Context(), compose.Options{Name: "s", Files: []string{"testdata/projects/voting.yaml"}}))

@@ -69,7 +69,9 @@ func setSecurity(p *project, c *clusterpb.ContainerSpec, v value) {
 	// As in Docker, cap_add takes precedence.
 	c.CapDrop = slices.DeleteFunc(c.GetCapDrop(), func(name string) bool { return slices.Contains(c.GetCapAdd(), name) })
 	for _, item := range v.Get("security_opt").Items() {
-		flags.SetSecurityOpt(c, parse(item, flags.SecurityOpt, withProfilePath(p, item.Text())))
+		if option, isFile := withProfilePath(p, item.Text()); !isFile || !p.checkOnly {
+			flags.SetSecurityOpt(c, parse(item, flags.SecurityOpt, option))
+		}
 	}
 	set(&c.Seccomp, v.Get(extension, "seccomp"), flags.Text)
 	for _, limit := range v.Get("ulimits").Entries() {
@@ -82,12 +84,12 @@ func setSecurity(p *project, c *clusterpb.ContainerSpec, v value) {
 	}
 }
 
-// withProfilePath makes the path in a seccomp option absolute.
-func withProfilePath(p *project, option string) string {
+// withProfilePath makes the path in a seccomp option absolute, and reports whether there is one.
+func withProfilePath(p *project, option string) (_ string, isFile bool) {
 	for _, prefix := range []string{"seccomp=", "seccomp:"} {
 		if path, ok := strings.CutPrefix(option, prefix); ok && path != spec.Unconfined && path != "builtin" {
-			return "seccomp=" + p.Abs(path)
+			return "seccomp=" + p.Abs(path), true
 		}
 	}
-	return option
+	return option, false
 }

@@ -47,6 +47,11 @@ func readDependencies(p *project, v value) []*clusterpb.Dependency {
 		key, _, _ := strings.Cut(link.Text(), ":")
 		addMember(link, key, dependency.Started, true)
 	}
+	for _, link := range v.Get("external_links").Items() {
+		if name, alias, _ := strings.Cut(link.Text(), ":"); alias != "" && alias != name {
+			link.Errorf("not supported: the alias %s would not resolve; add it to the aliases of %s", alias, name)
+		}
+	}
 	for _, entry := range v.Get("depends_on").Entries() {
 		addMember(entry, entry.Key(), conditionOf(entry), get(entry.Get("required"), flags.Bool))
 	}
@@ -91,7 +96,7 @@ func addLink(link value, from, to *clusterpb.ServiceSpec, alias string) {
 		}
 	}
 	if !shared {
-		link.Errorf("the services have no network in common: add one to both")
+		link.Warnf("the name does not resolve, because the services have no network in common; add one to both")
 	} else if wasValid {
 		check(link, spec.ValidateService(to))
 	}

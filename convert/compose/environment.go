@@ -15,36 +15,27 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
+// setEnvironment merges the env_file and environment keys of v into the variables of c, and sorts them.
 func setEnvironment(p *project, c *clusterpb.ContainerSpec, v value) {
-	c.Env = readEnvironment(p, c.GetEnv(), v, func(item value, err error) {
-		if !errors.Is(err, fs.ErrNotExist) || get(item.Get("required"), flags.Bool) {
-			check(item, err)
-		}
-	})
-}
-
-// readEnvironment returns the variables in base merged with the env_file and environment keys of v,
-// sorted. It calls the fail callback for each env file that it cannot read.
-func readEnvironment(p *project, base []string, v value, fail func(item value, err error)) []string {
 	written := make(types.Mapping)
 	for _, pair := range v.Get("environment").Pairs() {
 		if pair.IsSet() {
-			written[pair.Key()] = pair.Text()
+			written[pair.Key()] = pair.Verbatim()
 		} else if s, ok := p.LookupEnv(pair.Key()); ok {
 			written[pair.Key()] = s
 		}
 	}
-	env := types.NewMapping(base)
+	env := types.NewMapping(c.GetEnv())
 	maps.Copy(env, written) // env files may refer to these variables
 	for _, item := range v.Get("env_file").Items() {
 		fromFile, err := readEnvFile(p, item, env)
-		if err != nil {
-			fail(item, err)
+		if optional := errors.Is(err, fs.ErrNotExist) && !get(item.Get("required"), flags.Bool); !optional && !p.canSkip(err) {
+			check(item, err)
 		}
 		maps.Copy(env, fromFile)
 		maps.Copy(env, written)
 	}
-	return slices.Sorted(slices.Values(env.Values()))
+	c.Env = slices.Sorted(slices.Values(env.Values()))
 }
 
 func readEnvFile(p *project, v value, earlier types.Mapping) (map[string]string, error) {
@@ -88,7 +79,9 @@ func setLabels(p *project, c *clusterpb.ContainerSpec, v value) {
 	labels := maps.Collect(maps.All(c.GetLabels()))
 	for _, item := range v.Get("label_file").Items() {
 		f, err := readDotEnv(p, item.Text(), labels, model.QuoteRemedy)
-		check(item, err)
+		if !p.canSkip(err) {
+			check(item, err)
+		}
 		maps.Copy(labels, f.Variables)
 	}
 	maps.Copy(labels, p.labels(v.Get("labels")))

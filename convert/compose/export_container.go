@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"slices"
+	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
 
@@ -26,7 +28,7 @@ func (e *exporter) container(c *clusterpb.ContainerSpec, limits *clusterpb.Resou
 		"secrets": e.references(c, file.Secret), "configs": e.references(c, file.Config),
 		extension: x,
 	}
-	out["volumes"], x["pod_volumes"] = e.mounts(c)
+	out["volumes"], out["tmpfs"], x["pod_volumes"] = e.mounts(c)
 	maps.Copy(out, exportSecurity(c, x))
 	maps.Copy(out, exportExtraLimits(limits))
 	return out, x
@@ -115,7 +117,7 @@ func (e *exporter) references(c *clusterpb.ContainerSpec, kind clusterpb.FileKin
 	return refs
 }
 
-func (e *exporter) mounts(c *clusterpb.ContainerSpec) (volumes, ofPod []any) {
+func (e *exporter) mounts(c *clusterpb.ContainerSpec) (volumes, tmpfs, ofPod []any) {
 	for _, m := range c.GetMounts() {
 		out := mapping{"target": m.GetTarget(), "read_only": m.GetReadOnly()}
 		switch from := m.GetSource().(type) {
@@ -130,13 +132,33 @@ func (e *exporter) mounts(c *clusterpb.ContainerSpec) (volumes, ofPod []any) {
 			out["type"], out["source"] = "bind", b.GetSource()
 			out["bind"] = mapping{"propagation": b.GetPropagation(), "recursive": b.GetRecursion(), "create_host_path": b.GetCreateSource()}
 		case *clusterpb.Mount_Tmpfs:
+			if len(from.Tmpfs.GetOptions()) > 0 { // the long syntax has no key for them
+				tmpfs = append(tmpfs, shortTmpfs(m))
+				continue
+			}
 			out["type"], out["tmpfs"] = "tmpfs", mapping{"size": size(from.Tmpfs.GetSizeBytes()), "mode": from.Tmpfs.GetMode()}
 		case *clusterpb.Mount_Image:
 			out["type"], out["source"], out["image"] = "image", from.Image.GetImage(), mapping{"subpath": from.Image.GetSubpath()}
 		}
 		volumes = append(volumes, out)
 	}
-	return volumes, ofPod
+	return volumes, tmpfs, ofPod
+}
+
+// shortTmpfs is the inverse of readTmpfs.
+func shortTmpfs(m *clusterpb.Mount) string {
+	t := m.GetTmpfs()
+	options := slices.Clone(t.GetOptions())
+	if m.GetReadOnly() {
+		options = append(options, "ro")
+	}
+	if t.GetSizeBytes() != 0 {
+		options = append(options, fmt.Sprintf("size=%d", t.GetSizeBytes()))
+	}
+	if t.GetMode() != 0 {
+		options = append(options, fmt.Sprintf("mode=%o", t.GetMode()))
+	}
+	return m.GetTarget() + ":" + strings.Join(options, ",")
 }
 
 func (e *exporter) volumeMount(m *clusterpb.VolumeMount) mapping {

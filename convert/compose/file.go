@@ -19,7 +19,7 @@ import (
 func sectionOf(kind clusterpb.FileKind) string { return file.Word(kind) + "s" }
 
 func declareFiles(p *project, kind clusterpb.FileKind) (files []*clusterpb.DeclaredFile) {
-	for _, v := range p.own(p.Root().Get(sectionOf(kind)).Entries()) {
+	for _, v := range p.own(file.Word(kind), p.Root().Get(sectionOf(kind)).Entries()) {
 		s := &clusterpb.FileSpec{
 			Kind:     kind,
 			Name:     p.objectName(v),
@@ -36,6 +36,9 @@ func declareFiles(p *project, kind clusterpb.FileKind) (files []*clusterpb.Decla
 }
 
 func readContent(p *project, v value, isTree bool) (content []byte, ok bool) {
+	if p.checkOnly && (v.Has("file") || v.Has("environment")) {
+		return nil, false
+	}
 	if path := v.Get("file"); path.IsSet() {
 		read := model.ReadFile
 		if isTree {

@@ -103,7 +103,7 @@ func TestKeysHaveTheirEffect(t *testing.T) {
 	for _, section := range keys.Table() {
 		for _, row := range section.Rows {
 			for _, key := range row.Keys {
-				if path := section.Under[0] + key; row.Verdict != keys.Refused && !proved(path, row.Verdict) {
+				if path := section.Under[0] + key; row.Verdict != keys.Refused && row.Verdict != keys.Ignored && !proved(path, row.Verdict) {
 					t.Errorf("%s: no example proves the verdict %q", path, row.Verdict)
 				}
 			}
@@ -222,6 +222,53 @@ func TestAllRejectedKeysAreReportedTogether(t *testing.T) {
 	}
 }
 
+// TestIgnoredKeysOnlyWarn checks that a file with all ignored keys has the same objects as one without them.
+func TestIgnoredKeysOnlyWarn(t *testing.T) {
+	const plain = `
+services:
+  app: {image: app, depends_on: [db], networks: {default: {}}}
+  db: {image: db}
+networks: {default: {}}`
+	s := mustLoad(t, fromText("", plain+`
+---
+services:
+  app:
+    annotations: {a: b}
+    blkio_config: {weight_device: [{path: /dev/sda, weight: 100}]}
+    cgroup_parent: apps
+    cpu_count: 1
+    cpu_percent: 50
+    domainname: example.com
+    mac_address: "02:00:00:00:00:01"
+    pull_policy: never
+    pull_refresh_after: 1h
+    storage_opt: {size: 1g}
+    external_links: [other]
+    depends_on: {db: {condition: service_started, restart: true}}
+    networks: {default: {driver_opts: {a: b}, priority: 1, gw_priority: 1, mac_address: "02:00:00:00:00:01"}}
+  db: {pull_policy: missing}
+networks: {default: {ipam: {options: {a: b}}}}`))
+	same(t, "objects", mustLoad(t, fromText("", plain)).Objects, s.Objects)
+	names, count := strings.NewReplacer("services.*", "services.app", "networks.*", "networks.default", "depends_on.*", "depends_on.db"), 0
+	for _, section := range keys.Table() {
+		for _, row := range section.Rows {
+			for _, key := range row.Keys {
+				if row.Verdict != keys.Ignored {
+					continue
+				}
+				count++
+				want := names.Replace(section.Under[0]+key) + ": ignored: " + row.Note
+				if !slices.ContainsFunc(s.Warnings, func(w string) bool { return strings.HasSuffix(w, want) }) {
+					t.Errorf("no warning %q", want)
+				}
+			}
+		}
+	}
+	if len(s.Warnings) != count {
+		t.Errorf("want %d warnings, got:\n%s", count, strings.Join(s.Warnings, "\n"))
+	}
+}
+
 // mergePlainRows returns the rows with all supported keys that have no note in one leading row.
 func mergePlainRows(rows []keys.Row) []keys.Row {
 	plain := keys.Row{Verdict: keys.Works}
@@ -247,9 +294,9 @@ func TestReferenceDocMatchesKeyTable(t *testing.T) {
 	for _, section := range keys.Table() {
 		fmt.Fprintf(&page, "\n### %s\n\n| keys | status | notes |\n|---|---|---|\n", section.Title)
 		for _, row := range mergePlainRows(section.Rows) {
-			verdict := map[keys.Verdict]string{keys.Works: "supported", keys.Accepted: "accepted", keys.Refused: "rejected"}[row.Verdict]
+			verdict := map[keys.Verdict]string{keys.Works: "supported", keys.Accepted: "accepted", keys.Ignored: "ignored", keys.Refused: "rejected"}[row.Verdict]
 			if row.Except != "" {
-				verdict += " unless `" + row.Except + "`"
+				verdict += " unless `" + strings.ReplaceAll(row.Except, " ", "`, `") + "`"
 			}
 			fmt.Fprintf(&page, "| `%s` | %s | %s |\n", strings.ReplaceAll(strings.Join(row.Keys, "`, `"), ".[]", "[]"), verdict, row.Note)
 		}

@@ -2,10 +2,12 @@ package compose
 
 import (
 	"path"
+	"slices"
 	"strings"
 
 	"github.com/muster/muster/convert/flags"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/spec"
 )
 
 // addMounts adds the mounts of v to c.
@@ -65,7 +67,8 @@ func readMount(p *project, v value) *clusterpb.Mount {
 func rejectOptions(mount value, what string, groups ...string) {
 	for _, group := range groups {
 		for _, option := range mount.Get(group).Entries() {
-			if option.Key() != "selinux" { // volume mounts also accept the SELinux option ":z"
+			// Volume mounts also accept the SELinux option ":z". create_host_path matters only for a missing host path.
+			if key := option.Key(); key != "selinux" && key != "create_host_path" {
 				option.Errorf("does not apply to %s: remove it", what)
 			}
 		}
@@ -92,7 +95,9 @@ func readTmpfs(v value) *clusterpb.Mount {
 	m := &clusterpb.Mount{Target: path.Clean(target), Source: &clusterpb.Mount_Tmpfs{Tmpfs: t}}
 	for option := range strings.SplitSeq(options, ",") {
 		switch key, s, _ := strings.Cut(option, "="); key {
-		case "", "noexec", "nosuid", "nodev": // always in effect
+		case "", "defaults":
+		case "noexec", "nosuid", "nodev": // the defaults, which need only override an earlier option
+			t.Options = slices.DeleteFunc(t.GetOptions(), func(earlier string) bool { return "no"+earlier == key })
 		case "ro", "rw":
 			m.ReadOnly = key == "ro"
 		case "size":
@@ -100,7 +105,8 @@ func readTmpfs(v value) *clusterpb.Mount {
 		case "mode":
 			t.Mode = parse(v, octal, s)
 		default:
-			v.Errorf("not supported: option %q; use size, mode and ro, or a volume with the driver_opts type: tmpfs, device: tmpfs and o", option)
+			check(v, spec.ValidateTmpfsOption(option))
+			t.Options = append(t.Options, option)
 		}
 	}
 	return m

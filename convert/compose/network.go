@@ -22,7 +22,7 @@ func declareNetworks(p *project) (networks []*clusterpb.NetworkSpec) {
 	if p.needsDefault && !section.Has(defaultNetwork) {
 		all = append(all, section.Get(defaultNetwork))
 	}
-	for _, v := range p.own(all) {
+	for _, v := range p.own("network", all) {
 		networks = append(networks, validated(p, v, readNetwork, spec.ValidateNetwork))
 	}
 	return networks
@@ -41,10 +41,7 @@ func readNetwork(p *project, v value) *clusterpb.NetworkSpec {
 		Local:      get(v.Get(extension, "local"), flags.Bool),
 	}
 	setOptional(&n.Ipv4, v.Get("enable_ipv4"), flags.Bool)
-	for _, option := range v.Get("driver_opts").Entries() {
-		known, _ := network.OptionNamed(option.Key())
-		put(&n.Options, cmp.Or(known.Name, option.Key()), option.Text())
-	}
+	setNetworkOptions(n, v)
 	for _, pool := range v.Get("ipam", "config").Items() {
 		subnet := &clusterpb.SubnetSpec{Subnet: pool.Get("subnet").Text(), Range: pool.Get("ip_range").Text()}
 		for _, address := range append(pool.Get("aux_addresses").Entries(), pool.Get(docker.Gateway)) {
@@ -59,17 +56,13 @@ func readNetwork(p *project, v value) *clusterpb.NetworkSpec {
 
 // readAttachments reads a service's network attachments.
 func readAttachments(p *project, service value) (attachments []*clusterpb.AttachmentSpec) {
-	entries := service.Get("networks").Entries()
 	if mode := service.Get("network_mode"); mode.Text() != "" {
-		if len(entries) > 0 {
+		if len(service.Get("networks").Entries()) > 0 {
 			mode.Errorf("cannot be combined with networks: remove one of them")
 		}
 		return readNetworkMode(mode)
 	}
-	if len(entries) == 0 {
-		entries = []value{service.Get("networks", defaultNetwork)}
-	}
-	for _, v := range entries {
+	for _, v := range networksOf(service) {
 		p.needsDefault = p.needsDefault || v.Key() == defaultNetwork
 		a := &clusterpb.AttachmentSpec{Network: p.objectName(p.declaration("networks", v.Key(), v))}
 		include(&a.Addresses, v.Get("ipv4_address"), flags.IP)
@@ -84,6 +77,14 @@ func readAttachments(p *project, service value) (attachments []*clusterpb.Attach
 	}
 	slices.SortFunc(attachments, func(a, b *clusterpb.AttachmentSpec) int { return cmp.Compare(a.GetNetwork(), b.GetNetwork()) })
 	return attachments
+}
+
+// networksOf returns the entries of a service's networks, or else the implicit entry for the default network.
+func networksOf(service value) []value {
+	if entries := service.Get("networks").Entries(); len(entries) > 0 {
+		return entries
+	}
+	return []value{service.Get("networks", defaultNetwork)}
 }
 
 func readNetworkMode(v value) []*clusterpb.AttachmentSpec {
@@ -101,22 +102,6 @@ func addAlias(a *clusterpb.AttachmentSpec, alias string) {
 	if alias != "" && !known && !network.IsPredefined(a.GetNetwork()) {
 		a.Aliases = append(a.Aliases, alias)
 	}
-}
-
-func readPorts(list value) (ports []*clusterpb.Port) {
-	for _, v := range list.Items() {
-		written := v.Get("target").Text() + "/" + strings.ToLower(v.Get("protocol").Text())
-		if published := v.Get("published").Text(); published != "" && published != "0" {
-			written = published + ":" + written
-		}
-		for _, port := range parse(v, flags.Ports, written) {
-			setEnum(&port.Mode, v.Get("mode"))
-			port.HostIp = get(v.Get("host_ip"), flags.IP)
-			port.Allow = v.Get(extension, "allow").Texts()
-			ports = append(ports, port)
-		}
-	}
-	return ports
 }
 
 // readCallers reads a service's allow list. The stack's networks and services are referenced by

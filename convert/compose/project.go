@@ -2,6 +2,8 @@ package compose
 
 import (
 	"cmp"
+	"errors"
+	"io/fs"
 	"slices"
 	"strings"
 
@@ -18,6 +20,8 @@ type project struct {
 	*model.Model
 	name     string
 	bindHost bool
+	// checkOnly is set if the objects are discarded. The files that they refer to then need not exist.
+	checkOnly bool
 	// workloads holds the services and jobs by key.
 	workloads map[string]value
 	// awaited holds the keys of the services whose completion another service waits for.
@@ -28,19 +32,33 @@ type project struct {
 	trees map[string]*clusterpb.DeclaredFile
 	// literalEnv becomes [Stack.LiteralEnv].
 	literalEnv map[string]bool
+	// declarations is passed on to the [Stack].
+	declarations map[string]value
 }
 
-func translate(m *model.Model, o Options) *Stack {
-	p := &project{
-		Model: m, name: o.Name, bindHost: o.BindHost, literalEnv: make(map[string]bool),
+func newProject(m *model.Model, o Options) *project {
+	return &project{
+		Model: m, name: o.Name, bindHost: o.BindHost, literalEnv: make(map[string]bool), declarations: make(map[string]value),
 		workloads: make(map[string]value), awaited: make(map[string]bool), trees: make(map[string]*clusterpb.DeclaredFile),
 	}
+}
+
+func (p *project) translate() *Stack {
 	objects := &clusterpb.ObjectSet{Volumes: declareVolumes(p)}
 	services, built := declareServices(p)
 	objects.Services = services
 	objects.Networks = declareNetworks(p)
 	objects.Files = slices.Concat(declareFiles(p, file.Secret), declareFiles(p, file.Config), sortedValues(p.trees))
-	return &Stack{Objects: objects, Built: built, LiteralEnv: p.literalEnv, Warnings: m.Warnings(), UnmountedExternal: unmountedExternal(p, services)}
+	return &Stack{
+		Objects: objects, Built: built, LiteralEnv: p.literalEnv, Warnings: p.Warnings(), UnmountedExternal: unmountedExternal(p, services),
+		declarations: p.declarations,
+	}
+}
+
+// canSkip reports whether err is about a file that cannot be read and that the translation does not need.
+func (p *project) canSkip(err error) bool {
+	_, unreadable := errors.AsType[*fs.PathError](err)
+	return unreadable && p.checkOnly
 }
 
 // objectName returns the full name of a network, volume, secret or config.
@@ -74,18 +92,20 @@ func (p *project) declaration(section, key string, ref value) value {
 func (p *project) labels(v value) map[string]string {
 	labels := make(map[string]string)
 	putPairs(&labels, v)
-	if owner, ok := labels[stack.Label]; ok && owner != p.name {
+	if owner, ok := labels[stack.Label]; ok && owner != p.name && !p.checkOnly {
 		v.Errorf("%s is %q, but the stack is %s: remove the label", stack.Label, owner, p.name)
 	}
 	labels[stack.Label] = p.name
 	return labels
 }
 
-// own returns the declarations that are not external, and checks that their names are unique.
-func (p *project) own(declarations []value) (own []value) {
+// own returns the declarations that are not external, and checks that their names are unique. kind is a
+// word such as "network".
+func (p *project) own(kind string, declarations []value) (own []value) {
 	taken := make(map[string]value)
 	for _, v := range declarations {
 		name := p.objectName(v)
+		p.declarations[kind+" "+name] = v
 		switch other, twice := taken[name]; {
 		case isExternal(v):
 			for _, entry := range v.Entries() {
@@ -113,10 +133,10 @@ func validated[T any](p *project, v value, read func(*project, value) T, validat
 		return result
 	}
 	if err := validate(result); err != nil {
-		check(model.Blame(v, func(part value) bool {
+		model.Blame(v, func(part value) bool {
 			again := validate(read(p, part))
 			return again != nil && again.Error() == err.Error()
-		}, "image", "build"), err)
+		}, "image", "build").Errorf("%s", WithKeys(err.Error()))
 	}
 	return result
 }

@@ -93,7 +93,7 @@ func put(m *map[string]string, key, s string) {
 
 func putPairs(m *map[string]string, v value) {
 	for _, pair := range v.Pairs() {
-		put(m, pair.Key(), pair.Text())
+		put(m, pair.Key(), pair.Verbatim())
 	}
 }
 

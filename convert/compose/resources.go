@@ -33,6 +33,7 @@ func setResources(c *clusterpb.ContainerSpec, v value) {
 func setLimits(r *clusterpb.Resources, v value) {
 	deploy := v.Get("deploy", "resources", "limits")
 	setEither(&r.NanoCpus, v.Get("cpus"), deploy.Get("cpus"), flags.CPUs)
+	setQuota(r, v)
 	setEither(&r.MemoryBytes, v.Get("mem_limit"), deploy.Get("memory"), flags.Bytes)
 	setEither(&r.Pids, v.Get("pids_limit"), deploy.Get("pids"), flags.Int(-1, math.MaxInt64))
 	r.Pids = max(r.GetPids(), 0) // -1 also means no limit
@@ -51,6 +52,21 @@ func setLimits(r *clusterpb.Resources, v value) {
 		r.SwapBytes = total - r.GetMemoryBytes()
 	}
 	setBlockLimits(r, v.Get("blkio_config"))
+}
+
+// setQuota converts a CFS quota to a number of CPUs. The quota and its period are in microseconds.
+func setQuota(r *clusterpb.Resources, v value) {
+	const defaultPeriod, maxPeriod = 100_000, 1_000_000
+	quota := get(v.Get("cpu_quota"), flags.Int(-1, math.MaxInt32))
+	period := cmp.Or(get(v.Get("cpu_period"), flags.Int(0, maxPeriod)), defaultPeriod)
+	if quota <= 0 {
+		return
+	}
+	limit := quota * 1e9 / period
+	if cpus := cmp.Or(v.Get("cpus").Text(), v.Get("deploy", "resources", "limits", "cpus").Text()); cpus != "" && r.GetNanoCpus() != limit {
+		v.Get("cpu_quota").Errorf("differs from the limit of %s CPUs; remove one of them", cpus)
+	}
+	r.NanoCpus = limit
 }
 
 // blockRates returns the fields of b by their keys in blkio_config.

@@ -19,7 +19,7 @@ func declareServices(p *project) (services []*clusterpb.DeclaredService, built m
 		p.workloads[v.Key()] = v
 		recordAwaited(p, v)
 	}
-	if len(p.workloads) == 0 {
+	if len(p.workloads) == 0 && !p.checkOnly {
 		p.Root().Get("services").Errorf("there are no services to deploy: add one, or activate its profile with --profile")
 	}
 	byName := make(map[string]*clusterpb.ServiceSpec)
@@ -30,6 +30,7 @@ func declareServices(p *project) (services []*clusterpb.DeclaredService, built m
 			v.Errorf("another service is also named %s: rename one of them", s.GetName())
 		}
 		services, byName[s.GetName()] = append(services, declared), s
+		p.declarations["service "+s.GetName()] = v
 		if v.Get("build").IsSet() {
 			put(&built, s.GetName(), pod.Main(s.GetTask()).GetImage())
 		}
@@ -37,6 +38,7 @@ func declareServices(p *project) (services []*clusterpb.DeclaredService, built m
 	for _, v := range p.Workloads() {
 		resolveServiceReferences(p, v, byName)
 	}
+	declarePorts(p, services)
 	return services, built
 }
 
@@ -56,7 +58,7 @@ func readService(p *project, v value) *clusterpb.DeclaredService {
 		Task:      readTask(p, v),
 		Update:    orNil(decode(&clusterpb.UpdateConfig{}, deploy.Get("update_config"), x.Get("update_config"))),
 		Rollback:  orNil(decode(&clusterpb.UpdateConfig{}, deploy.Get("rollback_config"), x.Get("rollback_config"))),
-		Ports:     readPorts(v.Get("ports")),
+		Ports:     readPorts(v),
 		AllowFrom: readCallers(p, v),
 		DependsOn: readDependencies(p, v),
 		Job:       orNil(decode(readTriggers(v.Get("triggers")), x.Get("job"))),
@@ -117,7 +119,7 @@ func setMode(s *clusterpb.ServiceSpec, v value, isJob bool) {
 	}
 	for _, key := range misplaced {
 		if key.IsSet() {
-			key.Errorf("does not apply in mode %s: remove it", mode)
+			key.Warnf("ignored: it does not apply in mode %s; remove it", mode)
 		}
 	}
 }

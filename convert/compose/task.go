@@ -1,11 +1,14 @@
 package compose
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/muster/muster/convert/flags"
+	"github.com/muster/muster/internal/text"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/logdriver"
+	"github.com/muster/muster/proto/network"
 )
 
 // readTask reads the settings shared by all containers of a task.
@@ -15,7 +18,7 @@ func readTask(p *project, v value) *clusterpb.TaskSpec {
 		Placement: readPlacement(p, v),
 		Networks:  readAttachments(p, v),
 		Hostname:  v.Get("hostname").Text(),
-		Hosts:     readHosts(v.Get("extra_hosts")),
+		Hosts:     readHosts(v.Get("extra_hosts"), reachesNode(p, v)),
 		Dns:       readDNS(v),
 		Log:       readLogging(v.Get("logging")),
 		Pid:       readNamespace(v.Get("pid"), flags.Namespace),
@@ -50,15 +53,24 @@ func readDNS(v value) *clusterpb.DNSConfig {
 	return orNil(dns)
 }
 
-func readHosts(v value) (lines []string) {
+// reachesNode reports whether the tasks of a service can connect to all ports of their node.
+func reachesNode(p *project, service value) bool {
+	return service.Get("network_mode").Text() == network.Host || slices.ContainsFunc(networksOf(service), func(v value) bool {
+		var options map[string]string
+		putPairs(&options, p.Root().Get("networks", v.Key(), "driver_opts"))
+		return network.HasHostAccess(options)
+	})
+}
+
+func readHosts(v value, hostAccess bool) (lines []string) {
 	add := func(at value, entry string) {
 		switch name, isGateway := strings.CutSuffix(strings.Replace(entry, "=", ":", 1), ":host-gateway"); {
 		case !isGateway:
 			lines = append(lines, parse(at, flags.ExtraHost, entry))
-		case name == "host.docker.internal":
-			at.Warnf("%s is always the node; to reach its unpublished ports, a network needs host-access in its driver_opts", name)
-		default:
+		case name != "host.docker.internal":
 			at.Errorf("not supported: each node has a different address; use host.docker.internal")
+		case !hostAccess:
+			at.Warnf("%s is always the node; to reach its unpublished ports, a network needs host-access in its driver_opts", name)
 		}
 	}
 	if v.IsList() {
@@ -76,7 +88,12 @@ func readHosts(v value) (lines []string) {
 }
 
 func readLogging(v value) *clusterpb.LogDriver {
-	d := &clusterpb.LogDriver{Name: get(v.Get("driver"), oneOf(logdriver.Names()...))}
+	d := &clusterpb.LogDriver{Name: v.Get("driver").Text()}
+	if !slices.Contains(logdriver.Names(), logdriver.Name(d)) {
+		v.Get("driver").Warnf("ignored: there is no driver %s, so the logs stay on the nodes; use one of %s",
+			text.Quote(d.GetName()), strings.Join(logdriver.Names(), ", "))
+		return nil
+	}
 	for _, option := range v.Get("options").Entries() {
 		logdriver.Set(d, option.Key(), option.Text())
 	}

@@ -12,7 +12,7 @@ import (
 )
 
 func declareVolumes(p *project) (volumes []*clusterpb.DeclaredVolume) {
-	for _, v := range p.own(p.Root().Get("volumes").Entries()) {
+	for _, v := range p.own("volume", p.Root().Get("volumes").Entries()) {
 		// A templated name expands to many volumes, which are created by the tasks that mount them.
 		if !template.Has(p.objectName(v)) {
 			volumes = append(volumes, validated(p, v, readVolume, validateVolume))
@@ -56,6 +56,9 @@ func readVolumeSpec(p *project, v value) *clusterpb.VolumeSpec {
 		return s
 	}
 	s.Labels = p.labels(v.Get("labels"))
+	if driver := v.Get("driver").Text(); driver != "" && driver != "local" {
+		return s // the plugin is rejected, and its options would only add errors
+	}
 	putPairs(&s.Options, v.Get("driver_opts"))
 	if path := s.GetOptions()["device"]; path != "" && slices.Contains(strings.Split(s.GetOptions()["o"], ","), "bind") {
 		s.Options["device"] = p.Abs(path)

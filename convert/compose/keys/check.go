@@ -40,16 +40,14 @@ func (n *node) add(path string) *node {
 	return n
 }
 
-// Check records an error in the model for each key that is rejected or missing from the table. It
-// ignores the extensions of other tools.
+// Check records an error in the model for each key that is rejected or missing from the table, and a
+// warning for each key that is ignored. It skips the extensions of other tools.
 func Check(m *model.Model) { tree().check(m.Root()) }
 
 func (n *node) check(v model.Value) {
 	switch {
 	case n.row != nil:
-		if n.row.Verdict == Refused && v.IsSet() && (n.row.Except == "" || v.Text() != n.row.Except) {
-			v.Errorf("not supported: %s", n.row.Note)
-		}
+		n.row.check(v)
 	case n.children["[]"] != nil:
 		for _, item := range v.Items() {
 			n.children["[]"].check(item)
@@ -66,18 +64,34 @@ func (n *node) check(v model.Value) {
 	}
 }
 
-// hint suggests keys for an unknown key: the same key one level deeper, or else the keys at this
-// level. If there are many, it suggests only keys with the same first letters.
+func (r *Row) check(v model.Value) {
+	switch {
+	case !v.IsSet() || r.Except != "" && slices.Contains(strings.Fields(r.Except), v.Text()):
+	case r.Verdict == Ignored:
+		v.Warnf("ignored: %s", r.Note)
+	case r.Verdict == Refused:
+		v.Errorf("not supported: %s", r.Note)
+	}
+}
+
+// hint suggests keys for an unknown key, in this order: the same key in the usual spelling, the same key one level
+// deeper, the keys with the same first letters, and all keys at this level if there are few.
 func (n *node) hint(unknown string) string {
 	const few, alike = 12, 2
+	unknown = strings.ReplaceAll(strings.ToLower(unknown), "-", "_")
 	known := slices.Sorted(maps.Keys(n.children))
-	if parents := slices.DeleteFunc(slices.Clone(known), func(key string) bool { return n.children[key].children[unknown] == nil }); len(parents) > 0 {
+	matching := func(matches func(key string) bool) []string {
+		return slices.DeleteFunc(slices.Clone(known), func(key string) bool { return !matches(key) })
+	}
+	if n.children[unknown] != nil {
+		return "did you mean " + unknown + "?"
+	}
+	if parents := matching(func(key string) bool { return n.children[key].children[unknown] != nil }); len(parents) > 0 {
 		return "did you mean to put it under " + strings.Join(parents, " or ") + "?"
 	}
-	if len(known) > few {
-		known = slices.DeleteFunc(known, func(key string) bool { return len(unknown) < alike || !strings.HasPrefix(key, unknown[:alike]) })
-	}
-	if len(known) == 0 {
+	if similar := matching(func(key string) bool { return len(unknown) >= alike && strings.HasPrefix(key, unknown[:alike]) }); len(similar) > 0 {
+		known = similar
+	} else if len(known) > few {
 		return "see docs/reference/compose.md for the valid keys"
 	}
 	return "did you mean " + strings.Join(known, ", ") + "?"

@@ -17,7 +17,9 @@ const (
 	// Accepted marks a key that is allowed but changes nothing. It either does not concern a cluster,
 	// or requests behavior that always applies.
 	Accepted Verdict = "accepted"
-	// Refused marks a key that is rejected with an error.
+	// Ignored marks a key that has no equivalent and that the application can run without. It causes a warning.
+	Ignored Verdict = "ignored"
+	// Refused marks a key that is rejected with an error, because its loss would break or expose the application.
 	Refused Verdict = "refused"
 )
 
@@ -26,7 +28,7 @@ type Row struct {
 	// Keys are paths, in which "*" is any name and "[]" any item of a list.
 	Keys    []string
 	Verdict Verdict
-	// Except, if set, is the one value for which a rejected key is accepted.
+	// Except lists the values, separated by spaces, for which an ignored or rejected key is accepted.
 	Except string
 	// Note explains how the keys work, or why they do not and what to use instead.
 	Note string
@@ -43,6 +45,10 @@ type Section struct {
 func works(keys, note string) Row { return Row{expand(keys), Works, "", note} }
 
 func accepted(keys, why string) Row { return Row{expand(keys), Accepted, "", why} }
+
+func ignored(keys, why string) Row { return ignoredExcept(keys, "", why) }
+
+func ignoredExcept(keys, values, why string) Row { return Row{expand(keys), Ignored, values, why} }
 
 func rejected(keys, why string) Row { return rejectedExcept(keys, "", why) }
 

@@ -22,6 +22,8 @@ const (
 	noModels     = "there is no model runner; run the model's server as a service"
 	noWindows    = "it applies only to Windows containers; remove it"
 	noGPUOptions = "the node's CDI spec configures the device; remove it"
+	noMAC        = "networks are routed, so other hosts never see the address; remove it"
+	oneInterface = "a task has one interface for all its networks; remove it"
 	checkTimes   = "interval,timeout,retries,start_period,start_interval"
 )
 
@@ -44,6 +46,7 @@ func containers() []Row {
 		works("devices.[].{source,target,permissions} device_cgroup_rules", "paths or CDI device names"),
 		works("gpus.[].{count,device_ids,driver,capabilities}", "same as --gpus"),
 		works("cpus mem_limit mem_reservation pids_limit", "must match deploy.resources"),
+		works("cpu_quota cpu_period", "their ratio is the same as cpus"),
 		works("cpu_shares cpuset mem_swappiness oom_kill_disable", ""),
 		works("memswap_limit", "memory plus swap; the default is no swap"),
 		works("blkio_config.weight blkio_config.device_{read,write}_{bps,iops}.[].{path,rate}", ""),
@@ -51,21 +54,21 @@ func containers() []Row {
 		works("x-muster.readiness.{test,http,tcp,"+checkTimes+"}", "a failing check stops traffic but does not restart the task"),
 		works("x-muster.cpuset_mems", "same as --cpuset-mems"),
 		works("x-muster.seccomp", "an inline JSON profile"),
-		rejected("annotations", "muster does not use OCI annotations; use labels"),
-		rejected("blkio_config.weight_device", "one weight applies to all devices; use blkio_config.weight"),
-		rejected("cgroup_parent", "the node manages the cgroups of tasks; use deploy.resources"),
-		rejected("cpu_count cpu_percent cpu_period cpu_quota", "CPU time is limited in cores; use cpus"),
+		ignored("annotations", "muster does not use OCI annotations; use labels"),
+		ignored("blkio_config.weight_device", "one weight applies to all devices; use blkio_config.weight"),
+		ignored("cgroup_parent", "the node manages the cgroups of tasks; use deploy.resources"),
+		ignored("cpu_count cpu_percent", "it applies only to Windows containers; use cpus"),
+		ignored("domainname", "tasks have no NIS domain; put the fully qualified name in hostname"),
+		ignored("mac_address", noMAC),
+		ignoredExcept("pull_policy", "always missing if_not_present", "each deploy resolves the tags; deploy with --resolve-image or --build to change that"),
+		ignored("pull_refresh_after", "images are pinned by digest; deploy again to refresh them"),
+		ignored("storage_opt", "the root file system has no quota; use a volume with the size option"),
 		rejected("cpu_rt_period cpu_rt_runtime", "tasks have no real-time budget; use cpu_shares or cpuset"),
 		rejected("credential_spec", noWindows),
 		rejectedExcept("isolation", "default", noWindows),
-		rejected("domainname", "tasks have no NIS domain; put the fully qualified name in hostname"),
 		rejected("gpus.[].options", noGPUOptions),
-		rejected("mac_address", "networks are routed, so other hosts never see the address; remove it"),
 		rejected("models", noModels),
-		rejectedExcept("pull_policy", "always", "each deploy resolves the tags; use --resolve-image to change that"),
-		rejected("pull_refresh_after", "images are pinned by digest; deploy again to refresh them"),
 		rejectedExcept("runtime", "runc", "all tasks run with runc; for GPUs, use gpus"),
-		rejected("storage_opt", "the root file system has no quota; use a volume with the size option"),
 		rejected("umask", "processes start with umask 0022; change it in the entrypoint"),
 		rejectedExcept("use_api_socket", "false", "it would expose your registry credentials; mount the node's Docker socket under volumes"),
 	}
@@ -75,10 +78,10 @@ func mounts() []Row {
 	return []Row{
 		works("volumes.[].{type,source,target,read_only}", "all types except npipe"),
 		works("volumes.[].bind.{propagation,recursive}", ""),
-		works("volumes.[].bind.create_host_path", "defaults to false, as in Swarm"),
+		works("volumes.[].bind.create_host_path", "defaults to false, as in Swarm; with --bind host, the short syntax implies true"),
 		works("volumes.[].volume.{labels,nocopy,subpath} volumes.[].tmpfs.{size,mode} volumes.[].image.subpath", ""),
 		works("volumes.[].x-muster.driver_opts", "options for a volume that the file does not declare"),
-		works("tmpfs", "accepts size, mode and ro; always noexec, nosuid and nodev"),
+		works("tmpfs", "options as in docker run --tmpfs; the defaults are noexec, nosuid and nodev"),
 		works("x-muster.pod_volumes.[].{source,target,read_only}", "directories shared by a task's containers"),
 		accepted("volumes.[].consistency", "mounts are always consistent on Linux"),
 		accepted("volumes.[].bind.selinux", "containers have no SELinux label"),
@@ -94,7 +97,7 @@ func workloads() []Row {
 		works("healthcheck.{test,disable,"+checkTimes+"}", "an unhealthy task is replaced"),
 		works("hostname dns dns_opt dns_search sysctls shm_size tty stdin_open", ""),
 		works("extra_hosts", "host-gateway is valid only for host.docker.internal"),
-		works("logging.{driver,options}", "same as --log-driver and --log-opt"),
+		works("logging.{driver,options}", "same as --log-driver and --log-opt; any other driver is ignored with a warning"),
 		works("network_mode", "host, none or bridge, which joins no stack network"),
 		works("pid ipc uts cgroup", "host or private; ipc also accepts none"),
 		works("userns_mode", "host or auto"),
@@ -109,9 +112,10 @@ func workloads() []Row {
 		works("x-muster.restart_policy.max_delay", "same as --restart-max-delay"),
 		works("x-muster.job.{schedule,time_zone,overlap,missed,history,ttl} x-muster.max_concurrent", "same as the job flags"),
 		accepted("expose ports.[].{name,app_protocol}", "they only document ports"),
-		rejectedExcept("depends_on.*.restart", "false", "services are updated independently; use muster stack restart"),
-		rejected("networks.*.{driver_opts,interface_name,link_local_ips,mac_address,priority,gw_priority}",
-			"a task has one interface for all its networks; remove it"),
+		ignoredExcept("depends_on.*.restart", "false", "services are updated independently; use muster stack restart"),
+		ignored("networks.*.{driver_opts,priority,gw_priority}", oneInterface),
+		ignored("networks.*.mac_address", noMAC),
+		rejected("networks.*.{interface_name,link_local_ips}", oneInterface),
 	}
 }
 
@@ -132,8 +136,8 @@ func services() []Row {
 		works("x-muster.autoscale.{min,max,cpu_percent,memory_percent,connections,interval,up_window,down_window,up_step,down_step} "+
 			"x-muster.autoscale.metric.{server,query,target}", "same as service autoscale"),
 		accepted("attach develop", "they affect only compose up and compose watch"),
+		ignored("external_links", "service discovery works per network; join an external network, and use the service's own name"),
 		rejected("deploy.resources.reservations.devices.[].options", noGPUOptions),
-		rejected("external_links", "service discovery works per network; join an external network"),
 		rejected("post_start", "hooks cannot run in a running container; use pre_start, or a job with depends_on"),
 		rejected("pre_stop", "hooks cannot run in a running container; use stop_signal and x-muster.drain_timeout"),
 		rejected("provider", "there are no provider plugins; create the resource first and pass its address in environment"),
@@ -165,11 +169,11 @@ func networks() []Row {
 	return []Row{
 		works("name external labels internal attachable enable_ipv4 enable_ipv6", ""),
 		works("driver", "overlay or bridge; both span the cluster"),
-		works("driver_opts", "same as network create --opt"),
+		works("driver_opts", "same as network create --opt, and [Docker's options](#network-options)"),
 		works("ipam.config.[].{subnet,ip_range,gateway,aux_addresses}", ""),
 		works("x-muster.local", "true limits traffic to tasks on the same node"),
 		rejectedExcept("ipam.driver", "default", "the cluster assigns all addresses; use ipam.config"),
-		rejected("ipam.options", "the cluster assigns all addresses; use ipam.config"),
+		ignored("ipam.options", "the cluster assigns all addresses; use ipam.config"),
 	}
 }
 

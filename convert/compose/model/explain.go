@@ -48,6 +48,7 @@ func (m *Model) explain(err error) {
 	})
 	f.text = reword(f.text)
 	m.fallback = []finding{f}
+	m.reportInvisibleCharacters(f)
 }
 
 // reword rephrases compose-go's messages for common mistakes in YAML terms instead of Go terms.

@@ -26,6 +26,8 @@ type Options struct {
 	Files, EnvFiles, Environ, Profiles []string
 	Stdin                              io.Reader
 	SkipInterpolation                  bool
+	// BindHost keeps the create_host_path that the short syntax of a bind implies.
+	BindHost bool
 	// MaxObjects rejects files that clearly declare more objects, before the slow merge. 0 is no limit.
 	MaxObjects int
 }

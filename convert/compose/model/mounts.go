@@ -29,7 +29,7 @@ func (m *Model) withoutGuesses(mount Value) any {
 	// Remove create_host_path if compose-go added it. As in Swarm, a node must not create an empty
 	// directory for a missing bind source.
 	bind := mount.Get("bind")
-	if create := bind.Get("create_host_path"); create.IsSet() && !m.sources.has(create) {
+	if create := bind.Get("create_host_path"); create.IsSet() && !m.options.BindHost && !m.sources.has(create) {
 		create.remove()
 	}
 	if len(bind.Entries()) == 0 {

@@ -24,6 +24,8 @@ type sources struct {
 	roots []node
 	// files holds the documents by path, including files that are only used by extends.
 	files map[string][]node
+	// content holds the text of each file.
+	content map[string][]byte
 	// notUTF8 holds the first invalid line of each file that has one.
 	notUTF8 []position
 }
@@ -32,7 +34,7 @@ func (s *sources) index() {
 	if s.files != nil {
 		return
 	}
-	s.files = make(map[string][]node)
+	s.files, s.content = make(map[string][]node), make(map[string][]byte)
 	for _, f := range slices.Backward(s.details.ConfigFiles) {
 		s.addRoots(s.parse(f, s.details.WorkingDir))
 	}
@@ -54,7 +56,7 @@ func (s *sources) parse(f types.ConfigFile, dir string) []node {
 	for doc := new(yaml.Node); decoder.Decode(doc) == nil; doc = new(yaml.Node) {
 		docs = slices.Insert(docs, 0, node{file: f.Filename, dir: dir}.at(doc.Content[0], 0))
 	}
-	s.files[f.Filename] = docs
+	s.files[f.Filename], s.content[f.Filename] = docs, f.Content
 	for _, doc := range docs {
 		doc.walk("", func(path string, n node) {
 			if strings.HasSuffix(path, ".extends.file") {

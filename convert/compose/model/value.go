@@ -3,6 +3,7 @@ package model
 import (
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -117,6 +118,26 @@ func (v Value) Text() string {
 	return scalarText(v.raw)
 }
 
+// Verbatim is like Text, for a value that reaches the application as text. It warns if the value is unquoted and
+// YAML has changed its text, as it does for 1.10, 022 and True. The warning omits the value, which may be a password.
+func (v Value) Verbatim() string {
+	s := v.Text()
+	if !maybeTyped.MatchString(s) { // avoids the lookup for most values
+		return s
+	}
+	if found := v.model.sources.find(v); len(found) > 0 {
+		if kind := typeNames[found[0].Tag]; kind != "" && found[0].Value != s {
+			v.Warnf("YAML reads the value as a %s, which changes its text; put it in quotes", kind)
+		}
+	}
+	return s
+}
+
+var (
+	maybeTyped = regexp.MustCompile(`^([-+\d]|(true|false|NaN)$)`)
+	typeNames  = map[string]string{"!!int": "number", "!!float": "number", "!!bool": "boolean", "!!timestamp": "date"}
+)
+
 // Texts returns the text of each of the Items.
 func (v Value) Texts() (texts []string) {
 	for _, item := range v.Items() {
@@ -146,11 +167,16 @@ func (v Value) Errorf(format string, args ...any) {
 
 // Warnf records a warning that v may not do what its author expects.
 func (v Value) Warnf(format string, args ...any) {
-	v.model.warn(v.model.sources.locate(v), v.path()+": "+fmt.Sprintf(format, args...))
+	if !v.model.muted {
+		v.model.warn(v.model.sources.locate(v), v.path()+": "+fmt.Sprintf(format, args...))
+	}
 }
 
 // Where returns "FILE:LINE".
 func (v Value) Where() string { return v.model.sources.locate(v).format(v.model.dir) }
+
+// Describe returns "FILE:LINE: KEY PATH".
+func (v Value) Describe() string { return v.Where() + ": " + v.path() }
 
 // Written returns the source text of v if it uses the short syntax.
 func (v Value) Written() string {

@@ -62,6 +62,8 @@ container/limits:
     cpu_shares: 512
     cpuset: 0-1
     x-muster: {cpuset_mems: "0"}
+container/quota:
+  app: {cpu_quota: 25000, cpu_period: 50000}
 container/disks:
   app:
     blkio_config:
@@ -98,7 +100,7 @@ container/other mounts:
     volumes:
       - {type: tmpfs, target: /cache, tmpfs: {size: 1m, mode: 0700}}
       - {type: image, source: assets, target: /assets, image: {subpath: www}}
-    tmpfs: [/run, "/tmp:ro,noexec,size=2m,mode=1770"]
+    tmpfs: [/run, "/tmp:ro,noexec,size=2m,mode=1770", "/home:ro,exec,uid=1000,gid=1000,size=1m,mode=700"]
     x-muster: {pod_volumes: [{source: shared, target: /shared, read_only: true}]}
 workload/dependencies:
   app:

@@ -28,11 +28,15 @@ func newDeployCommand(env *command.Env) *cobra.Command {
 			if from.build && opts.plan {
 				return command.Misusef("--plan makes no changes and cannot build images: omit --build")
 			}
-			plan, err := from.apply(cmd.Context(), env, &controlpb.ApplyRequest{Stack: args[0], Plan: opts.plan, OnDrift: opts.onDrift})
+			loaded, err := from.load(cmd.Context(), env, args[0])
 			if err != nil {
 				return err
 			}
-			return opts.reportAndWait(cmd.Context(), env, args[0], plan)
+			plan, err := from.apply(cmd.Context(), env, loaded, &controlpb.ApplyRequest{Stack: args[0], Plan: opts.plan, OnDrift: opts.onDrift})
+			if err != nil {
+				return err
+			}
+			return locateFailedStarts(opts.reportAndWait(cmd.Context(), env, args[0], plan), loaded)
 		},
 	}
 	from.addFlags(env, cmd)

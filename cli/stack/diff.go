@@ -24,7 +24,11 @@ func newDiffCommand(env *command.Env) *cobra.Command {
 		Args:              command.ExactArgs(1),
 		ValidArgsFunction: command.Complete(env, 1, stackNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			plan, err := from.apply(cmd.Context(), env, &controlpb.ApplyRequest{Stack: args[0], Plan: true, OnDrift: controlpb.OnDrift_ON_DRIFT_OVERWRITE})
+			loaded, err := from.load(cmd.Context(), env, args[0])
+			if err != nil {
+				return err
+			}
+			plan, err := from.apply(cmd.Context(), env, loaded, &controlpb.ApplyRequest{Stack: args[0], Plan: true, OnDrift: controlpb.OnDrift_ON_DRIFT_OVERWRITE})
 			if err != nil {
 				return err
 			}

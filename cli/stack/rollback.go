@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/convert/compose"
 	"github.com/muster/muster/convert/flags"
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
@@ -42,6 +43,9 @@ func runRollback(ctx context.Context, env *command.Env, name string, to uint64, 
 	r, err := stacks.RollbackStack(ctx, &controlpb.RollbackStackRequest{Stack: name, To: to, Plan: opts.plan, OnDrift: opts.onDrift})
 	if err != nil {
 		return err
+	}
+	for i, warning := range r.GetPlan().GetWarnings() {
+		r.Plan.Warnings[i] = compose.WithKeys(warning)
 	}
 	line(env.Out, "Rollback to revision %d:", r.GetTo())
 	return opts.reportAndWait(ctx, env, name, r.GetPlan())

@@ -73,7 +73,7 @@ func (s *source) addFlags(env *command.Env, cmd *cobra.Command) {
 	s.files = composeFlags(env, fs)
 	flags.On(fs, &s.prune, "prune", "", "remove the services and networks that are no longer in the files; secrets and configs that are no longer in the files are always removed once unused")
 	flags.On(fs, &s.registryAuth, "with-registry-auth", "", "send this client's registry credentials to the nodes")
-	choice(cmd, &s.files.BindHost, "bind", `source of relative bind mounts: "config" sends the files to the nodes, "host" expects them to exist on the nodes`,
+	choice(cmd, &s.files.BindHost, "bind", `source of relative bind mounts: "config" sends the files to the nodes, "host" mounts the nodes' paths and creates missing directories`,
 		[]string{"config", "host"}, false, true)
 	choice(cmd, &s.resolve, "resolve-image", "when to query the registry to resolve image digests: always, changed or never", []string{"always", "changed", "never"},
 		controlpb.ResolveImages_RESOLVE_IMAGES_ALWAYS, controlpb.ResolveImages_RESOLVE_IMAGES_CHANGED, controlpb.ResolveImages_RESOLVE_IMAGES_NEVER)
@@ -97,15 +97,12 @@ func (s *source) load(ctx context.Context, env *command.Env, name string) (*comp
 	return loaded, buildImages(ctx, env, s.files, stdin.Bytes())
 }
 
-// apply completes request from the files and the flags, and sends it.
-func (s *source) apply(ctx context.Context, env *command.Env, request *controlpb.ApplyRequest) (*controlpb.StackPlan, error) {
-	loaded, err := s.load(ctx, env, request.GetStack())
-	if err != nil {
-		return nil, err
-	}
+// apply completes request from the files and the flags, and sends it. The managers' error and warnings are restated
+// in the terms of the files.
+func (s *source) apply(ctx context.Context, env *command.Env, loaded *compose.Stack, request *controlpb.ApplyRequest) (*controlpb.StackPlan, error) {
 	for _, f := range loaded.Objects.GetFiles() {
 		if links := escapingLinks(f); len(links) > 0 {
-			env.Warn(fmt.Sprintf("config %s has links to files outside it, which are not sent to the nodes: %s", f.GetSpec().GetName(), truncateList(links)))
+			env.Warn(fmt.Sprintf("%s has links to files outside it, which are not sent to the nodes: %s", loaded.Locate("config "+f.GetSpec().GetName()), truncateList(links)))
 		}
 	}
 	if s.registryAuth {
@@ -126,7 +123,10 @@ func (s *source) apply(ctx context.Context, env *command.Env, request *controlpb
 	}
 	r, err := stacks.Apply(ctx, request)
 	if err != nil {
-		return nil, explainBuild(err, loaded.Built)
+		return nil, locateRejection(err, loaded)
+	}
+	for i, warning := range r.GetPlan().GetWarnings() {
+		r.Plan.Warnings[i] = loaded.Locate(warning)
 	}
 	return r.GetPlan(), nil
 }

@@ -48,15 +48,15 @@ const proxyConf = `server {
   location = /edition { return 200 %s; }
 }`
 
-// confined is a compose file that mounts a directory and a single file, for a non-root user in a user
-// namespace.
+// confined is a compose file that mounts a directory, a single file, and a volume and a file inside that
+// directory, for a non-root user in a user namespace.
 const confined = `services:
   probe:
     image: nginx:latest
     userns_mode: auto
     user: "1000"
     command: /probe.sh
-    volumes: ["./probe.sh:/probe.sh", "./nginx_config:/conf"]
+    volumes: ["./probe.sh:/probe.sh", "./nginx_config:/conf", "/conf/var/cache", "./probe.sh:/conf/probe.sh"]
     deploy: {mode: replicated-job, restart_policy: {condition: none}}
 `
 
@@ -64,6 +64,17 @@ const probeScript = `#!/bin/sh -ex
 test "$(stat -c %u:%a /conf/default.conf)" = 0:444
 busybox grep ' /conf tmpfs ro,' /proc/mounts
 cat /conf/default.conf
+busybox grep ' /conf/var/cache [^ ]* rw,' /proc/mounts
+busybox cmp /probe.sh /conf/probe.sh
+`
+
+// missingSource is a compose file that binds a directory that does not exist.
+const missingSource = `services:
+  probe:
+    image: nginx:latest
+    command: busybox touch /data/written
+    volumes: ["%s:/data"]
+    deploy: {mode: replicated-job, restart_policy: {delay: 10ms}}
 `
 
 // stockNginx takes its servers from /etc/nginx/conf.d, as the official image does.
@@ -130,6 +141,7 @@ func TestStack(t *testing.T) {
 		t.Fatal(err)
 	}
 	manager.MustMuster("stack", "deploy", "--timeout", "2m", "-c", write("confined.yml", confined), "confined")
+	deployWithMissingSource(t, manager, write("missing.yml", fmt.Sprintf(missingSource, filepath.Join(t.TempDir(), "data"))))
 
 	write("nginx_config/default.conf", fmt.Sprintf(proxyConf, "second"))
 	manager.MustMuster("stack", "deploy", "--timeout", "2m", "-c", file, "-c", write("quick.yml", quickRollouts), "app")
@@ -158,4 +170,13 @@ func TestStack(t *testing.T) {
 			return nil
 		})
 	}
+}
+
+// deployWithMissingSource checks that the deploy fails with a remedy, and that --bind host creates the directory.
+func deployWithMissingSource(t *testing.T, manager *nodes.Node, file string) {
+	t.Helper()
+	deploy := []string{"stack", "deploy", "--quiet", "--timeout", "2m", "-c", file, "missing"}
+	expectRejected(t, manager, deploy, "its tasks cannot start", "bind.create_host_path", "missing.yml:5: services.probe.volumes")
+	manager.MustMuster(append(deploy, "--bind", "host")...)
+	manager.MustMuster("stack", "rm", "--timeout", "2m", "missing")
 }

@@ -78,7 +78,9 @@ func (r *Row) check(v model.Value) {
 // deeper, the keys with the same first letters, and all keys at this level if there are few.
 func (n *node) hint(unknown string) string {
 	const few, alike = 12, 2
-	unknown = strings.ReplaceAll(strings.ToLower(unknown), "-", "_")
+	if unknown = strings.ToLower(unknown); !strings.HasPrefix(unknown, "x-") {
+		unknown = strings.ReplaceAll(unknown, "-", "_")
+	}
 	known := slices.Sorted(maps.Keys(n.children))
 	matching := func(matches func(key string) bool) []string {
 		return slices.DeleteFunc(slices.Clone(known), func(key string) bool { return !matches(key) })

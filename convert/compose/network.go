@@ -64,7 +64,11 @@ func readAttachments(p *project, service value) (attachments []*clusterpb.Attach
 	}
 	for _, v := range networksOf(service) {
 		p.needsDefault = p.needsDefault || v.Key() == defaultNetwork
-		a := &clusterpb.AttachmentSpec{Network: p.objectName(p.declaration("networks", v.Key(), v))}
+		declared := p.declaration("networks", v.Key(), v)
+		a := &clusterpb.AttachmentSpec{Network: p.objectName(declared)}
+		if a.GetNetwork() == docker.DriverBridge && isExternal(declared) {
+			continue // Docker's default bridge provides only outbound access, as with "network_mode: bridge"
+		}
 		include(&a.Addresses, v.Get("ipv4_address"), flags.IP)
 		include(&a.Addresses, v.Get("ipv6_address"), flags.IP)
 		include(&a.Aliases, v.Get("aliases"), flags.Name)

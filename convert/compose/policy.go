@@ -36,6 +36,10 @@ func readRestart(v value) *clusterpb.RestartPolicy {
 		// Do not restart a scheduled job: endless retries of one run would block all later runs.
 		r.Condition = clusterpb.RestartPolicy_CONDITION_NONE
 	case long.IsSet():
+		// Compose also accepts the values of "restart" as the condition.
+		if same, err := restartKind.Parse(long.Get("condition").Text()); err == nil {
+			r, long = same, long.Without("condition")
+		}
 		decode(r, long)
 		if short.IsSet() && get(short, restartKind).GetCondition() != r.GetCondition() {
 			short.Warnf("deploy.restart_policy at %s takes precedence", long.Where())

@@ -58,6 +58,14 @@ func (v Value) Get(keys ...string) Value {
 	return v
 }
 
+// Without returns a copy of a mapping that lacks the key. The model is not changed.
+func (v Value) Without(key string) Value {
+	rest := maps.Clone(v.mapping())
+	delete(rest, key)
+	v.raw = rest
+	return v
+}
+
 func (v Value) child(key string, raw any) Value {
 	return Value{model: v.model, parent: &v, key: key, raw: raw}
 }

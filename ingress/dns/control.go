@@ -157,7 +157,7 @@ type daemonConn struct {
 func (r *resolver) handshake(conn net.Conn) *daemonConn {
 	t := &daemonConn{conn: conn, got: make(chan *names.Update), done: make(chan struct{})}
 	_ = conn.SetWriteDeadline(time.Now().Add(time.Second))
-	if err := write(conn, hello{Format: Format, Pid: os.Getpid()}); err != nil {
+	if err := write(conn, hello{Format: Format, Pid: os.Getpid(), Keeps: true}); err != nil {
 		r.cfg.Log.Warn("cannot send the handshake to the daemon", "err", err)
 	}
 	go func() {

@@ -199,8 +199,8 @@ func (f *Feed) stream(ctx context.Context) error {
 		return err
 	}
 	_ = conn.SetReadDeadline(time.Time{})
-	if h.Format != Format {
-		return fmt.Errorf("the resolver (process %d) uses format %d, but this daemon uses %d: it will be replaced", h.Pid, h.Format, Format)
+	if err := h.check(); err != nil {
+		return err
 	}
 	whole, err := f.begin(conn, h.Pid)
 	if err != nil {

@@ -3,6 +3,8 @@ package dns
 import (
 	"context"
 	"errors"
+	"io"
+	"path/filepath"
 	"testing"
 	"time"
 
@@ -27,5 +29,32 @@ func TestSuccessorWaitsForInheritedSources(t *testing.T) {
 	defer cancel()
 	if err := n.feed.Succeed(late, pid); err != nil {
 		t.Error(err)
+	}
+}
+
+// A resolver of release 08fe4ff7 ignores Keep. The first update of one source would delete the other's entries.
+func TestResolverWithoutKeepGetsNoUpdate(t *testing.T) {
+	socket := filepath.Join(t.TempDir(), "s")
+	l, err := listen(t.Context(), socket)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	feed := NewFeed(FeedConfig{Socket: socket, Inherited: []names.Source{names.Cluster}})
+	if err := feed.Change(&names.Update{Whole: true, Keep: []names.Source{names.Cluster}}); err != nil {
+		t.Fatal(err)
+	}
+	go func() { _ = feed.stream(t.Context()) }()
+	conn, err := l.Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	if err := write(conn, map[string]int{"format": 1, "pid": 1}); err != nil {
+		t.Fatal(err)
+	}
+	var u names.Update
+	if err := read(conn, &u); !errors.Is(err, io.EOF) {
+		t.Errorf("the resolver received %+v, %v; want a closed connection", u, err)
 	}
 }

@@ -214,7 +214,7 @@ func TestNewDaemonKeepsResolverTable(t *testing.T) {
 	}
 	defer conn.Close()
 	var u names.Update
-	if err := errors.Join(write(conn, hello{Format: Format, Pid: 1}), read(conn, &u)); err != nil || !u.Whole || u.Index != 7 {
+	if err := errors.Join(write(conn, hello{Format: Format, Pid: 1, Keeps: true}), read(conn, &u)); err != nil || !u.Whole || u.Index != 7 {
 		t.Errorf("told %+v, %v", u, err)
 	}
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/muster/muster/ingress/dns/names"
 )
 
-// Format is the version of the protocol between the daemon and the resolver. It changes only if an
-// older resolver would misinterpret a message. New fields alone do not change it.
+// Format is the version of the protocol between the daemon and the resolver. New fields do not change
+// it. If an older resolver must not ignore a field, hello announces support for that field.
 const Format = 1
 
 // maxFrame is the maximum message size. An update with 10,000 clients uses a tenth of it.
@@ -22,6 +22,20 @@ const maxFrame = 64 << 20
 type hello struct {
 	Format int `json:"format"`
 	Pid    int `json:"pid"`
+	// Keeps is set if the resolver supports names.Update.Keep. An older resolver would drop the entries of
+	// the other source, and close the sockets of its clients.
+	Keeps bool `json:"keeps,omitempty"`
+}
+
+// check rejects a resolver that would misinterpret updates. It serves its last table until it is replaced.
+func (h hello) check() error {
+	switch {
+	case h.Format != Format:
+		return fmt.Errorf("the resolver (process %d) uses format %d, but this daemon uses %d: it will be replaced", h.Pid, h.Format, Format)
+	case !h.Keeps:
+		return fmt.Errorf("the resolver (process %d) is from an earlier release: it will be replaced", h.Pid)
+	}
+	return nil
 }
 
 // status is the status that a resolver sends after each update and whenever another field changes.

@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 	"strconv"
@@ -125,19 +126,26 @@ func (d *directory) service(key string) *dispatchpb.MeshService {
 func resolverService(s *dispatchpb.MeshService) names.Service {
 	n := names.Service{Key: serviceKeyOf(s), Aliases: s.GetAliases(), Stack: s.GetStack(), Virtual: parseAddrs(s.GetVirtual())}
 	n.Container = id.IsStandalone(s.GetServiceId())
-	for _, e := range s.GetEndpoints() {
-		var slot string // a standalone container has none
-		if e.GetSlot() > 0 {
-			slot = strconv.FormatUint(uint64(e.GetSlot()), 10)
-		} else if e.GetTaskId() != "" {
-			slot = e.GetNodeId()
-		}
-		n.Endpoints = append(n.Endpoints, names.Endpoint{Slot: slot, Addrs: parseAddrs(e.GetAddresses())})
-	}
+	n.Endpoints, n.Unready = resolverEndpoints(s.GetEndpoints()), resolverEndpoints(s.GetUnready())
 	for _, p := range s.GetPorts() {
 		n.Ports = append(n.Ports, names.Port{Protocol: port.ProtocolName(p.GetProtocol()), Port: uint16(p.GetTarget())})
 	}
 	return n
+}
+
+// resolverEndpoints converts tasks to the resolver's format. A standalone container has no task ID, and gets
+// neither a slot nor a hostname.
+func resolverEndpoints(list []*dispatchpb.ServiceEndpoint) (all []names.Endpoint) {
+	for _, e := range list {
+		n := names.Endpoint{Addrs: parseAddrs(e.GetAddresses()), Task: e.GetTaskId(), Hostname: cmp.Or(e.GetHostname(), id.Short(e.GetTaskId()))}
+		if e.GetSlot() > 0 {
+			n.Slot = strconv.FormatUint(uint64(e.GetSlot()), 10)
+		} else if e.GetTaskId() != "" {
+			n.Slot = e.GetNodeId()
+		}
+		all = append(all, n)
+	}
+	return all
 }
 
 func serviceKeyOf(s *dispatchpb.MeshService) names.Key {

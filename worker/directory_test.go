@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"fmt"
 	"net/netip"
 	"strings"
 	"testing"
@@ -140,7 +141,7 @@ func TestNamesOfServices(t *testing.T) {
 		t.Fatal(err)
 	}
 	in, out, stops := inNetworks("t1", "a"), inNetworks("t9", "b"), inNetworks("t3", "a")
-	in.Serving = true
+	in.Serving, stops.Stopping = true, true
 	d := directoryOf(h, map[string]task.Snapshot{"t1": in, "t3": stops, "t9": out}, "n1", "192.0.2.1", func(id string) string { return id })
 	table, err := names.Empty().Apply(d.since(nil))
 	if err != nil {
@@ -156,6 +157,40 @@ func TestNamesOfServices(t *testing.T) {
 		}
 		if got := r.ask("t9", name); got != "-" {
 			t.Errorf("a task outside the network resolves %s to %q", name, got)
+		}
+	}
+}
+
+// TestNamesOfUnreadyTasks checks the node's own view: t1 has failed a readiness check and t3 has exited, but the
+// managers have received neither status yet.
+func TestNamesOfUnreadyTasks(t *testing.T) {
+	endpoint := func(slot uint32, node, hostname string) *dispatchpb.ServiceEndpoint {
+		return &dispatchpb.ServiceEndpoint{TaskId: fmt.Sprint("t", slot), NodeId: node, Slot: slot, Hostname: hostname, Addresses: []string{fmt.Sprint("10.1.0.", slot)}}
+	}
+	for local, all := range map[bool]string{false: "10.1.0.2 10.1.0.1 ", true: "10.1.0.1 "} {
+		h, _, err := restoreDesired(&state.Saved{}).apply(&dispatchpb.Assignments{
+			Full: true, Settings: &dispatchpb.Settings{SelfIndex: 1, Networks: []*dispatchpb.Network{{Id: "a", Local: local}}},
+			Tasks: []*dispatchpb.TaskAssignment{{Task: &clusterpb.Task{Id: "t1", ServiceId: "1", Attachments: []*clusterpb.Attachment{{NetworkId: "a"}}}}},
+			Services: []*dispatchpb.MeshService{{
+				ServiceId: "1", NetworkId: "a", Name: "db", Local: local, Endpoints: []*dispatchpb.ServiceEndpoint{endpoint(1, "n1", "")},
+				Unready: []*dispatchpb.ServiceEndpoint{endpoint(2, "n2", "db-2"), endpoint(3, "n1", "db-3")},
+			}},
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		exited := inNetworks("t3", "a")
+		exited.Stopping = true
+		d := directoryOf(h, map[string]task.Snapshot{"t1": inNetworks("t1", "a"), "t3": exited}, "n1", "192.0.2.1", func(id string) string { return id })
+		table, err := names.Empty().Apply(d.since(nil))
+		if err != nil {
+			t.Fatal(err)
+		}
+		r := &resolver{table: table}
+		for name, want := range map[string]string{"all.tasks.db": all, "tasks.db": "", "db.1": "10.1.0.1 ", "t1": "10.1.0.1 ", "db.1.t1": "10.1.0.1 ", "db-3": ""} {
+			if got := r.ask("t1", name); got != want {
+				t.Errorf("local=%t: %s is at %q, want %q", local, name, got, want)
+			}
 		}
 	}
 }

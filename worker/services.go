@@ -32,16 +32,33 @@ func newService(s *dispatchpb.MeshService) *service {
 	return &service{s, k, callers(s.GetCallers())}
 }
 
-// serving returns the service with only the endpoints that accept new connections from this node.
+// serving returns the service with only the endpoints that accept new connections from this node. The other tasks
+// are unready. If they are stopping or in another node's bridge network, they keep only their hostname.
 func (s *service) serving(tasks map[string]task.Snapshot, nodeID string) *service {
+	unreachable := func(e *dispatchpb.ServiceEndpoint) bool {
+		if e.GetNodeId() != nodeID {
+			return s.GetLocal()
+		}
+		return tasks[e.GetTaskId()].Stopping || tasks[e.GetTaskId()].Released
+	}
 	idle := func(e *dispatchpb.ServiceEndpoint) bool {
 		return !acceptsConnections(e, nodeID, tasks) || s.GetLocal() && e.GetNodeId() != nodeID
 	}
-	if !slices.ContainsFunc(s.GetEndpoints(), idle) {
+	if !slices.ContainsFunc(s.GetEndpoints(), idle) && !slices.ContainsFunc(s.GetUnready(), unreachable) {
 		return s
 	}
 	now := proto.CloneOf(s.MeshService)
+	for _, e := range now.GetEndpoints() {
+		if idle(e) {
+			now.Unready = append(now.GetUnready(), e)
+		}
+	}
 	now.Endpoints = slices.DeleteFunc(now.GetEndpoints(), idle)
+	for _, e := range now.GetUnready() {
+		if unreachable(e) {
+			e.Addresses = nil
+		}
+	}
 	return newService(now)
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/muster/muster/proto/autoscale"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
+	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/network"
 	"github.com/muster/muster/proto/port"
 	"github.com/muster/muster/proto/spec"
@@ -84,13 +85,10 @@ func servicesOf(v View, id string) []*dispatchpb.MeshService {
 					s.Aliases = append(slices.Clip(s.GetAliases()), alias)
 				}
 			}
-			e := &dispatchpb.ServiceEndpoint{TaskId: t.GetId(), NodeId: t.GetNodeId(), Slot: t.GetSlot(), Addresses: a.GetAddresses()}
-			if t.GetSlotNodeId() != "" {
-				e.Slot = 0
-			}
-			s.Endpoints = append(s.GetEndpoints(), e)
+			s.Endpoints = append(s.GetEndpoints(), endpointOf(v, t, a))
 		}
 	}
+	addUnready(v, svc, found)
 	for _, a := range svc.GetVirtual() {
 		s := in(a.GetNetworkId(), func() []string { return nil })
 		if spec.VirtualIn(svc, a.GetNetworkId()) == a {
@@ -103,6 +101,37 @@ func servicesOf(v View, id string) []*dispatchpb.MeshService {
 		setAllowedCallers(v, svc, s)
 	}
 	return slices.SortedFunc(maps.Values(found), compareServices)
+}
+
+// endpointOf returns a task as an endpoint in the network of one of its attachments.
+func endpointOf(v View, t *clusterpb.Task, a *clusterpb.Attachment) *dispatchpb.ServiceEndpoint {
+	n, _ := v.Node(t.GetNodeId())
+	e := &dispatchpb.ServiceEndpoint{TaskId: t.GetId(), NodeId: t.GetNodeId(), Slot: t.GetSlot(), Addresses: a.GetAddresses(), Hostname: spec.Hostname(t, n)}
+	if t.GetSlotNodeId() != "" {
+		e.Slot = 0
+	}
+	return e
+}
+
+// addUnready adds the tasks that should run but do not serve to a service's entries, which are keyed by
+// network ID. The members of a clustered application must find each other before they can become healthy.
+//
+// A task that cannot be reached still reserves the hostname in its spec. Otherwise that name would resolve to
+// another stack's task or to an external host in the meantime.
+func addUnready(v View, svc *clusterpb.Service, entries map[string]*dispatchpb.MeshService) {
+	for t := range v.TasksOf(svc.GetId()) {
+		n, _ := v.Node(t.GetNodeId())
+		if t.GetDesired() > lifecycle.Running || isServing(svc, t, n) {
+			continue
+		}
+		for networkID, s := range entries {
+			if a := network.In(t.GetAttachments(), networkID); len(a.GetAddresses()) > 0 && isAlive(t, n) {
+				s.Unready = append(s.GetUnready(), endpointOf(v, t, a))
+			} else if name := spec.Hostname(t, n); name != "" {
+				s.Unready = append(s.GetUnready(), &dispatchpb.ServiceEndpoint{TaskId: t.GetId(), Hostname: name})
+			}
+		}
+	}
 }
 
 // aliasesIn returns the aliases that the task's own spec has in a network.

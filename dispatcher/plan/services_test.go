@@ -137,6 +137,42 @@ func TestMeshServices(t *testing.T) {
 	}
 }
 
+// TestUnreadyTasks follows a task through its life. Its entry is shown as HOSTNAME[ADDRESSES].
+func TestUnreadyTasks(t *testing.T) {
+	spec := &clusterpb.TaskSpec{Containers: []*clusterpb.ContainerSpec{{Image: "db"}}, Networks: networks("x1"), Hostname: "db-{{.Task.Slot}}"}
+	w := newWorld(t, slices.Concat(addNode("n1"), []*raftpb.Change{
+		addNetwork("x1", "10.1.0.0/16"), state.PutService(&raftpb.PutService{Id: "db", Spec: &clusterpb.ServiceSpec{Name: "db", Task: spec}}),
+	})...)
+	format := func(list []*dispatchpb.ServiceEndpoint) (text string) {
+		for _, e := range list {
+			text += fmt.Sprint(e.GetHostname(), e.GetAddresses())
+		}
+		return text
+	}
+	const reserved, reachable = "db-2[]", "db-2[10.1.0.1]"
+	for _, step := range []struct {
+		name           string
+		change         *raftpb.Change
+		ready, unready string
+	}{
+		{"created", state.CreateTask(&clusterpb.Task{Id: "a", ServiceId: "db", Slot: 2, Desired: lifecycle.Running, Spec: spec}), "", reserved},
+		{"assigned", state.AssignTask("a", "n1", attached("10.0.0.1", "x1=10.1.0.1")), "", reachable},
+		{"starting", taskIs("a", lifecycle.Starting), "", reachable},
+		{"running", taskIs("a", lifecycle.Running), reachable, ""},
+		{"not ready", state.ObserveTask("a", &clusterpb.TaskStatus{State: lifecycle.Running, Unready: true}), "", reachable},
+		{"its node is down", nodeIs("n1", clusterpb.NodeStatus_STATE_DOWN), "", reserved},
+		{"its node is back", nodeIs("n1", clusterpb.NodeStatus_STATE_READY), "", reachable},
+		{"failed", taskIs("a", lifecycle.Failed), "", reserved},
+		{"replaced", state.SetDesired("a", lifecycle.Shutdown, ""), "", ""},
+	} {
+		w.apply(step.change)
+		s := servicesOf(w.st, "db")[0]
+		if ready, unready := format(s.GetEndpoints()), format(s.GetUnready()); ready != step.ready || unready != step.unready {
+			t.Errorf("%s: ready %q and unready %q, want %q and %q", step.name, ready, unready, step.ready, step.unready)
+		}
+	}
+}
+
 // TestServicePorts checks the listening ports reported for a service.
 func TestServicePorts(t *testing.T) {
 	tcp, udp := clusterpb.Port_PROTOCOL_TCP, clusterpb.Port_PROTOCOL_UDP

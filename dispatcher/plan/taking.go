@@ -15,11 +15,22 @@ func servingTasks(v View, svc *clusterpb.Service, id string) iter.Seq[*clusterpb
 	return func(yield func(*clusterpb.Task) bool) {
 		for t := range v.TasksOf(id) {
 			n, _ := v.Node(t.GetNodeId())
-			if lifecycle.TakesConnections(t, n) && !rollout.IsOnTrial(svc, t) && !yield(t) {
+			if isServing(svc, t, n) && !yield(t) {
 				return
 			}
 		}
 	}
+}
+
+// isServing reports whether a task of svc on node n may receive new connections.
+func isServing(svc *clusterpb.Service, t *clusterpb.Task, n *clusterpb.Node) bool {
+	return lifecycle.TakesConnections(t, n) && !rollout.IsOnTrial(svc, t)
+}
+
+// isAlive reports whether a task's node n is up, and the task has neither exited nor failed its liveness check.
+func isAlive(t *clusterpb.Task, n *clusterpb.Node) bool {
+	s := t.GetStatus()
+	return n != nil && !lifecycle.Down(n) && !lifecycle.Ended(s.GetState()) && s.GetHealth().GetState() != clusterpb.HealthStatus_STATE_UNHEALTHY
 }
 
 // activeAttachments yields the attachments of a service's unfinished tasks to user-defined networks, in ID

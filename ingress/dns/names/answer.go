@@ -58,10 +58,11 @@ func (c *Client) host(name string) ([]netip.Addr, bool) {
 // resolution is the result of resolving a name.
 type resolution struct {
 	services []*Service
-	slot     string
 	kind     kind
-	port     string // the port in _PORT._PROTOCOL.NAME
-	protocol string
+	// slot, task and hostname select the tasks of an endpoint name. An empty field matches any task.
+	slot, task, hostname string
+	port                 string // the port in _PORT._PROTOCOL.NAME
+	protocol             string
 }
 
 type kind int
@@ -69,17 +70,22 @@ type kind int
 const (
 	service  kind = iota // NAME
 	tasks                // tasks.NAME
-	endpoint             // SLOT.NAME, NAME.SLOT
+	allTasks             // all.tasks.NAME
+	endpoint             // SLOT.NAME, NAME.SLOT, NAME.SLOT.ID, a hostname
 	ports                // _PORT._PROTOCOL.NAME
 )
 
-// resolve resolves a name. An exact match wins, unless it is a container that has a service's task or SRV name.
+// resolve resolves a name. The order of precedence is a service's name or alias, its task and SRV names, a
+// task's hostname, and a container. A hostname in the client's stack also precedes other stacks' aliases.
 func (t *Table) resolve(c *Client, name string) (resolution, bool) {
 	exact := t.find(c, name)
 	if !hasService(exact) {
 		if m, ok := t.resolveDotted(c, name); ok && (exact == nil || hasService(m.services)) {
 			return m, true
 		}
+	}
+	if hosts := t.findHosts(c, name, exact); hosts != nil {
+		return resolution{services: hosts, kind: endpoint, hostname: name}, true
 	}
 	return resolution{services: exact}, exact != nil
 }
@@ -95,23 +101,34 @@ func (t *Table) resolveDotted(c *Client, name string) (resolution, bool) {
 	if s := t.find(c, rest); s != nil && first == "tasks" {
 		return resolution{services: s, kind: tasks}, true
 	}
-	if protocol, of, ok := strings.Cut(rest, "."); ok && strings.HasPrefix(first, "_") && strings.HasPrefix(protocol, "_") {
-		if s := t.find(c, of); s != nil {
-			return resolution{services: s, kind: ports, port: first[1:], protocol: protocol[1:]}, true
-		}
+	if m, ok := t.resolveThreeLabels(c, first, rest); ok {
+		return m, true
 	}
-	for _, m := range []struct{ name, slot string }{{rest, first}, {first, rest}} {
-		s := t.find(c, m.name)
-		if s != nil && (isNumber(m.slot) || hasSlot(s, m.slot)) {
-			return resolution{services: s, kind: endpoint, slot: m.slot}, true
+	for _, n := range []struct{ name, slot string }{{rest, first}, {first, rest}} {
+		m := resolution{services: t.find(c, n.name), kind: endpoint, slot: n.slot}
+		if m.services != nil && m.slot != "" && (isNumber(m.slot) || m.selected() != nil) {
+			return m, true
 		}
 	}
 	return resolution{}, false
 }
 
-// find returns the services in the client's networks that have the given name or alias. If any of them has
-// endpoints, find omits the services without endpoints. This matters while a service moves between
-// networks, because its name then exists in both.
+// resolveThreeLabels resolves all.tasks.NAME, _PORT._PROTOCOL.NAME, and NAME.SLOT.ID for an existing task.
+func (t *Table) resolveThreeLabels(c *Client, first, rest string) (m resolution, ok bool) {
+	switch second, third, _ := strings.Cut(rest, "."); {
+	case second == "" || third == "":
+	case first == "all" && second == "tasks":
+		m = resolution{services: t.find(c, third), kind: allTasks}
+	case strings.HasPrefix(first, "_") && strings.HasPrefix(second, "_"):
+		m = resolution{services: t.find(c, third), kind: ports, port: first[1:], protocol: second[1:]}
+	default:
+		m = resolution{services: t.find(c, first), kind: endpoint, slot: second, task: third}
+		return m, m.selected() != nil
+	}
+	return m, m.services != nil
+}
+
+// find returns the services in the client's networks that have the given name or alias.
 func (t *Table) find(c *Client, name string) (all []*Service) {
 	for _, id := range c.Networks {
 		n := t.networks[id]
@@ -130,8 +147,27 @@ func (t *Table) find(c *Client, name string) (all []*Service) {
 	if all = t.inScope(c, name, all); len(all) == 0 {
 		return nil
 	}
-	if serves := func(s *Service) bool { return len(s.Endpoints) > 0 }; len(all) > 1 && slices.ContainsFunc(all, serves) {
-		all = slices.DeleteFunc(all, func(s *Service) bool { return !serves(s) })
+	return all
+}
+
+// findHosts returns the services in the client's networks that have a task with the hostname. It returns nil
+// if one of exact, the services with that name or alias, takes precedence.
+func (t *Table) findHosts(c *Client, name string, exact []*Service) (all []*Service) {
+	for _, id := range c.Networks {
+		if n := t.networks[id]; n != nil {
+			services, _ := n.hosts.Get([]byte(name))
+			all = append(all, services...)
+		}
+	}
+	if all = t.hostsInScope(c, name, all); len(all) == 0 {
+		return nil
+	}
+	precedes := func(s *Service) bool {
+		foreignAlias := s.Stack != "" && !c.owns(s) && normalizeName(s.Name) != name
+		return !s.Container && (!foreignAlias || !c.owns(all[0]))
+	}
+	if slices.ContainsFunc(exact, precedes) {
+		return nil
 	}
 	return all
 }
@@ -145,12 +181,6 @@ func isNumber(s string) bool {
 	return s != "" && strings.Trim(s, "0123456789") == ""
 }
 
-func hasSlot(services []*Service, slot string) bool {
-	return slices.ContainsFunc(services, func(s *Service) bool {
-		return slices.ContainsFunc(s.Endpoints, func(e Endpoint) bool { return normalizeName(e.Slot) == slot })
-	})
-}
-
 // addrList is a list of addresses with their TTL.
 type addrList struct {
 	addrs []netip.Addr
@@ -158,26 +188,58 @@ type addrList struct {
 }
 
 func (m resolution) answer(q dns.Question) Answer {
-	if m.kind == ports {
-		return m.srv(q)
-	}
-	if m.kind == endpoint && !hasSlot(m.services, m.slot) {
-		return Answer{Ours: true, Rcode: dns.RcodeNameError}
-	}
 	var all []addrList
-	for _, s := range m.services {
-		all = append(all, m.addrsOf(s)...)
+	switch m.kind {
+	case ports:
+		return m.srv(q)
+	case endpoint:
+		if all = m.selected(); all == nil {
+			return Answer{Ours: true, Rcode: dns.RcodeNameError}
+		}
+	case allTasks:
+		for _, s := range m.services {
+			all = slices.Concat(all, m.addrsOf(s.Endpoints), m.addrsOf(s.Unready))
+		}
+	case service, tasks:
+		for _, s := range m.serving() {
+			if m.kind == service && len(s.Virtual) > 0 {
+				all = append(all, addrList{addrs: s.Virtual, ttl: ttl})
+			} else {
+				all = append(all, m.addrsOf(s.Endpoints)...)
+			}
+		}
 	}
 	return addresses(q, all)
 }
 
-// addrsOf returns the addresses that the name resolves to for one service.
-func (m resolution) addrsOf(s *Service) (all []addrList) {
-	if m.kind == service && len(s.Virtual) > 0 {
-		return []addrList{{addrs: s.Virtual, ttl: ttl}}
+// serving returns the services that have endpoints, or all services if none has. This matters while a
+// service moves between networks, because its name then exists in both.
+func (m resolution) serving() []*Service {
+	idle := func(s *Service) bool { return len(s.Endpoints) == 0 }
+	if serving := slices.DeleteFunc(slices.Clone(m.services), idle); len(serving) > 0 {
+		return serving
 	}
-	for _, e := range s.Endpoints {
-		if m.kind != endpoint || normalizeName(e.Slot) == m.slot {
+	return m.services
+}
+
+// selected returns the addresses for an endpoint name. Unready tasks count only if no ready task matches, so
+// that a replacement or a canary does not take the name from a task that still serves.
+func (m resolution) selected() []addrList {
+	var ready, unready []addrList
+	for _, s := range m.services {
+		ready, unready = append(ready, m.addrsOf(s.Endpoints)...), append(unready, m.addrsOf(s.Unready)...)
+	}
+	if ready != nil {
+		return ready
+	}
+	return unready
+}
+
+// addrsOf returns the addresses of the tasks in the list that match the name.
+func (m resolution) addrsOf(list []Endpoint) (all []addrList) {
+	matches := func(want, have string) bool { return want == "" || strings.EqualFold(want, have) }
+	for _, e := range list {
+		if len(e.Addrs) > 0 && matches(m.slot, e.Slot) && matches(m.task, e.Task) && matches(m.hostname, e.Hostname) {
 			all = append(all, addrList{addrs: e.Addrs, ttl: ttlEndpoint})
 		}
 	}
@@ -214,7 +276,7 @@ func (m resolution) srv(q dns.Question) Answer {
 	suffix := strings.Join(labels[2:], ".") + "."
 	a := Answer{Ours: true}
 	known := false
-	for _, s := range m.services {
+	for _, s := range m.serving() {
 		for _, p := range s.Ports {
 			if !strings.EqualFold(p.Protocol, m.protocol) || normalizeName(p.Name) != m.port && strconv.Itoa(int(p.Port)) != m.port {
 				continue

@@ -1,20 +1,23 @@
 package names
 
-import "slices"
+import (
+	"slices"
+
+	iradix "github.com/hashicorp/go-immutable-radix/v2"
+)
 
 // inScope filters matches, the services with the given name or alias in the client's networks, so that a
 // short name does not resolve to another stack's service by accident. It does not consider endpoints or
 // address families. A preferred service therefore hides the other matches even while it is unavailable.
 func (t *Table) inScope(c *Client, name string, matches []*Service) []*Service {
-	own := func(s *Service) bool { return c.Stack != "" && s.Stack == c.Stack }
 	byName := func(s *Service) bool { return normalizeName(s.Name) == name }
 	byAlias := func(s *Service) bool { return !byName(s) }
 	switch {
-	case slices.ContainsFunc(matches, own):
-		return slices.DeleteFunc(matches, func(s *Service) bool { return !own(s) })
+	case slices.ContainsFunc(matches, c.owns):
+		return slices.DeleteFunc(matches, func(s *Service) bool { return !c.owns(s) })
 	case !slices.ContainsFunc(matches, byAlias):
 		return matches
-	case c.Stack != "" && t.hasAlias(name, own): // the stack's own alias is in another network
+	case t.stackHas(c, name, aliasIndex): // the stack's own alias is in another network
 		return slices.DeleteFunc(matches, byAlias)
 	case c.Removed || slices.ContainsFunc(matches, byName):
 		return slices.DeleteFunc(matches, func(s *Service) bool { return s.Stack != "" && byAlias(s) })
@@ -22,11 +25,35 @@ func (t *Table) inScope(c *Client, name string, matches []*Service) []*Service {
 	return matches
 }
 
-// hasAlias reports whether a selected service has the alias in any network.
-func (t *Table) hasAlias(alias string, selected func(*Service) bool) bool {
-	key := []byte(alias)
+// hostsInScope is inScope for the services whose tasks have the given hostname. Two stacks that were deployed
+// from one file have the same hostnames, and their clusters must not merge.
+func (t *Table) hostsInScope(c *Client, name string, matches []*Service) []*Service {
+	switch {
+	case len(matches) == 0:
+	case slices.ContainsFunc(matches, c.owns):
+		return slices.DeleteFunc(matches, func(s *Service) bool { return !c.owns(s) })
+	case t.stackHas(c, name, aliasIndex) || t.stackHas(c, name, hostIndex): // in another network
+		return nil
+	case c.Removed:
+		return slices.DeleteFunc(matches, func(s *Service) bool { return s.Stack != "" })
+	}
+	return matches
+}
+
+// owns reports whether a service belongs to the client's stack.
+func (c *Client) owns(s *Service) bool { return c.Stack != "" && s.Stack == c.Stack }
+
+func aliasIndex(n *network) *iradix.Tree[[]*Service] { return n.aliases }
+func hostIndex(n *network) *iradix.Tree[[]*Service]  { return n.hosts }
+
+// stackHas reports whether an index of any network has the name for a service of the client's stack.
+func (t *Table) stackHas(c *Client, name string, index func(*network) *iradix.Tree[[]*Service]) bool {
+	if c.Stack == "" {
+		return false
+	}
+	key := []byte(name)
 	for _, n := range t.networks {
-		if services, _ := n.aliases.Get(key); slices.ContainsFunc(services, selected) {
+		if services, _ := index(n).Get(key); slices.ContainsFunc(services, c.owns) {
 			return true
 		}
 	}

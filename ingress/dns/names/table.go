@@ -25,6 +25,7 @@ type network struct {
 	Network
 	services *iradix.Tree[*Service]   // by name
 	aliases  *iradix.Tree[[]*Service] // by alias
+	hosts    *iradix.Tree[[]*Service] // by the hostname of a task
 	owners   *iradix.Tree[[]owner]    // by address
 }
 
@@ -141,12 +142,15 @@ type networkDraft struct {
 	Network
 	services *iradix.Txn[*Service]
 	aliases  *iradix.Txn[[]*Service]
+	hosts    *iradix.Txn[[]*Service]
 	owners   *iradix.Txn[[]owner]
 }
 
 func (d *draft) putNetwork(n Network) {
 	if d.table.networks[n.ID] == nil {
-		d.table.networks[n.ID] = &network{services: iradix.New[*Service](), aliases: iradix.New[[]*Service](), owners: iradix.New[[]owner]()}
+		d.table.networks[n.ID] = &network{
+			services: iradix.New[*Service](), aliases: iradix.New[[]*Service](), hosts: iradix.New[[]*Service](), owners: iradix.New[[]owner](),
+		}
 	}
 	d.network(n.ID).Network = n
 }
@@ -160,14 +164,14 @@ func (d *draft) network(id string) *networkDraft {
 	if n == nil {
 		return nil
 	}
-	d.open[id] = &networkDraft{Network: n.Network, services: n.services.Txn(), aliases: n.aliases.Txn(), owners: n.owners.Txn()}
+	d.open[id] = &networkDraft{Network: n.Network, services: n.services.Txn(), aliases: n.aliases.Txn(), hosts: n.hosts.Txn(), owners: n.owners.Txn()}
 	return d.open[id]
 }
 
 func (d *draft) commit() *Table {
 	for id, o := range d.open {
 		d.table.networks[id] = &network{
-			Network: o.Network, services: o.services.Commit(), aliases: o.aliases.Commit(), owners: o.owners.Commit(),
+			Network: o.Network, services: o.services.Commit(), aliases: o.aliases.Commit(), hosts: o.hosts.Commit(), owners: o.owners.Commit(),
 		}
 	}
 	d.table.clients = d.clients.Commit()
@@ -178,6 +182,9 @@ func (n *networkDraft) add(s *Service) {
 	n.services.Insert([]byte(normalizeName(s.Name)), s)
 	for _, alias := range aliases(s) {
 		addToList(n.aliases, []byte(alias), s)
+	}
+	for _, host := range hostnames(s) {
+		addToList(n.hosts, []byte(host), s)
 	}
 	for addr, o := range ownedAddrs(s) {
 		addToList(n.owners, addr.AsSlice(), o)
@@ -191,6 +198,9 @@ func (n *networkDraft) remove(name string) {
 	}
 	for _, alias := range aliases(s) {
 		removeFromList(n.aliases, []byte(alias), func(o *Service) bool { return o == s })
+	}
+	for _, host := range hostnames(s) {
+		removeFromList(n.hosts, []byte(host), func(o *Service) bool { return o == s })
 	}
 	for addr := range ownedAddrs(s) {
 		removeFromList(n.owners, addr.AsSlice(), func(o owner) bool { return o.service == s })
@@ -208,6 +218,30 @@ func aliases(s *Service) []string {
 	return all
 }
 
+// hostnames returns the hostnames of a service's tasks without duplicates.
+func hostnames(s *Service) (all []string) {
+	for e := range s.tasks() {
+		if e.Hostname != "" {
+			all = append(all, normalizeName(e.Hostname))
+		}
+	}
+	slices.Sort(all)
+	return slices.Compact(all)
+}
+
+// tasks yields the service's tasks, ready or not.
+func (s *Service) tasks() iter.Seq[Endpoint] {
+	return func(yield func(Endpoint) bool) {
+		for _, list := range [][]Endpoint{s.Endpoints, s.Unready} {
+			for _, e := range list {
+				if !yield(e) {
+					return
+				}
+			}
+		}
+	}
+}
+
 // ownedAddrs yields the addresses of a service.
 func ownedAddrs(s *Service) iter.Seq2[netip.Addr, owner] {
 	return func(yield func(netip.Addr, owner) bool) {
@@ -216,7 +250,7 @@ func ownedAddrs(s *Service) iter.Seq2[netip.Addr, owner] {
 				return
 			}
 		}
-		for _, e := range s.Endpoints {
+		for e := range s.tasks() {
 			for _, a := range e.Addrs {
 				if !yield(a.Unmap(), owner{service: s, slot: e.Slot}) {
 					return

@@ -63,6 +63,9 @@ type Service struct {
 	Virtual []netip.Addr `json:"virtual,omitempty"`
 	// Endpoints are the tasks that currently accept traffic.
 	Endpoints []Endpoint `json:"endpoints,omitempty"`
+	// Unready are the other tasks that should run. Only the names of single tasks and all.tasks.NAME resolve
+	// to them. An entry without addresses reserves its hostname.
+	Unready []Endpoint `json:"unready,omitempty"`
 	// Ports are the ports in SRV records.
 	Ports []Port `json:"ports,omitempty"`
 }
@@ -73,6 +76,10 @@ type Endpoint struct {
 	// service, or "".
 	Slot  string       `json:"slot,omitempty"`
 	Addrs []netip.Addr `json:"addrs"`
+	// Task is the ID in NAME.SLOT.ID.
+	Task string `json:"task,omitempty"`
+	// Hostname is the task's hostname. The names and aliases of services take precedence over it.
+	Hostname string `json:"hostname,omitempty"`
 }
 
 // Port is a port that a service listens on. Its SRV name is _NAME._PROTOCOL.SERVICE, where NAME is

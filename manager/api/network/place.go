@@ -212,7 +212,7 @@ type unresolvedService struct {
 
 // unresolvedServiceOf returns the service that a DNS name refers to, or nil.
 func unresolvedServiceOf(st *state.State, name string) *unresolvedService {
-	base := strings.TrimPrefix(strings.ToLower(name), "tasks.")
+	base := strings.TrimPrefix(strings.TrimPrefix(strings.ToLower(name), "all.tasks."), "tasks.")
 	if first, rest, ok := strings.Cut(base, "."); ok { // SLOT.NAME or NAME.SLOT
 		if _, err := strconv.ParseUint(first, 10, 32); err == nil {
 			base = rest

@@ -95,7 +95,7 @@ func TestPlaceOf(t *testing.T) {
 
 func TestUnresolvedServiceOf(t *testing.T) {
 	st := cluster(t)
-	for _, name := range []string{"db", "DB", "tasks.db", "db.1", "1.db", "the-db"} {
+	for _, name := range []string{"db", "DB", "tasks.db", "all.tasks.db", "db.1", "1.db", "the-db"} {
 		if a := unresolvedServiceOf(st, name); a == nil || a.name != "db" || !slices.Equal(a.networks, []string{"front"}) || len(a.backends) != 1 {
 			t.Errorf("unresolvedServiceOf(%q) = %+v", name, a)
 		}

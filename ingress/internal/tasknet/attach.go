@@ -130,7 +130,7 @@ func setUpTask(k *kernel.Handle, t desired.Task, routes []Route) error {
 			return fmt.Errorf("set %s of the task up: %w", l.Attrs().Name, err)
 		}
 	}
-	return errors.Join(kernel.TryAll(desired.TaskAddrs(t), func(a netip.Addr) error {
+	return errors.Join(kernel.TryAll(addOrder(t), func(a netip.Addr) error {
 		a = a.Unmap()
 		if a.Is6() && !k.IPv6 {
 			return nil
@@ -155,6 +155,24 @@ func setUpTask(k *kernel.Handle, t desired.Task, routes []Route) error {
 		}
 		return nil
 	}))
+}
+
+// addOrder returns a task's addresses in the order in which they are added to its device. Clustered applications
+// announce the device's first address, and no peer can reach the ingress address, so the kernel must list that
+// one last. It lists IPv4 addresses oldest first, and IPv6 addresses newest first.
+func addOrder(t desired.Task) []netip.Addr {
+	if t.Device == "" && len(t.Attachments) > 1 {
+		t.Attachments = slices.Concat(t.Attachments[1:], t.Attachments[:1])
+	}
+	var v4, v6 []netip.Addr
+	for _, a := range desired.TaskAddrs(t) {
+		if a.Unmap().Is4() {
+			v4 = append(v4, a)
+		} else {
+			v6 = slices.Insert(v6, 0, a)
+		}
+	}
+	return append(v4, v6...)
 }
 
 // DeviceGroup returns the device group of the task's veth. The nftables rules use the group to decide

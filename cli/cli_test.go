@@ -2,11 +2,15 @@ package cli_test
 
 import (
 	"bytes"
+	"context"
 	"fmt"
+	"net"
 	"os"
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -72,6 +76,26 @@ func TestRunAcceptsExtraCommands(t *testing.T) {
 	daemon := &cobra.Command{Use: "daemon", RunE: func(*cobra.Command, []string) error { ran = true; return nil }}
 	if status := cli.Run(t.Context(), testEnv(&out, &stderr), []string{"daemon"}, daemon); status != command.ExitOK || !ran {
 		t.Errorf("exit status %d, ran %v: %s", status, ran, stderr.String())
+	}
+}
+
+// The daemon accepts the connection and never responds. The fake clock shows whether the command waited.
+func TestInterruptEndsConnectionAttempt(t *testing.T) {
+	for _, args := range []string{"service ls", "image ls", "swarm leave", "version", "events"} {
+		synctest.Test(t, func(t *testing.T) {
+			var out, stderr bytes.Buffer
+			ctx, interrupt := context.WithCancel(t.Context())
+			env := testEnv(&out, &stderr)
+			env.Dial = func(context.Context, string, string) (net.Conn, error) {
+				interrupt()
+				conn, _ := net.Pipe()
+				return conn, nil
+			}
+			began := time.Now()
+			if status := cli.Run(ctx, env, strings.Fields(args)); status != command.ExitInterrupted || time.Since(began) > 0 || stderr.Len() > 0 {
+				t.Errorf("%s: exit status %d after %s: %s", args, status, time.Since(began), &stderr)
+			}
+		})
 	}
 }
 

@@ -142,6 +142,7 @@ func execute(ctx context.Context, env *command.Env, root *cobra.Command, args []
 func Run(ctx context.Context, env *command.Env, args []string, more ...*cobra.Command) int {
 	out := &command.Output{Writer: env.Out}
 	env.Out = out
+	env.CancelDialWith(ctx)
 	root := Root(env, more...) //nolint:contextcheck // commands get their context from ExecuteContext
 	root.SetArgs(args)
 	err := execute(ctx, env, root, args)

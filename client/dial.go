@@ -39,6 +39,14 @@ func timeoutOf(to endpoint.Endpoint) time.Duration {
 // "unavailable". Unlike [Connect], it accepts a context without a credential, which a login needs.
 // Most programs should use [Connect].
 func DialContext(ctx context.Context, cfg Config, c contexts.Context) (*grpc.ClientConn, error) {
+	conn, err := connect(ctx, cfg, c)
+	if err != nil && errors.Is(ctx.Err(), context.Canceled) {
+		return nil, ctx.Err() // the daemon is not at fault
+	}
+	return conn, err
+}
+
+func connect(ctx context.Context, cfg Config, c contexts.Context) (*grpc.ClientConn, error) {
 	to := c.Hosts[0]
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(cfg.Timeout, timeoutOf(to)))
 	defer cancel()

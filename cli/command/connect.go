@@ -27,7 +27,11 @@ func (l *lazyConn) dial() (*grpc.ClientConn, error) {
 	if l.conn != nil {
 		return l.conn, nil
 	}
-	c, err := client.Connect(context.Background(), l.env.ClientConfig())
+	ctx := context.Background()
+	if l.env.dialContext != nil {
+		ctx = l.env.dialContext()
+	}
+	c, err := client.Connect(ctx, l.env.ClientConfig())
 	if err != nil {
 		return nil, err
 	}
@@ -54,6 +58,12 @@ func (l *lazyConn) close() error {
 		return nil
 	}
 	return l.conn.Close()
+}
+
+// CancelDialWith makes ctx interrupt the connection attempts of Control, Images and Local. An established
+// connection is not affected, so a command can still clean up after Ctrl-C.
+func (e *Env) CancelDialWith(ctx context.Context) {
+	e.dialContext = func() context.Context { return ctx }
 }
 
 // ClientConfig returns the client settings that the flags and the environment select.

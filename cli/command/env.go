@@ -64,6 +64,9 @@ type Env struct {
 	// Identity is the directory of the node certificate presented to a tcp Host. Empty means
 	// client.DefaultIdentity.
 	Identity string
+
+	// dialContext is set by CancelDialWith.
+	dialContext func() context.Context
 }
 
 // Warn prints a warning about a nonfatal problem.

@@ -62,7 +62,10 @@ func DialSSH(ctx context.Context, addr string) (net.Conn, error) {
 		return nil, err
 	}
 	conn := &sshConn{Conn: ours, in: bufio.NewReader(ours), cmd: cmd}
-	stop := context.AfterFunc(ctx, func() { conn.Close() })
+	stop := context.AfterFunc(ctx, func() {
+		_ = cmd.Process.Signal(syscall.SIGTERM) // an ssh that is still connecting does not notice the end of its input
+		conn.Close()
+	})
 	first, err := conn.in.Peek(1)
 	// An HTTP/2 frame starts with its length, and the first byte of the daemon's first frame is 0.
 	if stop() && err == nil && first[0] == 0 {

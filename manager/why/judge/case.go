@@ -152,7 +152,7 @@ func (c *Case) Answer(e Evidence) *whypb.WhyResponse {
 	told := e.Reports[c.followed.GetNodeId()].Answer
 	silent := c.listeners(told, &steps)
 	deeper, others := c.judgeNodes(e, &steps)
-	resp := answer(slices.Concat(first, deeper, c.findings, silent, others), steps, c.service.GetSpec().GetName())
+	resp := answer(slices.Concat(first, deeper, c.findings, silent, others), steps, c.service.GetSpec().GetName(), c.insteadOfRollback())
 	resp.Remedies = append(resp.GetRemedies(), c.volumeRemedies(resp.GetCause())...)
 	if resp.GetVerdict() != broken && slices.ContainsFunc(c.parties, func(p party) bool { return !e.Reports[p.node.GetId()].complete() }) {
 		resp.Summary += " (not everything could be checked)"
@@ -165,12 +165,12 @@ func (c *Case) Answer(e Evidence) *whypb.WhyResponse {
 }
 
 // answer builds a response from findings, which must not be empty. The main cause is the first finding
-// of the highest severity. Each other cause is listed once.
-func answer(findings []finding, steps chain, service string) *whypb.WhyResponse {
+// of the highest severity. Each other cause is listed once. See remedies for the last two parameters.
+func answer(findings []finding, steps chain, service, noRollback string) *whypb.WhyResponse {
 	slices.SortStableFunc(findings, worstFirst)
 	first := findings[0]
 	resp := &whypb.WhyResponse{
-		Verdict: causes[first.cause].verdict, Cause: first.cause, Summary: oneLine(first.summary()), Chain: steps, Remedies: remedies(first, service),
+		Verdict: causes[first.cause].verdict, Cause: first.cause, Summary: oneLine(first.summary()), Chain: steps, Remedies: remedies(first, service, noRollback),
 	}
 	named := map[whypb.Cause]bool{first.cause: true}
 	for _, f := range findings {

@@ -14,12 +14,18 @@ const (
 
 	readLogs  = "Read its logs: muster service logs {service}"
 	runDoctor = "See all findings, on {node}: muster node doctor"
+
+	rollBack      = "Roll back: muster service rollback {service}"
+	rollBackIfNew = "If it started with an update: muster service rollback {service}"
 )
 
-// remedies returns the suggested fixes for a finding.
-func remedies(f finding, service string) (lines []string) {
+// remedies returns the suggested fixes for a finding. noRollback, if set, replaces the advice to roll back.
+func remedies(f finding, service, noRollback string) (lines []string) {
 	names := strings.NewReplacer("{service}", cmp.Or(service, "SERVICE"), "{node}", cmp.Or(f.node, "NODE"))
 	for _, line := range causes[f.cause].remedies {
+		if noRollback != "" && (line == rollBack || line == rollBackIfNew) {
+			line = noRollback
+		}
 		lines = append(lines, oneLine(names.Replace(line)))
 	}
 	return lines
@@ -89,7 +95,7 @@ var causes = map[whypb.Cause]struct {
 	}},
 	whypb.Cause_CAUSE_CRASH_LOOP: {"crash loop", broken, []string{
 		readLogs,
-		"If it started with an update: muster service rollback {service}",
+		rollBackIfNew,
 	}},
 	whypb.Cause_CAUSE_EXITED: {"exited", broken, []string{
 		readLogs,
@@ -113,11 +119,20 @@ var causes = map[whypb.Cause]struct {
 		"Canaries may be waiting for you: muster service promote {service}",
 	}},
 	whypb.Cause_CAUSE_ROLLOUT_PAUSED: {"rollout paused", broken, []string{
-		"Roll back: muster service rollback {service}",
-		"Or fix it with another update, or continue as is: muster service resume {service}",
+		rollBack,
+		"To go forward, fix it with another update, or continue as is: muster service resume {service}",
 	}},
 	whypb.Cause_CAUSE_ROLLED_BACK: {"rolled back", fine, []string{
 		"See the attempted update: muster service history {service}",
+	}},
+	whypb.Cause_CAUSE_RUN_TOO_LONG: {"run too long", broken, []string{
+		readLogs,
+		"Limit the time of a run, or run it less often: muster service update --run-timeout DURATION {service}",
+	}},
+	whypb.Cause_CAUSE_RUN_TIMED_OUT: {"run timed out", broken, []string{
+		readLogs,
+		"If it only needs more time: muster service update --run-timeout DURATION {service}",
+		"Start another run: muster service run {service}",
 	}},
 	whypb.Cause_CAUSE_NO_QUORUM: {"no quorum", broken, []string{
 		"Check another manager too: this one may be the one that is cut off.",

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/muster/muster/manager/control/controltest"
@@ -167,6 +168,39 @@ func TestService(t *testing.T) {
 			tt.stage(s)
 			if got := Service(s.State, s.Service("web"), s.Now).Answer(s.Evidence); got.GetSummary() != tt.want {
 				t.Errorf("got %v\nwant %s", got, tt.want)
+			}
+		})
+	}
+}
+
+func TestRollbackIsAdvisedOnlyIfItCanHelp(t *testing.T) {
+	const useless, useful = "A rollback will not help", "Roll back: muster service rollback web"
+	stop := func(s *scene) {
+		s.Apply(state.SetDesired(s.last.GetId(), lifecycle.Shutdown, ""))
+		s.Observe(s.last, lifecycle.Shutdown)
+	}
+	for name, tt := range map[string]struct {
+		before func(s *scene)
+		state  clusterpb.UpdateStatus_State
+		want   string
+	}{
+		"failed alike":              {func(s *scene) { s.crash(time.Millisecond) }, clusterpb.UpdateStatus_STATE_PAUSED, useless},
+		"was waiting for a restart": {func(s *scene) { s.crash(time.Millisecond); s.create(); stop(s) }, clusterpb.UpdateStatus_STATE_PAUSED, useless},
+		"had recovered":             {func(s *scene) { s.crash(time.Millisecond); s.run(minute); stop(s) }, clusterpb.UpdateStatus_STATE_PAUSED, useful},
+		"failed differently":        {func(s *scene) { s.crash(minute) }, clusterpb.UpdateStatus_STATE_PAUSED, useful},
+		"worked":                    {func(s *scene) { s.run(minute); stop(s) }, clusterpb.UpdateStatus_STATE_PAUSED, useful},
+		"the rollback failed":       {func(s *scene) { s.run(minute); stop(s) }, clusterpb.UpdateStatus_STATE_ROLLBACK_PAUSED, "It was already rolled back"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newScene(t)
+			tt.before(s)
+			s.Now = s.Now.Add(time.Second)
+			s.Put("web", func(spec *clusterpb.ServiceSpec) { pod.Main(spec.Task).Env = []string{"A=1"} })
+			s.crash(time.Millisecond)
+			svc := proto.CloneOf(s.Service("web"))
+			svc.Update = &clusterpb.UpdateStatus{State: tt.state}
+			if got := Service(s.State, svc, s.Now).Answer(s.Evidence).GetRemedies(); !strings.HasPrefix(got[0], tt.want) {
+				t.Errorf("the remedies are %q, want %q first", got, tt.want)
 			}
 		})
 	}

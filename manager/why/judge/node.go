@@ -159,5 +159,5 @@ func Worker(name string, own *whypb.ExamineResponse, managers map[string]*whypb.
 	steps.addIncomplete(name, own)
 	faults := steps.addFaults(summarize(state.NewState(), name, found))
 	well := finding{cause: whypb.Cause_CAUSE_NONE, text: name + " passes its own checks; run this command on a manager for more"}
-	return answer(append(faults, well), steps, "")
+	return answer(append(faults, well), steps, "", "")
 }

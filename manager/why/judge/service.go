@@ -32,6 +32,7 @@ func Service(st *state.State, svc *clusterpb.Service, now time.Time) *Case {
 	}
 	whole := c.count(slots)
 	c.findings = c.rollout()
+	runs := c.runs()
 	fates := c.diagnoseTasks(slots)
 	for i, f := range fates {
 		if i == 0 {
@@ -44,7 +45,7 @@ func Service(st *state.State, svc *clusterpb.Service, now time.Time) *Case {
 			c.involve(f.task.GetNodeId(), host)
 		}
 	}
-	c.findings = append(c.findings, whole)
+	c.findings = append(append(c.findings, runs...), whole)
 	if slices.ContainsFunc(svc.GetPorts(), port.IsMeshed) {
 		for n := range st.Nodes() {
 			if lifecycle.Connected(n) {

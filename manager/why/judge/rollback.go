@@ -1,0 +1,48 @@
+package judge
+
+import (
+	"slices"
+
+	"github.com/muster/muster/manager/orchestrator/slot"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/rollout"
+)
+
+// insteadOfRollback returns the advice for a service that a plain rollback would not repair, or "" if it might.
+func (c *Case) insteadOfRollback() string {
+	target, err := rollout.Earlier(c.service, 0)
+	switch {
+	case rollout.IsRollback(c.service.GetUpdate().GetState()):
+		return "It was already rolled back. Choose another spec from muster service history {service}, for muster service rollback --to"
+	case err != nil:
+		return "It has no earlier spec to roll back to. Correct it: muster service update {service}"
+	case c.failedAlike(target.GetSpecVersion()):
+		return "A rollback will not help: its tasks failed in the same way before the update. See: muster service ps {service}"
+	}
+	return ""
+}
+
+// failedAlike reports whether the followed task's slot was failing in the same way when an update replaced the
+// given spec version. It is false if the tasks of that version are no longer in the history.
+func (c *Case) failedAlike(specVersion uint64) bool {
+	now := c.followed
+	if !lifecycle.EndedByItself(now.GetStatus().GetState()) || now.GetSpecVersion() == specVersion {
+		return false
+	}
+	old := slices.DeleteFunc(slices.Collect(c.state.TasksOf(now.GetServiceId())), func(t *clusterpb.Task) bool {
+		return t.GetSpecVersion() != specVersion || t.GetSlot() != now.GetSlot()
+	})
+	if len(old) == 0 {
+		return false
+	}
+	last := slices.MinFunc(old, lifecycle.NewestFirst)
+	if !lifecycle.EndedByItself(last.GetStatus().GetState()) || lifecycle.Asked(last) {
+		earlier := attemptsBefore(c.state, last)
+		if len(earlier) == 0 || recovered(last, earlier, c.now) {
+			return false
+		}
+		last = earlier[0]
+	}
+	return slot.Cause(last) == slot.Cause(now) && causeOfEnd(last, 1) == causeOfEnd(now, 1)
+}

@@ -99,6 +99,17 @@ func Redis(ref string) Image {
 	}
 }
 
+// Etcd defines an etcd image with any tag. It has etcd and etcdctl, and starts etcd without options.
+func Etcd(ref string) Image {
+	return Image{
+		Name:     ref,
+		Packages: []string{"etcd-server", "etcd-client"},
+		Without:  []string{"perl", "libperl"}, // used only by the packages' installation scripts
+		Files:    accounts(),
+		Config:   v1.Config{Cmd: []string{"etcd"}, Env: []string{binPath}},
+	}
+}
+
 // postgresStart does the essential work of the official image's entrypoint: it creates a database
 // if there is none, then starts the server. All connections are trusted.
 const postgresStart = `#!/bin/sh

@@ -4,17 +4,20 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/containerd/errdefs"
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/muster/muster/integration/cluster"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/job"
+	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/worker/executor/executortest"
@@ -59,6 +62,26 @@ func TestScheduleSurvivesLosingLeaders(t *testing.T) {
 		}
 		if n := containerStarts(c); n != len(deaths) {
 			t.Errorf("%d containers were started for %d scheduled runs", n, len(deaths))
+		}
+	})
+}
+
+// TestRunTimeoutSurvivesLosingTheLeader checks that the new leader neither forgets nor extends a run's time.
+func TestRunTimeoutSurvivesLosingTheLeader(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1}, func(_ context.Context, c *cluster.Cluster) {
+		c.CreateService("hung", 0, asJob(1, 0), func(s *clusterpb.ServiceSpec) { s.Job = &clusterpb.JobPolicy{RunTimeout: durationpb.New(time.Minute)} })
+		time.Sleep(20 * time.Second)
+		leader := c.Leader()
+		c.Crash(leader)
+		c.Leader()
+		c.Restart(leader)
+		time.Sleep(40 * time.Second)
+		c.Eventually("the tasks to stop", func() bool {
+			return !slices.ContainsFunc(c.Tasks("hung"), func(t *clusterpb.Task) bool { return !lifecycle.Ended(t.GetStatus().GetState()) })
+		})
+		run := job.Current(c.Service("hung").GetJob())
+		if took := run.GetEndedAt().AsTime().Sub(run.GetStartedAt().AsTime()); !job.TimedOut(run) || took.Truncate(time.Second) != time.Minute {
+			t.Errorf("the run is %v, want it timed out after a minute", run)
 		}
 	})
 }

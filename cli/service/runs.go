@@ -74,7 +74,7 @@ func runRow(r *clusterpb.JobRun, now time.Time) render.Row {
 	return render.Row{
 		"Run":         strconv.FormatUint(r.GetNumber(), 10),
 		"Trigger":     docker.RunTrigger(r),
-		"State":       docker.RunState(r),
+		"State":       render.Cell{Value: docker.RunState(r), Shown: docker.RunOutcome(r)},
 		"StartedAt":   when(r.GetStartedAt()),
 		"Duration":    duration,
 		"Args":        command.Printable(strings.Join(r.GetArgs(), " ")),

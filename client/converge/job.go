@@ -42,6 +42,8 @@ func evaluateJob(goal Goal, v *controlpb.FollowServiceResponse, now time.Time) R
 		r.Verdict, r.Message = Flawed, fmt.Sprintf("run %d was replaced by a later one", goal.Run)
 	case run.GetState() == job.Completed:
 		r.Verdict = Converged
+	case job.TimedOut(run):
+		r.Verdict, r.Message = Flawed, job.TimeoutMessage(run)
 	case run.GetState() == job.Failed && len(failed) == 0: // the failed slots have since been removed
 		r.Verdict, r.Message = Flawed, fmt.Sprintf("run %d failed", goal.Run)
 	case run.GetState() == job.Failed:

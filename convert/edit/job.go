@@ -19,7 +19,7 @@ var (
 	})
 )
 
-// jobs defines when a job runs, and how long its runs are kept.
+// jobs defines when a job runs, how long a run may take, and how long it is kept.
 func jobs(e *Edits) {
 	// "service create" rejects an empty schedule. Otherwise an unset variable in a script would create a
 	// job that starts immediately.
@@ -42,6 +42,8 @@ func jobs(e *Edits) {
 		func(s *Spec, v clusterpb.JobPolicy_Overlap) { part(&s.Job).Overlap = v }), "skip")
 	e.setDefault(scalarFlag(e, "missed-runs", "", "action on runs missed while the cluster had no leader: once (one run for all) or skip", missed,
 		func(s *Spec, v clusterpb.JobPolicy_Missed) { part(&s.Job).Missed = v }), "once")
+	scalarFlag(e, "run-timeout", "", "time after which a run is stopped and fails, including its retries; 0 is unlimited", flags.Duration,
+		func(s *Spec, d *durationpb.Duration) { part(&s.Job).RunTimeout = d })
 	e.setDefault(scalarFlag(e, "run-history", "", "number of finished runs to keep, with their tasks and logs", flags.Int(1, spec.MaxRunHistory),
 		func(s *Spec, n int64) { part(&s.Job).History = uint32(n) }), strconv.Itoa(spec.DefaultRunHistory))
 	scalarFlag(e, "ttl", "", "time to keep a finished run; a job without a schedule is removed with its last run; 0 is unlimited", flags.Duration,

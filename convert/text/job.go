@@ -17,10 +17,11 @@ func writeJob(p layout, policy *docker.JobPolicy, status *clusterpb.JobStatus, n
 	p.line(1, "Time zone", policy.TimeZone)
 	p.line(1, "Missed runs", policy.MissedRuns)
 	p.line(1, "Overlap", policy.Overlap)
+	p.nonzeroDuration("Timeout", policy.RunTimeout)
 	p.line(1, "History", policy.RunHistory)
 	p.nonzeroDuration("TTL", policy.TTL)
 	if run := job.Current(status); run != nil {
-		p.line(1, "Last run", fmt.Sprintf("%s (run %d, %s)", human.Ago(run.GetStartedAt(), now), run.GetNumber(), docker.RunState(run)))
+		p.line(1, "Last run", fmt.Sprintf("%s (run %d, %s)", human.Ago(run.GetStartedAt(), now), run.GetNumber(), docker.RunOutcome(run)))
 	}
 	p.line(1, "Next run", human.InZone(status.GetNextAt(), policy.TimeZone))
 	p.line(1, "Last skipped", human.InZone(status.GetSkippedAt(), policy.TimeZone))

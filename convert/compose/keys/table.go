@@ -110,7 +110,7 @@ func workloads() []Row {
 		works("x-muster.{allow_from,depends_on}", "lists of flag values; they may refer to objects outside the stack"),
 		works("x-muster.{priority,preemption_budget,drain_timeout} x-muster.placement.{tolerations,affinities}", "same as the flags"),
 		works("x-muster.restart_policy.max_delay", "same as --restart-max-delay"),
-		works("x-muster.job.{schedule,time_zone,overlap,missed,history,ttl} x-muster.max_concurrent", "same as the job flags"),
+		works("x-muster.job.{schedule,time_zone,overlap,missed,run_timeout,history,ttl} x-muster.max_concurrent", "same as the job flags"),
 		accepted("expose ports.[].{name,app_protocol}", "they only document ports"),
 		ignoredExcept("depends_on.*.restart", "false", "services are updated independently; use muster stack restart"),
 		ignored("networks.*.{driver_opts,priority,gw_priority}", oneInterface),

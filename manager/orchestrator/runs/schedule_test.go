@@ -4,7 +4,10 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/types/known/timestamppb"
+
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/job"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/raftstore/state"
@@ -80,6 +83,21 @@ func TestClockGoesBack(t *testing.T) {
 		if got := w.status().GetLastNumber(); got != want {
 			t.Errorf("set back by %v: %d runs, want %d", back, got, want)
 		}
+	}
+}
+
+// TestStoredTimeIsCheckedAgain has the next time that release 08fe4ff7 stored for "the first Sunday": it combined
+// the day fields with OR.
+func TestStoredTimeIsCheckedAgain(t *testing.T) {
+	w := newWorld(t, &policy{Schedule: "0 0 1-7 * */7"}, time.Second)
+	sunday := w.status().GetNextAt().AsTime()
+	old := job.Clone(w.status())
+	old.NextAt = timestamppb.New(w.Now.Add(time.Second))
+	w.Apply(state.SetJobStatus("job", old))
+	w.pass(2)
+	w.expect("", 0)
+	if got := w.status().GetNextAt().AsTime(); !got.Equal(sunday) || got.Weekday() != time.Sunday {
+		t.Errorf("next run at %v, want the first Sunday", got)
 	}
 }
 

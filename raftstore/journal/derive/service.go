@@ -102,7 +102,7 @@ func runEvents(d *diff, s subject, old, now *clusterpb.JobStatus) {
 	}
 	step := func(r *clusterpb.JobRun) string { return number(r.GetNumber()) + r.GetState().String() }
 	for _, r := range missing(job.All(now), job.All(old), step) {
-		d.add(s, "run: "+enumName(r.GetState()), "", attributes{"run": number(r.GetNumber()), "trigger": enumName(r.GetTrigger())})
+		d.add(s, "run: "+enumName(r.GetState()), job.TimeoutMessage(r), attributes{"run": number(r.GetNumber()), "trigger": enumName(r.GetTrigger())})
 	}
 	if now.GetSkippedAt().AsTime().After(old.GetSkippedAt().AsTime()) {
 		d.add(s, "run: skipped", now.GetSkippedReason(), nil)

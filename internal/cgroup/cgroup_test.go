@@ -73,7 +73,7 @@ func TestContainersOfEarlierReleasesAreFound(t *testing.T) {
 	if got := DefaultSlice.IDs(root); !slices.Equal(got, []string{"new", "old"}) {
 		t.Errorf("containers: %q", got)
 	}
-	got := []Parent{DefaultSlice.Holding(root, "old"), DefaultSlice.Holding(root, "new"), Parent("/own").Holding(root, "old")}
+	got := []Parent{DefaultSlice.Locate(root, "old"), DefaultSlice.Locate(root, "new"), Parent("/own").Locate(root, "old")}
 	if want := []Parent{DefaultPath, DefaultSlice, "/own"}; !slices.Equal(got, want) {
 		t.Errorf("parents: %q, want %q", got, want)
 	}

@@ -91,16 +91,16 @@ func (p Parent) Outer(id string) string {
 	return path.Join(p.Dir(), p.slice(id))
 }
 
-// Holding returns the parent of an existing container. That is p, unless an earlier release started the container.
+// Locate returns the parent of an existing container. That is p, unless an earlier release started the container.
 // root is the mount point of the hierarchy.
-func (p Parent) Holding(root, id string) Parent {
+func (p Parent) Locate(root, id string) Parent {
 	if p == DefaultSlice && exists(filepath.Join(root, DefaultPath.Path(id))) {
 		return DefaultPath
 	}
 	return p
 }
 
-// IDs lists the containers that have a cgroup in the hierarchy at root, including those that [Parent.Holding] finds.
+// IDs lists the containers that have a cgroup in the hierarchy at root, including those that [Parent.Locate] finds.
 func (p Parent) IDs(root string) (ids []string) {
 	dir := filepath.Join(root, p.Dir())
 	for _, name := range children(dir) {

@@ -36,7 +36,7 @@ func New(parent string) Meter {
 // fs.ErrNotExist if the container has no cgroup.
 func (m Meter) Container(t *clusterpb.Task, i int) (*statspb.Sample, error) {
 	id := pod.ContainerID(t.GetId(), pod.At(t.GetSpec(), i).GetName())
-	path := m.parent.Holding(m.cgroups, id).Path(id)
+	path := m.parent.Locate(m.cgroups, id).Path(id)
 	if m.unified {
 		return readV2(filepath.Join(m.cgroups, path))
 	}

@@ -28,7 +28,7 @@ func nextParent(x *Executor, id string) cgroup.Parent {
 
 // currentParent returns the cgroup parent of a container's existing process.
 func currentParent(x *Executor, id string) cgroup.Parent {
-	return nextParent(x, id).Holding(x.host.cgroups, id)
+	return nextParent(x, id).Locate(x.host.cgroups, id)
 }
 
 // cgroup is the task's cgroup, relative to the mount of the hierarchy.
@@ -38,7 +38,7 @@ func (x *Executor) cgroup(taskID string) string { return currentParent(x, taskID
 // to change, so it is not part of the tree.
 func cgroupTreeOf(x *Executor, id string) cgroup.Tree {
 	parent := cgroup.Parent(x.cfg.CgroupParent)
-	return cgroup.NewTree(x.host.cgroups, parent.Holding(x.host.cgroups, id))
+	return cgroup.NewTree(x.host.cgroups, parent.Locate(x.host.cgroups, id))
 }
 
 // oomKilled reports whether a process of a container was OOM-killed, even after the container has exited.

@@ -1,10 +1,13 @@
 package bench
 
 import (
+	"bufio"
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"os"
+	"path/filepath"
 	"testing"
 	"time"
 
@@ -52,7 +55,8 @@ func buildctlArgs(dir string) []string {
 
 // BenchmarkBuild compares a build with an empty cache, and the same build again, with buildctl and buildkitd. Both
 // builders are running; BenchmarkUnusedBuilder measures the start. The contender buildx is Docker's client with that
-// same buildkitd, which shows the client's share.
+// same buildkitd, which shows the client's share. The contender builder is buildctl with muster's builder, which shows
+// the time that any client would need.
 func BenchmarkBuild(b *testing.B) {
 	buildx := needs.Cached(b, "docker-plugins/bin/docker-buildx")
 	h := newHostPair(b)
@@ -67,15 +71,52 @@ func BenchmarkBuild(b *testing.B) {
 		}}
 	}
 	prune := func() { buildkitd.Run(b, buildctl, "prune", "--all") }
+	clean := func() {
+		h.client.Run(b, h.muster(), "image", "rm", "app")
+		h.client.Run(b, h.muster(), "builder", "prune", "--all", "--force")
+	}
+	direct := h.client.With("BUILDKIT_HOST=unix://" + h.exposeBuilder(b))
 	compare(b, 7,
 		with("buildkit", func() { buildkitd.Run(b, buildctl, buildctlArgs(dir)...) }, prune),
 		with("buildx", func() {
 			buildkitd.Run(b, buildx, "build", "--builder", "stock", "--output", "type=image,name=app", dir)
 		}, prune),
-		with("muster", func() { h.client.Run(b, h.muster(), "build", "-t", "app", dir) }, func() {
-			h.client.Run(b, h.muster(), "image", "rm", "app")
-			h.client.Run(b, h.muster(), "builder", "prune", "--all", "--force")
-		}))
+		with("muster", func() { h.client.Run(b, h.muster(), "build", "-t", "app", dir) }, clean),
+		with("builder", func() { direct.Run(b, buildctl, buildctlArgs(dir)...) }, clean))
+}
+
+// exposeBuilder returns a socket on which muster's builder is reachable without the Engine API's upgrade request.
+func (h hostPair) exposeBuilder(b *testing.B) string {
+	b.Helper()
+	socket := filepath.Join(h.node.RunDir(), "buildctl.sock")
+	listener, err := net.Listen("unix", socket)
+	if err != nil {
+		b.Fatal(err)
+	}
+	b.Cleanup(func() { _ = listener.Close() })
+	relay := func(client net.Conn) { // buildctl reports any failure
+		defer client.Close()
+		engine, err := net.Dial("unix", filepath.Join(h.node.RunDir(), "docker.sock"))
+		if err != nil {
+			return
+		}
+		_, _ = io.WriteString(engine, "POST /grpc HTTP/1.1\r\nHost: docker\r\nConnection: Upgrade\r\nUpgrade: h2c\r\n\r\n")
+		responses := bufio.NewReader(engine)
+		for line := "status"; len(line) > len("\r\n"); {
+			line, _ = responses.ReadString('\n')
+		}
+		go func() {
+			_, _ = io.Copy(engine, client)
+			_ = engine.Close()
+		}()
+		_, _ = io.Copy(client, responses)
+	}
+	go func() {
+		for client, err := listener.Accept(); err == nil; client, err = listener.Accept() {
+			go relay(client)
+		}
+	}()
+	return socket
 }
 
 // BenchmarkUnusedBuilder measures each builder's memory before its first build and after it. It also measures

@@ -25,6 +25,9 @@ func (m *Model) explain(err error) {
 	if found := match(`(?s)^(?:validating|failed to parse) (.+?): (.*)`); found != nil {
 		f.file, f.text = found[1], found[2]
 	}
+	if strings.HasSuffix(f.text, "control characters are not allowed") { // an included file in UTF-16 without a byte order mark
+		f.text = cmp.Or(textfile.RequirePlain(f.file), errors.New(f.text)).Error()
+	}
 	if found := match(`(?s)yaml.*\bline (\d+)(?:, column \d+)?: (.*)`); found != nil {
 		f.line, _ = strconv.Atoi(found[1])
 		f.text = "invalid YAML: " + found[2]

@@ -11,6 +11,7 @@ import (
 
 	"github.com/muster/muster/cli/backupfile"
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/internal/backupstore"
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/cli/render"
 	"github.com/muster/muster/convert/human"
@@ -19,28 +20,32 @@ import (
 )
 
 func newInspectCommand(env *command.Env) *cobra.Command {
-	var keys backupfile.Decryption
+	var (
+		keys  backupfile.Decryption
+		store backupstore.Options
+	)
 	cmd := &cobra.Command{
 		Use:   "inspect [OPTIONS] FILE",
 		Short: "Verify a backup and show its details",
 		Long: "Decrypt FILE, or standard input if FILE is -, verify its checksum, and show its cluster and creation time. " +
-			"The exit status is non-zero if the backup is corrupt. No daemon is needed.",
+			"The exit status is non-zero if the backup is corrupt. No daemon is needed.\n\n" + backupstore.FileHelp,
 		Args:              command.ExactArgs(1),
 		ValidArgsFunction: completeFiles,
 	}
 	keys.AddFlags(cmd.Flags())
+	store.AddFlags(cmd.Flags())
 	return noun.Inspect[*backupfile.Decryption, backup.Manifest]{
 		Connect: func() (*backupfile.Decryption, error) { return &keys, nil },
 		Get: func(ctx context.Context, keys *backupfile.Decryption, name string) (backup.Manifest, error) {
-			return verify(ctx, env, keys, name)
+			return verify(ctx, env, &store, keys, name)
 		},
 		Shape:  func(m backup.Manifest) any { return m },
 		Pretty: writeManifest,
 	}.Command(env, cmd)
 }
 
-func verify(ctx context.Context, env *command.Env, keys *backupfile.Decryption, name string) (backup.Manifest, error) {
-	archive, err := keys.Open(ctx, env, name)
+func verify(ctx context.Context, env *command.Env, store *backupstore.Options, keys *backupfile.Decryption, name string) (backup.Manifest, error) {
+	archive, err := store.Open(ctx, env, keys, name)
 	if err != nil {
 		return backup.Manifest{}, err
 	}

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/containerd/errdefs"
 
@@ -28,6 +29,8 @@ func newOutput(env *command.Env, name string, replace bool) (output, error) {
 	switch info, err := os.Lstat(path); {
 	case name == "":
 		return o, command.Misusef("the file name is empty: specify a file, or - for standard output")
+	case strings.HasPrefix(name, "s3://"):
+		return o, command.Misusef(`only scheduled backups are stored in S3: see "muster swarm backup schedule"`)
 	case name == backupfile.Stdio:
 		if env.Width > 0 {
 			return o, command.Misusef("standard output is a terminal: specify a file, or redirect it")

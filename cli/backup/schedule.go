@@ -10,6 +10,7 @@ import (
 
 	"github.com/muster/muster/cli/backupfile"
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/internal/backupstore"
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/convert/human"
@@ -28,7 +29,7 @@ const (
 )
 
 func newScheduleCommand(env *command.Env) *cobra.Command {
-	return command.Group("schedule", "Manage scheduled backups", newSetCommand(env), newShowCommand(env), &cobra.Command{
+	return command.Group("schedule", "Manage scheduled backups", newRunCommand(env), newSetCommand(env), newShowCommand(env), &cobra.Command{
 		Use:     "rm",
 		Aliases: []string{"remove"},
 		Short:   "Remove the schedule and keep existing backups",
@@ -38,6 +39,31 @@ func newScheduleCommand(env *command.Env) *cobra.Command {
 			return err
 		},
 	})
+}
+
+func newRunCommand(env *command.Env) *cobra.Command {
+	return &cobra.Command{
+		Use:        "run",
+		SuggestFor: []string{"now", "trigger"},
+		Short:      "Store a backup at the schedule's destination now",
+		Long:       "Store a backup at the schedule's destination now, and wait for it. The backup counts toward the schedule's --keep.",
+		Args:       command.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			client, err := command.Client(env, backuppb.NewBackupServiceClient)()
+			if err != nil {
+				return err
+			}
+			r, err := client.RunBackupSchedule(cmd.Context(), &backuppb.RunBackupScheduleRequest{})
+			if err == nil {
+				printStored(env, r.GetAttempt(), r.GetDestination())
+			}
+			return err
+		},
+	}
+}
+
+func printStored(env *command.Env, a *clusterpb.BackupAttempt, destination string) {
+	fmt.Fprintf(env.Out, "%s stored %s (%s) in %s.\n", command.Printable(a.GetHostname()), a.GetName(), human.Size(a.GetSizeBytes()), destination)
 }
 
 func newSetCommand(env *command.Env) *cobra.Command {
@@ -70,8 +96,7 @@ func newSetCommand(env *command.Env) *cobra.Command {
 	flags.Default(flags.Var(fs, "time-zone", "", "time zone of the schedule, such as Europe/Berlin", flags.Name, flags.Into(&spec.TimeZone)), "UTC")
 	flags.Default(flags.Var(fs, "keep", "", "number of backups to keep; older ones are deleted", flags.Count, flags.Into(&spec.Keep)), "all")
 	flags.Var(fs, "s3-secret", "", "secret that contains AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY", flags.Name, flags.Into(&spec.S3Secret))
-	flags.Var(fs, "s3-endpoint", "", "URL of the S3 server, if not Amazon S3", flags.Name, flags.Into(&spec.S3Endpoint))
-	flags.Default(flags.Var(fs, "s3-region", "", "region of the bucket", flags.Name, flags.Into(&spec.S3Region)), "us-east-1")
+	backupstore.AddServerFlags(fs, spec)
 	flags.On(fs, &detach, "detach", "d", "do not wait for the first backup")
 	return cmd
 }
@@ -95,8 +120,8 @@ func runSet(ctx context.Context, env *command.Env, spec *clusterpb.BackupSpec, d
 	if first == nil {
 		return fmt.Errorf("the schedule is set and the leader keeps trying, but the first backup failed on %s: %s", b.GetLastFailure().GetHostname(), b.GetLastFailure().GetErr())
 	}
-	fmt.Fprintf(env.Out, "%s stored %s (%s) in %s.\nThe next backup is due at %s.\n",
-		command.Printable(first.GetHostname()), first.GetName(), human.Size(first.GetSizeBytes()), spec.GetDestination(), inZone(spec, backup.NextAttempt(b)))
+	printStored(env, first, spec.GetDestination())
+	fmt.Fprintf(env.Out, "The next backup is due at %s.\n", inZone(spec, backup.NextAttempt(b)))
 	return nil
 }
 

@@ -53,6 +53,7 @@ type report struct {
 	Recipients                      []string
 	Keep                            uint32
 	S3Endpoint, S3Region, S3Secret  string `json:",omitempty"`
+	S3VirtualHosted                 bool   `json:",omitempty"`
 	LastSuccess, LastFailure        *attempt
 	Failures                        uint32
 	Overdue                         bool
@@ -71,7 +72,7 @@ func reportOf(c *clusterpb.Cluster, now time.Time) report {
 	s := b.GetSpec()
 	return report{
 		Schedule: s.GetSchedule(), TimeZone: s.GetTimeZone(), Destination: s.GetDestination(), Recipients: s.GetRecipients(), Keep: s.GetKeep(),
-		S3Endpoint: s.GetS3Endpoint(), S3Region: s.GetS3Region(), S3Secret: s.GetS3Secret(),
+		S3Endpoint: s.GetS3Endpoint(), S3Region: s.GetS3Region(), S3Secret: s.GetS3Secret(), S3VirtualHosted: s.GetS3VirtualHosted(),
 		LastSuccess: attemptOf(b.GetLastSuccess()), LastFailure: attemptOf(b.GetLastFailure()), Failures: b.GetFailures(),
 		Overdue: backup.Overdue(b, now), NextAttempt: backup.NextAttemptIn(c).UTC(), Warning: backup.Outdated(c),
 	}
@@ -91,6 +92,9 @@ func writeSchedule(w io.Writer, c *clusterpb.Cluster, now time.Time) {
 	field("Time zone", s.GetTimeZone())
 	field("Destination", s.GetDestination())
 	field("S3 endpoint", s.GetS3Endpoint())
+	if s.GetS3VirtualHosted() {
+		field("S3 addressing", "virtual-hosted")
+	}
 	field("S3 region", s.GetS3Region())
 	field("S3 secret", s.GetS3Secret())
 	if s.GetKeep() > 0 {

@@ -54,7 +54,7 @@ func (d *Decryption) Open(ctx context.Context, env *command.Env, name string) (i
 	if err != nil {
 		return nil, command.Misusef("backup %s: %w", name, err)
 	}
-	archive, err := d.decrypt(ctx, env, bufio.NewReader(f))
+	archive, err := d.Decrypt(ctx, env, f)
 	if err != nil {
 		_ = f.Close()
 		return nil, err
@@ -65,7 +65,9 @@ func (d *Decryption) Open(ctx context.Context, env *command.Env, name string) (i
 	}{archive, f}, nil
 }
 
-func (d *Decryption) decrypt(ctx context.Context, env *command.Env, file *bufio.Reader) (io.Reader, error) {
+// Decrypt is like [Decryption.Open] for the content of a backup file.
+func (d *Decryption) Decrypt(ctx context.Context, env *command.Env, content io.Reader) (io.Reader, error) {
+	file := bufio.NewReader(content)
 	start, err := file.Peek(len(ageMagic))
 	switch plain := strings.HasPrefix(string(start), backup.Magic); {
 	case err != nil && !errors.Is(err, io.EOF):
@@ -129,7 +131,7 @@ func (d *Decryption) unwrapWithKeys(env *command.Env, stanzas []*age.Stanza) ([]
 		return nil, command.Misusef("the backup is encrypted to a public key: specify the private key file with --identity-file")
 	}
 	for _, name := range d.identityFiles {
-		content, err := readKeyFile(env, "identity-file", name)
+		content, err := ReadKeyFile(env, "identity-file", name)
 		if err != nil {
 			return nil, err
 		}

@@ -34,7 +34,7 @@ func (r *Recipients) Keys(env *command.Env) ([]string, error) {
 	}
 	keys := slices.Clone(r.keys)
 	for _, name := range r.files {
-		content, err := readKeyFile(env, "recipients-file", name)
+		content, err := ReadKeyFile(env, "recipients-file", name)
 		if err != nil {
 			return nil, err
 		}

@@ -42,8 +42,8 @@ func open(env *command.Env, name string) (io.ReadCloser, error) {
 	return f, nil
 }
 
-// readKeyFile returns the text of the file specified by a flag.
-func readKeyFile(env *command.Env, flag, name string) (string, error) {
+// ReadKeyFile returns the text of the file specified by a flag.
+func ReadKeyFile(env *command.Env, flag, name string) (string, error) {
 	content, err := readUndecoded(env, flag, name)
 	return string(textfile.Decode([]byte(content))), err
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/muster/muster/cli/backupfile"
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/internal/backupstore"
 	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/internal/chunk"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -20,6 +21,7 @@ import (
 type restoreOptions struct {
 	recoveryOptions
 	decryption   backupfile.Decryption
+	store        backupstore.Options
 	isolated     bool
 	availability clusterpb.NodeSpec_Availability
 }
@@ -31,7 +33,9 @@ func newRestoreCommand(env *command.Env) *cobra.Command {
 		Short: "Restore a cluster from a backup, as its only manager",
 		Long: `Restore a cluster from a backup, with this node as its only manager. This node must not be part of a cluster. Use - as FILE to read standard input. Any host that can reach the cluster's nodes works, regardless of its address.
 
-The command verifies the entire backup, queries every node for the latest state it has seen and shows what would be lost; in a terminal it then prompts for confirmation. Tasks in the backup keep running. If a manager is left, run "muster swarm recover" on it instead.`,
+The command verifies the entire backup, queries every node for the latest state it has seen and shows what would be lost; in a terminal it then prompts for confirmation. Tasks in the backup keep running. If a manager is left, run "muster swarm recover" on it instead.
+
+` + backupstore.FileHelp,
 		Args:              command.ExactArgs(1),
 		ValidArgsFunction: cobra.FixedCompletions(nil, cobra.ShellCompDirectiveDefault),
 		RunE:              func(cmd *cobra.Command, args []string) error { return runRestore(cmd.Context(), env, opts, args[0]) },
@@ -39,6 +43,7 @@ The command verifies the entire backup, queries every node for the latest state 
 	fs := cmd.Flags()
 	opts.addFlags(fs, "this host's only address", "0.0.0.0:2377", "a manager of the cluster is still reachable, or a node does not trust the backup's CA")
 	opts.decryption.AddFlags(fs)
+	opts.store.AddFlags(fs)
 	flags.On(fs, &opts.isolated, "isolated", "", "restore a copy for inspection, which runs no tasks and never contacts the cluster's nodes")
 	flags.Var(fs, "availability", "", "node availability: active, pause or drain (default the availability of the node that had this address, or active)", flags.Availability, flags.Into(&opts.availability))
 	command.CompleteFlag(cmd, "availability", flags.Availabilities()...)
@@ -50,7 +55,7 @@ func runRestore(ctx context.Context, env *command.Env, opts *restoreOptions, nam
 	if err != nil {
 		return err
 	}
-	file, err := opts.decryption.Open(ctx, env, name)
+	file, err := opts.store.Open(ctx, env, &opts.decryption, name)
 	if err != nil {
 		return err
 	}

@@ -46,7 +46,9 @@ func (s *Scheduler) destinationOf(st *state.State) (destination, error) {
 	if err != nil {
 		return nil, fmt.Errorf("secret %s contains no access key: %w", spec.GetS3Secret(), err)
 	}
-	return bucket{s3.Bucket{Transport: s.web, Endpoint: spec.GetS3Endpoint(), Region: spec.GetS3Region(), Name: name, Key: key}, prefix}, nil
+	return bucket{s3.Bucket{
+		Transport: s.web, Endpoint: spec.GetS3Endpoint(), Region: spec.GetS3Region(), VirtualHosted: spec.GetS3VirtualHosted(), Name: name, Key: key,
+	}, prefix}, nil
 }
 
 // bucket is a destination on an S3 server.

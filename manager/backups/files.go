@@ -2,10 +2,7 @@ package backups
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/muster/muster/internal/atomicfile"
@@ -14,13 +11,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-const (
-	// nameTime is ISO 8601's basic format, which has no colon and sorts as text.
-	nameTime = "20060102T150405Z"
-	// maxSkew is the tolerated clock skew: a backup timestamped this far in the future still counts as
-	// current.
-	maxSkew = time.Minute
-)
+// maxSkew is the tolerated clock skew: a backup timestamped this far in the future still counts as current.
+const maxSkew = time.Minute
 
 // file is a file at a destination. Its size is in bytes.
 type file struct {
@@ -28,11 +20,11 @@ type file struct {
 	size int64
 }
 
-func prefixOf(clusterID string) string { return "muster-" + clusterID + "-" }
+func prefixOf(clusterID string) string { return backup.FilePrefix + clusterID + "-" }
 
 // nameOf returns the file name of a backup that started at the given time and state index.
 func nameOf(clusterID string, at time.Time, index uint64) string {
-	return fmt.Sprintf("%s%s-%d.age", prefixOf(clusterID), at.UTC().Format(nameTime), index)
+	return backup.FileName{ClusterID: clusterID, At: at, Index: index}.String()
 }
 
 // parsedName is a backup file name and the fields parsed from it.
@@ -44,11 +36,8 @@ type parsedName struct {
 
 // parse accepts only the exact names that nameOf returns for the cluster.
 func parse(clusterID, name string) (p parsedName, ours bool) {
-	at, index, _ := strings.Cut(strings.TrimSuffix(strings.TrimPrefix(name, prefixOf(clusterID)), ".age"), "-")
-	p.name = name
-	p.at, _ = time.Parse(nameTime, at) // a parse error is caught by the name comparison below
-	p.index, _ = strconv.ParseUint(index, 10, 64)
-	return p, nameOf(clusterID, p.at, p.index) == name
+	n, ok := backup.ParseFileName(name)
+	return parsedName{name, n.At, n.Index}, ok && n.ClusterID == clusterID
 }
 
 func (p parsedName) compare(other parsedName) int {

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/sync/semaphore"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/muster/muster/internal/text"
@@ -54,11 +55,13 @@ type Scheduler struct {
 	cfg   Config
 	web   *http.Transport
 	disks directoryQueue
+	// turn is held while a backup is taken and recorded.
+	turn *semaphore.Weighted
 }
 
 // New returns a scheduler that does nothing until Lead is called.
 func New(cfg Config) *Scheduler {
-	return &Scheduler{cfg: cfg, web: &http.Transport{
+	return &Scheduler{cfg: cfg, turn: semaphore.NewWeighted(1), web: &http.Transport{
 		Proxy:       http.ProxyFromEnvironment,
 		DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) { return cfg.Connect(ctx, addr) },
 		// The handshake needs its own timeout, because a dial outlives the request that started it.
@@ -117,24 +120,44 @@ func (s *Scheduler) follow(ctx context.Context, version uint64) {
 
 // attempt takes a backup and records the outcome. It returns only raft and context errors.
 func (s *Scheduler) attempt(ctx context.Context, version uint64) error {
-	// A deposed leader would store a state that is missing acknowledged writes.
-	if err := s.cfg.Store.VerifyLeader(ctx); err != nil {
+	st, err := s.begin(ctx)
+	if err != nil {
 		return err
 	}
-	st := s.cfg.Store.State()
+	defer s.turn.Release(1)
 	if st.Cluster().GetBackups().GetVersion() != version {
 		return nil
 	}
-	stored, err := s.take(ctx, st)
+	stored, err := s.take(ctx, st, false)
 	if ctx.Err() != nil {
 		return ctx.Err() // not a failure of the destination
 	}
+	return s.cfg.Store.Propose(ctx, state.RecordBackup(version, s.outcome(stored, err)))
+}
+
+// begin acquires s.turn and returns the state to back up. The caller must release s.turn unless begin fails.
+func (s *Scheduler) begin(ctx context.Context) (*state.State, error) {
+	if err := s.turn.Acquire(ctx, 1); err != nil {
+		return nil, err
+	}
+	// A deposed leader would store a state that is missing acknowledged writes.
+	if err := s.cfg.Store.VerifyLeader(ctx); err != nil {
+		s.turn.Release(1)
+		return nil, err
+	}
+	return s.cfg.Store.State(), nil
+}
+
+// outcome logs and returns the result of take.
+func (s *Scheduler) outcome(stored file, err error) *clusterpb.BackupAttempt {
 	a := &clusterpb.BackupAttempt{At: timestamppb.Now(), Hostname: s.cfg.Hostname, Name: stored.name, SizeBytes: stored.size}
 	if err != nil {
-		a.Err = strings.ReplaceAll(text.Clean(err.Error(), maxErr), "\n", " ")
+		a.Err = oneLine(err)
 		s.cfg.Log.Warn("a scheduled backup failed", "err", a.GetErr())
 	} else {
 		s.cfg.Log.Info("stored a scheduled backup", "file", stored.name, "bytes", stored.size)
 	}
-	return s.cfg.Store.Propose(ctx, state.RecordBackup(version, a))
+	return a
 }
+
+func oneLine(err error) string { return strings.ReplaceAll(text.Clean(err.Error(), maxErr), "\n", " ") }

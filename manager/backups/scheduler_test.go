@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"filippo.io/age"
+	"github.com/containerd/errdefs"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/format"
@@ -39,9 +40,10 @@ const (
 // scene is a leader and an S3 server, on a fake clock.
 type scene struct {
 	*testing.T
-	store  *raftstore.Store
-	key    *age.X25519Identity
-	resign func()
+	store     *raftstore.Store
+	key       *age.X25519Identity
+	resign    func()
+	scheduler *Scheduler
 
 	mu      sync.Mutex
 	objects map[string][]byte
@@ -71,6 +73,7 @@ func inScene(t *testing.T, f func(*scene)) {
 // lead starts a new scheduler that has only the replicated state.
 func (s *scene) lead() {
 	scheduler := New(Config{Store: s.store, Hostname: "m1", Log: slog.New(slog.DiscardHandler)})
+	s.scheduler = scheduler
 	scheduler.web.RegisterProtocol("fake", s)
 	term, cancel := context.WithCancel(s.Context())
 	var running sync.WaitGroup
@@ -94,7 +97,14 @@ func (s *scene) RoundTrip(r *http.Request) (*http.Response, error) {
 func (s *scene) serve(w http.ResponseWriter, r *http.Request) fault {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	switch key := strings.TrimPrefix(r.URL.Path, "/bucket/"); {
+	path := r.URL.Path
+	if r.URL.Host == "bucket.oss" {
+		path = "/bucket" + path
+	}
+	switch key := strings.TrimPrefix(path, "/bucket/"); {
+	case r.URL.Host == "oss": // like Alibaba OSS
+		w.WriteHeader(http.StatusForbidden)
+		fmt.Fprint(w, "<Error><Code>SecondLevelDomainForbidden</Code></Error>")
 	case s.faults[r.Method] == denies:
 		w.WriteHeader(http.StatusForbidden)
 	case r.Method == http.MethodPut:
@@ -265,5 +275,51 @@ func TestRecoveryTriggersABackup(t *testing.T) {
 		s.expect(2, 2, 0, "")
 		s.pass(time.Minute)
 		s.expect(2, 2, 0, "")
+	})
+}
+
+func TestRunAndList(t *testing.T) {
+	inScene(t, func(s *scene) {
+		if _, err := s.scheduler.Run(t.Context()); !errdefs.IsNotFound(err) {
+			s.Errorf("without a schedule: %v", err)
+		}
+		s.schedule(2)
+		for range 2 { // within one second, and although the due backup exists
+			if r, err := s.scheduler.Run(t.Context()); err != nil || r.GetAttempt().GetName() != s.outcome().GetLastSuccess().GetName() {
+				s.Fatalf("%v, %v", r, err)
+			}
+		}
+		s.expect(3, 2, 0, "")
+
+		s.fail(http.MethodPut, hangs)
+		if _, err := s.scheduler.Run(t.Context()); !errdefs.IsFailedPrecondition(err) || errdefs.IsDeadlineExceeded(err) {
+			s.Errorf("with a hanging server: %v", err)
+		}
+		s.expect(4, 3, 0, "") // the failure does not affect the schedule
+
+		s.objects["prod/muster-c2-20260101T000000Z-1.age"], s.objects["prod/muster-c1-notes"] = nil, nil
+		if files, err := s.scheduler.List(t.Context()); err != nil || len(files) != 3 {
+			s.Errorf("listed %v, %v", files, err)
+		}
+		s.fail(http.MethodGet, denies)
+		if _, err := s.scheduler.List(t.Context()); !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "403") {
+			s.Errorf("with a write-only key: %v", err)
+		}
+	})
+}
+
+func TestServerThatRejectsPathStyle(t *testing.T) {
+	inScene(t, func(s *scene) {
+		set := func(virtualHosted bool) {
+			s.propose(state.PutBackupSpec(&clusterpb.BackupSpec{
+				Schedule: "@daily", Recipients: []string{s.key.Recipient().String()},
+				Destination: "s3://bucket/prod", S3Endpoint: "fake://oss", S3Secret: "key", S3VirtualHosted: virtualHosted,
+			}))
+			s.pass(time.Second)
+		}
+		set(false)
+		s.expect(0, 0, 1, "--s3-virtual-hosted")
+		set(true)
+		s.expect(1, 1, 0, "")
 	})
 }

@@ -13,8 +13,9 @@ import (
 )
 
 // take ensures that the destination has a backup for the current due time, and then deletes old
-// backups. If only the cleanup fails, it returns both the file and the error.
-func (s *Scheduler) take(ctx context.Context, st *state.State) (file, error) {
+// backups. If always is set, an existing backup does not suffice. If only the cleanup fails, take returns
+// both the file and the error.
+func (s *Scheduler) take(ctx context.Context, st *state.State, always bool) (file, error) {
 	clusterID, b, now := st.Cluster().GetId(), st.Cluster().GetBackups(), time.Now()
 	defer s.web.CloseIdleConnections()
 	to, err := s.destinationOf(st)
@@ -25,7 +26,7 @@ func (s *Scheduler) take(ctx context.Context, st *state.State) (file, error) {
 	listed, listErr := to.list(ctx, prefixOf(clusterID))
 	lastFailure := file{b.GetLastFailure().GetName(), b.GetLastFailure().GetSizeBytes()}
 	stored, found := currentBackup(append(listed, lastFailure), st, now)
-	if !found {
+	if !found || always {
 		data, err := s.encode(ctx, st, now)
 		if err != nil {
 			return file{}, err

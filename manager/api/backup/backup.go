@@ -36,8 +36,9 @@ func (t Taker) send(out grpc.ServerStreamingServer[backuppb.Chunk], st *state.St
 type Server struct {
 	backuppb.UnimplementedBackupServiceServer
 
-	Store once.Store
-	Taker Taker
+	Store     once.Store
+	Taker     Taker
+	Scheduler Scheduler
 }
 
 // CreateBackup sends the leader's state. That state is current, because a quorum confirms the leader

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/containerd/errdefs"
 
@@ -17,6 +18,36 @@ import (
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/raftstore/state"
 )
+
+// filesPerResponse keeps a response far below the size limit of a message.
+const filesPerResponse = 1000
+
+// Scheduler accesses the destination of the backup schedule.
+type Scheduler interface {
+	// Run stores a backup now.
+	Run(ctx context.Context) (*backuppb.RunBackupScheduleResponse, error)
+	// List returns the cluster's backups.
+	List(ctx context.Context) ([]*backuppb.File, error)
+}
+
+// RunBackupSchedule stores a backup at the schedule's destination.
+func (s *Server) RunBackupSchedule(ctx context.Context, _ *backuppb.RunBackupScheduleRequest) (*backuppb.RunBackupScheduleResponse, error) {
+	return s.Scheduler.Run(ctx)
+}
+
+// ListBackups sends the backups at the schedule's destination.
+func (s *Server) ListBackups(_ *backuppb.ListBackupsRequest, out backuppb.BackupService_ListBackupsServer) error {
+	files, err := s.Scheduler.List(out.Context())
+	if err != nil {
+		return err
+	}
+	for page := range slices.Chunk(files, filesPerResponse) {
+		if err := out.Send(&backuppb.ListBackupsResponse{Files: page}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
 
 // SetBackupSchedule replaces or removes the schedule. Removing a schedule that does not exist
 // returns NotFound.

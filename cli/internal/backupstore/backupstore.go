@@ -1,0 +1,110 @@
+// Package backupstore reads the destination of scheduled backups on the client, without a cluster.
+package backupstore
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/muster/muster/cli/backupfile"
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/proto/backup"
+)
+
+// FileHelp describes the names that [Options.Open] accepts.
+const FileHelp = "FILE may also be s3://BUCKET/KEY.age. A directory or s3://BUCKET[/PREFIX] selects the newest scheduled backup there."
+
+// maxClustersNamed limits the cluster IDs in an error message.
+const maxClustersNamed = 5
+
+// File is a scheduled backup.
+type File struct {
+	backup.FileName
+	SizeBytes int64
+}
+
+// Compare orders the backups of a cluster from the oldest state to the newest. The log index comes first: a clock may
+// be wrong, and managers that missed a recovery may still take backups of an older state.
+func Compare(a, b File) int {
+	return cmp.Or(strings.Compare(a.ClusterID, b.ClusterID), cmp.Compare(a.Index, b.Index), a.At.Compare(b.At))
+}
+
+// List returns the backups of all clusters in a directory or at s3://BUCKET[/PREFIX].
+func (o *Options) List(ctx context.Context, env *command.Env, destination string) ([]File, error) {
+	if !isS3(destination) {
+		if err := o.CheckUnused(); err != nil {
+			return nil, err
+		}
+		return listDirectory(backupfile.Path(env, destination))
+	}
+	from, err := o.connect(env, destination)
+	if err != nil {
+		return nil, err
+	}
+	return from.list(ctx)
+}
+
+func listDirectory(dir string) (files []File, _ error) {
+	entries, err := os.ReadDir(dir)
+	for _, e := range entries {
+		name, ok := backup.ParseFileName(e.Name())
+		if info, err := e.Info(); ok && err == nil { // an error means that the file was just deleted
+			files = append(files, File{name, info.Size()})
+		}
+	}
+	return files, err
+}
+
+// Open is like [backupfile.Decryption.Open], but name may also be an object in S3. If name is a directory or a
+// prefix in S3, Open selects the newest backup there and prints its name on standard error.
+func (o *Options) Open(ctx context.Context, env *command.Env, keys *backupfile.Decryption, name string) (io.ReadCloser, error) {
+	if isS3(name) {
+		data, err := o.download(ctx, env, name)
+		if err != nil {
+			return nil, err
+		}
+		archive, err := keys.Decrypt(ctx, env, bytes.NewReader(data))
+		return io.NopCloser(archive), err
+	}
+	if err := o.CheckUnused(); err != nil {
+		return nil, err
+	}
+	dir := backupfile.Path(env, name)
+	if info, err := os.Stat(dir); err == nil && info.IsDir() && name != "" && name != backupfile.Stdio {
+		files, err := listDirectory(dir)
+		if err != nil {
+			return nil, err
+		}
+		file, err := newest(env, name, files)
+		if err != nil {
+			return nil, err
+		}
+		name += "/" + file
+	}
+	return keys.Open(ctx, env, name)
+}
+
+// newest returns the name of the newest backup among the files of a destination.
+func newest(env *command.Env, destination string, files []File) (string, error) {
+	var clusters []string
+	slices.SortFunc(files, Compare)
+	for _, f := range files {
+		clusters = append(clusters, f.ClusterID)
+	}
+	switch clusters = slices.Compact(clusters); {
+	case len(clusters) == 0:
+		return "", command.Misusef("%s contains no scheduled backup: specify a file whose name ends in %s", destination, backup.FileSuffix)
+	case len(clusters) > 1:
+		return "", command.Misusef(`%s contains backups of several clusters (%s): specify a file that "muster swarm backup ls %[1]s" lists`,
+			destination, text.List(clusters, maxClustersNamed))
+	}
+	name := files[len(files)-1].String()
+	fmt.Fprintf(env.Err, "Using the newest backup, %s.\n", name)
+	return name, nil
+}

@@ -1,0 +1,144 @@
+package backupstore
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"path"
+	"strings"
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"github.com/muster/muster/cli/backupfile"
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/convert/flags"
+	"github.com/muster/muster/internal/s3"
+	"github.com/muster/muster/proto/backup"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+)
+
+const (
+	// responseTimeout limits the wait for the start of a response. A download may take longer.
+	responseTimeout = time.Minute
+	keyRemedy       = "specify --s3-key-file, or set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
+)
+
+// Options are the flags that give the client access to a bucket. No flag takes the key itself, because other users
+// of the host can read a command line.
+type Options struct {
+	server  clusterpb.BackupSpec
+	keyFile string
+}
+
+// AddServerFlags defines the flags that select an S3 server.
+func AddServerFlags(fs *pflag.FlagSet, spec *clusterpb.BackupSpec) {
+	flags.Var(fs, "s3-endpoint", "", "URL of the S3 server, if not Amazon S3", flags.Name, flags.Into(&spec.S3Endpoint))
+	flags.Default(flags.Var(fs, "s3-region", "", "region of the bucket", flags.Name, flags.Into(&spec.S3Region)), "us-east-1")
+	flags.On(fs, &spec.S3VirtualHosted, "s3-virtual-hosted", "", "put the bucket name into the hostname of --s3-endpoint instead of the path")
+}
+
+// AddFlags defines the flags.
+func (o *Options) AddFlags(fs *pflag.FlagSet) {
+	AddServerFlags(fs, &o.server)
+	flags.Var(fs, "s3-key-file", "", "file with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or - for standard input (default these environment variables)",
+		flags.Kind[string]{Name: "file", Parse: flags.Name.Parse}, flags.Into(&o.keyFile))
+}
+
+// CheckUnused returns a usage error if one of the flags is set.
+func (o *Options) CheckUnused() error {
+	if o.keyFile+o.server.GetS3Endpoint()+o.server.GetS3Region() != "" || o.server.GetS3VirtualHosted() {
+		return command.Misusef("the --s3 options require an argument that starts with s3://")
+	}
+	return nil
+}
+
+func isS3(location string) bool {
+	_, _, ok := backup.S3Location(location)
+	return ok
+}
+
+// location is a prefix in a bucket.
+type location struct {
+	bucket s3.Bucket
+	prefix string
+}
+
+func (o *Options) connect(env *command.Env, destination string) (location, error) {
+	o.server.Destination = destination
+	if err := backup.ValidateS3(&o.server, keyRemedy); err != nil {
+		return location{}, err
+	}
+	key, err := o.key(env)
+	name, prefix, _ := backup.S3Location(destination)
+	return location{s3.Bucket{
+		Endpoint: o.server.GetS3Endpoint(), Region: o.server.GetS3Region(), VirtualHosted: o.server.GetS3VirtualHosted(), Name: name, Key: key,
+		Transport: &http.Transport{
+			Proxy: http.ProxyFromEnvironment, DialContext: env.Dial, DisableKeepAlives: true,
+			TLSHandshakeTimeout: responseTimeout, ResponseHeaderTimeout: responseTimeout,
+		},
+	}, prefix}, err
+}
+
+func (o *Options) key(env *command.Env) (s3.Key, error) {
+	var content string
+	source := "the environment"
+	switch {
+	case o.keyFile != "":
+		var err error
+		if content, err = backupfile.ReadKeyFile(env, "s3-key-file", o.keyFile); err != nil {
+			return s3.Key{}, err
+		}
+		source = "--s3-key-file " + o.keyFile
+	case env.Getenv("AWS_ACCESS_KEY_ID") == "" || env.Getenv("AWS_SECRET_ACCESS_KEY") == "":
+		return s3.Key{}, command.Misusef("the bucket needs an access key: %s", keyRemedy)
+	default:
+		for _, name := range []string{"AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN"} {
+			content += name + "=" + env.Getenv(name) + "\n"
+		}
+	}
+	key, err := s3.ParseKey([]byte(content))
+	if err != nil {
+		return key, command.Misusef("%s contains no access key: %w", source, err)
+	}
+	return key, nil
+}
+
+func (l location) list(ctx context.Context) (files []File, _ error) {
+	objects, err := l.bucket.List(ctx, l.prefix+backup.FilePrefix)
+	if err != nil {
+		return nil, fmt.Errorf("list s3://%s/%s: %w", l.bucket.Name, l.prefix, err)
+	}
+	for _, object := range objects {
+		rest, inside := strings.CutPrefix(object.Key, l.prefix)
+		if name, ok := backup.ParseFileName(rest); ok && inside {
+			files = append(files, File{name, object.Size})
+		}
+	}
+	return files, nil
+}
+
+// download returns the object at url if its name ends in .age, and otherwise the newest backup with that prefix.
+func (o *Options) download(ctx context.Context, env *command.Env, url string) ([]byte, error) {
+	from, err := o.connect(env, url)
+	if err != nil {
+		return nil, err
+	}
+	key := strings.TrimSuffix(from.prefix, "/")
+	if path.Ext(key) != backup.FileSuffix {
+		files, err := from.list(ctx)
+		if err != nil {
+			return nil, err
+		}
+		name, err := newest(env, url, files)
+		if err != nil {
+			return nil, err
+		}
+		key = from.prefix + name
+	}
+	data, err := from.bucket.Get(ctx, key)
+	if err != nil {
+		return nil, fmt.Errorf("download s3://%s/%s: %w", from.bucket.Name, key, err)
+	}
+	return data, nil
+}

@@ -1,0 +1,65 @@
+package backups
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/containerd/errdefs"
+
+	backuppb "github.com/muster/muster/proto/backup/v1"
+	"github.com/muster/muster/raftstore/state"
+)
+
+var errNoSchedule = errdefs.ErrNotFound.WithMessage(`there is no backup schedule: create one with "muster swarm backup schedule set"`)
+
+// Run stores a backup at the schedule's destination now, and records it like a scheduled one. A failure is only
+// returned. If it were recorded, the retry would find the last scheduled backup and report that as a success.
+func (s *Scheduler) Run(ctx context.Context) (*backuppb.RunBackupScheduleResponse, error) {
+	st, err := s.begin(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer s.turn.Release(1)
+	b := st.Cluster().GetBackups()
+	if b == nil {
+		return nil, errNoSchedule
+	}
+	stored, err := s.take(ctx, st, true)
+	if err != nil {
+		return nil, s.destinationError(ctx, st, err)
+	}
+	a := s.outcome(stored, nil)
+	return &backuppb.RunBackupScheduleResponse{Attempt: a, Destination: b.GetSpec().GetDestination()},
+		s.cfg.Store.Propose(ctx, state.RecordBackup(b.GetVersion(), a))
+}
+
+// List returns the cluster's backups at the schedule's destination.
+func (s *Scheduler) List(ctx context.Context) (files []*backuppb.File, _ error) {
+	st := s.cfg.Store.State()
+	if st.Cluster().GetBackups() == nil {
+		return nil, errNoSchedule
+	}
+	defer s.web.CloseIdleConnections()
+	to, err := s.destinationOf(st)
+	if err != nil {
+		return nil, s.destinationError(ctx, st, err)
+	}
+	listed, err := to.list(ctx, prefixOf(st.Cluster().GetId()))
+	if err != nil {
+		return nil, s.destinationError(ctx, st, err)
+	}
+	for _, f := range listed {
+		if _, ours := parse(st.Cluster().GetId(), f.name); ours {
+			files = append(files, &backuppb.File{Name: f.name, SizeBytes: f.size})
+		}
+	}
+	return files, nil
+}
+
+// destinationError drops the kind of err, so that a client does not retry as if the leader had failed.
+func (s *Scheduler) destinationError(ctx context.Context, st *state.State, err error) error {
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	return fmt.Errorf("%s on %s: %s: %w", st.Cluster().GetBackups().GetSpec().GetDestination(), s.cfg.Hostname, oneLine(err), errdefs.ErrFailedPrecondition)
+}

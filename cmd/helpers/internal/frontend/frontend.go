@@ -78,6 +78,7 @@ func Root(commands ...*cobra.Command) *cobra.Command {
 	root.SetFlagErrorFunc(badFlag)
 	root.SetHelpFunc(func(cmd *cobra.Command, _ []string) { writeHelp(cmd) })
 	root.AddCommand(commands...)
+	acceptDays(root)
 	guardFileFlags(root)
 	return root
 }

@@ -32,7 +32,7 @@ func writeHelp(cmd *cobra.Command) {
 			f.Value = plainValue{f.Value}
 			f.DefValue = strings.TrimSuffix(f.DefValue, "false")
 		}
-		if slices.Contains([]string{"[]", "map[]"}, f.DefValue) {
+		if slices.Contains([]string{"[]", "map[]", "0s"}, f.DefValue) {
 			f.DefValue = ""
 		}
 	})

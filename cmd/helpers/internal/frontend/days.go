@@ -1,0 +1,43 @@
+package frontend
+
+import (
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/muster/muster/internal/duration"
+)
+
+// acceptDays lets the durations in the flags of cmd and its subcommands have the unit d, as in muster's own flags.
+// Docker's packages accept only Go's syntax.
+func acceptDays(cmd *cobra.Command) {
+	cmd.Flags().VisitAll(func(f *pflag.Flag) {
+		switch {
+		case f.Value.Type() == "duration", f.Name == "since", f.Name == "until":
+			f.Value = rewritten{f.Value, duration.Expand}
+		case f.Name == "filter":
+			f.Value = rewritten{f.Value, expandFilter}
+		}
+	})
+	for _, c := range cmd.Commands() {
+		acceptDays(c)
+	}
+}
+
+// expandFilter expands the days in a filter by age.
+func expandFilter(filter string) string {
+	if key, value, ok := strings.Cut(filter, "="); ok && (key == "until" || key == "unused-for") {
+		return key + "=" + duration.Expand(value)
+	}
+	return filter
+}
+
+// rewritten is a flag value that rewrites its text before it is parsed.
+type rewritten struct {
+	pflag.Value
+	rewrite func(string) string
+}
+
+// Set implements [pflag.Value].
+func (v rewritten) Set(text string) error { return v.Value.Set(v.rewrite(text)) }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"net"
 	"slices"
+	"sync/atomic"
+	"time"
 
 	"github.com/containerd/errdefs"
 	"google.golang.org/grpc"
@@ -20,12 +22,13 @@ import (
 type failover struct {
 	hosts    []endpoint.Endpoint
 	resolver *manual.Resolver
+	noLeader *atomic.Pointer[time.Time] // when a host last reported that there is no leader
 }
 
 // withFailover returns the dial options for a connection to any of the tcp hosts, starting with
 // hosts[first].
 func withFailover(cfg Config, hosts []endpoint.Endpoint, first int) []grpc.DialOption {
-	f := failover{hosts, manual.NewBuilderWithScheme(targetScheme)}
+	f := failover{hosts, manual.NewBuilderWithScheme(targetScheme), new(atomic.Pointer[time.Time])}
 	f.resolver.InitialState(stateOf(hosts[first:], hosts[:first]))
 	return []grpc.DialOption{
 		grpc.WithResolvers(f.resolver),
@@ -65,18 +68,35 @@ func (f failover) observe(method string, from net.Addr, err error) {
 	}
 }
 
+// explain returns the error to report for a call. The from address is as in observe. A manager without a leader
+// makes the client try the other hosts, which are usually down. Their dial errors would hide the cause.
+func (f failover) explain(method string, from net.Addr, err error) error {
+	switch rule, _ := call.Lookup(method); {
+	case !rule.Leader:
+	case call.IsNoLeader(err):
+		f.noLeader.Store(new(time.Now()))
+	case from != nil:
+		f.noLeader.Store(nil)
+	case errdefs.IsUnavailable(err):
+		if at := f.noLeader.Load(); at != nil && time.Since(*at) < retryLimit {
+			return call.ErrNoLeader() // the call reached no host, so it had no effect either
+		}
+	}
+	return err
+}
+
 func (f failover) unary(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
 	var from peer.Peer
 	err := invoke(ctx, method, req, reply, cc, append(slices.Clip(opts), grpc.Peer(&from))...)
 	f.observe(method, from.Addr, err)
-	return err
+	return f.explain(method, from.Addr, err)
 }
 
 func (f failover) stream(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string, open grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
 	s, err := open(ctx, desc, cc, method, opts...)
 	if err != nil {
 		f.observe(method, nil, err)
-		return nil, err
+		return nil, f.explain(method, nil, err)
 	}
 	return observedStream{s, f, method}, nil
 }
@@ -91,6 +111,7 @@ func (s observedStream) RecvMsg(m any) error {
 	err := s.ClientStream.RecvMsg(m)
 	if from, ok := peer.FromContext(s.Context()); ok {
 		s.failover.observe(s.method, from.Addr, err)
+		return s.failover.explain(s.method, from.Addr, err)
 	}
 	return err
 }

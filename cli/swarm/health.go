@@ -121,6 +121,9 @@ func (r healthReport) write(w io.Writer) error {
 		return err
 	}
 	fmt.Fprintf(w, "\nThe quorum is %d of %d managers", r.Quorum, r.Voters)
+	if others := len(r.Managers) - int(r.Voters); others > 0 {
+		fmt.Fprintf(w, ", not counting %d without a vote", others)
+	}
 	if !slices.ContainsFunc(r.Problems, func(p healthProblem) bool { return p.Check == "quorum" && p.Severity == "error" }) {
 		fmt.Fprintf(w, "; %d more may fail", r.FailureTolerance)
 	}

@@ -68,7 +68,7 @@ func lossSummary(p *recoverypb.Preview) string {
 	case len(p.GetLost()) > 0 || slices.ContainsFunc(p.GetNodes(), (*recoverypb.NodeReport).GetAhead):
 		return "There were later writes, which are lost."
 	}
-	return "Any later write is lost. No reachable node has seen a later write."
+	return "No reachable node has seen a later write. If the lost managers committed one, it is lost."
 }
 
 func writeNodes(w io.Writer, nodes []*recoverypb.NodeReport) error {

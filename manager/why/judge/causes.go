@@ -148,6 +148,7 @@ var causes = map[whypb.Cause]struct {
 	}},
 	whypb.Cause_CAUSE_DAEMON_STOPPED: {"daemon stopped", broken, []string{
 		"On {node}: systemctl start muster. If it runs, see whether it is in a cluster: muster info",
+		"A manager that is locked also refuses connections. On {node}: muster swarm unlock",
 	}},
 	whypb.Cause_CAUSE_NODE_UNREACHABLE: {"node unreachable", broken, []string{
 		"Check power, network and firewall of {node}. If you can log in there: muster node why self",

@@ -61,7 +61,10 @@ func Root(env *command.Env, more ...*cobra.Command) *cobra.Command {
 	delegate.Share(env, root)
 	addStale(root)
 	setUsageDefaults(root)
-	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error { return makeRepeatable(cmd, env) }
+	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error {
+		cmd.SetContext(withIntent(cmd))
+		return makeRepeatable(cmd, env)
+	}
 	root.SetFlagErrorFunc(command.BadFlag)
 	fs := root.PersistentFlags()
 	// These flags default to empty, so that an omitted flag can be detected. An environment variable then

@@ -51,8 +51,9 @@ func runVersion(ctx context.Context, env *command.Env, format string) error {
 	return errDaemon
 }
 
+// fetchServerVersion queries the connected daemon. With a context, that is one of the managers.
 func fetchServerVersion(ctx context.Context, env *command.Env) (*serverVersion, error) {
-	local, err := env.Local()
+	local, err := command.Client(env, nodepb.NewLocalServiceClient)()
 	if err != nil {
 		return nil, err
 	}

@@ -87,6 +87,7 @@ var limitRows = map[string]string{
 
 	"Users":                                    "count(raftstore/state.maxUsers)",
 	"Roles per user":                           "count(proto/access.maxGrants)",
+	"Revoked token IDs for the audit log":      "count(proto/access.maxRevoked) per user",
 	"Credentials per user":                     "count(proto/access.maxCredentials)",
 	"Token or user certificate lifetime":       "duration(proto/access.maxTTL)",
 	"OpenID Connect logins per user":           "count(proto/oidc.maxLogins), each for duration(proto/oidc.maxTTL)",

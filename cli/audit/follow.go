@@ -6,8 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/containerd/errdefs"
-
+	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/internal/wait"
 	auditpb "github.com/muster/muster/proto/audit/v1"
 )
@@ -106,7 +105,7 @@ func (s *source) follow(ctx context.Context, client auditpb.AuditServiceClient, 
 		}
 		n := batch{records: s.page.GetRecords()}
 		switch {
-		case errdefs.IsPermissionDenied(s.err):
+		case command.IsDenied(s.err):
 			n.denied = s.err
 		case s.err == nil || !failed:
 			n.warnings = slices.DeleteFunc(s.warnings(), func(w string) bool { return slices.Contains(told, w) })

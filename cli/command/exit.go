@@ -73,3 +73,7 @@ func ExitStatus(err error) int {
 	}
 	return ExitFailure
 }
+
+// IsDenied reports whether a call failed because of the user's roles or credential. A command that runs until it is
+// interrupted must exit after such an error, because a retry cannot succeed.
+func IsDenied(err error) bool { return errdefs.IsPermissionDenied(err) || errdefs.IsUnauthorized(err) }

@@ -18,6 +18,8 @@ import (
 	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/convert/human"
 	"github.com/muster/muster/internal/archive"
+	"github.com/muster/muster/proto/call"
+	insidepb "github.com/muster/muster/proto/inside/v1"
 )
 
 type copyOptions struct{ keepOwners, follow, quiet bool }
@@ -72,14 +74,14 @@ func runCopy(ctx context.Context, env *command.Env, src, dst location, opts copy
 	case dst.isStream() && env.Width > 0:
 		return 0, command.Misusef("standard output is a terminal: redirect it, or specify a path")
 	}
-	from, err := treeOf(ctx, env, src, anyTask)
+	from, err := treeOf(call.Intend(ctx, insidepb.InsideService_ReadArchive_FullMethodName), env, src, anyTask)
 	if err != nil {
 		return 0, err
 	}
 	if dst.isStream() {
 		return 0, from.pack(ctx, env.Out, src.path, nameOf(src.path), opts.follow)
 	}
-	to, err := treeOf(ctx, env, dst, exactTask)
+	to, err := treeOf(call.Intend(ctx, insidepb.InsideService_WriteArchive_FullMethodName), env, dst, exactTask)
 	if err != nil {
 		return 0, err
 	}

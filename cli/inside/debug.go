@@ -2,7 +2,9 @@ package inside
 
 import (
 	"context"
+	"fmt"
 
+	"github.com/containerd/errdefs"
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
@@ -46,6 +48,9 @@ func newDebugCommand(env *command.Env) *cobra.Command {
 
 func runDebug(ctx context.Context, env *command.Env, name string, c *insidepb.Command, opts debugOptions) error {
 	t, err := find(ctx, env, name, anyTask)
+	if errdefs.IsPermissionDenied(err) { // the role that err names would not be enough
+		return fmt.Errorf("a debug container needs the role admin: %w", err)
+	}
 	if err != nil {
 		return err
 	}

@@ -11,17 +11,23 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/internal/chunk"
+	"github.com/muster/muster/internal/wait"
 	insidepb "github.com/muster/muster/proto/inside/v1"
 )
 
-// maxConnections limits the connections per local port. Additional connections wait to be accepted.
-const maxConnections = 256
+const (
+	// maxConnections limits the connections per local port. Additional connections wait to be accepted.
+	maxConnections = 256
+	// accessPeriod is how often the user's access is checked. An idle forwarder has no stream that could fail.
+	accessPeriod = 2 * time.Second
+)
 
 func newForwardCommand(env *command.Env) *cobra.Command {
 	return &cobra.Command{
@@ -77,7 +83,7 @@ type forwarder struct {
 }
 
 func (f *forwarder) run(ctx context.Context, ports []portPair) error {
-	if _, err := find(ctx, f.env, f.name, anyTask); err != nil {
+	if err := f.checkAccess(ctx); err != nil {
 		return err
 	}
 	var listeners []*net.TCPListener
@@ -95,7 +101,24 @@ func (f *forwarder) run(ctx context.Context, ports []portPair) error {
 		context.AfterFunc(ctx, func() { _ = l.Close() })
 		g.Go(func() error { return f.serve(ctx, l, ports[i].remote) })
 	}
+	g.Go(func() error { return f.watchAccess(ctx) })
 	return g.Wait()
+}
+
+// checkAccess returns an error unless the target exists and the user may connect to it.
+func (f *forwarder) checkAccess(ctx context.Context) error {
+	_, err := findWith(ctx, f.env, &insidepb.FindContainerRequest{Target: f.name, CheckExec: true})
+	return err
+}
+
+// watchAccess returns when the user has lost access. It ignores other errors, because the target may return.
+func (f *forwarder) watchAccess(ctx context.Context) error {
+	for wait.Sleep(ctx, accessPeriod) {
+		if err := f.checkAccess(ctx); command.IsDenied(err) {
+			return err
+		}
+	}
+	return ctx.Err()
 }
 
 func (f *forwarder) serve(ctx context.Context, l *net.TCPListener, port uint16) error {

@@ -43,13 +43,17 @@ type target struct {
 func (t target) on(ctx context.Context) context.Context { return call.To(ctx, t.GetNodeId()) }
 
 func find(ctx context.Context, env *command.Env, name string, c resolveMode) (target, error) {
-	if name == "" {
+	return findWith(ctx, env, &insidepb.FindContainerRequest{Target: name, Exact: c == exactTask})
+}
+
+func findWith(ctx context.Context, env *command.Env, r *insidepb.FindContainerRequest) (target, error) {
+	if r.GetTarget() == "" {
 		return target{}, command.Misusef("the task name is empty: use a task's ID, SERVICE.SLOT or SERVICE")
 	}
 	conn, err := env.Control()
 	if err != nil {
 		return target{}, err
 	}
-	found, err := insidepb.NewFinderServiceClient(conn).FindContainer(ctx, &insidepb.FindContainerRequest{Target: name, Exact: c == exactTask})
+	found, err := insidepb.NewFinderServiceClient(conn).FindContainer(ctx, r)
 	return target{found, insidepb.NewInsideServiceClient(conn)}, err
 }

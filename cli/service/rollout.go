@@ -10,6 +10,7 @@ import (
 	"github.com/muster/muster/cli/progress"
 	"github.com/muster/muster/client/converge"
 	"github.com/muster/muster/convert/flags"
+	"github.com/muster/muster/proto/call"
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
@@ -90,7 +91,7 @@ func runRollout(ctx context.Context, env *command.Env, opts rolloutOptions) erro
 	services := controlpb.NewServiceServiceClient(conn)
 	var goal converge.Goal
 	if opts.action == controlpb.ControlRolloutRequest_ACTION_RESTART || opts.action == controlpb.ControlRolloutRequest_ACTION_RESUME {
-		before, err := getService(ctx, services, opts.service, 0)
+		before, err := getService(call.Intend(ctx, controlpb.ServiceService_ControlRollout_FullMethodName), services, opts.service, 0)
 		if err != nil {
 			return err
 		}

@@ -129,6 +129,9 @@ func (o options) stream(ctx context.Context, env *command.Env, q *query, a resul
 		}
 		q.refreshNodes(ctx)
 		a = q.collect(ctx)
+		if n := len(a.warnings); n > 0 && n == a.queried && command.IsDenied(a.warnings[0]) {
+			return a.warnings[0]
+		}
 	}
 	return ctx.Err()
 }

@@ -25,13 +25,19 @@ the objects that match every part of a scope; * matches any characters:
   deployer,stack=shop
   deployer,stack=preview-*
   viewer,label=team=payments
-  operator,name=db-*,label=env=test`
+  operator,name=db-*,label=env=test
+
+The role network-user lets a deployer connect services to a shared network:
+
+  network-user,name=proxy`
 
 var descriptions = map[clusterpb.Role]string{
 	access.Viewer:   "reads specs, logs, statistics and events",
 	access.Deployer: "also updates and execs into unprivileged services and manages their resources",
 	access.Operator: "also drains and labels nodes, moves volumes and prunes",
 	access.Admin:    "has full access, equivalent to root on every node",
+
+	access.NetworkUser: "only connects the user's own services to shared networks",
 }
 
 // NewRole returns the role command.
@@ -83,7 +89,7 @@ func newRoleListCommand(env *command.Env) *cobra.Command {
 			return render.Table{{Field: "Name", Header: "NAME"}, {Field: "Description", Header: "DESCRIPTION"}}
 		},
 		Find: func(context.Context, struct{}, []string, filter.Values) ([]clusterpb.Role, error) {
-			return access.Roles(), nil
+			return access.AllRoles(), nil
 		},
 		Rows: noun.Each(func(r clusterpb.Role) render.Row {
 			return render.Row{"Name": access.RoleName(r), "Description": descriptions[r]}
@@ -103,7 +109,7 @@ func newRoleInspectCommand(env *command.Env) *cobra.Command {
 			return access.ParseRole(name)
 		},
 		Shape: func(r clusterpb.Role) any {
-			return map[string]any{"Name": access.RoleName(r), "Description": descriptions[r], "Permissions": access.Verbs(r)}
+			return map[string]any{"Name": access.RoleName(r), "Description": descriptions[r], "Permissions": access.Verbs(r), "OnlyWithoutScope": access.UnscopedVerbs(r)}
 		},
 		Pretty: func(w io.Writer, r clusterpb.Role, _ time.Time) {
 			line, verbs := render.Fields(w), access.Verbs(r)
@@ -111,10 +117,22 @@ func newRoleInspectCommand(env *command.Env) *cobra.Command {
 			for _, kind := range slices.Sorted(maps.Keys(verbs)) {
 				line(kind, strings.Join(verbs[kind], " "))
 			}
+			line("Only without a scope", strings.Join(permissions(access.UnscopedVerbs(r)), ", "))
 		},
 	}.Command(env, &cobra.Command{
 		Use:   "inspect [OPTIONS] ROLE [ROLE...]",
 		Short: "Show the permissions of roles",
 		Args:  command.MinArgs(1),
 	})
+}
+
+// permissions returns verbs by object kind as a sorted list of "VERB KIND".
+func permissions(verbs map[string][]string) (all []string) {
+	for kind, list := range verbs {
+		for _, verb := range list {
+			all = append(all, verb+" "+kind)
+		}
+	}
+	slices.Sort(all)
+	return all
 }

@@ -3,6 +3,7 @@ package auditlog
 import (
 	"cmp"
 	"context"
+	"path"
 
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/proto"
@@ -15,6 +16,7 @@ import (
 	"github.com/muster/muster/proto/audit"
 	auditpb "github.com/muster/muster/proto/audit/v1"
 	"github.com/muster/muster/proto/call"
+	callpb "github.com/muster/muster/proto/call/v1"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/event"
 	eventspb "github.com/muster/muster/proto/events/v1"
@@ -34,6 +36,8 @@ type Cluster interface {
 // Recorder records the calls that arrive at a node's listeners.
 type Recorder struct {
 	Log *Log
+	// FormerOwner returns the name of the user who had a revoked credential, or "". It may be nil.
+	FormerOwner func(credentialID string) string
 
 	cluster Cluster
 	limits  map[string]*limit // by series
@@ -116,7 +120,8 @@ func (r *Recorder) record(ctx context.Context, o outcome) {
 	rule, _ := call.Lookup(o.method)
 	err := rpcerror.FromWire(o.err)
 	result := audit.ResultOf(err)
-	if !rule.Audited && result != audit.Denied {
+	intent, _ := call.Intent(ctx, rule)
+	if !rule.Audited && result != audit.Denied || rule.Probe && intent == "" && isUserWithoutRole(ctx, err) {
 		return
 	}
 	if o.running {
@@ -137,7 +142,25 @@ func (r *Recorder) record(ctx context.Context, o outcome) {
 	if l := r.limits[name]; l != nil && !l.allow(key) {
 		return
 	}
+	rec := r.newRecord(who, o, result, err)
+	if intent != "" && result == audit.Denied {
+		rec.Call.Method = path.Base(intent)
+	}
+	r.Log.add(name, rec)
+	// Reports cause writes on the managers, so skip unauthenticated clients, nodes and users' typos.
+	byHand := p.Kind == call.Local || p.Kind == call.Person || rule.Permission != "" && result != audit.Denied
+	if byHand && (name == calls || name == refusals && result == audit.Denied) {
+		r.cluster.Report(audit.ToNote(rec))
+	}
+}
+
+// newRecord returns the record of a call that has passed the rate limit.
+func (r *Recorder) newRecord(who *callpb.Attribution, o outcome, result string, err error) *auditpb.Record {
 	who.RequestId = cmp.Or(who.GetRequestId(), o.stream)
+	// The holder of a revoked credential is named, but keeps the series and the limits of an anonymous caller.
+	if who.GetUser() == audit.Anonymous && who.GetCredential() != "" && r.FormerOwner != nil {
+		who.User = cmp.Or(r.FormerOwner(who.GetCredential()), audit.Anonymous)
+	}
 	rec := &auditpb.Record{Time: timestamppb.Now(), Id: id.New(), Call: who, Node: r.Log.node, Result: result, ExitCode: o.exitCode}
 	request := o.request()
 	if request != nil {
@@ -150,12 +173,13 @@ func (r *Recorder) record(ctx context.Context, o outcome) {
 		rec.Objects = []*auditpb.Object{{Type: event.Task, Id: t.GetId(), Name: pod.ShortName(t)}}
 	}
 	audit.Bound(rec)
-	r.Log.add(name, rec)
-	// Reports cause writes on the managers, so skip unauthenticated clients, nodes and users' typos.
-	byHand := p.Kind == call.Local || p.Kind == call.Person || rule.Permission != "" && result != audit.Denied
-	if byHand && (name == calls || name == refusals && result == audit.Denied) {
-		r.cluster.Report(audit.ToNote(rec))
-	}
+	return rec
+}
+
+// isUserWithoutRole reports whether a call was denied although its caller is a user with a valid credential.
+func isUserWithoutRole(ctx context.Context, err error) bool {
+	p := call.From(ctx)
+	return p.Kind == call.Person && p.User != "" && errdefs.IsPermissionDenied(err)
 }
 
 // seriesOf returns the series for a call's record.

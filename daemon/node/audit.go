@@ -14,7 +14,9 @@ import (
 // newRecorder returns the recorder for the node's audit log, which outlives cluster memberships.
 func newRecorder(n *Node) *auditlog.Recorder {
 	log := auditlog.New(filepath.Join(n.cfg.StateDir, "audit"), n.cfg.Name, n.cfg.AuditSize, n.log.With("part", "audit"))
-	return auditlog.NewRecorder(log, auditCluster{n})
+	r := auditlog.NewRecorder(log, auditCluster{n})
+	r.FormerOwner = auditCluster{n}.formerOwner
+	return r
 }
 
 // Refuse calls [auditlog.Recorder.Refuse] on the audit log of n.
@@ -37,6 +39,13 @@ func (a auditCluster) Task(id string) *clusterpb.Task {
 		}
 	}
 	return nil
+}
+
+func (a auditCluster) formerOwner(credentialID string) string {
+	if m := a.node.member.Load(); m != nil && m.store != nil {
+		return state.UsersOf(m.store.State()).FormerOwner(credentialID).GetName()
+	}
+	return ""
 }
 
 func (a auditCluster) Report(note *eventspb.Note) {

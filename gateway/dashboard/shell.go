@@ -71,6 +71,7 @@ func (t *terminal) run(ctx context.Context, req *view.Request) (*insidepb.Exit, 
 	starting := time.AfterFunc(actionTimeout, func() { t.hangUp(fmt.Errorf("the command did not start within %s", actionTimeout)) })
 	defer starting.Stop()
 	target := req.Name + ":" + cmp.Or(req.Param("container"), pod.MainName)
+	ctx = call.Intend(ctx, insidepb.InsideService_OpenSession_FullMethodName)
 	found, err := insidepb.NewFinderServiceClient(req.Conn).FindContainer(ctx, &insidepb.FindContainerRequest{Target: target})
 	if err != nil {
 		return nil, err

@@ -22,7 +22,7 @@ import (
 // Routes returns every operation of the API, including the unsupported ones. The handlers call the daemon
 // over conn, which comes from client.NewConn.
 func Routes(conn grpc.ClientConnInterface) []rest.Route {
-	return slices.Concat(
+	return withIntents(slices.Concat(
 		services.Routes(conn),
 		files.Routes(conn),
 		networks.Routes(conn),
@@ -32,5 +32,5 @@ func Routes(conn grpc.ClientConnInterface) []rest.Route {
 		containers.Routes(conn),
 		images.Routes(conn),
 		build.Routes(conn),
-	)
+	))
 }

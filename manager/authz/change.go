@@ -69,6 +69,9 @@ type diff struct{ before, after *Scope }
 func checkVersions[T any](d diff, p access.Permission, get func(*state.State, string) (*T, bool), key string, object func(*T) access.Object) (old, next *T, err error) {
 	old, _ = get(d.before.st, key)
 	next, _ = get(d.after.st, key)
+	if old == nil && next != nil {
+		return nil, next, access.CheckNew(d.before.user, p, object(next))
+	}
 	for _, version := range []*T{old, next} {
 		if version != nil {
 			err = cmp.Or(err, d.before.check(p, object(version)))

@@ -13,6 +13,7 @@ import (
 	"github.com/muster/muster/manager/internal/claims"
 	"github.com/muster/muster/proto/access"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/network"
 	"github.com/muster/muster/proto/volume"
 	"github.com/muster/muster/raftstore/state"
@@ -63,7 +64,7 @@ func (s *Scope) checkMount(v *clusterpb.VolumeSpec, kept bool) error {
 		return nil // an anonymous volume
 	}
 	err := checkEach(existingVolumes(s.st, v.GetName()), func(name string) error {
-		return s.check(access.UseVolume, volumeObject(volumeapi.Named(s.st, name).GetSpec()))
+		return cmp.Or(s.check(access.UseVolume, volumeObject(volumeapi.Named(s.st, name).GetSpec())), s.checkStandalone(name))
 	})
 	switch {
 	case err != nil || kept:
@@ -72,6 +73,17 @@ func (s *Scope) checkMount(v *clusterpb.VolumeSpec, kept bool) error {
 		return s.newVolume(v)
 	}
 	return s.checkSharing(v.GetName())
+}
+
+// checkStandalone rejects a volume that a node has created for its standalone containers, which are admin-only.
+// The volume becomes the cluster's once an admin's task has mounted it.
+func (s *Scope) checkStandalone(name string) error {
+	for _, n := range state.VolumeHolders(s.st, name) {
+		if volume.On(n, name).GetStandalone() {
+			return access.CheckAdmin(s.user, fmt.Sprintf("the standalone volume %s on node %s", text.Quote(name), lifecycle.NodeName(n)))
+		}
+	}
+	return nil
 }
 
 // newVolume checks that the user may create a volume. It must not be a volume that another user's

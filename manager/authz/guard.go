@@ -17,6 +17,7 @@ import (
 	"github.com/muster/muster/proto/access"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	insidepb "github.com/muster/muster/proto/inside/v1"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/raftstore"
 	"github.com/muster/muster/raftstore/state"
@@ -101,6 +102,8 @@ type admittedCall struct {
 	user       *clusterpb.User
 	rule       call.Rule
 	permission access.Permission
+	// intent is the permission of the call's [call.Intent], or empty.
+	intent access.Permission
 	// checkedByLeader is set if the role check is left to the leader, because this manager's state may be
 	// stale.
 	checkedByLeader bool
@@ -113,6 +116,8 @@ func (g Guard) admit(ctx context.Context, rule call.Rule) (c admittedCall, err e
 	if c.store == nil {
 		return c, errNoManager
 	}
+	_, intent := call.Intent(ctx, rule)
+	c.intent = access.Permission(intent)
 	if c.user, err = owner(c.store.State(), call.From(ctx).CredentialID); err != nil || c.checkedByLeader {
 		return c, err
 	}
@@ -121,10 +126,15 @@ func (g Guard) admit(ctx context.Context, rule call.Rule) (c admittedCall, err e
 		return c, errNoLeader
 	}
 	c.checkObjects = !access.IsAdmin(c.user)
-	return c, access.Check(c.user, c.permission)
+	if err = access.Check(c.user, c.permission); err != nil && c.intent != "" {
+		err = cmp.Or(access.Check(c.user, c.intent), err)
+	}
+	return c, err
 }
 
-func (c admittedCall) on(st *state.State) *Scope { return NewScope(st, c.user) }
+func (c admittedCall) on(st *state.State) *Scope {
+	return &Scope{st: st, user: c.user, intent: c.intent}
+}
 
 // checkRequest authorizes a request before its handler runs. For unary leader methods it ignores a
 // NotFound error, because their handlers either report the missing object themselves or recognize a
@@ -171,6 +181,12 @@ func (g Guard) Unary(ctx context.Context, rule call.Rule, request any, handler g
 	}
 	if err != nil {
 		return nil, err
+	}
+	if find, ok := asked.(*insidepb.FindContainerRequest); ok && find.GetCheckExec() {
+		found, _ := response.(*insidepb.FindContainerResponse)
+		if err := c.on(st).container(access.ExecService, found.GetContainerId()); err != nil {
+			return nil, err
+		}
 	}
 	return response, c.on(st).Response(response)
 }

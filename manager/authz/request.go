@@ -50,7 +50,7 @@ func (s *Scope) serviceRequest(p access.Permission, request proto.Message) error
 		if svc, ok := s.st.ServiceByName(r.GetSpec().GetName()); ok { // a retried request would return the existing service
 			return s.check(p, serviceObject(svc))
 		}
-		return s.check(p, access.ObjectOf(event.Service, r.GetSpec()))
+		return access.CheckNew(s.user, p, access.ObjectOf(event.Service, r.GetSpec()))
 	case *controlpb.SubscribeLogsRequest:
 		if err := cmp.Or(id.Few("services", r.GetServiceIds()), id.Few("tasks", r.GetTaskIds())); err != nil {
 			return err

@@ -25,10 +25,12 @@ import (
 type Scope struct {
 	st   *state.State
 	user *clusterpb.User
+	// intent is the permission of the action that a lookup prepares, or empty. It affects only error messages.
+	intent access.Permission
 }
 
 // NewScope returns the scope of a user in a state.
-func NewScope(st *state.State, u *clusterpb.User) *Scope { return &Scope{st, u} }
+func NewScope(st *state.State, u *clusterpb.User) *Scope { return &Scope{st: st, user: u} }
 
 // Named checks a permission for the object of the given kind and name. A missing object is checked
 // as if it were created without labels. Permissions to change a service's code are denied if the
@@ -63,6 +65,9 @@ func (s *Scope) Named(p access.Permission, kind, name string) error {
 }
 
 func (s *Scope) check(p access.Permission, o access.Object) error {
+	if s.intent.PerObject() && s.intent.Role() > p.Role() && !access.Allows(s.user, p, o) {
+		return cmp.Or(access.CheckObject(s.user, s.intent, o), access.CheckObject(s.user, p, o))
+	}
 	return access.CheckObject(s.user, p, o)
 }
 
@@ -152,7 +157,7 @@ func (s *Scope) volume(p access.Permission, name string) error {
 	if err := s.check(p, volumeObject(v.GetSpec())); err != nil || p != access.UseVolume {
 		return err
 	}
-	return cmp.Or(s.adminOnly(volumeObject(v.GetSpec()), volumePrivilege(s.st, name)), s.checkSharing(name))
+	return cmp.Or(s.adminOnly(volumeObject(v.GetSpec()), volumePrivilege(s.st, name)), s.checkStandalone(name), s.checkSharing(name))
 }
 
 func serviceObject(svc *clusterpb.Service) access.Object {

@@ -1,6 +1,7 @@
 package authz
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -79,6 +80,28 @@ func TestScopeProtectsStandaloneVolumes(t *testing.T) {
 	} {
 		if !errdefs.IsPermissionDenied(err) || !strings.Contains(err.Error(), "data") {
 			t.Errorf("%s: %v, want the volume denied", action, err)
+		}
+	}
+}
+
+// Not even an unscoped deployer reaches a standalone volume, until an admin's task has made it the cluster's.
+func TestStandaloneVolumesNeedAnAdmin(t *testing.T) {
+	store := apitest.New(t)
+	for _, change := range []string{`create_cluster{id:"c" format:3}`, `put_node{id:"n"}`} {
+		store.Commit(parse(t, new(raftpb.Change), change))
+	}
+	for _, standalone := range []bool{true, false} {
+		store.Commit(parse(t, new(raftpb.Change), fmt.Sprintf(`observe_node{id:"n" volumes{volumes{spec{name:"data"} used_at{} standalone:%t}}}`, standalone)))
+		s := NewScope(store.State(), parse(t, new(clusterpb.User), `name:"alice" grants{role:ROLE_DEPLOYER}`))
+		for action, err := range map[string]error{
+			"back up":  s.Request(access.UseVolume, &controlpb.BackupVolumeRequest{Name: "data"}),
+			"restore":  s.Request(access.UseVolume, &controlpb.RestoreVolumeRequest{Name: "data", Replace: true}),
+			"mount":    s.Change(access.UpdateService, parse(t, new(raftpb.Change), service("web", "", "", mount(`name:"data"`)))),
+			"template": s.Change(access.UpdateService, parse(t, new(raftpb.Change), service("web", "", "", mount(`name:"d{{.Service.Labels.x}}"`)))),
+		} {
+			if (err != nil) != standalone || standalone && !strings.Contains(err.Error(), `standalone volume "data"`) {
+				t.Errorf("%s, standalone=%t: %v", action, standalone, err)
+			}
 		}
 	}
 }

@@ -15,7 +15,10 @@ import (
 // KindUser is the kind of users. A user's ID is its name.
 const KindUser Kind = "user"
 
-const userByCredential = 0
+const (
+	userByCredential = iota
+	userByRevokedID
+)
 
 // maxUsers limits the number of users, because an identity provider can add one with each login.
 const maxUsers = 10_000
@@ -31,6 +34,7 @@ func userKind() *kind[*clusterpb.User] {
 				}
 				return ids
 			},
+			userByRevokedID: (*clusterpb.User).GetRevokedIds,
 		},
 		item: func(u *clusterpb.User) *raftpb.SnapshotItem {
 			return &raftpb.SnapshotItem{Kind: &raftpb.SnapshotItem_User{User: u}}
@@ -56,6 +60,14 @@ func (u Users) Named(name string) (*clusterpb.User, bool) { return u.table.get(n
 // there is no such user.
 func (u Users) Owner(credentialID string) *clusterpb.User {
 	for owner := range u.table.with(userByCredential, credentialID) {
+		return owner
+	}
+	return nil
+}
+
+// FormerOwner returns the user who had a recently revoked credential, or nil.
+func (u Users) FormerOwner(credentialID string) *clusterpb.User {
+	for owner := range u.table.with(userByRevokedID, credentialID) {
 		return owner
 	}
 	return nil

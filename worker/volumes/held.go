@@ -52,7 +52,7 @@ func (v directory) report() *clusterpb.NodeVolume {
 	}
 	made.Name = filepath.Base(string(v))
 	held := &clusterpb.NodeVolume{Spec: made, CreatedAt: timestamppb.New(created.ModTime()), UsedAt: timestamppb.New(used.ModTime())}
-	if v.isStandalone() { // no task has written to it, so the managers must not record its removal as a loss
+	if held.Standalone = v.isStandalone(); held.GetStandalone() { // no task has written to it, so the managers must not record its removal as a loss
 		held.UsedAt = timestamppb.New(volume.NeverWritten())
 	}
 	return held

@@ -15,6 +15,7 @@ import (
 	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/proto/autoscale"
 	autoscalepb "github.com/muster/muster/proto/autoscale/v1"
+	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
@@ -71,6 +72,9 @@ func run(ctx context.Context, env *command.Env, opts options) error {
 	api, err := command.Client(env, autoscalepb.NewAutoscaleServiceClient)()
 	if err != nil {
 		return err
+	}
+	if opts.changes() {
+		ctx = call.Intend(ctx, autoscalepb.AutoscaleService_SetAutoscale_FullMethodName)
 	}
 	read := func() (*autoscalepb.GetAutoscaleResponse, error) {
 		return api.GetAutoscale(ctx, &autoscalepb.GetAutoscaleRequest{Service: opts.service})

@@ -9,12 +9,12 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/manager/api/once"
 	"github.com/muster/muster/proto/access"
 	accesspb "github.com/muster/muster/proto/access/v1"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/format"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/raftstore/state"
 )
@@ -57,9 +57,7 @@ func (s *Server) RevokeCredential(ctx context.Context, r *accesspb.RevokeCredent
 		if err != nil {
 			return nil, err
 		}
-		u = proto.CloneOf(u)
-		u.Credentials = slices.DeleteFunc(u.GetCredentials(), func(c *clusterpb.Credential) bool { return c.GetId() == revoked.GetId() })
-		return state.PutUser(u), nil
+		return state.PutUser(format.Strip(st.Cluster(), access.WithoutCredential(u, revoked.GetId()))), nil
 	})
 }
 

@@ -36,12 +36,14 @@ func deployersOf(st *state.State) deployers {
 }
 
 // escapes reports whether a deployer of svc is allowed to write the reference, but not to use the object
-// that it resolves to. It checks the UseVolume permission for every kind of object, because all kinds
-// require the same role.
+// that it resolves to. UseVolume also stands for secrets and configs, which require the same role.
 func (d deployers) escapes(svc *clusterpb.Service, reference, actual access.Object) bool {
-	service := access.ObjectOf(event.Service, svc.GetSpec())
+	service, use := access.ObjectOf(event.Service, svc.GetSpec()), access.UseVolume
+	if actual.Kind == event.Network {
+		use = access.UseNetwork
+	}
 	return slices.ContainsFunc(d, func(u *clusterpb.User) bool {
-		return access.Allows(u, access.UpdateService, service) && access.Allows(u, access.UseVolume, reference) && !access.Allows(u, access.UseVolume, actual)
+		return access.Allows(u, access.UpdateService, service) && access.Allows(u, use, reference) && !access.Allows(u, use, actual)
 	})
 }
 

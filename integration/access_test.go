@@ -152,7 +152,7 @@ func TestEveryMethodEnforcesItsRole(t *testing.T) {
 	goldentest.Compare(t, "roles.golden", strings.Join(lines, ""))
 
 	cluster.Run(t, cluster.Config{Managers: 1}, func(ctx context.Context, c *cluster.Cluster) {
-		for i, role := range []string{"", "viewer", "deployer", "operator", "operator,label=a=b", "admin"} {
+		for i, role := range []string{"", "viewer", "deployer", "operator", "operator,label=a=b", "network-user", "admin"} {
 			name := fmt.Sprint("user", i)
 			conn := dialAs(c, c.Leader(), certificateOf(t, addUser(ctx, c, name, strings.Fields(role)...)))
 			u, _ := state.UsersOf(c.State()).Named(name)

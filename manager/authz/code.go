@@ -76,10 +76,13 @@ func (s *Scope) checkMount(v *clusterpb.VolumeSpec, kept bool) error {
 }
 
 // checkStandalone rejects a volume that a node has created for its standalone containers, which are admin-only.
-// The volume becomes the cluster's once an admin's task has mounted it.
+// A volume is the cluster's if the cluster defined it first, or once an admin's task has mounted it.
 func (s *Scope) checkStandalone(name string) error {
+	record, _ := s.st.Volume(name)
 	for _, n := range state.VolumeHolders(s.st, name) {
-		if volume.On(n, name).GetStandalone() {
+		held := volume.On(n, name)
+		definedFirst := record.GetCreatedAt() != nil && record.GetCreatedAt().AsTime().Before(held.GetCreatedAt().AsTime())
+		if held.GetStandalone() && !definedFirst {
 			return access.CheckAdmin(s.user, fmt.Sprintf("the standalone volume %s on node %s", text.Quote(name), lifecycle.NodeName(n)))
 		}
 	}

@@ -105,3 +105,20 @@ func TestStandaloneVolumesNeedAnAdmin(t *testing.T) {
 		}
 	}
 }
+
+// An admin may fill a team's volume with a standalone container. A later definition does not take a volume over.
+func TestVolumeThatTheClusterDefinedFirstIsNotStandalone(t *testing.T) {
+	for copyCreated, allowed := range map[string]bool{"seconds:99999999999": true, "seconds:1": false} {
+		store := apitest.New(t)
+		for _, change := range []string{
+			`create_cluster{id:"c" format:3}`, `put_node{id:"n"}`, `create_volume{spec{name:"data"}}`,
+			`observe_node{id:"n" volumes{volumes{spec{name:"data"} used_at{} standalone:true created_at{` + copyCreated + `}}}}`,
+		} {
+			store.Commit(parse(t, new(raftpb.Change), change))
+		}
+		s := NewScope(store.State(), parse(t, new(clusterpb.User), `name:"alice" grants{role:ROLE_DEPLOYER}`))
+		if err := s.Request(access.UseVolume, &controlpb.BackupVolumeRequest{Name: "data"}); (err == nil) != allowed {
+			t.Errorf("copy created at %s: %v", copyCreated, err)
+		}
+	}
+}

@@ -103,7 +103,7 @@ func TestTaskTakesOverStandaloneVolume(t *testing.T) {
 	}{{id.NewStandalone(), false}, {"task", true}} {
 		acquireVolume(t, s, step.user, 0, named("data"))
 		release(t, s, step.user)
-		if held, err := s.Held(); err != nil || volume.HasData(held[0]) != step.hasData {
+		if held, err := s.Held(); err != nil || volume.HasData(held[0]) != step.hasData || held[0].GetStandalone() == step.hasData {
 			t.Errorf("after a mount by %s, the node reports %v, %v", step.user, held, err)
 		}
 	}

@@ -280,29 +280,29 @@ func TestRecoveryTriggersABackup(t *testing.T) {
 
 func TestRunAndList(t *testing.T) {
 	inScene(t, func(s *scene) {
-		if _, err := s.scheduler.Run(t.Context()); !errdefs.IsNotFound(err) {
+		if _, err := s.scheduler.Run(s.Context()); !errdefs.IsNotFound(err) {
 			s.Errorf("without a schedule: %v", err)
 		}
 		s.schedule(2)
 		for range 2 { // within one second, and although the due backup exists
-			if r, err := s.scheduler.Run(t.Context()); err != nil || r.GetAttempt().GetName() != s.outcome().GetLastSuccess().GetName() {
+			if r, err := s.scheduler.Run(s.Context()); err != nil || r.GetAttempt().GetName() != s.outcome().GetLastSuccess().GetName() {
 				s.Fatalf("%v, %v", r, err)
 			}
 		}
 		s.expect(3, 2, 0, "")
 
 		s.fail(http.MethodPut, hangs)
-		if _, err := s.scheduler.Run(t.Context()); !errdefs.IsFailedPrecondition(err) || errdefs.IsDeadlineExceeded(err) {
+		if _, err := s.scheduler.Run(s.Context()); !errdefs.IsFailedPrecondition(err) || errdefs.IsDeadlineExceeded(err) {
 			s.Errorf("with a hanging server: %v", err)
 		}
 		s.expect(4, 3, 0, "") // the failure does not affect the schedule
 
 		s.objects["prod/muster-c2-20260101T000000Z-1.age"], s.objects["prod/muster-c1-notes"] = nil, nil
-		if files, err := s.scheduler.List(t.Context()); err != nil || len(files) != 3 {
+		if files, err := s.scheduler.List(s.Context()); err != nil || len(files) != 3 {
 			s.Errorf("listed %v, %v", files, err)
 		}
 		s.fail(http.MethodGet, denies)
-		if _, err := s.scheduler.List(t.Context()); !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "403") {
+		if _, err := s.scheduler.List(s.Context()); !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "403") {
 			s.Errorf("with a write-only key: %v", err)
 		}
 	})

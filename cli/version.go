@@ -1,15 +1,22 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"runtime"
+	"slices"
 
+	"github.com/containerd/errdefs"
 	"github.com/spf13/cobra"
+	"google.golang.org/grpc"
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/render"
+	"github.com/muster/muster/client"
+	"github.com/muster/muster/proto/call"
+	controlpb "github.com/muster/muster/proto/control/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
 
@@ -53,13 +60,27 @@ func runVersion(ctx context.Context, env *command.Env, format string) error {
 
 // fetchServerVersion queries the connected daemon. With a context, that is one of the managers.
 func fetchServerVersion(ctx context.Context, env *command.Env) (*serverVersion, error) {
-	local, err := command.Client(env, nodepb.NewLocalServiceClient)()
+	conn, err := env.Control()
 	if err != nil {
 		return nil, err
 	}
-	s, err := local.GetStatus(ctx, &nodepb.GetStatusRequest{})
+	s, err := nodepb.NewLocalServiceClient(conn).GetStatus(ctx, &nodepb.GetStatusRequest{})
+	if errdefs.IsNotImplemented(err) || errdefs.IsPermissionDenied(err) {
+		// The control port serves GetStatus only to users, and not at all up to release 08fe4ff7.
+		return fetchLeaderVersion(ctx, conn)
+	}
 	if err != nil {
 		return nil, err
 	}
 	return &serverVersion{s.GetVersion(), s.GetContainerdVersion()}, nil
+}
+
+func fetchLeaderVersion(ctx context.Context, conn grpc.ClientConnInterface) (*serverVersion, error) {
+	nodes, err := client.ListNodes(ctx, controlpb.NewNodeServiceClient(conn))
+	i := slices.IndexFunc(nodes, (*controlpb.NodeView).GetLeader)
+	if i < 0 {
+		return nil, cmp.Or(err, call.ErrNoLeader())
+	}
+	d := nodes[i].GetNode().GetDescription()
+	return &serverVersion{d.GetVersion(), d.GetContainerdVersion()}, nil
 }

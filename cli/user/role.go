@@ -109,7 +109,7 @@ func newRoleInspectCommand(env *command.Env) *cobra.Command {
 			return access.ParseRole(name)
 		},
 		Shape: func(r clusterpb.Role) any {
-			return map[string]any{"Name": access.RoleName(r), "Description": descriptions[r], "Permissions": access.Verbs(r), "OnlyWithoutScope": access.UnscopedVerbs(r)}
+			return map[string]any{"Name": access.RoleName(r), "Description": descriptions[r], "Permissions": access.Verbs(r), "OnlyUnscoped": access.UnscopedVerbs(r)}
 		},
 		Pretty: func(w io.Writer, r clusterpb.Role, _ time.Time) {
 			line, verbs := render.Fields(w), access.Verbs(r)
@@ -117,7 +117,7 @@ func newRoleInspectCommand(env *command.Env) *cobra.Command {
 			for _, kind := range slices.Sorted(maps.Keys(verbs)) {
 				line(kind, strings.Join(verbs[kind], " "))
 			}
-			line("Only without a scope", strings.Join(permissions(access.UnscopedVerbs(r)), ", "))
+			line("Only unscoped", strings.Join(permissions(access.UnscopedVerbs(r)), ", "))
 		},
 	}.Command(env, &cobra.Command{
 		Use:   "inspect [OPTIONS] ROLE [ROLE...]",

@@ -17,7 +17,6 @@ import (
 	"github.com/muster/muster/proto/access"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
-	insidepb "github.com/muster/muster/proto/inside/v1"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/raftstore"
 	"github.com/muster/muster/raftstore/state"
@@ -181,12 +180,6 @@ func (g Guard) Unary(ctx context.Context, rule call.Rule, request any, handler g
 	}
 	if err != nil {
 		return nil, err
-	}
-	if find, ok := asked.(*insidepb.FindContainerRequest); ok && find.GetCheckExec() {
-		found, _ := response.(*insidepb.FindContainerResponse)
-		if err := c.on(st).container(access.ExecService, found.GetContainerId()); err != nil {
-			return nil, err
-		}
 	}
 	return response, c.on(st).Response(response)
 }

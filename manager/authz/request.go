@@ -19,6 +19,7 @@ import (
 	"github.com/muster/muster/proto/event"
 	"github.com/muster/muster/proto/id"
 	insidepb "github.com/muster/muster/proto/inside/v1"
+	"github.com/muster/muster/proto/lifecycle"
 	statspb "github.com/muster/muster/proto/stats/v1"
 	whypb "github.com/muster/muster/proto/why/v1"
 )
@@ -87,7 +88,12 @@ func (s *Scope) containerRequest(p access.Permission, request proto.Message) err
 		return nil // the node accepts these requests only from the session's owner
 	case *insidepb.FindContainerRequest:
 		name, _, _ := strings.Cut(r.GetTarget(), ":")
-		return checkEach(lookup.Tasks(s.st, name), func(t *clusterpb.Task) error { return s.check(p, taskObject(s.st, t)) })
+		return checkEach(lookup.Tasks(s.st, name), func(t *clusterpb.Task) error {
+			if r.GetCheckExec() && !lifecycle.Ended(t.GetStatus().GetState()) {
+				return s.container(access.ExecService, t.GetId())
+			}
+			return s.check(p, taskObject(s.st, t))
+		})
 	case *insidepb.FindImageRequest:
 		return access.CheckAdmin(s.user, debug)
 	case *insidepb.OpenSessionRequest:

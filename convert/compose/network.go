@@ -94,7 +94,7 @@ func networksOf(service value) []value {
 func readNetworkMode(v value) []*clusterpb.AttachmentSpec {
 	if namesContainer(v) {
 		v.Errorf("not supported: the other container may run on another node; make it a pre_start step of this service with x-muster.sidecar")
-	} else if mode := get(v, oneOf(network.Host, network.None, docker.DriverBridge)); network.IsPredefined(mode) {
+	} else if mode := get(v, oneOf(network.Host, network.None, docker.DriverBridge, defaultNetwork)); network.IsPredefined(mode) {
 		return []*clusterpb.AttachmentSpec{{Network: mode}}
 	}
 	return nil

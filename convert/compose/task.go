@@ -22,7 +22,7 @@ func readTask(p *project, v value) *clusterpb.TaskSpec {
 		Dns:       readDNS(v),
 		Log:       readLogging(v.Get("logging")),
 		Pid:       readNamespace(v.Get("pid"), flags.Namespace),
-		Ipc:       readNamespace(v.Get("ipc"), flags.IPC),
+		Ipc:       readNamespace(v.Get("ipc"), ipcKind),
 		Uts:       readNamespace(v.Get("uts"), flags.Namespace),
 		Cgroupns:  readNamespace(v.Get("cgroup"), flags.Namespace),
 		Userns:    get(v.Get("userns_mode"), oneOf("host", "auto")) == "auto",
@@ -31,6 +31,15 @@ func readTask(p *project, v value) *clusterpb.TaskSpec {
 	putPairs(&t.Sysctls, v.Get("sysctls"))
 	return t
 }
+
+// ipcKind reads "shareable" as "private". The two differ only for a container that joins the namespace, and that
+// container is rejected.
+var ipcKind = flags.Kind[clusterpb.NamespaceMode]{Parse: func(s string) (clusterpb.NamespaceMode, error) {
+	if s == "shareable" {
+		s = "private"
+	}
+	return flags.IPC.Parse(s)
+}}
 
 func readNamespace(v value, kind flags.Kind[clusterpb.NamespaceMode]) (mode clusterpb.NamespaceMode) {
 	if namesContainer(v) {
@@ -89,6 +98,9 @@ func readHosts(v value, hostAccess bool) (lines []string) {
 
 func readLogging(v value) *clusterpb.LogDriver {
 	d := &clusterpb.LogDriver{Name: v.Get("driver").Text()}
+	if d.GetName() == "" && v.Get("options").Has("compress") { // an option of Docker's default driver
+		d.Name = logdriver.JSONFile
+	}
 	if !slices.Contains(logdriver.Names(), logdriver.Name(d)) {
 		v.Get("driver").Warnf("ignored: there is no driver %s, so the logs stay on the nodes; use one of %s",
 			text.Quote(d.GetName()), strings.Join(logdriver.Names(), ", "))

@@ -23,7 +23,7 @@ func TestEncryption(t *testing.T) {
 		"outgoing frame of an unencrypted network":    {"untracked", packet{out: "eth0", from: "192.0.2.1:5000", to: "192.0.2.2:4789", proto: udp, vni: names.VNI}, "untracked"},
 		"task via the unencrypted overlay":            {"guard", packet{in: "mu0", from: "10.98.0.9", to: "10.98.0.1", proto: tcp}, "drop"},
 		"task via the encrypted overlay":              {"guard", packet{in: "mu1", from: "10.98.0.9", to: "10.98.0.1", proto: tcp}, ""},
-		"task in an unencrypted network":              {"guard", packet{in: "mu0", from: "10.99.0.9", to: "10.99.0.1", proto: tcp}, ""},
+		"task in an unencrypted network":              {"guard", packet{in: "mu0", mac: "02:00:00:00:00:02", from: "10.99.0.9", to: "10.99.0.1", proto: tcp}, ""},
 		"local task":                                  {"guard", packet{in: "mt12", from: "10.98.0.1", to: "10.98.0.9", proto: tcp}, ""},
 		"from a task into WireGuard":                  {"forward", packet{in: "mt12", out: "wg0", from: "10.99.0.1", to: "240.109.0.2:22", proto: tcp, state: ctNew}, "drop"},
 		"from outside into WireGuard":                 {"forward", packet{in: "eth0", out: "wg0", from: "192.0.2.9:5000", to: "240.109.0.2:22", proto: tcp, state: ctNew}, "drop"},

@@ -199,7 +199,7 @@ func TestPackets(t *testing.T) {
 		// Spoofed source addresses from a task.
 		"task spoofs another task":       {"guard", packet{in: "mt12", from: "10.88.0.9:4000", to: client, proto: udp, forged: true}, "drop"},
 		"task spoofs another task, IPv6": {"guard", packet{in: "mt12", from: "[fd88::9]:4000", to: client6, proto: udp, forged: true}, "drop"},
-		"client via the overlay":         {"guard", packet{in: "mu0", from: client, to: "10.88.0.1:80", proto: udp, forged: true}, ""},
+		"client via the overlay":         {"guard", packet{in: "mu0", mac: "02:00:00:00:00:07", from: client, to: "10.88.0.1:80", proto: udp, forged: true}, ""},
 
 		// Loopback addresses, which route_localnet opens on the devices of tasks and peers.
 		"from a task to 127.0.0.1":            {"guard", packet{in: "mt12", from: "10.88.0.1:4000", to: "127.0.0.1:2377", proto: tcp}, "drop"},

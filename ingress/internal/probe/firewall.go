@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -14,6 +15,7 @@ import (
 	"github.com/muster/muster/ingress/internal/kernel"
 	"github.com/muster/muster/ingress/internal/reserved"
 	"github.com/muster/muster/ingress/namespace"
+	"github.com/muster/muster/internal/wait"
 )
 
 // Forwarding detects third-party firewalls that drop forwarded traffic. A probe creates devices, which udev, network
@@ -21,8 +23,11 @@ import (
 // is ready to use.
 type Forwarding struct {
 	mu      sync.Mutex // held during a probe
-	subject string     // the firewalls and paths of the last complete probe
-	finding *Finding
+	subject string     // the firewalls and paths of the last probe
+	result  error
+	// A probe that could not be completed is repeated at retryAt, with a growing delay.
+	retryAt time.Time
+	delay   time.Duration
 }
 
 // Forget discards the last result, so that the next check sends packets.
@@ -68,24 +73,24 @@ func (f *Forwarding) check(k *kernel.Handle, r rig, paths []path, devices []stri
 	for _, p := range paths {
 		subject += fmt.Sprint(p.name, p.from.Is6())
 	}
-	if subject != f.subject {
-		losses, err := r.trace(k, paths, rules.Chains)
-		if err != nil {
-			return fmt.Errorf("probe the firewall: %w", err)
-		}
-		f.subject, f.finding = subject, describeLosses(losses, devices)
-		if after, _ := hostfw.Read(hostfw.Prerouting, hostfw.Forward); after.Digest != rules.Digest {
-			f.subject = "" // the packets may have met a half-loaded ruleset
-		}
+	if subject == f.subject && (f.delay == 0 || time.Now().Before(f.retryAt)) {
+		return f.result
 	}
-	if f.finding == nil {
-		return nil
+	losses, err := r.trace(k, paths, rules.Chains)
+	if f.subject = subject; err != nil {
+		f.delay = wait.Double(f.delay, time.Second, time.Hour)
+		f.result, f.retryAt = fmt.Errorf("probe the firewall: %w", err), time.Now().Add(f.delay)
+		return f.result
 	}
-	return f.finding
+	f.result, f.delay = describeLosses(losses, devices), 0
+	if after, _ := hostfw.Read(hostfw.Prerouting, hostfw.Forward); after.Digest != rules.Digest {
+		f.subject = "" // the packets may have met a half-loaded ruleset
+	}
+	return f.result
 }
 
-// describeLosses returns nil if there are no losses.
-func describeLosses(losses []loss, devices []string) *Finding {
+// describeLosses returns a [*Finding], or nil if there are no losses.
+func describeLosses(losses []loss, devices []string) error {
 	if len(losses) == 0 {
 		return nil
 	}

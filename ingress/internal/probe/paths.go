@@ -66,7 +66,6 @@ func taskPaths(w *desired.Want, vni uint32, port uint16, v6 bool) []path {
 		{"from tasks to external hosts", r.fromInside(), task, outside, false},
 		{"between tasks", r.fromInside(), task, other, false},
 	}
-	// A node without a key has no route if all traffic is encrypted. Its path is then inconclusive.
 	if len(w.Nodes) == 0 {
 		return paths
 	}

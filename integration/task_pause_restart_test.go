@@ -90,7 +90,7 @@ func TestRestartOfATask(t *testing.T) {
 
 // TestTasksAreFoundAfterAManagerRestart checks commands that arrive before the manager has applied its log.
 func TestTasksAreFoundAfterAManagerRestart(t *testing.T) {
-	cluster.Run(t, cluster.Config{Managers: 2, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
+	cluster.Run(t, cluster.Config{Managers: 2, Workers: 1, Mixed: true}, func(ctx context.Context, c *cluster.Cluster) {
 		m1 := c.Nodes["m1"]
 		run := commandsOn(ctx, c, m1)
 		run(0, "service create --name near --constraint node.hostname==m1 nginx")

@@ -115,7 +115,7 @@ func TestScalars(t *testing.T) {
 	memory := "error: must be a size in bytes, or with a unit such as 512k, 64m or 2g"
 	cpus := "error: must be a number of cores such as 0.5 or 2, with at most 9 decimals and at least 0.001, or 0 for none"
 	count := "error: must be an integer from 0 to 4294967295"
-	duration := "error: must be a duration of 0 or more such as 500ms, 10s or 1m30s"
+	duration := "error: must be a duration of 0 or more such as 500ms, 10s, 1m30s or 7d"
 	tests := map[string]struct{ got, want string }{
 		"bytes":                      {parsed(Bytes, "64m"), "67108864"},
 		"bytes, no unit":             {parsed(Bytes, "8388608"), "8388608"},

@@ -64,7 +64,7 @@ func (s *Scope) checkMount(v *clusterpb.VolumeSpec, kept bool) error {
 		return nil // an anonymous volume
 	}
 	err := checkEach(existingVolumes(s.st, v.GetName()), func(name string) error {
-		return cmp.Or(s.check(access.UseVolume, volumeObject(volumeapi.Named(s.st, name).GetSpec())), s.checkStandalone(name))
+		return cmp.Or(s.check(access.UseVolume, volumeObject(volumeapi.Named(s.st, name).GetSpec())), checkStandalone(s, name))
 	})
 	switch {
 	case err != nil || kept:
@@ -77,7 +77,7 @@ func (s *Scope) checkMount(v *clusterpb.VolumeSpec, kept bool) error {
 
 // checkStandalone rejects a volume that a node has created for its standalone containers, which are admin-only.
 // A volume is the cluster's if the cluster defined it first, or once an admin's task has mounted it.
-func (s *Scope) checkStandalone(name string) error {
+func checkStandalone(s *Scope, name string) error {
 	record, _ := s.st.Volume(name)
 	for _, n := range state.VolumeHolders(s.st, name) {
 		held := volume.On(n, name)

@@ -157,7 +157,7 @@ func (s *Scope) volume(p access.Permission, name string) error {
 	if err := s.check(p, volumeObject(v.GetSpec())); err != nil || p != access.UseVolume {
 		return err
 	}
-	return cmp.Or(s.adminOnly(volumeObject(v.GetSpec()), volumePrivilege(s.st, name)), s.checkStandalone(name), s.checkSharing(name))
+	return cmp.Or(s.adminOnly(volumeObject(v.GetSpec()), volumePrivilege(s.st, name)), checkStandalone(s, name), s.checkSharing(name))
 }
 
 func serviceObject(svc *clusterpb.Service) access.Object {

@@ -77,7 +77,7 @@ func TestUpgradeDropsNoRequests(t *testing.T) {
 	next := nextProgram(t)
 	c, traffic := serveUnderLoad(t, filepath.Join(bin, "muster"), 0)
 	first := c.Nodes[0]
-	rules := strings.Replace(installBlock(t, "Firewall"), "192.0.2.10-192.0.2.19", fmt.Sprintf("%s-%s", first.Addr, c.Nodes[2].Addr), 1)
+	rules := strings.Replace(installBlock(t, "With nftables"), "192.0.2.10-192.0.2.19", fmt.Sprintf("%s-%s", first.Addr, c.Nodes[2].Addr), 1)
 	for _, n := range c.Nodes {
 		if _, err := n.Output(t.Context(), "nft", rules); err != nil {
 			t.Fatal(err)

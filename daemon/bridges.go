@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"slices"
 
 	"github.com/muster/muster/daemon/internal/bridge"
 	"github.com/muster/muster/ingress"
@@ -52,29 +53,29 @@ func (p observedPlane) Set(w *ingress.Want) {
 	p.r.bridges.Connector.Changed()
 }
 
-// Probe implements node.Plane. It also probes the bridge networks that are in use.
-func (p observedPlane) Probe(ctx context.Context) []ingress.Finding {
-	findings := p.Plane.Probe(ctx)
-	if bridges := p.r.bridges.Prober; bridges.InUse() {
-		findings = append(findings, bridges.Diagnose()...)
-	}
-	return findings
-}
-
-// Diagnose diagnoses the node. Outside a cluster, that covers only its bridge networks.
+// Diagnose diagnoses the node and its bridge networks. Outside a cluster, it covers only the latter. Their findings
+// are not the data plane's, or "why" would report them as faults of services.
 func (l *local) Diagnose(ctx context.Context, r *nodepb.DiagnoseRequest) (*nodepb.DiagnoseResponse, error) {
 	resp, err := l.Local.Diagnose(ctx, r)
-	if call.ReasonOf(err) != call.ReasonNoCluster {
+	bridges := l.runtime.bridges.Prober
+	noCluster := call.ReasonOf(err) == call.ReasonNoCluster
+	if !noCluster && (err != nil || !bridges.InUse()) {
 		return resp, err
 	}
-	bridges := l.runtime.bridges.Prober
 	findings := bridges.Diagnose()
-	if len(findings) == 0 && !bridges.InUse() {
-		return nil, err
+	if noCluster {
+		if len(findings) == 0 && !bridges.InUse() {
+			return nil, err
+		}
+		resp = &nodepb.DiagnoseResponse{}
 	}
-	resp = &nodepb.DiagnoseResponse{}
 	for _, f := range findings {
-		resp.Findings, resp.Commands = append(resp.Findings, f.Text), append(resp.Commands, f.Commands...)
+		resp.Findings = append(resp.Findings, f.Text)
+		for _, c := range f.Commands {
+			if !slices.Contains(resp.Commands, c) {
+				resp.Commands = append(resp.Commands, c)
+			}
+		}
 	}
 	return resp, nil
 }

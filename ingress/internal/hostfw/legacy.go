@@ -88,7 +88,7 @@ func (f legacyFamily) read(table string) (info, entries []byte, err error) {
 	if err != nil {
 		return nil, nil, os.NewSyscallError("socket", err)
 	}
-	defer unix.Close(fd) //nolint:errcheck // nothing is buffered
+	defer unix.Close(fd)
 	for range 10 {
 		info = make([]byte, infoLen)
 		copy(info, table)

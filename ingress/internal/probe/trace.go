@@ -158,7 +158,7 @@ func (r rig) observe(v6 bool, packets []testPacket, chains []hostfw.Chain) (pass
 				return nil, fmt.Errorf("send a packet %s: %w", p.name, err)
 			}
 		}
-		time.Sleep(time.Duration(attempt) * traceDelay)
+		<-time.After(time.Duration(attempt) * traceDelay)
 		if passed, err = readCheckpoints(id, sets); err != nil || len(passed[exit()]) == len(packets) {
 			break
 		}

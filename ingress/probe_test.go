@@ -78,6 +78,9 @@ func TestProbe(t *testing.T) {
 			n2.netns, "nft add table ip6 filter; nft add chain ip6 filter FORWARD '{ type filter hook forward priority 0; policy drop; }'", "nft delete table ip6 filter",
 			[]string{"task fd88::11 of node 10.77.0.102 (n2), published at 8001/tcp, does not respond"},
 		},
+		"other node has no IPv6": {
+			n2.netns, "nft add table ip6 fw; nft add chain ip6 fw pre '{ type filter hook prerouting priority 0; policy drop; }'", "nft delete table ip6 fw", nil,
+		},
 		"drop policy that allows task traffic": {
 			n1.netns, dropForwarded + `; nft add rule ip filter FORWARD oifname mu0 accept; nft add rule ip filter FORWARD iifname '"mt*"' accept; nft add rule ip filter FORWARD oifname '"mt*"' accept`, "nft delete table ip filter", nil,
 		},

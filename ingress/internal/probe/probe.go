@@ -16,10 +16,13 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
+	"github.com/muster/muster/ingress/echo"
 	"github.com/muster/muster/ingress/internal/cidr"
 	"github.com/muster/muster/ingress/internal/desired"
 	"github.com/muster/muster/ingress/internal/kernel"
 	"github.com/muster/muster/ingress/internal/listeners"
+	"github.com/muster/muster/ingress/internal/pathmtu"
+	"github.com/muster/muster/ingress/internal/reserved"
 	"github.com/muster/muster/ingress/namespace"
 	"github.com/muster/muster/ingress/wireguard"
 	"github.com/muster/muster/internal/sysctl"
@@ -92,7 +95,7 @@ func (p Prober) tasks(ctx context.Context) (findings []Finding, err error) {
 		}
 		g.Go(func() error {
 			to, err := e.Addr4, p.dial(ctx, e.Addr4)
-			if err == nil && ipv6 && e.Addr6.IsValid() {
+			if err == nil && ipv6 && e.Addr6.IsValid() && p.peerHasIPv6(ctx, n) {
 				to, err = e.Addr6, p.dial(ctx, e.Addr6)
 			}
 			if err != nil {
@@ -108,6 +111,17 @@ func (p Prober) tasks(ctx context.Context) (findings []Finding, err error) {
 	err = g.Wait()
 	slices.SortFunc(findings, func(a, b Finding) int { return strings.Compare(a.Text, b.Text) })
 	return findings, err
+}
+
+// peerHasIPv6 reports whether a node responds at its IPv6 tunnel address. A node whose kernel has no IPv6, or whose
+// MTU is too low for it, does not. Neither is a fault.
+func (p Prober) peerHasIPv6(ctx context.Context, n desired.Node) bool {
+	var got []bool
+	err := namespace.In(p.Netns, func() (err error) {
+		got, err = echo.Answered(ctx, []echo.Request{{To: reserved.Tunnel6(n.Index), Size: pathmtu.SmallEcho}})
+		return err
+	})
+	return err == nil && got[0]
 }
 
 // endpointOn returns a published TCP endpoint of the node's tasks.

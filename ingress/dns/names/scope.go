@@ -2,6 +2,7 @@ package names
 
 import (
 	"slices"
+	"strings"
 
 	iradix "github.com/hashicorp/go-immutable-radix/v2"
 )
@@ -32,12 +33,27 @@ func (t *Table) hostsInScope(c *Client, name string, matches []*Service) []*Serv
 	case len(matches) == 0:
 	case slices.ContainsFunc(matches, c.owns):
 		return slices.DeleteFunc(matches, func(s *Service) bool { return !c.owns(s) })
-	case t.stackHas(c, name, aliasIndex) || t.stackHas(c, name, hostIndex): // in another network
+	case t.stackHas(c, serviceOf(name), aliasIndex) || t.stackHas(c, name, hostIndex): // in another network
 		return nil
 	case c.Removed:
 		return slices.DeleteFunc(matches, func(s *Service) bool { return s.Stack != "" })
 	}
 	return matches
+}
+
+// serviceOf returns NAME for tasks.NAME, all.tasks.NAME, SLOT.NAME and NAME.SLOT, and else name. Unlike an alias, a
+// hostname may have these forms.
+func serviceOf(name string) string {
+	if rest, ok := strings.CutPrefix(name, "all.tasks."); ok {
+		return rest
+	}
+	switch first, rest, dotted := strings.Cut(name, "."); {
+	case dotted && (first == "tasks" || isNumber(first)):
+		return rest
+	case isNumber(rest):
+		return first
+	}
+	return name
 }
 
 // owns reports whether a service belongs to the client's stack.

@@ -70,9 +70,16 @@ type finding struct {
 	text  string
 	// node is the node name used in remedies.
 	node string
+	// rateLimited is set if a registry refuses because of its rate limit, which has its own title and remedies.
+	rateLimited bool
 }
 
-func (f finding) summary() string { return causes[f.cause].title + ": " + f.text }
+func (f finding) summary() string {
+	if f.rateLimited {
+		return "registry rate limit: " + f.text
+	}
+	return causes[f.cause].title + ": " + f.text
+}
 
 // worstFirst orders findings by their verdicts.
 func worstFirst(a, b finding) int {

@@ -14,6 +14,7 @@ const (
 
 	readLogs  = "Read its logs: muster service logs {service}"
 	runDoctor = "See all findings, on {node}: muster node doctor"
+	logIn     = "Log in (muster login), and send the credentials: muster service update --with-registry-auth {service}"
 
 	rollBack      = "Roll back: muster service rollback {service}"
 	rollBackIfNew = "If it started with an update: muster service rollback {service}"
@@ -22,7 +23,11 @@ const (
 // remedies returns the suggested fixes for a finding. noRollback, if set, replaces the advice to roll back.
 func remedies(f finding, service, noRollback string) (lines []string) {
 	names := strings.NewReplacer("{service}", cmp.Or(service, "SERVICE"), "{node}", cmp.Or(f.node, "NODE"))
-	for _, line := range causes[f.cause].remedies {
+	advice := causes[f.cause].remedies
+	if f.rateLimited {
+		advice = []string{"Wait until the limit is reset, or use a registry mirror.", logIn}
+	}
+	for _, line := range advice {
 		if noRollback != "" && (line == rollBack || line == rollBackIfNew) {
 			line = noRollback
 		}
@@ -78,7 +83,7 @@ var causes = map[whypb.Cause]struct {
 	}},
 	whypb.Cause_CAUSE_REGISTRY_REFUSES: {"registry access denied", broken, []string{
 		"Check the name: many registries return the same error for an image that does not exist.",
-		"Log in (muster login), and send the credentials: muster service update --with-registry-auth {service}",
+		logIn,
 	}},
 	whypb.Cause_CAUSE_REGISTRY_UNREACHABLE: {"registry unreachable", broken, []string{
 		"Check DNS, firewall and proxy of {node}; try it there: muster image pull IMAGE",

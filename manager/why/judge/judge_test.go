@@ -2,6 +2,7 @@ package judge
 
 import (
 	"fmt"
+	"net/http"
 	"os"
 	"strings"
 	"testing"
@@ -13,6 +14,7 @@ import (
 	"github.com/muster/muster/manager/control/controltest"
 	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/image"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/pod"
 	whypb "github.com/muster/muster/proto/why/v1"
@@ -82,6 +84,13 @@ func (s *scene) run(d time.Duration) {
 	s.Now = s.Now.Add(d)
 }
 
+// failPull rejects an attempt with the registry's error, without its remedy.
+func (s *scene) failPull(refusal image.Refusal) {
+	refusal.Registry = "r"
+	problem, _, _ := strings.Cut(refusal.Error(), ";")
+	s.place(&clusterpb.TaskStatus{State: lifecycle.Rejected, Failure: clusterpb.TaskStatus_FAILURE_REGISTRY_UNAVAILABLE, Err: problem})
+}
+
 // crash runs one attempt per duration. Each exits with status 1 after that duration.
 func (s *scene) crash(after ...time.Duration) {
 	for _, d := range after {
@@ -121,6 +130,10 @@ func TestService(t *testing.T) {
 		"multi-line error": {func(s *scene) {
 			s.place(&clusterpb.TaskStatus{State: lifecycle.Rejected, Err: "one\ntwo\x1b"})
 		}, "cannot start: web.1 on b: one two\uFFFD"},
+		"registry is down": {func(s *scene) { s.failPull(image.Refusal{Err: image.NoAnswer(time.Second)}) },
+			"registry unreachable: web.1 on b: registry r cannot be reached: no response within 1s"},
+		"registry is rate limited": {func(s *scene) { s.failPull(image.Refusal{Err: os.ErrInvalid, StatusCode: http.StatusTooManyRequests}) },
+			"registry rate limit: web.1 on b: registry r applied its rate limit (429 Too Many Requests)"},
 		"stuck on a faulty node": {func(s *scene) {
 			s.place(&clusterpb.TaskStatus{State: lifecycle.Preparing})
 			s.finds("b", whypb.Cause_CAUSE_CONTAINERD_HUNG, "")

@@ -32,7 +32,7 @@ func Node(st *state.State, n *clusterpb.Node, now time.Time) *Case {
 	c.findings = []finding{{cause: whypb.Cause_CAUSE_NONE, text: name + " is ready"}}
 	if !lifecycle.Active(n) {
 		availability = strings.ToLower(strings.TrimPrefix(n.GetSpec().GetAvailability().String(), "AVAILABILITY_"))
-		c.findings = []finding{{whypb.Cause_CAUSE_NODE_INACTIVE, name + " gets no tasks, since its availability is " + availability, name}}
+		c.findings = []finding{{cause: whypb.Cause_CAUSE_NODE_INACTIVE, text: name + " gets no tasks, since its availability is " + availability, node: name}}
 	}
 	c.chain.addf("status", !lifecycle.Well(n), "%s", statusOf(n, now))
 	c.chain.addf("tasks", false, "%d/%d running; availability %s", running, wanted, availability)

@@ -131,7 +131,7 @@ func isCrashLoop(t *clusterpb.Task, inARow int) bool { return inARow > 1 && life
 // diagnoseExit diagnoses a task that exited on its own.
 func diagnoseExit(st *state.State, t *clusterpb.Task) finding {
 	inARow := 1 + max(int(t.GetAttempt()), len(attemptsBefore(st, t)))
-	f := finding{cause: causeOfEnd(t, inARow), text: taskName(st, t), node: state.NodeName(st, t.GetNodeId())}
+	f := finding{cause: causeOfEnd(t, inARow), text: taskName(st, t), node: state.NodeName(st, t.GetNodeId()), rateLimited: isRateLimited(t)}
 	switch f.cause {
 	case whypb.Cause_CAUSE_OUT_OF_MEMORY:
 		f.text += containerSuffix(t) + " was killed by the kernel after " + formatDuration(lifetime(t)) + memoryLimit(t)
@@ -146,6 +146,12 @@ func diagnoseExit(st *state.State, t *clusterpb.Task) finding {
 	return f
 }
 
+// isRateLimited reports whether a task failed because of a registry's rate limit. Only its error has the HTTP status.
+func isRateLimited(t *clusterpb.Task) bool {
+	status := t.GetStatus()
+	return status.GetFailure() == clusterpb.TaskStatus_FAILURE_REGISTRY_UNAVAILABLE && strings.Contains(status.GetErr(), "429 Too Many Requests")
+}
+
 func causeOfEnd(t *clusterpb.Task, inARow int) whypb.Cause {
 	status, i := t.GetStatus(), culprit(t)
 	switch status.GetFailure() {
@@ -154,6 +160,9 @@ func causeOfEnd(t *clusterpb.Task, inARow int) whypb.Cause {
 	case clusterpb.TaskStatus_FAILURE_REGISTRY_DENIED:
 		return whypb.Cause_CAUSE_REGISTRY_REFUSES
 	case clusterpb.TaskStatus_FAILURE_REGISTRY_UNAVAILABLE:
+		if isRateLimited(t) {
+			return whypb.Cause_CAUSE_REGISTRY_REFUSES
+		}
 		return whypb.Cause_CAUSE_REGISTRY_UNREACHABLE
 	case clusterpb.TaskStatus_FAILURE_COMMAND:
 		return whypb.Cause_CAUSE_WRONG_COMMAND

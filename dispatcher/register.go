@@ -11,16 +11,18 @@ import (
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
+	"github.com/muster/muster/proto/format"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 )
 
 // register stores the node's ready status and its description.
 func (t *term) register(ctx context.Context, nodeID string, reg *dispatchpb.Register, by daemon) error {
-	n, ok := t.cfg.Store.State().Node(nodeID)
+	st := t.cfg.Store.State()
+	n, ok := st.Node(nodeID)
 	if !ok {
 		return fmt.Errorf("node %s is not part of the cluster: %w", nodeID, errdefs.ErrPermissionDenied)
 	}
-	news := registered(n, reg, by, time.Now())
+	news := registered(n, format.Strip(st.Cluster(), reg), by, time.Now()) // compare only the fields that are stored
 	if news == nil {
 		return nil // a reconnect without changes needs no log entry
 	}

@@ -355,13 +355,13 @@ func TestLinksInTheDefaultBridgeByID(t *testing.T) {
 	})
 }
 
-func TestUpdateOfOutdatedSettingsIsAborted(t *testing.T) {
+func TestUpdateOfOutdatedSettingsIsAConflict(t *testing.T) {
 	run(t, func(r *rig) {
 		id := r.create("web", func(s *standalonepb.Spec) { s.DockerConfig = []byte("old") })
 		request := &standalonepb.UpdateContainerRequest{ContainerId: id, Spec: &standalonepb.Spec{DockerConfig: []byte("new")}, BaseDockerConfig: []byte("old")}
 		_, err := r.UpdateContainer(r.Context(), request)
 		r.must(err)
-		if _, err := r.UpdateContainer(r.Context(), request); !errdefs.IsAborted(err) {
+		if _, err := r.UpdateContainer(r.Context(), request); !errdefs.IsConflict(err) {
 			r.Errorf("the second update of the same settings: %v", err)
 		}
 	})

@@ -78,7 +78,7 @@ func (s Server) UpdateContainer(ctx context.Context, r *standalonepb.UpdateConta
 	resp := &standalonepb.UpdateContainerResponse{}
 	return resp, s.Engine.change(ctx, r.GetContainerId(), func(ctx context.Context, c *container) (err error) {
 		if base := r.GetBaseDockerConfig(); len(base) > 0 && !bytes.Equal(base, c.get().GetSpec().GetDockerConfig()) {
-			return fmt.Errorf("container %s was updated concurrently: %w", c.id, errdefs.ErrAborted)
+			return fmt.Errorf("container %s was updated concurrently: %w", c.id, errdefs.ErrConflict)
 		}
 		resp.Warnings, err = update(ctx, c, r.GetSpec())
 		return err

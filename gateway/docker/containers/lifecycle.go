@@ -135,7 +135,7 @@ func (l lifecycleAPI) update(ctx context.Context, c *rest.Call, containerID stri
 		if err == nil {
 			return c.JSON(http.StatusOK, container.UpdateResponse{Warnings: warnings})
 		}
-		if !errdefs.IsAborted(err) { // otherwise a concurrent update has succeeded
+		if !errdefs.IsConflict(err) { // otherwise a concurrent update has succeeded
 			return err
 		}
 	}

@@ -64,7 +64,7 @@ func (n *standaloneNode) Invoke(_ context.Context, _ string, request, response a
 			hook()
 		}
 		if base := update.GetBaseDockerConfig(); len(base) > 0 && !bytes.Equal(base, n.spec.GetDockerConfig()) {
-			return errdefs.ErrAborted
+			return errdefs.ErrConflict
 		}
 		n.spec.DockerConfig = update.GetSpec().GetDockerConfig()
 	}

@@ -115,7 +115,6 @@ func TestEngineAPISurvivesManagerFailures(t *testing.T) {
 	})
 }
 
-// Each stream delivers what happens after it was opened, while it is still open.
 // Until an upgrade is finalized, a request must not fail because its spelling cannot be stored.
 func TestEngineAPIInFormatTwo(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1}, func(ctx context.Context, c *cluster.Cluster) {
@@ -152,6 +151,7 @@ func TestEngineAPIInFormatTwo(t *testing.T) {
 	})
 }
 
+// Each stream delivers what happens after it was opened, while it is still open.
 func TestLogsAndStatsAreFollowed(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Mixed: true}, func(ctx context.Context, c *cluster.Cluster) {
 		t, m1 := c.T(), c.Nodes["m1"]

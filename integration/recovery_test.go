@@ -95,7 +95,7 @@ func TestRecover(t *testing.T) {
 		c.PowerOff(m2)
 		c.PowerOff(m3)
 		m1.Readdress(netip.MustParseAddr("198.51.100.77")) // another network, so m1 does not move automatically
-		o.runWithInput("m1", "", "swarm recover --dry-run", 0, `(?s)m2 .*manager +unreachable.*w1 .*worker +reachable.*Any later write is lost.*Nothing was changed`)
+		o.runWithInput("m1", "", "swarm recover --dry-run", 0, `(?s)m2 .*manager +unreachable.*w1 .*worker +reachable.*No reachable node has seen a later write.*it is lost.*Nothing was changed`)
 		o.run(m1, "swarm recover --advertise-addr 203.0.113.1", 2, "not assigned to an interface of this host")
 		o.run(m1, "swarm health", 1, "quorum")
 		o.run(m1, "swarm recover", 0, "continues with node "+m1.ID)
@@ -218,7 +218,7 @@ func TestRecoverWithAShorterLog(t *testing.T) {
 		o.run(m1, "swarm recover", 1, "swarm unlock")
 		o.runWithInput("m1", key, "swarm unlock", 0, "")
 
-		o.run(m2, "swarm recover --dry-run", 0, "Any later write is lost")
+		o.run(m2, "swarm recover --dry-run", 0, "No reachable node has seen a later write. If the lost managers committed one, it is lost.")
 		preview := o.runWithInput("m1", "", "swarm recover --dry-run", 1,
 			`(?s)w2 .*is removed: \w+ reports.*There were later writes.* service create .*name=late.*removed: 1 of late\..*manager m2 has a longer log`)
 		if strings.Contains(preview, " audit ") {

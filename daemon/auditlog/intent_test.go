@@ -36,6 +36,7 @@ func TestDeniedProbesAndLookups(t *testing.T) {
 		{intending(kill), locate, []string{"KillContainer"}},
 		{intending(kill), controlpb.VolumeService_GetVolume_FullMethodName, []string{"GetVolume"}},
 		{intending(locate), kill, []string{"KillContainer"}},
+		{intending(locate), controlpb.LogService_SubscribeLogs_FullMethodName, []string{"SubscribeLogs"}},
 		{intending("/no.Such/Method"), controlpb.ServiceService_GetService_FullMethodName, []string{"GetService"}},
 	} {
 		r := NewRecorder(newLog(t.TempDir(), 0), new(reportCounter))

@@ -143,7 +143,7 @@ func (r *Recorder) record(ctx context.Context, o outcome) {
 		return
 	}
 	rec := r.newRecord(who, o, result, err)
-	if intent != "" && result == audit.Denied {
+	if intent != "" && result == audit.Denied && !rule.Stream { // a stream, such as logs, is the action and not a lookup
 		rec.Call.Method = path.Base(intent)
 	}
 	r.Log.add(name, rec)

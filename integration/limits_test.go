@@ -29,6 +29,7 @@ var limitRows = map[string]string{
 	"Label key, node label value":      "size(proto/spec.maxLabelKey)",
 	"Argument or environment variable": "size(internal/text.MaxWord)",
 	"Any other string in a spec":       "size(internal/text.MaxAsked)",
+	"Env, configuration or PEM file":   "size(internal/textfile.MaxSize)",
 
 	"Replicas":                                   "count(proto/spec.MaxReplicas)",
 	"Containers per task":                        "count(proto/spec.maxContainers)",
@@ -48,7 +49,7 @@ var limitRows = map[string]string{
 	"Secret":                                     "size(proto/file.maxSecretSize)",
 	"Config":                                     "size(proto/file.maxConfigSize)",
 	"Objects per stack":                          "count(proto/stack.MaxObjects)",
-	"Compose file":                               "size(convert/compose/model.maxFileSize), count(convert/compose/model.maxDepth) nesting levels",
+	"Compose file":                               "size(internal/textfile.MaxSize), count(convert/compose/model.maxDepth) nesting levels",
 	"One write, such as a service or a deploy":   "size(raftstore/state.MaxCommand)",
 
 	"Nodes": "count(raftstore/state.maxNodeIndex)",

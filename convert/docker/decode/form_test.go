@@ -227,6 +227,13 @@ func TestImageIsNeverStale(t *testing.T) {
 func TestFormHasNoCredentials(t *testing.T) {
 	sent := everySetting(t)
 	sent.TaskTemplate.LogDriver = &swarm.Driver{Name: "otlp", Options: map[string]string{"otlp-headers": "token=hunter2"}}
+	c := sent.TaskTemplate.ContainerSpec
+	c.Mounts = append(c.Mounts, mount.Mount{
+		Type: mount.TypeVolume, Source: "share", Target: "/share", Consistency: mount.ConsistencyDefault,
+		VolumeOptions: &mount.VolumeOptions{DriverConfig: &mount.Driver{
+			Name: "local", Options: map[string]string{"type": "cifs", "device": "//files/share", "o": "password=hunter2"},
+		}},
+	})
 	svc, err := created(sent)
 	if stored, _ := proto.Marshal(svc.GetDockerForm()); err != nil || bytes.Contains(stored, []byte("hunter2")) {
 		t.Errorf("the form has a password (%v): %v", err, svc.GetDockerForm())

@@ -41,6 +41,9 @@ func recordable(s ServiceSpec) swarm.ServiceSpec {
 	}
 	c.Env = maskValues(c.Env)
 	c.Mounts = edited(c.Mounts, func(m *mount.Mount) { m.Type = cmp.Or(m.Type, mount.TypeBind) })
+	if slices.ContainsFunc(c.Mounts, mayContainPassword) {
+		c.Mounts = nil
+	}
 	c.Secrets = edited(c.Secrets, func(ref **swarm.SecretReference) {
 		*ref = &swarm.SecretReference{SecretName: orZero(*ref).SecretName, File: orZero(*ref).File}
 	})
@@ -51,6 +54,11 @@ func recordable(s ServiceSpec) swarm.ServiceSpec {
 		out.EndpointSpec = &swarm.EndpointSpec{Mode: e.Mode, Ports: edited(e.Ports, setPortDefaults)}
 	}
 	return out
+}
+
+// mayContainPassword reports whether a volume has file system options, in which CIFS takes its password.
+func mayContainPassword(m mount.Mount) bool {
+	return orZero(orZero(m.VolumeOptions).DriverConfig).Options["o"] != ""
 }
 
 // edited returns a copy of list in which edit has changed each element.

@@ -120,7 +120,7 @@ func (f *follower) run(ctx context.Context) error {
 	case errors.Is(context.Cause(ctx), errTimeout) || errors.Is(err, errTimeout):
 		return f.timedOut(ctx, err)
 	case errors.Is(err, ErrCannotStart):
-		return err
+		return &command.StatusError{Status: command.ExitTimeout, Err: err}
 	case ctx.Err() != nil:
 		if f.opts.Quiet { // no progress has shown the cause of the delay
 			f.showWaitingSlot()

@@ -27,7 +27,7 @@ var ErrCannotStart = errors.New("its tasks cannot start")
 
 // checkStarts returns [ErrCannotStart] if a slot is not going to start without the user's help. A process that
 // starts and exits does not count, because it may be waiting for another service. A rollout has its own failure
-// action.
+// action, and a limit on restarts ends the wait by itself.
 func (f *follower) checkStarts() error {
 	svc := f.seen.GetService()
 	bySlot := make(map[string][]*clusterpb.Task)
@@ -43,7 +43,7 @@ func (f *follower) checkStarts() error {
 			f.earlier[t.GetId()] = failedToStart(t)
 		}
 	}
-	if rollout.TakesSlots(f.report.Phase) {
+	if rollout.TakesSlots(f.report.Phase) || svc.GetSpec().GetTask().GetRestart().GetMaxAttempts() > 0 {
 		return nil
 	}
 	for _, slot := range slices.Sorted(maps.Keys(bySlot)) {

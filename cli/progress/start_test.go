@@ -46,7 +46,7 @@ func TestFollowEndsIfTasksCannotStart(t *testing.T) {
 			err := s.follow(t.Context(), Options{Quiet: true, Timeout: time.Hour}, []step{
 				{svc: svc, tasks: servicetest.ParseTasks(t, tt.before)}, {after: time.Second, svc: svc, tasks: tasks},
 			})
-			if errors.Is(err, ErrCannotStart) != tt.want || tt.want && (command.ExitStatus(err) != command.ExitFailure || !strings.Contains(err.Error(), "exit 1")) {
+			if errors.Is(err, ErrCannotStart) != tt.want || tt.want && (command.ExitStatus(err) != command.ExitTimeout || !strings.Contains(err.Error(), "exit 1")) {
 				t.Errorf("%s: after %s: %v", name, s.took, err)
 			}
 		})

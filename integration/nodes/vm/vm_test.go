@@ -46,6 +46,7 @@ func TestDebianHost(t *testing.T) {
 		{"limits and confinement", s.checkConfinement, false},
 		{"daemon restart", s.restartDaemon, false},
 		{"networkd restart", s.restartNetworkd, true},
+		{"out of memory", s.runOutOfMemory, true},
 		{"names", s.resolveNames, true},
 		{"idle journal", s.awaitIdleJournal, true},
 		{"second node", s.joinSecondNode, true},
@@ -149,12 +150,16 @@ func (s *scenario) awaitHealthy() {
 	})
 }
 
-func (s *scenario) checkConfinement() {
+func (s *scenario) checkLimits() {
 	const task = "pid=$(pgrep -nxf 'sh /serve'); cd /sys/fs/cgroup$(cut -d: -f3 /proc/$pid/cgroup)\n"
 	s.expect(task+"cat memory.max memory.low cpu.max pids.max", "67108864\n33554432\n50000 100000\n50")
 	// A cgroup's protection is limited by that of its ancestors.
 	s.expect(task+`while cd ..; [ $PWD != /sys/fs/cgroup ]; do
 		low=$(<memory.low); [ $low = max ] || [ $low -ge 33554432 ] || echo $PWD $low; done`, "")
+}
+
+func (s *scenario) checkConfinement() {
+	s.checkLimits()
 	for pid := range strings.FieldsSeq(s.must(servers)) {
 		s.expect("cat /proc/"+pid+"/attr/current", "muster-default (enforce)")
 		s.expect("awk '/Max processes/ { print $3 }' /proc/"+pid+"/limits", "unlimited")
@@ -170,6 +175,7 @@ func (s *scenario) restartDaemon() {
 	s.must("systemctl start muster")
 	s.awaitHealthy()
 	s.expect(servers, before)
+	s.checkLimits()
 	s.expect("journalctl -b -o cat -u muster | grep -E 'left-over|remains running|drifted' || true", "")
 }
 
@@ -178,14 +184,28 @@ func (s *scenario) restartNetworkd() {
 	const state = "for family in -4 -6; do ip $family rule; ip $family route show table all proto 109; done"
 	s.must("systemctl stop muster")
 	before := s.must(state)
+	if !strings.Contains(before, "proto 109") {
+		s.t.Fatalf("muster has no routing rules:\n%s", before)
+	}
 	s.must("systemctl restart systemd-networkd; /usr/lib/systemd/systemd-networkd-wait-online")
 	s.expect(state, before)
 	s.must("systemctl start muster")
 }
 
-// resolveNames uses a name that only resolved's stub listener knows.
+// runOutOfMemory needs the counters of a cgroup whose last process has exited.
+func (s *scenario) runOutOfMemory() {
+	id := s.muster("run -d -m 16M busybox:latest tail /dev/zero")
+	s.eventually("the OOM kill", "exited,true", func() (string, error) {
+		return s.try("container inspect -f {{.State.Status}},{{.State.OOMKilled}} %s", id)
+	})
+	s.muster("rm %s", id)
+	s.await("find /sys/fs/cgroup -name '*"+id+"*'", "")
+}
+
+// resolveNames also uses a name that resolved has, but its upstream server does not.
 func (s *scenario) resolveNames() {
-	for _, name := range []string{outsideName, "_gateway"} {
+	s.must("echo " + s.client.Addr.String() + " local.example >>/etc/hosts")
+	for _, name := range []string{outsideName, "local.example"} {
 		s.eventually("a task to reach "+name, "outside", func() (string, error) { return s.try("exec task.1 wget -qO- http://%s/", name) })
 	}
 }
@@ -268,9 +288,9 @@ func (s *scenario) rebootRunning() {
 
 // rebootStopped leaves it to systemd to stop the containers.
 func (s *scenario) rebootStopped() {
-	if node := s.muster("service ps --filter desired-state=running --format {{.Node}} task"); node != s.second.Name {
-		s.t.Errorf("after the reboot, the task runs on %q, want it evacuated to %s", node, s.second.Name)
-	}
+	s.eventually("the node of the evacuated task", s.second.Name, func() (string, error) {
+		return s.try("service ps --filter desired-state=running --format {{.Node}} task")
+	})
 	s.muster("service create -q --constraint node.role==manager --update-monitor 0s --stop-grace-period 50s %s web:1.0", s.reportsStop("pinned", "TERM"))
 	s.must("systemctl stop muster")
 	s.reboot()
@@ -280,7 +300,7 @@ func (s *scenario) rebootStopped() {
 
 // failToStart configures an address that appears only after more failed starts than systemd allows by default.
 func (s *scenario) failToStart() {
-	s.must(`mkdir -p /etc/muster; echo secret >/etc/muster/token
+	s.must(`mkdir -p /etc/muster; (umask 077; cp /etc/machine-id /etc/muster/token)
 		printf 'metrics-addr: 192.0.2.1:9323\nmetrics-token-file: /etc/muster/token\n' >/etc/muster/daemon.yaml`)
 	s.expect("systemctl restart muster || echo failed", "failed")
 	s.await("[ $(systemctl show --value -p NRestarts muster) -gt 5 ]", "")

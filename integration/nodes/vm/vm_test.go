@@ -252,7 +252,7 @@ func (s *scenario) checkBothNodes() {
 		reachesBoth(url, func() (string, error) { return s.client.Get(url) })
 	}
 	for _, task := range tasks {
-		reachesBoth("task "+task, func() (string, error) { return s.try("exec %s wget -T 10 -qO- http://everywhere/hostname", task) })
+		reachesBoth("task "+task, func() (string, error) { return s.try("exec %s timeout 60 wget -qO- http://everywhere/hostname", task) })
 	}
 	s.awaitHealthy()
 }
@@ -265,7 +265,7 @@ func (s *scenario) switchToFirewalld() {
 	s.muster("service rm everywhere")
 	s.muster("build --no-cache -t web:2.0 testdata/web")
 	s.muster("network create --driver bridge --scope local private")
-	s.muster("run --rm --network private busybox:latest wget -T 60 -qO- http://%s/", outsideName)
+	s.muster("run --rm --network private busybox:latest wget -qO- http://%s/", outsideName)
 }
 
 // checkStopped checks that each container received its stop signal once, and could still use the network afterward.

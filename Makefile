@@ -163,12 +163,12 @@ test: unit main-scenarios ## Run the unit tests and the main scenarios on real n
 
 # Real nodes mostly wait, so the checks that do not depend on real time use the idle CPU time.
 .PHONY: check
-check: setup-tests build $(PACKERS) ## Run the static checks, the race detector, the other scenarios and a short soak. Needs root.
+check: setup-tests build $(PACKERS) ## Run the static checks, the race detector, the other scenarios, a short soak and the Debian guest. Needs root.
 	$(MAKE) --no-print-directory --jobs 2 --output-sync=recurse foreground background
 
 .PHONY: foreground background
 foreground:
-	$(MAKE) --no-print-directory --jobs 1 short-soak other-scenarios race-packages bulk
+	$(MAKE) --no-print-directory --jobs 1 short-soak test-vm-short other-scenarios race-packages bulk
 
 background:
 	nice -n 19 $(MAKE) --no-print-directory --jobs 2 race-cluster static

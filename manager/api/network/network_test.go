@@ -94,7 +94,7 @@ func TestCreateNetwork(t *testing.T) {
 			want: "network back: MTU of 1391 bytes is too large: node one supports at most 1390 with encryption",
 		},
 		"duplicate name": {spec: &clusterpb.NetworkSpec{Name: "front"}, kind: errdefs.IsAlreadyExists, want: `a network named "front" exists already`},
-		"invalid name":   {spec: &clusterpb.NetworkSpec{Name: "a.b"}, kind: errdefs.IsInvalidArgument, want: `network name "a.b"`},
+		"invalid name":   {spec: &clusterpb.NetworkSpec{Name: "a/b"}, kind: errdefs.IsInvalidArgument, want: `network name "a/b"`},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

@@ -9,10 +9,16 @@ import (
 	"path/filepath"
 	"slices"
 	"time"
+
+	"github.com/muster/muster/internal/wait"
 )
 
 // runDirCheckPeriod is how often a child's run directory is checked.
 const runDirCheckPeriod = time.Second
+
+// removalTime is how long a child keeps running after its run directory was found damaged. The removal may still be
+// in progress, and a new containerd kills each container whose bundle it finds without the shim's socket.
+const removalTime = 2 * time.Second
 
 // monitor returns nil once the child has exited. It stops a child whose run directory was emptied or
 // whose sockets are gone, because that child is unreachable.
@@ -27,6 +33,9 @@ func (c *Child) monitor(ctx context.Context, p *process) error {
 		}
 		if !c.reachable() {
 			c.cfg.Log.WarnContext(ctx, "the run directory was emptied, or a socket in it removed: restarting the child", "dir", c.cfg.RunDir, "pid", p.pid)
+			if !wait.Sleep(ctx, removalTime) {
+				return context.Cause(ctx)
+			}
 			return c.end(ctx, p, replaceGrace)
 		}
 	}

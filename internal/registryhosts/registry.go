@@ -96,10 +96,10 @@ func (r *Registry) Resolve(ctx context.Context, ref string) (string, ocispec.Des
 		switch {
 		case err == nil, ctx.Err() != nil:
 			return name, desc, err
-		case r.isOrigin(h.Host):
-			errOrigin = err
-		default:
+		case !r.isOrigin(h.Host):
 			errMirror = cmp.Or(errMirror, err)
+		case errOrigin == nil, isUnreachable(errOrigin): // hosts.toml may list the registry again, with HTTP
+			errOrigin = err
 		}
 	}
 	if isUnreachable(errOrigin) { // the mirror may be the only way out of this network

@@ -98,17 +98,21 @@ func runParts(ctx context.Context, cfg Config, version string, installed program
 	})
 	self.Node = n
 	r.connectImages(n)
-	parts := []func(context.Context) error{
+	return runAll(ctx, n, r, withReadiness(ready, n, exporter,
 		r.run, r.bridges.Run, web.serve, engine.Run, n.Run,
 		func(ctx context.Context) error { return sock.keep(ctx, dockerSock) },
 		func(ctx context.Context) error { return n.ServeLocal(ctx, sock, self) },
-	}
+	))
+}
+
+// withReadiness adds the metrics server, which may be nil, and the component that notifies systemd of the start.
+func withReadiness(ready *readiness, n *node.Node, exporter *metrics.Server, parts ...func(context.Context) error) []func(context.Context) error {
 	if exporter != nil {
 		parts = append(parts, exporter.Run)
 		ready.require(exporter.Listening())
 	}
 	ready.require(n.Resumed())
-	return runAll(ctx, n, r, append(parts, ready.notify))
+	return append(parts, ready.notify)
 }
 
 // runAll runs the components until ctx is done or one of them fails.

@@ -47,7 +47,7 @@ func locateRejection(err error, loaded *compose.Stack) error {
 // locateFailedStarts adds positions to the errors of the services whose tasks cannot start. err is the result of
 // [await].
 func locateFailedStarts(err error, loaded *compose.Stack) error {
-	joined, ok := err.(interface{ Unwrap() []error }) //nolint:errorlint // only the outermost error is a join
+	joined, ok := err.(interface{ Unwrap() []error }) // only the outermost error is a join
 	if !ok {
 		return err
 	}

@@ -319,11 +319,13 @@ func FuzzAmounts(f *testing.F) {
 
 func TestFilesInEveryForm(t *testing.T) {
 	textfiletest.Each(t, "A=é\n# comment\nB=2\n", func(t *testing.T, path string) {
+		t.Helper()
 		if got, err := EnvFile(lookup(nil)).Parse(path); strings.Join(got, " ") != "A=é B=2" {
 			t.Errorf("env file: got %q, %v", got, err)
 		}
 	})
 	textfiletest.Each(t, "{\n\"a\": 1\n}\n", func(t *testing.T, path string) {
+		t.Helper()
 		if got, err := readProfile(path); got != `{"a":1}` {
 			t.Errorf("seccomp profile: got %q, %v", got, err)
 		}

@@ -25,7 +25,7 @@ func TestDeniedProbesAndLookups(t *testing.T) {
 		return metadata.NewIncomingContext(asMallory(t), md)
 	}
 	for _, tt := range []struct {
-		ctx    context.Context //nolint:containedctx // the input of a test case
+		ctx    context.Context
 		method string
 		want   []string
 	}{

@@ -65,13 +65,13 @@ func (p Parent) Dir() string {
 	if !p.IsSlice() {
 		return string(p)
 	}
-	dir := "/"
+	var ancestors strings.Builder
 	for i, c := range p {
 		if c == '-' {
-			dir += string(p[:i]) + ".slice/"
+			ancestors.WriteString(string(p[:i]) + ".slice/")
 		}
 	}
-	return dir + string(p)
+	return "/" + ancestors.String() + string(p)
 }
 
 // Path returns the path of a container's cgroup, which has its processes and its limits.

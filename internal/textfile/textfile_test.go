@@ -14,6 +14,7 @@ import (
 func TestEveryFormReadsTheSame(t *testing.T) {
 	const text = "A=é\n\nB=\"🐳\nx\"\n"
 	textfiletest.Each(t, text, func(t *testing.T, path string) {
+		t.Helper()
 		if got, err := textfile.Read(path); string(got) != text || err != nil {
 			t.Errorf("got %q, %v", got, err)
 		}

@@ -8,8 +8,10 @@ import (
 )
 
 const (
-	// FilePrefix and FileSuffix enclose the name of every scheduled backup.
-	FilePrefix, FileSuffix = "muster-", ".age"
+	// FilePrefix starts the name of every scheduled backup.
+	FilePrefix = "muster-"
+	// FileSuffix ends that name.
+	FileSuffix = ".age"
 	// nameTime is ISO 8601's basic format, which has no colon and sorts as text.
 	nameTime = "20060102T150405Z"
 )

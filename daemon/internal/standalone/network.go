@@ -177,7 +177,7 @@ func nameDefaultBridge(ctx context.Context, e *Engine, endpoint *standalonepb.En
 	if len(endpoint.GetLinks()) == 0 {
 		return
 	}
-	if id, err := e.cfg.Networks.Check(ctx, &standalonepb.EndpointSpec{Network: defaultBridge}); err == nil && id == networkID {
+	if bridgeID, err := e.cfg.Networks.Check(ctx, &standalonepb.EndpointSpec{Network: defaultBridge}); err == nil && bridgeID == networkID {
 		endpoint.Network = defaultBridge
 	}
 }

@@ -53,7 +53,7 @@ func isForeignFilter(c *nftables.Chain) bool {
 // markDroppers sets Drops.
 func markDroppers(chains []Chain) error {
 	for i, c := range chains {
-		droppers, err := ruleset.Droppers(nftables.ChainHookRef(nftables.ChainHook(c.Hook)))
+		droppers, err := ruleset.Droppers(new(nftables.ChainHook(c.Hook)))
 		if err != nil {
 			return err
 		}

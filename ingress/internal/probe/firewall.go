@@ -69,10 +69,11 @@ func (f *Forwarding) check(k *kernel.Handle, r rig, paths []path, devices []stri
 	if err != nil || len(rules.Chains) == 0 {
 		return err
 	}
-	subject := string(rules.Digest[:])
+	key := slices.Clone(rules.Digest[:])
 	for _, p := range paths {
-		subject += fmt.Sprint(p.name, p.from.Is6())
+		key = fmt.Append(key, p.name, p.from.Is6())
 	}
+	subject := string(key)
 	if subject == f.subject && (f.delay == 0 || time.Now().Before(f.retryAt)) {
 		return f.result
 	}

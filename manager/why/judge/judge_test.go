@@ -130,10 +130,14 @@ func TestService(t *testing.T) {
 		"multi-line error": {func(s *scene) {
 			s.place(&clusterpb.TaskStatus{State: lifecycle.Rejected, Err: "one\ntwo\x1b"})
 		}, "cannot start: web.1 on b: one two\uFFFD"},
-		"registry is down": {func(s *scene) { s.failPull(image.Refusal{Err: image.NoAnswer(time.Second)}) },
-			"registry unreachable: web.1 on b: registry r cannot be reached: no response within 1s"},
-		"registry is rate limited": {func(s *scene) { s.failPull(image.Refusal{Err: os.ErrInvalid, StatusCode: http.StatusTooManyRequests}) },
-			"registry rate limit: web.1 on b: registry r applied its rate limit (429 Too Many Requests)"},
+		"registry is down": {
+			func(s *scene) { s.failPull(image.Refusal{Err: image.NoAnswer(time.Second)}) },
+			"registry unreachable: web.1 on b: registry r cannot be reached: no response within 1s",
+		},
+		"registry is rate limited": {
+			func(s *scene) { s.failPull(image.Refusal{Err: os.ErrInvalid, StatusCode: http.StatusTooManyRequests}) },
+			"registry rate limit: web.1 on b: registry r applied its rate limit (429 Too Many Requests)",
+		},
 		"stuck on a faulty node": {func(s *scene) {
 			s.place(&clusterpb.TaskStatus{State: lifecycle.Preparing})
 			s.finds("b", whypb.Cause_CAUSE_CONTAINERD_HUNG, "")

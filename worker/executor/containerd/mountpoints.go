@@ -55,7 +55,7 @@ func (m resolvedMount) isReadOnlyBind() bool {
 func createMountPoint(dir, name string, m specs.Mount, mayCreate bool) error {
 	root, err := os.OpenRoot(dir)
 	if err != nil {
-		return nil //nolint:nilerr // see above
+		return nil // see above
 	}
 	defer root.Close()
 	if _, err := root.Lstat(name); !errors.Is(err, fs.ErrNotExist) {

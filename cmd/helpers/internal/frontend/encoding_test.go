@@ -16,6 +16,7 @@ import (
 
 func TestEnvFileIsReadOrTheCauseIsNamed(t *testing.T) {
 	textfiletest.Each(t, "A=1\nB=2\n", func(t *testing.T, path string) {
+		t.Helper()
 		run := &cobra.Command{Use: "run"}
 		run.Flags().String("env-file", "", "")
 		Root(run)
@@ -33,6 +34,7 @@ func TestConfigFileInEveryForm(t *testing.T) {
 	t.Setenv(hostVar, "unix://"+filepath.Join(t.TempDir(), "unused.sock"))
 	defer config.SetDir(config.Dir())
 	textfiletest.Each(t, "{\n\"auths\": {\"a.example\": {\"auth\": \"YTpi\"}}\n}\n", func(t *testing.T, path string) {
+		t.Helper()
 		config.SetDir(filepath.Dir(path))
 		if err := os.Rename(path, filepath.Join(config.Dir(), config.ConfigFileName)); err != nil {
 			t.Fatal(err)

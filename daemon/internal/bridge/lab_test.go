@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -44,7 +45,7 @@ type lab struct {
 	*testing.T
 	dir     string
 	peer    string // the neighbor's namespace
-	cluster *ingress.Want
+	cluster atomic.Pointer[ingress.Want]
 	events  *nodeevents.Log
 	feed    *dnsfeed.Feed
 	m       *Manager
@@ -114,7 +115,7 @@ func (l *lab) startDaemon(inherited ...names.Source) {
 	l.feed = dnsfeed.New(dns.FeedConfig{Socket: filepath.Join(l.dir, "dns"), Inherited: inherited})
 	m, err := New(Config{
 		StateDir: filepath.Join(l.dir, "state"), NetnsDir: filepath.Join(l.dir, "netns"), Resolver: l.feed,
-		Cluster: func() *ingress.Want { return l.cluster }, Events: l.events, Log: slog.New(slog.NewTextHandler(l.Output(), nil)),
+		Cluster: l.cluster.Load, Events: l.events, Log: slog.New(slog.NewTextHandler(l.Output(), nil)),
 	})
 	l.must(err)
 	l.m, l.api = m, NewService(m)

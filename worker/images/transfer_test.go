@@ -44,18 +44,20 @@ func serveLayers(t *testing.T, layers int64, send func(w http.ResponseWriter, r 
 	if img, err = mutate.ConfigFile(img, file); err != nil {
 		t.Fatal(err)
 	}
+	// Compressing a layer during a request could take longer than a test's stall timeout.
+	compressed := make(map[v1.Hash][]byte)
+	for _, layer := range must(img.Layers()) {
+		compressed[must(layer.Digest())] = must(io.ReadAll(must(layer.Compressed())))
+	}
 	plain := registry.New(registry.Logger(log.New(io.Discard, "", 0)))
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_, blob, _ := strings.Cut(r.URL.Path, "/blobs/")
 		hash, _ := v1.NewHash(blob)
-		config, _ := img.ConfigName()
-		layer, err := img.LayerByDigest(hash)
-		if r.Method != http.MethodGet || hash == config || err != nil {
+		data, isLayer := compressed[hash]
+		if r.Method != http.MethodGet || !isLayer {
 			plain.ServeHTTP(w, r)
 			return
 		}
-		body, _ := layer.Compressed()
-		data, _ := io.ReadAll(body)
 		var offset int
 		_, _ = fmt.Sscanf(r.Header.Get("Range"), "bytes=%d-", &offset)
 		w.Header().Set("Content-Range", fmt.Sprintf("bytes %d-%d/%d", offset, len(data)-1, len(data)))
@@ -75,7 +77,7 @@ func serveLayers(t *testing.T, layers int64, send func(w http.ResponseWriter, r 
 }
 
 func TestPullOverABadLink(t *testing.T) {
-	s := store(t, func(c *images.Config) { c.RegistryStall = time.Second })
+	s := store(t, func(c *images.Config) { c.RegistryStall = time.Minute })
 	t.Run("three layers at a time", func(t *testing.T) {
 		var mu sync.Mutex
 		var active, most int
@@ -92,11 +94,14 @@ func TestPullOverABadLink(t *testing.T) {
 			_, _ = w.Write(rest)
 		})
 		_, err := s.Pull(t.Context(), image, "", quiet)
-		if count(0); err != nil || most > 3 {
+		mu.Lock()
+		defer mu.Unlock()
+		if err != nil || most > 3 {
 			t.Errorf("Pull = %v, with %d concurrent layers", err, most)
 		}
 	})
 	t.Run("stalled layer resumes", func(t *testing.T) {
+		s := store(t, func(c *images.Config) { c.RegistryStall = 5 * time.Second })
 		const sent = 1<<20 + 1<<17
 		image := serveLayers(t, 1, func(w http.ResponseWriter, r *http.Request, rest []byte) {
 			_, _ = w.Write(rest[:min(sent, len(rest))])

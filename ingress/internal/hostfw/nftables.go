@@ -50,14 +50,16 @@ func isForeignFilter(c *nftables.Chain) bool {
 	return !isOurs && c.Hooknum != nil && c.Priority != nil && c.Type == nftables.ChainTypeFilter && slices.Contains(families, c.Table.Family)
 }
 
-// markDroppers sets Drops.
-func markDroppers(chains []Chain) error {
+// markDroppers sets Drops. Each query lists all chains, so there is one per hook.
+func markDroppers(chains []Chain) (err error) {
+	droppers := make(map[Hook][]ruleset.Dropper)
 	for i, c := range chains {
-		droppers, err := ruleset.Droppers(new(nftables.ChainHook(c.Hook)))
-		if err != nil {
-			return err
+		if _, queried := droppers[c.Hook]; !queried {
+			if droppers[c.Hook], err = ruleset.Droppers(new(nftables.ChainHook(c.Hook))); err != nil {
+				return err
+			}
 		}
-		chains[i].Drops = slices.Contains(droppers, ruleset.Dropper{Family: c.Family, Table: c.Table, Chain: c.Name})
+		chains[i].Drops = slices.Contains(droppers[c.Hook], ruleset.Dropper{Family: c.Family, Table: c.Table, Chain: c.Name})
 	}
 	return nil
 }

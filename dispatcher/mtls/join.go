@@ -17,6 +17,7 @@ import (
 	"github.com/muster/muster/dispatcher/rpcerror"
 	"github.com/muster/muster/internal/wait"
 	capb "github.com/muster/muster/proto/ca/v1"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/jointoken"
 )
@@ -137,13 +138,13 @@ func fetchRoot(ctx context.Context, addr string, opts []grpc.DialOption) (*capb.
 }
 
 // requestCertificate sends the secret, but only to a manager signed by the pinned root. It retries
-// during a leader election. Every attempt uses the same key, so the request is idempotent and
-// creates one node.
+// during a leader election, and while the manager renews its expired certificate. Every attempt uses
+// the same key, so the request is idempotent and creates one node.
 func requestCertificate(ctx context.Context, addr string, rootPEM []byte, req *capb.IssueNodeCertificateRequest, opts []grpc.DialOption) (*capb.IssueNodeCertificateResponse, error) {
 	// gRPC reports a failed handshake as Unavailable with only a message, just like a cluster without
-	// a leader. A failed handshake must not be retried.
-	var refused atomic.Pointer[error]
-	pinned, err := pinnedTLS(rootPEM, func(err error) { refused.Store(&err) })
+	// a leader. The result of the last verification distinguishes them.
+	var verified atomic.Pointer[error]
+	pinned, err := pinnedTLS(rootPEM, func(err error) { verified.Store(&err) })
 	if err != nil {
 		return nil, fmt.Errorf("join via %s: %w", addr, err)
 	}
@@ -161,8 +162,8 @@ func requestCertificate(ctx context.Context, addr string, rootPEM []byte, req *c
 		if err == nil {
 			return resp, nil
 		}
-		if cause := refused.Load(); cause != nil {
-			return nil, fmt.Errorf("join via %s: %w", addr, *cause)
+		if cause := verified.Load(); cause != nil && *cause != nil {
+			err = *cause
 		}
 		switch {
 		case errdefs.IsUnavailable(err):
@@ -181,8 +182,8 @@ func requestCertificate(ctx context.Context, addr string, rootPEM []byte, req *c
 }
 
 // pinnedTLS accepts a manager whose certificate is signed by the pinned root. The cluster ID is not
-// known yet, so any cluster ID is accepted. Verification errors are passed to the refuse callback.
-func pinnedTLS(rootPEM []byte, refuse func(error)) (*tls.Config, error) {
+// known yet, so any cluster ID is accepted. The result of each verification is passed to report.
+func pinnedTLS(rootPEM []byte, report func(error)) (*tls.Config, error) {
 	roots, err := ParseCertificates(rootPEM)
 	if err != nil {
 		return nil, fmt.Errorf("read root certificate: %w", err)
@@ -194,12 +195,17 @@ func pinnedTLS(rootPEM []byte, refuse func(error)) (*tls.Config, error) {
 		NextProtos:         []string{"h2"},
 		InsecureSkipVerify: true, //nolint:gosec // see ClientTLS
 		VerifyConnection: func(cs tls.ConnectionState) error {
-			claimed, _ := FromCertificate(cs.PeerCertificates[0]) // verifyServer rejects non-node certificates
+			leaf := cs.PeerCertificates[0]
+			claimed, _ := FromCertificate(leaf) // verifyServer rejects non-node certificates
 			c := &Credentials{Identity: Identity{ClusterID: claimed.ClusterID}, roots: pinned}
 			err := verifyServer(c, AnyManager(), cs)
-			if err != nil {
-				refuse(err)
+			// A manager that starts with an expired certificate accepts connections while it renews it.
+			if claimed.Role == clusterpb.NodeRole_NODE_ROLE_MANAGER && time.Now().After(leaf.NotAfter) {
+				err = errdefs.ErrUnavailable.WithMessage(fmt.Sprintf(
+					"the certificate of manager %s expired on %s and has not been renewed; check that manager's log",
+					claimed.NodeID, leaf.NotAfter.UTC().Format(time.RFC3339)))
 			}
+			report(err)
 			return err
 		},
 	}, nil

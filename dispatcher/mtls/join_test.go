@@ -68,12 +68,18 @@ func (m *manager) serve(t *testing.T, certificate *mtls.Credentials) string {
 
 func serveGRPC(t *testing.T, certificate *mtls.Credentials, register func(*grpc.Server)) net.Addr {
 	t.Helper()
+	return serveWithCurrent(t, mtlstest.Holding(certificate).Current, register)
+}
+
+// serveWithCurrent calls current for the credentials of each connection.
+func serveWithCurrent(t *testing.T, current func() *mtls.Credentials, register func(*grpc.Server)) net.Addr {
+	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	config := mtls.Server{
-		Credentials: mtlstest.Holding(certificate).Current,
+		Credentials: current,
 		Protocols:   map[string]call.Callers{"h2": call.Anyone},
 	}.TLS()
 	srv := grpc.NewServer(append(rpcerror.ServerOptions(), grpc.Creds(credentials.NewTLS(config)))...)
@@ -116,6 +122,24 @@ func TestJoin(t *testing.T) {
 	}
 }
 
+// TestJoinWaitsForTheManagersRenewal joins a manager that has just started with an expired certificate.
+func TestJoinWaitsForTheManagersRenewal(t *testing.T) {
+	ca := mtlstest.New(t, "c1")
+	m := &manager{ca: ca, secret: jointoken.NewSecret()}
+	m.leaderless.Store(1) // the earlier handshake error must not hide this response
+	expired, renewed := ca.IssueUntil("m1", mtlstest.Manager, time.Now().Add(-time.Minute)), ca.Issue("m1", mtlstest.Manager)
+	var handshakes atomic.Int32
+	addr := serveWithCurrent(t, func() *mtls.Credentials {
+		if handshakes.Add(1) <= 2 { // for the root, and for the first request
+			return expired
+		}
+		return renewed
+	}, func(s *grpc.Server) { capb.RegisterCAServiceServer(s, m) })
+	if _, _, err := mtls.Join(t.Context(), addr.String(), token(t, ca, m.secret)); err != nil {
+		t.Fatal(err)
+	}
+}
+
 func TestJoinErrors(t *testing.T) {
 	ca, other, impostor := mtlstest.New(t, "c1"), mtlstest.New(t, "c2"), mtlstest.New(t, "c1")
 	secret := jointoken.NewSecret()
@@ -127,6 +151,8 @@ func TestJoinErrors(t *testing.T) {
 	// The secret must not be sent to a worker either.
 	worker := &manager{ca: ca, secret: secret}
 	workerAddr := worker.serve(t, ca.Issue("w1", mtlstest.Worker))
+	stale := &manager{ca: ca, secret: secret}
+	staleAddr := stale.serve(t, ca.IssueUntil("m2", mtlstest.Manager, time.Now().Add(-time.Minute)))
 	good := token(t, ca, secret)
 	web := httptest.NewServer(http.NotFoundHandler())
 	defer web.Close()
@@ -152,6 +178,7 @@ func TestJoinErrors(t *testing.T) {
 		"not a manager":     {noCA.String(), good, errdefs.IsUnavailable, "the remote endpoint is not a manager; check"},
 		"default port":      {"127.0.0.77", good, errdefs.IsUnavailable, "127.0.0.77:2377"},
 		"impostor":          {trapAddr, good, errdefs.IsPermissionDenied, "certificate of node m1 is not valid for cluster c1"},
+		"expired manager":   {staleAddr, good, errdefs.IsUnavailable, "has not been renewed; check that manager's log"},
 		"worker's address":  {workerAddr, good, errdefs.IsPermissionDenied, "node w1 is a worker, a manager is required"},
 	}
 	for name, tt := range tests {
@@ -167,7 +194,7 @@ func TestJoinErrors(t *testing.T) {
 			}
 		})
 	}
-	if n := trap.shown.Load() + worker.shown.Load(); n != 0 {
+	if n := trap.shown.Load() + worker.shown.Load() + stale.shown.Load(); n != 0 {
 		t.Errorf("the secret was sent to untrusted peers %d times, want 0", n)
 	}
 }

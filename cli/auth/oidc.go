@@ -65,7 +65,7 @@ func readCA(path string) ([]byte, error) {
 	if path == "" {
 		return nil, nil
 	}
-	return command.ReadFile(path, oidc.MaxCA) // oidc.Validate rejects a longer file
+	return command.ReadTextFile(path, oidc.MaxCA) // oidc.Validate rejects a longer file
 }
 
 func set(o, given *clusterpb.OIDC, fs *pflag.FlagSet) (*clusterpb.OIDC, error) {

@@ -7,7 +7,7 @@ import (
 	"github.com/muster/muster/internal/textfile"
 )
 
-// ReadFile returns the decoded contents of a text file that should be at most limit bytes long. For a longer
+// ReadFile returns the contents of a file that should be at most limit bytes long. For a longer
 // file it returns limit+1 bytes, so that the caller can reject it with its own error.
 func ReadFile(path string, limit int) ([]byte, error) {
 	f, err := os.Open(path)
@@ -27,9 +27,25 @@ func ReadInput(env *Env, path string, limit int) ([]byte, error) {
 }
 
 func readBounded(r io.Reader, limit int) ([]byte, error) {
-	data, err := io.ReadAll(io.LimitReader(r, int64(limit)+1))
+	return io.ReadAll(io.LimitReader(r, int64(limit)+1))
+}
+
+// ReadTextFile is like [ReadFile], but converts the text to UTF-8 with LF line ends.
+func ReadTextFile(path string, limit int) ([]byte, error) {
+	data, err := ReadFile(path, limit)
+	return decodeComplete(data, limit), err
+}
+
+// ReadTextInput is like [ReadTextFile], but reads standard input for "-".
+func ReadTextInput(env *Env, path string, limit int) ([]byte, error) {
+	data, err := ReadInput(env, path, limit)
+	return decodeComplete(data, limit), err
+}
+
+// decodeComplete does not decode truncated data. Decoding could shrink it below the limit and hide the truncation.
+func decodeComplete(data []byte, limit int) []byte {
 	if len(data) > limit {
-		return data, err
+		return data
 	}
-	return textfile.Decode(data), err
+	return textfile.Decode(data)
 }

@@ -57,7 +57,7 @@ func (e *edits) apply(c *contexts.Context) error {
 
 // readFile returns the text of a small file, or of standard input for "-".
 func readFile(env *command.Env, path string) (string, error) {
-	data, err := command.ReadInput(env, path, contexts.MaxSize)
+	data, err := command.ReadTextInput(env, path, contexts.MaxSize)
 	content := strings.TrimSpace(string(data))
 	if err == nil && (content == "" || len(data) > contexts.MaxSize) {
 		err = fmt.Errorf("the file must be neither empty nor larger than %d KiB", contexts.MaxSize>>10)

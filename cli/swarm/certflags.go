@@ -90,7 +90,7 @@ func externalCA(readFile func(path string) ([]byte, error)) flags.Kind[[]*cluste
 func pemFile() flags.Kind[[]byte] { return flags.Kind[[]byte]{Name: "pem-file", Parse: readPEM} }
 
 func readPEM(path string) ([]byte, error) {
-	data, err := command.ReadFile(path, maxPEMFile)
+	data, err := command.ReadTextFile(path, maxPEMFile)
 	if err != nil {
 		return nil, err
 	}

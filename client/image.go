@@ -174,7 +174,7 @@ func writeArchive(ctx context.Context, node controlpb.ImageServiceClient, w io.W
 		return err
 	}
 	return thintar.Shrink(w, in, func(d digest.Digest) bool {
-		// After an error the blob is sent, and the load reports the error if it persists.
+		// If the lookup fails, send the blob anyway. If the error persists, the load itself reports it.
 		r, _ := node.FindBlobs(ctx, &controlpb.FindBlobsRequest{Digests: []string{d.String()}})
 		return len(r.GetDigests()) > 0
 	})

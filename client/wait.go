@@ -58,8 +58,8 @@ type waiter struct {
 // follow reads one stream until there is a verdict (a nil error) or the stream breaks. It reports
 // whether it received any view.
 func (w *waiter) follow(ctx context.Context) (seen bool, err error) {
-	// Do not give the stream ctx's deadline. gRPC would send the deadline to the server, which might then
-	// end the stream just before ctx is done and reports the cause.
+	// Do not give the stream ctx's deadline. gRPC would send the deadline to the server. The server might then end the
+	// stream just before ctx is done, and its error would hide the real cause.
 	streaming, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	updates := receiveViews(streaming, w.api, w.service)
 	defer func() {

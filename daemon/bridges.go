@@ -53,8 +53,9 @@ func (p observedPlane) Set(w *ingress.Want) {
 	p.r.bridges.Connector.Changed()
 }
 
-// Diagnose diagnoses the node and its bridge networks. Outside a cluster, it covers only the latter. Their findings
-// are not the data plane's, or "why" would report them as faults of services.
+// Diagnose diagnoses the node and its bridge networks. Outside a cluster, it diagnoses only the bridge networks. Bridge
+// findings are kept separate from the data plane's findings. Otherwise "service why" would report them as service
+// faults.
 func (l *local) Diagnose(ctx context.Context, r *nodepb.DiagnoseRequest) (*nodepb.DiagnoseResponse, error) {
 	resp, err := l.Local.Diagnose(ctx, r)
 	bridges := l.runtime.bridges.Prober

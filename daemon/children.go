@@ -81,7 +81,8 @@ func (c *children) detach() {
 	}
 }
 
-// adopt stops the processes of the previous daemon, unless they are demanded soon.
+// adopt takes over the processes of the previous daemon. They are stopped after childLinger unless they are needed by
+// then.
 func (c *children) adopt(ctx context.Context) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -33,6 +33,6 @@ func TestChildrenRunFromTheFirstDemandUntilTheyAreIdle(t *testing.T) {
 		if err := c.close(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		expect(time.Hour, 2, 1) // they outlive a daemon whose containers still run
+		expect(time.Hour, 2, 1) // the processes outlive a daemon whose containers still run
 	})
 }

@@ -57,7 +57,8 @@ func (r *runtime) standaloneServers() *node.Standalone {
 	}
 }
 
-// bridgeService keeps the resolver running for a leased namespace, which has no container to demand it.
+// bridgeService keeps the resolver running while a network namespace is leased. Normally a container keeps the resolver
+// running, but a leased namespace has no container.
 type bridgeService struct {
 	*bridge.Service
 	children *children

@@ -9,7 +9,8 @@ import (
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 )
 
-// connectImages completes the image service. The node is created after the store that it depends on.
+// connectImages sets the remaining fields of the image service. They cannot be set earlier, because some need the node,
+// and the node is created after the image store.
 func (r *runtime) connectImages(n *node.Node) {
 	r.awaitImage = func(ctx context.Context, name, digest string) { node.AwaitImage(ctx, n, name, digest) }
 	s := &r.imageService

@@ -53,8 +53,8 @@ func (l *local) CheckLogin(ctx context.Context, r *nodepb.CheckLoginRequest) (*n
 	return &nodepb.CheckLoginResponse{}, registries.CheckLogin(ctx, r.GetRegistryAuth())
 }
 
-// ResolveImage adds the platforms of an image that is stored on this node. Managers may not have recorded them, as in
-// state format 2.
+// ResolveImage resolves an image, and adds its platforms if they are missing and this node stores the image. Managers
+// do not always record the platforms, for example in state format 2.
 func (l *local) ResolveImage(ctx context.Context, r *nodepb.ResolveImageRequest) (*nodepb.ResolveImageResponse, error) {
 	resp, err := l.Local.ResolveImage(ctx, r)
 	if err != nil || len(resp.GetImage().GetPlatforms()) > 0 {

@@ -36,8 +36,9 @@ func (n resolverFeed) Change(u *names.Update) error {
 	return n.Send(names.Cluster, *u, func() { n.named(index) })
 }
 
-// newFeed returns the daemon's feed for the resolver, which does not have to be running yet. A source
-// with network namespaces keeps its entries from the previous daemon until it sends its own.
+// newFeed returns the daemon's feed for the resolver. The resolver does not have to be running yet. If a source (the
+// cluster or the standalone containers) still has network namespaces, its entries from the previous daemon are kept
+// until that source sends new entries.
 func newFeed(cfg Config, log *slog.Logger) *dnsfeed.Feed {
 	feed := dns.FeedConfig{Socket: resolverSocket(cfg), Log: log}
 	for source, dir := range map[names.Source]string{names.Cluster: cfg.netnsDir(), names.Standalone: sandboxDir(cfg)} {

@@ -52,8 +52,8 @@ func (s shutdown) drain(ctx context.Context) {
 	defer containers.Wait()
 	switch {
 	case err != nil:
-		// Moving a task is harmless if this is only a restart of the daemon. Stopping a standalone container is
-		// not, and systemd stops it anyway in a shutdown.
+		// This may be only a restart of the daemon. Moving the tasks is harmless in that case, but stopping the
+		// standalone containers is not. If the host does shut down, systemd stops them anyway.
 		s.log.WarnContext(ctx, "cannot determine whether the host is shutting down: moving tasks to other nodes", "err", err)
 	case down:
 		s.log.InfoContext(ctx, "the host is shutting down: moving tasks to other nodes", "limit", evacuationLimit)
@@ -84,7 +84,7 @@ func hostIsShuttingDown(ctx context.Context) (bool, error) {
 	var stderr bytes.Buffer
 	cmd := exec.CommandContext(ctx, "systemctl", "is-system-running")
 	cmd.Stderr = &stderr
-	// The exit status is not 0 in any state but "running" (systemctl(1)).
+	// systemctl exits with a nonzero status in every state except "running" (systemctl(1)).
 	out, err := cmd.Output()
 	state := strings.TrimSpace(string(out))
 	switch {

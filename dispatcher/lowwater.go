@@ -6,9 +6,9 @@ import (
 	"github.com/muster/muster/dispatcher/lease"
 )
 
-// raiseLowWaterMark computes the low-water mark and wakes the sessions whose tasks wait for it. The mark
-// never decreases within a term, even if a node that is behind reconnects later. That node cannot affect
-// anything that was already dropped because of the earlier mark.
+// raiseLowWaterMark computes the low-water mark and wakes the sessions whose tasks wait for it. The mark never
+// decreases within a term, even if a node that is behind reconnects later. Lowering the mark would not help, because
+// workers may already have acted on the higher mark.
 func (r *sessionTable) raiseLowWaterMark(index uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -42,9 +42,8 @@ func (r *sessionTable) currentLowWaterMark() (mark uint64, risen <-chan struct{}
 	return r.lowWater, r.risen
 }
 
-// LowWaterMark returns the lowest state index that all live nodes have programmed into their
-// kernels, and a channel that is closed when it rises. While another manager is the leader, the
-// mark is 0 and does not rise.
+// LowWaterMark returns the highest state index that every live node has programmed into its kernel, and a channel that
+// is closed when the mark rises. While another manager is the leader, the mark is 0 and does not rise.
 func (s *Server) LowWaterMark() (mark uint64, risen <-chan struct{}) {
 	if t := s.leading(); t != nil {
 		return t.nodes.currentLowWaterMark()

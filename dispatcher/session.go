@@ -141,8 +141,8 @@ func (t *term) exchange(str stream, s *session, in <-chan *dispatchpb.SessionReq
 	return t.awaitDisconnect(str.Context(), s)
 }
 
-// awaitDisconnect waits until the node's Goodbye, if any, is recorded. The node takes the close of
-// the session as confirmation.
+// awaitDisconnect waits until the node's Goodbye, if any, is recorded. The node treats the end of the session as
+// confirmation.
 func (t *term) awaitDisconnect(ctx context.Context, s *session) error {
 	s.mu.Lock()
 	recorded := s.goodbye

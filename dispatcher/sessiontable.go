@@ -65,7 +65,7 @@ func (r *sessionTable) admit(s *session, status *clusterpb.NodeStatus) {
 	r.arrived = make(chan struct{})
 	if r.leases.Connect(s.nodeID, status.GetSince().AsTime()) || r.ownExpired && s.nodeID == r.leases.Leader() {
 		// A write that marks the node as disconnected or unwell may still be pending. In that case the registration
-		// found the node ready and wrote nothing, so queue the status after that write.
+		// found the node ready and wrote nothing, so queue the status to be written after the pending write.
 		r.statuses.putNode(&raftpb.ObserveNode{Id: s.nodeID, Status: status})
 	}
 	r.mu.Unlock()

@@ -26,8 +26,8 @@ const leaderTimeout = 5 * time.Second
 // NewNetwork is a request to create a network.
 type NewNetwork struct {
 	Spec *clusterpb.NetworkSpec
-	// Scope is docker.ScopeLocal for a bridge of the node, and docker.ScopeSwarm for a network of the cluster. If it
-	// is empty, the network is a bridge unless the cluster can store it.
+	// Scope is docker.ScopeLocal for a bridge of the node, and docker.ScopeSwarm for a network of the cluster. If it is
+	// empty, Create stores the network in the cluster if it can, and otherwise creates a bridge.
 	Scope string
 	// IPAMOptions are stored with a bridge.
 	IPAMOptions map[string]string
@@ -35,7 +35,8 @@ type NewNetwork struct {
 	DockerForm *clusterpb.DockerForm
 }
 
-// Create creates a network and returns its ID. A name that the node or the cluster has is AlreadyExists.
+// Create creates a network and returns its ID. It returns AlreadyExists if the name is taken on the node or in the
+// cluster.
 func (s Networks) Create(ctx context.Context, r NewNetwork) (string, error) {
 	name := r.Spec.GetName()
 	errTaken := fmt.Errorf("a network named %q exists already: %w", name, errdefs.ErrAlreadyExists)
@@ -62,7 +63,8 @@ func (s Networks) Create(ctx context.Context, r NewNetwork) (string, error) {
 		return "", fmt.Errorf("IPAM options are supported only for the bridges of a node: %w", errdefs.ErrNotImplemented)
 	}
 	created, err := s.cluster.CreateNetwork(ctx, &controlpb.CreateNetworkRequest{Spec: r.Spec, DockerForm: r.DockerForm})
-	// A worker with read access passes the probe, and a cluster with an older state format rejects a dot in the name.
+	// Fall back to a bridge in two cases that the probe does not detect. The node may be a worker with read access, or
+	// the cluster may have an older state format that rejects a dot in the name.
 	if mayBeBridge && (noManager(err) || r.Spec.GetLocal() && errdefs.IsFailedPrecondition(err)) {
 		return s.createBridge(ctx, r)
 	}
@@ -83,9 +85,9 @@ func (s Networks) probe(ctx context.Context, ref string) (*controlpb.GetNetworkR
 	return s.cluster.GetNetwork(ctx, &controlpb.GetNetworkRequest{Network: ref})
 }
 
-// Prepare must precede a request that connects a standalone container to endpoints. It moves each of their networks
-// from the cluster to the node, if the network has the bridge driver and no service or stack uses it. It leaves other
-// networks, and unknown ones, to that request.
+// Prepare must precede a request that connects a standalone container to the given endpoints. It moves an endpoint's
+// network from the cluster to the node if the network has the bridge driver and no service, stack or container uses it.
+// It ignores all other networks, including unknown ones; the request itself handles those.
 func (s Networks) Prepare(ctx context.Context, endpoints ...*standalonepb.EndpointSpec) error {
 	for _, e := range endpoints {
 		b, err := s.bridge(ctx, e.GetNetwork())

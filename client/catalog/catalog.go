@@ -17,7 +17,7 @@ import (
 func noManager(err error) bool { return call.IsOnWorker(err) || call.IsNoCluster(err) }
 
 // inaccessible reports whether a call for the node's own objects failed because the caller may not manage them, or
-// because the daemon does not have them. Such a caller sees only the cluster's objects.
+// because the daemon does not support them. In both cases the caller sees only the cluster's objects.
 func inaccessible(err error) bool {
 	return errdefs.IsPermissionDenied(err) || errdefs.IsNotImplemented(err) || noManager(err)
 }

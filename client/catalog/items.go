@@ -69,7 +69,8 @@ func complete(i *systempb.Item, containers []*containerspb.Container, volumes []
 	}
 }
 
-// networkItem also keeps the networks of stopped containers, which could not start again without them.
+// networkItem converts a network to an item. A network of a stopped container counts as used, because the container
+// could not start again without it.
 func networkItem(n Network, containers []*containerspb.Container) *systempb.Item {
 	needed := slices.ContainsFunc(containers, func(c *containerspb.Container) bool {
 		return slices.ContainsFunc(c.GetStandalone().GetSpec().GetEndpoints(), func(e *standalonepb.EndpointSpec) bool {

@@ -90,7 +90,8 @@ func (s Networks) List(ctx context.Context) ([]Network, error) {
 	return all, nil
 }
 
-// Get resolves an ID, a name or an ID prefix. If the node and the cluster have the same name, it returns the bridge.
+// Get resolves an ID, a name or an ID prefix. If a bridge and a network of the cluster have the same name, it returns
+// the bridge.
 func (s Networks) Get(ctx context.Context, ref string) (Network, error) {
 	if b, err := s.bridge(ctx, ref); err == nil && b.is(ref) {
 		return b, nil
@@ -168,7 +169,8 @@ func (s Networks) Tasks(ctx context.Context) ([]*containerspb.Container, error) 
 	}), err
 }
 
-// withoutManager returns the predefined networks and those of the node's containers. Portainer's agent needs them.
+// withoutManager lists networks when the node is not a manager. It returns the predefined networks and the networks of
+// the node's containers, which Portainer's agent needs.
 func (s Networks) withoutManager(ctx context.Context) (views []*controlpb.NetworkView, err error) {
 	for _, n := range network.Predefined() {
 		views = append(views, &controlpb.NetworkView{Network: n})
@@ -222,8 +224,8 @@ func (s Networks) StandaloneID(ctx context.Context, ref string) string {
 	return ""
 }
 
-// NoContainer returns NotFound if a call for a task failed because there is no cluster, and otherwise err. Use it after
-// StandaloneID has found nothing.
+// NoContainer converts the error of a call for a task. It returns NotFound if the call failed because there is no
+// cluster. Any other error is returned unchanged. Use it after StandaloneID has found nothing.
 func NoContainer(err error, ref string) error {
 	if call.IsNoCluster(err) {
 		return errdefs.ErrNotFound.WithMessage("No such container: " + ref)

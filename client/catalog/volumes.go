@@ -64,7 +64,8 @@ func (v Volume) Docker() mobyvolume.Volume {
 // Unused reports whether pruning may remove the volume.
 func (v Volume) Unused() bool { return filter.UnusedVolume(v.withUsers()) }
 
-// withUsers returns a view for filters, in which the users on the node count as services.
+// withUsers returns a view for filters. The view lists the containers that use the volume on this node as if they were
+// services.
 func (v Volume) withUsers() *controlpb.VolumeView {
 	users := slices.Concat(v.GetServices(), v.Local.GetContainers())
 	if v.Local.GetMounted() && !v.InCluster {
@@ -139,10 +140,11 @@ func (s Volumes) local(ctx context.Context, name string) (*standalonepb.LocalVol
 	return r.GetVolume(), err
 }
 
-// Create defines a volume in the cluster or, without a manager, creates it on the node. A policy needs a cluster.
+// Create defines a volume in the cluster. If the node is not a manager, Create creates the volume on the node instead.
+// A volume with a policy can be created only in the cluster.
 func (s Volumes) Create(ctx context.Context, r *controlpb.CreateVolumeRequest) (Volume, error) {
 	name := r.GetSpec().GetName()
-	if v, _ := s.local(ctx, name); v.GetStandalone() { // the managers may not have received its report
+	if v, _ := s.local(ctx, name); v.GetStandalone() { // the managers may not have received the node's report yet
 		return Volume{}, fmt.Errorf("a volume named %q exists already: %w", name, errdefs.ErrAlreadyExists)
 	}
 	defined, err := s.cluster.CreateVolume(ctx, r)
@@ -163,8 +165,8 @@ func (s Volumes) Create(ctx context.Context, r *controlpb.CreateVolumeRequest) (
 	return localVolume(created.GetVolume()), errNode
 }
 
-// Remove removes a volume from all nodes, and returns the hostnames of those that are down. Of a standalone volume it
-// removes only this node's copy, because a volume of the same name on another node is unrelated.
+// Remove removes a volume from all nodes, and returns the hostnames of the nodes that are down. For a standalone
+// volume, it removes only this node's copy, because a volume of the same name on another node is unrelated.
 func (s Volumes) Remove(ctx context.Context, name string) (down []string, err error) {
 	v, errGet := s.Get(ctx, name)
 	if errGet != nil && !errdefs.IsNotFound(errGet) && !errdefs.IsPermissionDenied(errGet) { // removal is a separate permission

@@ -44,8 +44,8 @@ type Report struct {
 	Pending bool
 	// Idle is set if no task is desired, so there is no progress to show. Message gives the reason.
 	Idle bool
-	// Before is the number of slots, not counted in Running, that still serve with a task from before
-	// the change.
+	// Before is the number of slots in which a task from before the change is still serving. These slots are not
+	// counted in Running.
 	Before int
 	// Phase is the state of the rollout, and Message is its status message.
 	Phase   clusterpb.UpdateStatus_State

@@ -24,9 +24,8 @@ type Goal struct {
 	Version uint64
 	// Rollout is the version of the rollout status after the call. Older views are likewise ignored.
 	Rollout uint64
-	// Before is the service before the call. It is nil if the service is new, or if the call acted on
-	// the rollout itself. The command does not wait for a rollout that had already ended before the
-	// call.
+	// Before is the service before the call. With it, the command avoids waiting for a rollout that had already ended
+	// before the call. It is nil if the service is new, or if the call acted on the rollout itself.
 	Before *clusterpb.Service
 	// Rollback is set if the user requested a rollback, so a completed rollback is success.
 	Rollback bool
@@ -34,8 +33,7 @@ type Goal struct {
 	Run uint64
 }
 
-// After returns the goal of waiting for the change that returned svc. For a job, that includes its
-// current run.
+// After returns the goal for a command whose call returned svc. For a job, the goal includes the job's current run.
 func After(svc *clusterpb.Service) Goal {
 	return Goal{Version: svc.GetVersion(), Rollout: svc.GetUpdate().GetVersion(), Run: job.Current(svc.GetJob()).GetNumber()}
 }

@@ -1,5 +1,5 @@
-// Package eventmerge combines the events of a node's own objects with those in its cluster's journal. The CLI and the
-// Engine API share it.
+// Package eventmerge combines the events of a node's own objects with the events in its cluster's journal. The CLI and
+// the Engine API share it.
 //
 // Past events are ordered by time. New events are delivered as they arrive, so that a cluster without a leader does not
 // delay the node's events.
@@ -88,7 +88,8 @@ type follower struct {
 	request     *eventspb.WatchEventsRequest // requests the journal's events that were not yet received
 	interrupted func(error)
 	sink        sink
-	// reached is set once the daemon has responded. From then on, an open-ended stream waits for it to return.
+	// reached is set once the daemon has responded. From then on, an open-ended stream waits for an unavailable daemon
+	// to come back.
 	reached bool
 }
 
@@ -124,7 +125,8 @@ func (f *follower) replay(ctx context.Context, split time.Time) error {
 	return each(&eventspb.WatchEventsResponse{Events: tail[max(0, len(tail)-limit):]}, f.sink.nodeID)
 }
 
-// interleave inserts the pending events that precede the last of a list. It returns the result and the other pending events.
+// interleave merges pending events into list by time, up to the last event of list. It returns the merged events and
+// the remaining pending events.
 func interleave(list, pending []*eventspb.Event) (merged, rest []*eventspb.Event) {
 	for _, e := range list {
 		for len(pending) > 0 && pending[0].GetTime().AsTime().Before(e.GetTime().AsTime()) {
@@ -135,7 +137,8 @@ func interleave(list, pending []*eventspb.Event) (merged, rest []*eventspb.Event
 	return merged, pending
 }
 
-// followCluster delivers the new events of each cluster that the node is in, until the requested time.
+// followCluster delivers the new events of the node's current cluster until the requested end time. It continues when
+// the node leaves a cluster or joins another.
 func (f *follower) followCluster(ctx context.Context) error {
 	for {
 		attempt := timestamppb.Now()

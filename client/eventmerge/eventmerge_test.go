@@ -45,7 +45,7 @@ func TestPastEventsAreOrderedAndNotRepeated(t *testing.T) {
 		inJournal(2, "image", "load", "sha256:a", "here"),  // repeats the tag
 		inJournal(3, "image", "pull", "sha256:a", "there"), // another node
 		inJournal(5, "volume", "destroy", "data", "here"),  // another change
-		inJournal(99, "volume", "create", "data", "here"),  // too late to repeat the first create
+		inJournal(99, "volume", "create", "data", "here"),  // too late to be a duplicate of the first create
 	}, []*eventspb.Event{onNode(1, "image", "tag", "sha256:a"), onNode(4, "volume", "create", "data"), onNode(100, "container", "die", "c")})
 	if got, want := delivered(t, nil, append(merged, later...)), "tag pull create destroy create die"; got != want {
 		t.Errorf("got %q, want %q", got, want)

@@ -48,7 +48,7 @@ func readNode(ctx context.Context, conn grpc.ClientConnInterface, r *standalonep
 			err = each(response.GetEvents())
 		}
 	}
-	// A daemon without the service treats the call as one for its cluster.
+	// A daemon that does not have this service treats the call as a cluster call, and may return these errors.
 	unserved := call.IsOnWorker(err) || call.IsNoCluster(err) || call.IsLocked(err)
 	if errors.Is(err, io.EOF) || inaccessible(err) || unserved {
 		return nil

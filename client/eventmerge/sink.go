@@ -39,7 +39,7 @@ func (s *sink) setNodeID(id string) {
 	s.nodeID = id
 }
 
-// deliver modifies r.
+// deliver passes r to the handler, after removing filtered and duplicate events from r in place.
 func (s *sink) deliver(r *eventspb.WatchEventsResponse) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -47,10 +47,12 @@ func (s *sink) deliver(r *eventspb.WatchEventsResponse) error {
 		if e.GetPosition() != nil {
 			return s.isEcho(e)
 		}
-		// Details would drop these attributes in favor of the empty fields.
+		// Copy the attributes to the fields. Otherwise Details would replace the attributes with the empty fields.
 		e.Name, e.Image = cmp.Or(e.GetName(), e.GetAttributes()["name"]), cmp.Or(e.GetImage(), e.GetAttributes()["image"])
 		if !s.selects(e) {
-			return true // not recorded, because the filter may select the journal's event, whose action can differ
+			// Do not record the event: the filter may still select its duplicate in the journal, whose action can
+			// differ.
+			return true
 		}
 		s.record(e)
 		return false
@@ -75,8 +77,9 @@ func (s *sink) record(e *eventspb.Event) {
 	}
 }
 
-// isEcho reports whether an event in the journal repeats a node event. The managers derive events from the node's
-// lists of images and volumes. The node does not report all of those changes itself, such as the pull for a task.
+// isEcho reports whether an event in the journal duplicates a node event. The managers derive events from the node's
+// lists of images and volumes. Only some of these events are duplicates, because the node publishes no event for some
+// changes, such as an image pull for a task.
 func (s *sink) isEcho(e *eventspb.Event) bool {
 	return e.GetNodeId() == s.nodeID && slices.ContainsFunc(changesOf(e), func(c change) bool {
 		at, ok := s.reported[c]

@@ -79,7 +79,7 @@ func find(ctx context.Context, dir, host string) (types.AuthConfig, error) {
 	if host == "docker.io" {
 		key = credential.HubAddress
 	}
-	// An empty config has only the logins of the variable.
+	// An empty config file object returns only the logins in DOCKER_AUTH_CONFIG.
 	if a, err := configfile.New("").GetAuthConfig(key); err != nil || a != (types.AuthConfig{}) || dir == "" {
 		return a, err
 	}

@@ -166,9 +166,9 @@ func (h Host) has(a netip.Addr) bool {
 // be detected for a node behind a router or with a separate data path address.
 func (h Host) Lost(s Settings) bool { return s.Advertise.Addr() == s.DataPath && !h.has(s.DataPath) }
 
-// Successor returns the address that has replaced a lost address: the host's only address in the same
-// network. Addresses in other networks are ignored, because they may belong to a bridge or a VPN. Otherwise
-// the node would move to such an address whenever its link is down and no other address remains.
+// Successor returns the address that has replaced a lost address: the host's only address in the same network.
+// Addresses in other networks are ignored, because they may belong to a bridge or a VPN. If they were not ignored, the
+// node would move to a bridge or VPN address whenever its link is down and only that address remains.
 func (h Host) Successor(s Settings) (netip.Addr, bool) {
 	own, _ := h.InUse()
 	var found []netip.Addr

@@ -98,8 +98,8 @@ func (l *Log) named(name string) *series {
 	return l.series[slices.IndexFunc(l.series, func(s *series) bool { return s.files.name == name })]
 }
 
-// Applying returns a function that receives the records of each raft log entry that a manager
-// applies. The function never blocks and skips entries that are already in the log.
+// Applying returns a function that receives the records of each raft log entry that a manager applies. The function
+// never blocks and skips entries that are already in the audit log.
 func (l *Log) Applying(ctx context.Context) func([]*auditpb.Record) {
 	for _, name := range []string{changes, copies} {
 		s := l.named(name)
@@ -152,8 +152,8 @@ func (l *Log) add(name string, r *auditpb.Record) {
 	if !s.allowed.take(r, len(line)) {
 		s = l.named(excess)
 	}
-	// After one record is lost, drop all records until the gap record is queued, so that it appears
-	// where they are missing.
+	// After one record is lost, drop all records until the gap record is queued, so that the gap record takes the place
+	// of the missing records.
 	if err == nil && s.lost == 0 && s.queued+len(line) <= maxQueued {
 		l.enqueue(s, line)
 	} else if s.lost++; s.lost == 1 {

@@ -157,7 +157,7 @@ func (r *Recorder) record(ctx context.Context, o outcome) {
 // newRecord returns the record of a call that has passed the rate limit.
 func (r *Recorder) newRecord(who *callpb.Attribution, o outcome, result string, err error) *auditpb.Record {
 	who.RequestId = cmp.Or(who.GetRequestId(), o.stream)
-	// The holder of a revoked credential is named, but keeps the series and the limits of an anonymous caller.
+	// Name the former owner of a revoked credential. The series and the rate limit remain those of an anonymous caller.
 	if who.GetUser() == audit.Anonymous && who.GetCredential() != "" && r.FormerOwner != nil {
 		who.User = cmp.Or(r.FormerOwner(who.GetCredential()), audit.Anonymous)
 	}
@@ -192,7 +192,8 @@ func seriesOf(p call.Principal, result string, started bool) string {
 	case result == audit.OK, started:
 		return calls
 	case result == audit.Unknown && p.Kind != call.Manager:
-		return calls // not refusals: a caller could exhaust that limit, then disconnect early to avoid a record
+		// Do not use refusals: a caller could exhaust its rate limit there, then disconnect early to avoid a record.
+		return calls
 	}
 	return refusals
 }

@@ -37,8 +37,9 @@ func (r *Recorder) Stream(in grpc.ServerStream, method string, serve func(grpc.S
 	s := &stream{RecordedStream: call.RecordedStream{ServerStream: in}, recorder: r, method: method}
 	if rule.Audited {
 		d := call.Describe(method)
-		// Two kinds of client stream start only with the first response: a call for the leader, because only
-		// the leader checks it, and a session, which responds once its process is running.
+		// A client stream normally counts as started at the handler's second receive. Two kinds count as started only
+		// at the first response: a call for the leader, because only the leader checks the call, and a session, which
+		// responds once its process is running.
 		s.startsOnSend, s.startsOnRecv = d.IsStreamingServer(), d.IsStreamingClient() && !rule.Leader && !s.isSession()
 	}
 	err := serve(s)

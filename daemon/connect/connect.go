@@ -51,9 +51,9 @@ func (c Connector) Relaying(nodeID, addr string) (*grpc.ClientConn, error) {
 	return c.asManager().client(addr, mtls.Peer{NodeID: nodeID})
 }
 
-// asManager returns a Connector that fails to connect once the node has a worker certificate, as a
-// demoted node does just before it restarts. Otherwise its forwarded calls would be attributed to
-// the node itself.
+// asManager returns a Connector that fails to connect once the node has a worker certificate. A demoted node has a
+// worker certificate just before it restarts. If it forwarded calls with that certificate, they would be attributed to
+// the node instead of the original caller.
 func (c Connector) asManager() Connector {
 	current := c.Credentials
 	c.Credentials = func() *mtls.Credentials {

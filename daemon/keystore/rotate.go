@@ -62,9 +62,9 @@ func (s *Store) Apply(p Policy, files ...Resealer) error {
 	return s.save(keyFile{current: s.file.current, lock: lock, version: p.Version})
 }
 
-// begin returns the key file to use while files are being resealed. A new unlock key takes effect
-// immediately. If the unlock key is being removed, the file stays locked during resealing, so that the data
-// keys that it protected are never written in cleartext.
+// begin returns the key file to use while files are being resealed. A new unlock key takes effect immediately. If the
+// unlock key is being removed, the file stays locked during resealing, so that the data keys that were protected by the
+// unlock key are never written in cleartext.
 func (f keyFile) begin(lock *seal.Key, version uint64) keyFile {
 	f.version = version
 	unchanged := f.current != nil && f.lock.Equal(lock)

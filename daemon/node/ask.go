@@ -52,8 +52,8 @@ func (m *member) otherManagers() []string {
 // request. If a task's request times out, the task is retried.
 const inventoryTimeout = 5 * time.Second
 
-// ImageUsers queries the managers for the objects that still need an image on this node. Outside a
-// cluster nothing needs it. Unavailable means that no manager could respond.
+// ImageUsers queries the managers for the objects that still need an image on this node. Outside a cluster nothing
+// needs the image. Unavailable means that no manager could respond.
 func ImageUsers(ctx context.Context, n *Node, r *dispatchpb.FindImageUsersRequest) (users *dispatchpb.FindImageUsersResponse, err error) {
 	m := n.member.Load()
 	if m == nil {

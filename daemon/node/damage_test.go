@@ -34,7 +34,7 @@ func TestLostIdentity(t *testing.T) {
 	}
 }
 
-// TestCrashBeforeCredentials resumes after a restore that has written all but the credentials.
+// TestCrashBeforeCredentials resumes after a restore that has written everything except the credentials.
 func TestCrashBeforeCredentials(t *testing.T) {
 	n := New(Config{Network: struct{ Network }{}, StateDir: t.TempDir(), Log: slog.New(slog.DiscardHandler)})
 	restored := origin{restore: func() error { return os.Mkdir(n.cfg.raftDir(), 0o700) }}

@@ -72,8 +72,8 @@ func finder(m *member) inside.Finder {
 	}
 }
 
-// knownTasks yields the tasks in a manager's state. A manager that starts without a quorum cannot apply its
-// log, so it adds the tasks that its own worker runs.
+// knownTasks yields the tasks in a manager's state. A manager that starts without a quorum cannot apply its log, so
+// without a leader knownTasks also yields the tasks that this node's worker runs.
 func knownTasks(m *member) iter.Seq[*clusterpb.Task] {
 	now := m.store.State()
 	if leader, _ := m.store.Leader(); leader != "" {

@@ -87,7 +87,7 @@ func volumeWarnings(n *Node) ([]string, error) {
 	return append(warnings, volume.RemovalAdvice(settings.GetFormat() >= format.Third)), nil
 }
 
-// volumeUsers maps volume names to services. A worker can use only its own tasks for this.
+// volumeUsers maps volume names to services. On a worker, the result covers only the worker's own tasks.
 func volumeUsers(m *member, hostname string) map[string][]string {
 	if m.store != nil {
 		return m.store.State().VolumeUsers()
@@ -133,7 +133,7 @@ func isOnlyMember(s *raftstore.Store) bool {
 	return len(members) == 1 && members[0].ID == s.ID()
 }
 
-// resign transfers leadership if this node is the leader, so that another leader removes its vote.
+// resign transfers leadership if this node is the leader, so that the next leader can remove this node from the voters.
 func (m *member) resign(ctx context.Context) error {
 	if m.manager == nil || !m.store.IsLeader() {
 		return nil

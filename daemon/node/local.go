@@ -38,7 +38,7 @@ type Answers interface {
 // that can open the socket has full access.
 func (n *Node) ServeLocal(ctx context.Context, l net.Listener, s Answers) error {
 	select {
-	case <-n.resumed: // clients that connect earlier wait until then
+	case <-n.resumed: // clients that connect earlier wait until the node has resumed
 	case <-ctx.Done():
 		return l.Close()
 	}

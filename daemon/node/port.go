@@ -138,8 +138,8 @@ func unauthenticatedLimits() []grpc.ServerOption {
 	}
 }
 
-// localReads describes the methods of LocalService that a remote client needs to serve the Engine API to its helper
-// programs. Changes of membership remain limited to the socket.
+// localReads describes the methods of LocalService that are served on the control port. A remote client needs them to
+// serve the Engine API to its helper programs. Membership changes are available only on the socket.
 func localReads() *grpc.ServiceDesc {
 	desc := nodepb.LocalService_ServiceDesc
 	desc.Streams = nil

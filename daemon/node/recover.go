@@ -166,8 +166,7 @@ type recoveryOptions interface {
 	GetForce() bool
 }
 
-// preview plans a recovery. It returns an error if the plan is rejected, unless the mode overrides
-// that.
+// preview plans a recovery. It returns an error if the plan is rejected, except for a dry run or a forced recovery.
 func (r recoverer) preview(ctx context.Context, st *state.State, c recovery.Case, dial recovery.Dial, how recoveryOptions) (recovery.Plan, error) {
 	if ctx.Err() != nil { // nodes that did not respond to a canceled survey may still be up
 		return recovery.Plan{}, context.Cause(ctx)

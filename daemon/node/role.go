@@ -43,7 +43,7 @@ func (f *roleFollower) update(s *dispatchpb.Settings) {
 
 // run requests any missing certificate or vote until ctx is done.
 func (f *roleFollower) run(ctx context.Context) error {
-	// Wait for the bootstrap or join that started this member, which obtains the vote itself.
+	// Wait until the bootstrap or join that started this member has finished, because it makes the node a voter itself.
 	if end, err := f.member.node.begin(ctx); err == nil {
 		end()
 	}

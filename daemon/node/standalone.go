@@ -28,7 +28,7 @@ type Standalone struct {
 	Inside     *inside.Server
 }
 
-// serveStandalone starts the in-process server for standalone containers, if the node has any.
+// serveStandalone starts the in-process server for standalone containers, if the node supports them.
 func serveStandalone(ctx context.Context, n *Node) (stop func() error, err error) {
 	servers := n.cfg.Standalone
 	if servers == nil {

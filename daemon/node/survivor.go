@@ -147,7 +147,8 @@ func (s *survivor) Announce(ctx context.Context, req *recoverypb.AnnounceRequest
 	m, notice := s.member, recovery.Notice{Epoch: req.GetEpoch(), At: req.GetAt().AsTime(), Managers: req.GetManagers()}
 	if m.store != nil {
 		index, _ := raftstore.LastEntry(m.store)
-		// A removed manager keeps its log until it leaves the cluster, because no one asked to discard the log.
+		// A removed manager keeps its log until it leaves the cluster, because the operator has not requested that the
+		// log be discarded.
 		notice.Removed = req.GetRemoved() && index < notice.Epoch
 		notice.Outdated = !req.GetRemoved() && 0 < index && index < notice.Epoch
 	}

@@ -80,9 +80,8 @@ func disconnect(ctx context.Context, f *finder) {
 	f.cfg.Log.Warn("no manager recorded this daemon's shutdown: the node may be marked down", "within", time.Since(began).Round(time.Second))
 }
 
-// order returns the managers to try: the local one first, then the others shuffled. The manager
-// that did not respond comes last, because waiting for it would delay the node's heartbeats to the
-// others.
+// order returns the managers to try: the local one first, then the others shuffled. The manager that did not respond
+// comes last, because waiting for it would delay the node's session with another manager.
 func order(local, silent string, managers []string) []string {
 	others := slices.Clone(managers)
 	rand.Shuffle(len(others), func(i, j int) { others[i], others[j] = others[j], others[i] }) //nolint:gosec // load balancing, not security-sensitive

@@ -2,12 +2,12 @@ package lease
 
 import "time"
 
-// Outage is the time without a working leader after which a node may have stopped without being able to
-// announce it. A stopping daemon waits longer than this for an election.
+// Outage is the time without a working leader that counts as an outage. During an outage, a node may stop without being
+// able to announce it. A stopping daemon waits longer than Outage for an election.
 const Outage = 3 * time.Second
 
-// Excuse records that an outage ends now. A node that stays silent may have been stopped on purpose
-// during the outage, so [Table.Postpone] treats it as an announced stop.
+// Excuse records that an outage ends now. A node that stays silent may have been stopped on purpose during the outage,
+// so [Table.Postpone] treats its silence as an announced stop.
 func (l *Table) Excuse(now time.Time) {
 	for id, n := range l.nodes {
 		if n.left.IsZero() && id != l.leader.id {

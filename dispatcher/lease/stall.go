@@ -15,11 +15,10 @@ type leader struct {
 	id string // the leader's node ID
 	// ticked is the time of the last Tick.
 	ticked time.Time
-	// heardSelf and heardAny are the times of the last message from its own worker, and from
-	// any worker.
+	// heardSelf and heardAny are the times of the last message from the leader's own worker, and from any worker.
 	heardSelf, heardAny time.Time
-	// rejected is set when the registration of its own worker is rejected, and cleared by that worker's
-	// next message.
+	// rejected is set when the registration of the leader's own worker is rejected, and cleared by that worker's next
+	// message.
 	rejected bool
 	// recovered is the end of the period in which nodes may reconnect after the leader's last stall.
 	recovered time.Time

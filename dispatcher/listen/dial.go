@@ -10,9 +10,9 @@ import (
 	"github.com/muster/muster/dispatcher/mtls"
 )
 
-// DialRaft uses dial to open a raft stream to the manager nodeID at addr. It rejects any other
-// manager at that address. The peer is verified on return, but the first read shows whether the
-// manager accepted this node. ctx limits the dial.
+// DialRaft uses dial to open a raft stream to the manager nodeID at addr. It rejects any other manager at that address.
+// On return, this node has verified the manager, but only the first read shows whether the manager accepted this node.
+// ctx limits the dial.
 func DialRaft(ctx context.Context, nodeID, addr string, dial func(ctx context.Context, addr string) (net.Conn, error), current func() *mtls.Credentials) (net.Conn, error) {
 	conn, err := dial(ctx, addr)
 	if err != nil {

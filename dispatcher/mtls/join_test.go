@@ -130,7 +130,7 @@ func TestJoinWaitsForTheManagersRenewal(t *testing.T) {
 	expired, renewed := ca.IssueUntil("m1", mtlstest.Manager, time.Now().Add(-time.Minute)), ca.Issue("m1", mtlstest.Manager)
 	var handshakes atomic.Int32
 	addr := serveWithCurrent(t, func() *mtls.Credentials {
-		if handshakes.Add(1) <= 2 { // for the root, and for the first request
+		if handshakes.Add(1) <= 2 { // one handshake fetches the root, one sends the first request
 			return expired
 		}
 		return renewed

@@ -59,8 +59,8 @@ func addressesIn(v View, svc *clusterpb.Service, n *clusterpb.Network) (prefixes
 	return prefixes
 }
 
-// withCallees extends the set of changed services with the services that list them as callers, by
-// their current or previous name.
+// withCallees returns the changed services, plus every service whose allow list names a changed service. It checks both
+// the current and the previous name of each changed service.
 func (m *mesh) withCallees(v View, changed map[string]struct{}) map[string]struct{} {
 	all := changed
 	add := func(name string) {

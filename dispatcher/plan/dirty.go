@@ -12,9 +12,8 @@ import (
 
 // dirty records the parts that may differ from the last plan.
 type dirty struct {
-	// nodes lists the nodes whose tasks changed. peers lists the nodes that changed or whose addresses
-	// changed. services lists the services whose ports or endpoints changed, and the
-	// nodes whose standalone containers did.
+	// nodes lists the nodes whose tasks changed. peers lists the nodes that changed or whose addresses changed.
+	// services lists the services whose ports or endpoints changed, and the nodes whose standalone containers changed.
 	nodes, peers, services map[string]struct{}
 	// images is set if a node's images may have changed. settings is set if managers, keys, networks
 	// or the cluster object changed.

@@ -34,7 +34,7 @@ func containersOn(v View, nodeID string) (list []*dispatchpb.MeshService) {
 	return list
 }
 
-// withoutNames returns endpoints as their own node needs them.
+// withoutNames returns copies of endpoints without their DNS names, for the settings of the endpoints' own node.
 func withoutNames(endpoints []*clusterpb.NodeEndpoint) (list []*clusterpb.NodeEndpoint) {
 	for _, e := range endpoints {
 		list = append(list, &clusterpb.NodeEndpoint{Id: e.GetId(), NetworkId: e.GetNetworkId(), Addresses: e.GetAddresses()})

@@ -113,8 +113,9 @@ func endpointOf(v View, t *clusterpb.Task, a *clusterpb.Attachment) *dispatchpb.
 	return e
 }
 
-// addUnready adds the tasks that should run but do not serve to a service's entries, which are keyed by
-// network ID. The members of a clustered application must find each other before they can become healthy.
+// addUnready adds a service's unready tasks to its entries, which are keyed by network ID. An unready task should run
+// but is not serving. These tasks are listed because the members of a clustered application must find each other before
+// they can become healthy.
 //
 // A task that cannot be reached still reserves the hostname in its spec. Otherwise that name would resolve to
 // another stack's task or to an external host in the meantime.

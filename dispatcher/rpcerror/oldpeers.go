@@ -10,8 +10,8 @@ import (
 	"github.com/muster/muster/proto/call"
 )
 
-// oldImageError matches the error for an image that cannot be resolved. An old manager may have
-// forwarded it from a newer leader, so it covers the wording of both.
+// oldImageError matches the error for an image that cannot be resolved. An old manager may have forwarded it from a
+// newer leader, so the pattern covers both the old and the new wording.
 var oldImageError = regexp.MustCompile(`image "([^"]+)": (no node (holds|has) it|only worker )`)
 
 // reasonFromText infers the reason of a status that has no ErrorInfo. Daemons up to release 08fe4ff7

@@ -164,7 +164,8 @@ func usedAddrs(groups ...map[string]*sandbox) map[netip.Addr]bool {
 	return used
 }
 
-// allocatePorts adds the bindings to a sandbox, also after an error. m.mu must be held.
+// allocatePorts allocates the ports and adds their bindings to a sandbox. After an error, the sandbox keeps the
+// bindings that were already allocated. m.mu must be held.
 func (m *Manager) allocatePorts(ctx context.Context, s *sandbox, ports []*standalonepb.PortBinding) error {
 	// Fixed ports come first, so that a choice from a range cannot take one of them.
 	byChoices := func(a, b *standalonepb.PortBinding) int { return cmp.Compare(size(hostPorts(a)), size(hostPorts(b))) }
@@ -197,8 +198,8 @@ func (m *Manager) proxyTarget(sandboxID string) func() netip.Addr {
 }
 
 // replace switches the rules and the resolver from the sandbox "from" to the sandbox "to". If "to" has no ID, the
-// current sandbox is removed. The addresses of "from" stay reserved until finish. The channel is closed when the
-// resolver has the change.
+// current sandbox is removed. The addresses of "from" stay reserved until finish is called. The channel is closed when
+// the resolver has applied the change.
 func (m *Manager) replace(from, to *sandbox) (resolvable <-chan struct{}, err error) {
 	m.mu.Lock()
 	if from.id != "" {
@@ -219,7 +220,8 @@ func (m *Manager) replace(from, to *sandbox) (resolvable <-chan struct{}, err er
 	return resolvable, deleteFlows(slices.Concat(from.ports, to.ports))
 }
 
-// finish ends a change, and frees the addresses and ports that only from had.
+// finish completes a change. It frees the addresses and ports that the sandbox "from" had and the sandbox "to" does not
+// have.
 func (m *Manager) finish(ctx context.Context, sandboxID string, from, to *sandbox) {
 	m.Connector.release(ctx, from.without(to))
 	m.mu.Lock()

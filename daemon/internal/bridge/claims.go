@@ -49,8 +49,8 @@ func foreignClaims(cluster *ingress.Want, self string) ([]claim, error) {
 	return claims, err
 }
 
-// checkOverlap returns an error if a network would make addresses of a claim unreachable. It names the
-// last such claim, so the owner of a bridge takes precedence over its device.
+// checkOverlap returns an error if a network would make addresses of a claim unreachable. If several claims overlap,
+// the error names the last one. It therefore names the network that owns a bridge instead of the bridge's device.
 func checkOverlap(n *network, claims []claim) (err error) {
 	for _, s := range n.subnets {
 		for _, c := range claims {

@@ -25,7 +25,8 @@ func planDirectory(sandboxes map[string]*sandbox) *directory {
 		byName[s.name], byName[s.id] = s, s
 	}
 	for _, s := range sandboxes {
-		// The container's own servers are queried from its namespace, so they may be in an internal network.
+		// DNS servers that the container specifies are queried from the container's namespace, so they work even in an
+		// internal network.
 		c := names.Client{ID: s.id, Source: names.Standalone, Netns: s.netns, Upstreams: s.upstreams, Internal: s.external() == nil && len(s.upstreams) == 0}
 		for _, e := range s.endpoints {
 			c.Networks = append(c.Networks, e.network.id)
@@ -59,8 +60,8 @@ func (d *directory) addEndpoint(s *sandbox, e *endpoint) {
 	d.services[key] = names.Service{Key: key, Aliases: all, Endpoints: []names.Endpoint{{Addrs: e.hostAddrs()}}}
 }
 
-// linkedHosts returns the names that an endpoint's links add. A link to a container that does not run
-// in the network adds none.
+// linkedHosts returns the names that an endpoint's links add. A link adds no name if its target container is not
+// running in the network.
 func linkedHosts(e *endpoint, byName map[string]*sandbox) (hosts []names.Host) {
 	for _, link := range e.links {
 		name, alias, _ := strings.Cut(link, ":")
@@ -81,7 +82,7 @@ func linkedHosts(e *endpoint, byName map[string]*sandbox) (hosts []names.Host) {
 	return hosts
 }
 
-// since returns the update from an earlier directory. If that is nil, the update is Whole.
+// since returns the update that turns an earlier directory into d. If earlier is nil, the update is complete (Whole).
 func (d *directory) since(earlier *directory) (u names.Update) {
 	if u.Whole = earlier == nil; u.Whole {
 		earlier = &directory{}

@@ -22,7 +22,7 @@ const (
 	optionSysctls   = "com.docker.network.endpoint.sysctls"
 )
 
-// vethPrefix starts the names of the host ends of veths.
+// vethPrefix is the name prefix for the host end of a veth.
 const vethPrefix = "mv"
 
 var interfaceSysctl = sync.OnceValue(func() *regexp.Regexp {

@@ -54,8 +54,8 @@ type firewall struct {
 	applied *ruleset.Table
 }
 
-// sync applies the current plan. It reads the kernel only after an error, because closing the socket for
-// that can wait for RCU.
+// sync applies the current plan. It reads the kernel's table only after an error, because a read opens a netlink
+// socket, and closing that socket can wait for RCU.
 func (f *firewall) sync() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -116,8 +116,8 @@ func (f *firewall) apply() (err error) {
 	return err
 }
 
-// deleteFlows deletes the UDP and SCTP flows to host ports whose target has changed. A busy flow never
-// expires, and would keep its old translation. TCP needs nothing: a reset ends the connection.
+// deleteFlows deletes the UDP and SCTP flows to host ports whose target has changed. A busy flow never expires, and
+// would keep its old translation. TCP flows are not deleted, because a reset ends the connection.
 func deleteFlows(changed []*binding) error {
 	byProtocol := make(map[byte][]*binding)
 	for _, b := range changed {

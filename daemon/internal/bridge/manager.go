@@ -67,8 +67,8 @@ type Manager struct {
 	restored     chan struct{}
 	markRestored func()
 
-	// mu guards the fields below. It is not held while a namespace is configured, and is acquired after
-	// the mutex of a firewall.
+	// mu guards the fields below. It is not held while a namespace is configured. Lock order: a firewall's mutex first,
+	// then mu.
 	mu        sync.Mutex
 	networks  registry
 	lastUsed  map[string]time.Time // by ID, for the networks that have a bridge
@@ -99,7 +99,8 @@ func New(cfg Config) (*Manager, error) {
 	m.Connector = &Connector{m: m, cluster: cfg.Overlays, changed: wait.NewSignal()}
 	m.Prober = &Prober{m: m}
 	m.markRestored = sync.OnceFunc(func() { close(m.restored) })
-	if _, err := os.Stat(cfg.NetnsDir); err != nil { // it exists before any other kernel state does
+	// NetnsDir is created before any kernel state, so there is nothing to restore if it is missing.
+	if _, err := os.Stat(cfg.NetnsDir); err != nil {
 		m.markRestored()
 	}
 	if err := m.networks.load(cfg.Log); err != nil {
@@ -178,8 +179,9 @@ func (m *Manager) users(n *network) []*sandbox {
 	return slices.DeleteFunc(all, func(s *sandbox) bool { return s.in(n.id) == nil })
 }
 
-// activate creates a network's bridge if it is missing. The host may have gained an overlapping network
-// meanwhile. An allocated subnet is then replaced, so activate returns the current network. m.mu must be held.
+// activate creates a network's bridge if it is missing, and returns the network, which may have changed. While the
+// bridge was missing, the host may have gained an overlapping network. In that case, activate replaces an automatically
+// allocated subnet. m.mu must be held.
 func (m *Manager) activate(n *network) (*network, error) {
 	link, err := findBridge(n)
 	if err != nil {

@@ -91,7 +91,7 @@ func (n *network) setOption(key, value string) (want string) {
 			return "a number from " + strconv.Itoa(least) + " to 65535"
 		}
 	case optionDevice:
-		// The cluster's rules match the devices of tasks by their prefix.
+		// The prefix is reserved, because the cluster's rules identify the devices of tasks by it.
 		if n.device = cmp.Or(value, n.device); !deviceName().MatchString(n.device) || strings.HasPrefix(n.device, ingress.TaskLinkPrefix) {
 			return "a device name of at most 15 characters that does not start with " + ingress.TaskLinkPrefix
 		}
@@ -125,8 +125,8 @@ func (n *network) hasIPv6() bool {
 	return slices.ContainsFunc(n.subnets, func(s subnet) bool { return s.prefix.Addr().Is6() })
 }
 
-// planSubnets returns a subnet for each of a network's families: the specified one, or else a free one.
-// As in Docker, a subnet of a disabled family is only stored.
+// planSubnets returns a subnet for each of a network's families: the specified one, or else a free one. As in Docker, a
+// subnet of a disabled family is stored but not used.
 func planSubnets(record *standalonepb.Bridge, pools []Pool, taken []netip.Prefix) (subnets []*standalonepb.Subnet, err error) {
 	spec := record.GetSpec()
 	var v4, v6 *standalonepb.Subnet

@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	// gatewayNetwork provides external access to the containers that have no other bridge with it.
+	// gatewayNetwork provides external access to a container if none of the container's other bridges does.
 	gatewayNetwork = "muster_gwbridge"
 	// assignmentTimeout limits the wait for the worker to receive a new endpoint.
 	assignmentTimeout = 10 * time.Second
@@ -58,8 +58,8 @@ func overlayNetwork(record *clusterpb.Network) *network {
 	return n
 }
 
-// resolve finds a bridge or else a network of the cluster, but prefers an exact match to an ID prefix. A network that a
-// container is in needs no manager.
+// resolve finds a network among the bridges, and then in the cluster. An exact match takes precedence over an ID
+// prefix. If a container on this node is already in the network, no manager is queried.
 func (c *Connector) resolve(ctx context.Context, ref string) (*network, error) {
 	c.m.mu.Lock()
 	n, err := c.m.networks.find(ref)
@@ -114,8 +114,8 @@ func overlayEndpoints(sandboxes map[string]*sandbox) map[string]*endpoint {
 	return all
 }
 
-// register stores the endpoints of next in the cluster, unless they are unchanged, and sets the addresses of new ones.
-// It then attaches the new ones to the data plane. next must be pending, or reconcile would release them.
+// register stores the new and changed endpoints of next in the cluster. For each new endpoint, it sets the addresses
+// and attaches the endpoint to the data plane. next must be pending. Otherwise reconcile would release the endpoints.
 func (c *Connector) register(ctx context.Context, from, next *sandbox) error {
 	for _, e := range next.endpoints {
 		old := from.in(e.network.id)
@@ -160,7 +160,8 @@ func (c *Connector) put(ctx context.Context, s *sandbox, e *endpoint) (addrs []n
 	return addrs, nil
 }
 
-// plug creates an endpoint's device once the worker has the endpoint, and with it the network's rules and names.
+// plug creates an endpoint's device. It first waits until the worker has received the endpoint, because the network's
+// rules and names arrive with the endpoint.
 func (c *Connector) plug(ctx context.Context, s *sandbox, e *endpoint) error {
 	waiting, cancel := context.WithTimeout(ctx, assignmentTimeout)
 	defer cancel()
@@ -185,7 +186,7 @@ func assigned(w *ingress.Want) map[string]bool {
 	return ids
 }
 
-// release frees those of the endpoints that are in networks of the cluster.
+// release frees the given endpoints. It skips endpoints in bridge networks.
 func (c *Connector) release(ctx context.Context, endpoints []*endpoint) {
 	for _, e := range endpoints {
 		if e.isOverlay() {
@@ -196,8 +197,8 @@ func (c *Connector) release(ctx context.Context, endpoints []*endpoint) {
 	}
 }
 
-// addGateway adds a request for the gateway network if only networks of the cluster allow external access. It creates
-// that network if it is missing. c.m.mu must be held.
+// addGateway adds a request for the gateway network if all of the container's non-internal networks are networks of the
+// cluster, and there is at least one. It creates the gateway network if it is missing. c.m.mu must be held.
 func (c *Connector) addGateway(requests []request) ([]request, error) {
 	external := slices.DeleteFunc(slices.Clone(requests), func(r request) bool { return r.network.internal })
 	if len(external) == 0 || slices.ContainsFunc(external, func(r request) bool { return !r.isOverlay() }) {

@@ -125,8 +125,8 @@ type portTable struct {
 	next uint32
 }
 
-// hostPorts returns the host ports that a PortBinding allows. Without a port, they lie between the ranges
-// from which the cluster assigns ports.
+// hostPorts returns the host ports that a PortBinding allows. If the binding specifies no host port, the result is the
+// gap between the cluster's ingress and host port ranges.
 func hostPorts(given *standalonepb.PortBinding) port.Range {
 	if given.GetPublished() == 0 {
 		return port.Range{First: port.IngressRange().Last + 1, Last: port.HostRange().First - 1}

@@ -12,8 +12,8 @@ import (
 // warnPeriod is how often the host's firewalls are read while a bridge exists.
 const warnPeriod = time.Minute
 
-// Prober detects host firewalls that drop the traffic of bridge networks. An accept in our tables does not
-// override them.
+// Prober detects host firewalls that drop the traffic of bridge networks. An accept rule in our tables does not
+// override a drop in another table.
 type Prober struct {
 	m     *Manager
 	probe ingress.BridgeProbe
@@ -48,7 +48,7 @@ func (p *Prober) Diagnose() []ingress.Finding {
 	return nil
 }
 
-// warn logs each new finding once. A node outside a cluster has no conditions that would show it.
+// warn logs each new finding once. The log is needed because a node outside a cluster reports no node conditions.
 func (p *Prober) warn(ctx context.Context) {
 	if time.Since(p.checked) < warnPeriod || !p.InUse() {
 		return

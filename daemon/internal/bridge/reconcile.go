@@ -15,7 +15,7 @@ import (
 // Changed must be called when the result of Config.Cluster changes. It does not block.
 func (c *Connector) Changed() { c.changed.Notify() }
 
-// run keeps the endpoints that the cluster stores equal to those of the containers, until ctx is done.
+// run keeps the endpoints that the cluster stores equal to the endpoints of the containers, until ctx is done.
 func (c *Connector) run(ctx context.Context) {
 	if c.m.awaitRestore(ctx) != nil {
 		return
@@ -39,8 +39,9 @@ func (c *Connector) run(ctx context.Context) {
 	}
 }
 
-// reconcile releases the endpoints that no container has, and repairs those that the cluster lacks. It also repairs
-// the unverified ones, whose devices an interrupted change may have deleted, and removes them from that map.
+// reconcile releases the cluster's endpoints that belong to no container, and repairs the containers' endpoints that
+// are missing from the cluster. It also repairs the endpoints in unverified, because an interrupted change may have
+// deleted their devices. It removes each repaired endpoint from unverified.
 func (c *Connector) reconcile(ctx context.Context, unverified map[string]*endpoint) (err error) {
 	// The cluster's state is read with c.m.mu held. An endpoint is pending before it enters that state, and
 	// is in that state before it enters c.m.sandboxes.
@@ -74,8 +75,8 @@ func (c *Connector) reconcile(ctx context.Context, unverified map[string]*endpoi
 	return err
 }
 
-// repair restores an endpoint with its addresses. If the cluster refuses it, as after a restore from an older backup,
-// the container is disconnected.
+// repair restores an endpoint with its addresses. If the cluster rejects the endpoint, as after a restore from an older
+// backup, the container is disconnected.
 func (c *Connector) repair(ctx context.Context, s *sandbox, e *endpoint, stored bool) error {
 	if !stored {
 		_, err := c.put(ctx, s, e)

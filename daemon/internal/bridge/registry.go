@@ -181,7 +181,8 @@ func (r *registry) ensureDefault(log *slog.Logger) error {
 	if err == nil {
 		n, err = r.plan(networkID, defaultSpec(), claims)
 	}
-	if err != nil { // the first container checks the host's networks again
+	// Ignore the host's networks for now. They are checked again when the first container starts.
+	if err != nil {
 		n, err = r.plan(networkID, defaultSpec(), nil)
 	}
 	if err != nil {

@@ -15,8 +15,8 @@ import (
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
 
-// Restore implements standalone.Networks. A container whose sandbox cannot be repaired is logged, and
-// does not affect the others.
+// Restore implements standalone.Networks. If a container's sandbox cannot be repaired, Restore logs the error and
+// continues with the other containers.
 func (m *Manager) Restore(ctx context.Context, running []*standalonepb.Container) error {
 	defer m.markRestored()
 	running = slices.DeleteFunc(slices.Clone(running), func(c *standalonepb.Container) bool { return c.GetNetwork() == nil })
@@ -130,7 +130,7 @@ func (m *Manager) removeStrays() error {
 			err = errors.Join(err, namespace.Delete(m.cfg.netns(e.Name())))
 		}
 	}
-	if len(m.sandboxes) > 0 { // a container may use its gateway as host-gateway
+	if len(m.sandboxes) > 0 { // a container may use the default network's gateway as host-gateway
 		if link, _ := findBridge(m.networks.named(defaultNetwork)); link != nil {
 			_, activateErr := m.activate(m.networks.named(defaultNetwork))
 			err = errors.Join(err, activateErr)

@@ -59,7 +59,8 @@ func bridged(endpoints []*endpoint) []*endpoint {
 	return slices.DeleteFunc(slices.Clone(endpoints), (*endpoint).isOverlay)
 }
 
-// connect sets the endpoints. An endpoint that previous has keeps its addresses and its interface.
+// connect sets the endpoints. An endpoint that also exists in the previous sandbox keeps its addresses and its
+// interface.
 func (s *sandbox) connect(requests []request, previous *sandbox, used map[netip.Addr]bool) error {
 	for _, r := range requests {
 		if s.in(r.network.id) != nil {
@@ -99,8 +100,8 @@ func (s *sandbox) nameInterfaces() error {
 	return nil
 }
 
-// gateway returns the endpoint that has a family's default route and published ports, or nil. As in
-// Docker, the network's name breaks a tie.
+// gateway returns the endpoint that carries the default route and the published ports of an address family, or nil. As
+// in Docker, the network's name breaks a tie.
 func (s *sandbox) gateway(v6 bool) *endpoint {
 	candidates := slices.DeleteFunc(slices.Clone(s.endpoints), func(e *endpoint) bool { return e.network.internal || e.isOverlay() || !e.addr(v6).IsValid() })
 	if len(candidates) == 0 {

@@ -17,7 +17,7 @@ import (
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
 
-// validID matches the IDs of standalone networks and of the cluster's. An ID is part of a file name.
+// validID matches the IDs of both standalone networks and cluster networks. An ID is part of a file name.
 var validID = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[a-z0-9]{12,64}$`) })
 
 // Service implements BridgeService.
@@ -112,7 +112,7 @@ func (s *Service) RemoveBridge(ctx context.Context, r *standalonepb.RemoveBridge
 	return &standalonepb.RemoveBridgeResponse{}, errors.Join(deleteBridge(n), s.m.syncRules())
 }
 
-// unregister removes an unused network from the registry, and leaves its kernel state to the caller.
+// unregister removes an unused network from the registry. The caller must remove the network's kernel state.
 func (s *Service) unregister(ref string) (*network, error) {
 	s.m.mu.Lock()
 	defer s.m.mu.Unlock()

@@ -28,8 +28,8 @@ const carrierTimeout = 3 * time.Second
 // loopbackIndex is the index of lo in every network namespace.
 const loopbackIndex = 1
 
-// rewire changes the devices and routes of a namespace from one sandbox to another. It accepts any
-// state between the two, so the reverse call undoes a failed one.
+// rewire changes the devices and routes of a namespace from one sandbox to another. The namespace may be in any state
+// between the two, so a failed call can be undone by calling rewire with from and to swapped.
 func rewire(ctx context.Context, from, to *sandbox) error {
 	added, removed := bridged(to.without(from)), bridged(from.without(to))
 	for _, e := range removed {
@@ -74,8 +74,8 @@ func withVeth(e *endpoint, do func(netlink.Link) error) error {
 	return nil
 }
 
-// createVeth creates an endpoint's veth, unless it exists, and adds it to the bridge. The peer is created
-// inside the namespace, and with its final number of queues, because a later change would wait for RCU.
+// createVeth creates an endpoint's veth, unless it exists, and adds it to the bridge. The peer is created directly in
+// the namespace and with its final number of queues, because moving it or changing its queues later would wait for RCU.
 func createVeth(e *endpoint, netns string) error {
 	bridge, err := netlink.LinkByName(e.network.device)
 	if err != nil {
@@ -170,8 +170,8 @@ func announce(e *endpoint) error {
 	return nil
 }
 
-// awaitCarrier waits until a device transmits. The kernel enables it in a work item, and drops packets
-// until then. Since Linux 6.8, the query itself runs that work item.
+// awaitCarrier waits until a device transmits. The kernel enables transmission in a deferred work item, and drops
+// packets until then. Since Linux 6.8, the query itself runs that work item.
 func awaitCarrier(ctx context.Context, device string) error {
 	ctx, cancel := context.WithTimeout(ctx, carrierTimeout)
 	defer cancel()

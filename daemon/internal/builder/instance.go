@@ -39,7 +39,8 @@ func (b *instance) acquire(ctx context.Context) (release func(), err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if _, err := os.Stat(b.cfg.HTTPSocket()); err != nil || !b.process.running() {
-		b.stop() // a process has no socket if the run directory was emptied
+		// A process may still be running, but it has lost its socket if the run directory was emptied.
+		b.stop()
 		if err := b.start(ctx); err != nil {
 			return nil, err
 		}

@@ -73,7 +73,7 @@ func (s *Service) CleanUp(ctx context.Context) {
 	}
 }
 
-// Close cancels all builds and waits for the builders to exit. They need containerd for that.
+// Close cancels all builds and waits for the builders to exit. The builders need containerd to exit cleanly.
 func (s *Service) Close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -46,10 +46,10 @@ func (all Containers) Attach(ctx context.Context, start *insidepb.Start) (execut
 	}
 	a := &attachment{
 		Ref: session.Ref{Tasks: all.Tasks, Container: id}, all: all,
-		// With a terminal, the shim would close the output too.
+		// Standard input is never closed for a terminal, because the shim would close the output too.
 		closesStdin: start.GetStdin() && c.GetSpec().GetStdinOnce() && !pod.Main(c.GetSpec().GetTask()).GetTty(),
 	}
-	// Select the run first. A tap that is opened first could receive the end of the previous run.
+	// Select the run before opening the tap. Otherwise the tap could receive the end of the previous run.
 	if a.exit, err = all.NextExit(id); err != nil {
 		return nil, err
 	}
@@ -136,7 +136,7 @@ func (a *attachment) Wait(ctx context.Context, out executor.Output) (int32, erro
 		return code, nil
 	}
 	a.tap.Close()
-	// A process that reads to the end of its input must not outlive the only client that can send any.
+	// The only client that can send input is gone. Close the input, so that a process that reads until EOF exits.
 	if c, _ := a.all.Get(a.Container); hasProcess(c) {
 		closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeTimeout)
 		defer cancel()

@@ -56,7 +56,8 @@ func (s RootFS) CommitContainer(ctx context.Context, r *standalonepb.CommitConta
 	return &standalonepb.CommitContainerResponse{ImageDigest: created.String()}, nil
 }
 
-// quiesce calls read while a container can be neither started nor removed, and is paused if that was requested.
+// quiesce calls read while it blocks the start and the removal of a container. If requested, it also pauses the
+// container for that time.
 func (s RootFS) quiesce(ctx context.Context, id string, pause bool, read func() error) (err error) {
 	_, changed, err := s.Containers.Watch(id)
 	if err != nil {
@@ -78,7 +79,7 @@ func (s RootFS) quiesce(ctx context.Context, id string, pause bool, read func() 
 	return read()
 }
 
-// ignoreState drops the error for a container that is not in the state that an operation needs.
+// ignoreState returns nil if err only reports that the container is in the wrong state for the operation.
 func ignoreState(err error) error {
 	if errdefs.IsFailedPrecondition(err) || errdefs.IsNotFound(err) {
 		return nil
@@ -109,7 +110,8 @@ func configOf(spec *standalonepb.Spec) (config dockerspec.DockerOCIImageConfig) 
 	return config
 }
 
-// overlay returns base with the non-empty values of top. It merges variables, labels, ports and volumes by key.
+// overlay returns base overridden by the non-empty values of top. It merges variables, labels, ports and volumes by
+// key.
 func overlay(base, top dockerspec.DockerOCIImageConfig) dockerspec.DockerOCIImageConfig {
 	base.Entrypoint, base.Cmd = runconfig.Command(&clusterpb.ContainerSpec{Command: top.Entrypoint, Args: top.Cmd}, &base)
 	base.User, base.WorkingDir, base.StopSignal = cmp.Or(top.User, base.User), cmp.Or(top.WorkingDir, base.WorkingDir), cmp.Or(top.StopSignal, base.StopSignal)

@@ -81,8 +81,8 @@ func (all Containers) WithRoot(ctx context.Context, id string, f func(archive.Ro
 	return f(root)
 }
 
-// openRoot holds a container that has no process until release is called, because its file system can be mounted only
-// once at a time.
+// openRoot opens a container's root file system. If the container has no process, openRoot blocks its start and removal
+// until release is called, because the file system can be mounted only once at a time.
 func (all Containers) openRoot(ctx context.Context, id string) (root archive.Root, release func(), err error) {
 	for {
 		c, changed, err := all.Watch(id)

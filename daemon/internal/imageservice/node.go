@@ -35,7 +35,8 @@ var _ images.Observer = (*Node)(nil)
 // Containers implements [images.Observer].
 func (n *Node) Containers() []*standalonepb.Container { return n.Standalone() }
 
-// ImageEvent implements [images.Observer]. It skips the actions that a cluster derives from the node's reports.
+// ImageEvent implements [images.Observer]. In a cluster, it skips the actions for which the managers derive their own
+// events from the node's reports.
 func (n *Node) ImageEvent(action string, id digest.Digest, name string) {
 	if slices.Contains([]string{"load", "pull", "untag", "delete"}, action) && n.InCluster() {
 		return
@@ -48,9 +49,9 @@ func (n *Node) ImageEvent(action string, id digest.Digest, name string) {
 	n.Events.Publish(e)
 }
 
-// CheckWrite returns PermissionDenied unless the caller may write an image name, which is empty for an untagged
-// image. Only admins may change a repository that a standalone container uses, because the container may be
-// recreated from it with access to the host.
+// CheckWrite returns PermissionDenied unless the caller may write an image name. The name is empty for an untagged
+// image. Only admins may change a repository that a standalone container uses, because the container may have access to
+// the host and may be recreated from the changed image.
 func (n *Node) CheckWrite(ctx context.Context, name string) error {
 	if err := authz.CheckImage(ctx, access.WriteImage, name); err != nil || !authz.IsRestricted(ctx) {
 		return err

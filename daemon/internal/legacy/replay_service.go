@@ -78,8 +78,8 @@ func withNewSpec(r *replica, old, next *clusterpb.Service) (*clusterpb.Service, 
 	return svc, nil
 }
 
-// publishPorts allocates the published ports that the new spec does not specify, and rejects conflicts.
-// The error is stored in the status of a rollback.
+// publishPorts allocates the published ports that the new spec does not specify, and rejects conflicts. During a
+// rollback, the error's text is stored in the rollout's status.
 func publishPorts(r *replica, old, next *clusterpb.Service) (ports []*clusterpb.Port, err error) {
 	if len(next.GetSpec().GetPorts()) == 0 {
 		return nil, nil

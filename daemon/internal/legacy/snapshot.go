@@ -75,8 +75,8 @@ func (r *replica) snapshot(index uint64) ([]byte, error) {
 	if r.cluster == nil || r.secrets == nil {
 		return nil, errors.New("the raft state contains no cluster")
 	}
-	// The migrated log has an entry that contains a snapshot. Format 3 excludes the managers that cannot
-	// apply such an entry.
+	// The migrated log has an entry that contains a snapshot. Setting state format 3 keeps out managers that are too
+	// old to apply that entry.
 	cluster := clone(r.cluster)
 	cluster.Format = format.Third
 	items := []*raftpb.SnapshotItem{

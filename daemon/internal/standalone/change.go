@@ -31,8 +31,8 @@ func (e *Engine) change(ctx context.Context, id string, f func(context.Context, 
 	return f(context.WithoutCancel(ctx), c)
 }
 
-// commit saves and publishes a new state. If the container has a process, it first calls apply with that state, and
-// calls it again with the old state if the new one cannot be saved.
+// commit saves and publishes a new state. If the container has a process, commit first calls apply with the new state.
+// If saving then fails, commit calls apply again with the old state.
 func commit(ctx context.Context, c *container, s *standalonepb.Container, apply func(context.Context, *container, *standalonepb.Container) error) error {
 	if hasProcess(s) {
 		if err := apply(ctx, c, s); err != nil {
@@ -72,8 +72,8 @@ func rename(ctx context.Context, c *container, name string) (err error) {
 	return nil
 }
 
-// relink points the legacy links to the name old at the renamed container. They keep their aliases. The caller must hold
-// no container's lock, because two containers may link to each other.
+// relink updates the legacy links after a rename. Each link to the name old is changed to the container's new name, and
+// keeps its alias. The caller must not hold any container's lock, because two containers may link to each other.
 func relink(ctx context.Context, e *Engine, old, targetID string) {
 	isStale := func(link string) bool {
 		ref, _, _ := strings.Cut(link, ":")
@@ -100,7 +100,7 @@ func relink(ctx context.Context, e *Engine, old, targetID string) {
 	}
 }
 
-// update replaces a container's resources and restart policy with those of from.
+// update replaces a container's resources and restart policy with the values in the from argument.
 func update(ctx context.Context, c *container, from *standalonepb.Spec) (warnings []string, err error) {
 	s, from := c.edit(), proto.CloneOf(from)
 	to, cpu := s.GetSpec(), from.GetRuntime()

@@ -42,10 +42,10 @@ type container struct {
 
 	// delay is the last delay of the restart policy.
 	delay time.Duration
-	// unreaped is set if the exited process is deleted only after the container's automatic removal.
+	// unreaped is set if deleting the exited process is postponed until after the container's automatic removal.
 	unreaped bool
-	// stopChecks ends the health checks, and stopRestart the restart policy's delay. release ends the demand for the
-	// logger and the resolver. None of them is nil, and all are idempotent.
+	// stopChecks stops the health checks. stopRestart cancels a pending restart. release ends the demand for the logger
+	// and the resolver. None of them is nil, and all are idempotent.
 	stopChecks, stopRestart, release func()
 }
 
@@ -90,7 +90,7 @@ func (c *container) save(s *standalonepb.Container) error {
 	return c.e.records.save(record{state: s, image: c.image})
 }
 
-// record is like save, for a change that happens even if the disk is full.
+// record is like save, but only logs an error. It is for a change that takes effect even if the disk is full.
 func (c *container) record(ctx context.Context, s *standalonepb.Container) {
 	if err := c.save(s); err != nil {
 		c.warn(ctx, "save its state", err)
@@ -133,7 +133,8 @@ func (c *container) lock(ctx context.Context, locks ...chan struct{}) (unlock fu
 	return unlock, nil
 }
 
-// await returns the first version after v that satisfies a condition, or else the last one.
+// await returns the first version after v that satisfies a condition. If the container is removed first, it returns the
+// final version.
 func (v *version) await(ctx context.Context, condition func(*version) bool) (*version, error) {
 	for !v.removed {
 		if err := await(ctx, v.replaced); err != nil {

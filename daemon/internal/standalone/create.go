@@ -20,7 +20,7 @@ import (
 	"github.com/muster/muster/worker/runconfig"
 )
 
-// create creates a container. After an error, nothing remains of it.
+// create creates a container. After an error, it leaves nothing behind.
 func (e *Engine) create(ctx context.Context, name string, s *standalonepb.Spec) (containerID string, warnings []string, err error) {
 	if err := validate(s); err != nil {
 		return "", nil, err
@@ -84,7 +84,7 @@ func resolve(ctx context.Context, e *Engine, s *standalonepb.Spec) (record, erro
 	}}, err
 }
 
-// checkAuthor rejects host privileges for a container whose image tag was not set by an admin.
+// checkAuthor rejects host privileges for a container whose image tag was set by a user who is not an admin.
 func checkAuthor(s *standalonepb.Spec, author string) error {
 	what := access.TaskPrivilege(s.GetTask())
 	if s.GetNetworkMode() == hostNetwork {
@@ -97,7 +97,8 @@ func checkAuthor(s *standalonepb.Spec, author string) error {
 		what, pod.Main(s.GetTask()).GetImage(), author)
 }
 
-// asInvalid converts NotFound to InvalidArgument. Clients pull the image whenever a creation returns NotFound.
+// asInvalid converts NotFound to InvalidArgument. NotFound is reserved for a missing image, because clients pull the
+// image whenever a create request returns NotFound.
 func asInvalid(err error) error {
 	if errdefs.IsNotFound(err) {
 		return withKind(err, errdefs.ErrInvalidArgument)
@@ -105,7 +106,7 @@ func asInvalid(err error) error {
 	return err
 }
 
-// checkEndpoints checks that the networks exist and differ, and that the targets of legacy links exist.
+// checkEndpoints checks that the networks exist and are distinct, and that the targets of legacy links exist.
 func checkEndpoints(ctx context.Context, e *Engine, endpoints []*standalonepb.EndpointSpec) error {
 	var networks []string
 	for _, endpoint := range endpoints {
@@ -168,8 +169,8 @@ func createResources(ctx context.Context, e *Engine, r record) (err error) {
 	return nil
 }
 
-// purge deletes the resources of a container that is not listed, and the given volumes. After a failure, the record
-// remains, and the next daemon tries again.
+// purge deletes the resources of a container that the engine does not list. It also deletes the given volumes. After a
+// failure, the record remains, and the next daemon tries again.
 func (e *Engine) purge(ctx context.Context, containerID string, volumes []string) {
 	err := e.cfg.Runtime.Remove(ctx, containerID)
 	if err == nil {

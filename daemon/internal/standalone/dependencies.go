@@ -53,14 +53,14 @@ type Runtime interface {
 type Volumes interface {
 	// Ensure creates a volume unless it exists, and reports whether it did.
 	Ensure(ctx context.Context, v *clusterpb.VolumeSpec) (created bool, err error)
-	// Remove deletes a volume and its data. A volume in use is FailedPrecondition.
+	// Remove deletes a volume and its data. It returns FailedPrecondition if the volume is in use.
 	Remove(name string) error
 }
 
 // Networks gives containers their network namespaces. Its methods may be called concurrently for different containers,
 // and neither modify nor retain their arguments.
 type Networks interface {
-	// Check validates an endpoint and returns the ID of its network. An unknown network is NotFound.
+	// Check validates an endpoint and returns the ID of its network. It returns NotFound for an unknown network.
 	Check(ctx context.Context, e *standalonepb.EndpointSpec) (networkID string, err error)
 	// Attach makes a container's network namespace match its name, hostname, DNS servers, endpoints and ports. It
 	// creates the namespace if there is none, and otherwise keeps the addresses and ports that the container has. The

@@ -75,7 +75,7 @@ func (e *Engine) byID(id string) (*container, error) {
 	return nil, errNoSuchContainer(id)
 }
 
-// restoredByID is like byID, for a caller that changes the container.
+// restoredByID is like byID, but first waits until the containers are restored. Use it before changing a container.
 func (e *Engine) restoredByID(ctx context.Context, id string) (*container, error) {
 	if err := await(ctx, e.restored); err != nil {
 		return nil, err
@@ -144,8 +144,9 @@ func (e *Engine) Watch(id string) (_ *standalonepb.Container, changed <-chan str
 	return v.state, v.replaced, nil
 }
 
-// NextExit returns a function that waits for the end of a container's current run or, if it has none, of its next run.
-// A failed start and a removal also end the wait. The function may be called once.
+// NextExit returns a function that waits for the end of a container's current run. If the container is not running, the
+// function waits for the end of the next run. A failed start and a removal also end the wait. The function may be
+// called once.
 func (e *Engine) NextExit(id string) (wait func(context.Context) (code int32, err error), err error) {
 	c, err := e.byID(id)
 	if err != nil {
@@ -154,7 +155,7 @@ func (e *Engine) NextExit(id string) (wait func(context.Context) (code int32, er
 	now := c.version.Load()
 	return func(ctx context.Context) (int32, error) {
 		from := now
-		now = nil // it would keep all later versions in memory, one per health check
+		now = nil // a reference would keep all later versions in memory, one per health check
 		end, err := from.await(ctx, func(v *version) bool { return v.exit || v.failed })
 		if err != nil {
 			return 0, err

@@ -81,14 +81,16 @@ func (c *container) finish(ctx context.Context, exit containerd.Exit) (delay tim
 	} else {
 		c.record(ctx, s) // before deleting the shim, which has the only other copy of the status
 	}
-	// Deleting the process is slow, and "run --rm" need not wait for it unless a volume must be free afterward.
+	// Deleting the process is slow. "run --rm" waits for it only if the container has a volume, which must be free when
+	// the command returns.
 	c.unreaped = autoRemove && !slices.ContainsFunc(s.GetMounts(), func(m *clusterpb.Mount) bool { return m.GetVolume() != nil })
 	c.free(ctx)
 	if exit.OOMKilled {
 		c.emit("oom", nil)
 	}
 	emitVolumes(c.e, s, false)
-	// The event precedes the new state, so that it also precedes the events of a stop that waits for that state.
+	// Emit the event before publishing the new state. A stop request waits for that state, so its events then come
+	// after this one.
 	c.emit(event.Die, map[string]string{event.ExitCode: strconv.Itoa(int(exit.Code)), "execDuration": strconv.Itoa(int(ran.Seconds()))})
 	c.publish(version{state: s, exit: true})
 	if autoRemove {

@@ -19,7 +19,7 @@ func healthCheck(c *container) *clusterpb.HealthCheck {
 	return containerd.HealthCheck(pod.Main(c.get().GetSpec().GetTask()), c.image)
 }
 
-// initialHealth returns the health of a process that starts, or nil if the container has no check.
+// initialHealth returns the health of a newly started process, or nil if the container has no check.
 func initialHealth(c *container, s *standalonepb.Container) *clusterpb.HealthStatus {
 	if healthCheck(c) == nil {
 		return nil

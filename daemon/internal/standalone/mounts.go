@@ -26,8 +26,8 @@ import (
 
 func volumeName(m *clusterpb.Mount) string { return m.GetVolume().GetVolume().GetName() }
 
-// resolveMounts returns a container's mounts. For each path, the spec takes precedence over volumes_from, and that over
-// the image.
+// resolveMounts returns a container's mounts. For each path, the spec takes precedence over volumes_from, and
+// volumes_from takes precedence over the image.
 func resolveMounts(ctx context.Context, e *Engine, s *standalonepb.Spec, img *images.Image) ([]*clusterpb.Mount, error) {
 	inherited, err := volumesFrom(e, s.GetVolumesFrom())
 	if err != nil {
@@ -35,7 +35,8 @@ func resolveMounts(ctx context.Context, e *Engine, s *standalonepb.Spec, img *im
 	}
 	var own, declared, list []*clusterpb.Mount
 	for _, m := range pod.Main(s.GetTask()).GetMounts() {
-		// An anonymous volume only requests that the path is on some volume, as the image's VOLUME does.
+		// An anonymous volume has the lowest precedence. Like the image's VOLUME, it only requests that the path is on
+		// some volume.
 		if m = proto.CloneOf(m); m.GetVolume() != nil && volumeName(m) == "" {
 			declared = append(declared, m)
 		} else {
@@ -79,7 +80,7 @@ func resolveSource(ctx context.Context, e *Engine, s *standalonepb.Spec, m *clus
 	return nil
 }
 
-// volumesFrom returns the volumes and bind mounts of other containers, those of the last container first.
+// volumesFrom returns the volumes and bind mounts of other containers. The mounts of the last container come first.
 func volumesFrom(e *Engine, entries []string) (list []*clusterpb.Mount, err error) {
 	for _, entry := range slices.Backward(entries) {
 		ref, mode, _ := strings.Cut(entry, ":")
@@ -105,7 +106,8 @@ func volumesFrom(e *Engine, entries []string) (list []*clusterpb.Mount, err erro
 	return list, nil
 }
 
-// createVolumes creates the volumes that a container mounts, and returns the names of the new ones, also after an error.
+// createVolumes creates the volumes that a container mounts. It returns the names of the volumes that it created, even
+// if it also returns an error.
 func createVolumes(ctx context.Context, store Volumes, mounts []*clusterpb.Mount) (names []string, err error) {
 	for _, m := range mounts {
 		if m.GetVolume() == nil {
@@ -132,7 +134,7 @@ func anonymousVolumes(s *standalonepb.Container) (names []string) {
 	return names
 }
 
-// removeVolumes removes those of the named volumes that nothing uses.
+// removeVolumes removes the given volumes, and skips any that are in use.
 func removeVolumes(store Volumes, names []string) (err error) {
 	for _, name := range names {
 		if failed := store.Remove(name); !errdefs.IsFailedPrecondition(failed) && !errdefs.IsNotFound(failed) {

@@ -75,14 +75,15 @@ func describeRun(c *container, s *standalonepb.Container) (d containerd.Containe
 		return d, err
 	}
 	for _, link := range legacyLinks(s.GetSpec().GetEndpoints()) {
-		if failed := applyLink(c.e, s, link, t); failed != nil && !hasProcess(c.get()) { // a running container outlives its links
+		// A broken link is not an error for a running container.
+		if failed := applyLink(c.e, s, link, t); failed != nil && !hasProcess(c.get()) {
 			return d, failed
 		}
 	}
 	return d, nil
 }
 
-// joinPeers adds the containers whose namespaces a container joins to its description.
+// joinPeers adds a container's peers to its description. A peer is another container whose namespace it joins.
 func joinPeers(e *Engine, s *standalonepb.Spec, d *containerd.Container) (err error) {
 	join := func(kind, containerID string) (*containerd.Peer, *standalonepb.Container) {
 		if containerID == "" || err != nil {
@@ -98,7 +99,8 @@ func joinPeers(e *Engine, s *standalonepb.Spec, d *containerd.Container) (err er
 	}
 	d.PID, _ = join("PID", s.GetPidContainer())
 	d.IPC, _ = join("IPC", s.GetIpcContainer())
-	// The hostname and the files in /etc come from the owner of the namespace, at the end of a chain of containers.
+	// The hostname and the files in /etc come from the owner of the network namespace. A peer may itself have joined
+	// another container's namespace, so follow the chain to its end.
 	for owner := s.GetNetworkContainer(); owner != "" && err == nil; {
 		var peer *standalonepb.Container
 		if d.Network, peer = join("network", owner); err != nil {
@@ -150,7 +152,7 @@ func replaceHostGateway(hosts []string, gateway netip.Addr) (lines []string) {
 	return lines
 }
 
-// hostnames returns a container's qualified hostname, followed by its first label if it has several.
+// hostnames returns a container's qualified hostname, followed by the short hostname if the two differ.
 func hostnames(s *standalonepb.Container) string {
 	name := cmp.Or(s.GetSpec().GetTask().GetHostname(), id.Short(s.GetId()))
 	if domain := s.GetSpec().GetDomainName(); domain != "" {

@@ -22,8 +22,8 @@ import (
 // recordFormat is the version of the record files. Added fields do not change it.
 const recordFormat = 1
 
-// A record is named ID and one of these suffixes. Only a record with a suffix other than live permits the deletion of a
-// container's data, so a damaged or missing record never causes it.
+// A record's file name is the container ID plus one of these suffixes. A container's data is deleted only if its record
+// has the suffix creating or removed. A damaged or missing record therefore never causes data loss.
 const (
 	live     = ".json"
 	creating = ".creating"
@@ -155,8 +155,8 @@ func (rs records) rename(containerID, from, to string) error {
 	return atomicfile.SyncDir(rs.dir)
 }
 
-// remove deletes a container's record, whichever suffix it has. If a power failure undoes that, the next daemon repeats
-// the cleanup.
+// remove deletes a container's record, whichever suffix it has. If a power failure undoes the deletion, the next daemon
+// repeats the cleanup.
 func (rs records) remove(containerID string) (err error) {
 	for _, suffix := range []string{live, creating, removed} {
 		if failed := os.Remove(rs.path(containerID, suffix)); !errors.Is(failed, fs.ErrNotExist) {

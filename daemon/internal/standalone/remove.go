@@ -46,7 +46,8 @@ func removeInactive(ctx context.Context, c *container, volumes bool) (done bool,
 	if isActive(s) {
 		return false, nil
 	}
-	// A user's removal may run before the automatic one, and must then remove the volumes in its place.
+	// A user's removal may run before the automatic removal. It must then remove the volumes, as the automatic removal
+	// would have done.
 	return true, c.destroy(context.WithoutCancel(ctx), volumes || s.GetSpec().GetAutoRemove() && s.GetState() != created)
 }
 
@@ -90,7 +91,7 @@ func (c *container) destroy(ctx context.Context, volumes bool) error {
 }
 
 // deleteResources marks a container's record as removed, and deletes its resources. For an unreaped container, it only
-// frees the image, and leaves the rest and the record to the background.
+// frees the image, and a background goroutine deletes the other resources and the record.
 func deleteResources(ctx context.Context, c *container) error {
 	e := c.e
 	if err := e.records.rename(c.id, live, removed); err != nil && !errors.Is(err, fs.ErrNotExist) { // an earlier attempt renamed it

@@ -12,8 +12,8 @@ import (
 	"github.com/muster/muster/worker/executor/containerd"
 )
 
-// Run resumes the containers where the previous daemon left them, and monitors them until ctx is done. They keep
-// running afterward.
+// Run resumes the containers where the previous daemon left them, and monitors them until ctx is done. The containers
+// keep running afterward.
 func (e *Engine) Run(ctx context.Context) error {
 	defer e.workers.close()
 	backoff := wait.Jittered(100*time.Millisecond, 10*time.Second)
@@ -94,8 +94,8 @@ func purgeRemains(ctx context.Context, e *Engine) error {
 	return nil
 }
 
-// resume restores a container whose process is in the state p. It leaves the container RESTARTING if it is to be
-// started.
+// resume restores a container whose process is in the state p. If the container must be started, resume only sets its
+// state to RESTARTING.
 func resume(ctx context.Context, c *container, p containerd.Process) {
 	unlock, err := c.lock(ctx, c.busy)
 	if err != nil {
@@ -126,7 +126,7 @@ func resume(ctx context.Context, c *container, p containerd.Process) {
 	case p != 0:
 		c.free(ctx)
 	}
-	// As in Docker, a new daemon overrides a user's stop only with the policy "always".
+	// As in Docker, a new daemon starts a container that a user has stopped only if the restart policy is "always".
 	s = c.edit()
 	always := s.GetSpec().GetRestart().GetCondition() == standalonepb.RestartPolicy_CONDITION_ALWAYS
 	if s.GetState() == exited && (always || shouldRestart(s)) {
@@ -135,8 +135,8 @@ func resume(ctx context.Context, c *container, p containerd.Process) {
 	}
 }
 
-// restartAll starts the restarting containers in the background. Each waits for the older containers whose namespaces it
-// joins or that it links to.
+// restartAll starts the restarting containers in the background. A container first waits for the older containers that
+// it depends on through a shared namespace or a link.
 func restartAll(ctx context.Context, e *Engine, all []*container) {
 	slices.SortFunc(all, func(a, b *container) int {
 		return a.get().GetCreatedAt().AsTime().Compare(b.get().GetCreatedAt().AsTime())

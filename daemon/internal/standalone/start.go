@@ -16,8 +16,8 @@ import (
 	"github.com/muster/muster/worker/executor"
 )
 
-// Docker's exit codes for a container that failed to start for a reason other than its command, and for a process whose
-// status was lost, as in a reboot.
+// Docker's exit codes. exitFailed means that the container failed to start for a reason other than its command.
+// exitLost means that the status of the process was lost, as in a reboot.
 const (
 	exitFailed = 128
 	exitLost   = 255
@@ -26,7 +26,7 @@ const (
 // start starts a container at a user's request. unchanged is true if it is already running or about to restart.
 func (c *container) start(ctx context.Context) (unchanged bool, err error) {
 	if s := c.get(); isActive(s) && s.GetState() != paused {
-		return true, nil // without waiting for a hold
+		return true, nil // return before locking, so that Engine.Hold cannot delay the response
 	}
 	unlock, err := c.lock(ctx, c.files, c.busy)
 	if err != nil {
@@ -82,7 +82,7 @@ func (c *container) launch(ctx context.Context, s *standalonepb.Container) error
 }
 
 // startProcess creates a container's network namespace and process, and updates s. The record is saved before the
-// first instruction, so the next daemon never finds a running process without its sandbox.
+// process executes its first instruction, so the next daemon never finds a running process without its sandbox.
 func startProcess(ctx context.Context, c *container, s *standalonepb.Container) error {
 	cfg := c.e.cfg
 	if err := c.demand(ctx); err != nil {

@@ -49,7 +49,8 @@ func stopSignal(c *container) syscall.Signal {
 }
 
 // signal sends a signal, and returns a version that precedes the container's next exit. It returns nil if the container
-// is not active. With stop, the restart policy is suspended, and a paused container is resumed to handle the signal.
+// is not active. If stop is set, the restart policy is suspended, and a paused container is resumed to handle the
+// signal.
 func (c *container) signal(ctx context.Context, sig syscall.Signal, stop bool) (*version, error) {
 	unlock, err := c.lock(ctx, c.busy)
 	if err != nil {
@@ -118,7 +119,8 @@ func (c *container) stop(ctx context.Context, o *standalonepb.StopOptions) (unch
 	}
 }
 
-// awaitStopped waits for the exit that follows v, and kills the container after the timeout, unless that is negative.
+// awaitStopped waits for the exit that follows v. It kills the container after the timeout. A negative timeout means no
+// limit.
 func awaitStopped(ctx context.Context, c *container, v *version, timeout time.Duration) error {
 	grace := ctx
 	if timeout >= 0 {
@@ -147,7 +149,8 @@ func kill(ctx context.Context, c *container) error {
 	return err
 }
 
-// restart stops a container if it is active, and starts it. A client that disconnects does not leave it stopped.
+// restart stops a container if it is active, and starts it. It continues if the client disconnects, so that the
+// container does not stay stopped.
 func (c *container) restart(ctx context.Context, o *standalonepb.StopOptions) error {
 	done := make(chan error, 1)
 	c.e.workers.start(ctx, func(ctx context.Context) {

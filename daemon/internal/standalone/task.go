@@ -15,7 +15,7 @@ import (
 )
 
 // Task presents a container as a task with one container, its resolved mounts and its status. The caller may modify the
-// task and its spec, but not the parts of its status.
+// task and its spec, but not the messages that its status refers to, because they are shared with c.
 func Task(c *standalonepb.Container) *clusterpb.Task {
 	t := &clusterpb.Task{
 		Id: c.GetId(), CreatedAt: c.GetCreatedAt(), ServiceName: c.GetName(), Spec: taskSpec(c.GetSpec(), c.GetMounts()),
@@ -27,7 +27,9 @@ func Task(c *standalonepb.Container) *clusterpb.Task {
 	}
 	written := pod.Main(t.GetSpec()).GetImage()
 	ref, err := image.Parse(written)
-	if err != nil { // an image ID; a reference with a digest matches the content under any name
+	// An image ID cannot be parsed. Use a placeholder name, because a reference with a digest matches the content under
+	// any name.
+	if err != nil {
 		ref, _ = image.Parse("image")
 	}
 	if content, err := digest.Parse(c.GetImageDigest()); err == nil {
@@ -51,6 +53,8 @@ func taskState(c *standalonepb.Container) clusterpb.TaskState {
 // describe describes a container to the runtime, without the settings for one run.
 func describe(c *standalonepb.Container, img *images.Image) containerd.Container {
 	t := Task(c)
-	t.Images = nil // an image mount uses the name's current content, even if it names the container's image
+	// Unpin the image. An image mount must use the current content of its image name, even if that is the name of the
+	// container's own image.
+	t.Images = nil
 	return containerd.Container{Task: t, Name: c.GetName(), Image: img, DomainName: c.GetSpec().GetDomainName(), Runtime: c.GetSpec().GetRuntime()}
 }

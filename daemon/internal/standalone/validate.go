@@ -65,7 +65,8 @@ func validate(s *standalonepb.Spec) error {
 	return cmp.Or(validateRestart(s), validateLimits(s), validateSharing(s), validatePorts(s), reword(spec.ValidateService(asService(s))))
 }
 
-// asService returns a service with the settings for which containers and tasks have the same rules.
+// asService converts a spec to a service spec for validation. The result has only the settings that follow the same
+// rules for containers and tasks.
 func asService(s *standalonepb.Spec) *clusterpb.ServiceSpec {
 	t := taskSpec(s, pod.Main(s.GetTask()).GetMounts())
 	main := pod.Main(t)
@@ -181,14 +182,15 @@ func validatePorts(s *standalonepb.Spec) error {
 
 func isProtocol(name string) bool { return name == "tcp" || name == "udp" || name == "sctp" }
 
-// reword adapts an error of the code that containers share with tasks, whose messages refer to a service.
+// reword adapts an error message for a standalone container. The error comes from code that is shared with tasks, so
+// its message refers to a service.
 func reword(err error) error {
 	if err == nil {
 		return nil
 	}
 	words := strings.NewReplacer("the service ", "the container ", "a service ", "a container ", "the task", "the container", "a task ", "a container ")
 	parts := strings.Split(err.Error(), `"`)
-	for i := 0; i < len(parts); i += 2 { // the quoted parts are the user's
+	for i := 0; i < len(parts); i += 2 { // the quoted parts are user input
 		parts[i] = words.Replace(parts[i])
 	}
 	return &rewordedError{text: strings.Join(parts, `"`), err: err}

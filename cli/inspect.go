@@ -98,7 +98,7 @@ func (s search) inCluster(ctx context.Context, name string) (found []match, ambi
 		switch o, err := k.Find(ctx, name); {
 		case err == nil:
 			found = append(found, match{o, k.Name})
-		case call.IsNoCluster(err): // the node has networks and volumes of its own
+		case call.IsNoCluster(err): // keep searching: the node has local networks and volumes
 		case errdefs.IsInvalidArgument(err), call.IsOnWorker(err):
 			ambiguous = cmp.Or(ambiguous, err)
 		case !errdefs.IsNotFound(err):

@@ -11,8 +11,8 @@ import (
 	insidepb "github.com/muster/muster/proto/inside/v1"
 )
 
-// intents lists the commands that look up an object and stop if the lookup is denied. Each value is the method
-// that the command would have called next.
+// intents lists the commands that look up an object and stop if the lookup is denied. Each value is the
+// method that the command would have called next, so that the error can name the role for that method.
 var intents = map[string]string{
 	"attach":       insidepb.InsideService_OpenSession_FullMethodName,
 	"debug":        insidepb.InsideService_OpenSession_FullMethodName,

@@ -28,7 +28,8 @@ func readEffects(t *testing.T) effects {
 	return e
 }
 
-// check fails the test if a flag is first used in convert/edit and its effect has no test.
+// check fails the test if the first source that uses a flag is in convert/edit, and effects.tsv lists no test
+// for the flag's effect.
 func (e effects) check(t *testing.T, command, flag, used string) {
 	t.Helper()
 	if command != "service create" && command != "service update" {

@@ -83,8 +83,8 @@ var fullMethods = sync.OnceValue(func() map[string]string {
 	return full
 })
 
-// open starts the call "METHOD REQUEST", with the request in text format. next returns its
-// next response in that format.
+// open starts the call "METHOD REQUEST", with the request in text format. The returned function yields the
+// call's next response in that format.
 func (p userConn) open(ctx context.Context, line string) (next func() (string, error)) {
 	p.t.Helper()
 	method, fields, _ := strings.Cut(line, " ")
@@ -135,8 +135,8 @@ func (p userConn) expect(ctx context.Context, line string, patterns ...string) {
 
 const succeeds, outOfScope = "(?m)^EOF$", "^permission denied: .* scope that covers it"
 
-// TestEveryMethodEnforcesItsRole calls each method with each role. The golden file lists the methods
-// open to non-admins, for review. The calls verify that the servers enforce it.
+// TestEveryMethodEnforcesItsRole calls each method with each role. The golden file lists the methods open to
+// non-admins, for review. The calls verify that the servers enforce the listed roles.
 func TestEveryMethodEnforcesItsRole(t *testing.T) {
 	var lines []string
 	forEachMethod(func(name string, rule call.Rule) {
@@ -356,7 +356,7 @@ func TestStreamsEndWhenAccessIsLost(t *testing.T) {
 }
 
 // TestUnappliedStackSettingsAreAuthorized checks that privileged settings need the admin role even if
-// "--on-drift keep" leaves them unapplied. They would stay in the stack's history, and a rollback by
+// "--on-drift keep" leaves them unapplied. The settings would stay in the stack's history, and a rollback by
 // an admin would apply them.
 func TestUnappliedStackSettingsAreAuthorized(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1}, func(ctx context.Context, c *cluster.Cluster) {

@@ -92,7 +92,7 @@ func (w *writers) create(ctx context.Context, prefix string, r *rand.Rand) {
 	}
 }
 
-// scale writes and reads a number shared by all clients.
+// scale writes and reads the replica count of the service that all clients share.
 func (w *writers) scale(ctx context.Context, client int, seed uint64) {
 	r := random(seed, 7)
 	for range 10 {

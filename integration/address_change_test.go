@@ -83,8 +83,8 @@ func follower(c *cluster.Cluster) *cluster.Node {
 	return nil
 }
 
-// TestSoleManagerChangesAddress checks that workers can be given the only manager's new address.
-// Without it they cannot reach any manager.
+// TestSoleManagerChangesAddress checks that workers can be given the only manager's new address. Until they
+// have that address, they cannot reach any manager.
 func TestSoleManagerChangesAddress(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		c.CreateService("web", 1)
@@ -123,8 +123,8 @@ func TestNodeAnnouncesItsNewAddress(t *testing.T) {
 	})
 }
 
-// TestClonedNodeHalts checks that a cloned node neither becomes leader nor replaces the original,
-// and that it can leave without removing the original.
+// TestClonedNodeHalts checks that a cloned node neither becomes leader nor replaces the original, and that
+// the clone can leave the cluster without removing the original.
 func TestClonedNodeHalts(t *testing.T) {
 	const refusal = "this host has a copy of its state directory"
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1, Idle: 1}, func(ctx context.Context, c *cluster.Cluster) {
@@ -149,8 +149,8 @@ func TestClonedNodeHalts(t *testing.T) {
 			c.Restart(original)
 			leave(original)
 
-			// A clone that starts while the original is down detects the original later: at its next check, or
-			// on a request.
+			// A clone that starts while the original is down detects the original later: at its next check,
+			// or when it receives a request.
 			begin(original, clone, original)
 			time.Sleep(16 * time.Second)
 			o.run(clone, "service create -d nginx", 1, refusal)

@@ -216,7 +216,7 @@ func TestAuditOfARecovery(t *testing.T) {
 	})
 }
 
-// TestAuditedByDefault: a method that writes is audited unless it is listed here.
+// TestAuditedByDefault: a method that writes is audited unless this test lists it as routine.
 func TestAuditedByDefault(t *testing.T) {
 	routine := []string{"Introduce", "ReportEvents", "ResizeContainer", "ResizeSession", "Session", "WakeServices"}
 	secret := []string{"BackupVolume", "CreateBackup", "CreateStaleBackup", "GetJoinToken", "GetUnlockKey", "ReadArchive", "SaveImages"}

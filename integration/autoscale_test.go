@@ -61,7 +61,7 @@ func (c autoscaling) connect(n int) {
 }
 
 // TestAutoscaleSurvivesLosingLeaders checks that a new leader does not shorten a scaling window, and that a
-// connection during an election wakes the service.
+// connection during an election wakes a service that is scaled to zero.
 func TestAutoscaleSurvivesLosingLeaders(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1}, func(ctx context.Context, all *cluster.Cluster) {
 		c, worker := autoscaling{all, ctx}, all.Nodes["w1"]

@@ -27,8 +27,8 @@ type routedImages struct {
 	seen map[string][]string
 }
 
-// watchRoutedImages polls until stop is called. It polls twice as often as any kernel changes, so it
-// misses nothing.
+// watchRoutedImages polls until stop is called. It polls at twice the rate of the fastest kernel's changes,
+// so it misses no change.
 func watchRoutedImages(r *rollout) (c *routedImages, stop func()) {
 	c = &routedImages{seen: make(map[string][]string)}
 	ctx, cancel := context.WithCancel(r.ctx)

@@ -115,7 +115,8 @@ func TestEngineAPISurvivesManagerFailures(t *testing.T) {
 	})
 }
 
-// Until an upgrade is finalized, a request must not fail because its spelling cannot be stored.
+// Until an upgrade is finalized, the state cannot store the Docker form of a spec. A request must not fail
+// for that reason.
 func TestEngineAPIInFormatTwo(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		t, m1 := c.T(), c.Nodes["m1"]
@@ -192,7 +193,7 @@ func TestLogsAndStatsAreFollowed(t *testing.T) {
 	})
 }
 
-// The managers enforce the limits on a worker with read access, regardless of its daemon.
+// The managers enforce the limits of a worker's read access, even for calls that bypass the worker's daemon.
 func TestWorkerReadAccessIsLimited(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 2, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		t, w1 := c.T(), c.Nodes["w1"]

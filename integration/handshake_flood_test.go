@@ -12,7 +12,7 @@ import (
 )
 
 // TestNodesConnectDuringHandshakeFlood checks that a node can connect while unauthenticated clients at many
-// addresses occupy all their handshake slots. An address that keeps failing is blocked without
+// addresses use up the handshake slots of those addresses. An address that keeps failing is blocked without
 // affecting others.
 func TestNodesConnectDuringHandshakeFlood(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1, Idle: 9}, func(ctx context.Context, c *cluster.Cluster) {

@@ -74,7 +74,8 @@ func TestMajorityLost(t *testing.T) {
 		for _, n := range others {
 			c.Crash(n)
 		}
-		// A write rejected as unavailable may still be applied later, so use the same count as the scale below.
+		// A write rejected as unavailable may still be applied later, so request the same replica count as
+		// the scale call below.
 		_, err := services(c.On(leader)).ScaleService(ctx, &controlpb.ScaleServiceRequest{Service: "web", Replicas: 5})
 		if !errdefs.IsUnavailable(err) {
 			t.Errorf("write without a majority: %v, want unavailable", err)

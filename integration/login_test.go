@@ -66,7 +66,7 @@ func TestLoginThroughAProvider(t *testing.T) {
 			provider.Answer(nil, refusal)
 			alice("auth login", 1, want)
 		}
-		provider.Break(func(w http.ResponseWriter, _ *http.Request) { // serves as discovery and device response
+		provider.Break(func(w http.ResponseWriter, _ *http.Request) { // one body for both endpoints
 			fmt.Fprintf(w, `{"issuer":%q, "device_authorization_endpoint":%[1]q, "interval":-1}`, provider.Issuer)
 		})
 		alice("auth login", 1, "polling interval of -1 seconds")

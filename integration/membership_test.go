@@ -70,7 +70,7 @@ func TestJoinAsWorker(t *testing.T) {
 		if err := n.Join(ctx, workerJoinRequest(c)); !errdefs.IsFailedPrecondition(err) {
 			t.Errorf("second join: %v, want failed precondition", err)
 		}
-		// It is still a member after a restart.
+		// The node is still a member after a restart.
 		before := ids(c.Serving("web"))
 		c.Crash(n)
 		c.Restart(n)
@@ -258,7 +258,7 @@ func TestRemovedNodeIsRefused(t *testing.T) {
 				t.Error(err)
 			}
 		}
-		// It can still leave, and join again as a new node.
+		// The removed node can still leave, and join again as a new node.
 		old := w1.ID
 		if err := w1.Leave(ctx, true); err != nil {
 			t.Errorf("leave: %v", err)

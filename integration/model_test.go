@@ -25,10 +25,9 @@ import (
 	"github.com/muster/muster/worker/executor/executortest"
 )
 
-// TestModel applies random user operations and host faults, and keeps a model of the expected
-// services. The harness checks every intermediate state. At the end, once all hosts are healthy,
-// the cluster must match the model. MUSTER_TEST_STEPS lengthens the run, and MUSTER_TEST_SEED
-// repeats one.
+// TestModel applies random user operations and host faults, and keeps a model of the expected services. The
+// harness checks every intermediate state. At the end, once all hosts are healthy, the cluster must match the
+// model. MUSTER_TEST_STEPS lengthens the run, and MUSTER_TEST_SEED repeats an earlier run.
 func TestModel(t *testing.T) {
 	steps := 60
 	if n, err := strconv.Atoi(os.Getenv("MUSTER_TEST_STEPS")); err == nil {
@@ -65,7 +64,7 @@ type model struct {
 
 	services map[string]want
 	networks map[string]bool // existing networks
-	// failedManager is a manager that is down or partitioned, at most one of three.
+	// failedManager is the manager that is down or partitioned. At most one of the three managers fails at a time.
 	failedManager *cluster.Node
 }
 

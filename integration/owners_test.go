@@ -75,7 +75,7 @@ func TestRulesHaveOneOwner(t *testing.T) {
 				t.Fatal(err)
 			}
 			code := string(text)
-			if slices.Contains(f.Imports, "client") { // its list functions have the names of the RPCs
+			if slices.Contains(f.Imports, "client") { // package client names its list functions after the RPCs
 				code = strings.ReplaceAll(code, "client.List", "")
 			}
 			for _, o := range ownedIdentifiers {

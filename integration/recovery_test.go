@@ -82,8 +82,8 @@ func (o operator) awaitSessions(within time.Duration, names ...string) {
 	})
 }
 
-// TestRecover loses two of three managers. They return and form their own quorum while the
-// recovered manager is down.
+// TestRecover loses two of three managers and recovers the third. The two lost managers then return and form
+// their own quorum while the recovered manager is down.
 func TestRecover(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 2}, func(ctx context.Context, c *cluster.Cluster) {
 		o, m1, m2, m3 := operator{c}, c.Nodes["m1"], c.Nodes["m2"], c.Nodes["m3"]
@@ -124,7 +124,7 @@ func TestRecover(t *testing.T) {
 }
 
 // TestRecoveredManagerRejectsFormerManagers checks that a recovered manager rejects former managers.
-// Without a leader it would otherwise accept any manager with a certificate.
+// Otherwise, while it has no leader, it would accept any manager with a certificate.
 func TestRecoveredManagerRejectsFormerManagers(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		o, m1, m2, w1 := operator{c}, c.Nodes["m1"], c.Nodes["m2"], c.Nodes["w1"]

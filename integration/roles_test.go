@@ -149,7 +149,8 @@ func TestRoleChangeSurvivesCrashes(t *testing.T) {
 func TestDeadManagers(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1}, func(_ context.Context, c *cluster.Cluster) {
 		o, m1, m3, w1 := operator{c}, c.Nodes["m1"], c.Nodes["m3"], c.Nodes["w1"]
-		// A manager that missed a promotion follows a leader that its state still lists as a worker.
+		// A manager that missed a promotion follows the promoted node as its leader, although its own state
+		// still lists that node as a worker.
 		c.Isolate(m3)
 		o.run(m1, "node promote w1", 0, "promoted")
 		o.run(m1, "swarm leader transfer w1", 0, "w1 is the leader")

@@ -115,14 +115,14 @@ func TestFailedUpdateContinues(t *testing.T) {
 	})
 }
 
-// TestMaxFailureRatio: one slot of four may fail, two may not.
+// TestMaxFailureRatio: the update completes if one of four slots fails, and pauses if two fail.
 func TestMaxFailureRatio(t *testing.T) {
 	for bad, want := range map[int]clusterpb.UpdateStatus_State{1: completed, 2: paused} {
 		t.Run(want.String(), func(t *testing.T) {
 			withRollout(t, 4, &clusterpb.UpdateConfig{MaxFailureRatio: 0.25, Monitor: seconds(2)}, func(r *rollout) {
 				seen := 0
 				r.update()
-				// The first ones crash once; their replacements do not.
+				// The first new tasks crash once; their replacements do not.
 				for seen < bad {
 					time.Sleep(50 * time.Millisecond)
 					for _, task := range r.Serving("web") {

@@ -66,7 +66,7 @@ func TestScheduleSurvivesLosingLeaders(t *testing.T) {
 	})
 }
 
-// TestRunTimeoutSurvivesLosingTheLeader checks that the new leader neither forgets nor extends a run's time.
+// TestRunTimeoutSurvivesLosingTheLeader checks that the new leader neither drops nor extends a run's timeout.
 func TestRunTimeoutSurvivesLosingTheLeader(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1}, func(_ context.Context, c *cluster.Cluster) {
 		c.CreateService("hung", 0, asJob(1, 0), func(s *clusterpb.ServiceSpec) { s.Job = &clusterpb.JobPolicy{RunTimeout: durationpb.New(time.Minute)} })

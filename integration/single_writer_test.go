@@ -63,8 +63,8 @@ func (c *writerCluster) processes() []string {
 	return slices.Concat(c.w1.Runtime.Running(), c.Nodes["w2"].Runtime.Running())
 }
 
-// watch fails if two processes run at any time within d. It returns the process that is running at
-// the end.
+// watch fails the test if two processes run simultaneously at any time within d. It returns the process that
+// is running at the end.
 func (c *writerCluster) watch(d time.Duration) string {
 	c.T().Helper()
 	for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
@@ -75,7 +75,7 @@ func (c *writerCluster) watch(d time.Duration) string {
 	return strings.Join(c.processes(), " ")
 }
 
-// loseW1 kills the daemon of w1, whose containers keep running, and waits until it is down.
+// loseW1 kills the daemon of w1, whose containers keep running, and waits until w1 is marked down.
 func (c *writerCluster) loseW1() {
 	c.Crash(c.w1)
 	c.Eventually("w1 to be down", func() bool { return lifecycle.Down(nodeIn(c.State(), c.w1)) })
@@ -146,7 +146,7 @@ func TestWaitForWriterIsExplained(t *testing.T) {
 	})
 }
 
-// The storage is reachable from both nodes, so neither worker could detect two writers.
+// The storage is reachable from both nodes, so neither worker could detect a second writer on the other node.
 func TestDrainStopsSingleWriterFirst(t *testing.T) {
 	for name, mount := range map[string]string{
 		"bind":        "type=bind,source=/mnt/shared,target=/d",

@@ -227,7 +227,7 @@ func TestRestoreOnNodeWithData(t *testing.T) {
 	})
 }
 
-// The backup places the volume on a node that it has since moved from.
+// The backup records the volume on one node, but the volume has moved to another node since.
 func TestRestoreAfterVolumeMove(t *testing.T) {
 	withData(t, 1, func(o volumeOperator) {
 		o.createDB()

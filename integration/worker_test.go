@@ -72,8 +72,8 @@ func TestTasksOfLostNodeAreReplaced(t *testing.T) {
 	})
 }
 
-// TestPartitionedNode checks that a node keeps its tasks while it is unreachable, and stops the
-// replaced ones when it reconnects.
+// TestPartitionedNode checks that a node keeps its tasks while it is unreachable, and stops the tasks that
+// were replaced once it reconnects.
 func TestPartitionedNode(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 3}, func(_ context.Context, c *cluster.Cluster) {
 		here, elsewhere := runSixReplicas(c)
@@ -118,7 +118,7 @@ func TestShortPartition(t *testing.T) {
 	})
 }
 
-// TestDaemonRestartKeepsTasks restarts every daemon, killed or stopped.
+// TestDaemonRestartKeepsTasks restarts every daemon, after a kill or a graceful stop.
 func TestDaemonRestartKeepsTasks(t *testing.T) {
 	stops := map[string]func(*cluster.Cluster, *cluster.Node){
 		"killed":  (*cluster.Cluster).Crash,

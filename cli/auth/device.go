@@ -50,7 +50,7 @@ func deviceFlow(ctx context.Context, env *command.Env, p *oidcpb.GetProviderResp
 	// Keycloak can require PKCE in this flow. Other providers must ignore unknown parameters (RFC 8628, 3.1).
 	verifier := oauth2.GenerateVerifier()
 	options := []oauth2.AuthCodeOption{gooidc.Nonce(oidc.Nonce(credentialID)), oauth2.S256ChallengeOption(verifier)}
-	if config.ClientSecret != "" { // oauth2 adds it only to the polls
+	if config.ClientSecret != "" { // oauth2 adds the secret only to the polls
 		options = append(options, oauth2.SetAuthURLParam("client_secret", config.ClientSecret))
 	}
 	code, err := config.DeviceAuth(ctx, options...)
@@ -81,8 +81,8 @@ func deviceFlow(ctx context.Context, env *command.Env, p *oidcpb.GetProviderResp
 	return idToken, nil
 }
 
-// poll waits for the token until the code expires. oauth2 gives up at the first failed request, so poll reports a
-// temporary failure to warn, and continues with a longer interval (RFC 8628, 3.5).
+// poll waits for the token until the code expires. oauth2 gives up at the first failed request, so poll
+// passes a temporary failure to the warn callback and continues with a longer interval (RFC 8628, 3.5).
 func poll(ctx context.Context, config *oauth2.Config, code *oauth2.DeviceAuthResponse, verifier string, warn func(error)) (*oauth2.Token, error) {
 	for {
 		token, err := config.DeviceAccessToken(ctx, code, oauth2.VerifierOption(verifier))

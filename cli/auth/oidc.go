@@ -78,7 +78,8 @@ func set(o, given *clusterpb.OIDC, fs *pflag.FlagSet) (*clusterpb.OIDC, error) {
 	if fs.Changed("ca") {
 		o.Ca = nil
 	}
-	if fs.Changed("client-secret") || fs.Changed("issuer") && given.GetIssuer() != o.GetIssuer() { // do not send it to another provider
+	// Also clear the secret if the issuer changes, so that it is never sent to another provider.
+	if fs.Changed("client-secret") || fs.Changed("issuer") && given.GetIssuer() != o.GetIssuer() {
 		o.ClientSecret = ""
 	}
 	if fs.Changed("scope") {

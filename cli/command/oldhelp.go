@@ -2,7 +2,8 @@ package command
 
 // ExitHelp documents the statuses of commands that wait for a rollout.
 //
-// Deprecated: use [RolloutStatusHelp]. A released constant cannot change its value.
+// Deprecated: use [RolloutStatusHelp]. ExitHelp keeps the old text, because the value of a released constant
+// must not change.
 const ExitHelp = `Exit status:
     0  converged; with --detach, accepted
     1  failed

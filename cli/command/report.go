@@ -26,8 +26,8 @@ func Report(w io.Writer, err error) {
 	}
 }
 
-// flatten splits an errors.Join, which holds the errors of several targets. Only the outermost
-// error may be a join.
+// flatten splits an errors.Join, which holds the errors of several targets. A join that is wrapped in another
+// error is not split.
 func flatten(err error) []error {
 	joined, ok := err.(interface{ Unwrap() []error })
 	if !ok || strings.Count(err.Error(), "\n") == 0 {

@@ -46,7 +46,7 @@ func ReadSecret(ctx context.Context, env *Env, prompt string) (string, error) {
 		if err != nil && !errors.Is(err, io.EOF) {
 			return "", fmt.Errorf("read standard input: %w", err)
 		}
-		if len(line)%2 == 1 && bytes.HasSuffix(line, []byte("\x00\n")) { // the read has stopped inside the LF of UTF-16LE
+		if len(line)%2 == 1 && bytes.HasSuffix(line, []byte("\x00\n")) { // only half of a UTF-16LE LF was read
 			line = append(line, 0)
 		}
 		return strings.TrimRight(string(textfile.Decode(line)), "\r\n"), nil

@@ -52,8 +52,8 @@ func newInspectCommand(env *command.Env) *cobra.Command {
 	}.Command(env, cmd)
 }
 
-// details is the output of "image inspect" plus Platforms. Its own fields come from the list of images, and take
-// precedence over the embedded ones.
+// details is the output of "image inspect" plus Platforms. The fields declared here come from the image list,
+// and take precedence over the fields of the embedded ImageInspection.
 type details struct {
 	ID                    string `json:"Id"`
 	RepoTags, RepoDigests []string

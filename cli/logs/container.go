@@ -77,9 +77,9 @@ func runContainer(ctx context.Context, env *command.Env, opts *containerOptions)
 	return s.show(ctx, env, &opts.options)
 }
 
-// latestAttempts returns one task per slot: the newest running task, or else the newest task that
-// started and has exited. If previous is set, only exited tasks are chosen. If follow is set and
-// previous is not, a slot that has neither is represented by a task that may still start.
+// latestAttempts returns one task per slot: the newest running task, or else the newest task that started and
+// has exited. If previous is set, only exited tasks are chosen. If follow is set and previous is not, a slot
+// in which no task has started is represented by a task that may still start.
 func latestAttempts(tasks []*clusterpb.Task, previous, follow bool) (chosen []*clusterpb.Task) {
 	tasks = slices.SortedFunc(slices.Values(tasks), lifecycle.NewestFirst)
 	taken := make(map[string]bool)

@@ -80,7 +80,7 @@ func runCreate(ctx context.Context, env *command.Env, s *clusterpb.NetworkSpec, 
 	if !s.GetLocal() && !requested.anyDriver {
 		requested.scope = docker.ScopeSwarm
 	}
-	if err := spec.ValidateNetwork(s); err != nil && !s.GetLocal() { // a bridge has rules of its own
+	if err := spec.ValidateNetwork(s); err != nil && !s.GetLocal() { // these rules do not apply to a bridge
 		return err
 	}
 	conn, err := env.Control()

@@ -11,8 +11,8 @@ import (
 	"github.com/muster/muster/proto/file"
 )
 
-// WarnIfMounted prints a warning if any service mounts the secret. It is for a secret that the
-// cluster itself now uses.
+// WarnIfMounted prints a warning if any service mounts the secret. Call it when the cluster itself starts to
+// use the secret as a credential.
 func WarnIfMounted(ctx context.Context, env *command.Env, secret string) {
 	files, err := command.Client(env, controlpb.NewFileServiceClient)()
 	var r *controlpb.GetFileResponse

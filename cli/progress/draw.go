@@ -60,8 +60,8 @@ func (v view) slot(s converge.Slot) string {
 	return command.Printable(strings.TrimRight(strings.Join(strings.Split(line, "\n"), " "), " "))
 }
 
-// lines returns the headline and the slot lines. It shows all slots if there are at most limit, and
-// otherwise up to limit unfinished ones.
+// lines returns the headline and the slot lines. If the number of slots exceeds limit, it shows only
+// unfinished slots, up to that limit.
 func (v view) lines(r converge.Report, limit int) []string {
 	out := []string{v.headline(r)}
 	hidden := 0

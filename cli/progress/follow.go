@@ -90,7 +90,8 @@ type follower struct {
 	bestAt time.Time // when it was reached
 	// earlier holds the IDs of the tasks that had failed to start before the wait began.
 	earlier map[string]bool
-	// unplacedAt is since when a task has had no suitable node. placementTimeout limits that time; 0 is no limit.
+	// unplacedAt is when a task was first seen with no suitable node. placementTimeout limits how long that
+	// may last; 0 means no limit.
 	unplacedAt       time.Time
 	placementTimeout time.Duration
 }
@@ -122,7 +123,7 @@ func (f *follower) run(ctx context.Context) error {
 	case errors.Is(err, ErrCannotStart):
 		return &command.StatusError{Status: command.ExitTimeout, Err: err}
 	case ctx.Err() != nil:
-		if f.opts.Quiet { // no progress has shown the cause of the delay
+		if f.opts.Quiet { // with --quiet, the cause of the delay has not been shown yet
 			f.showWaitingSlot()
 		}
 		return f.interrupted()

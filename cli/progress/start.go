@@ -25,9 +25,9 @@ const placementTimeout = 30 * time.Second
 // ErrCannotStart ends the wait for a service whose tasks repeatedly fail before their process starts.
 var ErrCannotStart = errors.New("its tasks cannot start")
 
-// checkStarts returns [ErrCannotStart] if a slot is not going to start without the user's help. A process that
-// starts and exits does not count, because it may be waiting for another service. A rollout has its own failure
-// action, and a limit on restarts ends the wait by itself.
+// checkStarts returns [ErrCannotStart] if a slot is not going to start without the user's help. A process that starts
+// and exits does not count, because it may be waiting for another service. The check is skipped during a rollout, which
+// has its own failure action. It is also skipped if restarts are limited, because reaching the limit ends the wait.
 func (f *follower) checkStarts() error {
 	svc := f.seen.GetService()
 	bySlot := make(map[string][]*clusterpb.Task)
@@ -36,7 +36,7 @@ func (f *follower) checkStarts() error {
 			bySlot[pod.Slot(t)] = append(bySlot[pod.Slot(t)], t)
 		}
 	}
-	// The user may have removed the cause of failures that precede the wait.
+	// Ignore failures from before the wait, because the user may have fixed their cause since.
 	if f.earlier == nil {
 		f.earlier = make(map[string]bool)
 		for _, t := range f.seen.GetTasks() {
@@ -55,8 +55,9 @@ func (f *follower) checkStarts() error {
 	return nil
 }
 
-// hopelessStart returns the last of the failed starts of a slot if there were enough in a row, and if its node had
-// failed before. The scheduler returns to a node that rejected a task only after it has tried the others.
+// hopelessStart returns the newest task of a slot that failed to start, if at least maxFailedStarts tasks
+// failed in a row and an earlier one of them failed on the same node. The scheduler retries a node only after
+// it has tried the other nodes, so a repeated node means that no other node is left to try.
 func hopelessStart(slot []*clusterpb.Task) *clusterpb.Task {
 	slices.SortFunc(slot, lifecycle.NewestFirst)
 	var failed []*clusterpb.Task
@@ -79,8 +80,9 @@ func failedToStart(t *clusterpb.Task) bool {
 	return s.GetState() == lifecycle.Rejected || s.GetState() == lifecycle.Failed && !started && !pod.HasExitCode(s)
 }
 
-// checkPlacement returns errTimeout once a task has had no suitable node for f.placementTimeout. The tasks of a
-// job may wait for each other's resources, and a rollout has its own deadline.
+// checkPlacement returns errTimeout once a task has had no suitable node for f.placementTimeout. A job with
+// running tasks is exempt, because its other tasks may be waiting for their resources. A rollout is exempt,
+// because it has its own deadline.
 func (f *follower) checkPlacement(now time.Time) error {
 	r := f.report
 	unplaced := slices.ContainsFunc(r.Slots, func(s converge.Slot) bool { return !s.Deferred && strings.HasPrefix(s.Reason, "no suitable node") })

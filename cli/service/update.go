@@ -127,8 +127,8 @@ func runUpdate(ctx context.Context, env *command.Env, opts updateOptions) error 
 	return awaitGoal(ctx, env, opts.Wait, response.GetService(), converge.Goal{Before: before})
 }
 
-// resolveNetworkNames replaces the network IDs that the user gave with names. An unknown network is
-// an error, so that the user does not believe that the service has left it.
+// resolveNetworkNames replaces the network IDs that the user gave with names. An unknown network is an error.
+// Otherwise the user could believe that the service was disconnected from that network.
 func resolveNetworkNames(ctx context.Context, networks controlpb.NetworkServiceClient, list []*clusterpb.AttachmentSpec) error {
 	for _, a := range list {
 		r, err := networks.GetNetwork(ctx, &controlpb.GetNetworkRequest{Network: a.GetNetwork()})

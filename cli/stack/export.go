@@ -69,7 +69,7 @@ func writeExport(dir string, yaml []byte, trees map[string][]byte) error {
 		return err
 	}
 	for name, archive := range trees {
-		at := filepath.Join(dir, filepath.Base(name)) // the name comes from the cluster
+		at := filepath.Join(dir, filepath.Base(name)) // the name is untrusted: it comes from the cluster
 		if err := configtree.Unpack(archive, at, configtree.Access{UID: -1, GID: -1, Mode: 0o644}); err != nil {
 			return fmt.Errorf("write %s: %w", at, err)
 		}

@@ -131,7 +131,7 @@ func (s *source) apply(ctx context.Context, env *command.Env, loaded *compose.St
 	return r.GetPlan(), nil
 }
 
-// escapingLinks returns the quoted paths of the relative links that leave a config tree.
+// escapingLinks returns the quoted paths of the relative links that point outside a config tree.
 func escapingLinks(f *clusterpb.DeclaredFile) (links []string) {
 	if !f.GetSpec().GetTree() {
 		return nil

@@ -113,8 +113,8 @@ func tagged(i *systempb.Item) bool {
 	return i.GetKind() == images && slices.ContainsFunc(i.GetNames(), image.HasTag)
 }
 
-// selectPrunable merges the copies of an object on several nodes into one item. It returns the items that
-// may be removed on all their nodes.
+// selectPrunable merges the copies of an object on several nodes into one item. It returns an item only if
+// every copy may be removed.
 func selectPrunable(items []*systempb.Item, prunable func(*systempb.Item) bool) (chosen []*systempb.Item) {
 	merged := make(map[string]*systempb.Item)
 	for _, i := range items {

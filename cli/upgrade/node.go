@@ -102,8 +102,8 @@ func (u *upgrader) restart(ctx context.Context, s step) error {
 	})
 }
 
-// watch waits until, for the entire --monitor duration, the upgraded daemon has been ready without
-// restarting and the managers have been healthy.
+// watch waits until two conditions have held for the entire --monitor duration: the upgraded daemon is ready
+// and has not restarted, and the managers are healthy.
 func (u *upgrader) watch(ctx context.Context, n *clusterpb.Node) error {
 	var instance string
 	var since time.Time

@@ -63,7 +63,7 @@ func (s step) String() string {
 // plan returns the step for a node, or an error if the upgrade cannot continue.
 func (u *upgrader) plan(ctx context.Context, n *clusterpb.Node) (step, error) {
 	s := step{node: n, restart: n.GetDescription().GetVersion() != u.version}
-	// Another version may fix an unhealthy node, so such a node only has to be reachable.
+	// The upgrade may fix an unhealthy node, so a node that will be restarted only has to be reachable.
 	if err := checkReady(n); err != nil && (!s.restart || lifecycle.Down(n)) {
 		return s, err
 	}

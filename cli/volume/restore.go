@@ -85,8 +85,8 @@ func upload[Request, Response any](
 	if err != nil {
 		return err
 	}
-	// A read from standard input cannot be interrupted, so it must not delay an error from the
-	// server.
+	// Send in a goroutine. A read from standard input cannot be interrupted, and would otherwise delay an
+	// error from the server.
 	go func() {
 		err := stream.Send(first)
 		if err == nil {

@@ -18,8 +18,8 @@ import (
 	"github.com/muster/muster/integration/nodes"
 )
 
-// dockerfile adds its base as an archive. With FROM, muster would use the node's unpacked image while BuildKit
-// alone pulled one.
+// dockerfile adds its base file system from an archive. With a base image in FROM, the comparison would be
+// unfair: muster would use the node's unpacked image, while stock BuildKit would have to pull the image.
 const dockerfile = `FROM scratch
 ADD rootfs.tar /
 WORKDIR /app
@@ -53,10 +53,10 @@ func buildctlArgs(dir string) []string {
 	return []string{"build", "--frontend", "dockerfile.v0", "--local", "context=" + dir, "--local", "dockerfile=" + dir, "--output", "type=image,name=app"}
 }
 
-// BenchmarkBuild compares a build with an empty cache, and the same build again, with buildctl and buildkitd. Both
-// builders are running; BenchmarkUnusedBuilder measures the start. The contender buildx is Docker's client with that
-// same buildkitd, which shows the client's share. The contender builder is buildctl with muster's builder, which shows
-// the time that any client would need.
+// BenchmarkBuild compares muster with buildctl and buildkitd. It times a build with an empty cache, and then the same
+// build again. Both builders are already running; BenchmarkUnusedBuilder measures the start of muster's builder. The
+// contender "buildx" is Docker's client with that same buildkitd, and shows the client's share of the time. The
+// contender "builder" is buildctl with muster's builder, and shows the time that any client would need.
 func BenchmarkBuild(b *testing.B) {
 	buildx := needs.Cached(b, "docker-plugins/bin/docker-buildx")
 	h := newHostPair(b)
@@ -119,8 +119,8 @@ func (h hostPair) exposeBuilder(b *testing.B) string {
 	return socket
 }
 
-// BenchmarkUnusedBuilder measures each builder's memory before its first build and after it. It also measures
-// that build, which includes the start of muster's builder, and the time until that builder exits.
+// BenchmarkUnusedBuilder measures each builder's memory before its first build and after it. It also times that build,
+// which includes the start of muster's builder, and measures how long muster's builder keeps running afterward.
 func BenchmarkUnusedBuilder(b *testing.B) {
 	h := newHostPair(b)
 	buildctl, buildkitd := h.startBuildkitd(b)
@@ -144,7 +144,7 @@ func BenchmarkUnusedBuilder(b *testing.B) {
 	reportMemory("idle")
 }
 
-// memoryOf returns the resident memory in MB of the host's process with the name, or 0 if there is none.
+// memoryOf returns the resident memory in MB of the named process on the host, or 0 if there is no such process.
 func memoryOf(b *testing.B, host *nodes.Node, name string) float64 {
 	b.Helper()
 	p, err := host.Process(name)

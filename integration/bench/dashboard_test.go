@@ -63,15 +63,15 @@ func BenchmarkDashboard(b *testing.B) {
 		}
 		report(b, name+"-paint-s", painted)
 		report(b, name+"-answer-s", answered)
-		// The open event stream has no performance entry. The stream starts by resending the page, so the page is
-		// counted twice.
+		// The open event stream has no performance entry, so its size cannot be read. The stream starts by
+		// resending the page, so count the page twice instead.
 		const fetched = `performance.getEntries().reduce((sum, e) => sum + (e.transferSize ?? 0) * (e.entryType == "navigation" ? 2 : 1), 0)`
 		b.ReportMetric(tab.Eval(fetched).(float64)/1000, name+"-KB")
 		tab.Screenshots("500-" + name)
 	}
 }
 
-// copyService uses the API, because one process per copy would take a minute.
+// copyService creates the copies through the API, because running one client process per copy would take a minute.
 func copyService(b *testing.B, manager *nodes.Node, name string, copies int) {
 	b.Helper()
 	env, closeConn := command.NewEnv(nil, os.Stdout, os.Stderr, "")

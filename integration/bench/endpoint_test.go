@@ -36,12 +36,12 @@ const (
 	otherNodes   = 100    // these hold the remaining tasks and exist only in the cluster state
 )
 
-// BenchmarkEndpointToKernels measures the latency of one endpoint change among 10,000 services of
-// three tasks. It runs from the leader applying the log entry until three nodes acknowledge the
-// change on disk, in the kernel and in the resolver. The state machine, the plan, gRPC, the
-// workers, nftables and the resolvers are real and share this host; raft and TLS are excluded.
-// Removing an endpoint takes longer than adding one, because each kernel is also searched for UDP
-// flows to it.
+// BenchmarkEndpointToKernels measures the latency of one endpoint change among 10,000 services of three
+// tasks. The measurement starts when the leader applies the log entry. It ends when three nodes have
+// acknowledged that the change is on disk, in the kernel and in the resolver. The state machine, the plan,
+// gRPC, the workers, nftables and the resolvers are real and share this host; raft and TLS are excluded.
+// Removing an endpoint takes longer than adding one, because each kernel is also searched for UDP flows to
+// the removed endpoint.
 func BenchmarkEndpointToKernels(b *testing.B) {
 	const endpoints, pause = 400, 25 * time.Millisecond
 	needs.Root(b, "network namespaces")

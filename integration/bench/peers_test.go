@@ -38,9 +38,9 @@ func newHostPair(b *testing.B) hostPair {
 
 func (h hostPair) muster() string { return filepath.Join(h.bin, "muster") }
 
-// startPeer runs a script on the second host, and waits until the socket accepts connections. $STATE, $RUN and
-// $CGROUP are the host's own. The script gets an empty /run, where its daemons would otherwise find or replace the
-// sockets of an installed Docker or containerd.
+// startPeer runs a script on the second host, and waits until the socket accepts connections. $STATE, $RUN
+// and $CGROUP hold that host's state directory, run directory and cgroup. The script gets an empty /run.
+// Otherwise its daemons would find or replace the sockets of an installed Docker or containerd.
 func (h hostPair) startPeer(b *testing.B, socket, script string, env ...string) {
 	b.Helper()
 	log, err := os.OpenFile(h.peer.LogFile(), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
@@ -64,8 +64,8 @@ func (h hostPair) startPeer(b *testing.B, socket, script string, env ...string) 
 	})
 }
 
-// dockerdScript passes configuration files, because the daemons would otherwise read the host's, and write to /opt
-// and /etc/docker.
+// dockerdScript passes its own configuration files. Otherwise the daemons would read the host's files, and
+// write to /opt and /etc/docker.
 const dockerdScript = `
 	printf '%s\n' 'version = 2' 'disabled_plugins = ["io.containerd.grpc.v1.cri", "io.containerd.internal.v1.opt"]' >$RUN/containerd.toml
 	printf '{"deprecated-key-path": "%s"}' $STATE/key.json >$RUN/daemon.json
@@ -74,8 +74,8 @@ const dockerdScript = `
 		--data-root $STATE/docker --exec-root $RUN/docker --pidfile $RUN/docker.pid \
 		--exec-opt native.cgroupdriver=cgroupfs --cgroup-parent $CGROUP`
 
-// startDockerd starts Debian's dockerd with its default networking, and loads busybox into it and into muster.
-// It returns the path of Debian's docker CLI, and the environment in which that talks to dockerd.
+// startDockerd starts Debian's dockerd with its default networking, and loads busybox into it and into
+// muster. It returns the path of Debian's docker CLI, and an environment that points the CLI to dockerd.
 func (h hostPair) startDockerd(b *testing.B) (docker string, dockerd dockercli.Client) {
 	b.Helper()
 	root, socket := needs.Cached(b, "dockerd"), h.peer.RunDir()+"/docker.sock"
@@ -99,8 +99,8 @@ const buildkitdScript = `
 	printf '[worker.oci]\ndefaultCgroupParent = "%s"\n' $CGROUP >$RUN/buildkitd.toml
 	exec buildkitd --config $RUN/buildkitd.toml --addr unix://$RUN/buildkitd.sock --root $STATE --containerd-worker=false`
 
-// startBuildkitd starts stock BuildKit with its OCI worker and muster's runc. It returns the path of buildctl,
-// and the environment in which that talks to buildkitd.
+// startBuildkitd starts stock BuildKit with its OCI worker and muster's runc. It returns the path of
+// buildctl, and an environment that points buildctl to buildkitd.
 func (h hostPair) startBuildkitd(b *testing.B) (buildctl string, buildkitd dockercli.Client) {
 	b.Helper()
 	root, socket := needs.Cached(b, "buildkit"), h.peer.RunDir()+"/buildkitd.sock"

@@ -12,8 +12,8 @@ import (
 	"github.com/muster/muster/integration/releases"
 )
 
-// BenchmarkRun compares "run --rm busybox true" with Debian's docker and dockerd. The contender
-// docker-cli is that same client with muster's daemon.
+// BenchmarkRun times "run --rm busybox true" on muster and on Debian's docker and dockerd. The contender
+// "docker-cli" is Debian's docker with muster's daemon.
 func BenchmarkRun(b *testing.B) {
 	h := newHostPair(b)
 	docker, dockerd := h.startDockerd(b)
@@ -25,8 +25,8 @@ func BenchmarkRun(b *testing.B) {
 	compare(b, 21, with("dockerd", dockerd, docker), with("muster", h.client, h.muster()), with("docker-cli", h.client, docker))
 }
 
-// BenchmarkCompose compares "up -d" and "down" of 20 services with Docker Compose on Debian's dockerd. The
-// contender docker-compose is that same client with muster's daemon.
+// BenchmarkCompose times "up -d" and "down" of 20 services on muster and on Docker Compose with Debian's
+// dockerd. The contender "docker-compose" is Docker Compose with muster's daemon.
 func BenchmarkCompose(b *testing.B) {
 	const services = 20
 	compose := needs.Cached(b, "docker-plugins/bin/docker-compose")
@@ -52,7 +52,8 @@ func BenchmarkCompose(b *testing.B) {
 	compare(b, rounds, with("dockerd", dockerd, compose), with("muster", h.client, h.muster(), "compose"), with("docker-compose", h.client, compose))
 }
 
-// BenchmarkClientStart compares commands that need no daemon with the last release that had no helper programs.
+// BenchmarkClientStart times commands that need no daemon. The baseline is the last release that had no
+// helper programs.
 func BenchmarkClientStart(b *testing.B) {
 	c := dockercli.WithPath(b, filepath.Join(b.TempDir(), "unused.sock"))
 	with := func(name, program string) contender {

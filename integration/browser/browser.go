@@ -200,8 +200,8 @@ func (b *Browser) DisableCache() {
 	b.do("Network.setCacheDisabled", params{"cacheDisabled": true})
 }
 
-// Screenshots saves the page at three widths, light and dark, if the environment
-// variable MUSTER_SCREENSHOTS names a directory for that.
+// Screenshots saves the page at three widths, light and dark, if the environment variable MUSTER_SCREENSHOTS
+// names an output directory.
 func (b *Browser) Screenshots(name string) {
 	b.t.Helper()
 	dir := os.Getenv("MUSTER_SCREENSHOTS")

@@ -38,8 +38,8 @@ type Config struct {
 	Generic map[string][]string
 	// Devices lists the devices of each node, by node name. Each list is sorted.
 	Devices map[string][]string
-	// KeepStats makes nodes keep a history of task resource usage, as real nodes do. Without it they
-	// measure only on request, so that tests that cover days on the fake clock run faster.
+	// KeepStats makes nodes keep a history of task resource usage, as real nodes do. Otherwise nodes measure
+	// only on request, so that tests that cover days on the fake clock run faster.
 	KeepStats bool
 	// Faults enables [Node.Faults] and [Cluster.Invariants].
 	Faults bool

@@ -23,8 +23,8 @@ type end struct {
 	reading deadline
 	writing deadline
 
-	// closed is closed when this end is closed. gone is closed once the other end has been notified of that,
-	// which a partition delays. over is the other end's gone channel.
+	// closed is closed when this end is closed. gone is closed once the other end has been notified of the
+	// close. A partition delays that notification. over is the other end's gone channel.
 	closed     chan struct{}
 	close      func()
 	gone, over chan struct{}

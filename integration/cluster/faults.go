@@ -31,7 +31,7 @@ type Condition struct {
 	StartDelay time.Duration
 
 	// ClockOffset shifts the timestamps that the node puts on commands. Its timers, controllers and
-	// certificates still use the fake clock, since a test has only one.
+	// certificates still use the fake clock, since a test has only one clock.
 	ClockOffset time.Duration
 }
 

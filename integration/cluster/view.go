@@ -149,8 +149,8 @@ func Line(t *clusterpb.Task) string {
 	return strings.Join(parts, " ")
 }
 
-// CreateService creates a service and returns it. It may use any port and image; edit modifies the
-// spec first.
+// CreateService creates a service and returns it. The edit functions modify the spec first, and may set any
+// port or image.
 func (c *Cluster) CreateService(name string, replicas uint32, edit ...func(*clusterpb.ServiceSpec)) *clusterpb.Service {
 	c.t.Helper()
 	resp, err := controlpb.NewServiceServiceClient(c.Control()).CreateService(c.t.Context(), &controlpb.CreateServiceRequest{Spec: Spec(name, replicas, edit...)})

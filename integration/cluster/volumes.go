@@ -17,7 +17,7 @@ import (
 // VolumeDir returns the path of a volume's contents on the node. Volumes are real directories.
 func VolumeDir(n *Node, name string) string { return filepath.Join(n.dir, "volumes", name, "_data") }
 
-// SetDiskDelay makes the node take that long to write a copy of a volume to disk.
+// SetDiskDelay sets how long the node takes to write a copy of a volume to disk.
 func SetDiskDelay(n *Node, d time.Duration) { n.diskDelay.Store(int64(d)) }
 
 // mountVolumes acquires a task's named volumes.

@@ -27,9 +27,9 @@ var (
 	errRowMissing  = errors.New("an acknowledged row is missing")
 )
 
-// database models a database server in every container of the cluster, and a client with a
-// session to each of them. Like a real server, each reads its file once and then appends at
-// the offset that it has in memory, so two servers on one volume overwrite each other's rows.
+// database models a database server in every container of the cluster, and a client with a session to each
+// server. Like a real server, a modeled server reads its file once and then appends at the offset that it has
+// in memory. As a result, two servers on one volume overwrite each other's rows.
 type database struct {
 	nodes []*cluster.Node
 

@@ -102,7 +102,7 @@ func cut(from *cluster.Node, to ...*cluster.Node) {
 	from.Faults.Set(func(c *cluster.Condition) { c.Unreached = append(c.Unreached, to...) })
 }
 
-// changeMembership promotes a worker, or demotes the node if there is none.
+// changeMembership promotes a worker. If there is no worker, it demotes the step's node.
 func changeMembership(s step) {
 	update := &controlpb.UpdateNodeRequest{Node: s.node.ID, Spec: &clusterpb.NodeSpec{
 		Availability: clusterpb.NodeSpec_AVAILABILITY_ACTIVE, Role: clusterpb.NodeRole_NODE_ROLE_WORKER,

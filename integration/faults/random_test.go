@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// fork returns a separate source for code whose number of draws varies between runs. Such code
-// would otherwise change all later choices of r.
+// fork returns a separate source for code whose number of draws varies between runs. If that code drew from
+// r, it would change all of r's later values.
 func fork(r *rand.Rand) *rand.Rand { return rand.New(rand.NewPCG(r.Uint64(), 0)) }
 
 func pick[T any](r *rand.Rand, from []T) T { return from[r.IntN(len(from))] }

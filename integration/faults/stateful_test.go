@@ -157,7 +157,7 @@ func (s *stateful) faults() []fault {
 
 // rejoin removes the database's node from a repaired cluster and joins it again. With leaveFirst, the node
 // leaves before it is removed. Otherwise it is removed while the database container is still running. No
-// command gives up the data, so the database must wait for its node to return.
+// command abandons the data, so the database must wait for its node to return.
 func (s *stateful) rejoin(leaveFirst bool) error {
 	s.notef("%s: removal and rejoin (leaves first: %t)", s.home.Name, leaveFirst)
 	id := s.home.ID
@@ -209,7 +209,8 @@ func TestSchedulesWithDatabase(t *testing.T) {
 
 // run runs schedules that each consist of two database faults and one general fault.
 func (s *stateful) run(r *rand.Rand) error {
-	// The database needs its workers, and the model treats every container as a server.
+	// Omit membership changes, because the database needs its workers. Omit scaling, because the model treats
+	// every container as a database server.
 	general := slices.DeleteFunc(slices.Clone(faults), func(f fault) bool { return f.name == "membership change" || f.name == "scaling" })
 	aimed := slices.Concat(s.faults(), s.faults())
 	r.Shuffle(len(aimed), func(i, j int) { aimed[i], aimed[j] = aimed[j], aimed[i] })

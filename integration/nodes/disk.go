@@ -89,8 +89,8 @@ func (d *Disk) thawIfFrozen() error {
 	return nil
 }
 
-// awaitRelease waits until the kernel has released an unmounted disk. Until then, its state differs
-// from the state after a reboot.
+// awaitRelease waits until the kernel has released an unmounted disk. Until then, mounting the disk again is
+// not equivalent to a reboot.
 func (d *Disk) awaitRelease() error {
 	return poll("the disk "+d.image+" to be released", diskTimeout, func() error {
 		files, err := filepath.Glob("/sys/block/loop*/loop/backing_file")

@@ -84,7 +84,7 @@ func download(ctx context.Context, dir string, packages []string) ([]string, err
 			"-o", "Dir::State::status=" + status,
 			"-o", "Dir::Cache::archives=" + archives + "/",
 			"-o", "Debug::NoLocking=1", // we lock dir ourselves, and apt only reads the system's state
-			"-o", "APT::Sandbox::User=root", // the sandbox's user may not reach dir
+			"-o", "APT::Sandbox::User=root", // the sandbox's user might have no access to dir
 			"--yes", "--quiet", "--no-install-recommends", action, "install",
 		}, packages...)...)
 	}

@@ -53,7 +53,8 @@ func (p Program) command(env *command.Env, use, short string) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: use, Short: short, DisableFlagParsing: true,
 		Long: fmt.Sprintf("%s.\n\nThe helper program %s implements this command, and shows its options for --help.", short, p),
-		// This replaces the root's hook. A helper's requests have no fixed order, so MUSTER_RETRY cannot apply.
+		// Disable the root's hook, which applies MUSTER_RETRY. That needs requests in a fixed order, and a
+		// helper's requests have none.
 		PersistentPreRun: func(*cobra.Command, []string) {},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if _, err := p.find(); err != nil && len(args) == 1 && (args[0] == "--help" || args[0] == "-h") {
@@ -76,7 +77,7 @@ func (p Program) command(env *command.Env, use, short string) *cobra.Command {
 // pathOf returns the words that select cmd, without "muster".
 func pathOf(cmd *cobra.Command) []string { return strings.Fields(cmd.CommandPath())[1:] }
 
-// complete returns the program's completions of the last of args. A shell cannot show errors.
+// complete returns the program's completions of the last of args. It ignores errors, because a shell cannot show them.
 func (p Program) complete(cmd *cobra.Command, env *command.Env, args []string) ([]cobra.Completion, cobra.ShellCompDirective) {
 	env.Patience = time.Second
 	var out bytes.Buffer

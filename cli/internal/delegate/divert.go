@@ -56,7 +56,7 @@ func Divert(ctx context.Context, env *command.Env, root *cobra.Command, args []s
 	}
 	conn, err := env.Control()
 	if err != nil {
-		// Do not wait for the timeout, or prompt for an ssh password, a second time.
+		// Cache the error. Otherwise root would wait for the timeout or prompt for an ssh password a second time.
 		env.Control = func() (grpc.ClientConnInterface, error) { return nil, err }
 		return false, nil // root reports usage errors first
 	}
@@ -92,7 +92,8 @@ func sharedCommand(root *cobra.Command, args []string) (cmd *cobra.Command, l li
 type resolver struct{ conn grpc.ClientConnInterface }
 
 // isContainer reports whether name refers to a standalone container. A task or service with the same name
-// takes precedence, and any matching task or service takes precedence over a container ID prefix.
+// takes precedence. If name is only a prefix of the container's ID, a task or service that matches by ID
+// prefix takes precedence too.
 func (r resolver) isContainer(ctx context.Context, name string) bool {
 	found, err := containerspb.NewContainerServiceClient(r.conn).LocateContainer(ctx, &containerspb.LocateContainerRequest{Name: name})
 	if err != nil || !id.IsStandalone(found.GetContainerId()) {

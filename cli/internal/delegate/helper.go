@@ -58,8 +58,8 @@ type Streams struct {
 	Out, Err io.Writer
 }
 
-// Run runs the program against the daemon that env selects, and waits for it. If the program fails, it has
-// printed the reason, and the error only carries its exit status.
+// Run runs the program against the daemon that env selects, and waits for it. A program that fails prints the
+// reason itself, so the returned error carries only the exit status.
 func (p Program) Run(ctx context.Context, env *command.Env, streams Streams, args ...string) error {
 	path, err := p.find()
 	if err != nil {
@@ -114,13 +114,13 @@ func daemonSocket(ctx context.Context, env *command.Env) string {
 	if err != nil || env.Dial != nil || selected.Hosts[0].Scheme != endpoint.Unix {
 		return ""
 	}
-	// Next to a socket with another name, docker.sock may belong to Docker.
+	// If the selected socket is not named muster.sock, a docker.sock in the same directory may belong to Docker.
 	dir, name := filepath.Split(selected.Hosts[0].Addr)
 	if name != filepath.Base(endpoint.DefaultSocket) {
 		return ""
 	}
 	socket := filepath.Join(dir, "docker.sock")
-	// The daemon keeps docker.sock open while it is stopped, so muster.sock shows whether it runs.
+	// docker.sock stays open while the daemon is stopped, so also dial muster.sock to check that the daemon is running.
 	for _, path := range []string{selected.Hosts[0].Addr, socket} {
 		conn, err := new(net.Dialer).DialContext(ctx, "unix", path)
 		if err != nil {

@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// line is a command line whose flag values are not interpreted yet, because muster and Docker allow
-// different ones.
+// line is a command line whose flag values are not interpreted yet, because muster and Docker allow different
+// values.
 type line struct {
 	flags []setting
 	args  []string
@@ -35,7 +35,7 @@ func parseLine(cmd *cobra.Command, args []string) (line, error) {
 	if cmd.Name() != "exec" && cmd.Name() != "top" {
 		return parseFlags(fs, args)
 	}
-	// The target is followed by more flags and then a command, or by the options of ps.
+	// In exec, the target is followed by more flags and then a command. In top, it is followed by the options of ps.
 	fs.SetInterspersed(false)
 	l, err := parseFlags(fs, args)
 	if err != nil || len(l.args) == 0 {

@@ -18,7 +18,8 @@ func replaceProcess(path string, args, environ []string) error {
 }
 
 // separateGroup gives cmd its own process group, unless it may need the terminal. A CI runner signals the
-// entire group, and the helper would receive each signal twice.
+// entire process group. In a shared group, the helper would receive each signal twice: once from the runner
+// and once relayed by muster.
 func separateGroup(cmd *exec.Cmd) {
 	tty, err := os.Open("/dev/tty")
 	if err == nil {
@@ -28,7 +29,8 @@ func separateGroup(cmd *exec.Cmd) {
 }
 
 // sentByTerminal reports whether a signal probably came from a key press. The helper is in the same process
-// group and has then received it too, and Compose kills its containers on the second interrupt.
+// group, so it has already received such a signal. Relaying the signal would deliver it twice, and Compose
+// kills its containers on the second interrupt.
 func sentByTerminal(s os.Signal) bool {
 	if s != syscall.SIGINT && s != syscall.SIGQUIT {
 		return false

@@ -57,8 +57,8 @@ func (l *commitLog) count() int {
 	return l.total
 }
 
-// write inserts rows until stop is called. One client keeps its session through the node that has the
-// data, so it continues to use a server that is being replaced. The other one connects for each row,
+// write inserts rows until stop is called. One client keeps a single session open through the node that has
+// the data, so it continues to use a server that is being replaced. The other client reconnects for each row,
 // through each node in turn, so it reaches the replacement.
 func (d *database) write() (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())

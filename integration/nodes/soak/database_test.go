@@ -35,10 +35,10 @@ volumes:
   data: {}
 `
 
-// lockedStart starts Postgres with a lock on a file in the volume. All of the server's
-// processes inherit the lock, so it is free only when the last one has exited. A server
-// that finds it taken records the overlap and starts anyway, as a real image would:
-// Postgres's own lock file does not work across PID namespaces.
+// lockedStart starts Postgres with a lock on a file in the volume. All of the server's processes inherit the
+// lock, so it is free only when the last one has exited. A server that finds the lock taken records the
+// overlap and starts anyway, as a real image would: Postgres's own lock file does not work across PID
+// namespaces.
 const lockedStart = `#!/bin/sh
 exec 9>>/var/lib/postgresql/checks/lock
 flock --nonblock 9 || echo "$(date -u +%T) $(cat /etc/hostname)" >>/var/lib/postgresql/checks/overlaps
@@ -85,8 +85,8 @@ func (d *database) deploy(by *nodes.Node) {
 	by.MustMuster("stack", "deploy", "--detach", "--prune", "-c", file, databaseStack)
 }
 
-// initialize waits for a server on an empty volume and creates the table. No other
-// code creates it, so a server that later starts on an empty volume has no table.
+// initialize waits for a server on an empty volume and creates the table. No other code creates the table, so
+// a server that later starts on an empty volume has no table.
 func (d *database) initialize() {
 	d.s.t.Helper()
 	d.s.Eventually("the new database to accept a table", recoveryTimeout, func() error {

@@ -8,8 +8,8 @@ import (
 	"github.com/muster/muster/integration/nodes"
 )
 
-// preempt has two services compete for a port of a node. The one with the higher
-// priority gets it, and the other one gets it back.
+// preempt has two services compete for a port of a node. The service with the higher priority takes the port.
+// Once that service is removed, the other service gets the port back.
 func preempt(s *soak, n *nodes.Node) {
 	by := s.manager(n)
 	for priority, name := range []string{"modest", "urgent"} {
@@ -40,8 +40,8 @@ func rebalance(s *soak, n *nodes.Node) {
 	for _, t := range s.Running(by, "web") {
 		copies[t.Node]++
 	}
-	// Allow moves between nodes that differ by one task. Other services' tasks break that tie, and they keep
-	// changing.
+	// The plan may still move a task between nodes whose task counts differ by one. In that case the
+	// scheduler decides by the tasks of other services, which keep changing.
 	left := by.MustMuster("service", "rebalance", "--plan", "web")
 	for line := range strings.Lines(left) {
 		if move := strings.Fields(line); copies[move[2]] > copies[move[3]]+1 {

@@ -58,8 +58,8 @@ func databaseActions() []action {
 	return actions
 }
 
-// nodeWithoutDatabase returns a node that a drain can empty. The database keeps running on a drained
-// node, because no other node can take it.
+// nodeWithoutDatabase returns a node that a drain can empty. A drain cannot empty the database's node,
+// because no other node has the data.
 func (s *soak) nodeWithoutDatabase() *nodes.Node {
 	others := slices.DeleteFunc(slices.Clone(s.Nodes), func(n *nodes.Node) bool { return n == s.db.node })
 	return others[s.rand.IntN(len(others))]

@@ -57,7 +57,7 @@ func TestHostAddressChange(t *testing.T) {
 	if after := fleet.IDs(c.Running(first, "web")); strings.Join(after, " ") != strings.Join(before, " ") {
 		t.Errorf("running tasks = %v, want %v (unchanged)", after, before)
 	}
-	// Its vote counts, so the quorum survives losing another manager.
+	// The moved manager is still a voter, so the quorum survives losing another manager.
 	c.Nodes[1].Kill()
 	first.MustMuster("service", "scale", "-d", "web=2")
 }

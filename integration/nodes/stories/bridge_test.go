@@ -8,8 +8,8 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// TestBridgeNextToCluster: containers in a bridge network keep their names and ports through swarm init, a
-// daemon crash and swarm leave. They reach the mesh, and tasks reach their ports.
+// TestBridgeNextToCluster: containers in a bridge network keep their names and ports through swarm init, a daemon crash
+// and swarm leave. The containers can reach the routing mesh, and tasks can reach the containers' ports.
 func TestBridgeNextToCluster(t *testing.T) {
 	t.Parallel()
 	rack := nodes.Build(t, nodes.Config{Nodes: 1, Clients: 1})

@@ -89,7 +89,7 @@ func TestBuilder(t *testing.T) {
 	})
 }
 
-// interruptBuilds ends a build that is in a RUN step in several ways.
+// interruptBuilds tries several ways of interrupting a build during a RUN step.
 func interruptBuilds(t *testing.T, n *nodes.Node, s buildShell) {
 	t.Helper()
 	const post = "curl -sf --unix-socket $SOCKET -X POST "

@@ -23,9 +23,9 @@ const (
 	slack = 5 * time.Second
 )
 
-// TestServiceDiscoveryAfterNodeFailure kills a node, and then the leader. Only calls to its tasks may
-// fail, and only until it is declared lost. After that, neither task DNS nor the VIP routes to it. DNS
-// lookups must succeed throughout.
+// TestServiceDiscoveryAfterNodeFailure kills a node, and then the leader. Only calls to the killed node's
+// tasks may fail, and only until the node is declared lost. After that, neither task DNS nor the VIP routes
+// to those tasks. DNS lookups must succeed throughout.
 func TestServiceDiscoveryAfterNodeFailure(t *testing.T) {
 	t.Parallel()
 	c := fleet.Start(t, 3, 3)

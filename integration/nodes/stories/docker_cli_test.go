@@ -33,7 +33,7 @@ type dockerRow struct {
 	want string
 	// refused means that the script is a single command, which must fail with status 501.
 	refused bool
-	// instead is the table entry for a command for which "works" would be an overstatement.
+	// instead replaces "works" in the table, for a command whose support needs a caveat.
 	instead string
 }
 
@@ -107,8 +107,8 @@ func socketTransport(path string) *http.Transport {
 	}}
 }
 
-// commandsOf reads a group's commands from its help. Without a reachable daemon, docker hides none
-// of them.
+// commandsOf reads a group's commands from its help. It points docker to an unreachable daemon, so that
+// docker hides no commands.
 func commandsOf(t *testing.T, c dockercli.Client, group string) (commands []string) {
 	t.Helper()
 	help := c.With("DOCKER_HOST=unix:///nonexistent").Must(t, group, "--help")

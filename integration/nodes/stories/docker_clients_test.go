@@ -168,8 +168,8 @@ func (s clientsScenario) askTraefik(*testing.T) (seen []string, _ error) {
 	return seen, nil
 }
 
-// askPrometheus returns the targets scraped by the tasks role, provided that the services and nodes
-// roles have found their targets too.
+// askPrometheus returns the targets of Prometheus's discovery role "tasks", provided that the roles
+// "services" and "nodes" have found their targets too.
 func (s clientsScenario) askPrometheus(*testing.T) (seen []string, _ error) {
 	query := fmt.Sprintf(`app_version{job="tasks",service="web",node=~"node[12]"}
 		and on() app_version{job="services",service="web"}

@@ -99,8 +99,8 @@ func (s clientsScenario) replayAgents(t *testing.T) {
 	}
 }
 
-// replayPortainer follows pkg/snapshot/docker.go of portainer/portainer. The agents forward its
-// requests to a manager, or to every node and merge the responses.
+// replayPortainer follows pkg/snapshot/docker.go of portainer/portainer. The agents forward each of
+// Portainer's requests either to a manager or to every node. In the second case, they merge the responses.
 func (s clientsScenario) replayPortainer(t *testing.T) (seen []string, _ error) {
 	t.Helper()
 	ctx := t.Context()

@@ -70,8 +70,8 @@ func fileRows(kind string) []dockerRow {
 	}
 }
 
-// serviceRows leave the service web with a task on each node. docker waits for services to
-// converge, so later commands need not wait.
+// serviceRows end with the service web running a task on each node. docker waits for services to converge, so
+// later commands do not have to wait.
 var serviceRows = []dockerRow{
 	{command: "network create", script: `
 		docker network create -d overlay --subnet 10.200.0.0/24 --label tier=web front

@@ -94,7 +94,7 @@ func TestEngineAPIContainers(t *testing.T) {
 	t.Run("websocket", func(t *testing.T) { attachByWebSocket(t, dockerSocket(n)) })
 }
 
-// attachByWebSocket attaches before the start, so that the first output is not lost.
+// attachByWebSocket attaches before the container starts, so that the first output is not lost.
 func attachByWebSocket(t *testing.T, socket string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), fleet.Converge)

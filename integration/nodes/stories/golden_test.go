@@ -195,8 +195,8 @@ var volatileFields = map[string][]string{
 	"stack history":   {"Created"},
 }
 
-// contains returns an error unless got has every field of want that is not ignored, and every element of
-// its lists in the same order.
+// contains returns an error unless got has every field of want, apart from the ignored fields. Each list in
+// got must contain the elements of want's list, in the same order.
 func contains(got, want any, ignored []string) error {
 	switch want := want.(type) {
 	case map[string]any:

@@ -11,8 +11,8 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// TestClusterOnLoopback: services run and their ports respond. Another node is rejected until
-// the first has moved to a real address, which keeps its tasks.
+// TestClusterOnLoopback: services run and their ports respond. A second node is rejected until the first node
+// has moved to a real address. The first node keeps its tasks during that move.
 func TestClusterOnLoopback(t *testing.T) {
 	t.Parallel()
 	for _, addr := range []string{"127.0.0.1", "::1"} {

@@ -13,8 +13,8 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// TestNetworks has the tasks of three services call the first service's VIPs: the service itself, a
-// service in the same network on both nodes, and a service in another network.
+// TestNetworks calls the VIPs of the service web from the tasks of three services: web itself, a service in
+// the same network, and a service in another network. The tasks run on both nodes.
 func TestNetworks(t *testing.T) {
 	t.Parallel()
 	c := fleet.Start(t, 2, 1)

@@ -8,8 +8,8 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// TestContainersInOverlay: standalone containers on a manager and a worker share an overlay with a service. They keep
-// it through a daemon crash and without a leader, and survive swarm leave.
+// TestContainersInOverlay: standalone containers on a manager and a worker share an overlay with a service. The
+// containers stay connected through a daemon crash and while there is no leader. They also survive "swarm leave".
 func TestContainersInOverlay(t *testing.T) {
 	t.Parallel()
 	rack := nodes.Build(t, nodes.Config{Nodes: 2, Clients: 1})

@@ -26,8 +26,8 @@ import (
 
 const user, password = "tester", "pa:ss word"
 
-// TestRegistry pulls from a registry that requires a login. Pulls by the registry's own name use the
-// client's login. When it is a mirror of another registry, pulls use the nodes' login, because the
+// TestRegistry pulls from a registry that requires a login. Pulls by the registry's own name use the client's
+// login. When the registry serves as a mirror of another registry, pulls use the nodes' login, because the
 // other registry's login must not go to a mirror.
 func TestRegistry(t *testing.T) {
 	t.Parallel()

@@ -65,7 +65,8 @@ func TestRestoreFromS3(t *testing.T) {
 	}
 	manager.Kill()
 
-	// The fresh host needs no daemon to read the bucket. As a proxy, MinIO also receives the requests for acme.s3.test.
+	// The fresh host needs no daemon to read the bucket. MinIO is also set as the proxy, so that it receives
+	// the requests for acme.s3.test.
 	backup := func(env []string, args ...string) nodes.Result {
 		cmd := fresh.MusterCommand(t.Context(), append([]string{"swarm", "backup"}, args...)...)
 		cmd.Env = slices.Concat(cmd.Environ(), keyVariables, env)

@@ -48,8 +48,8 @@ const proxyConf = `server {
   location = /edition { return 200 %s; }
 }`
 
-// confined is a compose file that mounts a directory, a single file, and a volume and a file inside that
-// directory, for a non-root user in a user namespace.
+// confined is a compose file for a non-root user in a user namespace. It mounts a single file and a
+// directory. Inside that directory, it also mounts a volume and a file.
 const confined = `services:
   probe:
     image: nginx:latest

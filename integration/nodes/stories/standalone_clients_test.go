@@ -86,7 +86,7 @@ func TestStandaloneClients(t *testing.T) {
 	for _, cli := range []string{"docker28", "docker29"} {
 		t.Run(cli+" without Buildx", func(t *testing.T) {
 			c := n.project(t, cli+"-classic", needs.Cached(t, cli+"/bin"))
-			// A broken plugin hides the host's own, and the CLI treats it as missing.
+			// Install a broken plugin to hide the host's Buildx. The CLI then treats Buildx as missing.
 			installPlugin(t, c, "docker-buildx", "/bin/false")
 			runScript(t, c.With("PROGRESS=*Step 1/*Successfully tagged*"), nodeFunctions+cliScript)
 		})
@@ -97,7 +97,8 @@ func TestStandaloneClients(t *testing.T) {
 		})
 	}
 	t.Run("docker compose", func(t *testing.T) {
-		// Compose rejects conda-forge's Buildx, which reports no version. "muster compose" covers builds with Bake.
+		// Use the classic builder, because Compose rejects conda-forge's Buildx, which reports no version.
+		// The subtest "muster compose" covers builds with Bake.
 		c := n.project(t, "theirs", needs.Cached(t, "docker29/bin")).With("COMPOSE=docker compose", "DOCKER_BUILDKIT=0")
 		installPlugin(t, c, "docker-compose", needs.Cached(t, "docker-plugins/bin/docker-compose"))
 		runScript(t, c, nodeFunctions+composeUpScript+composeDownScript)
@@ -110,7 +111,7 @@ func TestStandaloneClients(t *testing.T) {
 	})
 	t.Run("testcontainers-go", func(t *testing.T) {
 		suite := filepath.Join(needs.Runtime(t, "tools/testcontainers"), "tools/testcontainers")
-		// Ryuk removes the containers of a crashed test. Its image is only on Docker Hub.
+		// Disable Ryuk, which removes the containers of a crashed test, because its image is only on Docker Hub.
 		c := n.project(t, "testcontainers").With("SUITE="+suite, "TESTCONTAINERS_RYUK_DISABLED=true")
 		runScript(t, c, nodeFunctions+"nsenter --net=$NETNS $SUITE -test.v -test.timeout 3m\nnothing_left")
 	})
@@ -122,7 +123,7 @@ type clientsNode struct {
 	bin string
 }
 
-// project returns a client in a copy of testdata/clients, with the directories first in its PATH.
+// project returns a client in a copy of testdata/clients, with the given directories first in its PATH.
 func (n clientsNode) project(t *testing.T, name string, path ...string) dockercli.Client {
 	t.Helper()
 	c := dockercli.WithPath(t, dockerSocket(n.Node), append(path, n.bin)...).With(

@@ -134,7 +134,7 @@ func TestWhy(t *testing.T) {
 		"service why web", `^no quorum: node1 reaches 1 of 3 managers .*node2, node3`, `node2: the host is up`,
 	}}}
 
-	// An allow list is not a fault, even though it excludes the probes.
+	// An allow list is not a fault, even though it does not include the source of the probes.
 	if err := sh(n1, `muster network create back
 		create web --constraint node.hostname==node1 -p published=8111,target=80,allow=192.0.2.0/24 --network back --allow-from app busybox httpd -f`)(); err != nil {
 		t.Fatal(err)
@@ -215,8 +215,8 @@ func serveEmptyRegistry(t *testing.T, host *nodes.Client, addr string) {
 	t.Cleanup(s.Close)
 }
 
-// expireCertificate restarts a node as if it had been powered off for too long. Managers never
-// issue a certificate for less than an hour, so it re-signs the node's certificate with an earlier
+// expireCertificate restarts a node as if it had been powered off for too long. Managers never issue a
+// certificate for less than an hour, so expireCertificate re-signs the node's certificate with an earlier
 // expiry, using the root key on a manager's disk.
 func expireCertificate(n, manager *nodes.Node) error {
 	n.Stop()

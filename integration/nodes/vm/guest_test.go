@@ -54,7 +54,7 @@ func (g *guest) powerOn() {
 	g.t.Helper()
 	qemu := g.host.Command(context.WithoutCancel(g.t.Context()), "qemu-system-x86_64",
 		"-accel", "tcg", "-smp", "1", "-m", "2048", "-nodefaults", "-no-reboot", "-display", "none", "-serial", "file:"+g.file("console"),
-		"-cpu", "qemu64,+aes,+pclmulqdq,+ssse3,+sse4.1,+sse4.2,+popcnt", // emulated AVX is slower than none
+		"-cpu", "qemu64,+aes,+pclmulqdq,+ssse3,+sse4.1,+sse4.2,+popcnt", // no AVX: emulating it is slower
 		"-kernel", filepath.Join(g.cache, "kernel"), "-append", fmt.Sprintf(
 			"root=/dev/nvme0n1 rootwait rw console=ttyS0 quiet mitigations=off cryptomgr.notests net.ifnames=0 "+
 				"systemd.default_timeout_start_sec=%.0f ip=%s::%s:24::eth0:none:%[3]s ip=[%s]:::64::eth0:none",

@@ -107,7 +107,7 @@ func (s *scenario) enableUFW() {
 	s.must("ufw allow 22/tcp; ufw --force enable")
 }
 
-// reportsStop returns the options with which the image requests /NAME from the outside server when it is stopped.
+// reportsStop returns options that make a container request /NAME from the outside server when it is stopped.
 func (s *scenario) reportsStop(name, signal string) string {
 	return fmt.Sprintf("--name %s --stop-signal %s -e SIGNAL=%[2]s -e ON_STOP=http://%s/%[1]s", name, signal, s.client.Addr)
 }
@@ -179,7 +179,8 @@ func (s *scenario) restartDaemon() {
 	s.expect("journalctl -b -o cat -u muster | grep -E 'left-over|remains running|drifted' || true", "")
 }
 
-// restartNetworkd stops the daemon first, so that it cannot repair anything.
+// restartNetworkd checks that muster's rules and routes survive a restart of networkd. It stops the daemon
+// first, so that the daemon cannot repair them.
 func (s *scenario) restartNetworkd() {
 	const state = "for family in -4 -6; do ip $family rule; ip $family route show table all proto 109; done"
 	s.must("systemctl stop muster")
@@ -192,7 +193,8 @@ func (s *scenario) restartNetworkd() {
 	s.must("systemctl start muster")
 }
 
-// runOutOfMemory needs the counters of a cgroup whose last process has exited.
+// runOutOfMemory checks that an OOM kill is reported. To detect the kill, the daemon has to read the counters
+// of a cgroup whose last process has exited.
 func (s *scenario) runOutOfMemory() {
 	id := s.muster("run -d -m 16M busybox:latest tail /dev/zero")
 	s.eventually("the OOM kill", "exited,true", func() (string, error) {
@@ -202,7 +204,8 @@ func (s *scenario) runOutOfMemory() {
 	s.await("find /sys/fs/cgroup -name '*"+id+"*'", "")
 }
 
-// resolveNames also uses a name that resolved has, but its upstream server does not.
+// resolveNames has a task resolve two names. One is in /etc/hosts, so systemd-resolved can resolve it but the
+// upstream name server cannot.
 func (s *scenario) resolveNames() {
 	s.must("echo " + s.client.Addr.String() + " local.example >>/etc/hosts")
 	for _, name := range []string{outsideName, "local.example"} {
@@ -210,7 +213,8 @@ func (s *scenario) resolveNames() {
 	}
 }
 
-// awaitIdleJournal waits for a period without messages that is longer than the period of any of the daemon's checks.
+// awaitIdleJournal waits until the journal stays silent for longer than the interval of any of the daemon's
+// periodic checks.
 func (s *scenario) awaitIdleJournal() {
 	const period = 75 * time.Second
 	s.await(fmt.Sprintf("journalctl -q -n 1 --cursor-file /run/cursor >/dev/null; sleep %.0f; journalctl -q --cursor-file /run/cursor",
@@ -286,7 +290,7 @@ func (s *scenario) rebootRunning() {
 	s.awaitServed(containerPort, s.host.Addr)
 }
 
-// rebootStopped leaves it to systemd to stop the containers.
+// rebootStopped reboots the guest while the daemon is stopped, so that systemd has to stop the containers.
 func (s *scenario) rebootStopped() {
 	s.eventually("the node of the evacuated task", s.second.Name, func() (string, error) {
 		return s.try("service ps --filter desired-state=running --format {{.Node}} task")
@@ -298,7 +302,8 @@ func (s *scenario) rebootStopped() {
 	s.awaitServed(containerPort, s.host.Addr)
 }
 
-// failToStart configures an address that appears only after more failed starts than systemd allows by default.
+// failToStart makes the daemon's start fail by configuring an address that the host does not have. It adds
+// the address only after more failed starts than systemd allows by default. The daemon must then start.
 func (s *scenario) failToStart() {
 	s.must(`mkdir -p /etc/muster; (umask 077; cp /etc/machine-id /etc/muster/token)
 		printf 'metrics-addr: 192.0.2.1:9323\nmetrics-token-file: /etc/muster/token\n' >/etc/muster/daemon.yaml`)

@@ -46,7 +46,7 @@ func effectiveRole(st *state.State, leads bool, nodeID string, kind call.Callers
 
 // RaftStanding is like Standing for raft traffic between managers. A follower accepts a node that is a
 // manager according to its state or its raft membership. It also accepts a node whose join or promotion
-// it may have missed. That is the case when the follower has no leader, or when the node is its leader.
+// it may have missed. The follower assumes this when it has no leader, or when the node is its leader.
 func (m *Manager) RaftStanding(nodeID string, certified call.Callers) (call.Callers, error) {
 	kind, err := m.Standing(nodeID, certified)
 	if err != nil {

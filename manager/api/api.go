@@ -50,8 +50,8 @@ type Config struct {
 	// Tally returns how many tasks of a service should currently run, and how many have completed in
 	// the current run of a job.
 	Tally func(st *state.State, svc *clusterpb.Service) (desired, completed uint32)
-	// LowWaterMark returns the lowest state index that the kernels of all live nodes have applied,
-	// and a channel that is closed when it rises.
+	// LowWaterMark returns the highest state index that every live node has applied to its kernel,
+	// and a channel that is closed when that index rises.
 	LowWaterMark func() (mark uint64, risen <-chan struct{})
 	// Objections returns the reasons why a node cannot run one more task of svc, ignoring the
 	// location of its volumes.

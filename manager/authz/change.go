@@ -28,8 +28,8 @@ func (s *Scope) Change(p access.Permission, change *raftpb.Change) error {
 		return outcome.Err
 	}
 	d := diff{before: s, after: NewScope(after, s.user)}
-	// Check a volume against the state before its removal. If the volume exists only on nodes, the
-	// removal deletes its labels.
+	// Authorize a volume removal against the state before the change. If the volume exists only on
+	// nodes, the state after the removal no longer has its labels.
 	if name := change.GetRemoveVolume().GetName(); name != "" {
 		return s.volume(p, name)
 	}

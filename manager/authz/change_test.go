@@ -158,7 +158,7 @@ func TestNoEscalation(t *testing.T) {
 }
 
 // TestPrivilegesApplyUntilRemovalIsRolledOut has an admin remove a service's privileges. A deployer
-// then tries to access objects that still have them or would regain them.
+// then tries to access objects that still have those privileges or would regain them.
 func TestPrivilegesApplyUntilRemovalIsRolledOut(t *testing.T) {
 	volume := mount(`name:"shop_agent" SHOP`)
 	store := apitest.New(t)

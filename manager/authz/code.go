@@ -75,8 +75,9 @@ func (s *Scope) checkMount(v *clusterpb.VolumeSpec, kept bool) error {
 	return s.checkSharing(v.GetName())
 }
 
-// checkStandalone rejects a volume that a node has created for its standalone containers, which are admin-only.
-// A volume is the cluster's if the cluster defined it first, or once an admin's task has mounted it.
+// checkStandalone rejects a volume that a node has created for its standalone containers, which are
+// admin-only. A volume does not count as standalone if the cluster defined it before the node
+// created it, or once an admin's task has mounted it.
 func checkStandalone(s *Scope, name string) error {
 	record, _ := s.st.Volume(name)
 	for _, n := range state.VolumeHolders(s.st, name) {
@@ -89,7 +90,7 @@ func checkStandalone(s *Scope, name string) error {
 	return nil
 }
 
-// newVolume checks that the user may create a volume. It must not be a volume that another user's
+// newVolume checks that the user may create a volume. It rejects a volume that another user's
 // service is about to mount.
 func (s *Scope) newVolume(v *clusterpb.VolumeSpec) error {
 	o := volumeObject(v)

@@ -120,7 +120,7 @@ func (g Guard) admit(ctx context.Context, rule call.Rule) (c admittedCall, err e
 	if c.user, err = owner(c.store.State(), call.From(ctx).CredentialID); err != nil || c.checkedByLeader {
 		return c, err
 	}
-	// A partitioned manager receives no revocations. It still serves reads, for diagnosis.
+	// A partitioned manager receives no revocations, so it rejects writes and exec. It serves reads, for diagnosis.
 	if (rule.Write || c.permission == access.ExecService) && !hasLeader(c.store) {
 		return c, errNoLeader
 	}

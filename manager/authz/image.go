@@ -30,8 +30,9 @@ func CheckImage(ctx context.Context, p access.Permission, name string) error {
 	return c.on(c.store.State()).image(p, name)
 }
 
-// CheckBaseImage returns PermissionDenied unless the caller in ctx may build on a local image. Images that are in no
-// deployer's scope are shared, as they are for services. The others need [access.ReadImage].
+// CheckBaseImage returns PermissionDenied unless the caller in ctx may build on a local image. An
+// image in the scope of a deployer requires [access.ReadImage]. All other images are shared: any
+// user may build on them, just as any service may run them.
 func CheckBaseImage(ctx context.Context, name string) error {
 	c, restricted := ctx.Value(callKey{}).(admittedCall)
 	if !restricted {
@@ -50,8 +51,8 @@ func CheckBaseImage(ctx context.Context, name string) error {
 	return nil
 }
 
-// image checks a permission for a repository. Writing an image chooses the code of the services that use its
-// repository, so the user must be allowed to update all of them.
+// image checks a permission for a repository. A user who writes an image determines the code of every
+// service that uses its repository. The user must therefore be allowed to update all of those services.
 func (s *Scope) image(p access.Permission, name string) error {
 	r, err := image.Parse(name)
 	if err != nil && name != "" {

@@ -25,7 +25,8 @@ import (
 type Scope struct {
 	st   *state.State
 	user *clusterpb.User
-	// intent is the permission of the action that a lookup prepares, or empty. It affects only error messages.
+	// intent is the permission of the action that the client plans to take after a lookup call, or
+	// empty. It affects only error messages.
 	intent access.Permission
 }
 

@@ -19,7 +19,8 @@ import (
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
 
-// No role but admin reaches a standalone container, even if the container's name and labels are in its scope.
+// Only an admin may access a standalone container. Other roles are denied even if the container's
+// name and labels match their scope.
 func TestStandaloneContainersNeedAnAdmin(t *testing.T) {
 	own := id.NewStandalone()
 	requests := map[access.Permission][]proto.Message{
@@ -65,7 +66,8 @@ func TestStandaloneContainersNeedAnAdmin(t *testing.T) {
 	}
 }
 
-// A scope is what keeps a deployer from the volumes of standalone containers, which only a node's report lists.
+// In state format 2, a node's report lists the volume of a standalone container without marking it as
+// standalone. A scoped deployer is still denied access, because the volume is outside the deployer's scope.
 func TestScopeProtectsStandaloneVolumes(t *testing.T) {
 	store := apitest.New(t)
 	for _, change := range []string{`create_cluster{id:"c" format:2}`, `put_node{id:"n"}`, `observe_node{id:"n" volumes{volumes{spec{name:"data"} used_at{}}}}`} {
@@ -84,7 +86,8 @@ func TestScopeProtectsStandaloneVolumes(t *testing.T) {
 	}
 }
 
-// Not even an unscoped deployer reaches a standalone volume, until an admin's task has made it the cluster's.
+// A deployer may not use a standalone volume, even if the deployer's role has no scope. Once an
+// admin's task has mounted the volume, it is no longer standalone and the deployer may use it.
 func TestStandaloneVolumesNeedAnAdmin(t *testing.T) {
 	store := apitest.New(t)
 	for _, change := range []string{`create_cluster{id:"c" format:3}`, `put_node{id:"n"}`} {
@@ -106,7 +109,8 @@ func TestStandaloneVolumesNeedAnAdmin(t *testing.T) {
 	}
 }
 
-// An admin may fill a team's volume with a standalone container. A later definition does not take a volume over.
+// A volume that the cluster defined before a node created it is not admin-only, so an admin can use a
+// standalone container to populate a team's volume. If the node created the volume first, it stays admin-only.
 func TestVolumeThatTheClusterDefinedFirstIsNotStandalone(t *testing.T) {
 	for copyCreated, allowed := range map[string]bool{"seconds:99999999999": true, "seconds:1": false} {
 		store := apitest.New(t)

@@ -42,8 +42,8 @@ func TestStartingTasksNeedsTheVolumeInScope(t *testing.T) {
 	}
 }
 
-// A spec in the history names an object that has been replaced by another team's. A new
-// rollout must not make that spec its fallback.
+// A spec in the service's history references a name that now belongs to another team's object. A
+// deployer must not start a rollout that would roll back to that spec if it fails.
 func TestFallbackIsInScope(t *testing.T) {
 	for _, first := range []string{
 		service("web", "SHOP", `networks{network:"bank"}`, ""), service("web", "SHOP", "", secret("bank")), service("web", "SHOP", "", mount(`name:"bank"`)),

@@ -21,8 +21,9 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// WithTagCheck wraps a function that decides a change. The result returns FailedPrecondition if the change would run
-// a deployer's tag in a service that the deployer could not have created. This applies to every caller, including root.
+// WithTagCheck wraps a function that decides a change. The wrapped function returns
+// FailedPrecondition if the change makes a service run an image that a deployer tagged, unless that
+// deployer could have created the service. This applies to every caller, including root.
 func WithTagCheck(ctx context.Context, decide func(*state.State) (*raftpb.Change, error)) func(*state.State) (*raftpb.Change, error) {
 	return func(st *state.State) (*raftpb.Change, error) {
 		change, err := decide(st)
@@ -60,10 +61,11 @@ func checkTags(st *state.State, change *raftpb.Change) error {
 	})
 }
 
-// deployerTag returns a manager on which a deployer tagged the image that svc runs under a name, or nil. Nodes report such
-// a tag as REPOSITORY:TAG@DIGEST. An unresolved name matches any digest, because tasks then use their node's tag.
-// A name with both a tag and a digest matches too, because Docker's clients add the digest without the user's request.
-// Workers are ignored, or a compromised one could block the writes of any service.
+// deployerTag checks whether a deployer tagged the image that svc runs under the given name. It
+// returns a manager that has the tag, or nil. Nodes report such a tag as REPOSITORY:TAG@DIGEST. An
+// unresolved name matches any digest, because tasks then use their node's tag. A name with both a
+// tag and a digest can match too, because Docker's clients add the digest automatically. Reports
+// from workers are ignored. Otherwise a compromised worker could block updates of any service.
 func deployerTag(st *state.State, svc *clusterpb.Service, name string) (image.Ref, *clusterpb.Node) {
 	ref, err := image.Parse(name)
 	if err != nil || ref.IsPinned() && ref.Tag == "" {
@@ -79,8 +81,8 @@ func deployerTag(st *state.State, svc *clusterpb.Service, name string) (image.Re
 	return ref, nil
 }
 
-// trustsWriters reports whether every possible author of a tag may choose the code of svc. It is false if there is none,
-// because the author has then been removed.
+// trustsWriters reports whether every possible author of a tag may choose the code of svc. It returns
+// false if no user qualifies as the author, because the real author must then have been removed.
 func trustsWriters(st *state.State, svc *clusterpb.Service, ref image.Ref) bool {
 	writers := slices.DeleteFunc(claims.Users(st), func(u *clusterpb.User) bool {
 		return access.IsAdmin(u) || !access.Allows(u, access.WriteImage, access.Image(ref))

@@ -70,9 +70,9 @@ func compareTotal(m *autoscalepb.Measurement, l load, current uint32) *autoscale
 }
 
 // replicasForAverage returns the replica count that would bring an average over the sampled
-// replicas to its target. Replicas without a sample are assumed to oppose the change. When scaling
-// up, missing and unready replicas count as idle. When scaling down, missing replicas count as
-// busy.
+// replicas to its target. For replicas without a sample, it assumes the load that makes the change
+// smaller. When scaling up, missing and unready replicas count as idle. When scaling down, missing
+// replicas count as busy.
 func replicasForAverage(m *autoscalepb.Measurement, sampled int, current uint32) uint32 {
 	up := m.GetValue() > m.GetTarget()
 	total, count := m.GetValue()*float64(sampled), float64(sampled)+float64(m.GetMissing())

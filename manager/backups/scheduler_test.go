@@ -264,7 +264,8 @@ func TestRetentionFails(t *testing.T) {
 	}
 }
 
-// Nodes that follow a recovery reject a backup from before it.
+// A recovery requires a new backup, because the nodes of the recovered cluster reject a backup from
+// before the recovery.
 func TestRecoveryTriggersABackup(t *testing.T) {
 	inScene(t, func(s *scene) {
 		s.schedule(1)
@@ -284,7 +285,7 @@ func TestRunAndList(t *testing.T) {
 			s.Errorf("without a schedule: %v", err)
 		}
 		s.schedule(2)
-		for range 2 { // within one second, and although the due backup exists
+		for range 2 { // each call stores a file, even within one second and when no backup is due
 			if r, err := s.scheduler.Run(s.Context()); err != nil || r.GetAttempt().GetName() != s.outcome().GetLastSuccess().GetName() {
 				s.Fatalf("%v, %v", r, err)
 			}

@@ -141,7 +141,7 @@ func (s *Service) join(ctx context.Context, c Cluster, req *capb.IssueNodeCertif
 }
 
 // rejoin readmits a node with an expired certificate under its former identity. The node also needs
-// a token, because its old key alone may come from a discarded disk.
+// a token, because its old key is not enough proof: the key may come from a discarded disk.
 func (s *Service) rejoin(c Cluster, req *capb.IssueNodeCertificateRequest, invited clusterpb.NodeRole) (string, clusterpb.NodeRole, error) {
 	former, err := mtls.VerifyFormer(req.GetFormer(), req.GetCsrPem(), rootca.Trusted(c.cluster))
 	if err != nil {

@@ -263,7 +263,8 @@ func TestRenew(t *testing.T) {
 	}
 }
 
-// TestForeignCertificateCannotRenew checks that a node ID is not trusted under another root.
+// TestForeignCertificateCannotRenew checks that a certificate from another root is rejected, even
+// if it has a known node ID.
 func TestForeignCertificateCannotRenew(t *testing.T) {
 	s, addr := serve(t)
 	other, key, err := ca.NewRoot("c2")

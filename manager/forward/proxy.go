@@ -49,8 +49,8 @@ func Handler(direct Director, successor Successor) grpc.StreamHandler {
 	}
 }
 
-// proxy forwards the incoming call on conn. The parameter usually is the most likely cause to report if
-// the remote server cancels the call.
+// proxy forwards the incoming call on conn. If the remote server cancels the call, the error
+// reports the text in the parameter named usually as the most likely cause.
 func proxy(ctx context.Context, in grpc.ServerStream, conn *grpc.ClientConn, method, usually string) error {
 	outgoing, err := call.Forward(ctx)
 	if err != nil {

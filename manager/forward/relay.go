@@ -22,7 +22,8 @@ const (
 	connectTimeout = 3 * time.Second
 	// responseTimeout is the timeout for unary calls. A hung node may still respond to pings.
 	responseTimeout = time.Minute
-	// noMember replaces the IDs of a node that is not a cluster member, because a forwarded caller must have both.
+	// noMember is used as the node ID and cluster ID of a node that is not in a cluster, because
+	// the identity of a forwarded caller must have both IDs.
 	noMember = "none"
 )
 
@@ -41,9 +42,9 @@ type Relay struct {
 	Dial func(nodeID, addr string) (*grpc.ClientConn, error)
 }
 
-// Handler relays the calls of [call.Rule.Target] methods, and passes all other calls to the handler
-// rest. Use it with grpc.UnknownServiceHandler. Unavailable means that the node was not reached, or was
-// lost during the call.
+// Handler relays the calls of [call.Rule.Target] methods, and passes all other calls to the rest
+// handler. Use it with grpc.UnknownServiceHandler. Unavailable means that the node was not reached,
+// or was lost during the call.
 func (r Relay) Handler(rest grpc.StreamHandler) grpc.StreamHandler {
 	return func(srv any, in grpc.ServerStream) error {
 		ctx := in.Context()

@@ -14,8 +14,8 @@ import (
 	"github.com/muster/muster/proto/call"
 )
 
-// minConnLifetime is how long a connection is kept open at least, even if its manager reports that there
-// is no leader. Without this minimum, every retry during an election would cause a new handshake.
+// minConnLifetime is the minimum time that a connection is kept open, even if its manager reports that
+// there is no leader. Without this minimum, every retry during an election would cause a new handshake.
 const minConnLifetime = 3 * time.Second
 
 // Uplink forwards calls from a worker's socket to a manager, over one connection that is opened on
@@ -33,8 +33,8 @@ type Uplink struct {
 	closed bool
 }
 
-// Handler forwards the reads that a worker may be allowed to make. It passes all other calls to the rest
-// handler, and also the reads that the managers deny. Unavailable means that the caller should retry.
+// Handler forwards the reads that a worker may be allowed to make. The rest handler receives all other
+// calls, and also the reads that the managers deny. Unavailable means that the caller should retry.
 func (u *Uplink) Handler(rest grpc.StreamHandler) grpc.StreamHandler {
 	return func(srv any, in grpc.ServerStream) error {
 		ctx := in.Context()

@@ -59,7 +59,7 @@ func (a *assessment) failf(check quorumpb.Problem_Check, nodeID, format string, 
 	a.failures = append(a.failures, &quorumpb.Problem{Check: check, NodeId: nodeID, Message: a.about(nodeID) + fmt.Sprintf(format, args...)})
 }
 
-// warnf records a problem that leaves the cluster healthy.
+// warnf records a problem that does not make the cluster unhealthy.
 func (a *assessment) warnf(check quorumpb.Problem_Check, nodeID, format string, args ...any) {
 	a.warnings = append(a.warnings, &quorumpb.Problem{Check: check, NodeId: nodeID, Message: a.about(nodeID) + fmt.Sprintf(format, args...), Warning: true})
 }

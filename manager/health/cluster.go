@@ -40,7 +40,7 @@ func (a *assessment) checkQuorum(h *quorumpb.GetHealthResponse, working uint32) 
 }
 
 // quorumRemedy returns the advice for a lost quorum. A manager that was removed while it was down
-// also finds no quorum, and a recovery there would create a second cluster.
+// also finds no quorum, and running a recovery on that manager would create a second cluster.
 func (a *assessment) quorumRemedy() string {
 	for _, report := range a.evidence.Reports {
 		if report.Failure.GetCause() == whypb.Cause_CAUSE_CERTIFICATE_REFUSED {

@@ -126,9 +126,9 @@ func (s *subscription) message(tasks []string, later bool) *dispatchpb.LogSubscr
 	return m
 }
 
-// resume returns the time from which to request the logs of the tasks again. ok is false if the client
-// has received no line from one of the tasks. All tasks are then read from the start, and the put
-// method drops the duplicates.
+// resume returns the time from which to request the logs of the tasks again. ok is false if at
+// least one of the tasks has not delivered any line to the client. All tasks are then read from the
+// start, and the put method drops the duplicates.
 func (s *subscription) resume(tasks []string) (since time.Time, ok bool) {
 	for i, id := range tasks {
 		at, seen := s.last[id]

@@ -208,8 +208,9 @@ func TestUnresponsiveNode(t *testing.T) {
 	}
 }
 
-// A broken stream is resumed after the lines that the client has received. It restarts at the
-// earliest last line of any task, or from the beginning if a task has no lines.
+// A broken stream is resumed after the lines that the client has received. Each task has a
+// timestamp for its last received line, and the new request starts at the oldest of these
+// timestamps. If any task has no lines yet, the request starts from the beginning.
 func TestBrokenStreamIsResumed(t *testing.T) {
 	tests := map[string]struct {
 		lines []*logspb.LogMessage // from tasks a and b
@@ -275,7 +276,7 @@ func TestDuplicateLinesAreDropped(t *testing.T) {
 	}
 }
 
-// A client that does not follow gets a warning, because a broken stream is not resumed.
+// Outside follow mode a broken stream is not resumed, so the client gets a warning.
 func TestBrokenStreamWithoutFollowWarns(t *testing.T) {
 	k := newSubscriptionFixture(t, false)
 	k.later(0)

@@ -99,8 +99,8 @@ func (s *subscription) drain(send sender) error {
 	}
 }
 
-// logsEnded reports whether no more requested lines can be written: the client is not following, the
-// until time has passed, or no task is running or will run.
+// logsEnded reports whether no more requested lines can be written: follow mode is off, the until
+// time has passed, or no task is running or will run.
 func (s *subscription) logsEnded(st *state.State, now time.Time) bool {
 	o := s.req.GetOptions()
 	if !o.GetFollow() || o.GetUntil() != nil && now.After(o.GetUntil().AsTime()) {

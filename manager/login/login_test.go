@@ -188,7 +188,8 @@ func TestIDTokenIsSingleUse(t *testing.T) {
 	})
 }
 
-// TestBackdatedToken logs in with the claims of Microsoft Entra ID, and replays the token for as long as it is fresh.
+// TestBackdatedToken logs in with a token whose issue time is five minutes in the past, as Microsoft Entra
+// ID sets it. A replay of the token must be rejected until the token is too old to be accepted anyway.
 func TestBackdatedToken(t *testing.T) {
 	entra := func() claims {
 		at := time.Now().Add(-5*time.Minute - 2*time.Second).Unix()

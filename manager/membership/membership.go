@@ -114,8 +114,8 @@ func (s *Server) reach(ctx context.Context, addr string) error {
 	defer cancel()
 	conn, err := s.Dial(ctx, addr)
 	if err != nil {
-		// Not wrapped: a timeout would determine the error code on the wire, and the caller would just
-		// retry.
+		// Do not wrap err. A wrapped timeout would determine the gRPC status code, and the caller
+		// would just retry.
 		return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf(
 			"the leader cannot reach the new manager at %s (%v): check --advertise-addr and the firewall", addr, err))
 	}

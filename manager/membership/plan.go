@@ -17,8 +17,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// minVoters is the minimum number of voters that remain after dead managers are cleaned up. Removing a
-// dead voter from three would not improve fault tolerance, and it may still return.
+// minVoters is the minimum number of voters that remain after dead managers are cleaned up. Removing
+// one dead voter out of three would not improve fault tolerance, and the dead voter may still return.
 const minVoters = 3
 
 // view holds all inputs of a plan.
@@ -72,9 +72,9 @@ func (v view) plan() (steps []*step, again time.Duration) {
 	return steps, again
 }
 
-// towardsDesired returns the next step toward the node's desired role, or nil. A demoted node loses its
-// vote before it loses the manager role. A promoted node gains the role before it gains a vote. Every
-// voter is therefore a manager.
+// towardsDesired returns the next step toward the node's desired role, or nil. A demoted node loses
+// its raft vote before it loses the manager role. A promoted node gains the role before it gains a
+// vote. Every voter is therefore a manager.
 func (v view) towardsDesired(n *clusterpb.Node) *step {
 	want := role.Desired(n)
 	member := slices.ContainsFunc(v.members, func(m raftstore.Member) bool { return m.ID == n.GetId() })

@@ -62,9 +62,9 @@ func newerNodes(st *state.State, found []Finding) (nodes []*clusterpb.FormerNode
 	return nodes
 }
 
-// reportedRemovals evaluates reports of node removals that are missing from the state. Both results map
-// a node ID to the node that reported its removal. The first has the accepted reports, and the second
-// the others.
+// reportedRemovals evaluates reports of node removals that are missing from the state. Both results
+// map a node ID to the node that reported its removal. believed has the accepted reports, and
+// doubted has the rejected reports.
 func reportedRemovals(st *state.State, c Case) (believed, doubted map[string]string) {
 	said, answering, revoked := make(claimReports[string]), make(map[string]bool), revokedIn(st)
 	for _, f := range c.Found {

@@ -27,15 +27,15 @@ var (
 	currentDigest = digest.FromString("current").String()
 )
 
-// deployment is the service and stack APIs with a real resolver. The registry resolves every
-// tag to currentDigest, and a manager has staleDigest under the name image.
+// deployment is the service and stack APIs with a real resolver. The registry resolves every tag to
+// currentDigest, and a manager stores staleDigest under the name in the image field.
 type deployment struct {
 	t        *testing.T
 	store    *apitest.Store
 	services *service.Server
 	stacks   *stack.Server
 	image    string
-	// status is the registry's response to every request, unless it is 0.
+	// status, if not 0, is the HTTP status that the registry returns for every request.
 	status   atomic.Int32
 	sawLogin atomic.Bool
 }

@@ -23,8 +23,8 @@ func (r *Resolver) CheckLogin(ctx context.Context, auth string) error {
 		return err
 	}
 	host := credential.Host(cmp.Or(login.ServerAddress, credential.HubAddress))
-	// In an image name, a first component without a dot or port is a Docker Hub user. This password
-	// must not be sent to Docker Hub.
+	// In an image name, a first component without a dot or port is a Docker Hub user. Reject such a
+	// host name, so that the password is not sent to Docker Hub.
 	ref, err := image.Parse(host + "/any")
 	if err != nil || ref.Registry() != host && host != credential.Host(credential.HubAddress) {
 		return fmt.Errorf("registry %s: use a host name with a dot or a port: %w", text.Quote(login.ServerAddress), errdefs.ErrInvalidArgument)

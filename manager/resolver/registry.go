@@ -52,7 +52,8 @@ func (r *Resolver) queryRegistry(ctx context.Context, ref image.Ref, auth string
 	}
 	ctx, cancel := context.WithTimeout(ctx, registry.Timeout)
 	defer cancel()
-	// The digest is current even if a rate limit rejects these requests. The node determines the missing details.
+	// If a rate limit rejects these requests, the digest is still valid. The node that runs the
+	// task then determines the missing details.
 	c, err := readContent(ctx, registry, name, desc)
 	if err == nil {
 		r.contents.put(key, c)
@@ -60,8 +61,8 @@ func (r *Resolver) queryRegistry(ctx context.Context, ref image.Ref, auth string
 	return c, nil
 }
 
-// readContent reads the platforms of an image and the volumes that its first Linux variant declares. With an
-// error, it returns the details that it has read so far.
+// readContent reads the platforms of an image and the volumes that its first Linux variant
+// declares. On an error, it also returns the details that it has read so far.
 func readContent(ctx context.Context, resolver remotes.Resolver, name string, desc ocispec.Descriptor) (content, error) {
 	c := content{digest: desc.Digest.String()}
 	fetcher, err := resolver.Fetcher(ctx, name)
@@ -135,7 +136,8 @@ func (cache *contentCache) get(key string) (content, bool) {
 	return c, ok
 }
 
-// put empties a full cache first. Most of its entries then describe replaced versions.
+// put stores an entry, and first empties the cache if it is full. Most entries of a full cache
+// describe image versions that have since been replaced.
 func (cache *contentCache) put(key string, c content) {
 	cache.mu.Lock()
 	defer cache.mu.Unlock()

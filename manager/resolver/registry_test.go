@@ -26,7 +26,7 @@ import (
 	"github.com/muster/muster/raftstore/storetest"
 )
 
-// hub starts a registry with the image db:1. Like Docker Hub, it takes each GET of a manifest from a quota.
+// hub starts a registry with the image db:1. Like Docker Hub, it counts each GET of a manifest against a quota.
 func hub(t *testing.T, quota *atomic.Int32) (host string) {
 	t.Helper()
 	images := registry.New(registry.Logger(log.New(io.Discard, "", 0)))
@@ -99,7 +99,8 @@ func TestEveryQueryReportsARateLimit(t *testing.T) {
 	}
 }
 
-// TestReplicaOnAManager has the images of a recovered cluster, whose new manager has fetched a worker's replica.
+// TestReplicaOnAManager models a recovered cluster whose new manager has only a replica of an image,
+// fetched from a worker. The replica must not resolve the name until the image is tagged on that manager.
 func TestReplicaOnAManager(t *testing.T) {
 	const name = "127.0.0.1:1/db:1"
 	held := &clusterpb.NodeImage{Name: name, Digest: staleDigest, Loaded: true, Platforms: []*clusterpb.Platform{{Os: "linux", Architecture: "arm64"}}}

@@ -136,16 +136,16 @@ func heldContent(i *clusterpb.NodeImage) content {
 // holders records the images that managers store under a name, and a worker that reports one.
 type holders struct {
 	loaded, pulled *clusterpb.NodeImage
-	// These are host names: a manager with a copy of an image that was loaded elsewhere, a worker with any image, and
-	// a worker on which the image was loaded.
+	// These fields are host names. replica is a manager with a copy of an image that was loaded elsewhere.
+	// worker is a worker with any image under the name. original is a worker on which the image was loaded.
 	replica, worker, original string
 	// copies holds the digests of all images that were loaded from an archive, on any node.
 	copies map[string]bool
 }
 
 // findHolders collects the images that managers store under a name. Every node runs the resolved image,
-// so a worker, which may be compromised, must not choose it. If managers disagree, the most recent
-// tag wins. The digest breaks ties, so that every manager returns the same result.
+// so a worker must not influence the choice: the worker may be compromised. If managers disagree, the
+// most recent tag wins. The digest breaks ties, so that every manager returns the same result.
 func findHolders(s *state.State, name string) (h holders) {
 	h.copies = make(map[string]bool)
 	for n := range s.Nodes() {
@@ -154,14 +154,14 @@ func findHolders(s *state.State, name string) (h holders) {
 				h.copies[i.GetDigest()] = true
 			}
 			switch {
-			case i.GetName() != name && i.GetName() != name+"@"+i.GetDigest(): // the latter is a deployer's tag: see authz.WithTagCheck
+			case i.GetName() != name && i.GetName() != name+"@"+i.GetDigest(): // NAME@DIGEST is a deployer's tag: see authz.WithTagCheck
 			case n.GetRole() != clusterpb.NodeRole_NODE_ROLE_MANAGER:
 				h.worker = n.GetDescription().GetHostname()
 				if image.Given(i) {
 					h.original = h.worker
 				}
 			case image.Given(i):
-				h.loaded = later(h.loaded, i) // an image loaded on this manager counts even if it is down
+				h.loaded = later(h.loaded, i) // an image loaded on a manager counts even if the manager is down
 			case i.GetLoaded(): // a replica does not resolve the name: the original may come from a worker
 				h.replica = n.GetDescription().GetHostname()
 			case !lifecycle.Down(n):

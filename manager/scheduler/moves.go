@@ -70,8 +70,8 @@ func newBalance(s *state.State, svc *clusterpb.Service, now time.Time) *balance 
 }
 
 // movable returns, by node, the serving tasks that are alone in their slots. It excludes tasks
-// bound to a volume or its topology, tasks on a paused node, and the only serving task if it would
-// have to stop first.
+// bound to a volume or its topology, and tasks on a paused node. It also excludes the service's
+// only serving task if that task would have to stop before its replacement starts.
 func (c *cluster) movable(svc *clusterpb.Service, slots []slot.Slot) map[*host][]*clusterpb.Task {
 	slots = slices.DeleteFunc(slots, func(s slot.Slot) bool { return s.Serving() == nil })
 	if len(slots) == 1 && !slot.Overlaps(svc) {

@@ -40,8 +40,8 @@ func (c *cluster) overflow(s *state.State, g *group, free *allocator.Pass, now t
 	return changes
 }
 
-// sharesNode reports whether two tasks on one node would use the same files, devices or namespaces.
-// In that case the per-node maximum prevents conflicts between them.
+// sharesNode reports whether two tasks on one node would use the same files, devices or namespaces. In
+// that case the per-node maximum must not be exceeded, because it prevents conflicts between the tasks.
 func sharesNode(t *clusterpb.TaskSpec) bool {
 	written := func(m *clusterpb.Mount) bool {
 		return !m.GetReadOnly() && (m.GetBind() != nil || m.GetVolume().GetVolume().GetName() != "")

@@ -102,7 +102,7 @@ func converge(w *controltest.World) {
 }
 
 // TestFreedCapacityGoesToPreemptor checks that the freed capacity goes to the preemptor, not to the
-// victim's replacement. The preemptor keeps it while its tasks are rejected.
+// victim's replacement. The capacity stays reserved even while the preemptor's tasks are rejected.
 func TestFreedCapacityGoesToPreemptor(t *testing.T) {
 	memory := func(s *clusterpb.ServiceSpec) { s.Task.Reservations = reserve(4, 0).GetReservations() }
 	for name, needs := range map[string]func(*clusterpb.ServiceSpec){

@@ -279,7 +279,7 @@ func TestFailingNodeComesLast(t *testing.T) {
 }
 
 // TestReturningNodeIsNotPenalized checks that a returning node is not penalized for tasks that
-// failed when it went down.
+// failed when the node went down.
 func TestReturningNodeIsNotPenalized(t *testing.T) {
 	w := controltest.New(t)
 	addNodes(t, w, "a b")

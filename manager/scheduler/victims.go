@@ -52,8 +52,8 @@ func (p *preemption) fits(g *group, h *host, ceiling int32) bool {
 }
 
 // blockingTasks returns which of the tasks must stop for a task of the group to fit. Like
-// kube-scheduler, it removes them all and then, in reverse order, restores each task that leaves
-// enough capacity.
+// kube-scheduler, it removes them all and then, in reverse order, puts each task back if the new
+// task still fits.
 func blockingTasks(g *group, h *host, tasks []*clusterpb.Task) (victims []*clusterpb.Task, ok bool) {
 	defer h.without(h.stopping)()
 	restore := h.without(tasks)

@@ -79,8 +79,8 @@ func (s *Server) FinalizeUpgrade(ctx context.Context, r *upgradepb.FinalizeUpgra
 	return resp, s.Store.Propose(ctx, state.RaiseFormat(format.Newest, readers))
 }
 
-// checkReader returns an error if a manager's response shows that it cannot read the newest format, now
-// or after its next restart. The error text is a predicate, to be appended to the manager's name.
+// checkReader returns an error if a manager's response shows that it cannot read the newest format, now or
+// after its next restart. The error text has no subject, because the caller appends it to the manager's name.
 func checkReader(p *upgradepb.GetProgramResponse, err error) error {
 	switch {
 	case err != nil && !call.IsUnknownMethod(err):

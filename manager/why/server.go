@@ -57,7 +57,7 @@ func (m *Manager) Why(ctx context.Context, r *whypb.WhyRequest) (*whypb.WhyRespo
 	return c.Answer(e), ctx.Err()
 }
 
-// Survey examines every node that votes, is a manager or should be one.
+// Survey examines every node that is a raft voter, or whose actual or desired role is manager.
 func (m *Manager) Survey(ctx context.Context) (*state.State, judge.Evidence, error) {
 	st, e, err := m.begin(ctx)
 	if err != nil {

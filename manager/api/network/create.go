@@ -86,7 +86,7 @@ func checkMTU(st *state.State, n *clusterpb.NetworkSpec) error {
 }
 
 // checkIngressCapacity rejects an ingress network that is too small for the existing tasks. Each
-// task gets an address in it when it is replaced.
+// task's replacement needs an address in the new network.
 func checkIngressCapacity(st *state.State, n *clusterpb.Network) error {
 	tasks, room := 0, network.HostsOf(n).Len()
 	if n.GetId() == network.Ingress {
@@ -148,8 +148,8 @@ type use struct {
 	by     string
 }
 
-// usesOf returns the prefixes in use. It omits those of the network with ID exceptID, so that a
-// re-created ingress network can keep its subnets.
+// usesOf returns the prefixes in use. It omits the subnets of the network with ID exceptID, so that
+// a re-created ingress network can keep its subnets.
 func usesOf(st *state.State, exceptID string) (u uses) {
 	for n := range st.Networks() {
 		for _, text := range network.Subnets(n) {

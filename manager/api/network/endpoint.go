@@ -27,7 +27,8 @@ import (
 // maxNames and maxNamesSize limit the DNS names of one endpoint, which every node receives.
 const maxNames, maxNamesSize = 64, 1024
 
-// Endpoints implements EndpointService. The certificate identifies the node, so a node changes only its own endpoints.
+// Endpoints implements EndpointService. The caller's certificate identifies the node, so a node can
+// change only its own endpoints.
 type Endpoints struct {
 	dispatchpb.UnimplementedEndpointServiceServer
 
@@ -49,8 +50,9 @@ func (s *Endpoints) FindNetwork(ctx context.Context, r *dispatchpb.FindNetworkRe
 	return &dispatchpb.FindNetworkResponse{Network: n}, nil
 }
 
-// attachable looks up a network, and checks that the containers of a node may join it. Docker's bridges need not be
-// attachable, so a node-local network is open to the containers of managers.
+// attachable looks up a network, and checks that the containers of a node may join it. The network
+// must be attachable, with one exception: containers on a manager may join any node-local network,
+// because Docker does not require the attachable flag for a bridge network.
 func attachable(st *state.State, nodeID, ref string) (*clusterpb.Network, error) {
 	n, err := lookup.Network(st, ref)
 	if err != nil {
@@ -102,7 +104,8 @@ func validateEndpoint(st *state.State, e *clusterpb.NodeEndpoint, n *clusterpb.N
 			maxNames, n.GetSpec().GetName(), maxNamesSize, errdefs.ErrInvalidArgument)
 	}
 	for _, other := range state.EndpointsIn(st, n.GetId()) {
-		// The resolver's key contains only the short ID, so one endpoint would replace the other.
+		// The DNS resolver identifies an endpoint by its short ID. Of two endpoints with the same
+		// short ID, one would replace the other.
 		if other.GetId() != e.GetId() && id.Short(other.GetId()) == id.Short(e.GetId()) {
 			return fmt.Errorf("network %s already has an endpoint whose ID starts with %s: %w", n.GetSpec().GetName(), id.Short(e.GetId()), errdefs.ErrAlreadyExists)
 		}

@@ -14,7 +14,8 @@ import (
 )
 
 func TestShortEndpointIDsAreUnique(t *testing.T) {
-	// endpoint returns an endpoint whose ID shares its first digits with the stored one.
+	// endpoint returns an endpoint whose ID has the given number of leading digits in common with
+	// the ID of the stored endpoint.
 	endpoint := func(shared int) *clusterpb.NodeEndpoint {
 		id := strings.Repeat("a", shared) + strings.Repeat("b", 64-shared)
 		return &clusterpb.NodeEndpoint{Id: id, ContainerId: id, NetworkId: "ov", Names: []string{"app"}}

@@ -95,8 +95,8 @@ func (w Write[T]) attempt(ctx context.Context, store Store, r state.Request) (ob
 }
 
 // markReused attaches call.ReasonRequestIDReused to err if r reuses the ID of a different request
-// recorded in s. No other stored error needs a reason attached, because the state machine's own errors
-// carry none.
+// recorded in s. This is the only reason that has to be attached to a stored error, because the
+// state machine's own errors have no reason.
 func markReused(s *state.State, r state.Request, err error) error {
 	if done, ok := s.Applied(r.ID); ok && done.GetOf() != r.Of && errdefs.IsInvalidArgument(err) {
 		return call.WithReason(err, call.ReasonRequestIDReused)

@@ -31,9 +31,9 @@ func LookUp(ctx context.Context, images Images, st *state.State, ref, auth strin
 	return image.Resolution{Image: resolved}, err
 }
 
-// FallbackPolicy implements [Images] for one write of one service. When a registry fails, the service
-// keeps the image that it already runs. Only if the tag is new to the service does it resolve to a copy
-// stored in the cluster. Both cases add a warning.
+// FallbackPolicy implements [Images] for one write of one service. When a registry fails, the
+// service keeps the image that it already runs. A tag resolves to a copy stored in the cluster only
+// if the service does not use that tag yet. Both cases add a warning.
 type FallbackPolicy struct {
 	Images Images
 	// Current is the service before the write, nil for a new one.

@@ -15,8 +15,8 @@ import (
 // checkFiles rejects secrets and configs that do not exist, or whose templates cannot be expanded
 // for the service. The have argument lists the revisions that the service already uses.
 //
-// Only full names match. A wrong name that happens to be an ID prefix must not expose that object
-// to a container.
+// Only full names match. Otherwise a wrong name that happens to be the ID prefix of another secret
+// or config would expose that object to a container.
 func checkFiles(st *state.State, have []*clusterpb.ResolvedFile, next *clusterpb.ServiceSpec) error {
 	for _, c := range next.GetTask().GetContainers() {
 		for _, ref := range c.GetFiles() {
@@ -40,8 +40,8 @@ func checkFiles(st *state.State, have []*clusterpb.ResolvedFile, next *clusterpb
 	})
 }
 
-// checkMountsInside rejects mounts inside a config that is not a tree, and inside any config while the cluster
-// may have nodes that do not create mount points in trees.
+// checkMountsInside rejects mounts inside a config that is not a tree. Before state format 3 it also rejects
+// mounts inside a tree, because the cluster may have older nodes that do not create mount points in trees.
 func checkMountsInside(st *state.State, f *clusterpb.File, ref *clusterpb.FileReference, inside []string) error {
 	switch {
 	case len(inside) == 0:

@@ -59,7 +59,7 @@ func checkPlatforms(platforms []*clusterpb.Platform) error {
 	return nil
 }
 
-// withPlatforms records the platforms of the main image, if there are any.
+// withPlatforms records the platforms of the main image, if any are given.
 func withPlatforms(images []*clusterpb.ResolvedImage, main string, platforms []*clusterpb.Platform) []*clusterpb.ResolvedImage {
 	if len(platforms) == 0 {
 		return images

@@ -60,7 +60,8 @@ func (r fixedRegistry) Resolve(context.Context, *state.State, string, string) (*
 	return r.image, nil
 }
 
-// TestRateLimitKeepsKnownVolumes has a registry that returns the index, and then rejects the manifest.
+// TestRateLimitKeepsKnownVolumes checks that a service keeps its known image volumes if the
+// registry returns the image index but rejects the request for the manifest.
 func TestRateLimitKeepsKnownVolumes(t *testing.T) {
 	pinned, linux := "db@sha256:"+strings.Repeat("a", 64), []*clusterpb.Platform{{Os: "linux"}}
 	policy := service.FallbackPolicy{

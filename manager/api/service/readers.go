@@ -28,8 +28,8 @@ func emptyCopyWarnings(st *state.State, before, svc *clusterpb.Service) (warning
 			continue
 		}
 		for other := range st.Services() {
-			// Skip readers in the same stack: the first loop warns about them when it is called for
-			// them.
+			// Skip readers in the same stack. This function is also called for each of those
+			// readers, and its first loop then produces the warning.
 			if owner := stack.Of(svc.GetSpec()); (owner == "" || owner != stack.Of(other.GetSpec())) && slices.Contains(readOnlyVolumes(st, other), name) {
 				warnings = append(warnings, fmt.Sprintf("read-only replicas of another service see an empty volume %s unless they run on this service's node: %s", name, remedy))
 				break

@@ -215,7 +215,7 @@ func TestRollbackRaces(t *testing.T) {
 }
 
 // TestRollbackTarget checks that the target is the requested spec or, by default, the last fully
-// rolled out one. A rollback without a target is rejected right after an automatic rollback.
+// rolled out one. Right after an automatic rollback, a request that specifies no target is rejected.
 func TestRollbackTarget(t *testing.T) {
 	tests := map[string]struct {
 		auto    bool // the update was rolled back by the cluster

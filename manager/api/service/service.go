@@ -42,8 +42,8 @@ type Server struct {
 	// Tally returns the number of tasks that should currently run, and the number completed in the
 	// current run of a job.
 	Tally func(st *state.State, svc *clusterpb.Service) (desired, completed uint32)
-	// LowWaterMark returns the lowest state index that all live nodes have programmed in their
-	// kernels, and a channel that is closed when it rises.
+	// LowWaterMark returns the highest state index that every live node has applied to its kernel,
+	// and a channel that is closed when that index rises.
 	LowWaterMark func() (mark uint64, risen <-chan struct{})
 }
 

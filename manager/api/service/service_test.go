@@ -28,7 +28,7 @@ func specWithCredential() *clusterpb.ServiceSpec {
 	return spec
 }
 
-// specNamed returns the private spec with another name.
+// specNamed returns the spec of specWithCredential with another name.
 func specNamed(name string) *clusterpb.ServiceSpec {
 	spec := specWithCredential()
 	spec.Name = name

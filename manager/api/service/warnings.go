@@ -32,9 +32,9 @@ func warnings(s *clusterpb.ServiceSpec) []string {
 }
 
 // monitorWarnings warns if a monitor period that the spec sets is shorter than the time that a health check
-// needs to mark a task unhealthy. It cannot consider the image's own health check, which is not
-// available here. It ignores the start period, because a task counts as running only once it is healthy.
-// For the same reason the default period gets no warning: a rollout still waits for the first successful check.
+// needs to mark a task unhealthy. It cannot consider the image's own health check, which is not available here.
+// It ignores the start period, because a task counts as running only once it is healthy. The default monitor
+// period gets no warning, because a rollout waits for the first successful check before that period starts.
 func monitorWarnings(s *clusterpb.ServiceSpec, h *clusterpb.HealthCheck) (warnings []string) {
 	if !spec.Checks(h) {
 		return nil

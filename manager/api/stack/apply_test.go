@@ -187,7 +187,7 @@ func TestAutomaticRollbackIsNotDrift(t *testing.T) {
 	f.fail("web")
 	f.rollback(0, "to 1: change conf [content], change db [task.image], change web [config conf]")
 
-	// A rollout that the stack did not start does not hide drift.
+	// If a manual update is rolled back automatically, earlier manual changes still count as drift.
 	for _, tag := range []string{"hotfix", "bad"} {
 		f.store.Commit(f.edit("db", func(s *serviceSpec) { mainOf(s).Image = tag }))
 		svc := f.service("db")
@@ -282,7 +282,8 @@ func TestCredentials(t *testing.T) {
 	equal(t, "unchanged without the login", f.apply("").GetUnchanged(), true)
 	mainOf(f.web).Image = "v2" // from the same registry
 	f.apply("change web [task.image]")
-	// A kept image may come from another registry, which must not receive the login.
+	// A manually set image that the deploy keeps may come from another registry. That registry must
+	// not receive the declared login.
 	f.store.Commit(f.edit("web", func(s *serviceSpec) { mainOf(s).Image, mainOf(s).RegistryAuth = "other", "" }))
 	mainOf(f.web).RegistryAuth = login
 	f.apply("change web drift:task.image", keep, always)

@@ -96,7 +96,8 @@ func TestRollbackNeverRestoresARevisionThatWasRolledBack(t *testing.T) {
 		f.apply("change web [task.image]")
 		f.fail("web")
 	}
-	// Revision 1 is dropped from the history while the latest rollout can still succeed.
+	// Revision 1 is dropped from the history while the latest rollout is in progress. That rollout
+	// then fails, so no successful revision is left.
 	mainOf(f.web).Image = "broken"
 	f.apply("change web [task.image]")
 	f.declare("new")

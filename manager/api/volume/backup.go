@@ -83,7 +83,7 @@ func isCurrent(v *controlpb.VolumeView, h *controlpb.VolumeHolder) bool {
 }
 
 // checkIdle rejects a volume that a task uses on node n, or that a writer is creating on any node.
-// The alternative argument is appended to the advice in the error message.
+// The text in the parameter named alternative is appended to the advice in the error message.
 func checkIdle(st *state.State, name string, n *clusterpb.Node, alternative string) error {
 	for _, t := range state.VolumeTasks(st)[name] {
 		on, _ := st.Node(t.GetNodeId())

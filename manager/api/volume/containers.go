@@ -20,8 +20,8 @@ import (
 const containersTimeout = 2 * time.Second
 
 // CheckContainers returns FailedPrecondition if a copy of the volume is standalone, or if a standalone container
-// references it. It skips the nodes that do not respond: each node protects such a copy itself, and this check only
-// reports the conflict early. Only root and admins are told the names of the containers.
+// references the volume. It skips the nodes that do not respond: each node protects such a copy itself, and this check
+// only reports the conflict early. The error includes the container names only if the caller is root or an admin.
 func CheckContainers(ctx context.Context, st *state.State, dial func(id, addr string) (*grpc.ClientConn, error), name string) error {
 	ctx, cancel := context.WithTimeout(ctx, containersTimeout)
 	defer cancel()

@@ -75,7 +75,8 @@ func Named(st *state.State, name string) *clusterpb.Volume {
 	return v.GetVolume()
 }
 
-// Names returns the sorted names of the volumes whose spec matches, in the state or on a node.
+// Names returns the sorted names of the volumes whose spec matches. It covers volumes in the state
+// and volumes on nodes.
 func Names(st *state.State, matches func(*clusterpb.VolumeSpec) bool) []string {
 	names := make(map[string]bool)
 	for v := range st.Volumes() {

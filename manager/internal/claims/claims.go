@@ -35,8 +35,8 @@ func deployersOf(st *state.State) deployers {
 	})
 }
 
-// escapes reports whether a deployer of svc is allowed to write the reference, but not to use the object
-// that it resolves to. UseVolume also stands for secrets and configs, which require the same role.
+// escapes reports whether a deployer of svc is allowed to write the reference, but not to use the object that it
+// resolves to. Secrets and configs are checked with UseVolume too, because they require the same role as volumes.
 func (d deployers) escapes(svc *clusterpb.Service, reference, actual access.Object) bool {
 	service, use := access.ObjectOf(event.Service, svc.GetSpec()), access.UseVolume
 	if actual.Kind == event.Network {

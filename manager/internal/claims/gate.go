@@ -62,8 +62,8 @@ func (g Gate) names(t *clusterpb.Task) []string {
 }
 
 // isAdopted reports whether a volume has no labels and is older than the service's last rollout. An
-// example is a restored backup that a stack uses unchanged. Only an admin can have started such a
-// rollout.
+// example is a restored backup that a stack uses unchanged. Only an admin can have started a
+// rollout that mounts such a volume.
 func isAdopted(svc *clusterpb.Service, v *clusterpb.Volume) bool {
 	rolledOut := cmp.Or(svc.GetUpdate().GetStartedAt(), svc.GetCreatedAt())
 	return len(v.GetSpec().GetLabels()) == 0 && !v.GetCreatedAt().AsTime().After(rolledOut.AsTime())

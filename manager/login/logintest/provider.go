@@ -167,7 +167,7 @@ func (p *Provider) handlerLocked(r *http.Request) http.HandlerFunc {
 		if r.PostFormValue("client_id") != ClientID {
 			return p.refuse("invalid_client")
 		}
-		if r.PostFormValue("code_challenge_method") != "S256" { // as in Keycloak, for a client with a challenge method
+		if r.PostFormValue("code_challenge_method") != "S256" { // as Keycloak does if the client must use PKCE
 			return p.refuse("invalid_request")
 		}
 		p.asked, p.polls = r.PostForm, 0

@@ -161,8 +161,8 @@ func TestUpdateRestartsJob(t *testing.T) {
 	}
 }
 
-// TestJobMovesOffItsNode checks that a job leaves a drained node without running twice
-// concurrently.
+// TestJobMovesOffItsNode checks that a job's task moves off a drained node, and never runs at the
+// same time as its replacement.
 func TestJobMovesOffItsNode(t *testing.T) {
 	r := newRunner(t)
 	r.end = func(*clusterpb.Task) clusterpb.TaskState { return lifecycle.Running }

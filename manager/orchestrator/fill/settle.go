@@ -13,8 +13,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// reconcileSlot returns the changes that leave the slot with one desired task on a node that can run it,
-// or with two during a rollout.
+// reconcileSlot returns the changes after which the slot has one desired task, on a node that can
+// run it. During a rollout the slot may have two.
 func (p planner) reconcileSlot(s slot.Slot) (changes []*raftpb.Change) {
 	if n, is := p.nodes.Node(s.Node); is && slot.Rests(p.svc, n) {
 		return planUnavailableNode(s, n)
@@ -25,7 +25,7 @@ func (p planner) reconcileSlot(s slot.Slot) (changes []*raftpb.Change) {
 		case p.isStranded(t):
 			stranded = append(stranded, t)
 		case lost != "":
-			// Desire shutdown, so that the task is stopped if the node returns.
+			// Set the desired state to shutdown, so that the task is stopped if the node returns.
 			changes = append(changes, slot.Desire(t, lifecycle.Shutdown, lost))
 		case t.GetCanary() && p.reasonToLeave(t) != "":
 			changes = append(changes, slot.Desire(t, lifecycle.Shutdown, p.reasonToLeave(t)))
@@ -67,9 +67,9 @@ func (p planner) reasonToLeave(t *clusterpb.Task) string {
 	return cmp.Or(slot.Drained(t, p.nodes.Node), slot.Expelled(t, p.svc, p.nodes.Node), slot.Misplaced(t, p.svc, p.nodes.Node))
 }
 
-// planUnavailableNode returns the changes for a global service's slot whose node takes no new tasks.
-// Its tasks cannot move. Tasks on a paused node are left alone, as in Docker. So are serving tasks on a
-// down node, which may only be partitioned.
+// planUnavailableNode returns the changes for a global service's slot whose node takes no new
+// tasks. Its tasks cannot move. Tasks on a paused node are left alone, as in Docker. So are serving
+// tasks on a down node, because the node may just be partitioned from the managers.
 func planUnavailableNode(s slot.Slot, n *clusterpb.Node) (changes []*raftpb.Change) {
 	why := slot.Emptied(n)
 	for _, t := range s.Wanted() {

@@ -4,7 +4,7 @@
 // the service's maximum per node, which can happen after a drain.
 //
 // One task moves at a time. Its replacement starts on the other node, and must serve for the
-// service's update monitor period before the old task is stopped. Otherwise the replacement is
+// service's update monitor period before the old task is stopped. If the replacement fails, it is
 // removed and the rebalance ends. The scheduler chooses each move just before it starts, so there
 // is no stored plan that could go stale. A new leader needs only Service.rebalance.
 //

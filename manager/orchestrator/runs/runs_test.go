@@ -49,7 +49,7 @@ func TestTTLRemovesOnlyAJobWithoutSchedule(t *testing.T) {
 	w.expect("", 0)
 }
 
-// TestRestartedTwice: the third run waits for the task of the first to stop.
+// TestRestartedTwice checks that the third run waits for the first run's task to stop.
 func TestRestartedTwice(t *testing.T) {
 	w := newWorld(t, nil, time.Minute)
 	w.Restart("job")

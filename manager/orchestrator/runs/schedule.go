@@ -38,7 +38,7 @@ func (p *planner) followSchedule(busy bool) {
 // advance handles the scheduled times up to now, and records the next one.
 func (p *planner) advance(busy bool) {
 	times, err := schedule.Parse(p.policy.GetSchedule(), p.policy.GetTimeZone())
-	// The schedule was validated when it was stored, but by a manager with a newer time zone database.
+	// A stored schedule can fail to parse if the manager that validated it had a newer time zone database.
 	if err != nil {
 		p.status.SkippedAt, p.status.SkippedReason = p.status.GetNextAt(), err.Error()
 		return

@@ -34,10 +34,10 @@ func TemplateFor(svc *clusterpb.Service, s Slot) Template {
 	return lastGoodTemplate(svc)
 }
 
-// TemplateForNew returns the template for the first task of a new slot, given the existing slots. During
-// a rollout, the template has the last known-good spec, which is also the target of a rollback. The
-// exception is a service that has no slots and whose rollout is not held. That rollout has nothing to
-// replace, so the template has the new spec.
+// TemplateForNew returns the template for the first task of a new slot, given the existing slots.
+// During a rollout, the template has the last known-good spec, which is also the spec that a
+// rollback restores. The exception is a service that has no slots and whose rollout is not held.
+// That rollout has nothing to replace, so the template has the new spec.
 func TemplateForNew(svc *clusterpb.Service, slots []Slot) Template {
 	state := svc.GetUpdate().GetState()
 	if rollout.IsOver(state) || rollout.IsRollback(state) || len(slots) == 0 && !rollout.IsHeld(svc) {

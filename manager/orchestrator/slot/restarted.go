@@ -8,9 +8,9 @@ import (
 )
 
 // Restarted returns the restart count that a replacement of the task old inherits. It counts the
-// restarts with this spec since a task last stayed up for the policy's window. As in Docker, a restart
-// has succeeded once the task has run for that window. Unsuccessful restarts count however long the
-// delays between them are. The current time is used only if the old task still runs.
+// restarts with this spec since a task last stayed up for the policy's window. As in Docker, a
+// restart has succeeded once the task has run for that window. Unsuccessful restarts are counted
+// regardless of the delays between them. The current time is used only if the old task still runs.
 func (t Template) Restarted(old *clusterpb.Task, now time.Time) uint32 {
 	window := t.Spec.GetRestart().GetWindow().AsDuration()
 	if old.GetSpecVersion() != t.SpecVersion || window > 0 && Uptime(old, now) >= window {

@@ -41,7 +41,7 @@ func surplus(slots []Slot, keep uint32) (gone []Slot) {
 	return gone
 }
 
-// fuller orders nodes by how many slots they serve, then by the highest number.
+// fuller orders nodes by how many slots they serve, then by their highest slot number.
 func fuller(a, b []Slot) bool {
 	return cmp.Or(cmp.Compare(len(a), len(b)), cmp.Compare(a[len(a)-1].Number, b[len(b)-1].Number)) > 0
 }

@@ -153,8 +153,8 @@ func without(tasks []*clusterpb.Task, t *clusterpb.Task) []*clusterpb.Task {
 	return slices.DeleteFunc(slices.Clone(tasks), func(other *clusterpb.Task) bool { return other == t })
 }
 
-// retry creates another new task in each started slot whose new task failed or was lost, so that only an
-// old task is serving. Package fill does not refill these slots, because the old task still exists.
+// retry handles each started slot whose new task failed or was lost while an old task remains. It creates another
+// task with the new spec there. Package fill does not refill these slots, because the old task still exists.
 //
 // After the rollout is over, retry also updates a global service's slots on nodes that were down or
 // paused during the rollout. As in Docker, it updates them immediately, because the spec is proven by

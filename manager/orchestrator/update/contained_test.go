@@ -115,8 +115,8 @@ func (s *story) scale(replicas uint32) {
 	})
 }
 
-// TestUnstartedSlotsKeepTheirSpec checks that while a rollout is running or held, only the
-// rollout introduces the new spec, whichever controller creates a task.
+// TestUnstartedSlotsKeepTheirSpec checks that a running or held rollout is the only source of the
+// new spec. Tasks that other controllers create in unstarted slots must keep the old spec.
 func TestUnstartedSlotsKeepTheirSpec(t *testing.T) {
 	held := map[string]struct {
 		cfg  *clusterpb.UpdateConfig

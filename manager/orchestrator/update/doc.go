@@ -1,8 +1,8 @@
 // Package update rolls a changed spec out over the slots of a service, and rolls it back.
 //
 // It owns one decision: when an outdated task is replaced by an up-to-date one. Package fill
-// handles slots that have no task to run, and uses the new spec too. The failure of any task with
-// the new spec counts here, whichever package created it.
+// handles slots that have no task to run, and also uses the new spec once the rollout has reached
+// the slot. The failure of any task with the new spec counts here, whichever package created it.
 //
 // All progress is stored in the service's replicated UpdateStatus, so a new leader resumes
 // mid-rollout, and the plan is a function of state and time alone. See DESIGN.md.

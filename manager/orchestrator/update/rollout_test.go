@@ -74,8 +74,8 @@ func TestStartFirstWithHostPortStopsFirst(t *testing.T) {
 	s.expect(completed, "3 v2", "")
 }
 
-// A held task is prepared while its predecessor drains, and not started before
-// that has stopped, however long it takes.
+// A held task is prepared while its predecessor drains, and starts only after the predecessor has
+// stopped, however long that takes.
 func TestHeldUntilThePredecessorStopped(t *testing.T) {
 	s := start(t, 1, nil)
 	s.image("v2")
@@ -205,8 +205,7 @@ func TestProgressDeadline(t *testing.T) {
 	}
 }
 
-// The replacement of a task that was lost with its node is not a failure, but
-// one that fails afterwards is.
+// A task that is lost with its node is replaced, and does not count as a failure of the rollout.
 func TestNodeLossIsNotAFailure(t *testing.T) {
 	s := start(t, 3, &clusterpb.UpdateConfig{Monitor: seconds(30)})
 	s.image("v2")
@@ -236,8 +235,8 @@ func (s *story) failedSlots() (n int) {
 	return n
 }
 
-// TestFailureInFinishedSlotStopsRollout checks that a task that fails after its monitor period stops a
-// running rollout before the next slot is taken.
+// TestFailureInFinishedSlotStopsRollout checks that a task that fails after its monitor period
+// stops a running rollout before the next slot is started.
 func TestFailureInFinishedSlotStopsRollout(t *testing.T) {
 	for name, delay := range map[string]int{"at once": 0, "with a delay between slots": 5} {
 		t.Run(name, func(t *testing.T) {
@@ -259,8 +258,8 @@ func TestFailureInFinishedSlotStopsRollout(t *testing.T) {
 	}
 }
 
-// TestRolloutWaitsForFinishedSlotOnLostNode checks that the rollout waits for a slot whose task was
-// lost with its node before it takes the next slot.
+// TestRolloutWaitsForFinishedSlotOnLostNode covers a finished slot whose task is lost with its
+// node. The rollout must wait for that slot before it starts the next one.
 func TestRolloutWaitsForFinishedSlotOnLostNode(t *testing.T) {
 	s := start(t, 3, &clusterpb.UpdateConfig{Monitor: seconds(3)})
 	s.image("v2")

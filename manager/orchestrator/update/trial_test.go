@@ -39,7 +39,7 @@ func TestStartFirstKeepsOldTaskDuringMonitorPeriod(t *testing.T) {
 	}
 }
 
-// TestUnreadyDuringMonitorPeriod: a task has to stay ready for its whole monitor period.
+// TestUnreadyDuringMonitorPeriod checks that a task has to stay ready for its whole monitor period.
 func TestUnreadyDuringMonitorPeriod(t *testing.T) {
 	s := start(t, 1, &clusterpb.UpdateConfig{Order: startFirst, Monitor: seconds(30), FailureAction: rollBack})
 	s.image("v2")

@@ -70,7 +70,8 @@ type finding struct {
 	text  string
 	// node is the node name used in remedies.
 	node string
-	// rateLimited is set if a registry refuses because of its rate limit, which has its own title and remedies.
+	// rateLimited is set if a registry rejected a request because of its rate limit. That case has
+	// its own title and remedies.
 	rateLimited bool
 }
 
@@ -97,7 +98,7 @@ func (c *chain) addf(stage string, fault bool, format string, args ...any) {
 type Evidence struct {
 	// Self is the ID of the responding manager. Leader is empty if that manager has no leader.
 	Self, Leader string
-	// Voters are the ids of the managers that vote.
+	// Voters lists the IDs of the managers that are raft voters.
 	Voters []string
 	// Reports are by node id.
 	Reports map[string]Report
@@ -131,8 +132,8 @@ func (c *Case) involve(nodeID string, r role) {
 	}
 }
 
-// Questions returns the requests to send, by node ID. It does not use e.Reports. Managers are queried
-// for their clocks and, if there is no leader, to find out which are missing.
+// Questions returns the requests to send, by node ID. It does not use e.Reports. Managers are
+// queried for their clocks and, if there is no leader, to find out which managers are unreachable.
 func (c *Case) Questions(e Evidence) map[string]*whypb.ExamineRequest {
 	questions := map[string]*whypb.ExamineRequest{e.Self: {}}
 	for _, id := range e.Voters {

@@ -40,7 +40,7 @@ func (c *Case) runs() []finding {
 	case lost >= maxLostRuns:
 		return []finding{{cause: whypb.Cause_CAUSE_RUN_TOO_LONG, text: name + " " + text}}
 	case run.GetScheduledAt() != nil && len(all) > 1 && job.TimedOut(all[len(all)-2]):
-		// Otherwise a job whose runs all hang would look healthy most of the time.
+		// Report the previous run's timeout. Otherwise a job whose runs all hang would look healthy most of the time.
 		return c.timedOut(all[len(all)-2])
 	}
 	return nil

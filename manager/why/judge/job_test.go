@@ -14,7 +14,7 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// TestJobThatHangs has a job that is scheduled every minute, and whose tasks never exit by themselves.
+// TestJobThatHangs covers a job that is scheduled every minute and whose tasks never exit on their own.
 func TestJobThatHangs(t *testing.T) {
 	type policy = clusterpb.JobPolicy
 	limit := durationpb.New(20 * time.Second)

@@ -84,7 +84,7 @@ func (s *scene) run(d time.Duration) {
 	s.Now = s.Now.Add(d)
 }
 
-// failPull rejects an attempt with the registry's error, without its remedy.
+// failPull rejects an attempt with the registry's error, and omits the remedy from the error text.
 func (s *scene) failPull(refusal image.Refusal) {
 	refusal.Registry = "r"
 	problem, _, _ := strings.Cut(refusal.Error(), ";")

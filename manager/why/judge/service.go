@@ -64,7 +64,8 @@ func (c *Case) diagnoseTasks(slots []slot.Slot) (fates []taskDiagnosis) {
 		if wanted := s.Wanted(); len(wanted) > 0 {
 			t = wanted[0]
 		}
-		// The scheduler reads the whole state to explain a task, and thousands may wait.
+		// Diagnose only one pending task per reason, up to maxListed. The scheduler reads the whole
+		// state to explain each task, and thousands may be pending.
 		if why := t.GetStatus().GetErr(); t.GetStatus().GetState() == lifecycle.Pending {
 			if unplaced[why] || len(unplaced) == maxListed {
 				continue
@@ -74,7 +75,8 @@ func (c *Case) diagnoseTasks(slots []slot.Slot) (fates []taskDiagnosis) {
 		fates = append(fates, diagnoseTask(c.state, t, c.now))
 	}
 	if of := c.service.GetSpec(); spec.IsGlobal(of) && !spec.IsJob(of) && !slices.ContainsFunc(fates, taskDiagnosis.holdsSlot) {
-		// No task is created for a node that cannot run it, so no task status has the reason.
+		// A global service gets no task on a node that cannot run it, so no task status records the
+		// reason. Diagnose a hypothetical task instead.
 		t := slot.Current(c.service).Task("", slot.Slot{}, c.now)
 		if f := diagnoseUnplaced(c.state, t, of.GetName(), c.now); f.cause != whypb.Cause_CAUSE_NOT_PLACED {
 			fates = append(fates, f)

@@ -146,7 +146,8 @@ func diagnoseExit(st *state.State, t *clusterpb.Task) finding {
 	return f
 }
 
-// isRateLimited reports whether a task failed because of a registry's rate limit. Only its error has the HTTP status.
+// isRateLimited reports whether a task failed because of a registry's rate limit. It matches the
+// task's error text, because no other field has the HTTP status.
 func isRateLimited(t *clusterpb.Task) bool {
 	status := t.GetStatus()
 	return status.GetFailure() == clusterpb.TaskStatus_FAILURE_REGISTRY_UNAVAILABLE && strings.Contains(status.GetErr(), "429 Too Many Requests")

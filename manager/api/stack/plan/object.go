@@ -60,8 +60,8 @@ func (k key) wrap(err error) error {
 	return fmt.Errorf("%s: %w", k, err)
 }
 
-// joinErrors joins the errors of several services with semicolons, because a gRPC status has one line. The result
-// has the kind and reason of the first error. It is nil if all errors are.
+// joinErrors joins the errors of several services with semicolons, because a gRPC status has one line.
+// The result has the kind and reason of the first error. The result is nil if all errors are nil.
 func joinErrors(errs []error) (joined error) {
 	const most = 8 // keeps the message within the size limit of a status
 	errs = slices.DeleteFunc(errs, func(err error) bool { return err == nil })

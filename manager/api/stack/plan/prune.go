@@ -75,8 +75,8 @@ func (p *planner) warnOfSecondWriter(orphan *clusterpb.ServiceSpec) {
 
 // pruneResources requires that the trial state already contains the planned services.
 func (p *planner) pruneResources() {
-	// Retired objects stay retired unless they are declared again. A deploy ends a stack removal and
-	// cancels the removal of its volumes.
+	// Retired objects stay retired unless they are declared again. Deploying a stack that is being
+	// removed cancels that removal, so its volumes are no longer retired.
 	for _, ref := range p.record.GetRetired() {
 		if ref.GetKind() == stack.Service || ref.GetKind() != stack.Volume && p.objects[key{ref.GetKind(), ref.GetName()}] == nil {
 			p.change.Retired = append(p.change.Retired, ref)
@@ -139,9 +139,9 @@ func (p *planner) externalVolumes() map[string]bool {
 	return external
 }
 
-// pruneFile prunes an undeclared secret or config. It protects one that the stack has never declared or
-// used, such as a secret created for an upcoming rotation. No revision could restore such an object, so
-// only a deploy with prune removes it.
+// pruneFile prunes an undeclared secret or config. The stack may never have declared or used the
+// object, for example a secret created for an upcoming rotation. No revision could restore such an
+// object, so only a deploy with prune removes it. A rollback or prune_files keeps it.
 func (p *planner) pruneFile(f *clusterpb.File) {
 	known, user := revisionIn(p.base, f.GetSpec()).GetFileId() == f.GetId(), fileUser(p.trial, f, nil)
 	asked := p.request.GetPrune() && (known || p.restored == nil) || p.request.GetPruneFiles() && known

@@ -167,8 +167,8 @@ func (p *planner) putService(s *nextService) {
 			files = append(files, state.ResolveFile(f))
 		}
 	}
-	// A job needs no write for new secrets or configs alone: the state machine updates them without
-	// running the job again.
+	// A job is not written if only its secrets or configs have new content. The state machine gives
+	// the job the new revisions without running it again.
 	if proto.Equal(declareService(s.live), s.DeclaredService) && samePins(s.live.GetImages(), s.images) && (len(files) == 0 || spec.IsJob(s.GetSpec())) {
 		return
 	}
@@ -184,8 +184,8 @@ func (p *planner) putService(s *nextService) {
 	}
 }
 
-// reportService lists a service that the dry run created or changed. It may be a non-member that
-// uses one of the stack's secrets or configs. The service is validated again against the new state.
+// reportService lists a service that the dry run created or changed. The service may be outside the stack
+// if it uses one of the stack's secrets or configs. The service is validated again against the new state.
 func (p *planner) reportService(old, svc *clusterpb.Service) error {
 	k := serviceKey(svc.GetSpec())
 	o := p.objects[k]

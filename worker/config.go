@@ -38,9 +38,8 @@ type Images interface {
 
 // Logs are the logs of the node's tasks; tasklog.Reader implements it.
 type Logs interface {
-	// Read calls emit for each message of a task's log that opts select, oldest first, and returns
-	// nil after the last. An error from emit stops the read. During a pattern search, messages
-	// without data indicate progress.
+	// Read calls emit for each log message of a task that matches opts, oldest first, and returns nil after the last.
+	// An error from emit stops the read. During a pattern search, messages without data indicate progress.
 	Read(ctx context.Context, taskID string, opts *logspb.LogOptions, emit func(*logspb.LogMessage) error) error
 }
 
@@ -59,8 +58,8 @@ type Config struct {
 	Images Images
 	// Volumes is the volume store. If it is nil, the node reports no volumes.
 	Volumes Volumes
-	// LocateVolume returns the directory of a named volume and the spec that it was
-	// created with. If it is nil, volumes are compared by their mounts alone.
+	// LocateVolume returns the directory of a named volume and the spec that it was created with. If it is nil, the
+	// worker uses only the mount specs to detect that two tasks write to the same volume.
 	LocateVolume func(want *clusterpb.VolumeSpec) (dir string, actual *clusterpb.VolumeSpec)
 	// Logs reads the logs of the node's tasks. It is nil if the node stores no logs.
 	Logs Logs
@@ -82,8 +81,8 @@ type Config struct {
 	// Troubles signals that the node conditions from Describe may have changed. It is nil if they
 	// never change.
 	Troubles <-chan struct{}
-	// Renewed returns a channel that is closed when the node's credentials next change. The description
-	// includes their root certificates, so it must then be refreshed. Renewed may be nil.
+	// Renewed returns a channel that is closed when the node's credentials next change. The description includes the
+	// root certificates of those credentials, so it must be refreshed after a change. Renewed may be nil.
 	Renewed func() <-chan struct{}
 	// Heard is called with the cluster's settings and the other nodes: at startup with the stored
 	// values, and whenever managers send any. It must not block. It may be nil.

@@ -186,9 +186,9 @@ func TestWantPortRestrictions(t *testing.T) {
 	}
 }
 
-// TestNetworkPolicyLifetime checks that a task's network policy is programmed before the task is attached and
-// removed after it exits. A task whose service is gone accepts no new connections, even after the
-// managers have deleted the task.
+// TestNetworkPolicyLifetime checks that a task's network policy is programmed before the task is attached and removed
+// after the task exits. A task whose service is gone accepts no new connections, even after the managers have deleted
+// the task.
 func TestNetworkPolicyLifetime(t *testing.T) {
 	attachments := func(ip string) []*clusterpb.Attachment {
 		return []*clusterpb.Attachment{{NetworkId: "ingress", Addresses: []string{"10.0.0.1"}}, {NetworkId: "x1", Addresses: []string{ip}}, {NetworkId: "x2", Addresses: []string{"10.2.0.1"}}}

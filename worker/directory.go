@@ -54,7 +54,7 @@ func directoryOf(h *desiredState, tasks map[string]task.Snapshot, nodeID, dataAd
 	for _, n := range h.settings.GetNetworks() {
 		d.networks[n.GetId()] = n
 	}
-	for _, e := range h.settings.GetEndpoints() { // the bridge networks provide the clients of standalone containers
+	for _, e := range h.settings.GetEndpoints() { // the bridge networks register standalone containers as DNS clients
 		d.used[e.GetNetworkId()] = true
 	}
 	var hosts []names.Host
@@ -106,7 +106,7 @@ func (d *directory) stackOf(t *clusterpb.Task, networks []string) (name string, 
 	return name, name != ""
 }
 
-// needs reports whether a service can affect the answer to a client.
+// needs reports whether a service can affect the DNS responses that a client receives.
 func (d *directory) needs(s *service) bool { return d.used[s.GetNetworkId()] || d.stacks[s.GetStack()] }
 
 // service returns the version of a service to give to the resolver, or nil if the resolver does not need

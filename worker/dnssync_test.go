@@ -82,9 +82,8 @@ func TestTasksAreClientsOfTheResolver(t *testing.T) {
 	})
 }
 
-// TestAcknowledgmentWaitsForResolver checks that an index is acknowledged once both the kernel and the
-// resolver have applied it. A hung resolver delays that at most as long as a task waits for a
-// stopping node.
+// TestAcknowledgmentWaitsForResolver checks that an index is acknowledged once both the kernel and the resolver have
+// applied it. A hung resolver delays the acknowledgment by at most lagLimit.
 func TestAcknowledgmentWaitsForResolver(t *testing.T) {
 	withResolver(t, func(m *machine, r *resolver) {
 		// networks assigns n networks to the node.

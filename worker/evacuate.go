@@ -9,16 +9,16 @@ import (
 )
 
 const (
-	// evacuationPeriod is how often the tasks that are left are counted.
+	// evacuationPeriod is how often the remaining tasks are counted.
 	evacuationPeriod = 100 * time.Millisecond
 	// managerTimeout is how long an evacuation waits for a session. It covers an election, but not a shutdown of
 	// the entire cluster, in which no manager will respond.
 	managerTimeout = 15 * time.Second
 )
 
-// Evacuate notifies managers that the host is shutting down. It waits until they have moved or
-// stopped its tasks, no manager is reachable, or ctx is done. The node keeps reporting the shutdown for
-// the rest of this run.
+// Evacuate notifies managers that the host is shutting down. It waits until the managers have moved or stopped the
+// node's tasks, no manager is reachable, or ctx is done. The node keeps reporting the shutdown for the rest of this
+// run.
 func (w *Worker) Evacuate(ctx context.Context) error {
 	w.describer.stopping.set()
 	tick := time.NewTicker(evacuationPeriod)
@@ -52,7 +52,8 @@ func hasSession(w *Worker) bool {
 	}
 }
 
-// running counts the tasks that have a process, or are about to, and those of them that are being stopped.
+// running returns the number of tasks that have a process or are about to start one, and how many of those tasks are
+// being stopped.
 func (t *tasks) running() (n, stopping int) {
 	for _, s := range t.snapshots() {
 		if st := s.Status.GetState(); st >= lifecycle.Starting && !lifecycle.Ended(st) {

@@ -88,8 +88,7 @@ func (h *handler) Outgoing() (msgs []*dispatchpb.SessionRequest) {
 	return msgs
 }
 
-// acknowledged returns the index to acknowledge, and whether it has not been sent to the manager
-// yet.
+// acknowledged returns the index to acknowledge, and whether that index still has to be sent to the manager.
 func (h *handler) acknowledged() (index uint64, news bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -101,8 +100,8 @@ func (h *handler) acknowledged() (index uint64, news bool) {
 
 // Assignments implements agent.Handler.
 func (h *handler) Assignments(a *dispatchpb.Assignments) error {
-	// Reject assignments that predate the cluster's recovery. A manager from before the recovery normally
-	// rejects the session itself, but not if it runs an older version or the session already existed.
+	// Reject assignments that predate the cluster's recovery. A manager from before the recovery normally rejects the
+	// session itself, but it does not if it runs an older version or if the session was already open.
 	if epoch, _ := (*Worker)(h).recovery(); a.GetSettings().GetEpoch() < epoch {
 		return fmt.Errorf("the assignments predate the cluster's recovery: %w", errdefs.ErrFailedPrecondition)
 	}

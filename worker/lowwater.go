@@ -6,8 +6,7 @@ import (
 	"sync"
 )
 
-// lowWaterMark is the lowest index that every live node has acknowledged, as last reported to this
-// node.
+// lowWaterMark is the highest index that every live node has acknowledged, as last reported to this node.
 type lowWaterMark struct {
 	mu    sync.Mutex
 	index uint64

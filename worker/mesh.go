@@ -78,7 +78,7 @@ func (m *mesh) Up(ctx context.Context, taskID string) error {
 	}
 	index, guarded := m.guardOf(taskID)
 	if !guarded || ctx.Err() != nil {
-		return ctx.Err() // if the network is not up, attaching fails with the reason
+		return ctx.Err() // if the network is not up, the later attach fails and reports why
 	}
 	if err := m.appliedIndex.wait(waiting, index); err != nil || waiting.Err() != nil {
 		return cmp.Or(ctx.Err(), fmt.Errorf("after %s this node's kernel has not applied the task's network policy: %w", upTimeout, errdefs.ErrUnavailable))

@@ -32,8 +32,9 @@ func newService(s *dispatchpb.MeshService) *service {
 	return &service{s, k, callers(s.GetCallers())}
 }
 
-// serving returns the service with only the endpoints that accept new connections from this node. The other tasks
-// are unready. If they are stopping or in another node's bridge network, they keep only their hostname.
+// serving returns the service with only the endpoints that accept new connections from this node. It lists the other
+// endpoints as unready. An unready endpoint also loses its addresses, and keeps only its hostname, if its task is
+// stopping or is in another node's bridge network.
 func (s *service) serving(tasks map[string]task.Snapshot, nodeID string) *service {
 	unreachable := func(e *dispatchpb.ServiceEndpoint) bool {
 		if e.GetNodeId() != nodeID {
@@ -62,9 +63,9 @@ func (s *service) serving(tasks map[string]task.Snapshot, nodeID string) *servic
 	return newService(now)
 }
 
-// servingNow returns the services that have local endpoints that currently accept no new connections, with
-// those endpoints removed. The result is keyed by state.ServiceKey. It finds local endpoints through the
-// node's own tasks, because the cluster may have ten thousand services and few of them run here.
+// servingNow finds the local endpoints that currently accept no new connections, and returns their services with those
+// endpoints removed. The result is keyed by state.ServiceKey. It finds local endpoints through the node's own tasks,
+// because the cluster may have ten thousand services and few of them run here.
 func servingNow(h *desiredState, tasks map[string]task.Snapshot, nodeID string) map[string]*service {
 	fewer := make(map[string]*service)
 	if slices.ContainsFunc(h.settings.GetNetworks(), (*dispatchpb.Network).GetLocal) {

@@ -57,7 +57,7 @@ func TestShortNamesStayInTheirStack(t *testing.T) {
 	of := func(tasks map[string]task.Snapshot) *directory {
 		return directoryOf(h, tasks, "n1", "192.0.2.1", func(id string) string { return id })
 	}
-	// The task of the stack "apart" arrives later. It adds no network to those in use.
+	// The task of the stack "apart" arrives later. It uses only networks that are already in use on the node.
 	first := of(map[string]task.Snapshot{"stage_app": tasks["stage_app"], "app": tasks["app"]})
 	table := names.Empty()
 	for _, u := range []*names.Update{first.since(nil), of(tasks).since(first)} {

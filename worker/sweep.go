@@ -14,8 +14,8 @@ import (
 	"github.com/muster/muster/worker/executor"
 )
 
-// sweeper removes containers that belong to no assigned task. They are left by a daemon that lost
-// its state or stopped between two steps.
+// sweeper removes containers that belong to no assigned task. Such containers are left behind by a daemon that lost its
+// state or stopped between two steps.
 type sweeper struct {
 	tasks    *tasks
 	executor executor.Executor
@@ -52,9 +52,9 @@ func (s *sweeper) sweep(ctx context.Context) error {
 	var failed error
 	stuck := make(map[string]bool)
 	for _, f := range slices.Backward(found) { // remove the main container of a pod last
-		// Skip tasks that were known before or after the listing. A task is registered before its resources
-		// exist, so a listed task that is unknown afterward is not a new one. A task that was known only
-		// before the listing is being removed by its controller.
+		// Skip tasks that were known before or after the listing. A task is registered before its resources exist, so a
+		// listed task that is still unknown afterward cannot be a new task. A task that was known only before the
+		// listing is being removed by its controller.
 		id := pod.TaskID(f.TaskID)
 		if _, was := before[id]; was || stuck[id] || s.tasks.has(id) {
 			continue

@@ -223,8 +223,8 @@ func (w *Worker) currentDesired() *desiredState {
 // refresh returns the current desired state of the node's kernel, and sends the matching records to
 // the resolver.
 func (w *Worker) refresh() *ingress.Want {
-	// Read tasks first. A task is attached before it reaches the ready state, so a Want never omits a task
-	// that an older Want had.
+	// Read the tasks before the desired state. A task is attached before it reaches the ready state, so a Want never
+	// omits a task that an older Want had.
 	snapshots := w.tasks.snapshots()
 	h := w.currentDesired()
 	if w.cfg.Names != nil {
@@ -244,8 +244,8 @@ func (w *Worker) recovery() (epoch uint64, managers []string) {
 	return max(epoch, w.currentDesired().settings.GetEpoch()), managers
 }
 
-// managers returns the manager addresses to try: the last list from the cluster (unless the cluster
-// was recovered since), the managers that announced the recovery, and the configured ones.
+// managers returns the manager addresses to try: the last list from the cluster (unless the cluster has been recovered
+// since), the managers that announced the recovery, and the configured addresses.
 func (w *Worker) managers() (all []string) {
 	epoch, announced := w.recovery()
 	named := w.currentDesired().settings

@@ -99,8 +99,8 @@ func (g *writerGate) conflict(t *clusterpb.Task, own []writable, earlier []strin
 	return ""
 }
 
-// sharedByReplicas reports whether another task of t's service writes to w and keeps running.
-// The service then has several writers by design, and need not wait for its own old tasks.
+// sharedByReplicas reports whether another task of t's service writes to w and keeps running. The service then has
+// several writers by design, so t does not have to wait for the service's old tasks.
 func (g *writerGate) sharedByReplicas(t *clusterpb.Task, w writable, others map[string]task.Snapshot) bool {
 	for _, s := range others {
 		running := s.Status.GetState() >= lifecycle.Starting && !s.Stopping && !s.Released
@@ -166,8 +166,8 @@ func (g *writerGate) notify() {
 	}
 }
 
-// watchStrays keeps the gate closed until every running container belongs to a known task. Only an earlier
-// daemon can leave unknown containers. Their mounts are unknown, and the sweeper removes them.
+// watchStrays keeps the gate closed until every running container belongs to a known task, because the mounts of any
+// other container are unknown. Only an earlier daemon can leave such containers behind, and the sweeper removes them.
 func (g *writerGate) watchStrays(ctx context.Context) error {
 	for {
 		reason := g.findStray(ctx)

@@ -57,7 +57,8 @@ func servesHelpers(p *packages.Package) bool {
 	return strings.HasSuffix(p.PkgPath, "/cli/internal/delegate")
 }
 
-// reachable returns a constructor and the declarations that it references, directly or not, except other constructors.
+// reachable returns a constructor and the declarations that it references directly or indirectly. It excludes other
+// constructors.
 func reachable(all map[types.Object]*declaration, constructor *declaration) map[*declaration]bool {
 	seen := map[*declaration]bool{constructor: true}
 	for queue := []*declaration{constructor}; len(queue) > 0; queue = queue[1:] {

@@ -1,5 +1,5 @@
-// Command compat reports everything that a release offered and the source tree no longer does:
-// exported Go identifiers, commands, flags, daemon options, output fields, metrics and routes.
+// Command compat reports the features of a release that are missing from the source tree: exported Go identifiers,
+// commands, flags, daemon options, output fields, metrics and routes.
 //
 //	compat RELEASE_DIR
 //	compat -list

@@ -76,7 +76,7 @@ func addCall(s featureSet, p *packages.Package, call *ast.CallExpr) {
 	}
 }
 
-// bodyOf returns the body of a function of p; an empty one for other objects.
+// bodyOf returns the body of a function of p. For any other object, it returns an empty body.
 func bodyOf(p *packages.Package, fn types.Object) *ast.BlockStmt {
 	for _, file := range p.Syntax {
 		for _, d := range file.Decls {

@@ -36,9 +36,9 @@ func typeName(t types.Type) string {
 	return ""
 }
 
-// objectName qualifies a name by the name of its package, which a move does not change. It accepts nil.
-// If a helper such as render.Column gets another name, its features are reported as removed until
-// the code that recognizes it accepts both names.
+// objectName prefixes an object's name with its package's name, which stays the same when the package moves. It accepts
+// nil. If a helper such as render.Column is renamed, this tool must be changed to recognize both names. Until then, it
+// reports the helper's features as removed.
 func objectName(o types.Object) string {
 	if o == nil || o.Pkg() == nil {
 		return ""

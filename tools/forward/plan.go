@@ -44,8 +44,8 @@ type plan struct {
 	targets map[string]string
 }
 
-// plan finds the released identifiers that dir no longer declares. It skips those that no move
-// covers: "make compat" reports them as removed.
+// plan finds the released identifiers that dir no longer declares. It skips the identifiers that are not in the move
+// table; "make compat" reports those as removed.
 func (m moveTable) plan(dir string, old, now declarations) plan {
 	p := plan{dir: dir, name: old.name, targets: make(map[string]string)}
 	newDir, moved := m.directory(dir)

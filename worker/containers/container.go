@@ -19,7 +19,7 @@ type container struct {
 	// observed is the task's status, which may be newer than the one in task.
 	observed *clusterpb.TaskStatus
 	index    int
-	// standalone is nil unless the container belongs to the node. task is then a view of it.
+	// standalone is nil for a task's container. For a standalone container, task presents that container as a task.
 	standalone *standalonepb.Container
 }
 

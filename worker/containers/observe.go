@@ -35,14 +35,15 @@ func (s *Server) ReadLog(r *containerspb.ReadLogRequest, stream containerspb.Con
 		return fmt.Errorf("the logs of %s are not stored: %w", c.name(), errdefs.ErrFailedPrecondition)
 	case !c.started(): // it may never start, so there is nothing to follow
 		return nil
-	case c.standalone != nil && c.ended() && r.GetOptions().GetFollow(): // its last start may have failed before there was a log to end
+	case c.standalone != nil && c.ended() && r.GetOptions().GetFollow(): // if its last start failed, the log may never end
 		r.Options.Follow = false
 	}
 	err = s.Logs.Read(stream.Context(), c.id(), r.GetOptions(), func(m *logspb.LogMessage) error {
 		return stream.Send(&containerspb.ReadLogResponse{Message: m})
 	})
 	if o := r.GetOptions(); err == nil && c.standalone != nil && o.GetFollow() && o.GetUntil() == nil {
-		// The log ends before the exit is recorded, and scripts inspect the exit code directly afterward.
+		// Wait until the exit is recorded. The log ends before that, and scripts inspect the exit code as soon as the
+		// log has ended.
 		_, err = s.waitStandalone(stream.Context(), c, func(now container) bool {
 			return now.ended() || !proto.Equal(now.status().GetStartedAt(), c.status().GetStartedAt())
 		})

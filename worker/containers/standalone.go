@@ -41,7 +41,8 @@ func (s *Server) standalones(match func(*standalonepb.Container) bool) (list []c
 	return list
 }
 
-// exactStandalone returns the standalone container with the full ID name, or else with that name.
+// exactStandalone returns the standalone container whose full ID is the given string, or else the container with that
+// name.
 func (s *Server) exactStandalone(name string) []container {
 	if found := s.standalones(func(c *standalonepb.Container) bool { return c.GetId() == name }); len(found) > 0 {
 		return found
@@ -49,8 +50,9 @@ func (s *Server) exactStandalone(name string) []container {
 	return s.standalones(func(c *standalonepb.Container) bool { return c.GetName() == name })
 }
 
-// withStandalonePrefix adds the standalone containers with an ID prefix to the tasks' containers that were found for
-// it. An exact name takes precedence over a prefix.
+// withStandalonePrefix appends the standalone containers whose ID starts with prefix to found, which lists the matching
+// containers of tasks. If a container in found matched by name rather than by ID, it takes precedence and nothing is
+// appended.
 func (s *Server) withStandalonePrefix(found []container, prefix string) []container {
 	if slices.ContainsFunc(found, func(c container) bool { return !strings.HasPrefix(c.distinctID(), prefix) }) {
 		return found
@@ -58,7 +60,8 @@ func (s *Server) withStandalonePrefix(found []container, prefix string) []contai
 	return append(found, s.standalones(func(c *standalonepb.Container) bool { return strings.HasPrefix(c.GetId(), prefix) })...)
 }
 
-// waitStandalone returns the last status of a standalone container, once it is done or has been removed.
+// waitStandalone returns the last status of a standalone container, once done returns true or the container has been
+// removed.
 func (s *Server) waitStandalone(ctx context.Context, c container, done func(container) bool) (*clusterpb.ContainerStatus, error) {
 	for {
 		now, changed, err := s.Standalone.Watch(c.id())

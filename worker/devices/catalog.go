@@ -21,7 +21,7 @@ import (
 // Catalog provides the node's CDI specs. They are read on each use, because vendor tools regenerate
 // them when drivers change. The zero value has no specs.
 type Catalog struct {
-	// Dirs hold the specs; a later one overrides an earlier one.
+	// Dirs contain the specs. A later directory overrides an earlier one.
 	Dirs []string
 }
 

@@ -15,9 +15,9 @@ import (
 	"github.com/muster/muster/proto/device"
 )
 
-// Inject gives a container the devices that its task has reserved and the CDI devices that it
-// names, with the variables, mounts and hooks of their specs. s must otherwise be complete. Errors
-// are errdefs.ErrInvalidArgument and mean that a device is missing on the node.
+// Inject gives a container the devices that its task has reserved and the CDI devices that the container requests by
+// name. It also adds the variables, mounts and hooks from the devices' CDI specs. All other parts of s must already be
+// set. Errors are errdefs.ErrInvalidArgument and mean that a device is missing on the node.
 func (c Catalog) Inject(ctx context.Context, s *specs.Spec, t *clusterpb.Task) error {
 	described := slices.DeleteFunc(device.Named(t.GetSpec()), device.IsPath)
 	for _, name := range device.Reserved(t) {

@@ -38,7 +38,7 @@ func (s *Server) network(ctx context.Context) (findings []*whypb.Finding) {
 // withTroubles lists the node's failing checks before the probe findings, without duplicates.
 func withTroubles(failures []trouble.Failure, probed []*whypb.Finding) (all []*whypb.Finding) {
 	for _, f := range failures {
-		// If a probe covers the same fault, prefer its result. The check's result may be a minute old.
+		// If a probe covers the same fault, prefer the probe's result. The check's result may be a minute old.
 		if _, covered := errors.AsType[*ingress.Finding](f.Err); !covered {
 			all = append(all, &whypb.Finding{Cause: causeOfFailure(f), Text: f.String()})
 		}

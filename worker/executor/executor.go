@@ -3,10 +3,9 @@
 // Every method is idempotent: a worker that restarts calls them again and gets the same outcome.
 // Containers outlive the worker and the runtime.
 //
-// An executor handles one container at a time. Each task passed to it has been reduced to a single
-// container (pod.Narrow), so task IDs in this package are container IDs. A pod's shared resources are
-// created with the first container that is prepared. They are freed with the main container, which is
-// therefore released last.
+// An executor handles one container at a time. Each task passed to it has been reduced to a single container
+// (pod.Narrow), so task IDs in this package are container IDs. A pod's shared resources are created with the first
+// container that is prepared. Those resources are freed with the main container, which is therefore released last.
 package executor
 
 import (
@@ -83,9 +82,8 @@ type Found struct {
 
 // Prober is an optional interface for checking whether tasks are ready to serve.
 type Prober interface {
-	// HealthCheck returns the check that applies to the task: the spec's
-	// merged over the image's, with Docker's defaults filled in, or nil when
-	// there is none.
+	// HealthCheck returns the check that applies to the task: the spec's check merged over the image's check, with
+	// Docker's defaults filled in. It returns nil if there is no check.
 	HealthCheck(ctx context.Context, t *clusterpb.Task) (*clusterpb.HealthCheck, error)
 	// Exposed returns the TCP ports that the image of a prepared task exposes.
 	Exposed(ctx context.Context, taskID string) ([]uint16, error)

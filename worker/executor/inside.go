@@ -43,10 +43,10 @@ type Conn interface {
 	CloseWrite() error
 }
 
-// Process is the process of a session. Wait and then Close must be called, once each;
-// the other methods may be called meanwhile.
+// Process is the process of a session. The caller must call Wait once and then Close once. It may call the other
+// methods in the meantime.
 type Process interface {
-	// Write writes to its input. It blocks while the process does not read, until Close.
+	// Write writes to the process's input. If the process does not read, Write blocks until it does or Close is called.
 	io.Writer
 	// CloseStdin ends the input of a command without a terminal.
 	CloseStdin(ctx context.Context) error

@@ -62,8 +62,8 @@ func (s *Store) Fetch(ctx context.Context, t *clusterpb.Task) error {
 	return nil
 }
 
-// acquire links the content of a revision at the given path, fetching it if necessary. Content from a
-// driver is specific to one task.
+// acquire links the content of a revision at the given path, fetching it if necessary. Content from a secret driver is
+// specific to one task.
 func (s *Store) acquire(ctx context.Context, taskID string, r *clusterpb.ResolvedFile, at string) error {
 	name := fmt.Sprintf("%s.%d", r.GetFileId(), r.GetRevision())
 	request := &dispatchpb.FetchFileRequest{FileId: r.GetFileId(), Revision: r.GetRevision()}

@@ -16,7 +16,8 @@ import (
 	"github.com/muster/muster/proto/file"
 )
 
-// unpack atomically extracts the config tree in the file named content to the path at.
+// unpack atomically extracts a config tree. The parameter content is the path of the archive, and the parameter at is
+// the destination.
 func unpack(content, at string, ref *clusterpb.FileReference) error {
 	if _, err := os.Lstat(at); !errors.Is(err, fs.ErrNotExist) {
 		return err // if it exists, a container may have it mounted
@@ -36,9 +37,9 @@ func unpack(content, at string, ref *clusterpb.FileReference) error {
 	return os.Rename(half, at)
 }
 
-// AddMountPoints creates the mount points that other mounts need inside config trees. The runtime cannot create
-// them, because trees are mounted read-only. made is the result of [Store.Make], and others are the container's
-// remaining mounts.
+// AddMountPoints creates the mount points that other mounts need inside config trees. The runtime cannot create them,
+// because trees are mounted read-only. made is the result of [Store.Make], and the parameter others lists the
+// container's remaining mounts.
 func AddMountPoints(made, others []specs.Mount) error {
 	for _, tree := range made {
 		for _, m := range slices.Concat(made, others) {

@@ -112,7 +112,7 @@ func TestCheckerSchedule(t *testing.T) {
 		}
 		tr := NewTracker(c.Check, start)
 		c.Run(t.Context(), tr, func(tr *Tracker) { states = append(states, tr.Status().GetState()) })
-		// At 5 s and 10 s in the start period, at its end at 12 s, then once per interval.
+		// Checks run at 5 s and 10 s, then at 12 s when the start period ends, and then once per interval.
 		want := []time.Duration{5 * time.Second, 10 * time.Second, 12 * time.Second, 42 * time.Second}
 		if d := cmp.Diff(want, at); d != "" {
 			t.Errorf("checks ran at (-want +got):\n%s", d)

@@ -114,10 +114,10 @@ func setChildLabels(ctx context.Context, cs content.Store, target ocispec.Descri
 	return images.Walk(ctx, images.SetChildrenLabels(cs, children), target)
 }
 
-// checkPlatform rejects an image for another platform, based on both its index entry and its own
-// configuration.
+// checkPlatform rejects an image for another platform. It checks the platforms that the image lists, and then the
+// image's configuration.
 func checkPlatform(ctx context.Context, cs content.Store, target ocispec.Descriptor) error {
-	target.Platform = nil // use the image's own platform, not the index entry's
+	target.Platform = nil // use the image's own platform, not the platform in the archive's index
 	have, err := images.Platforms(ctx, cs, target)
 	if errdefs.IsNotFound(err) || len(have) == 0 {
 		return nil // incomplete; a later step fails if that matters

@@ -39,7 +39,7 @@ func readableBlobs(ctx context.Context, s *Store) (map[digest.Digest]bool, error
 			continue
 		}
 		blobs[record.Target.Digest] = true
-		variants, _ := variantsOf(ctx, s.cfg.Client.ContentStore(), record.Target) // the client sends the blobs of a broken image again
+		variants, _ := variantsOf(ctx, s.cfg.Client.ContentStore(), record.Target) // on error, the client resends these blobs
 		for _, v := range variants {
 			for _, blob := range v.stored {
 				blobs[blob.Digest] = true
@@ -71,8 +71,9 @@ func blobOpener(ctx context.Context, s *Store) thintar.Opener {
 	}
 }
 
-// receivedContent records the blobs of one archive. All images share one content store, so a restricted caller
-// could otherwise obtain any layer by naming its digest in a manifest. It is not safe for concurrent use.
+// receivedContent records the blobs of one archive. All images share one content store, so without this record a
+// restricted caller could obtain any layer by naming its digest in a manifest. receivedContent is not safe for
+// concurrent use.
 type receivedContent struct {
 	content.Store
 	blobs map[digest.Digest]bool

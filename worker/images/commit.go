@@ -20,7 +20,8 @@ import (
 type CommitOptions struct {
 	// Name is as for [Create].
 	Name string
-	// Base is the container's image with the configuration of the new image, and Snapshot is the key of its file system.
+	// Base is the container's image, but with the new image's configuration. Snapshot is the snapshot key of the
+	// container's file system.
 	Base     Definition
 	Snapshot string
 	// Changes are Dockerfile instructions that modify the configuration.

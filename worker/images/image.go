@@ -16,8 +16,8 @@ import (
 
 // Image is an image that is unpacked on this node.
 type Image struct {
-	// Name is the full reference that the image is stored under, REPOSITORY@DIGEST. An image without a
-	// repository has a placeholder for it.
+	// Name is the full reference that the image is stored under, REPOSITORY@DIGEST. An image without a repository has a
+	// placeholder as its REPOSITORY.
 	Name string
 	// Digest is the digest of the manifest or index that the name resolves to.
 	Digest digest.Digest
@@ -31,8 +31,8 @@ type Image struct {
 	// Platform is OS/ARCH[/VARIANT] as the image declares it. Only [Resolve] returns an image that is not for
 	// the node's platform.
 	Platform string
-	// Author is set by [Resolve] for a tag that neither an admin nor a registry chose the image of. It is a phrase such
-	// as "user alice".
+	// Author is set by [Resolve] if the tag was written neither by an admin nor by a pull from a registry. It names the
+	// writer with a phrase such as "user alice".
 	Author string
 }
 

@@ -159,7 +159,8 @@ func declarationOf(ctx context.Context, s *Store, record images.Image) declarati
 		return d
 	}
 	listed, _ := images.Platforms(ctx, s.cfg.Client.ContentStore(), record.Target)
-	// The scheduler requires the same architecture, but this node also runs compatible ones, such as 386 on amd64.
+	// The scheduler requires an exact architecture match, but this node also runs compatible architectures, such as 386
+	// on amd64. For an image that runs here only in that way, report no platforms.
 	native := func(p ocispec.Platform) bool { return p.Architecture == runtime.GOARCH }
 	if slices.ContainsFunc(listed, native) || !slices.ContainsFunc(listed, platforms.Default().Match) {
 		d.platforms = image.RecordedPlatforms(listed...)

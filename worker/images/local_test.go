@@ -147,7 +147,7 @@ func TestRestrictedCallerCannotReachOtherImages(t *testing.T) {
 	must(s.Load(ctx, bytes.NewReader(archive(t, "shop/web:1", own)), quiet))
 	firstLayer := func(img v1.Image) v1.Hash { return must(must(img.Layers())[0].Digest()) }
 
-	// An archive with a name in scope whose manifest refers to a layer of the other team.
+	// Build an archive whose image name is in the caller's scope, but whose manifest refers to another team's layer.
 	var saved, thin bytes.Buffer
 	must(0, images.Tag(t.Context(), s, secretID, "shop/stolen:1"))
 	must(0, images.Save(t.Context(), s, []string{"shop/stolen:1"}, &saved))

@@ -127,9 +127,9 @@ func push(ctx context.Context, s *Store, record images.Image, platform string, l
 	return manifest, fmt.Errorf("image %q: %w", ref.Familiar(), err)
 }
 
-// upload pushes a tag and returns the descriptor that the tag now resolves to. If the repository already
-// has the image's complete index, the tag points to that index and keeps its other platforms. Otherwise the
-// tag points to own, which the node stores completely.
+// upload pushes a tag and returns the descriptor that the tag now resolves to. If the repository already has the
+// image's complete index, the tag points to that index and keeps its other platforms. Otherwise the tag points to the
+// parameter own, the part of the image that the node stores completely.
 func upload(ctx context.Context, registry *registryhosts.Registry, source content.Provider, tag image.Ref, whole, own ocispec.Descriptor) (ocispec.Descriptor, error) {
 	tagOnly := false
 	if whole.Digest != own.Digest {
@@ -152,8 +152,8 @@ func upload(ctx context.Context, registry *registryhosts.Registry, source conten
 	return own, remotes.PushContent(ctx, pusher, own, source, semaphore.NewWeighted(maxBlobs), platforms.All, nil)
 }
 
-// pushable returns the largest part of an image that the node stores completely, and its variants: the entire
-// image, or else one platform. With a platform, it is that platform.
+// pushable returns the largest part of an image that the node stores completely, and the variants of that part. The
+// part is the entire image, or else one platform. If platform is not empty, the part is always that platform.
 func pushable(ctx context.Context, cs content.Store, record images.Image, platform string) (ocispec.Descriptor, []variant, error) {
 	own, err := exportedVariant(ctx, cs, record, platform)
 	if err != nil || platform != "" {

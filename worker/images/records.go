@@ -13,13 +13,13 @@ import (
 	"github.com/muster/muster/proto/image"
 )
 
-// Content is stored under its digest, REPOSITORY@DIGEST, and a tag is a second record. containerd
-// garbage-collects content that no record references. A tag's previous content therefore remains
-// after the tag moves, until it is removed.
+// Content is stored under its digest, REPOSITORY@DIGEST, and a tag is a second record. containerd garbage-collects
+// content that no record references. A tag's previous content therefore remains after the tag moves, until its digest
+// record is removed.
 
-// danglingPrefix starts the name of a record that belongs to no repository. Docker uses
-// the same name. Every image that was created on this node has such a record, which keeps the image after its
-// tag has moved: it may be the only copy.
+// danglingPrefix starts the name of a record that belongs to no repository. Docker uses the same name. Every image that
+// was created on this node has such a record, which keeps the image after its tag has moved. The node may have the only
+// copy of that image.
 const danglingPrefix = "moby-dangling@"
 
 func isDangling(record images.Image) bool { return strings.HasPrefix(record.Name, danglingPrefix) }

@@ -22,10 +22,10 @@ import (
 // a cluster.
 type Users func(context.Context, *dispatchpb.FindImageUsersRequest) (*dispatchpb.FindImageUsersResponse, error)
 
-// Remove removes the image with the given name, or all names of the given digest, and returns what
-// was removed. Content is deleted with its last tag. An image that containers use or the cluster
-// needs is kept unless force is set. Even then, its content remains as long as the containers do.
-// On error, the response lists the removals that succeeded.
+// Remove removes the image with the given name, or all names of the given digest, and returns what was removed. Content
+// is deleted with its last tag. An image that containers use or the cluster needs is kept unless force is set. Even
+// with force, its content remains until those containers are removed. On error, the response lists the removals that
+// succeeded.
 func (s *Store) Remove(ctx context.Context, name string, force bool, users Users) (*controlpb.RemoveImageResponse, error) {
 	ctx = s.inNamespace(ctx)
 	records, err := s.records().match(ctx, name)
@@ -88,7 +88,8 @@ type removal struct {
 	// asked are the tags to remove, or the digest records if no tag was requested. rest are the other
 	// digest records, which are also removed if no tag is left.
 	asked, rest []images.Image
-	// emptied are the digest records of repositories that lose their last tag for the content, while left keeps it.
+	// emptied are the digest records of the repositories that lose their last tag for the content. It is set only if a
+	// tag in another repository (see left) keeps the content.
 	emptied []images.Image
 	// left is a tag that is not being removed, or "" if there is none.
 	left string
@@ -130,8 +131,8 @@ func removals(asked, all []images.Image) (list []removal) {
 	return list
 }
 
-// emptiedRecords returns the digest records that only the removed tags share a repository with. It excludes those
-// that a user has pulled by digest.
+// emptiedRecords returns the digest record of each repository in which all tags for the content are being removed. It
+// excludes the records that a user has pulled by digest.
 func emptiedRecords(r removal, all []images.Image) []images.Image {
 	return slices.DeleteFunc(slices.Clone(r.rest), func(record images.Image) bool {
 		count := func(list []images.Image) int {
@@ -144,10 +145,10 @@ func emptiedRecords(r removal, all []images.Image) []images.Image {
 // tagged reports whether the removal is for tags rather than untagged content.
 func (r removal) tagged() bool { return isTag(r.asked[0]) }
 
-// authorize checks that the caller may remove the records. A digest record that the caller may not write remains,
-// and keeps the content.
+// authorize checks that the caller may remove the records. If the caller may not write one of the other digest records,
+// that record remains and keeps the content.
 func (r *removal) authorize(ctx context.Context) error {
-	// A dangling record goes with the last record of a repository.
+	// A dangling record is removed along with the named records, so it is checked only if there are none.
 	named := slices.DeleteFunc(slices.Clone(r.asked), isDangling)
 	if len(named) == 0 {
 		named = r.asked

@@ -63,7 +63,7 @@ func SavePlatforms(ctx context.Context, s *Store, names, wanted []string, w io.W
 			return err
 		}
 		if isDangling(record) {
-			record.Target.Annotations = nil // they may have the name that the image was loaded with
+			record.Target.Annotations = nil // annotations may contain the name under which the image was loaded
 			options = append(options, archive.WithManifest(record.Target))
 		} else {
 			options = append(options, archive.WithManifest(record.Target, record.Name))
@@ -85,7 +85,7 @@ func savedTarget(ctx context.Context, cs content.Store, record images.Image, wan
 	for i := 0; err == nil && i < len(wanted); i++ {
 		v, err = exportedVariant(ctx, cs, record, wanted[i])
 	}
-	// The Docker part of an archive lists one manifest of an index, which must be stored.
+	// The Docker part of an archive lists only one manifest of an index, and the node must have that manifest.
 	if len(wanted) == 1 || len(wanted) == 0 && !platforms.Default().Match(v.platform) {
 		return v.desc, err
 	}

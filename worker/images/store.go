@@ -29,15 +29,15 @@ const loadedLabel = "io.muster.loaded"
 // authorLabel holds [Image.Author]. muster-builder reads it too.
 const authorLabel = "io.muster.author"
 
-// peerAuthor is the author of a tag that came with a copy from another node. A service's spec may combine any name
-// with the digest of any image in the cluster.
+// peerAuthor is the author of a tag that came with a copy from another node. Such a tag is untrusted, because a
+// service's spec may combine any name with the digest of any image in the cluster.
 const peerAuthor = "another node"
 
 // defaultStall is how long a node may send no data.
 const defaultStall = 10 * time.Second
 
-// defaultRegistryStall is how long a pull or a push may transfer no data. Caches fetch or scan a layer before they
-// respond, and registries verify an uploaded one. containerd's CRI plugin has the same default.
+// defaultRegistryStall is how long a pull or a push may transfer no data. It is long because caches fetch or scan a
+// layer before they respond, and registries verify an uploaded layer. containerd's CRI plugin has the same default.
 const defaultRegistryStall = 5 * time.Minute
 
 // maxTransfers is how many images are fetched concurrently; the others wait.
@@ -70,7 +70,8 @@ type Config struct {
 type Observer interface {
 	// Containers returns the standalone containers, running or not.
 	Containers() []*standalonepb.Container
-	// ImageEvent reports an action by Docker's name. The name is in short form, or the ID if the image has none.
+	// ImageEvent reports an action, using Docker's name for that action. The parameter name is the image's short name,
+	// or its ID if the image has no name.
 	ImageEvent(action string, id digest.Digest, name string)
 }
 

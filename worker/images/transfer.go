@@ -43,7 +43,7 @@ type transfer struct {
 	done  int64
 	// reported is the byte count in the last progress report.
 	reported int64
-	// advanced is set once bytes of a layer have arrived, and interrupted once a connection has failed.
+	// advanced is set once bytes of a layer have arrived. interrupted is set once a connection has failed.
 	advanced, interrupted bool
 }
 
@@ -142,8 +142,8 @@ func (t *transfer) expected() (total int64) {
 	return total
 }
 
-// received counts n bytes of a blob, of which done bytes have arrived. It reports progress about once per
-// percent, and at the end of the blob. err is the result of the read.
+// received counts n newly read bytes of a blob. The parameter done is the blob's total so far. It reports progress
+// about once per percent, and at the end of the blob. err is the result of the read.
 func (t *transfer) received(n int, err error, blob ocispec.Descriptor, done int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

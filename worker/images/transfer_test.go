@@ -32,7 +32,8 @@ import (
 	"github.com/muster/muster/worker/images"
 )
 
-// serveLayers starts a registry with a new image, whose layers it serves by calling send with the requested part.
+// serveLayers starts a registry with a new image. The registry serves each layer request by calling send with the
+// requested bytes.
 func serveLayers(t *testing.T, layers int64, send func(w http.ResponseWriter, r *http.Request, rest []byte)) (image string) {
 	t.Helper()
 	img, err := random.Image(1<<20+1<<18, layers) // containerd writes 1 MiB at a time
@@ -106,7 +107,7 @@ func TestPullOverABadLink(t *testing.T) {
 		image := serveLayers(t, 1, func(w http.ResponseWriter, r *http.Request, rest []byte) {
 			_, _ = w.Write(rest[:min(sent, len(rest))])
 			_ = http.NewResponseController(w).Flush()
-			if len(rest) > sent { // so a download that starts over never completes
+			if len(rest) > sent { // stall, so that only a resumed download completes
 				<-r.Context().Done()
 			}
 		})

@@ -17,7 +17,8 @@ import (
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
-// attestsAnnotation marks an index entry as the attestations about the manifest with this digest.
+// attestsAnnotation marks an index entry that contains attestations. Its value is the digest of the manifest that they
+// describe.
 const attestsAnnotation = "vnd.docker.reference.digest"
 
 // variant is one manifest of an image: the part for one platform, or attestations.

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// watchdog detects a stalled transfer: calls are waiting for the remote side, and none of them has returned for the
+// watchdog detects a stalled transfer: calls are waiting for the remote side, and none of them has returned within the
 // timeout. A single silent stream is not a stall, and neither is the time spent on unpacking.
 type watchdog struct {
 	timeout time.Duration

@@ -95,7 +95,7 @@ type container struct {
 	id   string
 	task *clusterpb.Task
 	spec *clusterpb.ContainerSpec
-	// standalone is nil unless the container belongs to the node. task then has only an ID and a spec.
+	// standalone is nil for a task's container. For a standalone container, task has only an ID and a spec.
 	standalone *standalonepb.Container
 }
 
@@ -162,8 +162,8 @@ func (s *Server) record(ctx context.Context, c container, action string, attribu
 	s.Record(ctx, c.task.GetId(), action, all)
 }
 
-// receiveFirst receives the first message of a stream. It validates the message in the same way that the
-// gate validates requests.
+// receiveFirst receives the first message of a stream. It validates the message in the same way as the API's request
+// gate validates unary requests.
 func receiveFirst[M proto.Message](recv func() (M, error)) (M, error) {
 	m, err := recv()
 	if err != nil {

@@ -126,7 +126,8 @@ func (s *session) execID() string {
 }
 
 // recordStart emits the event for the start of a session. For a task it records only the command name, because
-// arguments and variables may contain passwords. Only admins see the events of standalone containers.
+// arguments and variables may contain passwords. The event of a standalone container includes the arguments, because
+// only admins can see it.
 func (s *session) recordStart(ctx context.Context) {
 	cmd, attributes := commandOf(s.start), []string{"execID", s.execID()}
 	if cmd.GetUser() != "" {

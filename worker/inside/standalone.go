@@ -15,13 +15,13 @@ import (
 	"github.com/muster/muster/worker/executor"
 )
 
-// Docker's events that only standalone containers have.
+// Docker events that are emitted only for standalone containers.
 const (
 	eventExecCreate = "exec_create"
 	eventResize     = "resize"
 )
 
-// Standalone controls the containers that belong to the node.
+// Standalone controls the node's standalone containers.
 type Standalone interface {
 	// Find resolves a full ID, a name or an ID prefix. Get accepts only a full ID.
 	Find(ref string) (*standalonepb.Container, error)

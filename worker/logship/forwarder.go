@@ -55,8 +55,8 @@ type forwarder struct {
 	portion int
 }
 
-// run ships lines until ctx is done, or until the container is removed and its log is no longer
-// needed. It returns true in the latter case.
+// run ships lines until ctx is done, or until the container is removed and its log is no longer needed. It returns true
+// if the log is no longer needed.
 func (f *forwarder) run(ctx context.Context) (finished bool) {
 	defer f.driver.Close()
 	shipping, giveUp := context.WithCancel(ctx)

@@ -208,7 +208,7 @@ func (s *Shipper) Read(ctx context.Context, id string, o *logspb.LogOptions, emi
 	if !o.GetDetails() {
 		return s.reader.Read(ctx, id, o, emit)
 	}
-	// Load on the first line, because a followed container may not exist yet.
+	// Load the attributes only when the first line arrives, because a followed container may not exist yet.
 	details := sync.OnceValues(func() (map[string]string, error) {
 		r, err := loadRoute(s.dir(id))
 		return r.Source.Details(), err

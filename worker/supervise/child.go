@@ -39,8 +39,8 @@ type Config struct {
 	// Holds, if set, returns a file that each new process keeps open without using it, so that the
 	// next daemon can retrieve it ([Child.Held]). The Child closes its copy.
 	Holds func() (*os.File, error)
-	// RunDir contains the child's sockets. If it is emptied, the running child is unreachable and is
-	// restarted. Leave it empty for a child that keeps working regardless.
+	// RunDir contains the child's sockets. If the directory is emptied, the running child is unreachable and is
+	// restarted. Leave the field unset for a child that keeps working regardless.
 	RunDir string
 	// Sockets are the paths in RunDir on which the child listens once it is serving. A child that has
 	// served and then loses a socket is also restarted.

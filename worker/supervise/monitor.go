@@ -16,8 +16,9 @@ import (
 // runDirCheckPeriod is how often a child's run directory is checked.
 const runDirCheckPeriod = time.Second
 
-// removalTime is how long a child keeps running after its run directory was found damaged. The removal may still be
-// in progress, and a new containerd kills each container whose bundle it finds without the shim's socket.
+// removalTime is how long a child keeps running after its run directory was found damaged. The delay lets a removal of
+// the directory finish. If a new containerd started during the removal, it would kill each container whose bundle still
+// exists but whose shim socket is gone.
 const removalTime = 2 * time.Second
 
 // monitor returns nil once the child has exited. It stops a child whose run directory was emptied or
@@ -46,8 +47,8 @@ func (c *Child) monitor(ctx context.Context, p *process) error {
 // the file contains the string "served".
 func (c *Child) markerFile() string { return filepath.Join(c.cfg.RunDir, c.cfg.Name+".started") }
 
-// served is the content of the marker file once all sockets have existed. After that, a missing socket was
-// removed. Before that, the child may still be starting.
+// served is the content of the marker file once all sockets have existed. With this content, a missing socket means
+// that the socket was removed. Without it, the child may still be starting.
 const served = "served"
 
 // reachable reports whether the child's run directory is intact. An unreadable directory counts as

@@ -47,8 +47,8 @@ type Config struct {
 	Changed func()
 	// HostPorts chooses the node's ports for the task's ports in host mode.
 	HostPorts func(t *clusterpb.Task) ([]*clusterpb.Port, error)
-	// Admit blocks until the task may start its first container, or ctx is done. It calls
-	// waiting with the reason of a noticeable delay. Nil admits every task.
+	// Admit blocks until the task may start its first container, or ctx is done. If the delay is noticeable, it passes
+	// the reason to the waiting callback. If Admit is nil, every task is admitted.
 	Admit func(ctx context.Context, t *clusterpb.Task, waiting func(reason string)) error
 	Log   *slog.Logger
 }
@@ -132,8 +132,8 @@ type Snapshot struct {
 	Serving bool
 	// Attached is true if the task has a network namespace.
 	Attached bool
-	// Stopping is true if the task is shutting down, on request or on its own, and is not released
-	// yet. Its status may be final while a process remains; only the release rules that out.
+	// Stopping is true if the task is shutting down, on request or on its own, and is not released yet. Its status may
+	// be final while a process remains; only a released task is certain to have no process.
 	Stopping bool
 	// Released is true once the task has no processes or mounts left.
 	Released bool

@@ -17,7 +17,7 @@ const (
 	// listenTimeout limits how long a task without a health check may take to listen on its published
 	// ports before it counts as running.
 	listenTimeout = 10 * time.Second
-	// exposedTimeout is the same limit for a task that is reached by name, on its image's exposed
+	// exposedTimeout limits how long a task that is reached by name may take to listen on one of its image's exposed
 	// ports. It is short, because not every container of such an image runs a server.
 	exposedTimeout = 3 * time.Second
 	// listenPoll is the initial polling interval. It backs off up to maxListenPoll.

@@ -29,7 +29,7 @@ func TestTaskIsRunningOnceItListens(t *testing.T) {
 		after, running time.Duration
 		message        string
 		ports          []*clusterpb.Port
-		exposed        []uint16 // by the image of a task reached through DNS
+		exposed        []uint16 // ports that the image exposes, for a task reached through DNS
 	}{
 		"immediately":                           {0, 0, "", web(lifecycle.Running).GetPorts(), nil},
 		"later":                                 {2 * time.Second, 2250 * time.Millisecond, "", web(lifecycle.Running).GetPorts(), nil},

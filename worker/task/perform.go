@@ -26,8 +26,9 @@ const (
 	// runtimeTimeout is how long to wait for an unavailable runtime, such as a restarting containerd,
 	// before failing a task.
 	runtimeTimeout = 60 * time.Second
-	// throttleTimeout replaces runtimeTimeout while a registry applies its rate limit. A replacement task would only
-	// add requests. maxThrottleDelay limits the Retry-After of the registry.
+	// throttleTimeout replaces runtimeTimeout while a registry applies its rate limit. Failing the task sooner would
+	// not help, because its replacement would only send more requests. maxThrottleDelay caps the registry's Retry-After
+	// delay.
 	throttleTimeout, maxThrottleDelay = 15 * time.Minute, 5 * time.Minute
 	// forever is the timeout for an unavailable runtime when giving up would affect a running task.
 	forever = 365 * 24 * time.Hour
@@ -186,8 +187,8 @@ func (c *Controller) hostPorts(t *clusterpb.Task) ([]*clusterpb.Port, error) {
 	return c.cfg.HostPorts(t)
 }
 
-// finish reports the final state of a task whose process is gone, and frees its resources. The
-// state is saved to disk first, because the exit status cannot be recovered afterward.
+// finish reports the final state of a task whose process is gone, and frees its resources. The state is saved to disk
+// first, because the exit status cannot be recovered once the resources are freed.
 func (c *Controller) finish(ctx context.Context, t *clusterpb.Task, next clusterpb.TaskState) {
 	if c.released {
 		return

@@ -86,7 +86,7 @@ func exitCause(t *clusterpb.TaskSpec, i int, how error) error {
 // succeeded reports whether a process has exited with status 0.
 func succeeded(how error) bool { return errors.Is(how, exited{}) }
 
-// attributeError names the init container or sidecar that an error is about.
+// attributeError adds the name of container i to err, if that container is an init container or a sidecar.
 func attributeError(t *clusterpb.TaskSpec, i int, err error) error {
 	if i == 0 {
 		return err

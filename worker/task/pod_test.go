@@ -84,8 +84,8 @@ func TestPodStartsAndStopsInOrder(t *testing.T) {
 	})
 }
 
-// TestPodFinalStateSurvivesDaemonRestart checks that a pod reaches the same final state and starts nothing
-// twice, whenever the daemon restarts and finds the runtime unavailable.
+// TestPodFinalStateSurvivesDaemonRestart checks that a pod reaches the same final state and starts nothing twice, no
+// matter when the daemon restarts and finds the runtime unavailable.
 func TestPodFinalStateSurvivesDaemonRestart(t *testing.T) {
 	const all = "proxy setup logs main"
 	exits := func(code int32) behaviour {
@@ -160,8 +160,8 @@ func TestPodStopsDuringInit(t *testing.T) {
 	})
 }
 
-// TestReadiness checks that any container's readiness check removes the task from the mesh and adds
-// it back, across daemon restarts, and never stops it.
+// TestReadiness checks that any container's readiness check removes the task from the mesh and adds it back, even
+// across daemon restarts. A failed readiness check never stops the task.
 func TestReadiness(t *testing.T) {
 	for i, want := range []string{"not ready: busy", "sidecar proxy: not ready: busy"} {
 		synctest.Test(t, func(t *testing.T) {

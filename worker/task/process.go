@@ -66,7 +66,7 @@ func (p *process) wait(ctx context.Context) {
 // join waits for the goroutine started by follow. Its context must be done.
 func (p *process) join() { p.wg.Wait() }
 
-// errGone is the cause of a process that left no exit status.
+// errGone is the cause when a process is gone and left no exit status.
 var errGone = errors.New("the process is gone and left no exit status: its shim was killed, or the host rebooted")
 
 // waitFor waits up to d for the process to exit.

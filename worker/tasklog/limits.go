@@ -12,7 +12,7 @@ import (
 // limitsExt is the suffix of the file next to a task's pipes that passes its Limits to the logger.
 const limitsExt = ".limits"
 
-// NoFiles as Limits.MaxFiles stores no logs. The output still reaches taps.
+// NoFiles is the value of Limits.MaxFiles that stores no logs. The output still reaches taps.
 const NoFiles = -1
 
 // Limits restricts the stored logs of one task. A zero field selects the logger's default.

@@ -26,7 +26,7 @@ type lossError struct {
 	records []byte
 }
 
-// lossFile has the number of lines that could not be stored, and the last error. It is in the run directory, because
+// lossFile stores the number of lines that could not be stored, and the last error. It is in the run directory, because
 // the logger's own log is on the disk that is full.
 func lossFile(runDir string) string { return filepath.Join(runDir, "logger.lost") }
 

@@ -36,7 +36,8 @@ func OpenLosslessTap(ctx context.Context, runDir, taskID string) (*Tap, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, tapTimeout)
 	defer cancel()
-	// Only a current process needs a confirmation, because the logger opens pipes in the order of their creation.
+	// Wait for the logger to open the tap only if the task already has a process. The pipes of a later process are
+	// created after the tap, and the logger opens pipes in the order of their creation.
 	for exists(PipesOf(runDir, taskID, true).Stdout) && exists(t.writer.Name()) && !loggerHasPipe(hold.fds[0]) {
 		if !wait.Sleep(ctx, time.Millisecond) {
 			t.Close()
@@ -46,8 +47,8 @@ func OpenLosslessTap(ctx context.Context, runDir, taskID string) (*Tap, error) {
 	return t, nil
 }
 
-// Unblock lets the logger receive the last output of a process that has exited, even if a lossless tap is full.
-// Call it before the process is deleted, because the shim then discards the output that it could not write.
+// Unblock lets the logger receive the last output of a process that has exited, even if a lossless tap is full. Call it
+// before the process is deleted, because on deletion the shim discards any output that it could not write.
 func Unblock(runDir, taskID string) {
 	pipes := PipesOf(runDir, taskID, false)
 	for _, path := range []string{pipes.Stdout, pipes.Stderr} {
@@ -66,7 +67,7 @@ type losslessTaps map[string]*losslessEnd
 type losslessEnd struct {
 	taskID string
 	fd     int
-	// queue is the output that did not fit into the tap. The task's pipes are not read until it is empty.
+	// queue is the output that did not fit into the tap. The task's pipes are not read until the queue is empty.
 	queue []queuedOutput
 	// ended is set once the task's output is complete. The tap is closed when its queue is empty.
 	ended bool

@@ -31,8 +31,8 @@ func (w *writers) fill(t *testing.T) string {
 	return data[:n]
 }
 
-// Taps that precede the process block only that task. They receive all of its output and none of the next run's, and
-// the log is complete before they are read.
+// Taps that are created before a task's process block only that task. They receive all output of that process and no
+// output of the next run. The log is complete even before the taps are read.
 func TestLosslessTap(t *testing.T) {
 	p := newTestNode(t)
 	taps := []*Tap{p.losslessTap(t, "a"), p.losslessTap(t, "a")}
@@ -67,7 +67,7 @@ func TestClosedLosslessTapUnblocksTheTask(t *testing.T) {
 	w.print(t, "%s", strings.Repeat("x", 2*tapSize))
 }
 
-// A tap ends even if its process never starts, and receives output that is not stored.
+// A tap ends even if its process never starts. A tap also receives the output of a task that stores no logs.
 func TestLosslessTapWithoutLog(t *testing.T) {
 	p := newTestNode(t)
 	p.start(t)

@@ -74,7 +74,8 @@ func newTap(runDir, taskID, ext string) (*Tap, *Hold, error) {
 type TapOutput interface {
 	Stdout(data []byte)
 	Stderr(data []byte)
-	// Dropped reports a gap in the output. A task never blocks on a tap.
+	// Dropped reports a gap in the output. Unless a tap is lossless, it drops output when it is full, so that the task
+	// never blocks.
 	Dropped()
 }
 

@@ -53,8 +53,9 @@ func (a *Agent) Held() ([]*clusterpb.NodeVolume, error) {
 	return list, nil
 }
 
-// isPrivate reports whether a standalone volume is hidden from the managers. Reporting an anonymous one would cost two
-// raft writes per container. Reporting one whose name they are removing would keep that removal pending forever.
+// isPrivate reports whether a standalone volume is hidden from the managers. Reporting an anonymous volume would cost
+// two raft writes per container. If the managers are removing a volume with the same name, reporting the standalone
+// volume would keep that removal pending forever.
 func (a *Agent) isPrivate(v *clusterpb.NodeVolume) bool {
 	name := v.GetSpec().GetName()
 	_, anonymous := v.GetSpec().GetLabels()[AnonymousLabel]

@@ -15,10 +15,9 @@ import (
 // draftDir is the name prefix of directories that contain a volume being created.
 const draftDir = ".new-"
 
-// ensure creates a volume unless it exists, and returns the spec it was created with. It uses the
-// service's options if there are any, and otherwise the spec of the user-created volume. An
-// existing volume with different options is rejected, because it would be unclear which of the two
-// has the data.
+// ensure creates a volume unless it exists, and returns the spec it was created with. It uses the service's options if
+// there are any, and otherwise the spec of the user-created volume. An existing volume with different options is
+// rejected, because it would be unclear which set of options refers to the data.
 func (s *Store) ensure(v directory, want *clusterpb.VolumeSpec) (*clusterpb.VolumeSpec, error) {
 	order := s.ordered(want.GetName())
 	if order != nil && !order.GetRemoved() && len(want.GetOptions()) == 0 {

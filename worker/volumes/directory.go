@@ -50,7 +50,8 @@ func (v directory) init(want *clusterpb.VolumeSpec) error {
 		syncPath(v.specFile()), syncPath(string(v)))
 }
 
-// standaloneFile exists until a task mounts a volume that the node created for its own containers.
+// standaloneFile returns the path of the file that marks a standalone volume: a volume that the node created for its
+// standalone containers. The file is removed when a task mounts the volume.
 func (v directory) standaloneFile() string { return filepath.Join(string(v), "standalone") }
 
 func (v directory) isStandalone() bool { return exists(v.standaloneFile()) }
@@ -60,7 +61,8 @@ func (v directory) markStandalone() error {
 	return errors.Join(os.WriteFile(v.standaloneFile(), nil, 0o600), syncPath(string(v)))
 }
 
-// handOver durably turns a standalone volume into a volume of the cluster. That also marks it as written.
+// handOver durably turns a standalone volume into a volume of the cluster. From then on, the volume is also reported as
+// written.
 func (v directory) handOver() error {
 	err := os.Remove(v.standaloneFile())
 	if errors.Is(err, fs.ErrNotExist) {

@@ -73,9 +73,9 @@ func recordListed(s *Store, list []*clusterpb.NodeVolume) {
 // single reader.
 func (s *Store) Changed() <-chan struct{} { return s.changed }
 
-// Order sets the specs for volumes that services reference only by name, and deletes the volumes
-// marked as removed. A volume in use is kept until its tasks release it, and until no standalone container
-// references it. A standalone volume is always kept.
+// Order sets the specs for volumes that services reference only by name, and deletes the volumes marked as removed. A
+// volume in use is kept until all tasks have released it and no standalone container references it. A standalone volume
+// is always kept.
 func (s *Store) Order(list []*clusterpb.Volume) (err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -102,8 +102,8 @@ func (s *Store) Order(list []*clusterpb.Volume) (err error) {
 	return err
 }
 
-// isDueForRemoval reports whether the managers have removed a volume that the node's own users do not need. The store
-// must be locked.
+// isDueForRemoval reports whether the managers have removed a volume and the node does not need it: it is not a
+// standalone volume, and no standalone container references it. The store must be locked.
 func isDueForRemoval(s *Store, name string) bool {
 	return s.orders[name].GetRemoved() && !s.named(name).isStandalone() && len(s.Containers(name)) == 0
 }

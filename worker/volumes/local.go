@@ -29,8 +29,9 @@ const removalTimeout = 5 * time.Second
 // manager/volumes/DESIGN.md.
 type Local struct{ Store *Store }
 
-// Ensure creates a standalone volume unless the name exists, and reports whether it did. The managers' definition of
-// the volume applies if want has no options. As in Docker, an existing volume keeps its labels and options.
+// Ensure creates a standalone volume unless a volume with that name exists, and reports whether it created the volume.
+// The managers' definition of the volume applies if want has no options. As in Docker, an existing volume keeps its
+// labels and options.
 func (l Local) Ensure(ctx context.Context, want *clusterpb.VolumeSpec) (created bool, err error) {
 	if err := spec.ValidateVolume(want); err != nil {
 		return false, err
@@ -99,8 +100,9 @@ func (l Local) List() (list []*standalonepb.LocalVolume, err error) {
 	return list, err
 }
 
-// Resume prepares the store of a daemon that is starting, and deletes the leftovers of a crash in the background. A
-// member's volumes belong to its cluster even while it receives no orders, for example because it is locked.
+// Resume prepares the store of a daemon that is starting, and deletes the leftovers of a crash in the background. If
+// the node is a cluster member, its volumes belong to the cluster even while the node receives no orders, for example
+// because the node is locked.
 func (l Local) Resume(member bool) {
 	l.Store.mu.Lock()
 	defer l.Store.mu.Unlock()

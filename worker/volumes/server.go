@@ -64,8 +64,8 @@ func (s Server) awaitRelease(ctx context.Context, name string) {
 	}
 }
 
-// timeResolution exceeds the timestamp resolution of every file system that is copied in two
-// passes. A file that changes twice within it may keep its timestamp.
+// timeResolution exceeds the timestamp resolution of every file system that is copied in two passes. A file that
+// changes twice within this time may keep its timestamp.
 const timeResolution = 2 * time.Second
 
 // FetchVolume streams one pass of a move to its target.
@@ -83,7 +83,7 @@ func (s Server) FetchVolume(r *nodepb.FetchVolumeRequest, stream nodepb.VolumeDa
 	}
 	var since time.Time
 	if r.GetPass() != nodepb.FetchVolumeRequest_PASS_FULL && stampsMappedWrites(s.Store.dir) {
-		since = m.GetStartedAt().AsTime().Add(-2 * timeResolution) // doubled, because the time is from the leader's clock
+		since = m.GetStartedAt().AsTime().Add(-2 * timeResolution) // doubled, because the leader's clock set the start time
 	}
 	send := func(data []byte) error { return stream.Send(&nodepb.FetchVolumeResponse{Data: data}) }
 	return chunk.Send(send, func(w io.Writer) error {
@@ -154,7 +154,8 @@ func (s Server) check(name string, live bool) error {
 	}
 }
 
-// inUse names the containers only to the node's own users. A manager relays the error to users who may not see them.
+// inUse returns the error for a volume that standalone containers use. It names the containers only to the node's own
+// users, because a manager relays the error to users who are not allowed to see those containers.
 func (s Server) inUse(name string, containers []string) error {
 	if s.Standalone {
 		return errInUse(name, containers)

@@ -28,8 +28,8 @@ type Store struct {
 	// Fetch must be set before the first call if volumes may have secrets.
 	Fetch Fetch
 	// Containers returns the names of the standalone containers that reference a volume. It is called with the store
-	// locked. Publish receives the events of volumes that no cluster records. Both may be replaced before the first
-	// call.
+	// locked. Publish receives the events of volumes that no cluster records. Both fields may be replaced before the
+	// store is first used.
 	Containers func(volume string) []string
 	Publish    func(*eventspb.Event)
 

@@ -48,9 +48,9 @@ func serve(t *testing.T, s *Store) func(_, _ string) (*grpc.ClientConn, error) {
 	}
 }
 
-// TestTransfer checks that data from the first pass is not resent while tasks are stopped, even with a new
-// daemon in each phase. If a wrong clock makes a late write look older than the move, the transfer falls
-// back to a full pass.
+// TestTransfer checks that data from the first pass is not sent again in the second pass, during which the tasks are
+// stopped. This holds even with a new daemon in each phase. If a wrong clock makes a late write look older than the
+// move, the transfer falls back to a full pass.
 func TestTransfer(t *testing.T) {
 	if !stampsMappedWrites(t.TempDir()) {
 		t.Skip("two passes need TMPDIR on ext4, XFS or Btrfs")

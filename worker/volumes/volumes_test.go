@@ -176,7 +176,7 @@ func TestSubpathStaysInsideVolume(t *testing.T) {
 	}
 }
 
-// TestImages checks that an image's layers are freed once none of it is mounted.
+// TestImages checks that an image's layers are freed once no part of the image is mounted.
 func TestImages(t *testing.T) {
 	s, root := open(t), t.TempDir()
 	if err := os.Mkdir(filepath.Join(root, "a"), 0o755); err != nil {

@@ -25,7 +25,8 @@ import (
 	"github.com/muster/muster/internal/buildconfig"
 )
 
-// The history keeps the most recent builds. BuildKit removes a record only if it exceeds both limits.
+// The history keeps the most recent builds. BuildKit removes a record only if it is older than historyAge and is not
+// among the newest historyEntries records.
 const (
 	historyEntries = 50
 	historyAge     = time.Hour

@@ -80,8 +80,8 @@ func (c *cacheService) prune(ctx context.Context, rules ...client.PruneInfo) (*s
 	return resp, errors.Join(<-done, c.results.ReleaseUnreferenced(ctx))
 }
 
-// save trims the cache and writes its records to a file, from which the daemon lists them until the next start.
-// BuildKit delays its own garbage collection, so it may not have run since the last build.
+// save trims the cache and writes its records to a file, which the daemon reads until the builder starts again. The
+// trim is needed because BuildKit delays its own garbage collection, which may not have run since the last build.
 func (c *cacheService) save(ctx context.Context, path string) error {
 	imageutil.CancelCacheLeases()
 	if _, err := c.prune(ctx, c.worker.GCPolicy()...); err != nil {

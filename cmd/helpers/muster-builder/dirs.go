@@ -17,7 +17,8 @@ import (
 	"github.com/muster/muster/internal/buildconfig"
 )
 
-// maxTempDir leaves room for the socket that BuildKit creates below the temporary directory for an SSH mount.
+// maxTempDir is the maximum length of the temporary directory's path. It leaves room for the socket that BuildKit
+// creates below the temporary directory for an SSH mount.
 const maxTempDir = 107 - len("/.buildkit-ssh-sock4294967295/ssh_auth_sock")
 
 // bundlesDir holds the runtime bundle of each RUN step. A bundle contains the step's environment, which may include

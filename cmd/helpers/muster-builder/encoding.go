@@ -9,8 +9,8 @@ import (
 	"github.com/muster/muster/internal/textfile"
 )
 
-// buildDecoded runs a frontend that receives its Dockerfile and ignore files decoded. Otherwise no pattern of an
-// ignore file in UTF-16 would match. The files that a build copies are not affected.
+// buildDecoded runs a frontend, and converts the Dockerfile and the .dockerignore files that it reads to plain UTF-8.
+// Otherwise no pattern in a UTF-16 .dockerignore file would match. The files that a build copies are not affected.
 func buildDecoded(ctx context.Context, c gatewayclient.Client, build gatewayclient.BuildFunc) (*gatewayclient.Result, error) {
 	res, err := build(ctx, decodingClient{c})
 	if err != nil || res == nil {
@@ -38,7 +38,7 @@ func (c decodingClient) Solve(ctx context.Context, request gatewayclient.SolveRe
 
 type decodingRef struct{ gatewayclient.Reference }
 
-// ReadFile implements gatewayclient.Reference. It leaves a partial read as it is, so that size limits still apply.
+// ReadFile implements gatewayclient.Reference. It does not decode a partial read, so that size limits still apply.
 func (r decodingRef) ReadFile(ctx context.Context, request gatewayclient.ReadRequest) ([]byte, error) {
 	data, err := r.Reference.ReadFile(ctx, request)
 	if err != nil || request.Range != nil && len(data) >= request.Range.Length {

@@ -23,8 +23,8 @@ import (
 // runcScript adds the state directory and other flags, for which BuildKit's executor has no options.
 const runcScript = "#!/bin/sh\nexec \"$MUSTER_RUNC\" --root \"$MUSTER_RUNC_ROOT\" %s\"$@\"\n"
 
-// newExecutor returns an executor that calls runc directly, as Docker's does. containerd would store each step's
-// environment on disk, including the secrets that are mounted as variables.
+// newExecutor returns an executor that calls runc directly, as Docker's executor does. If the steps ran through
+// containerd, it would store each step's environment on disk, including the secrets that are mounted as variables.
 func newExecutor(cfg buildconfig.Config, opt base.WorkerOpt) (executor.Executor, error) {
 	if err := errors.Join(os.Setenv("MUSTER_RUNC", cfg.Runc), os.Setenv("MUSTER_RUNC_ROOT", cfg.RuncRoot)); err != nil {
 		return nil, err
@@ -38,7 +38,7 @@ func newExecutor(cfg buildconfig.Config, opt base.WorkerOpt) (executor.Executor,
 	return e, err
 }
 
-// newRunc returns an executor that calls runc with flags, through a script that it writes.
+// newRunc returns an executor that calls runc with the given flags, through a wrapper script that newRunc writes.
 func newRunc(cfg buildconfig.Config, opt base.WorkerOpt, script, flags, cgroupParent string) (executor.Executor, error) {
 	content := fmt.Sprintf(runcScript, flags)
 	if old, _ := os.ReadFile(script); string(old) != content { // a prune must work on a full disk
@@ -55,10 +55,11 @@ func newRunc(cfg buildconfig.Config, opt base.WorkerOpt, script, flags, cgroupPa
 	}, opt.NetworkProviders)
 }
 
-// stepExecutor applies the settings of a step that BuildKit has no entitlement or option for.
+// stepExecutor applies the step settings for which BuildKit has no entitlement or option.
 type stepExecutor struct {
 	executor.Executor
-	// cgroupfs runs the steps of a build with --cgroup-parent, which is a path even if the daemon's parent is a slice.
+	// cgroupfs runs the steps of a build that sets --cgroup-parent. That flag is a path, even if the daemon's cgroup
+	// parent is a systemd slice.
 	cgroupfs   executor.Executor
 	restricted bool
 	profile    string
@@ -86,7 +87,8 @@ func (e stepExecutor) Run(ctx context.Context, id string, root executor.Mount, m
 	return runc.Run(context.WithValue(ctx, networkKey{}, network), id, root, mounts, process, started)
 }
 
-// raisesPriority reports whether a ulimit lets a step starve the daemon of CPU. BuildKit ignores the case of its name.
+// raisesPriority reports whether a ulimit lets a step starve the daemon of CPU. BuildKit ignores the case of a ulimit's
+// name.
 func raisesPriority(l *pb.Ulimit) bool {
 	name := strings.ToUpper(l.GetName())
 	return (name == "RTPRIO" || name == "NICE") && l.GetHard() != 0

@@ -49,7 +49,7 @@ func (f syntaxFrontend) Solve(ctx context.Context, llb frontend.FrontendLLBBridg
 }
 
 // isBuiltInSyntax reports whether source names a stable release of Docker's frontend that is not newer than the
-// built-in one. A digest requests one exact frontend.
+// built-in one. It returns false if source has a digest, because a digest requests one exact frontend.
 func isBuiltInSyntax(source string) bool {
 	ref, err := image.Parse(source)
 	if err != nil || ref.FamiliarName() != "docker/dockerfile" || ref.IsPinned() {

@@ -45,11 +45,13 @@ func run(ctx context.Context) error {
 	if err := json.NewDecoder(os.Stdin).Decode(&cfg); err != nil {
 		return fmt.Errorf("read the configuration: %w", err)
 	}
-	// The builder must survive a write to the log of a killed daemon. RUN steps would inherit an ignored signal.
+	// Handle SIGPIPE, so that the builder survives a write to the log of a killed daemon. The signal is not ignored
+	// instead, because RUN steps would inherit that setting.
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
 	ctx, stop := signal.NotifyContext(ctx, syscall.SIGTERM, syscall.SIGINT)
 	defer stop()
-	// BuildKit shares containerd's logger. It logs the errors that clients receive anyway, and every disconnect.
+	// BuildKit shares containerd's logger. Silence it, because it logs every disconnect and the errors that clients
+	// receive anyway.
 	if err := containerdlog.SetLevel("fatal"); err != nil { //nolint:forbidigo // configures the libraries' log
 		return err
 	}

@@ -35,8 +35,8 @@ func newNetworks(daemon grpc.ClientConnInterface) map[pb.NetMode]network.Provide
 	}
 }
 
-// bridgeGateway returns the host's address on the default bridge, or the zero value if it is unknown. Only
-// host-gateway needs it.
+// bridgeGateway returns the host's address on the default bridge, or the zero value if it is unknown. The address is
+// needed only for --add-host NAME:host-gateway.
 func bridgeGateway(ctx context.Context, daemon grpc.ClientConnInterface) netip.Addr {
 	resp, _ := standalonepb.NewBridgeServiceClient(daemon).GetBridge(ctx, &standalonepb.GetBridgeRequest{Bridge: "bridge"})
 	for _, subnet := range resp.GetBridge().GetSubnets() {
@@ -70,7 +70,7 @@ func cutNetwork(hosts []executor.HostIP) (name string, others []executor.HostIP)
 }
 
 // bridgeNetwork gives each step a namespace on the default bridge. A step cannot reconfigure its namespace, so a later
-// step can use it again.
+// step can reuse the namespace.
 type bridgeNetwork struct {
 	bridges standalonepb.BridgeServiceClient
 	spare   chan *leasedNamespace

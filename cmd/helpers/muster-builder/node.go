@@ -31,7 +31,8 @@ type node struct {
 	builder string
 }
 
-// checkNames returns an error unless the user may build an image with these names, or without a name if there is none.
+// checkNames returns an error unless the user may build an image with these names. If names is empty, it checks that
+// the user may build an unnamed image.
 func (n node) checkNames(ctx context.Context, names []string) error {
 	if len(names) == 0 {
 		if _, err := n.builds.CheckBuildImage(ctx, &standalonepb.CheckBuildImageRequest{Builder: n.builder}); err != nil {
@@ -66,8 +67,8 @@ type imageView struct {
 	restricted bool
 }
 
-// Get implements images.Store. It hides an image that the user may not build on, so BuildKit queries the registry.
-// A tag with an author is visible only to deployers who may write that tag.
+// Get implements images.Store. It hides an image that the user may not use as a base image, so BuildKit queries the
+// registry instead. A tag with an author is visible only to deployers who may write that tag.
 func (v imageView) Get(ctx context.Context, name string) (images.Image, error) {
 	record, err := v.Store.Get(ctx, name)
 	if err != nil {
@@ -85,13 +86,13 @@ func (v imageView) Get(ctx context.Context, name string) (images.Image, error) {
 }
 
 // Update implements images.Store, and discards the record. BuildKit's exporter writes it before the image is complete,
-// and without the labels from which the cluster resolves a name. The exporter calls Create only if Update fails.
+// and omits the labels that the cluster needs to resolve a name. The exporter calls Create only if Update fails.
 func (imageView) Update(_ context.Context, record images.Image, _ ...string) (images.Image, error) {
 	return record, nil
 }
 
 // newLeaseManager returns a manager for the leases of one builder. When BuildKit starts, it deletes all temporary
-// leases that it can list, and those of other builders may be in use.
+// leases that it can list. The manager therefore hides the leases of other builders, which may be in use.
 func newLeaseManager(cfg buildconfig.Config) (*leaseutil.Manager, error) {
 	c, err := containerd.New(cfg.Containerd, waitForContainerd())
 	if err != nil {

@@ -49,7 +49,7 @@ type output struct {
 
 	steps   []step
 	printed map[int]bool // by index in steps
-	// vertices has the vertices that were printed, and whether their result was printed too.
+	// vertices contains the vertices that were printed. The value is true if the vertex's result was printed too.
 	vertices map[string]bool
 	// triggers counts the ONBUILD instructions of each stage, which shift the numbers of its vertices.
 	triggers map[string]int
@@ -165,8 +165,8 @@ func (o *output) finish(imageID string, err error) {
 	}
 }
 
-// fail reports an error with its line in the Dockerfile. Clients of the classic builder match the message for a failed
-// command, so its line is printed separately.
+// fail reports an error with its line in the Dockerfile. Clients of the classic builder parse the message of a failed
+// command, so for that error the Dockerfile line is printed separately.
 func (o *output) fail(err error) {
 	failure := jsonstream.Error{Message: err.Error()}
 	var location string

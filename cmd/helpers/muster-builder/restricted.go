@@ -49,8 +49,8 @@ func (s uploadsOnly) Identifier(scheme, ref string, attrs map[string]string, pla
 	return s.Source.Identifier(scheme, ref, attrs, platform)
 }
 
-// restrictAPI returns the server options for a restricted builder. history holds the only content that its clients may
-// read: Buildx reads a build's provenance there.
+// restrictAPI returns the server options for a restricted builder. Its clients may read only the content in history,
+// where Buildx finds a build's provenance.
 func restrictAPI(history content.InfoProvider) []grpc.ServerOption {
 	unary := func(ctx context.Context, request any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
 		if err := checkRequest(ctx, history, info.FullMethod, request); err != nil {

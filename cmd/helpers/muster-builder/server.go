@@ -60,7 +60,7 @@ func routes(builds *buildAPI, sessions *session.Manager, upgrades *upgradeListen
 	return mux
 }
 
-// handler serves a request. It returns an error only before it has responded.
+// handler serves a request. It may return an error only if it has not started to write the response.
 type handler func(http.ResponseWriter, *http.Request) error
 
 // ServeHTTP implements http.Handler.

@@ -49,7 +49,7 @@ func readSteps(dir, name, target string) ([]step, error) {
 		return nil, rest.Invalidf("Cannot locate specified Dockerfile: %s", name)
 	}
 	if err != nil || !info.Mode().IsRegular() || info.Size() > maxDockerfile {
-		return nil, nil // BuildKit resolves an absolute link, and reports other problems
+		return nil, nil // BuildKit itself follows an absolute symlink or reports the problem
 	}
 	data, err := root.ReadFile(file)
 	if err != nil {
@@ -63,7 +63,7 @@ func readSteps(dir, name, target string) ([]step, error) {
 	return steps, nil
 }
 
-// withLine returns the message of a parser's error, with the line if the message does not have it.
+// withLine returns the message of a parser error, and adds the line number if the message does not contain it.
 func withLine(err error) string {
 	located, ok := errors.AsType[*parser.LocationError](err)
 	if !ok || strings.Contains(err.Error(), " on line ") || len(located.Locations) == 0 || len(located.Locations[0]) == 0 {

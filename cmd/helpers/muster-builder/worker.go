@@ -44,7 +44,7 @@ func newWorker(ctx context.Context, cfg buildconfig.Config, daemon grpc.ClientCo
 	if err != nil {
 		return nil, fmt.Errorf("connect to containerd: %w", err)
 	}
-	// The proxy of --proxy-network would send a step's traffic from the host's network.
+	// Disable the proxy of --proxy-network, because it would send a step's traffic from the host's network.
 	if opt.ProxyProvider != nil {
 		_ = opt.ProxyProvider.Close()
 		opt.ProxyProvider = nil
@@ -75,7 +75,7 @@ func newWorker(ctx context.Context, cfg buildconfig.Config, daemon grpc.ClientCo
 	return &nodeWorker{Worker: w, node: n}, nil
 }
 
-// setVersion sets the version that BuildKit reports to that of its module, and returns it.
+// setVersion sets the version that BuildKit reports to the version of the BuildKit module, and returns it.
 func setVersion() client.BuildkitVersion {
 	if info, ok := debug.ReadBuildInfo(); ok {
 		for _, module := range info.Deps {

@@ -48,7 +48,8 @@ func configureBuildx() {
 	if _, set := os.LookupEnv(noDefaultAttestations); !set {
 		_ = os.Setenv(noDefaultAttestations, "1")
 	}
-	// Buildx prints links to Docker Desktop if it finds Desktop's files in the home directory. It checks only once.
+	// Buildx prints links to Docker Desktop if it finds Desktop's files in the home directory. It checks only once, so
+	// trigger that check now, with the home directory unset.
 	for _, name := range []string{"HOME", "USERPROFILE"} {
 		if value, ok := os.LookupEnv(name); ok {
 			_ = os.Unsetenv(name)

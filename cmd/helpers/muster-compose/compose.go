@@ -17,7 +17,7 @@ func composeCommand(docker *command.DockerCli, plugin *pluginDir) *cobra.Command
 		Options: []compose.Option{compose.WithPrompt(prompt.NewPrompt(docker.In(), docker.Out()).Confirm)},
 	})
 	cmd.Use, cmd.Short, cmd.Long = "compose [OPTIONS] COMMAND", "Run a compose file on this node", ""
-	frontend.Detach(cmd, "bridge") // converts projects to Kubernetes with images of Docker Desktop
+	frontend.Detach(cmd, "bridge") // this command converts projects to Kubernetes, using Docker Desktop's images
 	decodeEnvFiles()
 	prepare, projectFlags := cmd.PersistentPreRunE, cmd.Flags()
 	cmd.PersistentPreRunE = func(cmd *cobra.Command, args []string) error {

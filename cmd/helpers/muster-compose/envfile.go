@@ -16,12 +16,12 @@ import (
 	"github.com/muster/muster/internal/textfile"
 )
 
-// parseDotEnv is Compose's default parser. The exported ones cannot refer to the variables of earlier files.
+// parseDotEnv is Compose's default parser. The exported parsers cannot resolve variables from earlier files.
 //
 //go:linkname parseDotEnv github.com/compose-spec/compose-go/v2/dotenv.parseWithLookup
 func parseDotEnv(r io.Reader, vars map[string]string, lookup dotenv.LookupFn) error
 
-// decodeEnvFiles replaces Compose's parsers of env_file and label_file with ones that decode the file first.
+// decodeEnvFiles replaces Compose's parsers of env_file and label_file with parsers that decode the file first.
 func decodeEnvFiles() {
 	register := func(format string, parse func(r io.Reader, vars map[string]string, lookup dotenv.LookupFn) error) {
 		dotenv.RegisterFormat(format, func(r io.Reader, name string, vars map[string]string, lookup func(string) (string, bool)) error {

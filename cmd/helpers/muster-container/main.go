@@ -1,6 +1,6 @@
-// Command muster-container implements muster's commands for standalone containers, and login, logout,
-// import and search, with the packages of the docker CLI. It does not link Buildx or Compose, so that
-// "muster run" starts quickly.
+// Command muster-container uses the packages of the docker CLI to implement muster's commands for standalone
+// containers, as well as login, logout, import and search. It does not link Buildx or Compose, so that "muster run"
+// starts quickly.
 package main
 
 import (

@@ -93,7 +93,7 @@ func (r *report) addRoutes(routes []rest.Route) {
 	}
 }
 
-// addCallers lists the allowed callers of each method. buf ignores the option that declares this.
+// addCallers lists the allowed callers of each method. buf ignores the protobuf option that declares them.
 func (r *report) addCallers(file protoreflect.FileDescriptor) bool {
 	callers := map[string]call.Callers{
 		"anonymous": call.Anonymous, "worker": call.Worker, "manager": call.Manager, "local": call.Local, "reader": call.Reader,

@@ -56,8 +56,9 @@ func applyOpts(ctx context.Context, s *specs.Spec, opts ...oci.SpecOpts) error {
 	return nil
 }
 
-// setAppArmor sets the AppArmor profile of the process. A process without a profile is unconfined, but the host's
-// profile for a path attaches when the process executes that path in its image.
+// setAppArmor sets the AppArmor profile of the process. A process without a profile is unconfined, with one exception:
+// if the host has a profile for a binary's path, that profile attaches when the process executes the same path in its
+// image.
 func setAppArmor(s *specs.Spec, c *clusterpb.ContainerSpec, m Machine) error {
 	switch name := c.GetApparmor(); {
 	case name == spec.Unconfined || name == "" && c.GetPrivileged():

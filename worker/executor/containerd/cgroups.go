@@ -34,8 +34,8 @@ func currentParent(x *Executor, id string) cgroup.Parent {
 // cgroup is the task's cgroup, relative to the mount of the hierarchy.
 func (x *Executor) cgroup(taskID string) string { return currentParent(x, taskID).Path(taskID) }
 
-// cgroupTreeOf returns the tree around a container's cgroup. A parent that the container's owner chose is not muster's
-// to change, so it is not part of the tree.
+// cgroupTreeOf returns the tree around a container's cgroup. If the container's owner chose a cgroup parent, the tree
+// excludes that parent, because muster must not change it.
 func cgroupTreeOf(x *Executor, id string) cgroup.Tree {
 	parent := cgroup.Parent(x.cfg.CgroupParent)
 	return cgroup.NewTree(x.host.cgroups, parent.Locate(x.host.cgroups, id))
@@ -67,7 +67,8 @@ func (h host) containers(parent cgroup.Parent) (ids []string, err error) {
 }
 
 // RemoveCgroups removes the parent cgroup that tasks were put under, in every hierarchy, once no task is left. It does
-// nothing while the other kind of executor has containers there, or a build step runs. A slice is left to systemd.
+// nothing while the parent contains a build step or containers of the other kind of executor (see Config.Standalone).
+// It never removes a slice, because systemd manages slices.
 func (x *Executor) RemoveCgroups() error {
 	parent := cgroup.Parent(x.cfg.CgroupParent)
 	if parent == cgroup.DefaultSlice {
@@ -89,7 +90,7 @@ func (x *Executor) RemoveCgroups() error {
 	for _, root := range roots {
 		dir := filepath.Join(root, parent.Dir())
 		if removeCgroup(filepath.Join(dir, cgroup.Builds), time.Time{}) != nil {
-			continue // the builder removes both when it exits
+			continue // the builder removes this cgroup and the parent when it exits
 		}
 		if err := removeCgroup(dir, deadline); err != nil {
 			errs = append(errs, fmt.Errorf("remove cgroup: %w", err))

@@ -28,7 +28,8 @@ func withFakeCgroups(t *testing.T, parent cgroup.Parent, cgroups ...string) *Exe
 	return x
 }
 
-// systemd has removed the scope of the container "new" by the time its exit is reported. An earlier release started "old".
+// systemd has removed the scope of the container "new" by the time its exit is reported. The container "old" was
+// started by an earlier release.
 func TestOOMKillOutlivesTheScope(t *testing.T) {
 	dirs := []string{"/muster/old", "/muster.slice/muster-new.slice"}
 	x := withFakeCgroups(t, cgroup.DefaultSlice, dirs...)

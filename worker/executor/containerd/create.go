@@ -15,7 +15,8 @@ import (
 )
 
 // createProcess creates the shim, the cgroups and the process of a container, paused before its first instruction. The
-// stored spec selects the cgroup driver and the profile, because an earlier daemon may have written it.
+// cgroup driver and the AppArmor profile come from the container's stored spec rather than the current configuration,
+// because an earlier daemon may have prepared the container.
 func createProcess(ctx context.Context, x *Executor, req *tasks.CreateTaskRequest) error {
 	id := req.GetContainerID()
 	runs, err := storedSpec(ctx, x, id)

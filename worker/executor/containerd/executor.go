@@ -94,7 +94,7 @@ type Config struct {
 	// when 0.
 	Parallel int
 	// Standalone selects the node's standalone containers instead of its tasks. Neither kind of executor lists the
-	// other's containers. Such an executor has no Network, and is used through [NewStandalone].
+	// other's containers. A standalone executor has no Network, and is used through [NewStandalone].
 	Standalone bool
 	Log        *slog.Logger
 }
@@ -115,7 +115,7 @@ type Executor struct {
 	users map[userKey]specs.User
 	// stale lists the health checks left by the previous daemon, by task.
 	stale map[string][]string
-	// parents has the cgroup parents of the containers that do not use CgroupParent.
+	// parents stores the cgroup parents of the containers that do not use CgroupParent.
 	parents map[string]string
 }
 
@@ -196,8 +196,9 @@ func owned(x *Executor, ids []string) []string {
 	return slices.DeleteFunc(ids, func(s string) bool { return id.IsStandalone(pod.TaskID(s)) != x.cfg.Standalone })
 }
 
-// rootKey returns the snapshot key of a container's root file system. For a standalone container it is not the ID,
-// because a release without standalone containers removes the snapshots of the IDs that no manager knows.
+// rootKey returns the snapshot key of a container's root file system. For a standalone container, the key differs from
+// the container's ID. Otherwise a downgrade would lose its files: a release that predates standalone containers removes
+// the snapshot of every ID that is unknown to the managers.
 func rootKey(containerID string) string {
 	if id.IsStandalone(containerID) {
 		return containerID + "_root"

@@ -18,8 +18,8 @@ const (
 	maxExposed = 16
 )
 
-// exposed formats the single TCP ports in an image's configuration, which may contain arbitrary
-// values.
+// exposed formats the TCP ports in an image's configuration. It skips port ranges and invalid entries, because an image
+// may contain arbitrary values.
 func exposed(ports map[string]struct{}) string {
 	var numbers []string
 	for _, p := range slices.Sorted(maps.Keys(ports)) {

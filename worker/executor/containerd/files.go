@@ -93,9 +93,9 @@ func taskResolvConf(t *clusterpb.Task, server, node string) string {
 	return resolvConf(dns.GetServers(), dns, node)
 }
 
-// resolvConf returns the content of /etc/resolv.conf. The search domains and options are the spec's, or else those in
-// the host's file, node. ndots is 0 unless the spec sets it, so the name of a service is looked up as is, and search
-// domains neither delay nor shadow it.
+// resolvConf returns the content of /etc/resolv.conf. The search domains and options come from the spec, or else from
+// the host's resolv.conf (the parameter node). ndots is 0 unless the spec sets it, so the name of a service is looked
+// up as is, and search domains neither delay nor shadow it.
 func resolvConf(servers []string, dns *clusterpb.DNSConfig, node string) string {
 	isNdots := func(option string) bool { return strings.HasPrefix(option, "ndots:") }
 	search, options, inherited := dns.GetSearch(), dns.GetOptions(), parseResolvConf(node)

@@ -51,7 +51,7 @@ func (m resolvedMount) isReadOnlyBind() bool {
 }
 
 // createMountPoint creates a file or directory below dir to mount m on, unless it exists. It does not follow symlinks
-// out of dir. runc resolves those in the container, and reports any other problem with the path.
+// out of dir. runc resolves such symlinks in the container, and reports any other problem with the path.
 func createMountPoint(dir, name string, m specs.Mount, mayCreate bool) error {
 	root, err := os.OpenRoot(dir)
 	if err != nil {

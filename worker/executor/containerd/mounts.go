@@ -291,8 +291,8 @@ func (m resolvedMount) options(h host, stateDir string) ([]string, error) {
 		bind = "bind"
 	}
 	if b != nil && propagationName(b.GetPropagation()) == "" && strings.HasPrefix(stateDir+"/", strings.TrimSuffix(m.at, "/")+"/") {
-		// The source contains the state directory, and therefore other tasks' file systems. With rslave,
-		// this mount does not keep them mounted after those tasks exit.
+		// The source contains the state directory, and therefore other tasks' file systems. With rslave, this mount
+		// does not keep those file systems mounted after those tasks exit.
 		propagation = "rslave"
 	}
 	options := []string{bind, propagation}
@@ -323,7 +323,7 @@ func tmpfsOptions(t *clusterpb.TmpfsMount, readOnly bool) []string {
 	return append(options, t.GetOptions()...) // runc lets later options win
 }
 
-// mergeMounts merges mounts into a container's default mounts. Each replaces a default at the same path,
+// mergeMounts merges mounts into a container's default mounts. Each mount replaces the default mount at the same path,
 // and parents are ordered before their children.
 func mergeMounts(has, mounts []specs.Mount) []specs.Mount {
 	has = slices.DeleteFunc(has, func(h specs.Mount) bool {

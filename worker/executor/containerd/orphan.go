@@ -50,8 +50,9 @@ func (h host) directories(group string) (paths []string, err error) {
 	return paths, nil
 }
 
-// Lost returns an error if there are running tasks that containerd does not track. The error reports how
-// many there are. The start parameter is the time that starting a task may take; younger tasks are ignored.
+// Lost returns an error if there are running tasks that containerd does not track. The error reports how many there
+// are. The start parameter is the time that starting a task may take; tasks that were created more recently than that
+// are ignored.
 func Lost(ctx context.Context, x *Executor, start time.Duration) error {
 	ids, err := x.host.containers(cgroup.Parent(x.cfg.CgroupParent))
 	if ids = owned(x, ids); err != nil || len(ids) == 0 {

@@ -138,8 +138,8 @@ func alive(pid int) bool {
 	return err == nil && !strings.Contains(string(stat), ") Z ")
 }
 
-// TestContainerdKilledDuringRelease kills containerd at various points during releases. Retrying a
-// release must remove the remains; test cleanup checks for leftovers.
+// TestContainerdKilledDuringRelease kills containerd at various points during releases. Retrying a release must free
+// the remaining resources; test cleanup checks for leftovers.
 func TestContainerdKilledDuringRelease(t *testing.T) {
 	n := startNode(t)
 	n.busybox(t, box)

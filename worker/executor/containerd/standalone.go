@@ -63,7 +63,7 @@ type Standalone struct {
 	images *images.Store
 
 	mu sync.Mutex
-	// missed has the exits that happened while no daemon was running.
+	// missed records the exits that happened while no daemon was running.
 	missed map[string]Exit
 }
 
@@ -74,7 +74,7 @@ type Exit struct {
 }
 
 // NewStandalone wraps an executor whose Config.Standalone is set. Call it before a managed containerd starts, because
-// containerd then discards the exit status of the processes that exited while it was down.
+// on startup containerd discards the exit status of the processes that exited while it was down.
 func NewStandalone(ctx context.Context, x *Executor, store *images.Store) *Standalone {
 	return &Standalone{Freezer: inside{x}, x: x, images: store, missed: missedExits(ctx, x)}
 }
@@ -214,7 +214,8 @@ func storeSpec(ctx context.Context, s *Standalone, c Container, runs *specs.Spec
 	return withRetry(ctx, update)
 }
 
-// Adopt records the settings that are needed to find a container's process, which an earlier daemon may have started.
+// Adopt records the settings that are needed to find a container's process. An earlier daemon may have started that
+// process.
 func (s *Standalone) Adopt(id string, r *standalonepb.Runtime) {
 	if parent := r.GetCgroupParent(); parent != "" {
 		s.x.mu.Lock()
@@ -241,8 +242,8 @@ func (s *Standalone) Wait(ctx context.Context, id string) (Exit, error) {
 	return Exit{Exit: ended, At: time.Now()}, err
 }
 
-// Reap kills a container's process if it still runs, and frees its shim, cgroup and pipes. On return, the log has all
-// of its output.
+// Reap kills a container's process if it still runs, and frees its shim, cgroup and pipes. On return, the log contains
+// all of the process's output.
 func (s *Standalone) Reap(ctx context.Context, id string) error {
 	x := s.x
 	ctx = x.inNamespace(ctx)
@@ -258,7 +259,7 @@ func (s *Standalone) Reap(ctx context.Context, id string) error {
 	return errors.Join(tasklog.RemovePipes(x.cfg.RunDir, id), unmountShm(x.taskDir(id)))
 }
 
-// Unpin lets a container's image be removed before the container is.
+// Unpin lets a container's image be removed while the container still exists.
 func (s *Standalone) Unpin(ctx context.Context, id string) error {
 	ctx = s.x.inNamespace(ctx)
 	err := withRetry(ctx, func() error {
@@ -285,8 +286,8 @@ func (s *Standalone) Remove(ctx context.Context, id string) error {
 	return nil
 }
 
-// RemoveLogs removes the logs of all containers for which exists returns false. A daemon leaves such logs if it stops
-// before their log driver has delivered them.
+// RemoveLogs removes the logs of all containers for which exists returns false. A daemon leaves such logs behind if it
+// stops before the log driver has delivered them.
 func (s *Standalone) RemoveLogs(exists func(id string) bool) error {
 	ids, err := tasklog.Tasks(s.x.cfg.StateDir)
 	for _, id := range owned(s.x, ids) {

@@ -24,9 +24,9 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// StoppedRoot opens the files of a standalone container that has no process, with its volumes and bind mounts. The
-// container must not start until the root is closed. The mounts are not attached to any namespace, so the kernel
-// frees them with the descriptor, even if the daemon crashes.
+// StoppedRoot opens the files of a standalone container that has no process, including its volumes and bind mounts. The
+// container must not start until the root is closed. The mounts are not attached to any namespace, so the kernel frees
+// them when the descriptor is closed, even if the daemon crashes.
 func (s *Standalone) StoppedRoot(ctx context.Context, t *clusterpb.Task) (archive.Root, error) {
 	ctx = s.x.inNamespace(ctx)
 	_, mounts, err := s.mounts(ctx, Container{Task: t})
@@ -48,8 +48,8 @@ func (s *Standalone) StoppedRoot(ctx context.Context, t *clusterpb.Task) (archiv
 	return root, err
 }
 
-// assembleRoot returns a copy of base with the bind mounts. It changes the thread's mount namespace and root
-// directory, so that a symbolic link in a mount's destination cannot escape the container.
+// assembleRoot returns a copy of the mount base, with the bind mounts attached. It changes the thread's mount namespace
+// and root directory, so that a symbolic link in a mount's destination cannot escape the container.
 func assembleRoot(base *os.File, binds []specs.Mount, readOnly bool) (_ *os.File, err error) {
 	sources := make([]*os.File, len(binds))
 	for i, m := range binds {
@@ -156,7 +156,7 @@ func mountSnapshot(ctx context.Context, x *Executor, key string, flags uintptr) 
 	return tree, err
 }
 
-// pathOf returns a path for a directory that is valid while dir is open.
+// pathOf returns a path that refers to dir. The path is valid while dir is open.
 func pathOf(dir *os.File) string { return "/proc/self/fd/" + strconv.Itoa(int(dir.Fd())) + "/" }
 
 // Snapshot returns the snapshot key of a container's root file system.
@@ -176,8 +176,8 @@ func (s *Standalone) Export(ctx context.Context, id string, w io.Writer) error {
 	return out.Close()
 }
 
-// Changes calls the function each once per difference between a container's root file system and its image, in the
-// order of their paths. It omits the mount points that the runtime creates in every container.
+// Changes passes every difference between a container's root file system and its image to the callback, ordered by
+// path. It omits the mount points that the runtime creates in every container.
 func (s *Standalone) Changes(ctx context.Context, id string, each func(kind continuity.ChangeKind, path string)) error {
 	ctx, done, err := s.x.cfg.Client.WithLease(s.x.inNamespace(ctx))
 	if err != nil {

@@ -45,8 +45,8 @@ func joinPeers(s *specs.Spec, c Container, dir string) error {
 
 func shmDir(dir string) string { return filepath.Join(dir, "shm") }
 
-// mountShm mounts the shared memory of a process in a container's directory. The kernel binds a mount only from
-// within its mount namespace, so a thread enters that namespace to clone the mount.
+// mountShm mounts the /dev/shm of the process pid into dir, a container's directory. The kernel allows a bind mount
+// only from within the source's mount namespace, so a thread enters the process's namespace to clone the mount.
 func mountShm(pid uint32, dir string) error {
 	if err := errors.Join(unmountShm(dir), os.Mkdir(shmDir(dir), 0o700)); err != nil {
 		return err
@@ -74,7 +74,8 @@ func mountShm(pid uint32, dir string) error {
 	return unix.MoveMount(tree, "", unix.AT_FDCWD, shmDir(dir), unix.MOVE_MOUNT_F_EMPTY_PATH)
 }
 
-// unmountShm undoes mountShm, if it was called. It fails rather than delete the peer's files.
+// unmountShm undoes mountShm, if it was called. If the unmount fails, it returns an error and does not delete the
+// peer's files.
 func unmountShm(dir string) error {
 	_ = unix.Unmount(shmDir(dir), unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW)
 	if err := os.Remove(shmDir(dir)); !errors.Is(err, os.ErrNotExist) {

@@ -31,7 +31,7 @@ const (
 	ProcessExited
 )
 
-// Processes returns the state of the given containers' processes, including those that containerd lost.
+// Processes returns the state of the given containers' processes, including the processes that containerd lost.
 func (s *Standalone) Processes(ctx context.Context, ids []string) (map[string]Process, error) {
 	ctx = s.x.inNamespace(ctx)
 	var resp *tasks.ListTasksResponse
@@ -72,7 +72,7 @@ func (s *Standalone) Kill(ctx context.Context, id string, sig syscall.Signal) er
 func missedExits(ctx context.Context, x *Executor) map[string]Exit {
 	ctx, cancel := context.WithTimeout(x.inNamespace(ctx), shimTimeout)
 	defer cancel()
-	entries, _ := os.ReadDir(filepath.Join(x.cfg.StateDir, "tasks")) // without them, the exit status is unknown
+	entries, _ := os.ReadDir(filepath.Join(x.cfg.StateDir, "tasks")) // if this fails, the exit statuses stay unknown
 	var ids []string
 	for _, e := range entries {
 		ids = append(ids, e.Name())

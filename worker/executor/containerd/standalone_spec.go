@@ -18,7 +18,8 @@ import (
 	"github.com/muster/muster/worker/runconfig"
 )
 
-// spec builds the OCI spec for one run of a container: a task's spec, with the settings that tasks do not have.
+// spec builds the OCI spec for one run of a container: the spec that a task would get, plus the settings that only
+// standalone containers have.
 func (s *Standalone) spec(ctx context.Context, c Container) (_ *specs.Spec, err error) {
 	x, id := s.x, c.Task.GetId()
 	if c.Task, err = runconfig.WithMachineHostname(c.Task); err != nil {
@@ -63,7 +64,8 @@ func (s *Standalone) spec(ctx context.Context, c Container) (_ *specs.Spec, err 
 	return runs, x.cfg.Devices.Inject(ctx, runs, c.Task)
 }
 
-// user resolves a container's user. The image's cached result applies unless the container has changed its accounts.
+// user resolves a container's user. It uses the cached result for the image, unless the container has changed
+// /etc/passwd or /etc/group.
 func (s *Standalone) user(ctx context.Context, c Container) (specs.User, error) {
 	key, main := rootKey(c.Task.GetId()), pod.Main(c.Task.GetSpec())
 	layers, err := s.x.snapshots().Mounts(ctx, key)
@@ -109,7 +111,7 @@ func (s *Standalone) EtcDir(id string) string {
 	return ""
 }
 
-// applyRuntime applies the settings that tasks do not have, except for resource limits and namespaces.
+// applyRuntime applies the settings that only standalone containers have, except for resource limits and namespaces.
 func applyRuntime(s *specs.Spec, c Container) {
 	r, main := c.Runtime, pod.Main(c.Task.GetSpec())
 	if s.Hostname != "" { // otherwise the container is in the host's UTS namespace
@@ -129,7 +131,7 @@ func applyRuntime(s *specs.Spec, c Container) {
 	}
 }
 
-// applyMountOptions appends the mount options that tasks do not have. runc lets later options win.
+// applyMountOptions appends the mount options that only standalone containers have. runc lets later options win.
 func applyMountOptions(mounts []specs.Mount, r *standalonepb.Runtime) {
 	for i, m := range mounts {
 		if options := r.GetTmpfsOptions()[m.Destination]; m.Type == "tmpfs" && options != "" {
@@ -141,7 +143,7 @@ func applyMountOptions(mounts []specs.Mount, r *standalonepb.Runtime) {
 	}
 }
 
-// applyLimits applies the resource limits that tasks do not have.
+// applyLimits applies the resource limits that only standalone containers have.
 func applyLimits(l *specs.LinuxResources, c Container) error {
 	r := c.Runtime
 	if n := r.GetCpuPeriod(); n > 0 {
@@ -162,7 +164,8 @@ func applyLimits(l *specs.LinuxResources, c Container) error {
 	return confinement.WeighDevices(l, r.GetBlkioDeviceWeights())
 }
 
-// updatedLimits returns the resource limits for an update. runc keeps a limit that the update omits.
+// updatedLimits returns the resource limits for an update. runc keeps any limit that an update omits, so an unset PID
+// limit or CPU quota is sent as -1 (unlimited).
 func updatedLimits(ctx context.Context, c Container, machine confinement.Machine) (*specs.LinuxResources, error) {
 	t := c.Task.GetSpec()
 	runs := &specs.Spec{Process: &specs.Process{}, Linux: &specs.Linux{Resources: &specs.LinuxResources{}}}
@@ -176,8 +179,8 @@ func updatedLimits(ctx context.Context, c Container, machine confinement.Machine
 	return l, applyLimits(l, c)
 }
 
-// Discard clears the limits that the host does not support, and returns a warning for each. Docker runs such a
-// container without them, whereas a task is rejected.
+// Discard clears the limits that the host does not support, and returns a warning for each. As in Docker, a standalone
+// container runs without those limits. A task with such a limit is rejected instead.
 func (s *Standalone) Discard(l *clusterpb.Resources) (warnings []string) {
 	m := s.x.host.Machine
 	if m.Unified && l.GetOomKillDisable() {

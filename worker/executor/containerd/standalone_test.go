@@ -13,7 +13,7 @@ import (
 	"github.com/muster/muster/worker/executor/containerd"
 )
 
-// Each run exits with the number of runs so far, which it counts in its file system.
+// The container counts its runs in a file, and uses the count as its exit status.
 func TestStandaloneKeepsItsFilesAndReportsTheCurrentRun(t *testing.T) {
 	n, ctx := startNode(t), t.Context()
 	n.busybox(t, "app")
@@ -45,11 +45,11 @@ func TestStandaloneKeepsItsFilesAndReportsTheCurrentRun(t *testing.T) {
 	}
 	run(1)
 
-	// The next daemon learns of an exit that was already recorded, and never reaps that process.
+	// The next daemon finds the exited process. That exit was already recorded, so the daemon never reaps it.
 	s = containerd.NewStandalone(ctx, x, n.images)
 	run(2)
 
-	// This is what the sweeper of release 08fe4ff7 deletes.
+	// Delete the resources that the sweeper of release 08fe4ff7 would delete.
 	must(cmp.Or(s.Reap(ctx, containerID), n.client.ContainerService().Delete(ctx, containerID)))
 	if err := n.client.SnapshotService(defaults.DefaultSnapshotter).Remove(ctx, containerID); !errdefs.IsNotFound(err) {
 		t.Fatalf("removal of the snapshot with the container's ID: %v", err)

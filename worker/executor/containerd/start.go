@@ -52,7 +52,7 @@ func (x *Executor) createTask(ctx context.Context, t *clusterpb.Task) error {
 		}
 		return err
 	}
-	// An earlier process may still run untracked. It must not run alongside this one.
+	// An earlier process may still be running, untracked. It must not run alongside the new process.
 	if err := endOrphans(x, t.GetId()); err != nil {
 		return err
 	}
@@ -69,7 +69,7 @@ func (x *Executor) createTask(ctx context.Context, t *clusterpb.Task) error {
 	size, files := spec.LogLimits(t.GetSpec().GetLog())
 	switch {
 	case spec.KeepsLogs(t.GetSpec()):
-	case x.cfg.Standalone: // clients can attach to it regardless
+	case x.cfg.Standalone: // needs pipes even without logs, so that clients can attach
 		files = tasklog.NoFiles
 	default:
 		pipes = tasklog.Nowhere(tty, stdin != "")

@@ -34,7 +34,7 @@ func (x *Executor) Wait(ctx context.Context, taskID string) (executor.Exit, erro
 		if err == nil {
 			exit := executor.Exit{
 				Code: int32(resp.GetExitStatus()),
-				// An OOM-killed child process does not count as long as the main process keeps running.
+				// If only a child process was OOM-killed, the task does not count as OOM-killed.
 				OOMKilled: resp.GetExitStatus() == killed && oomKilled(x, taskID),
 			}
 			if exit.Code == notExecuted {

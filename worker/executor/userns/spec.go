@@ -76,7 +76,7 @@ func (ns *Namespace) Check(s *specs.Spec) error {
 func idmap(source string, users *os.File) error {
 	tree, err := unix.OpenTree(unix.AT_FDCWD, source, unix.OPEN_TREE_CLONE|unix.OPEN_TREE_CLOEXEC)
 	if err != nil {
-		return nil // not a matter of idmap support
+		return nil // this error is unrelated to idmap support
 	}
 	defer unix.Close(tree)
 	return unix.MountSetattr(tree, "", unix.AT_EMPTY_PATH, &unix.MountAttr{Attr_set: unix.MOUNT_ATTR_IDMAP, Userns_fd: uint64(users.Fd())})

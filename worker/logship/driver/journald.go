@@ -15,8 +15,8 @@ import (
 // maxFieldName is the longest name of a field that journald accepts.
 const maxFieldName = 64
 
-// journald sends Docker's fields by https://systemd.io/JOURNAL_NATIVE_PROTOCOL.
-// go-systemd is not used, as its writes cannot be cancelled when journald hangs.
+// journald sends the same fields as Docker, using https://systemd.io/JOURNAL_NATIVE_PROTOCOL. go-systemd is not used,
+// as its writes cannot be cancelled when journald hangs.
 type journald struct {
 	socket
 	fields map[string]string // common to all entries

@@ -83,7 +83,7 @@ func (j *jsonFile) rotate() error {
 		return os.Remove(j.path)
 	}
 	newest := j.path
-	if j.cfg.Compress { // compress first, so that retries on a full disk do not each delete an old file
+	if j.cfg.Compress { // compress first; otherwise each retry on a full disk would delete an old file
 		newest += ".tmp"
 		if err := compressFile(newest, j.path); err != nil {
 			return err

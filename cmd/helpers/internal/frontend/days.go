@@ -9,7 +9,7 @@ import (
 	"github.com/muster/muster/internal/duration"
 )
 
-// acceptDays lets the durations in the flags of cmd and its subcommands have the unit d, as in muster's own flags.
+// acceptDays makes the duration flags of cmd and its subcommands accept the unit d (days), as muster's own flags do.
 // Docker's packages accept only Go's syntax.
 func acceptDays(cmd *cobra.Command) {
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
@@ -25,7 +25,7 @@ func acceptDays(cmd *cobra.Command) {
 	}
 }
 
-// expandFilter expands the days in a filter by age.
+// expandFilter converts the unit d (days) in an age filter to Go's duration syntax.
 func expandFilter(filter string) string {
 	if key, value, ok := strings.Cut(filter, "="); ok && (key == "until" || key == "unused-for") {
 		return key + "=" + duration.Expand(value)

@@ -19,8 +19,8 @@ import (
 	"github.com/muster/muster/internal/textfile"
 )
 
-// initialize is docker.Initialize, but also reads a config.json with a byte order mark or in UTF-16. Docker would
-// ignore such a file, and "login" would overwrite it.
+// initialize is docker.Initialize, but also reads a config.json that has a byte order mark or is encoded in UTF-16.
+// Docker would ignore such a file, and "login" would overwrite it.
 func initialize(docker *command.DockerCli, options *flags.ClientOptions) error {
 	path := filepath.Join(config.Dir(), config.ConfigFileName)
 	raw, _ := os.ReadFile(path)
@@ -33,7 +33,7 @@ func initialize(docker *command.DockerCli, options *flags.ClientOptions) error {
 		return err
 	}
 	file := docker.ConfigFile()
-	file.CredentialsStore = "" // detected for an empty file
+	file.CredentialsStore = "" // Initialize detected a store for an empty config
 	if err := file.LoadFromReader(bytes.NewReader(decoded)); err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
@@ -43,8 +43,8 @@ func initialize(docker *command.DockerCli, options *flags.ClientOptions) error {
 	return command.WithErrorStream(stderr)(docker)
 }
 
-// guardFileFlags makes the flags of cmd and its subcommands reject a file of variables that Docker's parsers would
-// misread.
+// guardFileFlags makes the flags of cmd and its subcommands reject an env file or label file whose encoding Docker's
+// parsers would misread.
 func guardFileFlags(cmd *cobra.Command) {
 	for _, name := range []string{"env-file", "label-file", "env-from-file"} {
 		if f := cmd.Flags().Lookup(name); f != nil {
@@ -66,10 +66,11 @@ func (f plainFile) Set(path string) error {
 	return f.Value.Set(path)
 }
 
-// unparsed matches Compose's error for a .env file, which has no error type and dumps the bytes of UTF-16.
+// unparsed matches Compose's error for a .env file that it cannot parse. That error has no type of its own, and for a
+// UTF-16 file it contains the raw bytes.
 var unparsed = regexp.MustCompile(`failed to read (.+?): line \d+: `)
 
-// explainEncoding replaces err if the encoding of a .env file has caused it.
+// explainEncoding returns a clearer error if err was caused by the encoding of a .env file, and err otherwise.
 func explainEncoding(err error) error {
 	if m := unparsed.FindStringSubmatch(err.Error()); m != nil {
 		return cmp.Or(textfile.RequirePlain(m[1]), err)

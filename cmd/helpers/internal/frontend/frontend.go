@@ -19,7 +19,7 @@ import (
 	"go.opentelemetry.io/otel"
 )
 
-// hostVar names the socket of the Engine API. muster sets it. It is not DOCKER_HOST, so that "run -e
+// hostVar names the socket of the Engine API. muster sets it. DOCKER_HOST is not used for this, so that "run -e
 // DOCKER_HOST" and compose files still get the user's value.
 const hostVar = "MUSTER_ENGINE_HOST"
 
@@ -55,8 +55,8 @@ func (p Program) Run(args []string) int {
 	return 0
 }
 
-// connect returns a client of muster's Engine API. An explicit host overrides Docker's variables and
-// its current context. Telemetry stays off because it is not enabled here.
+// connect returns a client of muster's Engine API. It sets the host explicitly, which overrides Docker's environment
+// variables and Docker's current context. It does not enable Docker's telemetry.
 func connect(ctx context.Context) (*command.DockerCli, error) {
 	host := os.Getenv(hostVar)
 	if host == "" {
@@ -110,8 +110,8 @@ func Report(w io.Writer, err error) int {
 	return 1
 }
 
-// message returns the text of err without Docker's prefixes, and without the hint that "run" appends
-// even to errors that are not about its usage.
+// message returns the text of err without Docker's prefixes and usage hint. Docker's "run" appends that hint even to
+// errors that are not usage errors.
 func message(err error) string {
 	err = explainEncoding(err)
 	text, _, _ := strings.Cut(err.Error(), "\n\nRun 'docker ")

@@ -40,7 +40,7 @@ func writeHelp(cmd *cobra.Command) {
 	helptext.Write(cmd.OutOrStdout(), cmd, helptext.Width(os.Getenv("COLUMNS"), int(columns)), helptext.Section{Flags: fs})
 }
 
-// plainValue hides the IsBoolFlag method of a value, for which pflag appends "[=true|false]" to the flag.
+// plainValue hides the IsBoolFlag method of a value. Otherwise pflag would append "[=true|false]" to the flag.
 type plainValue struct{ pflag.Value }
 
 // reword removes links to Docker's manual from a help text, and replaces Docker's name where it means

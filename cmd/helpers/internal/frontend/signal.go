@@ -10,7 +10,7 @@ import (
 	"github.com/docker/cli/cli/command"
 )
 
-// forceExitAfter is the number of signals that ends a command that ignores its context.
+// forceExitAfter is the number of signals after which the process exits, even if the command ignores its context.
 const forceExitAfter = 3
 
 // signalError is the cause of a command's canceled context.

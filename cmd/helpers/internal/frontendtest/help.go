@@ -12,8 +12,8 @@ import (
 	"github.com/muster/muster/cmd/helpers/internal/frontend"
 )
 
-// CheckHelp checks that a program has the given top-level commands, and that no help text refers to Docker's
-// programs or manual. Either can change with an upgrade of Docker's packages.
+// CheckHelp checks that a program has the given top-level commands, and that no help text refers to Docker's programs
+// or manual. An upgrade of Docker's packages can change both the commands and their help.
 func CheckHelp(t *testing.T, commands func(*command.DockerCli) []*cobra.Command, want string) {
 	t.Helper()
 	docker, err := command.NewDockerCli()

@@ -16,8 +16,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// compactor limits the size of the log in bytes and applies the snapshot settings of the cluster
-// spec. Raft's own compaction counts entries, and runs only every few minutes.
+// compactor limits the size of the log in bytes and applies the snapshot settings of the cluster spec. Raft's
+// own compaction is not enough: it counts entries, not bytes, and runs only every few minutes.
 type compactor struct {
 	raft   *raft.Raft
 	tuning *tuning

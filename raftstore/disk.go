@@ -94,8 +94,8 @@ func (d *disk) damaged(err error) error {
 	if newer, ok := errors.AsType[*format.UnreadableError](err); ok {
 		return newer // the state is intact: do not advise removing it
 	}
-	// The state is also intact if the disk rejects writes. Raft does not wrap such an error, so it
-	// must be matched by its text.
+	// The state is also intact if the disk rejects writes. Raft does not wrap a write error, so the error must
+	// be matched by its text.
 	for _, errno := range []syscall.Errno{syscall.ENOSPC, syscall.EDQUOT, syscall.EROFS} {
 		if strings.Contains(err.Error(), errno.Error()) {
 			return fmt.Errorf("cannot write to %s (free some space or make it writable, but delete nothing in it): %w", d.dir, err)

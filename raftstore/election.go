@@ -38,8 +38,8 @@ func (e electionTimer) run(ctx context.Context) {
 	}
 }
 
-// remaining returns how much longer the leader may be silent. Followers are staggered in ID order,
-// more than a heartbeat interval apart, so that they do not split the vote.
+// remaining returns how much longer the leader may be silent. The followers' timeouts are staggered in ID order, more
+// than a heartbeat interval apart, so that two followers do not start elections together and split the vote.
 func (e electionTimer) remaining() time.Duration {
 	s, wait := e.store, e.timeout
 	_, leader := s.raft.LeaderWithID()
@@ -54,8 +54,8 @@ func (e electionTimer) remaining() time.Duration {
 	return wait - time.Since(s.raft.LastContact())
 }
 
-// expire makes raft check its last contact with the leader immediately. Raft has no API for this,
-// but checks whenever its timeout is lowered.
+// expire makes raft check its last contact with the leader immediately. Raft has no API for this, but it runs
+// the check whenever its heartbeat timeout is lowered.
 func (e electionTimer) expire() error {
 	return errors.Join(
 		e.tuning.change(func(c *raft.ReloadableConfig) { c.HeartbeatTimeout = e.timeout - time.Nanosecond }),

@@ -9,8 +9,8 @@ import (
 	raftpb "github.com/muster/muster/proto/raft/v1"
 )
 
-// checkWritable rejects a command that is newer than the cluster's state format. A command that sets the
-// format is checked against the new format. c may be stale, because the format only increases.
+// checkWritable rejects a command that is newer than the cluster's state format. A command that sets the format is
+// accepted if this binary can read the new format. It is safe to pass a stale c, because the format only increases.
 func checkWritable(c *clusterpb.Cluster, cmd *raftpb.Command) error {
 	if next := formatSetBy(cmd); next != 0 {
 		return format.CheckReadable(next)

@@ -72,7 +72,7 @@ func (s *Store) AwaitLeadership(ctx context.Context) error {
 // hangs, so that the member can still forward calls.
 func (s *Store) Leader() (id, addr string) {
 	if id, addr, ok := s.observedTransport.leaderAfter(s.raft.CurrentTerm()); ok {
-		return id, addr // a newer term than raft's, which advances only once the term is on disk
+		return id, addr // from a term that raft has not yet written to disk, and so does not report
 	}
 	a, i := s.raft.LeaderWithID()
 	if s.stall.mustStepDown() && string(i) == s.id {
@@ -96,7 +96,7 @@ func (s *Store) watchLeadership(ctx context.Context) (err error) {
 			resign()
 			return nil
 		case leading := <-s.lead.notify:
-			// Regained leadership is treated as lost first, so that the leader's loops restart.
+			// Always end the current term first, even if leadership was regained, so that the leader's loops restart.
 			if resign(); leading {
 				end, err = s.begin(ctx)
 			}
@@ -138,8 +138,8 @@ func (s *Store) begin(ctx context.Context) (end func(), err error) {
 	}, nil
 }
 
-// maxTransferTime is longer than any leadership transfer that completes. A transfer can hang: raft
-// waits without a timeout to wake a replication goroutine, which may have exited with its term.
+// maxTransferTime is longer than any leadership transfer that completes. A transfer can hang: raft signals a
+// replication goroutine and waits for it without a timeout, but that goroutine may have exited when its term ended.
 const maxTransferTime = 3 * rpcTimeout
 
 // catchUp waits until a raft barrier has been applied, leadership is lost, or ctx is done. The wait can last

@@ -31,7 +31,7 @@ func TestShutdownWhileLeaderCannotCommit(t *testing.T) {
 	run(t, 2, func(b *bubble) {
 		t, ms := b.T, b.members
 		var full atomic.Bool
-		ms[1].stop() // stop it first, or it would take over and have the longer log
+		ms[1].stop() // stop it first; otherwise it would take over and have the longer log
 		ms[0].stop()
 		full.Store(true)
 		ms[1].config.WrapLog = func(l raft.LogStore) raft.LogStore { return fullLog{l, &full} }
@@ -84,9 +84,9 @@ func transferAndBack(b *bubble, answer time.Duration) {
 	}
 }
 
-// TestLeadershipRegainedDuringPendingTransfer covers a leadership transfer whose response is still
-// pending. Until it arrives, raft rejects all entries, even in a later term, and does not signal
-// when it accepts them again.
+// TestLeadershipRegainedDuringPendingTransfer covers a leadership transfer whose response is still pending.
+// Until the response arrives, raft rejects all new entries, even in a later term. Raft does not signal when it
+// accepts entries again.
 func TestLeadershipRegainedDuringPendingTransfer(t *testing.T) {
 	run(t, 2, func(b *bubble) {
 		transferAndBack(b, 5*time.Second)
@@ -111,7 +111,7 @@ func TestStuckLeadershipTransfer(t *testing.T) {
 }
 
 // TestNoTransferToMemberThatCannotWrite checks that leadership is not transferred to a member that cannot
-// write. That member looks up to date, because it has every committed entry, but only because nothing can be
+// write. That member has every committed entry, so it looks up to date. The real reason is that nothing can be
 // committed without it.
 func TestNoTransferToMemberThatCannotWrite(t *testing.T) {
 	run(t, 2, func(b *bubble) {

@@ -11,9 +11,9 @@ import (
 	"github.com/muster/muster/internal/repeat"
 )
 
-// raftLogger returns a raft logger that writes to log. Raft logs failures that it retries forever
-// as errors, several times a second. Levels are therefore lowered by one step and repeated messages
-// are rate-limited.
+// raftLogger returns a raft logger that writes to log. Raft retries some failures forever and logs each attempt
+// as an error, several times a second. Levels are therefore lowered by one step and repeated messages are
+// rate-limited.
 func raftLogger(log *slog.Logger) hclog.Logger {
 	l := hclog.NewInterceptLogger(&hclog.LoggerOptions{Level: hclog.Off, Output: io.Discard})
 	l.RegisterSink(&logSink{log: log})

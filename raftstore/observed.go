@@ -86,7 +86,7 @@ func (l *observedTransport) fixRequest(rpc raft.RPC) (raft.RPC, bool) {
 	return rpc, true
 }
 
-// pending reports whether raft has not applied the entry at that index.
+// pending reports whether the entry at that index has yet to be applied.
 func (l *observedTransport) pending(index uint64) bool {
 	r := l.raft.Load()
 	return r != nil && index > r.AppliedIndex()
@@ -161,9 +161,9 @@ func prefixWithin(entries []*raft.Log, limit int) []*raft.Log {
 }
 
 // SetHeartbeatHandler implements raft.Transport. Most heartbeats go directly to handle, which runs outside
-// raft's main loop. A heartbeat that changes this member's term or role goes through the request queue
-// instead, so that the main loop makes the change. Otherwise a deposed leader would keep writing entries
-// under its successor's term, and would apply those entries instead of the successor's.
+// raft's main loop. A heartbeat that changes this member's term or role goes through the request queue instead,
+// so that the main loop makes the change. Otherwise a deposed leader would keep writing entries under its
+// successor's term, and would later apply its own entries in place of the successor's entries.
 func (l *observedTransport) SetHeartbeatHandler(handle func(raft.RPC)) {
 	l.Transport.SetHeartbeatHandler(func(rpc raft.RPC) {
 		if a, ok := rpc.Command.(*raft.AppendEntriesRequest); ok {
@@ -192,14 +192,14 @@ func (l *observedTransport) leaderAfter(after uint64) (id, addr string, ok bool)
 	return l.leader.id, l.leader.addr, l.leader.term > after
 }
 
-// AppendEntriesPipeline implements raft.Transport. Pipelines are disabled; see
-// newObservedTransport. They would also bypass the silencing of a leader whose disk hangs.
+// AppendEntriesPipeline implements raft.Transport. Pipelines are disabled; see newObservedTransport. A pipeline
+// would also bypass AppendEntries, which stops a leader from sending while its disk hangs.
 func (*observedTransport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
 	return nil, raft.ErrPipelineReplicationNotSupported
 }
 
-// TimeoutNow implements raft.Transport. It requests that a member take over leadership. Raft does
-// not wait for this call on shutdown, so the store does.
+// TimeoutNow implements raft.Transport. It requests that a member take over leadership. On shutdown, raft does
+// not wait for this call to return, so the store waits for it instead.
 func (l *observedTransport) TimeoutNow(id raft.ServerID, target raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
 	if !l.handOvers.enter() {
 		return errors.New("the store is closed")

@@ -19,8 +19,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// callTimeout limits a call into raft whose context has no deadline. Raft responds within its lease
-// unless the disk hangs.
+// callTimeout limits a call into raft whose context has no deadline. Raft responds within the leader lease
+// timeout unless the disk hangs.
 const callTimeout = 30 * time.Second
 
 // Propose commits changes as one log entry and returns once this member has applied it. After a nil

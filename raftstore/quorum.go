@@ -14,7 +14,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// responsePollInterval is how often the leader checks for a response that takes one round trip.
+// responsePollInterval is how often the leader checks whether a member has responded. It is short, because the
+// response takes only one round trip.
 const responsePollInterval = time.Millisecond
 
 // RemoveMember removes a member from the raft group, unless [Group.Removable] returns an error. A
@@ -76,9 +77,9 @@ func checkRemoval(members []Member, answered map[string]bool, ids []string, name
 // Quorum returns the size of a majority of voters.
 func Quorum(voters int) int { return voters/2 + 1 }
 
-// TransferLeadership transfers leadership to the first candidate that responds and is up to date.
-// Without candidates, any voter qualifies. It returns once this member has stepped down. It returns
-// FailedPrecondition if no candidate can take over. In that case no write was delayed.
+// TransferLeadership transfers leadership to the first candidate, in ID order, that responds and is up to date.
+// If no candidates are given, every other voter is a candidate. It returns once this member has stepped down.
+// It returns FailedPrecondition if no candidate can take over. In that case no write was delayed.
 func (g *Group) TransferLeadership(ctx context.Context, candidates ...string) error {
 	const what = "transfer leadership"
 	others := slices.DeleteFunc(g.Members(), func(m Member) bool {
@@ -87,7 +88,7 @@ func (g *Group) TransferLeadership(ctx context.Context, candidates ...string) er
 	if len(others) == 0 {
 		return fmt.Errorf("%s: there is no other voting manager: %w", what, errdefs.ErrFailedPrecondition)
 	}
-	// Raft would pick the longest log, but in an idle cluster a dead member's log is just as long.
+	// Raft would pick the member with the longest log, but in an idle cluster a dead member's log is just as long.
 	var next Member
 	err := g.probe(ctx, what, func(answered map[string]bool) error {
 		var names []string
@@ -110,8 +111,9 @@ func (g *Group) TransferLeadership(ctx context.Context, candidates ...string) er
 // probe sends heartbeats and waits until check accepts the set of members that responded with an
 // up-to-date log. After one second it returns check's error.
 //
-// Reachable is not a sufficient test: it includes members that just died or whose disk hangs. The commit
-// index is not sufficient either: it stops advancing if the quorum needs a member whose disk hangs.
+// Reachable is not a sufficient test: it includes members that just died or whose disk hangs. Comparing a
+// member's log with the commit index is not sufficient either. If the quorum needs a member whose disk hangs,
+// the commit index stops advancing, so that member appears up to date.
 func (g *Group) probe(ctx context.Context, what string, check func(answered map[string]bool) error) error {
 	s := g.store
 	began, last := time.Now(), s.raft.LastIndex()

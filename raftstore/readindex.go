@@ -12,8 +12,8 @@ import (
 // member acknowledged before the call. It writes nothing and costs one round trip to a quorum,
 // shared by concurrent calls. Errors are Unavailable.
 //
-// This is the read index algorithm from section 6.4 of Ongaro's dissertation. It need not wait for
-// entries to be applied, because a write is acknowledged only after it is applied.
+// This is the read index algorithm from section 6.4 of Ongaro's dissertation. Unlike that algorithm, it does
+// not wait for entries to be applied, because a write is acknowledged only after it is applied.
 func (s *Store) VerifyLeader(ctx context.Context) error {
 	term, _ := s.lead.get()
 	read := s.observedTransport.acks.reads.Add(1)

@@ -12,8 +12,8 @@ const (
 	recentBytes   = 8 << 20
 )
 
-// recentLog caches the newest log entries in memory. The state machine and the replication to each
-// follower read them right after they are stored.
+// recentLog caches the newest log entries in memory. These entries are read right after they are stored, by the
+// state machine and once for each follower.
 type recentLog struct {
 	raft.LogStore
 

@@ -38,14 +38,14 @@ func (l watchedLog) StoreLogs(entries []*raft.Log) error {
 
 // stall tracks whether the disk hangs.
 type stall struct {
-	// onlyVoter reports whether this member is the only voter, so that no other member could take over. Such
-	// a leader does not step down, because stepping down would only add to its load.
+	// onlyVoter reports whether this member is the only voter, so that no other member could take over. The
+	// only voter does not step down during a hung write, because that would only add to its load.
 	onlyVoter func() bool
 
 	mu      sync.Mutex
 	err     error         // nil, errStalled, or errOverdue for the only voter
 	began   chan struct{} // closed while err is set
-	changed wait.Signal   // signaled when err becomes errStalled and when it no longer is
+	changed wait.Signal   // signaled when err changes to or from errStalled
 }
 
 func newStall(onlyVoter func() bool) *stall {
@@ -87,7 +87,8 @@ func (s *stall) set(err error) {
 	}
 }
 
-// now returns a channel that is closed when a write hangs, and an error while one does.
+// now returns a channel that is closed when a write starts to hang. It also returns an error if a write is
+// hanging at the moment.
 func (s *stall) now() (began <-chan struct{}, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

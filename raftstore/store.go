@@ -61,8 +61,8 @@ type Store struct {
 const maxInFlightBytes = 8 << 20
 
 // Open recovers a member from disk and starts it. A member without state waits until it is bootstrapped or
-// added by a leader. Call Run next. The member cannot become the leader without Run, and Run closes the store
-// when it returns.
+// added by a leader. Call Run next. The member can become the leader only while Run is running. Run closes the
+// store when it returns.
 func Open(ctx context.Context, c Config) (*Store, error) {
 	notify := make(chan bool, 16)
 	rc, err := c.raftConfig(notify)

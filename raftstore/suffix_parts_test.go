@@ -50,8 +50,8 @@ func describeLog(t *testing.T, l raft.LogStore) (all string) {
 	return all
 }
 
-// TestSuffix checks that entries marked for replacement stay until they are replaced, whatever
-// operation follows. The disk never has a gap, or an older entry after a newer one.
+// TestSuffix checks that entries marked for replacement stay until they are replaced, whatever operation
+// follows. The log on disk never has a gap, and an older entry never follows a newer one.
 func TestSuffix(t *testing.T) {
 	tests := []struct {
 		name         string

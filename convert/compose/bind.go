@@ -74,8 +74,8 @@ func looksLikeData(path, target string) bool {
 	return target == "/data" || strings.HasPrefix(target, "/var/lib/") || findInTree(path, isDatabase) != ""
 }
 
-// checkConfidential checks for confidential files that should not be stored in a config, which is
-// not protected like a secret.
+// checkConfidential reports confidential files in the source of a relative bind. The source is stored as a
+// config, which is not protected like a secret.
 func checkConfidential(p *project, v value, source string) {
 	root := p.Abs(source)
 	for _, secret := range p.Root().Get("secrets").Entries() {

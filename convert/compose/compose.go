@@ -28,8 +28,8 @@ type Options struct {
 	Environ, EnvFiles []string
 	// Profiles lists the active profiles; "*" activates all. The default is $COMPOSE_PROFILES.
 	Profiles []string
-	// BindHost mounts relative binds as host paths on the nodes instead of config trees. As in docker
-	// compose, the missing source of any bind in the short syntax is created.
+	// BindHost mounts relative binds as host paths on the nodes instead of config trees. With BindHost, as in
+	// docker compose, a bind in the short syntax creates its source if the source is missing.
 	BindHost bool
 	// SkipInterpolation leaves variables unexpanded. It is intended for [Config].
 	SkipInterpolation bool
@@ -50,8 +50,8 @@ type Stack struct {
 	// Objects.
 	UnmountedExternal []string
 
-	// declarations holds the values that declare objects and ports, by the managers' term for them, such as
-	// "service shop_web" or "port 80/tcp".
+	// declarations holds the values that declare objects and ports. Each key is the name that the managers use
+	// in their messages, such as "service shop_web" or "port 80/tcp".
 	declarations map[string]value
 }
 
@@ -76,8 +76,8 @@ func Load(ctx context.Context, o Options) (*Stack, error) {
 const anyStack = "STACK"
 
 // Config merges compose files into a single file that can be used in place of the first input file. It
-// validates like [Load], but does not require the files that services refer to or the content of secrets. With
-// SkipInterpolation it validates only the keys.
+// validates like [Load], except that the content of secrets and the files that services refer to may be
+// missing. With SkipInterpolation it validates only the keys.
 func Config(ctx context.Context, o Options) (merged []byte, warnings []string, err error) {
 	m, err := load(ctx, o, 0)
 	if err != nil {

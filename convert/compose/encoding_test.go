@@ -26,7 +26,7 @@ func TestFilesInEveryForm(t *testing.T) {
 	}
 }
 
-// compose-go opens the files of an included project itself.
+// compose-go opens the files of an included project itself, so muster cannot convert their encoding.
 func TestIncludedFilesAreReadOrTheCauseIsNamed(t *testing.T) {
 	plain := files{"compose.yaml": "include: [sub/x.yaml]", "sub/x.yaml": withEnvironment("A: $A, B: $B"), "sub/.env": "A=é\nB=2\n"}
 	for _, file := range []string{"sub/x.yaml", "sub/.env"} {

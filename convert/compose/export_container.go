@@ -132,7 +132,7 @@ func (e *exporter) mounts(c *clusterpb.ContainerSpec) (volumes, tmpfs, ofPod []a
 			out["type"], out["source"] = "bind", b.GetSource()
 			out["bind"] = mapping{"propagation": b.GetPropagation(), "recursive": b.GetRecursion(), "create_host_path": b.GetCreateSource()}
 		case *clusterpb.Mount_Tmpfs:
-			if len(from.Tmpfs.GetOptions()) > 0 { // the long syntax has no key for them
+			if len(from.Tmpfs.GetOptions()) > 0 { // the long syntax has no key for tmpfs options
 				tmpfs = append(tmpfs, shortTmpfs(m))
 				continue
 			}
@@ -178,8 +178,7 @@ func (e *exporter) volumeMount(m *clusterpb.VolumeMount) mapping {
 	return out
 }
 
-// changedEntries returns the entries of the first map that are missing from base or have a different
-// value there.
+// changedEntries returns the entries of the first map that base either lacks or stores with a different value.
 func changedEntries(all, base map[string]string) map[string]string {
 	all = maps.Clone(all)
 	maps.DeleteFunc(all, func(key, s string) bool {

@@ -19,7 +19,7 @@ import (
 	"github.com/muster/muster/proto/file"
 )
 
-// roundTrip exports objects, checks that the file loads as the same, and returns it.
+// roundTrip exports objects, checks that loading the file yields the same objects, and returns the file.
 func roundTrip(t *testing.T, objects *clusterpb.ObjectSet) string {
 	t.Helper()
 	text, trees, err := compose.Export("s", objects)

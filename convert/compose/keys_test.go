@@ -111,8 +111,8 @@ func TestKeysHaveTheirEffect(t *testing.T) {
 	}
 }
 
-// variations returns an iterator that modifies the tree before each iteration. It first removes each
-// occurrence of the key, then sets it to another value, and finally restores it.
+// variations returns an iterator that modifies the tree before each iteration. For each occurrence of the key
+// in turn, it removes the key, then sets the key to another value, and finally restores it.
 func variations(tree any, path []string) func(yield func() bool) {
 	return func(yield func() bool) {
 		key := path[len(path)-1]
@@ -269,7 +269,7 @@ networks: {default: {ipam: {options: {a: b}}}}`))
 	}
 }
 
-// mergePlainRows returns the rows with all supported keys that have no note in one leading row.
+// mergePlainRows merges all rows of supported keys without a note into one row, and puts that row first.
 func mergePlainRows(rows []keys.Row) []keys.Row {
 	plain := keys.Row{Verdict: keys.Works}
 	var others []keys.Row

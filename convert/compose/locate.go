@@ -28,14 +28,15 @@ var keyOfFlag = map[string]string{
 	"--metric-server": "x-muster.autoscale.metric.server", "--metric-target": "x-muster.autoscale.metric.target",
 }
 
-// keyOfNoun holds the key of a service or network for each noun that starts a message about that key.
+// keyOfNoun maps the noun that starts a message to the service or network key that the message is about.
 var keyOfNoun = map[string]string{
 	"image": "image", "port": "ports", "network": "networks", "alias": "networks", "address": "networks", "subnet": "ipam.config",
 	"secret": "secrets", "config": "configs", "volume": "volumes", "mount": "volumes", "depends": "depends_on", "dependency": "depends_on",
 }
 
 var (
-	// flagPattern also matches quoted text, which is a user's value or a complete command and stays unchanged.
+	// flagPattern also matches quoted text, so that flags inside quotes are not replaced. Quoted text is a
+	// user's value or a complete command.
 	flagPattern   = regexp.MustCompile(`"(?:\\.|[^"\\])*"|\B--[a-z-]+`)
 	objectPattern = regexp.MustCompile(`\b(service|network|volume|secret|config|port) "?([\w./-]*\w)`)
 )
@@ -61,8 +62,8 @@ func (s *Stack) Locate(message string) string {
 	return WithKeys(message)
 }
 
-// keyIn returns the key of an object that a message is about, or else the object. The last flag in a message is its
-// remedy, so it takes precedence over earlier flags and over nouns.
+// keyIn returns the object's key that a message is about, or the object itself if no key matches. The last flag
+// in a message is the suggested remedy, so it takes precedence over earlier flags and over nouns.
 func keyIn(object value, message string) value {
 	var paths []string
 	for _, flag := range slices.Backward(flagPattern.FindAllString(message, -1)) {

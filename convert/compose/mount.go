@@ -96,7 +96,7 @@ func readTmpfs(v value) *clusterpb.Mount {
 	for option := range strings.SplitSeq(options, ",") {
 		switch key, s, _ := strings.Cut(option, "="); key {
 		case "", "defaults":
-		case "noexec", "nosuid", "nodev": // the defaults, which need only override an earlier option
+		case "noexec", "nosuid", "nodev": // these are the defaults, so they only cancel an earlier option
 			t.Options = slices.DeleteFunc(t.GetOptions(), func(earlier string) bool { return "no"+earlier == key })
 		case "ro", "rw":
 			m.ReadOnly = key == "ro"

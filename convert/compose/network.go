@@ -29,8 +29,8 @@ func declareNetworks(p *project) (networks []*clusterpb.NetworkSpec) {
 }
 
 func readNetwork(p *project, v value) *clusterpb.NetworkSpec {
-	// Accept the bridge driver, but ignore it: the file's author wants the services to reach each other, on
-	// whichever nodes they run.
+	// Accept the bridge driver, but ignore it: the file's author wants the services to reach each other,
+	// regardless of which nodes they run on.
 	get(v.Get("driver"), oneOf(docker.DriverOverlay, docker.DriverBridge))
 	n := &clusterpb.NetworkSpec{
 		Name:       p.objectName(v),
@@ -100,7 +100,7 @@ func readNetworkMode(v value) []*clusterpb.AttachmentSpec {
 	return nil
 }
 
-// addAlias adds an implicit alias, unless the network is predefined and so has no name resolution.
+// addAlias adds an implicit alias. It skips predefined networks, which have no name resolution.
 func addAlias(a *clusterpb.AttachmentSpec, alias string) {
 	known := slices.ContainsFunc(a.GetAliases(), func(old string) bool { return strings.EqualFold(old, alias) })
 	if alias != "" && !known && !network.IsPredefined(a.GetNetwork()) {

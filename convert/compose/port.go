@@ -24,7 +24,8 @@ func readPorts(service value) (ports []*clusterpb.Port) {
 			ports = append(ports, p)
 		}
 	}
-	// Docker also discards these ports. An allow list would be lost with them, so that case remains an error.
+	// As in Docker, ports are discarded if network_mode is host or none. If a port has an allow list, the ports
+	// are kept so that validation fails. Otherwise the restriction would be lost silently.
 	restricted := slices.ContainsFunc(ports, func(p *clusterpb.Port) bool { return len(p.GetAllow()) > 0 })
 	if mode := service.Get("network_mode").Text(); network.IsPredefined(mode) && len(ports) > 0 && !restricted {
 		list.Warnf("ignored: no ports are published with network_mode %s; remove them", mode)

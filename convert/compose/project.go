@@ -20,7 +20,7 @@ type project struct {
 	*model.Model
 	name     string
 	bindHost bool
-	// checkOnly is set if the objects are discarded. The files that they refer to then need not exist.
+	// checkOnly is set if the objects are discarded. In that case, the files that the objects refer to may be missing.
 	checkOnly bool
 	// workloads holds the services and jobs by key.
 	workloads map[string]value
@@ -55,7 +55,7 @@ func (p *project) translate() *Stack {
 	}
 }
 
-// canSkip reports whether err is about a file that cannot be read and that the translation does not need.
+// canSkip reports whether err is a read error for a file that the translation does not need.
 func (p *project) canSkip(err error) bool {
 	_, unreadable := errors.AsType[*fs.PathError](err)
 	return unreadable && p.checkOnly

@@ -84,7 +84,7 @@ func when(condition bool, v any) any {
 	return nil
 }
 
-// userLabels returns labels without the ones that a deploy adds.
+// userLabels returns the labels, except those that a deploy adds.
 func userLabels(labels map[string]string) map[string]string {
 	labels = maps.Clone(labels)
 	delete(labels, stack.Label)

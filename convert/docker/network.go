@@ -152,8 +152,8 @@ func networks(list []*clusterpb.AttachmentSpec) (out []NetworkAttachment) {
 	return out
 }
 
-// virtualIPs returns the VIPs that the service's name resolves to. Each is a single-address prefix,
-// because no other address of the subnet responds there.
+// virtualIPs returns the VIPs that the service's name resolves to. Each VIP is shown as a single-address prefix
+// (/32 or /128), because the service responds only at that address.
 func virtualIPs(s *clusterpb.Service) (out []swarm.EndpointVirtualIP) {
 	for _, a := range s.GetVirtual() {
 		if spec.VirtualIn(s, a.GetNetworkId()) != a {

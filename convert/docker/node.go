@@ -47,7 +47,8 @@ type NodeDescription struct {
 type EngineDescription struct {
 	swarm.EngineDescription
 	ContainerdVersion string `json:",omitempty"`
-	// MusterVersion is set in the Engine API, where EngineVersion is the equivalent version of Docker.
+	// MusterVersion is set only in Engine API responses, because there EngineVersion holds the equivalent
+	// Docker version.
 	MusterVersion string `json:",omitempty"`
 }
 

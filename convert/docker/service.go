@@ -11,8 +11,8 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// Service is a service. An update must specify Version.Index. ServiceStatus is Docker's field and
-// always empty, because it is used only in lists.
+// Service is a service. An update must specify Version.Index. Docker's ServiceStatus field is always empty
+// here, because it is used only in lists.
 type Service struct {
 	ID string
 	swarm.Meta
@@ -24,8 +24,8 @@ type Service struct {
 	JobStatus     *JobStatus           `json:",omitempty"`
 	// Pods is set by callers that have the tasks. See [PodsOf].
 	Pods []Pod `json:",omitempty"`
-	// AnonymousVolumes are the paths of the volumes that the images declare. They have the lifetime
-	// of each task.
+	// AnonymousVolumes are the paths of the volumes that the images declare. Each task gets its own volumes,
+	// which are removed with the task.
 	AnonymousVolumes []string `json:",omitempty"`
 	// PausedToZero is set if no task runs until the service is resumed.
 	PausedToZero bool `json:",omitempty"`

@@ -20,7 +20,7 @@ type Swarm struct {
 	Cluster *Cluster `json:",omitempty"` // nil unless this node is a manager
 }
 
-// Cluster has the only field of Docker's cluster info that a daemon has locally.
+// Cluster holds the cluster ID, the only field of Docker's cluster info that a daemon stores locally.
 type Cluster struct{ ID string }
 
 // SwarmOf returns s in Docker's shape. Managers are identified only by address.

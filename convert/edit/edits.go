@@ -15,9 +15,9 @@ import (
 // Spec is short for the service spec that all edits change.
 type Spec = clusterpb.ServiceSpec
 
-// Edits holds the spec changes from the flags of one command line. Removals are applied first, then the
-// edits that others build on, such as env files, and then the remaining flags in the order given. "--env-rm
-// A --env-add A=1" therefore has the same effect in any order.
+// Edits holds the spec changes from the flags of one command line. Removals are applied first, then the edits
+// that other edits depend on, such as env files, and then the remaining flags in the order given. "--env-rm A
+// --env-add A=1" therefore has the same effect in any order.
 type Edits struct {
 	fs     *pflag.FlagSet
 	update bool // true for "service update", false for "service create"
@@ -87,8 +87,8 @@ func (e *Edits) Apply(s *Spec) {
 	unset.restore(s)
 }
 
-// Missing returns an error if the last Apply did not find an item to remove. It covers only the lists
-// for which Docker reports this; Docker ignores it for most lists.
+// Missing returns an error if the last Apply did not find an item to remove. It covers only the lists for which
+// Docker reports a missing item. For most lists, Docker ignores a missing item.
 func (e *Edits) Missing() error {
 	return cmp.Or(e.missing...)
 }

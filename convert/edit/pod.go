@@ -108,8 +108,9 @@ func setKey(fs *pflag.FlagSet, field string) error {
 	return nil
 }
 
-// affectsTask reports whether an edit affects more than a single container. It checks which parts
-// of a spec the edit creates, because a value such as pid=private leaves no other trace.
+// affectsTask reports whether an edit affects more than a single container. It applies the edit to an empty
+// spec and checks which parts the edit creates. Comparing values would not work, because a setting such as
+// pid=private does not change any value.
 func affectsTask(edit func(*Spec)) bool {
 	s := &Spec{}
 	edit(s)

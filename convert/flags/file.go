@@ -57,7 +57,7 @@ func setFile(ref *clusterpb.FileReference, field string) (err error) {
 	case "gid":
 		ref.Gid, err = parseOwner(key, value)
 	case "mode":
-		// Require the leading 0. Without it, Docker reads the digits as decimal, which is never intended.
+		// Require the leading 0. Docker reads a mode without a leading 0 as decimal, which the user never intends.
 		n, err := strconv.ParseUint(value, 8, 32)
 		if err != nil || n > 0o777 || !strings.HasPrefix(value, "0") {
 			return errorf("mode %q: must be octal from 0 to 0777, with a leading 0, such as 0400", value)

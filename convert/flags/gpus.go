@@ -14,7 +14,7 @@ var GPUs = Kind[GPURequest]{"gpu-request", parseGPUs}
 
 // GPURequest requests a number of GPUs, or specific GPUs by name.
 type GPURequest struct {
-	// Kind is the kind in their CDI spec, such as nvidia.com/gpu.
+	// Kind is the CDI kind of the GPUs, such as nvidia.com/gpu.
 	Kind  string
 	Count int64
 	// Devices are fully qualified CDI names.

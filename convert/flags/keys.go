@@ -8,7 +8,7 @@ import (
 	mobyterm "github.com/moby/term"
 )
 
-// DefaultDetachKeys are Docker's.
+// DefaultDetachKeys are the same as in Docker.
 const DefaultDetachKeys = "ctrl-p,ctrl-q"
 
 // ParseKeys reads a sequence of keys such as [DefaultDetachKeys]; "" is none.

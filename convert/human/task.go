@@ -55,8 +55,8 @@ func TaskError(t *clusterpb.Task) string {
 		text = cmp.Or(t.GetStatus().GetMessage(), text)
 	}
 	text = strings.Join(strings.Fields(text), " ")
-	// The desired reason is omitted for a task that should still run, because it only records that
-	// the task waits for another one to exit.
+	// DesiredReason is omitted for a task that should still run. In that case it only records that the task
+	// waits for another task to exit.
 	explained := t.GetDesired() <= lifecycle.Running || t.GetStatus().GetState() < lifecycle.Failed && t.GetPreemptedBy() == ""
 	if reason := t.GetDesiredReason(); !explained && reason != "" {
 		if !strings.HasPrefix(reason, text) {

@@ -55,7 +55,7 @@ func (p layout) confinement(c docker.Confinement) {
 	}
 }
 
-// shares writes the limits other than plain resource amounts, as a section if there are any.
+// shares writes a section with the limits that are not plain resource amounts. It writes nothing if there are none.
 func (p layout) shares(r *docker.ResourceRequirements) {
 	var lines strings.Builder
 	layout{&lines}.eachShare(r)

@@ -37,8 +37,8 @@ func Diff(from, to docker.ServiceSpec) []Change {
 	return changes
 }
 
-// flatten maps the path of every set field to its text. A list is one value, because its elements
-// have no names. Containers are the exception.
+// flatten maps the path of every set field to its text. A list counts as one value, because its elements have
+// no names. The exception is the list of containers.
 func flatten(s docker.ServiceSpec) map[string]string {
 	leaves := make(map[string]string)
 	var visit func(path string, v reflect.Value)

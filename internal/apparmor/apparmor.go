@@ -12,8 +12,8 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// Default is the name of the default profile, which has the rules of Docker's. It has a name of its own, so that it
-// does not replace the profile of a Docker on the same host.
+// Default is the name of the default profile, which has the same rules as Docker's default profile. The name
+// differs, so that loading this profile does not replace Docker's profile on the same host.
 const Default = "muster-default"
 
 // kernel is the AppArmor interface of a host.
@@ -44,8 +44,8 @@ func (k kernel) loadDefault() (string, error) {
 	return Default, nil
 }
 
-// Ensure returns an error unless a process can be started with the named profile. It loads the default profile again
-// if it is missing, for example after aa-remove-unknown. An empty name needs no profile.
+// Ensure returns an error unless a process can be started with the named profile. It reloads the default
+// profile if that profile is missing, for example after aa-remove-unknown. An empty name needs no profile.
 func Ensure(name string) error { return hostKernel().ensure(name) }
 
 func (k kernel) ensure(name string) error {

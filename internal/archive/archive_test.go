@@ -183,8 +183,8 @@ func TestTruncatedArchivesAreRejected(t *testing.T) {
 	}
 }
 
-// nextClockTick returns a time that is after all past changes and not after any future change, according to
-// the file system's coarse clock.
+// nextClockTick returns a time that separates past from future changes on the file system's coarse clock. Past
+// changes are before that time, and future changes are at or after it.
 func nextClockTick(t *testing.T) time.Time {
 	t.Helper()
 	dir, now := t.TempDir(), time.Now()
@@ -206,7 +206,8 @@ func TestTwoPasses(t *testing.T) {
 	since := nextClockTick(t)
 	must(t, Extract(t.Context(), writeArchive(t, WriteBase, from, since), base, ""))
 
-	// Directories change places, and a file keeps its size and modification time.
+	// Move a directory to the former name of another directory, and change a file but keep its size and
+	// modification time.
 	must(t, os.Rename(at("a"), at("c")), os.Rename(at("b"), at("a")), os.Remove(at("gone")), put(from, "new", "new"),
 		put(from, "sly", "after!"), os.Chtimes(at("sly"), long, long))
 	if err := Extract(t.Context(), writeArchive(t, Write, from, since.Add(time.Hour)), t.TempDir(), t.TempDir()); !errors.Is(err, ErrNoBase) {
@@ -237,8 +238,9 @@ func TestWalkDoesNotFollowSwappedInSymlink(t *testing.T) {
 	}
 }
 
-// BenchmarkSecondPass measures the work of a move while tasks are stopped, excluding network and
-// flush. It uses 256 MiB in 2,048 files, with and without a first pass that copied them all.
+// BenchmarkSecondPass measures the work that a volume move does while tasks are stopped, excluding the network
+// transfer and the disk flush. It uses 256 MiB in 2,048 files, and runs both with and without a first pass that
+// has copied all files.
 func BenchmarkSecondPass(b *testing.B) {
 	from, base, since := b.TempDir(), b.TempDir(), time.Now().Add(time.Hour)
 	for i := range 2048 {

@@ -10,9 +10,9 @@
 // attribute that they write is security.capability, and they walk by path, which a running
 // container can redirect.
 //
-// [Write] and [Extract] copy a whole volume into a new directory. [Root] copies files out of and
-// into a tree that is in use, for "muster cp", and preserves less metadata. These need Linux.
-// [PackPortable] and [UnpackPortable] are the local side of "muster cp" on other systems.
+// [Write] and [Extract] copy a whole volume into a new directory. [Root] copies files out of and into a tree
+// that is in use, for "muster cp", and preserves less metadata. All three need Linux. [PackPortable] and
+// [UnpackPortable] are the local side of "muster cp" on other systems.
 //
 // # Two passes
 //

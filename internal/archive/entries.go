@@ -31,8 +31,8 @@ type UnpackOptions struct {
 	// Confine restricts an archive that may be hostile. The archive may write only to this name or below
 	// it; "." allows any name. If Confine is set, setuid and setgid bits are dropped.
 	Confine string
-	// FollowLinks follows symbolic links in the directories of an entry's name, if the destination is a Root's top
-	// directory. They are resolved within the Root.
+	// FollowLinks follows symbolic links in the parent directories of an entry. It applies only if the
+	// destination is a Root's top directory. The links are resolved within the Root.
 	FollowLinks bool
 }
 

@@ -31,8 +31,8 @@ const (
 )
 
 // Extract extracts an archive into dir and reads r to EOF. dir must be empty and inaccessible to other
-// processes, and must be discarded after an error. base is "", or the directory into which a WriteBase
-// archive was extracted. It must be on the same file system as dir.
+// processes, and must be discarded after an error. base is "", or the directory into which a WriteBase archive
+// was extracted. base must be on the same file system as dir.
 //
 // Nothing outside dir is modified. Entries are created only in directories that this call created,
 // and a directory is never replaced, so no path goes through a link.

@@ -133,8 +133,8 @@ func (u portableUnpacker) add(ctx context.Context, h *tar.Header, content io.Rea
 const maxPortableName = 4095
 
 // openParent validates an archive name and opens its directory. If create is set, it creates missing
-// directories. It checks each path element, because os.Root follows links that stay in the root but
-// leave Confine.
+// directories. It checks each path element, because os.Root would follow a link that stays inside the root but
+// points outside the Confine directory.
 func (u portableUnpacker) openParent(name string, create bool) (parent *os.Root, clean string, err error) {
 	if clean, err = u.checkName(name); err != nil {
 		return nil, "", err

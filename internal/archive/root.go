@@ -83,8 +83,8 @@ func (r Root) ReadFile(path string, limit int64) ([]byte, error) {
 
 var errKernelFile = errors.New("files of /proc and /sys are not copied")
 
-// isKernelFile reports whether a file belongs to procfs, sysfs or a cgroup file system. The daemon runs as
-// the node's root user, so through such a file it would have more access than the container is allowed.
+// isKernelFile reports whether a file belongs to procfs, sysfs or a cgroup file system. The daemon runs as the node's
+// root user, so accessing such a file on a container's behalf would grant more access than the container is allowed.
 func isKernelFile(fd int) bool {
 	var st unix.Statfs_t
 	if unix.Fstatfs(fd, &st) != nil {
@@ -97,8 +97,8 @@ func isKernelFile(fd int) bool {
 	return false
 }
 
-// maxLinked limits the number of hard-linked files that Pack tracks, because a container can create
-// any number. A file that is no longer tracked is written again under its next name.
+// maxLinked limits the number of hard-linked files that Pack tracks, because a container can create any number.
+// If an untracked file appears under another name, its content is written again.
 const maxLinked = 16 << 10
 
 // Pack writes the file or directory at path as an archive whose top-level entry has the given name. If

@@ -16,10 +16,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Unpack adds the files of an archive to a directory, and reads the input to EOF. Each file appears
-// atomically. Existing directories keep their attributes, and a file and a directory never replace
-// each other. Devices and extended attributes are omitted. Symbolic links below dir are not
-// followed without opts.FollowLinks, because any process may have created them.
+// Unpack adds the files of an archive to a directory, and reads the input to EOF. Each file appears atomically.
+// Existing directories keep their attributes, and a file and a directory never replace each other. Devices and
+// extended attributes are omitted. Symbolic links below dir are followed only if opts.FollowLinks is set,
+// because any process may have created them.
 func (r Root) Unpack(ctx context.Context, in io.Reader, dir string, opts UnpackOptions) error {
 	top, err := r.open(dir+"/", true)
 	if err != nil {

@@ -41,9 +41,8 @@ func Write(w io.Writer, dir string, since time.Time) error {
 	})
 }
 
-// WriteBase writes an archive of the files in dir that have not changed since a time,
-// named by their stamps. That time must be further in the past than the resolution of
-// the file system's timestamps.
+// WriteBase writes an archive of the files in dir that have not changed since a time, named by their stamps.
+// That time must lie in the past by more than the resolution of the file system's timestamps.
 func WriteBase(w io.Writer, dir string, since time.Time) error {
 	out := newWriter(w)
 	return out.all(dir, func(e *entry) error {

@@ -9,9 +9,9 @@ const Ready = "ready\n"
 // Config is the builder's configuration. The daemon writes it to the builder's standard input as JSON. The builder
 // exits when that input ends, so it never outlives the daemon.
 type Config struct {
-	// Name identifies the builder among those of the node.
+	// Name distinguishes the builder from the node's other builders.
 	Name string
-	// Restricted marks the builder of a user who is not an admin. It has no access to the host.
+	// Restricted marks the builder of a user who is not an admin. Such a builder has no access to the host.
 	Restricted bool
 	// StateDir holds the cache's metadata and the build history. RunDir holds sockets and the mounts of RUN steps.
 	StateDir, RunDir string

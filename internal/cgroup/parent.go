@@ -15,7 +15,7 @@ import (
 )
 
 // Parent is the parent of the containers' cgroups. It is either an absolute path, which selects runc's cgroupfs
-// driver, or the name of a slice, which selects its systemd driver.
+// driver, or the name of a slice, which selects runc's systemd driver.
 type Parent string
 
 // The default parents. Earlier releases used DefaultPath on every host.
@@ -82,8 +82,9 @@ func (p Parent) Path(id string) string {
 	return path.Join(p.Outer(id), scope(id))
 }
 
-// Outer returns the path of the cgroup that counts a container's events, and that remains after its last process has
-// exited. systemd removes an empty scope immediately, so each scope is the only child of a slice.
+// Outer returns the path of the cgroup that counts a container's events. This cgroup remains after the
+// container's last process has exited. systemd removes an empty scope immediately, so each scope is wrapped in
+// a slice of its own, and that slice is the outer cgroup.
 func (p Parent) Outer(id string) string {
 	if !p.IsSlice() {
 		return path.Join(p.Dir(), id)
@@ -128,8 +129,9 @@ func (p Parent) slice(id string) string {
 
 func scope(id string) string { return scopePrefix + "-" + escape(id) + ".scope" }
 
-// escape converts a container's ID to part of a unit name. A dash would nest slices, and runc would create a slice
-// instead of a scope for a sidecar named "slice". An ID has no underscores, and no dot next to a dot or a dash.
+// escape converts a container's ID to part of a unit name. Dashes are replaced because they would nest slices.
+// Dots are replaced because, for a sidecar named "slice", runc would create a slice instead of a scope. The
+// conversion is reversible, because an ID has no underscores, and no dot next to a dot or a dash.
 func escape(id string) string { return strings.NewReplacer("-", "__", ".", "_").Replace(id) }
 
 func unescape(name string) string { return strings.NewReplacer("__", "-", "_", ".").Replace(name) }

@@ -25,7 +25,7 @@ type deviceWeight struct {
 	Weight uint64
 }
 
-// readShares reads the shares of a cgroup. Those of a missing controller have their defaults.
+// readShares reads the shares of a cgroup. If a controller is missing, its shares get their default values.
 func readShares(dir string) shares {
 	s := shares{memoryLow: memoryLow(dir), cpuWeight: number(read(dir, "cpu.weight"), defaultWeight), ioWeight: defaultWeight}
 	weights := read(dir, "io.bfq.weight") // runc prefers this file
@@ -36,7 +36,7 @@ func readShares(dir string) shares {
 	for line := range strings.Lines(weights) {
 		device, value, _ := strings.Cut(line, " ")
 		weight := number(value, defaultWeight)
-		if isBFQ && weight > defaultWeight { // systemd maps 100 to 10,000 onto BFQ's 100 to 1,000
+		if isBFQ && weight > defaultWeight { // systemd maps its range 100–10,000 onto BFQ's range 100–1,000
 			weight = defaultWeight + (weight-defaultWeight)*11
 		}
 		if device == "default" {

@@ -32,12 +32,13 @@ func (p Parent) Place(s *specs.Spec, id string, stop Stop) {
 	p.KeepLimits(s.Linux.Resources)
 
 	properties := map[string]string{
-		// Units stop in reverse order: the daemon evacuates the node first, and the network goes down last.
+		// Units stop in reverse start order. The daemon therefore evacuates the node before the containers
+		// stop, and the network goes down after them.
 		"Before":      "['muster.service']",
 		"After":       "['network.target', 'remote-fs.target']",
 		"KillSignal":  fmt.Sprintf("int32 %d", stop.Signal),
 		"CollectMode": "'inactive-or-failed'",
-		// runc overrides this if there is a pids limit. Otherwise DefaultTasksMax would apply.
+		// Unlimited, so that systemd's DefaultTasksMax does not apply. runc overrides this if there is a pids limit.
 		"TasksMax": fmt.Sprintf("uint64 %d", uint64(math.MaxUint64)),
 	}
 	if stop.Grace >= 0 { // to systemd, 0 can mean no timeout
@@ -53,8 +54,8 @@ func (p Parent) Place(s *specs.Spec, id string, stop Stop) {
 	}
 }
 
-// KeepLimits makes runc pass a swap limit of zero to systemd. Otherwise runc only writes it to the cgroup, and the
-// next daemon-reload removes it.
+// KeepLimits makes runc pass a swap limit of zero to systemd. Otherwise runc only writes the limit to the
+// cgroup, and the next daemon-reload removes the limit.
 func (p Parent) KeepLimits(r *specs.LinuxResources) {
 	if m := r.Memory; p.IsSlice() && m != nil && m.Limit != nil && m.Swap != nil && *m.Swap == *m.Limit {
 		r.Unified = map[string]string{"memory.swap.max": "0"}

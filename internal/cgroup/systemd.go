@@ -10,7 +10,7 @@ import (
 	godbus "github.com/godbus/dbus/v5"
 )
 
-// callTimeout is runc's timeout for a job of systemd.
+// callTimeout is the timeout for a systemd job. runc uses the same value.
 const callTimeout = 30 * time.Second
 
 // units controls systemd's units.
@@ -23,8 +23,8 @@ type units interface {
 	stop(ctx context.Context, name string) error
 }
 
-// bus implements units over D-Bus. Like runc, it connects for each operation. An open connection would receive a
-// signal for each job on the host.
+// bus implements units over D-Bus. Like runc, it connects for each operation. A connection that stayed open
+// would receive a D-Bus signal for every systemd job on the host.
 type bus struct{}
 
 func (bus) start(ctx context.Context, slice string) error {
@@ -73,7 +73,7 @@ func connected(ctx context.Context, operation string, do func(context.Context, *
 	return nil
 }
 
-// ignore returns nil if err is the named error of systemd.
+// ignore returns nil if err is the systemd error with the given name.
 func ignore(err error, name string) error {
 	if e, ok := errors.AsType[godbus.Error](err); ok && e.Name == "org.freedesktop.systemd1."+name {
 		return nil

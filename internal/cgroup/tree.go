@@ -10,7 +10,7 @@ import (
 	"github.com/coreos/go-systemd/v22/dbus"
 )
 
-// Tree manages the cgroups above those that runc creates. With cgroup v1 its methods have no effect.
+// Tree manages the ancestors of the cgroups that runc creates. With cgroup v1 its methods have no effect.
 type Tree struct {
 	root   string
 	parent Parent
@@ -23,7 +23,8 @@ func NewTree(root string, parent Parent) Tree { return Tree{root: root, parent: 
 // protecting serializes the updates of a parent's memory.low, which tasks and standalone containers share.
 var protecting sync.Mutex //nolint:gochecknoglobals // it guards a file of the host
 
-// Create creates the slice for a container's scope. It replaces the slice of an earlier run, with its counters.
+// Create creates the slice for a container's scope. It first removes any slice from an earlier run, which
+// resets the counters.
 func (t Tree) Create(ctx context.Context, id string) error {
 	if !t.parent.IsSlice() {
 		return nil
@@ -35,13 +36,14 @@ func (t Tree) Create(ctx context.Context, id string) error {
 }
 
 // Propagate applies the settings of a container's cgroup that depend on its ancestors. Weights are relative to a
-// cgroup's siblings, and the memory.low of each ancestor caps the cgroup's own. Call Propagate after runc has created
-// or updated the cgroup.
+// cgroup's siblings, so they must be copied to the container's slice. The memory.low of each ancestor caps the
+// container's memory.low, so the ancestors need it too. Call Propagate after runc has created or updated the cgroup.
 func (t Tree) Propagate(ctx context.Context, id string) error {
 	own := readShares(filepath.Join(t.root, t.parent.Path(id)))
 	outer := readShares(filepath.Join(t.root, t.parent.Outer(id)))
 	if !own.equal(outer) {
-		// runc does not pass I/O weights to systemd, so the scope needs them too, or a daemon-reload resets them.
+		// runc does not pass I/O weights to systemd, so set them on the scope too. Otherwise a daemon-reload
+		// would reset them.
 		if err := t.units.set(ctx, own.properties(), t.parent.slice(id), scope(id)); err != nil {
 			return err
 		}
@@ -71,7 +73,7 @@ func (t Tree) Remove(ctx context.Context, id string, remove func() error) error 
 	return t.protect(ctx)
 }
 
-// protect sets the parent's memory.low to the sum of its children's.
+// protect sets the parent's memory.low to the sum of its children's memory.low values.
 func (t Tree) protect(ctx context.Context) error {
 	protecting.Lock()
 	defer protecting.Unlock()
@@ -86,7 +88,7 @@ func (t Tree) protect(ctx context.Context) error {
 	if t.parent.IsSlice() {
 		return t.units.set(ctx, []dbus.Property{property("MemoryLow", sum)}, string(t.parent))
 	}
-	if file := filepath.Join(dir, "memory.low"); exists(file) { // the root cgroup has none, and needs none
+	if file := filepath.Join(dir, "memory.low"); exists(file) { // the root cgroup has no memory.low and needs none
 		return os.WriteFile(file, []byte(strconv.FormatUint(sum, 10)), 0)
 	}
 	return nil

@@ -23,7 +23,7 @@ func TestParse(t *testing.T) {
 	}
 }
 
-// Every duration of Go keeps its meaning.
+// Every duration in Go's syntax keeps its meaning.
 func FuzzParse(f *testing.F) {
 	f.Add("1h30m")
 	f.Add("1.5d12h")

@@ -24,8 +24,8 @@ func (e invalidError) Unwrap() error { return e.error }
 // Invalidf returns an error that matches errdefs.ErrInvalidArgument and has exactly the given message.
 func Invalidf(format string, args ...any) error { return invalidError{fmt.Errorf(format, args...)} }
 
-// Line returns the message of err as one printable line, without error kind names that only repeat
-// the rest of the message.
+// Line returns the message of err as one printable line. It omits the name of an error kind if that name only
+// repeats the rest of the message.
 func Line(err error) string {
 	s := text.Printable(strings.Join(strings.Fields(err.Error()), " "))
 	for _, kind := range []error{

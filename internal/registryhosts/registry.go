@@ -29,7 +29,7 @@ type Registry struct {
 	// hosts lists the mirrors and then the registry, unless err reports an invalid configuration.
 	hosts []docker.RegistryHost
 	err   error
-	// throttled is set once the registry itself has rejected a request as excessive.
+	// throttled is set once the registry itself, not a mirror, has rate-limited a request.
 	throttled atomic.Pointer[throttledError]
 }
 
@@ -63,7 +63,7 @@ func (r *Registry) demote(host string) {
 	}
 }
 
-// endpoint returns h with a [transport].
+// endpoint returns h with its HTTP transport wrapped in a [transport].
 func (r *Registry) endpoint(h docker.RegistryHost, mirror bool) docker.RegistryHost {
 	client := *h.Client
 	client.Transport = &transport{next: client.Transport, registry: r, host: h.Host, mirror: mirror}
@@ -75,8 +75,9 @@ func resolverOf(hosts ...docker.RegistryHost) remotes.Resolver {
 	return docker.NewResolver(docker.ResolverOptions{Hosts: func(string) ([]docker.RegistryHost, error) { return hosts, nil }})
 }
 
-// Resolve tries one host after the other. If all fail, the error is the registry's, or a mirror's if the registry is
-// unreachable. containerd's own loop has no limit per host, and lets a dead mirror's error hide a rejected login.
+// Resolve tries one host after the other. If all hosts fail, it returns the registry's error, or a mirror's
+// error if the registry is unreachable. containerd's own loop is not used, because it has no timeout per host
+// and lets a dead mirror's error hide a rejected login.
 func (r *Registry) Resolve(ctx context.Context, ref string) (string, ocispec.Descriptor, error) {
 	hosts, err := r.Hosts()
 	parsed, errRef := image.Parse(ref)

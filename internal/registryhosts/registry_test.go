@@ -137,7 +137,7 @@ func push(ctx context.Context, r *Registry) error {
 	return content.Copy(ctx, w, strings.NewReader(data), layer.Size, layer.Digest)
 }
 
-// uploads accepts a layer, and passes the request to commit once it has read the layer.
+// uploads returns a handler that reads an uploaded layer and then passes the request to the commit handler.
 func uploads(commit http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		switch body, _ := io.ReadAll(r.Body); {

@@ -17,13 +17,14 @@ import (
 )
 
 const (
-	// ResponseTimeout is how long each host may take to resolve a name. It is containerd's limit for a response.
+	// ResponseTimeout is how long each host may take to resolve a name. It equals containerd's timeout for a response.
 	ResponseTimeout = 30 * time.Second
 	// connectTimeout limits the name lookup and the TCP handshake. It allows for one unresponsive DNS server.
 	connectTimeout = 10 * time.Second
 	// mirrorConnectTimeout replaces connectTimeout if another host can be tried.
 	mirrorConnectTimeout = 5 * time.Second
-	// demotionPeriod is how long an unresponsive mirror is tried after the registry instead of before it.
+	// demotionPeriod is how long an unresponsive mirror stays demoted. A demoted mirror is tried after the
+	// registry instead of before it.
 	demotionPeriod = time.Minute
 )
 
@@ -46,12 +47,12 @@ func (c *Client) Open(ctx context.Context, certsDir, name string, login credenti
 			user, secret = login.For(name, host)
 			return user, secret, nil
 		},
-		// containerd passes the default client first. The others are its copies with the settings of one host,
-		// which may include dial_timeout.
+		// containerd passes the default client first. Each later client is a copy of it with one host's
+		// settings. Those may include dial_timeout, so only the default client is changed.
 		UpdateClient: func(client *http.Client) error {
 			if t, ok := client.Transport.(*http.Transport); ok && isDefault {
-				// A cache fetches or scans a layer before it responds, and a registry verifies an uploaded one. The
-				// caller's stall timeout limits these requests.
+				// No response header timeout: a caching mirror fetches or scans a layer before it responds, and a
+				// registry verifies an uploaded layer first. The caller's stall timeout limits these requests.
 				t.DialContext, t.ResponseHeaderTimeout = c.connect, 0
 			}
 			isDefault = false
@@ -91,8 +92,8 @@ func (c *Client) isDemoted(mirror string) bool {
 	return ok && time.Since(at) < demotionPeriod
 }
 
-// bearer presents a token that the registry itself accepts. containerd's authorizer would send it to the
-// token server as a refresh token.
+// bearer presents a token that the registry itself accepts. containerd's authorizer cannot be used, because it
+// would send the token to the token server as a refresh token.
 type bearer struct{ host, token string }
 
 // Authorize adds the token, unless the registry has directed the request to another host.

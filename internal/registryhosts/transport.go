@@ -14,16 +14,18 @@ import (
 )
 
 const (
-	// maxAttempts limits the attempts of a throttled request. A per-second limit clears within them, a quota does not.
+	// maxAttempts limits the attempts of a throttled request. These attempts are enough to outlast a per-second
+	// rate limit, but not an exhausted quota.
 	maxAttempts = 3
 	// firstDelay is the delay before the second attempt, unless the registry requests a longer one.
 	firstDelay = 500 * time.Millisecond
-	// maxDelay is the longest Retry-After that a request waits for. A longer one is left to the caller.
+	// maxDelay is the longest Retry-After that a request waits for. If the registry requests a longer delay,
+	// the request fails.
 	maxDelay = 10 * time.Second
 )
 
-// throttledError replaces a response with status 429, or 503 with Retry-After. containerd would repeat the request
-// immediately, and drop the header.
+// throttledError replaces a response with status 429, or 503 with Retry-After. If containerd saw that response,
+// it would retry immediately and discard the Retry-After header.
 type throttledError struct {
 	status     int
 	retryAfter time.Duration
@@ -71,7 +73,7 @@ func (t *transport) send(request *http.Request) (*http.Response, error) {
 	response, err := t.next.RoundTrip(request)
 	if request.Context().Err() == nil && (os.IsTimeout(err) || errors.Is(err, syscall.EHOSTUNREACH)) {
 		t.registry.demote(t.host)
-		// containerd repeats a timeout four times, unless it is wrapped.
+		// Wrap the error. containerd would retry the request four times after an unwrapped timeout error.
 		return nil, fmt.Errorf("%s: %w", request.URL.Host, err)
 	}
 	if err != nil {

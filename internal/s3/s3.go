@@ -25,7 +25,7 @@ import (
 )
 
 const (
-	// maxResponseBytes limits one response, in bytes: a page has up to 1,000 keys of 1 KiB.
+	// maxResponseBytes limits one response, in bytes. A page of a listing has up to 1,000 keys of 1 KiB.
 	maxResponseBytes = 4 << 20
 	// maxObjectBytes limits a downloaded object. It is Amazon's limit for one PUT.
 	maxObjectBytes = 5 << 30

@@ -20,8 +20,8 @@ import (
 // A record consists of the marker, the key ID, the nonce, and the ciphertext with its tag. The nonce
 // is random, because raft can write the same index more than once. It is long enough never to repeat.
 const (
-	// marker cannot start valid msgpack, so a muster version without sealing cannot mistake a sealed
-	// log entry for a plaintext one.
+	// marker is never the first byte of valid msgpack, so a muster version without sealing cannot mistake a
+	// sealed log entry for a plaintext one.
 	marker     = 0xc1
 	idSize     = 8
 	headerSize = 1 + idSize

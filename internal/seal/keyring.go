@@ -6,9 +6,9 @@ import (
 	"sync/atomic"
 )
 
-// Keyring holds a node's data keys: the current key and, until all files are sealed with it,
-// earlier keys. A nil Key among them allows plaintext files. A nil or zero Keyring holds only the
-// nil Key. It is safe for concurrent use.
+// Keyring holds a node's data keys: the current key, and earlier keys until all files are sealed with the
+// current key. A nil Key among them allows plaintext files. A nil or zero Keyring holds only the nil Key. It is
+// safe for concurrent use.
 type Keyring struct{ keys atomic.Pointer[[]*Key] }
 
 // NewKeyring returns a keyring with those keys.

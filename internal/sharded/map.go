@@ -71,8 +71,8 @@ func (m Map[V]) Get(key string) (value V) {
 	return value
 }
 
-// All yields the keys and their values. Two keys come in the same order in every
-// map that has both.
+// All yields the keys and their values. Any two keys have the same relative order in every map that contains
+// both.
 func (m Map[V]) All() iter.Seq2[string, V] {
 	return func(yield func(string, V) bool) {
 		for i := range shardCount {

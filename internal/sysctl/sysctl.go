@@ -27,8 +27,8 @@ func Write(path, value string) error {
 	return nil
 }
 
-// RPFilterAll is the minimum reverse-path filter setting of all devices. Note that 2 is looser than
-// 1.
+// RPFilterAll is the reverse-path filter setting for all devices. The kernel uses the higher of this value and
+// a device's own value. Note that 2 is looser than 1.
 const RPFilterAll = "net/ipv4/conf/all/rp_filter"
 
 // LooseRPFilter returns the rp_filter value that relaxes a device's reverse-path filter. strict specifies

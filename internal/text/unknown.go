@@ -7,8 +7,8 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
-// checkKnown rejects fields that are unknown to this version, because the request that they express
-// would be ignored.
+// checkKnown rejects fields that are unknown to this version, because that part of the request would otherwise
+// be ignored silently.
 func checkKnown(m protoreflect.Message) error {
 	return eachMessage(m, func(m protoreflect.Message) error {
 		if n := len(m.GetUnknown()); n > 0 {
@@ -18,9 +18,8 @@ func checkKnown(m protoreflect.Message) error {
 	})
 }
 
-// dropUnknown removes unknown fields, which this version would store without limiting or cleaning
-// them. It also clears values that it could not display: unknown enum values, and times and
-// durations out of range.
+// dropUnknown removes unknown fields, which this version would store without limiting or cleaning them. It also
+// clears values that this version cannot display: unknown enum values, and times and durations out of range.
 func dropUnknown(m protoreflect.Message) {
 	eachMessage(m, func(m protoreflect.Message) error { //nolint:errcheck // the callback never fails
 		if len(m.GetUnknown()) > 0 {

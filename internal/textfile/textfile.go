@@ -34,8 +34,8 @@ func Read(path string) ([]byte, error) {
 	return Decode(data), err
 }
 
-// Decode converts UTF-16 to UTF-8, removes byte order marks at the start, and converts line ends to LF. It
-// keeps bytes that it cannot decode, because they are harmless in a comment of some formats. [Check] reports them.
+// Decode converts UTF-16 to UTF-8, removes byte order marks at the start, and converts line ends to LF. It keeps bytes
+// that it cannot decode, because in some formats such bytes are harmless inside a comment. [Check] reports them.
 func Decode(data []byte) []byte {
 	if decoded, ok := fromUTF16(data); ok {
 		data = decoded
@@ -110,8 +110,9 @@ func Check(name string, decoded []byte) error {
 	return nil
 }
 
-// RequirePlain guards a library that opens a file itself, and would misread UTF-16 or CR line ends. It ignores
-// a file that it cannot read, or that can be read only once.
+// RequirePlain returns an error if a file is in UTF-16 or has CR line ends. Call it before passing the path to
+// a library that opens the file itself and would misread it. RequirePlain ignores an unreadable file, and a
+// file that can be read only once, such as a pipe.
 func RequirePlain(path string) error {
 	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() || info.Size() > MaxSize {
 		return nil //nolint:nilerr // the library reports it

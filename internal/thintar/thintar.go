@@ -1,4 +1,5 @@
-// Package thintar omits from an image archive the blobs that its receiver already has, and restores them there.
+// Package thintar shrinks an image archive by omitting the blobs that the receiver already has. The receiver
+// then restores these blobs from its own copies.
 //
 // A thin archive is a tar archive whose first entry is a marker. Each omitted file is a symbolic link to its
 // digest. This works for every archive format, because the receiver's importer reads the original archive.
@@ -20,7 +21,8 @@ import (
 
 const (
 	marker = "muster-thin-archive"
-	// minOmitted is the size below which sending a file is faster than a query, in bytes.
+	// minOmitted is the size in bytes of the smallest file that can be omitted. Sending a smaller file is
+	// faster than checking whether the receiver has it.
 	minOmitted = 64 << 10
 
 	gzipMagic   = "\x1f\x8b"
@@ -54,7 +56,7 @@ func Shrink(w io.Writer, r io.Reader, has func(digest.Digest) bool) error {
 	if err := rewrite(out, tar.NewReader(in), func(h *tar.Header, file io.Reader) error { return shrinkEntry(out, h, file, has) }); err != nil {
 		return err
 	}
-	_, err = io.Copy(io.Discard, in) // the writer of a pipe fails if its padding is not read
+	_, err = io.Copy(io.Discard, in) // read the padding too; otherwise a writer on a pipe fails
 	return err
 }
 

@@ -63,7 +63,7 @@ func userWith(t *testing.T, grants string) *clusterpb.User {
 	return u
 }
 
-// The role has the highest number, but it must not inherit any permission.
+// The network user role has the highest enum value, but it must not inherit the permissions of other roles.
 func TestNetworkUserHasOnlyNetworkPermissions(t *testing.T) {
 	u := userWith(t, "network-user")
 	for _, line := range policy {

@@ -85,8 +85,8 @@ func CheckObject(u *clusterpb.User, p Permission, o Object) error {
 	return err
 }
 
-// CheckNew is [CheckObject] for an object that the user is creating. If labels would put the object into one of
-// the user's scopes, the error names them.
+// CheckNew is [CheckObject] for an object that the user is creating. If adding labels would put the object into
+// one of the user's scopes, the error names those labels.
 func CheckNew(u *clusterpb.User, p Permission, o Object) error {
 	err := CheckObject(u, p, o)
 	if err == nil {
@@ -120,7 +120,7 @@ func missingLabels(g *clusterpb.Grant, o Object) (options string) {
 }
 
 // CheckAdmin rejects an admin-only setting unless the user is an admin. The second argument describes the
-// setting, such as "a bind mount". If it is empty, CheckAdmin returns nil.
+// setting, such as "a bind mount". If the description is empty, CheckAdmin returns nil.
 func CheckAdmin(u *clusterpb.User, what string) error {
 	if what == "" || IsAdmin(u) {
 		return nil

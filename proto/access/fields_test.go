@@ -14,8 +14,8 @@ import (
 )
 
 // TestNestedFieldsAreReviewedForPrivilege catches new spec fields. privilege.go is a deny list, so every
-// deployer may set a new field. Before you accept one with -update, check whether it gives access outside
-// the container.
+// deployer may set a new field. Before you accept a new field with -update, check whether the field gives
+// access outside the container.
 func TestNestedFieldsAreReviewedForPrivilege(t *testing.T) {
 	var lines []string
 	seen := make(map[protoreflect.FullName]bool)

@@ -15,8 +15,8 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// Permission is a verb and a kind of object, such as "update service". Each method that
-// users may call names one in its proto file.
+// Permission is a verb and a kind of object, such as "update service". Each method that users may call declares
+// its required permission in its proto file.
 type Permission string
 
 // Permissions that code checks explicitly, in addition to those that methods declare.
@@ -78,8 +78,9 @@ var policy = []struct { //nolint:gochecknoglobals // a constant
 	{Deployer, clusterWide, []Permission{"trace network"}},
 	{Operator, perObject, []Permission{"move volume"}},
 	{Operator, clusterWide, []Permission{UpdateNode, "operate cluster", "prune system"}},
-	// "manage image" is not limited to the names in a scope, so it controls the code that a privileged service
-	// runs. A standalone container can mount the host's files.
+	// "manage image" is admin-only because it applies to every image name, regardless of scope. Its holder
+	// could therefore replace the code that a privileged service runs. ManageContainer is admin-only because a
+	// standalone container can mount the host's files.
 	{Admin, clusterWide, []Permission{"manage cluster", "remove node", "manage image", ManageContainer, ManageUser, "read audit"}},
 }
 
@@ -134,7 +135,7 @@ func Verbs(role clusterpb.Role) map[string][]string {
 	return verbsOf(func(p Permission) bool { return p.grantedBy(role) })
 }
 
-// UnscopedVerbs returns the subset of [Verbs] that a grant with a scope does not have.
+// UnscopedVerbs returns the subset of [Verbs] that is available only through an unscoped grant.
 func UnscopedVerbs(role clusterpb.Role) map[string][]string {
 	return verbsOf(func(p Permission) bool {
 		_, r := p.rule()

@@ -148,8 +148,8 @@ func ServiceSetting(old, next *clusterpb.Service) string {
 	return ""
 }
 
-// isSystemPort reports whether publishing a port could shadow a host daemon such as sshd. This includes 2375
-// to 2378, where users expect Docker's API and the dashboard. The loopback port that "muster dashboard"
+// isSystemPort reports whether publishing a port could shadow a host daemon such as sshd. This includes ports
+// 2375 to 2378, where users expect Docker's API and the dashboard. The loopback port that "muster dashboard"
 // actually listens on cannot be checked, because the cluster does not track it.
 func isSystemPort(n uint32) bool {
 	return 0 < n && n < 1024 && n != 80 && n != 443 || 2375 <= n && n <= 2378

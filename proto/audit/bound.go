@@ -27,8 +27,7 @@ const (
 // and keys, and the login in a URL or an image reference.
 var credentialPattern = regexp.MustCompile(`(MSTR|MSTRUSR|SWMTKN|SWMKEY)-1-[^\s"]+|AGE-SECRET-KEY-[^\s"]+|[^\s/"]+@[^\s/@]+/`)
 
-// login matches the credentials in a URL, which may have no path or may have a slash in its
-// password.
+// login matches the credentials in a URL, even if the URL has no path or the password contains a slash.
 var login = regexp.MustCompile(`://[^\s"]+@`)
 
 func line(s string) string { return bounded(s, maxText) }
@@ -40,8 +39,8 @@ func bounded(s string, limit int) string {
 	return strings.ReplaceAll(strings.ReplaceAll(text.Clean(s, limit), "\n", " "), "\t", " ")
 }
 
-// Bound reduces each string in r to one line of limited length, and drops the fields and objects
-// that do not fit. It keeps object names in preference to their changes.
+// Bound reduces each string in r to one line of limited length, and drops the fields and objects that do not
+// fit. If space is short, it drops an object's changes before it drops the object's name.
 func Bound(r *auditpb.Record) {
 	r.Id, r.Node, r.Result, r.Error = bounded(r.GetId(), maxName), line(r.GetNode()), bounded(r.GetResult(), maxName), line(r.GetError())
 	if r.GetCall() != nil {

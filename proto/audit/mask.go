@@ -28,14 +28,14 @@ var shownFields = strings.Fields( //nolint:gochecknoglobals // a constant
 	taints target task task_id time_zone tls_sans to tolerations user username_claim version CreateDashboardLinkRequest.role
 	Grant.labels NodeSpec.labels`)
 
-// storedFields are shown in stored objects but not in requests. Validation keeps private keys out of
-// these fields, but a rejected request may contain one.
+// storedFields are shown in stored objects but not in requests. Validation keeps private keys out of stored
+// objects, but a rejected request may have a private key in one of these fields.
 var storedFields = []protoreflect.FullName{ //nolint:gochecknoglobals // a constant
 	"cluster.v1.BackupSpec.destination", "cluster.v1.BackupSpec.recipients", "cluster.v1.BackupSpec.s3_endpoint",
 }
 
-// maxRequestWithLists is the request size, in bytes, above which lists and maps are omitted. Iterating over a
-// million elements would take seconds, and anyone can send a request that is denied.
+// maxRequestWithLists is the request size, in bytes, above which lists and maps are omitted. Iterating over a million
+// elements would take seconds, and any caller could cause that work, because denied requests are recorded too.
 const maxRequestWithLists = 256 << 10
 
 // executablePattern matches the name of an executable, but not a full command line or a variable.
@@ -109,8 +109,8 @@ func Reason(err error, request proto.Message) string {
 	return errdefs.Resolve(err).Error()
 }
 
-// leaksRedacted reports whether message contains part of a redacted string of the request: eight
-// consecutive bytes, or all of a shorter string. Fewer than four bytes match by chance too often.
+// leaksRedacted reports whether message contains part of a redacted string of the request: eight consecutive bytes, or
+// all of a shorter string. Strings shorter than four bytes are ignored, because they match by chance too often.
 func leaksRedacted(message string, request proto.Message) (found bool) {
 	const shortest, run = 4, 8
 	parts := make(map[string]bool)

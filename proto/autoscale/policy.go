@@ -37,7 +37,7 @@ func Interval(p *clusterpb.AutoscalePolicy) time.Duration {
 	return cmp.Or(p.GetInterval().AsDuration(), DefaultInterval)
 }
 
-// DownWindow returns how long all measurements must recommend fewer replicas before scaling down.
+// DownWindow returns how long all measurements must recommend fewer replicas before the service is scaled down.
 func DownWindow(p *clusterpb.AutoscalePolicy) time.Duration {
 	if p.GetDownWindow() == nil {
 		return DefaultDownWindow

@@ -37,7 +37,7 @@ const (
 // version.
 type Manifest struct {
 	ClusterID string
-	// CreatedAt is when the backup was taken, by the clock of the manager with that Hostname.
+	// CreatedAt is when the backup was taken, by the clock of the manager that Hostname names.
 	CreatedAt time.Time
 	Hostname  string
 	// MusterVersion is the manager's version.

@@ -8,7 +8,7 @@
 //	a snapshot of the state (raft.v1.SnapshotHeader), compressed with zstd
 //	the SHA-256 of all bytes before it, 32 bytes
 //
-// The checksum is there because an archive also travels without age's authentication,
-// between a client and a manager. Every version that was released stays readable: the
-// golden files are in raftstore/backup.
+// The checksum is needed because a client and a manager exchange the archive without age encryption, and so
+// without age's integrity check. Every released archive version must stay readable. The golden files that test
+// this are in raftstore/backup.
 package backup

@@ -13,7 +13,7 @@ import (
 const (
 	// The backoff after a failure doubles from firstRetry to longestRetry.
 	firstRetry, longestRetry = 10 * time.Second, 15 * time.Minute
-	// overdueAfter is how long a backup may be late, with its retries, before it is overdue.
+	// overdueAfter is how long a backup may be late, including retries, before it counts as overdue.
 	overdueAfter = time.Hour
 )
 
@@ -57,8 +57,9 @@ func NextAttemptIn(c *clusterpb.Cluster) time.Time {
 // Outdated returns the reason why the cluster's nodes would reject a restore of the last scheduled
 // backup, or "" if they would accept it.
 //
-// Setting a schedule clears the record of the last successful backup. If that backup is older than the
-// schedule's version, the version must therefore have been raised by a completed CA rotation.
+// Two things raise the schedule's version: setting the schedule, and completing a CA rotation. Setting the
+// schedule also clears the record of the last successful backup. A recorded backup that is older than the
+// version must therefore predate a CA rotation.
 func Outdated(c *clusterpb.Cluster) string {
 	// A backup's file name ends with the raft log index of its state.
 	name := strings.TrimSuffix(c.GetBackups().GetLastSuccess().GetName(), ".age")

@@ -10,7 +10,7 @@ import (
 const (
 	// FilePrefix starts the name of every scheduled backup.
 	FilePrefix = "muster-"
-	// FileSuffix ends that name.
+	// FileSuffix ends the name of every scheduled backup.
 	FileSuffix = ".age"
 	// nameTime is ISO 8601's basic format, which has no colon and sorts as text.
 	nameTime = "20060102T150405Z"

@@ -25,8 +25,8 @@ var (
 	regionName = regexp.MustCompile(`^[\w-]{0,63}$`)
 )
 
-// S3Location splits a destination of the form s3://BUCKET[/PREFIX]; ok is false for others.
-// prefix is empty or ends with a slash.
+// S3Location splits a destination of the form s3://BUCKET[/PREFIX]; ok is false for any other form. prefix is
+// empty or ends with a slash.
 func S3Location(destination string) (bucket, prefix string, ok bool) {
 	rest, ok := strings.CutPrefix(destination, "s3://")
 	if !ok {
@@ -71,8 +71,8 @@ func validateDestination(s *clusterpb.BackupSpec) error {
 	return err
 }
 
-// ValidateS3 checks the bucket, prefix, region and endpoint of an S3 destination. keyRemedy completes the error
-// for an access key in a URL. Errors are of kind InvalidArgument.
+// ValidateS3 checks the bucket, prefix, region and endpoint of an S3 destination. keyRemedy is the advice that
+// is appended to the error if a URL contains an access key. Errors are of kind InvalidArgument.
 func ValidateS3(s *clusterpb.BackupSpec, keyRemedy string) error {
 	bucket, prefix, _ := S3Location(s.GetDestination())
 	switch {

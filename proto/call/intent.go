@@ -7,12 +7,13 @@ import (
 	"google.golang.org/grpc/metadata"
 )
 
-// intentKey is the metadata key of the method that a lookup prepares.
+// intentKey is the metadata key that names the method that the client intends to call after a lookup.
 const intentKey = "muster-intent"
 
-// Intend returns a context whose lookups prepare a call of the method with the given full name. If a lookup
-// is denied, the error names the role for that method, and the audit log records an attempt to call it. An
-// intent never affects whether a call is allowed. If ctx already has an intent, that intent remains.
+// Intend returns a context that marks its lookups as preparation for another call. The method argument is the
+// full name of that call's method. If a lookup is denied, the error names the role that the intended method
+// requires, and the audit log records an attempt to call that method. An intent never affects whether a call is
+// allowed. If ctx already has an intent, that intent remains.
 func Intend(ctx context.Context, method string) context.Context {
 	return metadata.AppendToOutgoingContext(ctx, intentKey, method)
 }

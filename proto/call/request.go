@@ -53,8 +53,8 @@ func NewContent(ctx context.Context, m proto.Message) context.Context {
 	return context.WithValue(ctx, contentKey{}, " "+hex.EncodeToString(sum[:8]))
 }
 
-// RequestID returns the request ID of the call that a handler serves. It generates a new ID unless
-// the caller sent a valid one: 1 to 128 bytes of UTF-8.
+// RequestID returns the request ID of the call that a handler serves. If the caller sent no valid ID, it
+// generates one. A valid ID is 1 to 128 bytes of UTF-8.
 func RequestID(ctx context.Context) string {
 	if HasRequestID(ctx) {
 		return metadata.ValueFromIncomingContext(ctx, RequestIDKey)[0]

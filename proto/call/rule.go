@@ -31,9 +31,9 @@ type Rule struct {
 	// recorded. By default a method is audited if it writes, or if users can call it and its permission
 	// allows more than viewing. The proto file can override the default.
 	Audited bool
-	// Probe methods are reads that clients make speculatively, such as the lookup of a node's bridge before a
-	// network of the cluster. If a user lacks the role for one, the denial is not recorded unless the call has an
-	// [Intent].
+	// Probe methods are reads that clients make speculatively. For example, a client looks up a name among the
+	// node's bridges before it tries the cluster's networks. If a user lacks the role for a probe method, the
+	// denial is recorded only if the call has an [Intent].
 	Probe bool
 }
 

@@ -73,9 +73,9 @@ func TestEveryMethodHasARule(t *testing.T) {
 	}
 }
 
-// A worker with read access can see task placement, but nothing that would widen its access: no
-// tokens, secrets, configs, logs or volumes. Streams are excluded because they would outlast the
-// grant.
+// A worker with read access can see task placement, but nothing that would widen its access: no tokens,
+// secrets, configs, logs or volumes. Streaming methods are excluded, because an open stream would continue
+// after read access is revoked.
 func TestMethodsAllowedToReaders(t *testing.T) {
 	var got []string
 	for _, s := range services(t) {

@@ -17,8 +17,8 @@ const (
 // UserAgent returns the gRPC user agent by which a client sends its version.
 func UserAgent(version string) string { return agentPrefix + version }
 
-// ErrUnknownMethod returns the NotImplemented error for a method that the daemon does not have. It
-// includes the daemon's version, and the client's if that was sent.
+// ErrUnknownMethod returns the NotImplemented error for a method that the daemon does not have. It includes the
+// daemon's version, and the client's version if the client sent it.
 func ErrUnknownMethod(ctx context.Context, method, daemonVersion string) error {
 	client := "another version"
 	for _, agent := range metadata.ValueFromIncomingContext(ctx, "user-agent") {

@@ -2,9 +2,8 @@
 // user's host, such as the source of a relative bind mount in a compose file. The client packs it,
 // the managers check it, and nodes unpack it.
 //
-// A tree is a tar archive. Its first entry is the root, ".", which is a directory or a regular
-// file. The others are directories, regular files and symbolic links, and each comes after its
-// parent directory.
+// A tree is a tar archive. Its first entry is the root, ".", which is a directory or a regular file. The other
+// entries are directories, regular files and symbolic links, and each comes after its parent directory.
 //
 // As in Git, a tree records names, contents, link targets and whether a file is executable. It has
 // no owners, times or other permissions, and is not compressed. Two checkouts of the same files

@@ -17,9 +17,8 @@ import (
 // ErrTooLarge is returned by Pack if the tree exceeds the size limit of a config.
 var ErrTooLarge = fmt.Errorf("larger than the config size limit of %d KiB", file.MaxSize(file.Config)>>10)
 
-// Pack returns the tree of the directory or regular file at path. A symbolic link
-// at path is followed; those below it are kept as links, as in a bind mount.
-// Sockets, pipes and devices are an error.
+// Pack returns the tree of the directory or regular file at path. If path is a symbolic link, it is followed.
+// Links below path are kept as links, as in a bind mount. Sockets, pipes and devices are an error.
 func Pack(path string) ([]byte, error) {
 	root, err := filepath.EvalSymlinks(path)
 	if err != nil {

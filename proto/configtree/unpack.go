@@ -20,9 +20,8 @@ type Access struct {
 	Mode fs.FileMode
 }
 
-// Unpack creates the tree at path, which must not exist, in a directory that no untrusted process
-// can write to. It writes nothing if Parse rejects the archive. Any other error may leave a partial
-// tree.
+// Unpack creates the tree at path, which must not exist. The parent directory must not be writable by untrusted
+// processes. Unpack writes nothing if Parse rejects the archive. Any other error may leave a partial tree.
 func Unpack(archive []byte, path string, access Access) error {
 	entries, err := Parse(archive)
 	if err != nil {
@@ -61,7 +60,7 @@ func (e Entry) create(at string) error {
 }
 
 func (e Entry) grant(at string, access Access) error {
-	if runtime.GOOS == "windows" { // it has neither numeric owners nor permission bits
+	if runtime.GOOS == "windows" { // Windows has neither numeric owners nor permission bits
 		return nil
 	}
 	if err := os.Lchown(at, access.UID, access.GID); err != nil || e.Type == fs.ModeSymlink {

@@ -12,11 +12,12 @@ const (
 	// keyService is the affinity key that selects nodes by the services that run on them.
 	keyService = "service"
 	weightKey  = ",weight="
-	// maxWeight is the largest affinity weight. It already outweighs any number of replicas.
+	// maxWeight is the largest affinity weight. It exceeds the maximum replica count, so a larger weight would
+	// change nothing.
 	maxWeight = 100_000
 )
 
-// Affinity is a condition that nodes should meet, but need not.
+// Affinity is a placement preference: a condition on nodes that is not mandatory.
 type Affinity struct {
 	// Constraint is the preferred node condition, unless Service is set.
 	Constraint
@@ -25,8 +26,8 @@ type Affinity struct {
 	Weight int
 }
 
-// ParseAffinity parses CONSTRAINT[,weight=N]. In addition to node constraints it accepts service==NAME
-// and service!=NAME, which prefer nodes with or without tasks of another service. Errors are
+// ParseAffinity parses CONSTRAINT[,weight=N]. In addition to node constraints it accepts service==NAME and
+// service!=NAME, which prefer the nodes that do, or do not, run a task of the named service. Errors are
 // errdefs.ErrInvalidArgument.
 func ParseAffinity(s string) (Affinity, error) {
 	condition, weight, weighed := strings.Cut(s, weightKey)
@@ -50,8 +51,8 @@ func ParseAffinity(s string) (Affinity, error) {
 	return a, nil
 }
 
-// Service returns the name of the service that the affinity is about, "" when it
-// is about the node itself.
+// Service returns the name of the service that the affinity refers to, or "" if the affinity is a node
+// constraint.
 func (a Affinity) Service() string {
 	if a.Key == keyService {
 		return a.Value

@@ -50,8 +50,8 @@ func (c Constraint) String() string {
 	return c.Key + "==" + c.Value
 }
 
-// Parse reads one constraint. An error is errdefs.ErrInvalidArgument and names
-// the constraint and what is allowed.
+// Parse reads one constraint. An error is errdefs.ErrInvalidArgument and names the constraint and the allowed
+// values.
 func Parse(s string) (Constraint, error) {
 	refuse := func(why string) (Constraint, error) {
 		return Constraint{}, fmt.Errorf("constraint %q: %s: %w", s, why, errdefs.ErrInvalidArgument)

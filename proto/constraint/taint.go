@@ -45,7 +45,7 @@ func (t Taint) String() string { return pair(t.Key, t.Value) + ":" + t.Effect }
 type Toleration struct {
 	// Key is the taint's key, or * for any.
 	Key string
-	// Value and Effect must match the taint's. An empty value matches any.
+	// Value and Effect must match the taint's. An empty field matches anything.
 	Value, Effect string
 }
 

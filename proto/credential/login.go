@@ -78,8 +78,8 @@ func (l Login) For(registry, host string) (user, secret string) {
 	return l.UserAndSecret()
 }
 
-// UserAndSecret returns the login in the form that containerd's authorizer expects. It treats a secret
-// with an empty user as a token.
+// UserAndSecret returns the login in the form that containerd's authorizer expects. The authorizer treats a
+// secret with an empty user as a token.
 func (l Login) UserAndSecret() (user, secret string) {
 	switch {
 	case l.IdentityToken != "":

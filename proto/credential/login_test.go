@@ -11,7 +11,7 @@ import (
 )
 
 func TestParse(t *testing.T) {
-	// ?>> and ~~~ give the characters in which the two alphabets differ.
+	// ?>> and ~~~ encode to the characters in which the two base64 alphabets differ.
 	const written = `{"username":"ann?>>","password":"p:w~~~","serveraddress":"r.example.com"}`
 	ann := credential.Login{Username: "ann?>>", Password: "p:w~~~", ServerAddress: "r.example.com"}
 	tests := map[string]struct {

@@ -31,7 +31,7 @@ func clearField(m protoreflect.Message, f protoreflect.FieldDescriptor) (stop bo
 	return false
 }
 
-// visit calls the callback for every secret field that is set in m, and stops when it returns true.
+// visit calls the callback for every secret field that is set in m, and stops when the callback returns true.
 func visit(m protoreflect.Message, do func(protoreflect.Message, protoreflect.FieldDescriptor) bool) (stopped bool) {
 	for _, f := range secretFields(m.Descriptor()) {
 		switch {
@@ -104,9 +104,9 @@ func messageOf(f protoreflect.FieldDescriptor) protoreflect.MessageDescriptor {
 	return f.Message()
 }
 
-// Keep copies registry credentials from old to next. Readers never see them, so a spec that was
-// read and written back has none. They are kept only for the same image, because another image may
-// belong to another registry.
+// Keep copies registry credentials from old to next. The API redacts them, so a spec that a client has read and
+// written back has none. A credential is copied only to a container with the same image, because another image
+// may belong to another registry.
 func Keep(next, old *clusterpb.ServiceSpec) {
 	auth := make(map[string]string) // by image
 	for _, c := range old.GetTask().GetContainers() {

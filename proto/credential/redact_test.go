@@ -19,8 +19,8 @@ import (
 // sensitiveName matches field names that suggest sensitive data.
 var sensitiveName = regexp.MustCompile(`(auth|secret|passw|token|credential|private|_keys?$)`)
 
-// safeFields matches the fields that have such names but are safe to show: join tokens in the calls that
-// exist to return them, page tokens, a node's WireGuard public key, the name of a secret in a backup
+// safeFields matches the fields that have sensitive names but are safe to show: join tokens in the responses
+// whose purpose is to return them, page tokens, a node's WireGuard public key, the name of a secret in a backup
 // schedule, and the secret of the public OIDC client.
 var safeFields = regexp.MustCompile(`^control\.v1\.(\w*JoinToken\w*\.\w*token\w*|List\w*\.(next_)?page_token)$|^cluster\.v1\.(NodeDescription\.wireguard_key|BackupSpec\.s3_secret|OIDC\.client_secret)$`)
 

@@ -59,7 +59,7 @@ func isMet(d *clusterpb.Dependency, svc *clusterpb.Service, c Cluster) bool {
 	if done := run.GetState() == job.Completed; done || d.GetCondition() == Completed {
 		return done
 	}
-	if autoscale.Asleep(svc) { // scaled to zero: the dependent's first connection starts a replica and is held until then
+	if autoscale.Asleep(svc) { // scaled to zero: the dependent's first connection is held while a replica starts
 		return true
 	}
 	if svc.GetPausedToZero() {
@@ -113,8 +113,8 @@ func allGivenUp(svc *clusterpb.Service, c Cluster) bool {
 	return slices.ContainsFunc(tasks, lifecycle.GivenUp) && !slices.ContainsFunc(tasks, lifecycle.Wanted)
 }
 
-// Warnings returns a warning for each dependency on an existing service that can never be met by waiting,
-// or that will not be waited for.
+// Warnings returns a warning for each dependency that waiting cannot meet, and for each dependency that is
+// skipped because its service has 0 replicas. It ignores dependencies on services that do not exist.
 func Warnings(s *clusterpb.ServiceSpec, c Cluster) (warnings []string) {
 	for _, d := range s.GetDependsOn() {
 		svc, ok := c.ServiceByName(d.GetService())

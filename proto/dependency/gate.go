@@ -26,8 +26,8 @@ func Gates(t *clusterpb.Task, byID func(string) (*clusterpb.Task, bool)) bool {
 	return true
 }
 
-// UnmetForRollout is like Unmet for the rollout of svc. It ignores a dependency on a removed service if
-// an earlier spec had that dependency too and svc has started before.
+// UnmetForRollout is like Unmet for the rollout of svc. It ignores a dependency on a removed service under two
+// conditions: an earlier spec already had that dependency, and svc has started before.
 func UnmetForRollout(svc *clusterpb.Service, c Cluster) string {
 	removed := func(d *clusterpb.Dependency) bool {
 		_, exists := c.ServiceByName(d.GetService())

@@ -11,7 +11,7 @@ import (
 
 // The types of objects that events are about.
 const (
-	// Audit is the type of audit log records. A filter selects them only if it names this type.
+	// Audit is the type of audit log records. A filter selects these records only if it names this type explicitly.
 	Audit   = "audit"
 	Cluster = "cluster"
 	Config  = "config"
@@ -69,8 +69,8 @@ const (
 	Unpause      = "unpause"
 )
 
-// Reportable reports whether a node may report an action. The managers derive none of the reportable actions
-// from task changes, so a node cannot forge an event that appears to come from the managers.
+// Reportable reports whether a node may report an action. The reportable actions are distinct from the actions that
+// managers derive from task changes, so a node cannot forge an event that appears to come from the managers.
 func Reportable(action string) bool {
 	switch verb, _, _ := strings.Cut(action, ":"); verb {
 	case ArchivePath, Attach, Debug, Detach, ExecDetach, ExecDie, ExecStart, ExtractToDir, Kill, Pause, PortForward, Top, Unpause:

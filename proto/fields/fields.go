@@ -48,7 +48,7 @@ func entriesOf(f protoreflect.FieldDescriptor, messages ...protoreflect.Message)
 	return all
 }
 
-// keyOf returns the name of an element of a list, if such elements have names.
+// keyOf returns the name of a list element, if the elements of that list have names.
 func keyOf(f protoreflect.FieldDescriptor, v protoreflect.Value) (key string, ok bool) {
 	if f.Message() == nil {
 		key, _, _ = strings.Cut(v.String(), "=")

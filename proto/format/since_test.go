@@ -107,7 +107,8 @@ func TestCheckAndStrip(t *testing.T) {
 	}
 }
 
-// A leader of format 2 could not parse the unit d, and would not know the role.
+// A leader that supports only format 2 could not parse the unit d in a schedule, and would not recognize a role
+// that format 3 adds.
 func TestNewValuesNeedTheirFormat(t *testing.T) {
 	for m, allowed := range map[proto.Message]bool{
 		&clusterpb.JobPolicy{Schedule: "@every 168h"}:            true,

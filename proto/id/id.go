@@ -53,7 +53,7 @@ func NewStandalone() string {
 	var b [standaloneLength / 2]byte
 	for {
 		_, _ = rand.Read(b[:])
-		// The short ID is the default hostname, and resolvers read a number as an address.
+		// The short ID is the default hostname, so it must contain a letter: resolvers parse a number as an address.
 		if s := hex.EncodeToString(b[:]); strings.ContainsAny(Short(s), "abcdef") {
 			return s
 		}

@@ -52,7 +52,7 @@ func Dequeue(s *clusterpb.JobStatus, now time.Time) bool {
 	return true
 }
 
-// SetState ends a started run or, with Running, reopens it.
+// SetState ends a started run, or reopens it if the new state is Running.
 func SetState(r *clusterpb.JobRun, to clusterpb.JobRun_State, now time.Time) {
 	switch to {
 	case r.GetState():
@@ -63,8 +63,8 @@ func SetState(r *clusterpb.JobRun, to clusterpb.JobRun_State, now time.Time) {
 	}
 }
 
-// RestartTimeout gives a run that continues after a pause, or is reopened, the full run timeout again. It
-// records nothing for a job without a run timeout, whose cluster may have an older state format.
+// RestartTimeout restarts the timeout of a run that is resumed after a pause or is reopened. It records nothing for a
+// job without a run timeout, because that job's cluster may have a state format that cannot store the time.
 func RestartTimeout(p *clusterpb.JobPolicy, r *clusterpb.JobRun, now time.Time) {
 	if p.GetRunTimeout().AsDuration() > 0 && r.GetState() == Running {
 		r.ResumedAt = timestamppb.New(now)

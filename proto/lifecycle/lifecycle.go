@@ -50,8 +50,8 @@ func Advances(current, next clusterpb.TaskState) bool {
 	return next >= current
 }
 
-// Reportable reports whether a node may report this state for one of its tasks. Only managers may
-// declare a node lost, because its tasks are then replaced immediately, without the backoff of the
+// Reportable reports whether a node may report this state for one of its tasks. Only managers may declare that
+// a task was lost with its node, because such a task is replaced immediately, without the backoff of the
 // restart policy.
 func Reportable(s clusterpb.TaskState) bool {
 	_, known := clusterpb.TaskState_name[int32(s)]

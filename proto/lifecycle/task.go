@@ -29,8 +29,8 @@ func Unready(t *clusterpb.Task) bool {
 	return t.GetDesired() == Running && t.GetStatus().GetState() == Running && t.GetStatus().GetUnready()
 }
 
-// TakesConnections reports whether a task accepts connections on its node n, which may be nil. It is
-// false as soon as the task reports that it is unhealthy, before it is stopped and marked failed.
+// TakesConnections reports whether a task accepts connections on its node n, which may be nil. The result is
+// false as soon as the task is reported unhealthy, even before the task is stopped and marked failed.
 func TakesConnections(t *clusterpb.Task, n *clusterpb.Node) bool {
 	return Serving(t) && t.GetStatus().GetHealth().GetState() != clusterpb.HealthStatus_STATE_UNHEALTHY && n != nil && !Down(n)
 }

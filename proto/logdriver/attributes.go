@@ -22,7 +22,7 @@ type Selector struct {
 }
 
 func (s Selector) selects(name string) bool {
-	// As in Docker, an empty pattern matches nothing. It must not expose the whole environment.
+	// As in Docker, an empty pattern matches nothing. Otherwise it would expose the whole environment.
 	return slices.Contains(s.names, name) || s.pattern != nil && s.pattern.String() != "" && s.pattern.MatchString(name)
 }
 

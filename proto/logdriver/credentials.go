@@ -30,9 +30,8 @@ func Set(d *clusterpb.LogDriver, key, value string) {
 	(*to)[key] = value
 }
 
-// KeepCredentials copies the credentials of old to next if next has none. Readers never see them,
-// so they are missing from a spec that was read and written back. They are not copied if the
-// receiver changes.
+// KeepCredentials copies the credentials of old to next if next has none. The API redacts them, so they are
+// missing from a spec that a client has read and written back. They are not copied if the log receiver changes.
 func KeepCredentials(next, old *clusterpb.LogDriver) {
 	same := Name(next) == Name(old) && next.GetOptions()[endpointOption] == old.GetOptions()[endpointOption]
 	if next != nil && same && len(next.GetCredentials()) == 0 {
@@ -56,8 +55,7 @@ func allOptions(d *clusterpb.LogDriver) (map[string]string, error) {
 	return all, nil
 }
 
-// quoteOption names an option in an error, with its value unless that may hold
-// a credential.
+// quoteOption formats an option for an error. It omits the value if the value may contain a credential.
 func quoteOption(key, value string) string {
 	if key == headersOption || strings.ContainsAny(value, "@?") {
 		return key

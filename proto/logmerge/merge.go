@@ -18,7 +18,7 @@ const (
 	batch = 64 << 10
 	// overhead is the size counted for each line in addition to its data.
 	overhead = 64
-	// forever is the delay that Take returns if only a change in a source can release more lines.
+	// forever is the delay that Take returns when no more lines can be released until a source changes.
 	forever = time.Hour
 )
 
@@ -157,7 +157,7 @@ func (s *Source) drop() {
 	s.ended, s.lines = true, nil
 }
 
-// Silent reports whether a source that has not ended has had no line for d.
+// Silent reports whether the source is still open and its buffer has been empty for at least d.
 func (s *Source) Silent(now time.Time, d time.Duration) bool {
 	s.merge.mu.Lock()
 	defer s.merge.mu.Unlock()
@@ -168,7 +168,7 @@ func (s *Source) silent(now time.Time, d time.Duration) bool {
 	return len(s.lines) == 0 && now.Sub(s.empty) >= d
 }
 
-// Quiet reports whether no source has had a line for d.
+// Quiet reports whether the buffer of every source has been empty for at least d.
 func (m *Merge) Quiet(now time.Time, d time.Duration) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -20,9 +20,9 @@ const maxHostBits = 24
 // gateway.
 const FirstHost = 2
 
-// Hosts are the addresses that can be allocated to a network's tasks and services. Each has a
-// number, which is its offset from the start of the range in each subnet. An IPv4 and an IPv6
-// address that are allocated together have the same number.
+// Hosts are the addresses that can be allocated to a network's tasks and services. Each address has a host
+// number, which is its offset from the start of its subnet's allocation range. An IPv4 and an IPv6 address that
+// are allocated together have the same number.
 type Hosts struct {
 	// Ranges are the prefixes from which addresses are allocated, IPv4 then IPv6.
 	Ranges []netip.Prefix

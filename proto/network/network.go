@@ -9,8 +9,8 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// Ingress is the ID of the network that published ports route to. It is also that network's name at
-// bootstrap. A user-created replacement gets the same ID, so no component has to look it up.
+// Ingress is the ID of the network that published ports route to. It is also that network's name at bootstrap.
+// A user-created replacement gets the same ID, so no component has to look up the ID.
 const Ingress = "ingress"
 
 // Answering returns the addresses on which a task serves its published ports, IPv4 then IPv6. These

@@ -66,8 +66,8 @@ func MTU(options map[string]string) uint32 {
 // Encrypted is the option that enables encryption for a network.
 const Encrypted = "encrypted"
 
-// IsEncrypted reports whether the spec requests encryption. If published ports are encrypted, every
-// network is. See Network.encrypted.
+// IsEncrypted reports whether the spec requests encryption. If the ingress network is encrypted, all networks
+// are encrypted regardless of their specs. See Network.encrypted.
 func IsEncrypted(n *clusterpb.NetworkSpec) bool { return isOn(n.GetOptions(), Encrypted) }
 
 // HasHostAccess reports whether tasks in a network with these options may connect to all ports of their

@@ -2,8 +2,8 @@ package network
 
 import clusterpb "github.com/muster/muster/proto/cluster/v1"
 
-// Alternatives to cluster networks. A spec names one like a network, and cannot combine it with
-// others.
+// Alternatives to cluster networks. A spec lists one of them in place of a network, and cannot combine it with
+// other networks.
 const (
 	// Host is the node's own network. The task shares it and has no address of its own.
 	Host = "host"

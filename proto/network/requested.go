@@ -7,9 +7,9 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// Unfit returns the reason why an address cannot be assigned in the network, as a phrase that
-// completes "address …", or "" if it can. The address need not be in the allocation range:
-// addresses outside it are assigned only on request.
+// Unfit returns the reason why an address cannot be assigned in the network, as a phrase that completes
+// "address …", or "" if it can be assigned. An address outside the allocation range is allowed: it is never
+// allocated automatically, but it can be requested.
 func Unfit(n *clusterpb.Network, a netip.Addr) string {
 	name := n.GetSpec().GetName()
 	for _, s := range n.GetSpec().GetSubnets() {

@@ -17,8 +17,9 @@ import (
 )
 
 const (
-	// maxAge is the maximum age of an accepted ID token, regardless of the token's own expiry. It limits
-	// how long the cluster must record that a token was used. Microsoft Entra ID backdates its tokens by 5 minutes.
+	// maxAge is the maximum age of an accepted ID token, regardless of the token's own expiry. It limits how
+	// long the cluster must record that a token was used. It must exceed 5 minutes, because Microsoft Entra ID
+	// backdates its tokens by that much.
 	maxAge = 15 * time.Minute
 	// secondFormatMaxAge replaces maxAge in state format 2, which cannot record a used token for longer.
 	secondFormatMaxAge = 5 * time.Minute
@@ -28,8 +29,8 @@ const (
 	noncePrefix = "muster-"
 )
 
-// Nonce returns the nonce that a client requests in the ID token, which binds the token to one
-// credential. The device flow (RFC 8628) has no nonce, so a provider may ignore it.
+// Nonce returns the nonce that a client requests in the ID token, which binds the token to one credential. The
+// device flow (RFC 8628) does not define a nonce, so a provider may ignore the request.
 func Nonce(credentialID string) string { return noncePrefix + credentialID }
 
 // Claims are the claims of an ID token whose signature, issuer, audience and expiry were verified.
@@ -100,7 +101,7 @@ func (c Claims) checkName(claim string) error {
 		return errUnauthenticated("the ID token has no claim %s for the user name: an admin can set --scope or --username-claim with %q",
 			text.Quote(claim), "muster auth oidc set")
 	}
-	// Many providers let users enter any address. Some encode the flag as a string.
+	// Many providers let users enter any email address, so check email_verified. Some encode it as a string.
 	switch verified := c["email_verified"]; {
 	case claim != emailClaim, verified == true, verified == "true":
 		return nil

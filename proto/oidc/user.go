@@ -55,7 +55,8 @@ func Login(c *clusterpb.Cluster, users iter.Seq[*clusterpb.User], claimed *clust
 	return access.WithCredential(u, login, TTL(c.GetSpec().GetOidc()), now)
 }
 
-// withStaleAt adds the time until which the state machine must prevent a replay of the identity's token.
+// withStaleAt sets the identity's StaleAt. Until that time, the state machine must prevent a replay of the
+// identity's token.
 func withStaleAt(c *clusterpb.Cluster, identity *clusterpb.Identity, now time.Time) (*clusterpb.Identity, error) {
 	issued := identity.GetIssuedAt().AsTime()
 	err := format.Require(c, format.Third, "an ID token that is dated 5 minutes back or more")
@@ -117,8 +118,8 @@ func Conform(u *clusterpb.User, o *clusterpb.OIDC, now time.Time) *clusterpb.Use
 	return next
 }
 
-// Due returns the next time after now at which [Conform] may change a provider's user without a
-// settings change, or zero if there is none.
+// Due returns the next time after now at which [Conform] may change an OIDC user even though the settings are
+// unchanged. It returns zero if there is no such time.
 func Due(u *clusterpb.User, now time.Time) (due time.Time) {
 	times := []time.Time{staleAt(u)}
 	for _, c := range u.GetCredentials() {

@@ -60,9 +60,9 @@ func ContainerID(taskID, name string) string {
 	return taskID + "." + name
 }
 
-// DistinctID returns a container's ID for Docker's tools. Those tools truncate IDs to 12 characters, which
-// are the same in the [ContainerID] of all containers of a task. All containers except the main one therefore
-// get a hashed ID.
+// DistinctID returns a container's ID for Docker's tools. Those tools truncate IDs to 12 characters, and the
+// [ContainerID] of every container of a task starts with the same 12 characters. All containers except the main
+// one therefore get a hashed ID.
 func DistinctID(containerID string) string {
 	if containerID == TaskID(containerID) {
 		return containerID

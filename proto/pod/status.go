@@ -38,8 +38,8 @@ func Ready(c *clusterpb.ContainerSpec, s *clusterpb.ContainerStatus) bool {
 // failure, or else from the main one. It is 0 if that container has none.
 func ExitCode(s *clusterpb.TaskStatus) int32 { return max(0, exitCodeContainer(s).GetExitCode()) }
 
-// HasExitCode reports whether ExitCode comes from a process. It does not for a task that never
-// started or was lost with its node.
+// HasExitCode reports whether ExitCode comes from a process. The result is false for a task that never started
+// or was lost with its node.
 func HasExitCode(s *clusterpb.TaskStatus) bool {
 	c := exitCodeContainer(s)
 	return Ended(c) && c.GetExitCode() >= 0

@@ -7,8 +7,8 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// MinPrefix is the shortest ID prefix that selects a task, so that the short name of a missing
-// service is unlikely to match one.
+// MinPrefix is the shortest ID prefix that selects a task, so that the short name of a missing service is
+// unlikely to match a task ID.
 const MinPrefix = 4
 
 // Named returns the tasks, including ended ones, that match TASK or SERVICE[.SLOT]. It tries these

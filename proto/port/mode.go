@@ -24,8 +24,8 @@ func ParseMode(name string) (clusterpb.Port_Mode, bool) {
 // HasHostMode reports whether only the nodes that run a task serve the port.
 func HasHostMode(p *clusterpb.Port) bool { return p.GetMode() == clusterpb.Port_MODE_HOST }
 
-// IsMeshed reports whether every node serves the port. It is false until a port number is
-// allocated, and always in host mode, which involves only the task's node.
+// IsMeshed reports whether every node serves the port. It is false until a port number is allocated. It is
+// always false in host mode, where only the task's node serves the port.
 func IsMeshed(p *clusterpb.Port) bool { return !HasHostMode(p) && p.GetPublished() != 0 }
 
 // IsFixedOnHost reports whether the port is bound on the node itself with a user-chosen number. Two

@@ -192,7 +192,7 @@ func TestStock(t *testing.T) {
 }
 
 // TestNamedResourceSharedByTwoTasks checks that a named resource shared by two tasks is free only when both
-// release it. A task that waits for another to stop shares its resources.
+// release it. This happens when one task waits for the other to stop.
 func TestNamedResourceSharedByTwoTasks(t *testing.T) {
 	s := NewStock(offer(t, "ssd=a ssd=b"))
 	a := offer(t, "ssd=a")

@@ -16,8 +16,8 @@ func IsOnTrial(svc *clusterpb.Service, t *clusterpb.Task) bool {
 // canaries and take over their slots. The replaced tasks are stopped. Both happen in one step, so that
 // traffic never goes to both sets at once.
 //
-// If a canary is not serving right now, its old task is left to the updater. In a blue-green
-// rollout all old tasks stop together instead, provided that at least one canary is serving.
+// If a canary is not serving right now, its old task keeps running, and the updater handles that slot later. In
+// a blue-green rollout all old tasks stop together instead, provided that at least one canary is serving.
 func TakeOver(svc *clusterpb.Service, tasks []*clusterpb.Task) (promoted, replaced []*clusterpb.Task) {
 	taken, serves := make(map[uint32]bool), false // taken records, by slot, whether the old tasks stop
 	for _, t := range tasks {

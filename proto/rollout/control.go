@@ -25,8 +25,8 @@ func Pause(svc *clusterpb.Service) (*clusterpb.UpdateStatus, error) {
 	return pause(svc.GetUpdate(), "paused by the user"), nil
 }
 
-// Resume returns the rollout to the state it was paused in. Slots whose failure paused it are
-// retried, failures during the pause are ignored, and started slots get a full progress deadline
+// Resume returns the rollout to the state it was paused in. The slots whose failure paused the rollout are
+// retried. Failures during the pause are ignored. Slots that have already started get a full progress deadline
 // again.
 func Resume(svc *clusterpb.Service, now time.Time) (*clusterpb.UpdateStatus, error) {
 	if !IsPaused(svc.GetUpdate().GetState()) {

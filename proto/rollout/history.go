@@ -13,7 +13,7 @@ import (
 // MaxHistory is how many earlier specs a service keeps.
 const MaxHistory = 10
 
-// Outcome is the result of a rollout that another spec has replaced.
+// Outcome is the result of a past rollout, which is recorded when another spec replaces the rollout's spec.
 type Outcome = clusterpb.SpecRecord_Outcome
 
 const (
@@ -136,8 +136,8 @@ func trim(history []*clusterpb.SpecRecord, specVersion uint64) []*clusterpb.Spec
 }
 
 // rollbackTarget returns the record to roll back to from specVersion. It considers only records with a
-// different spec version, and prefers the newest that was completely rolled out. Otherwise it returns the
-// newest of them, or nil if there is none.
+// different spec version, and prefers the newest that was completely rolled out. If none was, it returns the
+// newest of these records, or nil if there are none.
 func rollbackTarget(history []*clusterpb.SpecRecord, specVersion uint64) (found *clusterpb.SpecRecord) {
 	for _, r := range slices.Backward(history) {
 		switch {
@@ -156,8 +156,8 @@ func rollbackTarget(history []*clusterpb.SpecRecord, specVersion uint64) (found 
 // requires a number. Otherwise a second rollback could return to the abandoned spec or go back further
 // than intended.
 //
-// The error is errdefs.ErrNotFound for a number that is not in the history, and
-// ErrFailedPrecondition if there is no target without a number.
+// The error is errdefs.ErrNotFound for a number that is not in the history, and ErrFailedPrecondition if the
+// number is 0 and no target can be chosen.
 func Earlier(svc *clusterpb.Service, number uint64) (*clusterpb.SpecRecord, error) {
 	history, name := svc.GetHistory(), svc.GetSpec().GetName()
 	if number == 0 {
@@ -178,7 +178,7 @@ func Earlier(svc *clusterpb.Service, number uint64) (*clusterpb.SpecRecord, erro
 		name, number, history[0].GetNumber(), history[len(history)-1].GetNumber(), errdefs.ErrNotFound)
 }
 
-// previous returns the target of a rollback without a number.
+// previous returns the rollback target for a request that specifies no number.
 func previous(svc *clusterpb.Service) (*clusterpb.SpecRecord, error) {
 	history, name := svc.GetHistory(), svc.GetSpec().GetName()
 	if len(history) == 0 {
@@ -222,8 +222,8 @@ func rolloutStartSpec(svc *clusterpb.Service) *clusterpb.ServiceSpec {
 }
 
 // NextRestart returns the sequence number for the service's next restart. It is higher than all earlier
-// numbers, including those of restarts that were rolled back. The tasks of such a restart may still be
-// running and must not be mistaken for tasks of the next one.
+// numbers, including those of restarts that were rolled back. The tasks of a restart that was rolled back may
+// still be running, and must not be mistaken for tasks of the next restart.
 func NextRestart(svc *clusterpb.Service) uint64 {
 	last := svc.GetRestarts()
 	for _, r := range svc.GetHistory() {

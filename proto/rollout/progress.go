@@ -68,10 +68,10 @@ func Merge(old, changed []*clusterpb.SlotUpdate, dropped []uint32) []*clusterpb.
 	return merged
 }
 
-// Portion splits a large status change into smaller writes. If the progress of the changed slots fits in most
-// bytes, it returns next. Otherwise it returns a copy of old to which as many changed slots as fit are
-// applied, but at least one. That copy keeps the old rollout state. The updater decides the next state again
-// once all changed slots are stored.
+// Portion splits a large status change into smaller writes. The argument named most is the size limit in bytes.
+// If the progress of the changed slots fits in that limit, it returns next. Otherwise it returns a copy of old
+// that includes as many of the changed slots as fit, but at least one. That copy keeps the old rollout state.
+// The updater decides the next state again once all changed slots are stored.
 func Portion(old, next *clusterpb.UpdateStatus, most int) (part *clusterpb.UpdateStatus, whole bool) {
 	changed, dropped := Changes(old, next)
 	size := 0

@@ -20,8 +20,8 @@ func IsAtCanaries(svc *clusterpb.Service) bool {
 		!IsRollback(state) && !IsOver(state)
 }
 
-// IsBlueGreen reports whether the canaries of a rollout cover all slots that it changes. They then
-// receive no traffic before promotion, and all traffic in one step after it.
+// IsBlueGreen reports whether the canaries of a rollout cover all slots that it changes. In that case the
+// canaries receive no traffic until they are promoted, and then all traffic moves to them in one step.
 //
 // It uses the number of slots to change at the start of the rollout, so that scaling the service
 // meanwhile moves no traffic.

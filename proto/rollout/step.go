@@ -48,9 +48,9 @@ func Reconsider(u *clusterpb.UpdateStatus) *clusterpb.UpdateStatus {
 	return next
 }
 
-// Respecified returns the service's rollout status after a spec change that starts no new rollout. If the
-// new spec requests different canaries, the rollout stops awaiting approval. Otherwise a promotion would
-// approve tasks that never ran.
+// Respecified returns the service's rollout status after a spec change that starts no new rollout. If the new
+// spec changes the canary count or the replica count, the rollout stops awaiting approval. Otherwise a
+// promotion would approve tasks that never ran.
 func Respecified(old *clusterpb.Service, next *clusterpb.ServiceSpec) *clusterpb.UpdateStatus {
 	u, was := old.GetUpdate(), old.GetSpec()
 	switch {

@@ -14,8 +14,8 @@ import (
 // maxCrossSigned is the maximum number of CA rotations that a client with an old root may have missed.
 const maxCrossSigned = 4
 
-// Trusted returns the PEM roots that nodes should trust: the cluster's, followed by
-// the new one during a rotation.
+// Trusted returns the PEM roots that nodes should trust: the cluster's current root, followed by the new root
+// during a rotation.
 func Trusted(c *clusterpb.Cluster) []byte {
 	return slices.Concat(c.GetRootCa(), c.GetRootRotation().GetRootCa())
 }
@@ -54,8 +54,8 @@ func Digest(roots []byte) []byte {
 	return sum[:]
 }
 
-// UpToDate reports whether the node trusts exactly the [Trusted] roots. It then also has a
-// certificate from the [Signing] root, since it receives both together.
+// UpToDate reports whether the node trusts exactly the [Trusted] roots. Such a node also has a certificate from
+// the [Signing] root, because a node receives the roots and its certificate together.
 func UpToDate(c *clusterpb.Cluster, n *clusterpb.Node) bool {
 	next, ok := bytes.CutPrefix(n.GetDescription().GetTrustedRoots(), c.GetRootCa())
 	return ok && bytes.Equal(next, c.GetRootRotation().GetRootCa())

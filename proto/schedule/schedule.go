@@ -102,9 +102,9 @@ func parseFields(expression string) (Schedule, error) {
 	return s, nil
 }
 
-// withStar returns the library's set for a day field, with the star bit set as in cron(8): if the field
-// starts with a star. A date must then match both day fields instead of either. The library itself clears
-// the bit for a step such as */2.
+// withStar corrects the star bit in the cron library's bit set for a day field. As in cron(8), the bit is set
+// if the field starts with a star. The library differs: it clears the bit for a step such as */2. If the bit is
+// set, a date must match both day fields instead of either one.
 func withStar(days uint64, field string) uint64 {
 	const star = 1 << 63
 	if strings.HasPrefix(field, "*") || strings.HasPrefix(field, "?") {
@@ -116,7 +116,8 @@ func withStar(days uint64, field string) uint64 {
 // untilSunday matches weekday 7, and ranges that end with 7 or sun.
 var untilSunday = regexp.MustCompile(`^(?:7|([0-7]|sun|mon|tue|wed|thu|fri|sat)-(7|sun))(?:/([1-7]))?$`)
 
-// sundayAsZero rewrites Sunday as the last day of the week, which crontab(5) allows and the library does not.
+// sundayAsZero rewrites a weekday field so that Sunday is always day 0. crontab(5) also allows Sunday as the
+// last day of the week, but the cron library does not.
 func sundayAsZero(field string) string {
 	var days []string
 	for part := range strings.SplitSeq(field, ",") {
@@ -140,8 +141,8 @@ func sundayAsZero(field string) string {
 	return strings.Join(days, ",")
 }
 
-// match returns the first time after t that matches the fields in t's time zone, or the zero time if there is
-// none. The library searches only five years ahead, but February 29 can take 40 to fall on a given weekday.
+// match returns the first time after t that matches the fields in t's time zone, or the zero time if there is none. The
+// library searches only five years ahead, but it can take 40 years for February 29 to fall on a given weekday.
 func (s Schedule) match(t time.Time) time.Time {
 	for range 8 {
 		if next := s.fields.Next(t); !next.IsZero() {
@@ -152,8 +153,8 @@ func (s Schedule) match(t time.Time) time.Time {
 	return time.Time{}
 }
 
-// Next returns the first time after t at which the schedule fires, or the zero time if it never
-// does. An interval fires at its multiples in UTC, regardless of when Next is called.
+// Next returns the first time after t at which the schedule fires, or the zero time if it never does. An
+// interval schedule fires at fixed multiples of the interval in UTC, regardless of when Next is called.
 func (s Schedule) Next(t time.Time) time.Time {
 	switch {
 	case s.every > 0:

@@ -70,9 +70,9 @@ func newAddrPool(p netip.Prefix, bits uint32) (*clusterpb.AddrPool, error) {
 	return &clusterpb.AddrPool{Prefix: p.String(), SubnetBits: bits}, nil
 }
 
-// AddrPools returns, in order, the pools from which the cluster's subnets are allocated: those
-// configured at bootstrap, or else the default of each family. The IPv6 default is a unique local
-// prefix of the cluster (RFC 4193).
+// AddrPools returns, in order, the pools from which the cluster's subnets are allocated: the pools configured
+// at bootstrap, or else the default pool of each address family. The IPv6 default is a unique local prefix of
+// the cluster (RFC 4193).
 func AddrPools(c *clusterpb.Cluster) (v4, v6 []*clusterpb.AddrPool) {
 	for _, p := range c.GetAddrPools() {
 		if prefix, err := netip.ParsePrefix(p.GetPrefix()); err == nil && prefix.Addr().Is6() {

@@ -51,7 +51,7 @@ func Capability(name string) (string, error) {
 	return full, nil
 }
 
-// validateCapabilities rejects unknown names, which would cause every task to be rejected.
+// validateCapabilities rejects unknown names. Otherwise nodes would reject every task of the service.
 func validateCapabilities(names ...string) error {
 	for _, name := range names {
 		full, err := Capability(name)

@@ -83,8 +83,8 @@ func Parallelism(u *clusterpb.UpdateConfig) uint32 {
 	return u.GetParallelism()
 }
 
-// Monitor returns how long after a task starts running its failure still counts against the
-// rollout.
+// Monitor returns how long a task is watched after it starts running. A failure in that period counts against
+// the rollout.
 func Monitor(u *clusterpb.UpdateConfig) time.Duration { return or(u.GetMonitor(), DefaultMonitor) }
 
 // ProgressDeadline is how long a slot's new task may take to reach the running state.
@@ -111,9 +111,9 @@ func HeartbeatPeriod(c *clusterpb.ClusterSpec) time.Duration {
 	return or(c.GetHeartbeatPeriod(), DefaultHeartbeatPeriod)
 }
 
-// LongestCertExpiry returns the longest validity of any certificate in the cluster. Some may have
-// been issued before the setting was lowered. An external CA chooses the validity itself, so a
-// century is assumed for it.
+// LongestCertExpiry returns the longest validity of any certificate in the cluster. It can exceed the current
+// setting, because some certificates may have been issued before the setting was lowered. An external CA
+// chooses the validity itself, so a century is assumed for it.
 func LongestCertExpiry(c *clusterpb.Cluster) time.Duration {
 	if len(c.GetSpec().GetExternalCas()) > 0 {
 		return 100 * 365 * 24 * time.Hour

@@ -114,8 +114,9 @@ func validateFiles(list []*clusterpb.FileReference) error {
 	return nil
 }
 
-// conceals reports whether a secret or config leaves no mount point at a path. A config may be a tree, which
-// can contain mount points. The spec does not show that, so the managers check it with [MountsInside].
+// conceals reports whether a secret or config makes it impossible to mount anything at a path. A path below a
+// config is allowed here, because the config may be a tree that contains the mount point. The spec does not
+// show whether a config is a tree, so the managers check such paths with [MountsInside].
 func conceals(ref *clusterpb.FileReference, at string) bool {
 	return at == file.Path(ref) || ref.GetKind() != file.Config && within(at, file.Path(ref))
 }

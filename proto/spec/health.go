@@ -19,9 +19,9 @@ import (
 // value in an image is treated as unset.
 const MinHealthTime = time.Millisecond
 
-// Readiness returns the readiness check of a container with its defaults filled in, or nil if it has
-// none. The defaults are shorter than for a health check, because a failed check causes no restart and
-// because requests keep failing until the check detects the problem.
+// Readiness returns the readiness check of a container with its defaults filled in, or nil if it has none. The
+// default times are shorter than for a health check, for two reasons. A failed readiness check causes no
+// restart, and requests keep failing until the check detects the problem.
 func Readiness(c *clusterpb.ContainerSpec) *clusterpb.HealthCheck {
 	h := c.GetReadiness()
 	if h == nil {

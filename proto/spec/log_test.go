@@ -6,7 +6,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// TestLogLimits checks that an unset limit is 0 for every caller.
+// TestLogLimits checks that LogLimits returns 0 for an unset limit.
 func TestLogLimits(t *testing.T) {
 	for name, tt := range map[string]struct {
 		options map[string]string

@@ -6,8 +6,8 @@ import (
 	"github.com/muster/muster/proto/image"
 )
 
-// ImageLogin returns the registry login for the image of c or for an image that c mounts. A container has
-// only one login. It is used for an image from another registry only if the login names that registry.
+// ImageLogin returns the registry login for the image of c or for an image that c mounts. A container has only
+// one login. A mounted image from another registry gets that login only if the login names that registry.
 func ImageLogin(c *clusterpb.ContainerSpec, name string) string {
 	login, _ := credential.Parse(c.GetRegistryAuth()) // an invalid login names no registry
 	host := credential.Host(login.ServerAddress)

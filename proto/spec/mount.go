@@ -217,15 +217,15 @@ func VolumesOf(t *clusterpb.Task, n *clusterpb.Node) []string {
 	return volumesOf(t, n, func(*clusterpb.Mount) bool { return true })
 }
 
-// OwnVolumes returns the volumes of VolumesOf that no other task of the service mounts, given the
-// service's replica count.
+// OwnVolumes is like VolumesOf, but returns only the volumes that no other task of the service mounts, given
+// the service's replica count.
 func OwnVolumes(t *clusterpb.Task, replicas uint32) []string {
 	return volumesOf(t, nil, func(m *clusterpb.Mount) bool {
 		return replicas <= 1 || strings.Contains(m.GetVolume().GetVolume().GetName(), ".Task.")
 	})
 }
 
-// WritableVolumes returns the volumes of VolumesOf that the task can write to.
+// WritableVolumes is like VolumesOf, but returns only the volumes that the task can write to.
 func WritableVolumes(t *clusterpb.Task, n *clusterpb.Node) []string {
 	return volumesOf(t, n, func(m *clusterpb.Mount) bool { return !m.GetReadOnly() })
 }

@@ -11,16 +11,16 @@ import (
 	"github.com/muster/muster/proto/network"
 )
 
-// maxNetworks limits a task's networks, not counting the ingress network. Each adds an address and
-// a route to every task.
+// maxNetworks limits a task's networks, not counting the ingress network. Each network adds an address and a
+// route to every task.
 const maxNetworks = 32
 
 // minHosts is the minimum capacity of a network: one service and its task.
 const minHosts = 2
 
 // The shortest allowed prefixes of subnets and pools: a /8 for IPv4, like 10.0.0.0/8, and a /32 for IPv6, the
-// size of a provider's allocation. The size is limited because an address in a subnet or pool becomes
-// unreachable unless it belongs to a cluster task.
+// size of a provider's allocation. The size is limited because a subnet or pool shadows its address range:
+// hosts outside the cluster that have an address in that range become unreachable.
 const (
 	minBits4 = 8
 	minBits6 = 32

@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	minMemory   = 4 << 20   // below this runc cannot start a process
+	minMemory   = 4 << 20   // with less memory, runc cannot start a process
 	minNanoCPUs = 1_000_000 // 0.001 core
 	// Larger values would overflow when passed to the kernel.
 	maxNanoCPUs = 10_000 * 1_000_000_000 // 10,000 cores

@@ -46,8 +46,8 @@ func hasFailed(r *clusterpb.StackRevision, byName ServiceByName) bool {
 	return false
 }
 
-// Append returns a copy of history with next added. A full history drops its oldest revision, or
-// the second oldest if the oldest is the last successful one.
+// Append returns a copy of history with next added. If the history is full, the oldest revision is dropped. If
+// that revision is the last successful one, the second oldest is dropped instead.
 func Append(history []*clusterpb.StackRevision, next *clusterpb.StackRevision, byName ServiceByName) []*clusterpb.StackRevision {
 	kept := slices.Clone(history)
 	switch {

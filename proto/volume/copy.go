@@ -31,8 +31,8 @@ func CopyOn(n *clusterpb.Node, name string) *clusterpb.VolumeCopy {
 	return &clusterpb.VolumeCopy{NodeId: n.GetId(), Hostname: n.GetDescription().GetHostname(), CreatedAt: held.GetCreatedAt(), UsedAt: held.GetUsedAt()}
 }
 
-// IsCopy reports whether a node's volume is the directory that c describes, and not an older snapshot of
-// it. It ignores node IDs and hostnames, because both change when a host rejoins the cluster.
+// IsCopy reports whether a node's volume is the directory that c describes, rather than an older snapshot of
+// that directory. It ignores node IDs and hostnames, because both change when a host rejoins the cluster.
 func IsCopy(held *clusterpb.NodeVolume, c *clusterpb.VolumeCopy) bool {
 	return c.GetCreatedAt() != nil && proto.Equal(held.GetCreatedAt(), c.GetCreatedAt()) && !held.GetUsedAt().AsTime().Before(c.GetUsedAt().AsTime())
 }

@@ -23,7 +23,7 @@ const DefaultMaxDowntime = 10 * time.Minute
 // Moving reports whether a move is in progress.
 func Moving(m *clusterpb.VolumeMove) bool { return Copying <= m.GetPhase() && m.GetPhase() <= Cleaning }
 
-// Transferring reports whether a move is in progress and its target does not have the volume yet.
+// Transferring reports whether a move is in progress and the target node does not have the volume yet.
 func Transferring(m *clusterpb.VolumeMove) bool { return Moving(m) && m.GetPhase() < Cleaning }
 
 // Frozen reports whether a move prevents all tasks from using the volume.

@@ -48,8 +48,8 @@ func (r *Recorder) Applied(before, after *state.State) {
 }
 
 // Update hashes the latest checkpoint. If no checkpoint is pending, it hashes the current state, but only if
-// the state has not changed since the last call. Such digests are comparable too, because idle replicas all
-// reach the same index. No state is hashed twice. Call Update twice per Period.
+// the state has not changed since the last call. Digests of an idle state are comparable too, because idle
+// replicas all reach the same index. No state is hashed twice. Call Update twice per Period.
 func (r *Recorder) Update(current *state.State) error {
 	s := r.due(current)
 	if s == nil {

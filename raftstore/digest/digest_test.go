@@ -18,8 +18,8 @@ import (
 )
 
 func TestJudge(t *testing.T) {
-	// Each word is a voter, and the first runs the comparison. Each letter is the voter's digest at
-	// index 1, 2, ...; a dash means no digest.
+	// Each word is a voter, and the first voter runs the comparison. Each letter is the voter's digest at index
+	// 1, 2, ...; a dash means no digest.
 	for replicas, want := range map[string]string{
 		"aa aa aa":  "{[] 0}",
 		"a- -b -b":  "{[] 0}",
@@ -51,8 +51,8 @@ func TestJudge(t *testing.T) {
 	}
 }
 
-// Replicas compute the same digests even if they are never idle, update at different times, and one
-// keeps restoring snapshots.
+// Replicas compute the same digests even if they are never idle and call Update at different times, and even if
+// one replica keeps restoring snapshots.
 func TestReplicasChooseTheSameCheckpoints(t *testing.T) {
 	replay := func(phase uint64, restore bool) digest.Set {
 		var r digest.Recorder

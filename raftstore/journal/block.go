@@ -23,7 +23,7 @@ func compress(events []*eventspb.Event) *eventspb.Block {
 		// Encoding fails only for invalid UTF-8. Every string was decoded from a command or sanitized.
 		panic(fmt.Sprintf("journal: encode events: %v", err))
 	}
-	// The last event is not the latest if a leader has set the clock back.
+	// If a leader has set the clock back, the last event may not have the highest timestamp.
 	latest := slices.MaxFunc(events, func(a, b *eventspb.Event) int { return a.GetTime().AsTime().Compare(b.GetTime().AsTime()) })
 	return &eventspb.Block{
 		Last: events[len(events)-1].GetPosition(),

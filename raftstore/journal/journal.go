@@ -53,7 +53,7 @@ func (j *Journal) Append(events ...*eventspb.Event) {
 	for _, e := range events {
 		// Earlier views share the backing array, but their slices do not include this element.
 		j.view.recent = append(j.view.recent, e)
-		// The newest events stay uncompressed, so followers that keep up decode nothing.
+		// The newest events stay uncompressed, so readers that keep up decode nothing.
 		if len(j.view.recent) >= 2*blockEvents {
 			j.seal()
 		}

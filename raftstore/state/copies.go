@@ -48,10 +48,10 @@ func volumeCopies(o *objects, name string) (copies []*clusterpb.VolumeCopy) {
 	return append(copies, volume.Missing(v)...)
 }
 
-// hasRejoined reports whether the host of node n has rejoined the cluster as a new node, which now reports
-// n's copy of a volume. That happens when a host leaves without reaching a manager and then rejoins. If n
-// stayed connected after the new node joined, the new node is a clone of the host instead. The clone's copy
-// is out of date, and hasRejoined returns false.
+// hasRejoined reports whether the host of node n has rejoined the cluster as a new node, which now reports n's
+// copy of a volume. That happens when a host leaves the cluster while it cannot reach a manager, and then joins
+// again. If n stayed connected after the new node joined, the new node is a clone of the host instead. The
+// clone's copy is out of date, and hasRejoined returns false.
 func hasRejoined(n *clusterpb.Node, name string, holders []*clusterpb.Node) bool {
 	if lifecycle.Connected(n) {
 		return false
@@ -64,7 +64,7 @@ func hasRejoined(n *clusterpb.Node, name string, holders []*clusterpb.Node) bool
 	})
 }
 
-// DataOn returns the names of the volumes for which [VolumeCopies] has a copy on a node.
+// DataOn returns the names of the volumes whose current data may be on a node, according to [VolumeCopies].
 func DataOn(s *State, n *clusterpb.Node) (names []string) {
 	for _, held := range n.GetVolumes() {
 		name := held.GetSpec().GetName()
@@ -79,8 +79,8 @@ func presentOn(nodeID string) func(*clusterpb.VolumeCopy) bool {
 	return func(c *clusterpb.VolumeCopy) bool { return c.GetNodeId() == nodeID && !c.GetMissing() }
 }
 
-// RemovalWarnings names the volumes that the removal of these nodes leaves behind, and
-// explains the effect on their services.
+// RemovalWarnings names the volumes that would stay on these nodes after their removal, and explains the effect
+// on the services that use those volumes.
 func RemovalWarnings(s *State, nodes ...*clusterpb.Node) (warnings []string) {
 	users := s.VolumeUsers()
 	for _, n := range nodes {
@@ -92,8 +92,8 @@ func RemovalWarnings(s *State, nodes ...*clusterpb.Node) (warnings []string) {
 	return append(warnings, volume.RemovalAdvice(RecordsCopies(s)))
 }
 
-// PauseVolumesOn returns changes that pause the volumes on nodes, so that no task starts with an empty
-// volume. They must precede the removal of these nodes if the state format lacks Volume.copies.
+// PauseVolumesOn returns changes that pause the volumes on nodes, so that no task starts with an empty volume.
+// If the state format lacks Volume.copies, these changes must precede the removal of the nodes.
 func PauseVolumesOn(s *State, nodes ...*clusterpb.Node) (changes []*raftpb.Change) {
 	if RecordsCopies(s) {
 		return nil
@@ -119,8 +119,8 @@ func PauseVolumesOn(s *State, nodes ...*clusterpb.Node) (changes []*raftpb.Chang
 	return changes
 }
 
-// perNodeVolumes has an entry for each volume that a service would write to on n. It is true
-// if all of those services expect a separate copy on each node.
+// perNodeVolumes has an entry for each volume that a service would write to on n. The entry is true if every
+// service that writes to the volume expects a separate copy on each node.
 func perNodeVolumes(o *objects, n *clusterpb.Node) map[string]bool {
 	perNode := make(map[string]bool)
 	for svc := range o.services.all() {
@@ -135,7 +135,7 @@ func perNodeVolumes(o *objects, n *clusterpb.Node) map[string]bool {
 	return perNode
 }
 
-// recordLostCopies records the volume copies that a node had in its old version but lacks in next.
+// recordLostCopies records the volume copies that a node reported before (old) but no longer reports (next).
 // next is nil if the node is being removed. Call it before the node is changed in the state.
 func recordLostCopies(tx *tx, old, next *clusterpb.Node) {
 	lost := slices.DeleteFunc(slices.Clone(old.GetVolumes()), func(held *clusterpb.NodeVolume) bool {
@@ -179,8 +179,8 @@ func limitMissing(copies []*clusterpb.VolumeCopy) []*clusterpb.VolumeCopy {
 	return slices.DeleteFunc(copies, func(c *clusterpb.VolumeCopy) bool { return c == dropped })
 }
 
-// recordFoundCopies updates the records of the volume copies that a node reports in next but did
-// not report in its old version.
+// recordFoundCopies updates the records of the volume copies that a node reports now (next) but did not report
+// before (old).
 func recordFoundCopies(tx *tx, old, next *clusterpb.Node) {
 	for _, recorded := range slices.Collect(tx.Volumes()) {
 		if len(recorded.GetCopies()) == 0 {

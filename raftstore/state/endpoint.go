@@ -8,7 +8,7 @@ import (
 	raftpb "github.com/muster/muster/proto/raft/v1"
 )
 
-// maxEndpoints limits the endpoints of one node, and thus the state and the addresses that a worker can take.
+// maxEndpoints limits the endpoints of one node, and thus how much state and how many addresses a worker can consume.
 const maxEndpoints = 500
 
 // PutEndpoint connects a standalone container of a node to a network.
@@ -38,7 +38,8 @@ func endpointsIn(o *objects, networkID string) iter.Seq2[*clusterpb.Node, *clust
 	}
 }
 
-// endpointIndex returns the IDs, networks and addresses of a node's endpoints. Their forms differ, so they share an index.
+// endpointIndex returns the IDs, networks and addresses of a node's endpoints. These three kinds of value have
+// different formats and cannot collide, so they share one index.
 func endpointIndex(n *clusterpb.Node) (keys []string) {
 	for _, e := range n.GetEndpoints() {
 		keys = append(append(keys, e.GetId(), e.GetNetworkId()), e.GetAddresses()...)

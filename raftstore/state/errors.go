@@ -62,8 +62,8 @@ func split(err error) (c cause, text string) {
 	return "", ""
 }
 
-// checkVersion rejects a write that is not based on the current version. An object that does not
-// exist has version 0, and the write must create it. The what argument is the object's display
+// checkVersion rejects a write that is not based on the current version. An object that does not exist has
+// version 0, so a write that creates it must be based on version 0. The what argument is the object's display
 // name, such as `service "web"`.
 func checkVersion(what string, current, claimed uint64) error {
 	switch {

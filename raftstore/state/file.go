@@ -122,8 +122,7 @@ func (o *objects) ServicesWith(fileID string) iter.Seq[*clusterpb.Service] {
 	}
 }
 
-// TasksWith yields the tasks with the secret or config that have not ended,
-// ordered by id.
+// TasksWith yields the unfinished tasks that use the secret or config, ordered by id.
 func (o *objects) TasksWith(fileID string) iter.Seq[*clusterpb.Task] {
 	return o.tasks.with(taskByFile, fileID)
 }
@@ -170,9 +169,9 @@ func DeleteFile(id string) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_DeleteFile{DeleteFile: &raftpb.DeleteFile{Id: id}}}
 }
 
-// putFile creates the secret or config if the version is 0, or replaces its spec and content at the given
-// version. A write with identical content creates no new revision, but still moves services from earlier
-// revisions to the current one. If that write also changes the labels, it leaves the services unchanged.
+// putFile creates the secret or config if the version is 0, or replaces its spec and content at the given version. A
+// write with identical content creates no new revision, but still moves services from earlier revisions to the current
+// one. The exception is a write that has identical content and new labels: it does not touch the services.
 func (tx *tx) putFile(p *raftpb.PutFile) error {
 	old, _ := tx.files.get(p.GetId())
 	f, err := storeFile(tx, p)
@@ -189,8 +188,8 @@ func (tx *tx) putFile(p *raftpb.PutFile) error {
 	return nil
 }
 
-// storeFile writes the secret or config without updating the services that use it. Identical
-// content creates a new revision if tasks must interpret it differently, for example as a template.
+// storeFile writes the secret or config without updating the services that use it. Even identical content
+// creates a new revision if tasks must now interpret it differently, for example as a template.
 func storeFile(tx *tx, p *raftpb.PutFile) (*clusterpb.File, error) {
 	kind, name := p.GetSpec().GetKind(), p.GetSpec().GetName()
 	if p.GetId() == "" || name == "" {
@@ -296,8 +295,8 @@ func deleteContent(tx *tx, fileID string, revision uint64) {
 	}
 }
 
-// deleteFile removes a secret or config and its content. It fails if a service references it, an
-// unfinished task uses it, or a rollout may still roll back to it.
+// deleteFile removes a secret or config and its content. The removal fails if a service references the object,
+// an unfinished task uses it, or a rollout may still roll back to it.
 func (tx *tx) deleteFile(d *raftpb.DeleteFile) error {
 	f, ok := tx.files.get(d.GetId())
 	if !ok {

@@ -62,7 +62,7 @@ func (o *objects) ServicesIn(networkName string) iter.Seq[*clusterpb.Service] {
 	return o.services.with(serviceByNetwork, networkName)
 }
 
-// TasksIn yields the tasks in the network that have not ended, ordered by id.
+// TasksIn yields the unfinished tasks in the network, ordered by id.
 func (o *objects) TasksIn(networkID string) iter.Seq[*clusterpb.Task] {
 	switch {
 	case network.IsPredefined(networkID):
@@ -157,8 +157,8 @@ func (tx *tx) createNetwork(c *raftpb.CreateNetwork) error {
 	return nil
 }
 
-// encryptAll enables encryption on every network, once the ingress network is encrypted. There is
-// no inverse, so that encrypted traffic never unexpectedly reverts to plain text.
+// encryptAll enables encryption on every network, once the ingress network is encrypted. Nothing disables it
+// again, so that encrypted traffic never unexpectedly reverts to plain text.
 func encryptAll(tx *tx) {
 	// Collect first, because the table must not be written during iteration.
 	for _, old := range slices.Collect(tx.networks.all()) {
@@ -181,8 +181,8 @@ func otherNetworks(o *objects, id string) iter.Seq[*clusterpb.Network] {
 	}
 }
 
-// subnetsInUse returns the former subnets that are still in use. A former subnet is in use if it
-// contains an unfinished task's ingress address that no current subnet contains.
+// subnetsInUse returns the former subnets that are still in use. A former subnet is in use if an unfinished
+// task has an ingress address that is inside that subnet and outside all current subnets.
 func subnetsInUse(tx *tx, former, present []string) (list []string) {
 	for _, subnet := range former {
 		for t := range tx.TasksIn(network.Ingress) {
@@ -254,8 +254,8 @@ func overlaps(n *clusterpb.Network, p netip.Prefix) bool {
 	return false
 }
 
-// deleteNetwork removes the network, unless a service references it or an unfinished task or a container is
-// attached to it.
+// deleteNetwork removes the network. It fails if a service references the network, or if an unfinished task or
+// a standalone container is attached to it.
 func (tx *tx) deleteNetwork(d *raftpb.DeleteNetwork) error {
 	if network.IsPredefined(d.GetId()) {
 		return refuse(invalid, "network %s cannot be removed: every node has it", d.GetId())

@@ -19,9 +19,9 @@ func (s *State) PublishedBy(key port.Key) (*clusterpb.Service, bool) {
 	return nil, false
 }
 
-// publishPorts returns the ports of spec, with a published port number for each ingress-mode port.
-// It prefers the number in the spec, then a number for the same target from the given list or from
-// old, then the lowest free number. It rejects ports that are already in use.
+// publishPorts returns the ports of spec, with a published port number for each ingress-mode port. In order of
+// preference, the number is the one in the spec, the one that the same target port has in the given argument or
+// in old, or the lowest free one. It rejects ports that are already in use.
 func (o *objects) publishPorts(old *clusterpb.Service, spec *clusterpb.ServiceSpec, given []*clusterpb.Port) ([]*clusterpb.Port, error) {
 	if n, _ := o.networks.get(network.Ingress); n.GetRemoved() && slices.ContainsFunc(spec.GetPorts(), isForAllNodes) {
 		return nil, refuse(precondition, "no port can be published: the network that they lead into was removed; "+
@@ -98,9 +98,9 @@ func (o *objects) portFree(key port.Key, serviceID string) bool {
 	return true
 }
 
-// checkPorts rejects the cluster's own ports, which are listed in own. Like Docker, it also rejects
-// a port that is published by two services, or twice by one. The exception is host-mode ports of
-// different services, which the scheduler resolves per node.
+// checkPorts rejects the cluster's own ports, which the own argument lists. Like Docker, it also rejects a port
+// that is published by two services, or twice by one service. Different services may share a port in host mode,
+// because the scheduler places their tasks on different nodes.
 func (o *objects) checkPorts(serviceID string, ports []*clusterpb.Port, own map[port.Key]string) error {
 	keys := publishedKeys(ports)
 	slices.SortFunc(keys, port.Key.Compare)
@@ -179,9 +179,9 @@ func portIndex(s *clusterpb.Service) (texts []string) {
 // use. A service that published one would disconnect the nodes from the cluster, and could then not
 // be removed.
 //
-// Ports that old already publishes are omitted, unless next changes their mode. Such an overlap means that a
-// node started to listen on the port after it was published. That node is excluded from the routing mesh for
-// that port, and no other node is affected.
+// The result omits the ports that the old service already publishes, unless the next spec changes their mode.
+// If such a port is also a node's own port, the node started to listen on it after it was published. That node
+// is excluded from the routing mesh for that port, and no other node is affected.
 func (o *objects) ownPorts(old *clusterpb.Service, next *clusterpb.ServiceSpec) map[port.Key]string {
 	own := make(map[port.Key]string)
 	for n := range o.nodes.all() {

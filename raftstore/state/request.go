@@ -60,8 +60,8 @@ type Request struct {
 	Of string
 }
 
-// Applied returns the outcome of the user's request with that ID. An ID expires after 4096 newer
-// requests, but not before 10 minutes have passed.
+// Applied returns the outcome of the user's request with that ID. An ID expires once there are 4096 newer
+// requests and at least 10 minutes have passed.
 func (s *State) Applied(requestID string) (*raftpb.AppliedRequest, bool) {
 	if requestID == "" {
 		return nil, false
@@ -92,8 +92,8 @@ func (tx *tx) recordRequest(r Request, out Outcome) {
 	}
 }
 
-// AppliedError returns the error that the request failed with, or nil if it succeeded. The second
-// argument is the retry's Request.Of. If it differs from the original's, the result is
+// AppliedError returns the error that the request failed with, or nil if it succeeded. The second argument is
+// the retry's Request.Of. If it differs from the value in the original request, the result is
 // ErrInvalidArgument.
 func AppliedError(r *raftpb.AppliedRequest, of string) error {
 	if r.GetOf() != of {

@@ -15,8 +15,8 @@ import (
 // cloned from svc keeps its version, so the change conflicts if another status has been written
 // since. A status with version 0 overwrites unconditionally.
 //
-// The change contains only the slots in which status differs from svc's, so the cost of a step
-// depends on the step's size, not the service's.
+// The change contains only the slots in which status differs from the current status of svc. The cost of a step
+// therefore depends on the number of changed slots, not on the size of the service.
 func SetUpdateStatus(svc *clusterpb.Service, status *clusterpb.UpdateStatus) *raftpb.Change {
 	set := &raftpb.SetUpdateStatus{ServiceId: svc.GetId(), SpecVersion: svc.GetSpecVersion(), Status: status}
 	if status.GetVersion() != 0 {
@@ -26,9 +26,9 @@ func SetUpdateStatus(svc *clusterpb.Service, status *clusterpb.UpdateStatus) *ra
 	return setUpdateStatus(set)
 }
 
-// RollBack records the status of a new rollout and restores an earlier spec, with its resolved
-// images and files and its restart count. spec_version changes. If a port of that spec has since
-// been taken, the rollout is paused instead, with the reason in its message.
+// RollBack records the status of a new rollout and restores an earlier spec, with its resolved images and files
+// and its restart count. It changes spec_version. If a port of that spec has since been taken, the rollout is
+// paused instead, with the reason in its message.
 func RollBack(serviceID string, specVersion uint64, status *clusterpb.UpdateStatus, earlier *clusterpb.SpecRecord) *raftpb.Change {
 	return setUpdateStatus(&raftpb.SetUpdateStatus{
 		ServiceId: serviceID, SpecVersion: specVersion, Status: status,
@@ -40,8 +40,8 @@ func setUpdateStatus(u *raftpb.SetUpdateStatus) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_SetUpdateStatus{SetUpdateStatus: u}}
 }
 
-// setUpdateStatus records a rollout's progress. If the change has a spec, it also rolls back to
-// that spec. It is a no-op if spec_version is no longer the service's.
+// setUpdateStatus records a rollout's progress. If the change has a spec, it also rolls back to that spec. It
+// is a no-op if the service's spec_version has changed since.
 //
 // A status based on an outdated status is a conflict, which rejects the entire command: a rollout
 // that was paused in the meantime must not continue.

@@ -159,7 +159,7 @@ func PutService(p *raftpb.PutService) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_PutService{PutService: p}}
 }
 
-// DeleteService removes a service and leaves its tasks.
+// DeleteService removes a service but not its tasks.
 func DeleteService(id string) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_DeleteService{DeleteService: &raftpb.DeleteService{Id: id}}}
 }
@@ -239,7 +239,8 @@ func (tx *tx) withNewSpec(old *clusterpb.Service, next *raftpb.PutService) (*clu
 	return svc, nil
 }
 
-// dockerFormAfter returns a service's Docker form after a write. A rollback restores the form of its target.
+// dockerFormAfter returns a service's Docker form after a write. A rollback restores the form that was stored
+// with the earlier spec.
 func dockerFormAfter(old *clusterpb.Service, next *raftpb.PutService) *clusterpb.DockerForm {
 	if next.GetRollback() {
 		for _, r := range slices.Backward(old.GetHistory()) {
@@ -305,8 +306,8 @@ func PauseService(svc *clusterpb.Service, paused bool) *raftpb.Change {
 	}}
 }
 
-// pauseService also ensures that paused time counts neither toward a rollout's deadlines or a run's
-// timeout, nor as missed runs of a schedule.
+// pauseService pauses or resumes a service. Paused time does not count toward a rollout's deadlines or a run's
+// timeout. Scheduled times during the pause do not count as missed runs.
 func pauseService(tx *tx, p *raftpb.PauseService) error {
 	old, ok := tx.services.get(p.GetId())
 	if !ok {

@@ -318,7 +318,7 @@ func TestHistory(t *testing.T) {
 	if r := history[0]; r.GetSpecVersion() != 1 || pod.Main(r.GetSpec().GetTask()).GetImage() != "nginx" || r.GetCreatedAt() == nil {
 		t.Errorf("first: %v", r)
 	}
-	// It is dropped once another rollout has completed.
+	// The oldest record is dropped once another rollout has completed.
 	for outcome, first := range map[clusterpb.UpdateStatus_State]uint64{
 		clusterpb.UpdateStatus_STATE_UPDATING: 1, clusterpb.UpdateStatus_STATE_COMPLETED: 5,
 	} {

@@ -74,9 +74,8 @@ func ReadSnapshotWithEvents(from io.Reader) (*State, *eventspb.Journal, error) {
 	return readSnapshot(from, func(*raftpb.SnapshotItem) bool { return false })
 }
 
-// ReadSnapshotHead reads a snapshot up to its first service or task. The resulting state has the
-// cluster with its secrets, the networks and the nodes, but omits most of the data that is slow to
-// read.
+// ReadSnapshotHead reads a snapshot up to its first service or task. The resulting state includes the cluster,
+// its secrets, the networks and the nodes. It omits most of the data that is slow to read.
 func ReadSnapshotHead(from io.Reader) (*State, error) {
 	s, _, err := readSnapshot(from, func(item *raftpb.SnapshotItem) bool { return item.GetService() != nil || item.GetTask() != nil })
 	return s, err

@@ -228,8 +228,8 @@ func putStaged(tx *tx, old *clusterpb.Service, p *raftpb.PutService, policy *clu
 	})
 }
 
-// stackRollouts returns the rollouts of a new revision: those that the command started, and those
-// from the previous revision that have not been superseded.
+// stackRollouts returns the rollouts of a new revision: the rollouts that the command started, and the previous
+// revision's rollouts that have not been superseded.
 func stackRollouts(tx *tx, previous, next *clusterpb.StackRevision) map[string]*clusterpb.StackRollout {
 	rollouts := make(map[string]*clusterpb.StackRollout)
 	for name, r := range previous.GetRollouts() {
@@ -245,8 +245,8 @@ func stackRollouts(tx *tx, previous, next *clusterpb.StackRevision) map[string]*
 	return rollouts
 }
 
-// recordFallback records that the cluster has rolled back a rollout that a stack started. The next
-// deploy must not mistake the rollback for a manual change.
+// recordFallback records the automatic rollback of a rollout that a stack started. Otherwise the next deploy
+// would mistake the rollback for a manual change.
 func recordFallback(tx *tx, failed, back *clusterpb.Service) {
 	old, ok := tx.stacks.get(stack.Of(failed.GetSpec()))
 	if !ok {

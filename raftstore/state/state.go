@@ -85,7 +85,7 @@ func (tx *tx) restore(item *raftpb.SnapshotItem) error {
 			return err
 		}
 	}
-	// Dropping it would make this replica differ from the others.
+	// Dropping the item would make this replica differ from the others.
 	return errors.New("an object of a kind that this version of muster does not support")
 }
 
@@ -97,8 +97,8 @@ func commitRestored(tx *tx) *State {
 	return tx.commit()
 }
 
-// shallow copies a message but shares its nested messages. That is safe because a State is
-// immutable. It keeps one copy of a task's spec in memory, however often its status changes.
+// shallow copies a message but shares its nested messages. That is safe because a State is immutable. As a
+// result, memory holds only one copy of a task's spec, however often the task's status changes.
 func shallow[M proto.Message](m M) M {
 	from := m.ProtoReflect()
 	to := from.New()

@@ -186,8 +186,8 @@ func (t *table[T]) load(key string, v T) {
 	t.txn.size++
 }
 
-// buildIndexes fills the empty indexes. It inserts in key order, because a transaction tracks only
-// the last few thousand nodes that it created and must copy any other node to change it.
+// buildIndexes fills the empty indexes. It inserts in key order, which avoids copying. A radix tree transaction can
+// modify only the last few thousand tree nodes that it created, and must copy any other tree node to change it.
 func (t *table[T]) buildIndexes() {
 	type entry struct {
 		key    []byte

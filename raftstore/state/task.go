@@ -168,8 +168,8 @@ func (tx *tx) createTask(c *raftpb.CreateTask) error {
 	tx.shareSpec(t)
 	now := timestamppb.New(tx.now)
 	if t.GetCreatedAt() == nil {
-		// This is only a fallback. Orchestrators normally set CreatedAt themselves, to keep it later than
-		// that of the slot's other tasks even if this leader's clock is behind the previous leader's.
+		// This is only a fallback. Orchestrators normally set CreatedAt themselves, so that a new task is always newer
+		// than the slot's other tasks, even if this leader's clock is behind the previous leader's clock.
 		t.CreatedAt = now
 	}
 	t.DesiredIndex, t.DesiredAt = tx.index, now

@@ -137,8 +137,8 @@ func deleteUser(tx *tx, name string) error {
 		return refuse(notFound, "no user %q", name)
 	}
 	remove(tx, &tx.users, u)
-	// The user record prevented a replay of the user's last ID token. Record the token's issue time in the
-	// cluster instead.
+	// Until now, the user record prevented a replay of the user's last ID token. Store the token's issue time
+	// in the cluster object instead. Logins then reject every token that is not newer than that time.
 	if issued := u.GetIdentity().GetIssuedAt(); oidc.Replayable(u, tx.now) && issued.AsTime().After(tx.cluster.one().GetSpentIdTokens().AsTime()) {
 		c := shallow(tx.cluster.one())
 		c.SpentIdTokens = issued

@@ -14,10 +14,10 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// virtualAddresses returns the VIPs of a service whose spec becomes next. Clients may cache an address for as
-// long as they run, regardless of DNS. A service therefore keeps VIPs that its name no longer resolves to. In
-// a network that the spec lists, the service keeps its previous VIP, ordered after the current one. In a
-// network that the spec no longer lists, the service keeps all its VIPs until its last task there has ended.
+// virtualAddresses returns the VIPs of a service whose spec becomes next. Clients may cache an address for as long as
+// they run, regardless of DNS. A service therefore keeps VIPs that its name no longer resolves to. In a network that
+// the spec lists, the service keeps its previous VIP, which follows the current VIP in the result. In a network that
+// the spec no longer lists, the service keeps all its VIPs until its last task there has ended.
 //
 // virtualAddresses rejects an unknown network, and a name or address that is already in use in a network.
 func virtualAddresses(tx *tx, old *clusterpb.Service, next *clusterpb.ServiceSpec) (virtual []*clusterpb.Attachment, err error) {
@@ -174,8 +174,8 @@ func hasTasksIn(o *objects, serviceID, networkID string) bool {
 	return false
 }
 
-// checkAliases rejects a service name that collides with another service's alias in a network, and
-// the reverse. Several services may share an alias, which then resolves to all of them.
+// checkAliases rejects a service name that equals another service's alias in a network, and an alias that
+// equals another service's name. Several services may share an alias, which then resolves to all of them.
 func (o *objects) checkAliases(serviceID, name string, a *clusterpb.AttachmentSpec) error {
 	for other := range o.services.with(serviceByAlias, aliasKey(a.GetNetwork(), name)) {
 		if other.GetId() != serviceID {

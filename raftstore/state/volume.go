@@ -47,8 +47,8 @@ func (o *objects) Volume(name string) (*clusterpb.Volume, bool) { return o.volum
 // Volumes yields all volume records, ordered by name.
 func (o *objects) Volumes() iter.Seq[*clusterpb.Volume] { return o.volumes.all() }
 
-// VolumeHolders returns the nodes that have a volume, most recently used first. During a move, only
-// one of the two copies counts.
+// VolumeHolders returns the nodes that have a volume, starting with the node that used it most recently. During
+// a move, only one of the two copies counts.
 func VolumeHolders(s *State, name string) []*clusterpb.Node { return volumeHolders(&s.objects, name) }
 
 func volumeHolders(o *objects, name string) (holders []*clusterpb.Node) {
@@ -115,13 +115,13 @@ func UpdateVolume(u *raftpb.UpdateVolume) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_UpdateVolume{UpdateVolume: u}}
 }
 
-// StartVolumeMove starts moving volumes that only the source node has and uses.
+// StartVolumeMove starts moving volumes. No node other than the source may have or use them.
 func StartVolumeMove(names []string, m *clusterpb.VolumeMove) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_StartVolumeMove{StartVolumeMove: &raftpb.StartVolumeMove{Names: names, Move: m}}}
 }
 
-// AdvanceVolumeMove advances a move to a later phase, unless it is no longer in m's phase. The why
-// argument is the reason for a failure.
+// AdvanceVolumeMove advances a move to a later phase, provided that the stored move is still in the same phase
+// as m. The why argument is the reason for a failure.
 func AdvanceVolumeMove(m *clusterpb.VolumeMove, to clusterpb.VolumeMove_Phase, why string) *raftpb.Change {
 	a := &raftpb.AdvanceVolumeMove{Id: m.GetId(), From: m.GetPhase(), To: to, Err: why}
 	return &raftpb.Change{Kind: &raftpb.Change_AdvanceVolumeMove{AdvanceVolumeMove: a}}
@@ -166,9 +166,9 @@ func putVolume(tx *tx, v *clusterpb.Volume) {
 	set(tx, &tx.volumes, v)
 }
 
-// editVolume returns a mutable copy of a volume's record. It creates a record for a volume that
-// exists only on nodes. Records are sent to all nodes, so the new record omits the mount options
-// that a node reported.
+// editVolume returns a mutable copy of a volume's record. It creates a record for a volume that exists only on
+// nodes. The new record omits the mount options that a node reported for an external volume, because records
+// are sent to all nodes.
 func editVolume(tx *tx, name string) (*clusterpb.Volume, error) {
 	if v, ok := tx.Volume(name); ok {
 		if v.GetRemoved() {
@@ -292,8 +292,8 @@ func pruneVolumeRecords(tx *tx) {
 	}
 }
 
-// volumesAdmit reports whether a task may have its volumes on a node. The scheduler may have
-// decided before a move, a drain or a removal began.
+// volumesAdmit reports whether a task may have its volumes on a node. The check is needed because the scheduler
+// may have chosen the node before a move, a drain or a removal of a volume began.
 func volumesAdmit(tx *tx, t *clusterpb.Task, n *clusterpb.Node) bool {
 	return !slices.ContainsFunc(spec.VolumesOf(t, n), func(name string) bool {
 		v, _ := tx.Volume(name)

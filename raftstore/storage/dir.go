@@ -48,8 +48,8 @@ func Open(path string, keys *seal.Keyring, log hclog.Logger) (d *Dir, err error)
 	return d, nil
 }
 
-// lostLog reports whether the log is missing or empty although the snapshot directory, which is
-// created after the log, exists.
+// lostLog reports whether the snapshot directory exists but the log is missing or empty. That means data loss,
+// because the snapshot directory is created after the log.
 func lostLog(path string) bool {
 	_, snapshotsErr := os.Stat(filepath.Join(path, snapshotsDir))
 	info, err := os.Stat(filepath.Join(path, logFile))
@@ -83,10 +83,10 @@ func (d *Dir) checkNewestSnapshot() error {
 	return nil
 }
 
-// dropDamagedSnapshots removes the newest snapshots if they are damaged and an older snapshot plus the log
-// contain all of their data. Raft could start from the older snapshot without this removal, but it would
-// still send the newest, damaged snapshot to followers. A damaged snapshot would also keep a key rotation
-// from finishing.
+// dropDamagedSnapshots removes the newest snapshots if they are damaged, provided that their data can be
+// rebuilt from an older snapshot and the log. Raft could start from the older snapshot without this removal,
+// but it would still send the newest, damaged snapshot to followers. A damaged snapshot would also keep a key
+// rotation from finishing.
 func (d *Dir) dropDamagedSnapshots(log hclog.Logger) error {
 	metas, err := d.Snapshots.List()
 	if err != nil || len(metas) < 2 {

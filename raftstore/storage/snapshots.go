@@ -25,8 +25,8 @@ const (
 	draftSuffix  = ".tmp"
 )
 
-// Snapshots is a raft.SnapshotStore. The sealed content of a snapshot is bound to the metadata in
-// its meta.json, so the seal covers both and replaces raft's checksum.
+// Snapshots is a raft.SnapshotStore. The sealed content of a snapshot is bound to the metadata in its
+// meta.json, so the seal protects both content and metadata, and replaces raft's checksum.
 type Snapshots struct {
 	files *raft.FileSnapshotStore
 	dir   string

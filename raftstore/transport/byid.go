@@ -6,9 +6,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// ByID is raft's network transport, with the expected member ID added to each address. A manager
-// that was reinstalled at its old address is a different member, and its responses must not count
-// for the old one.
+// ByID is raft's network transport, with the expected member ID added to each address. A manager that was
+// reinstalled at its old address is a different member, and its responses must not be attributed to the old
+// member.
 type ByID struct{ *raft.NetworkTransport }
 
 // AppendEntriesPipeline implements raft.Transport.

@@ -23,14 +23,16 @@ func Trim(rpc raft.RPC, term, applied uint64) (raft.RPC, bool) {
 		rest, n := *r, uint64(len(r.Entries))
 		rest.PrevLogEntry, rest.PrevLogTerm = 0, 0
 		rest.Entries = r.Entries[min(n, applied-r.PrevLogEntry):]
-		// The follower's entries after this request may be from an earlier leader: do not commit them.
+		// Entries in the follower's log beyond this request's last entry may be from an earlier leader, so do
+		// not commit them.
 		rest.LeaderCommitIndex = min(r.LeaderCommitIndex, r.PrevLogEntry+n)
 		rpc.Command = &rest
 	case *raft.InstallSnapshotRequest:
 		if r.Term != term || r.LastLogIndex > applied {
 			break
 		}
-		// Installing this snapshot would revert the state, and the log may lack the entries to replay.
+		// Installing this snapshot would revert the state, and the log may no longer have the entries that are
+		// needed to catch up again.
 		go func() {
 			_, err := io.Copy(io.Discard, rpc.Reader)
 			rpc.Respond(&raft.InstallSnapshotResponse{Term: term, Success: err == nil}, err)

@@ -28,7 +28,7 @@ type Row struct {
 	// Keys are paths, in which "*" is any name and "[]" any item of a list.
 	Keys    []string
 	Verdict Verdict
-	// Except lists the values, separated by spaces, for which an ignored or rejected key is accepted.
+	// Except is a space-separated list of values. An ignored or rejected key is accepted if it has one of these values.
 	Except string
 	// Note explains how the keys work, or why they do not and what to use instead.
 	Note string

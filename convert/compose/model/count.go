@@ -24,7 +24,7 @@ func (m *Model) checkObjectCount() error {
 }
 
 // count returns the number of entries in a top-level section that are certain to become objects. It skips
-// entries that have one of the keys listed in optional, and entries that a later file may reset.
+// entries that have one of the keys in the argument named optional, and entries that a later file may reset.
 func (s *sources) count(section string, optional ...string) (n int) {
 	excluded := make(map[string]bool)
 	for _, all := range get(section, s.roots...) {

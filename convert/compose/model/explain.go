@@ -17,8 +17,8 @@ import (
 	"github.com/muster/muster/internal/textfile"
 )
 
-// explain finds the source position of a compose-go error. These errors have neither types nor
-// positions, so it matches their text and falls back to the first file.
+// explain finds the source position of a compose-go error. These errors have neither types nor positions, so
+// explain matches their text. If nothing matches, it reports the error at the first file.
 func (m *Model) explain(err error) {
 	f := finding{position{file: m.details.ConfigFiles[0].Filename}, redact(err).Error()}
 	match := func(pattern string) []string { return regexp.MustCompile(pattern).FindStringSubmatch(f.text) }

@@ -54,8 +54,8 @@ func (m *Model) readInput() (err error) {
 	return nil
 }
 
-// envFileChoice returns the env files that the user specified or, if there are none, whether to
-// read .env.
+// envFileChoice returns the env files that the user specified. If there are none, it reports whether to read
+// .env instead.
 func envFileChoice(o Options, environ types.Mapping) (paths []string, useDotEnv bool, err error) {
 	names := o.EnvFiles
 	if len(names) == 0 {
@@ -94,8 +94,8 @@ func (m *Model) selectFiles() (files []string, origin string, err error) {
 	return files, "", nil
 }
 
-// defaultFiles returns the compose file of the working directory or its nearest parent that
-// has one, and the override file next to it.
+// defaultFiles returns the default compose file and the override file next to it. It searches the working
+// directory first, and then each parent directory.
 func (m *Model) defaultFiles() []string {
 	for dir := m.options.Dir; ; dir = filepath.Dir(dir) {
 		files := m.firstOf(existing(dir, "compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"))

@@ -28,7 +28,7 @@ type Options struct {
 	SkipInterpolation                  bool
 	// BindHost keeps the create_host_path that the short syntax of a bind implies.
 	BindHost bool
-	// MaxObjects rejects files that clearly declare more objects, before the slow merge. 0 is no limit.
+	// MaxObjects is the object limit, or 0 for none. Files that clearly exceed it are rejected before the slow merge.
 	MaxObjects int
 }
 

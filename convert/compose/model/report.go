@@ -36,8 +36,8 @@ type finding struct {
 type report struct {
 	dir                string
 	failures, warnings []finding
-	// fallback is compose-go's own error. It is shown only if failures is empty, because those entries
-	// describe the same problem more precisely.
+	// fallback is compose-go's own error. It is shown only if the failures list is empty, because an entry in
+	// that list describes the same problem more precisely.
 	fallback []finding
 	muted    bool
 }

@@ -186,7 +186,7 @@ func (v Value) Where() string { return v.model.sources.locate(v).format(v.model.
 // Describe returns "FILE:LINE: KEY PATH".
 func (v Value) Describe() string { return v.Where() + ": " + v.path() }
 
-// Written returns the source text of v if it uses the short syntax.
+// Written returns the source text of v, if v is written in the short syntax.
 func (v Value) Written() string {
 	if found := v.model.sources.find(v); len(found) > 0 {
 		return v.model.sources.text(found[0])

@@ -8,14 +8,15 @@ import (
 	"strings"
 )
 
-// A conversion to muster's types loses the spelling of a request, and the settings that have no effect. The
-// functions in this file record the lost values in DockerForm.fields, and restore them when a client reads the object.
+// A conversion to muster's types loses the exact form in which a request wrote its values. It also loses the
+// settings that have no effect. The functions in this file record the lost values in DockerForm.fields, and
+// restore them when a client reads the object.
 
-// maxFields is more than any of Docker's types has. It limits the work that a forged record causes.
+// maxFields exceeds the number of fields in any of Docker's types. It limits the work that a forged record can cause.
 const maxFields = 256
 
-// lostFields returns the JSON of each field that is set in sent and differs in shown, by path. A list or a map is one
-// value.
+// lostFields returns the JSON of each field that is set in sent and has a different value in shown, keyed by
+// path. A list or a map counts as one value.
 func lostFields[T any](sent, shown T) map[string][]byte {
 	out := make(map[string][]byte)
 	compareField(out, "", reflect.ValueOf(sent), reflect.ValueOf(shown))
@@ -44,8 +45,9 @@ func isStructPointer(v reflect.Value) bool {
 	return v.Kind() == reflect.Pointer && v.Type().Elem().Kind() == reflect.Struct
 }
 
-// restoreFields returns shown with each of the recorded fields that does not change its meaning. A field is therefore
-// dropped once muster's own API has changed the setting, and a forged record cannot misrepresent an object.
+// restoreFields applies the recorded fields to shown and returns the result. It skips every field that would
+// change the meaning of shown. A recorded field is therefore ignored once muster's own API has changed that
+// setting, and a forged record cannot misrepresent an object.
 func restoreFields[T any](shown T, fields map[string][]byte, isEquivalent func(T) bool) T {
 	if len(fields) == 0 || len(fields) > maxFields {
 		return shown
@@ -66,8 +68,8 @@ func restoreFields[T any](shown T, fields map[string][]byte, isEquivalent func(T
 	return shown
 }
 
-// setField replaces the field of v at path, and ignores an invalid path or value. It copies the structs that it
-// passes, because other values share them, and it never clears a pointer to one.
+// setField replaces the field of v at path, and ignores an invalid path or value. It copies each struct along
+// the path, because other values share these structs. It never sets a struct pointer to nil.
 func setField(v reflect.Value, path string, value []byte) {
 	switch {
 	case !v.CanSet():

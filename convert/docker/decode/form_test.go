@@ -32,7 +32,8 @@ func parse[T any](t *testing.T, data string) (v T) {
 	return v
 }
 
-// everySetting returns a spec with each accepted field, spelled unlike muster's output wherever that is possible.
+// everySetting returns a spec that sets every accepted field. Wherever possible, a value is written differently
+// from muster's output.
 func everySetting(t *testing.T) ServiceSpec {
 	t.Helper()
 	data, err := os.ReadFile("testdata/sent.json")
@@ -106,7 +107,7 @@ func created(s ServiceSpec) (*clusterpb.Service, error) {
 	}, err
 }
 
-// wantAsSent checks that got has each value that is set in sent. It may have defaults as well.
+// wantAsSent checks that got has each value that is set in sent. got may also contain defaults.
 func wantAsSent(t *testing.T, path string, sent, got reflect.Value) {
 	t.Helper()
 	switch {
@@ -137,7 +138,7 @@ func wantSameJSON[T any](t *testing.T, want, got T) {
 	}
 }
 
-// A field that a new version of Docker's types adds fails here until testdata/sent.json has it.
+// If a new version of Docker's types adds a field, this test fails until testdata/sent.json has that field.
 func TestEveryServiceFieldReadsBack(t *testing.T) {
 	sent := everySetting(t)
 	svc, err := created(sent)
@@ -179,7 +180,7 @@ func TestRandomServicesReadBack(t *testing.T) {
 			}
 		}
 
-		// muster's own API has replaced the entire spec since a client last wrote the service.
+		// Simulate a stale form: muster's own API has replaced the entire spec since a Docker client last wrote it.
 		svc.DockerForm, previous = previous, svc.GetDockerForm()
 		svc.Images = nil
 		stale, _ := normalized(read(t, svc, false).ServiceSpec)
@@ -240,7 +241,8 @@ func TestFormHasNoCredentials(t *testing.T) {
 	}
 }
 
-// The next client would send a misrepresented spec back, and apply it with its own permissions.
+// If a forged form could misrepresent a spec, the next client would send that spec back in an update. The
+// forged settings would then be applied with that client's permissions.
 func TestForgedFormIsIgnored(t *testing.T) {
 	svc, _ := created(parse[ServiceSpec](t, `{"TaskTemplate":{"ContainerSpec":{"Image":"nginx"}}}`))
 	want := read(t, svc, false)

@@ -69,8 +69,8 @@ func NetworkSpec(n Network) (*clusterpb.NetworkSpec, error) {
 	return out, r.err
 }
 
-// NetworkForm returns the record from which a request that was converted to s reads back as it was sent, or nil if
-// none is needed.
+// NetworkForm returns the values of request n that were lost in its conversion to s, or nil if none were lost.
+// They let clients read the network back as it was sent.
 func NetworkForm(n Network, s *clusterpb.NetworkSpec) *clusterpb.DockerForm {
 	created := &clusterpb.Network{Spec: s}
 	for _, subnet := range s.GetSubnets() {

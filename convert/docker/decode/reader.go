@@ -83,8 +83,8 @@ func orZero[T any](p *T) (zero T) {
 	return *p
 }
 
-// orNil drops an empty message. Clients send {} and null for the same thing, and
-// the difference must not replace tasks.
+// orNil drops an empty message. Clients use {} and null interchangeably, and switching between them must not
+// cause tasks to be replaced.
 func orNil[M proto.Message](m M) (none M) {
 	if proto.Size(m) == 0 {
 		return none

@@ -63,8 +63,8 @@ func serviceSpec(r *reader, s ServiceSpec) *clusterpb.ServiceSpec {
 	return out
 }
 
-// dropIneffective removes the settings that Docker accepts and ignores in combination with others. The managers
-// would reject them.
+// dropIneffective removes settings that have no effect in combination with other settings. Docker accepts and
+// ignores them, but the managers would reject them.
 func dropIneffective(r *reader, s *clusterpb.ServiceSpec) {
 	if p := s.GetTask().GetPlacement(); spec.IsGlobal(s) && (len(p.GetSpread()) > 0 || p.GetMaxPerNode() > 0) {
 		r.warn("Placement", "Preferences and MaxReplicas are ignored: a global service has one task on each node")
@@ -104,7 +104,7 @@ func updateConfig(r *reader, field string, u *swarm.UpdateConfig) *clusterpb.Upd
 	if u == nil {
 		return nil
 	}
-	// Convert via decimal text: a float32 of 0.7 is below 0.7 and would not allow 7 of 10.
+	// Convert via decimal text: 0.7 as a float32 is slightly below 0.7, and would not allow 7 failures out of 10.
 	ratio, _ := strconv.ParseFloat(strconv.FormatFloat(float64(u.MaxFailureRatio), 'g', -1, 32), 64)
 	return &clusterpb.UpdateConfig{
 		Parallelism:     new(count(r, field+".Parallelism", u.Parallelism)),

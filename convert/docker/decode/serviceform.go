@@ -15,8 +15,8 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// serviceForm returns the record from which a valid request reads back as it was sent. restarts is the service's
-// restart number after the request.
+// serviceForm returns the values of a valid request that its conversion loses. They let clients read the
+// service back as it was sent. restarts is the service's restart number after the request.
 func serviceForm(s ServiceSpec, restarts uint64) *clusterpb.DockerForm {
 	sent := recordable(s)
 	shown, _ := normalized(sent)
@@ -26,8 +26,8 @@ func serviceForm(s ServiceSpec, restarts uint64) *clusterpb.DockerForm {
 	}
 }
 
-// recordable returns a copy of s without the values that must not be recorded, because they are confidential or can
-// change while the spec does not. Elements of lists get the defaults that Docker stores.
+// recordable returns a copy of s without the values that must not be recorded: confidential values, and values
+// that can change while the spec stays the same. List elements get the defaults that Docker would store.
 func recordable(s ServiceSpec) swarm.ServiceSpec {
 	out, c := s.ServiceSpec, orZero(s.TaskTemplate.ContainerSpec)
 	t := &out.TaskTemplate
@@ -56,7 +56,7 @@ func recordable(s ServiceSpec) swarm.ServiceSpec {
 	return out
 }
 
-// mayContainPassword reports whether a volume has file system options, in which CIFS takes its password.
+// mayContainPassword reports whether a volume has file system options, which can contain a CIFS password.
 func mayContainPassword(m mount.Mount) bool {
 	return orZero(orZero(m.VolumeOptions).DriverConfig).Options["o"] != ""
 }
@@ -70,8 +70,9 @@ func edited[T any](list []T, edit func(*T)) []T {
 	return list
 }
 
-// maskValues replaces each variable that has a value with "". It returns nil if all of them have one. The spec
-// already stores the values, and a second copy would outlive their removal.
+// maskValues replaces each NAME=VALUE entry with "", and keeps the entries that are only a name. It returns nil
+// if every entry has a value. The spec already stores the values, and a second copy would remain after they are
+// removed from the spec.
 func maskValues(env []string) []string {
 	masked := edited(env, func(entry *string) {
 		if strings.Contains(*entry, "=") {
@@ -84,7 +85,8 @@ func maskValues(env []string) []string {
 	return masked
 }
 
-// unmaskValues fills the gaps in the result of maskValues with the variables in env, and appends the remaining ones.
+// unmaskValues replaces the empty entries in a result of maskValues with the variables in env, in order. It
+// appends any variables that are left.
 func unmaskValues(masked, env []string) (out []string) {
 	for _, name := range masked {
 		if name != "" {
@@ -103,7 +105,7 @@ func normalized(s swarm.ServiceSpec) (_ swarm.ServiceSpec, valid bool) {
 	return plainSpec(docker.ServiceSpecOf(ours, nil, nil, 0), ours, false), r.err == nil
 }
 
-// asSent returns shown, the conversion of r, in the form of the last request that an Engine API client sent.
+// asSent rewrites shown, which is r in Docker's format, to match the last request that an Engine API client sent.
 func asSent(shown swarm.ServiceSpec, r *clusterpb.SpecRecord) swarm.ServiceSpec {
 	form, task, c := r.GetDockerForm(), r.GetSpec().GetTask(), *shown.TaskTemplate.ContainerSpec
 	shown.TaskTemplate.ContainerSpec.Env = nil
@@ -133,7 +135,8 @@ func asSent(shown swarm.ServiceSpec, r *clusterpb.SpecRecord) swarm.ServiceSpec 
 	return shown
 }
 
-// omitDefaults clears the durations that are not set in written, and that Docker does not fill in either.
+// omitDefaults clears the restart delay and the monitor periods in shown if the written spec does not set them.
+// Docker does not fill in their defaults either.
 func omitDefaults(shown *swarm.ServiceSpec, written *clusterpb.ServiceSpec) {
 	if p := shown.TaskTemplate.RestartPolicy; p != nil && written.GetTask().GetRestart().GetDelay() == nil {
 		p.Delay = nil

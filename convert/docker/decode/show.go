@@ -88,7 +88,7 @@ func showSpec(r *clusterpb.SpecRecord) swarm.ServiceSpec {
 	return clientSpec(docker.ServiceSpecOf(r.GetSpec(), r.GetImages(), r.GetFiles(), r.GetRestarts()), r, false)
 }
 
-// clientSpec returns s, the conversion of r, as an Engine API client reads it.
+// clientSpec returns the spec that an Engine API client reads. s is the result of converting r to Docker's format.
 func clientSpec(s docker.ServiceSpec, r *clusterpb.SpecRecord, defaults bool) swarm.ServiceSpec {
 	out := plainSpec(s, r.GetSpec(), defaults)
 	if r.GetDockerForm() == nil {

@@ -50,11 +50,11 @@ func UpdateService(old *clusterpb.Service, s ServiceSpec, minor int) (*controlpb
 		is.Image = was.GetImage()
 	}
 	if force && !ref.IsPinned() {
-		// Docker's nodes pull a tag for each new task, and deploy tools rely on that.
+		// Resolve the tag again. Docker's nodes pull the tag for each new task, and deploy tools rely on that.
 		request.Resolve = controlpb.ResolveImages_RESOLVE_IMAGES_ALWAYS
 	}
-	// Use the client's platforms only if it pinned the image or changed them. Platforms that it merely
-	// echoed do not describe an image that is yet to be resolved.
+	// Use the client's platforms only if the client pinned the image or changed the platforms. Otherwise the
+	// client merely echoed the old image's platforms, which may be wrong for an image that is not resolved yet.
 	if ref.IsPinned() || !slices.Equal(orZero(s.TaskTemplate.Placement).Platforms, shown.TaskTemplate.Placement.Platforms) {
 		request.Platforms = platforms(s)
 	}
@@ -102,8 +102,8 @@ func dropNewerFields(t *swarm.TaskSpec, minor int) {
 	}
 }
 
-// mergeSpec applies a client's changes to old and returns the result. The changes are the difference between
-// the spec that the client read and the spec that it sent. The caller must not reuse either of those two.
+// mergeSpec applies a client's changes to old and returns the result. The changes are the difference between the spec
+// that the client read and the spec that it sent. The caller must not use the read and sent arguments afterwards.
 func mergeSpec(old, read, sent *clusterpb.ServiceSpec) *clusterpb.ServiceSpec {
 	out := proto.CloneOf(old)
 	main := pod.Main(out.GetTask())

@@ -10,7 +10,7 @@ import (
 	"unicode/utf16"
 )
 
-// Forms returns the encodings of a text with LF line ends, by name.
+// Forms returns a text in each encoding, keyed by the encoding's name. The input must have LF line ends.
 func Forms(text string) map[string]string {
 	crlf := strings.ReplaceAll(text, "\n", "\r\n")
 	return map[string]string{

@@ -141,8 +141,8 @@ func (d *diff) object(key object) *auditpb.Object {
 	return o
 }
 
-// serviceFields returns the names of the service fields to audit. It selects the rollout, rebalance
-// and job status only if the call changed nothing else.
+// serviceFields returns the names of the service fields to audit. The rollout, rebalance and job status fields
+// are selected only if the call changed none of the other audited fields.
 func serviceFields(d *diff, serviceID string) string {
 	const asked = "spec images restarts files paused_to_zero autoscale"
 	old, _ := d.before.Service(serviceID)

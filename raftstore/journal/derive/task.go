@@ -70,8 +70,8 @@ func hasStarted(t *clusterpb.Task) bool {
 	return main.GetStartedAt() != nil || main.GetPid() != 0 || t.GetRunningAt() != nil
 }
 
-// isLaunch reports whether the main process has just started, and the task's "start" event would come too late for it:
-// after a health status, or never.
+// isLaunch reports whether the main process has just started and needs a "launch" event. It needs one if the task's
+// "start" event cannot mark that moment, because "start" would follow a health status or might never come.
 func isLaunch(old, now *clusterpb.Task) bool {
 	status := now.GetStatus()
 	return !hasStarted(old) && hasStarted(now) && !lifecycle.Ended(old.GetStatus().GetState()) &&
@@ -110,7 +110,7 @@ func statusEvents(d *diff, s subject, before, t *clusterpb.Task) {
 	}
 }
 
-// containerEvents adds the events of a task's processes. The exit of the main one is the task's "die" event.
+// containerEvents adds the events of a task's processes. The exit of the main process is the task's "die" event.
 func containerEvents(d *diff, s subject, old, now *clusterpb.Task) {
 	for _, i := range pod.StartOrder(now.GetSpec()) {
 		c, was, is := pod.At(now.GetSpec(), i), pod.StatusAt(old.GetStatus(), i), pod.StatusAt(now.GetStatus(), i)

@@ -57,9 +57,9 @@ func (p *Plane) Netns() (taskIDs []string, err error) {
 // netns is the path of a task's network namespace.
 func (c Config) netns(taskID string) string { return filepath.Join(c.TaskDir, taskID) }
 
-// Attach connects a task to the overlay. It creates a veth whose peer is eth0 in the task's network
-// namespace, and adds the task's addresses, its routes and the routes to it. The executor calls it
-// before the task's process starts. It is idempotent and safe to call concurrently for many tasks.
+// Attach connects a task to the overlay. It creates a veth whose peer is eth0 in the task's network namespace, and adds
+// the task's addresses, the task's routes and the node's routes to the task. The executor calls it before the task's
+// process starts. It is idempotent and safe to call concurrently for many tasks.
 //
 // It waits until the first Want is applied, which creates the overlay, and until a Want has all of
 // the task's networks. It returns ErrUnavailable if that takes longer than 10 s.

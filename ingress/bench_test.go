@@ -132,8 +132,8 @@ func TestChurn(t *testing.T) {
 	}
 }
 
-// BenchmarkFirstPacket calls a service over a new flow each time, alternating between nodes with
-// few and many other services.
+// BenchmarkFirstPacket calls a service over a new flow each time, alternating between a node with 10 other services and
+// a node with 10,000.
 func BenchmarkFirstPacket(b *testing.B) {
 	const rounds, calls = 50, 100
 	few, many := newLatencyProbe(b, 10), newLatencyProbe(b, 10_000)
@@ -226,9 +226,9 @@ func wantWithServices(self Node, n int) (whole, less *Want) {
 	return w, &other
 }
 
-// BenchmarkEndpoint measures adding or removing one endpoint among 10,000 three-endpoint services,
-// until it is programmed in the kernel. It also measures comparing the kernel with the desired
-// state: the quick check, and the full one that follows a difference.
+// BenchmarkEndpoint measures adding or removing one endpoint among 10,000 three-endpoint services, until it is
+// programmed in the kernel. It also measures comparing the kernel with the desired state: both the quick check, and the
+// full resync that runs if the quick check finds a difference.
 func BenchmarkEndpoint(b *testing.B) {
 	l := newLab(b, 1, false)
 	n := l.nodes[0]

@@ -45,7 +45,7 @@ func TestHostMode(t *testing.T) {
 	if got, want := l.get(l.client, "tcp", "10.77.0.101:8001"), "a saw 10.77.0.1"; got != want {
 		t.Errorf("the task's node returned %q, want %q", got, want)
 	}
-	// The other node's port belongs to the node itself.
+	// On the other node, the port is not published, so a host process can serve it.
 	var ln net.Listener
 	err := namespace.In(l.nodes[1].netns, func() (err error) {
 		ln, err = net.Listen("tcp", ":8001")
@@ -322,8 +322,8 @@ func inNode(l *lab, i int, command ...string) (string, error) {
 	return string(out), err
 }
 
-// TestThirdPartyMarksKeepTheirRoutes checks that packets marked by other software keep their routes, even
-// when a node's index has the same bits.
+// TestThirdPartyMarksKeepTheirRoutes checks that packets marked by other software keep their routes, even if the mark
+// shares bits with a node's mark.
 func TestThirdPartyMarksKeepTheirRoutes(t *testing.T) {
 	l := newLab(t, 2, false)
 	others := map[string]string{

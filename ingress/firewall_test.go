@@ -27,8 +27,8 @@ func hostChain(hook, rules string) string {
 	return "nft 'table inet host { chain c { type filter hook " + hook + " priority 0; " + rules + "; }; }'"
 }
 
-// TestFirewalls loads a firewall, and checks the finding. If its commands need no front end, the test runs them, and
-// checks that they restore the traffic.
+// TestFirewalls loads a firewall, and checks the finding. If the finding's commands need no front end such as ufw, the
+// test runs them, and checks that they restore the traffic.
 func TestFirewalls(t *testing.T) {
 	t.Parallel()
 	l := newLab(t, 2, false)
@@ -127,7 +127,7 @@ func TestIdleFirewallCheckCreatesNoDevices(t *testing.T) {
 	n := l.nodes[0]
 	l.in(n.netns, "sh", "-ec", `iptables-legacy -A FORWARD -j ACCEPT; iptables-nft -A FORWARD -m limit --limit 3/min -j ACCEPT
 		nft 'table inet host { set allowed { type ifname; }; set banned { type ipv4_addr; }; chain c { type filter hook forward priority 0; counter; }; }'`)
-	// The kernel does not reuse interface indexes, so the index of a new device counts the earlier ones.
+	// The kernel does not reuse interface indexes, so a new device's index shows how many were created before it.
 	nextIndex := func() (index int) {
 		out := l.in(n.netns, "sh", "-ec", "ip link add counter type bridge; ip -o link show counter; ip link del counter")
 		if _, err := fmt.Sscanf(out, "%d:", &index); err != nil {
@@ -213,7 +213,8 @@ func TestBlockedTunnelCommands(t *testing.T) {
 	}
 }
 
-// TestDeletedRulesAreRecorded checks the precondition for the finding about systemd-networkd.
+// TestDeletedRulesAreRecorded checks that the plane records the deletion of its routing rules. The finding about
+// systemd-networkd depends on that record.
 func TestDeletedRulesAreRecorded(t *testing.T) {
 	l := newLab(t, 1, false)
 	l.apply()

@@ -76,7 +76,7 @@ func TestBridgesCannotReachTheOverlayPort(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// This request follows the datagram on the same path.
+	// This request takes the same path, so its response proves that the datagram has been processed.
 	if got := l.get(container, "udp4", netip.AddrPortFrom(peer.Underlay, 81).String()); !strings.HasPrefix(got, "peer") {
 		t.Errorf("another port answers %q", got)
 	}

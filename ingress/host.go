@@ -109,9 +109,8 @@ func (n Neighbourhood) overlaps() (conflicts, wider, err error) {
 	return conflicts, wider, err
 }
 
-// TaskMTU returns the plain and the encrypted MTU, in bytes, between tasks on this host and on
-// other hosts over the given data-path address. It uses the network namespace of the calling
-// thread.
+// TaskMTU returns the MTU, in bytes, for task traffic to other hosts over the given data-path address: one value for
+// unencrypted networks and one for encrypted networks. It uses the network namespace of the calling thread.
 func TaskMTU(underlay netip.Addr) (plain, encrypted int, err error) {
 	k, err := kernel.Open()
 	if err != nil {

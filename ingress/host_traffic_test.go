@@ -105,8 +105,8 @@ func TestAddressMovesBetweenNodes(t *testing.T) {
 	}
 }
 
-// TestNodeCannotClaimExternalAddress checks that a node that claims an external host's address receives none
-// of the task traffic sent there.
+// TestNodeCannotClaimExternalAddress has a node report an external host's address as its own. The node must receive
+// none of the task traffic to that address.
 func TestNodeCannotClaimExternalAddress(t *testing.T) {
 	l := newLab(t, 2, false)
 	l.apply()

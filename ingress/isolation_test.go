@@ -79,8 +79,8 @@ func TestIsolation(t *testing.T) {
 	}
 }
 
-// TestHostAccess checks that a task can reach its own node, and no other, from its start and while
-// it is in a network that allows host access.
+// TestHostAccess checks that a task in a network with host access can reach its own node, but not other nodes. The
+// access starts as soon as the task is attached, and ends when the task leaves that network.
 func TestHostAccess(t *testing.T) {
 	l := newLab(t, 2, false)
 	l.networks[2].HostAccess = true // back
@@ -124,8 +124,8 @@ func TestTaskIsConfinedFromAttach(t *testing.T) {
 	}
 }
 
-// TestNodeCannotSpoof has a node's kernel send spoofed packets that its tasks could not. The
-// destination nodes must drop all of them.
+// TestNodeCannotSpoof sends spoofed packets from a node itself, because a task's spoofed packets would not leave its
+// node. The destination nodes must drop all of them.
 func TestNodeCannotSpoof(t *testing.T) {
 	l := newLab(t, 3, false)
 	l.apply()
@@ -231,8 +231,8 @@ func TestUnassignedAddressIsAlwaysRejected(t *testing.T) {
 	}
 }
 
-// TestTaskAcceptsConnectionsFromLaggingNode checks that a task still accepts connections from a node that
-// has not yet learned that the task gets no new ones.
+// TestTaskAcceptsConnectionsFromLaggingNode removes a published port on the task's node only. The other node has not
+// received that update and still forwards connections to the task. The task must accept them.
 func TestTaskAcceptsConnectionsFromLaggingNode(t *testing.T) {
 	l := newLab(t, 2, false)
 	l.apply()

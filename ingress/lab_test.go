@@ -40,7 +40,7 @@ type lab struct {
 	ports  []Port
 	// networks holds LabNetworks and any that a test adds.
 	networks []Network
-	// wantWithServices holds the services with VIPs.
+	// services holds the services with VIPs.
 	services []Service
 	v6       bool // the underlay is IPv6
 	// timeout is the timeout for an expected response. Shorten it when none is expected.
@@ -354,8 +354,7 @@ func nsenter(ns string, command ...string) *exec.Cmd {
 
 var counted = regexp.MustCompile(`counter packets (\d+)`)
 
-// dropped returns how many IPv4 packets to node i itself were dropped by rules that contain the
-// given text.
+// dropped returns the number of IPv4 packets addressed to node i that were dropped by rules containing the given text.
 func (l *lab) dropped(i int, why string) (packets int) {
 	l.t.Helper()
 	for line := range strings.Lines(l.in(l.nodes[i].netns, "nft", "list", "chain", "ip", "muster", "input")) {

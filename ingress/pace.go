@@ -6,7 +6,7 @@ import (
 	"github.com/muster/muster/internal/wait"
 )
 
-// Resyncs use at most one part in resyncShare of a CPU, after a burst of resyncBurst of CPU time. The burst
+// Resyncs may use resyncBurst of CPU time in a burst. After that, they are limited to 1/resyncShare of a CPU. The burst
 // lets a repair start immediately after another, as when a host restarts several network services.
 const (
 	resyncShare = 10
@@ -27,11 +27,11 @@ type pace struct {
 	rest time.Duration // delay after the last resync
 	last time.Time     // end of the last resync
 	due  time.Time     // earliest next resync; valid only if later than last
-	debt time.Duration // time that must pass after last until all resyncs are within their share
+	debt time.Duration // idle time needed after the last resync to return to the CPU share
 }
 
-// recordResync records a resync, its CPU time and whether it repaired anything. Time spent waiting for a CPU
-// does not count, or a busy host would also delay its repairs.
+// recordResync records a resync, its CPU time and whether it repaired anything. Time spent waiting for a CPU does not
+// count. Otherwise repairs would be delayed even more on a busy host.
 func (p *pace) recordResync(begin, end time.Time, spent time.Duration, repaired bool) {
 	const credit = resyncShare * resyncBurst
 	rest := minRetry

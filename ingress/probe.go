@@ -114,7 +114,8 @@ type Bridge = probe.Bridge
 // The zero value is ready to use.
 type BridgeProbe struct{ forwarding probe.Forwarding }
 
-// Obstructed is like [Plane.Obstructed] for the bridges. Without bridges, it tests whether a new one would work.
+// Obstructed is like [Plane.Obstructed] for the bridges. If there are no bridges, it tests whether a new bridge would
+// work.
 func (p *BridgeProbe) Obstructed(bridges []Bridge) error { return p.forwarding.Bridges(bridges) }
 
 // Forget makes the next call of Obstructed send test packets, even if no rule has changed.
@@ -137,9 +138,9 @@ func (p *Plane) Shadowed(ctx context.Context) error {
 	return p.prober(w).Shadowed(ctx)
 }
 
-// Conflicts returns the given ports that would take traffic away from a process on this node if
-// they were published, in the form "5353/udp". It includes a port that is published at only one of
-// the addresses that a process listens on.
+// Conflicts reports which of the given ports would take traffic away from a process on this node if they were
+// published. Each result has the form "5353/udp". A port conflicts even if it would be published on only one of the
+// process's addresses.
 func Conflicts(p *Plane, ports []Port) ([]string, error) {
 	local := make(set.Set[netip.Addr])
 	err := p.in(func(k *kernel.Handle) error {

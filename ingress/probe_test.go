@@ -219,7 +219,7 @@ func TestHostListeners(t *testing.T) {
 	}
 }
 
-// TestListenersOfEachKind compares the warning with the traffic that a published port takes.
+// TestListenersOfEachKind checks that a host listener is reported only if the published port would take its traffic.
 func TestListenersOfEachKind(t *testing.T) {
 	l := newLab(t, 1, false)
 	l.apply()

@@ -9,9 +9,8 @@ import (
 	"github.com/muster/muster/ingress/namespace"
 )
 
-// TestSourcePortReuseAfterReset checks that a connection reset by its task leaves no state behind. The
-// client's next connection from the same port goes to a task that accepts connections, not to the one that
-// is about to exit.
+// TestSourcePortReuseAfterReset checks that a connection reset by its task leaves no state behind. The client's next
+// connection from the same port goes to a task that accepts connections, not to the task that is about to exit.
 func TestSourcePortReuseAfterReset(t *testing.T) {
 	l := newLab(t, 3, false)
 	l.apply()

@@ -70,8 +70,8 @@ func TestSpoofedRepliesAreDropped(t *testing.T) {
 	}
 }
 
-// TestNestedFrames checks that a node cannot impersonate another by nesting that node's frame in
-// its own, where no switch or cloud sees the spoofed address.
+// TestNestedFrames checks that a node cannot impersonate another node by nesting a forged frame inside its own frame.
+// Nesting would hide the spoofed address from switches and cloud networks.
 func TestNestedFrames(t *testing.T) {
 	l := newLab(t, 3, false)
 	l.apply()

@@ -65,7 +65,7 @@ func TestVirtualAddresses(t *testing.T) {
 					t.Errorf("4 requests to %s over %s: %v, want %q twice", at, network, got, want)
 				}
 			}
-			for range 2 { // one of them is a hairpin connection
+			for range 2 { // one of the two connections returns to the calling task
 				if got := l.get(l.netnsOf(a), network, at); !strings.Contains(got, " saw ") {
 					t.Errorf("endpoint to %s over %s: %q", at, network, got)
 				}

@@ -17,8 +17,8 @@ import (
 	"github.com/muster/muster/ingress/namespace"
 )
 
-// dialFrom connects the client to port 8001 of node i from a source port that
-// other connections may have too.
+// dialFrom connects the client to port 8001 of node i from the given source port. Other connections may use the same
+// source port.
 func (l *lab) dialFrom(source uint16, network string, i int) net.Conn {
 	l.t.Helper()
 	from, to := l.addr4(1), l.addr4(101+i)

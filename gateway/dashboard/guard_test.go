@@ -23,7 +23,8 @@ import (
 
 const (
 	origin = "http://127.0.0.1:2378"
-	// statusAdmitted is the status of a request that passes the guard. It then fails, as there is no cluster.
+	// statusAdmitted is the status of a request that passes the guard. Such a request fails later, because the test has
+	// no cluster.
 	statusAdmitted = http.StatusBadGateway
 )
 

@@ -88,8 +88,8 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) (err error) {
 		ReadTimeout:    readTimeout,
 		WriteTimeout:   writeTimeout,
 		MaxHeaderBytes: maxRequest,
-		// Log at debug level: these errors are mostly failed handshakes, with which an unauthenticated
-		// client could flood the log.
+		// Log at debug level. These errors are mostly failed handshakes, so an unauthenticated client could otherwise
+		// flood the log.
 		ErrorLog: slog.NewLogLogger(s.cfg.Log.Handler(), slog.LevelDebug),
 	}
 	defer context.AfterFunc(ctx, func() { _ = server.Close() })()

@@ -19,8 +19,8 @@ import (
 )
 
 const (
-	// outputWindow is the maximum number of output messages that the browser has not drawn yet. A
-	// WebSocket alone buffers everything, and Ctrl-C would appear unresponsive behind the backlog.
+	// outputWindow limits the output messages that have been sent but not yet drawn by the browser. Without the limit,
+	// the WebSocket would buffer all output, and Ctrl-C would appear unresponsive behind the backlog.
 	outputWindow = 32
 	// inputQueue is the maximum number of input messages queued for the command. Each has at most 32 KiB.
 	inputQueue = 256

@@ -11,8 +11,8 @@ import (
 	insidepb "github.com/muster/muster/proto/inside/v1"
 )
 
-// intentOf returns the method that an operation calls after it has looked up its object, or "". Every operation on
-// a container has one, because the audit log omits a denied LocateContainer without an intent.
+// intentOf returns the method that an operation calls after it has looked up its object, or "". Every operation on a
+// container has an intent, because the audit log records a denied LocateContainer only if the call carries one.
 func intentOf(pattern string) string {
 	switch pattern {
 	case "POST /containers/{id}/exec", "POST /containers/{id}/attach", "GET /containers/{id}/attach/ws":

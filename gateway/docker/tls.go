@@ -24,8 +24,8 @@ import (
 type TLS struct {
 	// CertFile and KeyFile are the server's certificate and private key.
 	CertFile, KeyFile string
-	// ClientCA holds the CAs whose client certificates grant full access. Without it, only the
-	// cluster's users are admitted.
+	// ClientCA holds the CAs whose client certificates grant full access. If it is empty, only the cluster's users are
+	// admitted.
 	ClientCA string
 	// Refused records rejected certificates. It may be nil.
 	Refused audit.Refuser
@@ -121,7 +121,7 @@ func (t TLS) guard(local nodepb.LocalServiceClient, next http.Handler) http.Hand
 func (t TLS) admit(ctx context.Context, local nodepb.LocalServiceClient, cs tls.ConnectionState, addr string) (context.Context, error) {
 	if credentialID, ok := mtls.UserKey(cs); ok {
 		ctx = call.AsPerson(ctx, credentialID, addr)
-		// Make one call to authenticate the user, because some routes make no call of their own that does.
+		// Make one call to authenticate the user, because some routes would otherwise make no authenticated call.
 		_, err := local.GetStatus(ctx, &nodepb.GetStatusRequest{})
 		return ctx, err
 	}

@@ -193,8 +193,8 @@ func TestUnknownFilter(t *testing.T) {
 	}
 }
 
-// TestDelete checks that a flow is deleted once, and that another flow with the same addresses and
-// ports is not.
+// TestDelete checks that a flow can be deleted only once. It also checks that Delete matches the flow's ID, not just
+// its addresses and ports.
 func TestDelete(t *testing.T) {
 	unshare(t)
 	zoned := flow(unix.IPPROTO_TCP, "[fd01::1]:1000", "[fd77::1]:80", "[fd88::10]:8080", 3)

@@ -19,12 +19,11 @@ type Filter struct {
 	Port uint16
 }
 
-// maxAddrQueries is the maximum number of addresses that are queried individually. For each one the
-// kernel walks all of its flows, which costs a fifth of a full dump.
+// maxAddrQueries is the maximum number of addresses that are queried individually. For each address the kernel walks
+// the entire conntrack table, which costs a fifth of a full dump.
 const maxAddrQueries = 4
 
-// query is one kernel query: the flows of a family and, for IPv4, optionally only those with a
-// given reply source.
+// query is one kernel query: it lists the flows of one family. An IPv4 query can be restricted to one reply source.
 type query struct {
 	family uint8
 	server netip.Addr // any if not valid

@@ -193,7 +193,8 @@ func (t *daemonConn) report(trouble map[string]string, silent []netip.AddrPort, 
 	}
 }
 
-// sendStatus sends the current status to the daemon. A daemon that does not read it must reconnect.
+// sendStatus sends the current status to the daemon. If the daemon does not read the status in time, sendStatus closes
+// the connection.
 func (t *daemonConn) sendStatus(trouble map[string]string, silent []netip.AddrPort, stats Stats) {
 	t.lastStatus.Trouble, t.lastStatus.Silent, t.lastStatus.Stats = trouble, silent, stats
 	_ = t.conn.SetWriteDeadline(time.Now().Add(time.Second))

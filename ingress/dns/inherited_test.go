@@ -32,7 +32,7 @@ func TestSuccessorWaitsForInheritedSources(t *testing.T) {
 	}
 }
 
-// A resolver of release 08fe4ff7 ignores Keep. The first update of one source would delete the other's entries.
+// A resolver of release 08fe4ff7 ignores Keep. The first update of one source would delete the other source's entries.
 func TestResolverWithoutKeepGetsNoUpdate(t *testing.T) {
 	socket := filepath.Join(t.TempDir(), "s")
 	l, err := listen(t.Context(), socket)

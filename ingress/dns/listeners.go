@@ -27,8 +27,8 @@ func newListenerSet(r *resolver, log *slog.Logger) *listenerSet {
 	return &listenerSet{resolver: r, log: log, byClient: make(map[string]*listener), errs: make(map[string]string)}
 }
 
-// update opens and closes listeners according to an update that t already includes. It returns the
-// errors of the clients without a listener.
+// update opens and closes listeners for the update u, which has already been applied to t. It returns the errors of the
+// clients without a listener.
 func (ls *listenerSet) update(t *names.Table, u *names.Update) map[string]string {
 	if u.Whole {
 		return ls.reconcile(t)
@@ -69,7 +69,7 @@ func (ls *listenerSet) reconcile(t *names.Table) map[string]string {
 	return maps.Clone(ls.errs)
 }
 
-// open opens the listeners of clients that have none in their namespace.
+// open opens the listeners of the clients that have no listener in their current namespace.
 func (ls *listenerSet) open(clients iter.Seq[*names.Client]) {
 	closed := ls.unopened(clients)
 	if len(closed) == 0 {

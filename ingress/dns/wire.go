@@ -11,8 +11,8 @@ import (
 	"github.com/muster/muster/ingress/dns/names"
 )
 
-// Format is the version of the protocol between the daemon and the resolver. New fields do not change
-// it. If an older resolver must not ignore a field, hello announces support for that field.
+// Format is the version of the protocol between the daemon and the resolver. New fields do not change it. If ignoring a
+// new field would be harmful, the resolver announces its support for that field in hello.
 const Format = 1
 
 // maxFrame is the maximum message size. An update with 10,000 clients uses a tenth of it.
@@ -22,12 +22,13 @@ const maxFrame = 64 << 20
 type hello struct {
 	Format int `json:"format"`
 	Pid    int `json:"pid"`
-	// Keeps is set if the resolver supports names.Update.Keep. An older resolver would drop the entries of
-	// the other source, and close the sockets of its clients.
+	// Keeps is set if the resolver supports names.Update.Keep. An older resolver would drop the entries of the other
+	// source, and close the sockets of that source's clients.
 	Keeps bool `json:"keeps,omitempty"`
 }
 
-// check rejects a resolver that would misinterpret updates. It serves its last table until it is replaced.
+// check rejects a resolver that would misinterpret updates. A rejected resolver serves its last table until it is
+// replaced.
 func (h hello) check() error {
 	switch {
 	case h.Format != Format:

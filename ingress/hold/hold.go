@@ -70,8 +70,8 @@ func (h *Holder) Replace(was, is map[Destination]string) {
 	h.changed.Notify()
 }
 
-// Trouble returns the error that prevents packets from being held, or nil if there is none or no
-// service needs it.
+// Trouble returns the error that prevents packets from being held, or nil. It also returns nil if no service needs its
+// packets held.
 func (h *Holder) Trouble() error {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -17,8 +17,8 @@ type Destination struct {
 // packet is a packet waiting in the kernel queue.
 type packet struct {
 	id uint32 // assigned by the kernel
-	// address and port are the packet's destination as a VIP and as a published port. Either may
-	// match.
+	// address is the packet's destination interpreted as a VIP, and port is the destination interpreted as a published
+	// port. Either may match a held destination.
 	address, port Destination
 }
 

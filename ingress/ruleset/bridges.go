@@ -43,8 +43,8 @@ type Forward struct {
 	Host, Target netip.AddrPort
 }
 
-// NewBridges returns the table Bridges of a family. All addresses must be of that family. A change
-// of forwards alters only set elements.
+// NewBridges returns the table Bridges of a family. All addresses must be of that family. Changing the published ports
+// changes only set elements.
 func NewBridges(fam nftables.TableFamily, bridges []Bridge, forwards []Forward) *Table {
 	f := familyOf(fam)
 	t := &Table{ID: ID{Family: fam, Name: Bridges}, Chains: make(map[string]*Chain), Sets: make(map[string]*Set)}
@@ -84,8 +84,8 @@ func toBridges() []expr.Any   { return ifgroup(expr.MetaKeyOIFGROUP, expr.CmpOpE
 
 func loopback4() netip.Prefix { return netip.MustParsePrefix("127.0.0.0/8") }
 
-// notToLoopback excludes loopback destinations. The kernel rejects such a packet from another host
-// only after DNAT, which would have hidden the address.
+// notToLoopback excludes loopback destinations. The kernel normally drops a packet from another host to a loopback
+// address, but that check runs after DNAT, which would already have replaced the address.
 func (f family) notToLoopback() []expr.Any {
 	if f.nft == nftables.TableFamilyIPv6 {
 		return notLoopback(f)
@@ -103,7 +103,8 @@ func guardLoopback(f family) []Rule {
 	}
 }
 
-// publishContainers translates the connections to published ports that also match only.
+// publishContainers applies DNAT to connections to published ports. The parameter only holds additional conditions that
+// a packet must match.
 func publishContainers(f family, only []expr.Any) []Rule {
 	dnat := &expr.NAT{Type: expr.NATTypeDestNAT, Family: uint32(f.nft), RegAddrMin: reg(0), RegProtoMin: reg(f.portReg)}
 	return []Rule{

@@ -166,8 +166,8 @@ func TestElementsAreSplitAcrossMessages(t *testing.T) {
 	}
 }
 
-// The kernel rejects an interval that starts or ends inside another, even temporarily until the
-// next element is added.
+// The kernel rejects an interval that starts or ends inside another, even if the next element would resolve the
+// overlap.
 func TestIntervalSetsAreRewrittenInOrder(t *testing.T) {
 	have, want := mesh(nil), mesh(nil)
 	have.PutSubnet(netip.MustParsePrefix("10.0.0.0/24"))

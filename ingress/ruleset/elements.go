@@ -62,8 +62,8 @@ func (t *Table) PutTarget(proto byte, at netip.AddrPort) {
 	t.put(Targets, string(at.Addr().AsSlice())+portKey(proto, at.Port()), "")
 }
 
-// PutHome records that a task or node address belongs to the node with the MAC address. Packets
-// with that source from other nodes are spoofed.
+// PutHome records that a task or node address belongs to the node with the MAC address. Packets with that source
+// address from any other node are treated as spoofed.
 func (t *Table) PutHome(mac net.HardwareAddr, a netip.Addr) {
 	t.put(Homes, string(mac)+"\x00\x00"+string(a.AsSlice()), "")
 }

@@ -6,8 +6,8 @@ import (
 	"github.com/google/nftables/expr"
 )
 
-// PutEncrypted marks the prefix as encrypted: packets from it that arrive on the unencrypted
-// overlay are spoofed. Prefixes must not overlap.
+// PutEncrypted marks the prefix as encrypted: packets from it that arrive on the unencrypted overlay are treated as
+// spoofed. Prefixes must not overlap.
 func (t *Table) PutEncrypted(p netip.Prefix) { t.putRange(Encrypted, p) }
 
 // dropPlainText drops unencrypted packets with a source address in an encrypted network, even if they

@@ -71,9 +71,8 @@ func calledPorts(f family) [][]expr.Any {
 	}
 }
 
-// roundRobin applies DNAT to the endpoints of a port in round-robin order. A packet that arrives
-// just as its slot is removed is dropped, so the client retransmits it. Without a matching rule it
-// would be rejected.
+// roundRobin applies DNAT to the endpoints of a port in round-robin order. A packet that arrives just as its slot is
+// removed is dropped, so the client retransmits it. Without the drop rule, the connection would be refused.
 func roundRobin(f family, endpoints int, first uint32) []Rule {
 	return []Rule{
 		rule(f.nft, "spread", port(), []expr.Any{

@@ -24,8 +24,8 @@ func unsetMark() []expr.Any {
 	return append([]expr.Any{&expr.Immediate{Register: reg(0), Data: native(0)}}, setMark()...)
 }
 
-// markReversePath gives a packet from another node that node's mark, while it passes the host's firewall.
-// A strict reverse-path filter, such as firewalld's IPv6_rpfilter, then finds that the route back to the
+// markReversePath marks a packet from another node with the sending node's mark while the packet traverses the host's
+// firewall. A strict reverse-path filter, such as firewalld's IPv6_rpfilter, then finds that the route back to the
 // client uses the overlay. markRoute removes the mark.
 func markReversePath(f family, n Names) Rule {
 	return rule(f.nft, "the reverse path is through the sender", iif(n.Overlay), []expr.Any{sourceMAC(), pick(Origin)}, setMark())
@@ -49,8 +49,8 @@ func markOrigin(f family, n Names) []Rule {
 }
 
 // markRoute sets the mark for policy routing: the packets that a task sends on a marked connection go to the
-// connection's node. It runs after the host's firewall, whose reverse-path filter would follow this mark to
-// the overlay instead of the task's veth.
+// connection's node. It runs after the host's firewall. Otherwise the firewall's reverse-path filter would use this
+// mark, find a route through the overlay instead of the task's veth, and drop the packet.
 func markRoute(f family, n Names) []Rule {
 	return []Rule{
 		rule(f.nft, "the reverse path is checked", loadMark(), n.isOurs(), iif(n.Overlay), unsetMark()),

@@ -149,11 +149,11 @@ func (t *Table) addSets(f family) {
 // devices would expose. It does not block replies to a local process that connected to 127.0.0.1, because
 // it runs before conntrack rewrites their destination to that address.
 //
-// It also drops a task's packets if the source address does not route back to the task's own
-// device, because services trust client addresses. The same check applies to external packets with
-// a task's source address, which conntrack would treat as part of that task's connections. A host
-// whose own network overlaps with the task subnets still receives traffic from that network. Nested
-// VXLAN frames are dropped, because they could name any node as the sender.
+// It also drops a task's packets if the source address does not route back to the task's own device, because services
+// trust client addresses. The same check applies to external packets with a task's source address, which conntrack
+// would treat as part of that task's connections. If the host's own network overlaps with the task subnets, traffic
+// from that network still passes this check. Nested VXLAN frames are dropped, because they could name any node as the
+// sender.
 func antiSpoofing(f family, n Names) []Rule {
 	noWayBack := []expr.Any{
 		&expr.Fib{Register: reg(0), FlagSADDR: true, FlagIIF: true, ResultOIF: true},
@@ -284,8 +284,8 @@ func dropInvalid(f family, n Names) (rules []Rule) {
 	return rules
 }
 
-// outbound applies source NAT to a client address if the reply would not return through this node,
-// and to a task address that is not routable outside the cluster.
+// outbound applies source NAT in two cases: the reply to a client would not return through this node, or a task
+// connects to an external host, which has no route to task addresses.
 func outbound(f family, n Names) []Rule {
 	var rules []Rule
 	if f.nft == nftables.TableFamilyIPv4 {

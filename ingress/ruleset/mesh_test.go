@@ -299,8 +299,8 @@ func TestServicesAreSpreadEvenly(t *testing.T) {
 	}
 }
 
-// The kernel may send a packet to a balancer that is newer than the packet and so has no rules for
-// it, or to a balancer whose slots have since changed.
+// A packet that races with a change may reach a new balancer whose rules are not visible to it yet, or a balancer whose
+// slots have changed.
 func TestVIPPacketRacingWithChangeIsDropped(t *testing.T) {
 	for name, overtake := range map[string]func(*Table){
 		"balancer without rules": func(t *Table) { t.Chains["v2_58"].Rules = nil },

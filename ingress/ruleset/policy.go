@@ -35,10 +35,9 @@ func policyChain(f family) *Chain {
 	}, rejectProhibited(f, "not for this caller")...)}
 }
 
-// resetRevoked resets a guarded task's side of a connection whose client is no longer allowed. The
-// conntrack entry is gone, so the kernel would treat the task's next packet as a new outbound
-// connection. The rule recognizes a guarded task because such a task is listed among its own
-// callers.
+// resetRevoked resets a guarded task's side of a connection whose client is no longer allowed. The conntrack entry is
+// gone, so the kernel would treat the task's next packet as a new outbound connection. The rule identifies guarded
+// tasks through the set Callers, in which each guarded task is listed as its own caller.
 func resetRevoked(f family, n Names) Rule {
 	const syn = 1 << 1
 	proto := 2 * f.portReg

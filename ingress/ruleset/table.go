@@ -27,7 +27,7 @@ type Table struct {
 	ID
 	Chains map[string]*Chain
 	Sets   map[string]*Set
-	// dormant is set if the kernel has the table switched off. A planned table never is.
+	// dormant is set if the kernel has the table switched off. A planned table is never dormant.
 	dormant bool
 }
 
@@ -37,7 +37,7 @@ type Chain struct {
 	Hook     *nftables.ChainHook
 	Priority *nftables.ChainPriority
 	Rules    []Rule
-	// drops is set if the chain's policy in the kernel is drop. A planned chain accepts.
+	// drops is set if the chain's policy in the kernel is drop. A planned chain always has the policy accept.
 	drops bool
 }
 

@@ -56,7 +56,7 @@ func TestBalancersDifferByEndpointCount(t *testing.T) {
 	}
 }
 
-// The tag is the comment that nft shows, of which the kernel keeps 128 bytes.
+// The tag is the comment that nft shows. The kernel stores at most 128 bytes of it.
 func TestEveryRuleHasPurposeInTag(t *testing.T) {
 	for fam, mesh := range node() {
 		for _, table := range []*Table{mesh, NewZones(fam, names)} {

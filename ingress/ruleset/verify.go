@@ -27,8 +27,8 @@ func (t *Table) HoldsRules() bool {
 	return true
 }
 
-// HoldsSet reports whether the kernel's set has exactly the elements of the same set in t. It
-// builds no table, so it is much cheaper than Read.
+// HoldsSet reports whether the named set has exactly the same elements in the kernel as in t. It builds no table, so it
+// is much cheaper than Read.
 func (t *Table) HoldsSet(name string) bool {
 	elements, n, same := t.Sets[name].Elements, 0, true
 	err := eachElement(t.ID, name, func(e *element) {

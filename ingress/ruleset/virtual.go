@@ -23,9 +23,9 @@ func (t *Table) PutVirtual(virtual netip.Addr, endpoints []netip.Addr) {
 	}
 }
 
-// PutItself makes a local task's connection to itself through its own service appear to come from
-// the VIP. Otherwise the task would reply to itself directly. A service has several VIPs while it
-// moves to a new one; the lowest is used, regardless of call order.
+// PutItself makes a local task's connection to itself through its own service appear to come from the VIP. Otherwise
+// the task would reply to itself directly. A service has several VIPs while it moves to a new VIP. The lowest VIP is
+// then used, regardless of the order of the PutItself calls.
 func (t *Table) PutItself(task, virtual netip.Addr) {
 	key, value := string(task.AsSlice())+string(task.AsSlice()), string(virtual.AsSlice())
 	if other, ok := t.Sets[Itself].Elements[Element{Key: key}]; !ok || value < other {

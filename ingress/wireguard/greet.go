@@ -27,9 +27,9 @@ func (m handshakeState) isDue(now time.Time) bool {
 // retryHandshakes returns the peer changes that retry the handshake with new peers that have not responded.
 // It also returns the updated handshake states, and whether a response is still pending.
 //
-// The first handshake is lost if the peer has not added this node yet. It is also lost if both nodes
-// initiate simultaneously, because both then wait for a response. That is common, since both nodes often
-// receive the update together. Therefore only the node with the lower key retries.
+// The first handshake is lost if the peer has not added this node yet. It is also lost if both nodes initiate
+// simultaneously, because both then wait for a response. That is common, since both nodes often receive the update
+// together. To keep the retries from colliding too, only the node with the lower key retries.
 func retryHandshakes(self Key, have []wgtypes.Peer, want map[Key]Peer, attempts map[Key]handshakeState, now time.Time) (list []wgtypes.PeerConfig, next map[Key]handshakeState, more bool) {
 	there := make(map[Key]wgtypes.Peer, len(have))
 	for _, p := range have {

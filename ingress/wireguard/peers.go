@@ -63,9 +63,9 @@ func changes(have []wgtypes.Peer, want, configured map[Key]Peer) (list []wgtypes
 	return list
 }
 
-// removalsFirst splits a configuration into steps that each list a peer at most once, with its last update. wgctrl
-// sends more than 32 updates to the kernel in batches, and then omits the endpoint and the keepalive from all but
-// the first update of a peer.
+// removalsFirst splits a configuration into steps. Each step lists a peer at most once, with the peer's last update.
+// This works around wgctrl, which splits more than 32 updates into batches, and then sends a peer's endpoint and
+// keepalive only with the first update of that peer.
 func removalsFirst(cfg wgtypes.Config) (steps []wgtypes.Config) {
 	var removals wgtypes.Config
 	updates := make(map[Key]wgtypes.PeerConfig)

@@ -24,7 +24,7 @@ var Nodes = Content{template: "nodes", load: loadNodes, Refresh: refreshSlow}
 const (
 	// The maximum number of tasks drawn per page and per node.
 	maxTasksPerPage, maxTasksPerNode = 1200, 120
-	// maxNamedTasks is the maximum number of tasks on a node for which their names are shown.
+	// maxNamedTasks is the limit for showing task names: a node with more tasks shows them without names.
 	maxNamedTasks = 8
 )
 

@@ -43,8 +43,8 @@ type Request struct {
 	// Admin is set if the session has the admin role. Pages must check it themselves: a session started
 	// with a link makes its calls with root's permissions, so the cluster hides nothing from it.
 	Admin bool
-	// Verified is set if the request included the CSRF token and not just the cookie, which may leak.
-	// Only then are plans computed and variable values shown.
+	// Verified is set if the request included the CSRF token. The cookie alone is not enough, because it may leak.
+	// Plans are computed and variable values are shown only for verified requests.
 	Verified bool
 
 	// oldestLine is the timestamp of the first log line of the previous load, if that load filled the page.

@@ -63,7 +63,7 @@ type Notice struct {
 	Continue string
 	// Token is a one-time token to sign in with.
 	Token string
-	// AskToken offers to sign in with a user's token, unless there is a Token.
+	// AskToken offers to sign in with a user's token, unless Token is set.
 	AskToken bool
 	// CSRF is the token that the browser must store before it continues.
 	CSRF string

@@ -18,7 +18,7 @@ type slots struct {
 
 type slotRow struct {
 	converge.Slot
-	// Task occupies the slot. Others are its other tasks that are still serving or draining.
+	// Task occupies the slot. Others are the slot's other tasks that are still serving or draining.
 	Task   *taskRow
 	Others []taskRow
 }

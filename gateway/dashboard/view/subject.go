@@ -36,8 +36,8 @@ type Subject struct {
 	network             *controlpb.GetNetworkResponse
 }
 
-// Finder looks up the subject that a request names. On error it still returns a Subject, with the fields
-// that need no cluster query.
+// Finder looks up the subject that a request names. On error it still returns a Subject, in which only the fields that
+// need no cluster query are set.
 type Finder func(context.Context, *Request) (*Subject, error)
 
 // Section is the subject of a page about the whole cluster.

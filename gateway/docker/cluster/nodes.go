@@ -44,8 +44,8 @@ func (h handlers) inspectNode(ctx context.Context, c *rest.Call) error {
 	return c.JSON(http.StatusOK, convert(r.GetNode()))
 }
 
-// nodeConverter returns a converter that adds each node's trusted root CA, which "docker node ls" compares
-// with the cluster's. A worker is not allowed to query the root CA, so there the converter omits it.
+// nodeConverter returns a converter that adds each node's trusted root CA, which "docker node ls" compares with the
+// cluster's. A worker is not allowed to query the root CA, so on a worker the converter omits the CA.
 func (h handlers) nodeConverter(ctx context.Context) (func(*controlpb.NodeView) docker.Node, error) {
 	r, err := h.cluster.GetCluster(ctx, &controlpb.GetClusterRequest{})
 	if call.IsOnWorker(err) {

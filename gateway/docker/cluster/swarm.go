@@ -55,7 +55,8 @@ func (h handlers) updateSwarm(ctx context.Context, c *rest.Call) error {
 	if err != nil {
 		return err
 	}
-	// Tools send Docker's default unasked, so it must not fail an update in a cluster that cannot store it yet.
+	// Tools send Docker's default for this setting even if the user did not specify it. Drop that value if the
+	// cluster's state format cannot store it yet, so that the update does not fail.
 	const dockerSlowFollowerEntries = 500
 	if format.Of(current.GetCluster()) < format.Third && next.GetSlowFollowerEntries() == dockerSlowFollowerEntries {
 		next.SlowFollowerEntries = 0
@@ -66,7 +67,7 @@ func (h handlers) updateSwarm(ctx context.Context, c *rest.Call) error {
 	if err := h.putSpec(ctx, version, current.GetCluster().GetSpec(), next, body.CAConfig); err != nil {
 		return err
 	}
-	if c.Bool("rotateManagerUnlockKey") && next.GetAutolock() { // Docker ignores it without autolock
+	if c.Bool("rotateManagerUnlockKey") && next.GetAutolock() { // as in Docker, ignored if autolock is off
 		if _, err := h.cluster.RotateUnlockKey(ctx, &controlpb.RotateUnlockKeyRequest{}); err != nil {
 			return err
 		}

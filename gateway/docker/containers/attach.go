@@ -15,17 +15,18 @@ import (
 	logspb "github.com/muster/muster/proto/logs/v1"
 )
 
-// replayDelay lets a client read the headers before past output follows. docker-py loses output that arrives with them.
+// replayDelay lets a client read the headers before past output follows. docker-py loses output that arrives together
+// with the headers.
 const replayDelay = 25 * time.Millisecond
 
-// attach sends the container's past output (logs) and then attaches to it (stream). The
-// response starts only once the node has confirmed the session, because clients then start the container.
+// attach sends the container's past output (logs) and then attaches to it (stream). The response starts only once the
+// node has confirmed the session, because clients start the container as soon as they get the response.
 func (a api) attach(ctx context.Context, c *rest.Call, v view) error {
 	wanted, err := attachedStreams(c, v)
 	if err != nil {
 		return err
 	}
-	// A standalone container that is not running may still be started.
+	// A standalone container that is not running may be started later.
 	live := c.Bool("stream") && (v.running() || !c.Bool("logs") || v.GetStandalone() != nil)
 	var s session
 	if live { // attach before reading the log, so that no output is lost
@@ -55,7 +56,7 @@ func (a api) attach(ctx context.Context, c *rest.Call, v view) error {
 	return s.serve(ctx, client, ended)
 }
 
-// isWebSocket distinguishes the two operations that attach.
+// isWebSocket reports whether the call is the WebSocket attach operation, as opposed to the hijacked one.
 func isWebSocket(c *rest.Call) bool { return c.Request.Method == http.MethodGet }
 
 func upgrade(ctx context.Context, c *rest.Call, tty, stdin bool) (rest.Stdio, error) {

@@ -41,7 +41,7 @@ func (l lifecycleAPI) create(ctx context.Context, c *rest.Call) error {
 	}
 	r, err := l.node.CreateContainer(ctx, &standalonepb.CreateContainerRequest{Name: strings.TrimPrefix(c.Query.Get("name"), "/"), Spec: spec})
 	if errdefs.IsNotFound(err) && l.imageIsMissing(ctx, request.Image) {
-		return rest.Missing(err, "image", withTag(request.Image)) // clients pull the image on this message
+		return rest.Missing(err, "image", withTag(request.Image)) // this message makes clients pull the image
 	}
 	if err != nil {
 		return conflictOf(err)

@@ -107,7 +107,7 @@ func (a api) startExec(ctx context.Context, c *rest.Call) error {
 	// The session may outlive the call, so that the exit status can be queried later.
 	life, hangUp := context.WithCancel(call.To(context.WithoutCancel(ctx), e.nodeID))
 	var eventID string
-	if id.IsStandalone(e.containerID) { // the node of a task may run a release without the field
+	if id.IsStandalone(e.containerID) { // a task's node may run an older release that has no Exec.Id
 		eventID = e.id
 	}
 	s, err := openSession(life, a.inside, &insidepb.Start{
@@ -136,7 +136,8 @@ func (a api) startExec(ctx context.Context, c *rest.Call) error {
 	return err
 }
 
-// clientLeft is called once an exec has no client: after its exit, a detach, or a disconnect, which sets err.
+// clientLeft is called when an exec no longer has a client: the command exited, or the client detached or disconnected.
+// err is set after a disconnect.
 func (a api) clientLeft(e *exec, start *rest.Call, err error) {
 	switch {
 	case id.IsStandalone(e.containerID): // as in Docker, the command keeps running

@@ -28,9 +28,9 @@ type networkSettings struct {
 	*defaultBridge
 }
 
-// taskFields are task fields that are added to the inspect response of a main container. The main
-// container has the same ID as its task, and "docker inspect TASK" looks for a container first. Without
-// these fields, templates such as {{.NodeID}} would fail.
+// taskFields are the fields of a task that are added to the inspect response of a main container. The main container
+// has the same ID as its task, and "docker inspect TASK" looks for a container first. Without these fields, templates
+// such as {{.NodeID}} would fail.
 type taskFields struct {
 	TaskID               string `json:"ID"`
 	ServiceID, NodeID    string

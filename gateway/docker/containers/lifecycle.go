@@ -22,13 +22,14 @@ const (
 	removedByService = "a container is removed when its task leaves the service's history; kill it, or scale or remove the service"
 )
 
-// lifecycleAPI serves the operations that only standalone containers have, or that differ from those of tasks.
+// lifecycleAPI serves the operations that only standalone containers have, and the operations that work differently for
+// standalone containers and for tasks.
 type lifecycleAPI struct {
 	shared api
 	node   standalonepb.LifecycleServiceClient
 }
 
-// standaloneHandler handles a call for the standalone container with a full ID.
+// standaloneHandler handles a call for a standalone container. containerID is the container's full ID.
 type standaloneHandler func(ctx context.Context, c *rest.Call, containerID string) error
 
 // either passes a call to the handler for its kind of container. A full standalone ID, which "docker run" and Compose
@@ -56,7 +57,8 @@ func (l lifecycleAPI) either(standalone standaloneHandler, task handler) func(co
 	}
 }
 
-// conflictOf reports a name in use with the node's message, instead of Docker's message for swarm objects.
+// conflictOf converts a "name in use" error to a 409 that keeps the node's message. Otherwise the message would be
+// replaced with Docker's message for swarm objects.
 func conflictOf(err error) error {
 	if errdefs.IsAlreadyExists(err) {
 		return rest.Errorf(http.StatusConflict, "%s", errtext.Line(err))
@@ -135,7 +137,7 @@ func (l lifecycleAPI) update(ctx context.Context, c *rest.Call, containerID stri
 		if err == nil {
 			return c.JSON(http.StatusOK, container.UpdateResponse{Warnings: warnings})
 		}
-		if !errdefs.IsConflict(err) { // otherwise a concurrent update has succeeded
+		if !errdefs.IsConflict(err) { // a conflict means that a concurrent update won, so retry
 			return err
 		}
 	}
@@ -157,7 +159,8 @@ func (l lifecycleAPI) tryUpdate(ctx context.Context, containerID string, request
 	return append(warnings, r.GetWarnings()...), err
 }
 
-// wait sends the headers once the node has registered the wait, because clients then start the container.
+// wait sends the headers once the node has registered the wait, because clients start the container as soon as they get
+// the headers.
 func (l lifecycleAPI) wait(ctx context.Context, c *rest.Call, containerID string) error {
 	condition, err := waitCondition(c)
 	if err != nil {

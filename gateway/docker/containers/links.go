@@ -14,7 +14,8 @@ import (
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
 
-// defaultEndpoint returns a container's connection to the default bridge, which has its legacy links, or nil.
+// defaultEndpoint returns a container's connection to the default bridge, or nil. That connection stores the
+// container's legacy links.
 func defaultEndpoint(c *standalonepb.Container) *standalonepb.EndpointSpec {
 	for _, e := range c.GetSpec().GetEndpoints() {
 		if e.GetNetwork() == dockernetwork.NetworkBridge {
@@ -29,7 +30,8 @@ func splitLink(link string) (target, alias string) {
 	return target, cmp.Or(alias, target)
 }
 
-// removeContainerOrLink removes a container or, with the parameter link, the legacy link CONTAINER/ALIAS.
+// removeContainerOrLink removes a container. If the "link" parameter is set, it removes the legacy link CONTAINER/ALIAS
+// instead.
 func (l lifecycleAPI) removeContainerOrLink(ctx context.Context, c *rest.Call) error {
 	if !c.Bool("link") {
 		return l.either(l.remove, refuse(removedByService))(ctx, c)

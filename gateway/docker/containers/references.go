@@ -35,8 +35,8 @@ func newReferences(ctx context.Context, conn grpc.ClientConnInterface) reference
 	}
 }
 
-// complete adds the host paths of a container's volumes. For the networks of a container that is not running, it adds
-// the IDs, and replaces a key that is an ID with the name.
+// complete adds the host paths of a container's volumes. If the container is not running, complete also fills in the
+// IDs of its networks, and keys each network by name even if the container refers to it by ID.
 func (r references) complete(v view, mounts []container.MountPoint, networks map[string]*dockernetwork.EndpointSettings) {
 	if v.GetStandalone() == nil {
 		return
@@ -60,7 +60,7 @@ func (r references) complete(v view, mounts []container.MountPoint, networks map
 	}
 }
 
-// bridge returns the bridge with a name or else an ID prefix, or nil.
+// bridge returns the bridge named ref. If there is none, it returns a bridge whose ID starts with ref, or nil.
 func (r references) bridge(ref string) (found *standalonepb.Bridge) {
 	for _, b := range r.bridges() {
 		if b.GetSpec().GetName() == ref {

@@ -21,7 +21,8 @@ const (
 	// of its command, so the registry holds at most about 4,000.
 	registryBytes = 16 << 20
 	execOverhead  = 4 << 10
-	// maxAbandoned limits the execs that wait on a terminal without a client. It is half of a container's sessions.
+	// maxAbandoned limits the execs that wait on a terminal without a client. It is half of a container's session
+	// limit.
 	maxAbandoned = 32
 )
 
@@ -69,8 +70,8 @@ func (e *exec) fail(err error) {
 	close(e.opened)
 }
 
-// registry stores execs. Clients never delete an exec, so a full registry has to evict. It picks the
-// owner with the most non-running execs and evicts that owner's oldest.
+// registry stores execs. Clients never delete an exec, so a full registry has to evict. It picks the owner with the
+// most non-running execs and evicts the oldest of those execs.
 type registry struct {
 	mu    sync.Mutex
 	execs []*exec // oldest first
@@ -127,8 +128,8 @@ func (r *registry) claim(ctx context.Context, id string) (*exec, error) {
 	return e, err
 }
 
-// abandon records that an exec has lost the client of its terminal. A shell would then wait for input forever and use up
-// a session, so the oldest of too many such execs is hung up.
+// abandon records that an exec has lost the client of its terminal. A shell would then wait for input forever and use
+// up a session. If more than maxAbandoned execs are abandoned, the oldest is therefore hung up.
 func (r *registry) abandon(e *exec) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

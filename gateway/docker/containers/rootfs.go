@@ -71,7 +71,7 @@ func (f rootFS) commit(ctx context.Context, c *rest.Call, containerID string) er
 	if err := c.Decode(&config); err != nil {
 		return err
 	}
-	raw, err := json.Marshal(config) // an image's configuration has a subset of its fields
+	raw, err := json.Marshal(config) // an image's configuration uses a subset of these fields
 	if err != nil {
 		return err
 	}

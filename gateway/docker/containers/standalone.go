@@ -36,8 +36,8 @@ func standaloneState(s standalonepb.State) container.ContainerState {
 	return container.ContainerState(strings.ToLower(strings.TrimPrefix(s.String(), "STATE_")))
 }
 
-// settingsOf returns the configuration of a standalone container. If no Engine API client created the container, it
-// is derived from the spec.
+// settingsOf returns the configuration of a standalone container. If the container was not created through the Engine
+// API, the configuration is derived from the spec.
 func settingsOf(v view) runspec.Settings {
 	if s, ok := runspec.Stored(v.GetStandalone().GetSpec()); ok {
 		return s
@@ -46,8 +46,8 @@ func settingsOf(v view) runspec.Settings {
 	return runspec.Settings{Config: *configOf(v, task.ContainerSpec), HostConfig: *hostConfigOf(v, task)}
 }
 
-// addStandaloneDetails replaces the configuration in d with the one that the client sent, and adds the state that
-// tasks do not have.
+// addStandaloneDetails replaces the configuration in d with the configuration that the client sent. It also adds the
+// state that only standalone containers have.
 func addStandaloneDetails(d *details, v view) {
 	c, s := v.GetStandalone(), settingsOf(v)
 	var image dockerspec.DockerOCIImageConfig
@@ -111,8 +111,9 @@ func standaloneMountPoints(list []container.MountPoint, s runspec.Settings) []co
 	return list
 }
 
-// standalonePorts returns the published ports. As in Docker, a port on all addresses has an entry for each family in
-// which it is served. TCP is always served in both, and other protocols only in those of the container's gateways.
+// standalonePorts returns the published ports. As in Docker, a port that is published on all addresses has one entry
+// for each address family that serves it. TCP is always served over both IPv4 and IPv6. Other protocols are served only
+// over the families in which the container has a gateway.
 func standalonePorts(c *standalonepb.Container) (list []container.PortSummary) {
 	routed := make(map[bool]bool) // by Is6
 	for _, e := range c.GetNetwork().GetEndpoints() {
@@ -134,7 +135,8 @@ func standalonePorts(c *standalonepb.Container) (list []container.PortSummary) {
 	return list
 }
 
-// standaloneEndpoints returns the requested connections by network name, with the state of those that exist.
+// standaloneEndpoints returns the container's requested network connections, keyed by network name. A connection that
+// currently exists also includes its state.
 func standaloneEndpoints(c *standalonepb.Container) map[string]*dockernetwork.EndpointSettings {
 	all := make(map[string]*dockernetwork.EndpointSettings)
 	switch c.GetSpec().GetNetworkMode() {
@@ -148,7 +150,7 @@ func standaloneEndpoints(c *standalonepb.Container) map[string]*dockernetwork.En
 	for _, requested := range c.GetSpec().GetEndpoints() {
 		name, out := requested.GetNetwork(), requestedEndpoint(requested)
 		at := slices.IndexFunc(existing, func(e *standalonepb.Endpoint) bool { return e.GetNetworkName() == name })
-		if at < 0 { // a name such as "db" may also be the prefix of another network's ID
+		if at < 0 { // names match first, because a name such as "db" may also be a prefix of another network's ID
 			at = slices.IndexFunc(existing, func(e *standalonepb.Endpoint) bool { return strings.HasPrefix(e.GetNetworkId(), name) })
 		}
 		if at >= 0 {

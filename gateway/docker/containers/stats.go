@@ -40,8 +40,8 @@ func (a api) stats(ctx context.Context, c *rest.Call, v view) error {
 	}
 }
 
-// nextSample takes a sample one period after the previous sample, if there is one. The sample of a
-// container that is not running has only its name and ID. It is the last one unless the container can start again.
+// nextSample takes a sample one period after the previous sample, if there is one. The sample of a container that is
+// not running has only its name and ID. Such a sample ends the stream, unless the container can start again.
 func (a api) nextSample(ctx context.Context, v view, previous container.StatsResponse) (_ container.StatsResponse, last bool, _ error) {
 	if previous.ID != "" {
 		wait.Sleep(ctx, statsPeriod)

@@ -51,8 +51,8 @@ func (a api) top(ctx context.Context, c *rest.Call, v view) error {
 	return c.JSON(http.StatusOK, table)
 }
 
-// psFormat returns the columns that the options of ps select. The table always has all of the container's processes,
-// at full width, so the options for those have no effect.
+// psFormat returns the columns that the options of ps select. The table always has all of the container's processes, at
+// full width, so the options that select processes or set the width have no effect.
 func psFormat(args string) (string, error) {
 	format, lists := shortFormat, []string(nil)
 	for words := strings.Fields(args); len(words) > 0; words = words[1:] {

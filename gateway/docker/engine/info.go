@@ -29,8 +29,8 @@ import (
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
 
-// infoQueryTimeout limits each part of info that needs a leader or containerd. Users run info when those
-// are failing, so it must respond without them.
+// infoQueryTimeout limits each part of info that needs a leader or containerd. Users run info when the leader or
+// containerd is failing, so info must still respond then.
 const infoQueryTimeout = 5 * time.Second
 
 func (h handlers) info(ctx context.Context, c *rest.Call) error {

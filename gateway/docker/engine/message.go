@@ -51,8 +51,9 @@ func translate(e *eventspb.Event, nodeID string) (dockerEvent, bool) {
 	return out, true
 }
 
-// concernsOnlyTask reports whether a task's container did not change with the task. The process had already started
-// when the task became Running, or had never started when the task ended.
+// concernsOnlyTask reports whether an event changed the task's state but not its container's state. There are two
+// cases: the task became Running after its process had already started, or the task ended without ever starting its
+// process.
 func concernsOnlyTask(e *eventspb.Event) bool {
 	launched := e.GetAttributes()["launched"]
 	return e.GetType() == event.Task && (e.GetAction() == "start" && launched == "true" || e.GetAction() == event.Die && launched == "false")
@@ -88,8 +89,8 @@ func dockerAction(kind, action string) (word, scope string) {
 func containerAction(action string) string {
 	switch verb, _, _ := strings.Cut(action, ":"); verb {
 	case "assigned":
-		// Report "assigned" as Docker's "create". Of the events before "start", it is the last one that is
-		// sent even for a task that starts quickly.
+		// Report "assigned" as Docker's "create". The later events before "start" may be skipped if a task starts
+		// quickly, but "assigned" is always sent.
 		return event.Create
 	case event.Launch:
 		return "start"

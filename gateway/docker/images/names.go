@@ -36,9 +36,10 @@ func (a api) remove(ctx context.Context, c *rest.Call) error {
 	return c.JSON(http.StatusOK, deletions(r))
 }
 
-// checkRemoval rejects the removal of only some of an image's platforms, because the node would remove all.
+// checkRemoval rejects the removal of only some of an image's platforms, because the node can only remove all platforms
+// together.
 func (a api) checkRemoval(ctx context.Context, c *rest.Call) error {
-	d, _ := client.DescribeImage(ctx, a.node, c.Name) // the removal reports a missing image, and works for a broken one
+	d, _ := client.DescribeImage(ctx, a.node, c.Name) // on an error, let the removal itself succeed or fail
 	if len(d.Names) == 0 {
 		return nil
 	}

@@ -9,8 +9,8 @@ import (
 	"github.com/muster/muster/proto/image"
 )
 
-// FuzzReference checks that no tag can select another repository, which would receive the
-// credentials.
+// FuzzReference checks that no tag can change the repository. Otherwise the credentials would be sent to another
+// repository.
 func FuzzReference(f *testing.F) {
 	for _, tag := range []string{"", "1", "5000/other", "sha256:" + strings.Repeat("a", 64), "1@sha256:" + strings.Repeat("a", 64)} {
 		f.Add("example.com/app:old", tag)

@@ -45,9 +45,9 @@ func relay(c *rest.Call, next nextProgressFunc, messages func(*controlpb.ImagePr
 // layerDisplay converts the reports of a pull or push to Docker's lines, one for each layer.
 type layerDisplay struct {
 	header jsonstream.Message
-	// These are the status texts of a layer, in order. sent is optional, and skipped replaces all others.
+	// These are the status texts of a layer, in order. sent is optional. A skipped layer shows only skipped.
 	start, running, sent, finished, skipped string
-	// shown has the bytes that were last shown for each layer. It is nil before the header.
+	// shown has the byte count that was last shown for each layer. It is nil until the header is sent.
 	shown map[string]int64
 }
 

@@ -40,7 +40,7 @@ func (a api) search(ctx context.Context, c *rest.Call) error {
 func searchFilter(c *rest.Call) (selected func(*controlpb.SearchResult) bool, err error) {
 	f, err := c.Filters("is-automated", "is-official", "stars")
 	official, errOfficial := filter.Bool(f, "is-official", false)
-	automated, errAutomated := filter.Bool(f, "is-automated", false) // Docker Hub no longer marks any repository
+	automated, errAutomated := filter.Bool(f, "is-automated", false) // Docker Hub no longer sets this flag
 	var stars int64
 	for _, written := range f["stars"] {
 		n, err := strconv.ParseInt(written, 10, 64)

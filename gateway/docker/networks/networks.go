@@ -52,7 +52,8 @@ func (a api) create(ctx context.Context, c *rest.Call) error {
 	request := catalog.NewNetwork{Scope: body.Scope}
 	if body.Driver == docker.DriverOverlay {
 		request.Scope = docker.ScopeSwarm
-	} else if body.Scope != docker.ScopeSwarm && body.IPAM != nil && len(body.IPAM.Options) > 0 { // a move to the node would lose them
+	} else if body.Scope != docker.ScopeSwarm && body.IPAM != nil && len(body.IPAM.Options) > 0 {
+		// Create a bridge, because a cluster network cannot store IPAM options.
 		request.Scope, request.IPAMOptions = docker.ScopeLocal, body.IPAM.Options
 	}
 	spec, err := decode.NetworkSpec(body)
@@ -60,7 +61,7 @@ func (a api) create(ctx context.Context, c *rest.Call) error {
 		return err
 	}
 	request.Spec = spec
-	if request.Scope == docker.ScopeSwarm { // any other network may become a bridge of the node, and needs no cluster
+	if request.Scope == docker.ScopeSwarm { // with another scope, the node may not be in a cluster
 		if request.DockerForm, err = form.IfSupported(ctx, a.conn, decode.NetworkForm(body, spec)); err != nil {
 			return err
 		}

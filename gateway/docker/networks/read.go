@@ -40,8 +40,8 @@ func (a api) list(ctx context.Context, c *rest.Call) error {
 
 func (a api) inspect(ctx context.Context, c *rest.Call) error {
 	scope, get := c.Query.Get("scope"), a.networks.Get
-	if scope == docker.ScopeSwarm { // the CLI looks for networks that services can use, and all of the cluster's qualify
-		if c.Name == docker.DriverBridge { // a service may name it, although its tasks are not attached
+	if scope == docker.ScopeSwarm { // the CLI is looking for a network for a service; any cluster network qualifies
+		if c.Name == docker.DriverBridge { // a service may name "bridge", although its tasks are not attached to it
 			return c.JSON(http.StatusOK, docker.NetworkOf(&clusterpb.Network{Id: c.Name, Spec: &clusterpb.NetworkSpec{Name: c.Name, Local: true}}))
 		}
 		get = a.networks.GetInCluster

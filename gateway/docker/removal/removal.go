@@ -1,6 +1,6 @@
-// Package removal lets a network, secret or config be removed right after the services that used
-// it, as "docker stack rm" does. Docker removes it while tasks are still stopping. muster rejects
-// that, so the request waits for the tasks.
+// Package removal lets a network, secret or config be removed right after the services that used it, as "docker stack
+// rm" does. Docker removes the object while tasks are still stopping. muster's managers reject that, so the request
+// first waits for the tasks to stop.
 package removal
 
 import (
@@ -23,7 +23,7 @@ const (
 // User is a service that uses an object, or whose tasks still do.
 type User interface{ GetServiceId() string }
 
-// Await waits for an object to become unused, as long as only removed services still use it. It fails
+// Await waits for an object to become unused. It waits only while all remaining users are removed services. It fails
 // only if a query fails. If the object is still in use afterwards, the managers reject its removal.
 func Await[U User](ctx context.Context, services controlpb.ServiceServiceClient, users func() ([]U, error)) error {
 	deadline := time.Now().Add(taskStopTimeout)

@@ -33,9 +33,8 @@ func (c *Call) Decode(v any) error {
 	return Unmarshal(data, v)
 }
 
-// discardBody briefly drains the rest of the body. net/http does not drain it if the connection
-// will be closed, and a client that is still writing would see a broken pipe instead of the
-// response.
+// discardBody briefly drains the rest of the body. net/http does not drain it if the connection will be closed. A
+// client that is still writing would then see a broken pipe instead of the response.
 func discardBody(c *Call) {
 	control := http.NewResponseController(c.w)
 	if c.Request.Close && control.SetReadDeadline(time.Now().Add(lingerTimeout)) == nil {

@@ -25,7 +25,7 @@ const (
 	nameTaken  = "rpc error: code = AlreadyExists desc = name conflicts with an existing object"
 )
 
-// existsAlready matches the state machine's message for a name in use. That text cannot change, because logs are
+// existsAlready matches the state machine's message for a name in use. That text cannot change, because raft logs are
 // replayed, but scripts match on Docker's "service web already exists".
 var existsAlready = regexp.MustCompile(`an? (\w+) named "([^"]*)" exists already`)
 
@@ -115,8 +115,8 @@ func statusOf(err error) int {
 	case errdefs.IsDeadlineExceeded(err):
 		return http.StatusGatewayTimeout
 	default:
-		// This includes a cluster without a leader, as in Docker. Tools treat 503 as "not in a swarm",
-		// and Ansible would then create one.
+		// This includes a cluster without a leader, as in Docker. Tools treat 503 as "not in a swarm", and Ansible
+		// would then create a swarm.
 		return http.StatusInternalServerError
 	}
 }

@@ -27,7 +27,7 @@ type Handler struct {
 func (h Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Api-Version", MaxVersion.String())
 	w.Header().Set("Docker-Experimental", "false")
-	w.Header().Set("Ostype", "linux") // the daemon's, also when a client serves the API
+	w.Header().Set("Ostype", "linux") // the daemon's OS, even if a client on another OS serves the API
 	w.Header().Set("Server", "muster")
 	c := &Call{Request: r, w: w}
 	err := h.dispatch(r.Context(), c)

@@ -25,7 +25,7 @@ func Proxy(ctx context.Context, c *Call, transport http.RoundTripper) (err error
 		ErrorHandler: func(_ http.ResponseWriter, _ *http.Request, failure error) { err = failure },
 		ErrorLog:     slog.NewLogLogger(slog.DiscardHandler, slog.LevelDebug),
 	}
-	// Without the server in the context, the proxy returns from a broken response instead of panicking.
+	// Remove the server from the context, so that the proxy returns on a broken response instead of panicking.
 	proxy.ServeHTTP(c.w, c.Request.WithContext(context.WithValue(ctx, http.ServerContextKey, nil)))
 	return err
 }

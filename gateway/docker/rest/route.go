@@ -24,8 +24,8 @@ type Route struct {
 	Refusal string
 }
 
-// Refuse returns routes that respond 501 with a reason. The reason is a sentence without a final
-// period that names the alternative. It also appears in docs/reference/engine-api.md.
+// Refuse returns routes that respond 501 with a reason. The reason is one sentence that names the alternative, without
+// a final period. It also appears in docs/reference/engine-api.md.
 func Refuse(reason string, patterns ...string) []Route {
 	routes := make([]Route, len(patterns))
 	for i, pattern := range patterns {

@@ -19,10 +19,9 @@ const (
 	maxListings = 8
 )
 
-// cached returns a handler that serves from the cache while the cluster state is unchanged. Proxies
-// and dashboards constantly poll the same long lists, and encoding a list costs many times more
-// than sending it. Each request still queries the leader, so no response is stale or goes to a node
-// that is no longer authorized.
+// cached returns a handler that serves from the cache while the cluster state is unchanged. Proxies and dashboards
+// constantly poll the same long lists, and encoding a list costs many times more than sending it. Each request still
+// queries the leader, so a response is never stale, and a node that has lost its authorization gets no cached response.
 func (a *api) cached(list func(context.Context, *rest.Call, io.Writer) error) func(context.Context, *rest.Call) error {
 	return func(ctx context.Context, c *rest.Call) error {
 		etag, err := client.StateETag(ctx, a.services)

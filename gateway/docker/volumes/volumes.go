@@ -85,7 +85,7 @@ func satisfies(v *clusterpb.Volume, r *controlpb.CreateVolumeRequest) bool {
 
 func (a api) update(ctx context.Context, c *rest.Call) error {
 	var body struct{ Spec volume.ClusterVolumeSpec }
-	// ObjectVersion would reject 0, the version of a volume that only a service's spec references.
+	// Do not use ObjectVersion, which rejects 0. A volume that exists only in a service's spec has version 0.
 	version, err := c.Int("version", 0)
 	if err := cmp.Or(err, c.Decode(&body)); err != nil {
 		return err

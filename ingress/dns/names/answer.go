@@ -75,8 +75,9 @@ const (
 	ports                // _PORT._PROTOCOL.NAME
 )
 
-// resolve resolves a name. The order of precedence is a service's name or alias, its task and SRV names, a
-// task's hostname, and a container. A hostname in the client's stack also precedes other stacks' aliases.
+// resolve resolves a name. The precedence, highest first, is: a service's name or alias, a service's task and SRV
+// names, a task's hostname, a container's name. As an exception, a hostname in the client's stack takes precedence over
+// other stacks' aliases.
 func (t *Table) resolve(c *Client, name string) (resolution, bool) {
 	exact := t.find(c, name)
 	if !hasService(exact) {
@@ -150,8 +151,8 @@ func (t *Table) find(c *Client, name string) (all []*Service) {
 	return all
 }
 
-// findHosts returns the services in the client's networks that have a task with the hostname. It returns nil
-// if one of exact, the services with that name or alias, takes precedence.
+// findHosts returns the services in the client's networks that have a task with the hostname. exact holds the services
+// that have the same name or alias. findHosts returns nil if one of them takes precedence.
 func (t *Table) findHosts(c *Client, name string, exact []*Service) (all []*Service) {
 	for _, id := range c.Networks {
 		if n := t.networks[id]; n != nil {
@@ -212,7 +213,7 @@ func (m resolution) answer(q dns.Question) Answer {
 	return addresses(q, all)
 }
 
-// serving returns the services that have endpoints, or all services if none has. This matters while a
+// serving returns the services that have endpoints, or all services if none has an endpoint. This matters while a
 // service moves between networks, because its name then exists in both.
 func (m resolution) serving() []*Service {
 	idle := func(s *Service) bool { return len(s.Endpoints) == 0 }

@@ -7,9 +7,9 @@ import (
 	iradix "github.com/hashicorp/go-immutable-radix/v2"
 )
 
-// inScope filters matches, the services with the given name or alias in the client's networks, so that a
-// short name does not resolve to another stack's service by accident. It does not consider endpoints or
-// address families. A preferred service therefore hides the other matches even while it is unavailable.
+// inScope filters matches so that a short name does not resolve to another stack's service by accident. matches holds
+// the services with the given name or alias in the client's networks. inScope does not consider endpoints or address
+// families. A preferred service therefore hides the other matches even while it is unavailable.
 func (t *Table) inScope(c *Client, name string, matches []*Service) []*Service {
 	byName := func(s *Service) bool { return normalizeName(s.Name) == name }
 	byAlias := func(s *Service) bool { return !byName(s) }
@@ -26,8 +26,8 @@ func (t *Table) inScope(c *Client, name string, matches []*Service) []*Service {
 	return matches
 }
 
-// hostsInScope is inScope for the services whose tasks have the given hostname. Two stacks that were deployed
-// from one file have the same hostnames, and their clusters must not merge.
+// hostsInScope is inScope for the services whose tasks have the given hostname. Two stacks that were deployed from one
+// file have the same hostnames, and a clustered application in one stack must not discover the members in the other.
 func (t *Table) hostsInScope(c *Client, name string, matches []*Service) []*Service {
 	switch {
 	case len(matches) == 0:
@@ -41,8 +41,8 @@ func (t *Table) hostsInScope(c *Client, name string, matches []*Service) []*Serv
 	return matches
 }
 
-// serviceOf returns NAME for tasks.NAME, all.tasks.NAME, SLOT.NAME and NAME.SLOT, and else name. Unlike an alias, a
-// hostname may have these forms.
+// serviceOf returns NAME for tasks.NAME, all.tasks.NAME, SLOT.NAME and NAME.SLOT. It returns any other name unchanged.
+// Unlike an alias, a hostname may have these forms.
 func serviceOf(name string) string {
 	if rest, ok := strings.CutPrefix(name, "all.tasks."); ok {
 		return rest
@@ -62,7 +62,8 @@ func (c *Client) owns(s *Service) bool { return c.Stack != "" && s.Stack == c.St
 func aliasIndex(n *network) *iradix.Tree[[]*Service] { return n.aliases }
 func hostIndex(n *network) *iradix.Tree[[]*Service]  { return n.hosts }
 
-// stackHas reports whether an index of any network has the name for a service of the client's stack.
+// stackHas reports whether a service of the client's stack has the name in any network. index selects whether aliases
+// or hostnames are searched.
 func (t *Table) stackHas(c *Client, name string, index func(*network) *iradix.Tree[[]*Service]) bool {
 	if c.Stack == "" {
 		return false

@@ -6,8 +6,8 @@ import (
 	"github.com/miekg/dns"
 )
 
-// clusterUpdate returns a broker mq whose slot 1 serves and is being replaced, whose slot 2 is starting, and
-// whose slot 3 has no address yet. The stacks prod and stage use the same hostnames.
+// clusterUpdate returns a message broker service, mq. Its slot 1 is serving and being replaced, slot 2 is starting, and
+// slot 3 has no address yet. The stacks prod and stage use the same hostnames.
 func clusterUpdate() *Update {
 	shared := func(name string) Key { return Key{Network: "shared", Name: name} }
 	host := func(name, addr string) []Endpoint { return []Endpoint{{Slot: "1", Hostname: name, Addrs: addrs(addr)}} }
@@ -50,7 +50,7 @@ func TestNamesOfTasks(t *testing.T) {
 		{"plain", "boot", "nodata"},
 		{"plain", "all.tasks.broker", "A 10.1.0.1/0, A 10.1.0.11/0, A 10.1.0.2/0"},
 		{"plain", "all.tasks.example.com", "others"},
-		// The name of a task resolves before it is ready, unless a ready task has it.
+		// A task's name resolves before the task is ready, unless a ready task has the same name.
 		{"plain", "mq.1", "A 10.1.0.1/0"},
 		{"plain", "mq.2", "A 10.1.0.2/0"},
 		{"plain", "mq.3", "nxdomain"},

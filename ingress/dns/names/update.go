@@ -23,7 +23,7 @@ type Update struct {
 	GoneClients  []string `json:"gone_clients,omitempty"`
 }
 
-// Source is the producer of a network, with its services, or of a client.
+// Source identifies the component that supplied a client, or a network and its services.
 type Source string
 
 // The sources of a table's entries.
@@ -63,8 +63,8 @@ type Service struct {
 	Virtual []netip.Addr `json:"virtual,omitempty"`
 	// Endpoints are the tasks that currently accept traffic.
 	Endpoints []Endpoint `json:"endpoints,omitempty"`
-	// Unready are the other tasks that should run. Only the names of single tasks and all.tasks.NAME resolve
-	// to them. An entry without addresses reserves its hostname.
+	// Unready are the other tasks that should run. Only all.tasks.NAME and the names of individual tasks resolve to
+	// them. An entry without addresses reserves its hostname.
 	Unready []Endpoint `json:"unready,omitempty"`
 	// Ports are the ports in SRV records.
 	Ports []Port `json:"ports,omitempty"`
@@ -98,11 +98,11 @@ type Client struct {
 	Netns string `json:"netns"`
 	// Networks are the IDs of its networks. It cannot resolve names in other networks.
 	Networks []string `json:"networks,omitempty"`
-	// Stack is the name of the stack that owns the client's service, if any. The aliases of that stack's
-	// services hide equal aliases of all other services.
+	// Stack is the name of the stack that owns the client's service, if any. The aliases of that stack's services hide
+	// the same aliases of all other services.
 	Stack string `json:"stack,omitempty"`
-	// Removed is set when its service was removed, possibly with the whole stack.
-	// The aliases of other stacks then stay hidden until the task has stopped.
+	// Removed is set if the client's service was removed, possibly with the whole stack. The aliases of other stacks
+	// then stay hidden until the task has stopped.
 	Removed bool `json:"removed,omitempty"`
 	// Upstreams are its own servers for non-cluster names, queried from its network namespace. If it
 	// is empty, the node's servers are used.

@@ -81,8 +81,8 @@ func (c *cache) put(k key, m *dns.Msg, now time.Time) {
 	c.push(&c.fresh, &entry{key: k, raw: raw, stored: now, until: now.Add(keep)})
 }
 
-// push adds an entry to the front of a segment and evicts entries as needed. The wanted segment may
-// use up to three quarters of the cache.
+// push adds an entry to the front of a segment and evicts entries as needed. The segment c.wanted may use up to three
+// quarters of the cache.
 func (c *cache) push(to *segment, e *entry) {
 	e.in = to
 	to.bytes += len(e.raw) + entryOverhead

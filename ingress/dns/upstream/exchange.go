@@ -67,8 +67,8 @@ func (f *Forwarder) query(ctx context.Context, query *dns.Msg, servers []server)
 				return m
 			}
 			if isStub(try.server) && dns.CountLabel(query.Question[0].Name) == 1 {
-				// The stub has no server for a name without dots, and reports that as a failure. To the
-				// client, a service that does not exist is not a temporary error.
+				// The stub has no server for a name without dots, and reports that as a failure. Return NXDOMAIN
+				// instead, so that the client does not treat a missing service as a temporary error.
 				m.Rcode = dns.RcodeNameError
 			}
 			errResponse, answered = m, true

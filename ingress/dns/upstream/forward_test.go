@@ -194,8 +194,7 @@ func TestSpoofedResponsesAreIgnored(t *testing.T) {
 	}
 }
 
-// TestResolverDoesNotQueryItself checks that a task that lists its own resolver as an upstream causes no
-// loop.
+// TestResolverDoesNotQueryItself checks that there is no loop if a task lists this resolver as its upstream server.
 func TestResolverDoesNotQueryItself(t *testing.T) {
 	s := &servers{says: map[string]func(string, *dns.Msg) []*dns.Msg{first: always(dns.RcodeSuccess, "example.com. 60 A 192.0.2.9")}}
 	bubble(t, s, Config{}, func(fw *Forwarder) {
@@ -214,8 +213,8 @@ func TestResolverDoesNotQueryItself(t *testing.T) {
 	})
 }
 
-// TestForwardingLoop checks that an upstream that forwards the query back waits on itself once and causes
-// no query storm.
+// TestForwardingLoop uses an upstream server that forwards the query back. The forwarded copy must wait for the
+// original query instead of causing a query storm.
 func TestForwardingLoop(t *testing.T) {
 	var fw *Forwarder
 	s := &servers{says: make(map[string]func(string, *dns.Msg) []*dns.Msg)}

@@ -114,7 +114,7 @@ const (
 	second = "192.0.2.2:53"
 )
 
-// twoServerClient is a client whose servers are the first and the second.
+// twoServerClient is a client that has two upstream servers of its own.
 var twoServerClient = Source{Client: "c", Netns: "ns", Servers: []netip.AddrPort{netip.MustParseAddrPort(first), netip.MustParseAddrPort(second)}}
 
 // bubble runs f on a fake clock with a forwarder that queries s.

@@ -32,8 +32,7 @@ func OfFamily(addrs []netip.Addr, v6 bool) []netip.Addr {
 
 // Outermost returns the prefixes, all of one family, that are not contained in others.
 func Outermost(list []netip.Prefix) (apart []netip.Prefix) {
-	// Sorting puts each prefix after the prefix that contains it, with only that prefix's other
-	// subnets in between.
+	// After sorting, each outermost prefix is directly followed by all the prefixes that it contains.
 	slices.SortFunc(list, func(a, b netip.Prefix) int { return cmp.Or(a.Addr().Compare(b.Addr()), a.Bits()-b.Bits()) })
 	for _, p := range list {
 		if len(apart) == 0 || !apart[len(apart)-1].Overlaps(p) {

@@ -71,7 +71,7 @@ func ConfinedAddrs(t Task, networks map[string]Network) (addrs []netip.Addr) {
 	return addrs
 }
 
-// WithoutNetworks returns the Want without the given networks, which no local task uses.
+// WithoutNetworks returns the Want without the given networks. No local task may be attached to them.
 func WithoutNetworks(w *Want, networks map[string]error) *Want {
 	if len(networks) == 0 {
 		return w

@@ -27,9 +27,9 @@ type Want struct {
 	Own []Listener
 	// Networks are all networks of the cluster. They do not overlap.
 	Networks []Network
-	// Services are all services with VIPs, once for each of their networks, under arbitrary keys. No
-	// two share a VIP or an endpoint address. Entries that the map shares with the previous Want's
-	// map are not examined.
+	// Services are all services with VIPs, once for each of their networks, under arbitrary keys. No two share a VIP or
+	// an endpoint address. Entries that the map shares with the previous Want's map are treated as unchanged without
+	// being compared.
 	Services sharded.Map[Service]
 	// Guards are the network policies of local tasks, including tasks that are not attached yet.
 	Guards []Guard
@@ -54,8 +54,7 @@ type Node struct {
 	// Index is unique to the node, 1 to MaxNodeIndex. The node's tunnel
 	// address, MAC, mark and routing table derive from it.
 	Index uint32
-	// Underlay is the address that VXLAN frames are sent to. All nodes of a
-	// cluster have it in the same family.
+	// Underlay is the address that VXLAN frames are sent to. It has the same address family on all nodes of a cluster.
 	Underlay netip.Addr
 	// Addrs are the node's additional addresses, if known. They identify hairpin connections, in which a
 	// client on this node reaches a task on the same node through another node. Such a connection is
@@ -68,8 +67,8 @@ type Node struct {
 	// Key is the node's WireGuard public key. Without a key, the node is unreachable in encrypted
 	// networks.
 	Key wireguard.Key
-	// PathMTU is the largest packet that reaches the node over the Overlay device, in bytes, or 0 if
-	// that is the device's MTU. The plane discovers it and overwrites this field.
+	// PathMTU is the largest packet that reaches the node over the Overlay device, in bytes, or 0 if the path supports
+	// the device's MTU. The plane discovers it and overwrites this field.
 	PathMTU int
 	// Attachments are the attachments of the node's tasks.
 	Attachments []Attachment
@@ -85,7 +84,7 @@ type Network struct {
 	// Ingress is set if published ports route into the network. Its addresses have no other use:
 	// tasks cannot reach each other through them.
 	Ingress bool
-	// Internal is set if the network reaches only its own tasks.
+	// Internal is set if the network has no external access.
 	Internal bool
 	// HostAccess is set if its tasks may connect to all ports of their own node.
 	HostAccess bool
@@ -145,8 +144,9 @@ type Task struct {
 	// Ports are the target ports of the task's published ports. They stay listed after the task has stopped
 	// being an endpoint, because other nodes may not have received that update yet.
 	Ports []Listener
-	// Netns and Device attach a namespace that belongs to another component, under that device name. The device gets
-	// routes only to its networks, and needs no ingress address. A Want sets neither, so the device is not repaired.
+	// Netns and Device are set to attach a network namespace that another component owns. Netns is the path of the
+	// namespace, and Device is the name of the device to create in it. The device gets routes only to its networks, and
+	// needs no ingress address. Tasks in a Want never have these fields set, so such a device is not repaired.
 	Netns, Device string
 }
 

@@ -59,8 +59,8 @@ func TestStale(t *testing.T) {
 	}
 }
 
-// TestStaleUnderNetworkPolicy checks that flows from callers that the network policy no longer allows are
-// cut. The node's own flows are kept, and so are all flows if the task only rejects new calls.
+// TestStaleUnderNetworkPolicy checks that a flow is stale if the network policy no longer allows its client. The node's
+// own flows are kept. If the policy lists no callers, it only rejects new connections, and all flows are kept.
 func TestStaleUnderNetworkPolicy(t *testing.T) {
 	for _, callers := range [][]desired.Caller{nil, {{From: []netip.Prefix{cidr.Host(addr("10.88.0.11"))}}}} {
 		w := desiredtest.Example()
@@ -118,7 +118,7 @@ func TestStaleAfterChange(t *testing.T) {
 	}
 }
 
-// TestFilters checks that after a change, only flows that it may have affected are examined.
+// TestFilters checks that after a change, only the flows that the change may have affected are examined.
 func TestFilters(t *testing.T) {
 	udp := func(w *desired.Want, port uint16, endpoints ...desired.Endpoint) {
 		w.Ports = append(w.Ports, desired.Port{Protocol: unix.IPPROTO_UDP, Published: port, Endpoints: endpoints})

@@ -208,8 +208,8 @@ func (s *classifier) isStale(f *conntrack.Flow) bool {
 	}
 }
 
-// isDenied reports whether the flow goes to a task in its network from a client that the policy
-// denies. The node itself is always allowed, for example for health checks.
+// isDenied reports whether the destination task's network policy denies the flow's client. The node itself is always
+// allowed, for example for health checks.
 func (s *classifier) isDenied(f *conntrack.Flow) bool {
 	g := s.guards[f.Server.Addr()]
 	return len(g.Callers) > 0 && !s.local[f.Client] && !desired.PolicyAllows(g, f.Client, desired.Listener{Protocol: f.Protocol, Port: f.Called.Port()})
@@ -223,11 +223,10 @@ func (s *classifier) isGone(a netip.Addr) bool {
 	return s.before.tasks[a] && !s.tasks[a]
 }
 
-// isClosed reports whether the flow is a TCP connection that both sides have closed. Clients that connect
-// for each request leave many thousands of such entries. They need not be deleted, because a new connection
-// from the same port replaces the entry. In contrast, the entry of a connection that the server reset is
-// not replaced. Such an entry remains if the reset happened before the kernel was configured to delete it
-// (see package plan).
+// isClosed reports whether the flow is a TCP connection that both sides have closed. Clients that connect for each
+// request leave many thousands of such entries. They need not be deleted, because a new connection from the same port
+// replaces the entry. In contrast, the entry of a connection that the server reset is not replaced. Such an entry
+// exists only if the reset happened before the kernel was configured to delete entries on a reset (see package plan).
 func isClosed(f *conntrack.Flow) bool { return f.TCPState == conntrack.TCPTimeWait }
 
 func (s *classifier) isTaskAddr(a netip.Addr) bool {

@@ -11,7 +11,7 @@ import (
 	"github.com/muster/muster/ingress/wireguard"
 )
 
-// transient follows the commands whose rules are not saved.
+// transient is a shell comment that is appended to commands whose rules are not persistent.
 const transient = "  # until the next reboot or reload"
 
 // AllowDevices returns a shell command line that makes the chain accept the traffic from and to the devices. A trailing
@@ -28,7 +28,7 @@ func (c Chain) AllowDevices(devices []string) string {
 		}
 		names = append(names, quote(d))
 	}
-	// Each rule has the verb %s for the direction.
+	// In each rule, %s is a placeholder for the direction.
 	rule, in, out, then := c.insert()+" -%s $d -j ACCEPT", "i", "o", transient
 	switch manager {
 	case Firewalld:

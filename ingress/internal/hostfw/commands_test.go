@@ -35,7 +35,7 @@ func TestAllowPort(t *testing.T) {
 	}
 }
 
-// TestDeviceNamesAreQuoted covers bridges, whose names come from users while root runs the command.
+// TestDeviceNamesAreQuoted covers bridge names. Users choose these names, and root runs the command that contains them.
 func TestDeviceNamesAreQuoted(t *testing.T) {
 	const want = `for d in mt+ '$(a)'\''b'; do`
 	if got := (Chain{Hook: Forward, Manager: UFW}).AllowDevices([]string{"mt+", "$(a)'b"}); !strings.HasPrefix(got, want) {

@@ -54,8 +54,8 @@ type Ruleset struct {
 	Digest [sha256.Size]byte
 }
 
-// Read lists the third-party filter chains at the hooks that have a rule or a drop policy. It operates in the
-// network namespace of the calling thread.
+// Read lists the third-party filter chains at the given hooks, omitting chains that have neither a rule nor a drop
+// policy. It operates in the network namespace of the calling thread.
 func Read(hooks ...Hook) (r Ruleset, err error) {
 	digest := sha256.New()
 	modern, err := readNftables(hooks, digest)
@@ -87,7 +87,8 @@ func (c Chain) familyName() string {
 	return map[nftables.TableFamily]string{nftables.TableFamilyIPv4: "ip", nftables.TableFamilyIPv6: "ip6", nftables.TableFamilyINet: "inet"}[c.Family]
 }
 
-// managerOf identifies a base chain's manager. has reports whether its table has a chain with a name.
+// managerOf identifies a base chain's manager. has reports whether the chain's table contains a chain with the given
+// name.
 func managerOf(c Chain, has func(chain string) bool) Manager {
 	switch {
 	case c.Table == "firewalld" || has("FORWARD_ZONES"): // its nftables and iptables backends
@@ -95,7 +96,8 @@ func managerOf(c Chain, has func(chain string) bool) Manager {
 	// iptables-nft creates its built-in chains under their iptables names.
 	case c.Family == nftables.TableFamilyINet || !slices.Contains([]string{"filter", "mangle", "raw", "security"}, c.Table) || c.Name != strings.ToUpper(c.Name):
 		return Nft
-	// A disabled ufw leaves its other chains. ufw precedes Docker, because its rules survive a reboot.
+	// Check for the user chains, because ufw's other chains remain after it is disabled. ufw is preferred over Docker,
+	// because ufw's rules survive a reboot.
 	case has("ufw-user-forward") || has("ufw6-user-forward"):
 		return UFW
 	case has("DOCKER-USER") && c.Hook == Forward:

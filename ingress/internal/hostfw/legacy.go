@@ -63,7 +63,8 @@ func readLegacy(hooks []Hook, digest io.Writer) (found []Chain, err error) {
 	return found, nil
 }
 
-// chains returns a copy of c for each built-in chain at the hooks that has a rule or a drop policy.
+// chains returns a copy of c for each built-in chain at the given hooks, unless the chain has neither a rule nor a drop
+// policy.
 func (f legacyFamily) chains(c Chain, hooks []Hook, info, entries []byte) (found []Chain) {
 	word := func(b []byte, at int) int { return int(int32(binary.NativeEndian.Uint32(b[at:]))) }
 	for hook, name := range []string{Prerouting: "PREROUTING", Input: "INPUT", Forward: "FORWARD"} {

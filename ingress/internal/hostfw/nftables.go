@@ -50,7 +50,7 @@ func isForeignFilter(c *nftables.Chain) bool {
 	return !isOurs && c.Hooknum != nil && c.Priority != nil && c.Type == nftables.ChainTypeFilter && slices.Contains(families, c.Table.Family)
 }
 
-// markDroppers sets Drops. Each query lists all chains, so there is one per hook.
+// markDroppers sets Drops. Each query lists all chains, so it makes only one query per hook.
 func markDroppers(chains []Chain) (err error) {
 	droppers := make(map[Hook][]ruleset.Dropper)
 	for i, c := range chains {
@@ -77,7 +77,7 @@ func readRules(t *nftables.Table, digest io.Writer) (map[string]int, error) {
 		return nil, err
 	}
 	header, counts := []byte{byte(t.Family), unix.NFNETLINK_V0, 0, 0}, make(map[string]int)
-	// An interrupted dump may have another digest, which costs one unnecessary probe.
+	// An interrupted dump may produce a different digest, which costs one unnecessary probe.
 	_, err = conn.Each(unix.NFNL_SUBSYS_NFTABLES<<8|unix.NFT_MSG_GETRULE, slices.Concat(header, filter), func(_ uint16, data []byte) {
 		for a, rest, more := dump.Next(data[min(len(header), len(data)):]); more; a, rest, more = dump.Next(rest) {
 			switch a.Kind {
@@ -102,8 +102,8 @@ func digestExpressions(list []byte, digest io.Writer) {
 	}
 }
 
-// digestDeviceSets writes the table's sets of device names to digest. Sets of addresses are omitted: tools such as
-// fail2ban change them constantly. So are the sets that the library cannot decode.
+// digestDeviceSets writes the table's sets of device names to digest. It omits sets of addresses, because tools such as
+// fail2ban change them constantly. It also omits the sets that the library cannot decode.
 func digestDeviceSets(conn *nftables.Conn, t *nftables.Table, digest io.Writer) {
 	sets, _ := conn.GetSets(t)
 	for _, s := range sets {

@@ -20,8 +20,8 @@ const maxNodeAddrs = 16
 // maxNodeNetworks limits the networks reported by a host with very many bridges.
 const maxNodeNetworks = 64
 
-// IsBridge reports whether a device belongs to one of the node's bridge networks. Other nodes cannot reach
-// its addresses, and may have the same ones.
+// IsBridge reports whether a device belongs to one of the node's bridge networks. Other nodes cannot reach a bridge's
+// addresses, and may use the same addresses themselves.
 func IsBridge(device string) bool {
 	link, err := netlink.LinkByName(device)
 	return err == nil && link.Attrs().Group == ruleset.BridgeGroup

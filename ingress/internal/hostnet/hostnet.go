@@ -122,8 +122,8 @@ func (n Network) describe() string {
 	return "route to " + n.String()
 }
 
-// Excluded returns the networks that a host must not program, with the reasons: they overlap host
-// networks, and none of the tasks is attached to them.
+// Excluded returns the networks that a host must not program, with the reasons. A network is excluded if it overlaps a
+// host network and none of the tasks is attached to it.
 func Excluded(w *desired.Want, tasks []desired.Task, near []Network) map[string]error {
 	used := make(set.Set[string])
 	for _, t := range tasks {

@@ -18,10 +18,9 @@ import (
 	"github.com/muster/muster/internal/sysctl"
 )
 
-// Apply changes the kernel from the current state (have) to the desired state (want). tables has
-// the differences between their nftables tables. It adds before it deletes, so that entries that
-// remain are never missing. It returns the VXLAN devices, or nil if the device for published ports
-// is missing.
+// Apply changes the kernel from the current state (have) to the desired state (want). tables has the differences
+// between their nftables tables. It adds before it deletes, so that an entry in both states is never missing. It
+// returns the VXLAN devices, or nil if the device for published ports is missing.
 //
 // Failures are isolated: if the kernel rejects something for one family or one address, the rest is
 // still applied.

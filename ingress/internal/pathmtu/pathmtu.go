@@ -97,8 +97,8 @@ func (s Result) Update(before map[netip.Addr]int, all []desired.Node) map[netip.
 	return mtus
 }
 
-// findLargestPacket returns, for each node, the largest packet below size that the node itself
-// replies to, in bytes. It returns 0 if there is no reply, for example because the node's firewall
+// findLargestPacket returns, for each node, the largest packet size in bytes that gets an echo reply from the node
+// itself. It tries only sizes below size. It returns 0 if there is no reply, for example because the node's firewall
 // drops its input.
 func findLargestPacket(ctx context.Context, nodes []desired.Node, size int) ([]int, error) {
 	const parts = 16 // divisions of the remaining range in each round

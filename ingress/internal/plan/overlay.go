@@ -82,7 +82,7 @@ func (o Overlay) plan(s *netstate.State, w *desired.Want, f Facts) {
 	// Replies to a local process that connected to 127.0.0.1 arrive on this device.
 	s.Sysctls.Add(sysctl.Setting{Path: "net/ipv4/conf/" + o.Name + "/route_localnet", Value: "1"})
 	if o.IPv6 {
-		// Ignore router advertisements, or any other node could make itself this node's router.
+		// Ignore router advertisements. Otherwise any other node could make itself this node's router.
 		s.Sysctls.Add(sysctl.Setting{Path: "net/ipv6/conf/" + o.Name + "/accept_ra", Value: "0"})
 		s.Sysctls.Add(sysctl.Setting{Path: "net/ipv6/conf/" + o.Name + "/forwarding", Value: "1"})
 		s.Sysctls.Add(sysctl.Setting{Path: "net/ipv6/conf/" + o.Name + "/disable_ipv6", Value: "0"})
@@ -168,6 +168,6 @@ func WireGuard(w *desired.Want, f Facts) *wireguard.Want {
 	return want
 }
 
-// encryptedVNI returns the VNI for frames that nodes exchange only inside WireGuard, when there are
-// also unencrypted frames.
+// encryptedVNI returns the VNI of the second overlay, whose frames travel only inside WireGuard. That overlay exists if
+// only some networks are encrypted.
 func encryptedVNI(f Facts) int { return f.VNI + 1 }

@@ -87,8 +87,8 @@ func TestPlan(t *testing.T) {
 	}
 }
 
-// TestNodeCannotClaimTaskAddress checks that a node that claims the address of another node's task can
-// neither receive that task's traffic nor impersonate it.
+// TestNodeCannotClaimTaskAddress has a node report the address of another node's task as its own. The node must neither
+// receive that task's traffic nor be able to impersonate the task.
 func TestNodeCannotClaimTaskAddress(t *testing.T) {
 	w := desiredtest.Example()
 	w.Nodes[1].Addrs = append(w.Nodes[1].Addrs, addr("10.88.0.0"), addr("10.88.0.11"), addr("10.88.255.255"), addr("fd88::11"))

@@ -37,8 +37,8 @@ func (f *Forwarding) Forget() {
 	f.subject = ""
 }
 
-// Bridges reports the firewalls that drop the traffic of bridge networks, as a [*Finding]. Without bridges, it tests
-// a device that is named like one.
+// Bridges reports the firewalls that drop the traffic of bridge networks, as a [*Finding]. If there are no bridges, it
+// tests a temporary device that is named like a bridge.
 func (f *Forwarding) Bridges(bridges []Bridge) error {
 	return kernel.In("", func(k *kernel.Handle) error {
 		return f.check(k, bridgeRig(), bridgePaths(bridges), forwardingDevices(bridges))
@@ -85,7 +85,7 @@ func (f *Forwarding) check(k *kernel.Handle, r rig, paths []path, devices []stri
 	}
 	f.result, f.delay = describeLosses(losses, devices), 0
 	if after, _ := hostfw.Read(hostfw.Prerouting, hostfw.Forward); after.Digest != rules.Digest {
-		f.subject = "" // the packets may have met a half-loaded ruleset
+		f.subject = "" // the ruleset may have been only partly loaded during the probe
 	}
 	return f.result
 }

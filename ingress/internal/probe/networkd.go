@@ -8,8 +8,9 @@ import (
 
 var keepsForeignRules = regexp.MustCompile(`(?im)^\s*ManageForeignRoutingPolicyRules\s*=\s*(no|false|off|0)\s*$`)
 
-// Networkd returns the finding that systemd-networkd deletes routing rules, if it runs with that default on the host
-// with the given root directory. Call it only after rules were deleted: the kernel does not report the process.
+// Networkd returns a finding if systemd-networkd is running with its default setting, which deletes foreign routing
+// rules. root is the host's root directory. Call Networkd only after rules were deleted. The finding is an inference,
+// because the kernel does not report which process deleted a rule.
 func Networkd(root fs.FS) []Finding {
 	if _, err := fs.Stat(root, "run/systemd/netif/state"); err != nil {
 		return nil

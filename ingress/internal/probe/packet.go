@@ -14,7 +14,7 @@ import (
 	"github.com/muster/muster/ingress/namespace"
 )
 
-// sourcePort is the source port of all test packets. Their destination ports follow it.
+// sourcePort is the source port of all test packets. Their destination ports are the next higher numbers.
 const sourcePort = 47890
 
 // firstPacket returns the IP packet that starts a flow: a TCP SYN or an empty UDP datagram.
@@ -76,7 +76,7 @@ func (s vethSender) send(packet []byte) error {
 	})
 }
 
-// tunnelSender sends the node a VXLAN frame, over loopback, like those from a peer.
+// tunnelSender sends the node a VXLAN frame over loopback. The frame looks like a frame from a peer.
 type tunnelSender struct {
 	peer             netip.Addr
 	self             netip.AddrPort

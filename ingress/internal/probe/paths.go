@@ -21,7 +21,7 @@ type path struct {
 }
 
 // rig is a temporary veth pair in the node's namespace. Firewalls match devices by name, so one end is named like a
-// device of containers. The other end represents the external network.
+// container's device. The other end represents the external network.
 type rig struct {
 	inner, outer string
 	table        string // the name of the temporary nftables tables
@@ -29,7 +29,7 @@ type rig struct {
 	first byte
 }
 
-// The addresses of a rig, as offsets from its first.
+// The addresses of a rig, as offsets from its first address.
 const (
 	container     = iota // routed to the inner end
 	peerContainer        // likewise
@@ -98,7 +98,7 @@ type Bridge struct {
 	Addrs []netip.Addr
 }
 
-// bridgePaths returns the paths of the bridges' traffic. Without bridges, the rig represents a future one.
+// bridgePaths returns the paths of the bridges' traffic. If there are no bridges, the rig simulates one.
 func bridgePaths(bridges []Bridge) (paths []path) {
 	r := bridgeRig()
 	add := func(device string, inside sender, a netip.Addr) {

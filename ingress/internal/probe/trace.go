@@ -54,8 +54,8 @@ func around(c hostfw.Chain) (before, after checkpoint) {
 	return checkpoint{c.Hook, max(c.Priority, math.MinInt32+1) - 1}, checkpoint{c.Hook, min(c.Priority, math.MaxInt32-1) + 1}
 }
 
-// trace sends a TCP and a UDP packet along each path, and returns those that one of the chains drops. A packet that
-// is lost elsewhere proves nothing about the firewalls.
+// trace sends a TCP and a UDP packet along each path, and returns the packets that are dropped by one of the chains. A
+// packet that is lost elsewhere proves nothing about the firewalls.
 func (r rig) trace(k *kernel.Handle, paths []path, chains []hostfw.Chain) (losses []loss, err error) {
 	defer func() { err = errors.Join(err, k.DeleteLink(r.inner)) }()
 	if err := r.plug(k, slices.ContainsFunc(paths, func(p path) bool { return p.from.Is6() })); err != nil {
@@ -166,8 +166,8 @@ func (r rig) observe(v6 bool, packets []testPacket, chains []hostfw.Chain) (pass
 	return passed, err
 }
 
-// observer returns a table that translates the packets to published ports, and records each packet's port in a set at
-// each checkpoint. sets has the names of these sets.
+// observer returns a table that applies DNAT to the test packets of published paths. At each checkpoint, the table
+// records each packet's destination port in a set. sets has the names of these sets.
 func (r rig) observer(id ruleset.ID, packets []testPacket, chains []hostfw.Chain) (t *ruleset.Table, sets map[checkpoint]string) {
 	v6 := id.Family == nftables.TableFamilyIPv6
 	t = &ruleset.Table{ID: id, Chains: make(map[string]*ruleset.Chain), Sets: make(map[string]*ruleset.Set)}
@@ -184,7 +184,7 @@ func (r rig) observer(id ruleset.ID, packets []testPacket, chains []hostfw.Chain
 			record = append(record, &expr.Verdict{Kind: expr.VerdictDrop})
 		}
 		chain := &ruleset.Chain{Type: nftables.ChainTypeFilter, Hook: new(nftables.ChainHook(point.hook)), Priority: new(nftables.ChainPriority(point.priority))}
-		// Every test packet has one of these addresses, and no other packet has.
+		// Every test packet has one of these addresses, and other packets do not.
 		for _, addr := range [][]expr.Any{hasAddr(false, r.addr(container, v6)), hasAddr(false, r.addr(client, v6)), hasAddr(true, r.addr(client, v6))} {
 			chain.Rules = append(chain.Rules, ruleset.Rule{Tag: "test packets", Exprs: slices.Concat(addr, hasPort(false, sourcePort), record)})
 		}

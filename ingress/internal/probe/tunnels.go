@@ -32,7 +32,7 @@ func (p Prober) tunnels(ctx context.Context) (findings []Finding, err error) {
 			text := fmt.Sprintf("node %s does not respond through the tunnel: UDP port %d is blocked between %s and that node, or is open only for conntrack state NEW (tunnel packets are UNTRACKED), or its data plane does not work",
 				describeNode(n), desired.VXLANPort(w, p.Port), w.Self.Underlay.Unmap())
 			findings = append(findings, p.tunnelFinding(n, uint16(desired.VXLANPort(w, p.Port)), text))
-		} else if p.hasSession(n) { // Prober.encrypted reports the other nodes
+		} else if p.hasSession(n) { // Prober.encrypted reports the nodes without a session
 			findings = append(findings, p.encryptedFinding(n))
 		}
 	}
@@ -78,9 +78,10 @@ func (p Prober) hasSession(n desired.Node) bool {
 	return n.Key != (wireguard.Key{}) && !slices.Contains(p.SilentPeers(), n.Key)
 }
 
-// silentOnEncryptedOverlay returns the nodes that reply to an echo request on the first overlay, but not to one on
-// the second. A handshake alone does not show that a node accepts the frames inside WireGuard. Both replies
-// arrive on the first overlay, so only other nodes detect that this node blocks those frames.
+// silentOnEncryptedOverlay returns the nodes that reply to an echo request on the first overlay, but not on the second
+// (encrypted) overlay. A handshake alone does not show that a node accepts the frames inside WireGuard. Both replies
+// return over the first overlay. If this node itself blocks incoming encrypted frames, only the probes of other nodes
+// detect it.
 func (p Prober) silentOnEncryptedOverlay(ctx context.Context, nodes []desired.Node) (silent []desired.Node, err error) {
 	err = kernel.In(p.Netns, func(k *kernel.Handle) error {
 		overlay, _ := k.Netlink.LinkByName(reserved.EncryptedOverlay)

@@ -81,8 +81,8 @@ func Tunnel6(index uint32) netip.Addr {
 	return netip.AddrFrom16(a)
 }
 
-// EncryptedTunnel6 is Tunnel6 for the encrypted overlay. The kernel rejects an IPv6 gateway that it
-// reaches through another device.
+// EncryptedTunnel6 is Tunnel6 for the encrypted overlay. That overlay needs separate addresses, because the kernel
+// rejects a route whose IPv6 gateway is already reachable through another device.
 func EncryptedTunnel6(index uint32) netip.Addr {
 	a := Tunnel6(index).As16()
 	a[7] = 2

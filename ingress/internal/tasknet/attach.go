@@ -158,8 +158,8 @@ func setUpTask(k *kernel.Handle, t desired.Task, routes []Route) error {
 }
 
 // addOrder returns a task's addresses in the order in which they are added to its device. Clustered applications
-// announce the device's first address, and no peer can reach the ingress address, so the kernel must list that
-// one last. It lists IPv4 addresses oldest first, and IPv6 addresses newest first.
+// announce the device's first address, and no peer can reach the ingress address, so the kernel must list the ingress
+// address last. The kernel lists IPv4 addresses oldest first, and IPv6 addresses newest first.
 func addOrder(t desired.Task) []netip.Addr {
 	if t.Device == "" && len(t.Attachments) > 1 {
 		t.Attachments = slices.Concat(t.Attachments[1:], t.Attachments[:1])
@@ -175,9 +175,9 @@ func addOrder(t desired.Task) []netip.Addr {
 	return append(v4, v6...)
 }
 
-// DeviceGroup returns the device group of the task's veth. The nftables rules use the group to decide
-// whether the task may connect to its node. An address in a set could outlive the task and be inherited by
-// the next task with that address. The group cannot, because it is deleted with the veth.
+// DeviceGroup returns the device group of the task's veth. The nftables rules use the group to decide whether the task
+// may connect to its node. A set of allowed addresses would be unsafe: an entry could outlive its task and grant access
+// to the next task with that address. The group membership is deleted with the veth.
 func DeviceGroup(t desired.Task, networks []desired.Network) int {
 	for _, n := range networks {
 		if n.HostAccess && slices.ContainsFunc(t.Attachments, func(a desired.Attachment) bool { return a.Network == n.ID }) {
@@ -299,11 +299,10 @@ func writeSysctls(k *kernel.Handle, name string) error {
 	return nil
 }
 
-// hostEndSysctls returns the sysctls for the host end of a veth, independent of the node's
-// defaults. The device forwards, carries replies to processes that connected to 127.0.0.1, and
-// generates no IPv6 addresses. Task replies are routed by mark, so strict reverse-path filtering
-// would drop them if net.ipv4.conf.all.src_valid_mark is set. No filter is needed; see ruleset's
-// antiSpoofing.
+// hostEndSysctls returns the sysctls for the host end of a veth, independent of the node's defaults. The device
+// forwards, carries replies to processes that connected to 127.0.0.1, and generates no IPv6 addresses. Task replies are
+// routed by mark, so strict reverse-path filtering would drop them if net.ipv4.conf.all.src_valid_mark is set. The
+// reverse-path filter is not needed, because ruleset's antiSpoofing checks source addresses.
 func hostEndSysctls(name string, ipv6 bool) []sysctl.Setting {
 	v4, v6 := "net/ipv4/conf/"+name+"/", "net/ipv6/conf/"+name+"/"
 	all, _ := sysctl.Read(sysctl.RPFilterAll) // unreadable counts as not strict

@@ -60,8 +60,8 @@ func Inspect(k *kernel.Handle, tasks []desired.Task) (attached map[string]bool, 
 	return attached, extra, nil
 }
 
-// WrongSysctls returns the desired sysctls that the host end of a task's veth does not have. A loose
-// reverse-path filter is always correct: udev applies systemd's default of 2 to every new device.
+// WrongSysctls returns the desired sysctls whose values differ on the host end of a task's veth. A loose reverse-path
+// filter always counts as correct, because udev applies systemd's default of 2 to every new device.
 func WrongSysctls(k *kernel.Handle, taskID string) []sysctl.Setting {
 	return slices.DeleteFunc(hostEndSysctls(reserved.TaskLink(taskID), k.IPv6), func(s sysctl.Setting) bool {
 		v, err := sysctl.Read(s.Path)

@@ -16,8 +16,8 @@ import (
 	"github.com/muster/muster/ingress/ruleset"
 )
 
-// Registry records which tasks are attached, and which networks they may not be attached to. It is
-// safe for concurrent use.
+// Registry records which tasks are attached, and which networks are excluded on this node. It is safe for concurrent
+// use.
 type Registry struct {
 	mu       sync.Mutex
 	attached map[string]desired.Task // tasks attached by this process

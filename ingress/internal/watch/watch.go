@@ -183,10 +183,10 @@ func (w *Watcher) Notice() {
 	w.noticed.Notify()
 }
 
-// isRelevantRoute reports whether a notification may mean that one of our entries was deleted or modified.
-// For a deleted route or task device, it records a Deletion and returns false. The plane checks whether
-// that entry should exist only after it has finished its own change, which may have deleted the entry. Our
-// own changes therefore never cause a full resync.
+// isRelevantRoute reports whether a notification may mean that one of our entries was deleted or modified. For a
+// deleted route or task device, it records a Deletion and returns false. The plane first finishes its current change,
+// which may itself have deleted the entry, and then checks whether the entry should exist. Our own changes therefore
+// never cause a full resync.
 func (w *Watcher) isRelevantRoute(m netlink.Message) bool {
 	switch uint16(m.Header.Type) {
 	case unix.RTM_DELRULE:

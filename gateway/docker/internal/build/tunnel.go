@@ -75,8 +75,8 @@ func (t *tunnel) RoundTrip(r *http.Request) (*http.Response, error) {
 	return resp, nil
 }
 
-// failCalls accepts an upgrade to gRPC and fails each call with the reason why the builder did not start. Buildx would
-// show only the status code of a rejected upgrade.
+// failCalls accepts an upgrade to gRPC and fails each call with the reason why the builder did not start. If the
+// upgrade were rejected instead, Buildx would show only the status code.
 func failCalls(r *http.Request, reason error) *http.Response {
 	client, server := net.Pipe()
 	//nolint:staticcheck // net/http can serve only a listener, not one connection

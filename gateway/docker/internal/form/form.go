@@ -1,4 +1,5 @@
-// Package form decides whether a request can carry the record from which it reads back as it was sent.
+// Package form decides whether a request can include a DockerForm. A DockerForm stores the details that are needed to
+// read an object back exactly as the Docker client sent it.
 package form
 
 import (
@@ -11,8 +12,8 @@ import (
 	"github.com/muster/muster/proto/format"
 )
 
-// IfSupported returns f if the cluster's state format can store it, and otherwise nil. During an upgrade, the leader
-// would reject the entire request.
+// IfSupported returns f if the cluster's state format can store it, and otherwise nil. Until an upgrade is finalized,
+// the leader would reject the entire request if it included f.
 func IfSupported(ctx context.Context, conn grpc.ClientConnInterface, f *clusterpb.DockerForm) (*clusterpb.DockerForm, error) {
 	if f == nil {
 		return f, nil

@@ -26,8 +26,8 @@ var noEffect = map[string]string{
 }
 
 // TestEveryFieldHasAVerdict sets each field of a request in turn. That must change the spec, or cause an error or a
-// warning. A field that a new version of Docker's types adds therefore fails here until it is handled. The tests of
-// convert/docker/decode cover the fields within Mounts.
+// warning. If a new version of Docker's types adds a field, this test therefore fails until the field is handled. The
+// tests of convert/docker/decode cover the fields within Mounts.
 func TestEveryFieldHasAVerdict(t *testing.T) {
 	var (
 		request  Request

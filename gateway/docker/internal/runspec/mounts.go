@@ -73,8 +73,8 @@ func parseBind(written string) (m mount.Mount, mode string, err error) {
 	return m, mode, nil
 }
 
-// applyMode applies the comma-separated options of a Binds entry. It reports whether they are valid, which allows one
-// option of each group.
+// applyMode applies the comma-separated options of a Binds entry. It reports whether they are valid. A valid entry has
+// at most one option from each group.
 func applyMode(m *mount.Mount, mode string) bool {
 	seen := make(map[string]bool)
 	for option := range strings.SplitSeq(mode, ",") {

@@ -14,8 +14,8 @@ import (
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
 
-// convertNetworks converts the network mode and the endpoints. As in Docker, the mode names the only network if there
-// are no endpoints, and otherwise selects the first one.
+// convertNetworks converts the network mode and the endpoints. As in Docker, a request without endpoints is connected
+// to the network that the mode names. If there are endpoints, the mode selects which of them comes first.
 func convertNetworks(c *converter, endpoints map[string]*network.EndpointSettings, mac network.HardwareAddr) {
 	mode := string(c.HostConfig.NetworkMode)
 	for _, name := range slices.Sorted(maps.Keys(endpoints)) {
@@ -34,14 +34,15 @@ func convertNetworks(c *converter, endpoints map[string]*network.EndpointSetting
 		"the container-wide MAC address must match the endpoint-specific MAC address for the main network, or be left empty")
 	first.MacAddress = cmp.Or(first.GetMacAddress(), mac.String())
 	for _, link := range links(c.HostConfig.Links) {
-		if !slices.Contains(first.GetLinks(), link) { // the docker CLI sends them in both places
+		if !slices.Contains(first.GetLinks(), link) { // the docker CLI sends links in HostConfig and in the endpoint
 			first.Links = append(first.Links, link)
 		}
 	}
 	convertNetworkMode(c, first)
 }
 
-// convertNetworkMode removes the endpoints of a container that is not connected to networks of its own.
+// convertNetworkMode converts the network modes host, none and container. A container in one of these modes has no
+// network connections of its own, so its endpoints are removed.
 func convertNetworkMode(c *converter, first *standalonepb.EndpointSpec) {
 	h := c.HostConfig
 	for _, e := range c.spec.GetEndpoints() {
@@ -71,7 +72,7 @@ func convertNetworkMode(c *converter, first *standalonepb.EndpointSpec) {
 	c.spec.Endpoints = nil
 }
 
-// Endpoint converts the settings of a connection to a network, which may be nil. It omits the fields that report the
+// Endpoint converts the settings e of a connection to a network. e may be nil. It omits the fields that report the
 // state of a connection, because clients send back the settings that they have inspected.
 func Endpoint(name string, e *network.EndpointSettings) *standalonepb.EndpointSpec {
 	if name == network.NetworkDefault {

@@ -20,10 +20,11 @@ import (
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
 
-// hostGateway is the address in ExtraHosts that the node replaces with its own.
+// hostGateway is the address in ExtraHosts that the node replaces with its own address.
 const hostGateway = "host-gateway"
 
-// convertTask converts the settings that Docker's services have too. It reports whether the spec now has a task.
+// convertTask converts the settings that containers share with Docker's services. It reports whether the spec now has a
+// task.
 func convertTask(c *converter) bool {
 	config, h := c.Config, c.HostConfig
 	c.rejectIf(config.Image == "", "config cannot be empty in order to create a container: specify an image")
@@ -115,7 +116,7 @@ func convertLog(c *converter, isDefault bool) {
 		delete(c.HostConfig.LogConfig.Config, key)
 	}
 	if log.GetOptions()["mode"] == string(container.LogModeBlocking) {
-		// Docker's default mode guarantees that no line is dropped, which holds because lines are buffered on disk.
+		// Docker's default mode guarantees that no line is dropped. muster always does, by buffering lines on disk.
 		delete(log.GetOptions(), "mode")
 	}
 	_, err := logdriver.Parse(log)

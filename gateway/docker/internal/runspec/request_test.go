@@ -26,7 +26,8 @@ func convert(fields string) (*standalonepb.Spec, []string, error) {
 	return Convert(r)
 }
 
-// compact returns a spec in the text format without spaces, whose number is deliberately unstable.
+// compact returns a spec in the protobuf text format, with all spaces removed. The library deliberately varies the
+// number of spaces.
 func compact(spec *standalonepb.Spec) string {
 	spec = proto.CloneOf(spec)
 	spec.DockerConfig = nil

@@ -33,7 +33,8 @@ func convertNamespaces(c *converter) {
 	}
 }
 
-// namespace converts a valid mode. The modes that it does not recognize start from a private namespace.
+// namespace converts a namespace mode that has already been validated. Any mode other than private, host and none, such
+// as "shareable" or "container:NAME", converts to the unspecified mode, which means a private namespace.
 func namespace[Mode ~string](mode Mode) clusterpb.NamespaceMode {
 	converted, _ := flags.IPC.Parse(string(mode))
 	return converted
@@ -59,7 +60,7 @@ func applySecurityOpt(c *converter, written string) {
 	}
 	switch {
 	case key == "seccomp" && value != "builtin":
-		// The value is the profile itself. The flag's parser would read a file of that name.
+		// The value is the profile itself. The flag's parser would treat it as a file name.
 		c.container().Seccomp = value
 	case key == "label" || key == "disable":
 		c.warnIf(key == "label" && value != "disable", "Security option %s is discarded: containers have no SELinux labels.", written)

@@ -17,7 +17,8 @@ type UpdateRequest struct {
 	kernelMemory
 }
 
-// Update returns the spec for UpdateContainer that applies a request to a container's settings, and warnings.
+// Update applies a request to a container's settings. It returns the resulting spec for UpdateContainer, and any
+// warnings.
 func Update(s Settings, r UpdateRequest) (*standalonepb.Spec, []string, error) {
 	h := &s.HostConfig
 	switch {

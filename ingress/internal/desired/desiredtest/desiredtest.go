@@ -25,8 +25,8 @@ func Networks(subnets ...string) []desired.Network {
 	return []desired.Network{n}
 }
 
-// Example returns the desired state of one of three nodes, with one of two tasks and every kind of
-// port.
+// Example returns the desired state of one node in a three-node cluster. The node runs one of two tasks, and publishes
+// every kind of port.
 func Example() *desired.Want {
 	ep := func(s4, s6 string) desired.Endpoint {
 		return desired.Endpoint{Addr4: netip.MustParseAddrPort(s4), Addr6: netip.MustParseAddrPort(s6)}

@@ -15,8 +15,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// TestDataPathAddressValidation checks that an invalid data-path address, or another node's, never enters
-// the mesh, regardless of when the node reports it.
+// TestDataPathAddressValidation checks that a data-path address never enters the mesh if it is invalid or belongs to
+// another node, regardless of when the node reports it.
 func TestDataPathAddressValidation(t *testing.T) {
 	tests := map[string]struct {
 		addr, says string // says is the expected error; empty if accepted

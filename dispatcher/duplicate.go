@@ -11,19 +11,18 @@ import (
 )
 
 const (
-	// duplicateProbeTimeout is how long the daemon that holds a node's session has to respond to a probe when
-	// another daemon connects with the same identity. A host that reconnects after a power loss waits this long,
-	// because its old session is still open.
+	// duplicateProbeTimeout limits the wait for the response to a probe. The leader probes the daemon that holds a
+	// node's session when another daemon connects with the same identity. A host that reconnects after a power loss
+	// waits this long, because its old session is still open.
 	duplicateProbeTimeout = time.Second
-	// reconnectGracePeriod is how long the session's previous daemon has to reconnect before a daemon at
-	// another address gets the session. A live daemon retries more often than this; see
-	// dispatcher/agent.
+	// reconnectGracePeriod is how long the leader waits for a node's previous daemon to reconnect before it gives the
+	// session to a daemon at another address. A live daemon retries at shorter intervals; see dispatcher/agent.
 	reconnectGracePeriod = 2500 * time.Millisecond
 )
 
-// checkDuplicate returns an error if this node's identity is in use by a live daemon other than the
-// calling one. A host with a copy of the node's state directory is rejected while the original is
-// alive. Otherwise each would take the session from the other and report the other's tasks as gone.
+// checkDuplicate returns an error if a live daemon other than the caller is using the node's identity. A host with a
+// copy of the node's state directory is rejected while the original is alive. Otherwise each host would take the
+// session from the other and report the other's tasks as gone.
 func (t *term) checkDuplicate(ctx context.Context, nodeID string, by daemon) error {
 	rival := t.findDuplicate(ctx, nodeID, by)
 	if rival == nil || !rival.answers(ctx) {

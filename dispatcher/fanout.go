@@ -6,9 +6,8 @@ import (
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 )
 
-// due records why a session must check the latest plan: its node's tasks may have changed, the
-// state shared by all nodes may have changed, or the low-water mark reached an index that its tasks
-// wait for.
+// due records why a session must check the latest plan: its node's tasks may have changed, the state shared by all
+// nodes may have changed, or the low-water mark reached an index that the node's tasks wait for.
 type due struct{ tasks, shared, lowWater bool }
 
 // sendAssignments sends the node the changes since base, which is the last set that it was sent. It returns

@@ -51,9 +51,9 @@ func (s *Server) LowWaterMark() (mark uint64, risen <-chan struct{}) {
 	return 0, nil
 }
 
-// at returns the index that the node's kernel is known to have applied. It assumes that the session
-// was notified of all relevant changes up to index. It returns false until the node has sent an
-// acknowledgment in this session.
+// at returns the index that the node's kernel is known to have applied. That is the index argument if the node has
+// acknowledged all assignments and none are pending. The session must already have been notified of all relevant
+// changes up to that index. The second result is false until the node has sent an acknowledgment in this session.
 func (s *session) at(index uint64) (uint64, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

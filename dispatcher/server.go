@@ -24,7 +24,7 @@ type Config struct {
 	Store Store
 	// Leader returns the control address (HOST:PORT) of the current leader, or "" if it is unknown.
 	Leader func() string
-	// Self is the ID of this manager's own node, which it never declares down.
+	// Self is the ID of this manager's own node, which the server never marks down.
 	Self string
 	// LastLeader returns when this manager last had contact with a leader, or was the leader, before
 	// the current term. It returns the zero time if neither has happened since the manager started.

@@ -55,8 +55,8 @@ func (r *sessionTable) len() int {
 	return len(r.byNode)
 }
 
-// admit makes s the node's session and closes the previous one. status is the node's status since
-// it registered.
+// admit makes s the node's session and closes the previous one. status is the status that results from the node's
+// registration.
 func (r *sessionTable) admit(s *session, status *clusterpb.NodeStatus) {
 	r.mu.Lock()
 	old := r.byNode[s.nodeID]
@@ -65,7 +65,8 @@ func (r *sessionTable) admit(s *session, status *clusterpb.NodeStatus) {
 	r.arrived = make(chan struct{})
 	if r.leases.Connect(s.nodeID, status.GetSince().AsTime()) || r.ownExpired && s.nodeID == r.leases.Leader() {
 		// A write that marks the node as disconnected or unwell may still be pending. In that case the registration
-		// found the node ready and wrote nothing, so queue the status to be written after the pending write.
+		// found the node still ready and wrote nothing. Queue the new status, so that it is written after the pending
+		// write and replaces it.
 		r.statuses.putNode(&raftpb.ObserveNode{Id: s.nodeID, Status: status})
 	}
 	r.mu.Unlock()

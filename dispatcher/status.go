@@ -63,8 +63,8 @@ type statusBatch struct {
 	again time.Duration
 }
 
-// reportKey separates reports by node, so that a report about another node's task cannot replace
-// the owner's report.
+// reportKey separates reports by node, so that the report from a task's own node cannot be replaced by another node's
+// report about that task.
 type reportKey struct{ taskID, nodeID string }
 
 func newStatusQueue() *statusQueue {

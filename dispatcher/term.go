@@ -12,8 +12,8 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// term is the dispatcher's state while its manager is the leader. Each leadership creates a new
-// one. Anything that must outlive it is in the replicated state.
+// term is the dispatcher's state while its manager is the leader. A new term is created each time the manager becomes
+// the leader. Anything that must outlive the term is in the replicated state.
 type term struct {
 	cfg  Config
 	log  *slog.Logger

@@ -67,8 +67,8 @@ func TestTermEndsBeforeItsFirstPlan(t *testing.T) {
 	})
 }
 
-// TestNodeDiesWhileItRegisters checks that the node gets a lease, because its registration is
-// committed.
+// TestNodeDiesWhileItRegisters checks that a node that dies during registration still gets a lease, because the
+// registration is committed anyway.
 func TestNodeDiesWhileItRegisters(t *testing.T) {
 	run(t, func(c *cluster) {
 		c.propose(addNode("n1"))
@@ -81,7 +81,7 @@ func TestNodeDiesWhileItRegisters(t *testing.T) {
 	})
 }
 
-// TestLeaderNeverDeclaresItsOwnNodeDown also checks that the node is marked unwell if its worker
+// TestLeaderNeverDeclaresItsOwnNodeDown checks that the leader's node is marked unwell instead of down if its worker
 // stays silent.
 func TestLeaderNeverDeclaresItsOwnNodeDown(t *testing.T) {
 	run(t, func(c *cluster) {

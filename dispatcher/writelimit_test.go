@@ -52,7 +52,7 @@ func TestWriteLimiter(t *testing.T) {
 	}
 }
 
-// twoTasks is a state in which a is a task of n1, and b one of n2.
+// twoTasks returns a state with task a on node n1 and task b on node n2.
 func twoTasks(t *testing.T) *state.State {
 	t.Helper()
 	return stateOf(t,

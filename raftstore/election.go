@@ -8,9 +8,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// electionTimer starts an election as soon as the leader has been silent for the heartbeat timeout.
-// Raft itself checks only at random intervals, so a follower takes up to three timeouts to notice,
-// and grants no votes until then.
+// electionTimer starts an election as soon as the leader has been silent for the heartbeat timeout. Raft itself checks
+// only at random intervals, so a follower can take up to three timeouts to detect that the leader is gone. Until then,
+// that follower also rejects the vote requests of other members.
 type electionTimer struct {
 	store   *Store
 	tuning  *tuning

@@ -110,9 +110,8 @@ func TestStuckLeadershipTransfer(t *testing.T) {
 	})
 }
 
-// TestNoTransferToMemberThatCannotWrite checks that leadership is not transferred to a member that cannot
-// write. That member has every committed entry, so it looks up to date. The real reason is that nothing can be
-// committed without it.
+// TestNoTransferToMemberThatCannotWrite checks that leadership is not transferred to a member that cannot write. That
+// member has every committed entry and so looks up to date, but only because no new entry can be committed without it.
 func TestNoTransferToMemberThatCannotWrite(t *testing.T) {
 	run(t, 2, func(b *bubble) {
 		m1, m2 := b.members[0], b.members[1]
@@ -185,7 +184,7 @@ func TestStopDoesNotWaitForBlockedPeer(t *testing.T) {
 	})
 }
 
-// promotionRejectingLog rejects the entry that promotes a third member to voter while late is set.
+// promotionRejectingLog is a log that, while late is set, rejects the entry that promotes a third member to voter.
 type promotionRejectingLog struct {
 	raft.LogStore
 	late *atomic.Bool

@@ -160,10 +160,10 @@ func prefixWithin(entries []*raft.Log, limit int) []*raft.Log {
 	return entries
 }
 
-// SetHeartbeatHandler implements raft.Transport. Most heartbeats go directly to handle, which runs outside
-// raft's main loop. A heartbeat that changes this member's term or role goes through the request queue instead,
-// so that the main loop makes the change. Otherwise a deposed leader would keep writing entries under its
-// successor's term, and would later apply its own entries in place of the successor's entries.
+// SetHeartbeatHandler implements raft.Transport. Most heartbeats go directly to handle, which runs outside raft's main
+// loop. A heartbeat that changes this member's term or role goes through the request queue instead, so that the main
+// loop makes the change. If the change were made outside the main loop, a deposed leader would keep writing entries
+// under its successor's term, and would later apply its own entries in place of the successor's entries.
 func (l *observedTransport) SetHeartbeatHandler(handle func(raft.RPC)) {
 	l.Transport.SetHeartbeatHandler(func(rpc raft.RPC) {
 		if a, ok := rpc.Command.(*raft.AppendEntriesRequest); ok {

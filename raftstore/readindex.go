@@ -28,8 +28,8 @@ func (s *Store) VerifyLeader(ctx context.Context) error {
 			if s.observedTransport.acks.quorum(s.Members(), s.id, ack{term, read}) {
 				return nil
 			}
-			// This call only triggers heartbeats and waits for some responses. Its success proves
-			// nothing: raft also counts non-voters, and heartbeats sent before the read.
+			// This call only triggers heartbeats and waits for some responses. Its success proves nothing, because raft
+			// also counts responses from non-voters and responses to heartbeats sent before the read.
 			if err := s.raft.VerifyLeader().Error(); err != nil {
 				return err
 			}
@@ -38,8 +38,8 @@ func (s *Store) VerifyLeader(ctx context.Context) error {
 	})
 }
 
-// ack records that a member accepted a message from the leader of the given term. The read field is
-// the sequence number of the last read that started before the message was sent.
+// ack records that a member accepted a message from the leader of the given term. Reads are numbered in sequence, and
+// the read field is the number of the last read that started before the message was sent.
 type ack struct{ term, read uint64 }
 
 // acks keeps the latest ack of each member.

@@ -63,9 +63,8 @@ func (r *Recovered) load(fsm *FSM, d *disk) bool {
 	return true
 }
 
-// Campaign starts an election immediately on a member that has had no contact with a leader. Raft would
-// otherwise wait for one to two heartbeat timeouts. It is intended for a sole member, which has no peers to
-// wait for.
+// Campaign starts an election immediately on a member that has had no contact with a leader. Raft would otherwise wait
+// for one to two heartbeat timeouts. Campaign is intended for a sole member, which has no peers to wait for.
 func Campaign(s *Store) error { return s.elect.expire() }
 
 func recoverOn(ctx context.Context, d *disk, c Config, r Recovery) (*Recovered, error) {
@@ -161,9 +160,9 @@ func (d *disk) dropRecoveredLog() error {
 	return d.log.DeleteRange(first, last)
 }
 
-// Recorded returns the state on a member's disk, including entries not known to be committed. It is a fallback
-// for a manager that cannot reach any other manager. [Store.State] is out of date on such a manager, because it
-// includes entries only once a quorum confirms them. Do not base cluster decisions on it.
+// Recorded returns the state on a member's disk, including entries not known to be committed. It is a fallback for a
+// manager that cannot reach any other manager. [Store.State] is out of date on such a manager, because it includes
+// entries only once a quorum confirms them. Do not base cluster decisions on the result of Recorded.
 func Recorded(s *Store) (*state.State, error) {
 	fsm, _, err := s.disk.replay(nil)
 	if err != nil {

@@ -302,9 +302,9 @@ func TestLeaderRemovesItself(t *testing.T) {
 	})
 }
 
-// TestAddressOfAMemberChanges stops the member before it changes the address. If it still responded at its old
-// address, raft would read that address while storing the new one. The race is harmless, but the race detector
-// reports it.
+// TestAddressOfAMemberChanges stops the member before it changes the address. If the member still responded at its old
+// address, raft would read that address while storing the new one. The race is harmless, but the race detector reports
+// it.
 func TestAddressOfAMemberChanges(t *testing.T) {
 	run(t, 3, func(b *bubble) {
 		t, ms := b.T, b.members

@@ -11,9 +11,9 @@ import (
 	"github.com/muster/muster/internal/wait"
 )
 
-// maxWrite is how long a write to the log may take before the leader steps down. The limit is needed because
-// a hung disk blocks only raft's main loop. Heartbeats continue, so no follower would start an election even
-// though no write succeeds.
+// maxWrite is how long a write to the log may take before the leader steps down. The limit is needed because a hung
+// disk blocks only raft's main loop. Heartbeats continue, so without the limit the followers would keep a leader that
+// cannot write.
 const maxWrite = 1250 * time.Millisecond
 
 var (
@@ -38,8 +38,8 @@ func (l watchedLog) StoreLogs(entries []*raft.Log) error {
 
 // stall tracks whether the disk hangs.
 type stall struct {
-	// onlyVoter reports whether this member is the only voter, so that no other member could take over. The
-	// only voter does not step down during a hung write, because that would only add to its load.
+	// onlyVoter reports whether this member is the only voter, so that no other member could take over. The only voter
+	// does not step down during a hung write, because stepping down would only add to its load.
 	onlyVoter func() bool
 
 	mu      sync.Mutex

@@ -6,9 +6,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// suffixLog keeps the entries that raft truncates from the end of the log in memory, until their replacements
-// are written. If that write fails, for example on a full disk, raft assumes that the old entries still exist.
-// Without them, the member could no longer follow any leader. If it became the leader itself, it would leave a
+// suffixLog keeps an in-memory copy of the entries that raft truncates from the end of the log, until their
+// replacements are written. If that write fails, for example on a full disk, raft assumes that the old entries still
+// exist. Without them, the member could no longer follow any leader. If it became the leader itself, it would leave a
 // hole in the log.
 type suffixLog struct {
 	raft.LogStore

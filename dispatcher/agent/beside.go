@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// connectStagger is how long a connection attempt may take before the next manager is tried in parallel
-// (RFC 8305, section 5). An unreachable manager must not keep the node from a reachable one.
+// connectStagger is how long a connection attempt may take before the next manager is tried in parallel (RFC 8305,
+// section 5). An unreachable manager must not delay the connection to a reachable manager.
 const connectStagger = 250 * time.Millisecond
 
 // Attempt is the result of connecting to a manager.

@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// connectTimeout limits a connection attempt. A dead host does not refuse connections, so the attempt would
-	// hang. The node needs time to try another manager before it is considered lost.
+	// connectTimeout limits a connection attempt. A dead host does not refuse connections, so the attempt would hang.
+	// The node needs time to try another manager before the leader considers the node lost.
 	connectTimeout = 1500 * time.Millisecond
 	// registerTimeout limits the time to register and receive the first response.
 	registerTimeout = 5 * time.Second
@@ -112,8 +112,8 @@ func (c *connection) run(ctx context.Context, registered func()) error {
 	return err
 }
 
-// register sends the node's registration and returns the manager's response. An unregistered node does
-// not need to send a Goodbye, so canceling ctx closes the stream.
+// register sends the node's registration and returns the manager's response. Canceling ctx during registration closes
+// the stream, because an unregistered node does not need the stream to send a Goodbye.
 func (c *connection) register(ctx context.Context) (*dispatchpb.Registered, error) {
 	limit := registerTimeout
 	if c.reused {

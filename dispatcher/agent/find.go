@@ -15,8 +15,8 @@ import (
 // every manager twice in that time, no matter which of them are unreachable.
 const retryMin, retryMax = 100 * time.Millisecond, 2 * time.Second
 
-// Run keeps a session open until ctx is done, and then returns nil. If the node has ever had a session,
-// Run first waits until a manager has recorded its Goodbye, or until a timeout.
+// Run keeps a session open until ctx is done, and then returns nil. If the node has ever had a session, Run sends a
+// Goodbye before it returns. It waits, with a timeout, until a manager has recorded the Goodbye.
 func Run(ctx context.Context, cfg Config) error {
 	t := newApplier(cfg.Handler)
 	var taking sync.WaitGroup
@@ -53,9 +53,9 @@ func Run(ctx context.Context, cfg Config) error {
 const (
 	// disconnectTimeout limits how long a stopping daemon searches for a manager to record its Goodbye.
 	disconnectTimeout = 2 * time.Second
-	// electionTimeout replaces disconnectTimeout once a manager has responded with a redirect. It exceeds
-	// lease.Outage, so the Goodbye gets through after any shorter election. After a longer election no Goodbye
-	// is needed, because the new leader assumes that a silent node has stopped on purpose.
+	// electionTimeout replaces disconnectTimeout once a manager has responded with a redirect. It exceeds lease.Outage,
+	// so the Goodbye gets through if the election takes less than lease.Outage. If the election takes longer, no
+	// Goodbye is needed, because the new leader assumes that a silent node has stopped on purpose.
 	electionTimeout = 5 * time.Second
 )
 

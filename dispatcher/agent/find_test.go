@@ -143,8 +143,8 @@ func TestBacksOff(t *testing.T) {
 	})
 }
 
-// TestUnreachableManagersDoNotDelayRegistration makes connections to six of seven managers hang. The
-// node must retry the remaining one often enough to register within two leases of its becoming leader.
+// TestUnreachableManagersDoNotDelayRegistration makes connections to six of seven managers hang. The node must retry
+// the seventh manager often enough to register within two leases after that manager becomes the leader.
 func TestUnreachableManagersDoNotDelayRegistration(t *testing.T) {
 	for range 10 { // the order is random
 		runScene(t, func(s *scene) {

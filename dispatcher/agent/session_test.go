@@ -135,8 +135,8 @@ func TestDisconnectsFromUnresponsiveManager(t *testing.T) {
 				for m2.connected()+m3.connected() == 0 && time.Since(start) < time.Minute {
 					time.Sleep(10 * time.Millisecond)
 				}
-				// m1 must not be retried before the other managers. A retry would use up the time in which the node
-				// must reach one of them to stay alive.
+				// m1 must not be retried before the other managers. The node must reach another manager before its
+				// lease expires, and a retry of m1 would use up that time.
 				if took := time.Since(start); took > tt.within+time.Second {
 					t.Errorf("failover to another manager took %v, want at most %v plus one backoff", took, tt.within)
 				}

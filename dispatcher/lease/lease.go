@@ -123,8 +123,8 @@ func (l *Table) Goodbye(id string, now time.Time) {
 	}
 }
 
-// Suspect shortens the lease of a node that lost its session without announcing a stop. It reports
-// whether the node is connected, in which case the session must probe it.
+// Suspect handles a node that gossip suspects. If the node lost its session without announcing a stop, Suspect shortens
+// its lease. Suspect reports whether the node is connected, in which case the session must probe the node.
 func (l *Table) Suspect(id string, now time.Time) (connected bool) {
 	n := l.nodes[id]
 	if n == nil || n.connected || !n.left.IsZero() {

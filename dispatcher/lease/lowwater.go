@@ -5,14 +5,14 @@ import (
 	"time"
 )
 
-// lowWaterGracePeriod is how long a node still counts toward the low-water mark after a graceful
-// disconnect. Its kernel continues to forward with the old rules.
+// lowWaterGracePeriod is how long a node still counts toward the low-water mark after a graceful disconnect. Its kernel
+// continues to forward packets using the old rules.
 const lowWaterGracePeriod = 10 * time.Second
 
 // LowWaterMark returns the highest index that every live node has applied to its kernel. If there are no live nodes, it
-// returns the index argument. The held callback returns the known index of a connected node. A node without a session
-// counts until its lease expires, because its kernel continues to forward. A killed node therefore holds the mark back
-// only until its lease expires.
+// returns the index argument. The held callback returns the index that a connected node is known to have applied. A
+// node without a session still counts as live until its lease expires, because its kernel continues to forward packets.
+// A killed node therefore holds the mark back only until its lease expires.
 func (l *Table) LowWaterMark(index uint64, now time.Time, held func(id string) (uint64, bool)) uint64 {
 	mark := index
 	for id, n := range l.nodes {

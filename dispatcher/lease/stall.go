@@ -39,8 +39,9 @@ func (l *Table) SetLeader(id string, now time.Time) {
 // Leader returns the ID of the leader's own node.
 func (l *Table) Leader() string { return l.leader.id }
 
-// Reject records that a node's registration was rejected. If that node is the leader's own, the silence of
-// its worker does not indicate a stall. The worker may be waiting for another node to be marked down.
+// Reject records that a node's registration was rejected. If that node is the leader's own, the silence of its worker
+// does not indicate a stall. The worker may be silent only because it cannot register until another node is marked
+// down.
 func (l *Table) Reject(id string) { l.leader.rejected = l.leader.rejected || id == l.leader.id }
 
 // Tick checks whether the leader has stalled, and returns for how long, or 0. Call it before
@@ -68,10 +69,9 @@ func (l *Table) Tick(now time.Time) (stall time.Duration) {
 	return stall
 }
 
-// receiveStall returns how long the leader has been unable to receive heartbeats, or 0. A throttled process
-// can run its timers almost on time while its connections fall behind. The heartbeats of the leader's own
-// worker serve as the probe, because they take the same code path as those of other workers but do not cross
-// the network.
+// receiveStall returns how long the leader has been unable to receive heartbeats, or 0. A throttled process can run its
+// timers almost on time while its connections fall behind. The heartbeats of the leader's own worker are used to detect
+// this, because they take the same code path as those of other workers but do not cross the network.
 func (l *Table) receiveStall(now time.Time) time.Duration {
 	overdue := l.period * 3 / 2
 	silent := now.Sub(l.leader.heardSelf)

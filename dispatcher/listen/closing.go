@@ -30,9 +30,9 @@ func (c *trackedConn) then(f func()) {
 	c.onOver = append(c.onOver, f)
 }
 
-// linger discards incoming data until the peer disconnects or lingerTime passes. In TLS 1.3, a
-// client writes before it receives the rejection of its certificate. Closing would respond to that
-// write with a reset, and the client would report a broken pipe instead of the rejection.
+// linger discards incoming data until the peer disconnects or lingerTime passes. In TLS 1.3, a client writes before it
+// receives the rejection of its certificate. If the connection were closed right away, that write would trigger a TCP
+// reset, and the client would report a broken pipe instead of the rejection.
 func (c *trackedConn) linger() {
 	if c.SetReadDeadline(time.Now().Add(lingerTime)) == nil {
 		_, _ = io.CopyN(io.Discard, c.Conn, lingerBytes) // the result is irrelevant

@@ -91,8 +91,8 @@ func (l *Listener) part() *protocolListener {
 	return &protocolListener{addr: l.inner.Addr(), conns: make(chan net.Conn), closed: make(chan struct{})}
 }
 
-// Run accepts until ctx is done or the port fails, then closes the port and
-// the protocols' listeners. Connections handed over are not closed.
+// Run accepts connections until ctx is done or the port fails, then closes the port and the protocols' listeners. It
+// does not close connections that it has already handed to a protocol's server.
 func (l *Listener) Run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var handshakes sync.WaitGroup

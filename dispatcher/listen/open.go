@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// watchPeriod is how often open connections are checked. It is also the time that a node has to
-// read its last messages, such as the permission to leave.
+// watchPeriod is how often open connections are checked. A node that fails a check keeps its connection for one more
+// period, so that it can read its last messages, such as the permission to leave.
 const watchPeriod = time.Second
 
 // openConns tracks the connections that were handed over and are not yet closed.

@@ -20,9 +20,8 @@ type users struct {
 	quota *quota.Quota
 }
 
-// ForUsers returns the listener for gRPC connections from peers with a valid user credential.
-// Anyone can generate a key, so a peer with any other key is unauthenticated. Call it once, before
-// Run.
+// ForUsers returns the listener for gRPC connections from peers with a valid user credential. Anyone can generate a
+// key, so a peer whose key is not a valid credential counts as unauthenticated. Call it once, before Run.
 func (l *Listener) ForUsers(known mtls.Users) net.Listener {
 	l.users = &users{l.part(), known, quota.New(maxUsers, maxUsersEach)}
 	return l.users

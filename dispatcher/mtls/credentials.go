@@ -140,14 +140,14 @@ func (c *Credentials) verifyPeer(chain []*x509.Certificate, usage x509.ExtKeyUsa
 	return id, nil
 }
 
-// issuedAt returns a time at which a certificate and its issuers were all valid: a minute after it
-// was issued, or somewhat later if an external CA backdates less.
+// issuedAt returns a time at which a certificate and its issuers were all valid: a minute after it was issued, or
+// somewhat later if an external CA backdated the certificate by less than [Backdate].
 func issuedAt(cert *x509.Certificate) time.Time {
 	return cert.NotBefore.Add(min(Backdate+time.Minute, cert.NotAfter.Sub(cert.NotBefore)))
 }
 
-// trimChain returns the leaf and one cross-signed root. No node is more than one rotation behind, and
-// an unauthenticated client must not make a node verify a long chain.
+// trimChain returns the leaf and one cross-signed root. That is enough, because no node is more than one CA rotation
+// behind. Trimming keeps an unauthenticated client from making a node verify a long chain.
 func trimChain(chain []*x509.Certificate) []*x509.Certificate { return chain[:min(len(chain), 2)] }
 
 func verifyChain(roots *x509.CertPool, chain []*x509.Certificate, now time.Time, usage x509.ExtKeyUsage, name string) error {

@@ -13,14 +13,14 @@ import (
 	capb "github.com/muster/muster/proto/ca/v1"
 )
 
-// formerMessage returns the message that a former key signs. The prefix provides domain separation,
-// and the request binds the signature to one new key.
+// formerMessage returns the message that a node signs with its former key. The prefix provides domain separation. The
+// message includes the certificate request, which binds the signature to one new key.
 func formerMessage(csrPEM []byte) []byte {
 	return slices.Concat([]byte("muster rejoin\x00"), csrPEM)
 }
 
-// ProveFormer proves that a certificate request comes from the holder of these
-// credentials. TLS cannot do that once they have expired.
+// ProveFormer proves that a certificate request comes from the holder of these credentials. A TLS handshake cannot
+// prove that once the credentials have expired.
 func (c *Credentials) ProveFormer(csrPEM []byte) (*capb.FormerIdentity, error) {
 	key, ok := c.Certificate.PrivateKey.(crypto.Signer)
 	if !ok {

@@ -13,10 +13,10 @@ import (
 	"github.com/muster/muster/proto/call"
 )
 
-// Standing returns a node's effective role in the cluster. The effective role overrides the role in the
-// certificate, which may have changed since the certificate was issued. kind is the role that the caller
-// presents. The result is a single role, combined with call.Reader if the node was granted read access. If
-// the node is not a cluster member, Standing returns a PermissionDenied error with the reason.
+// Standing returns a node's effective role in the cluster. The effective role overrides the role in the certificate,
+// because the node's role may have changed since the certificate was issued. kind is the role that the caller presents.
+// The result is a single role, combined with call.Reader if the node was granted read access. If the node is not a
+// cluster member, Standing returns a PermissionDenied error with the reason.
 type Standing func(nodeID string, kind call.Callers) (call.Callers, error)
 
 // Gate identifies the caller and admits a call if the method's rule allows that caller (package
@@ -40,9 +40,9 @@ type Gate struct {
 	Version string
 }
 
-// Auditor records calls. Its methods must call serve once and return its error. [call.From] returns
-// the caller, as far as the gate identified it before any rejection. [call.IsForwarded] is true
-// only for calls that another manager received first.
+// Auditor records calls. Its methods must call serve once and return its error. [call.From] returns the caller. For a
+// rejected call, the caller may be only partly identified. [call.IsForwarded] is true only for calls that another
+// manager received first.
 type Auditor interface {
 	Unary(ctx context.Context, method string, request any, serve func() error) error
 	Stream(in grpc.ServerStream, method string, serve func(grpc.ServerStream) error) error
@@ -167,8 +167,8 @@ func (g Gate) peer(ctx context.Context) (call.Principal, error) {
 	return g.authenticate(ctx, p)
 }
 
-// standing returns the caller with its effective role, and all roles that it may call with. It
-// rejects a node that is no longer a member.
+// standing returns the caller with its effective role, and the set of all roles under which the caller may make calls.
+// It rejects a node that is no longer a member.
 func (g Gate) standing(p call.Principal, now time.Time) (call.Principal, call.Callers, error) {
 	if err := p.Check(now); err != nil {
 		return p, 0, err

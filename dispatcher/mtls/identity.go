@@ -16,8 +16,8 @@ import (
 const (
 	managerUnit = "muster-manager"
 	workerUnit  = "muster-worker"
-	// anyNode lets a client that is configured with a single name, such as a Prometheus job, verify
-	// every node.
+	// anyNode is a name in every node's certificate. A client that can be configured with only one server name, such as
+	// a Prometheus job, uses it to verify all nodes.
 	anyNode = "muster-node"
 
 	// Backdate is how long before its issue time a certificate becomes valid, so that a node with a

@@ -31,14 +31,14 @@ func (s Server) TLS() *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13,
 		NextProtos: slices.Sorted(maps.Keys(s.Protocols)),
-		// Tickets would admit a peer whose certificate was checked against an older cluster state.
+		// A session ticket would let a peer reconnect based on a certificate check against an older cluster state.
 		SessionTicketsDisabled: true,
 		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 			c := s.Credentials()
 			if c == nil {
 				return nil, errNoCredentials()
 			}
-			// Send it even if expired, so that the client can report the cause.
+			// Send the certificate even if it has expired, so that the client can report the cause.
 			return &c.Certificate, nil
 		},
 		// The certificate is only requested here. verify checks it against the current roots and the

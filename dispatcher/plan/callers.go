@@ -10,8 +10,8 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// setAllowedCallers sets the callers that may reach a service's tasks in the network of s: the service
-// itself and its allow list. Without a policy, every caller in the network is allowed.
+// setAllowedCallers records in s which callers may reach the tasks of svc in one network: the service's own tasks and
+// the entries of its allow list. If no network policy applies, every caller in the network is allowed.
 func setAllowedCallers(v View, svc *clusterpb.Service, s *dispatchpb.MeshService) {
 	n, ok := v.Network(s.GetNetworkId())
 	if !ok || !spec.IsGuarded(svc.GetSpec(), n.GetSpec()) {

@@ -16,8 +16,8 @@ import (
 	"github.com/muster/muster/raftstore/storetest"
 )
 
-// TestCanaries checks that canaries share the traffic if they cover only some replicas. If they
-// cover all replicas, they get no traffic until promotion, and then all of it in one step.
+// TestCanaries checks that canaries share the traffic with the old tasks if only some replicas have a canary. If every
+// replica has a canary, the canaries get no traffic until promotion, and then get all traffic in one step.
 func TestCanaries(t *testing.T) {
 	promotion := func(svc *clusterpb.Service) *raftpb.Change {
 		u := proto.CloneOf(svc.GetUpdate())

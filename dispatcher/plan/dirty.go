@@ -12,7 +12,7 @@ import (
 
 // dirty records the parts that may differ from the last plan.
 type dirty struct {
-	// nodes lists the nodes whose tasks changed. peers lists the nodes that changed or whose addresses changed.
+	// nodes lists the nodes whose tasks changed. peers lists the nodes whose node object or task addresses changed.
 	// services lists the services whose ports or endpoints changed, and the nodes whose standalone containers changed.
 	nodes, peers, services map[string]struct{}
 	// images is set if a node's images may have changed. settings is set if managers, keys, networks
@@ -70,8 +70,8 @@ func movesAddresses(before, now View, taskID string) bool {
 		!sameAttachments(b.GetAttachments(), t.GetAttachments())
 }
 
-// node marks the parts of the plan that a node change affects. Usually the node only pulled an image or was
-// seen again, and such a change affects few other nodes.
+// node marks the parts of the plan that a node change affects. The most common changes, such as a pulled image or a new
+// status with the same node state, affect few other nodes.
 func (d *dirty) node(id string, before, now View) {
 	d.nodes[id], d.peers[id] = struct{}{}, struct{}{}
 	b, _ := before.Node(id)

@@ -11,8 +11,8 @@ import (
 )
 
 // containersOn returns the DNS names of a node's standalone containers, as one service per endpoint. Containers on
-// different nodes may have the same name, so their names are aliases. The name of a real service therefore takes
-// precedence.
+// different nodes may have the same name, so container names are published as aliases, which do not have to be unique.
+// The name of a real service takes precedence over an alias.
 func containersOn(v View, nodeID string) (list []*dispatchpb.MeshService) {
 	node, ok := v.Node(nodeID)
 	if !ok || lifecycle.Down(node) {

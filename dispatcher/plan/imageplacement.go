@@ -14,10 +14,11 @@ import (
 )
 
 const (
-	// copies is the number of nodes that must store a loaded image, which may not be in any registry.
+	// copies is the number of nodes that must store a loaded image, because such an image might not exist in any
+	// registry.
 	copies = 2
-	// maxFetches is the maximum number of images that a node is ordered to fetch at a time. More
-	// follow once it has those.
+	// maxFetches is the maximum number of images that a node is ordered to fetch at a time. The node gets further
+	// orders once it has fetched those images.
 	maxFetches = 20
 )
 

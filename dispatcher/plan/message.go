@@ -74,8 +74,8 @@ func (s *Set) assignments(ids iter.Seq[string]) (list []*dispatchpb.TaskAssignme
 	return list
 }
 
-// sameAssignment reports whether a and b are the same assignment. It ignores the status that the node
-// itself reported. It does detect that the managers marked the task as orphaned.
+// sameAssignment reports whether a and b are the same assignment. It ignores the status that the node itself reported.
+// The only status change that counts as a difference is that the managers marked the task as orphaned.
 func sameAssignment(a, b *clusterpb.Task) bool {
 	return a == b || (a.GetDesired() == b.GetDesired() && a.GetDesiredIndex() == b.GetDesiredIndex() &&
 		sameAttachments(a.GetAttachments(), b.GetAttachments()) && isOrphaned(a) == isOrphaned(b))

@@ -37,8 +37,8 @@ type Step struct {
 	// affects every node.
 	Nodes map[string]struct{}
 	All   bool
-	// Lost are the nodes that may not keep a session. They were removed, or they are down and must
-	// register to become ready again.
+	// Lost are the nodes whose sessions must be closed. They were removed, or they are down and must register to become
+	// ready again.
 	Lost []string
 }
 

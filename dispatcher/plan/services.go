@@ -48,8 +48,8 @@ func keepServices(old, next []*dispatchpb.MeshService) []*dispatchpb.MeshService
 // tasks that accept connections in that network. The result covers the networks in the spec and any others
 // that a task is still attached to, so that nodes have the network policy for that task.
 //
-// A removed service has no entries, even while its tasks are still stopping: its name and its VIPs
-// may already belong to another service. Nodes infer from this that the tasks get no more calls.
+// A removed service has no entries, even while its tasks are still stopping: its name and its VIPs may already belong
+// to another service. Nodes infer from the missing entries that the tasks receive no more connections.
 func servicesOf(v View, id string) []*dispatchpb.MeshService {
 	svc, ok := v.Service(id)
 	if !ok {

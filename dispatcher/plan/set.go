@@ -62,8 +62,8 @@ func (s *Set) At(index uint64) *Set {
 // Index returns the index of the set's state, or the index given to At.
 func (s *Set) Index() uint64 { return s.index }
 
-// Leaving returns the desired indexes of tasks that should stop but have not yet. These tasks may
-// wait until every node has removed them from its mesh.
+// Leaving returns the DesiredIndex of each task that should stop but has not stopped yet. Such a task may delay its
+// stop until every node has removed the task from the mesh.
 func (s *Set) Leaving() (indexes []uint64) {
 	for _, t := range s.tasks.byID {
 		if t.GetDesired() >= lifecycle.Shutdown && !lifecycle.Ended(t.GetStatus().GetState()) {

@@ -119,7 +119,8 @@ func (s *sources) lookup(nodeID, ref string) *dispatchpb.ImageSource {
 	return src
 }
 
-// storedName returns an image's name on its node. Nodes report a deployer's tag as REPOSITORY:TAG@DIGEST.
+// storedName returns an image's name on its node. If a user with the deployer role tagged the image, the node reports
+// it as REPOSITORY:TAG@DIGEST, and storedName strips the digest.
 func storedName(img *clusterpb.NodeImage) string {
 	if name, _, _ := strings.Cut(img.GetName(), "@"); strings.Contains(path.Base(name), ":") {
 		return name

@@ -33,8 +33,8 @@ func isAlive(t *clusterpb.Task, n *clusterpb.Node) bool {
 	return n != nil && !lifecycle.Down(n) && !lifecycle.Ended(s.GetState()) && s.GetHealth().GetState() != clusterpb.HealthStatus_STATE_UNHEALTHY
 }
 
-// activeAttachments yields the attachments of a service's unfinished tasks to user-defined networks, in ID
-// order. A task that is not a load-balancing target can still make and receive calls.
+// activeAttachments yields the user-defined network attachments of a service's unfinished tasks, in ID order. It
+// includes tasks that are not load-balancing targets, because they can still open and accept connections.
 func activeAttachments(v View, id string) iter.Seq2[*clusterpb.Task, *clusterpb.Attachment] {
 	return func(yield func(*clusterpb.Task, *clusterpb.Attachment) bool) {
 		for t := range v.TasksOf(id) {

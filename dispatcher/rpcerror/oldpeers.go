@@ -14,9 +14,9 @@ import (
 // newer leader, so the pattern covers both the old and the new wording.
 var oldImageError = regexp.MustCompile(`image "([^"]+)": (no node (holds|has) it|only worker )`)
 
-// reasonFromText infers the reason of a status that has no ErrorInfo. Daemons up to release 08fe4ff7
-// send none, and drop it from the errors that they forward. A user's text in the message can cause a
-// false match, so do not add later reasons here.
+// reasonFromText infers the reason of a status that has no ErrorInfo. Daemons up to release 08fe4ff7 send no ErrorInfo,
+// and drop the ErrorInfo from the errors that they forward. A user's text in the message can cause a false match, so do
+// not add reasons that were introduced after that release.
 func reasonFromText(s *status.Status) (reason call.Reason, subject string) {
 	is := func(code codes.Code, part string) bool {
 		return s.Code() == code && strings.Contains(s.Message(), part)

@@ -21,8 +21,8 @@ type Object struct {
 	Kind   string
 	Name   string
 	Labels map[string]string
-	// Unclaimed marks a volume that does not exist yet. Services refer to a volume only by name, so a
-	// stack scope covers such a volume only if its name has the stack's prefix.
+	// Unclaimed marks a volume that does not exist yet. Services refer to a volume only by name, so a grant that is
+	// scoped to a stack covers an unclaimed volume only if the volume's name has the stack's prefix.
 	Unclaimed bool
 }
 

@@ -21,8 +21,8 @@ const (
 	noRole = clusterpb.Role_ROLE_UNSPECIFIED
 )
 
-// NetworkUser is not part of the role hierarchy. It lets a user read networks and connect services to them. The
-// services must be in the scope of another grant.
+// NetworkUser is not part of the role hierarchy. It lets a user read networks and connect services to them. The user
+// needs another grant whose scope covers those services.
 const NetworkUser = clusterpb.Role_ROLE_NETWORK_USER
 
 // maxGrant limits the length of a grant as [FormatGrant] formats it, in bytes.

@@ -105,8 +105,8 @@ func Expired(c *clusterpb.Credential, now time.Time) bool {
 	return !now.Before(c.GetExpiresAt().AsTime())
 }
 
-// CheckCredential returns Unauthenticated if the credential is not valid at the given time. u is the
-// credential's owner, or nil if it has none.
+// CheckCredential returns Unauthenticated if the credential is not valid at the given time. u is the credential's
+// owner, or nil if no user owns the credential.
 func CheckCredential(u *clusterpb.User, id string, now time.Time) error {
 	var why string
 	switch c := Credential(u, id); {

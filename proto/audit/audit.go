@@ -49,8 +49,8 @@ func ResultOf(err error) string {
 	return Failed
 }
 
-// Compare orders records by time, then by raft log index. A node's own record therefore comes before the copy
-// of it that was committed to the raft log.
+// Compare orders records by time, then by raft log index. A node's own record has no index, so it comes before the copy
+// of that record that was committed to the raft log.
 func Compare(a, b *auditpb.Record) int {
 	return cmp.Or(a.GetTime().AsTime().Compare(b.GetTime().AsTime()), cmp.Compare(a.GetIndex(), b.GetIndex()))
 }

@@ -22,9 +22,9 @@ func FilterKeys() []string {
 	return []string{"credential", "method", "node", "object", "result", "source", "user"}
 }
 
-// Filter selects records. The zero value selects all. For each key in the filter, a record must match at least
-// one of the key's values. A gap record stands in for missing records, which might have matched the filter.
-// Only the keys "result" and "node" can therefore exclude a gap record.
+// Filter selects records. The zero value selects all. For each key in the filter, a record must match at least one of
+// the key's values. A gap record stands in for missing records, which might have matched the filter. A gap record
+// therefore matches every key except "result" and "node", which are checked as usual.
 type Filter struct{ values map[string][]string }
 
 // ParseFilter reads at most 100 terms of the form KEY=VALUE. Its error is an InvalidArgument.

@@ -96,9 +96,9 @@ func withoutLists(m protoreflect.Message) protoreflect.Message {
 	return short
 }
 
-// Reason returns the part of a call's error that is safe to record. Errors quote rejected input, so this
-// is normally only the error kind. The message of a denial is kept if it contains no redacted part of the
-// request. The request may be nil.
+// Reason returns the part of a call's error that is safe to record. Error messages may quote rejected input, so Reason
+// normally returns only the error kind. The message of a denial is kept if it contains no redacted part of the request.
+// The request may be nil.
 func Reason(err error, request proto.Message) string {
 	switch why := line(err.Error()); {
 	case call.IsNoLeader(err):

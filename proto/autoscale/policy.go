@@ -37,7 +37,8 @@ func Interval(p *clusterpb.AutoscalePolicy) time.Duration {
 	return cmp.Or(p.GetInterval().AsDuration(), DefaultInterval)
 }
 
-// DownWindow returns how long all measurements must recommend fewer replicas before the service is scaled down.
+// DownWindow returns the scale-down window. The service is scaled down only if every measurement in that window
+// recommended fewer replicas.
 func DownWindow(p *clusterpb.AutoscalePolicy) time.Duration {
 	if p.GetDownWindow() == nil {
 		return DefaultDownWindow

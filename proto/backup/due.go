@@ -57,9 +57,9 @@ func NextAttemptIn(c *clusterpb.Cluster) time.Time {
 // Outdated returns the reason why the cluster's nodes would reject a restore of the last scheduled
 // backup, or "" if they would accept it.
 //
-// Two things raise the schedule's version: setting the schedule, and completing a CA rotation. Setting the
-// schedule also clears the record of the last successful backup. A recorded backup that is older than the
-// version must therefore predate a CA rotation.
+// Two things raise the schedule's version: setting the schedule, and completing a CA rotation. Setting the schedule
+// also clears the record of the last successful backup. If the recorded backup's raft index is lower than the
+// schedule's version, the backup must therefore predate a CA rotation.
 func Outdated(c *clusterpb.Cluster) string {
 	// A backup's file name ends with the raft log index of its state.
 	name := strings.TrimSuffix(c.GetBackups().GetLastSuccess().GetName(), ".age")
@@ -73,8 +73,8 @@ func Outdated(c *clusterpb.Cluster) string {
 	return ""
 }
 
-// Overdue reports whether a backup that was due more than an hour ago has not succeeded, or every
-// attempt of the schedule has failed.
+// Overdue reports whether the next backup is more than an hour late. If the schedule has no successful backup yet, it
+// reports whether an attempt has failed.
 func Overdue(b *clusterpb.BackupSchedule, now time.Time) bool {
 	if b.GetLastSuccess() == nil {
 		return b.GetFailures() > 0

@@ -18,9 +18,10 @@ func Intend(ctx context.Context, method string) context.Context {
 	return metadata.AppendToOutgoingContext(ctx, intentKey, method)
 }
 
-// Intent returns the method that the caller passed to [Intend], and its permission. The argument lookup is
-// the rule of the call that ctx serves. Both results are empty unless that call is view-only and concerns the
-// same kind of object as the intended method. An intent therefore cannot disguise a write.
+// Intent returns the method that the caller passed to [Intend], and the permission that this method requires. The
+// lookup argument is the rule of the current call, which ctx serves. Both results are empty unless the current call is
+// view-only and concerns the same kind of object as the intended method. A caller therefore cannot use an intent to
+// disguise a write as another call.
 func Intent(ctx context.Context, lookup Rule) (method, permission string) {
 	named := metadata.ValueFromIncomingContext(ctx, intentKey)
 	if len(named) == 0 || lookup.Write || !isViewOnly(lookup.Permission) {

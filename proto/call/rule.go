@@ -18,7 +18,7 @@ type Rule struct {
 	// are served by the node that the call names ([To]). Other methods are served by the receiving
 	// node.
 	Leader, Target bool
-	// Stale methods are reads that any manager serves on request. See [AcceptStale].
+	// Stale methods are reads that any manager may serve if the caller accepts a stale response. See [AcceptStale].
 	Stale bool
 	// Stream methods send or receive any number of messages.
 	Stream bool

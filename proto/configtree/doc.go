@@ -5,7 +5,7 @@
 // A tree is a tar archive. Its first entry is the root, ".", which is a directory or a regular file. The other
 // entries are directories, regular files and symbolic links, and each comes after its parent directory.
 //
-// As in Git, a tree records names, contents, link targets and whether a file is executable. It has
-// no owners, times or other permissions, and is not compressed. Two checkouts of the same files
-// therefore pack to the same bytes, and deploying from another host replaces no task.
+// As in Git, a tree records names, contents, link targets and whether a file is executable. It has no owners, times or
+// other permissions, and is not compressed. Two checkouts of the same files therefore pack to the same bytes, and
+// deploying the same files from another host does not replace any task.
 package configtree

@@ -21,8 +21,8 @@ const (
 type Affinity struct {
 	// Constraint is the preferred node condition, unless Service is set.
 	Constraint
-	// Weight is the strength of the preference: a matching node is still preferred when it runs this many
-	// more tasks of the service than other nodes. It is at least 1.
+	// Weight is the strength of the preference: a matching node may run this many more of the service's tasks than
+	// other nodes and still be preferred. Weight is at least 1.
 	Weight int
 }
 

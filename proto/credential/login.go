@@ -69,8 +69,8 @@ func Host(address string) string {
 	return host
 }
 
-// For returns the result of UserAndSecret if host, including its port, is the registry's endpoint or the
-// login's server address. Other hosts, such as mirrors, get no credentials.
+// For returns the credentials to send to host. It returns the result of UserAndSecret only if host, including its port,
+// is the registry's endpoint or the login's server address. Other hosts, such as mirrors, get no credentials.
 func (l Login) For(registry, host string) (user, secret string) {
 	if host == "" || host != registry && host != l.ServerAddress && (registry != "docker.io" || host != hubHost) {
 		return "", ""

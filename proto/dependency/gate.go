@@ -7,9 +7,9 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// Gates reports whether t has to wait for the dependencies of its service. Dependencies apply only to the
-// first start of a slot, which in a job happens once per run. A task does not wait if one of its
-// predecessors was assigned to a node. byID looks up the predecessors.
+// Gates reports whether t has to wait for the dependencies of its service. Dependencies apply only to the first start
+// of a slot. In a job, they apply again in each run. A task therefore does not wait if one of its predecessors in the
+// same run was assigned to a node. byID looks up the predecessors.
 func Gates(t *clusterpb.Task, byID func(string) (*clusterpb.Task, bool)) bool {
 	for run := t.GetRun(); t.GetPredecessor() != ""; {
 		old, ok := byID(t.GetPredecessor())
@@ -26,8 +26,8 @@ func Gates(t *clusterpb.Task, byID func(string) (*clusterpb.Task, bool)) bool {
 	return true
 }
 
-// UnmetForRollout is like Unmet for the rollout of svc. It ignores a dependency on a removed service under two
-// conditions: an earlier spec already had that dependency, and svc has started before.
+// UnmetForRollout is like Unmet for the rollout of svc. It ignores a dependency on a removed service if both of these
+// conditions hold: an earlier spec already had that dependency, and svc has started before.
 func UnmetForRollout(svc *clusterpb.Service, c Cluster) string {
 	removed := func(d *clusterpb.Dependency) bool {
 		_, exists := c.ServiceByName(d.GetService())

@@ -40,7 +40,8 @@ const (
 	Destroy = "destroy"
 	// Die reports that a task has ended, for any reason.
 	Die = "die"
-	// Launch reports that a task's main process has started, but the task is not Running. "start" follows once it is.
+	// Launch reports that a task's main process has started, but the task is not Running yet. A "start" event follows
+	// when the task is Running.
 	Launch = "launch"
 	// Drop reports how many events of a node were not recorded.
 	Drop = "drop"

@@ -32,8 +32,9 @@ func FilterKeys() []string {
 	return []string{"by", Config, container, "event", Image, "label", Network, Node, "scope", Secret, Service, Stack, Task, "type", Volume}
 }
 
-// Filter selects events; the zero value selects all but those of type [Audit]. As in Docker, an event must
-// match at least one of the values given for each key. It must match all the labels given.
+// Filter selects events; the zero value selects all but those of type [Audit]. As in Docker, an event must match at
+// least one of the values given for each key. The label key is the exception: an event must match every label that is
+// given.
 type Filter struct{ values map[string][]string }
 
 // ParseFilter reads at most 100 terms of the form KEY=VALUE. Its error is an

@@ -44,9 +44,9 @@ func Find(s *clusterpb.JobStatus, number uint64) *clusterpb.JobRun {
 	return nil
 }
 
-// IsOpen reports whether the current run may get more tasks. A job without a schedule reopens a
-// finished run when it is scaled up or, if it is global, when a node joins. A scheduled job waits
-// for its next run instead. A run that timed out stays closed.
+// IsOpen reports whether the current run may get more tasks. A job without a schedule reopens a finished run when the
+// job is scaled up or, for a global job, when a node joins. A scheduled job waits for its next run instead. A run that
+// timed out stays closed.
 func IsOpen(svc *clusterpb.Service) bool {
 	r := Current(svc.GetJob())
 	return r.GetState() == Running || r != nil && r.GetScheduledAt() == nil && !IsScheduled(svc.GetSpec()) && !TimedOut(r)

@@ -35,8 +35,9 @@ func TakesConnections(t *clusterpb.Task, n *clusterpb.Node) bool {
 	return Serving(t) && t.GetStatus().GetHealth().GetState() != clusterpb.HealthStatus_STATE_UNHEALTHY && n != nil && !Down(n)
 }
 
-// Asked reports whether a stop was requested before the task was observed to end. For example, it is true if
-// the managers stopped the task because its node was lost, and the node later reconnects without the task.
+// Asked reports whether a stop was requested before the task was observed to end. For example, the managers request a
+// stop because the task's node was lost. The node later reconnects and reports that the task is gone. Asked is true for
+// that task.
 func Asked(t *clusterpb.Task) bool {
 	return t.GetDesired() > Running && t.GetDesiredAt().AsTime().Before(t.GetStatus().GetAppliedAt().AsTime())
 }

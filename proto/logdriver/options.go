@@ -94,8 +94,8 @@ func fixedOption(only string) option {
 	}
 }
 
-// checkBufferSize accepts Docker's limit on the lines buffered in memory in non-blocking mode. Any
-// limit is satisfied, because lines are buffered on disk.
+// checkBufferSize validates Docker's option that limits the memory for buffered lines in non-blocking mode. Every valid
+// size is accepted, because muster buffers lines on disk and so never exceeds the limit.
 func checkBufferSize(s string) error {
 	if _, err := units.RAMInBytes(s); err != nil {
 		return errors.New("use a size such as 4m")

@@ -58,7 +58,7 @@ type Source struct {
 type line struct {
 	*logspb.LogMessage
 	at int64 // the message's time in Unix nanoseconds, which are cheap to compare
-	// from is the time from which the line's hold-back is measured. It is the line's timestamp, or the line's
+	// from is the start of the window for which the line may be held back. It is the line's timestamp, or the line's
 	// arrival time if the clock of its node is ahead.
 	from time.Time
 }

@@ -49,7 +49,8 @@ func TestValidate(t *testing.T) {
 	}
 }
 
-// TestDigestIsPinned: managers whose digests differ would disagree on who is logged in.
+// TestDigestIsPinned checks that the settings digest never changes. Managers that computed different digests would
+// disagree on which users are logged in.
 func TestDigestIsPinned(t *testing.T) {
 	for fields, want := range map[string]string{
 		"":                          "058f5ec224873b39decf93555b20af6c",
@@ -61,7 +62,7 @@ func TestDigestIsPinned(t *testing.T) {
 	}
 }
 
-// FuzzClaims checks that any claims produce only a storable user with the provider prefix.
+// FuzzClaims checks that every user derived from arbitrary claims can be stored and has the provider prefix.
 func FuzzClaims(f *testing.F) {
 	f.Add(`{"iat":1000,"sub":"1","name":"root","groups":["dev",1,"\u001b"]}`)
 	f.Add(`{"iat":1e300,"sub":[],"name":{},"groups":{},"email_verified":[]}`)

@@ -70,8 +70,8 @@ func withStaleAt(c *clusterpb.Cluster, identity *clusterpb.Identity, now time.Ti
 	return identity, nil
 }
 
-// checkBinding keeps a user name bound to one OIDC subject for as long as the user exists. Only the subject
-// is unique at the provider. Without the binding, an account that took over a name would get the roles of the
+// checkBinding keeps a user name bound to one OIDC subject for as long as the user exists. The provider guarantees only
+// that subjects are unique, not names. Without the binding, an account that took over a name would get the roles of the
 // name's previous owner, and a disabled user could log in again under a new name.
 func checkBinding(known, claimed *clusterpb.User) error {
 	was, is := known.GetIdentity(), claimed.GetIdentity()

@@ -34,8 +34,8 @@ func Ready(c *clusterpb.ContainerSpec, s *clusterpb.ContainerStatus) bool {
 	return c.GetReadiness() == nil || s.GetReadiness().GetState() == clusterpb.HealthStatus_STATE_HEALTHY
 }
 
-// ExitCode returns the exit status of a finished task. It comes from the container that caused the
-// failure, or else from the main one. It is 0 if that container has none.
+// ExitCode returns the exit status of a finished task. It comes from the container that caused the failure, or else
+// from the main one. It is 0 if that container has no exit status.
 func ExitCode(s *clusterpb.TaskStatus) int32 { return max(0, exitCodeContainer(s).GetExitCode()) }
 
 // HasExitCode reports whether ExitCode comes from a process. The result is false for a task that never started

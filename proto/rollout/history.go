@@ -135,9 +135,9 @@ func trim(history []*clusterpb.SpecRecord, specVersion uint64) []*clusterpb.Spec
 	return slices.Delete(slices.Clone(history), drop, drop+1)
 }
 
-// rollbackTarget returns the record to roll back to from specVersion. It considers only records with a
-// different spec version, and prefers the newest that was completely rolled out. If none was, it returns the
-// newest of these records, or nil if there are none.
+// rollbackTarget returns the record to roll back to from specVersion. It considers only records with a different spec
+// version, and prefers the newest that was completely rolled out. If none of them was completely rolled out, it returns
+// the newest of them. It returns nil if no record has a different spec version.
 func rollbackTarget(history []*clusterpb.SpecRecord, specVersion uint64) (found *clusterpb.SpecRecord) {
 	for _, r := range slices.Backward(history) {
 		switch {
@@ -196,9 +196,9 @@ func previous(svc *clusterpb.Service) (*clusterpb.SpecRecord, error) {
 	return back, nil
 }
 
-// Retreat returns the rollback target of a failed rollout: the last completely rolled out record
-// with another spec version, or else the last record with another spec version. It returns nil if
-// there is none. The current replica count is kept if it was changed after the rollout started.
+// Retreat returns the rollback target of a failed rollout: the last completely rolled out record with another spec
+// version, or else the last record with another spec version. It returns nil if there is none. If the service was
+// scaled after the rollout started, the returned record has the current replica count instead of the recorded one.
 func Retreat(svc *clusterpb.Service) *clusterpb.SpecRecord {
 	found := rollbackTarget(svc.GetHistory(), svc.GetSpecVersion())
 	if found == nil {

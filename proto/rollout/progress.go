@@ -20,8 +20,8 @@ func Progress(u *clusterpb.UpdateStatus, slot uint32) *clusterpb.SlotUpdate {
 	return u.GetProgress()[i]
 }
 
-// IsDeferred reports whether the rollout skipped the slot because its new task is unschedulable for the
-// same reason as the previous task. The slot's TaskId is then that new task.
+// IsDeferred reports whether the rollout skipped the slot because the slot's new task is unschedulable for the same
+// reason as its previous task. The slot's TaskId is then the ID of the new task.
 func IsDeferred(p *clusterpb.SlotUpdate) bool {
 	return p.GetDoneAt() != nil && p.GetTaskId() != "" && !p.GetFailed()
 }
@@ -68,10 +68,10 @@ func Merge(old, changed []*clusterpb.SlotUpdate, dropped []uint32) []*clusterpb.
 	return merged
 }
 
-// Portion splits a large status change into smaller writes. The argument named most is the size limit in bytes.
-// If the progress of the changed slots fits in that limit, it returns next. Otherwise it returns a copy of old
-// that includes as many of the changed slots as fit, but at least one. That copy keeps the old rollout state.
-// The updater decides the next state again once all changed slots are stored.
+// Portion splits a large status change into smaller writes. The argument named most is the size limit in bytes. If the
+// progress of the changed slots fits in that limit, Portion returns next. Otherwise Portion returns a copy of old that
+// includes as many of the changed slots as fit, but at least one. That copy keeps the old rollout state. The updater
+// decides the next state again once all changed slots are stored.
 func Portion(old, next *clusterpb.UpdateStatus, most int) (part *clusterpb.UpdateStatus, whole bool) {
 	changed, dropped := Changes(old, next)
 	size := 0

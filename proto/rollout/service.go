@@ -23,15 +23,15 @@ func IsAtCanaries(svc *clusterpb.Service) bool {
 // IsBlueGreen reports whether the canaries of a rollout cover all slots that it changes. In that case the
 // canaries receive no traffic until they are promoted, and then all traffic moves to them in one step.
 //
-// It uses the number of slots to change at the start of the rollout, so that scaling the service
-// meanwhile moves no traffic.
+// The canary count is compared with the slot count that was recorded at the start of the rollout. Scaling the service
+// during the rollout therefore does not change the result, and so does not shift any traffic.
 func IsBlueGreen(svc *clusterpb.Service) bool {
 	canary := svc.GetSpec().GetUpdate().GetCanary()
 	return canary > 0 && canary >= svc.GetUpdate().GetSlots()
 }
 
-// IsHeld reports whether the rollout may currently update only canary slots: it is paused, or its
-// canaries are not promoted.
+// IsHeld reports whether the rollout must leave all non-canary slots unchanged for now. That is the case if the rollout
+// is paused or its canaries are not promoted.
 func IsHeld(svc *clusterpb.Service) bool {
 	state := svc.GetUpdate().GetState()
 	return IsPaused(state) || AwaitsPromotion(state) || IsAtCanaries(svc)

@@ -48,9 +48,9 @@ func Reconsider(u *clusterpb.UpdateStatus) *clusterpb.UpdateStatus {
 	return next
 }
 
-// Respecified returns the service's rollout status after a spec change that starts no new rollout. If the new
-// spec changes the canary count or the replica count, the rollout stops awaiting approval. Otherwise a
-// promotion would approve tasks that never ran.
+// Respecified returns the service's rollout status after a spec change that starts no new rollout. If the new spec
+// changes the canary count or the replica count, the rollout stops awaiting approval and returns to creating canaries.
+// If it kept waiting, a promotion could approve canaries that never ran.
 func Respecified(old *clusterpb.Service, next *clusterpb.ServiceSpec) *clusterpb.UpdateStatus {
 	u, was := old.GetUpdate(), old.GetSpec()
 	switch {
@@ -85,8 +85,8 @@ func GiveUp(u *clusterpb.UpdateStatus, why string) *clusterpb.UpdateStatus {
 }
 
 // The status message of an automatic rollback contains the failure that caused it. Initially the message is
-// rollbackPrefix followed by the failure. A later step that replaces the message appends causeSeparator and
-// the failure. The stored state has no other record that a rollback was automatic.
+// rollbackPrefix followed by the failure. A later step that replaces the message appends causeSeparator and the
+// failure. This message is the only stored evidence that a rollback was automatic.
 const (
 	rollbackPrefix = "rolled back: "
 	causeSeparator = ", after: "

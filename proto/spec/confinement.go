@@ -209,8 +209,8 @@ func validateDevices(c *clusterpb.ContainerSpec) error {
 	return validatePattern("device cgroup rule", deviceRule, maxDomain, `TYPE MAJOR:MINOR PERMISSIONS such as "c 13:* rwm"`, c.GetDeviceRules()...)
 }
 
-// validateDevicePath requires a clean path under /dev. A node scans entire directories, and a scan
-// of /proc would never finish.
+// validateDevicePath requires a clean path under /dev. If the path is a directory, the node scans all of it for
+// devices, and a scan of a directory such as /proc would never finish.
 func validateDevicePath(p string) error {
 	if !device.IsPath(p) || path.Clean(p) != p || len(p) > maxPath {
 		return invalid("device %s: use a path in /dev such as /dev/fuse", text.Quote(p))

@@ -6,7 +6,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// maxDependencies is how many services one may depend on.
+// maxDependencies is the maximum number of dependencies of a service.
 const maxDependencies = 64
 
 func validateDependencies(list []*clusterpb.Dependency) error {

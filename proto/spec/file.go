@@ -114,9 +114,9 @@ func validateFiles(list []*clusterpb.FileReference) error {
 	return nil
 }
 
-// conceals reports whether a secret or config makes it impossible to mount anything at a path. A path below a
-// config is allowed here, because the config may be a tree that contains the mount point. The spec does not
-// show whether a config is a tree, so the managers check such paths with [MountsInside].
+// conceals reports whether the target of a secret or config blocks any other mount at the given path. A path below a
+// config is allowed here, because the config may be a tree that contains the mount point. The spec does not show
+// whether a config is a tree, so the managers check such paths with [MountsInside].
 func conceals(ref *clusterpb.FileReference, at string) bool {
 	return at == file.Path(ref) || ref.GetKind() != file.Config && within(at, file.Path(ref))
 }
@@ -206,7 +206,8 @@ func fileCalls(c *clusterpb.ContainerSpec, read func(n int) ([]byte, error)) map
 					return string(content), err
 				}
 			}
-			// Omit the argument, which may have been computed from a secret. The error already quotes the call.
+			// Omit the argument from the error, because it may have been computed from a secret. The error already
+			// quotes the call.
 			return "", fmt.Errorf("the service has no such %s", file.Word(kind))
 		}
 	}

@@ -71,8 +71,8 @@ func Hostname(t *clusterpb.Task, n *clusterpb.Node) string {
 	return name
 }
 
-// envError identifies a variable by its position, because task statuses must not reveal the
-// environment, not even names.
+// envError identifies a variable by its position, because task statuses must reveal neither the values nor the names of
+// environment variables.
 type envError struct {
 	at  int
 	err error

@@ -173,7 +173,7 @@ func AnonymousVolumes(svc *clusterpb.Service) (paths []string) {
 	return slices.Compact(paths)
 }
 
-// FollowsVolume reports whether a task of svc must run on the node that has the named volume. If not,
+// FollowsVolume reports whether a task of svc must run on the node that has the named volume. If the result is false,
 // each node that runs the service has its own copy. v is the volume object, and may be nil.
 func FollowsVolume(svc *clusterpb.Service, t *clusterpb.Task, name string, v *clusterpb.Volume) bool {
 	global := t.GetSlotNodeId() != "" || IsGlobal(svc.GetSpec())

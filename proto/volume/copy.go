@@ -31,8 +31,8 @@ func CopyOn(n *clusterpb.Node, name string) *clusterpb.VolumeCopy {
 	return &clusterpb.VolumeCopy{NodeId: n.GetId(), Hostname: n.GetDescription().GetHostname(), CreatedAt: held.GetCreatedAt(), UsedAt: held.GetUsedAt()}
 }
 
-// IsCopy reports whether a node's volume is the directory that c describes, rather than an older snapshot of
-// that directory. It ignores node IDs and hostnames, because both change when a host rejoins the cluster.
+// IsCopy reports whether a node's volume is the directory that c describes, and is not an older snapshot of that
+// directory. It ignores node IDs and hostnames, because both change when a host rejoins the cluster.
 func IsCopy(held *clusterpb.NodeVolume, c *clusterpb.VolumeCopy) bool {
 	return c.GetCreatedAt() != nil && proto.Equal(held.GetCreatedAt(), c.GetCreatedAt()) && !held.GetUsedAt().AsTime().Before(c.GetUsedAt().AsTime())
 }
@@ -83,8 +83,8 @@ func LeftBehind(node string, names []string, users map[string][]string) (warning
 	return warnings
 }
 
-// RemovalAdvice explains the effect of a node's removal on the services that need its volumes.
-// recorded is whether the cluster's state format can record a missing copy.
+// RemovalAdvice explains the effect of a node's removal on the services that need its volumes. The recorded argument
+// specifies whether the cluster's state format can record a missing copy.
 func RemovalAdvice(recorded bool) string {
 	if recorded {
 		return `a service that needs such a volume waits until the node rejoins; "muster volume choose --empty VOLUME" discards the data and starts it with an empty volume`

@@ -61,8 +61,8 @@ func Accessible(v *clusterpb.Volume, n *clusterpb.Node) bool {
 	return len(required) == 0 || rank(required, n) > 0
 }
 
-// Preference scores a node for a volume. The score is 0 if the node is in no preferred topology.
-// Otherwise, the earlier its first matching topology, the higher the score.
+// Preference scores a node for a volume. The score is 0 if the node is in no preferred topology. Otherwise the score
+// depends on the first preferred topology that the node is in: an earlier one in the list scores higher.
 func Preference(v *clusterpb.Volume, n *clusterpb.Node) int {
 	return rank(v.GetPolicy().GetPreferred(), n)
 }

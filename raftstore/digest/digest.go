@@ -1,5 +1,5 @@
-// Package digest hashes the state at log indexes that all replicas choose identically, so that they
-// can compare their states without writing to the log.
+// Package digest hashes the state so that replicas can compare their states without writing to the log. All replicas
+// choose the same log indexes to hash.
 package digest
 
 import (

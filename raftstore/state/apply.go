@@ -35,7 +35,7 @@ func (s *State) Apply(index uint64, cmd *raftpb.Command) (*State, Outcome) {
 	tx := s.begin(index, now)
 	err := tx.applyAll(cmd.GetChanges())
 	if err == nil && cmd.GetRequestId() != "" && !tx.changed {
-		// Controllers retry on their own if a change had no effect, but a user needs a response.
+		// Controllers retry on their own if a change had no effect, but a user must get an error.
 		err = refuse(conflict, "another change came first, and left nothing of this one to be made")
 	}
 	if err != nil {

@@ -9,11 +9,11 @@ import (
 	raftpb "github.com/muster/muster/proto/raft/v1"
 )
 
-// Each leader uses its own clock. If the previous leader's clock was ahead, its timestamps are in the future,
-// and any delay measured from them would last until the clock catches up. The state machine therefore sets its
-// clock back when a command's timestamp is earlier than the previous command's. Every timestamp that drives a
-// delay is shifted, which preserves the intervals between them. Timestamps that are only displayed stay
-// unchanged.
+// Each leader uses its own clock. If the previous leader's clock was ahead, its timestamps are in the future, and any
+// delay measured from them would last until the clock catches up. The state machine therefore sets its clock back when
+// a command's timestamp is earlier than the previous command's. Every timestamp from which a delay is measured is
+// shifted by the same amount, which preserves the intervals between those timestamps. Timestamps that are only
+// displayed stay unchanged.
 
 // maxClockSkew is how far a command's time may lag behind the previous command's without setting
 // the clock back. For a smaller lag, the state's time stays unchanged. The limit allows for

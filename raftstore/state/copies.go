@@ -18,8 +18,8 @@ import (
 const (
 	// maxMissingCopies limits the missing copies that are recorded for one volume.
 	maxMissingCopies = 16
-	// maxVolumeRecords is a soft limit on volume records, each of which is sent to every node. Above
-	// it, the loss of a volume is recorded only if a service mounts the volume.
+	// maxVolumeRecords is a soft limit on volume records, each of which is sent to every node. Once the limit is
+	// reached, the loss of a volume is recorded only if a service mounts the volume.
 	maxVolumeRecords = 2000
 	// rejoinOverlap is how long a host's old node may still appear connected after the host has
 	// rejoined as a new node.
@@ -48,10 +48,10 @@ func volumeCopies(o *objects, name string) (copies []*clusterpb.VolumeCopy) {
 	return append(copies, volume.Missing(v)...)
 }
 
-// hasRejoined reports whether the host of node n has rejoined the cluster as a new node, which now reports n's
-// copy of a volume. That happens when a host leaves the cluster while it cannot reach a manager, and then joins
-// again. If n stayed connected after the new node joined, the new node is a clone of the host instead. The
-// clone's copy is out of date, and hasRejoined returns false.
+// hasRejoined reports whether the host of node n has rejoined the cluster as a new node, which now reports n's copy of
+// a volume. That happens when a host leaves the cluster while it cannot reach a manager, and then joins again. If n
+// stayed connected after the new node joined, the new node is not the same host but a clone of it. The clone's copy is
+// out of date, so hasRejoined returns false.
 func hasRejoined(n *clusterpb.Node, name string, holders []*clusterpb.Node) bool {
 	if lifecycle.Connected(n) {
 		return false
@@ -92,8 +92,9 @@ func RemovalWarnings(s *State, nodes ...*clusterpb.Node) (warnings []string) {
 	return append(warnings, volume.RemovalAdvice(RecordsCopies(s)))
 }
 
-// PauseVolumesOn returns changes that pause the volumes on nodes, so that no task starts with an empty volume.
-// If the state format lacks Volume.copies, these changes must precede the removal of the nodes.
+// PauseVolumesOn returns changes that pause the volumes on nodes that are about to be removed, so that no task starts
+// with an empty volume. The changes must precede the removal of the nodes. They are needed only if the state format
+// lacks Volume.copies, so the result is nil in newer formats.
 func PauseVolumesOn(s *State, nodes ...*clusterpb.Node) (changes []*raftpb.Change) {
 	if RecordsCopies(s) {
 		return nil

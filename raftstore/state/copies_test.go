@@ -113,8 +113,8 @@ func TestVolumeCopiesGolden(t *testing.T) {
 	}
 }
 
-// A clone of a host reports the same volume copy as the host itself would after rejoining. The clone must not
-// replace the original node, which keeps writing to its own copy.
+// A clone of a host looks like the same host after a rejoin, because both report the same volume copy. The clone must
+// not replace the original node, which keeps writing to its own copy.
 func TestCloneDoesNotReplaceOriginal(t *testing.T) {
 	status := func(to clusterpb.NodeStatus_State) *raftpb.Change {
 		return state.ObserveNode(&raftpb.ObserveNode{Id: "n1", Status: &clusterpb.NodeStatus{State: to}})

@@ -127,9 +127,9 @@ func (o *objects) TasksWith(fileID string) iter.Seq[*clusterpb.Task] {
 	return o.tasks.with(taskByFile, fileID)
 }
 
-// resolveFiles selects, for each secret or config in next's spec, the revision that new tasks get.
-// It prefers the revision that next requests, then the revision that the service already used. It
-// falls back to the current revision if there is neither, or if the selected one has been removed.
+// resolveFiles selects, for each secret or config in next's spec, the revision that new tasks get. It prefers the
+// revision that next requests, then the revision that the service already used. It falls back to the current revision
+// if neither of these exists, or if the selected revision has been removed.
 func (o *objects) resolveFiles(old *clusterpb.Service, next *raftpb.PutService) (resolved []*clusterpb.ResolvedFile, err error) {
 	for _, c := range next.GetSpec().GetTask().GetContainers() {
 		for _, ref := range c.GetFiles() {

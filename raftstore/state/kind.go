@@ -50,8 +50,8 @@ type kind[T comparable] struct {
 	belongs func(T) (owner, node string)
 	// unwatched disables change notifications.
 	unwatched bool
-	// returnsID makes a command return the ID of the first object of such a kind that it created or
-	// changed.
+	// returnsID marks the kinds whose IDs a command can return. A command returns the ID of the first object of a
+	// marked kind that it created or changed.
 	returnsID bool
 }
 

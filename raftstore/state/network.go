@@ -336,8 +336,7 @@ func connectTask(tx *tx, c *raftpb.ConnectTask) error {
 	if err := tx.checkAliases(old.GetServiceId(), old.GetServiceName(), &clusterpb.AttachmentSpec{Network: name, Aliases: c.GetAliases()}); err != nil {
 		return err
 	}
-	// As for a VIP, allocate from the top of the subnet, where addresses have been unused for a long
-	// time.
+	// Allocate the address like a VIP: from the top of the subnet, where addresses have been unused for a long time.
 	own, err := ownAddress(tx, n, nil, c.GetAddresses())
 	if err != nil {
 		return err

@@ -129,8 +129,8 @@ func (tx *tx) newNode(id string) (*clusterpb.Node, error) {
 	return &clusterpb.Node{Id: id, CreatedAt: timestamppb.New(tx.now), Index: index}, nil
 }
 
-// nextNodeIndex uses every index in the range before it reuses one, because routes and links of a removed node
-// may linger on nodes that were offline.
+// nextNodeIndex allocates an index for a new node. It uses every index in the range before it reuses one, because
+// routes and links to a removed node may linger on nodes that were offline.
 func (tx *tx) nextNodeIndex() (uint32, error) {
 	last := tx.cluster.one().GetLastNodeIndex()
 	for i := last + 1; i <= maxNodeIndex; i++ {

@@ -19,9 +19,10 @@ func (s *State) PublishedBy(key port.Key) (*clusterpb.Service, bool) {
 	return nil, false
 }
 
-// publishPorts returns the ports of spec, with a published port number for each ingress-mode port. In order of
-// preference, the number is the one in the spec, the one that the same target port has in the given argument or
-// in old, or the lowest free one. It rejects ports that are already in use.
+// publishPorts returns the ports of spec, with a published port number for each ingress-mode port. If the spec sets no
+// number, publishPorts reuses the number that was published for the same target port, looking first in the argument
+// named given and then in old. If there is none, it allocates the lowest free number. It rejects ports that are already
+// in use.
 func (o *objects) publishPorts(old *clusterpb.Service, spec *clusterpb.ServiceSpec, given []*clusterpb.Port) ([]*clusterpb.Port, error) {
 	if n, _ := o.networks.get(network.Ingress); n.GetRemoved() && slices.ContainsFunc(spec.GetPorts(), isForAllNodes) {
 		return nil, refuse(precondition, "no port can be published: the network that they lead into was removed; "+
@@ -123,10 +124,10 @@ func (o *objects) checkPorts(serviceID string, ports []*clusterpb.Port, own map[
 	return nil
 }
 
-// copyPortRestrictions copies the current host IP and allow list of a service's ports to its tasks. The tasks
-// would otherwise keep their old values, because changing these settings replaces no task. The tasks' values
-// matter after the service drops a port: its tasks keep serving the port for a while, and their old values
-// could open it to all clients again.
+// copyPortRestrictions copies the current host IP and allow list of a service's ports to its tasks. The tasks would
+// otherwise keep their old values, because changing these settings does not replace tasks. The tasks' values matter
+// after the service drops a port: its tasks keep serving the port for a while, and their old values could open it to
+// all clients again.
 func copyPortRestrictions(tx *tx, serviceID string, ports []*clusterpb.Port) {
 	// Collect first, because the table must not be written during iteration.
 	for _, old := range slices.Collect(tx.tasks.with(taskByService, serviceID)) {
@@ -175,13 +176,13 @@ func portIndex(s *clusterpb.Service) (texts []string) {
 	return texts
 }
 
-// ownPorts returns the ports that nodes use for the cluster itself, each with a description of its
-// use. A service that published one would disconnect the nodes from the cluster, and could then not
-// be removed.
+// ownPorts returns the ports that nodes use for the cluster itself, each with a description of its use. A service that
+// published one of these ports would disconnect the nodes from the cluster, and the service could then no longer be
+// removed.
 //
-// The result omits the ports that the old service already publishes, unless the next spec changes their mode.
-// If such a port is also a node's own port, the node started to listen on it after it was published. That node
-// is excluded from the routing mesh for that port, and no other node is affected.
+// The result omits the ports that the old service already publishes, unless the next spec changes their mode. Such a
+// port can be a node's own port only if the node started to listen on it after the service published it. That node is
+// excluded from the routing mesh for that port, and no other node is affected.
 func (o *objects) ownPorts(old *clusterpb.Service, next *clusterpb.ServiceSpec) map[port.Key]string {
 	own := make(map[port.Key]string)
 	for n := range o.nodes.all() {

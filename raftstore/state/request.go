@@ -9,8 +9,8 @@ import (
 	raftpb "github.com/muster/muster/proto/raft/v1"
 )
 
-// A request is retained while it is among the newest keepRequests requests. It is also retained for
-// at least keepRequestsFor, which is longer than any client retries.
+// A request is retained while it is among the newest keepRequests requests. It is also retained for at least
+// keepRequestsFor, which is longer than any client keeps retrying.
 const (
 	keepRequests    = 4096
 	keepRequestsFor = 10 * time.Minute

@@ -239,8 +239,8 @@ func (tx *tx) withNewSpec(old *clusterpb.Service, next *raftpb.PutService) (*clu
 	return svc, nil
 }
 
-// dockerFormAfter returns a service's Docker form after a write. A rollback restores the form that was stored
-// with the earlier spec.
+// dockerFormAfter returns the DockerForm field that a service has after a write. A rollback restores the form that was
+// stored with the earlier spec.
 func dockerFormAfter(old *clusterpb.Service, next *raftpb.PutService) *clusterpb.DockerForm {
 	if next.GetRollback() {
 		for _, r := range slices.Backward(old.GetHistory()) {

@@ -16,8 +16,9 @@ import (
 type State struct {
 	// Index is the index of the last applied command, or 0 before the first.
 	Index uint64
-	// Time is when the leader proposed that command, by the leader's clock. It steps back if that
-	// clock is behind the previous leader's, and the timestamps that drive delays step back with it.
+	// Time is when the leader proposed that command, by the leader's clock. Time moves backward if the leader's clock
+	// is behind the previous leader's clock. The timestamps from which delays are measured then move back by the same
+	// amount.
 	Time time.Time
 
 	objects

@@ -186,8 +186,9 @@ func (t *table[T]) load(key string, v T) {
 	t.txn.size++
 }
 
-// buildIndexes fills the empty indexes. It inserts in key order, which avoids copying. A radix tree transaction can
-// modify only the last few thousand tree nodes that it created, and must copy any other tree node to change it.
+// buildIndexes fills the empty indexes. A radix tree transaction can modify in place only the last few thousand tree
+// nodes that it created, and must copy any other tree node to change it. buildIndexes avoids these copies by inserting
+// in key order, so that each insert touches recently created tree nodes.
 func (t *table[T]) buildIndexes() {
 	type entry struct {
 		key    []byte

@@ -137,8 +137,8 @@ func deleteUser(tx *tx, name string) error {
 		return refuse(notFound, "no user %q", name)
 	}
 	remove(tx, &tx.users, u)
-	// Until now, the user record prevented a replay of the user's last ID token. Store the token's issue time
-	// in the cluster object instead. Logins then reject every token that is not newer than that time.
+	// The removed user record prevented a replay of the user's last ID token. To keep that protection, store the
+	// token's issue time in the cluster object. Logins then reject every token issued at or before that time.
 	if issued := u.GetIdentity().GetIssuedAt(); oidc.Replayable(u, tx.now) && issued.AsTime().After(tx.cluster.one().GetSpentIdTokens().AsTime()) {
 		c := shallow(tx.cluster.one())
 		c.SpentIdTokens = issued

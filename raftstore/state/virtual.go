@@ -16,8 +16,8 @@ import (
 
 // virtualAddresses returns the VIPs of a service whose spec becomes next. Clients may cache an address for as long as
 // they run, regardless of DNS. A service therefore keeps VIPs that its name no longer resolves to. In a network that
-// the spec lists, the service keeps its previous VIP, which follows the current VIP in the result. In a network that
-// the spec no longer lists, the service keeps all its VIPs until its last task there has ended.
+// the spec lists, the service also keeps its previous VIP. The result lists previous VIPs after current ones. In a
+// network that the spec no longer lists, the service keeps all its VIPs until its last task there has ended.
 //
 // virtualAddresses rejects an unknown network, and a name or address that is already in use in a network.
 func virtualAddresses(tx *tx, old *clusterpb.Service, next *clusterpb.ServiceSpec) (virtual []*clusterpb.Attachment, err error) {
@@ -145,8 +145,8 @@ func (o *objects) AddressUsed(addr string) bool {
 	return err == nil && o.services.has(serviceByAddress, addressKey(a))
 }
 
-// releaseVirtual releases a service's VIPs in networks that its spec no longer lists, once its last
-// task in such a network has ended.
+// releaseVirtual releases a service's VIPs in networks that its spec no longer lists, once the service's last task in
+// such a network has ended.
 func (tx *tx) releaseVirtual(ended *clusterpb.Task) {
 	old, ok := tx.services.get(ended.GetServiceId())
 	if !ok {

@@ -56,9 +56,9 @@ func lostLog(path string) bool {
 	return snapshotsErr == nil && (errors.Is(err, os.ErrNotExist) || err == nil && info.Size() == 0)
 }
 
-// checkNewestSnapshot returns an error if the newest snapshot is damaged and the log ends before the
-// snapshot's index. The log ends that early if the snapshot was received from a leader. Without this check,
-// raft would fall back to an older snapshot and lose the entries in between.
+// checkNewestSnapshot returns an error if the newest snapshot is damaged and the log ends before the snapshot's index.
+// The log can end before that index if the snapshot was received from a leader. Without this check, raft would fall
+// back to an older snapshot and lose the entries in between.
 func (d *Dir) checkNewestSnapshot() error {
 	metas, unlisted, err := d.Snapshots.scan()
 	if err != nil || len(metas) == 0 {

@@ -37,9 +37,9 @@ type Snapshots struct {
 	writing int // open sinks
 }
 
-// OpenSnapshots opens the snapshots of a raft directory that no other process uses. All snapshots
-// are kept until [Snapshots.Retain] is called. It returns DataLoss if none of them has readable
-// metadata, because raft would skip them and start with an empty state.
+// OpenSnapshots opens the snapshots of a raft directory that no other process uses. All snapshots are kept until
+// [Snapshots.Retain] is called. It returns DataLoss if there are snapshots but none of them has readable metadata,
+// because raft would skip them and start with an empty state.
 func OpenSnapshots(dir string, keys *seal.Keyring, log hclog.Logger) (*Snapshots, error) {
 	files, err := raft.NewFileSnapshotStoreWithLogger(dir, math.MaxInt, log)
 	if err != nil {

@@ -6,13 +6,12 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Trim removes the entries that the follower has already applied from a leader's request. The
-// arguments are the follower's term and applied index. If nothing is left for raft to do, Trim
-// responds and returns false.
+// Trim edits a leader's request to remove the entries that the follower has already applied. The arguments are the
+// follower's term and applied index. If nothing is left for raft to do, Trim responds and returns false.
 //
-// Without Trim, raft would compare such entries with the follower's log, from which a snapshot may have
-// removed them. The follower would then reject them, receive a snapshot, reject the following entries, and
-// loop forever. The comparison is unnecessary: committed entries are the same for every later leader, and
+// Without Trim, raft would compare the applied entries with the follower's log, but compaction may have removed them
+// from that log. The follower would then reject the request, receive a snapshot, reject the entries that follow the
+// snapshot, and loop forever. The comparison is unnecessary: committed entries are the same for every later leader, and
 // raft rejects earlier leaders by their term.
 func Trim(rpc raft.RPC, term, applied uint64) (raft.RPC, bool) {
 	switch r := rpc.Command.(type) {

@@ -10,9 +10,10 @@ import (
 // It does so only if the receiver may have missed the candidate's promotion to voter. members is the
 // receiver's configuration, and last is the index of the receiver's last entry.
 //
-// Raft rejects a candidate that is not a voter in the receiver's configuration. Suppose that the leader is lost
-// before the receiver gets the promotion, and that the candidate has the longest log. Then no member can ever
-// win an election. Section 4.1 of Ongaro's dissertation therefore grants votes regardless of the configuration.
+// Raft rejects a candidate that is not a voter in the receiver's configuration. Suppose that the leader is lost before
+// the receiver gets the entry that promotes the candidate, and that the candidate has the longest log. Then no member
+// can ever win an election. Section 4.1 of Ongaro's dissertation therefore grants votes regardless of the
+// configuration.
 func Vouch(rpc raft.RPC, members []raft.Server, last uint64) raft.RPC {
 	voter := slices.IndexFunc(members, func(s raft.Server) bool { return s.Suffrage == raft.Voter })
 	if voter < 0 {

@@ -70,8 +70,9 @@ func hasStarted(t *clusterpb.Task) bool {
 	return main.GetStartedAt() != nil || main.GetPid() != 0 || t.GetRunningAt() != nil
 }
 
-// isLaunch reports whether the main process has just started and needs a "launch" event. It needs one if the task's
-// "start" event cannot mark that moment, because "start" would follow a health status or might never come.
+// isLaunch reports whether the main process has just started and needs a "launch" event. Normally the task's "start"
+// event marks that moment. A "launch" event is needed in two cases: the task is not Running, so "start" comes later or
+// never, or the task already has a health result, which would precede "start".
 func isLaunch(old, now *clusterpb.Task) bool {
 	status := now.GetStatus()
 	return !hasStarted(old) && hasStarted(now) && !lifecycle.Ended(old.GetStatus().GetState()) &&

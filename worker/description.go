@@ -17,8 +17,8 @@ const (
 	describePeriod = 15 * time.Second
 	// describeTimeout limits one refresh.
 	describeTimeout = 5 * time.Second
-	// registerTimeout is how long a registration waits for a call that may hang. It is short because a new
-	// leader considers a node lost after only 6 s. In that time the node may also have to find the leader
+	// registerTimeout is how long a registration waits for a call that may hang, such as Config.Describe. It is short
+	// because a new leader considers a node lost after only 6 s. In that time the node may also have to find the leader
 	// through other managers.
 	registerTimeout = 500 * time.Millisecond
 )
@@ -102,7 +102,8 @@ func (d *describer) run(ctx context.Context) error {
 	}
 }
 
-// checkChanged checks whether the description has changed. The first report is left to the registration.
+// checkChanged checks whether the description has changed. It reports nothing before the node has registered, because
+// the registration sends the first description.
 func (d *describer) checkChanged(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, describeTimeout)
 	defer cancel()

@@ -75,7 +75,7 @@ func TestApply(t *testing.T) {
 	}
 }
 
-// The state that a daemon loads after a restart equals its earlier in-memory state.
+// The state that a daemon loads after a restart equals the state that it had in memory before the restart.
 func TestSavedStateMatchesInMemoryState(t *testing.T) {
 	db, err := state.Open(filepath.Join(t.TempDir(), "worker.db"), nil)
 	if err != nil {

@@ -54,7 +54,9 @@ func directoryOf(h *desiredState, tasks map[string]task.Snapshot, nodeID, dataAd
 	for _, n := range h.settings.GetNetworks() {
 		d.networks[n.GetId()] = n
 	}
-	for _, e := range h.settings.GetEndpoints() { // the bridge networks register standalone containers as DNS clients
+	// Standalone containers are not added to d.clients, because the bridge networks register them with the resolver.
+	// Their networks still count as used.
+	for _, e := range h.settings.GetEndpoints() {
 		d.used[e.GetNetworkId()] = true
 	}
 	var hosts []names.Host

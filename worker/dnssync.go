@@ -9,7 +9,7 @@ import (
 	"github.com/muster/muster/ingress/dns/names"
 )
 
-// Names is the DNS resolver for the node's tasks; [dns.Feed] receives the records to serve. It must
+// Names is the DNS resolver for the node's tasks. [dns.Feed] receives the records to serve. The implementation must
 // call [Worker.Named] with the index of each update that it has applied.
 type Names interface {
 	// Change accepts an update without blocking. The first update is the complete state. The error
@@ -47,7 +47,7 @@ type dnsSync struct {
 	index uint64
 	// since maps each task to the update that first included it.
 	since map[string]uint64
-	moved chan struct{} // closed when acked or since change
+	moved chan struct{} // closed when the acked or since field changes
 }
 
 // pendingUpdate is an update that the resolver has not applied yet. index is the index of the desired
@@ -61,7 +61,8 @@ func newDNSSync(resolver Names, log *slog.Logger, changed func()) *dnsSync {
 	return &dnsSync{resolver: resolver, log: log, changed: changed, since: make(map[string]uint64), moved: make(chan struct{})}
 }
 
-// send passes the changes up to the state at index to the resolver. Only one goroutine may call it.
+// send updates the resolver to d, which reflects the desired state at index. It sends only the changes. Only one
+// goroutine may call it.
 func (n *dnsSync) send(d *directory, index uint64) {
 	if n.resolver == nil || d == nil {
 		return
@@ -109,7 +110,7 @@ func (n *dnsSync) wake() {
 	n.moved = make(chan struct{})
 }
 
-// acknowledge records that the resolver has applied the update with that number.
+// acknowledge records that the resolver has applied the update with the given number.
 func (n *dnsSync) acknowledge(number uint64) {
 	n.mu.Lock()
 	n.acked = number

@@ -79,7 +79,7 @@ func (p *logPublisher) connected(ctx context.Context, conn grpc.ClientConnInterf
 	p.session, p.conn = ctx, conn
 }
 
-// take starts, extends or ends a subscription. Each message with tasks opens one stream.
+// take starts, extends or ends a subscription. It opens one stream for each subscription message that lists tasks.
 func (p *logPublisher) take(sub *dispatchpb.LogSubscription) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -145,9 +145,9 @@ type taskLogs struct {
 // containerLog names the log of one container; the main one has no name.
 type containerLog struct{ taskID, name string }
 
-// loggedContainers returns the names of the task's containers whose logs are to be read. If the parameter
-// only is not empty, it selects one container. In a pod that has ended, containers that never started are
-// omitted, because a reader in follow mode would wait for them forever.
+// loggedContainers returns the names of the task's containers whose logs are to be read. The parameter named "only"
+// selects a single container, unless it is empty. In a pod that has ended, containers that never started are omitted,
+// because a reader in follow mode would wait for them forever.
 func loggedContainers(t task.Snapshot, only string) (names []string) {
 	of := t.Task.GetSpec()
 	over := pod.Several(of) && lifecycle.Ended(t.Status.GetState())
@@ -178,7 +178,8 @@ func (p *logPublisher) readAll(ctx context.Context, sub *dispatchpb.LogSubscript
 	for _, of := range wanted {
 		source := r.merge.Join()
 		r.readers.Go(func() {
-			// Close after sending the error, so that all errors are queued once all sources have ended.
+			// Close the source after sending the error, so that every error is queued by the time all sources have
+			// ended.
 			defer source.Close()
 			if err := p.read(ctx, of, sub.GetOptions(), source, r.searching); err != nil && ctx.Err() == nil {
 				r.failed <- fmt.Sprintf("task %s: %v", pod.ContainerID(of.taskID, of.name), err)

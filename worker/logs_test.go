@@ -61,7 +61,7 @@ func TestLogsArePublished(t *testing.T) {
 	})
 }
 
-// fakeLogs is a fake log with one line per task. A follow blocks until it is canceled.
+// fakeLogs is a fake log with one line per task. A read in follow mode blocks until it is canceled.
 type fakeLogs struct{ now atomic.Int32 }
 
 func (r *fakeLogs) Read(ctx context.Context, taskID string, opts *logspb.LogOptions, emit func(*logspb.LogMessage) error) error {

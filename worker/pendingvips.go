@@ -25,9 +25,9 @@ type previousService struct {
 	index uint64
 }
 
-// withhold modifies d so that it serves the previous version of each service whose new VIPs may be missing
-// from the kernel. index is the index of d, and kernel is the index that the kernel has applied. The
-// result is the index up to which d is complete.
+// withhold modifies d so that it serves the previous version of each service whose new VIPs may be missing from the
+// kernel. index is the index of d, and kernel is the index that the kernel has applied. The result is the highest index
+// whose changes d still contains in full, with nothing withheld.
 func (a *pendingVIPs) withhold(d *directory, index, kernel uint64) (whole uint64) {
 	if index != a.index {
 		a.note(d.services, index)

@@ -91,7 +91,7 @@ func (t *tasks) forget(id string) {
 	t.forgotten(id)
 }
 
-// applyAssignments passes the managers' assignments to the controllers, and updates the ports that they must
+// applyAssignments passes the managers' assignments to the controllers, and updates the ports that the controllers must
 // not choose as host ports.
 func (t *tasks) applyAssignments(assigned []*dispatchpb.TaskAssignment, gone []string, mesh map[port.Key]*dispatchpb.MeshPort, own []port.Key) {
 	t.mu.Lock()

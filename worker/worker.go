@@ -184,7 +184,7 @@ func (w *Worker) kernelIndex() uint64 {
 	return w.applied
 }
 
-// Named reports that the resolver has applied the update with that index.
+// Named reports that the resolver has applied the update with the given index.
 func (w *Worker) Named(index uint64) { w.dnsSync.acknowledge(index) }
 
 // Observed yields each task on the node with the status that the node observed last.

@@ -380,7 +380,7 @@ func TestDisconnectsFromUnresponsiveManager(t *testing.T) {
 		m.manager.Assign("n1", &dispatchpb.Assignments{Settings: &dispatchpb.Settings{SelfIndex: 1, Managers: []string{"m2"}}})
 		m.settle()
 		m.manager.Silence(true)
-		time.Sleep(4 * time.Second) // three periods, plus the heartbeat that detects it
+		time.Sleep(4 * time.Second) // three heartbeat periods, plus the heartbeat that detects the silence
 		for range 100 {
 			if second.Connected("n1") {
 				return

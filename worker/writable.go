@@ -84,7 +84,7 @@ func (r mountResolver) writableMounts(t *clusterpb.Task) (mounts []*clusterpb.Mo
 		if len(c.GetMounts()) == 0 {
 			continue
 		}
-		// A container whose templates fail is rejected and mounts nothing.
+		// A container whose templates cannot be expanded is rejected and mounts nothing.
 		if expanded, err := spec.Expand(pod.Narrow(t, i), r.node); err == nil {
 			mounts = append(mounts, pod.Mounts(expanded.GetSpec())...)
 		}

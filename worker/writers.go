@@ -53,7 +53,7 @@ func (g *writerGate) admit(ctx context.Context, t *clusterpb.Task, waiting func(
 	if len(own) == 0 {
 		return nil
 	}
-	// Tasks that are assigned later do not count, so a stream of them cannot starve t.
+	// Tasks that are assigned later do not count, so a steady stream of new tasks cannot make t wait forever.
 	earlier := slices.Sorted(maps.Keys(g.tasks()))
 	quiet, reported := time.After(waitReportDelay), ""
 	for {

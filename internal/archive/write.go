@@ -41,8 +41,9 @@ func Write(w io.Writer, dir string, since time.Time) error {
 	})
 }
 
-// WriteBase writes an archive of the files in dir that have not changed since a time, named by their stamps.
-// That time must lie in the past by more than the resolution of the file system's timestamps.
+// WriteBase writes an archive of the files in dir that have not changed since the given time. Each file's name in the
+// archive is its stamp. The given time must lie in the past by more than the resolution of the file system's
+// timestamps.
 func WriteBase(w io.Writer, dir string, since time.Time) error {
 	out := newWriter(w)
 	return out.all(dir, func(e *entry) error {
@@ -61,7 +62,7 @@ const maxXattr = 64 << 10
 
 type writer struct {
 	tar   *tar.Writer
-	names map[string]string // first names of hard-linked files, by stamp
+	names map[string]string // the first name seen for each hard-linked file, by stamp
 	boot  []byte
 	buf   []byte
 }

@@ -42,7 +42,7 @@ func renameToNew(draft, path string) error {
 	if _, err := os.Lstat(path); err == nil {
 		return &fs.PathError{Op: "create", Path: path, Err: fs.ErrExist}
 	}
-	return os.Rename(draft, path) // on a file system without links
+	return os.Rename(draft, path) // the file system has no hard links
 }
 
 func publish(path string, write func(io.Writer) error, rename func(draft, path string) error) (err error) {

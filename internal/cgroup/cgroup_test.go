@@ -119,7 +119,7 @@ func TestPlace(t *testing.T) {
 	}
 }
 
-// fakeSystemd records calls, and changes a fake hierarchy with slices as systemd would.
+// fakeSystemd records calls, and applies them to the slices in a fake cgroup hierarchy, as systemd would.
 type fakeSystemd struct {
 	t     *testing.T
 	root  string

@@ -41,10 +41,11 @@ func (p Parent) Place(s *specs.Spec, id string, stop Stop) {
 		// Unlimited, so that systemd's DefaultTasksMax does not apply. runc overrides this if there is a pids limit.
 		"TasksMax": fmt.Sprintf("uint64 %d", uint64(math.MaxUint64)),
 	}
-	if stop.Grace >= 0 { // to systemd, 0 can mean no timeout
+	if stop.Grace >= 0 { // use at least 1 µs, because systemd can treat 0 as no timeout
 		properties["TimeoutStopUSec"] = fmt.Sprintf("uint64 %d", max(stop.Grace.Microseconds(), 1))
 	}
-	// A property such as OnFailure would let the container's owner start any unit of the host.
+	// Drop any properties that the container's owner set as annotations. A property such as OnFailure would let the
+	// owner start any unit of the host.
 	maps.DeleteFunc(s.Annotations, func(key, _ string) bool { return strings.HasPrefix(key, propertyPrefix) })
 	if s.Annotations == nil {
 		s.Annotations = make(map[string]string)

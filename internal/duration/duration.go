@@ -9,7 +9,8 @@ import (
 	"time"
 )
 
-// maxLength limits the text in which days are expanded, in bytes. The arithmetic is quadratic.
+// maxLength is the length in bytes of the longest text in which days are expanded. The limit is needed because the cost
+// of the arithmetic grows quadratically with the length.
 const maxLength = 100
 
 var days = regexp.MustCompile(`[0-9.]+d`)

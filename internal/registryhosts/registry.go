@@ -26,7 +26,7 @@ type Registry struct {
 
 	client *Client
 	name   string
-	// hosts lists the mirrors and then the registry, unless err reports an invalid configuration.
+	// hosts lists the mirrors and then the registry. If the configuration is invalid, err is set instead.
 	hosts []docker.RegistryHost
 	err   error
 	// throttled is set once the registry itself, not a mirror, has rate-limited a request.

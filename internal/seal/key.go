@@ -52,7 +52,7 @@ func NewKey() *Key {
 	return KeyOf(secret)
 }
 
-// KeyOf returns the key with that secret.
+// KeyOf returns the key with the given secret.
 func KeyOf(secret [KeySize]byte) *Key {
 	aead, _ := chacha20poly1305.NewX(secret[:]) // fails only for a wrong length
 	id := sha256.Sum256(append([]byte("muster key id\x00"), secret[:]...))

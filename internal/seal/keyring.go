@@ -6,12 +6,12 @@ import (
 	"sync/atomic"
 )
 
-// Keyring holds a node's data keys: the current key, and earlier keys until all files are sealed with the
-// current key. A nil Key among them allows plaintext files. A nil or zero Keyring holds only the nil Key. It is
-// safe for concurrent use.
+// Keyring holds a node's data keys: the current key and any earlier keys. The earlier keys are kept until all files are
+// sealed with the current key. A nil Key in the keyring allows plaintext files. A nil or zero Keyring holds only the
+// nil Key. It is safe for concurrent use.
 type Keyring struct{ keys atomic.Pointer[[]*Key] }
 
-// NewKeyring returns a keyring with those keys.
+// NewKeyring returns a keyring with the given keys.
 func NewKeyring(current *Key, earlier ...*Key) *Keyring {
 	r := new(Keyring)
 	r.Set(current, earlier...)

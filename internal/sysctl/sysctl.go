@@ -41,8 +41,8 @@ func LooseRPFilter(strict bool) string {
 	return "0"
 }
 
-// KeepRouterAdvertisements lets devices that learn IPv6 routes from router advertisements continue
-// to do so. By default, the kernel ignores them once forwarding is enabled.
+// KeepRouterAdvertisements lets devices that learn IPv6 routes from router advertisements continue to do so. By
+// default, the kernel ignores router advertisements once forwarding is enabled.
 func KeepRouterAdvertisements() error {
 	devices, err := os.ReadDir("/proc/sys/net/ipv6/conf")
 	if err != nil {

@@ -17,8 +17,8 @@ func Disposable(f func() error) error {
 			done <- f()
 			return
 		}
-		// The main thread never exits, and /proc/self describes it. Keep it locked here, so that the next
-		// goroutine runs on another thread.
+		// This is the main thread, which f must not change: it never exits, and /proc/self describes it. Keep it locked
+		// here, so that the recursive call runs f on another thread.
 		defer runtime.UnlockOSThread()
 		done <- Disposable(f)
 	}()

@@ -117,7 +117,8 @@ func (m *merger) typ(t types.Type) types.Type {
 
 func (m *merger) named(t *types.Named) types.Type {
 	if t.Origin() != t {
-		instance, _ := types.Instantiate(nil, m.typ(t.Origin()), each(t.TypeArgs().Types(), m.typ), false) // fails only when validating
+		// Instantiate returns an error only if validation is enabled, and the last argument disables it.
+		instance, _ := types.Instantiate(nil, m.typ(t.Origin()), each(t.TypeArgs().Types(), m.typ), false)
 		return instance
 	}
 	if !m.owns(t.Obj().Pkg()) {

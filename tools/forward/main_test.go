@@ -60,7 +60,7 @@ var _ string = old.Join("a", "b", "c")
 var _ = []func(){sub.Reset, stays.Kept, stays.Was}
 `
 
-// enterTrees unpacks trees and changes to the current module.
+// enterTrees unpacks the trees archive and changes the working directory to the module after its moves.
 func enterTrees(t *testing.T) {
 	t.Helper()
 	dir := t.TempDir()

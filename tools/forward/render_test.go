@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// TestCopyProgram checks that only the package comment gets the notice, even in files that have build constraints.
+// TestCopyProgram checks that only the package comment gets the deprecation notice, even in files that have build
+// constraints.
 func TestCopyProgram(t *testing.T) {
 	files := make(map[string][]byte)
 	if err := copyProgram(files, "../..", "old", "cmd/muster"); err != nil || len(files) < 2 {

@@ -19,7 +19,8 @@ type container struct {
 	// observed is the task's status, which may be newer than the one in task.
 	observed *clusterpb.TaskStatus
 	index    int
-	// standalone is nil for a task's container. For a standalone container, task presents that container as a task.
+	// standalone is nil for a task's container. For a standalone container, the task field holds a synthetic task that
+	// describes the container.
 	standalone *standalonepb.Container
 }
 

@@ -1,6 +1,6 @@
-// Package examine collects diagnostics that are available only on the node: node conditions,
-// network probe results, its clock, and a task's last log lines. It serves "node doctor" and the
-// "why" commands, and does not interpret the results.
+// Package examine collects diagnostics that are available only on the node: node conditions, network probe results, the
+// node's clock, and a task's last log lines. It serves "node doctor" and the "why" commands, and does not interpret the
+// results.
 package examine
 
 import (
@@ -160,7 +160,8 @@ func (s *Server) lastLines(ctx context.Context, r *whypb.ExamineRequest, resp *w
 		return nil
 	}
 	return s.Logs.Read(ctx, r.GetContainerId(), &logspb.LogOptions{Tail: tail}, func(m *logspb.LogMessage) error {
-		// Keep only the last messages. A long line arrives in many pieces, so there may be more than tail.
+		// Keep only the last messages. A long line arrives in many pieces, so Read may emit more messages than the tail
+		// constant allows.
 		resp.LastLines = append(resp.LastLines[max(0, len(resp.LastLines)+1-tail):], strings.TrimRight(string(m.GetData()), "\r\n"))
 		return nil
 	})
@@ -187,7 +188,7 @@ func (s *Server) conflictingPorts(_ context.Context, r *whypb.ExamineRequest, re
 	}
 	var ports []ingress.Port
 	for _, p := range r.GetPublished() {
-		at, _ := port.ParseHostIP(p.GetHostIp()) // no host IP: the invalid address means all addresses
+		at, _ := port.ParseHostIP(p.GetHostIp()) // without a host IP, at is the zero Addr: all addresses
 		ports = append(ports, ingress.Port{Protocol: port.IPProtocol(port.Protocol(p)), Published: uint16(p.GetPublished()), At: at})
 	}
 	resp.ConflictingPorts, err = s.Conflicts(ports)

@@ -28,7 +28,7 @@ type Trace interface {
 type Tracer struct {
 	nodepb.UnimplementedTraceServiceServer
 	Trace Trace
-	// Names looks up a name as a task does; nil where tasks have no resolver.
+	// Names looks up a name as a task does. It is nil if tasks have no resolver.
 	Names interface {
 		LookUp(ctx context.Context, taskID, name string) ([]netip.Addr, error)
 	}

@@ -20,8 +20,8 @@ type Freezer interface {
 // an Executor's methods, its methods may be called at any time.
 type Inside interface {
 	Freezer
-	// Open starts or attaches to the process of the session with that ID. progress receives
-	// human-readable lines until Open returns. The error may be a *NotExecuted.
+	// Open starts or attaches to the process of the session with the given ID. progress receives human-readable lines
+	// until Open returns. The error may be a *NotExecuted.
 	Open(ctx context.Context, sessionID string, start *insidepb.Start, progress func(string)) (Process, error)
 	// Sweep removes the debug containers of sessions that are not open, as after a crash.
 	Sweep(ctx context.Context, open func(sessionID string) bool) error

@@ -74,7 +74,8 @@ func (s *Store) acquire(ctx context.Context, taskID string, r *clusterpb.Resolve
 	if !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	// The first caller may cancel before the response arrives, while others still need it.
+	// The shared fetch ignores cancellation, because the first caller may cancel while other callers still need the
+	// response.
 	asked := s.flights.DoChan(name, func() (any, error) {
 		return s.fetch(context.WithoutCancel(ctx), request)
 	})
@@ -90,8 +91,8 @@ func (s *Store) acquire(ctx context.Context, taskID string, r *clusterpb.Resolve
 	}
 }
 
-// linkContent creates a hard link to the named content. If the content is not stored yet, it is written
-// from the response got. If got is nil too, linkContent returns ErrNotExist, and the caller must fetch the
+// linkContent creates a hard link to the named content. If the content is not stored yet, it is written from the
+// response in the parameter got. If got is nil too, linkContent returns ErrNotExist, and the caller must fetch the
 // content.
 func (s *Store) linkContent(name, at string, got *dispatchpb.FetchFileResponse) error {
 	s.mu.Lock()

@@ -170,8 +170,8 @@ func TestContentIsFetchedOncePerNode(t *testing.T) {
 	}
 }
 
-// TestTmpfsIsUnmountedWithLastTask checks that the tmpfs is unmounted with the last task, whatever state
-// it is in.
+// TestTmpfsIsUnmountedWithLastTask checks that the tmpfs is unmounted when the last task is released, even if a process
+// has the tmpfs open or its directories are missing.
 func TestTmpfsIsUnmountedWithLastTask(t *testing.T) {
 	for name, meanwhile := range map[string]func(t *testing.T, dir string){
 		"a process has the tmpfs open": func(t *testing.T, dir string) {

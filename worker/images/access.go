@@ -25,8 +25,8 @@ func WithAccess(ctx context.Context, a Access) context.Context {
 
 type authorKey struct{}
 
-// WithAuthor returns a context with an author. Tags that are written with this context record the author, which shows
-// that no admin chose their image. See [Image.Author].
+// WithAuthor returns a context with an author. Each tag that is written with this context records the author. A
+// recorded author shows that the tag's image was not chosen by an admin. See [Image.Author].
 func WithAuthor(ctx context.Context, author string) context.Context {
 	return context.WithValue(ctx, authorKey{}, author)
 }

@@ -29,7 +29,7 @@ type CommitOptions struct {
 	// Author, Comment and Command are recorded in the history.
 	Author, Comment string
 	Command         []string
-	// Quiesce calls read while the file system does not change.
+	// Quiesce calls read, and keeps the container's file system from changing until read returns.
 	Quiesce func(read func() error) error
 }
 

@@ -112,8 +112,8 @@ func TestWorkContinuesWhileACallerWaits(t *testing.T) {
 	})
 }
 
-// TestLateCallerReceivesCurrentProgress checks that a late caller receives the current progress. Even the
-// caller that started the work can miss its first update.
+// TestLateCallerReceivesCurrentProgress checks that a late caller receives the current progress. Even the caller that
+// started the work can be late, because the work may report progress before that caller is registered.
 func TestLateCallerReceivesCurrentProgress(t *testing.T) {
 	withFlights(t, func(call func(string, *run) *caller) {
 		r := newRun()

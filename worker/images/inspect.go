@@ -57,7 +57,7 @@ func InspectPlatform(ctx context.Context, s *Store, name, platform string) (*con
 	return out, err
 }
 
-// predicateAnnotation has the type of an in-toto statement.
+// predicateAnnotation is the annotation that specifies the type of an in-toto statement.
 const predicateAnnotation = "in-toto.io/predicate-type"
 
 // Attestations calls visit with the descriptor and the content of each requested statement.

@@ -126,8 +126,8 @@ func TestRemoveRejectsImageNeededByCluster(t *testing.T) {
 	})
 }
 
-// TestRemoveOneOfTwoTags checks that only the tag is checked with the managers and removed. The
-// content stays.
+// TestRemoveOneOfTwoTags removes one of an image's two tags. The query to the managers must name only that tag, and the
+// content must stay.
 func TestRemoveOneOfTwoTags(t *testing.T) {
 	s, img := store(t, nil), sample(t)
 	dgst := load(t, s, "web:1", img)
@@ -170,8 +170,8 @@ func wantHeld(t *testing.T, s *images.Store, want ...string) {
 	}
 }
 
-// TestCopyOfALoadedImage checks that a copy is marked as loaded on its node too, and does not take
-// a tag from an image loaded there.
+// TestCopyOfALoadedImage copies a loaded image to another node. The copy is marked as loaded there too, but does not
+// count as tagged by a user of that node.
 func TestCopyOfALoadedImage(t *testing.T) {
 	from := store(t, nil)
 	first, second := load(t, from, "web:1", sample(t)), load(t, from, "web:1", sample(t))

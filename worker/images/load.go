@@ -92,7 +92,8 @@ func receiveArchive(ctx context.Context, s *Store, r io.Reader) ([]archiveEntry,
 	return list, nil
 }
 
-// unpackAll unpacks the images for the wanted platforms, by default this node's, and describes the others.
+// unpackAll unpacks the images for the wanted platforms, or for this node's platform if wanted is empty. For each other
+// image, it returns the reason why the image was skipped.
 func unpackAll(ctx context.Context, s *Store, list []archiveEntry, wanted []string) (usable []archiveEntry, skipped []string, err error) {
 	cs := s.cfg.Client.ContentStore()
 	for _, a := range list {
@@ -141,7 +142,7 @@ func unpackEntry(ctx context.Context, s *Store, record images.Image, wanted []st
 	return "", err
 }
 
-// bindAll creates the records for images that a user supplies, and reports the action for each.
+// bindAll creates the records for images that a user supplies, and emits an event with the given action for each image.
 func (s *Store) bindAll(ctx context.Context, action string, list []archiveEntry) ([]*clusterpb.NodeImage, error) {
 	for _, a := range list {
 		if err := checkWrite(ctx, a.record()); err != nil {

@@ -95,8 +95,7 @@ func (k *imageManager) run(ctx context.Context) error {
 	}
 }
 
-// fetch fetches the ordered images sequentially and returns the delay until failed ones should be
-// retried.
+// fetch fetches the ordered images sequentially and returns the delay until the failed fetches should be retried.
 func (k *imageManager) fetch(ctx context.Context, orders []*dispatchpb.ImageSource) (next time.Duration) {
 	next = gcPeriod
 	wanted := make(map[digest.Digest]retry)

@@ -156,7 +156,7 @@ type peerBody struct {
 	offset int64
 	size   int64
 	left   []string  // the nodes to try next
-	asked  bool      // true once the left list is initialized
+	asked  bool      // true once the left field is initialized
 	from   *peerRead // current node, or nil
 	failed error
 }

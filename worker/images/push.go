@@ -129,7 +129,7 @@ func push(ctx context.Context, s *Store, record images.Image, platform string, l
 
 // upload pushes a tag and returns the descriptor that the tag now resolves to. If the repository already has the
 // image's complete index, the tag points to that index and keeps its other platforms. Otherwise the tag points to the
-// parameter own, the part of the image that the node stores completely.
+// part of the image that the node stores completely (the parameter own).
 func upload(ctx context.Context, registry *registryhosts.Registry, source content.Provider, tag image.Ref, whole, own ocispec.Descriptor) (ocispec.Descriptor, error) {
 	tagOnly := false
 	if whole.Digest != own.Digest {
@@ -178,7 +178,7 @@ func exportedVariant(ctx context.Context, cs content.Store, record images.Image,
 // meteredProvider counts the bytes read from its content.
 type meteredProvider struct {
 	content.InfoReaderProvider
-	// count receives the end and the length of each read.
+	// count receives the end offset and the length of each read.
 	count func(blob ocispec.Descriptor, end int64, n int)
 }
 

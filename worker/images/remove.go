@@ -148,7 +148,8 @@ func (r removal) tagged() bool { return isTag(r.asked[0]) }
 // authorize checks that the caller may remove the records. If the caller may not write one of the other digest records,
 // that record remains and keeps the content.
 func (r *removal) authorize(ctx context.Context) error {
-	// A dangling record is removed along with the named records, so it is checked only if there are none.
+	// A dangling record is removed along with the named records, so it is checked only if no named record was
+	// requested.
 	named := slices.DeleteFunc(slices.Clone(r.asked), isDangling)
 	if len(named) == 0 {
 		named = r.asked
@@ -250,7 +251,7 @@ func (s *Store) remove(ctx context.Context, r removal, went *controlpb.RemoveIma
 	}
 	err := s.records().drop(ctx, func(record images.Image) {
 		asked := slices.ContainsFunc(r.asked, func(other images.Image) bool { return other.Name == record.Name })
-		if asked && !slices.ContainsFunc(r.asked, isDangling) { // lists show no name for a dangling image
+		if asked && !slices.ContainsFunc(r.asked, isDangling) { // a dangling image has no visible name to report
 			went.Untagged = append(went.Untagged, record.Name)
 			emit(s, "untag", record)
 		}

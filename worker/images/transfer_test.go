@@ -154,8 +154,8 @@ func startDistribution(t *testing.T) http.Handler {
 	}
 }
 
-// TestThrottledRegistry pushes to and pulls from a real registry behind a rate limiter, which rejects each
-// transfer for a moment, without reading its body.
+// TestThrottledRegistry pushes to and pulls from a real registry behind a rate limiter. The limiter rejects each
+// transfer for the first 400 ms, without reading the request body.
 func TestThrottledRegistry(t *testing.T) {
 	distribution := startDistribution(t)
 	var rejected sync.Map

@@ -42,7 +42,7 @@ func (s *Server) withRoot(ctx context.Context, id, path string, f func(container
 	return c.pathError(path, f(c, root))
 }
 
-// pathError classifies the error of an operation on a path, which may be nil.
+// pathError classifies the error of an operation on a path. err may be nil.
 func (c container) pathError(path string, err error) error {
 	if err == nil {
 		return nil

@@ -67,8 +67,8 @@ func (f Finder) FindContainer(_ context.Context, r *insidepb.FindContainerReques
 // choose picks one of the tasks that match a name. The choice is stable while the tasks are
 // unchanged, so a user's commands see each other's effects.
 func choose(tasks []*clusterpb.Task, name string, exact bool) (*clusterpb.Task, error) {
-	// A name other than a service's may be ambiguous: several task IDs may share a prefix, and several
-	// nodes may report the same name.
+	// Unless the name refers to a service, it may be ambiguous: several task IDs may share a prefix, and several nodes
+	// may report the same name.
 	some := tasks[0]
 	inOtherSlot := func(t *clusterpb.Task) bool { return pod.ShortName(t) != pod.ShortName(some) }
 	if name != some.GetServiceName() && name != some.GetServiceId() && slices.ContainsFunc(tasks, inOtherSlot) {

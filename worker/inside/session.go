@@ -153,7 +153,8 @@ func (s *session) recordStart(ctx context.Context) {
 func (s *session) wait(ctx context.Context) error {
 	code, err := s.process.Wait(ctx, &s.out)
 	switch {
-	case s.attaches() && (s.in.standalone == nil || err != nil): // in Docker, an exit is not a detach
+	case s.attaches() && (s.in.standalone == nil || err != nil):
+		// The condition excludes the exit of a standalone container, because Docker does not report that as a detach.
 		s.server.record(ctx, s.in, event.Detach)
 	case !s.attaches() && err == nil:
 		s.server.record(ctx, s.in, event.ExecDie, "execID", s.execID(), event.ExitCode, strconv.Itoa(int(code)))

@@ -48,8 +48,8 @@ func newHealth(log *slog.Logger) *health {
 	return &health{log: log, failing: make(map[string]string), drops: make(map[string]*drops)}
 }
 
-// describe formats a failure identically for all attempts and containers, and omits local ports. The text
-// must be stable, because every change to a node's warnings is a write to the cluster state.
+// describe formats a failure. It omits local ports, and returns the same text for all attempts and all containers. The
+// text must be stable, because every change to a node's warnings is a write to the cluster state.
 func describe(cfg logdriver.Config, err error) string {
 	if op, ok := errors.AsType[*net.OpError](err); ok {
 		err = op.Err

@@ -48,6 +48,6 @@ func readV2(dir string) (*statspb.Sample, error) {
 	return s, r.err
 }
 
-// workingSet excludes the page cache that the kernel would reclaim first, as Docker and Kubernetes
-// do. The two numbers are not read at the same instant.
+// workingSet excludes the page cache that the kernel would reclaim first, as Docker and Kubernetes do. The two numbers
+// are not read at the same instant, so inactiveFile may exceed usage. The result is then 0.
 func workingSet(usage, inactiveFile uint64) uint64 { return usage - min(usage, inactiveFile) }

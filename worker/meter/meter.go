@@ -54,7 +54,7 @@ func (m Meter) Network(_ *clusterpb.Task, pid uint32) (*statspb.Sample, error) {
 		if !ok {
 			continue
 		}
-		// Eight columns for each direction, of which bytes and packets are the first.
+		// Each direction has eight columns. The first two are bytes and packets.
 		if f := strings.Fields(counters); len(f) >= 10 {
 			s.ReceivedBytes, s.ReceivedPackets, s.SentBytes, s.SentPackets = r.number(f[0]), r.number(f[1]), r.number(f[8]), r.number(f[9])
 		}

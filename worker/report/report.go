@@ -88,7 +88,8 @@ func (q *Queue) Batch() *dispatchpb.ReportStatuses {
 	return &dispatchpb.ReportStatuses{Sequence: q.sequence, Reports: reports}
 }
 
-// Recorded drops the statuses sent in batches up to sequence, which have been replicated.
+// Recorded drops the statuses that were sent in batches up to the given sequence number. The managers have replicated
+// those statuses.
 func (q *Queue) Recorded(sequence uint64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -41,9 +41,8 @@ func ServiceKey(s *dispatchpb.MeshService) string { return s.GetServiceId() + "/
 // DB is the open file.
 type DB struct{ file *sealdb.DB }
 
-// Open opens or creates the file at path, sealed with keys. It returns FailedPrecondition if
-// another process has the file open or a newer version of muster wrote it, and DataLoss if it is
-// damaged.
+// Open opens or creates the file at path, which is sealed with the given keyring. It returns FailedPrecondition if
+// another process has the file open or a newer version of muster wrote it, and DataLoss if it is damaged.
 func Open(path string, keys *seal.Keyring) (*DB, error) {
 	file, err := sealdb.Open(path, keys)
 	if errdefs.IsDataLoss(err) {

@@ -36,8 +36,8 @@ func newTask(cfg Config, t *clusterpb.Task) *task {
 	}}
 }
 
-// limit adds up a resource limit over all containers except init containers. It returns 0 if any of them
-// is unlimited.
+// limit adds up a resource limit over all containers except init containers. It returns 0 if any counted container is
+// unlimited.
 func limit(spec *clusterpb.TaskSpec, amount func(*clusterpb.Resources) int64) (sum int64) {
 	for i, c := range spec.GetContainers() {
 		if c.GetRole() == pod.Init {

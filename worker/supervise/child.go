@@ -42,8 +42,8 @@ type Config struct {
 	// RunDir contains the child's sockets. If the directory is emptied, the running child is unreachable and is
 	// restarted. Leave the field unset for a child that keeps working regardless.
 	RunDir string
-	// Sockets are the paths in RunDir on which the child listens once it is serving. A child that has
-	// served and then loses a socket is also restarted.
+	// Sockets are the paths in RunDir on which the child listens once it is serving. If one of these sockets disappears
+	// after the child has started serving, the child is also restarted.
 	Sockets []string
 	// FirstRestart is the initial restart backoff; 100 ms when 0.
 	FirstRestart time.Duration

@@ -115,8 +115,8 @@ func TestChildOfAnotherVersionIsReplaced(t *testing.T) {
 	}
 }
 
-// TestRunDirectoryIsEmptied empties the run directory while a daemon supervises the child, and
-// between two daemons. The child is restarted and never runs twice.
+// TestRunDirectoryIsEmptied empties the run directory both while a daemon supervises the child and while no daemon is
+// running. The child is restarted and never runs twice.
 func TestRunDirectoryIsEmptied(t *testing.T) {
 	for name, restart := range map[string]bool{"under a daemon": false, "between two daemons": true} {
 		t.Run(name, func(t *testing.T) {
@@ -143,8 +143,8 @@ func TestRunDirectoryIsEmptied(t *testing.T) {
 	}
 }
 
-// TestSocketIsRemoved removes only the child's socket, both while a daemon runs and between two
-// daemons. A child that has not created its socket yet is left running.
+// TestSocketIsRemoved removes only the child's socket, both while a daemon is running and while none is. A child that
+// has not created its socket yet is left running.
 func TestSocketIsRemoved(t *testing.T) {
 	for name, restart := range map[string]bool{"under a daemon": false, "between two daemons": true} {
 		t.Run(name, func(t *testing.T) {

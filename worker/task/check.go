@@ -88,7 +88,7 @@ func (w *watcher) check(ctx context.Context, i int, check *clusterpb.HealthCheck
 		tracker.Resume()
 	}
 	checker := &health.Checker{TaskID: w.processes[i].id, Check: check, Addresses: checkAddresses(w.of), Exec: w.exec}
-	for ctx.Err() == nil { // Run returns on failure, but readiness may recover
+	for ctx.Err() == nil { // Run returns on failure; run it again, because readiness may recover
 		checker.Run(ctx, tracker, func(tr *health.Tracker) {
 			outcome := tr.Status()
 			w.post(ctx, func() { take(i, outcome) })

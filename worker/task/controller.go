@@ -25,8 +25,8 @@ type Mesh interface {
 	Up(ctx context.Context, taskID string) error
 	// Known waits for a limited time until a task in the ready state can resolve names.
 	Known(ctx context.Context, taskID string)
-	// Left waits until the mesh of every live node has applied the state at index. No node then sends
-	// new connections to tasks that were set to stop by that index.
+	// Left waits until the mesh of every live node has applied the state at index. After that, no node sends new
+	// connections to a task whose stop was requested at or before that index.
 	Left(ctx context.Context, index uint64) error
 	// Silent returns the given TCP ports on which the task is not listening yet.
 	Silent(ctx context.Context, taskID string, ports []uint16) ([]uint16, error)
@@ -213,7 +213,8 @@ func (c *Controller) Run(ctx context.Context) {
 	}
 }
 
-// order returns the task as it should be handled now and its observed state.
+// order returns the task and its observed state. If the task was discarded, the desired state of the returned task is
+// at least Remove.
 func (c *Controller) order() (*clusterpb.Task, clusterpb.TaskState) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

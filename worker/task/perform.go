@@ -69,8 +69,8 @@ func retryUnavailable(ctx context.Context, timeout time.Duration, f func(ctx con
 	return err
 }
 
-// throttleDelay returns the delay before the next pull if err reports a registry's rate limit or Retry-After, and
-// else 0.
+// throttleDelay returns the delay before the next pull if err reports a registry's rate limit or Retry-After. For any
+// other error, it returns 0.
 func throttleDelay(err error) time.Duration {
 	refusal, ok := errors.AsType[*image.Refusal](err)
 	if !ok || refusal.RetryAfter == 0 && refusal.StatusCode != http.StatusTooManyRequests {

@@ -85,7 +85,7 @@ func TestPodStartsAndStopsInOrder(t *testing.T) {
 }
 
 // TestPodFinalStateSurvivesDaemonRestart checks that a pod reaches the same final state and starts nothing twice, no
-// matter when the daemon restarts and finds the runtime unavailable.
+// matter when the daemon restarts. After each restart, the runtime is briefly unavailable.
 func TestPodFinalStateSurvivesDaemonRestart(t *testing.T) {
 	const all = "proxy setup logs main"
 	exits := func(code int32) behaviour {

@@ -20,7 +20,7 @@ import (
 	"github.com/muster/muster/worker/executor/executortest"
 )
 
-// unavailableRuntime is a runtime that is unavailable until a time.
+// unavailableRuntime is a runtime that is unavailable until a given time.
 type unavailableRuntime struct {
 	*executortest.Fake
 	until time.Time
@@ -120,7 +120,7 @@ func TestLateProgressIsIgnored(t *testing.T) {
 	}
 }
 
-// failingRegistry fails the first pulls, each after a time.
+// failingRegistry fails a set number of pulls, each after a delay. Later pulls succeed.
 type failingRegistry struct {
 	*executortest.Fake
 	refusal  image.Refusal

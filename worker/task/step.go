@@ -56,8 +56,8 @@ func (e unhealthy) Error() string {
 	return "unhealthy: " + e.output
 }
 
-// failed is the cause when a container fails while others may still be running. It wraps no error,
-// so that a sidecar's exit is not mistaken for the task's.
+// failed is the cause when a container fails while others may still be running. It wraps no error, so that a sidecar's
+// exit is not mistaken for the exit of the task itself.
 type failed struct {
 	reason string
 	kind   clusterpb.TaskStatus_Failure

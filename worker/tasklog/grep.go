@@ -70,9 +70,9 @@ func (g *grep) finish(stream logspb.LogMessage_Stream, end Position) []*logspb.L
 	return pieces
 }
 
-// seekMatches makes the follower select only the last n matching lines and later ones. It needs a
-// separate pass, because storing the lines instead of their positions could use as much memory as
-// the entire log.
+// seekMatches makes the follower select only the last n matching lines and later ones. It finds the positions of those
+// lines in a separate pass over the log. A single pass would have to buffer the lines themselves, which could use as
+// much memory as the entire log.
 func (f *follower) seekMatches(n int64) error {
 	search := grep{pattern: f.grep.pattern}
 	var last []Position

@@ -242,7 +242,7 @@ func (l *logger) takePipe(p *pipe) (err error) {
 		l.drop(p)
 		return err
 	}
-	// Epoll reports no event for a pipe whose writers are already gone.
+	// Read once now, because epoll reports no event for a pipe whose writers were gone before it was opened.
 	l.read(p)
 	return nil
 }

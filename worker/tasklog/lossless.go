@@ -52,8 +52,8 @@ func OpenLosslessTap(ctx context.Context, runDir, taskID string) (*Tap, error) {
 func Unblock(runDir, taskID string) {
 	pipes := PipesOf(runDir, taskID, false)
 	for _, path := range []string{pipes.Stdout, pipes.Stderr} {
-		// With this capacity the shim can write its remaining output and close the pipe, which the logger then reads to
-		// the end.
+		// Enlarge the pipe, so that the shim can write its remaining output and close the pipe. The logger then reads
+		// the pipe to the end.
 		if fd, err := unix.Open(path, unix.O_RDONLY|unix.O_NONBLOCK|unix.O_CLOEXEC, 0); err == nil {
 			_, _ = unix.FcntlInt(uintptr(fd), unix.F_SETPIPE_SZ, tapSize)
 			_ = unix.Close(fd)
@@ -159,7 +159,8 @@ func (all losslessTaps) close() {
 	}
 }
 
-// removed handles the deletion of a file in the pipe directory. A deleted tap no longer waits for a process to start.
+// removed handles the deletion of a file in the pipe directory. If the file is a lossless tap that is still waiting for
+// its task's process to start, removed ends that tap.
 func (l *logger) removed(name string) {
 	if t := l.lossless[filepath.Join(PipeDir(l.cfg.RunDir), name)]; t != nil && l.sinks[t.taskID] == nil {
 		t.ended = true

@@ -28,8 +28,8 @@ func countInotifyInstances(t *testing.T) (n int) {
 	return n
 }
 
-// TestFollowersShareOneInotifyInstance checks that readers of hundreds of tasks share one inotify
-// instance, each is notified of its own task, and nothing leaks afterward.
+// TestFollowersShareOneInotifyInstance checks that readers of hundreds of tasks share one inotify instance. Each reader
+// must be notified of changes to its own task's log, and nothing may leak afterward.
 func TestFollowersShareOneInotifyInstance(t *testing.T) {
 	const many = 200
 	p := newTestNode(t)

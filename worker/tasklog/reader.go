@@ -124,7 +124,7 @@ func (f *follower) run(ctx context.Context, n *notifier) error {
 			return err
 		}
 		if ended || ctx.Err() != nil || !exists(f.dir) {
-			return nil // not an error for the reader
+			return nil // cancellation and a deleted log are not errors
 		}
 		f.caughtUp = true
 		watch.wait(ctx)

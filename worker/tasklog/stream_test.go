@@ -88,7 +88,8 @@ func TestMessagePreservesOutputBytes(t *testing.T) {
 	}
 }
 
-// A process that writes in blocks always leaves a partial line, but a different one each time.
+// A process that writes in blocks leaves a new partial line after each write. Each of these lines must get the full
+// timeout.
 func TestEachPartialLineHasItsOwnTimeout(t *testing.T) {
 	s := newSink(t.TempDir(), "t1", Limits{MaxSize: 1 << 20, MaxFiles: 1})
 	defer func() { _ = s.end() }()

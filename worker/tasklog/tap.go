@@ -79,7 +79,7 @@ type TapOutput interface {
 	Dropped()
 }
 
-// CopyTo forwards the output to out until Close, or after Finish until the pipe is drained.
+// CopyTo forwards the output to out. It returns on Close, or once Finish has been called and the pipe is drained.
 func (t *Tap) CopyTo(out TapOutput) {
 	var header [frameHeader]byte
 	buf := make([]byte, readSize)

@@ -67,8 +67,8 @@ func (a *Agent) isPrivate(v *clusterpb.NodeVolume) bool {
 // single reader.
 func (a *Agent) Changed() <-chan struct{} { return a.store.Changed() }
 
-// Order applies the volume records as Store.Order does. A volume that has moved to another node is removed
-// like any other.
+// Order applies the volume records as Store.Order does. A volume that has moved to another node is deleted from this
+// node in the same way as a volume that a user removed.
 func (a *Agent) Order(list []*clusterpb.Volume) error {
 	list = slices.Clone(list)
 	incoming := make(map[string]*clusterpb.Volume)

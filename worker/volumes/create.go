@@ -17,7 +17,7 @@ const draftDir = ".new-"
 
 // ensure creates a volume unless it exists, and returns the spec it was created with. It uses the service's options if
 // there are any, and otherwise the spec of the user-created volume. An existing volume with different options is
-// rejected, because it would be unclear which set of options refers to the data.
+// rejected, because it would be unclear whether the old or the new options point to the intended data.
 func (s *Store) ensure(v directory, want *clusterpb.VolumeSpec) (*clusterpb.VolumeSpec, error) {
 	order := s.ordered(want.GetName())
 	if order != nil && !order.GetRemoved() && len(want.GetOptions()) == 0 {
@@ -35,7 +35,7 @@ func (s *Store) ensure(v directory, want *clusterpb.VolumeSpec) (*clusterpb.Volu
 	return made, err
 }
 
-// createVolume creates an empty volume. It returns false and no error if a concurrent call was faster.
+// createVolume creates an empty volume. It returns false and no error if a concurrent call created the volume first.
 func createVolume(s *Store, v directory, want *clusterpb.VolumeSpec, policy *clusterpb.VolumePolicy, standalone bool) (bool, error) {
 	next, err := s.draft(want, policy)
 	if err != nil {

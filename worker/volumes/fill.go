@@ -146,8 +146,8 @@ func runOnDisposableThread(f func() error) error {
 	go func() {
 		runtime.LockOSThread()
 		if unix.Gettid() == unix.Getpid() {
-			// The main thread lives as long as the process, and /proc/self describes it. Block it here so
-			// that f runs on another thread.
+			// This is the main thread, which f must not change: it lives as long as the process, and /proc/self
+			// describes it. Keep it locked here, so that the recursive call runs f on another thread.
 			defer runtime.UnlockOSThread()
 			done <- runOnDisposableThread(f)
 			return

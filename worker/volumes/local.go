@@ -54,7 +54,7 @@ func (l Local) Ensure(ctx context.Context, want *clusterpb.VolumeSpec) (created 
 		return false, err
 	}
 	s.changed.Notify()
-	if order == nil { // otherwise the cluster has recorded the event
+	if order == nil { // if the managers defined the volume, the cluster has recorded the event
 		l.publish(event.Create, want)
 	}
 	return true, nil

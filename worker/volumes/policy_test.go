@@ -74,7 +74,8 @@ func TestProjectQuota(t *testing.T) {
 	for n, name := range []string{"one", "two"} {
 		dir := acquireVolume(t, s, "a", n, limited(name))
 		must(t, runOnDisposableThread(func() error {
-			// Drop all capabilities, because ext4 lets CAP_SYS_RESOURCE exceed a quota. A container does not have it.
+			// Drop all capabilities, because ext4 lets CAP_SYS_RESOURCE exceed a quota. A container does not have that
+			// capability.
 			if err := unix.Capset(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, &new([2]unix.CapUserData)[0]); err != nil {
 				return err
 			}

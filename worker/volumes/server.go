@@ -32,8 +32,8 @@ type Server struct {
 	Standalone bool
 }
 
-// ExportVolume streams a volume as an archive. Unless the request is live, it fails if a task used
-// the volume at any time during the call.
+// ExportVolume streams a volume as an archive. Unless the request sets Live, it fails if a task used the volume at any
+// time during the call.
 func (s Server) ExportVolume(r *nodepb.ExportVolumeRequest, stream nodepb.VolumeDataService_ExportVolumeServer) error {
 	if !r.GetLive() {
 		s.awaitRelease(stream.Context(), r.GetName())
@@ -83,7 +83,8 @@ func (s Server) FetchVolume(r *nodepb.FetchVolumeRequest, stream nodepb.VolumeDa
 	}
 	var since time.Time
 	if r.GetPass() != nodepb.FetchVolumeRequest_PASS_FULL && stampsMappedWrites(s.Store.dir) {
-		since = m.GetStartedAt().AsTime().Add(-2 * timeResolution) // doubled, because the leader's clock set the start time
+		// Double the margin, because the start time comes from the leader's clock, which may differ from this node's.
+		since = m.GetStartedAt().AsTime().Add(-2 * timeResolution)
 	}
 	send := func(data []byte) error { return stream.Send(&nodepb.FetchVolumeResponse{Data: data}) }
 	return chunk.Send(send, func(w io.Writer) error {
@@ -100,7 +101,8 @@ func (s Server) writeBase(w io.Writer, dir string, since time.Time) error {
 	if latest := time.Now().Add(-timeResolution); since.After(latest) {
 		since = latest
 	}
-	// A write through mmap(2) changes a file's timestamp only if the page was clean.
+	// Sync first, so that all pages are clean. A write through mmap(2) changes a file's timestamp only if the page was
+	// clean.
 	if err := s.Store.Kernel.Sync(dir); err != nil {
 		return err
 	}

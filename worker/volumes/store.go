@@ -28,8 +28,8 @@ type Store struct {
 	// Fetch must be set before the first call if volumes may have secrets.
 	Fetch Fetch
 	// Containers returns the names of the standalone containers that reference a volume. It is called with the store
-	// locked. Publish receives the events of volumes that no cluster records. Both fields may be replaced before the
-	// store is first used.
+	// locked. Publish receives the volume events that are not recorded by a cluster. Both fields may be replaced before
+	// the store is first used.
 	Containers func(volume string) []string
 	Publish    func(*eventspb.Event)
 
@@ -148,8 +148,9 @@ func (s *Store) open(ctx context.Context, v directory, want *clusterpb.VolumeSpe
 	if err != nil || !volume.IsExternal(made) {
 		return v.data(), err
 	}
-	// The first caller may cancel before the server responds, while others still need the mount. A
-	// mount left unused is cleaned up with the next task that uses the volume.
+	// The shared mount call ignores cancellation, because the first caller may cancel while other callers still need
+	// the mount. If all callers cancel, the unused mount is cleaned up when the next task that uses the volume releases
+	// it.
 	mounted := s.devices.DoChan(string(v), func() (any, error) {
 		if there, err := isMounted(v.data()); there || err != nil {
 			return nil, err

@@ -100,8 +100,8 @@ func TestVolumesOutliveTasks(t *testing.T) {
 	}
 }
 
-// TestDevices checks that a volume's device stays mounted while a task uses it, and that its data
-// survives the removal of a task's volume.
+// TestDevices checks that a volume's device stays mounted while a task uses it, and that the data on the device
+// survives when a task releases the volume.
 func TestDevices(t *testing.T) {
 	s, device := open(t), t.TempDir()
 	write(t, device, "x", "theirs")

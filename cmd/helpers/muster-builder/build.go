@@ -121,7 +121,7 @@ func (a *buildAPI) build(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	// The server detects a disconnect only after the end of the body.
+	// Read the rest of the body, because the HTTP server cannot detect a client's disconnect until then.
 	if _, err := io.Copy(io.Discard, r.Body); err != nil {
 		return err
 	}

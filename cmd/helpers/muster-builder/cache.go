@@ -25,7 +25,7 @@ const (
 	maxDescription = 256
 )
 
-// gcPolicy removes old records, and then the least recently used ones until the cache fits.
+// gcPolicy removes old records, and then removes the least recently used records until the cache is within limit.
 func gcPolicy(limit int64) []client.PruneInfo {
 	return []client.PruneInfo{{All: true, KeepDuration: maxCacheAge}, {MaxUsedSpace: limit}, {All: true, MaxUsedSpace: limit}}
 }

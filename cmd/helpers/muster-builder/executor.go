@@ -41,7 +41,8 @@ func newExecutor(cfg buildconfig.Config, opt base.WorkerOpt) (executor.Executor,
 // newRunc returns an executor that calls runc with the given flags, through a wrapper script that newRunc writes.
 func newRunc(cfg buildconfig.Config, opt base.WorkerOpt, script, flags, cgroupParent string) (executor.Executor, error) {
 	content := fmt.Sprintf(runcScript, flags)
-	if old, _ := os.ReadFile(script); string(old) != content { // a prune must work on a full disk
+	// Write the script only if it has changed, because the builder must be able to start and prune on a full disk.
+	if old, _ := os.ReadFile(script); string(old) != content {
 		if err := os.WriteFile(script, []byte(content), 0o700); err != nil {
 			return nil, err
 		}
@@ -58,8 +59,8 @@ func newRunc(cfg buildconfig.Config, opt base.WorkerOpt, script, flags, cgroupPa
 // stepExecutor applies the step settings for which BuildKit has no entitlement or option.
 type stepExecutor struct {
 	executor.Executor
-	// cgroupfs runs the steps of a build that sets --cgroup-parent. That flag is a path, even if the daemon's cgroup
-	// parent is a systemd slice.
+	// cgroupfs runs the steps of a build that sets --cgroup-parent. The flag's value is always a path, so these steps
+	// need runc's cgroupfs driver even if the daemon's cgroup parent is a systemd slice.
 	cgroupfs   executor.Executor
 	restricted bool
 	profile    string

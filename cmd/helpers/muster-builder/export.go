@@ -21,7 +21,8 @@ const (
 	danglingName = "moby-dangling"
 )
 
-// imageExporter exports with BuildKit's image exporter, and then has the daemon name the complete image.
+// imageExporter wraps BuildKit's image exporter. Once the exported image is complete, it calls the daemon to give the
+// image its names.
 type imageExporter struct {
 	inner exporter.Exporter
 	node  node

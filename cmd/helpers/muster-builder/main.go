@@ -45,8 +45,8 @@ func run(ctx context.Context) error {
 	if err := json.NewDecoder(os.Stdin).Decode(&cfg); err != nil {
 		return fmt.Errorf("read the configuration: %w", err)
 	}
-	// Handle SIGPIPE, so that the builder survives a write to the log of a killed daemon. The signal is not ignored
-	// instead, because RUN steps would inherit that setting.
+	// Handle SIGPIPE, so that the builder survives a write to the log of a killed daemon. Do not ignore the signal
+	// instead: RUN steps would inherit that setting and ignore SIGPIPE too.
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
 	ctx, stop := signal.NotifyContext(ctx, syscall.SIGTERM, syscall.SIGINT)
 	defer stop()

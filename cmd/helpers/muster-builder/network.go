@@ -140,7 +140,7 @@ func (hostNetwork) Set(s *specs.Spec) error {
 	for i, m := range s.Mounts {
 		if m.Destination == resolvConf {
 			s.Mounts[i].Source = resolvConf
-			break // a later mount is the step's own
+			break // a later mount at this path was requested by the step itself
 		}
 	}
 	return oci.WithHostNamespace(specs.NetworkNamespace)(nil, nil, nil, s)

@@ -25,7 +25,8 @@ const builderLabel = "io.muster.builder"
 // authorLabel marks an image record whose content was not chosen by an admin. The node's image store sets it.
 const authorLabel = "io.muster.author"
 
-// node is the daemon's interface for a builder. The daemon applies the permissions of the builder's user.
+// node is the builder's client for calls to the daemon. The daemon authorizes each call with the permissions of the
+// builder's user.
 type node struct {
 	builds  standalonepb.BuildServiceClient
 	builder string
@@ -68,7 +69,7 @@ type imageView struct {
 }
 
 // Get implements images.Store. It hides an image that the user may not use as a base image, so BuildKit queries the
-// registry instead. A tag with an author is visible only to deployers who may write that tag.
+// registry instead. A tag that has an authorLabel is visible only to deployers who may write that tag.
 func (v imageView) Get(ctx context.Context, name string) (images.Image, error) {
 	record, err := v.Store.Get(ctx, name)
 	if err != nil {

@@ -18,7 +18,8 @@ import (
 )
 
 const (
-	// historySuffix forms the containerd namespace in which BuildKit keeps the logs and provenance of builds.
+	// historySuffix ends the name of the containerd namespace in which BuildKit keeps the logs and provenance of
+	// builds.
 	historySuffix = "_history"
 	// uploadHost is the host in the URL of a file that the client sends through its session.
 	uploadHost = "buildkit-session/"
@@ -49,8 +50,8 @@ func (s uploadsOnly) Identifier(scheme, ref string, attrs map[string]string, pla
 	return s.Source.Identifier(scheme, ref, attrs, platform)
 }
 
-// restrictAPI returns the server options for a restricted builder. Its clients may read only the content in history,
-// where Buildx finds a build's provenance.
+// restrictAPI returns the server options for a restricted builder. The clients of such a builder may read content only
+// from the build history, where Buildx finds a build's provenance.
 func restrictAPI(history content.InfoProvider) []grpc.ServerOption {
 	unary := func(ctx context.Context, request any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
 		if err := checkRequest(ctx, history, info.FullMethod, request); err != nil {

@@ -43,8 +43,8 @@ func configureBuildx() {
 			}
 		}
 	}
-	// The default attestation records the time of the build. It would change the digest of an unchanged image, and
-	// every deploy would replace the service's tasks.
+	// Disable the default attestation, which records the time of the build. That timestamp would change the digest of
+	// an unchanged image, and every deploy would replace the service's tasks.
 	if _, set := os.LookupEnv(noDefaultAttestations); !set {
 		_ = os.Setenv(noDefaultAttestations, "1")
 	}

@@ -54,7 +54,7 @@ func runPlugin(args []string) int {
 	return frontend.Program{
 		Commands: func(docker *command.DockerCli) []*cobra.Command { return buildx(docker, "bake") },
 		Report: func(w io.Writer, err error) int {
-			// Compose reports this output as its own error, so the first line is the message.
+			// Compose reports this output as its own error, so print the error message first.
 			fmt.Fprintln(w, err)
 			printSources(w, err)
 			return 1

@@ -57,7 +57,8 @@ func memory(l *clusterpb.Resources, m Machine) (*specs.LinuxMemory, error) {
 	case swap < 0:
 		out.Swap = new(int64(-1))
 	default:
-		// The value is memory plus swap. By default a task must not evade its memory limit by swapping.
+		// The OCI Swap field limits the sum of memory and swap. By default a task must not evade its memory limit by
+		// swapping.
 		out.Swap = new(bytes + swap)
 	}
 	return out, nil

@@ -226,7 +226,7 @@ func TestHostPIDLeftoversExitWithTask(t *testing.T) {
 	if exit := n.wait(t, one.GetId()); exit.Code != 137 {
 		t.Errorf("exit = %+v, want 137", exit)
 	}
-	if err := n.Release(t.Context(), one.GetId()); err != nil { // test cleanup checks for its cgroup
+	if err := n.Release(t.Context(), one.GetId()); err != nil { // test cleanup checks that the cgroup is gone
 		t.Error(err)
 	}
 }

@@ -125,7 +125,9 @@ func (d debugContainer) spec(ctx context.Context) (typeurl.Any, error) {
 	s.Hostname, s.Linux.Sysctl = "", nil // setting these would change the target container
 	s.Linux.Namespaces, s.Linux.UIDMappings, s.Linux.GIDMappings = d.target.Namespaces(), target.Linux.UIDMappings, target.Linux.GIDMappings
 	if s.Process.ApparmorProfile != target.Process.ApparmorProfile {
-		s.Process.ApparmorProfile = "" // the default profile denies ptrace and /proc/1/root across profiles
+		// Run unconfined. The default profile denies ptrace and access to /proc/1/root if the target has a different
+		// profile.
+		s.Process.ApparmorProfile = ""
 	}
 	s.Process.ConsoleSize = consoleSize(d.size)
 	return typeurl.MarshalAny(s)

@@ -61,8 +61,8 @@ type Config struct {
 	Namespace string
 	// Snapshotter creates root file systems; "overlayfs" when empty.
 	Snapshotter string
-	// StateDir stores data that must survive a reboot: hosts files and logs. RunDir stores data that
-	// must not: the logger's pipes.
+	// StateDir stores data that must survive a reboot: hosts files and logs. RunDir stores data that must not survive a
+	// reboot: the logger's pipes.
 	StateDir string
 	RunDir   string
 	// CgroupParent is the cgroup that tasks are put under: a path such as "/muster", or a systemd slice
@@ -197,8 +197,8 @@ func owned(x *Executor, ids []string) []string {
 }
 
 // rootKey returns the snapshot key of a container's root file system. For a standalone container, the key differs from
-// the container's ID. Otherwise a downgrade would lose its files: a release that predates standalone containers removes
-// the snapshot of every ID that is unknown to the managers.
+// the container's ID. Otherwise a downgrade would lose the container's files: a release that predates standalone
+// containers removes the snapshot of every ID that is unknown to the managers.
 func rootKey(containerID string) string {
 	if id.IsStandalone(containerID) {
 		return containerID + "_root"

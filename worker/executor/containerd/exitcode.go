@@ -60,7 +60,8 @@ func (w exitWatcher) isAlive() bool {
 		return false
 	}
 	n, err := unix.Poll([]unix.PollFd{{Fd: int32(w.fd), Events: unix.POLLIN}}, 0)
-	return err != nil || n == 0 // only a readable pidfd proves an exit; a signal interrupts the poll
+	// Only a readable pidfd proves an exit. An error does not, because a signal can interrupt the poll.
+	return err != nil || n == 0
 }
 
 func (w exitWatcher) close() {

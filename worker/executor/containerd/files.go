@@ -78,8 +78,9 @@ func hosts(t *clusterpb.Task) string {
 	return b.String()
 }
 
-// taskResolvConf returns the task's resolv.conf, which normally points to server. A task on the host
-// network uses the host's name servers unless its spec overrides them. node is the host's resolv.conf.
+// taskResolvConf returns the task's resolv.conf, which normally names the server argument as the only name server. A
+// task on the host network uses the host's name servers unless its spec overrides them. The parameter node is the
+// content of the host's resolv.conf.
 func taskResolvConf(t *clusterpb.Task, server, node string) string {
 	dns := t.GetSpec().GetDns()
 	switch {

@@ -9,8 +9,8 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// TestHostNetwork checks that a container in the host network has no network namespace and does
-// not change the host's settings.
+// TestHostNetwork checks that a container in the host network has no network namespace of its own and does not change
+// the host's settings.
 func TestHostNetwork(t *testing.T) {
 	s := &specs.Spec{Linux: &specs.Linux{
 		Namespaces: []specs.LinuxNamespace{{Type: specs.PIDNamespace}, {Type: specs.NetworkNamespace}},

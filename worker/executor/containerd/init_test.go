@@ -25,8 +25,8 @@ func withInit(more ...func(*clusterpb.ContainerSpec)) func(*clusterpb.TaskSpec) 
 	}
 }
 
-// TestInit checks that a task has the same environment, output and exit status with an init as
-// without, except that it is not PID 1.
+// TestInit checks that a task has the same environment, output and exit status with and without an init. The only
+// difference is that, with an init, the task's process is not PID 1.
 func TestInit(t *testing.T) {
 	needs.Runtime(t, "muster-init")
 	n := startNode(t)

@@ -17,8 +17,8 @@ import (
 	"github.com/muster/muster/worker/volumes"
 )
 
-// createMountPoints creates the mount points that runc cannot, because they are inside a read-only mount. It writes only
-// to volumes in the state directory. In any other read-only mount, a missing mount point is an error.
+// createMountPoints creates the mount points that runc cannot create, because they are inside a read-only mount. It
+// writes only to volumes in the state directory. In any other read-only mount, a missing mount point is an error.
 func createMountPoints(store *volumes.Store, own []resolvedMount, all []specs.Mount) error {
 	for _, m := range all {
 		outer := enclosingMount(all, m.Destination)
@@ -44,14 +44,15 @@ func enclosingMount(all []specs.Mount, target string) (destination string) {
 	return destination
 }
 
-// isReadOnlyBind reports whether runc makes all of a mount read-only before it mounts anything inside it.
+// isReadOnlyBind reports whether m is already completely read-only when runc mounts other mounts inside it.
 func (m resolvedMount) isReadOnlyBind() bool {
 	return m.GetImage() != nil ||
 		m.GetReadOnly() && m.GetTmpfs() == nil && m.GetBind().GetRecursion() != clusterpb.BindMount_RECURSION_WRITABLE
 }
 
-// createMountPoint creates a file or directory below dir to mount m on, unless it exists. It does not follow symlinks
-// out of dir. runc resolves such symlinks in the container, and reports any other problem with the path.
+// createMountPoint creates the mount point for m below dir, unless it exists. The mount point is a file or a directory.
+// It does not follow symlinks out of dir. runc resolves such symlinks in the container, and reports any other problem
+// with the path.
 func createMountPoint(dir, name string, m specs.Mount, mayCreate bool) error {
 	root, err := os.OpenRoot(dir)
 	if err != nil {

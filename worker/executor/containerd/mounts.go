@@ -298,7 +298,8 @@ func (m resolvedMount) options(h host, stateDir string) ([]string, error) {
 	options := []string{bind, propagation}
 	switch {
 	case !m.GetReadOnly() && m.GetImage() == nil:
-		return options, nil // "rw" would make a read-only host mount writable
+		// Do not add "rw", because it would make a read-only host mount writable.
+		return options, nil
 	case bind == "bind" || b.GetRecursion() == clusterpb.BindMount_RECURSION_WRITABLE:
 		return append(options, "ro"), nil
 	case h.recursive:

@@ -168,7 +168,8 @@ func testMountsInsideReadOnlyMounts(t *testing.T, n *node) {
 	}
 }
 
-// The image's /root and /tmp belong to root and have the mode 1777.
+// A host directory that backs a volume keeps its owner and mode. It does not inherit them from the image, in which
+// /root and /tmp belong to root and have the mode 1777.
 func testForeignDirectoryKeepsItsOwner(t *testing.T, n *node) {
 	t.Helper()
 	whole, parent := t.TempDir(), t.TempDir()
@@ -188,7 +189,8 @@ func testForeignDirectoryKeepsItsOwner(t *testing.T, n *node) {
 	}
 }
 
-// No kernel can idmap procfs.
+// A task in a user namespace is rejected if one of its mounts cannot be idmapped. The test mounts a file from procfs,
+// which no kernel can idmap.
 func testMountWithoutIdmap(t *testing.T, n *node) {
 	t.Helper()
 	one := task(box, "true", withMounts(bindAt("/a", &clusterpb.BindMount{Source: "/proc/version"})), func(s *clusterpb.TaskSpec) {

@@ -86,8 +86,8 @@ func (x *Executor) Prepare(ctx context.Context, r executor.Request, progress fun
 func (x *Executor) ensureImage(ctx context.Context, r executor.Request, written string, progress func(string)) (*images.Image, error) {
 	name, auth := pod.Pinned(r.Task.GetImages(), written), spec.ImageLogin(pod.Main(r.Task.GetSpec()), written)
 	from := source(r.Sources, name)
-	// If the spec's author chose the digest, drop the tag, because nothing has verified that the two match.
-	// A pull would move the tag to the pulled content, and other services rely on that tag.
+	// If the spec's author chose the digest, drop the tag, because nothing has verified that the tag refers to that
+	// digest. A pull would move the tag to the pulled content, and other services rely on that tag.
 	if ref, err := image.Parse(written); err == nil && ref.IsPinned() {
 		name = ref.Exact()
 	}

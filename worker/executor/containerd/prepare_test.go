@@ -25,9 +25,9 @@ func (a *recordingImages) Ensure(_ context.Context, name string, source images.S
 	return new(images.Image), nil
 }
 
-// TestPinnedSpecCannotMoveTag checks that a spec cannot poison a tag. Otherwise a node would store agent:1 with the
-// digest of a deployer's own image, and a manager would resolve an admin's agent:1 to that image while the registry is
-// unreachable.
+// TestPinnedSpecCannotMoveTag checks that a spec with both a tag and a digest cannot move the tag. Otherwise a deployer
+// could make a node store the deployer's own image as agent:1. While the registry is unreachable, a manager would then
+// resolve agent:1 in an admin's service to that image.
 func TestPinnedSpecCannotMoveTag(t *testing.T) {
 	at := "@sha256:" + strings.Repeat("a", 64)
 	for written, want := range map[string]string{"agent:1": "agent:1" + at, "agent:1" + at: "docker.io/library/agent" + at} {

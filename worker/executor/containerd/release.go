@@ -99,8 +99,8 @@ func deleteProcess(ctx context.Context, x *Executor, taskID string) error {
 			return fmt.Errorf("wait for the process to exit: %w", err)
 		}
 	}
-	// containerd drops its record of a task before the shim has exited. If a daemon shutdown canceled the
-	// delete at that point, an untracked shim would leak.
+	// Do not let ctx cancel the delete. containerd drops its record of a task before the shim has exited. If a daemon
+	// shutdown canceled the delete at that point, an untracked shim would leak.
 	whole, cancel := context.WithTimeout(context.WithoutCancel(ctx), deleteTimeout)
 	defer cancel()
 	err = withRetry(whole, func() error {

@@ -321,7 +321,7 @@ func TestHealth(t *testing.T) {
 	if diff := cmp.Diff(want, got, protocmp.Transform()); diff != "" || err != nil {
 		t.Errorf("HealthCheck: %v, -want +got\n%s", err, diff)
 	}
-	// Give the name to another build. This removes the record of the running image.
+	// Remove the image's record while the task still runs. The health check must not depend on that record.
 	if _, err := n.images.Remove(t.Context(), box, true, nil); err != nil {
 		t.Fatal(err)
 	}

@@ -13,8 +13,8 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// fetchFile returns the template "ID of SERVICE" as the content of each secret or config, except
-// for the script.
+// fetchFile returns the template "ID of SERVICE" as the content of each secret or config, except for the file with the
+// ID "script", which is a shell script.
 func fetchFile(_ context.Context, r *dispatchpb.FetchFileRequest) (*dispatchpb.FetchFileResponse, error) {
 	if r.GetFileId() == "script" {
 		return &dispatchpb.FetchFileResponse{Content: []byte("#!/bin/sh\necho executed\n")}, nil
@@ -22,7 +22,7 @@ func fetchFile(_ context.Context, r *dispatchpb.FetchFileRequest) (*dispatchpb.F
 	return &dispatchpb.FetchFileResponse{Content: []byte(r.GetFileId() + " of {{.Service.Name}}\n")}, nil
 }
 
-// TestSecrets checks from inside a task the content and ownership of its secrets and configs, and
+// TestSecrets inspects a task's secrets and configs from inside the task. It checks their content and ownership, and
 // that they are in memory and read-only.
 func TestSecrets(t *testing.T) {
 	n := startNode(t)

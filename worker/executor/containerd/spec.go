@@ -39,7 +39,7 @@ type specInputs struct {
 	annotations map[string]string
 }
 
-// spec builds the OCI spec. It has no side effects and inspects only devices on the host.
+// spec builds the OCI spec. It has no side effects, and the only host state that it reads is the host's devices.
 func (r specInputs) spec(ctx context.Context) (*specs.Spec, error) {
 	c := pod.Main(r.task.GetSpec())
 	// containerd's defaults need a namespace in the context to derive the cgroup, which is overridden

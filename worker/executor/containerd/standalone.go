@@ -41,11 +41,12 @@ type Container struct {
 
 	// The remaining fields apply to one run.
 
-	// Netns is the path of the network namespace. If it is empty, the task's networks or Network select one.
+	// Netns is the path of the network namespace. If it is empty, the namespace is selected by the task's networks or
+	// by the Network field.
 	Netns string
 	// Network, PID and IPC are the containers whose namespaces this one joins, or nil.
 	Network, PID, IPC *Peer
-	// DirectDNS lists the task's DNS servers in resolv.conf, instead of the embedded resolver.
+	// DirectDNS makes resolv.conf name the task's own DNS servers instead of the embedded resolver.
 	DirectDNS bool
 }
 
@@ -109,7 +110,8 @@ func (s *Standalone) Create(ctx context.Context, c Container) error {
 	if err != nil {
 		return err
 	}
-	// Each start completes the spec. Until then, it has only the fields needed to access the container's files.
+	// The full OCI spec is stored on each start. This initial spec has only the fields needed to access the container's
+	// files.
 	raw, err := typeurl.MarshalAny(&specs.Spec{
 		Version: specs.Version, Root: &specs.Root{Readonly: main.GetReadOnly()}, Mounts: mergeMounts(nil, mounts),
 		Process: &specs.Process{}, Linux: &specs.Linux{},

@@ -48,8 +48,9 @@ func (s *Standalone) StoppedRoot(ctx context.Context, t *clusterpb.Task) (archiv
 	return root, err
 }
 
-// assembleRoot returns a copy of the mount base, with the bind mounts attached. It changes the thread's mount namespace
-// and root directory, so that a symbolic link in a mount's destination cannot escape the container.
+// assembleRoot attaches the bind mounts to the root mount given as base, and returns a copy of the result. It changes
+// the thread's mount namespace and root directory, so that a symbolic link in a mount's destination cannot escape the
+// container.
 func assembleRoot(base *os.File, binds []specs.Mount, readOnly bool) (_ *os.File, err error) {
 	sources := make([]*os.File, len(binds))
 	for i, m := range binds {
@@ -133,8 +134,8 @@ func cloneMount(path string, recursive bool) (*os.File, error) {
 	return os.NewFile(uintptr(fd), path), nil
 }
 
-// forWalking are the mount flags for code that walks a running container's files by path. The container cannot
-// redirect such a walk to the host by replacing a directory with a symbolic link.
+// forWalking are the mount flags for code that walks a running container's files by path. With these flags, the
+// container cannot redirect such a walk to the host by replacing a directory with a symbolic link.
 const forWalking = unix.MS_RDONLY | unix.MS_NODEV | unix.MS_NOSYMFOLLOW
 
 // mountSnapshot returns a detached mount of a snapshot.

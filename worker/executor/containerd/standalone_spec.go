@@ -114,7 +114,7 @@ func (s *Standalone) EtcDir(id string) string {
 // applyRuntime applies the settings that only standalone containers have, except for resource limits and namespaces.
 func applyRuntime(s *specs.Spec, c Container) {
 	r, main := c.Runtime, pod.Main(c.Task.GetSpec())
-	if s.Hostname != "" { // otherwise the container is in the host's UTS namespace
+	if s.Hostname != "" { // an empty hostname means that the container is in the host's UTS namespace
 		s.Domainname = c.DomainName
 	}
 	if r != nil {

@@ -45,7 +45,8 @@ func TestStandaloneKeepsItsFilesAndReportsTheCurrentRun(t *testing.T) {
 	}
 	run(1)
 
-	// The next daemon finds the exited process. That exit was already recorded, so the daemon never reaps it.
+	// Simulate a daemon restart. The new daemon finds the exited process, but never reaps it, because the previous
+	// daemon has already recorded the exit.
 	s = containerd.NewStandalone(ctx, x, n.images)
 	run(2)
 

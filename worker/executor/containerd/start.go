@@ -86,7 +86,7 @@ func (x *Executor) createTask(ctx context.Context, t *clusterpb.Task) error {
 	if err := createProcess(ctx, x, req); err != nil {
 		return err
 	}
-	// The logger has had time to open the pipes while the process was being created.
+	// This wait is usually short, because the logger could open the pipes while the process was being created.
 	if err := hold.Await(ctx, loggerTimeout); err != nil {
 		x.cfg.Log.WarnContext(ctx, "the first output of the task may be lost", "task", t.GetId(), "err", err)
 	}

@@ -42,8 +42,8 @@ func (c *Container) namespace(name string) string {
 	return fmt.Sprintf("/proc/%d/fd/%d/ns/%s", os.Getpid(), c.proc.Fd(), name)
 }
 
-// Namespaces returns the namespaces for a second container that shares all but the mount and cgroup
-// namespaces with this one. They are valid until Close.
+// Namespaces returns the namespaces for a second container that joins this container. It shares every namespace except
+// the mount and cgroup namespaces. The returned paths are valid until Close.
 func (c *Container) Namespaces() (shared []specs.LinuxNamespace) {
 	for _, n := range c.Spec.Linux.Namespaces {
 		switch n.Type {

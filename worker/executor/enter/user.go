@@ -52,7 +52,7 @@ func (c *Container) User(name string) (specs.User, error) {
 	return u, nil
 }
 
-// userNames returns the names of the container's users by id, as far as they can be read.
+// userNames returns the names of the container's users by ID. It omits users that it cannot read.
 func (c *Container) userNames() map[int]string {
 	names := make(map[int]string)
 	if passwd, err := c.accounts("/etc/passwd"); err == nil {

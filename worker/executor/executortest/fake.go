@@ -62,8 +62,8 @@ func New() *Fake {
 	return &Fake{behaviours: make(map[string]Behaviour), tasks: make(map[string]*process)}
 }
 
-// Script sets the behavior of future tasks of an image, named as in their spec. Tasks that are
-// already prepared are not affected.
+// Script sets the behavior of future tasks of an image. The image name must be written as in the tasks' spec. Tasks
+// that are already prepared are not affected.
 func (f *Fake) Script(image string, b Behaviour) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

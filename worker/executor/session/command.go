@@ -203,5 +203,6 @@ func (c *command) Close(ctx context.Context) error {
 	return errors.Join(c.Delete(ctx), os.RemoveAll(c.Dir))
 }
 
-// freeTimeout exceeds the 10 s that a shim waits for pipes that other processes keep open.
+// freeTimeout limits how long freeing a command may take. It exceeds 10 s, because a shim waits that long if other
+// processes keep the command's pipes open.
 const freeTimeout = 15 * time.Second

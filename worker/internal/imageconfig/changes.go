@@ -40,7 +40,8 @@ func Apply(config dockerspec.DockerOCIImageConfig, changes []string) (dockerspec
 
 type editor struct {
 	dockerspec.DockerOCIImageConfig
-	// cmdSet is true after a CMD. ENTRYPOINT resets only an inherited command.
+	// cmdSet is true after a CMD. An ENTRYPOINT clears the command only if cmdSet is false, which means that the
+	// command was inherited.
 	cmdSet bool
 }
 

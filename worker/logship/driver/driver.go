@@ -25,8 +25,8 @@ type Driver interface {
 	Close()
 }
 
-// RejectedError reports that a receiver permanently rejected some lines of a batch. It accepted the
-// others.
+// RejectedError reports that a receiver permanently rejected some lines of a batch. The receiver accepted the other
+// lines.
 type RejectedError struct {
 	Lines  int
 	Reason string
@@ -70,7 +70,8 @@ func (l Line) stream() string {
 	return "stdout"
 }
 
-// severity is syslog's "error" or "informational", as in Docker.
+// severity returns the syslog severity of the line. As in Docker, it is "error" for stderr and "informational" for
+// stdout.
 func (l Line) severity() int {
 	if l.Stderr {
 		return 3
@@ -101,7 +102,7 @@ func (s Source) Details() map[string]string {
 	return details
 }
 
-// tag defaults to the short id, as in Docker.
+// tag returns Tag or, if that is empty, the container's short ID, as in Docker.
 func (s Source) tag() string { return cmp.Or(s.Tag, id.Short(s.ID)) }
 
 // New returns the driver that cfg specifies, without connecting. json-file writes into dir and

@@ -16,7 +16,7 @@ import (
 	"github.com/muster/muster/proto/logdriver"
 )
 
-// maxAck is the size of the largest acknowledgement, in bytes.
+// maxAck is the size of the largest acknowledgment, in bytes.
 const maxAck = 1 << 10
 
 // fluentd sends Docker's records in the "Forward" mode of Fluentd's Forward

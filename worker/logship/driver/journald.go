@@ -16,7 +16,7 @@ import (
 const maxFieldName = 64
 
 // journald sends the same fields as Docker, using https://systemd.io/JOURNAL_NATIVE_PROTOCOL. go-systemd is not used,
-// as its writes cannot be cancelled when journald hangs.
+// because its writes cannot be canceled when journald hangs.
 type journald struct {
 	socket
 	fields map[string]string // common to all entries

@@ -67,7 +67,7 @@ func (o *otlp) Send(ctx context.Context, lines []Line) error {
 		return &StatusError{Reason: reason, RetryAfter: retryafter.Of(header)}
 	}
 	var response collector.ExportLogsServiceResponse
-	_ = proto.Unmarshal(answer, &response) // the status already confirms acceptance
+	_ = proto.Unmarshal(answer, &response) // on error, rely on the successful HTTP status
 	if p := response.GetPartialSuccess(); p.GetRejectedLogRecords() > 0 {
 		return &RejectedError{Lines: int(min(p.GetRejectedLogRecords(), int64(len(lines)))), Reason: p.GetErrorMessage()}
 	}
@@ -79,7 +79,7 @@ func (o *otlp) encode(lines []Line) ([]byte, error) {
 	for i, l := range lines {
 		at := uint64(l.At.UnixNano())
 		attrs := []*common.KeyValue{{Key: "log.iostream", Value: stringValue(l.stream())}}
-		if l.continued() { // as the Collector's container parser marks it
+		if l.continued() { // mark a partial line as the OpenTelemetry Collector's container parser does
 			attrs = append(attrs, &common.KeyValue{Key: "logtag", Value: stringValue("P")})
 		}
 		records[i] = &logs.LogRecord{TimeUnixNano: at, ObservedTimeUnixNano: at, Body: stringValue(string(l.Text)), Attributes: attrs}

@@ -19,8 +19,8 @@ import (
 	"go.opentelemetry.io/otel"
 )
 
-// hostVar names the socket of the Engine API. muster sets it. DOCKER_HOST is not used for this, so that "run -e
-// DOCKER_HOST" and compose files still get the user's value.
+// hostVar is the environment variable in which muster passes the socket of the Engine API. DOCKER_HOST is not used for
+// this, so that "run -e DOCKER_HOST" and compose files still get the user's value.
 const hostVar = "MUSTER_ENGINE_HOST"
 
 // exitBadFlag is Docker's exit status for an invalid flag.

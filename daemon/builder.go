@@ -28,7 +28,7 @@ func (r *runtime) newBuilder() *builder.Service {
 	})
 }
 
-// addBuiltImage names the result of a build, and waits until services can use the names.
+// addBuiltImage tags the result of a build with the given names, and waits until services can use the names.
 func (r *runtime) addBuiltImage(ctx context.Context, target ocispec.Descriptor, names []string, pushed bool) error {
 	if err := images.AddBuilt(ctx, r.images, target, names, pushed); err != nil || pushed {
 		return err

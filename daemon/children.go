@@ -14,8 +14,8 @@ import (
 // series of short-lived containers starts them only once.
 const childLinger = 10 * time.Second
 
-// children runs the logger and the DNS resolver on demand: for a cluster membership, a standalone
-// container or a build. They outlive the daemon as long as there may be containers.
+// children runs the logger and the DNS resolver on demand: for a cluster membership, a standalone container or a build.
+// When the daemon exits, both processes keep running if any container may still exist.
 type children struct {
 	// supervise starts supervising the processes. The stop callback leaves them running.
 	supervise func(ctx context.Context) (stop func(), err error)
@@ -30,7 +30,8 @@ type children struct {
 	idle  *time.Timer // calls stopIdle
 }
 
-// demand keeps the processes running until release is called, once. It does not wait for them to start.
+// demand keeps the processes running until release is called. The caller must call release exactly once. demand does
+// not wait for the processes to start.
 func (c *children) demand(ctx context.Context) (release func(), err error) {
 	ctx = context.WithoutCancel(ctx)
 	c.mu.Lock()

@@ -243,7 +243,7 @@ func isNull(node *yaml.Node) bool { return node.Kind == yaml.ScalarNode && node.
 
 var hostname = regexp.MustCompile(`^[a-zA-Z0-9]([-a-zA-Z0-9._]{0,252}[a-zA-Z0-9])?$`)
 
-// Limits for task log retention. Rotation renames every file.
+// The allowed ranges of --task-log-max-files and --task-log-max-size.
 const (
 	maxLogFiles = 1000
 	minLogSize  = 64 << 10

@@ -33,7 +33,8 @@ func Run(ctx context.Context, cfg Config, version string, installed program.Inst
 	if err := legacy.Migrate(cfg.StateDir, cfg.RunDir, log); err != nil {
 		return err
 	}
-	// listen also locks the run directory, because a socket does not identify its daemon's state directory.
+	// listen also locks the run directory. The lock on the state directory is not enough, because a daemon with another
+	// state directory could use the same socket path.
 	sock, err := listen(cfg.Socket(), log)
 	if err != nil {
 		return err

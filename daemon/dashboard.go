@@ -23,7 +23,7 @@ import (
 type DashboardConfig struct {
 	// Addr is [IP]:PORT; empty for no dashboard.
 	Addr string
-	// CertFile and KeyFile are its certificate; both or neither are set.
+	// CertFile and KeyFile are the dashboard's TLS certificate and key. Set both or neither.
 	CertFile, KeyFile string
 }
 

@@ -49,7 +49,8 @@ func (s *socket) resume(ctx context.Context, held *os.File) error {
 	if addr, ok := name.(*unix.SockaddrUnix); !ok || addr.Name != s.path {
 		return errors.New("the inherited file descriptor is not this socket")
 	}
-	if err := os.Rename(s.parked, s.path); err != nil && !errors.Is(err, fs.ErrNotExist) { // a crashed daemon did not park its socket
+	// The parked file is missing if the previous daemon crashed, because the socket then stayed at s.path.
+	if err := os.Rename(s.parked, s.path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	if hasNoListener(ctx, s.path) {

@@ -61,7 +61,8 @@ func (l *local) ResolveImage(ctx context.Context, r *nodepb.ResolveImageRequest)
 		return resp, err
 	}
 	pinned, _ := image.Parse(resp.GetImage().GetPinned())
-	stored, _ := images.Inspect(ctx, l.runtime.images, pinned.Digest.String()) // another manager may have the image
+	// Ignore the error, because the image may be stored only on another manager.
+	stored, _ := images.Inspect(ctx, l.runtime.images, pinned.Digest.String())
 	if len(stored.GetImages()) == 0 {
 		return resp, nil
 	}

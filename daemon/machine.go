@@ -117,7 +117,8 @@ func (r *runtime) describe(ctx context.Context, given describe.Given) (*clusterp
 	for _, n := range networks {
 		given.Networks = append(given.Networks, n.String())
 	}
-	if plain, encrypted, err := ingress.TaskMTU(underlay); err == nil { // on error, a node condition reports it
+	// An error is ignored here, because it is reported as a node condition.
+	if plain, encrypted, err := ingress.TaskMTU(underlay); err == nil {
 		given.MTU, given.EncryptedMTU = uint32(max(0, plain)), uint32(max(0, encrypted))
 	}
 	return describe.Node(given)
@@ -145,7 +146,7 @@ func (r *runtime) volumeStore() (*volumes.Store, error) {
 	}
 	store := volumes.New(dir)
 	store.Fetch, store.Publish = r.fetch, r.events.Publish
-	_, err := os.Stat(filepath.Join(r.cfg.StateDir, address.SettingsFile)) // only a member has this file
+	_, err := os.Stat(filepath.Join(r.cfg.StateDir, address.SettingsFile)) // exists only on a cluster member
 	volumes.Local{Store: store}.Resume(!errors.Is(err, os.ErrNotExist))
 	return store, nil
 }

@@ -51,9 +51,9 @@ func newFeed(cfg Config, log *slog.Logger) *dnsfeed.Feed {
 
 func resolverSocket(cfg Config) string { return filepath.Join(cfg.RunDir, "resolver", "resolver.sock") }
 
-// newResolver creates the child process that serves DNS for tasks. If the process exits, DNS is down
-// only while a new process starts. A process of another version takes over without losing a query. The
-// takeover is complete when the succeed callback returns.
+// newResolver creates the child process that serves DNS for tasks. If the process exits, DNS is down only while a new
+// process starts. If the running process is of another version, a new process takes over from it without losing a
+// query. The takeover is complete when the succeed callback returns.
 func newResolver(cfg Config, succeed func(ctx context.Context, pid int) error, log *slog.Logger) (*supervise.Child, error) {
 	self, err := os.Executable()
 	if err != nil {

@@ -62,8 +62,8 @@ type runtime struct {
 	events       nodeevents.Log
 	names        *dnsfeed.Feed
 	bridges      *bridge.Manager
-	// engine keeps the standalone containers, and executor and logs serve only those. Each membership
-	// has its own executor and shipper for its tasks.
+	// engine manages the standalone containers. The executor and logs fields serve only those containers. Each cluster
+	// membership has its own executor and log shipper for its tasks.
 	engine   *standalone.Engine
 	executor *containerd.Executor
 	logs     *logship.Shipper
@@ -151,8 +151,8 @@ func newLogger(cfg Config, holds func() (*os.File, error), log *slog.Logger) (*s
 			"--task-log-max-size", strconv.FormatUint(cfg.LogMaxSize, 10),
 			"--task-log-max-files", strconv.FormatUint(uint64(cfg.LogMaxFiles), 10),
 		},
-		// RunDir is unset, so the logger is not restarted if that directory is recreated. It follows the new
-		// pipe directory by itself, and a new process could not read the pipes that were unlinked.
+		// RunDir is unset, so the logger is not restarted if the run directory is recreated. The running logger finds
+		// the new pipe directory automatically, whereas a new logger could not read the old, unlinked pipes.
 		StateDir: cfg.StateDir,
 		LogFile:  filepath.Join(cfg.StateDir, "logger.log"),
 		Log:      log,

@@ -14,7 +14,7 @@ import (
 	"github.com/muster/muster/internal/wait"
 )
 
-// TimeoutStopSec in muster.service is longer than the sum of the two limits.
+// TimeoutStopSec in muster.service is longer than systemdTimeout plus evacuationLimit.
 const (
 	// systemdTimeout limits the query for the host's state. systemd is busiest when it stops all units.
 	systemdTimeout = 30 * time.Second

@@ -27,7 +27,7 @@ type socket struct {
 	log    *slog.Logger
 
 	mu     sync.Mutex
-	dir    *os.File // the locked run directory; nil if another socket holds the lock
+	dir    *os.File // the locked run directory; nil for docker.sock, which relies on the main socket's lock
 	l      *net.UnixListener
 	made   os.FileInfo // l's socket file when it was created
 	closed bool

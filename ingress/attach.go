@@ -144,8 +144,8 @@ func waitForNetworks(ctx context.Context, p *Plane, t Task) ([]tasknet.Route, er
 	}
 }
 
-// waitForEncryption waits until the node can encrypt, if one of the task's networks requires it.
-// Otherwise other nodes could not reach the task.
+// waitForEncryption waits until the node can encrypt, if one of the task's networks requires it. Until the node can
+// encrypt, other nodes cannot reach such a task.
 func waitForEncryption(ctx context.Context, p *Plane, t Task, networks []Network) error {
 	known := desired.NetworksByID(networks)
 	i := slices.IndexFunc(t.Attachments, func(a Attachment) bool { return known[a.Network].Encrypted })

@@ -19,12 +19,13 @@ func TestDrift(t *testing.T) {
 	l.publish(8002, b)
 	l.apply()
 	link := reserved.TaskLink("a")
-	// reload recreates the table from a skeleton that a sed script has edited. The kernel cannot
-	// change these attributes in place. It uses a skeleton because nft cannot parse all of the rules.
+	// reload recreates the table from a skeleton that a sed script has edited. The skeleton is the table without its
+	// rules, because nft cannot parse all of them. The table must be recreated, because the kernel cannot change the
+	// edited attributes in place.
 	reload := func(script string) string {
 		return "rules=$(nft -t list table ip muster | grep -v ' comment ' | sed '" + script + "') && nft delete table ip muster && echo \"$rules\" | nft -f -"
 	}
-	// replaceRule keeps the comment of the rule.
+	// replaceRule replaces a rule with a drop rule that has the same comment.
 	const replaceRule = `rule=$(nft -a list chain ip muster forget | sed -n 's/.*\(comment ".*"\) # \(handle .*\)/\2 drop \1/p') && echo "replace rule ip muster forget $rule" | nft -f -`
 	tests := map[string]struct {
 		harm string
@@ -116,7 +117,8 @@ func TestDetachedTaskIsNotDrift(t *testing.T) {
 	}
 }
 
-// TestLooseFilterIsNotDrift sets the value that udev applies to each new veth on hosts with systemd's defaults.
+// TestLooseFilterIsNotDrift sets rp_filter to 2 (loose) on a task's veth, as udev does for each new veth on hosts with
+// systemd's defaults.
 func TestLooseFilterIsNotDrift(t *testing.T) {
 	l := newLab(t, 1, false)
 	l.apply()

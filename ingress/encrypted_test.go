@@ -143,7 +143,7 @@ func TestEncryptedNetwork(t *testing.T) {
 	}{
 		{"front", l.nodes[0].netns, DefaultVNI, true},
 		{"safe", l.nodes[0].netns, DefaultVNI, false},
-		{"safe", l.client, DefaultVNI + 1, false}, // the node itself blocks such frames
+		{"safe", l.client, DefaultVNI + 1, false}, // sent from the client, because a node would not let it out
 	} {
 		from, to := netip.AddrPortFrom(in(a, tt.network)[0], 4000), netip.AddrPortFrom(in(b, tt.network)[0], 80)
 		l.timeout = 3 * time.Second
@@ -162,7 +162,8 @@ func TestEncryptedNetwork(t *testing.T) {
 		c.Close()
 	}
 
-	l.ip(l.nodes[0].netns, "route add default via %s", l.addr4(1)) // the route for frames if the device is missing
+	// Without the WireGuard device, encrypted frames would take this route in plain text.
+	l.ip(l.nodes[0].netns, "route add default via %s", l.addr4(1))
 	processes[0].Serve(false)
 	wire.seen()
 	l.timeout = time.Second

@@ -115,8 +115,8 @@ func TestStrictReversePathFilter(t *testing.T) {
 	}
 }
 
-// TestIdleFirewallCheckCreatesNoDevices checks that only a change of the rules repeats the probe. The host logs every
-// new device.
+// TestIdleFirewallCheckCreatesNoDevices checks that the probe is repeated only after the rules change. Each probe
+// creates devices, and the host logs every new device.
 func TestIdleFirewallCheckCreatesNoDevices(t *testing.T) {
 	t.Parallel()
 	l := newLab(t, 1, false)

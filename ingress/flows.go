@@ -23,8 +23,8 @@ func (p *Plane) Connections(ctx context.Context, addrs []netip.Addr) (total int,
 	return total, err
 }
 
-// sweepFlows periodically deletes the remaining stale conntrack entries. A packet in flight during
-// a change may create such an entry afterward.
+// sweepFlows periodically deletes the remaining stale conntrack entries. A packet that is in flight during a change may
+// create a stale entry after the change has been cleaned up.
 func sweepFlows(ctx context.Context, p *Plane) {
 	latest := func() *Want { return desired.WithoutNetworks(p.want.Load(), p.tasks.ExcludedNetworks()) }
 	for delay := p.cfg.Resync; ; {

@@ -47,7 +47,8 @@ func TestHeldUntilThereIsAnEndpoint(t *testing.T) {
 	four, six := netip.AddrPortFrom(virtual[0], 80).String(), netip.AddrPortFrom(virtual[1], 80).String()
 
 	for _, tt := range []struct{ from, network, to string }{
-		{l.client, "tcp", "10.77.0.101:8001"}, // first, because TCP retransmits if the queue is not open yet
+		// TCP goes first. The queue may not be open yet, and only TCP retransmits a dropped packet.
+		{l.client, "tcp", "10.77.0.101:8001"},
 		{l.client, "udp", "10.77.0.101:8001"},
 		{l.client, "udp", "[fd77::101]:8001"},
 		{n.netns, "udp", "127.0.0.1:8001"},

@@ -31,9 +31,9 @@ func NearbyNetworks() ([]Nearby, error) {
 // IsBridge reports whether a device belongs to one of the node's bridge networks.
 func IsBridge(device string) bool { return hostnet.IsBridge(device) }
 
-// Overlaps compares task networks with host networks. The first error lists the overlaps that make hosts
-// unreachable. The second error lists the routed networks that contain a task network. This node cannot
-// determine whether any host in such a network uses the overlapping range.
+// Overlaps compares task networks with host networks. The first error lists the overlaps that make hosts unreachable.
+// The second error lists the routed networks that contain a task network. They are reported separately, because this
+// node cannot determine whether any host uses the overlapping range.
 func Overlaps(tasks []netip.Prefix, near []Nearby) (conflicts, wider error) {
 	return hostnet.Overlaps(tasks, near)
 }

@@ -180,9 +180,9 @@ func (p *Plane) Remove(ctx context.Context) error {
 	return errors.Join(p.in(func(k *kernel.Handle) error { return k.Remove() }), p.encryption.Remove())
 }
 
-// Unencrypted returns an error if networks require encryption and this node cannot provide it.
-// Other nodes then cannot reach those networks' local tasks. If all traffic is encrypted, the data
-// plane's Trouble reports this instead.
+// Unencrypted returns an error if networks require encryption and this node cannot provide it. Other nodes then cannot
+// reach this node's tasks in those networks. If all traffic is encrypted, the data plane's Trouble reports this
+// instead.
 func Unencrypted(p *Plane) error {
 	if w := p.want.Load(); w == nil || desired.AllEncrypted(w.Networks) {
 		return nil

@@ -67,7 +67,8 @@ func (p *Plane) prober(w *Want) probe.Prober {
 // Trace diagnoses the connections of this node's tasks.
 type Trace struct{ Plane *Plane }
 
-// inTask calls f in the network namespace of a task. taskID comes from an external caller.
+// inTask calls f in the network namespace of a task. It validates taskID, because the ID comes from an external caller
+// and becomes part of a path.
 func (t Trace) inTask(taskID string, f func() error) error {
 	path := t.Plane.cfg.netns(taskID)
 	if filepath.Base(taskID) != taskID || !namespace.Is(path) {

@@ -18,7 +18,8 @@ func (l *lab) spoof(netns string, from, to netip.AddrPort, data []byte) {
 	l.t.Helper()
 	d := &net.Dialer{LocalAddr: net.UDPAddrFromAddrPort(from), Control: func(_, _ string, c syscall.RawConn) error {
 		return c.Control(func(fd uintptr) {
-			_ = unix.SetsockoptInt(int(fd), unix.SOL_IP, unix.IP_TRANSPARENT, 1) // without it the bind fails
+			// If this call fails, the bind fails too and reports the error.
+			_ = unix.SetsockoptInt(int(fd), unix.SOL_IP, unix.IP_TRANSPARENT, 1)
 		})
 	}}
 	c, err := l.dialBy(d, netns, "udp", to.String())
@@ -49,7 +50,7 @@ func TestSpoofedRepliesAreDropped(t *testing.T) {
 	l.apply()
 	a, b, other := l.task(0, "a", "front"), l.task(1, "b", "front"), l.task(0, "other", "back")
 	l.apply()
-	l.serveOn(l.netnsOf(b), "b", 81) // a port that is free in the other task
+	l.serveOn(l.netnsOf(b), "b", 81) // not 80, because the spoofing task must bind the same port
 	for i, on := range []func(int) netip.Addr{l.addr4, l.addr6} {
 		client, server := netip.AddrPortFrom(in(a, "front")[i], 4000), netip.AddrPortFrom(in(b, "front")[i], 81)
 		l.ip(node, "route add default via %s", on(1))

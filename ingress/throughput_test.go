@@ -75,7 +75,7 @@ func (s stream) measure(l *lab) float64 {
 		l.t.Fatal(err)
 	}
 	defer func() { _, _ = server.Process.Kill(), server.Wait() }()
-	if _, err := bufio.NewReader(out).ReadString('\n'); err != nil { // it prints once it listens
+	if _, err := bufio.NewReader(out).ReadString('\n'); err != nil { // iperf3 prints a line when it is listening
 		l.t.Fatalf("start iperf3: %v", err)
 	}
 	var report struct {

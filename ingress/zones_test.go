@@ -90,7 +90,7 @@ func TestSameSourcePortThroughAllNodes(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			l := newLab(t, 3, v6)
 			l.apply()
-			a := l.task(1, "a") // so that node 2 also gets the client's packets directly
+			a := l.task(1, "a") // the client connects through all nodes, including this task's own node
 			l.publish(8001, a)
 			l.apply()
 			var conns []net.Conn

@@ -143,11 +143,13 @@ func (r *Recorder) record(ctx context.Context, o outcome) {
 		return
 	}
 	rec := r.newRecord(who, o, result, err)
-	if intent != "" && result == audit.Denied && !rule.Stream { // a stream, such as logs, is the action and not a lookup
+	// Record a denied lookup as the action that it was made for. A stream, such as logs, is itself the action.
+	if intent != "" && result == audit.Denied && !rule.Stream {
 		rec.Call.Method = path.Base(intent)
 	}
 	r.Log.add(name, rec)
-	// Reports cause writes on the managers, so skip unauthenticated clients, nodes and users' typos.
+	// Each report causes a write on the managers. So do not report calls by unauthenticated clients or by nodes, or
+	// failures other than denials, such as a user's typo.
 	byHand := p.Kind == call.Local || p.Kind == call.Person || rule.Permission != "" && result != audit.Denied
 	if byHand && (name == calls || name == refusals && result == audit.Denied) {
 		r.cluster.Report(audit.ToNote(rec))
@@ -187,12 +189,13 @@ func seriesOf(p call.Principal, result string, started bool) string {
 	switch known := isKnown(p); {
 	case !known && result != audit.OK:
 		return strangers
-	case !known, p.Kind == call.Worker: // an unknown caller succeeded, so it joined with a token
+	case !known, p.Kind == call.Worker: // an unauthenticated caller can succeed only by joining with a token
 		return workers
 	case result == audit.OK, started:
 		return calls
 	case result == audit.Unknown && p.Kind != call.Manager:
-		// Do not use refusals: a caller could exhaust its rate limit there, then disconnect early to avoid a record.
+		// Do not use the refusals series, which is rate-limited. A caller could use up its limit and then disconnect
+		// early from a call, so that the call would never be recorded.
 		return calls
 	}
 	return refusals

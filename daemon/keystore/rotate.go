@@ -17,10 +17,10 @@ type Policy struct {
 	Seal bool
 	// UnlockKey locks the keys; empty for none.
 	UnlockKey string
-	// Version is the version of the cluster secrets that contain UnlockKey. A policy with a lower
-	// version than the previous policy is ignored, because a manager sees all past keys again while it
-	// replays its log. On a worker, Version is 0, which resets the stored version. The reset is needed
-	// because a cluster restored from a backup may promote the worker with a lower version.
+	// Version is the version of the cluster secrets that contain UnlockKey. A policy with a lower version than the
+	// previous policy is ignored, because a manager sees all past keys again while it replays its log. On a worker,
+	// Version is 0, which resets the stored version. The reset is needed because the cluster's version goes down after
+	// a restore from a backup. If the worker were promoted later, it would otherwise ignore the policy.
 	Version uint64
 }
 

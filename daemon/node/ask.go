@@ -19,9 +19,9 @@ import (
 // managers returns the control addresses of the currently known managers.
 func (m *member) managers() []string { return m.gossip.managers() }
 
-// ask sends a call to a manager. While none is available, for example during an election, it
-// retries with the next manager until ctx is done. It uses managers other than this node if there
-// are any, because these calls must not depend on this node.
+// ask sends a call to a manager. While none is available, for example during an election, it retries with the next
+// manager until ctx is done. It uses managers other than this node if there are any, because these calls must work even
+// if this node's own manager does not.
 func (m *member) ask(ctx context.Context, call func(context.Context, *grpc.ClientConn) error) error {
 	return m.connect.AskAny(ctx, m.otherManagers, call)
 }
@@ -57,7 +57,7 @@ const inventoryTimeout = 5 * time.Second
 func ImageUsers(ctx context.Context, n *Node, r *dispatchpb.FindImageUsersRequest) (users *dispatchpb.FindImageUsersResponse, err error) {
 	m := n.member.Load()
 	if m == nil {
-		return nil, n.halted.err() // the nil response means that the image is unused
+		return nil, n.halted.err() // unless the node is halted, nil means that the image is unused
 	}
 	err = queryInventory(ctx, m, inventoryTimeout, func(ctx context.Context, c dispatchpb.InventoryServiceClient) (err error) {
 		users, err = c.FindImageUsers(ctx, r)

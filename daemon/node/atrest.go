@@ -173,7 +173,7 @@ func (h *halted) refuse(ctx context.Context) error {
 		backuppb.StaleBackupService_CreateStaleBackup_FullMethodName:
 		return nil
 	case recoverypb.RecoveryService_Recover_FullMethodName:
-		// Add a warning, because following only the advice in err could destroy the last copy of the state.
+		// Add a warning, because the remedy that err suggests could destroy the last copy of the state.
 		if err := h.err(); err != nil && !call.IsLocked(err) {
 			return fmt.Errorf(`%w; if it has the latest cluster state, first save it with "muster swarm backup --stale", for "muster swarm restore"`, err)
 		}

@@ -28,8 +28,8 @@ func copyError(s address.Settings, id mtls.Identity) error {
 	return fmt.Errorf("node %s is another host, at %s: %w", id.NodeID, s.Advertise, errCopy)
 }
 
-// originalResponds reports whether this host is missing the node's address and the host at that
-// address authenticates as the node.
+// originalResponds reports whether another host is the original node. That is the case if this host does not have the
+// node's address, and the host at that address authenticates as the node.
 func originalResponds(ctx context.Context, n *Node, s address.Settings, credentials *mtls.Credentials) bool {
 	if h, err := n.cfg.Network.Host(); err != nil || !h.Lost(s) {
 		return false

@@ -41,7 +41,7 @@ func (n *Node) leave(ctx context.Context, force bool) error {
 	if m == nil {
 		return call.WithReason(fmt.Errorf("this node is in no cluster: %w", errdefs.ErrFailedPrecondition), call.ReasonNoCluster)
 	}
-	warnings, _ := volumeWarnings(n) // for callers without a preview, such as Docker's CLI
+	warnings, _ := volumeWarnings(n) // for clients that do not call PreviewLeave, such as Docker's CLI
 	if err := n.prepareLeave(ctx, m, force); err != nil {
 		return err
 	}

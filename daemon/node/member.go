@@ -74,7 +74,7 @@ type member struct {
 	ended  chan error
 }
 
-// startMember starts this node as a member. If f is not nil, it bootstraps a new cluster and is the
+// startMember starts this node as a member. If f is not nil, startMember bootstraps a new cluster, and the node is the
 // leader on return. ctx applies only to startup: the member runs until stop is called.
 func (n *Node) startMember(ctx context.Context, s address.Settings, credentials *mtls.Credentials, f *founding.Founding) (*member, error) {
 	m := &member{node: n, log: n.log, settings: s, holder: &mtls.Holder{}, renew: wait.NewSignal(), ended: make(chan error, 1)}
@@ -293,8 +293,8 @@ func (m *member) requestVoterRole(ctx context.Context, managers func() []string)
 	return nil
 }
 
-// registrationTimeout limits how long a new member waits for its first session. It allows for an
-// election, and for the lease of a former node with the same address to expire.
+// registrationTimeout limits how long a new member waits for its first session. It is long enough for an election to
+// finish, and for the lease of a former node with the same address to expire.
 const registrationTimeout = 20 * time.Second
 
 // awaitRegistration returns an error if the leader does not accept this node as a worker.

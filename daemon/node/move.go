@@ -18,8 +18,8 @@ import (
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
 
-// move changes the member's advertised address to another address of its host. Tasks and their
-// connections survive, as across a daemon restart. On failure the member is unchanged.
+// move changes the member's advertised address to another address of its host. Tasks and their connections survive, as
+// they do across a daemon restart. On failure the member is unchanged.
 func move(ctx context.Context, n *Node, r *nodepb.MoveNodeRequest) (*nodepb.MoveNodeResponse, error) {
 	end, err := n.begin(ctx)
 	if err != nil {
@@ -94,7 +94,8 @@ func startAtNewAddress(ctx context.Context, n *Node, s address.Settings, credent
 		return nil, err
 	}
 	if m.manager != nil {
-		// Any manager may be or become the leader. A single manager needs a moment to elect itself.
+		// Try all managers, including this node, because any of them may be or become the leader. If this node is the
+		// only manager, it first needs a moment to elect itself.
 		err = m.requestVoterRole(ctx, func() []string { return s.Managers })
 	}
 	if err == nil {
@@ -157,8 +158,8 @@ func (w *addressWatch) successor(m *member) (none netip.Addr) {
 	return next
 }
 
-// canAnnounce reports whether there is a leader to notify of a move. Without a leader, moving a manager
-// would block its local socket just when an operator needs it.
+// canAnnounce reports whether there is a leader to notify of a move. A manager that moved without a leader would block
+// its local socket while it waits, just when an operator needs that socket.
 func canAnnounce(ctx context.Context, m *member) bool {
 	if m.store == nil || m.store.IsLeader() {
 		return true

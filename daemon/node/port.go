@@ -47,7 +47,8 @@ func (m controlPort) effectiveRole(nodeID string, kind call.Callers) (call.Calle
 	return kind, nil
 }
 
-// recoveryPeerRole is like effectiveRole, for SurvivorService, which an unknown manager may call.
+// recoveryPeerRole is like effectiveRole, but for SurvivorService. That service also accepts calls from a manager that
+// this node has no record of.
 func (m controlPort) recoveryPeerRole(nodeID string, kind call.Callers) (call.Callers, error) {
 	if m.manager != nil {
 		return m.manager.SurvivorStanding(nodeID, kind)
@@ -93,7 +94,7 @@ func (m controlPort) checkPeer(cs tls.ConnectionState) error {
 	return m.tlsSettings().Stands(cs)
 }
 
-// isNode reports whether another node advertises that IP address.
+// isNode reports whether another node advertises the given IP address.
 func (m controlPort) isNode(ip string) bool {
 	_, peers := m.gossip.last()
 	return slices.ContainsFunc(peers, func(addr string) bool { return call.Host(addr) == ip })
@@ -162,7 +163,8 @@ func (m controlPort) server(limits []grpc.ServerOption) *grpc.Server {
 		m.fence.ServerOption(),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 5 * time.Second, PermitWithoutStream: true}),
 		grpc.ForceServerCodecV2(forward.Codec()),
-		grpc.UnknownServiceHandler(route(m.member, errdefs.ErrNotImplemented)), // lets a joining node recognize a worker
+		// The error kind lets a joining node detect that it has contacted a worker instead of a manager.
+		grpc.UnknownServiceHandler(route(m.member, errdefs.ErrNotImplemented)),
 	)
 	s := legacy.NewServer(listen.ServerCredentials(), opts...)
 	nodepb.RegisterPeerServiceServer(s, m.node.cfg.Content)

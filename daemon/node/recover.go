@@ -166,9 +166,11 @@ type recoveryOptions interface {
 	GetForce() bool
 }
 
-// preview plans a recovery. It returns an error if the plan is rejected, except for a dry run or a forced recovery.
+// preview plans a recovery. If the plan is rejected, preview returns an error, unless the request is a dry run or is
+// forced.
 func (r recoverer) preview(ctx context.Context, st *state.State, c recovery.Case, dial recovery.Dial, how recoveryOptions) (recovery.Plan, error) {
-	if ctx.Err() != nil { // nodes that did not respond to a canceled survey may still be up
+	if ctx.Err() != nil {
+		// The survey was cut short, so nodes that did not respond to it may still be up.
 		return recovery.Plan{}, context.Cause(ctx)
 	}
 	plan, err := recovery.Decide(st, c)
@@ -320,7 +322,7 @@ func (r recoverer) restore(ctx context.Context, head *state.State, archive io.Re
 		return resp, err
 	}
 	err = n.become(ctx, s, credentials, origin{
-		format:    format.Second, // the recovery raises the format at least this far
+		format:    format.Second, // a restored cluster has at least this state format
 		unlockKey: st.Secrets().GetUnlockKey(),
 		restore:   func() error { return r.write(ctx, c, st) },
 	})

@@ -15,7 +15,7 @@ import (
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
 
-// renewer keeps the certificate valid.
+// renewer returns the component that keeps the node's certificate valid.
 func (m *member) renewer() *mtls.Renewer {
 	return &mtls.Renewer{
 		Holder:      m.holder,
@@ -36,7 +36,9 @@ func (m *member) requestCertificate(ctx context.Context, csr []byte) (resp *capb
 		if m.manager == nil {
 			return nil, cmp.Or(skew, errors.New("managers accept only a valid certificate"))
 		}
-		if skew != nil { // only log it: an unauthenticated response must not lock a manager out
+		if skew != nil {
+			// Only log the skew. It comes from an unauthenticated response, which must not be able to block the
+			// renewal.
 			m.log.ErrorContext(ctx, "this manager's certificate is not valid according to its clock", "err", skew)
 		}
 		return m.manager.Reissue(ctx, csr)

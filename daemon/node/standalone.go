@@ -98,7 +98,7 @@ func routeWithoutMember(ctx context.Context, n *Node) grpc.StreamHandler {
 	if n.standalone == nil || !mayBeStandalone(ctx) {
 		return reject
 	}
-	// The node has no ID now, but the caller may use the ID that it had.
+	// The node has no ID now, but the caller may address it by its former ID. Treat any target as this node.
 	return forward.Relay{Self: call.Target(ctx), Select: func(request proto.Message) (*grpc.ClientConn, error) {
 		switch request.(type) {
 		case *containerspb.ListContainersRequest, *containerspb.LocateContainerRequest, *insidepb.FindContainerRequest:

@@ -54,7 +54,7 @@ func (c *Config) prepare(from origin) error {
 // because the state may be the only copy.
 func (c *Config) checkNoOrphanedState() error {
 	if _, err := os.Stat(c.unfinishedFile()); err == nil {
-		return nil // the unfinished member never had an identity
+		return nil // an interrupted bootstrap, join or restore had no identity to lose
 	}
 	settings := filepath.Join(c.StateDir, address.SettingsFile)
 	for _, path := range []string{settings, c.raftDir()} {

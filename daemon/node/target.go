@@ -56,7 +56,8 @@ func route(m *member, kind error) grpc.StreamHandler {
 		if n, ok := m.store.State().Node(nodeID); ok {
 			return n, nil
 		}
-		for _, peer := range m.store.Members() { // after a restart without a quorum, only raft has the members
+		// After a restart without a quorum, the state may be empty. Fall back to raft's member list.
+		for _, peer := range m.store.Members() {
 			if peer.ID == nodeID {
 				return &clusterpb.Node{Description: &clusterpb.NodeDescription{Hostname: nodeID, ControlAddr: peer.Addr}}, nil
 			}

@@ -50,7 +50,7 @@ func (c *Conn) Each(f Filter, do func(*Flow)) error {
 		}
 		err = c.list(attributes, q.family, matching)
 		if errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.EINVAL) {
-			// The kernel supports filters, but not this one. The other queries would fail too, so list all
+			// The kernel supports filters, but rejects this filter. The remaining queries would fail too, so list all
 			// flows.
 			return c.list(nil, unix.AF_UNSPEC, matching)
 		}

@@ -204,7 +204,7 @@ func (n *node) link(one, other string) {
 		n.Fatal(err)
 	}
 	defer f.Close()
-	// The ip command would need a namespace name or a PID.
+	// Move v1 through netlink, because the ip command needs a namespace name or a PID instead of a path.
 	err = namespace.In(one, func() error {
 		link, err := netlink.LinkByName("v1")
 		if err != nil {

@@ -48,8 +48,8 @@ func (f *Feed) Probe(ctx context.Context) []string {
 	return lines
 }
 
-// diagnose lists the problems that keep tasks from looking up names, and sends test queries from
-// some tasks.
+// diagnose lists the problems that keep tasks from looking up names, and sends test queries from some tasks. The asked
+// argument is the maximum number of those tasks.
 func (f *Feed) diagnose(ctx context.Context, asked int) (lines []string) {
 	f.mu.Lock()
 	table, told, connected, reason, trouble := f.table, f.told, f.conn != nil, f.reason, f.lastStatus.Trouble

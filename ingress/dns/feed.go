@@ -101,7 +101,7 @@ func (f *Feed) Succeed(ctx context.Context, pid int) error {
 	f.mu.Lock()
 	f.wanted = pid
 	if f.conn != nil && f.ready != pid {
-		_ = f.conn.Close() // it may be connected to another process
+		_ = f.conn.Close() // the connection may be to the previous resolver
 	}
 	f.wake()
 	f.mu.Unlock()

@@ -19,7 +19,7 @@ import (
 // 127.0.0.11:53 to our listening port, and restores port 53 on responses. It rewrites ports
 // statelessly, so it does not enable connection tracking for the task's other packets.
 //
-// Without it, we would have to bind port 53. A task that serves DNS on all addresses, as most DNS
+// Without the table, the resolver would have to bind port 53. A task that serves DNS on all addresses, as most DNS
 // servers do, could then not start.
 const redirectTable = "muster_dns"
 

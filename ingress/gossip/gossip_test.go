@@ -171,7 +171,7 @@ func TestKeyRotation(t *testing.T) {
 				if err := g.SetKeys(keys); err != nil {
 					t.Fatal(err)
 				}
-				for range 50 { // some probes with only one node rotated
+				for range 50 { // let probes run while only one node has rotated its keys
 					time.Sleep(100 * time.Millisecond)
 					if formatView(a) != "a alive, b alive" || formatView(b) != "a alive, b alive" {
 						t.Fatalf("while rotating a sees %q, b sees %q", formatView(a), formatView(b))

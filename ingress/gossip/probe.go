@@ -12,7 +12,7 @@ import (
 
 const (
 	probeTimeout = 2 * time.Second
-	// probePings is the number of pings that must be lost. Each times out after 500 ms.
+	// probePings is the number of pings that must be lost before UDP counts as blocked. Each times out after 500 ms.
 	probePings = 3
 	// maxConcurrentProbes limits the seeds that are probed concurrently.
 	maxConcurrentProbes = 64

@@ -11,12 +11,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// timeWait is the sysctl that limits the number of TIME_WAIT sockets. It is set to zero for tasks, because
-// a client may reuse a source port within a minute to connect through a different node. The second
-// connection would hit the TIME_WAIT socket of the first, whose TCP timestamps came from another clock. The
-// client would then get no response for a second or more. This affected 3% of connections for a client that
-// sent 2,000 requests per second to three nodes. TIME_WAIT protects against late packets, but the nodes'
-// connection tracking already filters those.
+// timeWait is the sysctl that limits the number of TIME_WAIT sockets. It is set to zero for tasks. A client may reuse a
+// source port within a minute to connect through a different node. The second connection would otherwise hit the
+// TIME_WAIT socket of the first, whose TCP timestamps came from another clock. The client would then get no response
+// for a second or more. This affected 3% of connections for a client that sent 2,000 requests per second to three
+// nodes. TIME_WAIT protects against late packets, but the nodes' connection tracking already filters those.
 const timeWait = "/proc/sys/net/ipv4/tcp_max_tw_buckets"
 
 // Create creates a network namespace and bind-mounts it at path, creating the directory if

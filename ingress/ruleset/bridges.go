@@ -103,8 +103,8 @@ func guardLoopback(f family) []Rule {
 	}
 }
 
-// publishContainers applies DNAT to connections to published ports. The parameter only holds additional conditions that
-// a packet must match.
+// publishContainers applies DNAT to connections to published ports. A packet must also match the conditions in the
+// "only" argument.
 func publishContainers(f family, only []expr.Any) []Rule {
 	dnat := &expr.NAT{Type: expr.NATTypeDestNAT, Family: uint32(f.nft), RegAddrMin: reg(0), RegProtoMin: reg(f.portReg)}
 	return []Rule{
@@ -128,7 +128,7 @@ func forwardBridges(f family, bridges []Bridge) []Rule {
 		}
 	}
 	return slices.Concat([]Rule{rule(f.nft, "known connections", ctAny(expr.CtKeySTATE, ctEstablished|ctRelated), accept)}, within, internal, []Rule{
-		// Such a segment is not translated, so its receiver would reset the connection; see dropInvalid.
+		// An out-of-window segment is not translated, so its receiver would reset the connection; see dropInvalid.
 		rule(f.nft, "out of its connection's window", ctAny(expr.CtKeySTATE, ctInvalid), fromBridges(), l4proto(unix.IPPROTO_TCP), counter(), drop),
 		rule(f.nft, "published", ctAny(expr.CtKeySTATUS, ctDNAT), accept),
 		rule(f.nft, "in no network together", fromBridges(), toBridges(), f.prohibit()),
@@ -154,9 +154,9 @@ func outboundBridges(f family, bridges []Bridge) (rules []Rule) {
 	return rules
 }
 
-// dropFramesFromBridges keeps containers in bridge networks out of the overlay. Their frames would be
-// masqueraded with this node's address, which other nodes trust, or could have a node's address as
-// their source.
+// dropFramesFromBridges keeps containers in bridge networks out of the overlay. Other nodes trust a VXLAN frame whose
+// source is a node's address. A container's frame could get such a source in two ways: this node masquerades it, or the
+// container uses a node's address itself.
 func dropFramesFromBridges(f family, n Names) (rules []Rule) {
 	for _, dst := range []bool{true, false} {
 		rules = append(rules, rule(f.nft, "frames do not come from containers", toPort(n.VXLANPort), fromBridges(),

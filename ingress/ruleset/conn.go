@@ -147,8 +147,8 @@ func open() (*nftables.Conn, error) {
 	return c, nil
 }
 
-// bigBuffers forces the socket's buffers beyond the system's limit, which
-// needs CAP_NET_ADMIN, as nftables does anyway.
+// bigBuffers forces the socket's buffers beyond the system's limit. That needs CAP_NET_ADMIN, which nftables requires
+// anyway.
 func bigBuffers(c *netlink.Conn) error {
 	raw, err := c.SyscallConn()
 	if err != nil {

@@ -12,9 +12,9 @@ type Changes struct {
 	// Rebuild, if set, describes a structural difference in chains, rules or sets. The whole table is
 	// then replaced in one transaction.
 	Rebuild string
-	// Create is true if there is no table to replace. Deleting a table costs 10 ms.
+	// Create is true if there is no table to replace. The rebuild then skips the deletion, which costs 10 ms.
 	Create bool
-	// Otherwise only balancers and elements differ.
+	// If Rebuild is empty, only balancers and elements differ.
 	AddChains, DelChains []string
 	AddElements          map[string]map[Element]string
 	DelElements          map[string]map[Element]string

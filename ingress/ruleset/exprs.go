@@ -157,10 +157,9 @@ func hasEndpoint() []expr.Any {
 	return append([]expr.Any{&expr.Immediate{Register: reg(2), Data: native(0)}}, inMap(Endpoints)...)
 }
 
-// inMap matches if the register contents are a key of the map. No value in the map may start with
-// four zero bytes. Linux 5.10 does not accept a map in a set lookup, so the value is loaded. It is
-// also compared, because "nft list" omits a lookup whose value is unused and the rule would appear
-// to match all packets.
+// inMap matches if the register contents are a key of the map. No value in the map may start with four zero bytes.
+// Linux 5.10 does not accept a map in a set lookup, so inMap loads the value instead. It also checks that the value is
+// not zero. Otherwise "nft list" would omit the lookup as unused, and the rule would appear to match all packets.
 func inMap(set string) []expr.Any { return []expr.Any{pick(set), match(expr.CmpOpNeq, native(0))} }
 
 // pick looks up the register contents in the map and replaces them with the value.

@@ -68,8 +68,8 @@ func CheckQueue() error {
 	return err
 }
 
-// queueExpr probes which queue expression the kernel supports: the native nftables one or the
-// iptables target. Some virtual machine kernels have only the latter.
+// queueExpr probes which queue expression the kernel supports: the native nftables expression or the iptables target.
+// Some virtual machine kernels have only the iptables target.
 func queueExpr() (e expr.Any, err error) {
 	info := make(xt.Unknown, 8) // struct xt_NFQ_info, aligned
 	binary.NativeEndian.PutUint16(info, HoldQueue)

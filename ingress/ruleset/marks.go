@@ -31,8 +31,8 @@ func markReversePath(f family, n Names) Rule {
 	return rule(f.nft, "the reverse path is through the sender", iif(n.Overlay), []expr.Any{sourceMAC(), pick(Origin)}, setMark())
 }
 
-// markOrigin records in the connection mark which node a connection arrived through, or which node
-// a task is connecting to. An address that this node also has is treated as local.
+// markOrigin records in the connection mark which node a connection arrived through, or which node a task is connecting
+// to. If this node also has the destination address, a task's connection stays local and is not marked.
 func markOrigin(f family, n Names) []Rule {
 	noteMark := &expr.Ct{Key: expr.CtKeyMARK, SourceRegister: true, Register: reg(0)}
 	return []Rule{

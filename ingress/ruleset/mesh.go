@@ -68,7 +68,7 @@ const (
 	VirtualEndpoints = "virtual_endpoints" // VIP . slot → task address
 	Together         = "together"          // source . destination, when both are in the same network
 	Guarded          = "guarded"           // local task with restricted callers → jump to the caller check
-	Callers          = "callers"           // such a task . caller . protocol . port; 0 . 0 for all ports
+	Callers          = "callers"           // guarded task . caller . protocol . port; 0 . 0 for all ports
 	Confined         = "confined"          // addresses of local tasks without external access
 	Targets          = "targets"           // address . protocol . port on which local tasks serve published ports
 	Homes            = "homes"             // MAC of a node's VXLAN device . address of the node or one of its tasks
@@ -192,18 +192,18 @@ func publish(f family, n Names) []Rule {
 	return slices.Concat([]Rule{ports}, publishVirtual(f, n), rejectUnassigned(f, n))
 }
 
-// rejectUnassigned rejects packets from tasks to an unassigned cluster address. The kernel's routes
-// would also report the address as unreachable, but only intermittently, so clients would hang. The
-// kernel rate-limits ICMP messages, but not TCP resets.
+// rejectUnassigned rejects packets from tasks to an unassigned cluster address. The kernel's routes would also report
+// the address as unreachable, but the kernel rate-limits those ICMP messages, so some clients would hang. These rules
+// use TCP resets, which are not rate-limited.
 func rejectUnassigned(f family, n Names) []Rule {
 	return rejectNoEndpoint(f, iif(n.Tasks), []expr.Any{f.addr(true, 0), in(Subnets, false)}, []expr.Any{
 		&expr.Fib{Register: reg(0), FlagDADDR: true, ResultOIF: true}, match(expr.CmpOpEq, native(0)),
 	})
 }
 
-// publishLocal is like publish for the node's own processes. ::1 is excluded: the kernel does not
-// send packets from ::1 to another interface, so the connection would hang. When it is rejected
-// instead, clients of localhost fall back to 127.0.0.1.
+// publishLocal is like publish for the node's own processes. ::1 is excluded: the kernel does not send packets from ::1
+// to another interface, so the connection would hang. The untranslated connection is refused instead, and clients of
+// localhost fall back to 127.0.0.1.
 func publishLocal(f family) []Rule {
 	return []Rule{rule(f.nft, "published ports, from this node", notLoopback(f), toLocal(), port(), []expr.Any{jumpTo(Ports)})}
 }

@@ -26,8 +26,8 @@ func (t *transaction) add(kind uint16, flags netlink.HeaderFlags, fill func(*net
 	t.messages = append(t.messages, m)
 }
 
-// commit sends all messages. Only the last one requests an acknowledgment. Errors are always
-// reported, and they arrive first.
+// commit sends all messages. Only the last one requests an acknowledgment. The kernel reports errors for all messages
+// anyway, and sends them before that acknowledgment.
 func (t *transaction) commit() error {
 	if t.err != nil {
 		return t.err

@@ -43,9 +43,9 @@ func virtualBalancerName(a netip.Addr, endpoints int) string {
 	return fmt.Sprintf("v%d_%d", endpoints, b[len(b)-1]%shards)
 }
 
-// publishVirtual translates VIPs for local tasks. For a VIP, the balancer chain gives the final
-// verdict. The exception is a balancer that is newer than the packet: it has no rules yet, and the
-// packet falls through; see dropUntranslated.
+// publishVirtual translates VIPs for local tasks. For a VIP, the balancer chain gives the final verdict. The exception
+// is a balancer that was added while the packet was being processed. The packet sees no rules in that balancer and
+// falls through; see dropUntranslated.
 func publishVirtual(f family, n Names) []Rule {
 	return []Rule{
 		rule(f.nft, "virtual addresses", iif(n.Tasks), []expr.Any{f.addr(true, 0), jumpTo(Virtual)}),

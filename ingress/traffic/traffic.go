@@ -1,6 +1,6 @@
-// Package traffic measures the traffic to a node's tasks. Open connections are counted in
-// conntrack. Conntrack drops most short connections immediately, so an nftables table records when
-// the last one started. The table is created on the first measurement.
+// Package traffic measures the traffic to a node's tasks. Open connections are counted in conntrack. Conntrack deletes
+// the entries of most short connections immediately, so an nftables table records when the last connection started. The
+// table is created on the first measurement.
 package traffic
 
 import (
@@ -31,8 +31,8 @@ type Traffic struct {
 type Meter struct {
 	census    *census.Census[Traffic]
 	taskLinks string
-	// madeAt is when this process last created a table. The table has no data from before that time.
-	// It is guarded by the census.
+	// madeAt is when this process last created a table. The table has no data from before that time. Only counts use
+	// this field, and the census runs one count at a time.
 	madeAt time.Time
 }
 

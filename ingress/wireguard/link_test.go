@@ -170,7 +170,7 @@ func TestLink(t *testing.T) {
 		t.Errorf("without a daemon: %v", err)
 	}
 	a.Link = wireguard.New(a.cfg)
-	a.run()() // it has no desired state yet
+	a.run()() // start and stop a link that has no desired state yet
 	if err := a.call(b.addr, time.Second); err != nil {
 		t.Errorf("with a daemon that waits for managers: %v", err)
 	}

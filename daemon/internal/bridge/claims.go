@@ -9,8 +9,8 @@ import (
 	"github.com/muster/muster/ingress"
 )
 
-// widestRoute is the shortest prefix that counts as a network. VPNs replace the default route with routes that have
-// shorter prefixes, such as 128.0.0.0/1.
+// widestRoute is the shortest prefix that counts as a network. Routes with a shorter prefix are ignored, because VPNs
+// use routes such as 128.0.0.0/1 in place of the default route.
 const widestRoute = 8
 
 // claim is an address range that is in use.
@@ -32,8 +32,8 @@ func hostClaims() (claims []claim, err error) {
 	return claims, err
 }
 
-// foreignClaims returns the networks of the cluster and of the host. cluster may be nil. It omits the cluster's
-// network with the ID self, which is moving to the node.
+// foreignClaims returns the networks of the cluster and of the host. cluster may be nil. It omits the cluster's network
+// with the ID self, because that network is being converted to a bridge network of this node.
 func foreignClaims(cluster *ingress.Want, self string) ([]claim, error) {
 	claims, err := hostClaims()
 	if cluster != nil {
@@ -50,7 +50,8 @@ func foreignClaims(cluster *ingress.Want, self string) ([]claim, error) {
 }
 
 // checkOverlap returns an error if a network would make addresses of a claim unreachable. If several claims overlap,
-// the error names the last one. It therefore names the network that owns a bridge instead of the bridge's device.
+// the error names the last one. An existing bridge is claimed first as a host device and then as a network, so the
+// error names the network.
 func checkOverlap(n *network, claims []claim) (err error) {
 	for _, s := range n.subnets {
 		for _, c := range claims {

@@ -31,7 +31,8 @@ func isOurBridge(link netlink.Link) bool {
 	return link != nil && link.Type() == "bridge" && link.Attrs().Group == ruleset.BridgeGroup
 }
 
-// findBridge returns a network's bridge, or nil if there is none. Another program's device is an error.
+// findBridge returns a network's bridge, or nil if there is none. It returns an error if another program's device has
+// the bridge's name.
 func findBridge(n *network) (netlink.Link, error) {
 	link, err := findDevice(n.device)
 	if link != nil && !isOurBridge(link) {
@@ -45,7 +46,7 @@ func findBridge(n *network) (netlink.Link, error) {
 // is up is complete.
 func createBridge(n *network) error {
 	attrs := netlink.NewLinkAttrs()
-	// Without its own MAC address, a bridge takes one from its ports, and changes it when they leave.
+	// Set a MAC address. Otherwise the bridge would use the address of a port, and change it when that port is removed.
 	attrs.Name, attrs.MTU, attrs.Group, attrs.HardwareAddr = n.device, n.mtu, ruleset.BridgeGroup, macOf(n.subnets[0].gateway)
 	link := &netlink.Bridge{LinkAttrs: attrs}
 	if err := netlink.LinkAdd(link); err != nil && !errors.Is(err, unix.EEXIST) {
@@ -53,7 +54,7 @@ func createBridge(n *network) error {
 	}
 	err := errors.Join(
 		configureIPv6(n.device, n.hasIPv6()), enableForwarding(n),
-		// Replies to clients of 127.0.0.1 arrive on the bridge.
+		// Replies to a local process that connected to 127.0.0.1 arrive on the bridge.
 		sysctl.Write("net/ipv4/conf/"+n.device+"/route_localnet", "1"))
 	for _, s := range n.subnets {
 		err = errors.Join(err, netlink.AddrReplace(link, staticAddr(netip.PrefixFrom(s.gateway, s.prefix.Bits()))))

@@ -50,8 +50,8 @@ func (d *directory) addEndpoint(s *sandbox, e *endpoint) {
 	if len(all) == 0 {
 		return
 	}
-	// As in Docker, every name also exists with the network as its domain, and a reverse lookup returns
-	// that form. The short name is an alias, so it resolves to all containers that have it.
+	// As in Docker, every name also exists as NAME.NETWORK, and a reverse lookup returns that form. The short name is
+	// an alias, so it resolves to all containers that have it.
 	domain := "." + e.network.name
 	for _, name := range all[1:] {
 		all = append(all, name+domain)

@@ -41,7 +41,7 @@ type request struct {
 	links     []string
 	priority  int32
 	ref       string // the network as the spec names it
-	implicit  bool   // in the gateway network, without a spec
+	implicit  bool   // added automatically for the gateway network; it has no spec
 }
 
 func (r *request) isOverlay() bool { return r.network.overlay != nil }

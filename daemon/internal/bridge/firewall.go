@@ -65,8 +65,8 @@ func (f *firewall) sync() error {
 	return f.resync()
 }
 
-// verify repairs the table if it differs from the plan, and reports whether it did. It delays sync only
-// during a repair.
+// verify repairs the table if it differs from the plan, and reports whether it did. It locks f.mu only if a change may
+// be needed, so a check of an intact table does not block sync.
 func (f *firewall) verify() (repaired bool, err error) {
 	want := f.plan()
 	if want == nil {
@@ -117,7 +117,7 @@ func (f *firewall) apply() (err error) {
 }
 
 // deleteFlows deletes the UDP and SCTP flows to host ports whose target has changed. A busy flow never expires, and
-// would keep its old translation. TCP flows are not deleted, because a reset ends the connection.
+// would keep its old translation. TCP flows are not deleted, because they end with a reset anyway.
 func deleteFlows(changed []*binding) error {
 	byProtocol := make(map[byte][]*binding)
 	for _, b := range changed {

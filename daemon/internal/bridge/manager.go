@@ -127,7 +127,7 @@ func (m *Manager) Run(ctx context.Context) error {
 			due = nil
 			continue
 		}
-		if due != nil { // the first container has had time to start
+		if due != nil { // skip the first pass, so that the first container has time to start
 			m.Prober.warn(ctx)
 		}
 		due = time.After(verifyPeriod)
@@ -155,7 +155,8 @@ func (m *Manager) removeIdle(idle time.Duration) (active bool, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, n := range m.activeNetworks() {
-		// Containers in all networks may use the default network's gateway to reach the host.
+		// Keep the default bridge while any container exists. A container in any network may use the default network's
+		// gateway address to reach the host.
 		if len(m.users(n)) > 0 || n.isDefault() && len(m.sandboxes)+len(m.pending) > 0 {
 			m.lastUsed[n.id] = time.Now()
 		} else if time.Since(m.lastUsed[n.id]) >= idle {

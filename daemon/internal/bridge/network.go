@@ -39,7 +39,7 @@ var deviceName = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompil
 
 // network is a validated bridge network, or a network of the cluster. It is immutable.
 type network struct {
-	overlay  *clusterpb.Network   // set instead of record and the device's settings
+	overlay  *clusterpb.Network   // set for a cluster network, which has no record or device settings
 	record   *standalonepb.Bridge // as stored, without members
 	id, name string
 	internal bool
@@ -77,7 +77,7 @@ func parseNetwork(record *standalonepb.Bridge) (*network, error) {
 	return n, nil
 }
 
-// setOption applies a driver option. If the value is invalid, it describes the valid ones.
+// setOption applies a driver option. If the value is invalid, it returns a description of the valid values.
 func (n *network) setOption(key, value string) (want string) {
 	var err error
 	switch key {
@@ -91,7 +91,8 @@ func (n *network) setOption(key, value string) (want string) {
 			return "a number from " + strconv.Itoa(least) + " to 65535"
 		}
 	case optionDevice:
-		// The prefix is reserved, because the cluster's rules identify the devices of tasks by it.
+		// TaskLinkPrefix is reserved, because the cluster's rules treat every device with that prefix as a task's
+		// device.
 		if n.device = cmp.Or(value, n.device); !deviceName().MatchString(n.device) || strings.HasPrefix(n.device, ingress.TaskLinkPrefix) {
 			return "a device name of at most 15 characters that does not start with " + ingress.TaskLinkPrefix
 		}

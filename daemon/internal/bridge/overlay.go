@@ -22,7 +22,8 @@ const (
 	gatewayNetwork = "muster_gwbridge"
 	// assignmentTimeout limits the wait for the worker to receive a new endpoint.
 	assignmentTimeout = 10 * time.Second
-	// releaseTimeout limits how long a stop waits for the managers. reconcile finishes the release.
+	// releaseTimeout limits how long a stop waits for the managers. After a timeout, reconcile finishes releasing the
+	// endpoints.
 	releaseTimeout = 2 * time.Second
 )
 
@@ -85,7 +86,7 @@ func (c *Connector) resolve(ctx context.Context, ref string) (*network, error) {
 	return nil, fmt.Errorf("could not attach to network %s: %w", ref, findErr)
 }
 
-// resolveOverlays returns the networks of the cluster that the specs name, by reference.
+// resolveOverlays returns the cluster networks that the specs refer to, keyed by the name or ID used in the spec.
 func (c *Connector) resolveOverlays(ctx context.Context, s *sandbox, specs []*standalonepb.EndpointSpec) (map[string]*network, error) {
 	overlays := make(map[string]*network)
 	for _, spec := range specs {
@@ -115,7 +116,8 @@ func overlayEndpoints(sandboxes map[string]*sandbox) map[string]*endpoint {
 }
 
 // register stores the new and changed endpoints of next in the cluster. For each new endpoint, it sets the addresses
-// and attaches the endpoint to the data plane. next must be pending. Otherwise reconcile would release the endpoints.
+// and attaches the endpoint to the data plane. next must be in Manager.pending. Otherwise reconcile would release the
+// endpoints.
 func (c *Connector) register(ctx context.Context, from, next *sandbox) error {
 	for _, e := range next.endpoints {
 		old := from.in(e.network.id)
@@ -197,8 +199,9 @@ func (c *Connector) release(ctx context.Context, endpoints []*endpoint) {
 	}
 }
 
-// addGateway adds a request for the gateway network if all of the container's non-internal networks are networks of the
-// cluster, and there is at least one. It creates the gateway network if it is missing. c.m.mu must be held.
+// addGateway adds a request for the gateway network if the container needs it for external access. That is the case if
+// the container is in a non-internal cluster network, but in no non-internal bridge network. addGateway creates the
+// gateway network if it is missing. c.m.mu must be held.
 func (c *Connector) addGateway(requests []request) ([]request, error) {
 	external := slices.DeleteFunc(slices.Clone(requests), func(r request) bool { return r.network.internal })
 	if len(external) == 0 || slices.ContainsFunc(external, func(r request) bool { return !r.isOverlay() }) {

@@ -43,8 +43,8 @@ func (c *Connector) run(ctx context.Context) {
 // are missing from the cluster. It also repairs the endpoints in unverified, because an interrupted change may have
 // deleted their devices. It removes each repaired endpoint from unverified.
 func (c *Connector) reconcile(ctx context.Context, unverified map[string]*endpoint) (err error) {
-	// The cluster's state is read with c.m.mu held. An endpoint is pending before it enters that state, and
-	// is in that state before it enters c.m.sandboxes.
+	// A new endpoint appears first in c.m.pending, then in the cluster's state, and then in c.m.sandboxes. Read all
+	// three with c.m.mu held, so that a new endpoint is never mistaken for a stray or a missing one.
 	c.m.mu.Lock()
 	w, settled, pending := c.m.cfg.Cluster(), maps.Clone(c.m.sandboxes), overlayEndpoints(c.m.pending)
 	maps.DeleteFunc(settled, func(sandboxID string, _ *sandbox) bool { return c.m.pending[sandboxID] != nil })

@@ -46,7 +46,8 @@ func (m *Manager) Restore(ctx context.Context, running []*standalonepb.Container
 func (m *Manager) adopt(ctx context.Context, c *standalonepb.Container) error {
 	s, err := newSandbox(c, m.cfg.netns(c.GetId()))
 	m.sandboxes[s.id] = s
-	if pid := c.GetStatus().GetPid(); pid != 0 && !namespace.Is(s.netns) { // the run directory was removed
+	// If the run directory was removed, recover the namespace from the container's process.
+	if pid := c.GetStatus().GetPid(); pid != 0 && !namespace.Is(s.netns) {
 		err = errors.Join(err, namespace.Adopt(s.netns, fmt.Sprintf("/proc/%d/ns/net", pid)))
 	}
 	intact := &sandbox{}
@@ -93,7 +94,8 @@ func (r *registry) recordedEndpoint(record *standalonepb.Endpoint, specs []*stan
 	n, err := r.find(record.GetNetworkId())
 	if record.GetClusterNetwork() != nil {
 		n = overlayNetwork(record.GetClusterNetwork())
-	} else if err != nil { // the default network gets a new ID if it could not be stored
+	} else if err != nil {
+		// Fall back to the name. If the default network could not be stored, it has a new ID after a restart.
 		if n, err = r.find(record.GetNetworkName()); err != nil {
 			return nil, err
 		}

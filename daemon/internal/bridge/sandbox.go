@@ -11,7 +11,7 @@ import (
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
 
-// sandbox is the desired state of a network namespace. A change replaces it.
+// sandbox is the desired state of a network namespace. A change creates a new sandbox instead of modifying the old one.
 type sandbox struct {
 	id, netns      string
 	name, hostname string // empty for a leased namespace

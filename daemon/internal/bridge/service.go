@@ -17,7 +17,8 @@ import (
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
 
-// validID matches the IDs of both standalone networks and cluster networks. An ID is part of a file name.
+// validID matches the IDs of both standalone networks and cluster networks. IDs must be validated, because they are
+// used in file names.
 var validID = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[a-z0-9]{12,64}$`) })
 
 // Service implements BridgeService.

@@ -53,7 +53,8 @@ func rewire(ctx context.Context, from, to *sandbox) error {
 	if len(to.ports) == 0 {
 		return nil
 	}
-	// With br_netfilter, a container's connection to its own published port is bridged back to its veth.
+	// Enable hairpin mode. With br_netfilter, a container's connection to its own published port must leave the bridge
+	// through the veth that it arrived on.
 	for _, e := range to.endpoints {
 		if err := withVeth(e, func(l netlink.Link) error { return netlink.LinkSetHairpin(l, true) }); err != nil {
 			return fmt.Errorf("set hairpin mode of %s: %w", e.veth(), err)
@@ -189,8 +190,8 @@ func awaitCarrier(ctx context.Context, device string) error {
 	}
 }
 
-// unplug disconnects a namespace and releases it. The kernel deletes its veths later, in the background.
-// They are set down now, because the next container may get the same addresses.
+// unplug disconnects a namespace and releases it. The kernel deletes the namespace's veths later, in the background.
+// unplug brings them down immediately, because the next container may get the same addresses.
 func unplug(s *sandbox) (err error) {
 	for _, e := range s.endpoints {
 		err = errors.Join(err, withVeth(e, netlink.LinkSetDown))

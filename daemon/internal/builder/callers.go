@@ -67,7 +67,7 @@ func (c *callers) check(r *standalonepb.CheckBuildImageRequest) error {
 	return c.open[len(c.open)-1].check(r)
 }
 
-// author names the user as the author of an image.
+// author returns the text that identifies the user as the author of an image.
 func (c *callers) author() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -18,8 +18,9 @@ import (
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
 
-// instance is a builder with its own cache. Its process runs while it has clients, and for the idle time afterward.
-// Starting and stopping hold the mutex, so a client never connects to a process that is about to exit.
+// instance is a builder with its own cache. Its process runs while it has clients, and for Config.Idle after the last
+// client has left. The mutex is held while the process starts or stops, so a client never connects to a process that is
+// about to exit.
 type instance struct {
 	cfg     buildconfig.Config
 	locate  func(name string) (string, error)
@@ -39,7 +40,7 @@ func (b *instance) acquire(ctx context.Context) (release func(), err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if _, err := os.Stat(b.cfg.HTTPSocket()); err != nil || !b.process.running() {
-		// A process may still be running, but it has lost its socket if the run directory was emptied.
+		// Stop the old process first. If the run directory was emptied, the process still runs but has no socket.
 		b.stop()
 		if err := b.start(ctx); err != nil {
 			return nil, err

@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	// startTimeout allows for a containerd that is still starting.
+	// startTimeout limits the builder's startup. It is long, because containerd may still be starting too.
 	startTimeout = 30 * time.Second
 	// stopTimeout limits the time in which the builder cancels its builds and trims its cache.
 	stopTimeout = 20 * time.Second
@@ -38,7 +38,7 @@ type process struct {
 // start runs the binary and waits until it accepts connections.
 func start(ctx context.Context, binary string, cfg buildconfig.Config, log *slog.Logger) (*process, error) {
 	cmd := exec.Command(binary)                           //nolint:noctx // the process outlives the call that starts it
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // a terminal's interrupt is for the daemon
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // Ctrl-C must reach only the daemon
 	stdin, errIn := cmd.StdinPipe()
 	stdout, errOut := cmd.StdoutPipe()
 	stderr, errErr := cmd.StderrPipe()
@@ -48,7 +48,8 @@ func start(ctx context.Context, binary string, cfg buildconfig.Config, log *slog
 	p := &process{cmd: cmd, stdin: stdin, exited: make(chan struct{})}
 	go p.wait(stderr, log)
 
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), startTimeout) // other clients may be waiting too
+	// Continue if this client cancels, because other clients may be waiting for the same process.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), startTimeout)
 	defer cancel()
 	defer context.AfterFunc(ctx, p.kill)()
 	_ = json.NewEncoder(stdin).Encode(cfg) // fails only if the process has exited

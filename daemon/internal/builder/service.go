@@ -73,7 +73,8 @@ func (s *Service) CleanUp(ctx context.Context) {
 	}
 }
 
-// Close cancels all builds and waits for the builders to exit. The builders need containerd to exit cleanly.
+// Close cancels all builds and waits for the builders to exit. containerd must still be running, so that the builders
+// can exit cleanly.
 func (s *Service) Close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -133,7 +134,8 @@ func (s *Service) ConnectBuilder(stream standalonepb.BuildService_ConnectBuilder
 		return err
 	}
 	go func() {
-		// A write fails if the builder has responded without reading the request. That response must still arrive.
+		// Keep the connection open after an error. A write fails if the builder has responded without reading the
+		// request, and that response must still reach the client.
 		if _, err := io.Copy(conn, chunk.Receive(stream.Recv)); err == nil {
 			_ = conn.Close()
 		}
@@ -183,7 +185,7 @@ func (s *Service) CheckBuildImage(_ context.Context, r *standalonepb.CheckBuildI
 	return &standalonepb.CheckBuildImageResponse{}, s.instance(r.GetBuilder()).callers.check(r)
 }
 
-// AddBuiltImage names the result of a build.
+// AddBuiltImage tags the result of a build with the requested names.
 func (s *Service) AddBuiltImage(ctx context.Context, r *standalonepb.AddBuiltImageRequest) (*standalonepb.AddBuiltImageResponse, error) {
 	names := r.GetNames()
 	if len(names) == 0 {

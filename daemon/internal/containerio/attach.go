@@ -27,10 +27,11 @@ type attachment struct {
 	session.Ref
 	all Containers
 	tap *tasklog.Tap
-	// release ends the demand for the logger.
+	// release undoes the call of Demand that keeps the logger running.
 	release func()
 	exit    func(context.Context) (int32, error)
-	// stdin blocks until the process has started, and opens its input. end releases it.
+	// stdin blocks until the process has started, and opens its standard input. end cancels that wait and closes the
+	// input.
 	stdin func() (io.WriteCloser, error)
 	end   context.CancelFunc
 	// closesStdin is set if the process receives EOF when this client stops sending.
@@ -49,7 +50,8 @@ func (all Containers) Attach(ctx context.Context, start *insidepb.Start) (execut
 		// Standard input is never closed for a terminal, because the shim would close the output too.
 		closesStdin: start.GetStdin() && c.GetSpec().GetStdinOnce() && !pod.Main(c.GetSpec().GetTask()).GetTty(),
 	}
-	// Select the run before opening the tap. Otherwise the tap could receive the end of the previous run.
+	// Select the run to wait for before opening the output tap. Otherwise the tap could receive the end of the previous
+	// run's output.
 	if a.exit, err = all.NextExit(id); err != nil {
 		return nil, err
 	}

@@ -42,7 +42,8 @@ var (
 // Task implements containers.Standalone.
 func (Containers) Task(c *standalonepb.Container) *clusterpb.Task { return standalone.Task(c) }
 
-// EtcDir implements containers.Standalone. The files belong to the owner of the network namespace.
+// EtcDir implements containers.Standalone. A container that joins another container's network namespace uses that
+// container's files in /etc.
 func (all Containers) EtcDir(c *standalonepb.Container) string {
 	for c.GetSpec().GetNetworkContainer() != "" {
 		if c, _ = all.Get(c.GetSpec().GetNetworkContainer()); c == nil {

@@ -35,8 +35,8 @@ var _ images.Observer = (*Node)(nil)
 // Containers implements [images.Observer].
 func (n *Node) Containers() []*standalonepb.Container { return n.Standalone() }
 
-// ImageEvent implements [images.Observer]. In a cluster, it skips the actions for which the managers derive their own
-// events from the node's reports.
+// ImageEvent implements [images.Observer]. In a cluster, it skips load, pull, untag and delete, because the managers
+// generate those events from the node's image reports.
 func (n *Node) ImageEvent(action string, id digest.Digest, name string) {
 	if slices.Contains([]string{"load", "pull", "untag", "delete"}, action) && n.InCluster() {
 		return

@@ -55,7 +55,7 @@ func (s *Server) GetImage(ctx context.Context, r *controlpb.GetImageRequest) (*c
 	return images.InspectPlatform(s.restrict(ctx), s.Store, r.GetImage(), r.GetPlatform())
 }
 
-// ListAttestations streams the statements about an image.
+// ListAttestations streams the attestation statements of an image.
 func (s *Server) ListAttestations(r *controlpb.ListAttestationsRequest, stream controlpb.ImageService_ListAttestationsServer) error {
 	return images.Attestations(s.restrict(stream.Context()), s.Store, r, func(desc ocispec.Descriptor, statement io.Reader) error {
 		encoded, err := json.Marshal(desc)
@@ -132,7 +132,7 @@ func (s *Server) ImportImage(stream controlpb.ImageService_ImportImageServer) er
 	return stream.SendAndClose(&controlpb.ImportImageResponse{Digest: id.String()})
 }
 
-// receive returns the first message of an upload, which is nil for an empty one, and the data of all messages.
+// receive returns the first message of an upload and the data of all messages. first is nil if the upload is empty.
 func receive[M chunk.Message](recv func() (M, error)) (first M, data io.Reader, err error) {
 	switch first, err = recv(); {
 	case errors.Is(err, io.EOF):

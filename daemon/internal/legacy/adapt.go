@@ -47,8 +47,8 @@ func adapt(ctx context.Context, conn *grpc.ClientConn, request proto.Message, ol
 		return mergeSpec(&r.Spec, stored.GetCluster())
 	case *controlpb.RollbackServiceRequest:
 		svc, err := getService(ctx, conn, r.GetService())
-		// By default the old release rolls back to the previous spec, even if only the scale changed.
-		// If that spec was itself rolled back, the choice is left to the current API.
+		// By default the old release rolls back to the previous spec, even if only the scale changed. If that spec was
+		// itself rolled back, r.To is not filled in, so the current API chooses the target.
 		if n := len(svc.GetHistory()); n > 0 && svc.GetHistory()[n-1].GetOutcome() != clusterpb.SpecRecord_OUTCOME_ROLLED_BACK {
 			r.To = cmp.Or(r.GetTo(), svc.GetHistory()[n-1].GetNumber())
 		}
@@ -90,7 +90,7 @@ func mergeSpec[S proto.Message](spec *S, object proto.Message) error {
 type follower struct {
 	tasks    map[string]*clusterpb.Task
 	progress []*clusterpb.SlotUpdate
-	// history is the service's history as of the version field.
+	// history is the service's history at the service version that f.version holds.
 	history []*clusterpb.SpecRecord
 	version uint64
 }
@@ -108,7 +108,7 @@ func (f *follower) apply(change *controlpb.FollowServiceResponse) {
 	f.progress = rollout.Merge(f.progress, change.GetProgress(), change.GetDropped())
 }
 
-// fill adds the omitted parts of the state to a change.
+// fill turns a change into a complete state by adding the parts that the stream omits.
 func (f *follower) fill(ctx context.Context, conn *grpc.ClientConn, change *controlpb.FollowServiceResponse) error {
 	change.Tasks = slices.SortedFunc(maps.Values(f.tasks), func(a, b *clusterpb.Task) int { return cmp.Compare(a.GetId(), b.GetId()) })
 	svc := change.GetService()

@@ -80,7 +80,8 @@ func checkStopped(lock string) error {
 	return nil
 }
 
-// resume completes an interrupted swap. A staged part is complete if its original is gone.
+// resume completes an interrupted swap. If a part's original is gone, the swap had started, so the staged copy is
+// complete and is moved into place.
 func (m migration) resume() error {
 	if !exists(m.path(stagingName)) {
 		return nil
@@ -112,8 +113,8 @@ func (m migration) convert() error {
 	return os.RemoveAll(m.path(stagingName))
 }
 
-// stage writes the new form of each old part, and returns their names. If no part is
-// recognizably old, reporting damage is left to the daemon.
+// stage writes the new form of each old part, and returns their names. If no part was recognizably written by the old
+// release, stage ignores read errors, and the daemon reports any damage later.
 func (m migration) stage() (staged []string, err error) {
 	for _, p := range parts() {
 		write, readErr := p.read(m.path(p.name))

@@ -87,8 +87,8 @@ func replayRaft(log raft.LogStore, snapshots raft.SnapshotStore) (found *oldRaft
 	return found, err
 }
 
-// areSubnets reports whether the values are subnets. That identifies the old release, because later
-// releases use the ingress subnets field for other values.
+// areSubnets reports whether the values are subnets. If they are, the old release wrote them: later releases store
+// other values in the protobuf field that held the ingress subnets.
 func areSubnets(subnets []string) bool {
 	if len(subnets) == 0 {
 		return false
@@ -166,7 +166,7 @@ func (o *oldRaft) write(dir string) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, disk.Log.Close()) }()
-	_, encoder := raft.NewInmemTransport("") // the snapshot store only encodes addresses with it
+	_, encoder := raft.NewInmemTransport("") // the snapshot store uses a transport only to encode addresses
 	sink, err := disk.Snapshots.Create(raft.SnapshotVersionMax, baseIndex, 1, o.members, baseIndex, encoder)
 	if err != nil {
 		return err

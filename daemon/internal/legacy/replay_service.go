@@ -118,8 +118,8 @@ func publishPorts(r *replica, old, next *clusterpb.Service) (ports []*clusterpb.
 	return ports, nil
 }
 
-// portOwners maps each port to the name of the other service that publishes it. owners covers all
-// publish modes, and meshed covers only ingress mode.
+// portOwners maps each port to the name of the service that publishes it, ignoring the service given in except. owners
+// covers all publish modes, and meshed covers only ingress mode.
 func portOwners(r *replica, except string) (owners, meshed map[port.Key]string) {
 	owners, meshed = make(map[port.Key]string), make(map[port.Key]string)
 	for _, svc := range sorted(r.services) {

@@ -14,7 +14,7 @@ import (
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
 
-// change calls f with a container whose busy lock is held. Once f is called, it is not canceled.
+// change calls f with a container whose busy lock is held. Canceling ctx does not cancel the context that f receives.
 func (e *Engine) change(ctx context.Context, id string, f func(context.Context, *container) error) error {
 	c, err := e.restoredByID(ctx, id)
 	if err != nil {
@@ -149,7 +149,7 @@ func connect(ctx context.Context, c *container, endpoint *standalonepb.EndpointS
 
 func disconnect(ctx context.Context, c *container, network string) error {
 	s := c.edit()
-	// The network of a stopped container may no longer exist.
+	// Match the reference literally first, because the network of a stopped container may no longer exist.
 	at := slices.IndexFunc(s.GetSpec().GetEndpoints(), func(e *standalonepb.EndpointSpec) bool { return e.GetNetwork() == network })
 	if at < 0 {
 		networkID, err := c.e.cfg.Networks.Check(ctx, &standalonepb.EndpointSpec{Network: network})

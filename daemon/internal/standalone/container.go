@@ -34,18 +34,19 @@ type container struct {
 	// restarts counts the restart requests in progress, which suspend auto-removal.
 	restarts atomic.Int32
 
-	// files and busy are locks, taken in this order. Start, removal and Engine.Hold take files. Every change takes
-	// busy, which is never held while waiting for the process to exit.
+	// files and busy are locks, taken in this order. A start, a removal and Engine.Hold take the files lock. Every
+	// change takes the busy lock, but does not hold it while waiting for the process to exit.
 	files, busy chan struct{}
 
 	// The remaining fields are guarded by busy.
 
 	// delay is the last delay of the restart policy.
 	delay time.Duration
-	// unreaped is set if deleting the exited process is postponed until after the container's automatic removal.
+	// unreaped is set if the exited process has not been deleted yet. It is deleted after the container's automatic
+	// removal.
 	unreaped bool
-	// stopChecks stops the health checks. stopRestart cancels a pending restart. release ends the demand for the logger
-	// and the resolver. None of them is nil, and all are idempotent.
+	// stopChecks stops the health checks. stopRestart cancels a pending restart. release undoes the call of Demand that
+	// keeps the logger and the resolver running. None of them is nil, and all are idempotent.
 	stopChecks, stopRestart, release func()
 }
 
@@ -90,7 +91,8 @@ func (c *container) save(s *standalonepb.Container) error {
 	return c.e.records.save(record{state: s, image: c.image})
 }
 
-// record is like save, but only logs an error. It is for a change that takes effect even if the disk is full.
+// record is like save, but logs an error instead of returning it. Use it for a change that must take effect even if the
+// disk is full.
 func (c *container) record(ctx context.Context, s *standalonepb.Container) {
 	if err := c.save(s); err != nil {
 		c.warn(ctx, "save its state", err)

@@ -62,7 +62,7 @@ func resolve(ctx context.Context, e *Engine, s *standalonepb.Spec) (record, erro
 	if _, err := runconfig.Arguments(main, &img.Config); err != nil {
 		return record{}, invalid("no command specified")
 	}
-	// As in Docker, the references become IDs, so that they survive a rename.
+	// As in Docker, references to other containers are stored as IDs, so that they survive a rename.
 	for _, ref := range []*string{&s.NetworkContainer, &s.PidContainer, &s.IpcContainer} {
 		if *ref == "" {
 			continue

@@ -62,10 +62,10 @@ type Volumes interface {
 type Networks interface {
 	// Check validates an endpoint and returns the ID of its network. It returns NotFound for an unknown network.
 	Check(ctx context.Context, e *standalonepb.EndpointSpec) (networkID string, err error)
-	// Attach makes a container's network namespace match its name, hostname, DNS servers, endpoints and ports. It
-	// creates the namespace if there is none, and otherwise keeps the addresses and ports that the container has. The
-	// caller has expanded publish_all into ports. On return, the container can resolve names. After an error, nothing
-	// has changed.
+	// Attach makes a container's network namespace match the container's name, hostname, DNS servers, endpoints and
+	// ports. It creates the namespace if there is none, and otherwise keeps the addresses and ports that the container
+	// has. The caller has expanded publish_all into ports. On return, the container can resolve names. After an error,
+	// nothing has changed.
 	Attach(ctx context.Context, c *standalonepb.Container) (*standalonepb.Sandbox, error)
 	// Detach frees a container's namespace, addresses and ports. It is idempotent.
 	Detach(ctx context.Context, containerID string) error

@@ -17,7 +17,8 @@ import (
 	"github.com/muster/muster/worker/executor/containerd"
 )
 
-// Docker's restart delay doubles from firstDelay to maxDelay. A run that lasts stableAfter resets it.
+// Docker's restart delay doubles from firstDelay to maxDelay. It is reset once a container has run for at least
+// stableAfter.
 const (
 	firstDelay  = 100 * time.Millisecond
 	maxDelay    = time.Minute
@@ -77,7 +78,7 @@ func (c *container) finish(ctx context.Context, exit containerd.Exit) (delay tim
 	}
 	autoRemove := s.GetSpec().GetAutoRemove() && c.restarts.Load() == 0
 	if autoRemove {
-		s.State = removing // not saved: the next daemon would come to the same conclusion
+		s.State = removing // not saved, because the next daemon would remove the container anyway
 	} else {
 		c.record(ctx, s) // before deleting the shim, which has the only other copy of the status
 	}
@@ -89,8 +90,8 @@ func (c *container) finish(ctx context.Context, exit containerd.Exit) (delay tim
 		c.emit("oom", nil)
 	}
 	emitVolumes(c.e, s, false)
-	// Emit the event before publishing the new state. A stop request waits for that state, so its events then come
-	// after this one.
+	// Emit the event before publishing the new state. A stop request waits for that state before it emits its own
+	// events, so they follow the die event.
 	c.emit(event.Die, map[string]string{event.ExitCode: strconv.Itoa(int(exit.Code)), "execDuration": strconv.Itoa(int(ran.Seconds()))})
 	c.publish(version{state: s, exit: true})
 	if autoRemove {

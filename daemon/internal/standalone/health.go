@@ -45,7 +45,9 @@ func startChecks(ctx context.Context, c *container) {
 		tracker.Resume()
 	}
 	c.stopChecks = c.e.workers.start(ctx, func(ctx context.Context) {
-		for ctx.Err() == nil { // Run returns for an unhealthy container, which keeps running and may recover
+		// Run returns when the container becomes unhealthy. Call it again, because the container keeps running and may
+		// recover.
+		for ctx.Err() == nil {
 			checker.Run(ctx, tracker, func(t *health.Tracker) { recordHealth(ctx, c, t.Status()) })
 		}
 	})
@@ -61,7 +63,8 @@ func recordHealth(ctx context.Context, c *container, now *clusterpb.HealthStatus
 	s := c.edit()
 	before := s.GetStatus().GetHealth()
 	if now.GetState() == clusterpb.HealthStatus_STATE_STARTING {
-		now.State = before.GetState() // a new tracker has not yet confirmed that the container is unhealthy
+		// A new tracker reports STARTING until it has a result. Keep the previous state until then.
+		now.State = before.GetState()
 	}
 	log := append(before.GetLog(), now.GetLog()[len(now.GetLog())-1])
 	now.Log = log[max(0, len(log)-healthLogLength):]

@@ -58,7 +58,8 @@ func resolveMounts(ctx context.Context, e *Engine, s *standalonepb.Spec, img *im
 	return list, nil
 }
 
-// resolveSource names an anonymous volume, and checks that any other source exists or will be created.
+// resolveSource generates a name for an anonymous volume. For any other mount, it checks that the source exists or will
+// be created.
 func resolveSource(ctx context.Context, e *Engine, s *standalonepb.Spec, m *clusterpb.Mount) error {
 	switch from := m.GetSource().(type) {
 	case *clusterpb.Mount_Volume:
@@ -124,7 +125,8 @@ func createVolumes(ctx context.Context, store Volumes, mounts []*clusterpb.Mount
 	return names, nil
 }
 
-// anonymousVolumes returns the names of a container's anonymous volumes, including those from other containers.
+// anonymousVolumes returns the names of a container's anonymous volumes, including those inherited through
+// volumes_from.
 func anonymousVolumes(s *standalonepb.Container) (names []string) {
 	for _, m := range s.GetMounts() {
 		if _, is := m.GetVolume().GetVolume().GetLabels()[volumes.AnonymousLabel]; is {

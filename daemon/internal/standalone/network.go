@@ -22,9 +22,9 @@ import (
 )
 
 const (
-	// defaultBridge is the network in which links are entries in /etc/hosts and environment variables.
+	// defaultBridge is the network in which a link adds /etc/hosts entries and environment variables.
 	defaultBridge = "bridge"
-	// hostGateway is the placeholder for the host's address in an extra host.
+	// hostGateway is the placeholder for the host's address in an extra /etc/hosts entry (--add-host).
 	hostGateway = "host-gateway"
 )
 

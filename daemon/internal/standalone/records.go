@@ -23,7 +23,7 @@ import (
 const recordFormat = 1
 
 // A record's file name is the container ID plus one of these suffixes. A container's data is deleted only if its record
-// has the suffix creating or removed. A damaged or missing record therefore never causes data loss.
+// has the suffix ".creating" or ".removed". A damaged or missing record therefore never causes data loss.
 const (
 	live     = ".json"
 	creating = ".creating"

@@ -25,7 +25,7 @@ func (c *container) remove(ctx context.Context, force, volumes bool) error {
 		case isActive(s):
 			return conflict("cannot remove container %q: container is %s: stop the container before removing or force remove", s.GetName(), stateName(s))
 		}
-		// The container may start again before the locks are taken.
+		// The container may start again before removeInactive takes the locks. The loop then repeats.
 		if done, err := removeInactive(ctx, c, volumes); done || err != nil {
 			return err
 		}
@@ -94,7 +94,8 @@ func (c *container) destroy(ctx context.Context, volumes bool) error {
 // frees the image, and a background goroutine deletes the other resources and the record.
 func deleteResources(ctx context.Context, c *container) error {
 	e := c.e
-	if err := e.records.rename(c.id, live, removed); err != nil && !errors.Is(err, fs.ErrNotExist) { // an earlier attempt renamed it
+	// The live record is missing if an earlier attempt already renamed it.
+	if err := e.records.rename(c.id, live, removed); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	if !c.unreaped {

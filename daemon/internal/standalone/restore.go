@@ -106,7 +106,7 @@ func resume(ctx context.Context, c *container, p containerd.Process) {
 	switch {
 	case hasProcess(s) && p != 0 && p != containerd.ProcessExited:
 		c.warn(ctx, "start the logger and the resolver", c.demand(ctx))
-		// The record was saved before the process started, and without its PID.
+		// Get the PID from the runtime. The record has none, because it was saved before the process started.
 		s.Status.Pid, err = c.e.cfg.Runtime.Run(ctx, c.id)
 		if p == containerd.ProcessLoaded {
 			c.warn(ctx, "start", err)

@@ -60,7 +60,7 @@ func (c *container) launch(ctx context.Context, s *standalonepb.Container) error
 		c.free(ctx)
 		s = c.edit()
 		wasRestarting := s.GetState() == restarting
-		if wasRestarting && transient { // for example, a network of the cluster needs a quorum
+		if wasRestarting && transient { // for example, a cluster network is unavailable without a quorum
 			c.retry(ctx, s, err)
 			return err
 		}
@@ -123,7 +123,7 @@ func classify(err error) (int32, error) {
 	switch {
 	case has(syscall.EACCES.Error()):
 		return executor.ExitNotExecutable, explain("")
-	case has(syscall.EISDIR.Error()): // older clients do not recognize this error
+	case has(syscall.EISDIR.Error()): // older clients do not recognize EISDIR, so add the text of EACCES
 		return executor.ExitNotExecutable, explain(": " + syscall.EACCES.Error())
 	case has(syscall.ENOTDIR.Error()):
 		return executor.ExitNotFound, explain(": a directory cannot be mounted on a file, nor a file on a directory")

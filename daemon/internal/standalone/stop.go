@@ -21,8 +21,8 @@ import (
 // kernel.
 const killTimeout = 30 * time.Second
 
-// Kill sends a signal to a running container. The stop signal and SIGKILL suspend the restart policy. After SIGKILL,
-// Kill returns once the container has exited.
+// Kill sends a signal to a running container. If the signal is the container's stop signal or SIGKILL, the restart
+// policy is suspended. After SIGKILL, Kill returns once the container has exited.
 func (e *Engine) Kill(ctx context.Context, id string, sig syscall.Signal) error {
 	c, err := e.restoredByID(ctx, id)
 	if err != nil {
@@ -48,9 +48,9 @@ func stopSignal(c *container) syscall.Signal {
 	return cmp.Or(sig, syscall.SIGTERM) // the image's value may be invalid
 }
 
-// signal sends a signal, and returns a version that precedes the container's next exit. It returns nil if the container
-// is not active. If stop is set, the restart policy is suspended, and a paused container is resumed to handle the
-// signal.
+// signal sends a signal, and returns the container's version from before the signal, so that the caller can wait for
+// the next exit. It returns nil if the container is not active. If stop is set, the restart policy is suspended, and a
+// paused container is resumed to handle the signal.
 func (c *container) signal(ctx context.Context, sig syscall.Signal, stop bool) (*version, error) {
 	unlock, err := c.lock(ctx, c.busy)
 	if err != nil {
@@ -71,7 +71,7 @@ func (c *container) signal(ctx context.Context, sig syscall.Signal, stop bool) (
 	}
 	if s.GetStoppedByUser() != before.state.GetStoppedByUser() {
 		if s.GetSpec().GetRestart().GetCondition() != standalonepb.RestartPolicy_CONDITION_UNSPECIFIED {
-			c.record(ctx, s) // a crash of the daemon must not turn the stop into a restart
+			c.record(ctx, s) // otherwise the next daemon would restart the container after a crash
 		}
 		c.publish(version{state: s})
 	}

@@ -27,8 +27,8 @@ func Task(c *standalonepb.Container) *clusterpb.Task {
 	}
 	written := pod.Main(t.GetSpec()).GetImage()
 	ref, err := image.Parse(written)
-	// An image ID cannot be parsed. Use a placeholder name, because a reference with a digest matches the content under
-	// any name.
+	// Parsing fails if the image was specified by ID. A placeholder name is then enough, because a reference with a
+	// digest finds the image regardless of the name.
 	if err != nil {
 		ref, _ = image.Parse("image")
 	}

@@ -70,7 +70,8 @@ func validate(s *standalonepb.Spec) error {
 func asService(s *standalonepb.Spec) *clusterpb.ServiceSpec {
 	t := taskSpec(s, pod.Main(s.GetTask()).GetMounts())
 	main := pod.Main(t)
-	// Docker accepts more here: image IDs, unset variables, any label, an unlimited grace period, and "{{" as text.
+	// Skip the fields for which Docker accepts more than a service does: image IDs, unset variables, any label, an
+	// unlimited grace period, and "{{" as text.
 	main.Image, main.Env, main.Labels, main.StopGracePeriod = "image", nil, nil, nil
 	for _, m := range main.GetMounts() {
 		if v := m.GetVolume().GetVolume(); v != nil {

@@ -9,8 +9,8 @@ import (
 	"github.com/miekg/dns"
 )
 
-// Record TTLs, in seconds. Clients must not cache endpoint addresses: an endpoint is removed from all
-// tables before it stops, and no client may still use its address when it does stop.
+// Record TTLs, in seconds. Clients must not cache endpoint addresses. An endpoint is removed from all tables before it
+// stops, but a client with a cached address would keep connecting to it.
 const (
 	ttl         = 1
 	ttlEndpoint = 0
@@ -152,7 +152,7 @@ func (t *Table) find(c *Client, name string) (all []*Service) {
 }
 
 // findHosts returns the services in the client's networks that have a task with the hostname. exact holds the services
-// that have the same name or alias. findHosts returns nil if one of them takes precedence.
+// whose name or alias equals that hostname. findHosts returns nil if a service in exact takes precedence.
 func (t *Table) findHosts(c *Client, name string, exact []*Service) (all []*Service) {
 	for _, id := range c.Networks {
 		if n := t.networks[id]; n != nil {
@@ -173,7 +173,7 @@ func (t *Table) findHosts(c *Client, name string, exact []*Service) (all []*Serv
 	return all
 }
 
-// hasService reports whether any match is not marked as a container.
+// hasService reports whether any match is a real service, as opposed to a standalone container.
 func hasService(matches []*Service) bool {
 	return slices.ContainsFunc(matches, func(s *Service) bool { return !s.Container })
 }

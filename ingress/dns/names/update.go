@@ -55,8 +55,8 @@ type Service struct {
 	Aliases []string `json:"aliases,omitempty"`
 	// Stack is the name of the stack that owns the service, if any.
 	Stack string `json:"stack,omitempty"`
-	// Container marks a standalone container in a network of the cluster. Any worker can choose such names,
-	// so every other match takes precedence.
+	// Container marks a standalone container in a network of the cluster. Any worker can give its containers arbitrary
+	// names, so every other match takes precedence.
 	Container bool `json:"container,omitempty"`
 	// Virtual are the service's VIPs in the network. A service without VIPs resolves to its
 	// endpoints' addresses.
@@ -104,8 +104,8 @@ type Client struct {
 	// Removed is set if the client's service was removed, possibly with the whole stack. The aliases of other stacks
 	// then stay hidden until the task has stopped.
 	Removed bool `json:"removed,omitempty"`
-	// Upstreams are its own servers for non-cluster names, queried from its network namespace. If it
-	// is empty, the node's servers are used.
+	// Upstreams are the client's own servers for non-cluster names, queried from its network namespace. If the list is
+	// empty, the node's servers are used.
 	Upstreams []netip.AddrPort `json:"upstreams,omitempty"`
 	// Internal is set if the client has no external access. Its queries are never forwarded.
 	Internal bool `json:"internal,omitempty"`

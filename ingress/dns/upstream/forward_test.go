@@ -155,8 +155,8 @@ func TestWithoutEDNS(t *testing.T) {
 	})
 }
 
-// TestSpoofedResponsesAreIgnored checks that mismatched responses are ignored. After several of them, the
-// query is resent in a way that cannot be spoofed by guessing.
+// TestSpoofedResponsesAreIgnored checks that mismatched responses are ignored. After several of them, the query is
+// resent over TCP, where a response cannot be spoofed by guessing.
 func TestSpoofedResponsesAreIgnored(t *testing.T) {
 	forge := map[string]func(m *dns.Msg){
 		"id":       func(m *dns.Msg) { m.Id++ },

@@ -26,7 +26,7 @@ func ChangeOf(prev, next *Want) (c change, ok bool) {
 	}
 	for i := range prev.Nodes {
 		a, b := prev.Nodes[i], next.Nodes[i]
-		if reflect.DeepEqual(a, b) { // DeepEqual skips slices that both share
+		if reflect.DeepEqual(a, b) { // fast, because DeepEqual skips slices that a and b share
 			continue
 		}
 		removed, added := differingAttachments(a.Attachments, b.Attachments)

@@ -1,6 +1,6 @@
-// Package desired defines the desired state of a node's data plane, with its validation, queries
-// and differences. It does no I/O. Package ingress exports its types as aliases, so their exported
-// fields and methods are public API. Queries are therefore functions and not methods.
+// Package desired defines the desired state of a node's data plane, with its validation, queries and differences. It
+// does no I/O. Package ingress exports this package's types as aliases, so their exported fields and methods are public
+// API. Queries are functions instead of methods, which keeps them out of that API.
 package desired
 
 import (

@@ -182,10 +182,9 @@ func (s *classifier) newPorts() (filters []conntrack.Filter) {
 	return filters
 }
 
-// isStale reports whether a flow is stale: its task is gone, or its client may no longer reach the
-// published port or the task. UDP flows never expire while the client keeps sending. A UDP flow is
-// therefore also stale if its task should get no more traffic, or if it goes to the node itself and
-// predates the published port.
+// isStale reports whether a flow is stale: its task is gone, or its client may no longer reach the published port or
+// the task. UDP flows never expire while the client keeps sending. A UDP flow is therefore also stale if its task
+// should get no more traffic, or if it started before the port was published and still goes to the node itself.
 func (s *classifier) isStale(f *conntrack.Flow) bool {
 	server, called, port := f.Server.Addr(), f.Called.Addr(), desired.PortKey{Protocol: f.Protocol, Port: f.Called.Port()}
 	switch {
@@ -224,8 +223,8 @@ func (s *classifier) isGone(a netip.Addr) bool {
 }
 
 // isClosed reports whether the flow is a TCP connection that both sides have closed. Clients that connect for each
-// request leave many thousands of such entries. They need not be deleted, because a new connection from the same port
-// replaces the entry. In contrast, the entry of a connection that the server reset is not replaced. Such an entry
+// request leave many thousands of such entries. Deleting them is unnecessary, because a new connection from the same
+// port replaces the entry. In contrast, the entry of a connection that the server reset is not replaced. Such an entry
 // exists only if the reset happened before the kernel was configured to delete entries on a reset (see package plan).
 func isClosed(f *conntrack.Flow) bool { return f.TCPState == conntrack.TCPTimeWait }
 

@@ -18,7 +18,7 @@ const transient = "  # until the next reboot or reload"
 // + in a name is a wildcard. Keep the commands equal to those in docs/guides/install.md and ports.md.
 func (c Chain) AllowDevices(devices []string) string {
 	manager := c.Manager
-	if manager == Firewalld && c.Hook == Prerouting { // its reverse-path filter precedes all zones
+	if manager == Firewalld && c.Hook == Prerouting { // firewalld's reverse-path filter precedes all zones
 		return "sed -i 's/^IPv6_rpfilter=.*/IPv6_rpfilter=no/' /etc/firewalld/firewalld.conf && firewall-cmd --reload"
 	}
 	var names []string
@@ -80,7 +80,8 @@ func (c Chain) insert() string {
 	return c.iptables() + " -I " + quote(c.Name)
 }
 
-// iptables returns the binary for the chain. A plain "iptables" could be the other backend.
+// iptables returns the binary for the chain. The name includes the backend (nft or legacy), because a plain "iptables"
+// could use the wrong one.
 func (c Chain) iptables() string {
 	name, backend := "iptables", "-nft"
 	if c.Family == nftables.TableFamilyIPv6 {

@@ -81,9 +81,9 @@ func filterExternal(list []Network) (kept []Network) {
 	return kept
 }
 
-// Overlaps compares task networks with host networks. The first error lists the overlaps that make hosts
-// unreachable. The second error lists the routed networks that contain a task network. This node cannot
-// determine whether any host in such a network uses the overlapping range.
+// Overlaps compares task networks with host networks. The first error lists the overlaps that make hosts unreachable.
+// The second error lists the routed networks that contain a task network. They are reported separately, because this
+// node cannot determine whether any host uses the overlapping range.
 func Overlaps(tasks []netip.Prefix, near []Network) (conflicts, wider error) {
 	var both [2][]error
 	for _, n := range near {
@@ -103,8 +103,8 @@ func Overlaps(tasks []netip.Prefix, near []Network) (conflicts, wider error) {
 	return errors.Join(both[0]...), errors.Join(both[1]...)
 }
 
-// conflictsWith reports whether hosts in the network become unreachable while tasks use the subnet.
-// For a wider route, this node cannot determine whether any host is affected.
+// conflictsWith reports whether hosts in the network become unreachable while tasks use the subnet. It returns false
+// for a route that is wider than the subnet, because this node cannot determine whether any host is affected.
 func (n Network) conflictsWith(subnet netip.Prefix) bool {
 	return n.Prefix.Overlaps(subnet) && (n.Own || n.Prefix.Bits() >= subnet.Bits())
 }
@@ -123,7 +123,7 @@ func (n Network) describe() string {
 }
 
 // Excluded returns the networks that a host must not program, with the reasons. A network is excluded if it overlaps a
-// host network and none of the tasks is attached to it.
+// host network and none of the given tasks is attached to it.
 func Excluded(w *desired.Want, tasks []desired.Task, near []Network) map[string]error {
 	used := make(set.Set[string])
 	for _, t := range tasks {
@@ -147,9 +147,9 @@ func Excluded(w *desired.Want, tasks []desired.Task, near []Network) map[string]
 	return out
 }
 
-// inTunnel reports whether the network lies inside the nodes' tunnel address ranges. It returns false for
-// 169.254.0.0/16 as a whole, which many hosts have, because the routes to the nodes are more specific. It
-// also returns false for the cloud metadata ranges.
+// inTunnel reports whether the network lies inside the nodes' tunnel address ranges. Many hosts have a route to all of
+// 169.254.0.0/16. That route does not count, because the routes to the nodes are more specific. The cloud metadata
+// ranges do not count either.
 func inTunnel(p netip.Prefix) bool {
 	if p.Bits() >= 24 && p.Addr().Is4() && slices.Contains([]byte{169, 170}, p.Addr().As4()[2]) {
 		return false // see reserved.Tunnel4

@@ -116,8 +116,8 @@ func DeleteError(what string, which fmt.Stringer, err error) error {
 	return fmt.Errorf("delete %s %s: %w", what, which, err)
 }
 
-// staleRoutes returns the routes to delete. It omits replaced routes, which are already gone: the
-// kernel keys routes by destination and table.
+// staleRoutes returns the routes to delete. It omits a route if a new route has the same destination and table, because
+// adding the new route has already replaced it.
 func staleRoutes(have, want *netstate.State) (routes []netstate.Route) {
 	replacing := make(set.Set[netstate.Route])
 	for r := range want.Routes {

@@ -77,9 +77,9 @@ func Contested(w *desired.Want) (ports []string) {
 	return slices.Compact(ports)
 }
 
-// Shadowed returns the published ports that take traffic from a process in the network namespace.
-// A process that listens on all addresses does not conflict with a port published on one address:
-// it keeps the other addresses, which is the purpose of such a port.
+// Shadowed returns the published ports that take traffic from a process in the network namespace. A process that
+// listens on all addresses does not conflict with a port published on one address: the process still receives the
+// traffic to all other addresses, as the user intended.
 func Shadowed(netns string, w *desired.Want) ([]string, error) {
 	ports := slices.DeleteFunc(slices.Clone(w.Ports), func(p desired.Port) bool { return !desired.IsPublished(p) || desired.IsOwnPort(w, p) })
 	return Conflicts(netns, ports, nil)

@@ -60,8 +60,8 @@ func describe[T comparable](what string, have, want set.Set[T]) []string {
 }
 
 // Patch updates s, the plan of a complete Want, to the plan of the next Want. Its arguments are the plans of the two
-// partial Wants from desired.ChangeOf. It returns the differences between the tables of those two plans, but neither
-// adds nor deletes a balancer that other ports or services also use.
+// partial Wants from desired.ChangeOf. It returns the differences between the tables of those two plans, except for
+// additions and deletions of balancers that other ports or services also use.
 func (s *State) Patch(before, after *State) TableChanges {
 	s.Addrs.Patch(before.Addrs, after.Addrs)
 	s.Neighbors.Patch(before.Neighbors, after.Neighbors)

@@ -20,8 +20,8 @@ type Facts struct {
 	IPv6     bool   // the kernel has IPv6
 	// Zones is set if the kernel supports conntrack zones, or may support them.
 	Zones bool
-	// StrictRPFilter is set if net.ipv4.conf.all.rp_filter is 1. A device's own setting then applies
-	// only if it is larger.
+	// StrictRPFilter is set if net.ipv4.conf.all.rp_filter is 1. A device's own setting then applies only if it is 2
+	// (loose), because the kernel uses the larger of the two values.
 	StrictRPFilter bool
 	// NoPickup is ruleset.Names.NoPickup.
 	NoPickup bool
@@ -56,11 +56,10 @@ func Elements(w *desired.Want, f Facts) *netstate.State {
 	return s
 }
 
-// planForwarding enables forwarding and makes conntrack delete a connection as soon as it is reset. By
-// default, the kernel keeps the entry for 10 s after a reset by the server. During that time it sends new
-// connections from the same client port to the same server, which may be a task that has stopped or is
-// stopping. The same setting cannot be used for SCTP, because conntrack starts an association in the closed
-// state.
+// planForwarding enables forwarding and makes conntrack delete a connection as soon as it is reset. By default, the
+// kernel keeps the entry for 10 s after a reset by the server. During that time it sends new connections from the same
+// client port to the same server, which may be a task that has stopped or is stopping. The equivalent timeout for SCTP
+// cannot be set to zero, because conntrack also puts new SCTP associations in the closed state.
 func planForwarding(s *netstate.State, f Facts) {
 	s.Sysctls.Add(sysctl.Setting{Path: "net/netfilter/nf_conntrack_tcp_timeout_close", Value: "0"})
 	s.Sysctls.Add(sysctl.Setting{Path: "net/ipv4/ip_forward", Value: "1"})
@@ -93,7 +92,7 @@ func names(w *desired.Want, f Facts) ruleset.Names {
 		MarkTag: reserved.MarkTag, MarkTagMask: reserved.MarkTagMask, HostAccessGroup: reserved.HostAccessGroup,
 		VNI: uint32(f.VNI), EncryptedVNI: uint32(encryptedVNI(f)), VXLANPort: uint16(f.Port), NoPickup: f.NoPickup,
 	}
-	if desired.AllEncrypted(w.Networks) { // the only device uses the first VNI
+	if desired.AllEncrypted(w.Networks) { // there is only one device, and its encrypted frames use the first VNI
 		n.VNI, n.EncryptedVNI = n.EncryptedVNI, n.VNI
 	}
 	return n

@@ -18,9 +18,9 @@ import (
 	"github.com/muster/muster/internal/wait"
 )
 
-// Forwarding detects third-party firewalls that drop forwarded traffic. A probe creates devices, which udev, network
-// managers and the kernel log. Its result is therefore reused until the firewalls or the paths change. The zero value
-// is ready to use.
+// Forwarding detects third-party firewalls that drop forwarded traffic. A probe creates devices, and each new device
+// adds log entries from udev, network managers and the kernel. A probe's result is therefore reused until the firewalls
+// or the paths change. The zero value is ready to use.
 type Forwarding struct {
 	mu      sync.Mutex // held during a probe
 	subject string     // the firewalls and paths of the last probe

@@ -71,7 +71,7 @@ func (s vethSender) send(packet []byte) error {
 		}
 		to := &unix.SockaddrLinklayer{Protocol: binary.NativeEndian.Uint16(etherType(packet)), Ifindex: link.Attrs().Index, Halen: uint8(len(s.to))}
 		copy(to.Addr[:], s.to[:])
-		// The queue of a new device drops packets for up to a second.
+		// Bypass the device's queue, because the queue of a new device drops packets for up to a second.
 		return sendDatagram(unix.AF_PACKET, unix.SOL_PACKET, unix.PACKET_QDISC_BYPASS, nil, to, packet)
 	})
 }

@@ -82,7 +82,7 @@ func taskPaths(w *desired.Want, vni uint32, port uint16, v6 bool) []path {
 	return append(paths, path{"from other nodes to tasks", frames, task, other, false})
 }
 
-// The devices of bridge networks, unless the user has named them.
+// The default device names of bridge networks. A user may choose other names.
 const (
 	defaultBridge = "muster0"
 	bridgePrefix  = "mb-"

@@ -56,7 +56,8 @@ func Attach(ctx context.Context, k *kernel.Handle, t desired.Task, routes []Rout
 		inner.IPv6 = k.IPv6
 		return setUpTask(inner, t, routes)
 	}
-	// Run every step even if one fails. A task that disabled one address family by sysctl keeps the other.
+	// Run every step even if one fails, so that a task that disabled one address family by sysctl can still use the
+	// other family.
 	return errors.Join(kernel.In(netns, inside), addHostRoutes(k, link, t), waitUp(ctx, k, link))
 }
 

@@ -12,7 +12,7 @@ import (
 )
 
 // intents lists the commands that look up an object and stop if the lookup is denied. Each value is the
-// method that the command would have called next, so that the error can name the role for that method.
+// method that the command would have called next, so that the error can name the role that this method requires.
 var intents = map[string]string{
 	"attach":       insidepb.InsideService_OpenSession_FullMethodName,
 	"debug":        insidepb.InsideService_OpenSession_FullMethodName,

@@ -68,8 +68,9 @@ func (f failover) observe(method string, from net.Addr, err error) {
 	}
 }
 
-// explain returns the error to report for a call. The from address is as in observe. A manager without a leader
-// makes the client try the other hosts, which are usually down. Their dial errors would hide the cause.
+// explain returns the error to report for a call. The from address is as in observe. When a manager reports that there
+// is no leader, the client tries the other hosts, which are then usually down. Their dial errors would hide the real
+// cause, so explain returns the "no leader" error instead.
 func (f failover) explain(method string, from net.Addr, err error) error {
 	switch rule, _ := call.Lookup(method); {
 	case !rule.Leader:

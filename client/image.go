@@ -43,7 +43,8 @@ func DescribeImage(ctx context.Context, node controlpb.ImageServiceClient, name 
 	return DescribeImagePlatform(ctx, node, name, "")
 }
 
-// DescribeImagePlatform is like [DescribeImage] for a platform. An empty platform prefers the node's.
+// DescribeImagePlatform is like [DescribeImage] for a platform. If the platform is empty, the node's own platform is
+// preferred.
 func DescribeImagePlatform(ctx context.Context, node controlpb.ImageServiceClient, name, platform string) (ImageDescription, error) {
 	r, err := node.GetImage(ctx, &controlpb.GetImageRequest{Image: name, Platform: platform})
 	if err != nil {
@@ -197,7 +198,8 @@ func FindImages(ctx context.Context, node controlpb.ImageServiceClient, args []s
 }
 
 // PruneImages removes the unused images that Docker's prune filters select, and calls removed for each. Unless
-// the filter "dangling" is false, it removes only untagged images. It returns their total size in bytes.
+// the filter "dangling" is false, it removes only untagged images. It returns the total size of the removed images in
+// bytes.
 func PruneImages(ctx context.Context, node controlpb.ImageServiceClient, f filter.Values, now time.Time, removed func(*controlpb.RemoveImageResponse)) (int64, error) {
 	fits, err := filter.Prune(f, now)
 	untaggedOnly, errDangling := filter.Bool(f, "dangling", true)

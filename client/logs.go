@@ -39,8 +39,8 @@ type TaskLookup func(ctx context.Context, id string) (*clusterpb.Task, error)
 // contains only a warning.
 //
 // The lookup function is used to detect tasks that were removed during an interruption. The interrupted
-// callback is called whenever the stream breaks; the next message then does not continue a partial line.
-// Both may be nil.
+// callback is called whenever the stream breaks; the next message then does not continue a partial line. Both lookup
+// and interrupted may be nil.
 func FollowLogs(
 	ctx context.Context, api controlpb.LogServiceClient, request *controlpb.SubscribeLogsRequest, lookup TaskLookup,
 	each func(*controlpb.SubscribeLogsResponse) error, interrupted func(error),

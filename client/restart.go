@@ -43,7 +43,7 @@ func RestartTask(ctx context.Context, conn grpc.ClientConnInterface, taskID, nam
 	}
 }
 
-// checkReplaced determines the result of a restart whose status a later restart has overwritten.
+// checkReplaced determines the result of a restart after a later restart has overwritten its status.
 func checkReplaced(ctx context.Context, conn grpc.ClientConnInterface, taskID, name string) error {
 	r, err := controlpb.NewTaskServiceClient(conn).GetTask(ctx, &controlpb.GetTaskRequest{Task: taskID})
 	switch {

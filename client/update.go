@@ -18,8 +18,8 @@ const (
 )
 
 // Update reads an object and writes the modified version. If write reports a conflict with a concurrent
-// change, Update reads the object again and retries. The modification must therefore also be valid for a
-// newer version of the object, as the edits from command line flags are.
+// change, Update reads the object again and retries. The modification must therefore also be valid for a newer version
+// of the object. Edits from command line flags meet this requirement.
 func Update[T any](ctx context.Context, read func() (T, error), write func(T) error) error {
 	pauses := wait.Jittered(firstConflict, maxPause)
 	for tries := 1; ; tries++ {

@@ -17,9 +17,8 @@ import (
 	"github.com/muster/muster/proto/id"
 )
 
-// TestAcknowledgedWritesAreKept has clients write through any manager while leaders crash and are
-// partitioned. Every acknowledged write must be applied exactly once, although clients retry
-// requests that got no response.
+// TestAcknowledgedWritesAreKept runs clients that write through any manager while leaders crash and are partitioned.
+// Every acknowledged write must be applied exactly once, although clients retry requests that got no response.
 func TestAcknowledgedWritesAreKept(t *testing.T) {
 	for _, seed := range seeds(t, 4) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {

@@ -16,7 +16,7 @@ import (
 
 var elsewhere = netip.MustParseAddr("192.0.2.77")
 
-// changeAddress gives a node a new address and has it announce the move.
+// changeAddress gives a node a new address and makes the node announce it.
 func changeAddress(ctx context.Context, t *testing.T, n *cluster.Node, r *nodepb.MoveNodeRequest) {
 	t.Helper()
 	n.Readdress(elsewhere)
@@ -149,8 +149,8 @@ func TestClonedNodeHalts(t *testing.T) {
 			c.Restart(original)
 			leave(original)
 
-			// A clone that starts while the original is down detects the original later: at its next check,
-			// or when it receives a request.
+			// A clone that starts while the original is down detects the original later: at the clone's next check, or
+			// when it receives a request.
 			begin(original, clone, original)
 			time.Sleep(16 * time.Second)
 			o.run(clone, "service create -d nginx", 1, refusal)

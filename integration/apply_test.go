@@ -92,7 +92,8 @@ func TestStackSurvivesLosingTheLeader(t *testing.T) {
 	})
 }
 
-// stackModel is the part of the model that covers a stack, which runs alongside the other services.
+// stackModel is the part of the model that deploys and removes a stack. The stack runs alongside the model's other
+// services.
 type stackModel struct{ *model }
 
 // step deploys a random release, or removes the stack.

@@ -59,7 +59,7 @@ func TestAutolock(t *testing.T) {
 			o.runWithInput("m3", "", line, 1, `^muster: .*this manager is locked: run "muster swarm unlock".*\n$`)
 		}
 
-		// m3 misses a key rotation. It needs the old key once more, and the new key after that.
+		// m3 misses a key rotation. Its next unlock needs the old key, and later unlocks need the new key.
 		second := o.runWithInput("m1", "", "swarm unlock-key -q --rotate", 0, "not confirmed by m3\\.")
 		o.runWithInput("m3", second, "swarm unlock", 2, "invalid key: .* current when it last ran")
 		o.runWithInput("m3", first, "swarm unlock", 0, "^$")
@@ -73,7 +73,7 @@ func TestAutolock(t *testing.T) {
 		}
 		o.retry("swarm health")
 
-		// Locking follows the node's role.
+		// Only managers are locked, so promotion and demotion change whether a node locks.
 		o.runWithInput("m1", "", "node promote w1", 0, "")
 		o.restartAndExpectState("w1", "locked")
 		o.runWithInput("w1", second, "swarm unlock", 0, "^$")

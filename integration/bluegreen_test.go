@@ -27,8 +27,8 @@ type routedImages struct {
 	seen map[string][]string
 }
 
-// watchRoutedImages polls until stop is called. It polls at twice the rate of the fastest kernel's changes,
-// so it misses no change.
+// watchRoutedImages polls until stop is called. It polls twice as often as the fastest kernel can change, so it misses
+// no change.
 func watchRoutedImages(r *rollout) (c *routedImages, stop func()) {
 	c = &routedImages{seen: make(map[string][]string)}
 	ctx, cancel := context.WithCancel(r.ctx)
@@ -84,9 +84,8 @@ func (c *routedImages) expect(r *rollout, want ...string) {
 	}
 }
 
-// expectOneColour fails the test if any state since the start routes to two images or to none. It checks the
-// cluster states instead of the kernels, which are too slow to show a state that lasts for only one log
-// entry.
+// expectOneColour fails the test if any cluster state since the start routes to two images or to none. It does not
+// check the kernels, because they are too slow to show a state that lasts for only one log entry.
 func (r *rollout) expectOneColour() {
 	r.t.Helper()
 	for s := range r.History() {

@@ -86,8 +86,8 @@ func TestUnauthenticatedMessageSizeIsLimited(t *testing.T) {
 	})
 }
 
-// TestClusterSwitchedOffForMonths restarts a cluster whose certificates have all expired. Managers
-// issue their own from their copy of the root. Workers are instructed to rejoin, and can.
+// TestClusterSwitchedOffForMonths restarts a cluster whose certificates have all expired. Each manager issues itself a
+// new certificate from its copy of the root CA. Workers are instructed to rejoin, and the rejoin succeeds.
 func TestClusterSwitchedOffForMonths(t *testing.T) {
 	for _, managers := range []int{1, 3} {
 		cluster.Run(t, cluster.Config{Managers: managers, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {

@@ -29,7 +29,7 @@ func withPublishedPort(port uint32) func(*clusterpb.ServiceSpec) {
 type signals struct {
 	c  *cluster.Cluster
 	mu sync.Mutex
-	// early lists signals to tasks that a node still routed connections to.
+	// early lists the signals that were sent while a node still routed connections to the task.
 	early []string
 	count int
 	last  time.Time
@@ -54,7 +54,7 @@ func (s *signals) signalled(_ *cluster.Node, t *clusterpb.Task) {
 	s.count++
 	s.last = time.Now()
 	if t.GetDesired() < lifecycle.Shutdown {
-		return // it became unhealthy; no shutdown was requested
+		return // the task is stopped for being unhealthy, not because a shutdown was requested
 	}
 	for _, a := range network.Addresses(t.GetAttachments()) {
 		for _, n := range s.c.Nodes {
@@ -146,7 +146,7 @@ func TestWaitForHungNodeIsLimited(t *testing.T) {
 		if took := last.Sub(start); count != 1 || took < 4900*time.Millisecond || took > 5200*time.Millisecond {
 			t.Errorf("%d signals, the last after %v; want one after 5 s", count, took)
 		}
-		// Once it recovers, it must not delay later stops.
+		// Once the hung node recovers, it must not delay later stops.
 		c.Nodes["w3"].Kernel.Hang(false)
 		time.Sleep(time.Second)
 		start = time.Now()
@@ -217,8 +217,8 @@ func setAvailability(ctx context.Context, t *testing.T, c *cluster.Cluster, node
 	}
 }
 
-// TestUnhealthyTaskLeavesTheMesh checks that an unhealthy task is removed from every mesh, its own
-// node's first, before it is stopped and replaced.
+// TestUnhealthyTaskLeavesTheMesh checks that an unhealthy task is removed from every node's mesh before it is stopped
+// and replaced. The task's own node removes it first.
 func TestUnhealthyTaskLeavesTheMesh(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 3}, func(_ context.Context, c *cluster.Cluster) {
 		b := slowImage()

@@ -134,8 +134,8 @@ func TestNodeReportsOnlyItsOwnTasks(t *testing.T) {
 	})
 }
 
-// TestWaitForATaskThatNeverStarts checks that "muster wait" fails. A script would mistake exit status 0 for
-// the task's success.
+// TestWaitForATaskThatNeverStarts checks that "muster wait" fails. If it exited with status 0, a script would conclude
+// that the task succeeded.
 func TestWaitForATaskThatNeverStarts(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		m := c.Leader()

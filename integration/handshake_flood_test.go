@@ -11,9 +11,9 @@ import (
 	"github.com/muster/muster/integration/cluster"
 )
 
-// TestNodesConnectDuringHandshakeFlood checks that a node can connect while unauthenticated clients at many
-// addresses use up the handshake slots of those addresses. An address that keeps failing is blocked without
-// affecting others.
+// TestNodesConnectDuringHandshakeFlood checks that a cluster node can still connect while unauthenticated clients at
+// many addresses use up their handshake slots. It also checks that an address whose handshakes keep failing is blocked,
+// and that other addresses are not.
 func TestNodesConnectDuringHandshakeFlood(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1, Idle: 9}, func(ctx context.Context, c *cluster.Cluster) {
 		m1, w1, i1, i9 := c.Nodes["m1"], c.Nodes["w1"], c.Nodes["i1"], c.Nodes["i9"]

@@ -65,7 +65,7 @@ func within(dir, parents string) bool {
 	return slices.ContainsFunc(strings.Fields(parents), func(p string) bool { return dir == p || strings.HasPrefix(dir, p+"/") })
 }
 
-// compatProbe is compiled against the releases too, so it has to use their import paths.
+// compatProbe is also compiled against earlier releases, so it has to use the import paths of those releases.
 const compatProbe = "tools/compat/probe/main.go"
 
 // TestLayers checks the import rules, and that nothing imports the old path of a moved package.

@@ -16,8 +16,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// TestLoginThroughAProvider has an admin on m1, and Alice on a host outside the cluster whose
-// context points to a follower.
+// TestLoginThroughAProvider has two users. An admin works on m1. Alice works on a host outside the cluster, with a
+// context that points to a follower.
 func TestLoginThroughAProvider(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 2, Idle: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		t := c.T()

@@ -309,7 +309,7 @@ func TestWorkerLeaves(t *testing.T) {
 	})
 }
 
-// TestManagersLeave has managers leave one by one, the leader first, down to the last.
+// TestManagersLeave makes the managers leave one by one, from the leader to the last remaining manager.
 func TestManagersLeave(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		c.CreateService("web", 1)
@@ -336,8 +336,8 @@ func TestManagersLeave(t *testing.T) {
 	})
 }
 
-// TestManagerNeededForQuorumCannotLeave checks that with one of three managers down, no other may leave. A
-// manager whose leave is rejected keeps its tasks and leadership.
+// TestManagerNeededForQuorumCannotLeave checks that while one of three managers is down, neither of the other two may
+// leave. A manager whose leave is rejected keeps its tasks and leadership.
 func TestManagerNeededForQuorumCannotLeave(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		leader := c.Leader()
@@ -390,7 +390,7 @@ func TestForcedNewCluster(t *testing.T) {
 }
 
 // TestWipedManager checks that a manager that lost its disk is not treated as the former voter at
-// its address. Its join fails immediately, with the remedy.
+// its address. Its join fails immediately, with an error that states the remedy.
 func TestWipedManager(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3}, func(ctx context.Context, c *cluster.Cluster) {
 		c.CreateService("web", 1)

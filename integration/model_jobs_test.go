@@ -15,7 +15,7 @@ import (
 	"github.com/muster/muster/worker/executor/executortest"
 )
 
-// jobModel is the part of the model about runs, pauses and dependencies.
+// jobModel is the part of the model that covers job runs, paused services and dependencies.
 type jobModel struct{ *model }
 
 // tickPeriod is the scheduled job's period, far longer than an election.
@@ -61,7 +61,8 @@ func (m jobModel) togglePause(name string) string {
 	return what
 }
 
-// depend gives a service a dependency that is met only between the scheduled runs.
+// depend makes a service depend on the completion of the scheduled job. The dependency is met only between the job's
+// runs.
 func (m jobModel) depend() string {
 	name := m.name()
 	if _, exists := m.services[name]; !exists {

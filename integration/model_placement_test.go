@@ -15,8 +15,8 @@ import (
 // modelCores is the CPU reservation of each model task. All tasks fit on one node.
 const modelCores = 1
 
-// preemptByPriority has a high-priority service occupy entire nodes for a while, during which the leader is
-// disrupted. The preempted tasks must come back automatically.
+// preemptByPriority runs a high-priority service that occupies entire nodes for a while, and disrupts the leader during
+// that time. The preempted tasks must come back automatically.
 func preemptByPriority(m *model) string {
 	n := uint32(len(m.Nodes) - m.r.IntN(3))
 	m.CreateService("urgent", n, reserveCores(nodeCores), func(s *clusterpb.ServiceSpec) { s.Priority = 1 })

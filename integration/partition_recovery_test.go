@@ -10,8 +10,8 @@ import (
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
-// TestReconnectedManagerDoesNotDeposeLeader checks that a manager returning from a partition does not depose
-// the leader through the elections it ran while isolated, and delays no write.
+// TestReconnectedManagerDoesNotDeposeLeader covers a manager that started elections while it was partitioned. When it
+// reconnects, it must neither depose the leader nor delay any write.
 func TestReconnectedManagerDoesNotDeposeLeader(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		leader := c.Leader()

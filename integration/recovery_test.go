@@ -94,7 +94,8 @@ func TestRecover(t *testing.T) {
 
 		c.PowerOff(m2)
 		c.PowerOff(m3)
-		m1.Readdress(netip.MustParseAddr("198.51.100.77")) // another network, so m1 does not move automatically
+		// The address is in another network, so m1 does not switch to it automatically.
+		m1.Readdress(netip.MustParseAddr("198.51.100.77"))
 		o.runWithInput("m1", "", "swarm recover --dry-run", 0, `(?s)m2 .*manager +unreachable.*w1 .*worker +reachable.*No reachable node has seen a later write.*it is lost.*Nothing was changed`)
 		o.run(m1, "swarm recover --advertise-addr 203.0.113.1", 2, "not assigned to an interface of this host")
 		o.run(m1, "swarm health", 1, "quorum")
@@ -123,8 +124,8 @@ func TestRecover(t *testing.T) {
 	})
 }
 
-// TestRecoveredManagerRejectsFormerManagers checks that a recovered manager rejects former managers.
-// Otherwise, while it has no leader, it would accept any manager with a certificate.
+// TestRecoveredManagerRejectsFormerManagers checks that a recovered manager rejects former managers even while it has
+// no leader. Without a special check, a manager that has no leader would accept any peer with a manager certificate.
 func TestRecoveredManagerRejectsFormerManagers(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		o, m1, m2, w1 := operator{c}, c.Nodes["m1"], c.Nodes["m2"], c.Nodes["w1"]
@@ -175,7 +176,7 @@ func TestRemovedManagerIsNotRecovered(t *testing.T) {
 		o, m3 := operator{c}, c.Nodes["m3"]
 		c.PowerOff(m3)
 		o.run(c.Nodes["m1"], "node rm --force m3", 0, "")
-		time.Sleep(time.Minute) // the leader gives up sending it the log
+		time.Sleep(time.Minute) // until the leader stops trying to send m3 the log
 		c.Restart(m3)
 		o.run(m3, "swarm health", 1, "it may have been removed")
 		o.run(m3, "swarm recover", 1, "rejects this manager")
@@ -279,7 +280,8 @@ func TestRestore(t *testing.T) {
 		o.awaitVoters("i1", "m1")
 		undisturbed()
 
-		// The low-water mark advances again, so a task that waits for it does not have to time out.
+		// The low-water mark must advance again after the restore. A stopping task waits for that mark, so the task
+		// must stop well before the wait would time out.
 		o.run(m1, "service scale -d web=1", 0, "")
 		c.Within(3*time.Second, "a task to stop", func() bool { return len(c.Nodes["w1"].Runtime.Running())+len(c.Nodes["w2"].Runtime.Running()) == 1 })
 	})

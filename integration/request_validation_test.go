@@ -21,8 +21,8 @@ import (
 	callpb "github.com/muster/muster/proto/call/v1"
 )
 
-// optional lists the string, enum and message fields that may be omitted. A key applies to every request
-// unless it names one. Each value describes what omitting the field means.
+// optional lists the string, enum and message fields that may be omitted. A key applies to every request type, unless
+// the key includes the name of a request. Each value describes what omitting the field means.
 var optional = map[string]string{
 	"advertise_addr":                        "the one address that the machine has",
 	"availability":                          "active",

@@ -30,8 +30,9 @@ func stackLabel(name string) string {
 	return `labels{key:"com.docker.stack.namespace" value:"` + name + `"}`
 }
 
-// TestCollidingNamesAreRejected has services of stack a refer to missing objects whose names could
-// also belong to stack a_b. Others must not be able to create objects with those names.
+// TestCollidingNamesAreRejected creates services in the stack "a" that refer to missing objects. The objects' names,
+// such as a_b_data, could also belong to the stack "a_b". Creating an object with such a name outside the stack "a"
+// must fail.
 func TestCollidingNamesAreRejected(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Mixed: true}, func(ctx context.Context, c *cluster.Cluster) {
 		ci, boss := connectUser(ctx, c, "ci-a", "deployer,stack=a"), connectUser(ctx, c, "boss", "admin")
@@ -57,7 +58,7 @@ func TestCollidingNamesAreRejected(t *testing.T) {
 	})
 }
 
-// TestTasksDoNotStartWithAVolumeOutOfScope: an admin gives a volume of stack a to stack b.
+// TestTasksDoNotStartWithAVolumeOutOfScope: an admin reassigns a volume from the stack "a" to the stack "b".
 func TestTasksDoNotStartWithAVolumeOutOfScope(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Mixed: true}, func(ctx context.Context, c *cluster.Cluster) {
 		t, a := c.T(), stackLabel("a")
@@ -135,7 +136,7 @@ func TestClusterCredentialsAreForAdmins(t *testing.T) {
 	})
 }
 
-// TestDryRunsFailLikeRealCalls needs a case for every method with a dry-run field.
+// TestDryRunsFailLikeRealCalls must have a test case for every method that has a dry-run field.
 func TestDryRunsFailLikeRealCalls(t *testing.T) {
 	a := stackLabel("a")
 	web := func(task, container string) string {

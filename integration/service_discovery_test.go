@@ -15,9 +15,9 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// TestCallsByNameDuringAnUpdate has app call db by name continuously, on every node, while db is
-// updated, scaled and moved. Every resolved task must be running, and no table may route to a task
-// that was signaled to stop, despite slow kernels and resolvers.
+// TestCallsByNameDuringAnUpdate updates, scales and moves the service db. Meanwhile, the tasks of the service app call
+// db by name continuously, on every node. Every resolved task must be running, and no table may route to a task that
+// was signaled to stop, despite slow kernels and resolvers.
 func TestCallsByNameDuringAnUpdate(t *testing.T) {
 	for name, mode := range map[string]clusterpb.ServiceSpec_EndpointMode{
 		"VIP":             clusterpb.ServiceSpec_ENDPOINT_MODE_VIP,
@@ -66,7 +66,7 @@ func TestCallsByNameDuringAnUpdate(t *testing.T) {
 	}
 }
 
-// callAll has each task of app call a service repeatedly until the over callback returns true.
+// callAll calls a service repeatedly from each task of app, until the "over" callback returns true.
 func callAll(t *testing.T, c *cluster.Cluster, service string, over func() bool) {
 	t.Helper()
 	calls := 0

@@ -75,7 +75,8 @@ func TestShutdownOfSoleHost(t *testing.T) {
 	})
 }
 
-// TestShutdownAfterTheManagers checks that a worker does not use up its time limit if no manager can move its tasks.
+// TestShutdownAfterTheManagers checks that a worker does not wait for its entire shutdown time limit if no manager can
+// move its tasks.
 func TestShutdownAfterTheManagers(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1}, func(_ context.Context, c *cluster.Cluster) {
 		c.CreateService("web", 2)

@@ -23,7 +23,7 @@ func commandsOn(ctx context.Context, c *cluster.Cluster, n *cluster.Node) func(s
 }
 
 // TestPausedTask checks that a paused task gets no traffic, and survives its health check and a
-// daemon restart. After unpausing, checks resume and it stops on its stop signal.
+// daemon restart. After the task is unpaused, its health checks resume, and it exits on its stop signal.
 func TestPausedTask(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		run, worker := commandsOn(ctx, c, c.Leader()), c.Nodes["w1"]
@@ -50,8 +50,9 @@ func TestPausedTask(t *testing.T) {
 	})
 }
 
-// TestRestartOfATask checks that the new task serves before the old one stops, across leader
-// changes, unless both would write to one volume. Commands reach tasks without a quorum.
+// TestRestartOfATask checks that the new task serves before the old one stops, even across leader changes. The
+// exception is two tasks that would write to one volume. The test also checks that "exec" works while the cluster has
+// no quorum.
 func TestRestartOfATask(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		for service, options := range map[string]string{"web": "", "db": "--mount source=data,target=/data"} {

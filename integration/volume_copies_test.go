@@ -115,7 +115,7 @@ func TestLeaveAndRejoinKeepsData(t *testing.T) {
 		o.why("db", "on node w1.*give up.*muster volume choose --empty data")
 		o.runWithInput("m1", "", "volume ls", 0, `data +w1 \(missing\) +db`)
 
-		// Neither the service nor its task history is needed.
+		// The cluster keeps track of the missing copy even after the service and its task history are removed.
 		o.do("service rm db", "service create -d --name db --mount source=data,target=/d redis")
 		o.expectBlocked("db", "which was removed")
 		o.join("w1")
@@ -214,7 +214,7 @@ func TestRecoveryListsAffectedVolumes(t *testing.T) {
 	})
 }
 
-// A restore on a worker replaces that node, which keeps its volumes under a new ID.
+// A backup that is restored on a former worker gives that host a new node ID. The host keeps its volumes.
 func TestRestoreOnNodeWithData(t *testing.T) {
 	withData(t, 1, func(o volumeOperator) {
 		o.createDB()
@@ -292,7 +292,8 @@ volumes: {data: {}}`
 		other := map[string]string{"w1": "w2", "w2": "w1"}[home]
 		o.write(home, "s_data")
 		for range 2 {
-			o.do("service update -q --force --constraint-add node.hostname==" + other + " s_web") // the reader uses the volume last
+			// Restart the reader on the other node, so that the reader is the last service to use the volume.
+			o.do("service update -q --force --constraint-add node.hostname==" + other + " s_web")
 			o.runWithInput("m1", "", "stack rm s", 0, `volume s_data \(services s_db, s_web\) stays on node `+home+";")
 			o.runWithInput("m1", stack, "stack deploy -c - s", 0, "")
 			o.awaitRunningOn("s_db", home)

@@ -75,8 +75,8 @@ func (d *database) move() *clusterpb.VolumeMove {
 	return v.GetMove()
 }
 
-// awaitMove waits for the move to finish. It checks that a single node has the volume, all written
-// data and the task. It returns that node and the other worker.
+// awaitMove waits for the move to finish. It checks that only one node has the volume, and that this node has all
+// written data and runs the task. It returns that node and the other worker.
 func (d *database) awaitMove() (home, other *cluster.Node) {
 	d.T().Helper()
 	d.Within(5*time.Minute, "the move to finish", func() bool { return !volume.Moving(d.move()) })

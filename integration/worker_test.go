@@ -72,8 +72,8 @@ func TestTasksOfLostNodeAreReplaced(t *testing.T) {
 	})
 }
 
-// TestPartitionedNode checks that a node keeps its tasks while it is unreachable, and stops the tasks that
-// were replaced once it reconnects.
+// TestPartitionedNode checks that a node keeps its tasks while it is unreachable. Once it reconnects, it must stop the
+// tasks that were replaced in the meantime.
 func TestPartitionedNode(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 3}, func(_ context.Context, c *cluster.Cluster) {
 		here, elsewhere := runSixReplicas(c)

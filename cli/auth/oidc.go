@@ -156,8 +156,8 @@ func index(o *clusterpb.OIDC, g *clusterpb.GroupGrant) int {
 	return slices.IndexFunc(o.GetGroups(), func(other *clusterpb.GroupGrant) bool { return proto.Equal(other, g) })
 }
 
-// update replaces the cluster's provider, which may be nil, with the result of calling edit. It then
-// prints the message in done.
+// update calls edit with the cluster's current provider, or with nil if there is none, and stores the result as the new
+// provider. It then prints the done message.
 func update(ctx context.Context, env *command.Env, done string, edit func(*clusterpb.OIDC) (*clusterpb.OIDC, error)) error {
 	cluster, err := command.Client(env, controlpb.NewClusterServiceClient)()
 	if err != nil {

@@ -46,8 +46,8 @@ func runKeygen(env *command.Env, name string) error {
 		return err
 	}
 	if err := create(name+".pub", "%s\n", key.Recipient()); err != nil {
-		// Remove the private key file. Otherwise it could be mistaken for the counterpart of an existing,
-		// unrelated .pub file.
+		// Remove the private key file. If an unrelated .pub file already exists, the two files could otherwise be
+		// mistaken for a key pair.
 		return errors.Join(err, os.Remove(backupfile.Path(env, name)))
 	}
 	fmt.Fprintln(env.Out, key.Recipient())

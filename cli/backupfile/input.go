@@ -70,8 +70,9 @@ func promptsForPassphrase(env *command.Env, file string) bool {
 	return file == "" || file == Stdio && env.AtTerminal()
 }
 
-// readPassphrase returns the single line in file, or prompts on the terminal if file is "". The result undecoded keeps
-// the file's encoding and byte order mark, because backups of state format 2 include both in the passphrase.
+// readPassphrase returns the single line in file, or prompts on the terminal if file is "". The second result,
+// undecoded, is the same line in the file's own encoding and with its byte order mark. Backups of state format 2 were
+// encrypted with that form of the passphrase.
 func readPassphrase(ctx context.Context, env *command.Env, file string) (passphrase, undecoded string, err error) {
 	if promptsForPassphrase(env, file) {
 		undecoded, err = command.ReadSecret(ctx, env, "Enter passphrase: ")

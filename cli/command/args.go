@@ -141,7 +141,8 @@ func suggestions(cmd *cobra.Command, name string) []string {
 	if same := findInSubcommands(cmd, name); len(same) > 0 {
 		return same
 	}
-	// Prefer the command if name is that command without its last letter: "imag" means "image", not "images" or "tag".
+	// If name is a command with its last letter missing, suggest only that command: "imag" means "image", not "images"
+	// or "tag".
 	if i := slices.IndexFunc(near, func(c string) bool { return c[:len(c)-1] == name }); i >= 0 && len(name) > maxEditDistance {
 		return near[i : i+1]
 	}

@@ -26,7 +26,7 @@ func Report(w io.Writer, err error) {
 	}
 }
 
-// flatten splits an errors.Join, which holds the errors of several targets. A join that is wrapped in another
+// flatten splits an errors.Join, which holds the errors of several targets. A joined error that is wrapped in another
 // error is not split.
 func flatten(err error) []error {
 	joined, ok := err.(interface{ Unwrap() []error })

@@ -115,7 +115,8 @@ func (f *forwarder) checkAccess(ctx context.Context) error {
 	return err
 }
 
-// watchAccess returns when the user has lost access. It ignores other errors, because the target may return.
+// watchAccess returns when the user has lost access. It ignores other errors, because the target may become available
+// again.
 func (f *forwarder) watchAccess(ctx context.Context) error {
 	for wait.Sleep(ctx, accessPeriod) {
 		if err := f.checkAccess(ctx); command.IsDenied(err) {

@@ -78,8 +78,8 @@ func runContainer(ctx context.Context, env *command.Env, opts *containerOptions)
 }
 
 // latestAttempts returns one task per slot: the newest running task, or else the newest task that started and
-// has exited. If previous is set, only exited tasks are chosen. If follow is set and previous is not, a slot
-// in which no task has started is represented by a task that may still start.
+// has exited. If previous is set, only exited tasks are chosen. If no task of a slot has started, the result can
+// instead contain a task that may still start, but only if follow is set and previous is not.
 func latestAttempts(tasks []*clusterpb.Task, previous, follow bool) (chosen []*clusterpb.Task) {
 	tasks = slices.SortedFunc(slices.Values(tasks), lifecycle.NewestFirst)
 	taken := make(map[string]bool)

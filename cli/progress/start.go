@@ -55,9 +55,10 @@ func (f *follower) checkStarts() error {
 	return nil
 }
 
-// hopelessStart returns the newest task of a slot that failed to start, if at least maxFailedStarts tasks
-// failed in a row and an earlier one of them failed on the same node. The scheduler retries a node only after
-// it has tried the other nodes, so a repeated node means that no other node is left to try.
+// hopelessStart returns the slot's newest task that failed to start, or nil if a retry may still succeed. It returns
+// the task only if at least maxFailedStarts tasks failed in a row, and one of the earlier tasks failed on the same node
+// as the newest. The scheduler retries a node only after it has tried the other nodes, so a repeated node means that no
+// other node is left to try.
 func hopelessStart(slot []*clusterpb.Task) *clusterpb.Task {
 	slices.SortFunc(slot, lifecycle.NewestFirst)
 	var failed []*clusterpb.Task
@@ -81,8 +82,8 @@ func failedToStart(t *clusterpb.Task) bool {
 }
 
 // checkPlacement returns errTimeout once a task has had no suitable node for f.placementTimeout. A job with
-// running tasks is exempt, because its other tasks may be waiting for their resources. A rollout is exempt,
-// because it has its own deadline.
+// running tasks is exempt, because its pending tasks may be waiting for the resources that the running tasks hold. A
+// rollout is exempt, because it has its own deadline.
 func (f *follower) checkPlacement(now time.Time) error {
 	r := f.report
 	unplaced := slices.ContainsFunc(r.Slots, func(s converge.Slot) bool { return !s.Deferred && strings.HasPrefix(s.Reason, "no suitable node") })

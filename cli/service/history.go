@@ -89,8 +89,8 @@ type entry struct {
 }
 
 // entries returns the service's earlier specs, oldest first, followed by the current spec, which is not in
-// its history yet. A spec that started no rollout has no outcome. For a record with the service's current
-// spec version, the outcome is the current state of the rollout.
+// its history yet. A spec that started no rollout has no outcome. For the current spec version, the outcome is the
+// rollout's current state.
 func entries(svc *clusterpb.Service) (list []entry) {
 	for _, r := range append(slices.Clip(svc.GetHistory()), rollout.Present(svc)) {
 		e := entry{SpecRecord: r}

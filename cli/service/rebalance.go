@@ -99,8 +99,8 @@ func showMoves(ctx context.Context, env *command.Env, nodes controlpb.NodeServic
 	}.Write(env.Out, "", rows)
 }
 
-// awaitRebalance waits for the rebalance to finish. It finishes even without a timeout, because
-// managers apply the service's progress deadline to each move.
+// awaitRebalance waits for the rebalance to finish. The wait needs no timeout of its own, because managers apply the
+// service's progress deadline to each move.
 func awaitRebalance(ctx context.Context, env *command.Env, services controlpb.ServiceServiceClient, svc *clusterpb.Service, opts progress.Wait) (err error) {
 	name, start, lastReported := svc.GetSpec().GetName(), time.Now(), ""
 	for {

@@ -95,8 +95,8 @@ func runRollout(ctx context.Context, env *command.Env, opts rolloutOptions) erro
 		if err != nil {
 			return err
 		}
-		// After a restart, or after resuming a service that was paused to zero, the wait must ignore how
-		// the previous rollout ended.
+		// If the command restarts the service, or resumes a service that was paused to zero, the wait must ignore the
+		// outcome of the previous rollout.
 		if opts.action == controlpb.ControlRolloutRequest_ACTION_RESTART || before.GetPausedToZero() {
 			goal.Before = before
 		}

@@ -36,8 +36,8 @@ func (o *changeOptions) check() error {
 	return nil
 }
 
-// reportAndWait shows the managers' response and, unless it is only a plan, waits for the services
-// to converge.
+// reportAndWait shows the managers' response and, unless the response is only a plan, waits for the services to
+// converge.
 func (o *changeOptions) reportAndWait(ctx context.Context, env *command.Env, name string, plan *controlpb.StackPlan) error {
 	warn(env, plan.GetWarnings())
 	if o.plan {
@@ -60,7 +60,7 @@ func (o *changeOptions) reportAndWait(ctx context.Context, env *command.Env, nam
 	return err
 }
 
-// servicesAt returns the services of a stack. It fails if a later revision has superseded revision.
+// servicesAt returns the services of a stack. It fails if a later revision has superseded the given one.
 func servicesAt(ctx context.Context, env *command.Env, name string, revision uint64) ([]*controlpb.ServiceView, error) {
 	r, err := getStack(ctx, env, name)
 	if now := stack.Present(r.GetStack().GetStack()).GetNumber(); now > revision {

@@ -10,8 +10,9 @@ import (
 	"github.com/muster/muster/proto/stack"
 )
 
-// ownedVolumes returns the external volumes that carry the stack's label. A request lists only these volumes,
-// so that the list is usually empty. Older managers reject a request that lists any external volume.
+// ownedVolumes returns the external volumes that carry the stack's label. A deploy request lists only these external
+// volumes, because older managers reject a request that lists any. The list is usually empty, so most deploys still
+// work with those managers.
 func ownedVolumes(ctx context.Context, env *command.Env, name string, external []string) (owned []string, err error) {
 	if len(external) == 0 {
 		return nil, nil

@@ -20,8 +20,8 @@ type recoveryOptions struct {
 	dryRun, force, yes          bool
 }
 
-// addFlags defines the flags. The string arguments are inserted into help text. advertise and listen
-// describe the default addresses, and forced describes when --force is needed.
+// addFlags defines the flags. The string arguments are inserted into help text: "advertise" and "listen" describe the
+// default addresses, and "forced" describes when --force is needed.
 func (o *recoveryOptions) addFlags(fs *pflag.FlagSet, advertise, listen, forced string) {
 	flags.Var(fs, "advertise-addr", "", "address advertised to other nodes (default "+advertise+")", nodeAddr(), flags.Into(&o.advertise))
 	flags.Var(fs, "listen-addr", "", "address to listen on (default "+listen+")", nodeAddr(), flags.Into(&o.listen))

@@ -90,8 +90,8 @@ func progressOf(c *clusterpb.Cluster, views []*controlpb.NodeView) rotationProgr
 		case rootca.UpToDate(c, n):
 		case lifecycle.Connected(n) && len(n.GetDescription().GetTrustedRoots()) == 0:
 			// A node that reports no trusted roots runs a version without CA rotation. That can happen on a
-			// worker, because the state format that enables rotation requires only the managers to be
-			// upgraded.
+			// worker, because rotation can be enabled as soon as the managers are upgraded: the new state format does
+			// not depend on the workers' versions.
 			p.behind = append(p.behind, name+" (version too old: upgrade it)")
 		case lifecycle.Connected(n):
 			p.behind = append(p.behind, name)

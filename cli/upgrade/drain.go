@@ -102,8 +102,8 @@ func hasLocalVolume(t *clusterpb.Task) bool {
 	})
 }
 
-// checkRecovered returns an error if a service runs fewer tasks than it did before and also fewer
-// than desired. A service that was already short of tasks does not block an upgrade.
+// checkRecovered returns an error if a service's number of running tasks is below both its earlier number and its
+// desired number. A service that was already short of tasks does not block an upgrade.
 func checkRecovered(before, now []*controlpb.ServiceView) error {
 	ran := make(map[string]uint32)
 	for _, v := range before {

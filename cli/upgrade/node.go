@@ -84,8 +84,8 @@ func (u *upgrader) restart(ctx context.Context, s step) error {
 		return err
 	}
 	if n.GetRole() == clusterpb.NodeRole_NODE_ROLE_MANAGER && health.GetVoters() > 1 {
-		// An older leader does not support this call. That is harmless, because it transfers leadership
-		// when it stops.
+		// An older leader does not support this call. That is harmless, because such a leader transfers leadership
+		// anyway when its daemon stops.
 		_, err := u.leader.TransferLeadership(ctx, &quorumpb.TransferLeadershipRequest{From: n.GetId()})
 		if err != nil && !call.IsUnknownMethod(err) {
 			return err

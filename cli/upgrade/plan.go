@@ -63,7 +63,8 @@ func (s step) String() string {
 // plan returns the step for a node, or an error if the upgrade cannot continue.
 func (u *upgrader) plan(ctx context.Context, n *clusterpb.Node) (step, error) {
 	s := step{node: n, restart: n.GetDescription().GetVersion() != u.version}
-	// The upgrade may fix an unhealthy node, so a node that will be restarted only has to be reachable.
+	// The upgrade may fix an unhealthy node, so a node that will be restarted does not have to be ready. It only has to
+	// be reachable.
 	if err := checkReady(n); err != nil && (!s.restart || lifecycle.Down(n)) {
 		return s, err
 	}

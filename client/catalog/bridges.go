@@ -63,8 +63,9 @@ func (s Networks) Create(ctx context.Context, r NewNetwork) (string, error) {
 		return "", fmt.Errorf("IPAM options are supported only for the bridges of a node: %w", errdefs.ErrNotImplemented)
 	}
 	created, err := s.cluster.CreateNetwork(ctx, &controlpb.CreateNetworkRequest{Spec: r.Spec, DockerForm: r.DockerForm})
-	// Fall back to a bridge in two cases that the probe does not detect. The node may be a worker with read access, or
-	// the cluster may have an older state format that rejects a dot in the name.
+	// Fall back to a bridge in two cases that the probe does not detect. First, the node is a worker with read access,
+	// so it can look up networks but cannot create them. Second, the cluster has an older state format that rejects a
+	// dot in the name.
 	if mayBeBridge && (noManager(err) || r.Spec.GetLocal() && errdefs.IsFailedPrecondition(err)) {
 		return s.createBridge(ctx, r)
 	}
@@ -85,9 +86,10 @@ func (s Networks) probe(ctx context.Context, ref string) (*controlpb.GetNetworkR
 	return s.cluster.GetNetwork(ctx, &controlpb.GetNetworkRequest{Network: ref})
 }
 
-// Prepare must precede a request that connects a standalone container to the given endpoints. It moves an endpoint's
-// network from the cluster to the node if the network has the bridge driver and no service, stack or container uses it.
-// It ignores all other networks, including unknown ones; the request itself handles those.
+// Prepare moves the networks of the given endpoints from the cluster to the node. Call it before a request that
+// connects a standalone container to these endpoints. It moves a network only if the network has the bridge driver and
+// no service, stack or container uses it. It ignores all other networks, including unknown ones; the request itself
+// handles those.
 func (s Networks) Prepare(ctx context.Context, endpoints ...*standalonepb.EndpointSpec) error {
 	for _, e := range endpoints {
 		b, err := s.bridge(ctx, e.GetNetwork())
@@ -122,8 +124,8 @@ func (s Networks) move(ctx context.Context, ref string) error {
 	return err
 }
 
-// finishMove removes the cluster's network if a move to the node was interrupted. The bridge hides that network, so
-// a failure is harmless, and the next use of the bridge retries.
+// finishMove removes the cluster's network if a move to the node was interrupted. A failure is harmless: lookups return
+// the bridge instead of the cluster's network, and the next use of the bridge retries the removal.
 func (s Networks) finishMove(ctx context.Context, bridge Network) {
 	if !id.Valid(bridge.ID()) { // the bridge did not come from a cluster
 		return

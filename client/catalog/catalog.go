@@ -16,8 +16,8 @@ import (
 // noManager reports whether a call to the cluster failed because the node is a worker, or in no cluster.
 func noManager(err error) bool { return call.IsOnWorker(err) || call.IsNoCluster(err) }
 
-// inaccessible reports whether a call for the node's own objects failed because the caller may not manage them, or
-// because the daemon does not support them. In both cases the caller sees only the cluster's objects.
+// inaccessible reports whether a call for the node's own objects failed because the caller is not allowed to manage
+// them, or because the daemon does not support them. In both cases the caller sees only the cluster's objects.
 func inaccessible(err error) bool {
 	return errdefs.IsPermissionDenied(err) || errdefs.IsNotImplemented(err) || noManager(err)
 }

@@ -96,8 +96,8 @@ func (s Items) Prune(ctx context.Context, r *systempb.PruneItemRequest) (err err
 	return err
 }
 
-// VolumeSizes returns the sizes of the volumes on the node's disk, by name. It also works in a cluster. A caller that
-// may not manage the node gets none.
+// VolumeSizes returns the sizes of the volumes on the node's disk, by name. It also works in a cluster. The result is
+// empty if the caller is not allowed to manage the node.
 func (s Items) VolumeSizes(ctx context.Context) (map[string]int64, error) {
 	items, err := s.measure(ctx, systempb.Kind_KIND_VOLUME)
 	sizes := make(map[string]int64)

@@ -100,7 +100,7 @@ func (s Networks) Get(ctx context.Context, ref string) (Network, error) {
 	if !errdefs.IsNotFound(err) {
 		return n, err
 	}
-	// ref may be the prefix of a bridge's ID, or the network may have moved to the node meanwhile.
+	// Check the bridges again: ref may be a prefix of a bridge's ID, or the network may have just moved to the node.
 	if b, err := s.bridge(ctx, ref); !absent(err) {
 		return b, err
 	}
@@ -224,8 +224,8 @@ func (s Networks) StandaloneID(ctx context.Context, ref string) string {
 	return ""
 }
 
-// NoContainer converts the error of a call for a task. It returns NotFound if the call failed because there is no
-// cluster. Any other error is returned unchanged. Use it after StandaloneID has found nothing.
+// NoContainer converts a "no cluster" error to NotFound, and returns any other error unchanged. Use it when
+// StandaloneID has found no standalone container for ref, and a call that treated ref as a task has then failed.
 func NoContainer(err error, ref string) error {
 	if call.IsNoCluster(err) {
 		return errdefs.ErrNotFound.WithMessage("No such container: " + ref)

@@ -92,7 +92,7 @@ func (d *daemon) RemoveBridge(context.Context, *standalonepb.RemoveBridgeRequest
 	return nil, nil
 }
 
-// where returns the sides that have a network.
+// where returns where the network is stored: in the cluster, on the node, or both.
 func (d *daemon) where() string {
 	var sides []string
 	if d.network != nil {

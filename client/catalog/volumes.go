@@ -144,7 +144,8 @@ func (s Volumes) local(ctx context.Context, name string) (*standalonepb.LocalVol
 // A volume with a policy can be created only in the cluster.
 func (s Volumes) Create(ctx context.Context, r *controlpb.CreateVolumeRequest) (Volume, error) {
 	name := r.GetSpec().GetName()
-	if v, _ := s.local(ctx, name); v.GetStandalone() { // the managers may not have received the node's report yet
+	// Check the node first, because it may have a standalone volume that it has not reported to the managers yet.
+	if v, _ := s.local(ctx, name); v.GetStandalone() {
 		return Volume{}, fmt.Errorf("a volume named %q exists already: %w", name, errdefs.ErrAlreadyExists)
 	}
 	defined, err := s.cluster.CreateVolume(ctx, r)
@@ -181,7 +182,7 @@ func (s Volumes) Remove(ctx context.Context, name string) (down []string, err er
 	}
 	r, err := s.cluster.RemoveVolume(ctx, &controlpb.RemoveVolumeRequest{Name: name})
 	switch {
-	case own && errdefs.IsNotFound(err): // the cluster had no definition, and has received the node's report
+	case own && errdefs.IsNotFound(err): // never defined; the node has already reported the removal
 		return nil, nil
 	case noManager(err) && errGet != nil:
 		return nil, errGet

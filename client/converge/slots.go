@@ -68,8 +68,8 @@ func deferredTask(svc *clusterpb.Service, tasks []*clusterpb.Task, current func(
 
 // slotNumbers returns the numbers of the relevant slots, sorted. The numbers need not be contiguous
 // after a scale-down. A slot is relevant if it has a task that should run, or if managers have given
-// up restarting its task. If that yields fewer slots than replicas, it adds slots with non-terminal
-// tasks, then the lowest unused numbers.
+// up restarting its task. If there are fewer relevant slots than replicas, slotNumbers adds slots with non-terminal
+// tasks, and then the lowest unused numbers.
 func slotNumbers(replicas int, bySlot map[uint32][]*clusterpb.Task) (list []uint32) {
 	var rest []uint32
 	for number, tasks := range bySlot {

@@ -24,8 +24,8 @@ type Goal struct {
 	Version uint64
 	// Rollout is the version of the rollout status after the call. Older views are likewise ignored.
 	Rollout uint64
-	// Before is the service before the call. With it, the command avoids waiting for a rollout that had already ended
-	// before the call. It is nil if the service is new, or if the call acted on the rollout itself.
+	// Before is the service before the call. The tracker uses it to ignore a rollout that had already ended before the
+	// call. Before is nil if the service is new, or if the call acted on the rollout itself.
 	Before *clusterpb.Service
 	// Rollback is set if the user requested a rollback, so a completed rollback is success.
 	Rollback bool

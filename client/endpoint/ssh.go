@@ -67,7 +67,8 @@ func DialSSH(ctx context.Context, addr string) (net.Conn, error) {
 		conn.Close()
 	})
 	first, err := conn.in.Peek(1)
-	// An HTTP/2 frame starts with its length, and the first byte of the daemon's first frame is 0.
+	// A first byte of 0 identifies the daemon: an HTTP/2 frame starts with a 24-bit length, and the daemon's first
+	// frame is short.
 	if stop() && err == nil && first[0] == 0 {
 		return conn, nil
 	}

@@ -20,8 +20,8 @@ import (
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
 
-// followNode delivers the node's new events, and resumes after a restart of the daemon. It calls registered at least
-// once: when the node has confirmed the watch, or the first attempt has failed.
+// followNode delivers the node's new events, and resumes after a restart of the daemon. It calls the registered
+// callback at least once: when the node has confirmed the watch, or when the first attempt has failed.
 func (f *follower) followNode(ctx context.Context, since, until *timestamppb.Timestamp, registered func()) error {
 	for started := timestamppb.Now(); ; since = cmp.Or(since, started) {
 		err := readNode(ctx, f.conn, &standalonepb.WatchNodeEventsRequest{Since: since, Until: until}, func(list []*eventspb.Event) error {
@@ -37,7 +37,7 @@ func (f *follower) followNode(ctx context.Context, since, until *timestamppb.Tim
 	}
 }
 
-// readNode reads one stream to its end. A caller that may not read node events receives none.
+// readNode reads one stream to its end. A caller that is not allowed to read node events receives no events.
 func readNode(ctx context.Context, conn grpc.ClientConnInterface, r *standalonepb.WatchNodeEventsRequest, each func([]*eventspb.Event) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -47,11 +47,12 @@ func (s *sink) deliver(r *eventspb.WatchEventsResponse) error {
 		if e.GetPosition() != nil {
 			return s.isEcho(e)
 		}
-		// Copy the attributes to the fields. Otherwise Details would replace the attributes with the empty fields.
+		// Copy the name and image attributes to the event's fields. event.Details overwrites these attributes with the
+		// fields, so they would be lost if the fields stayed empty.
 		e.Name, e.Image = cmp.Or(e.GetName(), e.GetAttributes()["name"]), cmp.Or(e.GetImage(), e.GetAttributes()["image"])
 		if !s.selects(e) {
-			// Do not record the event: the filter may still select its duplicate in the journal, whose action can
-			// differ.
+			// Do not record the event as reported. Its duplicate in the journal can have a different action and so may
+			// match the filter. That duplicate must then be delivered.
 			return true
 		}
 		s.record(e)
@@ -60,7 +61,7 @@ func (s *sink) deliver(r *eventspb.WatchEventsResponse) error {
 	return s.each(r, s.nodeID)
 }
 
-// selects applies the filter to a node event. The managers filter the journal.
+// selects applies the filter to a node event. Journal events are filtered by the managers.
 func (s *sink) selects(e *eventspb.Event) bool {
 	e = Filterable(e)
 	e.NodeId, e.NodeName = s.nodeID, s.nodeName
@@ -77,9 +78,9 @@ func (s *sink) record(e *eventspb.Event) {
 	}
 }
 
-// isEcho reports whether an event in the journal duplicates a node event. The managers derive events from the node's
-// lists of images and volumes. Only some of these events are duplicates, because the node publishes no event for some
-// changes, such as an image pull for a task.
+// isEcho reports whether an event in the journal duplicates a node event. The managers derive journal events from the
+// node's lists of images and volumes. Not all of them are duplicates: for some changes, such as an image pull for a
+// task, the node publishes no event of its own.
 func (s *sink) isEcho(e *eventspb.Event) bool {
 	return e.GetNodeId() == s.nodeID && slices.ContainsFunc(changesOf(e), func(c change) bool {
 		at, ok := s.reported[c]

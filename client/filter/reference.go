@@ -50,8 +50,8 @@ func checkPattern(p string) error {
 	return nil
 }
 
-// matchesImage reports whether a well-formed pattern matches a name in its full or familiar form, with or
-// without its tag or digest.
+// matchesImage reports whether a well-formed pattern matches an image name. It tries the name's full and familiar
+// forms, each with and without the tag or digest.
 func matchesImage(pattern, name string) bool {
 	forms := []string{name}
 	if ref, err := image.Parse(name); err == nil {

@@ -49,7 +49,7 @@ func queryHelper(ctx context.Context, helper, key string) (types.AuthConfig, err
 	}
 	var answer struct{ Username, Secret string }
 	if err := json.Unmarshal([]byte(out), &answer); err != nil {
-		return types.AuthConfig{}, &helperError{helper, key, "its output is not valid JSON"} // not quoted: it may contain a secret
+		return types.AuthConfig{}, &helperError{helper, key, "its output is not valid JSON"} // out may contain a secret
 	}
 	if answer.Username == "<token>" {
 		return types.AuthConfig{IdentityToken: answer.Secret}, nil

@@ -60,8 +60,8 @@ func readEnvFile(p *project, v value, earlier types.Mapping) (map[string]string,
 	return f.Variables, err
 }
 
-// readDotEnv reads an env file. Its values may refer to the client's variables and to the variables in the
-// argument named earlier.
+// readDotEnv reads an env file. Its values may refer to the client's variables and to the variables in the "earlier"
+// argument.
 func readDotEnv(p *project, path string, earlier types.Mapping, remedy string) (model.EnvFile, error) {
 	f, err := p.ReadEnvFile(p.Abs(path), path, func(name string) (string, bool) {
 		if s, ok := p.LookupEnv(name); ok {

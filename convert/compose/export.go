@@ -13,8 +13,8 @@ import (
 )
 
 // Export returns a compose file from which [Load] recreates the same stack objects. There are two
-// exceptions: credentials are omitted, and secrets with content become external. The trees result
-// maps file names to archives (proto/configtree), which must be unpacked next to the compose file.
+// exceptions: credentials are omitted, and secrets with content become external. The second result, trees, maps file
+// names to archives (proto/configtree), which must be unpacked next to the compose file.
 func Export(name string, objects *clusterpb.ObjectSet) (yaml []byte, trees map[string][]byte, err error) {
 	e := &exporter{
 		prefix: name + "_", name: name, sections: make(map[string]mapping), keys: make(map[[2]string]string),

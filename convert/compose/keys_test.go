@@ -69,8 +69,8 @@ func TestExamples(t *testing.T) {
 	goldentest.Compare(t, "keys/examples.golden", got.String())
 }
 
-// unalterableKeys lists the keys that cannot be removed or altered without making the file invalid. For
-// these, an error proves that they are read. examples.golden shows their effect.
+// unalterableKeys lists the keys that cannot be removed or altered without making the file invalid. For such a key, the
+// resulting error proves that the key is read. examples.golden shows their effect.
 var unalterableKeys = []string{
 	"env_file.[].required", "gpus.[].capabilities", "deploy.resources.reservations.devices.[].capabilities", "volumes.[].type",
 	"depends_on.*.condition", "depends_on.*.required", "per_replica", "ipam.config.[].subnet",

@@ -62,8 +62,9 @@ func (s *Stack) Locate(message string) string {
 	return WithKeys(message)
 }
 
-// keyIn returns the object's key that a message is about, or the object itself if no key matches. The last flag
-// in a message is the suggested remedy, so it takes precedence over earlier flags and over nouns.
+// keyIn finds the compose key within the object that a message is about. It returns the object itself if no key
+// matches. The last flag in a message is the suggested remedy, so it takes precedence over earlier flags and over
+// nouns.
 func keyIn(object value, message string) value {
 	var paths []string
 	for _, flag := range slices.Backward(flagPattern.FindAllString(message, -1)) {

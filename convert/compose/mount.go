@@ -67,7 +67,8 @@ func readMount(p *project, v value) *clusterpb.Mount {
 func rejectOptions(mount value, what string, groups ...string) {
 	for _, group := range groups {
 		for _, option := range mount.Get(group).Entries() {
-			// Volume mounts also accept the SELinux option ":z". create_host_path matters only for a missing host path.
+			// Two options are exempt: selinux, because volume mounts also accept ":z", and create_host_path, because it
+			// matters only for a missing host path.
 			if key := option.Key(); key != "selinux" && key != "create_host_path" {
 				option.Errorf("does not apply to %s: remove it", what)
 			}

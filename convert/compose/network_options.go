@@ -10,8 +10,8 @@ import (
 	"github.com/muster/muster/proto/network"
 )
 
-// setNetworkOptions reads the driver_opts of a network. An unknown option outside Docker's namespace is passed on
-// for validation to reject, because it may be a misspelled "encrypted".
+// setNetworkOptions reads the driver_opts of a network. An unknown option outside Docker's namespace may be a
+// misspelled "encrypted", so it is not ignored. It is kept in the spec, where validation rejects it.
 func setNetworkOptions(n *clusterpb.NetworkSpec, v value) {
 	for _, option := range v.Get("driver_opts").Entries() {
 		known, isKnown := network.OptionNamed(option.Key())

@@ -32,8 +32,8 @@ func readTask(p *project, v value) *clusterpb.TaskSpec {
 	return t
 }
 
-// ipcKind reads "shareable" as "private". The two differ only if another container joins the namespace, which
-// muster rejects.
+// ipcKind reads "shareable" as "private". The two differ only if another container joins the namespace, and muster does
+// not allow that.
 var ipcKind = flags.Kind[clusterpb.NamespaceMode]{Parse: func(s string) (clusterpb.NamespaceMode, error) {
 	if s == "shareable" {
 		s = "private"

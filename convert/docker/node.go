@@ -13,8 +13,8 @@ import (
 	"github.com/muster/muster/proto/role"
 )
 
-// EngineVersion is the release of Docker that introduced the newest API version that muster serves. Tools compare it
-// with Docker's releases to choose features, so muster's own version would mislead them.
+// EngineVersion is the Docker release that corresponds to muster's newest Engine API version. Tools compare this value
+// with Docker's release numbers to choose features, so muster's own version would mislead them.
 const EngineVersion = "28.3.0+muster"
 
 // Node is a node, with the images it holds.

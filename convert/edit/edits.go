@@ -26,7 +26,7 @@ type Edits struct {
 
 	remove, first, set []func(*Spec)
 	leaving            []*clusterpb.AttachmentSpec
-	// missing has an error for each item that the last Apply could not find to remove.
+	// missing has an error for each item that the last Apply was supposed to remove but did not find.
 	missing []error
 }
 

@@ -10,8 +10,8 @@ import (
 // Lookup reads a variable of the client's environment.
 type Lookup func(string) (string, bool)
 
-// Env is KEY=VALUE, or KEY to use the client's value. If the client has no such variable, the value
-// is "" and nothing is set.
+// Env is KEY=VALUE, or KEY to use the client's value. If the client has no such variable, the parsed result is "", and
+// no variable is set.
 func Env(lookup Lookup) Kind[string] {
 	return Kind[string]{"env", func(s string) (string, error) {
 		key, _, found := strings.Cut(s, "=")

@@ -69,7 +69,7 @@ func setFile(ref *clusterpb.FileReference, field string) (err error) {
 	return err
 }
 
-// parseOwner parses a numeric user or group ID. Names are specific to an image.
+// parseOwner parses a numeric user or group ID. Names are not accepted, because they are specific to an image.
 func parseOwner(key, value string) (uint32, error) {
 	n, err := strconv.ParseUint(value, 10, 32)
 	if err != nil || n == math.MaxUint32 { // the kernel treats this value as "no change"

@@ -39,7 +39,7 @@ func Size(n int64) string { return units.HumanSizeWithPrecision(float64(n), 3) }
 // Memory is an amount of memory: "64MiB".
 func Memory(n int64) string { return units.BytesSize(float64(n)) }
 
-// Ellipsis shortens s to n characters, the last one a "…".
+// Ellipsis shortens s to n characters. A shortened string ends with "…".
 func Ellipsis(s string, n int) string {
 	r := []rune(s)
 	if n <= 0 || len(r) <= n {

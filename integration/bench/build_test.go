@@ -54,9 +54,10 @@ func buildctlArgs(dir string) []string {
 }
 
 // BenchmarkBuild compares muster with buildctl and buildkitd. It times a build with an empty cache, and then the same
-// build again. Both builders are already running; BenchmarkUnusedBuilder measures the start of muster's builder. The
-// contender "buildx" is Docker's client with that same buildkitd, and shows the client's share of the time. The
-// contender "builder" is buildctl with muster's builder, and shows the time that any client would need.
+// build again. Both builders are already running; BenchmarkUnusedBuilder measures the start of muster's builder. Two
+// more contenders separate the client's time from the builder's. "buildx" runs Docker's client against the stock
+// buildkitd, to show the client's share. "builder" runs buildctl against muster's builder, to show the time that any
+// client would need.
 func BenchmarkBuild(b *testing.B) {
 	buildx := needs.Cached(b, "docker-plugins/bin/docker-buildx")
 	h := newHostPair(b)

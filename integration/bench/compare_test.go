@@ -9,7 +9,8 @@ import (
 // stopwatch measures one phase of a round.
 type stopwatch func(phase string, f func())
 
-// contender is one side of a comparison. Only the phases that round passes to the stopwatch are measured.
+// contender is one side of a comparison. Its round function runs one round. Only the phases that this function passes
+// to the stopwatch are measured.
 type contender struct {
 	name  string
 	round func(measure stopwatch)

@@ -18,9 +18,9 @@ import (
 	"github.com/muster/muster/proto/id"
 )
 
-// BenchmarkDashboard measures, with 500 services and an empty cache, when Chromium first
-// paints the content of a page, and how much it fetches for the page. Three of the
-// services run; a tenth of the others wait for a node, and the rest have no replicas.
+// BenchmarkDashboard measures Chromium's time to first contentful paint and the bytes that it fetches for a page. The
+// browser cache is empty, and the cluster has 500 services. Three of the services run; a tenth of the others wait for a
+// node, and the rest have no replicas.
 func BenchmarkDashboard(b *testing.B) {
 	needs.Programs(b, "chromium")
 	c := fleet.Start(b, 3, 1, "--dashboard-addr", ":2378")

@@ -18,8 +18,8 @@ import (
 	"github.com/muster/muster/integration/needs"
 )
 
-// BenchmarkDrain has one task, then fifty, poll their connection counts as draining tasks do, on a
-// node with 100,000 connections. It reports the share of one core used and the response latency.
+// BenchmarkDrain polls connection counts as draining tasks do, first for one task and then for fifty, on a node with
+// 100,000 connections. It reports the share of one core used and the response latency.
 func BenchmarkDrain(b *testing.B) {
 	const flows, tasks, run = 100_000, 50, 20 * time.Second
 	needs.Root(b, "a network namespace")
@@ -38,8 +38,8 @@ func BenchmarkDrain(b *testing.B) {
 	}
 }
 
-// pollConnections has the given number of tasks poll their connection counts at the rate of a draining
-// task. The run parameter is the total duration.
+// pollConnections polls the connection counts of the given number of tasks, each at the rate of a draining task. The
+// run parameter is the total duration.
 func pollConnections(b *testing.B, plane *ingress.Plane, tasks int, run time.Duration, addr func(int) netip.Addr) (answers int, longest time.Duration) {
 	b.Helper()
 	ctx, cancel := context.WithTimeout(b.Context(), run)

@@ -20,8 +20,8 @@ import (
 	quorumpb "github.com/muster/muster/proto/quorum/v1"
 )
 
-// BenchmarkLeaderTransfer rotates leadership while a client writes continuously without retries. It
-// measures from the request to the next leader's first write.
+// BenchmarkLeaderTransfer rotates leadership while a client writes continuously without retries. It measures the time
+// from the transfer request to the new leader's first write.
 func BenchmarkLeaderTransfer(b *testing.B) {
 	c := fleet.Start(b, 3, 3)
 	conn, err := grpc.NewClient("unix://"+c.Nodes[0].Socket(), grpc.WithTransportCredentials(insecure.NewCredentials()))

@@ -86,8 +86,8 @@ func (b *Browser) listen() {
 		_ = json.Unmarshal(e.Params, &message) // other events have other shapes
 		switch {
 		case e.Method == "Page.javascriptDialogOpening":
-			// The response arrives through this loop, so do not block it. A dialog that stays open fails
-			// the next call.
+			// Accept the dialog in a goroutine, because this loop must stay free to deliver the response. If accepting
+			// fails, the dialog stays open and the next call fails.
 			go func() {
 				_, _ = b.client.Call(b.t.Context(), e.SessionID, "Page.handleJavaScriptDialog", params{"accept": true})
 			}()

@@ -23,8 +23,9 @@ type end struct {
 	reading deadline
 	writing deadline
 
-	// closed is closed when this end is closed. gone is closed once the other end has been notified of the
-	// close. A partition delays that notification. over is the other end's gone channel.
+	// The "closed" channel is closed as soon as this end is closed. The "gone" channel is closed when the other end is
+	// notified of the close. A partition delays that notification. The "over" channel is the other end's "gone"
+	// channel.
 	closed     chan struct{}
 	close      func()
 	gone, over chan struct{}

@@ -108,7 +108,7 @@ func (f *Faults) delayStart() {
 	}
 }
 
-// untilScheduled returns how long a daemon with that Condition.Timeslice waits for the CPU.
+// untilScheduled returns how long a daemon with the given Condition.Timeslice must wait for the CPU.
 func untilScheduled(timeslice time.Duration) time.Duration {
 	if timeslice == 0 {
 		return 0

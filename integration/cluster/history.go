@@ -115,7 +115,7 @@ func (c *Cluster) check(w referenceLog) {
 type checker struct {
 	before *state.State
 	// drained holds the nodes that were ever drained, shut down, relabeled, or given a taint that
-	// evicts running tasks. Tasks that moved off them overlapped with their replacements.
+	// evicts running tasks. A task that moves off such a node may run at the same time as its replacement.
 	drained map[string]bool
 	// wasDown are the nodes that were ever down.
 	wasDown map[string]bool

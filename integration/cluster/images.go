@@ -30,8 +30,8 @@ const imageConfig = `{"os": "linux", "architecture": "amd64", "config": {"Cmd": 
 const imageBytes = 1000
 
 // imageStore is a node's fake ImageService. It stores only names, and tasks do not use it. Any
-// Linux image can be pulled, but images from private.example.com require a login. An archive is a list of
-// names; those with the tag arm64 are skipped.
+// Linux image can be pulled, but images from private.example.com require a login. An image archive is a list of image
+// names. Loading skips the names with the tag arm64.
 type imageStore struct {
 	controlpb.UnimplementedImageServiceServer
 

@@ -216,8 +216,8 @@ func (k *Kernel) traffic(_ context.Context, addrs []netip.Addr) (map[netip.Addr]
 	return found, nil
 }
 
-// Knock simulates a client's first packet to a published port of the node. It reports whether the
-// node holds the packet, in which case it has sent a wake request to the managers.
+// Knock simulates a client's first packet to a published port of the node. It reports whether the node holds the
+// packet. If so, the node has also sent a wake request to the managers.
 func Knock(ctx context.Context, n *Node, published uint16) (held bool, err error) {
 	n.Kernel.mu.Lock()
 	ports := n.Kernel.holds.Ports

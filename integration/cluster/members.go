@@ -75,8 +75,8 @@ func (n *Node) Leave(ctx context.Context, force bool) error {
 	return err
 }
 
-// ImageUsers queries the users of an image from the managers, as the node's daemon does before it
-// removes the image. The daemon must be up.
+// ImageUsers queries the managers for the objects that use an image, as the node's daemon does before it removes the
+// image. The daemon must be up.
 func ImageUsers(ctx context.Context, n *Node, r *dispatchpb.FindImageUsersRequest) (*dispatchpb.FindImageUsersResponse, error) {
 	return node.ImageUsers(ctx, n.current().node, r)
 }

@@ -135,9 +135,9 @@ func (n *Node) ShutDown(limit time.Duration) error {
 // stopLimit is less than the TimeoutStopSec of the daemon's unit.
 const stopLimit = 90 * time.Second
 
-// StopGracefully stops a node's daemon, as systemd does. If systemd would have to kill the daemon,
-// it panics with the stacks of all goroutines, because the daemon's timers would keep the fake
-// clock running forever.
+// StopGracefully stops a node's daemon, as systemd does. If the daemon does not stop within stopLimit, StopGracefully
+// panics with the stacks of all goroutines. Without the panic, the daemon's timers would keep the fake clock running
+// forever.
 func (c *Cluster) StopGracefully(n *Node) {
 	c.t.Helper()
 	if l := n.take(); l != nil {

@@ -70,7 +70,8 @@ func (s faultyLog) DeleteRange(first, last uint64) error {
 	return s.write(func() error { return s.LogStore.DeleteRange(first, last) })
 }
 
-// faultyStable is slow or stalls, but never fails, because raft would exit the process.
+// faultyStable is a stable store that can be slow or stall. It never returns an error, because raft would then exit the
+// process.
 type faultyStable struct {
 	raft.StableStore
 	life *life

@@ -6,8 +6,8 @@ import (
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
 
-// registerStandalone registers the services for a node's own objects. A simulated node has none, so a call is
-// authorized and validated, and then fails as unimplemented.
+// registerStandalone registers the services for a node's own objects. A simulated node has no such objects, so a call
+// is authorized and validated, and then fails as unimplemented.
 func registerStandalone(s grpc.ServiceRegistrar) {
 	standalonepb.RegisterNodeEventServiceServer(s, standalonepb.UnimplementedNodeEventServiceServer{})
 	standalonepb.RegisterBridgeServiceServer(s, standalonepb.UnimplementedBridgeServiceServer{})

@@ -9,10 +9,11 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// Clients share two numbers, the register and the counter. Each is stored in the service of the same name.
+// Clients share two numbers, the register and the counter. They are stored in two services, named "register" and
+// "counter".
 const (
-	register = "register" // a label; no value is written twice
-	counter  = "counter"  // the restart count, which exposes a write applied twice
+	register = "register" // stored in a label; no value is written twice
+	counter  = "counter"  // stored as the restart count, which reveals any write that is applied twice
 )
 
 type verb string

@@ -156,8 +156,8 @@ func (s *stateful) faults() []fault {
 }
 
 // rejoin removes the database's node from a repaired cluster and joins it again. With leaveFirst, the node
-// leaves before it is removed. Otherwise it is removed while the database container is still running. No
-// command abandons the data, so the database must wait for its node to return.
+// leaves before it is removed. Otherwise it is removed while the database container is still running. The test runs no
+// command that abandons the volume's data, so the database must wait for its node to return.
 func (s *stateful) rejoin(leaveFirst bool) error {
 	s.notef("%s: removal and rejoin (leaves first: %t)", s.home.Name, leaveFirst)
 	id := s.home.ID

@@ -16,7 +16,7 @@ import (
 	"github.com/muster/muster/proto/call"
 )
 
-// schedulesPerCluster is enough for every fault to hit each cluster.
+// schedulesPerCluster is large enough that each cluster gets every kind of fault.
 const schedulesPerCluster = 10
 
 // TestSchedules runs MUSTER_SCHEDULES schedules, rounded up to whole clusters. The first
@@ -45,7 +45,7 @@ func runCluster(t *testing.T, seed uint64, sum *totals) {
 	})
 	r := rand.New(rand.NewPCG(seed, 0))
 	cfg := pick(r, []cluster.Config{{Managers: 3}, {Managers: 3, Workers: 1}, {Managers: 3, Workers: 1}, {Managers: 5}})
-	// With a log of a few entries, a manager that was down needs a snapshot.
+	// If the log keeps only a few entries, a manager that was down needs a snapshot to catch up.
 	cfg.Seed, cfg.LogBytes = seed, pick(r, []int{0, 1 << 9})
 	withTrial(t, cfg, func(tr *trial) {
 		defer sum.add(tr)

@@ -14,8 +14,8 @@ import (
 )
 
 // shortTerms makes each new leader transfer leadership within a few milliseconds, while its control loops are
-// still starting. Meanwhile, every node repeatedly opens sessions with every manager. It returns the number
-// of terms that it ended.
+// still starting. Meanwhile, every node repeatedly opens sessions with every manager. shortTerms returns the number of
+// terms that it ended.
 func shortTerms(s step) (ended int) {
 	const terms, limit = 8, 200 * time.Millisecond
 	leads := func(n *cluster.Node) bool { return n.Faults.Leads() }

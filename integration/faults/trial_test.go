@@ -18,7 +18,7 @@ import (
 const (
 	stepsPerSchedule = 3
 	writesPerStep    = 3
-	// workload is the service whose tasks have to run in the end.
+	// workload is the service whose tasks must be running once the cluster is repaired.
 	workload = "web"
 	// recoveryTimeout limits how long a repaired cluster may take to recover fully.
 	recoveryTimeout = time.Minute

@@ -82,7 +82,7 @@ func (c *claim) holds(f *os.File) bool {
 func (c *claim) directory() string       { return filepath.Join(claims, strconv.Itoa(c.number)) }
 func (c *claim) path(name string) string { return filepath.Join(c.directory(), name) }
 
-// keep reserves the number so that it stays reserved after this process exits.
+// keep makes the number stay reserved after this process exits.
 func (c *claim) keep() error { return os.WriteFile(c.path("keep"), nil, 0o600) }
 
 // kept reports whether an earlier process deliberately left its rack running.

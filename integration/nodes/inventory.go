@@ -12,7 +12,7 @@ import (
 
 // Inventory lists a node's resources in the kernel and in containerd, one per line: "process
 // containerd", "mount /…", "netns …", "link veth12", "route …", "rule …", "nft …", "cgroup …",
-// "container …". A line is repeated for each resource that it describes.
+// "container …". If several resources have the same description, the line appears once for each.
 type Inventory []string
 
 // Minus returns the entries of inv that are not in other.
@@ -42,9 +42,8 @@ func (inv Inventory) OfTasks() (found Inventory) {
 	return found
 }
 
-// Beyond lists the kinds of resources that are more numerous in inv than in the other inventory. It compares
-// only counts. Rules, routes and nftables set elements refer to the cluster's nodes, so their text changes
-// when a node is replaced.
+// Beyond lists the kinds of resources that are more numerous in inv than in the other inventory. It compares only
+// counts, because the text of rules, routes and nftables set elements changes when a node of the cluster is replaced.
 func (inv Inventory) Beyond(other Inventory) (more Inventory) {
 	count := func(inv Inventory) map[string]int {
 		n := make(map[string]int)

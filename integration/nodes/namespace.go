@@ -118,8 +118,8 @@ func (n *Namespace) DialFrom(ctx context.Context, local net.Addr, network, addr 
 		return nil, err
 	}
 	defer func() { _ = leave() }() // needed if no socket was created; the dial error takes precedence
-	// The thread is released as soon as the socket is created. A goroutine that waits on a locked
-	// thread is slow to wake on a busy host.
+	// Unlock the thread as soon as the socket is created, because on a busy host a goroutine that waits on a locked
+	// thread is slow to wake.
 	d := net.Dialer{LocalAddr: local, Control: func(string, string, syscall.RawConn) error { return leave() }}
 	return d.DialContext(ctx, network, addr)
 }

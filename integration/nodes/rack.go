@@ -106,7 +106,7 @@ func build(t T, config Config) (*Rack, error) {
 	if err != nil {
 		return nil, err
 	}
-	// First clean up the rack that a dead process left under this number.
+	// First clean up any rack with this number that a dead process left behind.
 	if old := claim.dir(); old != "" {
 		remains := newRack(t, Config{Dir: old}, claim)
 		remains.find()
@@ -279,7 +279,7 @@ func (n *Namespace) destroy() error {
 	return errors.Join(err, del)
 }
 
-// clientHost + i is the last part of client i's addresses.
+// clientHost is the offset of the clients' addresses: the addresses of client i end in clientHost + i.
 const clientHost = 100
 
 func (r *Rack) addr(host int) netip.Addr {

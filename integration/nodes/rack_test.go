@@ -71,7 +71,7 @@ func TestNodesReachEachOther(t *testing.T) {
 			}
 		}
 	}
-	// Outside the rack, another host may have the same address. A request to it must not reach the node.
+	// A request from outside the rack must not reach the node. It may reach another host that has the same address.
 	here := Namespace{Name: "../../proc/self/ns/net"}
 	if err := reaches(&here, r.Nodes[0]); err == nil {
 		t.Error("a node is reachable from outside the rack")

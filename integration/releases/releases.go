@@ -1,5 +1,5 @@
-// Package releases gives tests the released commits that the file RELEASES lists, their binaries, and the
-// golden files that those binaries wrote.
+// Package releases gives tests access to the releases that are listed in the file RELEASES: each release's commit, its
+// binary, and the golden files that the binary wrote.
 package releases
 
 import (

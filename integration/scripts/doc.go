@@ -37,7 +37,8 @@
 //	                    the muster commands and flags and the make targets exist,
 //	                    apart from the flags of the helper programs
 //
-// In the tutorial, TestTutorial of integration/nodes/stories runs every block, the real ones on i1.
+// The tutorial is also run by TestTutorial in integration/nodes/stories. That test runs every block, and runs the
+// blocks marked "real" on i1.
 //
 // The line "<!-- new cluster -->" starts another scenario on the same page.
 //

@@ -22,8 +22,8 @@ func (e *exchange) transcript() string {
 		e.status, headerLines(e.answered, everywhere), readable(e.answered, e.answer, sortObjectLists)))
 }
 
-// masks hide values that differ between runs. The fake clock runs in the year 2000, so a zero time
-// stays visible, as does an empty ID.
+// masks hide values that differ between runs. The masks do not match an empty ID or a zero time, so those stay visible.
+// A zero time is easy to distinguish, because the fake clock runs in the year 2000.
 var masks = []struct {
 	pattern *regexp.Regexp
 	with    string

@@ -48,13 +48,13 @@ func ImageCommands(env *command.Env) []*cobra.Command {
 	}
 }
 
-// command returns a command that passes its arguments to the command with the same path in the program.
+// command returns a muster command that runs the helper program with the same command path and arguments.
 func (p Program) command(env *command.Env, use, short string) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: use, Short: short, DisableFlagParsing: true,
 		Long: fmt.Sprintf("%s.\n\nThe helper program %s implements this command, and shows its options for --help.", short, p),
-		// Disable the root's hook, which applies MUSTER_RETRY. That needs requests in a fixed order, and a
-		// helper's requests have none.
+		// Disable the root's hook, which applies MUSTER_RETRY. MUSTER_RETRY works only if a command sends its requests
+		// in a fixed order, and a helper does not.
 		PersistentPreRun: func(*cobra.Command, []string) {},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if _, err := p.find(); err != nil && len(args) == 1 && (args[0] == "--help" || args[0] == "-h") {

@@ -39,9 +39,9 @@ func Share(env *command.Env, root *cobra.Command) {
 	}
 }
 
-// Divert runs a command line with the Container helper if it is one of the shared commands and names
-// standalone containers. Otherwise it reports false, and root must run the line. It also reports false in every
-// ambiguous case, so that root reports the errors.
+// Divert passes a command line to the Container helper if the command is in the shared list and its targets are
+// standalone containers. Otherwise Divert returns false, and the root command must run the line. Divert also returns
+// false in every ambiguous case, so that the root command reports the errors.
 func Divert(ctx context.Context, env *command.Env, root *cobra.Command, args []string) (diverted bool, err error) {
 	cmd, l, ok := sharedCommand(root, args)
 	if !ok {
@@ -115,7 +115,8 @@ func (r resolver) isTask(ctx context.Context, name string, exact bool) bool {
 }
 
 // onlyContainers reports whether a command can only refer to standalone containers, because the
-// node is not in a cluster. A misspelled name then gets "no such container", not advice to create a cluster.
+// node is not in a cluster. The error for a misspelled name is then "no such container", not advice to create a
+// cluster.
 func (r resolver) onlyContainers(ctx context.Context, name string, targets []string) bool {
 	if _, err := Container.find(); err != nil || name == "inspect" || slices.Contains(targets, command.Self) {
 		return false

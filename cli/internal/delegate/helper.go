@@ -32,7 +32,7 @@ const (
 // hostVar passes the socket of the Engine API to a helper.
 const hostVar = "MUSTER_ENGINE_HOST"
 
-// find returns the path of the program. It searches where the daemon searches for containerd.
+// find returns the path of the program. It searches the same directories in which the daemon looks for containerd.
 func (p Program) find() (string, error) {
 	self, err := os.Executable()
 	if err != nil {

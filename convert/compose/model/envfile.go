@@ -66,7 +66,7 @@ func (m *Model) ReadEnvFile(path, name string, lookup dotenv.LookupFn, remedy st
 }
 
 // describeLostText describes the text that the parser silently drops from an [assignment]. The descriptions
-// never quote the value. They name a variable only if it is written in braces. In a value such as pa$word, the
+// never quote the value. They name a variable only if it is written in braces, because in a value such as pa$word the
 // apparent variable name is part of a password.
 func describeLostText(match []string, lookup dotenv.LookupFn) (found []string) {
 	quoted, rest := match[2], strings.TrimSpace(match[3])

@@ -6,6 +6,6 @@
 // muster's. Each request field is accepted, rejected by name (InvalidArgument), or ignored with a
 // warning. A test checks this for every field of Docker's types. The managers validate the values.
 //
-// A client that reads an object gets the same values that it sent in its request. To make that possible, the
-// values that the conversion loses are stored with the object, in a DockerForm.
+// A client that reads an object gets the same values that it sent in its request. To make that possible, any value that
+// the conversion would lose is stored with the object, in a DockerForm.
 package decode

@@ -71,8 +71,8 @@ func edited[T any](list []T, edit func(*T)) []T {
 }
 
 // maskValues replaces each NAME=VALUE entry with "", and keeps the entries that are only a name. It returns nil
-// if every entry has a value. The spec already stores the values, and a second copy would remain after they are
-// removed from the spec.
+// if every entry has a value. The values are not recorded because the spec already stores them. A recorded copy would
+// remain after a user removes them from the spec.
 func maskValues(env []string) []string {
 	masked := edited(env, func(entry *string) {
 		if strings.Contains(*entry, "=") {
@@ -105,7 +105,8 @@ func normalized(s swarm.ServiceSpec) (_ swarm.ServiceSpec, valid bool) {
 	return plainSpec(docker.ServiceSpecOf(ours, nil, nil, 0), ours, false), r.err == nil
 }
 
-// asSent rewrites shown, which is r in Docker's format, to match the last request that an Engine API client sent.
+// asSent rewrites a spec to match the last request that an Engine API client sent. The shown argument is the record r,
+// converted to Docker's format.
 func asSent(shown swarm.ServiceSpec, r *clusterpb.SpecRecord) swarm.ServiceSpec {
 	form, task, c := r.GetDockerForm(), r.GetSpec().GetTask(), *shown.TaskTemplate.ContainerSpec
 	shown.TaskTemplate.ContainerSpec.Env = nil
@@ -135,8 +136,8 @@ func asSent(shown swarm.ServiceSpec, r *clusterpb.SpecRecord) swarm.ServiceSpec 
 	return shown
 }
 
-// omitDefaults clears the restart delay and the monitor periods in shown if the written spec does not set them.
-// Docker does not fill in their defaults either.
+// omitDefaults clears the restart delay and the monitor periods in the shown spec if the written spec does not set
+// them. Docker does not fill in their defaults either.
 func omitDefaults(shown *swarm.ServiceSpec, written *clusterpb.ServiceSpec) {
 	if p := shown.TaskTemplate.RestartPolicy; p != nil && written.GetTask().GetRestart().GetDelay() == nil {
 		p.Delay = nil

@@ -127,7 +127,7 @@ func mergeSpec(old, read, sent *clusterpb.ServiceSpec) *clusterpb.ServiceSpec {
 // restrictions, and its edit must not open the target to everyone.
 func keepPortAccess(next, old []*clusterpb.Port) {
 	if slices.ContainsFunc(next, isRestricted) {
-		return // only the old list can have restrictions, so the merge kept it
+		return // a client cannot set restrictions, so next is the unchanged old list
 	}
 	for _, p := range next {
 		i := indexOfPort(old, p)
@@ -143,7 +143,7 @@ func keepPortAccess(next, old []*clusterpb.Port) {
 	}
 }
 
-// opensPort reports whether a service with restricted ports gets an unrestricted one.
+// opensPort reports whether an update adds an unrestricted port to a service that has restricted ports.
 func opensPort(next, old []*clusterpb.Port) bool {
 	return slices.ContainsFunc(old, isRestricted) &&
 		slices.ContainsFunc(next, func(p *clusterpb.Port) bool { return !isRestricted(p) && indexOfPort(old, p) < 0 })

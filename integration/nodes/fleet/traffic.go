@@ -19,9 +19,9 @@ type Traffic struct {
 	t nodes.T
 }
 
-// Request starts sending requests through the nodes. The address has the form :PORT/PATH. The two
-// configurations set the number of clients and their rate: single for one connection per request, and
-// kept for keep-alive connections.
+// Request starts sending requests through the nodes. The address has the form :PORT/PATH. The two configurations set
+// the number of clients and their rate. "single" is for clients that open one connection per request, and "kept" is for
+// clients with keep-alive connections.
 func (f *Fleet) Request(through []*nodes.Node, address string, single, kept load.Config) *Traffic {
 	var urls []string
 	for _, n := range through {

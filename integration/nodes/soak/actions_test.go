@@ -193,8 +193,8 @@ func (s *soak) join(n *nodes.Node) {
 func clone(s *soak, n *nodes.Node) {
 	copyState(s, n, "")
 	if s.role(n) == "manager" {
-		// The log and snapshots must be copied at one instant, as in a disk image. A copy that spans a
-		// compaction is rejected as corrupt before it presents its identity.
+		// The log and snapshots must be copied at one instant, as in a disk image. If the log were compacted during the
+		// copy, the clone would fail with a corrupt log before it presents its identity to the cluster.
 		s.signal(n, unix.SIGSTOP, "muster daemon")
 		copyState(s, n, "raft")
 		s.signal(n, unix.SIGCONT, "muster daemon")

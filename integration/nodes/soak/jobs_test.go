@@ -54,8 +54,8 @@ func (s jobs) checkScheduledRuns() error {
 	return nil
 }
 
-// dependentJob pauses the global service, has a job wait until it is resumed, and runs
-// the job once more with other arguments.
+// dependentJob pauses the global service and creates a job that depends on it. The job must wait until the service is
+// resumed. dependentJob then runs the job once more with other arguments.
 func dependentJob(s *soak, n *nodes.Node) {
 	by := s.manager(n)
 	by.MustMuster("service", "pause", "--to-zero", "agent")

@@ -8,9 +8,8 @@ import (
 	"github.com/muster/muster/integration/nodes"
 )
 
-// growth is the maximum ratio of the daemons' memory in the last quarter of the run to their memory in the
-// second quarter. In a run shorter than warmUpTime the daemons are still warming up, so warmUpGrowth applies
-// instead.
+// growth is the maximum factor by which the daemons' memory may grow from the second quarter of the run to the last. In
+// a run shorter than warmUpTime the daemons are still warming up, so warmUpGrowth applies instead.
 const (
 	growth       = 1.10
 	warmUpGrowth = 1.50

@@ -8,7 +8,7 @@ import (
 	"github.com/muster/muster/integration/nodes"
 )
 
-// preempt has two services compete for a port of a node. The service with the higher priority takes the port.
+// preempt creates two services that compete for a port of a node. The service with the higher priority takes the port.
 // Once that service is removed, the other service gets the port back.
 func preempt(s *soak, n *nodes.Node) {
 	by := s.manager(n)
@@ -40,8 +40,8 @@ func rebalance(s *soak, n *nodes.Node) {
 	for _, t := range s.Running(by, "web") {
 		copies[t.Node]++
 	}
-	// The plan may still move a task between nodes whose task counts differ by one. In that case the
-	// scheduler decides by the tasks of other services, which keep changing.
+	// The plan may still move a task between nodes whose task counts differ by one. The scheduler chooses between such
+	// nodes by the tasks of other services, and those tasks keep changing.
 	left := by.MustMuster("service", "rebalance", "--plan", "web")
 	for line := range strings.Lines(left) {
 		if move := strings.Fields(line); copies[move[2]] > copies[move[3]]+1 {

@@ -95,8 +95,8 @@ func leaveWithDatabase(s *soak, n *nodes.Node) {
 	s.join(n)
 }
 
-// mustNameVolume runs a command that takes the data out of the cluster. The command has
-// to succeed and to name the volume.
+// mustNameVolume runs a command that takes the data out of the cluster. The command must succeed, and its output must
+// name the volume.
 func (d *database) mustNameVolume(on *nodes.Node, args ...string) {
 	d.s.t.Helper()
 	if r := on.Muster(args...); r.Exit != 0 || !strings.Contains(r.Stderr, databaseVolume) {

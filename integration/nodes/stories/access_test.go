@@ -20,8 +20,7 @@ import (
 	"github.com/muster/muster/proto/userkey"
 )
 
-// TestUsersOnRealNodes has a deployer work from another machine, with a token and with the
-// real docker CLI.
+// TestUsersOnRealNodes acts as a user with the deployer role on another host, using a token and the real docker CLI.
 func TestUsersOnRealNodes(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

@@ -11,7 +11,8 @@ import (
 )
 
 // TestAllowFromRestrictsCallers checks on two nodes that only allowed services in the network can
-// reach db. An update allows another service, and app's connection survives it.
+// reach db. An update then adds another service to the allow list, and the open connection of the service app survives
+// that update.
 func TestAllowFromRestrictsCallers(t *testing.T) {
 	t.Parallel()
 	c := fleet.Start(t, 2, 1)
@@ -25,7 +26,7 @@ func TestAllowFromRestrictsCallers(t *testing.T) {
 		}, args...)...)
 	}
 	create("db", second.Name, "--allow-from", "app:6379", "redis:latest") // app does not exist yet
-	// A connection keeps its client ID for its lifetime.
+	// app keeps printing its Redis client ID. The ID changes only if the connection is replaced.
 	create("app", first.Name, "redis:latest", "sh", "-c", `(while sleep 0.2; do echo client id; done) | redis-cli -h db 2>&1`)
 	call := `while sleep 0.2; do echo "db says $(timeout 6 redis-cli -h db ping 2>&1 | tail -n 1)"; done`
 	create("web", first.Name, "redis:latest", "sh", "-c", call)

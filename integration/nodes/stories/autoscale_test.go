@@ -49,7 +49,8 @@ func TestAutoscale(t *testing.T) {
 			_, err := worker.Output(t.Context(), "nft", "list", "chain", "ip", "muster", "v_hold")
 			return err
 		})
-		// Keep the next replica until its request completes, however slow this host is.
+		// Lengthen the scale-down window, so that the next replica runs until its request completes, even on a slow
+		// host.
 		manager.MustMuster("service", "autoscale", "--down-window", "1h", "web")
 	}
 	create("client", worker, "busybox:latest", "sleep", "3600")

@@ -23,7 +23,7 @@ func TestBackup(t *testing.T) {
 	at := func(name string) string { return filepath.Join(dir, name) }
 	leader.MustMuster("swarm", "backup", "keygen", at("key"))
 	leader.MustMuster("network", "create", "back")
-	// check decrypts a file with age and has muster read the result.
+	// check decrypts a file with age, and then reads the result with muster.
 	check := func(file, want string) {
 		t.Helper()
 		if info, err := os.Stat(file); err != nil || info.Mode() != 0o600 {

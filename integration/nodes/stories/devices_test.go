@@ -23,7 +23,7 @@ devices:
 - {name: "1", containerEdits: {deviceNodes: [{path: /dev/gpu1, hostPath: /dev/kmsg}]}}
 `
 
-// TestDevices has tasks open the devices that they were given.
+// TestDevices checks that tasks can open the devices that they were given.
 func TestDevices(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

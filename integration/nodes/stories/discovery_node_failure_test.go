@@ -17,7 +17,7 @@ import (
 
 const (
 	// nodeLossTime is the time until a node is declared lost. leaderLossTime is longer: an election comes first,
-	// and the new leader gives each node two leases to find it.
+	// and the new leader gives each node two lease periods to reconnect.
 	nodeLossTime, leaderLossTime = 3 * time.Second, 8 * time.Second
 	// slack allows for a busy host.
 	slack = 5 * time.Second
@@ -79,9 +79,8 @@ func TestServiceDiscoveryAfterNodeFailure(t *testing.T) {
 	}
 }
 
-// checkFailedCalls reports calls that should not have failed. The parameters describe a killed node:
-// gone lists its task addresses, died is when it was killed, and within is the time limit for
-// declaring it lost.
+// checkFailedCalls reports calls that should not have failed. The parameters describe a killed node: "gone" lists its
+// task addresses, "died" is when it was killed, and "within" is the time limit for declaring it lost.
 func checkFailedCalls(t *testing.T, calls []callRecord, gone []string, died time.Time, within time.Duration) {
 	t.Helper()
 	failed, late := 0, 0

@@ -119,7 +119,7 @@ func TestExternalDNSLookups(t *testing.T) {
 			asked++
 		}
 	})
-	// another waits until a single new resolver has replaced the previous ones.
+	// The function "another" waits until a single new resolver has replaced the previous ones.
 	another := func(before []int) {
 		t.Helper()
 		c.Eventually("a new resolver process", 20*time.Second, func() error {

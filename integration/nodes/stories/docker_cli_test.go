@@ -33,7 +33,7 @@ type dockerRow struct {
 	want string
 	// refused means that the script is a single command, which must fail with status 501.
 	refused bool
-	// instead replaces "works" in the table, for a command whose support needs a caveat.
+	// instead is the text that the table shows in place of "works", for a command whose support needs a caveat.
 	instead string
 }
 

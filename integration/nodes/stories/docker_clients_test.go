@@ -91,8 +91,8 @@ func findProgram(t *testing.T, program string) string {
 	return ""
 }
 
-// deploy deploys a stack file from docs/clients. Tests cannot pull its images, so the services run program
-// instead, which is a binary of the host and uses the host's libraries. If program is empty, the services
+// deploy deploys a stack file from docs/clients. Tests cannot pull the file's images, so the services run the given
+// program instead. The program is a binary on the host and uses the host's libraries. If program is empty, the services
 // only sleep.
 func (s clientsScenario) deploy(t *testing.T, name, program string) {
 	t.Helper()

@@ -16,9 +16,8 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// TestEncryptedNetworkOnRealNodes has a task call a task on another node over an encrypted network.
-// Calls succeed, even after WireGuard is killed and while the daemon is down, and no plain text
-// appears on the wire.
+// TestEncryptedNetworkOnRealNodes sends requests between tasks on different nodes over an encrypted network. Calls
+// succeed, even after WireGuard is killed and while the daemon is down, and no plain text appears on the wire.
 func TestEncryptedNetworkOnRealNodes(t *testing.T) {
 	t.Parallel()
 	c := fleet.Start(t, 2, 1)
@@ -45,7 +44,7 @@ func TestEncryptedNetworkOnRealNodes(t *testing.T) {
 		}
 		return errors.New("no task reaches the service")
 	})
-	// both checks that both tasks respond. One of them is on the other node.
+	// The function "both" checks that the two tasks respond. One of them is on the other node.
 	both := func(from *nodes.Namespace, url string) error {
 		answers, err := fleet.Ask(from, url, 4)
 		if err == nil && fleet.Replicas(answers) != 2 {

@@ -12,8 +12,9 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// probe is a shell command that runs in a task. create holds "service create" flags, and created is the
-// command's expected output with those flags. update and updated are the same for "service update".
+// probe is a shell command that runs in a task. The create field holds "service create" flags, and the created field is
+// the command's expected output with those flags. The update and updated fields hold the flags and the expected output
+// for "service update".
 type probe struct{ command, create, created, update, updated string }
 
 func probes() []probe {
@@ -50,7 +51,7 @@ func probes() []probe {
 	return all
 }
 
-// TestFlagsSeenFromInside has a task inspect itself, after creation and again after an update.
+// TestFlagsSeenFromInside checks the effects of flags from inside a task, after creation and again after an update.
 func TestFlagsSeenFromInside(t *testing.T) {
 	t.Parallel()
 	c := fleet.Start(t, 1, 1)

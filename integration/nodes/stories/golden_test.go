@@ -26,8 +26,8 @@ type goldenContents struct {
 	// Running is the number of running tasks by service, and Responses the response body by published port.
 	Running   map[string]int
 	Responses map[string]string
-	// The State queries apply to the state directories and to the backup. The Nodes queries apply only to
-	// the state directories.
+	// The State queries are replayed both on a cluster started from the state directories and on a cluster restored
+	// from the backup. The Nodes queries are replayed only on a cluster started from the state directories.
 	State, Nodes []goldenQuery
 }
 

@@ -7,8 +7,8 @@ import (
 	"github.com/muster/muster/integration/nodes/fleet"
 )
 
-// TestLeavingNodesDropNoRequests has a worker and a manager leave while other nodes forward requests to
-// their tasks.
+// TestLeavingNodesDropNoRequests makes a worker and a manager leave the cluster while other nodes forward requests to
+// the tasks on those two nodes.
 func TestLeavingNodesDropNoRequests(t *testing.T) {
 	t.Parallel()
 	c := fleet.Start(t, 4, 3)

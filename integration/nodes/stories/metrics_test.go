@@ -21,8 +21,8 @@ import (
 
 const metricsToken = "0123456789abcdef"
 
-// TestStatsAndMetrics checks that real containers' resource usage reaches "muster stats" on another
-// node, and a real Prometheus configured as in docs/guides/monitoring.md.
+// TestStatsAndMetrics checks that the resource usage of real containers appears in "muster stats" on another node, and
+// in a real Prometheus that is configured as in docs/guides/monitoring.md.
 func TestStatsAndMetrics(t *testing.T) {
 	t.Parallel()
 	needs.Programs(t, "prometheus", "promtool")
@@ -32,7 +32,7 @@ func TestStatsAndMetrics(t *testing.T) {
 	p.start(t, c)
 	c.Load(pack.Busybox("busybox:latest"))
 	manager.MustMuster("network", "create", "back")
-	// The task uses 20 MiB, has a process OOM-killed, serves 1 MB, and spins.
+	// The task uses 20 MiB, serves 1 MB and runs a busy loop. One of its processes is OOM-killed.
 	manager.MustMuster("service", "create", "-q", "--name", "busy", "--constraint", "node.role==worker", "-p", "8080:80", "--network", "back",
 		"--limit-cpu", "0.1", "--limit-memory", "40m", "busybox", "sh", "-c",
 		"dd if=/dev/zero of=/dev/shm/held bs=1M count=20; dd if=/dev/zero of=/dev/null bs=100M count=1; nslookup -type=a busy; "+

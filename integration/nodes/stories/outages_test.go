@@ -26,8 +26,7 @@ func TestOutages(t *testing.T) {
 	t.Run("leader suspended", func(t *testing.T) { leaderSuspended(t, c) })
 }
 
-// gossipBlocked checks that a node that gossip marks as failed keeps its tasks, because gossip is
-// only a hint.
+// gossipBlocked checks that a node keeps its tasks when gossip marks it as failed, because gossip is only a hint.
 func gossipBlocked(t *testing.T, c *fleet.Fleet) {
 	t.Helper()
 	needs.Long(t)
@@ -89,8 +88,8 @@ func addressesSwapped(t *testing.T, c *fleet.Fleet) {
 	}
 }
 
-// leaderSuspended checks that a leader that resumes in isolation returns its stale state only on
-// explicit request.
+// leaderSuspended suspends the leader and resumes it while it is partitioned. The old leader must return its stale
+// state only on explicit request.
 func leaderSuspended(t *testing.T, c *fleet.Fleet) {
 	t.Helper()
 	old := leaderOf(t, c)

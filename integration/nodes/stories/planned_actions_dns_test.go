@@ -9,8 +9,8 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// TestPlannedActionsDropNoRequestsByServiceName checks that planned actions lose no request that a task sends
-// by name to a service without a published port, in both VIP and DNSRR modes.
+// TestPlannedActionsDropNoRequestsByServiceName checks that no request fails during planned actions. A task sends the
+// requests by name to a service that has no published port, in both VIP and DNSRR modes.
 func TestPlannedActionsDropNoRequestsByServiceName(t *testing.T) {
 	c := fleet.Start(t, 3, 3)
 	first := c.Nodes[0]
@@ -30,7 +30,7 @@ func TestPlannedActionsDropNoRequestsByServiceName(t *testing.T) {
 			}
 			steps := plannedActions(t, c)
 			if flags == nil {
-				steps = steps[2:] // daemon restarts do not depend on health checks
+				steps = steps[2:] // skip the daemon restarts, which do not depend on health checks
 			}
 			runUnderLoad(t, c.Generate(single, kept), steps)
 			first.MustMuster("service", "rm", "web")

@@ -34,9 +34,8 @@ type step struct {
 	do    func()
 }
 
-// clients returns the single-connection and keep-alive load configurations. If a request count is
-// set, there are enough clients that the host's speed, not response latency, determines the
-// duration.
+// clients returns the single-connection and keep-alive load configurations. If MUSTER_REQUESTS is set, it uses many
+// clients, so that the test's duration depends on the host's speed and not on response latency.
 func clients() (single, kept load.Config) {
 	if minRequests() > 0 {
 		// With this ratio, both groups of clients finish their requests at about the same time.
@@ -112,7 +111,7 @@ func TestPlannedActionsDropNothing(t *testing.T) {
 		{"checked", healthCheckFlags, plannedActions},
 		{"unchecked", nil, func(t *testing.T, c *fleet.Fleet) []step {
 			t.Helper()
-			return plannedActions(t, c)[2:] // daemon restarts do not depend on health checks
+			return plannedActions(t, c)[2:] // skip the daemon restarts, which do not depend on health checks
 		}},
 	} {
 		t.Run(check.name, func(t *testing.T) {

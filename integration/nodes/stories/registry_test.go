@@ -26,9 +26,9 @@ import (
 
 const user, password = "tester", "pa:ss word"
 
-// TestRegistry pulls from a registry that requires a login. Pulls by the registry's own name use the client's
-// login. When the registry serves as a mirror of another registry, pulls use the nodes' login, because the
-// other registry's login must not go to a mirror.
+// TestRegistry pulls from a registry that requires a login. If the image name refers to this registry, the pull uses
+// the client's login. If this registry is a mirror of the registry in the image name, the pull uses the login that is
+// configured on the nodes. The client's login for the mirrored registry must not be sent to a mirror.
 func TestRegistry(t *testing.T) {
 	t.Parallel()
 	certs := t.TempDir()

@@ -14,8 +14,8 @@ import (
 	"github.com/muster/muster/integration/nodes/fleet"
 )
 
-// TestRolesChangeUnderLoad has every node change its role, while requests go through all of
-// them to tasks on all of them.
+// TestRolesChangeUnderLoad changes the role of every node. Meanwhile, every node receives requests and runs tasks that
+// serve them.
 func TestRolesChangeUnderLoad(t *testing.T) {
 	t.Parallel()
 	c := fleet.Start(t, 3, 1)
@@ -48,8 +48,8 @@ func TestRolesChangeUnderLoad(t *testing.T) {
 	}
 }
 
-// TestManagersAreLostOneByOne has one manager die and be replaced by the spare, and another get a
-// wrong clock. Then the quorum is lost permanently, and finally the remaining manager is cloned.
+// TestManagersAreLostOneByOne kills one manager, which the spare replaces, and gives another manager a wrong clock.
+// Then the quorum is lost permanently, and finally the remaining manager is cloned.
 func TestManagersAreLostOneByOne(t *testing.T) {
 	t.Parallel()
 	c := fleet.Start(t, 4, 3)

@@ -12,9 +12,9 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// TestNodeFailuresDuringRolloutDropNoRequests powers off a node during a rollout, and then the leader.
-// Neither runs any task, so none of 100,000 requests may fail, by VIP or by task DNS.
-// TestServiceDiscoveryAfterNodeFailure covers calls to tasks that die with their node.
+// TestNodeFailuresDuringRolloutDropNoRequests powers off a node and then the leader during a rollout. Neither node runs
+// any task, so none of 100,000 requests may fail, by VIP or by task DNS. TestServiceDiscoveryAfterNodeFailure covers
+// calls to tasks that die with their node.
 func TestNodeFailuresDuringRolloutDropNoRequests(t *testing.T) {
 	t.Parallel()
 	const requests = 100_000

@@ -7,8 +7,8 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// TestHostShutdownsDropNoRequests reboots hosts one by one, including the leader's, while other nodes
-// forward requests to their tasks.
+// TestHostShutdownsDropNoRequests reboots hosts one by one, including the leader's, while other nodes forward requests
+// to the tasks on the rebooting host.
 func TestHostShutdownsDropNoRequests(t *testing.T) {
 	t.Parallel()
 	c := fleet.Start(t, 3, 3)

@@ -16,8 +16,8 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// TestStalledNodeIsNotMarkedDown checks that a node is not marked Down, and so keeps its tasks, when its
-// containerd hangs during a leader change or its disk hangs while tasks are assigned.
+// TestStalledNodeIsNotMarkedDown checks that a stalled node is not marked Down, and so keeps its tasks. It covers two
+// stalls: containerd hangs during a leader change, and the disk hangs while tasks are assigned.
 func TestStalledNodeIsNotMarkedDown(t *testing.T) {
 	t.Parallel()
 	c := fleet.Make(nodes.Build(t, nodes.Config{Nodes: 4, Disk: 1 << 30}), t, 3)

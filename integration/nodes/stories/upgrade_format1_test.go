@@ -21,9 +21,8 @@ func format1Program(t *testing.T) string {
 	return filepath.Join(dir, "bin/muster")
 }
 
-// TestUpgradeFromFormat1 covers the upgrade paths that no upgrade between releases exercises: daemons
-// that cannot restart themselves, and the encryption of a state directory that was written in clear
-// text.
+// TestUpgradeFromFormat1 covers two cases that do not occur in any upgrade between releases: daemons that cannot
+// restart themselves, and the encryption of a state directory that was written in clear text.
 func TestUpgradeFromFormat1(t *testing.T) {
 	needs.Long(t)
 	current := filepath.Join(needs.Runtime(t, "muster"), "muster")

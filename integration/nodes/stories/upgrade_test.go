@@ -105,8 +105,8 @@ func TestUpgradeDropsNoRequests(t *testing.T) {
 	traffic.None()
 }
 
-// TestUpgradeFromThePreviousReleaseAndBack upgrades three managers and a worker from the newest release while
-// clients send requests, goes back, upgrades again and finalizes.
+// TestUpgradeFromThePreviousReleaseAndBack upgrades three managers and a worker from the newest release while clients
+// send requests. It then downgrades them, upgrades them again and finalizes the upgrade.
 func TestUpgradeFromThePreviousReleaseAndBack(t *testing.T) {
 	t.Parallel()
 	current := filepath.Join(needs.Runtime(t, "muster"), "muster")

@@ -204,7 +204,7 @@ func (s *scenario) runOutOfMemory() {
 	s.await("find /sys/fs/cgroup -name '*"+id+"*'", "")
 }
 
-// resolveNames has a task resolve two names. One is in /etc/hosts, so systemd-resolved can resolve it but the
+// resolveNames resolves two names from inside a task. One is in /etc/hosts, so systemd-resolved can resolve it but the
 // upstream name server cannot.
 func (s *scenario) resolveNames() {
 	s.must("echo " + s.client.Addr.String() + " local.example >>/etc/hosts")
@@ -240,7 +240,7 @@ func (s *scenario) checkBothNodes() {
 	if len(tasks) != 2 {
 		s.t.Fatalf("the global service has the tasks %v, want two", tasks)
 	}
-	// Each of these is balanced over both tasks, and so returns both host names.
+	// Each path below is load-balanced over both tasks, so repeated requests return both hostnames.
 	reachesBoth := func(what string, get func() (string, error)) {
 		seen := make(map[string]bool)
 		s.eventually(what+" to reach both tasks", "2", func() (string, error) {

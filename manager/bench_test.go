@@ -104,7 +104,7 @@ func (n *hollowNode) Assignments(a *dispatchpb.Assignments) error {
 		}
 	}
 	n.report(tasks, lifecycle.Running)
-	// Pass only the index. The embedded worker would keep the rest forever.
+	// Pass only the index, because the embedded worker would keep the rest of the message in memory forever.
 	return n.Worker.Assignments(&dispatchpb.Assignments{Index: a.GetIndex()})
 }
 

@@ -15,7 +15,7 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// twoLeaders is a cluster whose first leader's clock was a day ahead.
+// twoLeaders is a cluster in which the clock of the first leader was a day ahead.
 type twoLeaders struct {
 	*controltest.World
 

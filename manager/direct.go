@@ -19,12 +19,12 @@ const (
 	// electionWait is how long a call waits for a leader election before it fails with a
 	// retryable error. Waiting finds the new leader sooner than a retry would.
 	electionWait = time.Second
-	// electionPeriod is the maximum polling interval of such a call. Polling starts faster, because a
+	// electionPeriod is the maximum polling interval while a call waits for a leader. Polling starts faster, because a
 	// planned leadership transfer takes milliseconds.
 	electionPeriod = 20 * time.Millisecond
 )
 
-// errElecting indicates that there is no leader, either briefly or for a long time.
+// errElecting indicates that there is currently no leader. The condition may be brief or may last a long time.
 var errElecting = call.ErrNoLeader()
 
 // errNoState rejects a stale read that would show an empty cluster.
@@ -71,7 +71,7 @@ func (d *director) successor(ctx context.Context, failed *grpc.ClientConn) *grpc
 // passed as except.
 //
 // This is the only place that makes calls linearizable: no call reaches a handler before a quorum
-// has confirmed this manager. That includes writes, because a write that is rejected or changes
+// has confirmed that this manager is the leader. That includes writes, because a write that is rejected or changes
 // nothing is served from the state, like a read.
 func (d *director) await(ctx context.Context, except *grpc.ClientConn) (*grpc.ClientConn, error) {
 	ctx, cancel := context.WithTimeout(ctx, electionWait)
@@ -122,7 +122,7 @@ func (d *director) remoteLeaderAddr() string {
 const leaderPeriod = 100 * time.Millisecond
 
 // run aborts calls that were forwarded to a former leader, until ctx is done. A leader that loses
-// power or its network does not close its connections, so the callers would hang. Instead they
+// power or its network does not close its connections, so the callers would hang. Once their calls are aborted, they
 // retry, and the new leader recognizes their request IDs.
 func (d *director) run(ctx context.Context) error {
 	look := time.NewTicker(leaderPeriod)
@@ -159,7 +159,7 @@ func (l *leaderConn) to(addr string) (*grpc.ClientConn, error) {
 	return conn, err
 }
 
-// closeUnless closes the connection unless it is to addr.
+// closeUnless closes the connection, unless its target is addr.
 func (l *leaderConn) closeUnless(addr string) {
 	l.mu.Lock()
 	old := l.conn

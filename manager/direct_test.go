@@ -44,7 +44,7 @@ func (v *fakeElection) Leader() (id, addr string) {
 	return v.id, v.addr
 }
 
-// setLeader sets the elected leader to id. The parameter leads sets whether m1 acts as the leader.
+// setLeader sets the elected leader to id. The "leads" argument determines whether m1 acts as the leader.
 func (v *fakeElection) setLeader(id string, leads bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()

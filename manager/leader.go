@@ -34,7 +34,7 @@ import (
 // the order, except that the clock must come first.
 func controllers() []*control.Controller {
 	return []*control.Controller{
-		clock.Controller(),                    // sets the clock back if the last leader's was ahead
+		clock.Controller(),                    // sets the clock back if the previous leader's clock was ahead
 		runs.Controller(),                     // starts and finishes job runs
 		fill.Controller(id.New),               // fills the slots of services
 		update.Controller(id.New, time.Now()), // updates outdated slots
@@ -52,8 +52,8 @@ func controllers() []*control.Controller {
 	}
 }
 
-// lead runs all leader-only components for one term. If one fails, the manager exits, because a
-// half-working cluster would go unnoticed.
+// lead runs all leader-only components for one term. If a component fails, the manager exits, because a half-working
+// cluster would go unnoticed.
 func (m *Manager) lead(term context.Context) error {
 	// The node's context carries the values of the call that joined it to the cluster. Events must not
 	// attribute the leader's actions to that caller.

@@ -54,7 +54,7 @@ import (
 
 // Config configures a manager.
 type Config struct {
-	// Store is this manager's member of the replicated state. Run runs it.
+	// Store is this manager's replica of the cluster state. [Manager.Run] runs the store.
 	Store *raftstore.Store
 	// Dial opens a connection to the control port of another manager. It must not wait for the
 	// connection to be established.

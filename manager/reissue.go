@@ -14,10 +14,10 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Reissue issues a certificate for this manager's own key, using the root on its own disk. It is
-// the recovery path for managers whose certificates have expired, for example after the cluster was
-// switched off for months. No other manager would accept their calls. The usual renewal rules
-// apply.
+// Reissue issues a certificate for this manager's own key, using the root CA on its own disk. It is the recovery path
+// for managers whose certificates have expired, for example after the cluster was switched off for months. Such a
+// manager cannot renew through another manager, because no other manager would accept its calls. The usual renewal
+// rules apply.
 func (m *Manager) Reissue(ctx context.Context, csrPEM []byte) (*capb.IssueNodeCertificateResponse, error) {
 	st, err := raftstore.Recorded(m.cfg.Store)
 	if err != nil {

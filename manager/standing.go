@@ -11,16 +11,16 @@ import (
 )
 
 // Standing returns a node's effective role in the cluster; see [mtls.Standing]. The leader's state
-// has every node. A follower may lag slightly or may have been offline for a long time, so it
-// accepts the role that an unknown node presents and leaves the decision to the leader.
+// has every node. A follower may lag slightly or may have been offline for a long time. If a node is missing from its
+// state, a follower therefore accepts the role that the node presents, and leaves the final decision to the leader.
 func (m *Manager) Standing(nodeID string, kind call.Callers) (call.Callers, error) {
 	leads := m.cfg.Store.IsLeader() // read this before the state, which then includes all earlier entries
 	return effectiveRole(m.cfg.Store.State(), leads, nodeID, kind)
 }
 
 // SurvivorStanding is like Standing for calls from a manager that is recovering the cluster. A
-// manager that has restored a backup is unknown to all other nodes, so its certificate is
-// sufficient.
+// manager that has restored a backup is unknown to all other nodes, so a valid certificate is enough for it to be
+// accepted.
 func (m *Manager) SurvivorStanding(nodeID string, kind call.Callers) (call.Callers, error) {
 	if kind != call.Manager {
 		return m.Standing(nodeID, kind)
@@ -46,7 +46,8 @@ func effectiveRole(st *state.State, leads bool, nodeID string, kind call.Callers
 
 // RaftStanding is like Standing for raft traffic between managers. A follower accepts a node that is a
 // manager according to its state or its raft membership. It also accepts a node whose join or promotion
-// it may have missed. The follower assumes this when it has no leader, or when the node is its leader.
+// it may have missed. The follower assumes that it has missed such a change when it has no leader, or when the node is
+// its leader.
 func (m *Manager) RaftStanding(nodeID string, certified call.Callers) (call.Callers, error) {
 	kind, err := m.Standing(nodeID, certified)
 	if err != nil {

@@ -22,11 +22,11 @@ import (
 // actionTimeout is long enough for a change to wait for a new leader.
 const actionTimeout = 40 * time.Second
 
-// change applies a form to the object that a request names. It returns the path of the next page,
-// or "" to stay on the current page.
+// change is a function that applies a submitted form to the object named in the request. It returns the path of the
+// next page, or "" to stay on the current page.
 type change func(ctx context.Context, req *view.Request, form url.Values) (next string, err error)
 
-// action returns a handler that runs a change for the page's script.
+// action returns a handler that applies a change submitted by the page's JavaScript.
 func (s *Server) action(do change) handler {
 	return func(w http.ResponseWriter, r *http.Request, req *view.Request) {
 		if err := r.ParseForm(); err != nil {

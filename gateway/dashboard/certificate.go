@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	// selfSignedLifetime is below the 825 days that Apple's systems accept.
+	// selfSignedLifetime is below 825 days, the longest lifetime that Apple's systems accept.
 	selfSignedLifetime = 800 * 24 * time.Hour
 	reloadInterval     = time.Minute
 )

@@ -21,7 +21,7 @@ const (
 	maxRequest = 64 << 10
 )
 
-// ServeHTTP applies the checks for all requests, with or without a session.
+// ServeHTTP applies the checks that every request must pass, whether or not it has a session.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h := w.Header()
 	h.Set("Content-Security-Policy", contentPolicy)
@@ -95,7 +95,7 @@ func (s *Server) guard(rt route) http.HandlerFunc {
 	}
 }
 
-// linkUser returns the user name to record for the calls of a session started with a one-time link.
+// linkUser returns the user name to record for the API calls of a session that was started with a one-time link.
 func linkUser(who *session.Session) string { return "dashboard:" + who.Role.String() }
 
 // audit records a rejected request. The session is nil if the request has none.
@@ -113,8 +113,8 @@ func (s *Server) audit(r *http.Request, who *session.Session, why string) {
 
 // admit serves a request that has passed every check, unless too many requests are in progress.
 func (s *Server) admit(w http.ResponseWriter, r *http.Request, rt route, who *session.Session, verified bool) {
-	// Requests are counted per role for link sessions, and per session for signed-in users, so that no one
-	// can lock out an admin.
+	// Requests are counted per role for link sessions, and per session for signed-in users, so that no one can lock out
+	// an admin by using up a shared limit.
 	open := &s.requests[who.Role]
 	if who.User != "" {
 		open = &who.Requests

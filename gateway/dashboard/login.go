@@ -15,7 +15,7 @@ import (
 	"github.com/muster/muster/proto/userkey"
 )
 
-// loginForm serves a one-time link. Only submitting the form consumes the token, so neither a link
+// loginForm serves the form that a one-time link opens. Only submitting the form consumes the token, so neither a link
 // preview nor another site can consume it.
 func (s *Server) loginForm(w http.ResponseWriter, r *http.Request) {
 	writeNotice(w, http.StatusOK, view.Notice{Text: `A link from "muster dashboard" signs you in once.`, Token: r.URL.Query().Get("token"), AskToken: s.cfg.Users})

@@ -88,8 +88,8 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) (err error) {
 		ReadTimeout:    readTimeout,
 		WriteTimeout:   writeTimeout,
 		MaxHeaderBytes: maxRequest,
-		// Log at debug level. These errors are mostly failed handshakes, so an unauthenticated client could otherwise
-		// flood the log.
+		// These errors are mostly failed handshakes. They are logged at debug level, so that an unauthenticated client
+		// cannot flood the log.
 		ErrorLog: slog.NewLogLogger(s.cfg.Log.Handler(), slog.LevelDebug),
 	}
 	defer context.AfterFunc(ctx, func() { _ = server.Close() })()

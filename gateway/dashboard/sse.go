@@ -12,8 +12,8 @@ import (
 	"github.com/muster/muster/gateway/dashboard/view"
 )
 
-// eventWriter writes server-sent events. The data of each is a JSON string, so no text
-// can end an event early.
+// eventWriter writes server-sent events. Each event's data is a JSON string, so a newline in the content cannot
+// terminate the event early.
 type eventWriter struct {
 	control *http.ResponseController
 	body    io.Writer

@@ -11,8 +11,9 @@ import (
 	insidepb "github.com/muster/muster/proto/inside/v1"
 )
 
-// intentOf returns the method that an operation calls after it has looked up its object, or "". Every operation on a
-// container has an intent, because the audit log records a denied LocateContainer only if the call carries one.
+// intentOf returns an operation's intent, or "" if it has none. The intent is the gRPC method that the operation calls
+// after it has looked up its object. Every operation on a container has an intent, because the audit log records a
+// denied LocateContainer only if the call carries an intent.
 func intentOf(pattern string) string {
 	switch pattern {
 	case "POST /containers/{id}/exec", "POST /containers/{id}/attach", "GET /containers/{id}/attach/ws":

@@ -124,7 +124,8 @@ func submatches(t *testing.T, glob, expression string) (all [][]string) {
 }
 
 // The in-process cluster cannot run standalone containers, bridges or builds. For an operation that needs those, a
-// real-node scenario replaces the golden exchange. Its comment lists the operations that it calls, in lines such as
+// real-node scenario replaces the golden exchange. The scenario's comment lists the operations that the scenario calls,
+// in lines such as
 //
 //	// Engine API: POST /containers/create, DELETE /containers/{id}
 func TestEveryServedOperationHasAGoldenExchange(t *testing.T) {

@@ -80,8 +80,8 @@ func (t TLS) clientCAs() (*x509.CertPool, error) {
 	return authorities, nil
 }
 
-// verify checks a client's chain on each request, because a connection can outlive its certificate
-// or the trust in its CA.
+// verify checks a client's chain on each request, because the certificate can expire, or its CA can be removed, while
+// the connection is open.
 func (t TLS) verify(chain []*x509.Certificate) error {
 	// Reject node certificates. If ClientCA were the cluster's root CA, any worker would get full access.
 	if _, err := mtls.FromCertificate(chain[0]); err == nil {

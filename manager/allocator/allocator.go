@@ -1,5 +1,5 @@
-// Package allocator manages task addresses. It determines which networks a task attaches to, and
-// assigns it a free address in each.
+// Package allocator manages task addresses. It determines which networks a task attaches to, and assigns the task a
+// free address in each network.
 //
 // Free addresses are derived from the cluster state that the caller plans against. As a result,
 // addresses cannot leak, and the cost per task does not grow with the cluster.
@@ -69,7 +69,7 @@ func (p *Pass) Attach(t *clusterpb.Task) (list []*clusterpb.Attachment, err erro
 	return list, nil
 }
 
-// networksOf returns the networks of a task. It fails unless each of them has a free address.
+// networksOf returns the networks of a task. It fails if any of the networks has no free address.
 func (p *Pass) networksOf(t *clusterpb.Task) (list []*addresses, err error) {
 	if network.Instead(t.GetSpec()) != "" {
 		return nil, nil

@@ -197,8 +197,8 @@ func whyUnassignable(n *clusterpb.Network, i int, text string) string {
 	return asked.GetReserved()[text]
 }
 
-// TestAddressesProperty checks that no sequence of operations assigns an address twice, outside its
-// network's range or from the reserved addresses.
+// TestAddressesProperty checks that no sequence of operations assigns an address twice, assigns an address outside the
+// network's range, or assigns a reserved address.
 func TestAddressesProperty(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := &world{state: state.NewState(), leader: New()}

@@ -1,9 +1,9 @@
 // Package api implements the cluster's user API, with one package per resource type. A handler
-// validates the request and computes one typed change to the replicated state. The handlers share
-// four packages: once makes writes idempotent, lookup finds objects, dispatcher/mtls authorizes
-// callers by the rules in the proto files, and manager/forward forwards calls to the leader.
+// validates the request and computes one typed change to the replicated state. The handlers share four packages:
+// package once makes writes idempotent, package lookup finds objects, dispatcher/mtls authorizes callers by the rules
+// in the proto files, and manager/forward forwards calls to the leader.
 //
-// It runs on the leader.
+// The API runs on the leader.
 package api
 
 import (

@@ -99,7 +99,8 @@ func (c censor) named(name, service string) (objects []access.Object) {
 	return objects
 }
 
-// hidesAddress reports whether an address is in a cluster network that is not the user's.
+// hidesAddress reports whether an address is in a cluster network that the user may not read, or in a network that all
+// users share.
 func (c censor) hidesAddress(addr netip.Addr) bool {
 	for n := range c.st.Networks() {
 		for _, subnet := range n.GetSubnets() {
@@ -156,8 +157,8 @@ func (f filter) knownWords() map[string]bool {
 	return words
 }
 
-// seesEvent is like [SeesEvent], but also hides an event of a visible object if it mentions a hidden
-// task. Examples are network events about members, and node events about a deleted task.
+// seesEvent is like [SeesEvent], but also hides a visible object's event if the event mentions a hidden task. Examples
+// are network events about members, and node events about a deleted task.
 func (f filter) seesEvent(e *eventspb.Event) bool {
 	switch {
 	case !SeesEvent(f.user, e):
@@ -175,8 +176,8 @@ func (f filter) seesEvent(e *eventspb.Event) bool {
 	return true
 }
 
-// reportedByNode reports whether the reason of an event consists of a node's warnings. The
-// leader writes the reason for a node that is down or disconnected.
+// reportedByNode reports whether the reason of an event consists of a node's warnings. That is not the case for a node
+// that is down or disconnected, because the leader writes that reason.
 func reportedByNode(e *eventspb.Event) bool {
 	return e.GetType() == event.Node && e.GetAction() == event.Update && e.GetReason() != "" &&
 		!slices.Contains([]string{"down", "disconnected", "unknown"}, e.GetAttributes()["state.new"])

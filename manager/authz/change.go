@@ -17,10 +17,9 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Change authorizes a change by applying it to a copy of the state and comparing each object that
-// it touches. Updates, rollbacks and stacks are thus subject to the same rules, including their
-// side effects. If the state machine rejects the change, Change returns that error. p is the
-// permission of the calling method.
+// Change authorizes a change by applying it to a copy of the state and comparing each affected object before and after
+// the change. Updates, rollbacks and stacks are thus subject to the same rules, including their side effects. If the
+// state machine rejects the change, Change returns that error. p is the permission of the calling method.
 func (s *Scope) Change(p access.Permission, change *raftpb.Change) error {
 	cmd := &raftpb.Command{ProposedAt: timestamppb.New(s.st.Time), Changes: []*raftpb.Change{proto.CloneOf(change)}}
 	after, outcome := s.st.Apply(s.st.Index+1, cmd)
@@ -60,8 +59,7 @@ func (s *Scope) Change(p access.Permission, change *raftpb.Change) error {
 	})
 }
 
-// diff holds the user's scope before and after a change. A changed object must be in scope on both
-// sides.
+// diff holds the user's scope before and after a change. A changed object must be in scope both before and after.
 type diff struct{ before, after *Scope }
 
 // checkVersions returns the versions of an object before and after the change, and checks the permission for

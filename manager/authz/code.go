@@ -20,9 +20,8 @@ import (
 )
 
 // checkCode checks that the user may choose the code that runs in the tasks of service o. Such a user
-// gains the tasks' privileges, secrets, configs and volumes. The parameter was is the current spec, or
-// nil. Networks that are already in the current spec are not checked again, so that an admin can share a
-// network with the service.
+// gains the tasks' privileges, secrets, configs and volumes. The "was" argument is the current spec, or nil. Networks
+// that are already in the current spec are not checked again, so that an admin can share a network with the service.
 func (s *Scope) checkCode(o access.Object, was, next *clusterpb.TaskSpec) error {
 	if err := s.adminOnly(o, cmp.Or(privilege(s.st, o.Name, was), privilege(s.st, o.Name, next))); err != nil {
 		return err
@@ -76,8 +75,8 @@ func (s *Scope) checkMount(v *clusterpb.VolumeSpec, kept bool) error {
 }
 
 // checkStandalone rejects a volume that a node has created for its standalone containers, which are
-// admin-only. A volume does not count as standalone if the cluster defined it before the node
-// created it, or once an admin's task has mounted it.
+// admin-only. There are two exceptions: a volume that the cluster defined before the node created it, and a volume that
+// an admin's task has mounted.
 func checkStandalone(s *Scope, name string) error {
 	record, _ := s.st.Volume(name)
 	for _, n := range state.VolumeHolders(s.st, name) {

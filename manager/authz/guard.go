@@ -1,6 +1,6 @@
 // Package authz enforces users' roles and scopes on API calls. Package proto/access defines the
-// permissions of each role. This package finds the objects that a call affects in its request, its
-// change and its responses. Handlers use it only for images. See DESIGN.md.
+// permissions of each role. This package finds the objects that a call affects by inspecting the call's request, state
+// change and responses. Handlers call this package directly only to check images. See DESIGN.md.
 package authz
 
 import (
@@ -30,8 +30,8 @@ const catchUpTimeout = 500 * time.Millisecond
 type Guard struct {
 	// Store returns the manager's store, or nil while this node is not a manager.
 	Store func() *raftstore.Store
-	// Forwards is set if the server forwards leader-only methods. The leader's Guard then authorizes
-	// them, because it has the newest state.
+	// Forwards is set if the server forwards leader-only methods. The leader's Guard then authorizes those calls,
+	// because the leader has the newest state.
 	Forwards bool
 }
 
@@ -135,10 +135,10 @@ func (c admittedCall) on(st *state.State) *Scope {
 	return &Scope{st: st, user: c.user, intent: c.intent}
 }
 
-// checkRequest authorizes a request before its handler runs. For unary leader methods it ignores a
-// NotFound error, because their handlers either report the missing object themselves or recognize a
-// retried removal. For all other calls it returns NotFound, because a node may still have an object that
-// this manager has deleted.
+// checkRequest authorizes a request before its handler runs. For a unary method that runs on the leader, it ignores a
+// NotFound error, because the handlers of those methods either report the missing object themselves or recognize a
+// retried removal. For all other calls it returns NotFound, because a node may still have an object that this manager
+// has deleted.
 func (c admittedCall) checkRequest(request proto.Message) error {
 	err := c.on(c.store.State()).Request(c.permission, request)
 	if errdefs.IsNotFound(err) && c.rule.Leader && !c.rule.Stream {

@@ -20,8 +20,8 @@ func IsRestricted(ctx context.Context) bool { return ctx.Value(callKey{}) != nil
 
 // CheckImage returns PermissionDenied unless the caller in ctx has [access.ReadImage] or [access.WriteImage]
 // for an image name. An empty name means an untagged image. The handler of a method with one of these
-// permissions must call CheckImage for every name, because the names are not in the request but in an
-// archive, a build or the node's store.
+// permissions must call CheckImage for every name, because the guard cannot see the names: they are in an archive, a
+// build or the node's store, not in the request.
 func CheckImage(ctx context.Context, p access.Permission, name string) error {
 	c, restricted := ctx.Value(callKey{}).(admittedCall)
 	if !restricted {
@@ -30,9 +30,9 @@ func CheckImage(ctx context.Context, p access.Permission, name string) error {
 	return c.on(c.store.State()).image(p, name)
 }
 
-// CheckBaseImage returns PermissionDenied unless the caller in ctx may build on a local image. An
-// image in the scope of a deployer requires [access.ReadImage]. All other images are shared: any
-// user may build on them, just as any service may run them.
+// CheckBaseImage returns PermissionDenied unless the caller in ctx may build on a local image. If the image is in the
+// scope of any scoped deployer, the caller needs [access.ReadImage] for it. All other images are shared: any user may
+// build on them, just as any service may run them.
 func CheckBaseImage(ctx context.Context, name string) error {
 	c, restricted := ctx.Value(callKey{}).(admittedCall)
 	if !restricted {

@@ -15,8 +15,8 @@ import (
 	statspb "github.com/muster/muster/proto/stats/v1"
 )
 
-// Response removes from a response the objects, names and addresses that the user may not read, or
-// rejects the response. It never modifies the objects of the state.
+// Response filters a response: it removes the objects, names and addresses that the user may not read. It may also
+// reject the entire response. It never modifies the objects of the state.
 func (s *Scope) Response(response any) error {
 	if err := s.filterObjects(response); err != nil {
 		return err
@@ -100,8 +100,8 @@ func SeesEvent(u *clusterpb.User, e *eventspb.Event) bool {
 	return mayRead(u, o)
 }
 
-// mayRead reports whether user u may read object o. Only admins may read the kinds that scopes do not
-// cover.
+// mayRead reports whether user u may read object o. If scopes do not apply to the object's kind, only admins may read
+// the object.
 func mayRead(u *clusterpb.User, o access.Object) bool {
 	switch o.Kind {
 	case event.Service:

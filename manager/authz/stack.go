@@ -13,7 +13,7 @@ import (
 )
 
 // stack checks a changed stack, including the declarations of its new revision. The declarations differ
-// from the resulting objects when manual changes are kept or an existing volume is used unchanged. They
+// from the resulting objects when manual changes are kept or an existing volume is used unchanged. The declarations
 // still need a check, because they would take effect if an admin rolled the stack back.
 func (d diff) stack(name string) error {
 	if err := d.before.check(access.DeployStack, access.Stack(name)); err != nil {

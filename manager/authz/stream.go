@@ -29,8 +29,8 @@ func (g Guard) Stream(in grpc.ServerStream, rule call.Rule, handler func(grpc.Se
 	if c.checkObjects {
 		ctx = context.WithValue(ctx, callKey{}, c)
 	}
-	// Watch real streams only. A forwarded unary write also arrives here, and it may revoke its own
-	// credential.
+	// Watch real streams only. A forwarded unary write also arrives here as a stream. Such a write may revoke the
+	// caller's own credential, and watching it would then cancel the call.
 	if rule.Stream {
 		go func() { end(c.watch(ctx)) }()
 	}

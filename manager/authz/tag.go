@@ -61,11 +61,11 @@ func checkTags(st *state.State, change *raftpb.Change) error {
 	})
 }
 
-// deployerTag checks whether a deployer tagged the image that svc runs under the given name. It
-// returns a manager that has the tag, or nil. Nodes report such a tag as REPOSITORY:TAG@DIGEST. An
-// unresolved name matches any digest, because tasks then use their node's tag. A name with both a
-// tag and a digest can match too, because Docker's clients add the digest automatically. Reports
-// from workers are ignored. Otherwise a compromised worker could block updates of any service.
+// deployerTag checks whether a deployer tagged the image that svc runs under the given name. It returns a manager that
+// has the deployer's tag, or nil if there is none. Nodes report such a tag as REPOSITORY:TAG@DIGEST. An unresolved name
+// matches any digest, because each task then runs whichever image has that tag on its node. A name with both a tag and
+// a digest can match too, because Docker's clients add the digest automatically. Reports from workers are ignored.
+// Otherwise a compromised worker could block updates of any service.
 func deployerTag(st *state.State, svc *clusterpb.Service, name string) (image.Ref, *clusterpb.Node) {
 	ref, err := image.Parse(name)
 	if err != nil || ref.IsPinned() && ref.Tag == "" {
@@ -81,8 +81,9 @@ func deployerTag(st *state.State, svc *clusterpb.Service, name string) (image.Re
 	return ref, nil
 }
 
-// trustsWriters reports whether every possible author of a tag may choose the code of svc. It returns
-// false if no user qualifies as the author, because the real author must then have been removed.
+// trustsWriters reports whether every user who could have created a tag is also allowed to choose the code of svc. It
+// returns false if no existing user could have created the tag, because the tag's real author must then have been
+// removed.
 func trustsWriters(st *state.State, svc *clusterpb.Service, ref image.Ref) bool {
 	writers := slices.DeleteFunc(claims.Users(st), func(u *clusterpb.User) bool {
 		return access.IsAdmin(u) || !access.Allows(u, access.WriteImage, access.Image(ref))

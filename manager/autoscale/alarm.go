@@ -40,7 +40,7 @@ func conditionOf(svc *clusterpb.Service, measured []*autoscalepb.Measurement) (c
 	return c, reason
 }
 
-// alarm debounces condition changes, so that only lasting ones are reported.
+// alarm debounces condition changes, so that only lasting changes are reported.
 type alarm struct {
 	reported, last condition
 	rounds         int // number of consecutive rounds with the latest condition

@@ -36,7 +36,8 @@ type Store interface {
 // Config configures an Autoscaler. All fields are required.
 type Config struct {
 	Store Store
-	// Node opens a connection to a node's control port. It must not block until the connection is up.
+	// Node opens a connection to a node's control port. It must return immediately, without waiting for the connection
+	// to be established.
 	Node func(id, addr string) (*grpc.ClientConn, error)
 	// Connect opens a TCP connection to a Prometheus server, HOST:PORT.
 	Connect func(ctx context.Context, addr string) (net.Conn, error)
@@ -77,7 +78,8 @@ func New(cfg Config) *Autoscaler {
 		nodes: &pool{dial: cfg.Node, conns: make(map[string]*grpc.ClientConn)},
 		web: &http.Client{
 			Transport: &http.Transport{DialContext: dial, TLSHandshakeTimeout: measureTimeout, DisableKeepAlives: true},
-			// The server may be a task, which must not control the URLs that the leader requests.
+			// Do not follow redirects. The Prometheus server may be a task, and a task must not control which URLs the
+			// leader requests.
 			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		},
 	}
@@ -186,6 +188,6 @@ func (a *Autoscaler) report(ctx context.Context, svc *clusterpb.Service, is cond
 	if is != following {
 		a.cfg.Log.WarnContext(ctx, "a service cannot scale to match its load", "service", svc.GetSpec().GetName(), "reason", reason)
 	}
-	// This fails when the term ends. The next leader then detects the same condition.
+	// The error is ignored. The proposal fails when the term ends, and the next leader then detects the same condition.
 	_ = a.cfg.Store.Propose(ctx, state.Note(&eventspb.Note{Type: event.Service, Id: svc.GetId(), Action: is.action(), Reason: reason}))
 }

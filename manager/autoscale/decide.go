@@ -12,8 +12,8 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// minUpStep is the number of replicas that one step may add by default, even if the service currently
-// has fewer.
+// minUpStep is the number of replicas that one scale-up step may add by default, even if that more than doubles the
+// replica count.
 const minUpStep = 4
 
 // history holds the recommendations for one service, oldest first.

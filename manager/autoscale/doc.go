@@ -10,7 +10,7 @@
 // Everything except measuring is pure. The algorithm follows Kubernetes' HorizontalPodAutoscaler
 // (pkg/controller/podautoscaler).
 //
-// Only decisions are replicated. Measurements and recommendations stay in the leader's memory. A
-// stabilization window is used only once the recommendations cover all of it. A leader change can
-// therefore delay a decision by one window, but never makes it happen earlier.
+// Only decisions are replicated. Measurements and recommendations stay in the leader's memory. A stabilization window
+// permits scaling only once the recommendation history spans the entire window. A leader change can therefore delay a
+// decision by one window, but never makes it happen earlier.
 package autoscale

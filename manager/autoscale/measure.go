@@ -29,8 +29,8 @@ const measureTimeout = 5 * time.Second
 type meter struct {
 	nodes *pool
 	web   *http.Client
-	// last holds the samples of the previous round, by task. Only ready tasks have one, so a task's
-	// startup CPU time never counts as load.
+	// last holds the samples of the previous round, by task. Only ready tasks have a sample, so a task's startup CPU
+	// time never counts as load.
 	last   map[string]*statspb.Sample
 	lastAt time.Time
 }

@@ -17,7 +17,8 @@ const (
 
 // load holds the results of one round of measuring.
 type load struct {
-	// ready counts the replicas that accept connections. unready counts the desired ones that do not.
+	// ready counts the replicas that accept connections. unready counts the desired replicas that do not accept
+	// connections.
 	ready, unready int
 	// samples maps a measurement's name to one value per ready replica that reported it.
 	samples map[string][]float64
@@ -69,10 +70,9 @@ func compareTotal(m *autoscalepb.Measurement, l load, current uint32) *autoscale
 	return m
 }
 
-// replicasForAverage returns the replica count that would bring an average over the sampled
-// replicas to its target. For replicas without a sample, it assumes the load that makes the change
-// smaller. When scaling up, missing and unready replicas count as idle. When scaling down, missing
-// replicas count as busy.
+// replicasForAverage returns the replica count that would bring a per-replica average to its target. For replicas
+// without a sample, it assumes the load that makes the change smaller. When scaling up, missing and unready replicas
+// count as idle. When scaling down, missing replicas count as busy.
 func replicasForAverage(m *autoscalepb.Measurement, sampled int, current uint32) uint32 {
 	up := m.GetValue() > m.GetTarget()
 	total, count := m.GetValue()*float64(sampled), float64(sampled)+float64(m.GetMissing())

@@ -59,7 +59,7 @@ func unlessMissing(err error) error {
 }
 
 // directoryQueue runs one operation at a time in each directory, because an operation may hang forever.
-// A dead mount therefore blocks only one thread, however often it is retried.
+// A dead mount therefore blocks only one thread, however often the operation is retried.
 type directoryQueue struct {
 	mu   sync.Mutex
 	busy map[string]chan struct{} // closed when the directory is free again

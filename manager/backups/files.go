@@ -44,8 +44,8 @@ func (p parsedName) compare(other parsedName) int {
 	return cmp.Or(p.at.Compare(other.at), cmp.Compare(p.index, other.index))
 }
 
-// currentBackup returns a backup that was taken under the current schedule, at or after the last due time. A
-// backup from before a recovery does not count, because it may contain discarded writes.
+// currentBackup returns a backup that was taken under the current schedule, at or after the last due time. A backup
+// from before a recovery does not count, because it may contain discarded writes.
 func currentBackup(files []file, st *state.State, now time.Time) (file, bool) {
 	b := st.Cluster().GetBackups()
 	first := max(b.GetVersion(), st.Cluster().GetRecovery().GetEpoch())
@@ -70,8 +70,8 @@ func retentionCount(c *clusterpb.Cluster) uint32 {
 
 // expired returns the files to delete after the backup named latest is stored, including temporary files
 // left by a crash. The parameter keep is the number of backups to retain, including the latest; 0
-// retains all. A file can expire only if both its time and its index are older than those of latest. The
-// reason is that managers from before a recovery may still take backups of an older state.
+// retains all. A file can expire only if it is older than the latest backup and does not have a higher index. Comparing
+// times is not enough, because managers from before a recovery may still take backups of an older state.
 func expired(files []file, clusterID, latest string, keep uint32) (names []string) {
 	newest, _ := parse(clusterID, latest)
 	var older []parsedName

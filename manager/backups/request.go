@@ -57,7 +57,8 @@ func (s *Scheduler) List(ctx context.Context) (files []*backuppb.File, _ error) 
 	return files, nil
 }
 
-// destinationError drops the kind of err, so that a client does not retry as if the leader had failed.
+// destinationError strips the error kind (such as Unavailable) from err, so that a client does not retry as if the
+// leader had failed.
 func (s *Scheduler) destinationError(ctx context.Context, st *state.State, err error) error {
 	if ctx.Err() != nil {
 		return ctx.Err()

@@ -24,7 +24,7 @@ import (
 )
 
 const (
-	// longestSleep is the maximum duration of one wait, because timers ignore steps of the wall clock.
+	// longestSleep is the maximum duration of one wait, because timers ignore jumps of the wall clock.
 	longestSleep = time.Minute
 	// storeRetryDelay is the delay after a raft failure. A leader without a quorum soon steps down.
 	storeRetryDelay = 5 * time.Second
@@ -70,7 +70,7 @@ func New(cfg Config) *Scheduler {
 }
 
 // Lead takes backups until the term ends, and then returns nil. An attempt is canceled when its
-// schedule is replaced or removed, or a CA rotation ends.
+// schedule is replaced or removed, or when a CA rotation ends.
 func (s *Scheduler) Lead(term context.Context) error {
 	term = event.ByComponent(term, "backups")
 	changed := s.cfg.Store.SubscribeTo(func(r state.Ref) bool { return r.Kind == state.KindCluster })

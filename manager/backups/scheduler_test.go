@@ -70,7 +70,7 @@ func inScene(t *testing.T, f func(*scene)) {
 	})
 }
 
-// lead starts a new scheduler that has only the replicated state.
+// lead starts a new scheduler, which inherits nothing but the replicated state.
 func (s *scene) lead() {
 	scheduler := New(Config{Store: s.store, Hostname: "m1", Log: slog.New(slog.DiscardHandler)})
 	s.scheduler = scheduler
@@ -222,7 +222,7 @@ func TestNewLeaderAdoptsAnUnrecordedFile(t *testing.T) {
 			s.Fatal("the file was not recorded")
 		}
 
-		// A file from before the last due time is too old.
+		// A file from before the last due time is too old to count as the current backup.
 		s.pass(4 * time.Minute)
 		s.resign()
 		s.pass(5 * time.Minute)

@@ -15,9 +15,9 @@ import (
 	"github.com/muster/muster/proto/rootca"
 )
 
-// FirstRoot returns the PEM root certificate and key of a new cluster. It generates both, unless s has
-// external CAs. In that case it returns the root certificate of those CAs and no key. It also fills in
-// the root certificate of each external CA in s.
+// FirstRoot returns the PEM root certificate and key of a new cluster. It generates both, unless the settings s list
+// external CAs. In that case it returns the root certificate of those CAs and no key. It also fills in the root
+// certificate of each external CA in s.
 func FirstRoot(clusterID string, s *clusterpb.ClusterSpec) (certPEM, keyPEM []byte, err error) {
 	if len(s.GetExternalCas()) == 0 {
 		return NewRoot(clusterID)
@@ -52,8 +52,8 @@ func (a Authority) Configure(ctx context.Context, s *clusterpb.ClusterSpec) (*cl
 	return s, a.issueTestCertificate(ctx)
 }
 
-// assignRoots normalizes the root certificate of each external CA in s. It must be one of the given
-// roots. A CA without a root gets the first of them.
+// assignRoots normalizes the root certificate of each external CA in s. That certificate must be one of the given
+// roots. A CA that specifies no root gets the first root.
 func assignRoots(s *clusterpb.ClusterSpec, roots ...[]byte) error {
 	for _, e := range s.GetExternalCas() {
 		if len(e.GetCaCert()) == 0 {
@@ -72,9 +72,8 @@ func assignRoots(s *clusterpb.ClusterSpec, roots ...[]byte) error {
 	return nil
 }
 
-// withSpec returns a copy of c with the settings s. During a rotation, s may list no external CAs for
-// the outgoing root. withSpec then copies them from the current settings into s, because a second
-// rotation would need them.
+// withSpec returns a copy of c with the settings s. If a rotation is in progress and s lists no external CAs for the
+// outgoing root, withSpec copies those CAs from the current settings into s. A second rotation would need them.
 func withSpec(c *clusterpb.Cluster, s *clusterpb.ClusterSpec) *clusterpb.Cluster {
 	if outgoing := c.GetRootCa(); !bytes.Equal(outgoing, rootca.Signing(c)) && len(rootca.ExternalCAs(s, outgoing)) == 0 {
 		s.ExternalCas = append(s.ExternalCas, rootca.ExternalCAs(c.GetSpec(), outgoing)...)

@@ -13,8 +13,8 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// FuzzJoinRequest checks that an unauthenticated client gets a certificate only with the secret for
-// its role. A certificate for an existing node also requires that node's key.
+// FuzzJoinRequest checks that an unauthenticated client gets a certificate only if it presents the join secret for the
+// requested role. A certificate for an existing node also requires that node's key.
 func FuzzJoinRequest(f *testing.F) {
 	check := func(err error) {
 		if err != nil {

@@ -43,8 +43,8 @@ func NewRoot(clusterID string) (certPEM, keyPEM []byte, err error) {
 		return nil, nil, fmt.Errorf("generate root key: %w", err)
 	}
 	// cfssl uses this key ID when it cross-signs (RFC 5280, 4.2.1.2); Go would use a different one.
-	// OpenSSL cannot build a chain through a certificate whose key ID differs from the one in the
-	// leaves.
+	// OpenSSL cannot build a chain through a certificate whose key ID differs from the issuer key ID in the leaf
+	// certificates.
 	keyID := sha1.Sum(point) //nolint:gosec // only an identifier, not security-sensitive
 	now := time.Now()
 	template := &x509.Certificate{
@@ -74,7 +74,7 @@ type root struct {
 	cert *x509.Certificate
 	// pem is the canonical encoding, by which roots are compared.
 	pem []byte
-	// key is nil if only external CAs have it.
+	// key is nil if only external CAs have the root's private key.
 	key crypto.PrivateKey
 }
 
@@ -139,8 +139,7 @@ func (r root) sign(template *x509.Certificate) ([]byte, error) {
 	return encodeCertificate(der), nil
 }
 
-// verify checks that a peer that trusts only this root accepts the chain for both client and server
-// authentication.
+// verify checks the chain against this root alone, for both client and server authentication.
 func (r root) verify(chain []*x509.Certificate) error {
 	for _, usage := range []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth, x509.ExtKeyUsageServerAuth} {
 		opts := x509.VerifyOptions{Roots: mtls.Pool(r.cert), Intermediates: mtls.Pool(chain[1:]...), KeyUsages: []x509.ExtKeyUsage{usage}}

@@ -20,9 +20,9 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Rotate returns the change that stores the settings s and starts a rotation to the given PEM root
-// and key, or to generated ones if both are empty. Without a key, s must have an external CA for
-// the root. If the root and key are already the signing pair, only the settings change.
+// Rotate returns the change that stores the settings s and starts a rotation to the given PEM root and key. If both are
+// empty, Rotate generates a new root and key. If only the root is given, s must list an external CA for that root. If
+// the root and key are already the signing pair, only the settings change.
 func (a Authority) Rotate(ctx context.Context, s *clusterpb.ClusterSpec, certPEM, keyPEM []byte) (change *raftpb.Change, err error) {
 	s = cmp.Or(proto.CloneOf(s), new(clusterpb.ClusterSpec))
 	if len(certPEM) == 0 {
@@ -70,8 +70,8 @@ func (a Authority) Rotate(ctx context.Context, s *clusterpb.ClusterSpec, certPEM
 	}), nil
 }
 
-// checkSuccessor rejects a new root that is invalid or has cross-signed another root. A cross-signature
-// cannot be revoked, so the cross-signed root would stay valid.
+// checkSuccessor rejects a new root that is invalid or has cross-signed another root. A cross-signature cannot be
+// revoked, so trusting the new root would also make that other root valid.
 func (a Authority) checkSuccessor(next root) error {
 	for _, crossPEM := range rootca.CrossSigned(a.cluster) {
 		cross, err := mtls.ParseCertificates(crossPEM)

@@ -39,8 +39,8 @@ type State interface {
 	NodeRole(nodeID string) (clusterpb.NodeRole, bool)
 	// Removed reports whether a node was removed from the cluster.
 	Removed(nodeID string) bool
-	// RegisterNode records a new node and returns once that is committed. It is idempotent until the
-	// node has connected, and fails after that.
+	// RegisterNode records a new node and returns once that is committed. It is idempotent until the node first
+	// connects. After that, a repeated call fails.
 	RegisterNode(ctx context.Context, nodeID string, role clusterpb.NodeRole) error
 }
 

@@ -1,5 +1,5 @@
-// Package clock corrects the cluster's time after a leader's clock was ahead, so that timers do not
-// wait for that future time.
+// Package clock corrects the cluster's time after a leader's clock was ahead, so that timers are not delayed until that
+// future time is reached.
 package clock
 
 import (
@@ -16,8 +16,8 @@ const period = 5 * time.Second
 // onlyKey is the controller's only key: there is one clock.
 const onlyKey = "clock"
 
-// Controller returns the controller that sets the clock back if the last command's time is ahead of
-// this leader's clock. It must run before the controllers that depend on times in the state.
+// Controller returns the controller that sets the cluster's clock back if the last command's time is ahead of this
+// leader's clock. It must run before the controllers that depend on times in the state.
 func Controller() *control.Controller {
 	return &control.Controller{
 		Name:   "clock",

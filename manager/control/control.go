@@ -28,8 +28,8 @@ type Controller struct {
 	// KeysOf maps a changed object to the keys that it affects.
 	KeysOf func(*state.State, state.Ref) []string
 
-	// Plan computes changes. It must do no I/O and use no clock other than now. It may return a delay
-	// after which it is called again even if nothing changes.
+	// Plan computes changes. It must do no I/O, and must take the current time only from the "now" argument. It may
+	// return a delay after which it is called again even if nothing changes.
 	Plan func(s *state.State, key string, now time.Time) (changes []*raftpb.Change, again time.Duration)
 
 	backlog atomic.Int64
@@ -40,9 +40,9 @@ type Controller struct {
 func (c *Controller) Backlog() int { return int(c.backlog.Load()) }
 
 // Run reconciles the controllers' keys until ctx is done, and then returns nil. The caller cancels ctx
-// when leadership ends. The controllers take turns in the given order, each on a state that includes the
-// previous one's proposals. Failed proposals are retried with backoff. A panic in a plan is a bug and
-// ends the run with an error.
+// when leadership ends. The controllers take turns in the given order, and each sees a state that includes the previous
+// controller's proposals. Failed proposals are retried with backoff. A panic in a plan is a bug and ends the run with
+// an error.
 func Run(ctx context.Context, store Store, log *slog.Logger, controllers ...*Controller) error {
 	sub := store.Subscribe()
 	defer sub.Close()

@@ -8,6 +8,6 @@
 // several commands. If only some of them are committed, planning again must still reach the same
 // result.
 //
-// Controllers that could make the same decision from the same state share one [Run], so that each
-// sees the changes of those before it.
+// Two controllers could make the same decision from the same state, such as filling the same slot. To prevent that,
+// they share one [Run], in which each controller sees the changes of the controllers before it.
 package control

@@ -20,8 +20,8 @@ func ServiceKeys(s *state.State) []string {
 	return slices.Sorted(maps.Keys(ids))
 }
 
-// ServicesOf maps a changed object to services. A service maps to itself, a task to its service,
-// and a node to all global services and the services with tasks on it.
+// ServicesOf maps a changed object to services. A service maps to itself, and a task maps to its service. A node maps
+// to all global services and to the services that have tasks on that node.
 func ServicesOf(s *state.State, ref state.Ref) []string {
 	switch ref.Kind {
 	case state.KindService:

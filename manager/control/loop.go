@@ -39,8 +39,8 @@ type loop struct {
 	log       *slog.Logger
 	workQueue *workQueue
 	retry     map[string]time.Duration
-	// refused holds the keys that were part of a rejected command. They are proposed individually, so
-	// that one of them cannot block the others for long.
+	// refused holds the keys that were part of a rejected command. They are proposed individually, so that one bad key
+	// cannot block the other keys for long.
 	refused map[string]bool
 }
 

@@ -1,5 +1,5 @@
 // Package divergence compares a manager's copy of the state with the other managers' copies. Each
-// manager checks only itself, so divergence is detected on the leader like on any other.
+// manager checks only itself, so a diverged leader is detected in the same way as a diverged follower.
 package divergence
 
 import (
@@ -76,7 +76,7 @@ func (w *Watcher) Run(ctx context.Context) (finding string) {
 	}
 }
 
-// compare queries the other voters, unless all have confirmed the current state.
+// compare queries the other voters, unless they have all confirmed the current state already.
 func (w *Watcher) compare(ctx context.Context) digest.Verdict {
 	now := w.Store.State()
 	voters := slices.DeleteFunc(w.Store.Members(), func(m raftstore.Member) bool { return !m.Voter })

@@ -9,8 +9,8 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 )
 
-// decoded presents decoded messages instead of raw frames to a stream's interceptors. They can then
-// enforce a user's scope before the call reaches a node, which has no user data.
+// decoded presents decoded messages instead of raw frames to a stream's interceptors. The interceptors can then enforce
+// a user's scope before the call reaches a node. The node itself cannot enforce the scope, because it has no user data.
 type decoded struct {
 	grpc.ServerStream
 	method protoreflect.MethodDescriptor

@@ -15,8 +15,8 @@ import (
 	"github.com/muster/muster/proto/call"
 )
 
-// Inside is the in-process server that handles forwarded calls. It listens in memory, so that only
-// this process can reach it, and checks the caller again.
+// Inside is the in-process server that handles forwarded calls. It listens in memory, so that only this process can
+// reach it. It also checks the caller again.
 type Inside struct {
 	// Conn is a connection to the server.
 	Conn *grpc.ClientConn
@@ -25,8 +25,8 @@ type Inside struct {
 	server   *grpc.Server
 }
 
-// NewInside creates a server and calls register to add its services. The parameter users is nil if
-// users' calls are authorized before they are forwarded.
+// NewInside creates a server and calls register to add its services. The "users" argument is nil if users' calls are
+// authorized before they are forwarded.
 func NewInside(register func(grpc.ServiceRegistrar), standing mtls.Standing, users mtls.Users) (*Inside, error) {
 	in := &Inside{listener: bufconn.Listen(1 << 18)}
 	gate := mtls.Gate{Peer: call.Forwarded, Standing: standing, Users: users}

@@ -22,10 +22,10 @@ const leaderChanged = "the leader changes"
 type Director func(ctx context.Context) (*grpc.ClientConn, error)
 
 // Handler forwards every call on the connection that direct returns. Use it with
-// grpc.UnknownServiceHandler. It returns the responding server's error unchanged, with one exception. A
-// cancellation that the caller did not request means that the responding manager is no longer the
-// leader. Handler reports it as Unavailable, so that the caller may retry. An idempotent call is retried
-// on the new leader automatically.
+// grpc.UnknownServiceHandler. It returns the responding server's error unchanged, with one exception. A cancellation
+// that the caller did not request means that the responding manager is no longer the leader. Handler reports such a
+// cancellation as Unavailable, so that the caller may retry. An idempotent call is retried on the new leader
+// automatically.
 //
 // A method that the leader does not serve is not forwarded and returns NotImplemented.
 func Handler(direct Director, successor Successor) grpc.StreamHandler {
@@ -49,8 +49,8 @@ func Handler(direct Director, successor Successor) grpc.StreamHandler {
 	}
 }
 
-// proxy forwards the incoming call on conn. If the remote server cancels the call, the error
-// reports the text in the parameter named usually as the most likely cause.
+// proxy forwards the incoming call on conn. If the remote server cancels the call, the error quotes the "usually"
+// argument as the most likely cause.
 func proxy(ctx context.Context, in grpc.ServerStream, conn *grpc.ClientConn, method, usually string) error {
 	outgoing, err := call.Forward(ctx)
 	if err != nil {

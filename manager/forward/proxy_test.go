@@ -170,7 +170,7 @@ func TestCallerDisconnectEndsStream(t *testing.T) {
 	if status.Code(err) != codes.Canceled {
 		t.Errorf("after cancelling: %v", err)
 	}
-	// The servers stop in cleanup, which would hang if a stream were left.
+	// The servers stop in cleanup, which would hang if a stream were still open.
 }
 
 func TestNoLeaderIsAnError(t *testing.T) {
@@ -223,8 +223,8 @@ func TestOnlyLeaderMethodsAreForwarded(t *testing.T) {
 	}
 }
 
-// TestClaimedIdentityIsNotForwarded checks that the identity that a caller claims is dropped by the
-// server that receives the call.
+// TestClaimedIdentityIsNotForwarded checks that the first server to receive a call drops any identity that the caller
+// claims.
 func TestClaimedIdentityIsNotForwarded(t *testing.T) {
 	l := &leader{}
 	claim, err := call.Forward(call.NewContext(t.Context(), root))

@@ -18,9 +18,11 @@ import (
 )
 
 const (
-	// connectTimeout is the timeout for connecting to a node. A dead host does not respond at all.
+	// connectTimeout is the timeout for connecting to a node. It is needed because a dead host does not even refuse the
+	// connection.
 	connectTimeout = 3 * time.Second
-	// responseTimeout is the timeout for unary calls. A hung node may still respond to pings.
+	// responseTimeout is the timeout for unary calls. Keepalives are not enough, because a hung node may still respond
+	// to pings.
 	responseTimeout = time.Minute
 	// noMember is used as the node ID and cluster ID of a node that is not in a cluster, because
 	// the identity of a forwarded caller must have both IDs.
@@ -42,9 +44,8 @@ type Relay struct {
 	Dial func(nodeID, addr string) (*grpc.ClientConn, error)
 }
 
-// Handler relays the calls of [call.Rule.Target] methods, and passes all other calls to the rest
-// handler. Use it with grpc.UnknownServiceHandler. Unavailable means that the node was not reached,
-// or was lost during the call.
+// Handler relays the calls of [call.Rule.Target] methods, and passes all other calls to the handler given as "rest".
+// Use it with grpc.UnknownServiceHandler. Unavailable means that the node was not reached, or was lost during the call.
 func (r Relay) Handler(rest grpc.StreamHandler) grpc.StreamHandler {
 	return func(srv any, in grpc.ServerStream) error {
 		ctx := in.Context()

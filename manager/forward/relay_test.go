@@ -19,7 +19,7 @@ import (
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
 
-// startRelay starts the server of a node that peer calls. It responds to every call with an error
+// startRelay starts a node's server, which treats peer as its caller. The server responds to every call with an error
 // that names the node and the caller.
 func startRelay(t *testing.T, self string, peer call.Principal, dial func(string, string) (*grpc.ClientConn, error)) *grpc.ClientConn {
 	t.Helper()

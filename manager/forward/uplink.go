@@ -19,7 +19,7 @@ import (
 const minConnLifetime = 3 * time.Second
 
 // Uplink forwards calls from a worker's socket to a manager, over one connection that is opened on
-// first use. They arrive with the worker's identity, so the managers authorize them.
+// first use. The calls arrive with the worker's identity, so the managers authorize them.
 type Uplink struct {
 	// Reach connects to a manager, or fails with Unavailable within seconds. Calls on the connection
 	// return errdefs errors.
@@ -33,7 +33,7 @@ type Uplink struct {
 	closed bool
 }
 
-// Handler forwards the reads that a worker may be allowed to make. The rest handler receives all other
+// Handler forwards the reads that a worker may be allowed to make. The handler given as "rest" receives all other
 // calls, and also the reads that the managers deny. Unavailable means that the caller should retry.
 func (u *Uplink) Handler(rest grpc.StreamHandler) grpc.StreamHandler {
 	return func(srv any, in grpc.ServerStream) error {

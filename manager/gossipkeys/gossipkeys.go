@@ -15,9 +15,9 @@ import (
 const (
 	// period is how long a key is used for encryption.
 	period = 12 * time.Hour
-	// urgentPeriod is used instead of period while a removed node still has a key. Sessions deliver the next
-	// key to the other nodes in milliseconds. A node without a session cannot gossip until it gets the
-	// key.
+	// urgentPeriod is used instead of period while a removed node still holds one of the current keys. One second is
+	// enough, because sessions deliver the next key to the other nodes in milliseconds. A node without a session cannot
+	// gossip until it gets the key.
 	urgentPeriod = time.Second
 	// size is the key size in bytes, which selects AES-256.
 	size = 32
@@ -54,8 +54,8 @@ func controller(newKey func() []byte) *control.Controller {
 }
 
 // plan rotates the keys by one position when their period has elapsed. Nodes receive a key one
-// period before any of them encrypts with it, and keep it for one period afterward. Any two nodes
-// that had contact with the managers within a period can therefore communicate.
+// period before any of them encrypts with it, and keep it for one period afterward. Two nodes can therefore communicate
+// as long as both have had contact with the managers within the last period.
 func plan(secrets *clusterpb.ClusterSecrets, now time.Time, newKey func() []byte) ([]*raftpb.Change, time.Duration) {
 	keys := secrets.GetGossipKeys()
 	if len(keys) == 0 {

@@ -22,7 +22,7 @@ const (
 	maxNamed = 5
 )
 
-// checkQuorum also fills in the failure tolerance.
+// checkQuorum checks the quorum, and fills in how many more manager failures the cluster can tolerate.
 func (a *assessment) checkQuorum(h *quorumpb.GetHealthResponse, working uint32) {
 	const check = quorumpb.Problem_CHECK_QUORUM
 	switch {
@@ -39,8 +39,9 @@ func (a *assessment) checkQuorum(h *quorumpb.GetHealthResponse, working uint32) 
 	}
 }
 
-// quorumRemedy returns the advice for a lost quorum. A manager that was removed while it was down
-// also finds no quorum, and running a recovery on that manager would create a second cluster.
+// quorumRemedy returns the advice for a lost quorum. It does not advise a recovery if this manager may have been
+// removed while it was down. Such a manager also finds no quorum, but running a recovery on it would create a second
+// cluster.
 func (a *assessment) quorumRemedy() string {
 	for _, report := range a.evidence.Reports {
 		if report.Failure.GetCause() == whypb.Cause_CAUSE_CERTIFICATE_REFUSED {

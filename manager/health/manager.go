@@ -24,11 +24,10 @@ const (
 	// maxLogBytes is the raft log size that causes a warning. Snapshots keep the log of a typical
 	// cluster below a quarter of this.
 	maxLogBytes = 512 << 20
-	// slowDisk is the write latency that users start to notice, because a command waits for several
+	// slowDisk is the disk write latency at which users start to notice delays, because a command waits for several
 	// writes.
 	slowDisk = 100 * time.Millisecond
-	// certificateNotice is the upper limit on how long in advance the expiry of a node's certificate is
-	// reported.
+	// certificateNotice is the longest advance warning for the expiry of a node's certificate.
 	certificateNotice = 7 * day
 )
 
@@ -78,7 +77,7 @@ func (a *assessment) checkManager(m *quorumpb.Manager) {
 	if skew := judge.ClockFinding(report, a.evidence.Reports); skew != nil {
 		a.failf(quorumpb.Problem_CHECK_CLOCK, id, "%s: check its time synchronization", skew.GetText())
 	}
-	// A certificate is renewed at the latest when a fifth of its lifetime remains.
+	// A certificate is normally renewed before it reaches the last fifth of its lifetime.
 	notice := min(certificateNotice, spec.CertExpiry(a.state.Cluster().GetSpec())/10)
 	if end := m.GetCertificateExpiresAt().AsTime(); end.Sub(a.now) < notice {
 		a.failf(quorumpb.Problem_CHECK_CERTIFICATE, id, "its certificate is valid only until %s and has not been renewed: see its log", end.Format(time.RFC3339))

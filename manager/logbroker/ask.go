@@ -20,13 +20,12 @@ import (
 type nodeRequests struct {
 	// node is the display name for warnings. It remains available after the node is removed.
 	node string
-	// first lists the tasks whose logs have not been requested yet. Their request uses the client's tail
-	// and since options. later lists the tasks whose request must return every line that the client is
-	// missing. A new task is read from its start, and any other task from the point where its stream
-	// broke.
+	// first and later list the tasks whose logs still have to be requested. The tasks in "first" are requested with the
+	// client's tail and since options. For the tasks in "later", the request must return every line that the client is
+	// missing: a new task is read from its start, and any other task is read from the point where its stream broke.
 	first, later []string
-	// pending holds the expected responses whose streams have not started yet, oldest first. The field
-	// at is the time of the last request.
+	// pending holds the expected responses whose streams have not started yet, oldest first. The "at" field is the time
+	// of the last request.
 	pending []*nodeResponse
 	at      time.Time
 	// open holds the responses with an open stream.
@@ -128,7 +127,7 @@ func (s *subscription) message(tasks []string, later bool) *dispatchpb.LogSubscr
 
 // resume returns the time from which to request the logs of the tasks again. ok is false if at
 // least one of the tasks has not delivered any line to the client. All tasks are then read from the
-// start, and the put method drops the duplicates.
+// start, and [subscription.put] drops the duplicates.
 func (s *subscription) resume(tasks []string) (since time.Time, ok bool) {
 	for i, id := range tasks {
 		at, seen := s.last[id]

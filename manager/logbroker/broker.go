@@ -44,8 +44,7 @@ type Config struct {
 	Log   *slog.Logger
 }
 
-// Broker serves LogService for clients and LogsService for workers on the
-// leader.
+// Broker runs on the leader. It serves LogService for clients and LogsService for workers.
 type Broker struct {
 	controlpb.UnimplementedLogServiceServer
 	logspb.UnimplementedLogsServiceServer
@@ -109,7 +108,7 @@ func check(st *state.State, req *controlpb.SubscribeLogsRequest) error {
 	return checkTimes(req.GetOptions())
 }
 
-// checkTimes rejects invalid timestamps and a since that is later than until.
+// checkTimes rejects invalid timestamps and a "since" time that is later than "until".
 func checkTimes(o *logspb.LogOptions) error {
 	for _, t := range []struct {
 		name string

@@ -456,8 +456,8 @@ func TestFollowingEnds(t *testing.T) {
 	}
 }
 
-// The client receives the set of tasks that are producing logs, so that it can report whose lines
-// may be missing if this manager is lost.
+// The client receives the set of tasks that are producing logs. If this manager is lost, the client can then report
+// which tasks may have missing lines.
 func TestClientReceivesActiveTasks(t *testing.T) {
 	withBroker(t, func(s *scene) {
 		r := s.subscribe(&controlpb.SubscribeLogsRequest{ServiceIds: []string{"web"}, Options: &logspb.LogOptions{Follow: true}})

@@ -20,8 +20,8 @@ func (send sender) warn(text string) error {
 	return send(&controlpb.SubscribeLogsResponse{Warning: text})
 }
 
-// run requests logs from the nodes and streams them to the client, until all are read or ctx is
-// done. It sends a keepalive message every second.
+// run requests logs from the nodes and streams them to the client, until all logs have been read or ctx is done. It
+// sends a keepalive message every second.
 func (s *subscription) run(ctx context.Context, store Store, changes *raftstore.Subscription, send sender) error {
 	defer s.close()
 	again := time.NewTicker(retryPeriod)
@@ -70,8 +70,8 @@ func (s *subscription) run(ctx context.Context, store Store, changes *raftstore.
 	}
 }
 
-// pass sends the queued requests to the nodes and the available lines to the client. It returns the
-// time until more lines may be ready without a new event, or 0 if more are ready now.
+// pass sends the queued requests to the nodes and the available lines to the client. It returns how long to wait before
+// the next pass if no new event arrives, or 0 if more lines are ready now.
 func (s *subscription) pass(send sender) (wait time.Duration, err error) {
 	for _, text := range s.sendRequests(time.Now()) {
 		if err := send.warn(text); err != nil {
@@ -99,8 +99,8 @@ func (s *subscription) drain(send sender) error {
 	}
 }
 
-// logsEnded reports whether no more requested lines can be written: follow mode is off, the until
-// time has passed, or no task is running or will run.
+// logsEnded reports whether the tasks have already written every line that the client requested. That is the case if
+// follow mode is off, if the "until" time has passed, or if no task is running or will run.
 func (s *subscription) logsEnded(st *state.State, now time.Time) bool {
 	o := s.req.GetOptions()
 	if !o.GetFollow() || o.GetUntil() != nil && now.After(o.GetUntil().AsTime()) {
@@ -149,9 +149,8 @@ func isActive(st *state.State, id string) bool {
 }
 
 // finished reports whether all lines have arrived, which is the case once every node has responded
-// completely. The parameter since is the time at which the tasks stopped writing logs. In follow mode
-// the wait for the nodes is limited, because the log of a task that never started has no end, and a
-// disconnected node sends nothing.
+// completely. The "since" argument is the time at which the tasks stopped writing logs. In follow mode the wait for the
+// nodes is limited, because the log of a task that never started has no end, and a disconnected node sends nothing.
 func (s *subscription) finished(now, since time.Time) bool {
 	s.mu.Lock()
 	left := 0

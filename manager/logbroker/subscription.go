@@ -51,7 +51,8 @@ type subscription struct {
 	mu   sync.Mutex
 	asks map[string]*nodeRequests // by node
 	// These maps are keyed by task ID. tasks holds the task's node and service. last holds the time of
-	// its latest line. known holds the time up to which lines are duplicates because a stream broke.
+	// its latest line. known is set when a stream breaks: lines up to that time have already been delivered, so they
+	// are dropped as duplicates when the stream resumes.
 	tasks       map[string]origin
 	last, known map[string]time.Time
 	// noLogsWarned has an entry for each service whose tasks store no logs, by service name. The value is
@@ -158,8 +159,8 @@ func (s *subscription) newLines(nodeID string, messages []*logspb.LogMessage) (l
 	return lines
 }
 
-// add registers the requested tasks that are assigned to a node. Tasks found while following are
-// new, so their complete logs are requested.
+// add registers the requested tasks that are assigned to a node. A task that appears while the client is following the
+// logs is new, so its complete log is requested.
 func (s *subscription) add(st *state.State, following bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

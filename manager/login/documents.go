@@ -18,8 +18,8 @@ import (
 const refetchAfter = 10 * time.Second
 
 // documents is a caching [http.RoundTripper] for the provider's configuration and keys. It fetches
-// each URL at most once per refetchAfter, regardless of the number of callers. Without it, go-oidc
-// would refetch the keys for every token that they do not verify.
+// each URL at most once per refetchAfter, regardless of the number of callers. Without this cache, go-oidc would
+// refetch the keys for every token that fails verification.
 type documents struct {
 	client *http.Client
 

@@ -9,7 +9,7 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Controller returns the controller that deletes expired logins, and users who have none left.
+// Controller returns the controller that deletes expired logins, and users who have no logins left.
 func Controller() *control.Controller {
 	return &control.Controller{
 		Name: "logins",

@@ -114,7 +114,7 @@ func (l *leader) user() *clusterpb.User {
 	return u
 }
 
-// has checks the roles of a credential, or why it is not valid.
+// has checks the roles of a credential or, for an invalid credential, the reason why it is invalid.
 func (l *leader) has(credentialID, want string) {
 	l.t.Helper()
 	u := state.UsersOf(l.store.State()).Owner(credentialID)

@@ -7,9 +7,9 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// Lock prevents a node from being added as a voter while it is being demoted to a worker. The demotion
-// would delete a log that the quorum depends on. A lock is needed because one log entry cannot change
-// both the raft configuration and the state.
+// Lock prevents a node from being added as a voter while it is being demoted to a worker. Otherwise the demotion would
+// delete the raft log of a voter that the quorum depends on. A lock is needed because one log entry cannot change both
+// the raft configuration and the state.
 type Lock chan struct{}
 
 // NewLock returns an unlocked Lock.

@@ -146,8 +146,8 @@ func (s *Server) Drain(ctx context.Context, _ *memberpb.DrainRequest) (*memberpb
 	return resp, nil
 }
 
-// introduceWindow is the period after a node's certificate is issued during which the node may set its
-// initial availability. It is enough for a join to complete.
+// introduceWindow is how long a node may set its initial availability, counted from when its certificate was issued. It
+// is long enough for a join to complete.
 const introduceWindow = 5 * time.Minute
 
 // Introduce sets the initial availability that the caller was configured with. Later, only
@@ -157,7 +157,7 @@ func (s *Server) Introduce(ctx context.Context, r *memberpb.IntroduceRequest) (*
 	if err != nil {
 		return nil, err
 	}
-	// Abs: a leader whose clock was ahead may have set a creation time in the future.
+	// Use the absolute value, because a leader whose clock was ahead may have set a creation time in the future.
 	if known := s.Store.State().Time.Sub(n.GetCreatedAt().AsTime()).Abs(); known > introduceWindow && n.GetSpec().GetAvailability() != r.GetAvailability() {
 		return nil, fmt.Errorf("node %s has been part of the cluster for a while: change its availability with \"muster node update\": %w",
 			n.GetId(), errdefs.ErrPermissionDenied)

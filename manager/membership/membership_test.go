@@ -312,7 +312,7 @@ func TestDrainCountsCallersRunningTasks(t *testing.T) {
 	}
 }
 
-// A leave whose response was lost is retried by a node that has already been removed.
+// If the response to Leave is lost, the node retries the call although it has already been removed.
 func TestLeaveIsIdempotent(t *testing.T) {
 	m := serverFor(t, worker)
 	for range 2 {

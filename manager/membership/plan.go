@@ -41,9 +41,8 @@ type step struct {
 	changes    []*raftpb.Change
 }
 
-// plan returns the next step for each node that needs one. The caller takes only one of the steps and
-// then calls plan again. The second result is the delay before replanning even if nothing changes, or 0
-// for never.
+// plan returns the next step for each node that needs one. The caller executes only one of the steps and then calls
+// plan again. The second result is the delay before replanning even if nothing changes, or 0 for never.
 func (v view) plan() (steps []*step, again time.Duration) {
 	if format.Of(v.state.Cluster()) < format.Second {
 		return nil, 0

@@ -14,8 +14,8 @@ import (
 // join token could exhaust that limit.
 const connectTimeout = time.Hour
 
-// Controller returns the controller that deletes workers that never connected. The parameter since is
-// the time at which this manager became the leader. The keys are node IDs.
+// Controller returns the controller that deletes workers that never connected. The "since" argument is the time at
+// which this manager became the leader. The keys are node IDs.
 func Controller(since time.Time) *control.Controller {
 	return &control.Controller{
 		Name: "awaited nodes",

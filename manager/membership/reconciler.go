@@ -57,7 +57,7 @@ func (r *Reconciler) Lead(term context.Context) error {
 	}
 }
 
-// reconcile takes steps until none is left, or all that are left fail.
+// reconcile executes steps until no step remains, or until every remaining step fails.
 func (r *Reconciler) reconcile(ctx context.Context) (again time.Duration, err error) {
 	for err == nil {
 		v := view{state: r.Store.State(), leader: r.Store.ID(), members: r.Store.Members(), reachable: r.Store.Reachable(), now: time.Now()}
@@ -73,8 +73,8 @@ func (r *Reconciler) reconcile(ctx context.Context) (again time.Duration, err er
 	return again, err
 }
 
-// takeOne tries the steps in order until one succeeds. A step that would endanger the quorum fails for
-// now, and must not block a later step that would restore the quorum.
+// takeOne tries the steps in order until one succeeds. A step fails if it would endanger the quorum. That failure must
+// not block a later step in the list, which may restore the quorum.
 func (r *Reconciler) takeOne(ctx context.Context, steps []*step) error {
 	var errs []error
 	for _, s := range steps {

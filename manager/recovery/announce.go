@@ -91,8 +91,8 @@ func nodesToNotify(st *state.State) (nodes []*clusterpb.FormerNode) {
 	return nodes
 }
 
-// Untold reports whether a node has not been notified of the last recovery, and so may still have a
-// log from before it.
+// Untold reports whether a node has yet to be notified of the last recovery. Such a node may still have a raft log from
+// before the recovery.
 func Untold(st *state.State, nodeID string) bool {
 	return slices.ContainsFunc(st.Cluster().GetRecovery().GetPending(), func(n *clusterpb.FormerNode) bool { return n.GetId() == nodeID })
 }

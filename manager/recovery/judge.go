@@ -23,7 +23,7 @@ func Refusal(p *recoverypb.Preview) error {
 
 func hasLog(a *recoverypb.ProbeResponse) bool { return a.GetTerm() > 0 }
 
-// compareLogs orders logs as raft's elections do, within an epoch.
+// compareLogs orders logs by epoch first, and then in the same way as a raft election.
 func compareLogs(a, b *recoverypb.ProbeResponse) int {
 	return cmp.Or(cmp.Compare(a.GetEpoch(), b.GetEpoch()), cmp.Compare(a.GetTerm(), b.GetTerm()), cmp.Compare(a.GetIndex(), b.GetIndex()))
 }

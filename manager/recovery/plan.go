@@ -36,7 +36,7 @@ type Case struct {
 	Availability clusterpb.NodeSpec_Availability
 	Isolated     bool
 
-	// Found is the result of a [Survey]. An isolated restore runs none.
+	// Found is the result of a [Survey]. An isolated restore runs no survey.
 	Found []Finding
 	Now   time.Time
 }
@@ -46,9 +46,9 @@ type Plan struct {
 	// Epoch is the log index at which Changes are applied.
 	Epoch   uint64
 	Changes []*raftpb.Change
-	// Preview does not include the lost events. They can be fetched from the manager in Longest.
+	// Preview does not include the lost events. They can be fetched from the manager named in Longest.
 	Preview *recoverypb.Preview
-	// Longest is the manager with the longest log, if that is longer than the kept log.
+	// Longest is the manager with the longest log, if that log is longer than the log that the recovery keeps.
 	Longest *clusterpb.FormerNode
 	// Kept is the index of the last log entry that is kept.
 	Kept uint64
@@ -81,8 +81,8 @@ func Decide(st *state.State, c Case) (*Plan, error) {
 		state.CancelVolumeOrders(),
 		state.SetRecovery(&clusterpb.Recovery{Epoch: p.Epoch, At: timestamppb.New(c.Now), Pending: pending}),
 	)
-	// Remove the backup schedule from an isolated copy, because its retention would delete the backups
-	// of the original cluster.
+	// Remove the backup schedule from an isolated copy, because the schedule's retention policy would delete the
+	// backups of the original cluster.
 	if c.Isolated && st.Cluster().GetBackups() != nil {
 		p.add(state.PutBackupSpec(nil))
 	}
@@ -104,7 +104,7 @@ type planner struct {
 
 	state *state.State
 	// removals maps a node ID to the reason for its removal. doubts maps a node ID to the node that
-	// reported its removal, if that report was not accepted.
+	// reported its removal, for the reports that were not accepted.
 	removals, doubts map[string]string
 }
 
@@ -119,8 +119,8 @@ const (
 	maxIndexLead = 365 * 24 * time.Hour
 )
 
-// epochAfter returns a log index that is higher than any index ever used. The current time in
-// microseconds exceeds every index, including those on nodes that do not respond. The indexes that nodes
+// epochAfter returns a log index that is higher than any index ever used. It starts from the current time in
+// microseconds, which exceeds every index, including the indexes on nodes that do not respond. The indexes that nodes
 // report are also considered, in case the clock was ahead at an earlier recovery.
 func epochAfter(kept uint64, found []Finding, now time.Time) uint64 {
 	micros := func(t time.Time) uint64 { return uint64(max(t.UnixMicro(), 0)) }
@@ -141,7 +141,7 @@ func removalsOf(st *state.State, c Case) (removals, doubts map[string]string) {
 		removals[nodeID] = witness + " reports that it was removed"
 	}
 	for _, f := range c.Found {
-		// The address of a node that is not in the state is only another node's unverified report.
+		// Skip nodes that are not in the state: their addresses come only from another node's unverified report.
 		if _, known := st.Node(f.Node.GetId()); known && replaces(st, c, f) {
 			removals[f.Node.GetId()] = "this host has its address"
 			delete(doubts, f.Node.GetId())

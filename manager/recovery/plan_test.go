@@ -210,8 +210,8 @@ func TestWhichRemovalReportsAreAccepted(t *testing.T) {
 	}
 }
 
-// TestIsolatedCopyTakesNoBackups checks that an isolated copy has no backup schedule. Its retention
-// would delete the original's backups.
+// TestIsolatedCopyTakesNoBackups checks that an isolated copy has no backup schedule. The schedule's retention policy
+// would delete the original cluster's backups.
 func TestIsolatedCopyTakesNoBackups(t *testing.T) {
 	st := storetest.Apply(t, cluster(t), state.PutBackupSpec(&clusterpb.BackupSpec{Schedule: "@daily", Destination: "/backups", Keep: 1}))
 	c := restore()

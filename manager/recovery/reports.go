@@ -16,7 +16,7 @@ import (
 // A node's reports about other nodes may be false. See "Trust" in DESIGN.md.
 
 // maxNamed limits how many unknown nodes, and how many removed nodes, are accepted from other nodes'
-// reports. Nodes store the same number of removals.
+// reports. Each node stores at most this many removals.
 const maxNamed = 1000
 
 // claimReports maps each claim to the nodes that report it.
@@ -36,8 +36,8 @@ func (t claimReports[Claim]) ranked(tie func(a, b Claim) int) []Claim {
 	return slices.SortedFunc(maps.Keys(t), func(a, b Claim) int { return cmp.Or(cmp.Compare(len(t[b]), len(t[a])), tie(a, b)) })
 }
 
-// newerNodes returns the nodes that appear in responses but are unknown to the state. Each has the
-// description that most responses give.
+// newerNodes returns the nodes that appear in responses but are unknown to the state. If responses describe a node
+// differently, the most common description is used.
 func newerNodes(st *state.State, found []Finding) (nodes []*clusterpb.FormerNode) {
 	type claim struct {
 		id, addr, hostname string
@@ -78,7 +78,7 @@ func reportedRemovals(st *state.State, c Case) (believed, doubted map[string]str
 			}
 		}
 	}
-	// Use the role in the state, because a worker can falsely report that it has a log.
+	// Use the role in the state, because a worker could pose as a manager by reporting that it has a raft log.
 	trusted := func(witness *clusterpb.FormerNode) bool {
 		n, _ := st.Node(witness.GetId())
 		return n.GetRole() == role.Manager && len(said[witness.GetId()]) == 0

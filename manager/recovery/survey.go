@@ -19,7 +19,8 @@ import (
 )
 
 const (
-	// callTimeout is the timeout for a call to a node. A dead host does not respond at all.
+	// callTimeout is the timeout for a call to a node. It is needed because a dead host does not even refuse the
+	// connection.
 	callTimeout = 2 * time.Second
 	// eventsTimeout limits the time that a manager takes to read its log.
 	eventsTimeout = 15 * time.Second
@@ -29,7 +30,8 @@ const (
 	MaxEvents = 20
 )
 
-// Dial opens a connection to a node's control port. It must not block until the connection is up.
+// Dial opens a connection to a node's control port. It must return immediately, without waiting for the connection to
+// be established.
 type Dial func(id, addr string) (*grpc.ClientConn, error)
 
 // Finding is the result of probing a node.
@@ -40,8 +42,8 @@ type Finding struct {
 	Err    error
 }
 
-// Survey probes all nodes in the state except self, and then the nodes that they report but the
-// state does not contain. The findings are in that order.
+// Survey first probes all nodes in the state except self. It then probes any additional nodes that the responses
+// mention and the state does not contain. The findings are in that order.
 func Survey(ctx context.Context, st *state.State, self string, dial Dial) []Finding {
 	request := &recoverypb.ProbeRequest{LastNodeIndex: st.Cluster().GetLastNodeIndex()}
 	probe := func(nodes []*clusterpb.FormerNode) []Finding {

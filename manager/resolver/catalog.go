@@ -118,7 +118,7 @@ func (r *Resolver) Search(ctx context.Context, request *controlpb.SearchRegistry
 	return results, nil
 }
 
-// getJSON decodes a document from a registry, and returns the query of the next page, if any.
+// getJSON decodes a document from a registry, and returns the URL query for the next page, if any.
 func getJSON(ctx context.Context, host docker.RegistryHost, timeout time.Duration, path string, into any) (next string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()

@@ -15,8 +15,8 @@ import (
 	"github.com/muster/muster/proto/image"
 )
 
-// CheckLogin verifies a login against its registry, by default Docker Hub. Unauthenticated means
-// that the registry rejected the login, Unavailable that the registry could not be queried.
+// CheckLogin verifies a login against its registry, by default Docker Hub. Unauthenticated means that the registry
+// rejected the login. Unavailable means that the registry could not be queried.
 func (r *Resolver) CheckLogin(ctx context.Context, auth string) error {
 	login, err := credential.Parse(auth)
 	if err != nil {

@@ -20,8 +20,8 @@ import (
 )
 
 const (
-	// maxManifest is the largest manifest read. The distribution specification lets registries reject
-	// more than 4 MiB.
+	// maxManifest is the largest manifest read. The distribution specification lets registries reject manifests larger
+	// than 4 MiB.
 	maxManifest = 4 << 20
 	// maxCached is the number of images whose platforms and volumes are cached.
 	maxCached = 1024
@@ -123,7 +123,8 @@ func read(ctx context.Context, fetcher remotes.Fetcher, desc ocispec.Descriptor,
 	return json.Unmarshal(data, into)
 }
 
-// contentCache holds content by REPOSITORY@DIGEST, which never changes. Its zero value is ready to use.
+// contentCache holds image content by REPOSITORY@DIGEST. The content of a digest never changes. Its zero value is ready
+// to use.
 type contentCache struct {
 	mu      sync.Mutex
 	entries map[string]content
@@ -136,8 +137,8 @@ func (cache *contentCache) get(key string) (content, bool) {
 	return c, ok
 }
 
-// put stores an entry, and first empties the cache if it is full. Most entries of a full cache
-// describe image versions that have since been replaced.
+// put stores an entry, and first empties the cache if it is full. That loses little, because most entries of a full
+// cache describe image versions that have since been replaced.
 func (cache *contentCache) put(key string, c content) {
 	cache.mu.Lock()
 	defer cache.mu.Unlock()

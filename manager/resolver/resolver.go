@@ -29,8 +29,8 @@ const DefaultTimeout = 10 * time.Second
 
 // Resolver implements service.FallbackImages of the API.
 type Resolver struct {
-	// HostsDir holds a directory with a hosts.toml for each registry that has
-	// mirrors or settings of its own (containerd's format).
+	// HostsDir has one subdirectory for each registry that has mirrors or settings of its own. Each subdirectory
+	// contains a hosts.toml in containerd's format.
 	HostsDir string
 	// Timeout limits the wait for each mirror and for the registry. 0 means 30 s.
 	Timeout time.Duration
@@ -49,8 +49,8 @@ func (r *Resolver) Resolve(ctx context.Context, s *state.State, name, auth strin
 }
 
 // LookUp resolves an image name to a digest. NotFound means that the registry does not have the image,
-// and FailedPrecondition that the registry failed for another reason. It returns these errors only if
-// the cluster has no usable copy.
+// and FailedPrecondition means that the registry failed for another reason. It returns these errors only if the cluster
+// has no usable copy.
 func (r *Resolver) LookUp(ctx context.Context, s *state.State, name, auth string) (image.Resolution, error) {
 	ref, err := image.Parse(name)
 	if err != nil {
@@ -133,7 +133,8 @@ func heldContent(i *clusterpb.NodeImage) content {
 	return content{digest: i.GetDigest(), platforms: i.GetPlatforms(), volumes: i.GetVolumes()}
 }
 
-// holders records the images that managers store under a name, and a worker that reports one.
+// holders records the images that managers store under a name. It also records a worker that reports an image with that
+// name.
 type holders struct {
 	loaded, pulled *clusterpb.NodeImage
 	// These fields are host names. replica is a manager with a copy of an image that was loaded elsewhere.
@@ -172,9 +173,9 @@ func findHolders(s *state.State, name string) (h holders) {
 	return h
 }
 
-// inUse returns the copy of an image that existing services have already resolved the name to, if any.
-// This lets the name resolve without trusting a worker, even after the loss of the manager that the
-// image was loaded on. If the services use different digests, inUse returns the zero value.
+// inUse checks whether existing services have already resolved the name to a stored image, and returns that image. The
+// name can then be resolved without trusting a worker, even if the manager on which the image was loaded is lost. If
+// the services use different digests, inUse returns the zero value.
 func inUse(s *state.State, name string, copies map[string]bool) (used content) {
 	for svc := range s.Services() {
 		for _, i := range svc.GetImages() {

@@ -19,9 +19,9 @@ import (
 
 // BenchmarkPlan is SwarmKit's benchmark, which assigns a node to every pending task. For
 // comparison, SwarmKit on 2 vCPU takes 19.6 s for 1,000 nodes and 100,000 tasks, and 78 s for 5,000
-// nodes and 100,000 tasks with a constraint. Its times include the store; "apply" measures ours
-// with the store. "preferences" uses every placement option and may take three times as long as the
-// plain case.
+// nodes and 100,000 tasks with a constraint. SwarmKit's times include its store, so the comparable case here is
+// "apply", which also includes the store. "preferences" uses every placement option and may take three times as long as
+// the plain case.
 func BenchmarkPlan(b *testing.B) {
 	preferences := &clusterpb.Placement{
 		Constraints: []string{"node.labels.group!=2"},

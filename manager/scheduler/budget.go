@@ -33,8 +33,8 @@ func (p *preemption) budget(service string) int {
 	return left
 }
 
-// budgetLeft returns the remaining preemption budget of a service. Every unavailable replica counts
-// against it, regardless of the cause, because the budget protects availability for clients.
+// budgetLeft returns the remaining preemption budget of a service. Every unavailable replica counts against the budget,
+// regardless of the cause, because the budget protects availability for clients.
 func budgetLeft(s *state.State, service string) int {
 	svc, _ := s.Service(service)
 	budget, limited := spec.PreemptionBudget(svc.GetSpec())
@@ -70,8 +70,8 @@ func (p *preemption) affordable(tasks []*clusterpb.Task) (within []*clusterpb.Ta
 	return within
 }
 
-// describeBudgetLimit returns a message if a preemption budget prevents a task of the group from
-// preempting on a node. The message names that budget. Otherwise it returns "".
+// describeBudgetLimit returns a message if a preemption budget prevents a task of the group from preempting on a node,
+// and "" otherwise. The message names the service that the budget protects.
 func (p *preemption) describeBudgetLimit(g *group, h *host) string {
 	victims, _ := blockingTasks(g, h, p.candidatesOn(h, g.priority-1))
 	within := p.affordable(victims)

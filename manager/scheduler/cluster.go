@@ -15,8 +15,8 @@ import (
 )
 
 // A node is deprioritized after failureLimit failures within failureWindow. The values are Swarm's.
-// Failures are counted in the task history that the reaper retains, so a shorter history lowers the
-// limit.
+// Failures are counted in the task history that the reaper retains, so the limit is lowered if that history is too
+// short to hold failureLimit failures.
 const (
 	failureWindow = 5 * time.Minute
 	failureLimit  = 5

@@ -105,9 +105,9 @@ func (c *cluster) unwrittenCopies(name string, v *clusterpb.Volume) (hosts []*ho
 	return hosts, external
 }
 
-// nodeWithReaders returns a node that can take the task and on which one of its volumes is already being
-// read, or nil. It is used when the volumes have no data yet, so that the readers see the data that the
-// task writes.
+// nodeWithReaders returns a node that can take the task and that already has readers of one of the task's volumes, or
+// nil. It is used when the volumes have no data yet. Placing the task on that node lets the readers see the data that
+// the task writes.
 func (g *group) nodeWithReaders(t *clusterpb.Task, c *cluster) *host {
 	for _, name := range spec.VolumesOf(t, nil) {
 		if !c.follows(t, name) {

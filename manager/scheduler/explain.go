@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// explain returns the reason why no node can take a task of the group. The parameter refused counts the
-// rejected nodes by reason.
+// explain returns the reason why no node can take a task of the group. The "refused" argument counts the rejected nodes
+// by reason.
 func (g *group) explain(refused map[reason]int) string {
 	if g.broken != nil {
 		return g.broken.Error()

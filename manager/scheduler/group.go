@@ -40,8 +40,7 @@ type group struct {
 	refused map[reason]int
 	// unplaced are the tasks that no node took.
 	unplaced []*unplaced
-	// reasonDeferred is set if an update of a pending reason was deferred because the last one is too
-	// recent.
+	// reasonDeferred is set if an update of a pending reason was deferred because the previous update is too recent.
 	reasonDeferred bool
 }
 
@@ -50,7 +49,7 @@ type unplaced struct {
 	task *clusterpb.Task
 	only *host // the node that it is bound to, if any
 	why  string
-	// nominated is set if capacity that is being freed is reserved for the task.
+	// nominated is set if the task has a reservation on capacity that stopping tasks are about to free.
 	nominated bool
 }
 
@@ -75,8 +74,7 @@ type groupKey struct {
 	superseded string
 }
 
-// pendingGroups returns the tasks without a node in groups, ordered by priority and then
-// by their oldest task.
+// pendingGroups groups the tasks that have no node. The groups are ordered by priority and then by their oldest task.
 func pendingGroups(s *state.State) []*group {
 	byKey := make(map[groupKey]*group)
 	var groups []*group
@@ -212,7 +210,7 @@ func (g *group) pick(t *clusterpb.Task, c *cluster) *host {
 
 // inherit places a held task on its predecessor's node when no other node has capacity. The task
 // does not start until the predecessor has stopped, so it can reuse the predecessor's reservations.
-// A predecessor that has exited has none.
+// A predecessor that has already exited has no reservations to reuse.
 func (g *group) inherit(t *clusterpb.Task, c *cluster) *host {
 	if !t.GetHold() {
 		return nil

@@ -13,9 +13,9 @@ import (
 )
 
 // home returns the node that has a task's volumes, or nil if no node has them. If the task must wait,
-// it returns the reason. Two kinds of volume do not bind a task to a node unless their scope requires
-// it: volumes shared by several tasks of a service, which exist separately on each node, and volumes on
-// a file server, which are available everywhere.
+// it returns the reason. Two kinds of volume do not bind a task to a node, unless their scope requires it. A volume
+// that several tasks of a service share exists separately on each node. A volume on a file server is available
+// everywhere.
 func (c *cluster) home(t *clusterpb.Task) (at *host, why string) {
 	if why := c.scopes.Blocked(t); why != "" {
 		return nil, why
@@ -53,10 +53,9 @@ func (c *cluster) home(t *clusterpb.Task) (at *host, why string) {
 	return at, ""
 }
 
-// locate returns the node that a volume binds a task to, or the reason why the task must wait. The
-// parameter on is the node of a global task, or nil. A volume without data binds the task to the node
-// where a writer is about to create it. With scope "single", it binds the task to the node where it is
-// in use.
+// locate returns the node that a volume binds a task to, or the reason why the task must wait. The "on" argument is the
+// node of a global task, or nil. A volume without data binds the task to the node where a writer is about to create it.
+// If such a volume has scope "single", it binds the task to the node where the volume is in use.
 func (c *cluster) locate(t *clusterpb.Task, on *clusterpb.Node, name string, v *clusterpb.Volume) (at *host, why string) {
 	if copies := state.VolumeCopies(c.uses.state, name); len(copies) > 0 {
 		switch current := c.currentCopy(t, name, copies); {
@@ -69,7 +68,8 @@ func (c *cluster) locate(t *clusterpb.Task, on *clusterpb.Node, name string, v *
 		}
 	}
 	unwritten, external := c.unwrittenCopies(name, v)
-	// The host's root user may have populated a volume that tasks only mount read-only.
+	// A copy that no task has written to may still have data: the host's root user may have populated a volume that
+	// tasks only mount read-only.
 	if len(unwritten) == 1 && (volume.Moving(v.GetMove()) || !writes(t, on, name)) {
 		return unwritten[0], ""
 	}
@@ -121,8 +121,7 @@ func (g *group) describeHome(t *clusterpb.Task, h *host) string {
 	return fmt.Sprintf("its volume %s is on node %s", strings.Join(g.volumesOn(t, h), ", "), hostname(h))
 }
 
-// volumesOn returns the task's volumes that exist on a node, or all of them if none exists there
-// yet.
+// volumesOn returns the task's volumes that exist on a node, or all of the task's volumes if none exists there yet.
 func (g *group) volumesOn(t *clusterpb.Task, h *host) []string {
 	all := spec.VolumesOf(t, nil)
 	if held := slices.DeleteFunc(slices.Clone(all), func(name string) bool { return volume.On(h.node, name) == nil }); len(held) > 0 {

@@ -13,9 +13,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Moves returns, in order, up to limit moves that rebalance a replicated service. Each moves a
-// serving task to a node that placement strictly prefers, so the sequence terminates and no move
-// undoes an earlier one.
+// Moves returns, in order, up to limit moves that rebalance a replicated service. Each move takes a serving task to a
+// node that placement strictly prefers, so the sequence terminates and no move undoes an earlier one.
 func Moves(s *state.State, svc *clusterpb.Service, limit int, now time.Time) (moves []*controlpb.PlannedMove) {
 	b := newBalance(s, svc, now)
 	for len(moves) < limit {
@@ -41,7 +40,7 @@ type balance struct {
 type domain struct {
 	copies int
 	within map[string]*domain
-	// heaviest is the most loaded node with a movable task; lightest is the least loaded with capacity.
+	// heaviest is the most loaded node with a movable task; lightest is the least loaded node that has capacity.
 	heaviest, lightest *site
 }
 
@@ -105,8 +104,8 @@ func (b *balance) domainsOf(h *host) []*domain {
 	return path
 }
 
-// compare orders two nodes by load, as placement does. The parameter taken is the number of tasks to
-// subtract from s first.
+// compare orders two nodes by load, as placement does. The "taken" argument is the number of tasks to subtract from s
+// first.
 func (s *site) compare(o *site, taken int) int {
 	for i, d := range s.domains {
 		if order := cmp.Compare(d.copies-taken, o.domains[i].copies); d != o.domains[i] && order != 0 {
@@ -154,8 +153,8 @@ func (b *balance) weigh() {
 	}
 }
 
-// move accounts for moving a task between two nodes and returns the task. Its reservations stay in
-// place on both, because the next move does not wait for it to stop.
+// move accounts for moving a task between two nodes and returns the task. The task's reservations count on both nodes,
+// because the next move does not wait for the old task to stop.
 func (b *balance) move(from, to *site) *clusterpb.Task {
 	t := from.movable[0]
 	from.movable = from.movable[1:]
@@ -176,9 +175,9 @@ func (b *balance) count(s *site, copies int) {
 	s.open = !s.failing && b.group.rejectionReason(s.host) == ""
 }
 
-// destination returns the node that a rebalance chose for the task. If the task does not fit there, it
-// returns the reason to wait, because a move never preempts. Both results are empty if the task may run
-// anywhere, for example because its slot has no other task.
+// destination returns the node that a rebalance chose for the task. If the task does not fit there, it returns the
+// reason why the task must wait, because a move never preempts. Both results are empty if the task may run anywhere,
+// for example because its slot has no other task.
 func (g *group) destination(t *clusterpb.Task, c *cluster) (h *host, waits string) {
 	if t.GetMoveTo() == "" {
 		return nil, ""

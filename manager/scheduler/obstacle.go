@@ -16,7 +16,7 @@ import (
 type Obstacle struct {
 	// Cause is NOT_PLACED if a node could take the task.
 	Cause whypb.Cause
-	// Text is the reason if it is unrelated to node selection, and empty otherwise.
+	// Text describes the obstacle if the obstacle is unrelated to node selection. Otherwise it is empty.
 	Text string
 	// Nodes are the candidate nodes with all their rejection reasons. The closest match is first.
 	Nodes []*controlpb.NodeVerdict
@@ -58,8 +58,8 @@ func ObstacleOf(s *state.State, t *clusterpb.Task, now time.Time) Obstacle {
 	return o
 }
 
-// distance ranks how far a node is from accepting a task of the group, and returns the cause. A
-// node that is only unavailable ranks closer than a full node.
+// distance ranks how far a node is from accepting a task of the group, and returns the cause. A node whose only problem
+// is that it is unavailable ranks closer than a full node.
 func distance(g *group, h *host) (int, whypb.Cause) {
 	switch lacks := g.capacityShortfall(h); {
 	case suitable(g, h) != "":

@@ -40,8 +40,8 @@ func newPreemption(s *state.State, c *cluster) *preemption {
 }
 
 // holdForRetries keeps the capacity of rejected tasks reserved while their replacements wait for the
-// restart delay. It applies to tasks above the given priority. Without it, the victims of a service with
-// a bad image would restart after each rejection, only to be preempted again by the next attempt.
+// restart delay. It applies to tasks above the given priority. Without this reservation, the tasks preempted by a
+// service with a bad image would restart after each rejection, only to be preempted again by the next attempt.
 func (p *preemption) holdForRetries(priority int32) {
 	c := p.cluster
 	c.delayed = slices.DeleteFunc(c.delayed, func(t *clusterpb.Task) bool {
@@ -86,7 +86,7 @@ func (p *preemption) makeRoom(level []*group, free *allocator.Pass) (changes []*
 }
 
 // renewNominations repeats the nominations of earlier passes whose victims are still stopping. It runs
-// first, so that no task uses capacity that was freed for another.
+// first, so that no task uses capacity that was freed for another task.
 func (p *preemption) renewNominations(level []*group) {
 	made := make(map[string]*host) // by ID of the preempting task
 	for _, h := range p.cluster.hosts {
@@ -130,8 +130,8 @@ func (p *preemption) preemptOnAnyNode(g *group, tasks []*unplaced, ceilings []in
 func (p *preemption) preempt(g *group, u *unplaced, h *host, free *allocator.Pass) (changes []*raftpb.Change) {
 	victims, _ := p.victims(g, h, g.priority-1)
 	if len(victims) > 0 {
-		// Allocate addresses first. Without an address the task could not use the freed capacity, and
-		// its victims would be rescheduled.
+		// Allocate addresses first. Without an address the task could not use the freed capacity, and its victims would
+		// have been stopped for nothing.
 		if _, err := free.Attach(u.task); err != nil {
 			u.why = err.Error()
 			return nil

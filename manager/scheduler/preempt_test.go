@@ -16,7 +16,7 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// tenant is a service with its tasks, written as for addTasks.
+// tenant is a service with its tasks, which are written in the notation of addTasks.
 type tenant struct {
 	name     string
 	priority int32

@@ -100,8 +100,7 @@ func addLike(t *testing.T, w *controltest.World, service, text string, like *clu
 	}
 }
 
-// placement returns the number of a service's tasks on each node, and the reasons why the others
-// are pending.
+// placement returns the number of a service's tasks on each node, and the reasons why its other tasks are pending.
 func placement(w *controltest.World, service string) string {
 	counts := make(map[string]int)
 	for t := range w.State.TasksOf(service) {

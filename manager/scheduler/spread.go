@@ -52,9 +52,9 @@ func (p *bestHeap[T]) Pop() any {
 	return last
 }
 
-// branch is a node of the preference tree. It groups the cluster nodes that have the same values for
-// the spread preferences down to its level. An inner branch has a child for each value of the next
-// preference, and a leaf has the eligible nodes. Nodes without the label form their own branch.
+// branch is an element of the preference tree, which has one level per spread preference. A branch groups the nodes
+// that have the same label values for all preferences down to its level. An inner branch has a child for each value of
+// the next preference, and a leaf has the eligible nodes. Nodes without the label form their own branch.
 type branch struct {
 	value      string
 	copies     int // tasks of the service on all nodes below, including ineligible ones
@@ -121,8 +121,8 @@ func (b *branch) initHeaps() {
 	heap.Init(&b.candidates)
 }
 
-// best returns the best eligible node, or nil if none is left. At each preference level it takes the
-// branch with the fewest tasks of the service that still has eligible nodes.
+// best returns the best eligible node, or nil if none is left. At each preference level, it considers the branches that
+// still have eligible nodes, and takes the branch with the fewest tasks of the service.
 func (b *branch) best() *candidate {
 	if !b.inner {
 		if len(b.candidates) == 0 {
@@ -160,8 +160,8 @@ func (b *branch) drop() {
 	heap.Pop(&b.candidates)
 }
 
-// placed records that a task was placed on h. That is the best eligible node, unless the task inherited
-// its predecessor's node.
+// placed records that a task was placed on h. Normally h is the best eligible node, unless the task inherited its
+// predecessor's node.
 func (b *branch) placed(h *host) {
 	if s := b.best(); s != nil && s.host == h {
 		b.take()

@@ -21,9 +21,9 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Explain evaluates every node for one more task of a service's current spec. Nodes that run its
-// tasks come first, then eligible nodes in placement order, then the rest. It runs the real
-// placement code and only adds the wording.
+// Explain evaluates every node for one more task of a service's current spec. Nodes that already run the service's
+// tasks come first, then eligible nodes in placement order, then the rest. Explain runs the real placement code and
+// only adds the explanatory text.
 func Explain(s *state.State, svc *clusterpb.Service, now time.Time) []*controlpb.NodeVerdict {
 	next := slot.Current(svc).Task("", slot.Slot{}, now)
 	g := newGroup(next)

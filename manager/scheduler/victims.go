@@ -38,9 +38,9 @@ func (p *preemption) candidatesOn(h *host, ceiling int32) (tasks []*clusterpb.Ta
 	return tasks
 }
 
-// victims returns the tasks that must stop for a task of the group to fit on a node. It considers tasks
-// with a priority up to ceiling and within their budgets. The list is empty if the tasks that are
-// already stopping free enough capacity. ok is false if no set of victims frees enough.
+// victims returns the tasks that must stop for a task of the group to fit on a node. It considers only tasks with a
+// priority up to ceiling, and respects their services' preemption budgets. The list is empty if the tasks that are
+// already stopping free enough capacity. ok is false if no set of victims frees enough capacity.
 func (p *preemption) victims(g *group, h *host, ceiling int32) (victims []*clusterpb.Task, ok bool) {
 	return blockingTasks(g, h, p.affordable(p.candidatesOn(h, ceiling)))
 }

@@ -20,8 +20,8 @@ import (
 // affinity, because a volume stays where it is first created.
 const preferenceWeight = 1_000_000
 
-// withTopology returns the task's volumes that have a required or preferred topology, and their
-// names joined as a key. Only tasks with the same key can be grouped.
+// withTopology returns the task's volumes that have a required or preferred topology. It also returns a key that
+// consists of their names. Only tasks with the same key can be grouped.
 func withTopology(s *state.State, t *clusterpb.Task) (list []*clusterpb.Volume, key string) {
 	var names []string
 	for _, name := range spec.VolumesOf(t, nil) {
@@ -95,17 +95,17 @@ func (u *volumeUses) lastBy(serviceID, name string) *clusterpb.Task {
 	return last[name]
 }
 
-// handsOver reports whether the task next inherits a node-local volume from u's task. Both tasks are
-// then on one node, where next does not start until u's task has exited. A volume on a file server is
-// never handed over; u's task must release it first. Otherwise next could start on another node while
-// u's task keeps running, partitioned from the managers.
+// handsOver reports whether the new task, "next", inherits a node-local volume from the old task, u.task. Both tasks
+// are then on one node, where the new task does not start until the old task has exited. A volume on a file server is
+// never handed over; the old task must release it first. Otherwise the new task could start on another node while the
+// old task keeps running, partitioned from the managers.
 func (u volumeUse) handsOver(name string, next *clusterpb.Task) bool {
 	held := volume.On(u.host.node, name)
 	return next.GetHold() && next.GetPredecessor() == u.task.GetId() && held != nil && !volume.IsExternal(held.GetSpec())
 }
 
-// volumeBlocked returns the reason why a task currently cannot use a volume on any node, or "". The parameter
-// on is the node of a global task, or nil.
+// volumeBlocked returns the reason why a task currently cannot use a volume on any node, or "". The "on" argument is
+// the node of a global task, or nil.
 func (c *cluster) volumeBlocked(t *clusterpb.Task, on *clusterpb.Node, v *clusterpb.Volume) string {
 	name, sharing := v.GetId(), v.GetPolicy().GetSharing()
 	if v.GetRemoved() {
@@ -139,8 +139,7 @@ func (c *cluster) mayBeLost(v *clusterpb.Volume) bool {
 	return len(s.Cluster().GetRemovedNodes()) > 0 && !volume.IsExternal(v.GetSpec()) && len(state.VolumeCopies(s, v.GetId())) == 0
 }
 
-// Objections returns why a node could not take one more task of a service even if it had
-// the task's volumes.
+// Objections returns why a node could not take one more task of a service even if the node had the task's volumes.
 func Objections(s *state.State, svc *clusterpb.Service, n *clusterpb.Node, now time.Time) []string {
 	g := newGroup(slot.Current(svc).Task("", slot.Slot{}, now))
 	return g.rejectionReasons(newCluster(s, []*group{g}, now).byID[n.GetId()])

@@ -10,9 +10,9 @@ import (
 )
 
 // unstoppedWriter returns the reason why a task with writable storage cannot be placed on a node yet, or
-// "". The task must wait while the node has a writer of a removed service that has not been requested to
-// stop. The worker cannot handle this case itself, because it delays a new writer only for tasks that
-// are already being stopped.
+// "". The task must wait while the node runs a writer task whose service has been removed, until that writer is
+// requested to stop. The worker cannot handle this case itself, because it delays a new writer only for tasks that are
+// already being stopped.
 func (c *cluster) unstoppedWriter(t *clusterpb.Task, h *host) string {
 	if !writesStorage(t) {
 		return ""

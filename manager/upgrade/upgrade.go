@@ -1,5 +1,5 @@
-// Package upgrade finalizes an upgrade: it raises the cluster's state format once all
-// managers read the new one. It runs on the leader.
+// Package upgrade finalizes an upgrade: it raises the cluster's state format once all managers can read the new format.
+// It runs on the leader.
 package upgrade
 
 import (
@@ -54,8 +54,8 @@ type Server struct {
 	Ask   Ask
 }
 
-// FinalizeUpgrade raises the state format after querying each manager directly. A manager that is
-// down may have been downgraded since it last reported its description.
+// FinalizeUpgrade raises the state format after querying each manager directly. The descriptions in the state are not
+// enough, because a manager that is down may have been downgraded since its last report.
 func (s *Server) FinalizeUpgrade(ctx context.Context, r *upgradepb.FinalizeUpgradeRequest) (*upgradepb.FinalizeUpgradeResponse, error) {
 	st := s.Store.State()
 	resp := &upgradepb.FinalizeUpgradeResponse{OldFormat: format.Of(st.Cluster()), NewFormat: format.Newest}

@@ -1,6 +1,6 @@
 // Package volumes advances volume moves through their phases and stops tasks whose volume is moved,
-// drained or superseded. Their replacements are created as for any stopped task and wait in the
-// scheduler until the volume is available. See DESIGN.md.
+// drained or superseded. The replacements are created as for any other stopped task, and wait in the scheduler until
+// the volume is available. See DESIGN.md.
 package volumes
 
 import (
@@ -71,7 +71,8 @@ func plan(s *state.State, _ string, now time.Time) (changes []*raftpb.Change, ag
 	return changes, again
 }
 
-// onSupersededCopy returns the tasks that follow a volume and are on a node with a superseded copy.
+// onSupersededCopy returns the tasks that must run where the volume's current data is, but are on a node with a
+// superseded copy.
 func onSupersededCopy(s *state.State, v *clusterpb.Volume) (tasks []*clusterpb.Task) {
 	for _, c := range v.GetCopies() {
 		if c.GetMissing() {

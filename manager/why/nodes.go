@@ -68,8 +68,8 @@ func (n Nodes) examine(ctx context.Context, nodeID, addr string, question *whypb
 	return whypb.NewExamineServiceClient(conn).Examine(ctx, question)
 }
 
-// reach connects to a control port without gRPC and returns the cause of a failure, or nil. gRPC
-// reports all these failures only as text.
+// reach connects to a control port without gRPC and returns the cause of a failure, or nil. It avoids gRPC because gRPC
+// reports connection failures only as text.
 func (n Nodes) reach(ctx context.Context, peer mtls.Peer, addr string) *whypb.Finding {
 	if addr == "" {
 		return findingf(whypb.Cause_CAUSE_NODE_UNREACHABLE, "it has joined, but never connected")

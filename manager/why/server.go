@@ -57,7 +57,7 @@ func (m *Manager) Why(ctx context.Context, r *whypb.WhyRequest) (*whypb.WhyRespo
 	return c.Answer(e), ctx.Err()
 }
 
-// Survey examines every node that is a raft voter, or whose actual or desired role is manager.
+// Survey examines all raft voters, and all nodes whose actual or desired role is manager.
 func (m *Manager) Survey(ctx context.Context) (*state.State, judge.Evidence, error) {
 	st, e, err := m.begin(ctx)
 	if err != nil {
@@ -90,7 +90,7 @@ func (m *Manager) begin(ctx context.Context) (*state.State, judge.Evidence, erro
 	return st, e, err
 }
 
-// queryAll queries the nodes, keyed by ID, concurrently.
+// queryAll queries the nodes concurrently. The requests and the reports are keyed by node ID.
 func (m *Manager) queryAll(ctx context.Context, st *state.State, questions map[string]*whypb.ExamineRequest) map[string]judge.Report {
 	reports := make(map[string]judge.Report)
 	var (
@@ -111,7 +111,7 @@ func (m *Manager) queryAll(ctx context.Context, st *state.State, questions map[s
 
 // CatchUp waits until there is a leader and this manager has applied the leader's index, so that
 // the response reflects the user's latest change. It gives up silently, because a response from
-// stale state is better than none.
+// stale state is better than no response.
 func (m *Manager) CatchUp(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, electionTimeout)
 	defer cancel()

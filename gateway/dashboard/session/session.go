@@ -61,7 +61,7 @@ type Session struct {
 	lastUsed time.Time
 }
 
-// Name returns the session's user, or else its role.
+// Name returns the name of the session's user, or the name of the role if the session has no user.
 func (s *Session) Name() string { return cmp.Or(s.User, s.Role.String()) }
 
 // HasCSRF reports whether secret is the session's CSRF token.

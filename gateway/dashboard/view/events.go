@@ -13,8 +13,8 @@ import (
 	"github.com/muster/muster/proto/id"
 )
 
-// Events shows the last events of its subject, newest first. The parameters "q", "since" and "until" correspond to
-// --filter, --since and --until of "muster events".
+// Events shows the most recent events of the page's subject, newest first. The parameters "q", "since" and "until"
+// correspond to --filter, --since and --until of "muster events".
 var Events = Content{template: "events", load: loadEvents, Refresh: refreshSlow}
 
 type events struct {

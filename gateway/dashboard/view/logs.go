@@ -53,8 +53,8 @@ func loadLogs(ctx context.Context, r *Request, s *Subject) (any, error) {
 	if err != nil {
 		return data, err
 	}
-	// Each task sends its own tail. If the previous load filled the page, older lines cannot appear
-	// on it, so do not request them.
+	// Each task sends its own tail. If the previous load filled the page, lines older than its first line can no longer
+	// appear on the page, so do not request them.
 	if r.oldestLine.AsTime().After(asked.since.AsTime()) {
 		asked.since, r.oldestLine = r.oldestLine, nil
 	}

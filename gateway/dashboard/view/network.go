@@ -14,7 +14,7 @@ import (
 
 var (
 	// Topology draws networks as vertical lines and services as horizontal lines that join them.
-	// Unlike a graph, this layout stays legible with hundreds of services.
+	// Unlike a node-and-edge graph, this layout stays legible with hundreds of services.
 	Topology = Content{template: "topology", load: loadTopology, Refresh: refreshSlow}
 	// Members lists the tasks in a network.
 	Members = Content{template: "members", load: loadMembers, Refresh: refreshSlow}

@@ -21,7 +21,7 @@ type overview struct {
 	Events   []eventRow
 }
 
-// count is the number of healthy and total objects of one kind.
+// count holds the number of objects of one kind, and how many of them are healthy.
 type count struct {
 	Label       string
 	Well, Total int

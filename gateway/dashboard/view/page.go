@@ -36,8 +36,8 @@ type Request struct {
 	URL  *url.URL
 	// Name is the object that the path names, if any.
 	Name string
-	// Role is the name of the signed-in user, or else of the session's role. Allows reports whether the
-	// session may send a request.
+	// Role is the name of the signed-in user. If the session has no user, it is the name of the session's role. Allows
+	// reports whether the session may send a request.
 	Role   string
 	Allows func(method, path string) bool
 	// Admin is set if the session has the admin role. Pages must check it themselves: a session started

@@ -19,7 +19,7 @@ import (
 //go:embed templates
 var sources embed.FS
 
-// templates are parsed on first use, so a process that shows no page pays nothing.
+// templates are parsed on first use, so a process that never renders a page avoids the cost.
 var templates = sync.OnceValue(func() *template.Template {
 	return template.Must(template.New("").Funcs(template.FuncMap{
 		"asset":     func(name string) string { return "/assets/" + assets.Version() + "/" + name },
@@ -63,7 +63,7 @@ type Notice struct {
 	Continue string
 	// Token is a one-time token to sign in with.
 	Token string
-	// AskToken offers to sign in with a user's token, unless Token is set.
+	// AskToken shows a form for signing in with a user's token. It is ignored if Token is set.
 	AskToken bool
 	// CSRF is the token that the browser must store before it continues.
 	CSRF string

@@ -92,7 +92,7 @@ func Service(ctx context.Context, r *Request) (*Subject, error) {
 		Section: "Services", Title: r.Name, Path: "/services/" + url.PathEscape(r.Name), kind: whypb.Kind_KIND_SERVICE,
 		Tabs: []string{"Slots", "Tasks", "Logs", "Stats", "Events", "Why", "Spec", "Update"},
 	}
-	// Call GetService first: unlike the snapshot below, it returns the history and waits for a leader.
+	// Call GetService first: unlike the snapshot below, it returns the service's history and waits for a leader.
 	found, err := r.Services().GetService(ctx, &controlpb.GetServiceRequest{Service: r.Name})
 	if err != nil {
 		return s, err

@@ -87,7 +87,7 @@ func (h handlers) leave(ctx context.Context, c *rest.Call) error {
 	if call.IsNoCluster(err) {
 		return rest.Errorf(http.StatusServiceUnavailable, "This node is not part of a swarm")
 	}
-	if errdefs.IsFailedPrecondition(err) && !c.Bool("force") { // Docker's status for a manager that may not leave
+	if errdefs.IsFailedPrecondition(err) && !c.Bool("force") { // use Docker's status for a manager that cannot leave
 		return rest.Errorf(http.StatusServiceUnavailable, "%s", rest.ErrorOf(err).Message)
 	}
 	if err != nil {

@@ -45,7 +45,7 @@ func (h handlers) inspectNode(ctx context.Context, c *rest.Call) error {
 }
 
 // nodeConverter returns a converter that adds each node's trusted root CA, which "docker node ls" compares with the
-// cluster's. A worker is not allowed to query the root CA, so on a worker the converter omits the CA.
+// cluster's root CA. A worker is not allowed to query the root CA, so on a worker the converter omits the CA.
 func (h handlers) nodeConverter(ctx context.Context) (func(*controlpb.NodeView) docker.Node, error) {
 	r, err := h.cluster.GetCluster(ctx, &controlpb.GetClusterRequest{})
 	if call.IsOnWorker(err) {
@@ -96,7 +96,7 @@ func (h handlers) updateNode(ctx context.Context, c *rest.Call) error {
 		if err != nil {
 			return err
 		}
-		if format.Of(cluster.GetCluster()) < format.Third { // the name has no effect, so it must not fail the update
+		if format.Of(cluster.GetCluster()) < format.Third { // this format cannot store the name, which has no effect
 			next.Name = ""
 		}
 	}

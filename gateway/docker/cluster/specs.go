@@ -38,8 +38,8 @@ func initRequest(in swarm.InitRequest) (out *nodepb.InitClusterRequest, err erro
 }
 
 // clusterSpec applies a Docker spec to a copy of the current spec, which may be nil. A zero value leaves a setting
-// unchanged, as in Docker. So does a value that equals the setting's effective value, so that writing back a spec does
-// not turn defaults into explicit settings.
+// unchanged, as in Docker. A value that equals the setting's effective value is also ignored. Otherwise, reading a spec
+// and writing it back would turn defaults into explicit settings.
 func clusterSpec(in swarm.Spec, current *clusterpb.ClusterSpec) (*clusterpb.ClusterSpec, error) {
 	if err := checkSupported(in); err != nil {
 		return nil, err

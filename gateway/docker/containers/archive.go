@@ -61,8 +61,8 @@ func (a api) readArchive(ctx context.Context, c *rest.Call, v view) error {
 }
 
 // writeArchive never replaces a file with a directory or the reverse, regardless of
-// noOverwriteDirNonDir. Files keep the owners recorded in the archive. That is Docker's default and
-// its documented behavior for copyUIDGID.
+// noOverwriteDirNonDir. Files keep the owners recorded in the archive. Docker does the same by default, and documents
+// the same behavior for copyUIDGID.
 func (a api) writeArchive(ctx context.Context, c *rest.Call, v view) error {
 	if err := a.statPath(ctx, c, v); err != nil {
 		return err

@@ -15,8 +15,8 @@ import (
 	logspb "github.com/muster/muster/proto/logs/v1"
 )
 
-// replayDelay lets a client read the headers before past output follows. docker-py loses output that arrives together
-// with the headers.
+// replayDelay gives a client time to read the headers before the container's past output is sent. docker-py loses
+// output that arrives together with the headers.
 const replayDelay = 25 * time.Millisecond
 
 // attach sends the container's past output (logs) and then attaches to it (stream). The response starts only once the

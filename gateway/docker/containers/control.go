@@ -101,7 +101,7 @@ func (a api) terminate(ctx context.Context, v view, signal string, patience time
 	return err
 }
 
-// restart requests that the managers replace the task. The task stops with its service's stop
+// restart requests that the managers replace the task. The old task is stopped according to its service's stop
 // settings.
 func (a api) restart(ctx context.Context, c *rest.Call, v view) error {
 	grace, err := gracePeriod(c, v)

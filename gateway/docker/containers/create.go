@@ -24,7 +24,8 @@ func (l lifecycleAPI) create(ctx context.Context, c *rest.Call) error {
 		return err
 	}
 	if request.Entrypoint != nil && len(request.Entrypoint) == 0 && len(request.Cmd) == 0 {
-		// An empty list clears the image's entrypoint but keeps its command, which a spec cannot express.
+		// In Docker, an empty Entrypoint list clears the image's entrypoint but keeps the image's command. A spec
+		// cannot express that, so copy the image's command into the request.
 		d, err := client.DescribeImagePlatform(ctx, controlpb.NewImageServiceClient(l.shared.conn), request.Image, c.Query.Get("platform"))
 		if err != nil {
 			return rest.Missing(err, "image", withTag(request.Image))

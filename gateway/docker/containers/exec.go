@@ -29,7 +29,7 @@ const (
 // execRequest is the body that creates an exec.
 type execRequest struct {
 	container.ExecCreateRequest
-	// Clients repeat these values from the URL path and the start request.
+	// Some clients also send these fields, which duplicate values from the URL path and the start request.
 	Container, ID string
 	Detach        bool
 }

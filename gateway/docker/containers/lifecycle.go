@@ -32,8 +32,8 @@ type lifecycleAPI struct {
 // standaloneHandler handles a call for a standalone container. containerID is the container's full ID.
 type standaloneHandler func(ctx context.Context, c *rest.Call, containerID string) error
 
-// either passes a call to the handler for its kind of container. A full standalone ID, which "docker run" and Compose
-// use, needs no lookup.
+// either dispatches a call to one of two handlers, depending on whether the container is standalone or belongs to a
+// task. A full standalone ID, which "docker run" and Compose use, needs no lookup.
 func (l lifecycleAPI) either(standalone standaloneHandler, task handler) func(context.Context, *rest.Call) error {
 	return func(ctx context.Context, c *rest.Call) error {
 		containerID := c.Name
@@ -88,8 +88,8 @@ func (l lifecycleAPI) start(ctx context.Context, c *rest.Call, containerID strin
 	return changed(c, r.GetUnchanged(), err)
 }
 
-// stop continues after a client disconnect, as start, restart and remove do. A client timeout must not leave a
-// container half stopped.
+// stop keeps running if the client disconnects. The start, restart and remove handlers do the same. A client timeout
+// must not leave a container half stopped.
 func (l lifecycleAPI) stop(ctx context.Context, c *rest.Call, containerID string) error {
 	options, err := stopOptions(c)
 	if err != nil {

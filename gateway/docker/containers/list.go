@@ -86,8 +86,8 @@ func (r references) summary(v view) container.Summary {
 	return s
 }
 
-// addSynonyms adds the image digest to each "ancestor" filter, and the bridge's name and ID to each "network" filter. A
-// container may refer to the object by another name than the filter does.
+// addSynonyms adds the image digest to each "ancestor" filter, and the bridge's name and ID to each "network" filter.
+// The container and the filter may use different names for the same image or network.
 func addSynonyms(ctx context.Context, conn grpc.ClientConnInterface, refs references, values filter.Values) {
 	for _, name := range values["ancestor"] {
 		r, _ := controlpb.NewImageServiceClient(conn).GetImage(ctx, &controlpb.GetImageRequest{Image: name}) // a missing image has no synonym

@@ -21,8 +21,8 @@ const (
 	// of its command, so the registry holds at most about 4,000.
 	registryBytes = 16 << 20
 	execOverhead  = 4 << 10
-	// maxAbandoned limits the execs that wait on a terminal without a client. It is half of a container's session
-	// limit.
+	// maxAbandoned limits the number of terminal execs that keep running after their client has left. It is half of a
+	// container's session limit.
 	maxAbandoned = 32
 )
 
@@ -128,8 +128,8 @@ func (r *registry) claim(ctx context.Context, id string) (*exec, error) {
 	return e, err
 }
 
-// abandon records that an exec has lost the client of its terminal. A shell would then wait for input forever and use
-// up a session. If more than maxAbandoned execs are abandoned, the oldest is therefore hung up.
+// abandon records that the client has disconnected from an exec that has a terminal. A shell would then wait for input
+// forever and use up a session. If more than maxAbandoned execs are abandoned, the oldest is therefore hung up.
 func (r *registry) abandon(e *exec) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

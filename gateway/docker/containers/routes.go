@@ -82,7 +82,7 @@ func (a api) on(h handler) func(context.Context, *rest.Call) error {
 func find(ctx context.Context, node containerspb.ContainerServiceClient, name string, size bool) (view, error) {
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
-	if id.IsStandalone(name) { // skip LocateContainer; on an error, the name may still match another kind of container
+	if id.IsStandalone(name) { // skip LocateContainer, unless this lookup fails: the name may match another kind
 		if r, err := node.GetContainer(ctx, &containerspb.GetContainerRequest{ContainerId: name, Size: size}); err == nil {
 			return view{r.GetContainer()}, nil
 		}

@@ -16,8 +16,9 @@ import (
 // statsPeriod is the time between two samples, as in Docker.
 const statsPeriod = time.Second
 
-// stats streams samples until the container cannot run again, or sends a single response. Clients compute CPU usage
-// from two consecutive samples, so a single response takes two samples unless one-shot is set.
+// stats either sends a single response or streams samples. The stream ends when the container has stopped and cannot
+// start again. Clients compute CPU usage from two consecutive samples, so a single response takes two samples unless
+// one-shot is set.
 func (a api) stats(ctx context.Context, c *rest.Call, v view) error {
 	stream := !c.Query.Has("stream") || c.Bool("stream")
 	if stream && c.Bool("one-shot") {

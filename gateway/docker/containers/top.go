@@ -17,7 +17,7 @@ import (
 	insidepb "github.com/muster/muster/proto/inside/v1"
 )
 
-// The column lists of "ps -f", "ps u" and plain "ps", in the format of its option -o.
+// The column lists of "ps -f", "ps u" and plain "ps", in the format of "ps -o".
 const (
 	fullFormat  = "user=UID,pid,ppid,c,stime,tty=TTY,time,cmd"
 	userFormat  = "user,pid,%cpu,%mem,vsz,rss,tty=TTY,stat,start_time,time,command"

@@ -105,7 +105,7 @@ func (v view) labels() map[string]string {
 	return all
 }
 
-// task returns the container's task in Docker's format, as if it had no other container.
+// task returns the container's task in Docker's format, as if this were the task's only container.
 func (v view) task() docker.Task {
 	networks := make(map[string]*clusterpb.Network)
 	for _, n := range v.GetNetworks() {

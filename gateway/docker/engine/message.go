@@ -89,8 +89,8 @@ func dockerAction(kind, action string) (word, scope string) {
 func containerAction(action string) string {
 	switch verb, _, _ := strings.Cut(action, ":"); verb {
 	case "assigned":
-		// Report "assigned" as Docker's "create". The later events before "start" may be skipped if a task starts
-		// quickly, but "assigned" is always sent.
+		// Report "assigned" as Docker's "create". If a task starts quickly, the events between "assigned" and "start"
+		// may be skipped, but "assigned" is always sent.
 		return event.Create
 	case event.Launch:
 		return "start"
@@ -121,9 +121,9 @@ func (e dockerEvent) message() eventMessage {
 	return m
 }
 
-// eventFilter applies Docker's event filters. It handles four keys itself: "type" and "scope", whose
-// values are changed by translate, and "daemon" and "plugin", for which muster has no events. All other
-// keys match as in "muster events".
+// eventFilter applies Docker's event filters. It handles "type" and "scope" itself, because translate changes their
+// values. It also handles "daemon" and "plugin", for which muster has no events. All other keys match as in "muster
+// events".
 type eventFilter struct {
 	values filter.Values
 	others event.Filter

@@ -82,7 +82,7 @@ func (h handlers) volumeUsage(ctx context.Context) ([]volume.Volume, error) {
 }
 
 // volumeSizes uses the cluster API on a manager, and the node's API elsewhere. The cluster API is preferred, because it
-// also serves users who lack permission to manage the node.
+// also works for users who lack permission to manage the node.
 func (h handlers) volumeSizes(ctx context.Context) (map[string]int64, error) {
 	status, err := h.local.GetStatus(ctx, &nodepb.GetStatusRequest{})
 	if err != nil {

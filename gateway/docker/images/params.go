@@ -45,7 +45,8 @@ func platformsOf(c *rest.Call) (list []string) {
 	return list
 }
 
-// missing is like [rest.Missing], but keeps the message about an image that lacks the requested platform.
+// missing is like [rest.Missing], but keeps the original message if the image exists and only lacks the requested
+// platform.
 func missing(err error, name string) error {
 	if err != nil && strings.Contains(err.Error(), "does not provide the specified platform") {
 		return err

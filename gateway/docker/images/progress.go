@@ -45,14 +45,15 @@ func relay(c *rest.Call, next nextProgressFunc, messages func(*controlpb.ImagePr
 // layerDisplay converts the reports of a pull or push to Docker's lines, one for each layer.
 type layerDisplay struct {
 	header jsonstream.Message
-	// These are the status texts of a layer, in order. sent is optional. A skipped layer shows only skipped.
+	// These are the status texts of a layer, in order. The "sent" text is optional. A skipped layer shows only the
+	// "skipped" text.
 	start, running, sent, finished, skipped string
 	// shown has the byte count that was last shown for each layer. It is nil until the header is sent.
 	shown map[string]int64
 }
 
-// update returns the lines that have changed. It returns none until bytes are transferred, so that a missing or
-// denied image gets an HTTP error status.
+// update returns the lines that have changed. It returns no lines until bytes are transferred, because the first line
+// starts the response. Until then, a missing or denied image can still be reported with an HTTP error status.
 func (d *layerDisplay) update(p *controlpb.ImageProgress) (messages []jsonstream.Message) {
 	last := len(p.GetImages()) > 0
 	if d.shown == nil {

@@ -46,7 +46,7 @@ func (a api) create(ctx context.Context, c *rest.Call) error {
 	return c.Progress(jsonstream.Message{Status: "Status: " + outcome + " for " + ref.Familiar()})
 }
 
-// pull pulls one tag or digest, and reports whether the node lacked it.
+// pull pulls one tag or digest, and reports whether the image is new to the node.
 func (a api) pull(ctx context.Context, c *rest.Call, r *controlpb.PullImageRequest) (changed bool, err error) {
 	ref, _ := image.Parse(r.GetImage())                                                  // already checked
 	before, _ := client.DescribeImagePlatform(ctx, a.node, ref.Exact(), r.GetPlatform()) // empty if the image is not present
@@ -70,7 +70,8 @@ func (a api) pull(ctx context.Context, c *rest.Call, r *controlpb.PullImageReque
 	return changed, err
 }
 
-// importImage reads the whole request even after an error, because many clients read nothing until they have sent it.
+// importImage reads the whole request even after an error, because many clients read nothing until they have sent the
+// entire request.
 func (a api) importImage(ctx context.Context, c *rest.Call) error {
 	defer func() { _, _ = io.Copy(io.Discard, c.Request.Body) }()
 	o := &controlpb.ImportOptions{Changes: c.Query["changes"], Message: c.Query.Get("message"), Platform: platformOf(c)}

@@ -61,7 +61,7 @@ func (a api) create(ctx context.Context, c *rest.Call) error {
 		return err
 	}
 	request.Spec = spec
-	if request.Scope == docker.ScopeSwarm { // with another scope, the node may not be in a cluster
+	if request.Scope == docker.ScopeSwarm { // for other scopes, the node might not be in a cluster at all
 		if request.DockerForm, err = form.IfSupported(ctx, a.conn, decode.NetworkForm(body, spec)); err != nil {
 			return err
 		}

@@ -1,6 +1,6 @@
 // Package removal lets a network, secret or config be removed right after the services that used it, as "docker stack
-// rm" does. Docker removes the object while tasks are still stopping. muster's managers reject that, so the request
-// first waits for the tasks to stop.
+// rm" does. Docker removes the object while tasks are still stopping. muster's managers reject such a removal, so the
+// request first waits for the tasks to stop.
 package removal
 
 import (
@@ -20,11 +20,12 @@ const (
 	Timeout = taskStopTimeout + time.Minute
 )
 
-// User is a service that uses an object, or whose tasks still do.
+// User is a service that uses an object, or whose tasks still use the object.
 type User interface{ GetServiceId() string }
 
-// Await waits for an object to become unused. It waits only while all remaining users are removed services. It fails
-// only if a query fails. If the object is still in use afterwards, the managers reject its removal.
+// Await waits for an object to become unused. It waits only as long as every service that still uses the object has
+// already been removed. It returns an error only if a query fails. If the object is still in use afterwards, the
+// managers reject its removal.
 func Await[U User](ctx context.Context, services controlpb.ServiceServiceClient, users func() ([]U, error)) error {
 	deadline := time.Now().Add(taskStopTimeout)
 	delays := wait.Exact(50*time.Millisecond, time.Second).WithFactor(1.5)

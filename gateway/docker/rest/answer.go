@@ -12,7 +12,7 @@ const jsonType = "application/json"
 // Header returns the response headers, which can be set until the response starts.
 func (c *Call) Header() http.Header { return c.w.Header() }
 
-// Status responds without a body. It returns nil, so that a handler can return its result.
+// Status responds without a body. It returns nil, so that a handler can end with "return c.Status(...)".
 func (c *Call) Status(status int) error {
 	discardBody(c)
 	c.w.WriteHeader(status)

@@ -7,8 +7,8 @@ import (
 	"net/http"
 )
 
-// JSONWriter returns the body of a 200 response for pre-encoded JSON. The response starts with the
-// first write. Until then, a handler's error determines the status.
+// JSONWriter returns a writer for the body of a 200 response. The caller writes JSON that is already encoded. The
+// response starts with the first write. Until then, a handler's error determines the status.
 func (c *Call) JSONWriter() io.Writer { return jsonWriter{c} }
 
 type jsonWriter struct{ c *Call }

@@ -15,8 +15,7 @@ import (
 	"github.com/muster/muster/proto/credential"
 )
 
-// Call holds one request and its response writer. A handler can return the errors of its methods
-// unchanged.
+// Call holds one request and its response writer. A handler can return the errors of Call's methods unchanged.
 type Call struct {
 	// Request provides the headers and any non-JSON body, which has no size limit.
 	Request *http.Request
@@ -93,7 +92,8 @@ func (c *Call) ObjectVersion() (uint64, error) {
 }
 
 // RegistryAuth returns the credentials in X-Registry-Auth in the format that the managers accept. It
-// returns "" if the header is missing or holds empty credentials, which clients send if they have none.
+// returns "" if the header is missing or holds empty credentials. Clients send empty credentials if they have none for
+// the registry.
 func (c *Call) RegistryAuth() (string, error) {
 	login, err := credential.Parse(c.Request.Header.Get(registry.AuthHeader))
 	if user, secret := login.UserAndSecret(); err != nil || user == "" && secret == "" {

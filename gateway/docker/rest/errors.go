@@ -25,8 +25,9 @@ const (
 	nameTaken  = "rpc error: code = AlreadyExists desc = name conflicts with an existing object"
 )
 
-// existsAlready matches the state machine's message for a name in use. That text cannot change, because raft logs are
-// replayed, but scripts match on Docker's "service web already exists".
+// existsAlready matches the state machine's message for a name in use. Scripts match on Docker's "service web already
+// exists", so the message is rewritten here. The state machine's own text cannot change, because raft logs are
+// replayed.
 var existsAlready = regexp.MustCompile(`an? (\w+) named "([^"]*)" exists already`)
 
 // Error is a response with exactly this status and message.
@@ -115,8 +116,8 @@ func statusOf(err error) int {
 	case errdefs.IsDeadlineExceeded(err):
 		return http.StatusGatewayTimeout
 	default:
-		// This includes a cluster without a leader, as in Docker. Tools treat 503 as "not in a swarm", and Ansible
-		// would then create a swarm.
+		// As in Docker, a cluster without a leader also responds 500, not 503. Tools treat 503 as "not in a swarm", and
+		// Ansible would then create a new swarm.
 		return http.StatusInternalServerError
 	}
 }

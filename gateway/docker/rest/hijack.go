@@ -25,7 +25,7 @@ type Stdio struct {
 	probe *func() error // a pointer, because released code may compare values of Stdio
 }
 
-// Probe fails if the client has disconnected. A read cannot distinguish that from the end of input.
+// Probe fails if the client has disconnected. A read cannot distinguish a disconnect from the end of input.
 func (s Stdio) Probe() error { return (*s.probe)() }
 
 func writeNothing(conn net.Conn) error {
@@ -36,9 +36,9 @@ func writeNothing(conn net.Conn) error {
 	return err
 }
 
-// Hijack takes over the connection for exec and attach. Callers must decode the body first. Output is
-// framed unless tty is set. The connection is closed when ctx is done or the handler returns, which also
-// unblocks a pending read of Stdio.In.
+// Hijack takes over the connection for exec and attach. Callers must decode the request body first. Output is framed
+// unless tty is set. The connection is closed when ctx is done or the handler returns, which also unblocks a pending
+// read of Stdio.In.
 func (c *Call) Hijack(ctx context.Context, tty bool) (Stdio, error) {
 	conn, buffered, err := http.NewResponseController(c.w).Hijack()
 	if err != nil {

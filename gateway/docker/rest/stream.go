@@ -14,7 +14,8 @@ import (
 	"github.com/moby/moby/api/types/jsonstream"
 )
 
-// stallTimeout limits how long a client may leave a stream unread. The user may be in a pager.
+// stallTimeout limits how long a client may leave a stream unread. It is long, because the user may be reading the
+// output in a pager.
 const stallTimeout = time.Hour
 
 // Stream responds 200 immediately and returns the body, which flushes on every write. The request
@@ -42,7 +43,7 @@ func (f flushWriter) Write(p []byte) (int, error) {
 	return n, f.control.Flush()
 }
 
-// Tar responds 200 with an archive. An error before the first byte determines the status instead.
+// Tar responds 200 with an archive. If an error occurs before the first byte, that error determines the status instead.
 func (c *Call) Tar(archive io.Reader) error {
 	buffered := bufio.NewReaderSize(archive, 256<<10)
 	if _, err := buffered.Peek(1); err != nil {
@@ -56,7 +57,7 @@ func (c *Call) Tar(archive io.Reader) error {
 func (c *Call) JSONStream() *json.Encoder { return newEncoder(c.Stream(jsonType)) }
 
 // Progress sends one message of a pull, push or load. The first message starts the response. Before
-// that, a handler's error determines the status; afterwards, it is sent as the last message.
+// that, a handler's error determines the status; afterwards, the error is sent as the last message.
 func (c *Call) Progress(m jsonstream.Message) error {
 	encoder := newEncoder(flushWriter{c.w, http.NewResponseController(c.w)})
 	if c.finish == nil {

@@ -20,7 +20,7 @@ const (
 )
 
 // cached returns a handler that serves from the cache while the cluster state is unchanged. Proxies and dashboards
-// constantly poll the same long lists, and encoding a list costs many times more than sending it. Each request still
+// constantly poll the same long lists, and encoding a list is far more expensive than sending it. Each request still
 // queries the leader, so a response is never stale, and a node that has lost its authorization gets no cached response.
 func (a *api) cached(list func(context.Context, *rest.Call, io.Writer) error) func(context.Context, *rest.Call) error {
 	return func(ctx context.Context, c *rest.Call) error {

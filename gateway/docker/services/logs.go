@@ -81,8 +81,8 @@ func (s *logSink) warn(text string) {
 	_ = s.warnFollower() // the next message reports the write error
 }
 
-// warnFollower writes the warning into a followed stream, which never ends. Docker's CLI accepts
-// only task lines, so the warning reuses the details of the last line.
+// warnFollower writes the warning immediately if the client follows the log, because such a stream never ends. Docker's
+// CLI accepts only task lines, so the warning reuses the details of the last line.
 func (s *logSink) warnFollower() error {
 	if !s.follow || s.warning == "" || s.last == nil {
 		return nil

@@ -16,7 +16,7 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// upToDate is the undocumented filter by which Docker's CLI follows a rollout.
+// upToDate is the undocumented filter that Docker's CLI uses to track the progress of a rollout.
 const upToDate = "_up-to-date"
 
 func (a *api) listTasks(ctx context.Context, c *rest.Call, w io.Writer) error {

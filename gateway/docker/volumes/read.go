@@ -13,7 +13,7 @@ import (
 )
 
 // list returns an empty list instead of an error if a worker cannot list its volumes, because Portainer's agent
-// merges the lists of all nodes.
+// requests the list from every node, including workers, and merges the results.
 func (a api) list(ctx context.Context, c *rest.Call) error {
 	known := catalog.VolumeFilters()
 	f, err := rest.FiltersOf(c, known)

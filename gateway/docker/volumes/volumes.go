@@ -118,7 +118,7 @@ func (a api) remove(ctx context.Context, c *rest.Call) error {
 }
 
 // awaitRemoval gives the nodes a few seconds to remove their copies. The name is in use until then,
-// and clients re-create it immediately.
+// and clients often re-create the volume right after removing it.
 func (a api) awaitRemoval(ctx context.Context, name string) {
 	const timeout = 10 * time.Second
 	ctx, cancel := context.WithTimeout(ctx, timeout)

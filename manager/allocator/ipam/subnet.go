@@ -12,8 +12,8 @@ import (
 )
 
 // FreeSubnet tries the pools in order and returns the lowest subnet that does not overlap any prefix in
-// taken or avoid. taken lists the subnets of the cluster's networks, and avoid lists the host networks
-// of its nodes.
+// taken or avoid. taken lists the subnets of the cluster's networks, and avoid lists the host networks of the cluster's
+// nodes.
 //
 // It returns errdefs.ErrInvalidArgument if a pool cannot hold a subnet of its configured length. It
 // returns errdefs.ErrResourceExhausted if no subnet is free; that error names the pools and counts

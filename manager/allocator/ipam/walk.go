@@ -17,8 +17,8 @@ type Walk struct {
 	found []netip.Addr // addresses returned by Next but not yet by Take
 }
 
-// NewWalk returns a Walk that starts after the address last. If last is not a host address, it starts
-// at the lowest host.
+// NewWalk returns a Walk that starts after the address last. If last is not a host address, the Walk starts at the
+// lowest host.
 func NewWalk(hosts network.Hosts, last netip.Addr, used func(netip.Addr) bool) *Walk {
 	w := &Walk{hosts: hosts, used: used, at: hosts.Last}
 	if hosts.Last >= network.FirstHost {

@@ -25,7 +25,7 @@ type Taker struct {
 
 // send streams an archive. A state is immutable, so writes can continue meanwhile.
 func (t Taker) send(out grpc.ServerStreamingServer[backuppb.Chunk], st *state.State, stale bool) error {
-	// Log before sending: the keys come first, so even a partial backup discloses them.
+	// Log before sending: the archive starts with the cluster's keys, so even a partial backup discloses them.
 	t.Log.Info("sending a backup", "to", call.From(out.Context()).String(), "index", st.Index, "stale", stale)
 	return chunk.Send(func(data []byte) error { return out.Send(&backuppb.Chunk{Data: data}) }, func(w io.Writer) error {
 		return backup.Write(w, st, backup.Origin{Time: time.Now(), Hostname: t.Hostname, MusterVersion: t.Version, Stale: stale})

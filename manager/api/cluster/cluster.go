@@ -37,7 +37,7 @@ type Server struct {
 
 var _ controlpb.ClusterServiceServer = (*Server)(nil)
 
-// GetCluster returns the cluster. Its secrets are a separate object.
+// GetCluster returns the cluster. The response omits the cluster's own secrets, which are stored in a separate object.
 func (s *Server) GetCluster(context.Context, *controlpb.GetClusterRequest) (*controlpb.GetClusterResponse, error) {
 	return &controlpb.GetClusterResponse{Cluster: s.Store.State().Cluster()}, nil
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/muster/muster/proto/event"
 )
 
-// The rate limit for one node's reports. Each report is a log entry on every manager, so it counts
-// as at least minCost events.
+// The rate limit for one node's reports. Each report is a log entry on every manager, so a report counts as at least
+// minCost events.
 const (
 	notesPerSecond = 20
 	notesBurst     = 5 * event.MaxNotes

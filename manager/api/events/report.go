@@ -42,7 +42,7 @@ func (s *Server) ReportEvents(ctx context.Context, r *eventspb.ReportEventsReque
 	return &eventspb.ReportEventsResponse{}, nil
 }
 
-// mayHaltFor reports whether an action is a valid reason for that node's daemon to halt.
+// mayHaltFor reports whether an event action is a valid reason for the daemon of node n to halt.
 func mayHaltFor(n *clusterpb.Node, action string) bool {
 	return action == event.Copied || action == event.Diverged && n.GetRole() == clusterpb.NodeRole_NODE_ROLE_MANAGER
 }

@@ -24,8 +24,8 @@ const MaxAge = 7 * 24 * time.Hour
 // Without the check, a client could not distinguish a partitioned manager from an idle cluster.
 const leaderCheckInterval = time.Second
 
-// WatchEvents streams events. A watcher is only a cursor into the journal. No events are queued per
-// watcher, and a watcher that falls too far behind is notified of the gap.
+// WatchEvents streams events. A watcher is only a cursor into the journal. No events are queued per watcher, and a
+// watcher that falls too far behind is notified of the gap.
 func (s *Server) WatchEvents(r *eventspb.WatchEventsRequest, stream eventspb.EventService_WatchEventsServer) error {
 	w, err := s.newWatch(stream.Context(), r, stream.Send)
 	if err != nil {

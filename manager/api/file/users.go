@@ -11,8 +11,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// usersOf returns the users of each revision of a secret or config. A service uses the revision
-// that its new tasks get. A task uses its revision until it exits.
+// usersOf returns the services that use each revision of a secret or config. A service uses the revision that its new
+// tasks get. A task uses its revision until it exits.
 func usersOf(st *state.State, fileID string) (list []*controlpb.FileUser) {
 	type key struct {
 		service  string
@@ -40,7 +40,7 @@ func usersOf(st *state.State, fileID string) (list []*controlpb.FileUser) {
 	return list
 }
 
-// checkUsers rejects new content whose templates cannot be expanded for a service that uses f.
+// checkUsers rejects new content for f if its templates cannot be expanded for one of the services that use f.
 func checkUsers(st *state.State, f *clusterpb.File, content []byte) error {
 	for svc := range st.ServicesWith(f.GetId()) {
 		err := spec.ValidateFileTemplates(svc.GetSpec(), func(ref *clusterpb.FileReference) ([]byte, bool) {

@@ -22,8 +22,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// CreateNetwork stores a new network. It allocates the subnets that the request omits, and
-// allocates again if another network takes them first.
+// CreateNetwork stores a new network. It allocates any subnet that the request does not specify, and allocates again if
+// another network takes that subnet first.
 func (s *Server) CreateNetwork(ctx context.Context, r *controlpb.CreateNetworkRequest) (*controlpb.CreateNetworkResponse, error) {
 	n, err := once.Write[*clusterpb.Network]{
 		Decide: func(st *state.State) (*raftpb.Change, error) {
@@ -182,7 +182,7 @@ func usedBy(n *clusterpb.Node) (list []use) {
 	return list
 }
 
-// hostPrefixes returns the host networks of a node, plus its addresses outside of those networks.
+// hostPrefixes returns the host networks of a node, plus the node's addresses that are outside of those networks.
 func hostPrefixes(d *clusterpb.NodeDescription) (list []netip.Prefix) {
 	for _, text := range d.GetNetworks() {
 		if p, err := netip.ParsePrefix(text); err == nil {

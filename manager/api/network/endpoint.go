@@ -104,8 +104,8 @@ func validateEndpoint(st *state.State, e *clusterpb.NodeEndpoint, n *clusterpb.N
 			maxNames, n.GetSpec().GetName(), maxNamesSize, errdefs.ErrInvalidArgument)
 	}
 	for _, other := range state.EndpointsIn(st, n.GetId()) {
-		// The DNS resolver identifies an endpoint by its short ID. Of two endpoints with the same
-		// short ID, one would replace the other.
+		// The DNS resolver identifies an endpoint by its short ID. If two endpoints had the same short ID, one would
+		// replace the other.
 		if other.GetId() != e.GetId() && id.Short(other.GetId()) == id.Short(e.GetId()) {
 			return fmt.Errorf("network %s already has an endpoint whose ID starts with %s: %w", n.GetSpec().GetName(), id.Short(e.GetId()), errdefs.ErrAlreadyExists)
 		}

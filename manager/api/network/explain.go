@@ -13,11 +13,11 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// traceResult holds the results of a connection trace. The report is derived from it alone.
+// traceResult holds the results of a connection trace. The report is built only from these results.
 type traceResult struct {
-	// task, service and node identify the source task, and networks lists its networks. internal is
-	// set if none of these networks has external access. hostAccess is set if one of them allows
-	// access to all ports of the node.
+	// task, service and node identify the source task, and the networks field lists the task's networks. internal is
+	// set if none of these networks has external access. hostAccess is set if one of them allows access to all ports of
+	// the node.
 	task, service, node  string
 	networks             []string
 	internal, hostAccess bool
@@ -138,8 +138,8 @@ func (e backend) condition(to port.Key) string {
 // fault returns the cause of the failure, or "" if every backend accepts connections.
 func (t *traceResult) fault() string {
 	switch {
-	// Report a failed DNS lookup only if no service has that name, because a service name is not
-	// forwarded to external DNS.
+	// Report a failed DNS lookup only if no service has that name. A service name is not forwarded to external DNS, so
+	// explainUnresolved explains that case instead.
 	case t.lookupFailure != "" && t.known == nil:
 		return fmt.Sprintf("%s cannot look up %s: %s", t.task, t.to.Host, t.lookupFailure)
 	case len(t.dials) == 0:

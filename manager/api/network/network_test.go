@@ -20,8 +20,8 @@ import (
 	"github.com/muster/muster/raftstore/storetest"
 )
 
-// serve returns a store and a server. The store has a network named front, in which service web has
-// two tasks and service db used to have one.
+// serve returns a store and a server. The store has a network named front, in which service web has two tasks. Service
+// db used to have a task in that network.
 func serve(t *testing.T) (*apitest.Store, *network.Server) {
 	t.Helper()
 	changes := []*raftpb.Change{

@@ -46,7 +46,7 @@ type place struct {
 	own bool
 	// publisher is the service that publishes the port.
 	publisher string
-	// denial is set if a service's allow list excludes the source task, and explains the rejection.
+	// denial explains the rejection if a service's allow list excludes the source task. Otherwise it is empty.
 	denial string
 	// backends lists the tasks that may receive the connection. idle explains why the service's
 	// remaining tasks accept no connections.

@@ -117,7 +117,7 @@ func TestSourceTask(t *testing.T) {
 	}
 }
 
-// TestNetworkPolicyDenial covers destinations that a service's network policy denies to a task.
+// TestNetworkPolicyDenial covers connections from a task that the destination service's network policy denies.
 func TestNetworkPolicyDenial(t *testing.T) {
 	st := cluster(t)
 	db, _ := st.Service("s2")

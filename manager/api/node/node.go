@@ -60,7 +60,8 @@ func (s *Server) GetNode(_ context.Context, r *controlpb.GetNodeRequest) (*contr
 	return &controlpb.GetNodeResponse{Node: s.viewer()(n)}, nil
 }
 
-// viewer returns a function that builds a node's view, including status that is not in the state.
+// viewer returns a function that builds a node's view. The view includes status information that is not in the
+// replicated state.
 func (s *Server) viewer() func(*clusterpb.Node) *controlpb.NodeView {
 	leader, _ := s.Members.Leader()
 	reachable, gossip := s.Members.Reachable(), s.Gossip()

@@ -266,8 +266,8 @@ func TestForget(t *testing.T) {
 	}
 }
 
-// TestRevocationCoversMaxCertificateLifetime covers a certificate that was issued before the expiry
-// was lowered, and so outlives the current setting.
+// TestRevocationCoversMaxCertificateLifetime covers a certificate that was issued before the certificate lifetime was
+// shortened, and is therefore valid for longer than the current setting.
 func TestRevocationCoversMaxCertificateLifetime(t *testing.T) {
 	st := storetest.State(t,
 		state.CreateCluster(&raftpb.CreateCluster{Id: "c", Spec: &clusterpb.ClusterSpec{CertExpiry: durationpb.New(90 * 24 * time.Hour)}}),
@@ -295,7 +295,7 @@ func TestUpdateRole(t *testing.T) {
 	if n, err := update("m2", clusterpb.NodeRole_NODE_ROLE_UNSPECIFIED); err != nil || n.GetSpec().GetRole() != worker {
 		t.Errorf("a spec without a role: %v, %v", n, err)
 	}
-	// Docker's clients always send the role, even to a cluster whose state format cannot store it.
+	// Docker's clients always send the role, even to a cluster whose state format cannot store a requested role.
 	if n, err := update("w1", worker); err != nil || n.GetSpec().GetRole() != clusterpb.NodeRole_NODE_ROLE_UNSPECIFIED {
 		t.Errorf("update to the current role: %v, %v", n, err)
 	}

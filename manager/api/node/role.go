@@ -30,8 +30,8 @@ func withRole(c *clusterpb.Cluster, n *clusterpb.Node, asked *clusterpb.NodeSpec
 	return asked, format.Require(c, format.Second, "changing the role of a node")
 }
 
-// checkDemotion rejects a demotion that, together with the demotions in progress, would lose the
-// quorum. The store checks again when it removes the voter.
+// checkDemotion rejects a demotion that would lose the quorum, taking into account the demotions already in progress.
+// The store checks again when it removes the voter.
 func (s *Server) checkDemotion(ctx context.Context, st *state.State, change *raftpb.Change) error {
 	put := change.GetPutNode()
 	if n, _ := st.Node(put.GetId()); put.GetSpec().GetRole() != role.Worker || role.Desired(n) == role.Worker {

@@ -30,26 +30,24 @@ type Write[T any] struct {
 	// Pinned is set if the user specified the version to change. A conflict with a concurrent write
 	// is then returned to the caller. Otherwise Decide runs again on the current state.
 	Pinned bool
-	// Decide computes the change for a state. Its error is returned but not stored, so a repeated
-	// request runs Decide again. If the change is nil, nothing is written and Answer gets an empty
-	// ID.
+	// Decide computes the change for a state. An error from Decide is returned to the caller but not stored, so a
+	// repeated request runs Decide again. If the change is nil, nothing is written and Answer gets an empty ID.
 	Decide func(*state.State) (*raftpb.Change, error)
-	// Before, if not nil, performs side effects outside of the state that must precede the change. It
-	// runs again for each attempt and repeated request until the change is applied. Its error is
-	// returned to the caller.
+	// Before, if not nil, performs side effects outside of the state that must precede the change. It runs again for
+	// each attempt and for each repeated request, until the change is applied. Its error is returned to the caller.
 	Before func(ctx context.Context, s *state.State, change *raftpb.Change) error
-	// Answer looks up the result by the ID of the object that the first change touched. It is also
-	// called for a repeated request, possibly much later.
+	// Answer builds the result from the state, given the ID of the object that the write's first change affected.
+	// Answer is also called for a repeated request, possibly much later.
 	Answer func(s *state.State, objectID string) (T, error)
 }
 
 // Do performs the write for the request in ctx. A repeated request gets the original result: the
 // object, or the same error from the state machine. After an Unavailable error, the outcome is
-// unknown. A request ID reused with a different method, caller or content is rejected with
+// unknown. If a request ID is reused with a different method, caller or content, the call is rejected with
 // InvalidArgument, because the stored result does not apply to this call.
 //
-// Each attempt has an ID derived from the request ID. A request that is repeated after a lost
-// response therefore resumes after the attempts that lost a race.
+// Each attempt has its own ID, derived from the request ID. If a request is repeated after a lost response, Do
+// therefore skips the attempts that lost a race and finds the stored result of the last attempt.
 func (w Write[T]) Do(ctx context.Context, store Store) (answer T, err error) {
 	request := state.Request{ID: call.RequestID(ctx), Of: call.RequestOf(ctx)}
 	for n := 0; ; n++ {
@@ -95,8 +93,8 @@ func (w Write[T]) attempt(ctx context.Context, store Store, r state.Request) (ob
 }
 
 // markReused attaches call.ReasonRequestIDReused to err if r reuses the ID of a different request
-// recorded in s. This is the only reason that has to be attached to a stored error, because the
-// state machine's own errors have no reason.
+// recorded in s. No other reason code has to be attached to a stored error, because the state machine's own errors do
+// not carry reason codes.
 func markReused(s *state.State, r state.Request, err error) error {
 	if done, ok := s.Applied(r.ID); ok && done.GetOf() != r.Of && errdefs.IsInvalidArgument(err) {
 		return call.WithReason(err, call.ReasonRequestIDReused)
@@ -104,8 +102,8 @@ func markReused(s *state.State, r state.Request, err error) error {
 	return err
 }
 
-// DryRun runs all the checks that a [Write] would run for decide, but writes nothing. It returns
-// the state that the write would produce, or the error that it would fail with.
+// DryRun runs all the checks that a [Write] would run for decide, but writes nothing. It returns the state that the
+// write would produce, or the error that the write would fail with.
 func DryRun(ctx context.Context, s *state.State, decide func(*state.State) (*raftpb.Change, error)) (*state.State, error) {
 	change, err := decideChecked(ctx, s, decide)
 	if err != nil || change == nil {

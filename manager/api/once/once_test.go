@@ -178,7 +178,8 @@ func TestHandlerErrorIsNotStored(t *testing.T) {
 	if _, err := w.Do(apitest.Request(t, "r1"), s); !errors.Is(err, why) || s.Proposals != 0 {
 		t.Errorf("got %v after %d proposals", err, s.Proposals)
 	}
-	// A conflict from the handler is not a race, so a retry would return the same error.
+	// A conflict that the handler itself returns is not a lost race. It is not retried, because a retry would return
+	// the same error.
 	calls := 0
 	w.Decide = func(*state.State) (*raftpb.Change, error) { calls++; return nil, errdefs.ErrConflict }
 	if _, err := w.Do(t.Context(), s); !errdefs.IsConflict(err) || calls != 1 {

@@ -13,8 +13,8 @@ import (
 // The warnings in this file never name another owner's service, stack or network, because the
 // caller may not be authorized to see it.
 
-// aliasWarnings warns about each new alias of svc that a service of another owner also has. A
-// service's owner is its stack. All services outside of stacks count as one owner.
+// aliasWarnings warns about each new alias of svc that is also used by a service with a different owner. A service's
+// owner is its stack. All services outside of stacks count as one owner.
 func aliasWarnings(st *state.State, before, svc *clusterpb.Service) (warnings []string) {
 	name := svc.GetSpec().GetName()
 	for _, a := range attachmentsOf(svc) {
@@ -51,8 +51,8 @@ func isAmbiguous(st *state.State, svc *clusterpb.Service, networkName, alias str
 	return false
 }
 
-// ExposedAliases warns about the aliases of a removed service. It returns a warning for each alias that
-// the remaining services of the stack now resolve to another owner's service.
+// ExposedAliases warns about the aliases of a removed service. It returns a warning for each alias that now resolves to
+// another owner's service when the stack's remaining services look it up.
 func ExposedAliases(st *state.State, removed *clusterpb.Service) (warnings []string) {
 	owner := stack.Of(removed.GetSpec())
 	if owner == "" {
@@ -75,7 +75,7 @@ func ExposedAliases(st *state.State, removed *clusterpb.Service) (warnings []str
 	return warnings
 }
 
-// foreignAlias reports whether a service whose owner differs from svc's has the alias in a network.
+// foreignAlias reports whether any service with a different owner than svc has the alias in the given network.
 func foreignAlias(st *state.State, svc *clusterpb.Service, networkName, alias string) bool {
 	for other := range state.ServicesWithAlias(st, networkName, alias) {
 		if other.GetId() != svc.GetId() && stack.Of(other.GetSpec()) != stack.Of(svc.GetSpec()) {

@@ -14,8 +14,7 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// TestExplainGroupsPendingTasks checks that tasks that are pending for the same reason share one
-// line, in slot order.
+// TestExplainGroupsPendingTasks checks that tasks pending for the same reason are listed on one line, in slot order.
 func TestExplainGroupsPendingTasks(t *testing.T) {
 	s := newStore(t, web())
 	for i, why := range []string{"no room", "no room", "", "no room"} {

@@ -32,8 +32,8 @@ func LookUp(ctx context.Context, images Images, st *state.State, ref, auth strin
 }
 
 // FallbackPolicy implements [Images] for one write of one service. When a registry fails, the
-// service keeps the image that it already runs. A tag resolves to a copy stored in the cluster only
-// if the service does not use that tag yet. Both cases add a warning.
+// service keeps the image that it already runs. If the service does not use the tag yet, the tag resolves to a copy
+// stored in the cluster instead. Both cases add a warning.
 type FallbackPolicy struct {
 	Images Images
 	// Current is the service before the write, nil for a new one.
@@ -110,8 +110,8 @@ func (p *FallbackPolicy) restoreDigests(next *clusterpb.ServiceSpec) {
 	}
 }
 
-// referenceTo returns the reference in the spec of svc that has the same repository and tag
-// as name, in any spelling; "" if there is none.
+// referenceTo finds the image in the spec of svc that has the same repository and tag as name, even if it is spelled
+// differently. It returns the reference as the spec writes it, or "" if there is none.
 func referenceTo(svc *clusterpb.Service, name string) (found string) {
 	want, _ := image.Parse(name) // cannot fail: Resolve has already parsed name
 	for written := range pod.Images(svc.GetSpec().GetTask()) {

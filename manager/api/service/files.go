@@ -15,8 +15,8 @@ import (
 // checkFiles rejects secrets and configs that do not exist, or whose templates cannot be expanded
 // for the service. The have argument lists the revisions that the service already uses.
 //
-// Only full names match. Otherwise a wrong name that happens to be the ID prefix of another secret
-// or config would expose that object to a container.
+// Only full names match. Otherwise a mistyped name could match the ID prefix of another secret or config and expose
+// that object to a container.
 func checkFiles(st *state.State, have []*clusterpb.ResolvedFile, next *clusterpb.ServiceSpec) error {
 	for _, c := range next.GetTask().GetContainers() {
 		for _, ref := range c.GetFiles() {

@@ -17,8 +17,7 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// TestSecretsMatchByNameOnly checks that a wrong name does not resolve to a secret whose ID starts
-// with it.
+// TestSecretsMatchByNameOnly checks that a wrong name does not resolve to a secret whose ID starts with that name.
 func TestSecretsMatchByNameOnly(t *testing.T) {
 	for name, found := range map[string]bool{"key": true, "db": false, "db1": false} {
 		s := newStore(t, web())

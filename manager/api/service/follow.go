@@ -20,9 +20,9 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// FollowService streams a service, its tasks and its rollout slots until the service is removed. It
-// sends the current state, then each change, and a message once every node routes to the tasks.
-// Changes that arrive faster than they can be sent are coalesced.
+// FollowService streams a service, its tasks and its rollout slots until the service is removed. It sends the current
+// state and then each change. It also sends a message once every node routes traffic to the tasks. Changes that arrive
+// faster than they can be sent are coalesced.
 func (s *Server) FollowService(r *controlpb.FollowServiceRequest, stream grpc.ServerStreamingServer[controlpb.FollowServiceResponse]) error {
 	sub := s.Store.Subscribe()
 	defer sub.Close()
@@ -110,7 +110,7 @@ func (f *followStream) sendUpdate(st *state.State, changed map[string]struct{}) 
 	return f.message.GetRouted(), f.stream.Send(f.message)
 }
 
-// countStopping counts the tasks that have yet to stop in a service that is paused to zero.
+// countStopping counts the tasks that have not stopped yet, if the service is paused to zero replicas.
 func countStopping(st *state.State, svc *clusterpb.Service) (count uint32) {
 	if !svc.GetPausedToZero() {
 		return 0
@@ -134,8 +134,8 @@ func (f *followStream) flushIfFull() error {
 	return f.stream.Send(full)
 }
 
-// withoutLargeFields returns a service without its rollout progress, which is sent separately, and
-// without its history, which followers do not need.
+// withoutLargeFields returns a service without its rollout progress and its history. The progress is sent separately,
+// and FollowService clients do not need the history.
 func withoutLargeFields(svc *clusterpb.Service) *clusterpb.Service {
 	view := without(svc, "history")
 	if svc.GetUpdate() != nil {

@@ -102,8 +102,8 @@ func (m *fakeLowWaterMark) rise(to uint64) {
 	m.mark, m.risen = to, make(chan struct{})
 }
 
-// TestFollowServiceReportsRouted checks that an update is sent again once all nodes have
-// programmed it in their kernels, and not before.
+// TestFollowServiceReportsRouted checks that the stream reports the tasks as routed only after all nodes have
+// programmed the change in their kernels.
 func TestFollowServiceReportsRouted(t *testing.T) {
 	store := storetest.New(t)
 	commit := func(c *raftpb.Change) uint64 {

@@ -23,7 +23,7 @@ func (s *Server) ListServices(_ context.Context, r *controlpb.ListServicesReques
 		return nil, err
 	}
 	st := s.Store.State()
-	// The time distinguishes clusters that are at the same index.
+	// The ETag includes the state's time, to distinguish two clusters that are at the same index.
 	resp := &controlpb.ListServicesResponse{StateEtag: fmt.Sprintf("%x-%x", st.Index, st.Time.UnixNano())}
 	resp.Services, resp.NextPageToken = page.Cut(p, matching(st, r), (*clusterpb.Service).GetId, func(svc *clusterpb.Service) *controlpb.ServiceView {
 		if r.GetShortHistory() {

@@ -35,8 +35,8 @@ type NewPort struct {
 	constraints []constraint.Constraint
 }
 
-// NewPorts returns the ports that svc publishes but its previous version, before, did not. The
-// previous version may be nil.
+// NewPorts returns the ports that svc newly publishes. The before argument is the service's previous version, and may
+// be nil.
 func NewPorts(before, svc *clusterpb.Service) (ports []NewPort) {
 	for _, p := range svc.GetPorts() {
 		known := slices.ContainsFunc(before.GetPorts(), func(old *clusterpb.Port) bool {
@@ -62,7 +62,7 @@ type ListenerCheck struct {
 }
 
 // Warnings queries the connected nodes and returns a warning for each conflicting port. A node
-// that does not respond in time is skipped: its own periodic check reports the conflict later.
+// that does not respond in time is skipped: that node's own periodic check reports the conflict later.
 func (c ListenerCheck) Warnings(ctx context.Context, st *state.State, ports []NewPort) (warnings []string) {
 	if c.Node == nil || len(ports) == 0 {
 		return nil
@@ -95,7 +95,7 @@ func (c ListenerCheck) Warnings(ctx context.Context, st *state.State, ports []Ne
 	return warnings
 }
 
-// query returns the ports that conflict on a node; none if it does not respond.
+// query returns the ports that conflict on a node. It returns no ports if the node does not respond.
 func (c ListenerCheck) query(ctx context.Context, n *clusterpb.Node, ports []NewPort) []string {
 	if !lifecycle.Connected(n) || ctx.Err() != nil {
 		return nil

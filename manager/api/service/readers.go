@@ -13,9 +13,9 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// emptyCopyWarnings warns if a volume is written on a single node and read by replicas on other
-// nodes, which get an empty copy. svc may be the reader or the writer. There is no warning if the
-// problem existed before the write.
+// emptyCopyWarnings warns if a volume is written on a single node and read by replicas on other nodes. Those replicas
+// would get an empty copy. svc may be the reader or the writer. There is no warning if the problem existed before the
+// write.
 func emptyCopyWarnings(st *state.State, before, svc *clusterpb.Service) (warnings []string) {
 	const remedy = "constrain them to that node, or use a file server or a volume with scope single"
 	for _, name := range readOnlyVolumes(st, svc) {
@@ -48,7 +48,7 @@ func hasSingleWriter(st *state.State, name string) bool {
 	return false
 }
 
-// readOnlyVolumes returns the local volumes that a service only reads, on whichever nodes it runs.
+// readOnlyVolumes returns the local volumes that a service only reads, regardless of the nodes on which it runs.
 func readOnlyVolumes(st *state.State, svc *clusterpb.Service) []string {
 	if slices.ContainsFunc(svc.GetSpec().GetTask().GetPlacement().GetConstraints(), pinsToNode) {
 		return nil

@@ -158,8 +158,7 @@ func TestControlRollout(t *testing.T) {
 	}
 }
 
-// TestPauseRacesWithUpdate checks that a pause that loses a race with an update applies to the new
-// rollout.
+// TestPauseRacesWithUpdate checks that if a pause loses a race with an update, the pause applies to the new rollout.
 func TestPauseRacesWithUpdate(t *testing.T) {
 	s := newStore(t, web())
 	s.rollout(&clusterpb.UpdateStatus{State: updating})
@@ -178,8 +177,7 @@ func TestPauseRacesWithUpdate(t *testing.T) {
 	}
 }
 
-// TestConflictRetriesAreLimited checks that a request that keeps losing races gives up and returns
-// a conflict.
+// TestConflictRetriesAreLimited checks that a request gives up and returns a conflict if it keeps losing races.
 func TestConflictRetriesAreLimited(t *testing.T) {
 	s := newStore(t, web())
 	s.rollout(&clusterpb.UpdateStatus{State: updating})
@@ -214,8 +212,8 @@ func TestRollbackRaces(t *testing.T) {
 	}
 }
 
-// TestRollbackTarget checks that the target is the requested spec or, by default, the last fully
-// rolled out one. Right after an automatic rollback, a request that specifies no target is rejected.
+// TestRollbackTarget checks that a rollback restores the requested spec or, by default, the last spec that was fully
+// rolled out. Right after an automatic rollback, a request that specifies no target is rejected.
 func TestRollbackTarget(t *testing.T) {
 	tests := map[string]struct {
 		auto    bool // the update was rolled back by the cluster

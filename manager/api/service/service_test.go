@@ -35,7 +35,7 @@ func specNamed(name string) *clusterpb.ServiceSpec {
 	return spec
 }
 
-// checkRejected fails unless err has the given kind and text, and the retry returned the same error.
+// checkRejected checks that err has the given kind and text, and that the retry returned the same error.
 func checkRejected(t *testing.T, err, again error, kind func(error) bool, want string) {
 	t.Helper()
 	if err == nil || !kind(err) || !strings.Contains(err.Error(), want) {

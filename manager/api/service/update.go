@@ -22,8 +22,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// UpdateService replaces a service's spec and rolls the tasks that differ. In a dry run it only
-// returns the plan.
+// UpdateService replaces a service's spec and starts a rolling update of the tasks that differ from the new spec. In a
+// dry run it only returns the plan.
 func (s *Server) UpdateService(ctx context.Context, r *controlpb.UpdateServiceRequest) (*controlpb.UpdateServiceResponse, error) {
 	resp := &controlpb.UpdateServiceResponse{Warnings: append(warnings(r.GetSpec()), dependencyWarnings(s.Store.State(), r.GetSpec())...)}
 	// Ignore the error: the write below reports a missing service.
@@ -112,8 +112,8 @@ func Settle(st *state.State, svc *clusterpb.Service, want *clusterpb.ServiceSpec
 	return spec.ValidateChange(svc.GetSpec(), want)
 }
 
-// KeepCredentials copies missing credentials from old to next if they are for the same images or
-// the same log destination.
+// KeepCredentials fills in the credentials that next omits. It copies them from old, provided that the images or the
+// log destination are still the same.
 func KeepCredentials(next, old *clusterpb.ServiceSpec) {
 	credential.Keep(next, old)
 	logdriver.KeepCredentials(next.GetTask().GetLog(), old.GetTask().GetLog())
@@ -143,8 +143,8 @@ func (s *Server) ScaleService(ctx context.Context, r *controlpb.ScaleServiceRequ
 	return &controlpb.ScaleServiceResponse{Service: svc}, nil
 }
 
-// RollbackService restores an earlier spec. The default is the latest fully rolled out spec whose
-// tasks differ from the current ones.
+// RollbackService restores an earlier spec. By default, it restores the latest spec that was fully rolled out and whose
+// tasks differ from the current tasks.
 func (s *Server) RollbackService(ctx context.Context, r *controlpb.RollbackServiceRequest) (*controlpb.RollbackServiceResponse, error) {
 	var to uint64
 	svc, err := s.edit(ctx, r.GetService(), r.GetVersion(), func(svc *clusterpb.Service, next *raftpb.PutService) error {

@@ -31,10 +31,10 @@ func warnings(s *clusterpb.ServiceSpec) []string {
 	return all
 }
 
-// monitorWarnings warns if a monitor period that the spec sets is shorter than the time that a health check
-// needs to mark a task unhealthy. It cannot consider the image's own health check, which is not available here.
-// It ignores the start period, because a task counts as running only once it is healthy. The default monitor
-// period gets no warning, because a rollout waits for the first successful check before that period starts.
+// monitorWarnings warns if the spec sets a monitor period that is too short for the health check to mark a task
+// unhealthy. It cannot consider the image's own health check, which is not available here. It ignores the health
+// check's start period, because a task counts as running only once it is healthy. The default monitor period gets no
+// warning, because a rollout waits for the first successful check before that period starts.
 func monitorWarnings(s *clusterpb.ServiceSpec, h *clusterpb.HealthCheck) (warnings []string) {
 	if !spec.Checks(h) {
 		return nil

@@ -13,8 +13,8 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// TestMonitorWarnings checks that create and update warn if the monitor period is shorter than the
-// health check needs.
+// TestMonitorWarnings checks that create and update warn if the monitor period is too short for the health check to
+// mark a task unhealthy.
 func TestMonitorWarnings(t *testing.T) {
 	seconds := func(n int) *durationpb.Duration { return durationpb.New(time.Duration(n) * time.Second) }
 	short, long := &clusterpb.UpdateConfig{Monitor: seconds(5)}, &clusterpb.UpdateConfig{Monitor: seconds(90)}

@@ -282,8 +282,8 @@ func TestCredentials(t *testing.T) {
 	equal(t, "unchanged without the login", f.apply("").GetUnchanged(), true)
 	mainOf(f.web).Image = "v2" // from the same registry
 	f.apply("change web [task.image]")
-	// A manually set image that the deploy keeps may come from another registry. That registry must
-	// not receive the declared login.
+	// The deploy keeps an image that was set manually. That image may come from another registry, which must not
+	// receive the declared login.
 	f.store.Commit(f.edit("web", func(s *serviceSpec) { mainOf(s).Image, mainOf(s).RegistryAuth = "other", "" }))
 	mainOf(f.web).RegistryAuth = login
 	f.apply("change web drift:task.image", keep, always)

@@ -137,8 +137,8 @@ func (f *fixture) try(options ...func(*request)) (*controlpb.StackPlan, error) {
 	return resp.GetPlan(), err
 }
 
-// apply runs a dry run, a deploy, and a second deploy. The first two must report want. Only the
-// first deploy may write, and only one log entry.
+// apply runs a dry run, a deploy, and a second deploy. The dry run and the first deploy must report want. Only the
+// first deploy may write, and it may write only one log entry.
 func (f *fixture) apply(want string, options ...func(*request)) *controlpb.StackPlan {
 	f.t.Helper()
 	index := f.store.State().Index

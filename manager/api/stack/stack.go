@@ -81,8 +81,8 @@ func (s *Server) GetStack(_ context.Context, r *controlpb.GetStackRequest) (*con
 	return resp, nil
 }
 
-// find returns the record of a stack. For a stack that consists only of services with its label, it
-// synthesizes a record at version 0.
+// find returns the record of a stack. If the stack has no record but some services carry its label, find synthesizes a
+// record at version 0.
 func find(st *state.State, name string) (*clusterpb.Stack, error) {
 	if record, ok := state.Stack(st, name); ok {
 		return record, nil
@@ -96,8 +96,8 @@ func find(st *state.State, name string) (*clusterpb.Stack, error) {
 	return &clusterpb.Stack{Id: name, CreatedAt: first.GetCreatedAt(), UpdatedAt: last.GetUpdatedAt()}, nil
 }
 
-// view returns a stack for display with the given number of its newest revisions. It copies their
-// fields individually, because their objects contain credentials.
+// view returns a stack for display with the given number of its newest revisions. It copies only selected fields of
+// each revision, because a revision's declared objects contain credentials.
 func view(record *clusterpb.Stack, revisions int, services []*controlpb.ServiceView) *controlpb.StackView {
 	v := &controlpb.StackView{Services: uint32(len(services)), Stack: &clusterpb.Stack{
 		Id: record.GetId(), Version: record.GetVersion(), CreatedAt: record.GetCreatedAt(), UpdatedAt: record.GetUpdatedAt(),

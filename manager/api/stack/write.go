@@ -114,7 +114,7 @@ func (s *Server) write(ctx context.Context, name string, onlyPlan bool, decide f
 	}.Do(ctx, s.Store)
 }
 
-// newPorts returns the ports that a plan for a stack publishes in addition to those in st.
+// newPorts returns the ports that a stack's plan publishes and that are not yet published in st.
 func newPorts(st *state.State, p *plan.Plan, name string) (ports []service.NewPort) {
 	for _, svc := range state.StackServices(p.After, name) {
 		before, _ := st.Service(svc.GetId())

@@ -89,7 +89,7 @@ type listing struct {
 	stream systempb.SystemService_ListItemsServer
 }
 
-// measure queries a node for each kind, and continues after a failure.
+// measure queries a node once for each kind of item, and continues after a failure.
 func (l *listing) measure(n *clusterpb.Node) func(context.Context, systempb.DiskServiceClient) error {
 	return func(ctx context.Context, disk systempb.DiskServiceClient) (first error) {
 		for _, kind := range l.kinds {

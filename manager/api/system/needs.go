@@ -92,8 +92,8 @@ func (n *neededItems) hasTasks(networkID string) bool {
 	return false
 }
 
-// complete fills in the fields of an item that only the cluster state has. node is nil for an item
-// that is not on a node.
+// complete fills in the item's fields that are available only from the cluster state. node is nil for an item that is
+// not on a node.
 func (n *neededItems) complete(item *systempb.Item, node *clusterpb.Node) {
 	item.NodeId, item.NodeName = node.GetId(), lifecycle.NodeName(node)
 	container, _, ownVolume := strings.Cut(item.GetId(), "/")

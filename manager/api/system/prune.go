@@ -86,9 +86,9 @@ func (s *Server) pruneImage(ctx context.Context, r *systempb.PruneItemRequest) e
 	return nil
 }
 
-// holders returns the connected nodes that have an image. The nodes on which the image was loaded
-// come first. Their originals must be removed first. Otherwise another node would fetch the image
-// again after its copy is removed.
+// holders returns the connected nodes that have an image. The nodes on which the image was loaded come first, because
+// the originals must be removed before the copies. Otherwise another node would fetch the image again after its copy is
+// removed.
 func holders(st *state.State, digest string) []*clusterpb.Node {
 	var originals, copies []*clusterpb.Node
 	for n := range st.Nodes() {

@@ -51,7 +51,7 @@ func (s *Server) CreateUser(ctx context.Context, r *accesspb.CreateUserRequest) 
 	})
 }
 
-// UpdateUser changes the grants of a user, or disables or enables it.
+// UpdateUser changes the grants of a user, or disables or enables the user.
 func (s *Server) UpdateUser(ctx context.Context, r *accesspb.UpdateUserRequest) (*accesspb.UpdateUserResponse, error) {
 	return &accesspb.UpdateUserResponse{}, s.write(ctx, func(st *state.State) (*raftpb.Change, error) {
 		u, err := find(st, r.GetName())

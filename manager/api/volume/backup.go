@@ -82,8 +82,9 @@ func isCurrent(v *controlpb.VolumeView, h *controlpb.VolumeHolder) bool {
 	return volume.HasData(h.GetVolume()) && !volume.Superseded(v.GetVolume(), h.GetNodeId())
 }
 
-// checkIdle rejects a volume that a task uses on node n, or that a writer is creating on any node.
-// The text in the parameter named alternative is appended to the advice in the error message.
+// checkIdle rejects a volume that a task uses on node n. If n does not have the volume yet, it also rejects a volume
+// that a task on any other node mounts for writing. The text in the parameter named alternative is appended to the
+// advice in the error message.
 func checkIdle(st *state.State, name string, n *clusterpb.Node, alternative string) error {
 	for _, t := range state.VolumeTasks(st)[name] {
 		on, _ := st.Node(t.GetNodeId())

@@ -20,8 +20,9 @@ import (
 const containersTimeout = 2 * time.Second
 
 // CheckContainers returns FailedPrecondition if a copy of the volume is standalone, or if a standalone container
-// references the volume. It skips the nodes that do not respond: each node protects such a copy itself, and this check
-// only reports the conflict early. The error includes the container names only if the caller is root or an admin.
+// references the volume. It skips the nodes that do not respond: each node protects its own standalone copies anyway,
+// so this check serves only to report the conflict early. The error includes the container names only if the caller is
+// root or an admin.
 func CheckContainers(ctx context.Context, st *state.State, dial func(id, addr string) (*grpc.ClientConn, error), name string) error {
 	ctx, cancel := context.WithTimeout(ctx, containersTimeout)
 	defer cancel()

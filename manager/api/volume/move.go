@@ -158,8 +158,8 @@ func (m *move) checkRestarts() error {
 
 func (m *move) has(name string) bool { return slices.Contains(m.names, name) }
 
-// checkTask rejects a move if the task would not follow a moved volume, or if a volume that is left
-// behind pins the task to the source node.
+// checkTask rejects a move if the task would not follow a moved volume, or if another of its volumes stays on the
+// source node and pins the task there.
 func (m *move) checkTask(svc *clusterpb.Service, t *clusterpb.Task) error {
 	for _, name := range spec.VolumesOf(t, m.source) {
 		v, _ := m.state.Volume(name)

@@ -27,8 +27,8 @@ const (
 	reportPeriod  = 20 * time.Millisecond
 )
 
-// RestoreVolume relays an archive to a node. The node keeps it only if the stream is closed
-// cleanly, which does not happen if the caller or this manager fails.
+// RestoreVolume relays an archive to a node. The node keeps the restored data only if the stream is closed cleanly. If
+// the caller or this manager fails, the node therefore discards the data.
 func (s *Server) RestoreVolume(in controlpb.VolumeService_RestoreVolumeServer) error {
 	r, err := in.Recv()
 	if err != nil {

@@ -52,7 +52,7 @@ func view(st *state.State, name string) *controlpb.VolumeView {
 	return v
 }
 
-// lastUse returns when a copy was last used, or its creation time if it was only read.
+// lastUse returns when a copy was last used. For a copy that has only ever been read, it returns the creation time.
 func lastUse(h *controlpb.VolumeHolder) time.Time {
 	if volume.Unwritten(h.GetVolume()) {
 		return h.GetVolume().GetCreatedAt().AsTime()

@@ -15,8 +15,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Check returns FailedPrecondition if a change creates an object that an existing service already
-// refers to by name, and the object is outside the scope of that service's deployers.
+// Check inspects the objects that a change creates. It returns FailedPrecondition if an existing service already refers
+// to a new object by name, but the object is outside the scope of that service's deployers.
 func Check(st *state.State, change *raftpb.Change) error {
 	l, set := newLookup(st), asSet(change)
 	if len(set.GetServices())+len(set.GetNewVolumes())+len(set.GetNetworks())+len(set.GetFiles()) == 0 || len(l.deployers()) == 0 {
@@ -53,8 +53,8 @@ func asSet(c *raftpb.Change) *raftpb.ChangeStack {
 	return c.GetChangeStack()
 }
 
-// created returns the new objects of a set. A new mount counts as a new volume if the volume
-// does not exist, or if the mount declares that it belongs to a stack.
+// created returns the objects that a set of changes creates. A new mount counts as a new volume if the volume does not
+// exist, or if the mount declares that it belongs to a stack.
 func (l lookup) created(set *raftpb.ChangeStack) (all []access.Object) {
 	for _, v := range set.GetNewVolumes() {
 		all = append(all, access.ObjectOf(event.Volume, v.GetSpec()))
@@ -80,8 +80,8 @@ func (l lookup) created(set *raftpb.ChangeStack) (all []access.Object) {
 	return all
 }
 
-// collision returns a new object that the tasks of svc could access although it is outside the scope of
-// the service's deployers.
+// collision looks for a new object that is outside the scope of the deployers of svc, but that the service's tasks
+// could access anyway.
 func (l lookup) collision(svc *clusterpb.Service, created []access.Object) (access.Object, bool) {
 	own := svc.GetSpec()
 	current := References(own.GetName(), own.GetTask())

@@ -1,7 +1,7 @@
 // Package claims enforces scopes in cases where the caller is not the scoped user. A spec refers to
 // objects by name, and a name can resolve to another team's object after the spec was authorized.
-// [Check] rejects the writes that would cause this, and [Gate] keeps tasks from starting if it has
-// happened anyway. Both are pure. See manager/authz/DESIGN.md.
+// [Check] rejects the writes that would cause this, and [Gate] keeps tasks from starting if a name resolves to such an
+// object anyway. Both are pure. See manager/authz/DESIGN.md.
 package claims
 
 import (
@@ -20,7 +20,7 @@ import (
 type deployers []*clusterpb.User
 
 // Users returns the users of a state. It also includes one entry per OIDC group grant,
-// because the record of an OIDC user expires while the user's services keep running.
+// because an OIDC user's record can expire even though the user's services keep running.
 func Users(st *state.State) []*clusterpb.User {
 	all := slices.Collect(state.UsersOf(st).All())
 	for _, g := range st.Cluster().GetSpec().GetOidc().GetGroups() {
@@ -35,8 +35,9 @@ func deployersOf(st *state.State) deployers {
 	})
 }
 
-// escapes reports whether a deployer of svc is allowed to write the reference, but not to use the object that it
-// resolves to. Secrets and configs are checked with UseVolume too, because they require the same role as volumes.
+// escapes reports whether a reference takes a deployer of svc outside the deployer's scope. That is the case if the
+// deployer may put the reference in a spec, but may not use the actual object that it resolves to. Secrets and configs
+// are checked with UseVolume too, because they require the same role as volumes.
 func (d deployers) escapes(svc *clusterpb.Service, reference, actual access.Object) bool {
 	service, use := access.ObjectOf(event.Service, svc.GetSpec()), access.UseVolume
 	if actual.Kind == event.Network {
@@ -58,7 +59,8 @@ func newLookup(st *state.State) lookup {
 	return lookup{st, sync.OnceValue(func() deployers { return deployersOf(st) }), make(map[string]*clusterpb.Volume)}
 }
 
-// volume returns the record of a volume, or else its most recently used copy, or nil.
+// volume returns the record of a volume. If there is no record, it returns the most recently used copy, or nil if there
+// is no copy either.
 func (l lookup) volume(name string) *clusterpb.Volume {
 	v, known := l.volumes[name]
 	if !known {

@@ -73,7 +73,7 @@ func Fallback(svc *clusterpb.Service) *clusterpb.TaskSpec {
 	return rollout.Retreat(svc).GetSpec().GetTask()
 }
 
-// Specs returns the task specs that the tasks of a service have now, or can get without another user
+// Specs returns the task specs that a service's tasks have now, or could get automatically without another user
 // request. The first is the current spec; the second is the [Fallback], which may be nil.
 func Specs(st *state.State, svc *clusterpb.Service) []*clusterpb.TaskSpec {
 	specs := []*clusterpb.TaskSpec{svc.GetSpec().GetTask(), Fallback(svc)}

@@ -38,8 +38,8 @@ func nodeIDs(s *state.State) (ids []string) {
 	return ids
 }
 
-// keysOf queues a node when it changes and when a task is assigned to it. The scheduler may have
-// chosen the node before it changed.
+// keysOf queues a node when the node changes. It also queues a node when a task is assigned to it, because the
+// scheduler may have chosen the node before the node changed.
 func keysOf(s *state.State, ref state.Ref) []string {
 	switch ref.Kind {
 	case state.KindNode:
@@ -101,8 +101,7 @@ func overcommitted(tasks []*clusterpb.Task, have *clusterpb.Resources) (gone []*
 }
 
 // missingGenericResources returns the tasks whose generic resources the node no longer has, or has
-// given to an older task. The parameter going lists the tasks that are already being evicted, which are
-// skipped.
+// given to an older task. It skips the tasks in "going", which are already being evicted.
 func missingGenericResources(tasks, going []*clusterpb.Task, have *clusterpb.Resources) (gone []*clusterpb.Task) {
 	stock := resource.NewStock(have.GetGeneric())
 	for _, t := range slices.Backward(slices.SortedFunc(slices.Values(tasks), lifecycle.NewestFirst)) {

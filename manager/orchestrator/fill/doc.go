@@ -1,11 +1,10 @@
 // Package fill is the replica reconciler. It keeps each service's slots filled: one per desired
 // replica or, for a global service, one on each eligible node.
 //
-// It creates and removes slots, and replaces exited tasks according to the restart policy. It also
-// moves tasks off nodes that are lost, draining or no longer meet their constraints. The only slot
-// decision that it does not own is replacing outdated tasks. Package update does that, and may have
-// two tasks in a slot in the meantime.
+// It creates and removes slots, and replaces exited tasks according to the restart policy. It also moves a task off its
+// node if the node is lost, is draining or no longer meets the task's constraints. It makes every slot decision except
+// one: package update replaces outdated tasks, and may keep two tasks in a slot while it does so.
 //
-// It runs in one group with the other orchestrators that create tasks (see control.Run), so that no
-// two of them fill one slot from the same state.
+// The reconciler runs in one group with the other orchestrators that create tasks (see control.Run), so that two
+// orchestrators never fill the same slot based on the same state.
 package fill

@@ -19,12 +19,12 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// TestPlan writes tasks as SLOT:STATE[@NODE], oldest first within a slot. ! marks a task that is to
-// stop, ~ a task held at READY, ? a task that no node may run, and a leading v2: a task with
-// another spec. The nodes are a, b, down, drain, stop (shutting down), old (tainted) and gone.
+// TestPlan writes tasks as SLOT:STATE[@NODE], oldest first within a slot. "!" marks a task whose shutdown is requested,
+// "~" a task held at READY, and "?" a task that no node may run. The prefix "v2:" marks a task with a different spec.
+// The nodes are a, b, down, drain, stop (shutting down), old (tainted) and gone.
 //
-// Changes are +SLOT (a task that may run), +SLOT~ (a task that must wait), +SLOT^ (a task that is
-// not prepared either), -TASK (stop) and xTASK (remove). Tasks are t1, t2, … in the order given.
+// Changes are +SLOT (a task that may run), +SLOT~ (a task that must wait), +SLOT^ (a task that must wait and is not
+// prepared in the meantime), -TASK (stop) and xTASK (remove). Tasks are t1, t2, … in the order given.
 func TestPlan(t *testing.T) {
 	startFirst := func(s *clusterpb.ServiceSpec) {
 		s.Update = &clusterpb.UpdateConfig{Order: clusterpb.UpdateConfig_ORDER_START_FIRST}

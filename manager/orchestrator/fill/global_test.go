@@ -15,9 +15,9 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// TestPlanOfAGlobalService writes tasks as NODE:STATE, oldest first within a node. ! marks a task
-// that is to stop. Nodes a (slot 1) and b (2) are healthy. Nodes down (3), drain (4), stop (5) and
-// pause (6) are named for their state, and gone (99) does not exist. Changes are as in TestPlan.
+// TestPlanOfAGlobalService writes tasks as NODE:STATE, oldest first within a node. ! marks a task whose shutdown is
+// requested. Nodes a (slot 1) and b (2) are healthy. Nodes down (3), drain (4), stop (5) and pause (6) are named for
+// their state, and gone (99) does not exist. Changes are as in TestPlan.
 func TestPlanOfAGlobalService(t *testing.T) {
 	tests := map[string]struct{ have, want string }{
 		"one on each node":                        {"", "+1 +2"},
@@ -72,8 +72,8 @@ func TestPlanOfAGlobalService(t *testing.T) {
 	}
 }
 
-// TestUnreadyTaskIsKeptDuringPartition checks that an unready task is kept during a partition, which
-// may be the reason why it is not ready.
+// TestUnreadyTaskIsKeptDuringPartition checks that an unready task is kept during a partition, because the partition
+// may be the reason why the task is not ready.
 func TestUnreadyTaskIsKeptDuringPartition(t *testing.T) {
 	w := controltest.New(t)
 	w.AddNode("a")
@@ -89,7 +89,7 @@ func TestUnreadyTaskIsKeptDuringPartition(t *testing.T) {
 }
 
 // BenchmarkGlobalService measures bringing a new service to one task per node. It covers the plan
-// that creates the tasks, the scheduler's plan that places them and the state machine.
+// that creates the tasks, the scheduler's plan that places them, and the state machine that applies both plans.
 func BenchmarkGlobalService(b *testing.B) {
 	for _, nodes := range []int{1000, 10_000} {
 		b.Run(fmt.Sprint(nodes), func(b *testing.B) {

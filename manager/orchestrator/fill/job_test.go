@@ -75,8 +75,8 @@ func (r *runner) run(seconds int) {
 	}
 }
 
-// expect checks the number of desired tasks, the number of completed tasks and the finished tasks
-// by slot.
+// expect checks the number of desired tasks, the number of completed tasks, and the number of finished tasks in each
+// slot.
 func (r *runner) expect(desired, completed uint32, runs string) {
 	r.t.Helper()
 	d, c := slot.Tally(r.Service("job"), r.State.TasksOf("job"), r.State)

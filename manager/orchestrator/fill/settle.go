@@ -13,8 +13,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// reconcileSlot returns the changes after which the slot has one desired task, on a node that can
-// run it. During a rollout the slot may have two.
+// reconcileSlot returns the changes that leave the slot with one desired task, on a node that can run the task. During
+// a rollout the slot may have two desired tasks.
 func (p planner) reconcileSlot(s slot.Slot) (changes []*raftpb.Change) {
 	if n, is := p.nodes.Node(s.Node); is && slot.Rests(p.svc, n) {
 		return planUnavailableNode(s, n)
@@ -53,8 +53,8 @@ func (p planner) reconcileSlot(s slot.Slot) (changes []*raftpb.Change) {
 	return append(changes, p.refill(own, leaving, stranded)...)
 }
 
-// withoutRebalanceTask omits a task that a rebalance has started next to another task in the list. Package
-// rebalance decides which of the two stays.
+// withoutRebalanceTask removes the task that a rebalance has started from the list, unless it is the only task. Package
+// rebalance decides whether the old or the new task stays.
 func (p planner) withoutRebalanceTask(tasks []*clusterpb.Task) []*clusterpb.Task {
 	if len(tasks) < 2 {
 		return tasks
@@ -68,8 +68,8 @@ func (p planner) reasonToLeave(t *clusterpb.Task) string {
 }
 
 // planUnavailableNode returns the changes for a global service's slot whose node takes no new
-// tasks. Its tasks cannot move. Tasks on a paused node are left alone, as in Docker. So are serving
-// tasks on a down node, because the node may just be partitioned from the managers.
+// tasks. Its tasks cannot move. Tasks on a paused node are left alone, as in Docker. Serving tasks on a down node are
+// also left alone, because the node may just be partitioned from the managers.
 func planUnavailableNode(s slot.Slot, n *clusterpb.Node) (changes []*raftpb.Change) {
 	why := slot.Emptied(n)
 	for _, t := range s.Wanted() {
@@ -135,9 +135,10 @@ func (p planner) version(t *clusterpb.Task) uint64 {
 	return p.svc.GetSpecVersion()
 }
 
-// stopLeaving stops the tasks that have to leave their nodes. A task is stopped once another task is serving,
-// or immediately if it is not serving itself. An unready task may serve again, so it stays until
-// another task has a node. A host that is shutting down does not wait for an unschedulable replacement.
+// stopLeaving stops the tasks that have to leave their nodes. A serving task is stopped once its replacement is
+// serving. A task that is not serving is stopped immediately, except that an unready task may serve again, so it stays
+// until its replacement has a node. If the task's host is shutting down and the replacement cannot be scheduled, the
+// task is stopped without waiting.
 func (p planner) stopLeaving(leaving, placed []*clusterpb.Task) (changes []*raftpb.Change) {
 	serves := slices.ContainsFunc(placed, lifecycle.Serving)
 	noPlace := len(placed) > 0 && !slices.ContainsFunc(placed, func(t *clusterpb.Task) bool { return !slot.Unplaceable(t) })

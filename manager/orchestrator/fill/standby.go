@@ -10,12 +10,11 @@ import (
 	raftpb "github.com/muster/muster/proto/raft/v1"
 )
 
-// A stop request cannot be withdrawn, so a task can only be kept if its shutdown was never requested.
-// Two kinds of task therefore keep the desired state running and get a standby: a task on a down node,
-// and a single writer that has to leave its node. A standby is a held replacement that cannot start
-// until its predecessor is requested to stop (slot.MayFollow). Once the standby is assigned to a node,
-// the old task is stopped. If it turns out before then that the old task can stay, the standby is
-// removed. Workers see only ordinary desired states.
+// A stop request cannot be withdrawn, so it is postponed for a task that might be able to stay. This applies to a task
+// on a down node, and to a single writer that has to leave its node. Such a task keeps the desired state RUNNING and
+// gets a standby. A standby is a held replacement that cannot start until its predecessor is requested to stop
+// (slot.MayFollow). Once the standby is assigned to a node, the old task is stopped. If it turns out before then that
+// the old task can stay, the standby is removed. Workers see only ordinary desired states.
 
 // returnGrace is how long a standby is kept after its predecessor's node returns. A node becomes ready
 // before its task statuses are recorded, and the task may have died in a reboot.

@@ -1,8 +1,7 @@
 // Package reaper deletes tasks that are no longer needed, and finalizes tasks whose status will
 // never be reported again.
 //
-// A slot keeps its newest tasks up to the cluster's history limit, including the live one, so that
-// users can inspect them after a failure. The newest task of a slot always stays, because it
-// records the slot's restart count and whether restarts were given up. A job keeps tasks in this
-// way for each run in its history.
+// A slot keeps its newest tasks up to the cluster's history limit, including the live task, so that users can inspect
+// them after a failure. The newest task of a slot always stays, because it records the slot's restart count and whether
+// restarts were given up. For a job, the limit applies separately to each run in the job's history.
 package reaper

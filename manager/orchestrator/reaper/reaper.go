@@ -69,8 +69,8 @@ type reaper struct {
 	now   time.Time
 }
 
-// finalize returns the change that finalizes a task whose status no node will report. If it is too early for
-// that, it returns the remaining delay.
+// finalize handles a task whose status will never be reported by a node. It returns the change that deletes the task or
+// gives it a terminal state. If it is too early for that, it returns the remaining delay.
 func (r reaper) finalize(t *clusterpb.Task) (*raftpb.Change, time.Duration) {
 	stopped := slot.Stopped(t, r.nodes)
 	if t.GetDesired() >= lifecycle.Remove {
@@ -109,8 +109,8 @@ func (r reaper) observe(t *clusterpb.Task, to clusterpb.TaskState, err string) *
 	return state.ObserveTask(t.GetId(), status)
 }
 
-// pruneHistory deletes the exited tasks of a slot that exceed the limit. In a job the limit applies to
-// each run, and tasks are deleted with their run.
+// pruneHistory deletes a slot's exited tasks in excess of the history limit. In a job the limit applies to each run,
+// and tasks are deleted with their run.
 func (r reaper) pruneHistory(s slot.Slot, status *clusterpb.JobStatus) (changes []*raftpb.Change) {
 	seen := make(map[uint64]int) // by run
 	for _, t := range s.Tasks {

@@ -16,8 +16,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// addTasks reads tasks, the oldest first, as SLOT:STATE[@NODE], with ! when
-// they are to stop and x when they are to be removed.
+// addTasks adds tasks that are written as SLOT:STATE[@NODE], oldest first. ! marks a task whose shutdown is requested,
+// and x marks a task whose removal is requested.
 func addTasks(t *testing.T, w *controltest.World, text string) {
 	t.Helper()
 	for i, f := range strings.Fields(text) {

@@ -72,17 +72,17 @@ func (p planner) replace(old *clusterpb.Task, nodeID string) []*raftpb.Change {
 	}
 	t := slot.Current(p.svc).Successor(p.id(), s, old, p.now)
 	t.MoveTo, p.status.TaskId = nodeID, t.GetId()
-	// Write the status first, so that a partial commit never leaves an unmonitored task.
+	// Write the rebalance status first, so that a partial commit never leaves an unmonitored task.
 	if slot.Overlaps(p.svc) && (!p.isRestart() || mayShareNode(p.svc)) {
 		return append(p.record(), state.CreateTask(t))
 	}
 	return append(p.record(), p.stop(old), state.CreateTask(slot.HoldBack(t)))
 }
 
-// mayShareNode reports whether a task and its replacement may run on one node. They may not if they
-// write to persistent storage or use the host network: two databases must not write the same files, and
-// two servers cannot bind the same host port. A service with start-first updates is exempt, because it
-// has declared that it tolerates the overlap.
+// mayShareNode reports whether a task and its replacement may run on one node. They must not share a node if they write
+// to persistent storage or use the host network: two databases must not write the same files, and two servers cannot
+// bind the same host port. A service with start-first updates is exempt, because it has declared that it tolerates the
+// overlap.
 func mayShareNode(svc *clusterpb.Service) bool {
 	t := svc.GetSpec().GetTask()
 	writes := slices.ContainsFunc(pod.Mounts(t), func(m *clusterpb.Mount) bool {

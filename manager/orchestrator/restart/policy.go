@@ -15,7 +15,7 @@ const (
 	// minUptime is the minimum time that a task has to stay up for the backoff to reset.
 	minUptime = 10 * time.Second
 	// minBackoff is the base of the backoff when the delay is 0. The first consecutive restart is
-	// then immediate, and later ones are not.
+	// then immediate, but later restarts are delayed.
 	minBackoff = 100 * time.Millisecond
 )
 
@@ -27,7 +27,7 @@ type Decision struct {
 	After time.Time
 	// Attempt is the number of consecutive restarts, including this one.
 	Attempt uint32
-	// Reason explains why the new task waits, or why there is none.
+	// Reason explains why the new task waits, or why there is no new task.
 	Reason string
 }
 

@@ -16,9 +16,9 @@ import (
 
 var epoch = time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC)
 
-// parse reads the tasks of a slot, the oldest first, as STATE/ATTEMPT/UP: how
-// many seconds the task ran, "-" if it never did. The tasks follow each other
-// without a gap, created a second before they run. A trailing * marks another spec.
+// parse reads the tasks of a slot, oldest first, written as STATE/ATTEMPT/UP. UP is the number of seconds that the task
+// ran, or "-" if it never ran. The tasks follow each other without a gap, and each is created one second before it
+// runs. A trailing * marks a task with a different spec.
 func parse(t *testing.T, text string) slot.Slot {
 	t.Helper()
 	s := slot.Slot{Number: 1}

@@ -13,7 +13,7 @@ import (
 )
 
 // After returns the changes for a slot whose newest task exited on its own. It creates a replacement
-// from the template next, or records that there will be none.
+// from the template "next", or records that the task will not be replaced.
 func After(next slot.Template, s slot.Slot, id func() string, now time.Time) []*raftpb.Change {
 	last := s.Newest()
 	d := Decide(next, s)
@@ -26,9 +26,8 @@ func After(next slot.Template, s slot.Slot, id func() string, now time.Time) []*
 	return []*raftpb.Change{state.CreateTask(replacement(next.Successor(id(), s, last, now), last, d, now))}
 }
 
-// replacement configures the new task t. The task is prepared during the restart delay, unless
-// preparation is the step that failed. In that case, preparing early would fail again and cause a tight
-// restart loop.
+// replacement configures the new task t. The task is prepared during the restart delay, unless the previous task failed
+// during preparation. In that case, preparing early would fail again and cause a tight restart loop.
 func replacement(t, last *clusterpb.Task, d Decision, now time.Time) *clusterpb.Task {
 	t.Attempt = d.Attempt
 	t.Restarted++

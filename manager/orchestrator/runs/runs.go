@@ -52,7 +52,7 @@ func plan(s *state.State, key string, now time.Time) ([]*raftpb.Change, time.Dur
 }
 
 // updateCurrentRun records the state of the current run and reports whether it is active. A run that only
-// waits for down nodes is not active: a dead node must not block the next run on all the others.
+// waits for down nodes is not active: a dead node must not block the next run on all the other nodes.
 func (p *planner) updateCurrentRun(s *state.State) (busy bool) {
 	if !job.IsOpen(p.svc) {
 		return false
@@ -111,5 +111,5 @@ func (p *planner) pruneRuns(s *state.State) {
 	p.status.Runs = all[drop:]
 }
 
-// wake requests another call after d at the latest.
+// wake requests that the job be planned again within d.
 func (p *planner) wake(d time.Duration) { p.again = min(cmp.Or(p.again, d), d) }

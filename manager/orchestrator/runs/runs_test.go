@@ -59,8 +59,8 @@ func TestRestartedTwice(t *testing.T) {
 	w.expect("1 replaced 00:00, 2 replaced 00:00, 3 running 00:01", 2)
 }
 
-// TestLateCompletionIsKept checks that a task that completes on a node presumed lost completes its
-// slot, however short the task history is.
+// TestLateCompletionIsKept covers a task that completes on a node that was presumed lost. Its slot must count as
+// completed, however low the task history limit is.
 func TestLateCompletionIsKept(t *testing.T) {
 	w := newWorld(t, nil, time.Minute)
 	w.Apply(state.CreateCluster(&raftpb.CreateCluster{Id: "c", Spec: &clusterpb.ClusterSpec{TaskHistoryLimit: new(int32(1))}}))
@@ -72,8 +72,8 @@ func TestLateCompletionIsKept(t *testing.T) {
 	w.expect("1 completed 00:00", 2)
 }
 
-// TestInterruptedTaskIsRunAgain checks that a task that fails after a stop request does not use up
-// its attempt.
+// TestInterruptedTaskIsRunAgain checks that a failure after a stop request does not count as one of the slot's
+// attempts.
 func TestInterruptedTaskIsRunAgain(t *testing.T) {
 	w := newWorld(t, nil, 10*time.Second, global)
 	w.EditNode("a", func(n *clusterpb.NodeSpec) { n.Availability = clusterpb.NodeSpec_AVAILABILITY_DRAIN })

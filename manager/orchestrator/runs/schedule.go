@@ -11,12 +11,12 @@ import (
 )
 
 const (
-	// grace is how late a run may start without counting as missed. An election takes far less.
+	// grace is how late a run may start without counting as missed. A leader election takes far less time.
 	grace = time.Minute
-	// recheck is the maximum duration of one wait, because timers ignore steps of the wall clock.
+	// recheck is the maximum duration of one wait, because timers ignore jumps of the wall clock.
 	recheck = grace / 2
-	// maxSetback is how far the clock may go back without scheduled times firing again. As in
-	// cron(8), a larger step counts as a clock correction, and the new time applies.
+	// maxSetback is the largest backward clock jump after which scheduled times that already fired do not fire again.
+	// As in cron(8), a larger jump counts as a clock correction, and the schedule then follows the new time.
 	maxSetback = 3 * time.Hour
 )
 

@@ -32,7 +32,7 @@ func TestTimeoutFreesTheSchedule(t *testing.T) {
 	w.expect("1 failed 01:00, 2 running 02:00", 2)
 }
 
-// TestTimeout uses unscheduled jobs. Their tasks take 15 s, and their runs time out after 20 s.
+// TestTimeout uses jobs that have no schedule. Their tasks take 15 s, and their runs time out after 20 s.
 func TestTimeout(t *testing.T) {
 	scale := func(w *world, n uint32) { w.Put("job", func(s *clusterpb.ServiceSpec) { spec.SetReplicas(s, n) }) }
 	serial := func(s *clusterpb.ServiceSpec) {

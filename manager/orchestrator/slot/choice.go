@@ -19,7 +19,7 @@ func TemplateFor(svc *clusterpb.Service, s Slot) Template {
 		return Current(svc)
 	}
 	own := s.WithoutCanaries()
-	// Use the serving task's spec: a task of an abandoned rollout may be newer.
+	// Use the serving task's spec, because the slot's newest task may belong to an abandoned rollout.
 	if serving := own.Serving(); serving != nil {
 		return templateOf(svc, serving)
 	}
@@ -36,8 +36,8 @@ func TemplateFor(svc *clusterpb.Service, s Slot) Template {
 
 // TemplateForNew returns the template for the first task of a new slot, given the existing slots.
 // During a rollout, the template has the last known-good spec, which is also the spec that a
-// rollback restores. The exception is a service that has no slots and whose rollout is not held.
-// That rollout has nothing to replace, so the template has the new spec.
+// rollback restores. There is one exception: if the service has no slots and its rollout is not held (see
+// [rollout.IsHeld]), the rollout has nothing to replace, so the template has the new spec.
 func TemplateForNew(svc *clusterpb.Service, slots []Slot) Template {
 	state := svc.GetUpdate().GetState()
 	if rollout.IsOver(state) || rollout.IsRollback(state) || len(slots) == 0 && !rollout.IsHeld(svc) {

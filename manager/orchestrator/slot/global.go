@@ -57,8 +57,8 @@ func (s Slot) suits(n *clusterpb.Node) bool {
 	})
 }
 
-// Suits reports whether the node could run a task of the template if it were otherwise empty: it
-// meets the placement rules, and its total resources cover the task's reservations.
+// Suits reports whether the node could run a task of the template if the node had no other tasks. That is the case if
+// the node meets the placement rules, and its total resources cover the task's reservations.
 func (t Template) Suits(n *clusterpb.Node) bool {
 	have, want := n.GetDescription().GetResources(), pod.Reservations(t.Spec)
 	large := have == nil || want.GetNanoCpus() <= have.GetNanoCpus() && want.GetMemoryBytes() <= have.GetMemoryBytes()
@@ -66,8 +66,8 @@ func (t Template) Suits(n *clusterpb.Node) bool {
 		len(device.Missing(t.Spec, n)) == 0 && len(evictingTaints(n, t.Spec.GetPlacement())) == 0 && Fits(t.Spec.GetPlacement(), t.Images, n)
 }
 
-// Rests reports whether no task of the service should be started or replaced on the node for now:
-// the node is down, paused, draining, shutting down, or tainted.
+// Rests reports whether the node is temporarily unavailable to the service, so that none of the service's tasks should
+// be started or replaced there. That is the case if the node is down, paused, draining, shutting down, or tainted.
 func Rests(svc *clusterpb.Service, n *clusterpb.Node) bool {
 	repelling := constraint.Repelling(constraint.Taints(n), constraint.Tolerations(svc.GetSpec().GetTask().GetPlacement()))
 	return lifecycle.Down(n) || !lifecycle.Active(n) || Emptied(n) != "" || len(repelling) > 0

@@ -120,8 +120,8 @@ func TestWithin(t *testing.T) {
 	}
 }
 
-// TestTaintsOfNodes checks that a tainted node gets no task of a global service that does not
-// tolerate the taint, and that its existing task may be evicted.
+// TestTaintsOfNodes covers a global service that does not tolerate a node's taint. The node gets no new task, and its
+// existing task may be evicted.
 func TestTaintsOfNodes(t *testing.T) {
 	for taint, want := range map[string]string{"a=b:no-schedule": "-0 +0", "a=b:no-execute": "-1 +0", "c:no-execute": "-0 +1"} {
 		w := controltest.New(t)

@@ -13,9 +13,9 @@ import (
 // Nodes looks a node up by its ID.
 type Nodes func(id string) (*clusterpb.Node, bool)
 
-// Lost returns why the task's node can no longer run it: the node is down or removed. It returns ""
-// if the node can, or if the task has no node yet. The text omits the node's name, which is
-// displayed next to it.
+// Lost returns why the task's node can no longer run it: the node is down or removed. It returns "" if the node can
+// still run the task, or if the task has no node yet. The text omits the node's name, because listings show that name
+// next to the text.
 func Lost(t *clusterpb.Task, nodes Nodes) string {
 	if t.GetNodeId() == "" {
 		return ""
@@ -70,9 +70,9 @@ func Expelled(t *clusterpb.Task, svc *clusterpb.Service, nodes Nodes) string {
 }
 
 // Misplaced returns why the task has to leave a node whose labels or role have changed, or "" if it may
-// stay. It returns "" in three more cases. A paused node keeps its tasks. For a global service, Differ
-// removes the entire slot instead. A task that violates only the constraints that a rollout introduces
-// waits for its turn in that rollout.
+// stay. It returns "" in three more cases. First, a paused node keeps its tasks. Second, for a global service, Differ
+// removes the entire slot instead. Third, if a task violates only the new constraints of a rollout, it waits for its
+// turn in that rollout.
 func Misplaced(t *clusterpb.Task, svc *clusterpb.Service, nodes Nodes) string {
 	n, ok := nodes(t.GetNodeId())
 	if !ok || !lifecycle.Active(n) || t.GetSlotNodeId() != "" || Fits(svc.GetSpec().GetTask().GetPlacement(), svc.GetImages(), n) {
@@ -90,13 +90,13 @@ func evictingTaints(n *clusterpb.Node, p *clusterpb.Placement) []constraint.Tain
 }
 
 // Overlaps reports whether a replacement may start on another node while the old task still runs. A
-// drain moves tasks start-first, unless the service explicitly specifies stop-first or binds host
-// ports. A job's work must not run twice concurrently. See also [HandsOver].
+// drain moves tasks start-first, unless the service explicitly specifies stop-first or binds host ports. A job's tasks
+// never overlap, because the same work must not run twice concurrently. See also [HandsOver].
 func Overlaps(svc *clusterpb.Service) bool { return allowsOverlap(svc) && !HandsOver(svc) }
 
-// HandsOver reports whether the service's storage is the only reason why tasks must not overlap. That
-// is the case if it has a single writer and did not request start-first. A task that has to leave its
-// node then runs until its replacement is assigned, and stops before the replacement starts.
+// HandsOver reports whether the service's storage is the only reason why tasks must not overlap. That is the case if
+// the service has a single writer and did not request start-first. A task that has to leave its node then runs until
+// its replacement is assigned, and stops before the replacement starts.
 func HandsOver(svc *clusterpb.Service) bool {
 	requested := svc.GetSpec().GetUpdate().GetOrder() == clusterpb.UpdateConfig_ORDER_START_FIRST
 	return allowsOverlap(svc) && !requested && len(spec.SingleWriterStorage(svc.GetSpec())) > 0

@@ -7,10 +7,10 @@ import (
 	"github.com/muster/muster/proto/lifecycle"
 )
 
-// Restarted returns the restart count that a replacement of the task old inherits. It counts the
-// restarts with this spec since a task last stayed up for the policy's window. As in Docker, a
-// restart has succeeded once the task has run for that window. Unsuccessful restarts are counted
-// regardless of the delays between them. The current time is used only if the old task still runs.
+// Restarted returns the restart count that a replacement of the task old inherits. It counts the restarts with this
+// spec since the last successful restart. As in Docker, a restart is successful once the task has stayed up for the
+// restart policy's window. Unsuccessful restarts are counted regardless of the delays between them. The current time is
+// used only if the old task still runs.
 func (t Template) Restarted(old *clusterpb.Task, now time.Time) uint32 {
 	window := t.Spec.GetRestart().GetWindow().AsDuration()
 	if old.GetSpecVersion() != t.SpecVersion || window > 0 && Uptime(old, now) >= window {
@@ -19,7 +19,7 @@ func (t Template) Restarted(old *clusterpb.Task, now time.Time) uint32 {
 	return old.GetRestarted()
 }
 
-// Uptime returns how long a task ran, or has run until now.
+// Uptime returns how long a task ran or, if it is still running, how long it has run so far.
 func Uptime(t *clusterpb.Task, now time.Time) time.Duration {
 	if t.GetRunningAt() == nil {
 		return 0

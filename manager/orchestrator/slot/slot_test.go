@@ -15,9 +15,9 @@ import (
 
 var epoch = time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC)
 
-// parse reads tasks, the oldest first, as SLOT:STATE[@NODE], named t1, t2, …:
-// with ! when they are to stop, x when they are to be removed, ~ when they are
-// only to be prepared, and a leading c when they are canaries.
+// parse reads tasks that are written as SLOT:STATE[@NODE], oldest first, and names them t1, t2, and so on. ! marks a
+// task whose shutdown is requested, x a task whose removal is requested, ~ a task that may only be prepared, and a
+// leading c a canary.
 func parse(t *testing.T, text string) (tasks []*clusterpb.Task) {
 	t.Helper()
 	wishes := map[byte]clusterpb.TaskState{'!': lifecycle.Shutdown, 'x': lifecycle.Remove, '~': lifecycle.Ready}

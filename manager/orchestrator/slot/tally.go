@@ -66,7 +66,7 @@ func Tally(svc *clusterpb.Service, tasks iter.Seq[*clusterpb.Task], nodes Cluste
 	return desired, 0
 }
 
-// tallyJob counts failed slots as desired, so that a listing shows the shortfall.
+// tallyJob includes failed slots in the desired count, so that a listing shows the shortfall.
 func tallyJob(svc *clusterpb.Service, p Progress) (desired, completed uint32) {
 	desired = p.Failed
 	if job.IsOpen(svc) && !svc.GetPausedToZero() {

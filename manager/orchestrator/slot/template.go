@@ -16,8 +16,8 @@ import (
 // Template holds the data from which new tasks of a slot are created.
 type Template struct {
 	ServiceID, ServiceName string
-	// ServiceLabels holds the labels for expanding Go templates in Spec and Files. It is nil if none
-	// uses them.
+	// ServiceLabels holds the labels for expanding Go templates in Spec and Files. It is nil if no template uses the
+	// labels.
 	ServiceLabels map[string]string
 
 	Spec        *clusterpb.TaskSpec
@@ -72,7 +72,7 @@ func (t Template) Successor(id string, s Slot, old *clusterpb.Task, now time.Tim
 	return next
 }
 
-// HoldBack marks a new task to be prepared and then wait until its predecessor has stopped.
+// HoldBack marks a new task as held: the task is prepared, but does not start until its predecessor has stopped.
 func HoldBack(t *clusterpb.Task) *clusterpb.Task {
 	t.Desired, t.Hold = lifecycle.Ready, true
 	return t

@@ -112,7 +112,7 @@ func TestNewTask(t *testing.T) {
 }
 
 // TestLabelsForTemplates checks that a task gets the service's labels only if a template uses them,
-// and that they come from the same version as its spec.
+// and that the labels come from the same service version as the task's spec.
 func TestLabelsForTemplates(t *testing.T) {
 	svc := web(&clusterpb.UpdateStatus{State: clusterpb.UpdateStatus_STATE_PAUSED}, 0)
 	svc.Spec.Labels = map[string]string{"tier": "new"}

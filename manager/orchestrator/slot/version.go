@@ -9,8 +9,8 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// Dates determines which tasks of a service are out of date. It compares each spec only once for
-// all tasks created from it.
+// Dates determines which tasks of a service are out of date. It compares each spec version only once, and reuses the
+// result for all tasks created from that version.
 type Dates struct {
 	svc   *clusterpb.Service
 	nodes Nodes
@@ -32,14 +32,14 @@ func NewDates(svc *clusterpb.Service, nodes Nodes) *Dates {
 
 // OutOfDate reports whether the task differs from its service's current spec.
 //
-// A task of an older spec_version with the same content is up to date, so a rollback does not touch
-// tasks that were never changed. A task that differs only in placement is up to date while its node
-// still fits and has no taint that would evict it. A canary is up to date only in its own rollout.
+// A task with an older spec_version is still up to date if its spec has the same content, so a rollback does not touch
+// tasks that were never changed. A task that differs only in placement is up to date as long as its node meets the new
+// placement rules and has no taint that would evict it. A canary is up to date only in its own rollout.
 func (d *Dates) OutOfDate(t *clusterpb.Task) bool {
 	if t.GetSpecVersion() == d.svc.GetSpecVersion() {
 		return false
 	}
-	// Tasks of one spec_version may have different revisions of its secrets and configs.
+	// Tasks with the same spec_version may still use different revisions of the secrets and configs.
 	if t.GetCanary() || !file.Same(t.GetFiles(), d.svc.GetFiles()) {
 		return true
 	}

@@ -65,7 +65,7 @@ func TestOutOfDate(t *testing.T) {
 	}
 }
 
-// The cached result for one task of a version applies to the next, except for the node check.
+// The cached result for a spec version applies to all tasks of that version, but each task's node is still checked.
 func TestOutOfDateChecksEachTasksNode(t *testing.T) {
 	svc := web(nil, 0)
 	svc.Spec.Task.Placement = &clusterpb.Placement{Constraints: []string{"node.labels.zone==x"}}

@@ -15,7 +15,7 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// startSlots starts updating as many more slots as the parallelism allows.
+// startSlots starts updating additional slots, as many as the parallelism allows.
 func (p *planner) startSlots() {
 	waiting := p.waiting()
 	if len(waiting) > 0 && p.unmet != "" {
@@ -30,8 +30,8 @@ func (p *planner) startSlots() {
 	rollout.Sort(p.status)
 }
 
-// slotsToStart returns how many slots may be started now. All canaries start together. Otherwise it is the
-// parallelism minus the slots that are unfinished or still in their delay.
+// slotsToStart returns how many slots may be started now. All canaries start together. Outside the canary phase, the
+// result is the parallelism minus the number of slots that are unfinished or still in their update delay.
 func (p *planner) slotsToStart(waiting int) int {
 	switch {
 	case p.inCanaryPhase() && p.blueGreen():
@@ -83,8 +83,8 @@ func (p *planner) replace(s slot.Slot) []*raftpb.Change {
 	return append(shutDown(old), state.CreateTask(t))
 }
 
-// startFirst reports whether a new task may run alongside the old one. Two tasks that bind the same
-// host port never may.
+// startFirst reports whether a new task may run alongside the old one. Two tasks that bind the same host port must
+// never run side by side.
 func (p *planner) startFirst() bool {
 	return p.cfg.GetOrder() == clusterpb.UpdateConfig_ORDER_START_FIRST && !slot.HostPorts(p.svc.GetPorts())
 }
@@ -137,8 +137,8 @@ func (p *planner) passedMonitor(s slot.Slot, t *clusterpb.Task) bool {
 	return t.GetStatus().GetHealth().GetState() != clusterpb.HealthStatus_STATE_UNHEALTHY
 }
 
-// longestServing returns the task that has served for the longest time, or nil. Two tasks serve if
-// a rollout was superseded during a slot's monitor period.
+// longestServing returns the task that has served for the longest time, or nil. A slot can have two serving tasks if a
+// rollout was superseded during a slot's monitor period.
 func longestServing(tasks []*clusterpb.Task) (found *clusterpb.Task) {
 	for _, t := range tasks {
 		if lifecycle.Serving(t) && (found == nil || runningSince(t).Before(runningSince(found))) {
@@ -153,8 +153,9 @@ func without(tasks []*clusterpb.Task, t *clusterpb.Task) []*clusterpb.Task {
 	return slices.DeleteFunc(slices.Clone(tasks), func(other *clusterpb.Task) bool { return other == t })
 }
 
-// retry handles each started slot whose new task failed or was lost while an old task remains. It creates another
-// task with the new spec there. Package fill does not refill these slots, because the old task still exists.
+// retry creates another task with the new spec in each started slot that has lost its new task but still has an old
+// task. The new task may have failed, or been lost with its node. Package fill does not refill these slots, because the
+// old task still exists.
 //
 // After the rollout is over, retry also updates a global service's slots on nodes that were down or
 // paused during the rollout. As in Docker, it updates them immediately, because the spec is proven by

@@ -109,8 +109,8 @@ func TestScalingDuringCanaryPhase(t *testing.T) {
 	}
 }
 
-// TestUpdateWithZeroReplicas checks that without canaries, a service with no replicas starts on the new
-// spec, whether it is scaled up later or by the same update.
+// TestUpdateWithZeroReplicas updates a service that has no replicas and uses no canaries. Its first tasks must get the
+// new spec, whether the same update or a later request scales the service up.
 func TestUpdateWithZeroReplicas(t *testing.T) {
 	for name, change := range map[string]func(s *story){
 		"scaled later": func(s *story) {

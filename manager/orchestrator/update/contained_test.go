@@ -33,9 +33,9 @@ func (w *taken) refresh(svc *clusterpb.Service, slots []slot.Slot) {
 	w.free = len(slots) == 0 && !rollout.IsHeld(svc)
 }
 
-// spread returns a message if the new spec runs in a slot where it must not, or "". Until the rollout
-// is over, only slots that it has started may run the new spec. Until promotion, only canaries may. A
-// rollback targets a proven spec, so slots that are not serving need not wait for it.
+// spread returns a failure message if the new spec has spread to a slot too early, and "" otherwise. Until the rollout
+// is over, only the slots that the rollout has started may run the new spec. Until promotion, only canaries may run it.
+// Rollbacks are not checked: their target spec is proven, so a slot that is not serving may get that spec early.
 func (s *story) spread() string {
 	svc, slots := s.Service("web"), slot.Group(s.State.TasksOf("web"))
 	s.taken.refresh(svc, slots)
@@ -57,9 +57,9 @@ func (s *story) spread() string {
 	return ""
 }
 
-// unpromoted returns a message if a rollout with canaries completed without promotion, or "". A
-// rollout that changes nothing needs no promotion. In that case no task has its spec_version when
-// it completes.
+// unpromoted returns a failure message if a rollout with canaries completed without promotion, and "" otherwise. A
+// rollout that changes nothing needs no promotion. When such a rollout completes, no task has the rollout's
+// spec_version.
 func (s *story) unpromoted() string {
 	svc := s.Service("web")
 	u := svc.GetUpdate()
@@ -115,8 +115,8 @@ func (s *story) scale(replicas uint32) {
 	})
 }
 
-// TestUnstartedSlotsKeepTheirSpec checks that a running or held rollout is the only source of the
-// new spec. Tasks that other controllers create in unstarted slots must keep the old spec.
+// TestUnstartedSlotsKeepTheirSpec checks that while a rollout is running or held, only the rollout gives a slot the new
+// spec. Tasks that other controllers create in unstarted slots must keep the old spec.
 func TestUnstartedSlotsKeepTheirSpec(t *testing.T) {
 	held := map[string]struct {
 		cfg  *clusterpb.UpdateConfig

@@ -12,8 +12,8 @@ import (
 	"github.com/muster/muster/proto/rollout"
 )
 
-// tooManyFailures reports whether the failed slots exceed the configured ratio of the slots to
-// change. In the canary phase, the ratio is relative to the canaries.
+// tooManyFailures reports whether the share of failed slots exceeds the maximum failure ratio. The share is relative to
+// all slots that the rollout has to change or, in the canary phase, to the canaries.
 func (p *planner) tooManyFailures() bool {
 	failed, of := rollout.Failed(p.status), p.status.GetSlots()
 	if p.inCanaryPhase() {
@@ -24,8 +24,8 @@ func (p *planner) tooManyFailures() bool {
 	return failed > 0 && float64(failed)/float64(max(of, 1)) > p.cfg.GetMaxFailureRatio()
 }
 
-// applyFailureAction applies the configured failure action. Canaries are always rolled back; a rollback is
-// never rolled back.
+// applyFailureAction applies the configured failure action. Regardless of that setting, a failure in the canary phase
+// causes a rollback, and a failed rollback never causes another rollback.
 func (p *planner) applyFailureAction() {
 	why := p.firstFailure()
 	wanted := p.inCanaryPhase() || p.cfg.GetFailureAction() == clusterpb.UpdateConfig_FAILURE_ACTION_ROLLBACK
@@ -55,7 +55,7 @@ func (p *planner) firstFailure() string {
 	return "too many failures"
 }
 
-// complete ends the rollout when it is over.
+// complete marks the rollout as completed once all of its work is done.
 func (p *planner) complete() {
 	if p.isFinished() {
 		p.status = rollout.Complete(p.status, p.now)

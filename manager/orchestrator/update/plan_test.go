@@ -20,7 +20,7 @@ import (
 )
 
 // TestPlan writes tasks as SLOT:STATE, oldest first within a slot. A leading o marks the old spec
-// and a leading c a canary. ! marks a task that is to stop and ~ a held task. Progress is
+// and a leading c a canary. ! marks a task whose shutdown is requested, and ~ a held task. Progress is
 // SLOT[=done|=failed], started a minute ago.
 //
 // Changes are +SLOT (a task that may run), +SLOT~ (a held task), +SLOTc (a canary) and -TASK
@@ -138,8 +138,8 @@ func TestPlan(t *testing.T) {
 			if got := strings.TrimSpace(format(changes)) + "; " + formatStatus(w.Service("web").GetUpdate()); got != tt.want {
 				t.Errorf("plan(%q, %q) = %q, want %q", tt.progress, tt.have, got, tt.want)
 			}
-			// Planning again must yield no changes, except to complete the rollout, which waits until its
-			// last changes are applied.
+			// Planning again must yield no changes, except for completing the rollout. A rollout completes only after
+			// its last changes have been applied.
 			for range 3 {
 				changes, _ = Controller(w.ID, time.Time{}).Plan(w.State, "web", w.Now)
 				if len(changes) == 0 {

@@ -22,9 +22,9 @@ const (
 	Remove  = "remove"
 )
 
-// Preview returns the effect that an update would have on each slot, ordered by slot number. The
-// parameter next is a version of svc with a different spec and its ports filled in. Preview applies the
-// same rules as the orchestrators.
+// Preview returns the effect that an update would have on each slot, ordered by slot number. The "next" argument is svc
+// as it would be after the update, with its ports already allocated. Preview applies the same rules as the
+// orchestrators.
 func Preview(svc, next *clusterpb.Service, tasks []*clusterpb.Task, nodes slot.Cluster) (plan []*controlpb.PlannedSlot) {
 	next = proto.CloneOf(next)
 	next.Id = svc.GetId()

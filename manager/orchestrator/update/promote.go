@@ -13,9 +13,9 @@ import (
 // promote moves a rollout past its canary phase. Once all canaries have passed their monitor
 // period, they wait for approval by the user or the policy.
 //
-// The state machine switches over in the same step that records the approval: the new tasks stop
-// being canaries and the old tasks are requested to stop. In a blue-green update, the mesh
-// therefore never routes to both.
+// The state machine switches over in the same step that records the approval: the new tasks become regular tasks and
+// the old tasks are requested to stop. In a blue-green update, the mesh therefore never routes to the old and the new
+// tasks at the same time.
 func (p *planner) promote() {
 	switch {
 	case !p.inCanaryPhase():
@@ -63,8 +63,8 @@ func setWaitMessage(u *clusterpb.UpdateStatus, text string) *clusterpb.UpdateSta
 	return rollout.Await(u, text)
 }
 
-// canariesLackReplicas reports whether canaries cannot run because the service has no replicas, although the
-// spec would change its tasks if it had any.
+// canariesLackReplicas reports whether the rollout needs canaries but cannot run them, because the service has no
+// replicas. Canaries are needed only if the new spec would change the service's tasks.
 func canariesLackReplicas(svc *clusterpb.Service, slots []slot.Slot, dates *slot.Dates) bool {
 	if svc.GetSpec().GetReplicated().GetReplicas() > 0 || len(slots) > 0 {
 		return false

@@ -85,7 +85,8 @@ func (s *story) checkLimits(t *rapid.T) {
 		}
 		more = more || rollout.Progress(s.seen, e.GetSlot()) == nil
 	}
-	// A slot that finished and then failed is monitored again, however many others are changing.
+	// Check the limit only if a new slot was started. A slot that finished and then failed is monitored again, even if
+	// that exceeds the limit.
 	if s.seen = svc.GetUpdate(); more && busy > limit {
 		t.Fatalf("another slot was started with %d changing concurrently, limit %d: %v", busy, limit, svc.GetUpdate())
 	}

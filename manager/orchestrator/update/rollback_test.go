@@ -146,9 +146,8 @@ func (s *story) ids() map[string]bool {
 	return out
 }
 
-// TestRollbackOfSlotWithoutRestartsLeft covers a slot with a lost canary next to a task that will not
-// be restarted. The lost canary does not mean that the slot will be restarted, so the rollback must
-// still complete.
+// TestRollbackOfSlotWithoutRestartsLeft covers a slot that has a lost canary and a regular task that will not be
+// restarted. The lost canary does not mean that the slot will be restarted, so the rollback must still complete.
 func TestRollbackOfSlotWithoutRestartsLeft(t *testing.T) {
 	cfg := &clusterpb.UpdateConfig{Canary: 1, ProgressDeadline: seconds(30)}
 	s := start(t, 1, cfg, func(spec *clusterpb.ServiceSpec) {

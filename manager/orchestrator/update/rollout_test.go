@@ -235,8 +235,8 @@ func (s *story) failedSlots() (n int) {
 	return n
 }
 
-// TestFailureInFinishedSlotStopsRollout checks that a task that fails after its monitor period
-// stops a running rollout before the next slot is started.
+// TestFailureInFinishedSlotStopsRollout covers a task that fails after its monitor period. The failure must stop a
+// running rollout before the next slot is started.
 func TestFailureInFinishedSlotStopsRollout(t *testing.T) {
 	for name, delay := range map[string]int{"at once": 0, "with a delay between slots": 5} {
 		t.Run(name, func(t *testing.T) {
@@ -277,8 +277,8 @@ func TestRolloutWaitsForFinishedSlotOnLostNode(t *testing.T) {
 	}
 }
 
-// TestRejectedTasks checks that tasks that no node can prepare get the same backoff as tasks that
-// fail while running.
+// TestRejectedTasks covers tasks that no node can prepare. They must get the same backoff as tasks that fail while
+// running.
 func TestRejectedTasks(t *testing.T) {
 	s := start(t, 1, &clusterpb.UpdateConfig{FailureAction: goOn})
 	s.behave = func(task *clusterpb.Task, next clusterpb.TaskState) clusterpb.TaskState {
@@ -302,8 +302,8 @@ func TestRejectedTasks(t *testing.T) {
 	}
 }
 
-// TestDrainWhileARollbackIsPaused checks that the task of a slot that no rollout changed moves with
-// its existing spec.
+// TestDrainWhileARollbackIsPaused covers a slot that no rollout has changed. When a drain moves the slot's task, the
+// task must keep its existing spec.
 func TestDrainWhileARollbackIsPaused(t *testing.T) {
 	s := start(t, 3, &clusterpb.UpdateConfig{Order: startFirst, Monitor: seconds(60)})
 	s.image("v2")
@@ -444,7 +444,7 @@ func TestTolerationThatWasRemoved(t *testing.T) {
 	}
 }
 
-// A service whose tasks are no longer restarted runs again with a new spec.
+// An update revives a service whose tasks were no longer being restarted.
 func TestSlotsWithoutRestartsLeftAreUpdated(t *testing.T) {
 	s := start(t, 2, nil, func(spec *clusterpb.ServiceSpec) {
 		spec.Task.Restart = &clusterpb.RestartPolicy{Condition: clusterpb.RestartPolicy_CONDITION_NONE}
@@ -461,8 +461,8 @@ func TestSlotsWithoutRestartsLeftAreUpdated(t *testing.T) {
 	s.expect(completed, "2 v2", "")
 }
 
-// TestFailureWhileThereIsNoLeader covers a failure within the monitor period that is only reported to the
-// next leader after the period has expired.
+// TestFailureWhileThereIsNoLeader covers a task that fails within its monitor period while there is no leader. The next
+// leader receives the report only after the period has expired.
 func TestFailureWhileThereIsNoLeader(t *testing.T) {
 	s := start(t, 3, &clusterpb.UpdateConfig{Monitor: seconds(2)})
 	s.image("v2")

@@ -61,8 +61,8 @@ func (p *planner) unproven(s slot.Slot) bool {
 }
 
 // waiting returns the slots that the rollout has yet to start. Slots that are not serving come
-// first, because updating them costs nothing. Slots without a node are the last choice for
-// canaries, which would prove nothing there.
+// first, because updating them costs nothing. Unschedulable slots are the last choice for canaries, because a canary
+// that cannot run proves nothing.
 func (p *planner) waiting() (out []slot.Slot) {
 	var serving, unplaced []slot.Slot
 	for _, s := range p.slots {
@@ -85,8 +85,7 @@ func (p *planner) inCanaryPhase() bool { return rollout.IsAtCanaries(p.next()) }
 // blueGreen reports whether the canaries cover all slots that the rollout changes.
 func (p *planner) blueGreen() bool { return rollout.IsBlueGreen(p.next()) }
 
-// next returns a service with only the fields that package rollout reads, including the progress made
-// in this step.
+// next returns the service as it will be after this step. Only the fields that package rollout reads are set.
 func (p *planner) next() *clusterpb.Service {
 	return &clusterpb.Service{Spec: p.svc.GetSpec(), Update: p.status}
 }

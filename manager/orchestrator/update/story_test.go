@@ -114,7 +114,7 @@ func (s *story) until(end time.Time, done func() bool) {
 	s.t.Fatalf("the rollout did not converge")
 }
 
-// work lets every worker do one step of each of its tasks.
+// work lets every worker advance each of its tasks by one step.
 func (s *story) work() (busy bool) {
 	for t := range s.State.Tasks() {
 		next := controltest.Next(t, s.State.Node)

@@ -9,8 +9,8 @@ import (
 	"github.com/muster/muster/proto/lifecycle"
 )
 
-// TestStartFirstKeepsOldTaskDuringMonitorPeriod checks that a task that fails right after it starts leaves
-// no slot empty, because the old task was never stopped.
+// TestStartFirstKeepsOldTaskDuringMonitorPeriod covers a new task that fails right after it starts. Its slot must not
+// become empty, because the old task was never stopped.
 func TestStartFirstKeepsOldTaskDuringMonitorPeriod(t *testing.T) {
 	for name, tt := range map[string]struct {
 		action clusterpb.UpdateConfig_FailureAction

@@ -28,8 +28,8 @@ func priorObstacle(svc *clusterpb.Service, s slot.Slot, nodes slot.Nodes) string
 	return ""
 }
 
-// withoutLost drops the tasks of down and removed nodes. Such a task can stay wanted next to
-// its standby, but serves nothing.
+// withoutLost drops the tasks of down and removed nodes. Such a task can keep the desired state RUNNING while it has a
+// standby, but it serves no traffic.
 func withoutLost(tasks []*clusterpb.Task, nodes slot.Nodes) []*clusterpb.Task {
 	return slices.DeleteFunc(slices.Clone(tasks), func(t *clusterpb.Task) bool { return slot.Lost(t, nodes) != "" })
 }
@@ -57,8 +57,8 @@ func causes(reason string) []string {
 	return parts
 }
 
-// withoutUnwell drops the slots of a global service whose nodes are unhealthy, unless the rollout
-// has started them. Such a node keeps its task but would not accept the replacement.
+// withoutUnwell drops a global service's slots on unwell nodes, unless the rollout has already started those slots.
+// Such a node keeps its task but would not accept the replacement.
 func withoutUnwell(slots []slot.Slot, u *clusterpb.UpdateStatus, nodes slot.Nodes) []slot.Slot {
 	return slices.DeleteFunc(slices.Clone(slots), func(s slot.Slot) bool {
 		n, _ := nodes(s.Node)

@@ -96,8 +96,8 @@ func TestSlotUnplacedForAnotherReasonFails(t *testing.T) {
 	s.expect(paused, "3 v1", "insufficient cpu")
 }
 
-// A slot that a failed update left unschedulable must not be deferred by the next rollout. Otherwise
-// each further attempt would stop one more serving task.
+// If a failed update has left a slot unschedulable, the next rollout must not skip past that slot. Otherwise each
+// further attempt would stop one more serving task.
 func TestSlotEmptiedByFailedUpdateIsNotDeferred(t *testing.T) {
 	s := start(t, 3, nil)
 	s.Put("web", reserve(100))

@@ -29,8 +29,8 @@ const maxStep = 256 << 10
 // is part of the service object, whose size is limited.
 const maxReasons = 100
 
-// Controller returns the updater. The parameter since is the time at which this manager became the
-// leader. The controller's keys are services; id generates task IDs.
+// Controller returns the updater. The "since" argument is the time at which this manager became the leader. The
+// controller's keys are services; id generates task IDs.
 func Controller(id func() string, since time.Time) *control.Controller {
 	return &control.Controller{
 		Name:   "update",
@@ -49,8 +49,8 @@ func Controller(id func() string, since time.Time) *control.Controller {
 	}
 }
 
-// keysOf maps a changed object to its services, and to the dependent services whose updates may be
-// waiting for them.
+// keysOf maps a changed object to its services, and to any services that depend on those services, because their
+// updates may be waiting.
 func keysOf(s *state.State, ref state.Ref) (keys []string) {
 	for _, id := range control.ServicesOf(s, ref) {
 		keys = append(keys, id)
@@ -157,8 +157,8 @@ func (p *planner) countSlots() {
 	}
 }
 
-// result returns the planned changes. It puts the status update first, so that the task changes are
-// rejected with it if the stored status has changed in the meantime.
+// result returns the planned changes. It puts the status update first. If the stored status has changed in the
+// meantime, that update is rejected, and the task changes are rejected along with it.
 func (p *planner) result() ([]*raftpb.Change, time.Duration) {
 	switch {
 	case p.back != nil:
@@ -174,7 +174,7 @@ func (p *planner) result() ([]*raftpb.Change, time.Duration) {
 	return p.changes, p.again
 }
 
-// wake requests another call at the given time.
+// wake requests that the service be planned again at the given time.
 func (p *planner) wake(at time.Time) {
 	if in := max(at.Sub(p.now), time.Millisecond); p.again == 0 || in < p.again {
 		p.again = in

@@ -67,8 +67,8 @@ func (p *planner) watchSlot(e *clusterpb.SlotUpdate, s slot.Slot) {
 	e.DoneAt = timestamppb.New(p.now)
 }
 
-// failure returns the slot's first task of the new spec whose failure counts against the rollout,
-// and the reason. A task that is lost with its node does not count.
+// failure returns the slot's first failed task that has the new spec and counts against the rollout, and the reason for
+// the failure. A task that is lost with its node does not count.
 func (p *planner) failure(e *clusterpb.SlotUpdate, s slot.Slot) (*clusterpb.Task, string) {
 	for _, t := range slices.Backward(s.Tasks) {
 		switch {
@@ -98,8 +98,8 @@ func slotStartTime(u *clusterpb.UpdateStatus, e *clusterpb.SlotUpdate) time.Time
 }
 
 // monitorEnd returns the time at which a task that has run since the given time counts as successful.
-// That is the end of its monitor period. If the task started before this leader took over, the time is
-// extended until the nodes have reported what happened while there was no leader.
+// That is the end of its monitor period. If the task started before this leader took over, the period is extended so
+// that the nodes can report any failures that occurred while there was no leader.
 func (p *planner) monitorEnd(since time.Time) time.Time {
 	end := since.Add(spec.Monitor(p.cfg))
 	if since.Before(p.since) {

@@ -1,6 +1,6 @@
-// Package judge determines why a service, task or node does not work. It is pure: a [Case] is
-// opened on a state, lists the requests to send to nodes, and builds a response from their reports.
-// manager/why/DESIGN.md explains how causes are ranked.
+// Package judge determines why a service, task or node does not work. It is pure. A [Case] is created from a state. It
+// lists the requests to send to nodes, and builds a response from the nodes' reports. manager/why/DESIGN.md explains
+// how causes are ranked.
 package judge
 
 import (
@@ -33,7 +33,7 @@ type Case struct {
 	chain    chain
 	// parties are the nodes that are relevant to the diagnosis, most important first.
 	parties []party
-	// skipped is set if there are more relevant nodes than are queried.
+	// skipped is set if there are more relevant nodes than the case queries.
 	skipped bool
 	// followed is the task whose stages the response lists, if any.
 	followed *clusterpb.Task
@@ -107,7 +107,7 @@ type Evidence struct {
 // Report is the result of querying one node. Either Answer or Failure is set.
 type Report struct {
 	Answer *whypb.ExamineResponse
-	// Sent and Received are the caller's clock before and after the call.
+	// Sent and Received are the times before and after the call, on the caller's clock.
 	Sent, Received time.Time
 	// Failure is the reason why there is no response.
 	Failure *whypb.Finding
@@ -120,7 +120,7 @@ func Cluster(st *state.State, now time.Time) *Case {
 	return &Case{state: st, now: now, findings: []finding{{cause: whypb.Cause_CAUSE_NONE, text: "the managers have a leader"}}}
 }
 
-// involve adds a node to the parties if it is not already one.
+// involve adds a node to c.parties, unless it is already listed.
 func (c *Case) involve(nodeID string, r role) {
 	n, ok := c.state.Node(nodeID)
 	switch {

@@ -19,8 +19,8 @@ func (r Report) bounds() (least, most time.Duration) {
 }
 
 // aheadOf returns how far the node's clock is provably ahead of a reference clock, or a negative value
-// if it is behind. ref is the offset of the reference clock from the caller's. Because only the
-// provable offset counts, a slow response never looks like skew.
+// if it is behind. ref is the offset of the reference clock from the caller's clock. Because only the provable offset
+// counts, a slow response never looks like skew.
 func (r Report) aheadOf(ref time.Duration) time.Duration {
 	least, most := r.bounds()
 	return max(least-ref, min(0, most-ref))

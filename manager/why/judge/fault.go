@@ -67,7 +67,7 @@ func ownFindings(a *whypb.ExamineResponse) (found []*whypb.Finding) {
 	return found
 }
 
-// validFor is the time until a node's certificate expires, by its own clock.
+// validFor returns the time until a node's certificate expires, according to the node's own clock.
 func validFor(a *whypb.ExamineResponse) time.Duration {
 	return a.GetCertificateExpiresAt().AsTime().Sub(a.GetAnsweredAt().AsTime())
 }
@@ -107,8 +107,8 @@ func deepestFirst(a, b fault) int {
 	return cmp.Or(cmp.Compare(depth(a.cause), depth(b.cause)), cmp.Compare(len(b.peers), len(a.peers)))
 }
 
-// addFaults adds each cause as reported by the node that is its most likely source. It returns the
-// findings of those nodes, root cause first.
+// addFaults adds each cause to the chain. If several nodes report a cause, it shows the report of the node that is the
+// most likely source, and only names the other nodes. It returns the findings of the chosen nodes, root cause first.
 func (c *chain) addFaults(faults []fault) (findings []finding) {
 	slices.SortStableFunc(faults, deepestFirst)
 	for len(faults) > 0 {

@@ -12,7 +12,7 @@ import (
 const (
 	// maxLostRuns is the number of consecutive skipped, queued or replaced runs at which a job counts as broken.
 	maxLostRuns = 3
-	// maxCounted limits the work of counting scheduled times.
+	// maxCounted is the maximum number of scheduled times that are counted, to limit the work.
 	maxCounted = 1000
 )
 

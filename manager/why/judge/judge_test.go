@@ -41,8 +41,8 @@ func newScene(t *testing.T) *scene {
 	return s
 }
 
-// clock records a response from a node. The parameter ahead is the node's clock offset, and delay is
-// the transit time of the request.
+// clock records a response from a node. The "ahead" argument is the node's clock offset, and delay is the transit time
+// of the request.
 func (s *scene) clock(node string, ahead, delay time.Duration) {
 	at := timestamppb.New(s.Now.Add(ahead + delay))
 	s.Reports[node] = Report{Sent: s.Now, Received: s.Now.Add(delay), Answer: &whypb.ExamineResponse{

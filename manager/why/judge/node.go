@@ -90,8 +90,8 @@ func (c *Case) findingsOf(p party, e Evidence) []*whypb.Finding {
 	if report.Answer == nil && (p.role == subject || !lifecycle.Connected(p.node)) {
 		return []*whypb.Finding{report.Failure}
 	}
-	// For a connected node that is not the subject, a missing response is not a fault, because a node
-	// can run tasks without accepting calls.
+	// A missing response is not a fault if the node is connected and is not the node being diagnosed. A node can run
+	// tasks without accepting calls.
 	found := ownFindings(report.Answer)
 	if !lifecycle.Well(p.node) && !slices.ContainsFunc(found, func(f *whypb.Finding) bool { return disables(f.GetCause()) }) {
 		cause := whypb.Cause_CAUSE_NODE_UNWELL
@@ -106,7 +106,7 @@ func (c *Case) findingsOf(p party, e Evidence) []*whypb.Finding {
 	return slices.DeleteFunc(found, func(f *whypb.Finding) bool { return c.peerIsGone(f, e) || !c.concerns(p.role, f) })
 }
 
-// peerIsGone reports whether a finding only reflects that another node is lost.
+// peerIsGone reports whether a finding is merely a consequence of another node being lost.
 func (c *Case) peerIsGone(f *whypb.Finding, e Evidence) bool {
 	if f.GetPeerId() == "" {
 		return false

@@ -9,7 +9,8 @@ import (
 	"github.com/muster/muster/proto/rollout"
 )
 
-// insteadOfRollback returns the advice for a service that a plain rollback would not repair, or "" if it might.
+// insteadOfRollback returns the advice for a service that a plain rollback would not repair, or "" if a rollback might
+// repair it.
 func (c *Case) insteadOfRollback() string {
 	target, err := rollout.Earlier(c.service, 0)
 	switch {
@@ -23,8 +24,9 @@ func (c *Case) insteadOfRollback() string {
 	return ""
 }
 
-// failedAlike reports whether the followed task's slot was failing in the same way when an update replaced the
-// given spec version. It is false if the tasks of that version are no longer in the history.
+// failedAlike reports whether the followed task's slot was already failing in the same way under the given spec
+// version, at the time when an update replaced that version. It is false if the tasks of that version are no longer in
+// the history.
 func (c *Case) failedAlike(specVersion uint64) bool {
 	now := c.followed
 	if !lifecycle.EndedByItself(now.GetStatus().GetState()) || now.GetSpecVersion() == specVersion {

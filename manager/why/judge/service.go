@@ -64,8 +64,8 @@ func (c *Case) diagnoseTasks(slots []slot.Slot) (fates []taskDiagnosis) {
 		if wanted := s.Wanted(); len(wanted) > 0 {
 			t = wanted[0]
 		}
-		// Diagnose only one pending task per reason, up to maxListed. The scheduler reads the whole
-		// state to explain each task, and thousands may be pending.
+		// Diagnose only one pending task per reason, for up to maxListed reasons. The scheduler reads the whole state
+		// to explain each task, and thousands may be pending.
 		if why := t.GetStatus().GetErr(); t.GetStatus().GetState() == lifecycle.Pending {
 			if unplaced[why] || len(unplaced) == maxListed {
 				continue

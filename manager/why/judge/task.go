@@ -204,8 +204,8 @@ func memoryLimit(t *clusterpb.Task) string {
 	return "; it has no limit, so the node ran out of memory"
 }
 
-// culprit returns the index of the container that terminated or is blocking a task, or else the
-// index of the main container.
+// culprit returns the index of the container that caused a task to exit or is blocking the task. If there is no such
+// container, it returns the index of the main container.
 func culprit(t *clusterpb.Task) int {
 	all := t.GetStatus().GetContainers()
 	if i := slices.IndexFunc(all, func(s *clusterpb.ContainerStatus) bool { return s.GetErr() != "" }); i >= 0 {
@@ -237,7 +237,7 @@ func started(t *clusterpb.Task) bool {
 	return pod.StatusAt(t.GetStatus(), culprit(t)).GetStartedAt() != nil
 }
 
-// lifetime is how long the culprit's process ran, by its node's clock.
+// lifetime returns how long the culprit container's process ran, according to its node's clock.
 func lifetime(t *clusterpb.Task) time.Duration {
 	if !started(t) {
 		return 0

@@ -11,8 +11,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// volumeRemedies returns the commands that unblock the followed task if it is waiting for its data. If
-// the remedies for the given cause remove a node from the cluster, it also explains the effect on
+// volumeRemedies returns the commands that unblock the followed task if the task is waiting for a volume's data. If the
+// remedies for the given cause remove a node from the cluster, volumeRemedies also explains how that removal affects
 // volumes.
 func (c *Case) volumeRemedies(cause whypb.Cause) (lines []string) {
 	var names []string

@@ -20,7 +20,7 @@ import (
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
 
-// proxy passes a request to the builder. A client that disconnects ends the tunnel, which cancels its build.
+// proxy passes a request to the builder. If the client disconnects, the tunnel is closed and the build is canceled.
 func (h handlers) proxy(ctx context.Context, c *rest.Call) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -31,7 +31,7 @@ func (h handlers) proxy(ctx context.Context, c *rest.Call) error {
 	return t.broken
 }
 
-// tunnel sends one HTTP request over a ConnectBuilder stream. The request's context ends the stream.
+// tunnel sends one HTTP request over a ConnectBuilder stream. The stream is closed when the request's context is done.
 type tunnel struct {
 	builds standalonepb.BuildServiceClient
 	body   io.Reader

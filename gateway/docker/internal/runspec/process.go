@@ -116,13 +116,15 @@ func convertLog(c *converter, isDefault bool) {
 		delete(c.HostConfig.LogConfig.Config, key)
 	}
 	if log.GetOptions()["mode"] == string(container.LogModeBlocking) {
-		// Docker's default mode guarantees that no line is dropped. muster always does, by buffering lines on disk.
+		// Docker's default mode guarantees that no line is dropped. muster always gives that guarantee, because it
+		// buffers lines on disk.
 		delete(log.GetOptions(), "mode")
 	}
 	_, err := logdriver.Parse(log)
 	c.check(err)
 	if isDefault && log.GetOptions()["compress"] == "" {
-		// json-file would copy the log for collectors, which doubles the writes and cannot keep up with heavy output.
+		// Default to the local driver. json-file would write a second copy of the log for collectors. That doubles the
+		// writes, and the copy cannot keep up with heavy output.
 		log.Name = logdriver.Local
 	}
 }

@@ -17,7 +17,7 @@ import (
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
 
-// convert converts a body with these fields and an image.
+// convert converts a request body that consists of the given fields and an image.
 func convert(fields string) (*standalonepb.Spec, []string, error) {
 	var r Request
 	if err := rest.Unmarshal([]byte(`{"Image":"busybox",`+fields+`}`), &r); err != nil {

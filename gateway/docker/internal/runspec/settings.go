@@ -92,7 +92,7 @@ func envName(entry string) string {
 	return name
 }
 
-// union returns a new map with the entries of both maps. Those of the second map win.
+// union returns a new map with the entries of both maps. If both have a key, the second map's value wins.
 func union[K comparable, V any](base, over map[K]V) map[K]V {
 	all := maps.Collect(maps.All(base))
 	maps.Copy(all, over)

@@ -31,7 +31,8 @@ func (p *planner) planFile(want *clusterpb.DeclaredFile) (err error) {
 		base, _ := fileIn(p.before, p.base, k)
 		next = reconcile(p, o, cmp.Or(base, live), live, want)
 		if !bytes.Equal(next.GetContent(), want.GetContent()) && !bytes.Equal(base.GetContent(), want.GetContent()) {
-			// The declared content would not be stored, so the stack revision could not refer to it.
+			// Keeping the manual change means that the newly declared content is never stored, so the stack revision
+			// could not refer to that content.
 			return fmt.Errorf("%s was changed manually and differently in the declaration: declare its current content, or use --on-drift overwrite: %w",
 				k, errdefs.ErrFailedPrecondition)
 		}
@@ -53,8 +54,8 @@ func (p *planner) planFile(want *clusterpb.DeclaredFile) (err error) {
 		f, _ = p.trial.File(put.GetId())
 	}
 	revision := state.ResolveFile(f)
-	// The manual change was kept. Record the previously declared revision, so that the next deploy
-	// detects the drift again.
+	// The manual change was kept. Record the previously declared revision of the secret or config, so that the next
+	// deploy detects the drift again.
 	if !bytes.Equal(next.GetContent(), want.GetContent()) {
 		revision = revisionIn(p.base, want.GetSpec())
 	}

@@ -56,8 +56,8 @@ func samePins(a, b []*clusterpb.ResolvedImage) bool {
 	return slices.EqualFunc(a, b, func(x, y *clusterpb.ResolvedImage) bool { return x.GetPinned() == y.GetPinned() })
 }
 
-// CacheImages wraps images so that each name and login is looked up once. Services that share a tag
-// then get the same digest, and replanning a request queries no registry.
+// CacheImages wraps images so that each combination of image name and login is looked up once. Services that share a
+// tag then get the same digest, and replanning a request queries no registry.
 func CacheImages(images service.Images) service.Images {
 	return &imageCache{images: images, results: make(map[imageQuery]*imageResult)}
 }

@@ -52,7 +52,7 @@ func (k key) ref(o object) *clusterpb.ObjectRef {
 
 // wrap prefixes a validation error with the object that it refers to.
 func (k key) wrap(err error) error {
-	// An empty or unprintable name gets no prefix, because the error is then about the name itself.
+	// Add no prefix if the name is empty or unprintable, because the error is then about the name itself.
 	printable := k.name != "" && text.Quote(k.name) == `"`+k.name+`"`
 	if err == nil || !printable || strings.HasPrefix(err.Error(), k.String()) {
 		return err

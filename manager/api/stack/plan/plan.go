@@ -28,7 +28,7 @@ const maxChange = state.MaxCommand - 4<<10
 type Plan struct {
 	// Change is nil when there is nothing to write.
 	Change *raftpb.Change
-	// Report describes the effects of the change, except those on slots and rollouts.
+	// Report describes the effects of the change, except for its effects on slots and rollouts.
 	Report *controlpb.StackPlan
 	// After is the state after the change is applied.
 	After *state.State

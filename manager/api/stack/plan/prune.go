@@ -36,8 +36,8 @@ func (p *planner) prune(k key, live object, asked bool, user string) (stays bool
 	return true
 }
 
-// isExternal reports whether a declared service references an undeclared network, secret or config.
-// An exported stack references its secrets this way.
+// isExternal reports whether the given undeclared network, secret or config is referenced by a declared service. An
+// exported stack references its secrets this way.
 func (p *planner) isExternal(k key, live object) bool {
 	users := p.trial.ServicesWith(live.GetId())
 	if k.kind == stack.Network {
@@ -60,8 +60,8 @@ func (p *planner) pruneServices() {
 	}
 }
 
-// warnOfSecondWriter warns about a service that was probably renamed without a prune: it keeps
-// running, and a service written by this deploy uses the same storage.
+// warnOfSecondWriter warns if an orphaned service uses the same storage as a service that this deploy writes. The
+// service was probably renamed without a prune, so it keeps running under its old name.
 func (p *planner) warnOfSecondWriter(orphan *clusterpb.ServiceSpec) {
 	for _, storage := range spec.SingleWriterStorage(orphan) {
 		for _, put := range p.change.GetServices() {
@@ -73,7 +73,8 @@ func (p *planner) warnOfSecondWriter(orphan *clusterpb.ServiceSpec) {
 	}
 }
 
-// pruneResources requires that the trial state already contains the planned services.
+// pruneResources prunes the undeclared networks, secrets, configs and volumes. The trial state must already contain the
+// planned services.
 func (p *planner) pruneResources() {
 	// Retired objects stay retired unless they are declared again. Deploying a stack that is being
 	// removed cancels that removal, so its volumes are no longer retired.
@@ -95,8 +96,8 @@ func (p *planner) pruneResources() {
 	p.pruneVolumes()
 }
 
-// pruneVolumes never removes a volume. A volume that has become external leaves the stack, so that
-// a later stack removal does not delete it.
+// pruneVolumes never removes a volume. A volume that has become external is no longer a member of the stack, so that a
+// later stack removal does not delete it.
 func (p *planner) pruneVolumes() {
 	external := p.externalVolumes()
 	for _, v := range p.members.volumes {
@@ -141,7 +142,7 @@ func (p *planner) externalVolumes() map[string]bool {
 
 // pruneFile prunes an undeclared secret or config. The stack may never have declared or used the
 // object, for example a secret created for an upcoming rotation. No revision could restore such an
-// object, so only a deploy with prune removes it. A rollback or prune_files keeps it.
+// object, so only a deploy with prune removes it. A rollback keeps it, and so does a deploy with only prune_files.
 func (p *planner) pruneFile(f *clusterpb.File) {
 	known, user := revisionIn(p.base, f.GetSpec()).GetFileId() == f.GetId(), fileUser(p.trial, f, nil)
 	asked := p.request.GetPrune() && (known || p.restored == nil) || p.request.GetPruneFiles() && known

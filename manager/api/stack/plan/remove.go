@@ -14,8 +14,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Remove returns the change that removes a stack, including its volumes if requested. Objects that
-// are in use outside the stack stay, with a warning.
+// Remove returns the change that removes a stack, including its volumes if requested. Objects that are in use outside
+// the stack are kept, and each produces a warning.
 func Remove(st *state.State, name string, volumes bool) (change *raftpb.ChangeStack, warnings []string, err error) {
 	record, _ := state.Stack(st, name)
 	members := MembersOf(st, name)
@@ -56,8 +56,8 @@ func Remove(st *state.State, name string, volumes bool) (change *raftpb.ChangeSt
 	return change, warnings, nil
 }
 
-// dataWarnings lists the volumes with data that a removal deletes or leaves behind, with their
-// services and nodes.
+// dataWarnings lists the volumes whose data a removal deletes or leaves behind. It names the services and nodes of each
+// volume.
 func dataWarnings(st *state.State, volumes []*clusterpb.Volume, change *raftpb.ChangeStack) (warnings []string) {
 	users := st.VolumeUsers()
 	for _, v := range volumes {

@@ -113,8 +113,8 @@ func alignFileModes(s, live *clusterpb.ServiceSpec) {
 	}
 }
 
-// serviceIn returns a service as it would be without manual changes since the revision: the
-// declaration, except for the fields that the cluster rolled back.
+// serviceIn returns a service as it would be if nobody had changed it manually since revision r. That is the revision's
+// declaration, except that any fields that the cluster rolled back have their restored values.
 func serviceIn(r *clusterpb.StackRevision, svc *clusterpb.Service) *clusterpb.DeclaredService {
 	declared := find(r.GetObjects().GetServices(), serviceKey, serviceKey(svc.GetSpec()))
 	if declared == nil {
@@ -184,8 +184,8 @@ func (p *planner) putService(s *nextService) {
 	}
 }
 
-// reportService lists a service that the dry run created or changed. The service may be outside the stack
-// if it uses one of the stack's secrets or configs. The service is validated again against the new state.
+// reportService lists a service that the dry run created or changed. This can also be a service outside the stack that
+// uses one of the stack's secrets or configs. The service is validated again against the new state.
 func (p *planner) reportService(old, svc *clusterpb.Service) error {
 	k := serviceKey(svc.GetSpec())
 	o := p.objects[k]
@@ -206,8 +206,8 @@ func (p *planner) reportService(old, svc *clusterpb.Service) error {
 	return service.Settle(p.trial, svc, proto.CloneOf(svc.GetSpec()))
 }
 
-// serviceChanges returns the changed fields, and the images, secrets and configs whose content
-// changes under the same name.
+// serviceChanges returns the changed fields. It also lists each image, secret and config that keeps its name but gets
+// new content.
 func serviceChanges(old, svc *clusterpb.Service) []*controlpb.FieldChange {
 	changes := fields.Diff(declareService(old), declareService(svc))
 	for _, is := range svc.GetImages() {

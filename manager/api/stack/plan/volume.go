@@ -50,8 +50,8 @@ func (p *planner) planVolume(want *clusterpb.DeclaredVolume) error {
 	return nil
 }
 
-// mutableFields returns the mutable fields of volume v. An undeclared availability is left to the
-// operator.
+// mutableFields returns the mutable fields of volume v. If the declaration omits the availability, the volume keeps its
+// current availability.
 func mutableFields(d *clusterpb.DeclaredVolume, v *clusterpb.Volume) *clusterpb.DeclaredVolume {
 	return &clusterpb.DeclaredVolume{
 		Spec:   &clusterpb.VolumeSpec{Labels: d.GetSpec().GetLabels()},

@@ -86,9 +86,9 @@ var limitRows = map[string]string{
 	"Line searched by `logs --grep`":         "size(worker/tasklog.maxGrepLine), then split and marked `[...]`",
 	"Pattern of `logs --grep`":               "size(proto/loggrep.maxPattern)",
 
-	"Users":                                    "count(raftstore/state.maxUsers)",
-	"Roles per user":                           "count(proto/access.maxGrants)",
-	"Revoked token IDs for the audit log":      "count(proto/access.maxRevoked) per user",
+	"Users":          "count(raftstore/state.maxUsers)",
+	"Roles per user": "count(proto/access.maxGrants)",
+	"Revoked token IDs kept for the audit log": "count(proto/access.maxRevoked) per user",
 	"Credentials per user":                     "count(proto/access.maxCredentials)",
 	"Token or user certificate lifetime":       "duration(proto/access.maxTTL)",
 	"OpenID Connect logins per user":           "count(proto/oidc.maxLogins), each for duration(proto/oidc.maxTTL)",
@@ -104,7 +104,7 @@ var limitRows = map[string]string{
 	"Engine API connections per listener":      "count(gateway/docker.maxConnections) total, count(gateway/docker.maxConnectionsPerAddr) per address",
 	"Dashboard sessions":                       "count(gateway/dashboard/session.limit) total, count(gateway/dashboard/session.maxSessionsPerUser) per user",
 	"Dashboard session lifetime":               "duration(gateway/dashboard/session.Lifetime), duration(gateway/dashboard/session.IdleTimeout) if idle",
-	"Live dashboard pages and shells per role": "count(gateway/dashboard.maxRequests)",
+	"Live dashboard pages and shells per user session or link role": "count(gateway/dashboard.maxRequests)",
 }
 
 var (

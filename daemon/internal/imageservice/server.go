@@ -15,7 +15,9 @@ import (
 
 	"github.com/muster/muster/internal/chunk"
 	"github.com/muster/muster/manager/resolver"
+	"github.com/muster/muster/proto/call"
 	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/image"
 	"github.com/muster/muster/proto/page"
 	"github.com/muster/muster/worker/images"
 )
@@ -88,6 +90,9 @@ func (s *Server) PullImage(r *controlpb.PullImageRequest, stream controlpb.Image
 		return stream.Send(&controlpb.PullImageResponse{Progress: p})
 	})
 	pulled, err := images.PullPlatform(stream.Context(), s.Store, r.GetImage(), r.GetPlatform(), r.GetRegistryAuth(), p.report)
+	if errors.As(err, new(*image.Refusal)) {
+		err = call.WithSubject(err, call.ReasonImageUnresolved, r.GetImage())
+	}
 	return p.end(err, pulled)
 }
 

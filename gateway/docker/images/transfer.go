@@ -7,14 +7,17 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
 	"strings"
 
+	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/jsonstream"
 
 	"github.com/muster/muster/client"
 	"github.com/muster/muster/convert/human"
 	"github.com/muster/muster/gateway/docker/rest"
 	"github.com/muster/muster/internal/chunk"
+	"github.com/muster/muster/proto/call"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/image"
 )
@@ -41,9 +44,25 @@ func (a api) create(ctx context.Context, c *rest.Call) error {
 		}
 	}
 	if err != nil {
-		return err
+		return pullError(err, ref.Familiar())
 	}
 	return c.Progress(jsonstream.Message{Status: "Status: " + outcome + " for " + ref.Familiar()})
+}
+
+// pullError returns a 404 for an image that the registry lacks or hides, with a message that Docker's clients match
+// on. Docker Hub responds in the same way for an unknown repository and for a private one.
+func pullError(err error, name string) error {
+	if call.ReasonOf(err) != call.ReasonImageUnresolved {
+		return err
+	}
+	switch cause := rest.ErrorOf(err).Message; {
+	case errdefs.IsNotFound(err):
+		return rest.Errorf(http.StatusNotFound, "No such image: %s: %s", name, cause)
+	case errdefs.IsPermissionDenied(err):
+		return rest.Errorf(http.StatusNotFound, "pull access denied for %s, repository does not exist or may require 'docker login': %s", name, cause)
+	default:
+		return err
+	}
 }
 
 // pull pulls one tag or digest, and reports whether the image is new to the node.
@@ -143,7 +162,7 @@ func (a api) load(ctx context.Context, c *rest.Call) error {
 	if err != nil {
 		return err
 	}
-	return relay(c, progress, func(p *controlpb.ImageProgress) (messages []jsonstream.Message) {
+	err = relay(c, progress, func(p *controlpb.ImageProgress) (messages []jsonstream.Message) {
 		for _, i := range p.GetImages() {
 			messages = append(messages, jsonstream.Message{Stream: human.LoadedImage(i) + "\n"})
 		}
@@ -152,6 +171,10 @@ func (a api) load(ctx context.Context, c *rest.Call) error {
 		}
 		return messages
 	})
+	if errdefs.IsInvalidArgument(err) {
+		c.StartProgress() // Docker reports an invalid archive in the stream, and docker-py raises ImageLoadError only for that
+	}
+	return err
 }
 
 func (a api) save(ctx context.Context, c *rest.Call) error {

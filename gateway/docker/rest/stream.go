@@ -58,7 +58,10 @@ func (c *Call) JSONStream() *json.Encoder { return newEncoder(c.Stream(jsonType)
 
 // Progress sends one message of a pull, push or load. The first message starts the response. Before
 // that, a handler's error determines the status; afterwards, the error is sent as the last message.
-func (c *Call) Progress(m jsonstream.Message) error {
+func (c *Call) Progress(m jsonstream.Message) error { return c.StartProgress().Encode(m) }
+
+// StartProgress starts the response of [Call.Progress] without a message, unless it has already started.
+func (c *Call) StartProgress() *json.Encoder {
 	encoder := newEncoder(flushWriter{c.w, http.NewResponseController(c.w)})
 	if c.finish == nil {
 		c.Stream(jsonType)
@@ -70,7 +73,7 @@ func (c *Call) Progress(m jsonstream.Message) error {
 			}
 		}
 	}
-	return encoder.Encode(m)
+	return encoder
 }
 
 // Output responds 200 immediately with process output, as used by logs: framed, or raw for a

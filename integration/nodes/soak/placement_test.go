@@ -16,8 +16,8 @@ func preempt(s *soak, n *nodes.Node) {
 		by.MustMuster("service", "create", "-q", "--name", name, "--priority", strconv.Itoa(priority), "--constraint", "node.hostname=="+n.Name,
 			"--publish", "mode=host,published=8222,target=80", "--update-monitor", "0s", "--stop-grace-period", "1s", "busybox:latest", "httpd", "-f", "-p", "80")
 	}
-	if reportTimeout := by.MustMuster("service", "ps", "--no-trunc", "modest"); strings.Count(reportTimeout, "preempted by urgent") != 1 {
-		s.t.Errorf("want one task preempted:\n%s", reportTimeout)
+	if tasks := by.MustMuster("service", "ps", "--no-trunc", "modest"); strings.Count(tasks, "preempted by urgent") != 1 {
+		s.t.Errorf("want one task preempted:\n%s", tasks)
 	}
 	by.MustMuster("service", "rm", "urgent")
 	s.Eventually("the preempted service to run again", recoveryTimeout, func() error {

@@ -164,5 +164,5 @@ func layer(work, what string, members []entry) (v1.Layer, error) {
 	if err := writeTar(path, members); err != nil {
 		return nil, fmt.Errorf("layer of %s: %w", what, err)
 	}
-	return tarball.LayerFromFile(path, tarball.WithCompressionLevel(gzip.BestSpeed))
+	return tarball.LayerFromFile(path, tarball.WithCompressionLevel(gzip.BestSpeed), tarball.WithCompressedCaching)
 }

@@ -180,7 +180,7 @@ static:
 # Tests with very large inputs, or with hours on the fake clock, take ten times as long with the race detector. Their
 # smaller neighbors cover the same code. Seeded tests run on one seed with the race detector, and on several without it.
 LARGE := RolloutOfTheMostSlots|ListManyTasks|FollowManyTasks|OddImages|LoadWhatToolsWrite|LogIsBoundedInBytes|KeysHaveTheirEffect|ProjectsRoundTrip
-LONG := CertificatesAreRenewed|BlueGreen|BlueGreenThatFails|FailedUpdatePauses|ResumeAfterALongPause
+LONG := CertificatesAreRenewed|CertificatesAreRenewedByAnyManager|TaskLeavesMeshBeforeStopSignal|BlueGreen|BlueGreenThatFails|FailedUpdatePauses|ResumeAfterALongPause
 SEEDED := Model|AcknowledgedWritesAreKept|EveryRestartCounts|[A-Za-z]+SurvivesKillingTheLeader
 BULK := Test($(LARGE)|$(LONG)|$(SEEDED))
 
@@ -208,12 +208,11 @@ race-cluster:
 
 # This includes the tests of single packages against the kernel or containerd. They skip themselves without root.
 race-packages: $(RUNTIME)
-	$(WITH_RACE) -p $$(($$(nproc) + 1)) $$(tools/packages concurrent)
+	$(WITH_RACE) -p $$(($$(nproc) + 1)) $$(tools/race-packages)
 
 .PHONY: bulk
-bulk: $(RUNTIME) ## Run the largest and the seeded unit tests, and those without concurrency, without the race detector.
-	go test -vet=off -ldflags '-s -w' -shuffle=on -timeout 20m -skip '^$(BULK)$$' $$(tools/packages sequential)
-	go test -vet=off -count=1 -timeout 20m -run '^$(BULK)$$' \
+bulk: $(RUNTIME) ## Run the largest and the seeded unit tests without the race detector.
+	go test -vet=off -ldflags '-s -w' -count=1 -timeout 20m -run '^$(BULK)$$' \
 		$$(grep -rlE --include='*_test.go' '^func $(BULK)\(' . | xargs dirname | sort -u)
 
 # One package and three scenarios at a time: real nodes share one host, and a starved node looks like a failed one.

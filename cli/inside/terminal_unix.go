@@ -10,7 +10,7 @@ import (
 	"github.com/muster/muster/cli/command"
 )
 
-// proxiedSignals maps the signals that a session forwards to their numbers on Linux.
+// proxiedSignals lists the signals that a session forwards. The values are their Linux signal numbers.
 var proxiedSignals = map[os.Signal]int{syscall.SIGINT: 2, syscall.SIGQUIT: 3, syscall.SIGUSR1: 10, syscall.SIGUSR2: 12, syscall.SIGTERM: 15}
 
 // notifyResize sends to c when the terminal's size changes, until stop is called.

@@ -22,7 +22,7 @@ func TestWaitDoesNotPropagateDeadline(t *testing.T) {
 		t.Fatalf("error = %v, want the error of the call", err)
 	}
 	if services.hasDeadline {
-		t.Error("the call carries the deadline of the wait")
+		t.Error("Wait propagated its deadline to the RPC")
 	}
 }
 

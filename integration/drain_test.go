@@ -59,7 +59,7 @@ func (s *signals) signalled(_ *cluster.Node, t *clusterpb.Task) {
 	for _, a := range network.Addresses(t.GetAttachments()) {
 		for _, n := range s.c.Nodes {
 			if addr := netip.MustParseAddr(a); s.c.Up(n) && (n.Kernel.LeadsTo(addr) || n.Names.LeadsTo(addr)) {
-				s.early = append(s.early, fmt.Sprintf("%s was signalled while the mesh of %s led to it", cluster.Line(t), n.Name))
+				s.early = append(s.early, fmt.Sprintf("%s was signaled while the mesh or DNS on %s still routed to it", cluster.Line(t), n.Name))
 			}
 		}
 	}

@@ -78,9 +78,9 @@ func podOrderViolation(t *clusterpb.Task) string {
 	case proxy.GetState() == pod.Stopped && proxy.GetFinishedAt().AsTime().Before(main.GetFinishedAt().AsTime()):
 		return "the sidecar was stopped before the main container"
 	case lifecycle.Serving(t) && (main.GetState() != pod.Running || proxy.GetState() != pod.Running):
-		return "it serves although a container does not run"
+		return "the task is serving although a container is not running"
 	case t.GetStatus().GetState() == lifecycle.Complete && !pod.Ended(proxy):
-		return "it is complete although the sidecar runs"
+		return "the task is complete although the sidecar has not stopped"
 	}
 	return ""
 }

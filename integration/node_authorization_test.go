@@ -42,7 +42,7 @@ func TestCertificateAloneDoesNotAuthorizeNode(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, m := range c.Managers() {
-			for who, as := range map[string]*mtls.Credentials{"a node that is none": ghost, "a worker that was a manager": former} {
+			for who, as := range map[string]*mtls.Credentials{"an unknown node": ghost, "a worker that was a manager": former} {
 				conn, err := w1.Connect(m, as)
 				if err != nil {
 					t.Fatal(err)

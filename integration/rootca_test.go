@@ -135,7 +135,7 @@ func TestRootRotationUnderFaults(t *testing.T) {
 			c.T().Fatal(out)
 		}
 		for _, n := range append(c.Managers(), w1, i1) {
-			c.Eventually(n.Name+" to trust the last root alone", func() bool { return bytes.Equal(identityOf(c, n).RootPEM, last) })
+			c.Eventually(n.Name+" to trust only the latest root", func() bool { return bytes.Equal(identityOf(c, n).RootPEM, last) })
 		}
 		if i2.DialRaft(ctx, m, abandoned) {
 			t.Error("the abandoned root is still accepted")

@@ -49,7 +49,7 @@ func TestReport(t *testing.T) {
 		"informative kind is kept":           {fmt.Errorf("service web: %w", errdefs.ErrNotFound), "muster: service web: not found\n"},
 		"redundant not found is dropped":     {fmt.Errorf("no service %q: %w", "a b", errdefs.ErrNotFound), "muster: no service \"a b\"\n"},
 		"redundant not found after a prefix": {fmt.Errorf("logs: no service or task named web: %w", errdefs.ErrNotFound), "muster: logs: no service or task named web\n"},
-		"unrelated no keeps not found":       {fmt.Errorf("no use: service web: %w", errdefs.ErrNotFound), "muster: no use: service web: not found\n"},
+		"not found is kept after other text": {fmt.Errorf("no use: service web: %w", errdefs.ErrNotFound), "muster: no use: service web: not found\n"},
 		"conflict":                           {fmt.Errorf("web has changed; look at it again: %w", errdefs.ErrConflict), "muster: web has changed; look at it again\n"},
 		"resource exhausted":                 {fmt.Errorf("no host port is free: %w", errdefs.ErrResourceExhausted), "muster: no host port is free\n"},
 		"wrapped cancellation":               {fmt.Errorf("list nodes: %w", context.Canceled), "muster: list nodes: interrupted\n"},

@@ -29,7 +29,7 @@ func TestFollowEndsIfTasksCannotStart(t *testing.T) {
 		"other nodes may succeed":  {tasks: rejected + " 1:pending@1", nodes: "abcd"},
 		"all nodes have failed":    {tasks: rejected + " 1:pending@1", nodes: "abab", want: true},
 		"failures before the wait": {before: rejected + " 1:pending@1", tasks: rejected + " 1:preparing@1"},
-		"and one more during it":   {before: rejected + " 1:pending@1", tasks: rejected + " 1:rejected@1. 1:pending@1", want: true},
+		"new failure in the wait":  {before: rejected + " 1:pending@1", tasks: rejected + " 1:rejected@1. 1:pending@1", want: true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			svc, tasks := servicetest.Service(1, 1, none), servicetest.ParseTasks(t, tt.tasks+" 2:pending@1")

@@ -171,7 +171,7 @@ func TestFilters(t *testing.T) {
 		t.Error("values of one key are not ORed")
 	}
 	if f.Match("name", "apple") || !f.Match("name", "a") {
-		t.Error("Match took a prefix")
+		t.Error("Match accepted a prefix, or rejected an exact value")
 	}
 	if !f.Match("other", "x") {
 		t.Error("an unused filter key excluded a value")

@@ -119,15 +119,15 @@ func TestCreateChoosesNodeOrCluster(t *testing.T) {
 		"bridge on a manager":       {&daemon{}, NewNetwork{Spec: bridge}, "cluster", false},
 		"scope local":               {&daemon{}, NewNetwork{Spec: bridge, Scope: docker.ScopeLocal}, "node", false},
 		"name with a dot":           {&daemon{}, NewNetwork{Spec: localNetwork("a.b").GetSpec()}, "cluster", false},
-		"name only for a bridge":    {&daemon{}, NewNetwork{Spec: localNetwork("a_").GetSpec()}, "node", false},
+		"name valid only locally":   {&daemon{}, NewNetwork{Spec: localNetwork("a_").GetSpec()}, "node", false},
 		"older state format":        {&daemon{errCluster: errdefs.ErrFailedPrecondition}, NewNetwork{Spec: localNetwork("a.b").GetSpec()}, "node", false},
 		"no cluster":                {&daemon{errCluster: call.ErrNoCluster()}, NewNetwork{Spec: bridge}, "node", false},
 		"overlay without a cluster": {&daemon{errCluster: call.ErrNoCluster()}, NewNetwork{Spec: overlay, Scope: docker.ScopeSwarm}, "", true},
 		"bridge without a leader":   {&daemon{errCluster: call.ErrNoLeader()}, NewNetwork{Spec: bridge}, "node", false},
 		"default without a leader":  {&daemon{errCluster: call.ErrNoLeader()}, NewNetwork{Spec: overlay}, "", true},
 		"not an admin":              {&daemon{errNode: errdefs.ErrPermissionDenied}, NewNetwork{Spec: bridge, Scope: docker.ScopeLocal}, "cluster", false},
-		"name in the cluster":       {&daemon{network: localNetwork("n")}, NewNetwork{Spec: bridge, Scope: docker.ScopeLocal}, "cluster", true},
-		"name on the node":          {&daemon{bridge: &standalonepb.Bridge{Spec: bridgeSpec(bridge)}}, NewNetwork{Spec: overlay}, "node", true},
+		"name taken in the cluster": {&daemon{network: localNetwork("n")}, NewNetwork{Spec: bridge, Scope: docker.ScopeLocal}, "cluster", true},
+		"name taken on the node":    {&daemon{bridge: &standalonepb.Bridge{Spec: bridgeSpec(bridge)}}, NewNetwork{Spec: overlay}, "node", true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := tt.daemon.networks().Create(t.Context(), tt.request)

@@ -121,7 +121,7 @@ func TestFormsOfLogin(t *testing.T) {
 		"helper under the address of Docker Hub": {config: `{"credHelpers": {"https://index.docker.io/v1/": "test"}}`, want: hub},
 		"helper under the name of Docker Hub":    {config: `{"credHelpers": {"docker.io": "test"}}`, want: hub},
 		"login under the name of Docker Hub":     {config: auths("docker.io", "ann:pw"), want: ann},
-		"variable before the helper":             {`{"credsStore": "test"}`, auths(credential.HubAddress, "ann:pw"), ann},
+		"variable overrides helper":              {`{"credsStore": "test"}`, auths(credential.HubAddress, "ann:pw"), ann},
 		"variable for another registry":          {`{"credsStore": "test"}`, auths("other.example.com", "ann:pw"), hub},
 		"UTF-16":                                 {config: textfiletest.Forms(auths(credential.HubAddress, "ann:pw"))["UTF-16LE"], want: ann},
 		"login without a password":               {config: auths("docker.io", "ann"), want: credential.Login{Username: "ann", ServerAddress: "docker.io"}},
@@ -170,7 +170,7 @@ func TestHelperChildDoesNotBlock(t *testing.T) {
 		t.Errorf("For = %q, %v", got, err)
 	}
 	if _, err := os.Stat(filepath.Join(bin, "done")); err == nil {
-		t.Error("the helper's child was waited for")
+		t.Error("For waited for the credential helper's child process")
 	}
 }
 

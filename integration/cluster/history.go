@@ -152,7 +152,7 @@ func (c *checker) next(now *state.State) (problems []string) {
 		}
 		key := fmt.Sprintf("%s.%d", t.GetServiceId(), t.GetSlot())
 		if other, taken := slots[key]; taken {
-			problems = append(problems, fmt.Sprintf("tasks %s and %s are both to run in slot %d of %s", other, t.GetId(), t.GetSlot(), t.GetServiceName()))
+			problems = append(problems, fmt.Sprintf("tasks %s and %s both occupy slot %d of %s", other, t.GetId(), t.GetSlot(), t.GetServiceName()))
 		}
 		slots[key] = t.GetId()
 	}
@@ -222,10 +222,10 @@ func portConflicts(s *state.State) (problems []string) {
 func backwardTransitions(old, t *clusterpb.Task) (problems []string) {
 	from, to := old.GetStatus().GetState(), t.GetStatus().GetState()
 	if to < from || lifecycle.Ended(from) && to != from {
-		problems = append(problems, fmt.Sprintf("task %s was %s and became %s", t.GetId(), lifecycle.Name(from), lifecycle.Name(to)))
+		problems = append(problems, fmt.Sprintf("task %s made an invalid transition from %s to %s", t.GetId(), lifecycle.Name(from), lifecycle.Name(to)))
 	}
 	if t.GetDesired() < old.GetDesired() {
-		problems = append(problems, fmt.Sprintf("task %s should have been %s and then %s", t.GetId(), lifecycle.Name(old.GetDesired()), lifecycle.Name(t.GetDesired())))
+		problems = append(problems, fmt.Sprintf("the desired state of task %s went backward from %s to %s", t.GetId(), lifecycle.Name(old.GetDesired()), lifecycle.Name(t.GetDesired())))
 	}
 	if old.GetNodeId() != "" && t.GetNodeId() != old.GetNodeId() {
 		problems = append(problems, fmt.Sprintf("task %s moved from %s to %q", t.GetId(), old.GetNodeId(), t.GetNodeId()))

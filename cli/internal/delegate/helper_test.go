@@ -69,7 +69,7 @@ func TestPrivateSocketIsRemoved(t *testing.T) {
 		t.Fatalf("the helper saw %+v, want a socket in a private directory", r)
 	}
 	if _, err := os.Stat(words[len(words)-1]); !os.IsNotExist(err) {
-		t.Errorf("the directory is left: %v", err)
+		t.Errorf("the socket directory was not removed: %v", err)
 	}
 }
 

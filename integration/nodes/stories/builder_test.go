@@ -60,7 +60,7 @@ func TestBuilder(t *testing.T) {
 		expectNoFileContains(t, manager.Dir, "only-in-the-client")
 		root.expect(t, "FROM busybox\nRUN --security=insecure true", "muster build --allow security.insecure .", "security.insecure is not allowed.*exit 1")
 	})
-	t.Run("errors have their line", func(t *testing.T) {
+	t.Run("errors show the line", func(t *testing.T) {
 		root.expect(t, "FROM busybox\nRUNN true", "muster build .; docker build .", "Dockerfile:2.*parse error on line 2: unknown instruction.*exit 1")
 		root.expect(t, "FROM busybox\nRUN exit 7", "docker build .", "Dockerfile:2.*'/bin/sh -c exit 7' returned a non-zero code: 7\nexit 7")
 	})

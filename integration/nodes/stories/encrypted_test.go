@@ -34,7 +34,7 @@ func TestEncryptedNetworkOnRealNodes(t *testing.T) {
 		return "http://" + net.JoinHostPort(addr, "80") + "/whoami"
 	}
 	var task *nodes.Namespace // a task in the network "safe", on the first node
-	c.Eventually("a task of the first node to reach the service of its network", fleet.Converge, func() error {
+	c.Eventually("a task on the first node to reach the service in its network", fleet.Converge, func() error {
 		for _, pid := range c.PIDs("nginx: master")[first.Name] {
 			ns := nodes.NamespaceOf(pid)
 			if _, err := fleet.Ask(ns, url("safe"), 1); err == nil {

@@ -18,7 +18,7 @@ func TestNodeObjectsSurviveMembership(t *testing.T) {
 			prints 'Total reclaimed space: 0B' docker -H $WORKER volume prune --all --force
 			fails 'not a swarm manager' docker network create -d overlay wide
 			fails 'o such object' docker inspect nothing`},
-		{"the managers respect a container", `
+		{"a container's volume is kept", `
 			muster swarm init --advertise-addr $MANAGER_ADDR
 			docker -H $WORKER swarm join --token $(muster swarm join-token -q worker) $MANAGER_ADDR:2377
 			eventually prints 'data node2' muster volume ls --format '{{.Name}} {{.Nodes}}'

@@ -84,7 +84,7 @@ func TestThreeTiers(t *testing.T) {
 			t.Errorf("%s: %q (%v)", what, out, errors.Join(err, ctx.Err()))
 		}
 	}
-	refused("the web server knows the database by name", "busybox", "nslookup", "db", "127.0.0.11")
+	refused("the web server can resolve db", "busybox", "nslookup", "db", "127.0.0.11")
 	for name, port := range map[string]string{"cache": "6379", "postgres": "5432"} {
 		for _, address := range addresses(c, name) {
 			refused("the web server reaches "+name, "busybox", "nc", "-w", "3", address, port)

@@ -43,7 +43,7 @@ func TestUnhealthyNodeGetsNoNewTasks(t *testing.T) {
 		says       string
 	}{
 		{
-			"another's tunnel has its number",
+			"another tunnel uses the VNI",
 			func() error {
 				// The daemon recreates its device within milliseconds, so retry until we win the race.
 				return run("until ip link add other type vxlan id 4097 dstport 4789 2>/dev/null; do ip link del mu0 2>/dev/null || true; done")
@@ -52,7 +52,7 @@ func TestUnhealthyNodeGetsNoNewTasks(t *testing.T) {
 			"data plane: add device mu0",
 		},
 		{
-			"containerd stands still",
+			"containerd hangs",
 			func() error { return signal(unix.SIGSTOP) },
 			func() error { return signal(unix.SIGCONT) },
 			"containerd: is not responding at",

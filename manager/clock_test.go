@@ -115,7 +115,7 @@ func TestRolloutAfterClockCorrection(t *testing.T) {
 	w.Put("web", edit("v2"))
 	w.work()
 	w.correctClock()
-	w.within(time.Minute, "the rollout is not over", func() bool {
+	w.within(time.Minute, "the rollout has not completed", func() bool {
 		return w.Service("web").GetUpdate().GetState() == clusterpb.UpdateStatus_STATE_COMPLETED
 	})
 }
@@ -126,7 +126,7 @@ func TestGossipKeysAfterClockCorrection(t *testing.T) {
 	w.work()
 	first := w.State.Secrets().GetVersion()
 	w.correctClock()
-	w.within(12*time.Hour, "the keys are the same", func() bool { return w.State.Secrets().GetVersion() != first })
+	w.within(12*time.Hour, "the keys were not rotated", func() bool { return w.State.Secrets().GetVersion() != first })
 }
 
 // TestLostNodeAfterClockCorrection checks that the tasks of a down node are abandoned after a
@@ -139,7 +139,7 @@ func TestLostNodeAfterClockCorrection(t *testing.T) {
 	w.SetNode(lost.GetNodeId(), clusterpb.NodeStatus_STATE_DOWN)
 	w.work()
 	w.correctClock()
-	w.within(24*time.Hour, "the task of the lost node is awaited", func() bool {
+	w.within(24*time.Hour, "the task on the lost node was not abandoned", func() bool {
 		got, ok := w.State.Task(lost.GetId())
 		return !ok || lifecycle.Ended(got.GetStatus().GetState())
 	})

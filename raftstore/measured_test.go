@@ -42,7 +42,7 @@ func TestMeasuredLog(t *testing.T) {
 			}
 		}
 	}
-	expect("as it was found", 30, map[int]uint64{30: 100, 29: 1, 19: 0})
+	expect("initial log", 30, map[int]uint64{30: 100, 29: 1, 19: 0})
 	store(t, l, entriesOf(3, 30, 40))
 	expect("stored", 100, map[int]uint64{100: 100, 90: 3, 89: 2, 40: 1})
 	if err := l.DeleteRange(1, 2); err != nil {
@@ -54,7 +54,7 @@ func TestMeasuredLog(t *testing.T) {
 	store(t, l, entriesOf(90, 7)) // after a snapshot from the leader
 	expect("after a gap", 42, map[int]uint64{12: 2, 11: 1})
 	if got := l.newest(41, 2); got != 2 {
-		t.Errorf("%d entries stay, want 2 at most", got)
+		t.Errorf("%d entries are kept, want 2 at most", got)
 	}
 }
 

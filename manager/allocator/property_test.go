@@ -112,7 +112,7 @@ func (w *world) schedule(t *rapid.T) {
 			want = append(want, a.GetNetwork())
 		}
 		if !slices.Equal(in, want) {
-			t.Fatalf("a task of networks %v is attached to %v", want, in)
+			t.Fatalf("a task that needs networks %v is attached to %v", want, in)
 		}
 		changes = append(changes, state.AssignTask(waiting.GetId(), "n1", attachments))
 	}
@@ -158,7 +158,7 @@ func (w *world) check(t *rapid.T) {
 			}
 			for i, addr := range a.GetAddresses() {
 				if other := holders[addr]; other != "" {
-					t.Fatalf("%s and %s have %s", other, who, addr)
+					t.Fatalf("%s and %s share the address %s", other, who, addr)
 				}
 				holders[addr] = who
 				if why := whyUnassignable(n, i, addr); why != "" {
@@ -183,16 +183,16 @@ func whyUnassignable(n *clusterpb.Network, i int, text string) string {
 	addr, subnet := netip.MustParseAddr(text), netip.MustParsePrefix(n.GetSubnets()[i])
 	switch {
 	case !subnet.Contains(addr):
-		return "not of " + subnet.String()
+		return "outside the subnet " + subnet.String()
 	case addr == subnet.Addr(), addr.Is4() && !subnet.Contains(addr.Next()):
-		return "the network itself, or all in it"
+		return "the network address or the broadcast address"
 	}
 	if len(n.GetSpec().GetSubnets()) <= i {
 		return ""
 	}
 	asked := n.GetSpec().GetSubnets()[i]
 	if asked.GetRange() != "" && !netip.MustParsePrefix(asked.GetRange()).Contains(addr) {
-		return "not of the range " + asked.GetRange()
+		return "outside the range " + asked.GetRange()
 	}
 	return asked.GetReserved()[text]
 }

@@ -100,7 +100,7 @@ func TestRotationToGivenRoots(t *testing.T) {
 			t.Fatal(err)
 		}
 		if !bytes.Equal(must(mtls.Load(dir)).RootPEM, cert) {
-			t.Errorf("after rotation %d a node trusts other roots than the new one", i)
+			t.Errorf("after rotation %d a node does not trust exactly the new root", i)
 		}
 		if again := must(authorityIn(s).Rotate(t.Context(), nil, cert, key)); again.GetStartRootRotation() != nil {
 			t.Error("the same root and key start another rotation")

@@ -188,7 +188,7 @@ func TestFailedProposalsAreRetried(t *testing.T) {
 			failing := fill.Backlog()
 			time.Sleep(time.Minute)
 			if failing != 1 || fill.Backlog() != 0 {
-				t.Errorf("backlog %d while it fails and %d afterwards", failing, fill.Backlog())
+				t.Errorf("backlog = %d while the controller fails and %d afterwards, want 1 and 0", failing, fill.Backlog())
 			}
 			if got := tasks(store); got != 1 {
 				t.Errorf("%d tasks after a minute, want 1", got)

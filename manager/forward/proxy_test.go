@@ -237,6 +237,6 @@ func TestClaimedIdentityIsNotForwarded(t *testing.T) {
 	}
 	other := call.Principal{Kind: call.Local, NodeID: "m3", ClusterID: "c"}
 	if _, err := clientViaTwoHops(t, l, other).GetService(claim, &controlpb.GetServiceRequest{Service: "web"}); err != nil || l.callers[0] != other {
-		t.Errorf("a root that claims to be another: %v, the leader saw %v", err, l.callers)
+		t.Errorf("a local caller that claims another identity: %v, the leader saw %v", err, l.callers)
 	}
 }

@@ -123,10 +123,10 @@ func TestResolve(t *testing.T) {
 		want        string // the digest, or part of the error
 		kind        func(error) bool
 	}{
-		"from the registry":                {nothing, image, right, here.String(), nil},
-		"loaded image before the registry": {stateWithImage(t, image, loaded, true), image, right, loaded.String(), nil},
-		"registry before a pulled copy":    {stateWithImage(t, image, loaded, false), image, right, here.String(), nil},
-		"pulled copy, no login":            {stateWithImage(t, image, loaded, false), image, "", "requires a login", errdefs.IsFailedPrecondition},
+		"from the registry":               {nothing, image, right, here.String(), nil},
+		"loaded image wins over registry": {stateWithImage(t, image, loaded, true), image, right, loaded.String(), nil},
+		"registry wins over pulled copy":  {stateWithImage(t, image, loaded, false), image, right, here.String(), nil},
+		"pulled copy, no login":           {stateWithImage(t, image, loaded, false), image, "", "requires a login", errdefs.IsFailedPrecondition},
 		"a worker's image is ignored": {
 			stateWithImageOn(t, clusterpb.NodeRole_NODE_ROLE_WORKER, image, loaded, true), image, right, here.String(), nil,
 		},

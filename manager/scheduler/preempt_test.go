@@ -192,7 +192,7 @@ func TestBudgetCountsOnlyReachableTasks(t *testing.T) {
 	converge(w)
 	w.SetNode("b", clusterpb.NodeStatus_STATE_DOWN)
 	if left := budgetLeft(w.State, "low"); left != 2 {
-		t.Errorf("%d left with a node down, want 2", left)
+		t.Errorf("budget left = %d with a node down, want 2", left)
 	}
 	victim := slices.Collect(w.State.TasksOn("a"))[0]
 	hidden := proto.CloneOf(victim)

@@ -482,10 +482,10 @@ func TestKeysOf(t *testing.T) {
 			t.Errorf("%s wakes the scheduler: %v, want %v", what, got, want)
 		}
 	}
-	check("a node while nothing waits", node, false)
+	check("a node change with no pending task", node, false)
 	addTasks(t, w, "big", "1", reserve(10, 0))
-	check("a node while a task waits", node, true)
-	check("a task that goes on running", task, false)
+	check("a node change with a pending task", node, true)
+	check("a task that is still running", task, false)
 	w.Observe(running, lifecycle.Failed)
-	check("a task that ended", task, true)
+	check("a task that failed", task, true)
 }

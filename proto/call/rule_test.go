@@ -84,7 +84,7 @@ func TestMethodsAllowedToReaders(t *testing.T) {
 			if rule, _ := call.Lookup("/" + string(s.FullName()) + "/" + name); rule.Callers&call.Reader != 0 {
 				got = append(got, name)
 				if !rule.Leader {
-					t.Errorf("%s: only the leader checks the grant", name)
+					t.Errorf("%s: must be served by the leader, because only the leader checks grants", name)
 				}
 			}
 		}

@@ -17,7 +17,7 @@ func TestMayHave(t *testing.T) {
 			t.Errorf("%s: %t, want %t", name, got, want)
 		}
 		if !mayHave(nil, name) {
-			t.Errorf("%s is ruled out on a node that lists nothing", name)
+			t.Errorf("%s is ruled out on a node that reports no devices", name)
 		}
 	}
 }

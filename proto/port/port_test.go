@@ -143,7 +143,7 @@ func TestModePredicates(t *testing.T) {
 				t.Errorf("meshed: %v", got)
 			}
 			if got := port.IsFixedOnHost(p); got != tt.fixedOnHost {
-				t.Errorf("fixed on the host: %v", got)
+				t.Errorf("IsFixedOnHost = %v", got)
 			}
 		})
 	}

@@ -33,7 +33,7 @@ func TestNext(t *testing.T) {
 		{"skipped midnight", "@daily", "America/Santiago", "2026-09-05T12:00Z 2026-09-06T01:00-03:00 2026-09-07T00:00-03:00"},
 		{"skipped half hour", "15 2 * * *", "Australia/Lord_Howe", "2026-10-03T00:00Z 2026-10-04T02:30+11:00 2026-10-05T02:15+11:00"},
 		{"repeated time", "30 1 * * *", "America/New_York", "2026-11-01T00:00Z 2026-11-01T01:30-04:00 2026-11-02T01:30-05:00"},
-		{"asked in the repeated hour", "30 2 * * *", "Europe/Berlin", "2026-10-25T02:10+01:00 2026-10-26T02:30+01:00"},
+		{"starting in the repeated hour", "30 2 * * *", "Europe/Berlin", "2026-10-25T02:10+01:00 2026-10-26T02:30+01:00"},
 		{"hourly in spring", "30 * * * *", "Europe/Berlin", "2026-03-29T01:30+01:00 2026-03-29T03:30+02:00"},
 		{"hourly in autumn", "30 * * * *", "Europe/Berlin", "2026-10-25T02:00+02:00 2026-10-25T02:30+02:00 2026-10-25T02:30+01:00"},
 	}

@@ -347,7 +347,7 @@ func TestValidateCluster(t *testing.T) {
 		t.Errorf("the defaults were rejected: %v", err)
 	}
 	if err := ValidateCluster(&clusterpb.ClusterSpec{CertExpiry: durationpb.New(time.Minute)}); !errdefs.IsInvalidArgument(err) {
-		t.Errorf("a certificate for a minute: %v", err)
+		t.Errorf("certificate expiry of one minute: %v, want an invalid argument", err)
 	}
 	if err := ValidateCluster(&clusterpb.ClusterSpec{HeartbeatPeriod: durationpb.New(time.Millisecond)}); !errdefs.IsInvalidArgument(err) {
 		t.Errorf("a heartbeat of 1ms: %v", err)

@@ -34,7 +34,7 @@ func TestNetworks(t *testing.T) {
 		t.Errorf("x1 is %v", n)
 	}
 	if n, ok := s.Network("front"); ok {
-		t.Errorf("found %v by a name", n)
+		t.Errorf("lookup by ID matched the name of %v", n)
 	}
 }
 

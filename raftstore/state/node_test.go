@@ -112,7 +112,7 @@ func TestDeleteNodeOrphansItsTasks(t *testing.T) {
 		t.Errorf("status (-want +got):\n%s", d)
 	}
 	if s.AddressUsed("10.0.0.1") {
-		t.Error("the orphan keeps its address")
+		t.Error("the orphaned task's address was not released")
 	}
 	for id, want := range map[string]clusterpb.TaskState{"t2": lifecycle.Complete, "t3": lifecycle.Assigned} {
 		if got, _ := s.Task(id); got.GetStatus().GetState() != want {

@@ -53,27 +53,27 @@ func TestVirtualAddresses(t *testing.T) {
 	check := func(when, want string) {
 		t.Helper()
 		if got := virtual(s, "s1"); got != want {
-			t.Errorf("%s it has %q, want %q", when, got, want)
+			t.Errorf("%s: VIPs = %q, want %q", when, got, want)
 		}
 	}
 	const front = "x1 10.0.0.253 fd00::fd"
-	check("below another service,", front+", x3 10.2.0.254")
+	check("allocated after another service", front+", x3 10.2.0.254")
 	version := get(t, s).GetVersion()
 	s = edit(t, s, setNetworks("back"))
-	check("while tasks are in a network that it left,", "x2 10.1.0.254, "+front)
+	check("while tasks remain in a detached network", "x2 10.1.0.254, "+front)
 	s = storetest.Apply(t, s, observe("t1", lifecycle.Shutdown))
-	check("with one task left there,", "x2 10.1.0.254, "+front)
+	check("with one task left in the detached network", "x2 10.1.0.254, "+front)
 	s = storetest.Apply(t, s, state.DeleteTask("t2"))
-	check("after the last task there,", "x2 10.1.0.254")
+	check("after the last task left the detached network", "x2 10.1.0.254")
 	if got := get(t, s).GetVersion(); got != version+1 {
 		t.Errorf("version %d, want %d: only the edit increments it", got, version+1)
 	}
 	s = edit(t, s, setNetworks("front", "back"))
-	check("back in a network,", "x1 10.0.0.252 fd00::fc, x2 10.1.0.254")
+	check("after reattaching the network", "x1 10.0.0.252 fd00::fc, x2 10.1.0.254")
 	s = edit(t, s, setEndpoints(clusterpb.ServiceSpec_ENDPOINT_MODE_DNSRR))
-	check("known by its tasks' addresses, for those who call it by its own,", "x1 10.0.0.252 fd00::fc, x2 10.1.0.254")
+	check("after switching to dnsrr (clients may still use the VIPs)", "x1 10.0.0.252 fd00::fc, x2 10.1.0.254")
 	s = edit(t, s, setEndpoints(clusterpb.ServiceSpec_ENDPOINT_MODE_VIP))
-	check("known by its own again,", "x1 10.0.0.252 fd00::fc, x2 10.1.0.254")
+	check("after switching back to vip", "x1 10.0.0.252 fd00::fc, x2 10.1.0.254")
 	s = storetest.Apply(t, s, state.DeleteService("s1"), inNetworks("s2", "db", "back"))
 	if got := virtual(s, "s2"); got != "x2 10.1.0.253" {
 		t.Errorf("the next service has %q, want an address that was not just released", got)

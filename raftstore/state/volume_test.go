@@ -80,11 +80,11 @@ func TestVolumes(t *testing.T) {
 	}
 	s = storetest.Apply(t, s, reportsVolumes("n1", "data"))
 	if got := volumeRecords(s); !slices.Equal(got, []string{"old goes"}) {
-		t.Errorf("while a node has it: %q", got)
+		t.Errorf("volume records while a node still has the volume: %q", got)
 	}
 	s = storetest.Apply(t, s, state.DeleteNode("n2", nil), state.AssignTask("t2", "n1", nil))
 	if got, _ := s.Task("t2"); len(volumeRecords(s)) != 0 || got.GetNodeId() != "n1" {
-		t.Errorf("once no node has it: %q, task on %q", volumeRecords(s), got.GetNodeId())
+		t.Errorf("volume records after the last copy is gone: %q, task on %q", volumeRecords(s), got.GetNodeId())
 	}
 }
 

@@ -237,7 +237,7 @@ func TestFormHasNoCredentials(t *testing.T) {
 	})
 	svc, err := created(sent)
 	if stored, _ := proto.Marshal(svc.GetDockerForm()); err != nil || bytes.Contains(stored, []byte("hunter2")) {
-		t.Errorf("the form has a password (%v): %v", err, svc.GetDockerForm())
+		t.Errorf("the stored Docker form contains a password (error: %v): %v", err, svc.GetDockerForm())
 	}
 }
 

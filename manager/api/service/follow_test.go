@@ -128,12 +128,12 @@ func TestFollowServiceReportsRouted(t *testing.T) {
 	}
 	expect("at first", 0, false)
 	nodes.rise(made)
-	expect("once nodes hold it", 0, true)
+	expect("after nodes applied the service", 0, true)
 	started := commit(state.CreateTask(&clusterpb.Task{Id: "t1", ServiceId: "s1", Slot: 1, Desired: lifecycle.Running, Spec: web().GetTask()}))
 	expect("with a task", 1, false)
 	nodes.rise(started - 1) // does not cover the task
 	nodes.rise(started)
-	expect("once nodes hold that", 0, true) // the task is unchanged
+	expect("after nodes applied the task", 0, true) // the task is unchanged
 	commit(state.DeleteService("s1"))
 	<-f.sent
 	if err := <-ended; err != nil {

@@ -38,7 +38,7 @@ func TestMergeIsLazy(t *testing.T) {
 		}
 	}
 	if taken > owners+page {
-		t.Errorf("%d tasks were taken for a page of %d", taken, page)
+		t.Errorf("%d tasks were read for a page of %d", taken, page)
 	}
 	all := 0
 	for range merge(names, of) {

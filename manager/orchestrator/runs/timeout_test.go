@@ -26,7 +26,7 @@ func TestTimeoutFreesTheSchedule(t *testing.T) {
 	w.pass(1)
 	w.expect("1 failed 01:00", 1)
 	if task := slices.Collect(w.State.Tasks())[0]; lifecycle.Wanted(task) || task.GetDesiredReason() != "run 1 timed out after 20s" {
-		t.Errorf("the task should be %v because %q, want it stopped for the timeout", task.GetDesired(), task.GetDesiredReason())
+		t.Errorf("desired state %v with reason %q, want the task stopped for the timeout", task.GetDesired(), task.GetDesiredReason())
 	}
 	w.pass(40)
 	w.expect("1 failed 01:00, 2 running 02:00", 2)
@@ -52,15 +52,15 @@ func TestTimeout(t *testing.T) {
 		"a task that cannot be placed": {func(s *clusterpb.ServiceSpec) {
 			s.Task.Placement = &clusterpb.Placement{Constraints: []string{"node.id==c"}}
 		}, func(*world) {}, 1, true},
-		"a run that is reopened by scaling has the full time": {func(*clusterpb.ServiceSpec) {}, func(w *world) {
+		"a run reopened by scaling gets the full timeout": {func(*clusterpb.ServiceSpec) {}, func(w *world) {
 			w.pass(60)
 			scale(w, 2)
 		}, 2, false},
-		"a run that is reopened by a new node has the full time": {global, func(w *world) {
+		"a run reopened by a new node gets the full timeout": {global, func(w *world) {
 			w.pass(60)
 			w.AddNode("c")
 		}, 3, false},
-		"a resumed run has the full time": {func(*clusterpb.ServiceSpec) {}, func(w *world) {
+		"a resumed run gets the full timeout": {func(*clusterpb.ServiceSpec) {}, func(w *world) {
 			w.pass(10)
 			w.Apply(state.PauseService(w.Service("job"), true))
 			w.pass(60)

@@ -79,7 +79,7 @@ func TestExpelled(t *testing.T) {
 		})
 	}
 	if got := Expelled(&clusterpb.Task{}, web(nil, 0), nodes); got != "" {
-		t.Errorf("a task without a node is expelled: %s", got)
+		t.Errorf("a task without a node is evicted: %s", got)
 	}
 }
 

@@ -48,9 +48,9 @@ func (s *story) spread() string {
 			switch {
 			case t.GetSpecVersion() != svc.GetSpecVersion() || t.GetCanary():
 			case rollout.IsAtCanaries(svc):
-				return fmt.Sprintf("task %s of slot %d has the new spec and is no canary", t.GetId(), sl.Number)
+				return fmt.Sprintf("task %s of slot %d has the new spec but is not a canary", t.GetId(), sl.Number)
 			case !s.taken.slots[sl.Number]:
-				return fmt.Sprintf("task %s of slot %d, which the rollout has not taken, has the new spec", t.GetId(), sl.Number)
+				return fmt.Sprintf("task %s has the new spec, but the rollout has not started its slot %d", t.GetId(), sl.Number)
 			}
 		}
 	}
@@ -74,13 +74,13 @@ func (s *story) unpromoted() string {
 	for _, sl := range slots {
 		for _, t := range sl.Wanted() {
 			if t.GetSpecVersion() == s.ended {
-				return fmt.Sprintf("the rollout is over and was not promoted, but task %s is of it: %v", t.GetId(), u)
+				return fmt.Sprintf("the rollout completed without promotion, but task %s has its spec version: %v", t.GetId(), u)
 			}
 		}
 	}
 	back := rollout.Retreat(svc)
 	if len(slots) == 0 && back != nil && pod.Main(back.GetSpec().GetTask()).GetImage() != pod.Main(svc.GetSpec().GetTask()).GetImage() {
-		return fmt.Sprintf("the rollout of a service without replicas is over and was not promoted: %v", u)
+		return fmt.Sprintf("the rollout of a service without replicas completed without promotion: %v", u)
 	}
 	return ""
 }

@@ -162,7 +162,7 @@ func TestFailureActions(t *testing.T) {
 		s.run()
 		s.expect(completed, "4 v2", "") // the retries continued
 		if s.minServing < 4 {
-			t.Errorf("only %d served at a time", s.minServing)
+			t.Errorf("as few as %d tasks were serving", s.minServing)
 		}
 	})
 	t.Run("failures within the ratio", func(t *testing.T) {
@@ -252,7 +252,7 @@ func TestFailureInFinishedSlotStopsRollout(t *testing.T) {
 			s.run()
 			s.expect(rollbackCompleted, "4 v1", "rollback completed, after: task ")
 			if s.minServing < 2 {
-				t.Errorf("only %d served at a time", s.minServing)
+				t.Errorf("as few as %d tasks were serving", s.minServing)
 			}
 		})
 	}
@@ -273,7 +273,7 @@ func TestRolloutWaitsForFinishedSlotOnLostNode(t *testing.T) {
 	s.run()
 	s.expect(completed, "3 v2", "")
 	if s.minServing < 1 {
-		t.Errorf("only %d served at a time", s.minServing)
+		t.Errorf("as few as %d tasks were serving", s.minServing)
 	}
 }
 
@@ -367,7 +367,7 @@ func TestNewSpecDuringRollout(t *testing.T) {
 			s.run()
 			s.expect(completed, "5 v3", "")
 			if s.maxBusy > 2 {
-				t.Errorf("%d slots at a time", s.maxBusy)
+				t.Errorf("%d slots were updated concurrently", s.maxBusy)
 			}
 		})
 	}

@@ -57,7 +57,7 @@ func TestLinkSocket(t *testing.T) {
 		"new": true, "dead": true, "dangling": true, "to-ours": true, "s": true, "live": false, "to-live": false, "file": false,
 	} {
 		if err := linkSocket(t.Context(), ours.path, at(name)); (err == nil) != taken || isSameFile(at(name), ours.made) != taken {
-			t.Errorf("%s: %v; want it taken: %t", name, err, taken)
+			t.Errorf("%s: %v; want the path linked to our socket: %t", name, err, taken)
 		}
 	}
 }

@@ -88,14 +88,14 @@ func TestSocketIsRecreated(t *testing.T) {
 			}
 			if name == "the directory, for a file" {
 				if err := s.check(); err == nil || s.trouble(context.Background()) == nil {
-					t.Errorf("look = %v, trouble = %v, want the reason", err, s.trouble(context.Background()))
+					t.Errorf("check = %v, trouble = %v, want an error from both", err, s.trouble(context.Background()))
 				}
 				if err := os.Remove(filepath.Dir(path)); err != nil {
 					t.Fatal(err)
 				}
 			}
 			if err := s.check(); err != nil || s.trouble(context.Background()) != nil {
-				t.Fatalf("look = %v, trouble = %v", err, s.trouble(context.Background()))
+				t.Fatalf("check = %v, trouble = %v", err, s.trouble(context.Background()))
 			}
 			dialSocket(t, path)
 			if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o600 {

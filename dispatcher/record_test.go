@@ -205,7 +205,7 @@ func TestUncommittedRegistrationReturnsUnavailable(t *testing.T) {
 	}{
 		"no quorum":            {func(*term, context.CancelFunc) {}, registerTimeout, errdefs.IsUnavailable},
 		"another manager wins": {func(tm *term, _ context.CancelFunc) { tm.close() }, 0, errdefs.IsUnavailable},
-		"the node is gone":     {func(_ *term, cancel context.CancelFunc) { cancel() }, 0, func(err error) bool { return errors.Is(err, context.Canceled) }},
+		"the node disconnects": {func(_ *term, cancel context.CancelFunc) { cancel() }, 0, func(err error) bool { return errors.Is(err, context.Canceled) }},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

@@ -313,7 +313,7 @@ func TestNodeConditions(t *testing.T) {
 			}
 		}
 		// Its lease expires like any other.
-		c.until("the end of its lease", c.down("n1"))
+		c.until("its lease to expire", c.down("n1"))
 	})
 }
 

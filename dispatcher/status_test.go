@@ -105,10 +105,10 @@ func TestBatches(t *testing.T) {
 		changes []*raftpb.Change
 		want    string
 	}{
-		"none":                {nil, "[]"},
-		"by number":           {slices.Repeat([]*raftpb.Change{small}, 2*maxBatch+1), "[500 500 1]"},
-		"by size":             {[]*raftpb.Change{big, big, small}, "[1 2]"},
-		"one too big is sent": {[]*raftpb.Change{state.ObserveTask("a", &clusterpb.TaskStatus{Message: strings.Repeat("x", 2*maxBatchBytes)})}, "[1]"},
+		"none":                           {nil, "[]"},
+		"by number":                      {slices.Repeat([]*raftpb.Change{small}, 2*maxBatch+1), "[500 500 1]"},
+		"by size":                        {[]*raftpb.Change{big, big, small}, "[1 2]"},
+		"oversized change is still sent": {[]*raftpb.Change{state.ObserveTask("a", &clusterpb.TaskStatus{Message: strings.Repeat("x", 2*maxBatchBytes)})}, "[1]"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

@@ -48,7 +48,7 @@ func TestRun(t *testing.T) {
 	applied(3)
 	for deadline := time.Now().Add(10 * time.Second); n.plane.Repairs() == 0; {
 		if time.Now().After(deadline) {
-			t.Fatal("the timer repaired nothing")
+			t.Fatal("the periodic resync did not repair the drift")
 		}
 		// Ignore the error: the link may still be missing. Deleting it during a check only fails that check.
 		_ = nsenter(n.netns, "ip", "link", "del", "mu0").Run()

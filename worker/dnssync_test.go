@@ -102,7 +102,7 @@ func TestAcknowledgmentWaitsForResolver(t *testing.T) {
 			}
 		}
 		first := networks(1)
-		acked("all well", first)
+		acked("healthy resolver", first)
 		r.hangs.Store(true)
 		second := networks(2)
 		time.Sleep(lagLimit - time.Second)
@@ -112,7 +112,7 @@ func TestAcknowledgmentWaitsForResolver(t *testing.T) {
 		acked("it hangs still", networks(3))
 		r.hangs.Store(false)
 		r.proceed()
-		acked("all well again", networks(4))
+		acked("after recovery", networks(4))
 		r.hangs.Store(true)
 		fifth := networks(4)
 		acked("nothing changed for the resolver", fifth)

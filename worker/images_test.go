@@ -81,7 +81,7 @@ func TestImageReporter(t *testing.T) {
 			synctest.Wait()
 			report := r.take()
 			if (report == nil) != (want == nil) || imageNames(report) != imageNames(&dispatchpb.ReportImages{Images: of(want)}) {
-				t.Errorf("%s: told %q, want %q", when, imageNames(report), want)
+				t.Errorf("%s: reported %q, want %q", when, imageNames(report), want)
 			}
 		}
 
@@ -92,14 +92,14 @@ func TestImageReporter(t *testing.T) {
 		time.Sleep(time.Minute)
 		wants("nothing changed")
 		images.set(false, true, "web", "db")
-		wants("an image came", "web", "db")
-		wants("told already")
+		wants("an image was added", "web", "db")
+		wants("already reported")
 
 		images.set(true, true)
 		wants("the runtime restarts")
 		images.set(false, false, "web")
 		time.Sleep(imagesTimeout)
-		wants("it is back", "web")
+		wants("the runtime is back", "web")
 
 		images.set(true, false)
 		if got := r.atRegistration(ctx); len(got) != 1 || got[0].GetName() != "web" {
@@ -113,7 +113,7 @@ func TestImageReporter(t *testing.T) {
 		images.hang.Store(false)
 		images.set(false, false, "db")
 		time.Sleep(imagesTimeout)
-		wants("it is back after a registration meanwhile", "db")
+		wants("the runtime recovers after the node registered", "db")
 		if told != 3 {
 			t.Errorf("the session was woken %d times, want 3", told)
 		}

@@ -132,7 +132,7 @@ func TestFollowedLogs(t *testing.T) {
 				tt.then(m)
 				m.settle()
 				if got := r.now.Load(); got != tt.want {
-					t.Errorf("%d logs are read, want %d", got, tt.want)
+					t.Errorf("%d logs are being read, want %d", got, tt.want)
 				}
 				if got := m.published(); got != tt.told {
 					t.Errorf("published %q, want %q", got, tt.told)
@@ -188,7 +188,7 @@ func TestLinesOfTasksAreMerged(t *testing.T) {
 		}
 		for _, m := range req.GetMessages() {
 			if m.GetAt().GetSeconds() != next {
-				t.Fatalf("got the line of second %d, want %d", m.GetAt().GetSeconds(), next)
+				t.Fatalf("got a line with timestamp %d s, want %d", m.GetAt().GetSeconds(), next)
 			}
 			next++
 		}

@@ -55,7 +55,7 @@ func TestMeshUpdatesUseAtMostHalfTheTime(t *testing.T) {
 				})
 				time.Sleep(time.Second + time.Microsecond)
 				if got := len(plane.Wants()); got != tt.want {
-					t.Errorf("set %d times in a second, want %d", got, tt.want)
+					t.Errorf("desired state was set %d times in a second, want %d", got, tt.want)
 				}
 			})
 		})
@@ -79,7 +79,7 @@ func TestBurstOfMeshChangesIsBatched(t *testing.T) {
 		})
 		time.Sleep(time.Second)
 		if got := len(plane.Wants()); got != 0 {
-			t.Errorf("set %d times before the node has an identity", got)
+			t.Errorf("desired state was set %d times before the node had an identity", got)
 		}
 		known.Store(true)
 		for range 100 {
@@ -87,12 +87,12 @@ func TestBurstOfMeshChangesIsBatched(t *testing.T) {
 		}
 		time.Sleep(time.Second)
 		if got := len(plane.Wants()); got < 1 || got > 2 {
-			t.Errorf("set %d times for simultaneous changes, want 1 or 2", got)
+			t.Errorf("desired state was set %d times for simultaneous changes, want 1 or 2", got)
 		}
 		before := len(plane.Wants())
 		time.Sleep(time.Hour)
 		if got := len(plane.Wants()); got != before {
-			t.Errorf("set %d times more although nothing changed", got-before)
+			t.Errorf("desired state was set %d more times although nothing changed", got-before)
 		}
 	})
 }

@@ -223,7 +223,7 @@ func TestTaskWhoseHostPortIsTakenIsNotStarted(t *testing.T) {
 		m.assign(first, second)
 		m.wantState("t1", lifecycle.Running)
 		if s := m.manager.Status("t2"); !lifecycle.Ended(s.GetState()) || !strings.Contains(s.GetErr(), "host port 9000 is already in use on this node by task t1") {
-			t.Errorf("the second is reported as %v", s)
+			t.Errorf("status of t2 = %v, want a host port conflict", s)
 		}
 		first.Desired = lifecycle.Shutdown // then the port is free
 		m.assign(first)
@@ -239,7 +239,7 @@ func TestTaskWhoseHostPortIsTakenIsNotStarted(t *testing.T) {
 func TestManagersToTry(t *testing.T) {
 	w := &Worker{cfg: Config{Managers: []string{"a:1", "b:1"}}, desired: &desiredState{}}
 	if got := w.managers(); !slices.Equal(got, []string{"a:1", "b:1"}) {
-		t.Errorf("before the first contact %v", got)
+		t.Errorf("managers before the first contact = %v, want the configured ones", got)
 	}
 	w.desired = &desiredState{settings: &dispatchpb.Settings{Managers: []string{"c:1", "b:1"}}}
 	if got := w.managers(); !slices.Equal(got, []string{"c:1", "b:1", "a:1"}) {
@@ -410,7 +410,7 @@ func TestUnknownContainersAreRemoved(t *testing.T) {
 		m.start()
 		time.Sleep(time.Second)
 		if running := m.fake.Running(); len(running) != 1 || running[0] != "t8" {
-			t.Errorf("%v run, want t8 adopted and t9 removed", running)
+			t.Errorf("running tasks = %v, want t8 adopted and t9 removed", running)
 		}
 		if n := m.fake.Count("Start", "t8"); n != 1 {
 			t.Errorf("t8 was started %d times", n)

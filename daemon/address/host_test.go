@@ -111,7 +111,7 @@ func TestSuccessor(t *testing.T) {
 			h.Interfaces[word], h.Near = []netip.Addr{p.Addr()}, append(h.Near, ingress.Nearby{Prefix: p.Masked(), Own: true})
 		}
 		if got, ok := h.Successor(s); ok != want || ok && got.String() != "192.0.2.7" {
-			t.Errorf("a host with %s moves to %s", has, got)
+			t.Errorf("host with addresses %s: unexpected successor address %s", has, got)
 		}
 	}
 }

@@ -103,8 +103,8 @@ func TestScrapeAuthentication(t *testing.T) {
 	check("nothing", both, "", nil, false)
 	check("part of the token", both, token[:15], nil, false)
 	check("a node's certificate", both, "", both.cluster, false)
-	check("a certificate where only the token admits", byToken, "", monitoring, false)
-	check("an empty token where there is none", byCertificate, "", nil, false)
+	check("a certificate with token-only authentication", byToken, "", monitoring, false)
+	check("an empty token with certificate-only authentication", byCertificate, "", nil, false)
 
 	if err := os.Rename(write(t, "new-"+token), cfg.TokenFile); err != nil {
 		t.Fatal(err)

@@ -17,15 +17,15 @@ func TestLeaderStallDelaysLeaseExpiry(t *testing.T) {
 		suspected  float64    // gossip suspects the node at this second, unless it is 0
 		want       float64
 	}{
-		"no stall":                             {want: 3},
-		"no stall, and gossip suspects it":     {suspected: 0.5, want: 1.5},
-		"short stall extends the lease":        {suspended: [2]float64{1, 1.5}, want: 3.25},
-		"suspended until just before expiry":   {suspended: [2]float64{0.25, 2.75}, want: 8.75},
-		"gossip is ignored after a stall":      {suspended: [2]float64{0.25, 2.75}, suspected: 3, want: 8.75},
-		"suspended for longer than an outage":  {suspended: [2]float64{0.25, 20}, want: 50},
-		"timers run, connections do not":       {selfSilent: 60, othersToo: true, want: 90},
-		"only its own worker is broken":        {selfSilent: never, want: 60},
-		"it receives nothing from any process": {selfSilent: never, othersToo: true, want: never},
+		"no stall":                            {want: 3},
+		"no stall, and gossip suspects it":    {suspected: 0.5, want: 1.5},
+		"short stall extends the lease":       {suspended: [2]float64{1, 1.5}, want: 3.25},
+		"suspended until just before expiry":  {suspended: [2]float64{0.25, 2.75}, want: 8.75},
+		"gossip is ignored after a stall":     {suspended: [2]float64{0.25, 2.75}, suspected: 3, want: 8.75},
+		"suspended for longer than an outage": {suspended: [2]float64{0.25, 20}, want: 50},
+		"all connections stall for a minute":  {selfSilent: 60, othersToo: true, want: 90},
+		"only the leader's worker is silent":  {selfSilent: never, want: 60},
+		"no heartbeats from any worker":       {selfSilent: never, othersToo: true, want: never},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

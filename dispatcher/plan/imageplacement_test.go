@@ -117,7 +117,7 @@ func TestImageFetchesAreLimited(t *testing.T) {
 	}
 	w := newWorld(t, slices.Concat(addNode("n1"), addNode("n2"), []*raftpb.Change{setArchitecture("n1", "amd64"), setArchitecture("n2", "amd64"), reportImages("n1", list...)})...)
 	if n := len((*imagePlacement)(nil).next(w.st, &referencedImages{}).of("n2").GetFetch()); n != maxFetches {
-		t.Errorf("%d at a time, want %d", n, maxFetches)
+		t.Errorf("%d concurrent fetches, want %d", n, maxFetches)
 	}
 }
 
@@ -168,7 +168,7 @@ func TestImageOrdersAreSent(t *testing.T) {
 	w := newWorld(t, slices.Concat(addNode("n1"), addNode("n2"))...)
 	for _, id := range []string{"n1", "n2"} {
 		if a := w.send(id); a.GetImageOrders() == nil {
-			t.Errorf("%s: a full set without orders: %v", id, a)
+			t.Errorf("%s: the full assignment set has no image orders: %v", id, a)
 		}
 	}
 	w.apply(reportImages("n1", "docker.io/library/web:1="+digest1+" loaded"))

@@ -226,7 +226,7 @@ func TestProbe(t *testing.T) {
 	task := n.netns("task")
 	says := func(when, want string) {
 		t.Helper()
-		eventually(t, when+" to be said: "+want, func() bool {
+		eventually(t, when+": the probe to report: "+want, func() bool {
 			lines := strings.Join(n.feed.Probe(t.Context()), "\n")
 			return want == "" && lines == "" || want != "" && strings.Contains(lines, want)
 		})

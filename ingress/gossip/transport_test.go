@@ -163,7 +163,7 @@ func TestReadLimitGrowsWithCluster(t *testing.T) {
 				}
 			}
 			if want := maxMessage + nodes*maxMessagePerNode; got != want {
-				t.Errorf("%d bytes are read among %d nodes, want %d", got, nodes, want)
+				t.Errorf("read %d bytes in a cluster of %d nodes, want %d", got, nodes, want)
 			}
 			_, _ = conn.Close(), there.Close()
 			if err := b.Shutdown(); err != nil {

@@ -73,10 +73,10 @@ func TestHolder(t *testing.T) {
 		h.Replace(nil, nil)
 		expect("nothing to hold", time.Hour, nil)
 		h.Replace(nil, map[Destination]string{web: "web", db: "db"})
-		if expect("a queue that is taken", 0, map[string]int{"opened": 1}); h.Trouble() == nil {
+		if expect("the queue is in use", 0, map[string]int{"opened": 1}); h.Trouble() == nil {
 			t.Error("Trouble = nil without a queue, want an error")
 		}
-		if expect("a queue that is free", time.Second, map[string]int{"opened": 1}); h.Trouble() != nil {
+		if expect("the queue is free", time.Second, map[string]int{"opened": 1}); h.Trouble() != nil {
 			t.Error(h.Trouble())
 		}
 		for range maxPerService + 5 {

@@ -21,6 +21,6 @@ func TestReport(t *testing.T) {
 		}
 	}
 	if lines := strings.Count(got, "\n"); lines > 40 {
-		t.Errorf("%d lines, want three of each list", lines)
+		t.Errorf("%d lines, want three entries per list", lines)
 	}
 }

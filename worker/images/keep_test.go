@@ -210,7 +210,7 @@ func TestFetchCopiesAndDropUnneededImages(t *testing.T) {
 	wantHeld(t, s, "ours:1", "web:1")
 	spare, err := imageStore.Spare(t.Context())
 	if err != nil || len(spare) != 1 || spare[0].String() != dgst {
-		t.Errorf("spare %v, %v, want the copy", spare, err)
+		t.Errorf("Spare = %v, %v, want the copy", spare, err)
 	}
 	if err := imageStore.Discard(t.Context(), digestOf(ours)); !errdefs.IsFailedPrecondition(err) {
 		t.Errorf("Discard of a locally loaded image = %v", err)

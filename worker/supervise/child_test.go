@@ -293,7 +293,7 @@ func TestFirstRestartDelay(t *testing.T) {
 		}
 		in, err := time.ParseDuration(strings.Fields(after)[0])
 		if err != nil || in > 20*time.Microsecond {
-			t.Errorf("the first restart comes in %s, %v", in, err)
+			t.Errorf("delay before the first restart = %s, %v", in, err)
 		}
 		return true
 	})

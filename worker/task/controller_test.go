@@ -280,7 +280,7 @@ func TestHealth(t *testing.T) {
 // output is not valid message text.
 func TestInvalidHealthCheckOutputIsReported(t *testing.T) {
 	for name, output := range map[string]string{
-		"not UTF-8": "\377\376 it works", "cut inside of a character": strings.Repeat("éx", 2100), "a terminal's orders": "\x1b[2J\x00",
+		"not UTF-8": "\377\376 it works", "cut inside of a character": strings.Repeat("éx", 2100), "terminal escapes": "\x1b[2J\x00",
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

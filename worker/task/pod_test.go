@@ -66,7 +66,7 @@ func TestPodStartsAndStopsInOrder(t *testing.T) {
 			t.Helper()
 			time.Sleep(time.Second / 2)
 			if got := strings.Join(n.fake.Running(), " "); got != running || n.last().GetMessage() != message {
-				t.Errorf("%q run with the message %q, want %q and %q", got, n.last().GetMessage(), running, message)
+				t.Errorf("running containers = %q, message = %q, want %q and %q", got, n.last().GetMessage(), running, message)
 			}
 			time.Sleep(3 * time.Second / 2)
 		}

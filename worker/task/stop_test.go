@@ -119,7 +119,7 @@ func TestStopWaitsWhenConnectionCountFails(t *testing.T) {
 		time.Sleep(50 * time.Second)
 		n.mu.Lock()
 		if n.counts < 10 || n.counts > 35 {
-			t.Errorf("counted %d times in 50 s", n.counts)
+			t.Errorf("connections were counted %d times in 50 s, want 10 to 35", n.counts)
 		}
 		n.uncountable = nil
 		n.mu.Unlock()

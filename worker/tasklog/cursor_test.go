@@ -41,6 +41,6 @@ func TestTrim(t *testing.T) {
 	p.store(t, Limits{MaxSize: record, MaxFiles: 3}, "a", "b", "c")
 	size := Trim(TaskDir(p.StateDir, "t1"), Position{File: 2})
 	if got := p.read(t, "t1", all()); got != "bc" || size != 2*record {
-		t.Errorf("%q is left, in %d bytes", got, size)
+		t.Errorf("after Trim the log contains %q and takes %d bytes", got, size)
 	}
 }

@@ -48,10 +48,10 @@ func TestConditionIsReportedAfterRepeatedFailures(t *testing.T) {
 			}
 		}
 		after(Period - time.Second)
-		expect("all is well", false)
+		expect("healthy", false)
 		becomes(errors.New("refused"))
 		after(Period)
-		expect("one look found trouble", false)
+		expect("after one failed check", false)
 		after(Period)
 		expect("two looks did", true, "containerd: refused")
 		after(Period)

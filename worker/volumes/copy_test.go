@@ -27,7 +27,7 @@ func TestOnlyWritableMountsMarkVolumeAsWritten(t *testing.T) {
 		t.Errorf("after a reader %v, after a writer %v, after another reader %v", read, written, readAgain)
 	}
 	if !read.GetCreatedAt().AsTime().Equal(written.GetCreatedAt().AsTime()) {
-		t.Error("the copy has changed its identity")
+		t.Error("the copy's creation time changed")
 	}
 }
 
@@ -58,5 +58,5 @@ func TestMissingCopyIsNotCreatedAgain(t *testing.T) {
 	order(&clusterpb.VolumeCopy{Missing: true})
 	expect("while it is missing", false)
 	order(&clusterpb.VolumeCopy{Missing: true, Superseded: true})
-	expect("after it was given up", true)
+	expect("after it was superseded", true)
 }

@@ -57,7 +57,7 @@ func TestReferencedVolumeIsKept(t *testing.T) {
 	acquireVolume(t, s, container, 0, named("data"))
 	for _, own := range []bool{false, true} {
 		if err := (Server{Store: s, Standalone: own}).check("data", false); err == nil || strings.Contains(err.Error(), "container db") != own {
-			t.Errorf("a backup, requested on the node: %t: %v", own, err)
+			t.Errorf("backup check with Standalone=%t: %v", own, err)
 		}
 	}
 	removal := []*clusterpb.Volume{{Spec: want, Removed: true}}

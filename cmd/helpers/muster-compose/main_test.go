@@ -26,6 +26,6 @@ func TestOwnPluginComesFirst(t *testing.T) {
 	}
 	plugin.remove()
 	if _, err := os.Stat(plugin.path); !os.IsNotExist(err) {
-		t.Errorf("the directory is left: %v", err)
+		t.Errorf("the directory was not removed: %v", err)
 	}
 }

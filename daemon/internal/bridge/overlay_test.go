@@ -30,10 +30,10 @@ func TestExactNameBeatsIDPrefix(t *testing.T) {
 		want    string
 		err     error
 	}{
-		"a name in the cluster":   {ref: "db", cluster: oneOverlay{name: "db"}, want: "db9"},
+		"name of an overlay":      {ref: "db", cluster: oneOverlay{name: "db"}, want: "db9"},
 		"not attachable":          {ref: "db", cluster: oneOverlay{err: errdefs.ErrPermissionDenied}, err: errdefs.ErrPermissionDenied},
-		"a prefix of both":        {ref: "db", cluster: oneOverlay{name: "other"}, want: "db12"},
-		"a prefix in the cluster": {ref: "db9", cluster: oneOverlay{name: "other"}, want: "db9"},
+		"ID prefix of both":       {ref: "db", cluster: oneOverlay{name: "other"}, want: "db12"},
+		"ID prefix of an overlay": {ref: "db9", cluster: oneOverlay{name: "other"}, want: "db9"},
 		"a name of both":          {ref: "local", cluster: oneOverlay{name: "local"}, want: "db12"},
 		"no cluster":              {ref: "db", cluster: oneOverlay{err: errdefs.ErrNotFound}, want: "db12"},
 		"no leader":               {ref: "db", cluster: oneOverlay{err: errdefs.ErrUnavailable}, want: "db12"},

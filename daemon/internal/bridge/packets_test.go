@@ -98,7 +98,7 @@ func TestPublishedPorts(t *testing.T) {
 			l.expect(
 				call{"client address", l.peer, "tcp", hostAddr + ":8080", "web " + peerAddr},
 				call{"client address", l.peer, "udp", hostAddr + ":8080", "web " + peerAddr},
-				call{"first free of a range", l.peer, "tcp", hostAddr + ":8082", "web " + peerAddr},
+				call{"first free port of a range", l.peer, "tcp", hostAddr + ":8082", "web " + peerAddr},
 				call{"dynamic", l.peer, "tcp", hostAddr + ":32768", "web " + peerAddr},
 				call{"one address", l.peer, "tcp", hostAddr + ":8081", "sibling " + peerAddr},
 				call{"one address", onHost, "tcp", "127.0.0.1:8081", "web 172.17.0.1"},

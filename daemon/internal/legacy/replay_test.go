@@ -150,6 +150,6 @@ func TestRollbackAfterTheMigrationSkipsAFailedSpec(t *testing.T) {
 		record(3, 20, outcomeOf(clusterpb.UpdateStatus_STATE_PAUSED)),
 	}})
 	if got := rollout.Retreat(svc).GetNumber(); got != 2 || rollout.FellShort(svc, 10) || !svc.GetHistory()[2].GetRolled() {
-		t.Errorf("a rollback goes to %d of %v", got, svc.GetHistory())
+		t.Errorf("rollback target = %d, history = %v", got, svc.GetHistory())
 	}
 }

@@ -40,7 +40,7 @@ func (r *rig) expectNothingLeft() {
 	synctest.Wait()
 	files, _ := os.ReadDir(r.dir)
 	if len(r.resources)+len(files)+len(r.Engine.names)+r.demands > 0 {
-		r.Errorf("left: resources %v, files %v, names %v, %d demands", r.resources, files, r.Engine.names, r.demands)
+		r.Errorf("leaked: resources %v, files %v, names %v, %d demands", r.resources, files, r.Engine.names, r.demands)
 	}
 }
 

@@ -22,7 +22,7 @@ func TestTokens(t *testing.T) {
 		}
 		for name, secret := range map[string]string{"used": once, "displaced": oldest, "empty": ""} {
 			if st.Redeem(secret) != nil {
-				t.Errorf("a token that is %s starts a session", name)
+				t.Errorf("the %s token started a session, want it rejected", name)
 			}
 		}
 		time.Sleep(time.Second)

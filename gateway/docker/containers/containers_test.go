@@ -184,7 +184,7 @@ func TestOldestAbandonedTerminalIsHungUp(t *testing.T) {
 		}
 	}
 	if !slices.Equal(hungUp, []int{0}) {
-		t.Errorf("hung up %v, want only the first", hungUp)
+		t.Errorf("disconnected execs = %v, want only the first", hungUp)
 	}
 }
 

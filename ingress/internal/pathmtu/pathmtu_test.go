@@ -20,7 +20,7 @@ func TestSurveysBackOff(t *testing.T) {
 		}
 	}
 	if want := []int{0, 1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 812, 1112}; !slices.Equal(got, want) {
-		t.Errorf("surveyed after %v s, want %v", got, want)
+		t.Errorf("path MTU probes were due after %v s, want %v", got, want)
 	}
 }
 

@@ -224,7 +224,7 @@ func TestExits(t *testing.T) {
 			nil,
 			executor.Exit{Code: 137, OOMKilled: true},
 		},
-		"a child out of memory": {
+		"child is OOM-killed": {
 			task(box, "(tail /dev/zero); echo child died; exit 0", func(s *clusterpb.TaskSpec) { s.Limits = &clusterpb.Resources{MemoryBytes: 16 << 20} }),
 			nil,
 			executor.Exit{},

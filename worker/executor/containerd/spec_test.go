@@ -79,7 +79,7 @@ func TestSpecLimits(t *testing.T) {
 		t.Errorf("cgroup %q, seccomp %v, no new privileges %v", s.Linux.CgroupsPath, s.Linux.Seccomp != nil, s.Process.NoNewPrivileges)
 	}
 	if slices.Contains(s.Linux.Seccomp.Architectures, specs.ArchX32) {
-		t.Errorf("x32 is filtered too, which costs a third of a start: %v", s.Linux.Seccomp.Architectures)
+		t.Errorf("the seccomp filter includes x32, which costs a third of the start time: %v", s.Linux.Seccomp.Architectures)
 	}
 	var kinds []string
 	for _, ns := range s.Linux.Namespaces {

@@ -66,7 +66,7 @@ func deviceFlow(ctx context.Context, env *command.Env, p *oidcpb.GetProviderResp
 	fmt.Fprintf(env.Err, "Open %s and confirm the code %s.\nWaiting up to %s for confirmation.\n",
 		command.Printable(cmp.Or(code.VerificationURIComplete, code.VerificationURI)), command.Printable(code.UserCode), time.Until(code.Expiry).Round(time.Second))
 	token, err := poll(ctx, &config, code, verifier, func(err error) {
-		fmt.Fprintf(env.Err, "Retrying after a failure of the %v\n", providerError(ctx, p, err))
+		fmt.Fprintf(env.Err, "Retrying after an error: %v\n", providerError(ctx, p, err))
 	})
 	if err != nil && !time.Now().Before(code.Expiry) {
 		return "", errNotConfirmed

@@ -43,7 +43,7 @@ func waitEmpty(
 		// A timeout is not a listing error. The manager may report DeadlineExceeded just before ctx expires
 		// here.
 		if err != nil && ctx.Err() == nil && !errors.Is(err, context.DeadlineExceeded) {
-			return fmt.Errorf("list the tasks left: %w", err)
+			return fmt.Errorf("list the remaining tasks: %w", err)
 		}
 		if text := progressOf(len(left), waits); err == nil && text != told {
 			fmt.Fprintln(env.Err, command.Printable(text))

@@ -47,7 +47,7 @@ func writePreview(w io.Writer, p *recoverypb.Preview) error {
 			doubted = append(doubted, nameOf(r))
 		}
 	}
-	writeList(w, `Too few nodes report that these were removed, so they stay as workers until "muster node rm --force" or "muster node promote"`, doubted)
+	writeList(w, `Too few nodes confirm the removal of these nodes, so they stay as workers until "muster node rm --force" or "muster node promote"`, doubted)
 	if p.GetRaisesFormat() {
 		fmt.Fprintln(w, `The state format is upgraded, as with "muster swarm upgrade --finalize".`)
 	}

@@ -85,7 +85,7 @@ func runPrune(ctx context.Context, env *command.Env, o pruneOptions) error {
 		}
 		return nil
 	}
-	if len(chosen) > 0 && !o.force && !env.Agreed(ctx, "No service needs these:", lines, "Remove them from all nodes?") {
+	if len(chosen) > 0 && !o.force && !env.Agreed(ctx, "No service uses these objects:", lines, "Remove them from all nodes?") {
 		return errors.New("nothing was removed")
 	}
 	return remove(ctx, env, chosen, o.all)

@@ -60,7 +60,7 @@ func eachEntry(r io.Reader, add func(h *tar.Header, content io.Reader) error) er
 		h, err := in.Next()
 		switch {
 		case count == 0 && (errors.Is(err, io.EOF) || errors.Is(err, tar.ErrHeader) || errors.Is(err, errTruncated)):
-			return errors.New("this is not a tar archive, or an empty one; a compressed one must be piped through its decompressor")
+			return errors.New("this is not a tar archive, or it is an empty one; decompress a compressed archive first")
 		case errors.Is(err, io.EOF):
 			_, err := io.Copy(io.Discard, r)
 			return err

@@ -106,7 +106,7 @@ func (r *Registry) Resolve(ctx context.Context, ref string) (string, ocispec.Des
 	if isUnreachable(errOrigin) { // the mirror may be the only way out of this network
 		errOrigin = cmp.Or(errMirror, errOrigin)
 	}
-	return "", ocispec.Descriptor{}, cmp.Or(errOrigin, errMirror, fmt.Errorf("no host in hosts.toml may resolve names: %w", errdefs.ErrNotFound))
+	return "", ocispec.Descriptor{}, cmp.Or(errOrigin, errMirror, fmt.Errorf("no host in hosts.toml has the capabilities needed to resolve the image: %w", errdefs.ErrNotFound))
 }
 
 func (r *Registry) resolveAt(ctx context.Context, h docker.RegistryHost, ref string) (string, ocispec.Descriptor, error) {

@@ -15,7 +15,7 @@ import (
 )
 
 func main() {
-	n := flag.Int("n", 10, "how many of the worst to list, 0 for all")
+	n := flag.Int("n", 10, "number of entries in each ranking, 0 for all")
 	flag.Parse()
 	pkgs, err := source.Load(".")
 	if err != nil {
@@ -42,7 +42,7 @@ func report(out io.Writer, pkgs []source.Package, n int) {
 	list(out, "Longest files, lines", first(files, n))
 	list(out, "Types with the most methods", first(methods, n))
 	list(out, "Packages with the most files", first(packages, n))
-	fmt.Fprintf(out, "\nLines of tests beside a line of code, fewest first\n")
+	fmt.Fprintf(out, "\nTest lines per line of code, fewest first\n")
 	for _, l := range first(source.PackageLines(pkgs), n) {
 		fmt.Fprintf(out, "%6.2f  %s (%d lines)\n", l.Ratio(), l.What, l.Code)
 	}

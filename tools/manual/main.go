@@ -32,7 +32,7 @@ func main() {
 
 func run(args []string) error {
 	if len(args) != 2 {
-		return errors.New("use: manual VERSION DIR")
+		return errors.New("usage: manual VERSION DIR")
 	}
 	version, dir := args[0], args[1]
 	// The pages must not show defaults that come from the environment of the build.

@@ -64,7 +64,7 @@ var licenseFile = regexp.MustCompile(`(?i)^((un)?licen[cs]e|copying|copyright|no
 func (c component) appendLicenses(to *bytes.Buffer) error {
 	entries, err := os.ReadDir(c.dir)
 	if err != nil {
-		return fmt.Errorf("find the licence of %s: %w", c.Name, err)
+		return fmt.Errorf("find the license of %s: %w", c.Name, err)
 	}
 	before := to.Len()
 	for _, e := range entries {
@@ -78,7 +78,7 @@ func (c component) appendLicenses(to *bytes.Buffer) error {
 		fmt.Fprintf(to, "==== %s %s: %s ====\n\n%s\n", c.Name, c.Version, e.Name(), text)
 	}
 	if to.Len() == before {
-		return fmt.Errorf("%s %s has no licence file in %s", c.Name, c.Version, c.dir)
+		return fmt.Errorf("%s %s has no license file in %s", c.Name, c.Version, c.dir)
 	}
 	return nil
 }

@@ -86,7 +86,7 @@ func (a *buildAPI) upload(r *http.Request, id string) error {
 	select {
 	case j.uploads <- from:
 	case <-time.After(uploadTimeout):
-		return rest.Errorf(http.StatusNotFound, "no build with ID %q waits for a context", id)
+		return rest.Errorf(http.StatusNotFound, "no build with ID %q is waiting for a build context", id)
 	}
 	_, err := io.Copy(to, r.Body)
 	to.CloseWithError(err)

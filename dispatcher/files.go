@@ -40,7 +40,7 @@ func (i *Inventory) FetchFile(ctx context.Context, r *dispatchpb.FetchFileReques
 			return &dispatchpb.FetchFileResponse{Content: content}, err
 		}
 	}
-	return nil, fmt.Errorf("revision %d of file %.64q: no task on node %s uses it: %w", r.GetRevision(), r.GetFileId(), nodeID, errdefs.ErrPermissionDenied)
+	return nil, fmt.Errorf("revision %d of secret or config %.64q: no task on node %s uses it: %w", r.GetRevision(), r.GetFileId(), nodeID, errdefs.ErrPermissionDenied)
 }
 
 // revisionFor returns the revision that a task entitles its node to, or 0 for none.

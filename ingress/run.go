@@ -171,7 +171,7 @@ func (p *Plane) applyWant(ctx context.Context, w *Want, full bool) (attachErr, e
 	err = p.in(do)
 	if errors.Is(err, ruleset.ErrNoZones) {
 		p.noZones = true
-		p.log.WarnContext(ctx, "connections from one address and port through two nodes to one task will fail", "err", err)
+		p.log.WarnContext(ctx, "connections with the same source address and port will fail if they reach one task through two different nodes", "err", err)
 		err = p.in(do)
 	}
 	if err != nil {

@@ -26,7 +26,7 @@ func AskEndpoints(ctx context.Context, n *Node, do func(context.Context, dispatc
 	case errdefs.IsNotImplemented(err):
 		return errdefs.ErrFailedPrecondition.WithMessage("the managers are too old to connect standalone containers to their networks: upgrade them")
 	case err != nil && (ctx.Err() != nil || errdefs.IsDeadlineExceeded(err) || errdefs.IsUnavailable(err)):
-		return errdefs.ErrUnavailable.WithMessage("the cluster has no leader that this node can reach: try again when most managers are up")
+		return errdefs.ErrUnavailable.WithMessage("the cluster has no leader that this node can reach: try again when a majority of the managers are up")
 	}
 	return err
 }

@@ -55,7 +55,7 @@ func (m *member) requestCertificate(ctx context.Context, csr []byte) (resp *capb
 // always sends one.
 func (m *member) rejoin(ctx context.Context, r *nodepb.JoinClusterRequest) (*nodepb.JoinClusterResponse, error) {
 	if r.GetAdvertiseAddr() != "" || r.GetDataPathAddr() != "" || r.GetAvailability() > clusterpb.NodeSpec_AVAILABILITY_ACTIVE {
-		return nil, fmt.Errorf("this node is a member that only needs a new certificate, and keeps its addresses and availability: omit those options: %w",
+		return nil, fmt.Errorf("this node is already a member, and rejoining only renews its certificate: omit the address and availability options: %w",
 			errdefs.ErrInvalidArgument)
 	}
 	next, err := mtls.Rejoin(ctx, r.GetRemoteAddr(), r.GetToken(), m.holder.Current(), grpc.WithContextDialer(m.connect.Dial))

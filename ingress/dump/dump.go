@@ -76,7 +76,7 @@ func each(b []byte, sequence uint32, do func(kind uint16, data []byte)) (done, i
 	for len(b) >= messageHeader {
 		n := int(binary.NativeEndian.Uint32(b))
 		if n < messageHeader || n > len(b) {
-			return false, false, fmt.Errorf("a message of %d bytes in %d: %w", n, len(b), unix.EBADMSG)
+			return false, false, fmt.Errorf("invalid netlink message length %d with %d bytes remaining: %w", n, len(b), unix.EBADMSG)
 		}
 		kind, flags, answers := binary.NativeEndian.Uint16(b[4:]), binary.NativeEndian.Uint16(b[6:]), binary.NativeEndian.Uint32(b[8:])
 		data := b[messageHeader:n]

@@ -64,7 +64,7 @@ func (s *Scope) image(p access.Permission, name string) error {
 	for svc := range s.st.Services() {
 		for _, t := range claims.Specs(s.st, svc) {
 			if usesRepository(t, r.Repository) && !mayChooseCode(s, svc, t) {
-				return access.CheckAdmin(s.user, fmt.Sprintf("changing image %s, which a service uses that the user may not update,", text.Quote(r.FamiliarName())))
+				return access.CheckAdmin(s.user, fmt.Sprintf("changing image %s, which is used by a service that the user may not update,", text.Quote(r.FamiliarName())))
 			}
 		}
 	}

@@ -18,7 +18,7 @@ func (a *assessment) checkBackups() {
 		last = "the last success was at " + at.AsTime().Format(time.RFC3339)
 	}
 	if why := backup.Outdated(a.state.Cluster()); why != "" {
-		a.warnf(check, "", "%s: nodes would reject its restore, and a new one is due", why)
+		a.warnf(check, "", "%s: nodes would reject a cluster restored from it, so a new backup is due", why)
 	}
 	switch {
 	case b.GetFailures() > 0:

@@ -159,7 +159,7 @@ func (s *Server) Introduce(ctx context.Context, r *memberpb.IntroduceRequest) (*
 	}
 	// Use the absolute value, because a leader whose clock was ahead may have set a creation time in the future.
 	if known := s.Store.State().Time.Sub(n.GetCreatedAt().AsTime()).Abs(); known > introduceWindow && n.GetSpec().GetAvailability() != r.GetAvailability() {
-		return nil, fmt.Errorf("node %s has been part of the cluster for a while: change its availability with \"muster node update\": %w",
+		return nil, fmt.Errorf("node %s joined too long ago to set its initial availability: change its availability with \"muster node update\": %w",
 			n.GetId(), errdefs.ErrPermissionDenied)
 	}
 	return &memberpb.IntroduceResponse{}, s.setAvailability(ctx, n, r.GetAvailability())

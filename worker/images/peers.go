@@ -226,7 +226,7 @@ func (b *peerBody) openAt(addr string) error {
 	heard := b.startTimeout(next)
 	body, size, err := b.peers.fetcher.FetchBlob(ctx, addr, b.digest.String(), b.offset)
 	if err = heard(err); err == nil && b.want > 0 && size != b.want {
-		err = fmt.Errorf("it has %d of %d bytes", size, b.want)
+		err = fmt.Errorf("its copy of the blob has %d bytes, expected %d", size, b.want)
 	}
 	if err != nil {
 		if body != nil {

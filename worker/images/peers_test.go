@@ -99,7 +99,7 @@ func TestBlobReadFailsOverToNextNode(t *testing.T) {
 		"no node provides the rest":       {[]string{"weak", "away"}, "n0@0 n1@4", "node n0: connection reset\nnode n1: unavailable"},
 		"no nodes":                        {nil, "", "no node has it"},
 		"first node has a truncated blob": {[]string{"cut", "ok"}, "n0@0 n1@0", ""},
-		"only node has a truncated blob":  {[]string{"cut"}, "n0@0", "node n0: it has 4 of 8 bytes"},
+		"only node has a truncated blob":  {[]string{"cut"}, "n0@0", "node n0: its copy of the blob has 4 bytes, expected 8"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

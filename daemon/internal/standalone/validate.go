@@ -154,7 +154,7 @@ func validateSharing(s *standalonepb.Spec) error {
 	case joins && (len(s.GetPorts()) > 0 || s.GetPublishAll()):
 		return invalid("conflicting options: port publishing and the container type network mode")
 	case s.GetPidContainer() != "" && !isPrivate(t.GetPid()), s.GetIpcContainer() != "" && !isPrivate(t.GetIpc()):
-		return invalid("conflicting options: a namespace is that of a container and also has a mode")
+		return invalid("conflicting options: a PID or IPC namespace cannot both be shared with another container and have a mode other than private")
 	}
 	return nil
 }

@@ -128,7 +128,7 @@ func setUpTask(k *kernel.Handle, t desired.Task, routes []Route) error {
 	}
 	for _, l := range []netlink.Link{lo, dev} {
 		if err := k.Netlink.LinkSetUp(l); err != nil {
-			return fmt.Errorf("set %s of the task up: %w", l.Attrs().Name, err)
+			return fmt.Errorf("bring up the task's interface %s: %w", l.Attrs().Name, err)
 		}
 	}
 	return errors.Join(kernel.TryAll(addOrder(t), func(a netip.Addr) error {

@@ -57,7 +57,7 @@ var localImageRows = []struct{ name, script string }{
 		fails 'tagged by a deployer' muster service create -d --name other --replicas 0 shop/web:1
 		muster tag shop/web:1 shop/web:1
 		eventually muster service create -d --name other --replicas 0 shop/web:1
-		fails 'which a service uses' alice load -i web.tar
+		fails 'which is used by a service' alice load -i web.tar
 		prints 'Untagged: shop_db:latest' alice rmi shop_db`},
 }
 

@@ -153,7 +153,7 @@ func TestDrift(t *testing.T) {
 	f.apply("keep key drift:content", keep)
 	f.expectRejected(errdefs.IsFailedPrecondition, "stack shop was changed manually: secret key (content)")
 	f.set.Files[0].Content = []byte("other")
-	f.expectRejected(errdefs.IsFailedPrecondition, "secret key was changed manually and differently", keep)
+	f.expectRejected(errdefs.IsFailedPrecondition, "secret key was changed manually and its declared content has also changed", keep)
 	f.set.Files[0].Content = []byte("rotated")
 	f.apply("")
 	f.set.Files[0].Content = []byte("three")

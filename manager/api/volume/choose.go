@@ -20,7 +20,7 @@ import (
 // ChooseVolumeCopy selects the copy of a volume that tasks use, or lets them start empty.
 func (s *Server) ChooseVolumeCopy(ctx context.Context, r *controlpb.ChooseVolumeCopyRequest) (*controlpb.ChooseVolumeCopyResponse, error) {
 	if r.GetEmpty() == (r.GetNode() != "") {
-		return nil, fmt.Errorf("specify either a node or empty: %w", errdefs.ErrInvalidArgument)
+		return nil, fmt.Errorf("specify either a node or the empty option: %w", errdefs.ErrInvalidArgument)
 	}
 	v, err := once.Write[*controlpb.VolumeView]{
 		Decide: func(st *state.State) (*raftpb.Change, error) {

@@ -166,7 +166,7 @@ func (m *move) checkTask(svc *clusterpb.Service, t *clusterpb.Task) error {
 		binds := !spec.IsGlobal(svc.GetSpec()) && spec.FollowsVolume(svc, t, name, v)
 		switch held := volume.On(m.source, name); {
 		case m.has(name) && !binds:
-			return refuse("service %s has a volume %s on whichever node it runs, and would not follow this one", t.GetServiceName(), name)
+			return refuse("service %s uses a separate volume %s on each node, and would not follow this one", t.GetServiceName(), name)
 		case !m.has(name) && binds && held != nil && !volume.IsExternal(held.GetSpec()):
 			return refuse("service %s needs volume %s on the same node: specify it too", t.GetServiceName(), name)
 		}

@@ -136,7 +136,7 @@ func (c *chain) addIncomplete(node string, a *whypb.ExamineResponse) {
 
 func (c *chain) addCertificate(a *whypb.ExamineResponse) {
 	if left := validFor(a); left >= 0 {
-		c.addf("identity", false, "its certificate is valid for %s more", formatDuration(left))
+		c.addf("identity", false, "its certificate is valid for another %s", formatDuration(left))
 	}
 }
 

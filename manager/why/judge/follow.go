@@ -152,6 +152,6 @@ func (c *Case) listeners(told *whypb.ExamineResponse, steps *chain) []finding {
 	for _, p := range told.GetSilentPorts() {
 		ports = append(ports, port.TCP(p).String())
 	}
-	steps.addf("mesh", true, "connections go to %s, where the task does not listen, or on localhost only", list(ports))
+	steps.addf("mesh", true, "connections go to %s, where the task does not listen, or listens only on localhost", list(ports))
 	return []finding{{cause: whypb.Cause_CAUSE_NOT_LISTENING, text: fmt.Sprintf("%s accepts no connections on %s", taskName(c.state, c.followed), list(ports))}}
 }

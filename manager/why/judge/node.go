@@ -37,7 +37,7 @@ func Node(st *state.State, n *clusterpb.Node, now time.Time) *Case {
 	c.chain.addf("status", !lifecycle.Well(n), "%s", statusOf(n, now))
 	c.chain.addf("tasks", false, "%d/%d running; availability %s", running, wanted, availability)
 	if taints := n.GetSpec().GetTaints(); len(taints) > 0 {
-		c.chain.addf("tasks", false, "only of services that tolerate %s", list(taints))
+		c.chain.addf("tasks", false, "accepts only tasks of services that tolerate %s", list(taints))
 	}
 	return c
 }

@@ -142,7 +142,7 @@ func bindSource(b *clusterpb.BindMount) (string, error) {
 			return source, nil
 		}
 	}
-	return "", fmt.Errorf("bind-propagation %s: %s, where %s is, is not mounted as shared on this node", propagationName(b.GetPropagation()), on.Mountpoint, source)
+	return "", fmt.Errorf("bind-propagation %s: %s, which contains %s, is not mounted as shared on this node", propagationName(b.GetPropagation()), on.Mountpoint, source)
 }
 
 // propagationName returns the mount(8) name of a propagation mode.

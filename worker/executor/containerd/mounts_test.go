@@ -128,12 +128,12 @@ func testSeenMounts(t *testing.T, n *node) {
 func testRejectedMounts(t *testing.T, n *node) {
 	t.Helper()
 	for want, m := range map[string]*clusterpb.Mount{
-		"bind source path does not exist: /nope":                           bindAt("/a", &clusterpb.BindMount{Source: "/nope"}),
-		"mount at /a: volume disk: mount /nope of type ext4: no such":      volumeAt("/a", "disk", "ext4", "/nope", ""),
-		"mount at /bin/sh: it is a file, not a directory":                  volumeAt("/bin/sh", "data"),
-		`mount at /a: image "nope:1"`:                                      {Target: "/a", Source: &clusterpb.Mount_Image{Image: &clusterpb.ImageMount{Image: "nope:1"}}},
-		"mount at /a: volume data: subpath nope: no such":                  {Target: "/a", Source: &clusterpb.Mount_Volume{Volume: &clusterpb.VolumeMount{Subpath: "nope", Volume: &clusterpb.VolumeSpec{Name: "data"}}}},
-		"bind-propagation rshared: /proc, where /proc/sys is, is not moun": bindAt("/a", &clusterpb.BindMount{Source: "/proc/sys", Propagation: clusterpb.BindMount_PROPAGATION_RSHARED}),
+		"bind source path does not exist: /nope":                                 bindAt("/a", &clusterpb.BindMount{Source: "/nope"}),
+		"mount at /a: volume disk: mount /nope of type ext4: no such":            volumeAt("/a", "disk", "ext4", "/nope", ""),
+		"mount at /bin/sh: it is a file, not a directory":                        volumeAt("/bin/sh", "data"),
+		`mount at /a: image "nope:1"`:                                            {Target: "/a", Source: &clusterpb.Mount_Image{Image: &clusterpb.ImageMount{Image: "nope:1"}}},
+		"mount at /a: volume data: subpath nope: no such":                        {Target: "/a", Source: &clusterpb.Mount_Volume{Volume: &clusterpb.VolumeMount{Subpath: "nope", Volume: &clusterpb.VolumeSpec{Name: "data"}}}},
+		"bind-propagation rshared: /proc, which contains /proc/sys, is not moun": bindAt("/a", &clusterpb.BindMount{Source: "/proc/sys", Propagation: clusterpb.BindMount_PROPAGATION_RSHARED}),
 	} {
 		one := task(box, "true", withMounts(m))
 		err := n.Prepare(t.Context(), executor.Request{Task: one}, func(string) {})

@@ -33,7 +33,7 @@ func (p *planner) planFile(want *clusterpb.DeclaredFile) (err error) {
 		if !bytes.Equal(next.GetContent(), want.GetContent()) && !bytes.Equal(base.GetContent(), want.GetContent()) {
 			// Keeping the manual change means that the newly declared content is never stored, so the stack revision
 			// could not refer to that content.
-			return fmt.Errorf("%s was changed manually and differently in the declaration: declare its current content, or use --on-drift overwrite: %w",
+			return fmt.Errorf("%s was changed manually and its declared content has also changed: declare its current content, or use --on-drift overwrite: %w",
 				k, errdefs.ErrFailedPrecondition)
 		}
 		if o.Fields = fields.Diff(live, next); len(o.GetFields()) > 0 {

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/containerd/errdefs"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
@@ -185,7 +186,7 @@ func awaitCarrier(ctx context.Context, device string) error {
 			return nil
 		}
 		if !wait.Sleep(ctx, time.Millisecond) {
-			return fmt.Errorf("wait for device %s to come up: %w", device, ctx.Err())
+			return fmt.Errorf("device %s did not come up within %v: %w", device, carrierTimeout, errdefs.ErrUnavailable)
 		}
 	}
 }

@@ -147,9 +147,16 @@ func (g *guest) try(format string, args ...any) (string, error) {
 	return strings.TrimSpace(res.Stdout), err
 }
 
+// muster is like try, but ends the test if the command fails. The emulated SSH server can take longer than the client
+// waits for a connection. The client has sent no request in that case, so the command is repeated.
 func (g *guest) muster(format string, args ...any) string {
 	g.t.Helper()
+	deadline := time.Now().Add(timeout)
 	out, err := g.try(format, args...)
+	for err != nil && strings.Contains(err.Error(), "cannot reach the muster daemon") && time.Now().Before(deadline) {
+		time.Sleep(time.Second)
+		out, err = g.try(format, args...)
+	}
 	if err != nil {
 		g.t.Fatal(err)
 	}

@@ -304,9 +304,9 @@ install: build ## Install into PREFIX (/usr/local), with a systemd unit, firewal
 	@echo "Installed. Start it with: systemctl enable --now muster"
 
 .PHONY: uninstall
-uninstall: ## Remove the installed files, but not /var/lib/muster.
+uninstall: ## Remove the installed files, but not /var/lib/muster or the firewalld service, which rules may still name.
 	@if [ -z "$(DESTDIR)" ] && [ -d /run/systemd/system ]; then systemctl disable --now muster 2>/dev/null || true; fi
-	rm -f $(DESTDIR)$(UNITDIR)/muster.service $(DESTDIR)$(PREFIX)/bin/muster $(HOST_CONFIG:%=$(DESTDIR)/%)
+	rm -f $(DESTDIR)$(UNITDIR)/muster.service $(DESTDIR)$(PREFIX)/bin/muster $(addprefix $(DESTDIR)/,$(filter-out etc/firewalld/%,$(HOST_CONFIG)))
 	rm -rf $(DESTDIR)$(PREFIX)/lib/muster
 	@if [ -z "$(DESTDIR)" ] && [ -d /run/systemd/system ]; then systemctl daemon-reload; fi
 

@@ -91,6 +91,8 @@ main() {
     mkdir -p "$to/share/${part##*/}" # it may be a symbolic link, as man is on some systems
     cp -R "$part"/* "$to/share/${part##*/}/"
   done
+  # As with the packages, an upgrade keeps the user's changes to the ufw profile.
+  [ ! -e "${DESTDIR:-}/etc/ufw/applications.d/muster" ] || rm -r "$work/$name/etc/ufw"
   cp -R "$work/$name"/etc/* "${DESTDIR:-}/etc/"
   sed "s|/usr/local|$prefix|g" "$work/$name/lib/systemd/system/muster.service" >"$work/muster.service"
   replace "$work/muster.service" "$units"

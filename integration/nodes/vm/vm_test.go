@@ -54,6 +54,7 @@ func TestDebianHost(t *testing.T) {
 		{"reboot", s.rebootRunning, false},
 		{"reboot without the daemon", s.rebootStopped, true},
 		{"failed start", s.failToStart, true},
+		{"removal", s.removePackage, true},
 	} {
 		passed := t.Run(step.name, func(t *testing.T) {
 			if step.long {
@@ -311,4 +312,10 @@ func (s *scenario) failToStart() {
 	s.await("[ $(systemctl show --value -p NRestarts muster) -gt 5 ]", "")
 	s.must("ip addr add 192.0.2.1/32 dev lo")
 	s.await("systemctl is-active muster", "active")
+}
+
+// removePackage checks that firewalld can still load its rules, one of which names muster's service.
+func (s *scenario) removePackage() {
+	s.must("dpkg --remove muster; firewall-cmd --reload")
+	s.expect("firewall-cmd --list-rich-rules | grep -c muster", "1")
 }

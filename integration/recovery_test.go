@@ -102,6 +102,7 @@ func TestRecover(t *testing.T) {
 		o.run(m1, "swarm recover", 0, "continues with node "+m1.ID)
 		o.awaitSessions(2*time.Second, "w1", "w2")
 		o.run(m1, "events --tail 50 --no-follow", 0, "cluster recover")
+		o.runWithInput("m1", "", "swarm health", 1, "(?s)The quorum is 1 of 1 managers, not counting 2 without a vote.*node rm --force m2")
 
 		c.Crash(m1)
 		c.Restart(m2)
@@ -110,6 +111,7 @@ func TestRecover(t *testing.T) {
 		c.Restart(c.Nodes["w1"])
 		o.run(m2, "service rm web", 0, "web")
 		undisturbed()
+		o.run(m2, "node why m1", 6, "On m1: muster swarm unlock") // a locked manager also refuses connections
 
 		c.Restart(m1)
 		c.Eventually("the former managers to rejoin", func() bool {

@@ -92,8 +92,13 @@ func TestNamesOfTasks(t *testing.T) {
 }
 
 func TestHostnameIsRemovedWithItsTask(t *testing.T) {
-	tab := table(t, clusterUpdate(), &Update{Services: []Service{{Key: Key{Network: "shared", Name: "mq"}}}})
-	if a := tab.Answer(tab.Client("plain"), dns.Question{Name: "mq-3.", Qtype: dns.TypeA, Qclass: dns.ClassINET}); a.Ours {
+	q := dns.Question{Name: "mq-3.", Qtype: dns.TypeA, Qclass: dns.ClassINET}
+	tab := table(t, clusterUpdate())
+	if !tab.Answer(tab.Client("plain"), q).Ours {
+		t.Fatal("mq-3 is unknown before its task is removed")
+	}
+	tab = table(t, clusterUpdate(), &Update{Services: []Service{{Key: Key{Network: "shared", Name: "mq"}}}})
+	if a := tab.Answer(tab.Client("plain"), q); a.Ours {
 		t.Errorf("mq-3 is still known: %s", formatAnswer(a))
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/containerd/containerd/v2/core/leases"
 	"github.com/containerd/errdefs"
 	"github.com/moby/buildkit/util/leaseutil"
+	"github.com/moby/buildkit/util/progress/logs"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/status"
@@ -77,6 +78,9 @@ func (v imageView) Get(ctx context.Context, name string) (images.Image, error) {
 	}
 	author := record.Labels[authorLabel]
 	if author != "" && !v.restricted {
+		// BuildKit discards the error, so the reason goes to the build's output.
+		logs.LoggerFromContext(ctx)(fmt.Appendf(nil,
+			"WARNING: using the registry, because the local image %s is from %s; accept it with \"muster image tag %[1]s %[1]s\"\n", name, author))
 		return images.Image{}, fmt.Errorf("image %q is from %s: %w", name, author, errdefs.ErrNotFound)
 	}
 	request := &standalonepb.CheckBuildImageRequest{Builder: v.node.builder, Name: name, Base: author == ""}

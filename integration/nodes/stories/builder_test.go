@@ -76,7 +76,7 @@ func TestBuilder(t *testing.T) {
 		root.expect(t, cached, "muster build -q -t localhost:5000/app .", `^sha256:\w+\n$`)
 		shop.expect(t, cached, build+"-t shop/web -t localhost:5000/shop/base . && nsenter --net=$NETNS muster image ls", `files: \..*\nshop/web `)
 		shop.expect(t, "FROM localhost:5000/shop/base", build+"-t localhost:5000/shop/base:2 .", `DONE \S+\n\s*$`)
-		root.expect(t, "FROM localhost:5000/shop/base", "muster build .", "failed to resolve source metadata.*exit 1")
+		root.expect(t, "FROM localhost:5000/shop/base", "muster build .", "is from user shop; accept it.*failed to resolve source metadata.*exit 1")
 		root.expect(t, "FROM localhost:5000/shop/base", "muster tag localhost:5000/shop/base localhost:5000/shop/base && muster build -q .", `^sha256:\w+\n$`)
 		shop.expect(t, cached, build+"-t shop/web -t app:1 .", `permission denied: image "app".*exit 1`)
 		shop.expect(t, cached, build+"-t shop/web --network host .", "network.host is not allowed.*exit 1")

@@ -75,7 +75,8 @@ func (r *Row) check(v model.Value) {
 }
 
 // hint suggests keys for an unknown key, in this order: the same key in the usual spelling, the same key one level
-// deeper, the keys with the same first letters, and all keys at this level if there are few.
+// deeper, the keys that differ by one typo, the keys with the same first letters, and all keys at this level if there
+// are few.
 func (n *node) hint(unknown string) string {
 	const few, alike = 12, 2
 	if unknown = strings.ToLower(unknown); !strings.HasPrefix(unknown, "x-") {
@@ -91,10 +92,23 @@ func (n *node) hint(unknown string) string {
 	if parents := matching(func(key string) bool { return n.children[key].children[unknown] != nil }); len(parents) > 0 {
 		return "did you mean to put it under " + strings.Join(parents, " or ") + "?"
 	}
-	if similar := matching(func(key string) bool { return len(unknown) >= alike && strings.HasPrefix(key, unknown[:alike]) }); len(similar) > 0 {
+	if near := matching(func(key string) bool { return isTypoOf(unknown, key) }); len(near) > 0 {
+		known = near
+	} else if similar := matching(func(key string) bool { return len(unknown) >= alike && strings.HasPrefix(key, unknown[:alike]) }); len(similar) > 0 {
 		known = similar
 	} else if len(known) > few {
 		return "see docs/reference/compose.md for the valid keys"
 	}
 	return "did you mean " + strings.Join(known, ", ") + "?"
+}
+
+// isTypoOf reports whether a and b differ by one added, missing or wrong letter, or by two swapped letters.
+func isTypoOf(a, b string) bool {
+	for a != "" && b != "" && a[0] == b[0] {
+		a, b = a[1:], b[1:]
+	}
+	for a != "" && b != "" && a[len(a)-1] == b[len(b)-1] {
+		a, b = a[:len(a)-1], b[:len(b)-1]
+	}
+	return max(len(a), len(b)) == 1 || len(a) == 2 && len(b) == 2 && a[0] == b[1] && a[1] == b[0]
 }

@@ -118,6 +118,7 @@ func message(err error) string {
 	text = strings.TrimPrefix(strings.TrimPrefix(text, "docker: "), "muster: ")
 	return strings.NewReplacer(
 		"Error response from daemon: ", "", "unknown docker command", "unknown command", "docker compose", "muster compose",
+		" false schema", ": unknown key", // the wording of Compose's schema validator
 		"\n\nUsage:  ", "; usage: ", "\n\nRun '", "; see '", "\n\nSee '", "; see '", "' for more information", "'",
 	).Replace(strings.TrimSpace(text))
 }

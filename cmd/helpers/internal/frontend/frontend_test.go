@@ -19,6 +19,7 @@ func TestReport(t *testing.T) {
 	}{
 		{errors.New("Error response from daemon: No such container: a"), "muster: No such container: a\n", 1},
 		{cli.StatusError{StatusCode: 127, Status: "docker: not found\n\nRun 'docker run --help' for more information"}, "muster: not found\n", 127},
+		{errors.New("validating c.yaml: services.a.prots false schema"), "muster: validating c.yaml: services.a.prots: unknown key\n", 1},
 		{cli.StatusError{StatusCode: 7}, "", 7},
 		{fmt.Errorf("request: %w", signalError{syscall.SIGTERM}), "", 143},
 		{context.Canceled, "", 0},

@@ -91,9 +91,10 @@ func (s *scenario) install() {
 	s.must(manual.Commands(s.t, installPage, "On Debian and Ubuntu"))
 }
 
-// configureFirewall runs a firewall section of the install page.
+// configureFirewall runs a firewall section of the install page. The commands are idempotent. They are retried, because
+// the emulated firewalld can take longer to respond than firewall-cmd waits.
 func (s *scenario) configureFirewall(heading string) {
-	s.must("NODES=" + s.second.Addr.String() + manual.Commands(s.t, installPage, heading))
+	s.await("exec >/dev/null; NODES="+s.second.Addr.String()+manual.Commands(s.t, installPage, heading), "")
 }
 
 // checkClusterPortIsClosed proves that the firewall is active.
@@ -316,6 +317,6 @@ func (s *scenario) failToStart() {
 
 // removePackage checks that firewalld can still load its rules, one of which names muster's service.
 func (s *scenario) removePackage() {
-	s.must("dpkg --remove muster; firewall-cmd --reload")
-	s.expect("firewall-cmd --list-rich-rules | grep -c muster", "1")
+	s.must("dpkg --remove muster")
+	s.await("firewall-cmd --quiet --reload; firewall-cmd --list-rich-rules | grep -c muster", "1")
 }

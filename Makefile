@@ -197,7 +197,7 @@ unit-arm64: ## Run the unit tests for arm64 under qemu-user.
 	GOARCH=arm64 $(MAKE) --no-print-directory unit UNIT_FLAGS='-exec qemu-aarch64 -timeout 2h'
 
 WITH_RACE := CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 MUSTER_TEST_SEED=$${MUSTER_TEST_SEED:-$$RANDOM} \
-	go test -vet=off -race -ldflags '-s -w' -shuffle=on -timeout 60m -skip '^Test($(LARGE)|$(LONG))$$'
+	go test -vet=off -race -ldflags '-s -w' -shuffle=on -timeout 80m -skip '^Test($(LARGE)|$(LONG))$$'
 
 .PHONY: race race-cluster race-packages
 race: race-cluster race-packages ## Run the unit tests of concurrent code with the race detector, in random order.

@@ -11,6 +11,7 @@ import (
 	sync "sync"
 	unsafe "unsafe"
 
+	_ "github.com/muster/muster/proto/call/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
@@ -269,7 +270,10 @@ type FileReference struct {
 	Gid    uint32 `protobuf:"varint,5,opt,name=gid,proto3" json:"gid,omitempty"`
 	// mode contains the permission bits for owner, group and others. The default is 0444. In a tree, read
 	// permission on a directory or an executable implies execute permission.
-	Mode          *uint32 `protobuf:"varint,6,opt,name=mode,proto3,oneof" json:"mode,omitempty"`
+	Mode *uint32 `protobuf:"varint,6,opt,name=mode,proto3,oneof" json:"mode,omitempty"`
+	// env reads the content as environment variables instead of mounting it: KEY=VALUE entries, each terminated by
+	// a NUL byte. Entries of ContainerSpec.env override them.
+	Env           bool `protobuf:"varint,7,opt,name=env,proto3" json:"env,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -344,6 +348,13 @@ func (x *FileReference) GetMode() uint32 {
 		return *x.Mode
 	}
 	return 0
+}
+
+func (x *FileReference) GetEnv() bool {
+	if x != nil {
+		return x.Env
+	}
+	return false
 }
 
 // ResolvedFile identifies the revision of a secret or config that tasks use.
@@ -553,7 +564,7 @@ var File_cluster_v1_file_proto protoreflect.FileDescriptor
 const file_cluster_v1_file_proto_rawDesc = "" +
 	"\n" +
 	"\x15cluster/v1/file.proto\x12\n" +
-	"cluster.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\x88\x02\n" +
+	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x88\x02\n" +
 	"\x04File\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x129\n" +
@@ -572,14 +583,15 @@ const file_cluster_v1_file_proto_rawDesc = "" +
 	"\x04tree\x18\x06 \x01(\bR\x04tree\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xab\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc3\x01\n" +
 	"\rFileReference\x12(\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x14.cluster.v1.FileKindR\x04kind\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
 	"\x06target\x18\x03 \x01(\tR\x06target\x12\x10\n" +
 	"\x03uid\x18\x04 \x01(\rR\x03uid\x12\x10\n" +
 	"\x03gid\x18\x05 \x01(\rR\x03gid\x12\x17\n" +
-	"\x04mode\x18\x06 \x01(\rH\x00R\x04mode\x88\x01\x01B\a\n" +
+	"\x04mode\x18\x06 \x01(\rH\x00R\x04mode\x88\x01\x01\x12\x16\n" +
+	"\x03env\x18\a \x01(\bB\x04\xe0\xf9\x18\x03R\x03envB\a\n" +
 	"\x05_mode\"\xc9\x01\n" +
 	"\fResolvedFile\x12(\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x14.cluster.v1.FileKindR\x04kind\x12\x12\n" +

@@ -301,7 +301,9 @@ type VolumeMount struct {
 	// subpath is the path within the volume to mount. Empty mounts the entire volume.
 	Subpath string `protobuf:"bytes,2,opt,name=subpath,proto3" json:"subpath,omitempty"`
 	// no_copy disables populating an empty volume with the image's content at the target.
-	NoCopy        bool `protobuf:"varint,3,opt,name=no_copy,json=noCopy,proto3" json:"no_copy,omitempty"`
+	NoCopy bool `protobuf:"varint,3,opt,name=no_copy,json=noCopy,proto3" json:"no_copy,omitempty"`
+	// create_subpath creates subpath as a directory if it does not exist.
+	CreateSubpath bool `protobuf:"varint,4,opt,name=create_subpath,json=createSubpath,proto3" json:"create_subpath,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -353,6 +355,13 @@ func (x *VolumeMount) GetSubpath() string {
 func (x *VolumeMount) GetNoCopy() bool {
 	if x != nil {
 		return x.NoCopy
+	}
+	return false
+}
+
+func (x *VolumeMount) GetCreateSubpath() bool {
+	if x != nil {
+		return x.CreateSubpath
 	}
 	return false
 }
@@ -553,7 +562,12 @@ func (x *ImageMount) GetSubpath() string {
 type PodMount struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// name identifies the directory within the pod. It cannot contain templates.
-	Name          string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// subpath is the path within the directory to mount. It is created as a directory if it does not exist.
+	Subpath string `protobuf:"bytes,2,opt,name=subpath,proto3" json:"subpath,omitempty"`
+	// memory backs the directory with a tmpfs of size_bytes, or of half the node's memory if that is 0.
+	Memory        bool  `protobuf:"varint,3,opt,name=memory,proto3" json:"memory,omitempty"`
+	SizeBytes     int64 `protobuf:"varint,4,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -595,6 +609,27 @@ func (x *PodMount) GetName() string {
 	return ""
 }
 
+func (x *PodMount) GetSubpath() string {
+	if x != nil {
+		return x.Subpath
+	}
+	return ""
+}
+
+func (x *PodMount) GetMemory() bool {
+	if x != nil {
+		return x.Memory
+	}
+	return false
+}
+
+func (x *PodMount) GetSizeBytes() int64 {
+	if x != nil {
+		return x.SizeBytes
+	}
+	return 0
+}
+
 var File_cluster_v1_mount_proto protoreflect.FileDescriptor
 
 const file_cluster_v1_mount_proto_rawDesc = "" +
@@ -610,11 +645,12 @@ const file_cluster_v1_mount_proto_rawDesc = "" +
 	"\x05image\x18\x06 \x01(\v2\x16.cluster.v1.ImageMountH\x00R\x05image\x12(\n" +
 	"\x03pod\x18\n" +
 	" \x01(\v2\x14.cluster.v1.PodMountH\x00R\x03podB\b\n" +
-	"\x06source\"p\n" +
+	"\x06source\"\x9d\x01\n" +
 	"\vVolumeMount\x12.\n" +
 	"\x06volume\x18\x01 \x01(\v2\x16.cluster.v1.VolumeSpecR\x06volume\x12\x18\n" +
 	"\asubpath\x18\x02 \x01(\tR\asubpath\x12\x17\n" +
-	"\ano_copy\x18\x03 \x01(\bR\x06noCopy\"\x94\x04\n" +
+	"\ano_copy\x18\x03 \x01(\bR\x06noCopy\x12+\n" +
+	"\x0ecreate_subpath\x18\x04 \x01(\bB\x04\xe0\xf9\x18\x03R\rcreateSubpath\"\x94\x04\n" +
 	"\tBindMount\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12C\n" +
 	"\vpropagation\x18\x02 \x01(\x0e2!.cluster.v1.BindMount.PropagationR\vpropagation\x12=\n" +
@@ -643,9 +679,13 @@ const file_cluster_v1_mount_proto_rawDesc = "" +
 	"\n" +
 	"ImageMount\x12\x14\n" +
 	"\x05image\x18\x01 \x01(\tR\x05image\x12\x18\n" +
-	"\asubpath\x18\x02 \x01(\tR\asubpath\"\x1e\n" +
+	"\asubpath\x18\x02 \x01(\tR\asubpath\"\x81\x01\n" +
 	"\bPodMount\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04nameB\x9a\x01\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1e\n" +
+	"\asubpath\x18\x02 \x01(\tB\x04\xe0\xf9\x18\x03R\asubpath\x12\x1c\n" +
+	"\x06memory\x18\x03 \x01(\bB\x04\xe0\xf9\x18\x03R\x06memory\x12#\n" +
+	"\n" +
+	"size_bytes\x18\x04 \x01(\x03B\x04\xe0\xf9\x18\x03R\tsizeBytesB\x9a\x01\n" +
 	"\x0ecom.cluster.v1B\n" +
 	"MountProtoP\x01Z3github.com/muster/muster/proto/cluster/v1;clusterv1\xa2\x02\x03CXX\xaa\x02\n" +
 	"Cluster.V1\xca\x02\n" +

@@ -193,6 +193,59 @@ func (ServiceSpec_EndpointMode) EnumDescriptor() ([]byte, []int) {
 	return file_cluster_v1_service_proto_rawDescGZIP(), []int{3, 0}
 }
 
+// SlotOrder makes slots stable identities: they are numbered without gaps, each has at most one running task,
+// and rollouts and scale-downs start at the highest slot.
+type ServiceSpec_SlotOrder int32
+
+const (
+	ServiceSpec_SLOT_ORDER_UNSPECIFIED ServiceSpec_SlotOrder = 0 // slots are interchangeable
+	// SEQUENTIAL: a slot starts after all lower slots are ready, and is removed after all higher slots have stopped.
+	ServiceSpec_SLOT_ORDER_SEQUENTIAL ServiceSpec_SlotOrder = 1
+	// PARALLEL: slots start and stop concurrently.
+	ServiceSpec_SLOT_ORDER_PARALLEL ServiceSpec_SlotOrder = 2
+)
+
+// Enum value maps for ServiceSpec_SlotOrder.
+var (
+	ServiceSpec_SlotOrder_name = map[int32]string{
+		0: "SLOT_ORDER_UNSPECIFIED",
+		1: "SLOT_ORDER_SEQUENTIAL",
+		2: "SLOT_ORDER_PARALLEL",
+	}
+	ServiceSpec_SlotOrder_value = map[string]int32{
+		"SLOT_ORDER_UNSPECIFIED": 0,
+		"SLOT_ORDER_SEQUENTIAL":  1,
+		"SLOT_ORDER_PARALLEL":    2,
+	}
+)
+
+func (x ServiceSpec_SlotOrder) Enum() *ServiceSpec_SlotOrder {
+	p := new(ServiceSpec_SlotOrder)
+	*p = x
+	return p
+}
+
+func (x ServiceSpec_SlotOrder) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (ServiceSpec_SlotOrder) Descriptor() protoreflect.EnumDescriptor {
+	return file_cluster_v1_service_proto_enumTypes[3].Descriptor()
+}
+
+func (ServiceSpec_SlotOrder) Type() protoreflect.EnumType {
+	return &file_cluster_v1_service_proto_enumTypes[3]
+}
+
+func (x ServiceSpec_SlotOrder) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use ServiceSpec_SlotOrder.Descriptor instead.
+func (ServiceSpec_SlotOrder) EnumDescriptor() ([]byte, []int) {
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{3, 1}
+}
+
 type Dependency_Condition int32
 
 const (
@@ -233,11 +286,11 @@ func (x Dependency_Condition) String() string {
 }
 
 func (Dependency_Condition) Descriptor() protoreflect.EnumDescriptor {
-	return file_cluster_v1_service_proto_enumTypes[3].Descriptor()
+	return file_cluster_v1_service_proto_enumTypes[4].Descriptor()
 }
 
 func (Dependency_Condition) Type() protoreflect.EnumType {
-	return &file_cluster_v1_service_proto_enumTypes[3]
+	return &file_cluster_v1_service_proto_enumTypes[4]
 }
 
 func (x Dependency_Condition) Number() protoreflect.EnumNumber {
@@ -284,11 +337,11 @@ func (x ContainerSpec_Role) String() string {
 }
 
 func (ContainerSpec_Role) Descriptor() protoreflect.EnumDescriptor {
-	return file_cluster_v1_service_proto_enumTypes[4].Descriptor()
+	return file_cluster_v1_service_proto_enumTypes[5].Descriptor()
 }
 
 func (ContainerSpec_Role) Type() protoreflect.EnumType {
-	return &file_cluster_v1_service_proto_enumTypes[4]
+	return &file_cluster_v1_service_proto_enumTypes[5]
 }
 
 func (x ContainerSpec_Role) Number() protoreflect.EnumNumber {
@@ -297,7 +350,58 @@ func (x ContainerSpec_Role) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ContainerSpec_Role.Descriptor instead.
 func (ContainerSpec_Role) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{12, 0}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{13, 0}
+}
+
+type ContainerSpec_Pull int32
+
+const (
+	ContainerSpec_PULL_UNSPECIFIED ContainerSpec_Pull = 0 // the image is pulled if the node lacks it
+	// ALWAYS: the node looks the tag up in the registry for each task.
+	ContainerSpec_PULL_ALWAYS ContainerSpec_Pull = 1
+	// NEVER: the image must be stored in the cluster.
+	ContainerSpec_PULL_NEVER ContainerSpec_Pull = 2
+)
+
+// Enum value maps for ContainerSpec_Pull.
+var (
+	ContainerSpec_Pull_name = map[int32]string{
+		0: "PULL_UNSPECIFIED",
+		1: "PULL_ALWAYS",
+		2: "PULL_NEVER",
+	}
+	ContainerSpec_Pull_value = map[string]int32{
+		"PULL_UNSPECIFIED": 0,
+		"PULL_ALWAYS":      1,
+		"PULL_NEVER":       2,
+	}
+)
+
+func (x ContainerSpec_Pull) Enum() *ContainerSpec_Pull {
+	p := new(ContainerSpec_Pull)
+	*p = x
+	return p
+}
+
+func (x ContainerSpec_Pull) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (ContainerSpec_Pull) Descriptor() protoreflect.EnumDescriptor {
+	return file_cluster_v1_service_proto_enumTypes[6].Descriptor()
+}
+
+func (ContainerSpec_Pull) Type() protoreflect.EnumType {
+	return &file_cluster_v1_service_proto_enumTypes[6]
+}
+
+func (x ContainerSpec_Pull) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use ContainerSpec_Pull.Descriptor instead.
+func (ContainerSpec_Pull) EnumDescriptor() ([]byte, []int) {
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{13, 1}
 }
 
 type RestartPolicy_Condition int32
@@ -336,11 +440,11 @@ func (x RestartPolicy_Condition) String() string {
 }
 
 func (RestartPolicy_Condition) Descriptor() protoreflect.EnumDescriptor {
-	return file_cluster_v1_service_proto_enumTypes[5].Descriptor()
+	return file_cluster_v1_service_proto_enumTypes[7].Descriptor()
 }
 
 func (RestartPolicy_Condition) Type() protoreflect.EnumType {
-	return &file_cluster_v1_service_proto_enumTypes[5]
+	return &file_cluster_v1_service_proto_enumTypes[7]
 }
 
 func (x RestartPolicy_Condition) Number() protoreflect.EnumNumber {
@@ -349,7 +453,7 @@ func (x RestartPolicy_Condition) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use RestartPolicy_Condition.Descriptor instead.
 func (RestartPolicy_Condition) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{20, 0}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{22, 0}
 }
 
 type Port_Protocol int32
@@ -388,11 +492,11 @@ func (x Port_Protocol) String() string {
 }
 
 func (Port_Protocol) Descriptor() protoreflect.EnumDescriptor {
-	return file_cluster_v1_service_proto_enumTypes[6].Descriptor()
+	return file_cluster_v1_service_proto_enumTypes[8].Descriptor()
 }
 
 func (Port_Protocol) Type() protoreflect.EnumType {
-	return &file_cluster_v1_service_proto_enumTypes[6]
+	return &file_cluster_v1_service_proto_enumTypes[8]
 }
 
 func (x Port_Protocol) Number() protoreflect.EnumNumber {
@@ -401,7 +505,7 @@ func (x Port_Protocol) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Port_Protocol.Descriptor instead.
 func (Port_Protocol) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{23, 0}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{27, 0}
 }
 
 type Port_Mode int32
@@ -439,11 +543,11 @@ func (x Port_Mode) String() string {
 }
 
 func (Port_Mode) Descriptor() protoreflect.EnumDescriptor {
-	return file_cluster_v1_service_proto_enumTypes[7].Descriptor()
+	return file_cluster_v1_service_proto_enumTypes[9].Descriptor()
 }
 
 func (Port_Mode) Type() protoreflect.EnumType {
-	return &file_cluster_v1_service_proto_enumTypes[7]
+	return &file_cluster_v1_service_proto_enumTypes[9]
 }
 
 func (x Port_Mode) Number() protoreflect.EnumNumber {
@@ -452,7 +556,7 @@ func (x Port_Mode) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Port_Mode.Descriptor instead.
 func (Port_Mode) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{23, 1}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{27, 1}
 }
 
 type UpdateConfig_FailureAction int32
@@ -462,6 +566,8 @@ const (
 	UpdateConfig_FAILURE_ACTION_PAUSE       UpdateConfig_FailureAction = 1
 	UpdateConfig_FAILURE_ACTION_CONTINUE    UpdateConfig_FailureAction = 2
 	UpdateConfig_FAILURE_ACTION_ROLLBACK    UpdateConfig_FailureAction = 3
+	// WAIT: a slot whose new task fails keeps restarting it, and counts as in progress until a task stays up.
+	UpdateConfig_FAILURE_ACTION_WAIT UpdateConfig_FailureAction = 4
 )
 
 // Enum value maps for UpdateConfig_FailureAction.
@@ -471,12 +577,14 @@ var (
 		1: "FAILURE_ACTION_PAUSE",
 		2: "FAILURE_ACTION_CONTINUE",
 		3: "FAILURE_ACTION_ROLLBACK",
+		4: "FAILURE_ACTION_WAIT",
 	}
 	UpdateConfig_FailureAction_value = map[string]int32{
 		"FAILURE_ACTION_UNSPECIFIED": 0,
 		"FAILURE_ACTION_PAUSE":       1,
 		"FAILURE_ACTION_CONTINUE":    2,
 		"FAILURE_ACTION_ROLLBACK":    3,
+		"FAILURE_ACTION_WAIT":        4,
 	}
 )
 
@@ -491,11 +599,11 @@ func (x UpdateConfig_FailureAction) String() string {
 }
 
 func (UpdateConfig_FailureAction) Descriptor() protoreflect.EnumDescriptor {
-	return file_cluster_v1_service_proto_enumTypes[8].Descriptor()
+	return file_cluster_v1_service_proto_enumTypes[10].Descriptor()
 }
 
 func (UpdateConfig_FailureAction) Type() protoreflect.EnumType {
-	return &file_cluster_v1_service_proto_enumTypes[8]
+	return &file_cluster_v1_service_proto_enumTypes[10]
 }
 
 func (x UpdateConfig_FailureAction) Number() protoreflect.EnumNumber {
@@ -504,7 +612,7 @@ func (x UpdateConfig_FailureAction) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use UpdateConfig_FailureAction.Descriptor instead.
 func (UpdateConfig_FailureAction) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{24, 0}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{28, 0}
 }
 
 type UpdateConfig_Order int32
@@ -540,11 +648,11 @@ func (x UpdateConfig_Order) String() string {
 }
 
 func (UpdateConfig_Order) Descriptor() protoreflect.EnumDescriptor {
-	return file_cluster_v1_service_proto_enumTypes[9].Descriptor()
+	return file_cluster_v1_service_proto_enumTypes[11].Descriptor()
 }
 
 func (UpdateConfig_Order) Type() protoreflect.EnumType {
-	return &file_cluster_v1_service_proto_enumTypes[9]
+	return &file_cluster_v1_service_proto_enumTypes[11]
 }
 
 func (x UpdateConfig_Order) Number() protoreflect.EnumNumber {
@@ -553,7 +661,7 @@ func (x UpdateConfig_Order) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use UpdateConfig_Order.Descriptor instead.
 func (UpdateConfig_Order) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{24, 1}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{28, 1}
 }
 
 type UpdateConfig_Promote int32
@@ -589,11 +697,11 @@ func (x UpdateConfig_Promote) String() string {
 }
 
 func (UpdateConfig_Promote) Descriptor() protoreflect.EnumDescriptor {
-	return file_cluster_v1_service_proto_enumTypes[10].Descriptor()
+	return file_cluster_v1_service_proto_enumTypes[12].Descriptor()
 }
 
 func (UpdateConfig_Promote) Type() protoreflect.EnumType {
-	return &file_cluster_v1_service_proto_enumTypes[10]
+	return &file_cluster_v1_service_proto_enumTypes[12]
 }
 
 func (x UpdateConfig_Promote) Number() protoreflect.EnumNumber {
@@ -602,7 +710,7 @@ func (x UpdateConfig_Promote) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use UpdateConfig_Promote.Descriptor instead.
 func (UpdateConfig_Promote) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{24, 2}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{28, 2}
 }
 
 type UpdateStatus_State int32
@@ -654,11 +762,11 @@ func (x UpdateStatus_State) String() string {
 }
 
 func (UpdateStatus_State) Descriptor() protoreflect.EnumDescriptor {
-	return file_cluster_v1_service_proto_enumTypes[11].Descriptor()
+	return file_cluster_v1_service_proto_enumTypes[13].Descriptor()
 }
 
 func (UpdateStatus_State) Type() protoreflect.EnumType {
-	return &file_cluster_v1_service_proto_enumTypes[11]
+	return &file_cluster_v1_service_proto_enumTypes[13]
 }
 
 func (x UpdateStatus_State) Number() protoreflect.EnumNumber {
@@ -667,7 +775,7 @@ func (x UpdateStatus_State) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use UpdateStatus_State.Descriptor instead.
 func (UpdateStatus_State) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{25, 0}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{29, 0}
 }
 
 // Service is a user-defined workload: a task template and a number of replicas.
@@ -1125,7 +1233,17 @@ type ServiceSpec struct {
 	Job *JobPolicy `protobuf:"bytes,24,opt,name=job,proto3" json:"job,omitempty"`
 	// depends_on are the services that this service's tasks wait for before they are scheduled. Changing them
 	// replaces no tasks.
-	DependsOn     []*Dependency `protobuf:"bytes,25,rep,name=depends_on,json=dependsOn,proto3" json:"depends_on,omitempty"`
+	DependsOn []*Dependency `protobuf:"bytes,25,rep,name=depends_on,json=dependsOn,proto3" json:"depends_on,omitempty"`
+	// routes publish the service through the HTTP proxy. Changing them replaces no tasks.
+	Routes []*Route `protobuf:"bytes,70,rep,name=routes,proto3" json:"routes,omitempty"`
+	// task_labels are added to the labels of all tasks for selectors. Changing them replaces no tasks.
+	TaskLabels map[string]string `protobuf:"bytes,71,rep,name=task_labels,json=taskLabels,proto3" json:"task_labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// isolated applies the network policy even if allow_from is empty, so that no client may connect.
+	Isolated bool `protobuf:"varint,72,opt,name=isolated,proto3" json:"isolated,omitempty"`
+	// blocked is the reason why new tasks must not be scheduled, such as a missing ConfigMap. Changing it replaces
+	// no tasks.
+	Blocked       string                `protobuf:"bytes,73,opt,name=blocked,proto3" json:"blocked,omitempty"`
+	SlotOrder     ServiceSpec_SlotOrder `protobuf:"varint,74,opt,name=slot_order,json=slotOrder,proto3,enum=cluster.v1.ServiceSpec_SlotOrder" json:"slot_order,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1287,6 +1405,41 @@ func (x *ServiceSpec) GetDependsOn() []*Dependency {
 	return nil
 }
 
+func (x *ServiceSpec) GetRoutes() []*Route {
+	if x != nil {
+		return x.Routes
+	}
+	return nil
+}
+
+func (x *ServiceSpec) GetTaskLabels() map[string]string {
+	if x != nil {
+		return x.TaskLabels
+	}
+	return nil
+}
+
+func (x *ServiceSpec) GetIsolated() bool {
+	if x != nil {
+		return x.Isolated
+	}
+	return false
+}
+
+func (x *ServiceSpec) GetBlocked() string {
+	if x != nil {
+		return x.Blocked
+	}
+	return ""
+}
+
+func (x *ServiceSpec) GetSlotOrder() ServiceSpec_SlotOrder {
+	if x != nil {
+		return x.SlotOrder
+	}
+	return ServiceSpec_SLOT_ORDER_UNSPECIFIED
+}
+
 type isServiceSpec_Mode interface {
 	isServiceSpec_Mode()
 }
@@ -1376,8 +1529,12 @@ type Caller struct {
 	// matches, and otherwise to a service, which need not exist yet.
 	From string `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`
 	// port and protocol restrict the entry to one port of the tasks. If both are unset, all ports are allowed.
-	Port          uint32        `protobuf:"varint,2,opt,name=port,proto3" json:"port,omitempty"`
-	Protocol      Port_Protocol `protobuf:"varint,3,opt,name=protocol,proto3,enum=cluster.v1.Port_Protocol" json:"protocol,omitempty"`
+	Port     uint32        `protobuf:"varint,2,opt,name=port,proto3" json:"port,omitempty"`
+	Protocol Port_Protocol `protobuf:"varint,3,opt,name=protocol,proto3,enum=cluster.v1.Port_Protocol" json:"protocol,omitempty"`
+	// tasks selects the clients by label instead of by from.
+	Tasks *TaskSelector `protobuf:"bytes,4,opt,name=tasks,proto3" json:"tasks,omitempty"`
+	// end_port extends port to a range.
+	EndPort       uint32 `protobuf:"varint,5,opt,name=end_port,json=endPort,proto3" json:"end_port,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1431,6 +1588,20 @@ func (x *Caller) GetProtocol() Port_Protocol {
 		return x.Protocol
 	}
 	return Port_PROTOCOL_UNSPECIFIED
+}
+
+func (x *Caller) GetTasks() *TaskSelector {
+	if x != nil {
+		return x.Tasks
+	}
+	return nil
+}
+
+func (x *Caller) GetEndPort() uint32 {
+	if x != nil {
+		return x.EndPort
+	}
+	return 0
 }
 
 // ReplicatedMode runs a given number of replicas.
@@ -1641,7 +1812,17 @@ type TaskSpec struct {
 	// no other task uses.
 	Userns bool `protobuf:"varint,60,opt,name=userns,proto3" json:"userns,omitempty"`
 	// shm_bytes is the size of /dev/shm. 0 means 64 MiB.
-	ShmBytes      int64 `protobuf:"varint,25,opt,name=shm_bytes,json=shmBytes,proto3" json:"shm_bytes,omitempty"`
+	ShmBytes int64 `protobuf:"varint,25,opt,name=shm_bytes,json=shmBytes,proto3" json:"shm_bytes,omitempty"`
+	// labels are matched by selectors. Values may contain templates.
+	Labels map[string]string `protobuf:"bytes,70,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// named_ports are the ports to which a balancer can refer by name.
+	NamedPorts []*NamedPort `protobuf:"bytes,71,rep,name=named_ports,json=namedPorts,proto3" json:"named_ports,omitempty"`
+	// subdomain is the name of a headless balancer of the same stack. If it selects the task, HOSTNAME.SUBDOMAIN
+	// resolves to the task under the balancer's domain.
+	Subdomain string `protobuf:"bytes,72,opt,name=subdomain,proto3" json:"subdomain,omitempty"`
+	// fs_group is a supplementary group of all containers. It gets ownership of, and write access to, the task's
+	// writable volumes and pod mounts.
+	FsGroup       *uint32 `protobuf:"varint,73,opt,name=fs_group,json=fsGroup,proto3,oneof" json:"fs_group,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1795,6 +1976,95 @@ func (x *TaskSpec) GetShmBytes() int64 {
 	return 0
 }
 
+func (x *TaskSpec) GetLabels() map[string]string {
+	if x != nil {
+		return x.Labels
+	}
+	return nil
+}
+
+func (x *TaskSpec) GetNamedPorts() []*NamedPort {
+	if x != nil {
+		return x.NamedPorts
+	}
+	return nil
+}
+
+func (x *TaskSpec) GetSubdomain() string {
+	if x != nil {
+		return x.Subdomain
+	}
+	return ""
+}
+
+func (x *TaskSpec) GetFsGroup() uint32 {
+	if x != nil && x.FsGroup != nil {
+		return *x.FsGroup
+	}
+	return 0
+}
+
+// NamedPort is a port on which a task listens.
+type NamedPort struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Protocol      Port_Protocol          `protobuf:"varint,2,opt,name=protocol,proto3,enum=cluster.v1.Port_Protocol" json:"protocol,omitempty"`
+	Port          uint32                 `protobuf:"varint,3,opt,name=port,proto3" json:"port,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NamedPort) Reset() {
+	*x = NamedPort{}
+	mi := &file_cluster_v1_service_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NamedPort) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NamedPort) ProtoMessage() {}
+
+func (x *NamedPort) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_service_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NamedPort.ProtoReflect.Descriptor instead.
+func (*NamedPort) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *NamedPort) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *NamedPort) GetProtocol() Port_Protocol {
+	if x != nil {
+		return x.Protocol
+	}
+	return Port_PROTOCOL_UNSPECIFIED
+}
+
+func (x *NamedPort) GetPort() uint32 {
+	if x != nil {
+		return x.Port
+	}
+	return 0
+}
+
 // LogDriver specifies the destination of container logs. proto/logdriver defines the rules.
 type LogDriver struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1811,7 +2081,7 @@ type LogDriver struct {
 
 func (x *LogDriver) Reset() {
 	*x = LogDriver{}
-	mi := &file_cluster_v1_service_proto_msgTypes[11]
+	mi := &file_cluster_v1_service_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1823,7 +2093,7 @@ func (x *LogDriver) String() string {
 func (*LogDriver) ProtoMessage() {}
 
 func (x *LogDriver) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[11]
+	mi := &file_cluster_v1_service_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1836,7 +2106,7 @@ func (x *LogDriver) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogDriver.ProtoReflect.Descriptor instead.
 func (*LogDriver) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{11}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *LogDriver) GetName() string {
@@ -1928,14 +2198,29 @@ type ContainerSpec struct {
 	Devices   []*Device `protobuf:"bytes,36,rep,name=devices,proto3" json:"devices,omitempty"`
 	// device_rules are device cgroup rules, which can allow devices that do not exist yet. The format is "TYPE
 	// MAJOR:MINOR PERMISSIONS", such as "c 13:* r".
-	DeviceRules   []string `protobuf:"bytes,37,rep,name=device_rules,json=deviceRules,proto3" json:"device_rules,omitempty"`
+	DeviceRules []string `protobuf:"bytes,37,rep,name=device_rules,json=deviceRules,proto3" json:"device_rules,omitempty"`
+	// concurrent lets the next container start without waiting for this sidecar's checks.
+	Concurrent bool `protobuf:"varint,70,opt,name=concurrent,proto3" json:"concurrent,omitempty"`
+	// expand replaces $(NAME) in env, command and args by the variable's value, as Kubernetes does. An entry of env
+	// sees only the variables of environment files and of earlier entries. $$ is a literal $.
+	Expand bool `protobuf:"varint,71,opt,name=expand,proto3" json:"expand,omitempty"`
+	// startup must pass once before the liveness and readiness checks begin. A task that fails it is replaced.
+	Startup *HealthCheck `protobuf:"bytes,72,opt,name=startup,proto3" json:"startup,omitempty"`
+	// post_start runs after the process has started and before the checks begin. Its failure fails the task.
+	PostStart *Hook `protobuf:"bytes,73,opt,name=post_start,json=postStart,proto3" json:"post_start,omitempty"`
+	// pre_stop runs before the stop signal. Its duration counts toward stop_grace_period.
+	PreStop *Hook `protobuf:"bytes,74,opt,name=pre_stop,json=preStop,proto3" json:"pre_stop,omitempty"`
+	// non_root rejects the task if the process would run as UID 0.
+	NonRoot bool `protobuf:"varint,75,opt,name=non_root,json=nonRoot,proto3" json:"non_root,omitempty"`
+	// pull applies to an image that is not pinned to a digest.
+	Pull          ContainerSpec_Pull `protobuf:"varint,76,opt,name=pull,proto3,enum=cluster.v1.ContainerSpec_Pull" json:"pull,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ContainerSpec) Reset() {
 	*x = ContainerSpec{}
-	mi := &file_cluster_v1_service_proto_msgTypes[12]
+	mi := &file_cluster_v1_service_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1947,7 +2232,7 @@ func (x *ContainerSpec) String() string {
 func (*ContainerSpec) ProtoMessage() {}
 
 func (x *ContainerSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[12]
+	mi := &file_cluster_v1_service_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1960,7 +2245,7 @@ func (x *ContainerSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContainerSpec.ProtoReflect.Descriptor instead.
 func (*ContainerSpec) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{12}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ContainerSpec) GetRole() ContainerSpec_Role {
@@ -2208,6 +2493,109 @@ func (x *ContainerSpec) GetDeviceRules() []string {
 	return nil
 }
 
+func (x *ContainerSpec) GetConcurrent() bool {
+	if x != nil {
+		return x.Concurrent
+	}
+	return false
+}
+
+func (x *ContainerSpec) GetExpand() bool {
+	if x != nil {
+		return x.Expand
+	}
+	return false
+}
+
+func (x *ContainerSpec) GetStartup() *HealthCheck {
+	if x != nil {
+		return x.Startup
+	}
+	return nil
+}
+
+func (x *ContainerSpec) GetPostStart() *Hook {
+	if x != nil {
+		return x.PostStart
+	}
+	return nil
+}
+
+func (x *ContainerSpec) GetPreStop() *Hook {
+	if x != nil {
+		return x.PreStop
+	}
+	return nil
+}
+
+func (x *ContainerSpec) GetNonRoot() bool {
+	if x != nil {
+		return x.NonRoot
+	}
+	return false
+}
+
+func (x *ContainerSpec) GetPull() ContainerSpec_Pull {
+	if x != nil {
+		return x.Pull
+	}
+	return ContainerSpec_PULL_UNSPECIFIED
+}
+
+// Hook is an action at a point in a container's life. Exactly one field is set.
+type Hook struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// action is run once. Only the fields that describe the test or request are used.
+	Action        *HealthCheck         `protobuf:"bytes,1,opt,name=action,proto3" json:"action,omitempty"`
+	Sleep         *durationpb.Duration `protobuf:"bytes,2,opt,name=sleep,proto3" json:"sleep,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Hook) Reset() {
+	*x = Hook{}
+	mi := &file_cluster_v1_service_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Hook) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Hook) ProtoMessage() {}
+
+func (x *Hook) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_service_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Hook.ProtoReflect.Descriptor instead.
+func (*Hook) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *Hook) GetAction() *HealthCheck {
+	if x != nil {
+		return x.Action
+	}
+	return nil
+}
+
+func (x *Hook) GetSleep() *durationpb.Duration {
+	if x != nil {
+		return x.Sleep
+	}
+	return nil
+}
+
 // Device is a host device exposed to a container.
 type Device struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2224,7 +2612,7 @@ type Device struct {
 
 func (x *Device) Reset() {
 	*x = Device{}
-	mi := &file_cluster_v1_service_proto_msgTypes[13]
+	mi := &file_cluster_v1_service_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2236,7 +2624,7 @@ func (x *Device) String() string {
 func (*Device) ProtoMessage() {}
 
 func (x *Device) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[13]
+	mi := &file_cluster_v1_service_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2249,7 +2637,7 @@ func (x *Device) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Device.ProtoReflect.Descriptor instead.
 func (*Device) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{13}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Device) GetPath() string {
@@ -2285,7 +2673,7 @@ type DNSConfig struct {
 
 func (x *DNSConfig) Reset() {
 	*x = DNSConfig{}
-	mi := &file_cluster_v1_service_proto_msgTypes[14]
+	mi := &file_cluster_v1_service_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2297,7 +2685,7 @@ func (x *DNSConfig) String() string {
 func (*DNSConfig) ProtoMessage() {}
 
 func (x *DNSConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[14]
+	mi := &file_cluster_v1_service_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2310,7 +2698,7 @@ func (x *DNSConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DNSConfig.ProtoReflect.Descriptor instead.
 func (*DNSConfig) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{14}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *DNSConfig) GetServers() []string {
@@ -2346,7 +2734,7 @@ type Ulimit struct {
 
 func (x *Ulimit) Reset() {
 	*x = Ulimit{}
-	mi := &file_cluster_v1_service_proto_msgTypes[15]
+	mi := &file_cluster_v1_service_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2358,7 +2746,7 @@ func (x *Ulimit) String() string {
 func (*Ulimit) ProtoMessage() {}
 
 func (x *Ulimit) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[15]
+	mi := &file_cluster_v1_service_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2371,7 +2759,7 @@ func (x *Ulimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ulimit.ProtoReflect.Descriptor instead.
 func (*Ulimit) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{15}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Ulimit) GetName() string {
@@ -2411,13 +2799,25 @@ type HealthCheck struct {
 	StartPeriod   *durationpb.Duration `protobuf:"bytes,6,opt,name=start_period,json=startPeriod,proto3" json:"start_period,omitempty"`
 	StartInterval *durationpb.Duration `protobuf:"bytes,7,opt,name=start_interval,json=startInterval,proto3" json:"start_interval,omitempty"`
 	Retries       uint32               `protobuf:"varint,8,opt,name=retries,proto3" json:"retries,omitempty"`
+	// initial_delay is the time between the container's start and the first check.
+	InitialDelay *durationpb.Duration `protobuf:"bytes,20,opt,name=initial_delay,json=initialDelay,proto3" json:"initial_delay,omitempty"`
+	// assume_healthy makes a liveness check count as passed until it has failed retries times.
+	AssumeHealthy bool `protobuf:"varint,21,opt,name=assume_healthy,json=assumeHealthy,proto3" json:"assume_healthy,omitempty"`
+	// successes is the number of consecutive passes after which a readiness check counts as passed. 0 means 1.
+	Successes uint32 `protobuf:"varint,22,opt,name=successes,proto3" json:"successes,omitempty"`
+	// https sends the http request over TLS, without verifying the certificate.
+	Https bool `protobuf:"varint,23,opt,name=https,proto3" json:"https,omitempty"`
+	// headers are "NAME: VALUE" lines for the http request.
+	Headers []string `protobuf:"bytes,24,rep,name=headers,proto3" json:"headers,omitempty"`
+	// grpc is PORT[/SERVICE], a server of the gRPC health checking protocol.
+	Grpc          string `protobuf:"bytes,25,opt,name=grpc,proto3" json:"grpc,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *HealthCheck) Reset() {
 	*x = HealthCheck{}
-	mi := &file_cluster_v1_service_proto_msgTypes[16]
+	mi := &file_cluster_v1_service_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2429,7 +2829,7 @@ func (x *HealthCheck) String() string {
 func (*HealthCheck) ProtoMessage() {}
 
 func (x *HealthCheck) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[16]
+	mi := &file_cluster_v1_service_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2442,7 +2842,7 @@ func (x *HealthCheck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HealthCheck.ProtoReflect.Descriptor instead.
 func (*HealthCheck) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{16}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *HealthCheck) GetTest() []string {
@@ -2501,6 +2901,48 @@ func (x *HealthCheck) GetRetries() uint32 {
 	return 0
 }
 
+func (x *HealthCheck) GetInitialDelay() *durationpb.Duration {
+	if x != nil {
+		return x.InitialDelay
+	}
+	return nil
+}
+
+func (x *HealthCheck) GetAssumeHealthy() bool {
+	if x != nil {
+		return x.AssumeHealthy
+	}
+	return false
+}
+
+func (x *HealthCheck) GetSuccesses() uint32 {
+	if x != nil {
+		return x.Successes
+	}
+	return 0
+}
+
+func (x *HealthCheck) GetHttps() bool {
+	if x != nil {
+		return x.Https
+	}
+	return false
+}
+
+func (x *HealthCheck) GetHeaders() []string {
+	if x != nil {
+		return x.Headers
+	}
+	return nil
+}
+
+func (x *HealthCheck) GetGrpc() string {
+	if x != nil {
+		return x.Grpc
+	}
+	return ""
+}
+
 // Resources are resource quantities. Zero means unlimited in limits, and none in reservations.
 type Resources struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2532,7 +2974,7 @@ type Resources struct {
 
 func (x *Resources) Reset() {
 	*x = Resources{}
-	mi := &file_cluster_v1_service_proto_msgTypes[17]
+	mi := &file_cluster_v1_service_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2544,7 +2986,7 @@ func (x *Resources) String() string {
 func (*Resources) ProtoMessage() {}
 
 func (x *Resources) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[17]
+	mi := &file_cluster_v1_service_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2557,7 +2999,7 @@ func (x *Resources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resources.ProtoReflect.Descriptor instead.
 func (*Resources) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{17}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Resources) GetNanoCpus() int64 {
@@ -2660,7 +3102,7 @@ type BlockLimit struct {
 
 func (x *BlockLimit) Reset() {
 	*x = BlockLimit{}
-	mi := &file_cluster_v1_service_proto_msgTypes[18]
+	mi := &file_cluster_v1_service_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2672,7 +3114,7 @@ func (x *BlockLimit) String() string {
 func (*BlockLimit) ProtoMessage() {}
 
 func (x *BlockLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[18]
+	mi := &file_cluster_v1_service_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2685,7 +3127,7 @@ func (x *BlockLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlockLimit.ProtoReflect.Descriptor instead.
 func (*BlockLimit) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{18}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *BlockLimit) GetPath() string {
@@ -2739,7 +3181,7 @@ type GenericResource struct {
 
 func (x *GenericResource) Reset() {
 	*x = GenericResource{}
-	mi := &file_cluster_v1_service_proto_msgTypes[19]
+	mi := &file_cluster_v1_service_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2751,7 +3193,7 @@ func (x *GenericResource) String() string {
 func (*GenericResource) ProtoMessage() {}
 
 func (x *GenericResource) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[19]
+	mi := &file_cluster_v1_service_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2764,7 +3206,7 @@ func (x *GenericResource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GenericResource.ProtoReflect.Descriptor instead.
 func (*GenericResource) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{19}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *GenericResource) GetKind() string {
@@ -2808,7 +3250,7 @@ type RestartPolicy struct {
 
 func (x *RestartPolicy) Reset() {
 	*x = RestartPolicy{}
-	mi := &file_cluster_v1_service_proto_msgTypes[20]
+	mi := &file_cluster_v1_service_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2820,7 +3262,7 @@ func (x *RestartPolicy) String() string {
 func (*RestartPolicy) ProtoMessage() {}
 
 func (x *RestartPolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[20]
+	mi := &file_cluster_v1_service_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2833,7 +3275,7 @@ func (x *RestartPolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartPolicy.ProtoReflect.Descriptor instead.
 func (*RestartPolicy) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{20}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *RestartPolicy) GetCondition() RestartPolicy_Condition {
@@ -2884,14 +3326,19 @@ type Placement struct {
 	Tolerations []string `protobuf:"bytes,4,rep,name=tolerations,proto3" json:"tolerations,omitempty"`
 	// affinities are soft placement preferences, CONDITION[,weight=N]. A condition is a constraint,
 	// service==NAME or service!=NAME.
-	Affinities    []string `protobuf:"bytes,5,rep,name=affinities,proto3" json:"affinities,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Affinities []string `protobuf:"bytes,5,rep,name=affinities,proto3" json:"affinities,omitempty"`
+	// node_selectors are alternatives: a node must match at least one, if there are any. Keys are the keys of
+	// constraints, such as node.hostname or node.labels.zone.
+	NodeSelectors  []*Selector         `protobuf:"bytes,10,rep,name=node_selectors,json=nodeSelectors,proto3" json:"node_selectors,omitempty"`
+	PreferredNodes []*WeightedSelector `protobuf:"bytes,11,rep,name=preferred_nodes,json=preferredNodes,proto3" json:"preferred_nodes,omitempty"`
+	TaskAffinities []*TaskAffinity     `protobuf:"bytes,12,rep,name=task_affinities,json=taskAffinities,proto3" json:"task_affinities,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Placement) Reset() {
 	*x = Placement{}
-	mi := &file_cluster_v1_service_proto_msgTypes[21]
+	mi := &file_cluster_v1_service_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2903,7 +3350,7 @@ func (x *Placement) String() string {
 func (*Placement) ProtoMessage() {}
 
 func (x *Placement) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[21]
+	mi := &file_cluster_v1_service_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2916,7 +3363,7 @@ func (x *Placement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Placement.ProtoReflect.Descriptor instead.
 func (*Placement) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{21}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Placement) GetConstraints() []string {
@@ -2954,6 +3401,153 @@ func (x *Placement) GetAffinities() []string {
 	return nil
 }
 
+func (x *Placement) GetNodeSelectors() []*Selector {
+	if x != nil {
+		return x.NodeSelectors
+	}
+	return nil
+}
+
+func (x *Placement) GetPreferredNodes() []*WeightedSelector {
+	if x != nil {
+		return x.PreferredNodes
+	}
+	return nil
+}
+
+func (x *Placement) GetTaskAffinities() []*TaskAffinity {
+	if x != nil {
+		return x.TaskAffinities
+	}
+	return nil
+}
+
+// WeightedSelector is a preference for the nodes that match a selector.
+type WeightedSelector struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Selector *Selector              `protobuf:"bytes,1,opt,name=selector,proto3" json:"selector,omitempty"`
+	// weight is from 1 to 100.
+	Weight        uint32 `protobuf:"varint,2,opt,name=weight,proto3" json:"weight,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WeightedSelector) Reset() {
+	*x = WeightedSelector{}
+	mi := &file_cluster_v1_service_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WeightedSelector) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WeightedSelector) ProtoMessage() {}
+
+func (x *WeightedSelector) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_service_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WeightedSelector.ProtoReflect.Descriptor instead.
+func (*WeightedSelector) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *WeightedSelector) GetSelector() *Selector {
+	if x != nil {
+		return x.Selector
+	}
+	return nil
+}
+
+func (x *WeightedSelector) GetWeight() uint32 {
+	if x != nil {
+		return x.Weight
+	}
+	return 0
+}
+
+// TaskAffinity places a task near other tasks, or away from them.
+type TaskAffinity struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Tasks *TaskSelector          `protobuf:"bytes,1,opt,name=tasks,proto3" json:"tasks,omitempty"`
+	// topology is a constraint key, such as node.id or node.labels.zone. Nodes with the same value are near each other.
+	Topology string `protobuf:"bytes,2,opt,name=topology,proto3" json:"topology,omitempty"`
+	// anti inverts the rule: no selected task may be near.
+	Anti bool `protobuf:"varint,3,opt,name=anti,proto3" json:"anti,omitempty"`
+	// weight, from 1 to 100, makes the rule a preference. 0 makes it a requirement.
+	Weight        uint32 `protobuf:"varint,4,opt,name=weight,proto3" json:"weight,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TaskAffinity) Reset() {
+	*x = TaskAffinity{}
+	mi := &file_cluster_v1_service_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TaskAffinity) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TaskAffinity) ProtoMessage() {}
+
+func (x *TaskAffinity) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_service_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TaskAffinity.ProtoReflect.Descriptor instead.
+func (*TaskAffinity) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *TaskAffinity) GetTasks() *TaskSelector {
+	if x != nil {
+		return x.Tasks
+	}
+	return nil
+}
+
+func (x *TaskAffinity) GetTopology() string {
+	if x != nil {
+		return x.Topology
+	}
+	return ""
+}
+
+func (x *TaskAffinity) GetAnti() bool {
+	if x != nil {
+		return x.Anti
+	}
+	return false
+}
+
+func (x *TaskAffinity) GetWeight() uint32 {
+	if x != nil {
+		return x.Weight
+	}
+	return 0
+}
+
 // Platform is an operating system and an architecture, named as in Go's GOOS and GOARCH.
 type Platform struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2965,7 +3559,7 @@ type Platform struct {
 
 func (x *Platform) Reset() {
 	*x = Platform{}
-	mi := &file_cluster_v1_service_proto_msgTypes[22]
+	mi := &file_cluster_v1_service_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2977,7 +3571,7 @@ func (x *Platform) String() string {
 func (*Platform) ProtoMessage() {}
 
 func (x *Platform) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[22]
+	mi := &file_cluster_v1_service_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2990,7 +3584,7 @@ func (x *Platform) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Platform.ProtoReflect.Descriptor instead.
 func (*Platform) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{22}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Platform) GetOs() string {
@@ -3029,7 +3623,7 @@ type Port struct {
 
 func (x *Port) Reset() {
 	*x = Port{}
-	mi := &file_cluster_v1_service_proto_msgTypes[23]
+	mi := &file_cluster_v1_service_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3041,7 +3635,7 @@ func (x *Port) String() string {
 func (*Port) ProtoMessage() {}
 
 func (x *Port) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[23]
+	mi := &file_cluster_v1_service_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3054,7 +3648,7 @@ func (x *Port) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Port.ProtoReflect.Descriptor instead.
 func (*Port) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{23}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Port) GetProtocol() Port_Protocol {
@@ -3126,7 +3720,7 @@ type UpdateConfig struct {
 
 func (x *UpdateConfig) Reset() {
 	*x = UpdateConfig{}
-	mi := &file_cluster_v1_service_proto_msgTypes[24]
+	mi := &file_cluster_v1_service_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3138,7 +3732,7 @@ func (x *UpdateConfig) String() string {
 func (*UpdateConfig) ProtoMessage() {}
 
 func (x *UpdateConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[24]
+	mi := &file_cluster_v1_service_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3151,7 +3745,7 @@ func (x *UpdateConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateConfig.ProtoReflect.Descriptor instead.
 func (*UpdateConfig) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{24}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *UpdateConfig) GetParallelism() uint32 {
@@ -3247,7 +3841,7 @@ type UpdateStatus struct {
 
 func (x *UpdateStatus) Reset() {
 	*x = UpdateStatus{}
-	mi := &file_cluster_v1_service_proto_msgTypes[25]
+	mi := &file_cluster_v1_service_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3259,7 +3853,7 @@ func (x *UpdateStatus) String() string {
 func (*UpdateStatus) ProtoMessage() {}
 
 func (x *UpdateStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[25]
+	mi := &file_cluster_v1_service_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3272,7 +3866,7 @@ func (x *UpdateStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateStatus.ProtoReflect.Descriptor instead.
 func (*UpdateStatus) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{25}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *UpdateStatus) GetState() UpdateStatus_State {
@@ -3376,7 +3970,7 @@ type RebalanceStatus struct {
 
 func (x *RebalanceStatus) Reset() {
 	*x = RebalanceStatus{}
-	mi := &file_cluster_v1_service_proto_msgTypes[26]
+	mi := &file_cluster_v1_service_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3388,7 +3982,7 @@ func (x *RebalanceStatus) String() string {
 func (*RebalanceStatus) ProtoMessage() {}
 
 func (x *RebalanceStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[26]
+	mi := &file_cluster_v1_service_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3401,7 +3995,7 @@ func (x *RebalanceStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebalanceStatus.ProtoReflect.Descriptor instead.
 func (*RebalanceStatus) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{26}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *RebalanceStatus) GetVersion() uint64 {
@@ -3475,7 +4069,7 @@ type SlotUpdate struct {
 
 func (x *SlotUpdate) Reset() {
 	*x = SlotUpdate{}
-	mi := &file_cluster_v1_service_proto_msgTypes[27]
+	mi := &file_cluster_v1_service_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3487,7 +4081,7 @@ func (x *SlotUpdate) String() string {
 func (*SlotUpdate) ProtoMessage() {}
 
 func (x *SlotUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[27]
+	mi := &file_cluster_v1_service_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3500,7 +4094,7 @@ func (x *SlotUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlotUpdate.ProtoReflect.Descriptor instead.
 func (*SlotUpdate) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{27}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *SlotUpdate) GetSlot() uint32 {
@@ -3564,7 +4158,7 @@ var File_cluster_v1_service_proto protoreflect.FileDescriptor
 const file_cluster_v1_service_proto_rawDesc = "" +
 	"\n" +
 	"\x18cluster/v1/service.proto\x12\n" +
-	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x1acluster/v1/autoscale.proto\x1a\x17cluster/v1/docker.proto\x1a\x15cluster/v1/file.proto\x1a\x14cluster/v1/job.proto\x1a\x16cluster/v1/mount.proto\x1a\x18cluster/v1/network.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe7\x06\n" +
+	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x1acluster/v1/autoscale.proto\x1a\x17cluster/v1/docker.proto\x1a\x15cluster/v1/file.proto\x1a\x14cluster/v1/job.proto\x1a\x16cluster/v1/mount.proto\x1a\x18cluster/v1/network.proto\x1a\x16cluster/v1/route.proto\x1a\x19cluster/v1/selector.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe7\x06\n" +
 	"\aService\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x129\n" +
@@ -3616,7 +4210,7 @@ const file_cluster_v1_service_proto_rawDesc = "" +
 	"\x1aOUTCOME_ROLLBACK_COMPLETED\x10\x02\x12\x17\n" +
 	"\x13OUTCOME_INTERRUPTED\x10\x03\x12\x17\n" +
 	"\x13OUTCOME_ROLLED_BACK\x10\x04\x12\x12\n" +
-	"\x0eOUTCOME_FAILED\x10\x05\"\xf0\a\n" +
+	"\x0eOUTCOME_FAILED\x10\x05\"\x97\v\n" +
 	"\vServiceSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12;\n" +
 	"\x06labels\x18\x02 \x03(\v2#.cluster.v1.ServiceSpec.LabelsEntryR\x06labels\x12(\n" +
@@ -3639,14 +4233,28 @@ const file_cluster_v1_service_proto_rawDesc = "" +
 	"allow_from\x18\t \x03(\v2\x12.cluster.v1.CallerR\tallowFrom\x12'\n" +
 	"\x03job\x18\x18 \x01(\v2\x15.cluster.v1.JobPolicyR\x03job\x125\n" +
 	"\n" +
-	"depends_on\x18\x19 \x03(\v2\x16.cluster.v1.DependencyR\tdependsOn\x1a9\n" +
+	"depends_on\x18\x19 \x03(\v2\x16.cluster.v1.DependencyR\tdependsOn\x12/\n" +
+	"\x06routes\x18F \x03(\v2\x11.cluster.v1.RouteB\x04\xe0\xf9\x18\x03R\x06routes\x12N\n" +
+	"\vtask_labels\x18G \x03(\v2'.cluster.v1.ServiceSpec.TaskLabelsEntryB\x04\xe0\xf9\x18\x03R\n" +
+	"taskLabels\x12 \n" +
+	"\bisolated\x18H \x01(\bB\x04\xe0\xf9\x18\x03R\bisolated\x12\x1e\n" +
+	"\ablocked\x18I \x01(\tB\x04\xe0\xf9\x18\x03R\ablocked\x12F\n" +
+	"\n" +
+	"slot_order\x18J \x01(\x0e2!.cluster.v1.ServiceSpec.SlotOrderB\x04\xe0\xf9\x18\x03R\tslotOrder\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a=\n" +
+	"\x0fTaskLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"]\n" +
 	"\fEndpointMode\x12\x1d\n" +
 	"\x19ENDPOINT_MODE_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11ENDPOINT_MODE_VIP\x10\x01\x12\x17\n" +
-	"\x13ENDPOINT_MODE_DNSRR\x10\x02B\x06\n" +
+	"\x13ENDPOINT_MODE_DNSRR\x10\x02\"[\n" +
+	"\tSlotOrder\x12\x1a\n" +
+	"\x16SLOT_ORDER_UNSPECIFIED\x10\x00\x12\x19\n" +
+	"\x15SLOT_ORDER_SEQUENTIAL\x10\x01\x12\x17\n" +
+	"\x13SLOT_ORDER_PARALLEL\x10\x02B\x06\n" +
 	"\x04modeB\x14\n" +
 	"\x12_preemption_budget\"\xd5\x01\n" +
 	"\n" +
@@ -3657,11 +4265,13 @@ const file_cluster_v1_service_proto_rawDesc = "" +
 	"\x15CONDITION_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11CONDITION_STARTED\x10\x01\x12\x15\n" +
 	"\x11CONDITION_HEALTHY\x10\x02\x12\x17\n" +
-	"\x13CONDITION_COMPLETED\x10\x03\"g\n" +
+	"\x13CONDITION_COMPLETED\x10\x03\"\xbe\x01\n" +
 	"\x06Caller\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\tR\x04from\x12\x12\n" +
 	"\x04port\x18\x02 \x01(\rR\x04port\x125\n" +
-	"\bprotocol\x18\x03 \x01(\x0e2\x19.cluster.v1.Port.ProtocolR\bprotocol\",\n" +
+	"\bprotocol\x18\x03 \x01(\x0e2\x19.cluster.v1.Port.ProtocolR\bprotocol\x124\n" +
+	"\x05tasks\x18\x04 \x01(\v2\x18.cluster.v1.TaskSelectorB\x04\xe0\xf9\x18\x03R\x05tasks\x12\x1f\n" +
+	"\bend_port\x18\x05 \x01(\rB\x04\xe0\xf9\x18\x03R\aendPort\",\n" +
 	"\x0eReplicatedMode\x12\x1a\n" +
 	"\breplicas\x18\x01 \x01(\rR\breplicas\"\f\n" +
 	"\n" +
@@ -3669,7 +4279,7 @@ const file_cluster_v1_service_proto_rawDesc = "" +
 	"\x11ReplicatedJobMode\x12 \n" +
 	"\vcompletions\x18\x01 \x01(\rR\vcompletions\x12%\n" +
 	"\x0emax_concurrent\x18\x02 \x01(\rR\rmaxConcurrent\"\x0f\n" +
-	"\rGlobalJobMode\"\xc1\x06\n" +
+	"\rGlobalJobMode\"\xd1\b\n" +
 	"\bTaskSpec\x129\n" +
 	"\n" +
 	"containers\x18\x01 \x03(\v2\x19.cluster.v1.ContainerSpecR\n" +
@@ -3690,10 +4300,23 @@ const file_cluster_v1_service_proto_rawDesc = "" +
 	"\x03uts\x18\x17 \x01(\x0e2\x19.cluster.v1.NamespaceModeR\x03uts\x125\n" +
 	"\bcgroupns\x18\x18 \x01(\x0e2\x19.cluster.v1.NamespaceModeR\bcgroupns\x12\x16\n" +
 	"\x06userns\x18< \x01(\bR\x06userns\x12\x1b\n" +
-	"\tshm_bytes\x18\x19 \x01(\x03R\bshmBytes\x1a:\n" +
+	"\tshm_bytes\x18\x19 \x01(\x03R\bshmBytes\x12>\n" +
+	"\x06labels\x18F \x03(\v2 .cluster.v1.TaskSpec.LabelsEntryB\x04\xe0\xf9\x18\x03R\x06labels\x12<\n" +
+	"\vnamed_ports\x18G \x03(\v2\x15.cluster.v1.NamedPortB\x04\xe0\xf9\x18\x03R\n" +
+	"namedPorts\x12\"\n" +
+	"\tsubdomain\x18H \x01(\tB\x04\xe0\xf9\x18\x03R\tsubdomain\x12$\n" +
+	"\bfs_group\x18I \x01(\rB\x04\xe0\xf9\x18\x03H\x00R\afsGroup\x88\x01\x01\x1a:\n" +
 	"\fSysctlsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa8\x02\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a9\n" +
+	"\vLabelsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\v\n" +
+	"\t_fs_group\"j\n" +
+	"\tNamedPort\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x125\n" +
+	"\bprotocol\x18\x02 \x01(\x0e2\x19.cluster.v1.Port.ProtocolR\bprotocol\x12\x12\n" +
+	"\x04port\x18\x03 \x01(\rR\x04port\"\xa8\x02\n" +
 	"\tLogDriver\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12<\n" +
 	"\aoptions\x18\x02 \x03(\v2\".cluster.v1.LogDriver.OptionsEntryR\aoptions\x12M\n" +
@@ -3703,7 +4326,7 @@ const file_cluster_v1_service_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a>\n" +
 	"\x10CredentialsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x83\v\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x84\x0e\n" +
 	"\rContainerSpec\x122\n" +
 	"\x04role\x18< \x01(\x0e2\x1e.cluster.v1.ContainerSpec.RoleR\x04role\x12\x12\n" +
 	"\x04name\x18= \x01(\tR\x04name\x12-\n" +
@@ -3744,15 +4367,33 @@ const file_cluster_v1_service_proto_rawDesc = "" +
 	"\n" +
 	"open_paths\x18# \x01(\bR\topenPaths\x12,\n" +
 	"\adevices\x18$ \x03(\v2\x12.cluster.v1.DeviceR\adevices\x12!\n" +
-	"\fdevice_rules\x18% \x03(\tR\vdeviceRules\x1a9\n" +
+	"\fdevice_rules\x18% \x03(\tR\vdeviceRules\x12$\n" +
+	"\n" +
+	"concurrent\x18F \x01(\bB\x04\xe0\xf9\x18\x03R\n" +
+	"concurrent\x12\x1c\n" +
+	"\x06expand\x18G \x01(\bB\x04\xe0\xf9\x18\x03R\x06expand\x127\n" +
+	"\astartup\x18H \x01(\v2\x17.cluster.v1.HealthCheckB\x04\xe0\xf9\x18\x03R\astartup\x125\n" +
+	"\n" +
+	"post_start\x18I \x01(\v2\x10.cluster.v1.HookB\x04\xe0\xf9\x18\x03R\tpostStart\x121\n" +
+	"\bpre_stop\x18J \x01(\v2\x10.cluster.v1.HookB\x04\xe0\xf9\x18\x03R\apreStop\x12\x1f\n" +
+	"\bnon_root\x18K \x01(\bB\x04\xe0\xf9\x18\x03R\anonRoot\x128\n" +
+	"\x04pull\x18L \x01(\x0e2\x1e.cluster.v1.ContainerSpec.PullB\x04\xe0\xf9\x18\x03R\x04pull\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"=\n" +
 	"\x04Role\x12\x14\n" +
 	"\x10ROLE_UNSPECIFIED\x10\x00\x12\r\n" +
 	"\tROLE_INIT\x10\x01\x12\x10\n" +
-	"\fROLE_SIDECAR\x10\x02B\a\n" +
-	"\x05_init\"V\n" +
+	"\fROLE_SIDECAR\x10\x02\"=\n" +
+	"\x04Pull\x12\x14\n" +
+	"\x10PULL_UNSPECIFIED\x10\x00\x12\x0f\n" +
+	"\vPULL_ALWAYS\x10\x01\x12\x0e\n" +
+	"\n" +
+	"PULL_NEVER\x10\x02B\a\n" +
+	"\x05_init\"h\n" +
+	"\x04Hook\x12/\n" +
+	"\x06action\x18\x01 \x01(\v2\x17.cluster.v1.HealthCheckR\x06action\x12/\n" +
+	"\x05sleep\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x05sleep\"V\n" +
 	"\x06Device\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x16\n" +
 	"\x06target\x18\x02 \x01(\tR\x06target\x12 \n" +
@@ -3764,7 +4405,7 @@ const file_cluster_v1_service_proto_rawDesc = "" +
 	"\x06Ulimit\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04soft\x18\x02 \x01(\x03R\x04soft\x12\x12\n" +
-	"\x04hard\x18\x03 \x01(\x03R\x04hard\"\xcd\x02\n" +
+	"\x04hard\x18\x03 \x01(\x03R\x04hard\"\xba\x04\n" +
 	"\vHealthCheck\x12\x12\n" +
 	"\x04test\x18\x01 \x03(\tR\x04test\x12\x12\n" +
 	"\x04http\x18\x02 \x01(\tR\x04http\x12\x10\n" +
@@ -3773,7 +4414,13 @@ const file_cluster_v1_service_proto_rawDesc = "" +
 	"\atimeout\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\atimeout\x12<\n" +
 	"\fstart_period\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\vstartPeriod\x12@\n" +
 	"\x0estart_interval\x18\a \x01(\v2\x19.google.protobuf.DurationR\rstartInterval\x12\x18\n" +
-	"\aretries\x18\b \x01(\rR\aretries\"\xc7\x03\n" +
+	"\aretries\x18\b \x01(\rR\aretries\x12D\n" +
+	"\rinitial_delay\x18\x14 \x01(\v2\x19.google.protobuf.DurationB\x04\xe0\xf9\x18\x03R\finitialDelay\x12+\n" +
+	"\x0eassume_healthy\x18\x15 \x01(\bB\x04\xe0\xf9\x18\x03R\rassumeHealthy\x12\"\n" +
+	"\tsuccesses\x18\x16 \x01(\rB\x04\xe0\xf9\x18\x03R\tsuccesses\x12\x1a\n" +
+	"\x05https\x18\x17 \x01(\bB\x04\xe0\xf9\x18\x03R\x05https\x12\x1e\n" +
+	"\aheaders\x18\x18 \x03(\tB\x04\xe0\xf9\x18\x03R\aheaders\x12\x18\n" +
+	"\x04grpc\x18\x19 \x01(\tB\x04\xe0\xf9\x18\x03R\x04grpc\"\xc7\x03\n" +
 	"\tResources\x12\x1b\n" +
 	"\tnano_cpus\x18\x01 \x01(\x03R\bnanoCpus\x12!\n" +
 	"\fmemory_bytes\x18\x02 \x01(\x03R\vmemoryBytes\x12\x12\n" +
@@ -3817,7 +4464,7 @@ const file_cluster_v1_service_proto_rawDesc = "" +
 	"\x15CONDITION_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eCONDITION_NONE\x10\x01\x12\x18\n" +
 	"\x14CONDITION_ON_FAILURE\x10\x02\x12\x11\n" +
-	"\rCONDITION_ANY\x10\x03\"\xa9\x01\n" +
+	"\rCONDITION_ANY\x10\x03\"\x82\x03\n" +
 	"\tPlacement\x12 \n" +
 	"\vconstraints\x18\x01 \x03(\tR\vconstraints\x12\x16\n" +
 	"\x06spread\x18\x02 \x03(\tR\x06spread\x12 \n" +
@@ -3826,7 +4473,19 @@ const file_cluster_v1_service_proto_rawDesc = "" +
 	"\vtolerations\x18\x04 \x03(\tR\vtolerations\x12\x1e\n" +
 	"\n" +
 	"affinities\x18\x05 \x03(\tR\n" +
-	"affinities\">\n" +
+	"affinities\x12A\n" +
+	"\x0enode_selectors\x18\n" +
+	" \x03(\v2\x14.cluster.v1.SelectorB\x04\xe0\xf9\x18\x03R\rnodeSelectors\x12K\n" +
+	"\x0fpreferred_nodes\x18\v \x03(\v2\x1c.cluster.v1.WeightedSelectorB\x04\xe0\xf9\x18\x03R\x0epreferredNodes\x12G\n" +
+	"\x0ftask_affinities\x18\f \x03(\v2\x18.cluster.v1.TaskAffinityB\x04\xe0\xf9\x18\x03R\x0etaskAffinities\"\\\n" +
+	"\x10WeightedSelector\x120\n" +
+	"\bselector\x18\x01 \x01(\v2\x14.cluster.v1.SelectorR\bselector\x12\x16\n" +
+	"\x06weight\x18\x02 \x01(\rR\x06weight\"\x86\x01\n" +
+	"\fTaskAffinity\x12.\n" +
+	"\x05tasks\x18\x01 \x01(\v2\x18.cluster.v1.TaskSelectorR\x05tasks\x12\x1a\n" +
+	"\btopology\x18\x02 \x01(\tR\btopology\x12\x12\n" +
+	"\x04anti\x18\x03 \x01(\bR\x04anti\x12\x16\n" +
+	"\x06weight\x18\x04 \x01(\rR\x06weight\">\n" +
 	"\bPlatform\x12\x0e\n" +
 	"\x02os\x18\x01 \x01(\tR\x02os\x12\"\n" +
 	"\farchitecture\x18\x02 \x01(\tR\farchitecture\"\xe9\x02\n" +
@@ -3845,7 +4504,7 @@ const file_cluster_v1_service_proto_rawDesc = "" +
 	"\x04Mode\x12\x14\n" +
 	"\x10MODE_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fMODE_INGRESS\x10\x01\x12\r\n" +
-	"\tMODE_HOST\x10\x02\"\x95\x06\n" +
+	"\tMODE_HOST\x10\x02\"\xb4\x06\n" +
 	"\fUpdateConfig\x12%\n" +
 	"\vparallelism\x18\x01 \x01(\rH\x00R\vparallelism\x88\x01\x01\x12/\n" +
 	"\x05delay\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x05delay\x12M\n" +
@@ -3855,12 +4514,13 @@ const file_cluster_v1_service_proto_rawDesc = "" +
 	"\x05order\x18\x06 \x01(\x0e2\x1e.cluster.v1.UpdateConfig.OrderR\x05order\x12F\n" +
 	"\x11progress_deadline\x18\a \x01(\v2\x19.google.protobuf.DurationR\x10progressDeadline\x12\x16\n" +
 	"\x06canary\x18\b \x01(\rR\x06canary\x12:\n" +
-	"\apromote\x18\t \x01(\x0e2 .cluster.v1.UpdateConfig.PromoteR\apromote\"\x83\x01\n" +
+	"\apromote\x18\t \x01(\x0e2 .cluster.v1.UpdateConfig.PromoteR\apromote\"\xa2\x01\n" +
 	"\rFailureAction\x12\x1e\n" +
 	"\x1aFAILURE_ACTION_UNSPECIFIED\x10\x00\x12\x18\n" +
 	"\x14FAILURE_ACTION_PAUSE\x10\x01\x12\x1b\n" +
 	"\x17FAILURE_ACTION_CONTINUE\x10\x02\x12\x1b\n" +
-	"\x17FAILURE_ACTION_ROLLBACK\x10\x03\"K\n" +
+	"\x17FAILURE_ACTION_ROLLBACK\x10\x03\x12\x1d\n" +
+	"\x13FAILURE_ACTION_WAIT\x10\x04\x1a\x04\xe8\xf9\x18\x03\"K\n" +
 	"\x05Order\x12\x15\n" +
 	"\x11ORDER_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10ORDER_STOP_FIRST\x10\x01\x12\x15\n" +
@@ -3937,165 +4597,195 @@ func file_cluster_v1_service_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_cluster_v1_service_proto_enumTypes = make([]protoimpl.EnumInfo, 12)
-	file_cluster_v1_service_proto_msgTypes  = make([]protoimpl.MessageInfo, 33)
+	file_cluster_v1_service_proto_enumTypes = make([]protoimpl.EnumInfo, 14)
+	file_cluster_v1_service_proto_msgTypes  = make([]protoimpl.MessageInfo, 39)
 	file_cluster_v1_service_proto_goTypes   = []any{
 		NamespaceMode(0),              // 0: cluster.v1.NamespaceMode
 		SpecRecord_Outcome(0),         // 1: cluster.v1.SpecRecord.Outcome
 		ServiceSpec_EndpointMode(0),   // 2: cluster.v1.ServiceSpec.EndpointMode
-		Dependency_Condition(0),       // 3: cluster.v1.Dependency.Condition
-		ContainerSpec_Role(0),         // 4: cluster.v1.ContainerSpec.Role
-		RestartPolicy_Condition(0),    // 5: cluster.v1.RestartPolicy.Condition
-		Port_Protocol(0),              // 6: cluster.v1.Port.Protocol
-		Port_Mode(0),                  // 7: cluster.v1.Port.Mode
-		UpdateConfig_FailureAction(0), // 8: cluster.v1.UpdateConfig.FailureAction
-		UpdateConfig_Order(0),         // 9: cluster.v1.UpdateConfig.Order
-		UpdateConfig_Promote(0),       // 10: cluster.v1.UpdateConfig.Promote
-		UpdateStatus_State(0),         // 11: cluster.v1.UpdateStatus.State
-		(*Service)(nil),               // 12: cluster.v1.Service
-		(*ResolvedImage)(nil),         // 13: cluster.v1.ResolvedImage
-		(*SpecRecord)(nil),            // 14: cluster.v1.SpecRecord
-		(*ServiceSpec)(nil),           // 15: cluster.v1.ServiceSpec
-		(*Dependency)(nil),            // 16: cluster.v1.Dependency
-		(*Caller)(nil),                // 17: cluster.v1.Caller
-		(*ReplicatedMode)(nil),        // 18: cluster.v1.ReplicatedMode
-		(*GlobalMode)(nil),            // 19: cluster.v1.GlobalMode
-		(*ReplicatedJobMode)(nil),     // 20: cluster.v1.ReplicatedJobMode
-		(*GlobalJobMode)(nil),         // 21: cluster.v1.GlobalJobMode
-		(*TaskSpec)(nil),              // 22: cluster.v1.TaskSpec
-		(*LogDriver)(nil),             // 23: cluster.v1.LogDriver
-		(*ContainerSpec)(nil),         // 24: cluster.v1.ContainerSpec
-		(*Device)(nil),                // 25: cluster.v1.Device
-		(*DNSConfig)(nil),             // 26: cluster.v1.DNSConfig
-		(*Ulimit)(nil),                // 27: cluster.v1.Ulimit
-		(*HealthCheck)(nil),           // 28: cluster.v1.HealthCheck
-		(*Resources)(nil),             // 29: cluster.v1.Resources
-		(*BlockLimit)(nil),            // 30: cluster.v1.BlockLimit
-		(*GenericResource)(nil),       // 31: cluster.v1.GenericResource
-		(*RestartPolicy)(nil),         // 32: cluster.v1.RestartPolicy
-		(*Placement)(nil),             // 33: cluster.v1.Placement
-		(*Platform)(nil),              // 34: cluster.v1.Platform
-		(*Port)(nil),                  // 35: cluster.v1.Port
-		(*UpdateConfig)(nil),          // 36: cluster.v1.UpdateConfig
-		(*UpdateStatus)(nil),          // 37: cluster.v1.UpdateStatus
-		(*RebalanceStatus)(nil),       // 38: cluster.v1.RebalanceStatus
-		(*SlotUpdate)(nil),            // 39: cluster.v1.SlotUpdate
-		nil,                           // 40: cluster.v1.ServiceSpec.LabelsEntry
-		nil,                           // 41: cluster.v1.TaskSpec.SysctlsEntry
-		nil,                           // 42: cluster.v1.LogDriver.OptionsEntry
-		nil,                           // 43: cluster.v1.LogDriver.CredentialsEntry
-		nil,                           // 44: cluster.v1.ContainerSpec.LabelsEntry
-		(*timestamppb.Timestamp)(nil), // 45: google.protobuf.Timestamp
-		(*Attachment)(nil),            // 46: cluster.v1.Attachment
-		(*ResolvedFile)(nil),          // 47: cluster.v1.ResolvedFile
-		(*JobStatus)(nil),             // 48: cluster.v1.JobStatus
-		(*Autoscale)(nil),             // 49: cluster.v1.Autoscale
-		(*DockerForm)(nil),            // 50: cluster.v1.DockerForm
-		(*JobPolicy)(nil),             // 51: cluster.v1.JobPolicy
-		(*AttachmentSpec)(nil),        // 52: cluster.v1.AttachmentSpec
-		(*durationpb.Duration)(nil),   // 53: google.protobuf.Duration
-		(*FileReference)(nil),         // 54: cluster.v1.FileReference
-		(*Mount)(nil),                 // 55: cluster.v1.Mount
+		ServiceSpec_SlotOrder(0),      // 3: cluster.v1.ServiceSpec.SlotOrder
+		Dependency_Condition(0),       // 4: cluster.v1.Dependency.Condition
+		ContainerSpec_Role(0),         // 5: cluster.v1.ContainerSpec.Role
+		ContainerSpec_Pull(0),         // 6: cluster.v1.ContainerSpec.Pull
+		RestartPolicy_Condition(0),    // 7: cluster.v1.RestartPolicy.Condition
+		Port_Protocol(0),              // 8: cluster.v1.Port.Protocol
+		Port_Mode(0),                  // 9: cluster.v1.Port.Mode
+		UpdateConfig_FailureAction(0), // 10: cluster.v1.UpdateConfig.FailureAction
+		UpdateConfig_Order(0),         // 11: cluster.v1.UpdateConfig.Order
+		UpdateConfig_Promote(0),       // 12: cluster.v1.UpdateConfig.Promote
+		UpdateStatus_State(0),         // 13: cluster.v1.UpdateStatus.State
+		(*Service)(nil),               // 14: cluster.v1.Service
+		(*ResolvedImage)(nil),         // 15: cluster.v1.ResolvedImage
+		(*SpecRecord)(nil),            // 16: cluster.v1.SpecRecord
+		(*ServiceSpec)(nil),           // 17: cluster.v1.ServiceSpec
+		(*Dependency)(nil),            // 18: cluster.v1.Dependency
+		(*Caller)(nil),                // 19: cluster.v1.Caller
+		(*ReplicatedMode)(nil),        // 20: cluster.v1.ReplicatedMode
+		(*GlobalMode)(nil),            // 21: cluster.v1.GlobalMode
+		(*ReplicatedJobMode)(nil),     // 22: cluster.v1.ReplicatedJobMode
+		(*GlobalJobMode)(nil),         // 23: cluster.v1.GlobalJobMode
+		(*TaskSpec)(nil),              // 24: cluster.v1.TaskSpec
+		(*NamedPort)(nil),             // 25: cluster.v1.NamedPort
+		(*LogDriver)(nil),             // 26: cluster.v1.LogDriver
+		(*ContainerSpec)(nil),         // 27: cluster.v1.ContainerSpec
+		(*Hook)(nil),                  // 28: cluster.v1.Hook
+		(*Device)(nil),                // 29: cluster.v1.Device
+		(*DNSConfig)(nil),             // 30: cluster.v1.DNSConfig
+		(*Ulimit)(nil),                // 31: cluster.v1.Ulimit
+		(*HealthCheck)(nil),           // 32: cluster.v1.HealthCheck
+		(*Resources)(nil),             // 33: cluster.v1.Resources
+		(*BlockLimit)(nil),            // 34: cluster.v1.BlockLimit
+		(*GenericResource)(nil),       // 35: cluster.v1.GenericResource
+		(*RestartPolicy)(nil),         // 36: cluster.v1.RestartPolicy
+		(*Placement)(nil),             // 37: cluster.v1.Placement
+		(*WeightedSelector)(nil),      // 38: cluster.v1.WeightedSelector
+		(*TaskAffinity)(nil),          // 39: cluster.v1.TaskAffinity
+		(*Platform)(nil),              // 40: cluster.v1.Platform
+		(*Port)(nil),                  // 41: cluster.v1.Port
+		(*UpdateConfig)(nil),          // 42: cluster.v1.UpdateConfig
+		(*UpdateStatus)(nil),          // 43: cluster.v1.UpdateStatus
+		(*RebalanceStatus)(nil),       // 44: cluster.v1.RebalanceStatus
+		(*SlotUpdate)(nil),            // 45: cluster.v1.SlotUpdate
+		nil,                           // 46: cluster.v1.ServiceSpec.LabelsEntry
+		nil,                           // 47: cluster.v1.ServiceSpec.TaskLabelsEntry
+		nil,                           // 48: cluster.v1.TaskSpec.SysctlsEntry
+		nil,                           // 49: cluster.v1.TaskSpec.LabelsEntry
+		nil,                           // 50: cluster.v1.LogDriver.OptionsEntry
+		nil,                           // 51: cluster.v1.LogDriver.CredentialsEntry
+		nil,                           // 52: cluster.v1.ContainerSpec.LabelsEntry
+		(*timestamppb.Timestamp)(nil), // 53: google.protobuf.Timestamp
+		(*Attachment)(nil),            // 54: cluster.v1.Attachment
+		(*ResolvedFile)(nil),          // 55: cluster.v1.ResolvedFile
+		(*JobStatus)(nil),             // 56: cluster.v1.JobStatus
+		(*Autoscale)(nil),             // 57: cluster.v1.Autoscale
+		(*DockerForm)(nil),            // 58: cluster.v1.DockerForm
+		(*JobPolicy)(nil),             // 59: cluster.v1.JobPolicy
+		(*Route)(nil),                 // 60: cluster.v1.Route
+		(*TaskSelector)(nil),          // 61: cluster.v1.TaskSelector
+		(*AttachmentSpec)(nil),        // 62: cluster.v1.AttachmentSpec
+		(*durationpb.Duration)(nil),   // 63: google.protobuf.Duration
+		(*FileReference)(nil),         // 64: cluster.v1.FileReference
+		(*Mount)(nil),                 // 65: cluster.v1.Mount
+		(*Selector)(nil),              // 66: cluster.v1.Selector
 	}
 )
 
 var file_cluster_v1_service_proto_depIdxs = []int32{
-	45, // 0: cluster.v1.Service.created_at:type_name -> google.protobuf.Timestamp
-	45, // 1: cluster.v1.Service.updated_at:type_name -> google.protobuf.Timestamp
-	15, // 2: cluster.v1.Service.spec:type_name -> cluster.v1.ServiceSpec
-	35, // 3: cluster.v1.Service.ports:type_name -> cluster.v1.Port
-	37, // 4: cluster.v1.Service.update:type_name -> cluster.v1.UpdateStatus
-	38, // 5: cluster.v1.Service.rebalance:type_name -> cluster.v1.RebalanceStatus
-	14, // 6: cluster.v1.Service.history:type_name -> cluster.v1.SpecRecord
-	13, // 7: cluster.v1.Service.images:type_name -> cluster.v1.ResolvedImage
-	46, // 8: cluster.v1.Service.virtual:type_name -> cluster.v1.Attachment
-	47, // 9: cluster.v1.Service.files:type_name -> cluster.v1.ResolvedFile
-	48, // 10: cluster.v1.Service.job:type_name -> cluster.v1.JobStatus
-	49, // 11: cluster.v1.Service.autoscale:type_name -> cluster.v1.Autoscale
-	50, // 12: cluster.v1.Service.docker_form:type_name -> cluster.v1.DockerForm
-	34, // 13: cluster.v1.ResolvedImage.platforms:type_name -> cluster.v1.Platform
-	15, // 14: cluster.v1.SpecRecord.spec:type_name -> cluster.v1.ServiceSpec
-	45, // 15: cluster.v1.SpecRecord.created_at:type_name -> google.protobuf.Timestamp
-	1,  // 16: cluster.v1.SpecRecord.outcome:type_name -> cluster.v1.SpecRecord.Outcome
-	13, // 17: cluster.v1.SpecRecord.images:type_name -> cluster.v1.ResolvedImage
-	35, // 18: cluster.v1.SpecRecord.ports:type_name -> cluster.v1.Port
-	47, // 19: cluster.v1.SpecRecord.files:type_name -> cluster.v1.ResolvedFile
-	50, // 20: cluster.v1.SpecRecord.docker_form:type_name -> cluster.v1.DockerForm
-	40, // 21: cluster.v1.ServiceSpec.labels:type_name -> cluster.v1.ServiceSpec.LabelsEntry
-	22, // 22: cluster.v1.ServiceSpec.task:type_name -> cluster.v1.TaskSpec
-	18, // 23: cluster.v1.ServiceSpec.replicated:type_name -> cluster.v1.ReplicatedMode
-	19, // 24: cluster.v1.ServiceSpec.global:type_name -> cluster.v1.GlobalMode
-	20, // 25: cluster.v1.ServiceSpec.replicated_job:type_name -> cluster.v1.ReplicatedJobMode
-	21, // 26: cluster.v1.ServiceSpec.global_job:type_name -> cluster.v1.GlobalJobMode
-	36, // 27: cluster.v1.ServiceSpec.update:type_name -> cluster.v1.UpdateConfig
-	36, // 28: cluster.v1.ServiceSpec.rollback:type_name -> cluster.v1.UpdateConfig
-	35, // 29: cluster.v1.ServiceSpec.ports:type_name -> cluster.v1.Port
-	2,  // 30: cluster.v1.ServiceSpec.endpoint_mode:type_name -> cluster.v1.ServiceSpec.EndpointMode
-	17, // 31: cluster.v1.ServiceSpec.allow_from:type_name -> cluster.v1.Caller
-	51, // 32: cluster.v1.ServiceSpec.job:type_name -> cluster.v1.JobPolicy
-	16, // 33: cluster.v1.ServiceSpec.depends_on:type_name -> cluster.v1.Dependency
-	3,  // 34: cluster.v1.Dependency.condition:type_name -> cluster.v1.Dependency.Condition
-	6,  // 35: cluster.v1.Caller.protocol:type_name -> cluster.v1.Port.Protocol
-	24, // 36: cluster.v1.TaskSpec.containers:type_name -> cluster.v1.ContainerSpec
-	29, // 37: cluster.v1.TaskSpec.limits:type_name -> cluster.v1.Resources
-	29, // 38: cluster.v1.TaskSpec.reservations:type_name -> cluster.v1.Resources
-	32, // 39: cluster.v1.TaskSpec.restart:type_name -> cluster.v1.RestartPolicy
-	33, // 40: cluster.v1.TaskSpec.placement:type_name -> cluster.v1.Placement
-	26, // 41: cluster.v1.TaskSpec.dns:type_name -> cluster.v1.DNSConfig
-	41, // 42: cluster.v1.TaskSpec.sysctls:type_name -> cluster.v1.TaskSpec.SysctlsEntry
-	52, // 43: cluster.v1.TaskSpec.networks:type_name -> cluster.v1.AttachmentSpec
-	23, // 44: cluster.v1.TaskSpec.log:type_name -> cluster.v1.LogDriver
-	0,  // 45: cluster.v1.TaskSpec.pid:type_name -> cluster.v1.NamespaceMode
-	0,  // 46: cluster.v1.TaskSpec.ipc:type_name -> cluster.v1.NamespaceMode
-	0,  // 47: cluster.v1.TaskSpec.uts:type_name -> cluster.v1.NamespaceMode
-	0,  // 48: cluster.v1.TaskSpec.cgroupns:type_name -> cluster.v1.NamespaceMode
-	42, // 49: cluster.v1.LogDriver.options:type_name -> cluster.v1.LogDriver.OptionsEntry
-	43, // 50: cluster.v1.LogDriver.credentials:type_name -> cluster.v1.LogDriver.CredentialsEntry
-	4,  // 51: cluster.v1.ContainerSpec.role:type_name -> cluster.v1.ContainerSpec.Role
-	29, // 52: cluster.v1.ContainerSpec.limits:type_name -> cluster.v1.Resources
-	29, // 53: cluster.v1.ContainerSpec.reservations:type_name -> cluster.v1.Resources
-	44, // 54: cluster.v1.ContainerSpec.labels:type_name -> cluster.v1.ContainerSpec.LabelsEntry
-	53, // 55: cluster.v1.ContainerSpec.stop_grace_period:type_name -> google.protobuf.Duration
-	53, // 56: cluster.v1.ContainerSpec.drain_timeout:type_name -> google.protobuf.Duration
-	28, // 57: cluster.v1.ContainerSpec.health:type_name -> cluster.v1.HealthCheck
-	28, // 58: cluster.v1.ContainerSpec.readiness:type_name -> cluster.v1.HealthCheck
-	27, // 59: cluster.v1.ContainerSpec.ulimits:type_name -> cluster.v1.Ulimit
-	54, // 60: cluster.v1.ContainerSpec.files:type_name -> cluster.v1.FileReference
-	55, // 61: cluster.v1.ContainerSpec.mounts:type_name -> cluster.v1.Mount
-	25, // 62: cluster.v1.ContainerSpec.devices:type_name -> cluster.v1.Device
-	53, // 63: cluster.v1.HealthCheck.interval:type_name -> google.protobuf.Duration
-	53, // 64: cluster.v1.HealthCheck.timeout:type_name -> google.protobuf.Duration
-	53, // 65: cluster.v1.HealthCheck.start_period:type_name -> google.protobuf.Duration
-	53, // 66: cluster.v1.HealthCheck.start_interval:type_name -> google.protobuf.Duration
-	30, // 67: cluster.v1.Resources.blocks:type_name -> cluster.v1.BlockLimit
-	31, // 68: cluster.v1.Resources.generic:type_name -> cluster.v1.GenericResource
-	5,  // 69: cluster.v1.RestartPolicy.condition:type_name -> cluster.v1.RestartPolicy.Condition
-	53, // 70: cluster.v1.RestartPolicy.delay:type_name -> google.protobuf.Duration
-	53, // 71: cluster.v1.RestartPolicy.max_delay:type_name -> google.protobuf.Duration
-	53, // 72: cluster.v1.RestartPolicy.window:type_name -> google.protobuf.Duration
-	6,  // 73: cluster.v1.Port.protocol:type_name -> cluster.v1.Port.Protocol
-	7,  // 74: cluster.v1.Port.mode:type_name -> cluster.v1.Port.Mode
-	53, // 75: cluster.v1.UpdateConfig.delay:type_name -> google.protobuf.Duration
-	8,  // 76: cluster.v1.UpdateConfig.failure_action:type_name -> cluster.v1.UpdateConfig.FailureAction
-	53, // 77: cluster.v1.UpdateConfig.monitor:type_name -> google.protobuf.Duration
-	9,  // 78: cluster.v1.UpdateConfig.order:type_name -> cluster.v1.UpdateConfig.Order
-	53, // 79: cluster.v1.UpdateConfig.progress_deadline:type_name -> google.protobuf.Duration
-	10, // 80: cluster.v1.UpdateConfig.promote:type_name -> cluster.v1.UpdateConfig.Promote
-	11, // 81: cluster.v1.UpdateStatus.state:type_name -> cluster.v1.UpdateStatus.State
-	45, // 82: cluster.v1.UpdateStatus.started_at:type_name -> google.protobuf.Timestamp
-	45, // 83: cluster.v1.UpdateStatus.completed_at:type_name -> google.protobuf.Timestamp
-	39, // 84: cluster.v1.UpdateStatus.progress:type_name -> cluster.v1.SlotUpdate
-	11, // 85: cluster.v1.UpdateStatus.paused_from:type_name -> cluster.v1.UpdateStatus.State
-	45, // 86: cluster.v1.UpdateStatus.resumed_at:type_name -> google.protobuf.Timestamp
-	45, // 87: cluster.v1.RebalanceStatus.ended_at:type_name -> google.protobuf.Timestamp
-	45, // 88: cluster.v1.SlotUpdate.started_at:type_name -> google.protobuf.Timestamp
-	45, // 89: cluster.v1.SlotUpdate.running_at:type_name -> google.protobuf.Timestamp
-	45, // 90: cluster.v1.SlotUpdate.done_at:type_name -> google.protobuf.Timestamp
-	91, // [91:91] is the sub-list for method output_type
-	91, // [91:91] is the sub-list for method input_type
-	91, // [91:91] is the sub-list for extension type_name
-	91, // [91:91] is the sub-list for extension extendee
-	0,  // [0:91] is the sub-list for field type_name
+	53,  // 0: cluster.v1.Service.created_at:type_name -> google.protobuf.Timestamp
+	53,  // 1: cluster.v1.Service.updated_at:type_name -> google.protobuf.Timestamp
+	17,  // 2: cluster.v1.Service.spec:type_name -> cluster.v1.ServiceSpec
+	41,  // 3: cluster.v1.Service.ports:type_name -> cluster.v1.Port
+	43,  // 4: cluster.v1.Service.update:type_name -> cluster.v1.UpdateStatus
+	44,  // 5: cluster.v1.Service.rebalance:type_name -> cluster.v1.RebalanceStatus
+	16,  // 6: cluster.v1.Service.history:type_name -> cluster.v1.SpecRecord
+	15,  // 7: cluster.v1.Service.images:type_name -> cluster.v1.ResolvedImage
+	54,  // 8: cluster.v1.Service.virtual:type_name -> cluster.v1.Attachment
+	55,  // 9: cluster.v1.Service.files:type_name -> cluster.v1.ResolvedFile
+	56,  // 10: cluster.v1.Service.job:type_name -> cluster.v1.JobStatus
+	57,  // 11: cluster.v1.Service.autoscale:type_name -> cluster.v1.Autoscale
+	58,  // 12: cluster.v1.Service.docker_form:type_name -> cluster.v1.DockerForm
+	40,  // 13: cluster.v1.ResolvedImage.platforms:type_name -> cluster.v1.Platform
+	17,  // 14: cluster.v1.SpecRecord.spec:type_name -> cluster.v1.ServiceSpec
+	53,  // 15: cluster.v1.SpecRecord.created_at:type_name -> google.protobuf.Timestamp
+	1,   // 16: cluster.v1.SpecRecord.outcome:type_name -> cluster.v1.SpecRecord.Outcome
+	15,  // 17: cluster.v1.SpecRecord.images:type_name -> cluster.v1.ResolvedImage
+	41,  // 18: cluster.v1.SpecRecord.ports:type_name -> cluster.v1.Port
+	55,  // 19: cluster.v1.SpecRecord.files:type_name -> cluster.v1.ResolvedFile
+	58,  // 20: cluster.v1.SpecRecord.docker_form:type_name -> cluster.v1.DockerForm
+	46,  // 21: cluster.v1.ServiceSpec.labels:type_name -> cluster.v1.ServiceSpec.LabelsEntry
+	24,  // 22: cluster.v1.ServiceSpec.task:type_name -> cluster.v1.TaskSpec
+	20,  // 23: cluster.v1.ServiceSpec.replicated:type_name -> cluster.v1.ReplicatedMode
+	21,  // 24: cluster.v1.ServiceSpec.global:type_name -> cluster.v1.GlobalMode
+	22,  // 25: cluster.v1.ServiceSpec.replicated_job:type_name -> cluster.v1.ReplicatedJobMode
+	23,  // 26: cluster.v1.ServiceSpec.global_job:type_name -> cluster.v1.GlobalJobMode
+	42,  // 27: cluster.v1.ServiceSpec.update:type_name -> cluster.v1.UpdateConfig
+	42,  // 28: cluster.v1.ServiceSpec.rollback:type_name -> cluster.v1.UpdateConfig
+	41,  // 29: cluster.v1.ServiceSpec.ports:type_name -> cluster.v1.Port
+	2,   // 30: cluster.v1.ServiceSpec.endpoint_mode:type_name -> cluster.v1.ServiceSpec.EndpointMode
+	19,  // 31: cluster.v1.ServiceSpec.allow_from:type_name -> cluster.v1.Caller
+	59,  // 32: cluster.v1.ServiceSpec.job:type_name -> cluster.v1.JobPolicy
+	18,  // 33: cluster.v1.ServiceSpec.depends_on:type_name -> cluster.v1.Dependency
+	60,  // 34: cluster.v1.ServiceSpec.routes:type_name -> cluster.v1.Route
+	47,  // 35: cluster.v1.ServiceSpec.task_labels:type_name -> cluster.v1.ServiceSpec.TaskLabelsEntry
+	3,   // 36: cluster.v1.ServiceSpec.slot_order:type_name -> cluster.v1.ServiceSpec.SlotOrder
+	4,   // 37: cluster.v1.Dependency.condition:type_name -> cluster.v1.Dependency.Condition
+	8,   // 38: cluster.v1.Caller.protocol:type_name -> cluster.v1.Port.Protocol
+	61,  // 39: cluster.v1.Caller.tasks:type_name -> cluster.v1.TaskSelector
+	27,  // 40: cluster.v1.TaskSpec.containers:type_name -> cluster.v1.ContainerSpec
+	33,  // 41: cluster.v1.TaskSpec.limits:type_name -> cluster.v1.Resources
+	33,  // 42: cluster.v1.TaskSpec.reservations:type_name -> cluster.v1.Resources
+	36,  // 43: cluster.v1.TaskSpec.restart:type_name -> cluster.v1.RestartPolicy
+	37,  // 44: cluster.v1.TaskSpec.placement:type_name -> cluster.v1.Placement
+	30,  // 45: cluster.v1.TaskSpec.dns:type_name -> cluster.v1.DNSConfig
+	48,  // 46: cluster.v1.TaskSpec.sysctls:type_name -> cluster.v1.TaskSpec.SysctlsEntry
+	62,  // 47: cluster.v1.TaskSpec.networks:type_name -> cluster.v1.AttachmentSpec
+	26,  // 48: cluster.v1.TaskSpec.log:type_name -> cluster.v1.LogDriver
+	0,   // 49: cluster.v1.TaskSpec.pid:type_name -> cluster.v1.NamespaceMode
+	0,   // 50: cluster.v1.TaskSpec.ipc:type_name -> cluster.v1.NamespaceMode
+	0,   // 51: cluster.v1.TaskSpec.uts:type_name -> cluster.v1.NamespaceMode
+	0,   // 52: cluster.v1.TaskSpec.cgroupns:type_name -> cluster.v1.NamespaceMode
+	49,  // 53: cluster.v1.TaskSpec.labels:type_name -> cluster.v1.TaskSpec.LabelsEntry
+	25,  // 54: cluster.v1.TaskSpec.named_ports:type_name -> cluster.v1.NamedPort
+	8,   // 55: cluster.v1.NamedPort.protocol:type_name -> cluster.v1.Port.Protocol
+	50,  // 56: cluster.v1.LogDriver.options:type_name -> cluster.v1.LogDriver.OptionsEntry
+	51,  // 57: cluster.v1.LogDriver.credentials:type_name -> cluster.v1.LogDriver.CredentialsEntry
+	5,   // 58: cluster.v1.ContainerSpec.role:type_name -> cluster.v1.ContainerSpec.Role
+	33,  // 59: cluster.v1.ContainerSpec.limits:type_name -> cluster.v1.Resources
+	33,  // 60: cluster.v1.ContainerSpec.reservations:type_name -> cluster.v1.Resources
+	52,  // 61: cluster.v1.ContainerSpec.labels:type_name -> cluster.v1.ContainerSpec.LabelsEntry
+	63,  // 62: cluster.v1.ContainerSpec.stop_grace_period:type_name -> google.protobuf.Duration
+	63,  // 63: cluster.v1.ContainerSpec.drain_timeout:type_name -> google.protobuf.Duration
+	32,  // 64: cluster.v1.ContainerSpec.health:type_name -> cluster.v1.HealthCheck
+	32,  // 65: cluster.v1.ContainerSpec.readiness:type_name -> cluster.v1.HealthCheck
+	31,  // 66: cluster.v1.ContainerSpec.ulimits:type_name -> cluster.v1.Ulimit
+	64,  // 67: cluster.v1.ContainerSpec.files:type_name -> cluster.v1.FileReference
+	65,  // 68: cluster.v1.ContainerSpec.mounts:type_name -> cluster.v1.Mount
+	29,  // 69: cluster.v1.ContainerSpec.devices:type_name -> cluster.v1.Device
+	32,  // 70: cluster.v1.ContainerSpec.startup:type_name -> cluster.v1.HealthCheck
+	28,  // 71: cluster.v1.ContainerSpec.post_start:type_name -> cluster.v1.Hook
+	28,  // 72: cluster.v1.ContainerSpec.pre_stop:type_name -> cluster.v1.Hook
+	6,   // 73: cluster.v1.ContainerSpec.pull:type_name -> cluster.v1.ContainerSpec.Pull
+	32,  // 74: cluster.v1.Hook.action:type_name -> cluster.v1.HealthCheck
+	63,  // 75: cluster.v1.Hook.sleep:type_name -> google.protobuf.Duration
+	63,  // 76: cluster.v1.HealthCheck.interval:type_name -> google.protobuf.Duration
+	63,  // 77: cluster.v1.HealthCheck.timeout:type_name -> google.protobuf.Duration
+	63,  // 78: cluster.v1.HealthCheck.start_period:type_name -> google.protobuf.Duration
+	63,  // 79: cluster.v1.HealthCheck.start_interval:type_name -> google.protobuf.Duration
+	63,  // 80: cluster.v1.HealthCheck.initial_delay:type_name -> google.protobuf.Duration
+	34,  // 81: cluster.v1.Resources.blocks:type_name -> cluster.v1.BlockLimit
+	35,  // 82: cluster.v1.Resources.generic:type_name -> cluster.v1.GenericResource
+	7,   // 83: cluster.v1.RestartPolicy.condition:type_name -> cluster.v1.RestartPolicy.Condition
+	63,  // 84: cluster.v1.RestartPolicy.delay:type_name -> google.protobuf.Duration
+	63,  // 85: cluster.v1.RestartPolicy.max_delay:type_name -> google.protobuf.Duration
+	63,  // 86: cluster.v1.RestartPolicy.window:type_name -> google.protobuf.Duration
+	66,  // 87: cluster.v1.Placement.node_selectors:type_name -> cluster.v1.Selector
+	38,  // 88: cluster.v1.Placement.preferred_nodes:type_name -> cluster.v1.WeightedSelector
+	39,  // 89: cluster.v1.Placement.task_affinities:type_name -> cluster.v1.TaskAffinity
+	66,  // 90: cluster.v1.WeightedSelector.selector:type_name -> cluster.v1.Selector
+	61,  // 91: cluster.v1.TaskAffinity.tasks:type_name -> cluster.v1.TaskSelector
+	8,   // 92: cluster.v1.Port.protocol:type_name -> cluster.v1.Port.Protocol
+	9,   // 93: cluster.v1.Port.mode:type_name -> cluster.v1.Port.Mode
+	63,  // 94: cluster.v1.UpdateConfig.delay:type_name -> google.protobuf.Duration
+	10,  // 95: cluster.v1.UpdateConfig.failure_action:type_name -> cluster.v1.UpdateConfig.FailureAction
+	63,  // 96: cluster.v1.UpdateConfig.monitor:type_name -> google.protobuf.Duration
+	11,  // 97: cluster.v1.UpdateConfig.order:type_name -> cluster.v1.UpdateConfig.Order
+	63,  // 98: cluster.v1.UpdateConfig.progress_deadline:type_name -> google.protobuf.Duration
+	12,  // 99: cluster.v1.UpdateConfig.promote:type_name -> cluster.v1.UpdateConfig.Promote
+	13,  // 100: cluster.v1.UpdateStatus.state:type_name -> cluster.v1.UpdateStatus.State
+	53,  // 101: cluster.v1.UpdateStatus.started_at:type_name -> google.protobuf.Timestamp
+	53,  // 102: cluster.v1.UpdateStatus.completed_at:type_name -> google.protobuf.Timestamp
+	45,  // 103: cluster.v1.UpdateStatus.progress:type_name -> cluster.v1.SlotUpdate
+	13,  // 104: cluster.v1.UpdateStatus.paused_from:type_name -> cluster.v1.UpdateStatus.State
+	53,  // 105: cluster.v1.UpdateStatus.resumed_at:type_name -> google.protobuf.Timestamp
+	53,  // 106: cluster.v1.RebalanceStatus.ended_at:type_name -> google.protobuf.Timestamp
+	53,  // 107: cluster.v1.SlotUpdate.started_at:type_name -> google.protobuf.Timestamp
+	53,  // 108: cluster.v1.SlotUpdate.running_at:type_name -> google.protobuf.Timestamp
+	53,  // 109: cluster.v1.SlotUpdate.done_at:type_name -> google.protobuf.Timestamp
+	110, // [110:110] is the sub-list for method output_type
+	110, // [110:110] is the sub-list for method input_type
+	110, // [110:110] is the sub-list for extension type_name
+	110, // [110:110] is the sub-list for extension extendee
+	0,   // [0:110] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_service_proto_init() }
@@ -4109,22 +4799,25 @@ func file_cluster_v1_service_proto_init() {
 	file_cluster_v1_job_proto_init()
 	file_cluster_v1_mount_proto_init()
 	file_cluster_v1_network_proto_init()
+	file_cluster_v1_route_proto_init()
+	file_cluster_v1_selector_proto_init()
 	file_cluster_v1_service_proto_msgTypes[3].OneofWrappers = []any{
 		(*ServiceSpec_Replicated)(nil),
 		(*ServiceSpec_Global)(nil),
 		(*ServiceSpec_ReplicatedJob)(nil),
 		(*ServiceSpec_GlobalJob)(nil),
 	}
-	file_cluster_v1_service_proto_msgTypes[12].OneofWrappers = []any{}
-	file_cluster_v1_service_proto_msgTypes[17].OneofWrappers = []any{}
-	file_cluster_v1_service_proto_msgTypes[24].OneofWrappers = []any{}
+	file_cluster_v1_service_proto_msgTypes[10].OneofWrappers = []any{}
+	file_cluster_v1_service_proto_msgTypes[13].OneofWrappers = []any{}
+	file_cluster_v1_service_proto_msgTypes[19].OneofWrappers = []any{}
+	file_cluster_v1_service_proto_msgTypes[28].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_service_proto_rawDesc), len(file_cluster_v1_service_proto_rawDesc)),
-			NumEnums:      12,
-			NumMessages:   33,
+			NumEnums:      14,
+			NumMessages:   39,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

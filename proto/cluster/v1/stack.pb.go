@@ -11,6 +11,7 @@ import (
 	sync "sync"
 	unsafe "unsafe"
 
+	_ "github.com/muster/muster/proto/call/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
@@ -85,6 +86,7 @@ const (
 	ObjectRef_KIND_CONFIG      ObjectRef_Kind = 3
 	ObjectRef_KIND_VOLUME      ObjectRef_Kind = 4
 	ObjectRef_KIND_SERVICE     ObjectRef_Kind = 5
+	ObjectRef_KIND_BALANCER    ObjectRef_Kind = 6
 )
 
 // Enum value maps for ObjectRef_Kind.
@@ -96,6 +98,7 @@ var (
 		3: "KIND_CONFIG",
 		4: "KIND_VOLUME",
 		5: "KIND_SERVICE",
+		6: "KIND_BALANCER",
 	}
 	ObjectRef_Kind_value = map[string]int32{
 		"KIND_UNSPECIFIED": 0,
@@ -104,6 +107,7 @@ var (
 		"KIND_CONFIG":      3,
 		"KIND_VOLUME":      4,
 		"KIND_SERVICE":     5,
+		"KIND_BALANCER":    6,
 	}
 )
 
@@ -862,7 +866,7 @@ var File_cluster_v1_stack_proto protoreflect.FileDescriptor
 const file_cluster_v1_stack_proto_rawDesc = "" +
 	"\n" +
 	"\x16cluster/v1/stack.proto\x12\n" +
-	"cluster.v1\x1a\x1acluster/v1/autoscale.proto\x1a\x15cluster/v1/file.proto\x1a\x18cluster/v1/network.proto\x1a\x18cluster/v1/service.proto\x1a\x17cluster/v1/volume.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xad\x02\n" +
+	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x1acluster/v1/autoscale.proto\x1a\x15cluster/v1/file.proto\x1a\x18cluster/v1/network.proto\x1a\x18cluster/v1/service.proto\x1a\x17cluster/v1/volume.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xad\x02\n" +
 	"\x05Stack\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x129\n" +
@@ -914,18 +918,19 @@ const file_cluster_v1_stack_proto_rawDesc = "" +
 	"\acontent\x18\x02 \x01(\fB\x03\x80\x01\x01R\acontent\"n\n" +
 	"\x0eDeclaredVolume\x12*\n" +
 	"\x04spec\x18\x01 \x01(\v2\x16.cluster.v1.VolumeSpecR\x04spec\x120\n" +
-	"\x06policy\x18\x02 \x01(\v2\x18.cluster.v1.VolumePolicyR\x06policy\"\xd4\x01\n" +
+	"\x06policy\x18\x02 \x01(\v2\x18.cluster.v1.VolumePolicyR\x06policy\"\xee\x01\n" +
 	"\tObjectRef\x12.\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x1a.cluster.v1.ObjectRef.KindR\x04kind\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x0e\n" +
-	"\x02id\x18\x03 \x01(\tR\x02id\"s\n" +
+	"\x02id\x18\x03 \x01(\tR\x02id\"\x8c\x01\n" +
 	"\x04Kind\x12\x14\n" +
 	"\x10KIND_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fKIND_NETWORK\x10\x01\x12\x0f\n" +
 	"\vKIND_SECRET\x10\x02\x12\x0f\n" +
 	"\vKIND_CONFIG\x10\x03\x12\x0f\n" +
 	"\vKIND_VOLUME\x10\x04\x12\x10\n" +
-	"\fKIND_SERVICE\x10\x05\"\xf5\x01\n" +
+	"\fKIND_SERVICE\x10\x05\x12\x17\n" +
+	"\rKIND_BALANCER\x10\x06\x1a\x04\xe8\xf9\x18\x03\"\xf5\x01\n" +
 	"\fObjectChange\x12-\n" +
 	"\x06object\x18\x01 \x01(\v2\x15.cluster.v1.ObjectRefR\x06object\x127\n" +
 	"\x06action\x18\x02 \x01(\x0e2\x1f.cluster.v1.ObjectChange.ActionR\x06action\"}\n" +

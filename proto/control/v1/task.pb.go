@@ -357,6 +357,87 @@ func (x *RestartTaskResponse) GetServiceId() string {
 	return ""
 }
 
+type StopTaskRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// task is a task ID.
+	Task          string `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StopTaskRequest) Reset() {
+	*x = StopTaskRequest{}
+	mi := &file_control_v1_task_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StopTaskRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StopTaskRequest) ProtoMessage() {}
+
+func (x *StopTaskRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_control_v1_task_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StopTaskRequest.ProtoReflect.Descriptor instead.
+func (*StopTaskRequest) Descriptor() ([]byte, []int) {
+	return file_control_v1_task_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *StopTaskRequest) GetTask() string {
+	if x != nil {
+		return x.Task
+	}
+	return ""
+}
+
+type StopTaskResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StopTaskResponse) Reset() {
+	*x = StopTaskResponse{}
+	mi := &file_control_v1_task_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StopTaskResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StopTaskResponse) ProtoMessage() {}
+
+func (x *StopTaskResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_control_v1_task_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StopTaskResponse.ProtoReflect.Descriptor instead.
+func (*StopTaskResponse) Descriptor() ([]byte, []int) {
+	return file_control_v1_task_proto_rawDescGZIP(), []int{7}
+}
+
 var File_control_v1_task_proto protoreflect.FileDescriptor
 
 const file_control_v1_task_proto_rawDesc = "" +
@@ -385,10 +466,14 @@ const file_control_v1_task_proto_rawDesc = "" +
 	"\x04task\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x04task\"4\n" +
 	"\x13RestartTaskResponse\x12\x1d\n" +
 	"\n" +
-	"service_id\x18\x01 \x01(\tR\tserviceId2\xd7\x02\n" +
+	"service_id\x18\x01 \x01(\tR\tserviceId\"+\n" +
+	"\x0fStopTaskRequest\x12\x18\n" +
+	"\x04task\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x04task\"\x12\n" +
+	"\x10StopTaskResponse2\xc0\x03\n" +
 	"\vTaskService\x12m\n" +
 	"\tListTasks\x12\x1c.control.v1.ListTasksRequest\x1a\x1d.control.v1.ListTasksResponse\"#\xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x03\x03\x04\x05\xe2\xf4\x18\fread service\xb0\xf5\x18\x01\x12p\n" +
 	"\vRestartTask\x12\x1e.control.v1.RestartTaskRequest\x1a\x1f.control.v1.RestartTaskResponse\" \xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\x0eupdate service\x12g\n" +
+	"\bStopTask\x12\x1b.control.v1.StopTaskRequest\x1a\x1c.control.v1.StopTaskResponse\" \xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\x0eupdate service\x12g\n" +
 	"\aGetTask\x12\x1a.control.v1.GetTaskRequest\x1a\x1b.control.v1.GetTaskResponse\"#\xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x03\x03\x04\x05\xe2\xf4\x18\fread service\xb0\xf5\x18\x01B\x99\x01\n" +
 	"\x0ecom.control.v1B\tTaskProtoP\x01Z3github.com/muster/muster/proto/control/v1;controlv1\xa2\x02\x03CXX\xaa\x02\n" +
 	"Control.V1\xca\x02\n" +
@@ -407,7 +492,7 @@ func file_control_v1_task_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_control_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
+	file_control_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
 	file_control_v1_task_proto_goTypes  = []any{
 		(*ListTasksRequest)(nil),    // 0: control.v1.ListTasksRequest
 		(*ListTasksResponse)(nil),   // 1: control.v1.ListTasksResponse
@@ -415,23 +500,27 @@ var (
 		(*GetTaskResponse)(nil),     // 3: control.v1.GetTaskResponse
 		(*RestartTaskRequest)(nil),  // 4: control.v1.RestartTaskRequest
 		(*RestartTaskResponse)(nil), // 5: control.v1.RestartTaskResponse
-		v1.TaskState(0),             // 6: cluster.v1.TaskState
-		(*v1.Task)(nil),             // 7: cluster.v1.Task
+		(*StopTaskRequest)(nil),     // 6: control.v1.StopTaskRequest
+		(*StopTaskResponse)(nil),    // 7: control.v1.StopTaskResponse
+		v1.TaskState(0),             // 8: cluster.v1.TaskState
+		(*v1.Task)(nil),             // 9: cluster.v1.Task
 	}
 )
 
 var file_control_v1_task_proto_depIdxs = []int32{
-	6, // 0: control.v1.ListTasksRequest.desired:type_name -> cluster.v1.TaskState
-	7, // 1: control.v1.ListTasksResponse.tasks:type_name -> cluster.v1.Task
-	7, // 2: control.v1.GetTaskResponse.task:type_name -> cluster.v1.Task
+	8, // 0: control.v1.ListTasksRequest.desired:type_name -> cluster.v1.TaskState
+	9, // 1: control.v1.ListTasksResponse.tasks:type_name -> cluster.v1.Task
+	9, // 2: control.v1.GetTaskResponse.task:type_name -> cluster.v1.Task
 	0, // 3: control.v1.TaskService.ListTasks:input_type -> control.v1.ListTasksRequest
 	4, // 4: control.v1.TaskService.RestartTask:input_type -> control.v1.RestartTaskRequest
-	2, // 5: control.v1.TaskService.GetTask:input_type -> control.v1.GetTaskRequest
-	1, // 6: control.v1.TaskService.ListTasks:output_type -> control.v1.ListTasksResponse
-	5, // 7: control.v1.TaskService.RestartTask:output_type -> control.v1.RestartTaskResponse
-	3, // 8: control.v1.TaskService.GetTask:output_type -> control.v1.GetTaskResponse
-	6, // [6:9] is the sub-list for method output_type
-	3, // [3:6] is the sub-list for method input_type
+	6, // 5: control.v1.TaskService.StopTask:input_type -> control.v1.StopTaskRequest
+	2, // 6: control.v1.TaskService.GetTask:input_type -> control.v1.GetTaskRequest
+	1, // 7: control.v1.TaskService.ListTasks:output_type -> control.v1.ListTasksResponse
+	5, // 8: control.v1.TaskService.RestartTask:output_type -> control.v1.RestartTaskResponse
+	7, // 9: control.v1.TaskService.StopTask:output_type -> control.v1.StopTaskResponse
+	3, // 10: control.v1.TaskService.GetTask:output_type -> control.v1.GetTaskResponse
+	7, // [7:11] is the sub-list for method output_type
+	3, // [3:7] is the sub-list for method input_type
 	3, // [3:3] is the sub-list for extension type_name
 	3, // [3:3] is the sub-list for extension extendee
 	0, // [0:3] is the sub-list for field type_name
@@ -448,7 +537,7 @@ func file_control_v1_task_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_control_v1_task_proto_rawDesc), len(file_control_v1_task_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   6,
+			NumMessages:   8,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

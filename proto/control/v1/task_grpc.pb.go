@@ -22,6 +22,7 @@ const _ = grpc.SupportPackageIsVersion9
 const (
 	TaskService_ListTasks_FullMethodName   = "/control.v1.TaskService/ListTasks"
 	TaskService_RestartTask_FullMethodName = "/control.v1.TaskService/RestartTask"
+	TaskService_StopTask_FullMethodName    = "/control.v1.TaskService/StopTask"
 	TaskService_GetTask_FullMethodName     = "/control.v1.TaskService/GetTask"
 )
 
@@ -35,6 +36,9 @@ type TaskServiceClient interface {
 	// RestartTask starts replacing a task with a new task in the same slot. Service.rebalance reports the
 	// progress. The call is rejected during a rollout, a rebalance or another restart.
 	RestartTask(ctx context.Context, in *RestartTaskRequest, opts ...grpc.CallOption) (*RestartTaskResponse, error)
+	// StopTask stops a task immediately, even during a rollout. Its slot gets a new task, regardless of the restart
+	// policy.
+	StopTask(ctx context.Context, in *StopTaskRequest, opts ...grpc.CallOption) (*StopTaskResponse, error)
 	GetTask(ctx context.Context, in *GetTaskRequest, opts ...grpc.CallOption) (*GetTaskResponse, error)
 }
 
@@ -66,6 +70,16 @@ func (c *taskServiceClient) RestartTask(ctx context.Context, in *RestartTaskRequ
 	return out, nil
 }
 
+func (c *taskServiceClient) StopTask(ctx context.Context, in *StopTaskRequest, opts ...grpc.CallOption) (*StopTaskResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(StopTaskResponse)
+	err := c.cc.Invoke(ctx, TaskService_StopTask_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *taskServiceClient) GetTask(ctx context.Context, in *GetTaskRequest, opts ...grpc.CallOption) (*GetTaskResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(GetTaskResponse)
@@ -86,6 +100,9 @@ type TaskServiceServer interface {
 	// RestartTask starts replacing a task with a new task in the same slot. Service.rebalance reports the
 	// progress. The call is rejected during a rollout, a rebalance or another restart.
 	RestartTask(context.Context, *RestartTaskRequest) (*RestartTaskResponse, error)
+	// StopTask stops a task immediately, even during a rollout. Its slot gets a new task, regardless of the restart
+	// policy.
+	StopTask(context.Context, *StopTaskRequest) (*StopTaskResponse, error)
 	GetTask(context.Context, *GetTaskRequest) (*GetTaskResponse, error)
 	mustEmbedUnimplementedTaskServiceServer()
 }
@@ -103,6 +120,10 @@ func (UnimplementedTaskServiceServer) ListTasks(context.Context, *ListTasksReque
 
 func (UnimplementedTaskServiceServer) RestartTask(context.Context, *RestartTaskRequest) (*RestartTaskResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RestartTask not implemented")
+}
+
+func (UnimplementedTaskServiceServer) StopTask(context.Context, *StopTaskRequest) (*StopTaskResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method StopTask not implemented")
 }
 
 func (UnimplementedTaskServiceServer) GetTask(context.Context, *GetTaskRequest) (*GetTaskResponse, error) {
@@ -165,6 +186,24 @@ func _TaskService_RestartTask_Handler(srv interface{}, ctx context.Context, dec 
 	return interceptor(ctx, in, info, handler)
 }
 
+func _TaskService_StopTask_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(StopTaskRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(TaskServiceServer).StopTask(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: TaskService_StopTask_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(TaskServiceServer).StopTask(ctx, req.(*StopTaskRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _TaskService_GetTask_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(GetTaskRequest)
 	if err := dec(in); err != nil {
@@ -197,6 +236,10 @@ var TaskService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "RestartTask",
 			Handler:    _TaskService_RestartTask_Handler,
+		},
+		{
+			MethodName: "StopTask",
+			Handler:    _TaskService_StopTask_Handler,
 		},
 		{
 			MethodName: "GetTask",

@@ -1153,7 +1153,10 @@ type Assignments struct {
 	// for each of its networks.
 	Services []*MeshService `protobuf:"bytes,13,rep,name=services,proto3" json:"services,omitempty"`
 	// gone_services are the removed entries. Only service_id and network_id are set.
-	GoneServices  []*MeshService `protobuf:"bytes,14,rep,name=gone_services,json=goneServices,proto3" json:"gone_services,omitempty"`
+	GoneServices []*MeshService `protobuf:"bytes,14,rep,name=gone_services,json=goneServices,proto3" json:"gone_services,omitempty"`
+	// hosts are the HTTP hosts of the cluster, and gone_hosts are the names of the removed hosts.
+	Hosts         []*MeshHost `protobuf:"bytes,20,rep,name=hosts,proto3" json:"hosts,omitempty"`
+	GoneHosts     []string    `protobuf:"bytes,21,rep,name=gone_hosts,json=goneHosts,proto3" json:"gone_hosts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1286,6 +1289,174 @@ func (x *Assignments) GetGoneServices() []*MeshService {
 	return nil
 }
 
+func (x *Assignments) GetHosts() []*MeshHost {
+	if x != nil {
+		return x.Hosts
+	}
+	return nil
+}
+
+func (x *Assignments) GetGoneHosts() []string {
+	if x != nil {
+		return x.GoneHosts
+	}
+	return nil
+}
+
+// MeshHost is a host name that the HTTP proxy serves.
+type MeshHost struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// name is as in Route.host.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// routes are ordered by precedence: the first match applies.
+	Routes []*MeshRoute `protobuf:"bytes,2,rep,name=routes,proto3" json:"routes,omitempty"`
+	// certificate is the certificate chain and its private key, as PEM. It is empty while the host has none.
+	Certificate []byte `protobuf:"bytes,3,opt,name=certificate,proto3" json:"certificate,omitempty"`
+	// challenges are the pending ACME challenges: key authorizations by token. Each is valid for HTTP-01 and
+	// TLS-ALPN-01.
+	Challenges    map[string]string `protobuf:"bytes,4,rep,name=challenges,proto3" json:"challenges,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MeshHost) Reset() {
+	*x = MeshHost{}
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MeshHost) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MeshHost) ProtoMessage() {}
+
+func (x *MeshHost) ProtoReflect() protoreflect.Message {
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MeshHost.ProtoReflect.Descriptor instead.
+func (*MeshHost) Descriptor() ([]byte, []int) {
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *MeshHost) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *MeshHost) GetRoutes() []*MeshRoute {
+	if x != nil {
+		return x.Routes
+	}
+	return nil
+}
+
+func (x *MeshHost) GetCertificate() []byte {
+	if x != nil {
+		return x.Certificate
+	}
+	return nil
+}
+
+func (x *MeshHost) GetChallenges() map[string]string {
+	if x != nil {
+		return x.Challenges
+	}
+	return nil
+}
+
+// MeshRoute is a route with the tasks that serve it.
+type MeshRoute struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Route *v1.Route              `protobuf:"bytes,1,opt,name=route,proto3" json:"route,omitempty"`
+	// service_id and name identify the service or balancer that owns the route.
+	ServiceId string `protobuf:"bytes,2,opt,name=service_id,json=serviceId,proto3" json:"service_id,omitempty"`
+	Name      string `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
+	// endpoints are as in MeshPort.
+	Endpoints []*MeshEndpoint `protobuf:"bytes,4,rep,name=endpoints,proto3" json:"endpoints,omitempty"`
+	// on_demand is as in MeshPort.
+	OnDemand      bool `protobuf:"varint,5,opt,name=on_demand,json=onDemand,proto3" json:"on_demand,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MeshRoute) Reset() {
+	*x = MeshRoute{}
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MeshRoute) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MeshRoute) ProtoMessage() {}
+
+func (x *MeshRoute) ProtoReflect() protoreflect.Message {
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MeshRoute.ProtoReflect.Descriptor instead.
+func (*MeshRoute) Descriptor() ([]byte, []int) {
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *MeshRoute) GetRoute() *v1.Route {
+	if x != nil {
+		return x.Route
+	}
+	return nil
+}
+
+func (x *MeshRoute) GetServiceId() string {
+	if x != nil {
+		return x.ServiceId
+	}
+	return ""
+}
+
+func (x *MeshRoute) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *MeshRoute) GetEndpoints() []*MeshEndpoint {
+	if x != nil {
+		return x.Endpoints
+	}
+	return nil
+}
+
+func (x *MeshRoute) GetOnDemand() bool {
+	if x != nil {
+		return x.OnDemand
+	}
+	return false
+}
+
 // ImageOrders specify the images that a node should store in addition to the images of its tasks.
 type ImageOrders struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1300,7 +1471,7 @@ type ImageOrders struct {
 
 func (x *ImageOrders) Reset() {
 	*x = ImageOrders{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[18]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1312,7 +1483,7 @@ func (x *ImageOrders) String() string {
 func (*ImageOrders) ProtoMessage() {}
 
 func (x *ImageOrders) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[18]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1325,7 +1496,7 @@ func (x *ImageOrders) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageOrders.ProtoReflect.Descriptor instead.
 func (*ImageOrders) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{18}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ImageOrders) GetFetch() []*ImageSource {
@@ -1355,7 +1526,7 @@ type TaskAssignment struct {
 
 func (x *TaskAssignment) Reset() {
 	*x = TaskAssignment{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[19]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1367,7 +1538,7 @@ func (x *TaskAssignment) String() string {
 func (*TaskAssignment) ProtoMessage() {}
 
 func (x *TaskAssignment) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[19]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1380,7 +1551,7 @@ func (x *TaskAssignment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskAssignment.ProtoReflect.Descriptor instead.
 func (*TaskAssignment) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{19}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *TaskAssignment) GetTask() *v1.Task {
@@ -1422,7 +1593,7 @@ type Peer struct {
 
 func (x *Peer) Reset() {
 	*x = Peer{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[20]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1434,7 +1605,7 @@ func (x *Peer) String() string {
 func (*Peer) ProtoMessage() {}
 
 func (x *Peer) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[20]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1447,7 +1618,7 @@ func (x *Peer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Peer.ProtoReflect.Descriptor instead.
 func (*Peer) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{20}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Peer) GetId() string {
@@ -1539,7 +1710,7 @@ type MeshPort struct {
 
 func (x *MeshPort) Reset() {
 	*x = MeshPort{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[21]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1551,7 +1722,7 @@ func (x *MeshPort) String() string {
 func (*MeshPort) ProtoMessage() {}
 
 func (x *MeshPort) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[21]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1564,7 +1735,7 @@ func (x *MeshPort) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MeshPort.ProtoReflect.Descriptor instead.
 func (*MeshPort) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{21}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *MeshPort) GetProtocol() v1.Port_Protocol {
@@ -1630,7 +1801,7 @@ type MeshEndpoint struct {
 
 func (x *MeshEndpoint) Reset() {
 	*x = MeshEndpoint{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[22]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1642,7 +1813,7 @@ func (x *MeshEndpoint) String() string {
 func (*MeshEndpoint) ProtoMessage() {}
 
 func (x *MeshEndpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[22]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1655,7 +1826,7 @@ func (x *MeshEndpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MeshEndpoint.ProtoReflect.Descriptor instead.
 func (*MeshEndpoint) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{22}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *MeshEndpoint) GetTaskId() string {
@@ -1724,7 +1895,7 @@ type MeshService struct {
 
 func (x *MeshService) Reset() {
 	*x = MeshService{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[23]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1736,7 +1907,7 @@ func (x *MeshService) String() string {
 func (*MeshService) ProtoMessage() {}
 
 func (x *MeshService) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[23]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1749,7 +1920,7 @@ func (x *MeshService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MeshService.ProtoReflect.Descriptor instead.
 func (*MeshService) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{23}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *MeshService) GetServiceId() string {
@@ -1864,7 +2035,7 @@ type MeshCaller struct {
 
 func (x *MeshCaller) Reset() {
 	*x = MeshCaller{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[24]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1876,7 +2047,7 @@ func (x *MeshCaller) String() string {
 func (*MeshCaller) ProtoMessage() {}
 
 func (x *MeshCaller) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[24]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1889,7 +2060,7 @@ func (x *MeshCaller) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MeshCaller.ProtoReflect.Descriptor instead.
 func (*MeshCaller) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{24}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *MeshCaller) GetPrefixes() []string {
@@ -1930,7 +2101,7 @@ type ServiceEndpoint struct {
 
 func (x *ServiceEndpoint) Reset() {
 	*x = ServiceEndpoint{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[25]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1942,7 +2113,7 @@ func (x *ServiceEndpoint) String() string {
 func (*ServiceEndpoint) ProtoMessage() {}
 
 func (x *ServiceEndpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[25]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1955,7 +2126,7 @@ func (x *ServiceEndpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServiceEndpoint.ProtoReflect.Descriptor instead.
 func (*ServiceEndpoint) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{25}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ServiceEndpoint) GetTaskId() string {
@@ -2004,7 +2175,7 @@ type ServicePort struct {
 
 func (x *ServicePort) Reset() {
 	*x = ServicePort{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[26]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2016,7 +2187,7 @@ func (x *ServicePort) String() string {
 func (*ServicePort) ProtoMessage() {}
 
 func (x *ServicePort) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[26]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2029,7 +2200,7 @@ func (x *ServicePort) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServicePort.ProtoReflect.Descriptor instead.
 func (*ServicePort) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{26}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ServicePort) GetProtocol() v1.Port_Protocol {
@@ -2067,7 +2238,7 @@ type Network struct {
 
 func (x *Network) Reset() {
 	*x = Network{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[27]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2079,7 +2250,7 @@ func (x *Network) String() string {
 func (*Network) ProtoMessage() {}
 
 func (x *Network) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[27]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2092,7 +2263,7 @@ func (x *Network) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Network.ProtoReflect.Descriptor instead.
 func (*Network) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{27}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Network) GetId() string {
@@ -2181,7 +2352,7 @@ type Settings struct {
 
 func (x *Settings) Reset() {
 	*x = Settings{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[28]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2193,7 +2364,7 @@ func (x *Settings) String() string {
 func (*Settings) ProtoMessage() {}
 
 func (x *Settings) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[28]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2206,7 +2377,7 @@ func (x *Settings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settings.ProtoReflect.Descriptor instead.
 func (*Settings) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{28}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Settings) GetSelfIndex() uint32 {
@@ -2339,7 +2510,7 @@ type ImageSource struct {
 
 func (x *ImageSource) Reset() {
 	*x = ImageSource{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[29]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2351,7 +2522,7 @@ func (x *ImageSource) String() string {
 func (*ImageSource) ProtoMessage() {}
 
 func (x *ImageSource) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[29]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2364,7 +2535,7 @@ func (x *ImageSource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageSource.ProtoReflect.Descriptor instead.
 func (*ImageSource) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{29}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ImageSource) GetImage() string {
@@ -2409,7 +2580,7 @@ type LogSubscription struct {
 
 func (x *LogSubscription) Reset() {
 	*x = LogSubscription{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[30]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2421,7 +2592,7 @@ func (x *LogSubscription) String() string {
 func (*LogSubscription) ProtoMessage() {}
 
 func (x *LogSubscription) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[30]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2434,7 +2605,7 @@ func (x *LogSubscription) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogSubscription.ProtoReflect.Descriptor instead.
 func (*LogSubscription) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{30}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *LogSubscription) GetId() string {
@@ -2469,7 +2640,7 @@ var File_dispatch_v1_dispatch_proto protoreflect.FileDescriptor
 
 const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"\n" +
-	"\x1adispatch/v1/dispatch.proto\x12\vdispatch.v1\x1a\x13call/v1/audit.proto\x1a\x12call/v1/call.proto\x1a\x18cluster/v1/network.proto\x1a\x15cluster/v1/node.proto\x1a\x18cluster/v1/service.proto\x1a\x15cluster/v1/task.proto\x1a\x17cluster/v1/volume.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x12logs/v1/logs.proto\"f\n" +
+	"\x1adispatch/v1/dispatch.proto\x12\vdispatch.v1\x1a\x13call/v1/audit.proto\x1a\x12call/v1/call.proto\x1a\x18cluster/v1/network.proto\x1a\x15cluster/v1/node.proto\x1a\x16cluster/v1/route.proto\x1a\x18cluster/v1/service.proto\x1a\x15cluster/v1/task.proto\x1a\x17cluster/v1/volume.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x12logs/v1/logs.proto\"f\n" +
 	"\x10FetchFileRequest\x12\x1d\n" +
 	"\afile_id\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x06fileId\x12\x1a\n" +
 	"\brevision\x18\x02 \x01(\x04R\brevision\x12\x17\n" +
@@ -2533,7 +2704,7 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"\fReportImages\x12-\n" +
 	"\x06images\x18\x01 \x03(\v2\x15.cluster.v1.NodeImageR\x06images\"A\n" +
 	"\rReportVolumes\x120\n" +
-	"\avolumes\x18\x01 \x03(\v2\x16.cluster.v1.NodeVolumeR\avolumes\"\xd3\x04\n" +
+	"\avolumes\x18\x01 \x03(\v2\x16.cluster.v1.NodeVolumeR\avolumes\"\x9f\x05\n" +
 	"\vAssignments\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04full\x18\x02 \x01(\bR\x04full\x12\x12\n" +
@@ -2552,7 +2723,27 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"\x0elow_water_mark\x18\v \x01(\x04R\flowWaterMark\x12;\n" +
 	"\fimage_orders\x18\f \x01(\v2\x18.dispatch.v1.ImageOrdersR\vimageOrders\x124\n" +
 	"\bservices\x18\r \x03(\v2\x18.dispatch.v1.MeshServiceR\bservices\x12=\n" +
-	"\rgone_services\x18\x0e \x03(\v2\x18.dispatch.v1.MeshServiceR\fgoneServices\"Q\n" +
+	"\rgone_services\x18\x0e \x03(\v2\x18.dispatch.v1.MeshServiceR\fgoneServices\x12+\n" +
+	"\x05hosts\x18\x14 \x03(\v2\x15.dispatch.v1.MeshHostR\x05hosts\x12\x1d\n" +
+	"\n" +
+	"gone_hosts\x18\x15 \x03(\tR\tgoneHosts\"\xfb\x01\n" +
+	"\bMeshHost\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12.\n" +
+	"\x06routes\x18\x02 \x03(\v2\x16.dispatch.v1.MeshRouteR\x06routes\x12%\n" +
+	"\vcertificate\x18\x03 \x01(\fB\x03\x80\x01\x01R\vcertificate\x12E\n" +
+	"\n" +
+	"challenges\x18\x04 \x03(\v2%.dispatch.v1.MeshHost.ChallengesEntryR\n" +
+	"challenges\x1a=\n" +
+	"\x0fChallengesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xbd\x01\n" +
+	"\tMeshRoute\x12'\n" +
+	"\x05route\x18\x01 \x01(\v2\x11.cluster.v1.RouteR\x05route\x12\x1d\n" +
+	"\n" +
+	"service_id\x18\x02 \x01(\tR\tserviceId\x12\x12\n" +
+	"\x04name\x18\x03 \x01(\tR\x04name\x127\n" +
+	"\tendpoints\x18\x04 \x03(\v2\x19.dispatch.v1.MeshEndpointR\tendpoints\x12\x1b\n" +
+	"\ton_demand\x18\x05 \x01(\bR\bonDemand\"Q\n" +
 	"\vImageOrders\x12.\n" +
 	"\x05fetch\x18\x01 \x03(\v2\x18.dispatch.v1.ImageSourceR\x05fetch\x12\x12\n" +
 	"\x04keep\x18\x02 \x03(\tR\x04keep\"j\n" +
@@ -2680,7 +2871,7 @@ func file_dispatch_v1_dispatch_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_dispatch_v1_dispatch_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
+	file_dispatch_v1_dispatch_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
 	file_dispatch_v1_dispatch_proto_goTypes  = []any{
 		(*FetchFileRequest)(nil),       // 0: dispatch.v1.FetchFileRequest
 		(*FetchFileResponse)(nil),      // 1: dispatch.v1.FetchFileResponse
@@ -2700,31 +2891,35 @@ var (
 		(*ReportImages)(nil),           // 15: dispatch.v1.ReportImages
 		(*ReportVolumes)(nil),          // 16: dispatch.v1.ReportVolumes
 		(*Assignments)(nil),            // 17: dispatch.v1.Assignments
-		(*ImageOrders)(nil),            // 18: dispatch.v1.ImageOrders
-		(*TaskAssignment)(nil),         // 19: dispatch.v1.TaskAssignment
-		(*Peer)(nil),                   // 20: dispatch.v1.Peer
-		(*MeshPort)(nil),               // 21: dispatch.v1.MeshPort
-		(*MeshEndpoint)(nil),           // 22: dispatch.v1.MeshEndpoint
-		(*MeshService)(nil),            // 23: dispatch.v1.MeshService
-		(*MeshCaller)(nil),             // 24: dispatch.v1.MeshCaller
-		(*ServiceEndpoint)(nil),        // 25: dispatch.v1.ServiceEndpoint
-		(*ServicePort)(nil),            // 26: dispatch.v1.ServicePort
-		(*Network)(nil),                // 27: dispatch.v1.Network
-		(*Settings)(nil),               // 28: dispatch.v1.Settings
-		(*ImageSource)(nil),            // 29: dispatch.v1.ImageSource
-		(*LogSubscription)(nil),        // 30: dispatch.v1.LogSubscription
-		nil,                            // 31: dispatch.v1.Network.OptionsEntry
-		(*v1.NodeDescription)(nil),     // 32: cluster.v1.NodeDescription
-		(*v1.NodeImage)(nil),           // 33: cluster.v1.NodeImage
-		(*v1.NodeVolume)(nil),          // 34: cluster.v1.NodeVolume
-		(*durationpb.Duration)(nil),    // 35: google.protobuf.Duration
-		(*v1.TaskStatus)(nil),          // 36: cluster.v1.TaskStatus
-		(*v1.Task)(nil),                // 37: cluster.v1.Task
-		(*v1.Attachment)(nil),          // 38: cluster.v1.Attachment
-		v1.Port_Protocol(0),            // 39: cluster.v1.Port.Protocol
-		(*v1.Volume)(nil),              // 40: cluster.v1.Volume
-		(*v1.NodeEndpoint)(nil),        // 41: cluster.v1.NodeEndpoint
-		(*v11.LogOptions)(nil),         // 42: logs.v1.LogOptions
+		(*MeshHost)(nil),               // 18: dispatch.v1.MeshHost
+		(*MeshRoute)(nil),              // 19: dispatch.v1.MeshRoute
+		(*ImageOrders)(nil),            // 20: dispatch.v1.ImageOrders
+		(*TaskAssignment)(nil),         // 21: dispatch.v1.TaskAssignment
+		(*Peer)(nil),                   // 22: dispatch.v1.Peer
+		(*MeshPort)(nil),               // 23: dispatch.v1.MeshPort
+		(*MeshEndpoint)(nil),           // 24: dispatch.v1.MeshEndpoint
+		(*MeshService)(nil),            // 25: dispatch.v1.MeshService
+		(*MeshCaller)(nil),             // 26: dispatch.v1.MeshCaller
+		(*ServiceEndpoint)(nil),        // 27: dispatch.v1.ServiceEndpoint
+		(*ServicePort)(nil),            // 28: dispatch.v1.ServicePort
+		(*Network)(nil),                // 29: dispatch.v1.Network
+		(*Settings)(nil),               // 30: dispatch.v1.Settings
+		(*ImageSource)(nil),            // 31: dispatch.v1.ImageSource
+		(*LogSubscription)(nil),        // 32: dispatch.v1.LogSubscription
+		nil,                            // 33: dispatch.v1.MeshHost.ChallengesEntry
+		nil,                            // 34: dispatch.v1.Network.OptionsEntry
+		(*v1.NodeDescription)(nil),     // 35: cluster.v1.NodeDescription
+		(*v1.NodeImage)(nil),           // 36: cluster.v1.NodeImage
+		(*v1.NodeVolume)(nil),          // 37: cluster.v1.NodeVolume
+		(*durationpb.Duration)(nil),    // 38: google.protobuf.Duration
+		(*v1.TaskStatus)(nil),          // 39: cluster.v1.TaskStatus
+		(*v1.Route)(nil),               // 40: cluster.v1.Route
+		(*v1.Task)(nil),                // 41: cluster.v1.Task
+		(*v1.Attachment)(nil),          // 42: cluster.v1.Attachment
+		v1.Port_Protocol(0),            // 43: cluster.v1.Port.Protocol
+		(*v1.Volume)(nil),              // 44: cluster.v1.Volume
+		(*v1.NodeEndpoint)(nil),        // 45: cluster.v1.NodeEndpoint
+		(*v11.LogOptions)(nil),         // 46: logs.v1.LogOptions
 	}
 )
 
@@ -2735,59 +2930,64 @@ var file_dispatch_v1_dispatch_proto_depIdxs = []int32{
 	12, // 3: dispatch.v1.SessionRequest.statuses:type_name -> dispatch.v1.ReportStatuses
 	15, // 4: dispatch.v1.SessionRequest.images:type_name -> dispatch.v1.ReportImages
 	10, // 5: dispatch.v1.SessionRequest.goodbye:type_name -> dispatch.v1.Goodbye
-	32, // 6: dispatch.v1.SessionRequest.description:type_name -> cluster.v1.NodeDescription
+	35, // 6: dispatch.v1.SessionRequest.description:type_name -> cluster.v1.NodeDescription
 	16, // 7: dispatch.v1.SessionRequest.volumes:type_name -> dispatch.v1.ReportVolumes
 	7,  // 8: dispatch.v1.SessionResponse.registered:type_name -> dispatch.v1.Registered
 	8,  // 9: dispatch.v1.SessionResponse.redirect:type_name -> dispatch.v1.Redirect
 	17, // 10: dispatch.v1.SessionResponse.assignments:type_name -> dispatch.v1.Assignments
 	14, // 11: dispatch.v1.SessionResponse.recorded:type_name -> dispatch.v1.StatusesRecorded
 	9,  // 12: dispatch.v1.SessionResponse.heartbeat:type_name -> dispatch.v1.Heartbeat
-	30, // 13: dispatch.v1.SessionResponse.logs:type_name -> dispatch.v1.LogSubscription
-	32, // 14: dispatch.v1.Register.description:type_name -> cluster.v1.NodeDescription
-	33, // 15: dispatch.v1.Register.images:type_name -> cluster.v1.NodeImage
-	34, // 16: dispatch.v1.Register.volumes:type_name -> cluster.v1.NodeVolume
-	35, // 17: dispatch.v1.Registered.heartbeat_period:type_name -> google.protobuf.Duration
+	32, // 13: dispatch.v1.SessionResponse.logs:type_name -> dispatch.v1.LogSubscription
+	35, // 14: dispatch.v1.Register.description:type_name -> cluster.v1.NodeDescription
+	36, // 15: dispatch.v1.Register.images:type_name -> cluster.v1.NodeImage
+	37, // 16: dispatch.v1.Register.volumes:type_name -> cluster.v1.NodeVolume
+	38, // 17: dispatch.v1.Registered.heartbeat_period:type_name -> google.protobuf.Duration
 	13, // 18: dispatch.v1.ReportStatuses.reports:type_name -> dispatch.v1.TaskReport
-	36, // 19: dispatch.v1.TaskReport.status:type_name -> cluster.v1.TaskStatus
-	33, // 20: dispatch.v1.ReportImages.images:type_name -> cluster.v1.NodeImage
-	34, // 21: dispatch.v1.ReportVolumes.volumes:type_name -> cluster.v1.NodeVolume
-	19, // 22: dispatch.v1.Assignments.tasks:type_name -> dispatch.v1.TaskAssignment
-	20, // 23: dispatch.v1.Assignments.peers:type_name -> dispatch.v1.Peer
-	21, // 24: dispatch.v1.Assignments.ports:type_name -> dispatch.v1.MeshPort
-	21, // 25: dispatch.v1.Assignments.gone_ports:type_name -> dispatch.v1.MeshPort
-	28, // 26: dispatch.v1.Assignments.settings:type_name -> dispatch.v1.Settings
-	18, // 27: dispatch.v1.Assignments.image_orders:type_name -> dispatch.v1.ImageOrders
-	23, // 28: dispatch.v1.Assignments.services:type_name -> dispatch.v1.MeshService
-	23, // 29: dispatch.v1.Assignments.gone_services:type_name -> dispatch.v1.MeshService
-	29, // 30: dispatch.v1.ImageOrders.fetch:type_name -> dispatch.v1.ImageSource
-	37, // 31: dispatch.v1.TaskAssignment.task:type_name -> cluster.v1.Task
-	29, // 32: dispatch.v1.TaskAssignment.sources:type_name -> dispatch.v1.ImageSource
-	38, // 33: dispatch.v1.Peer.attachments:type_name -> cluster.v1.Attachment
-	39, // 34: dispatch.v1.MeshPort.protocol:type_name -> cluster.v1.Port.Protocol
-	22, // 35: dispatch.v1.MeshPort.endpoints:type_name -> dispatch.v1.MeshEndpoint
-	25, // 36: dispatch.v1.MeshService.endpoints:type_name -> dispatch.v1.ServiceEndpoint
-	26, // 37: dispatch.v1.MeshService.ports:type_name -> dispatch.v1.ServicePort
-	24, // 38: dispatch.v1.MeshService.callers:type_name -> dispatch.v1.MeshCaller
-	25, // 39: dispatch.v1.MeshService.unready:type_name -> dispatch.v1.ServiceEndpoint
-	39, // 40: dispatch.v1.MeshCaller.protocol:type_name -> cluster.v1.Port.Protocol
-	39, // 41: dispatch.v1.ServicePort.protocol:type_name -> cluster.v1.Port.Protocol
-	31, // 42: dispatch.v1.Network.options:type_name -> dispatch.v1.Network.OptionsEntry
-	27, // 43: dispatch.v1.Settings.networks:type_name -> dispatch.v1.Network
-	35, // 44: dispatch.v1.Settings.heartbeat_period:type_name -> google.protobuf.Duration
-	40, // 45: dispatch.v1.Settings.volumes:type_name -> cluster.v1.Volume
-	41, // 46: dispatch.v1.Settings.endpoints:type_name -> cluster.v1.NodeEndpoint
-	42, // 47: dispatch.v1.LogSubscription.options:type_name -> logs.v1.LogOptions
-	4,  // 48: dispatch.v1.DispatcherService.Session:input_type -> dispatch.v1.SessionRequest
-	2,  // 49: dispatch.v1.InventoryService.FindImageUsers:input_type -> dispatch.v1.FindImageUsersRequest
-	0,  // 50: dispatch.v1.InventoryService.FetchFile:input_type -> dispatch.v1.FetchFileRequest
-	5,  // 51: dispatch.v1.DispatcherService.Session:output_type -> dispatch.v1.SessionResponse
-	3,  // 52: dispatch.v1.InventoryService.FindImageUsers:output_type -> dispatch.v1.FindImageUsersResponse
-	1,  // 53: dispatch.v1.InventoryService.FetchFile:output_type -> dispatch.v1.FetchFileResponse
-	51, // [51:54] is the sub-list for method output_type
-	48, // [48:51] is the sub-list for method input_type
-	48, // [48:48] is the sub-list for extension type_name
-	48, // [48:48] is the sub-list for extension extendee
-	0,  // [0:48] is the sub-list for field type_name
+	39, // 19: dispatch.v1.TaskReport.status:type_name -> cluster.v1.TaskStatus
+	36, // 20: dispatch.v1.ReportImages.images:type_name -> cluster.v1.NodeImage
+	37, // 21: dispatch.v1.ReportVolumes.volumes:type_name -> cluster.v1.NodeVolume
+	21, // 22: dispatch.v1.Assignments.tasks:type_name -> dispatch.v1.TaskAssignment
+	22, // 23: dispatch.v1.Assignments.peers:type_name -> dispatch.v1.Peer
+	23, // 24: dispatch.v1.Assignments.ports:type_name -> dispatch.v1.MeshPort
+	23, // 25: dispatch.v1.Assignments.gone_ports:type_name -> dispatch.v1.MeshPort
+	30, // 26: dispatch.v1.Assignments.settings:type_name -> dispatch.v1.Settings
+	20, // 27: dispatch.v1.Assignments.image_orders:type_name -> dispatch.v1.ImageOrders
+	25, // 28: dispatch.v1.Assignments.services:type_name -> dispatch.v1.MeshService
+	25, // 29: dispatch.v1.Assignments.gone_services:type_name -> dispatch.v1.MeshService
+	18, // 30: dispatch.v1.Assignments.hosts:type_name -> dispatch.v1.MeshHost
+	19, // 31: dispatch.v1.MeshHost.routes:type_name -> dispatch.v1.MeshRoute
+	33, // 32: dispatch.v1.MeshHost.challenges:type_name -> dispatch.v1.MeshHost.ChallengesEntry
+	40, // 33: dispatch.v1.MeshRoute.route:type_name -> cluster.v1.Route
+	24, // 34: dispatch.v1.MeshRoute.endpoints:type_name -> dispatch.v1.MeshEndpoint
+	31, // 35: dispatch.v1.ImageOrders.fetch:type_name -> dispatch.v1.ImageSource
+	41, // 36: dispatch.v1.TaskAssignment.task:type_name -> cluster.v1.Task
+	31, // 37: dispatch.v1.TaskAssignment.sources:type_name -> dispatch.v1.ImageSource
+	42, // 38: dispatch.v1.Peer.attachments:type_name -> cluster.v1.Attachment
+	43, // 39: dispatch.v1.MeshPort.protocol:type_name -> cluster.v1.Port.Protocol
+	24, // 40: dispatch.v1.MeshPort.endpoints:type_name -> dispatch.v1.MeshEndpoint
+	27, // 41: dispatch.v1.MeshService.endpoints:type_name -> dispatch.v1.ServiceEndpoint
+	28, // 42: dispatch.v1.MeshService.ports:type_name -> dispatch.v1.ServicePort
+	26, // 43: dispatch.v1.MeshService.callers:type_name -> dispatch.v1.MeshCaller
+	27, // 44: dispatch.v1.MeshService.unready:type_name -> dispatch.v1.ServiceEndpoint
+	43, // 45: dispatch.v1.MeshCaller.protocol:type_name -> cluster.v1.Port.Protocol
+	43, // 46: dispatch.v1.ServicePort.protocol:type_name -> cluster.v1.Port.Protocol
+	34, // 47: dispatch.v1.Network.options:type_name -> dispatch.v1.Network.OptionsEntry
+	29, // 48: dispatch.v1.Settings.networks:type_name -> dispatch.v1.Network
+	38, // 49: dispatch.v1.Settings.heartbeat_period:type_name -> google.protobuf.Duration
+	44, // 50: dispatch.v1.Settings.volumes:type_name -> cluster.v1.Volume
+	45, // 51: dispatch.v1.Settings.endpoints:type_name -> cluster.v1.NodeEndpoint
+	46, // 52: dispatch.v1.LogSubscription.options:type_name -> logs.v1.LogOptions
+	4,  // 53: dispatch.v1.DispatcherService.Session:input_type -> dispatch.v1.SessionRequest
+	2,  // 54: dispatch.v1.InventoryService.FindImageUsers:input_type -> dispatch.v1.FindImageUsersRequest
+	0,  // 55: dispatch.v1.InventoryService.FetchFile:input_type -> dispatch.v1.FetchFileRequest
+	5,  // 56: dispatch.v1.DispatcherService.Session:output_type -> dispatch.v1.SessionResponse
+	3,  // 57: dispatch.v1.InventoryService.FindImageUsers:output_type -> dispatch.v1.FindImageUsersResponse
+	1,  // 58: dispatch.v1.InventoryService.FetchFile:output_type -> dispatch.v1.FetchFileResponse
+	56, // [56:59] is the sub-list for method output_type
+	53, // [53:56] is the sub-list for method input_type
+	53, // [53:53] is the sub-list for extension type_name
+	53, // [53:53] is the sub-list for extension extendee
+	0,  // [0:53] is the sub-list for field type_name
 }
 
 func init() { file_dispatch_v1_dispatch_proto_init() }
@@ -2819,7 +3019,7 @@ func file_dispatch_v1_dispatch_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_dispatch_v1_dispatch_proto_rawDesc), len(file_dispatch_v1_dispatch_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   32,
+			NumMessages:   35,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

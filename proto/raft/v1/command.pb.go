@@ -3182,7 +3182,12 @@ type ChangeStack struct {
 	Volumes    []*UpdateVolume  `protobuf:"bytes,9,rep,name=volumes,proto3" json:"volumes,omitempty"`
 	Services   []*PutService    `protobuf:"bytes,10,rep,name=services,proto3" json:"services,omitempty"`
 	// policies are the autoscaling policies of the services, keyed by service ID.
-	Policies      map[string]*v12.AutoscalePolicy `protobuf:"bytes,11,rep,name=policies,proto3" json:"policies,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Policies map[string]*v12.AutoscalePolicy `protobuf:"bytes,11,rep,name=policies,proto3" json:"policies,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// documents are created or replaced, and deleted_documents are the IDs of the documents to delete.
+	Documents        []*v12.Document `protobuf:"bytes,20,rep,name=documents,proto3" json:"documents,omitempty"`
+	DeletedDocuments []string        `protobuf:"bytes,21,rep,name=deleted_documents,json=deletedDocuments,proto3" json:"deleted_documents,omitempty"`
+	// balancers are created or replaced. The balancers in retired are removed immediately.
+	Balancers     []*PutBalancer `protobuf:"bytes,22,rep,name=balancers,proto3" json:"balancers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3294,6 +3299,81 @@ func (x *ChangeStack) GetPolicies() map[string]*v12.AutoscalePolicy {
 	return nil
 }
 
+func (x *ChangeStack) GetDocuments() []*v12.Document {
+	if x != nil {
+		return x.Documents
+	}
+	return nil
+}
+
+func (x *ChangeStack) GetDeletedDocuments() []string {
+	if x != nil {
+		return x.DeletedDocuments
+	}
+	return nil
+}
+
+func (x *ChangeStack) GetBalancers() []*PutBalancer {
+	if x != nil {
+		return x.Balancers
+	}
+	return nil
+}
+
+// PutBalancer creates or replaces a balancer. The state machine allocates its VIP and unspecified published
+// ports, and keeps those that it already has. It is rejected if a published port belongs to another object.
+type PutBalancer struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Spec          *v12.BalancerSpec      `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PutBalancer) Reset() {
+	*x = PutBalancer{}
+	mi := &file_raft_v1_command_proto_msgTypes[39]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PutBalancer) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PutBalancer) ProtoMessage() {}
+
+func (x *PutBalancer) ProtoReflect() protoreflect.Message {
+	mi := &file_raft_v1_command_proto_msgTypes[39]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PutBalancer.ProtoReflect.Descriptor instead.
+func (*PutBalancer) Descriptor() ([]byte, []int) {
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{39}
+}
+
+func (x *PutBalancer) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *PutBalancer) GetSpec() *v12.BalancerSpec {
+	if x != nil {
+		return x.Spec
+	}
+	return nil
+}
+
 // SweepStack removes a stack's retired objects that are no longer in use, and the stack if nothing is left of
 // it. It is skipped if there is nothing to remove.
 type SweepStack struct {
@@ -3305,7 +3385,7 @@ type SweepStack struct {
 
 func (x *SweepStack) Reset() {
 	*x = SweepStack{}
-	mi := &file_raft_v1_command_proto_msgTypes[39]
+	mi := &file_raft_v1_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3317,7 +3397,7 @@ func (x *SweepStack) String() string {
 func (*SweepStack) ProtoMessage() {}
 
 func (x *SweepStack) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[39]
+	mi := &file_raft_v1_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3330,7 +3410,7 @@ func (x *SweepStack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SweepStack.ProtoReflect.Descriptor instead.
 func (*SweepStack) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{39}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *SweepStack) GetName() string {
@@ -3350,7 +3430,7 @@ type CreateTask struct {
 
 func (x *CreateTask) Reset() {
 	*x = CreateTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[40]
+	mi := &file_raft_v1_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3362,7 +3442,7 @@ func (x *CreateTask) String() string {
 func (*CreateTask) ProtoMessage() {}
 
 func (x *CreateTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[40]
+	mi := &file_raft_v1_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3375,7 +3455,7 @@ func (x *CreateTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTask.ProtoReflect.Descriptor instead.
 func (*CreateTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{40}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *CreateTask) GetTask() *v12.Task {
@@ -3401,7 +3481,7 @@ type AssignTask struct {
 
 func (x *AssignTask) Reset() {
 	*x = AssignTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[41]
+	mi := &file_raft_v1_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3413,7 +3493,7 @@ func (x *AssignTask) String() string {
 func (*AssignTask) ProtoMessage() {}
 
 func (x *AssignTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[41]
+	mi := &file_raft_v1_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3426,7 +3506,7 @@ func (x *AssignTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignTask.ProtoReflect.Descriptor instead.
 func (*AssignTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{41}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *AssignTask) GetId() string {
@@ -3471,7 +3551,7 @@ type ConnectTask struct {
 
 func (x *ConnectTask) Reset() {
 	*x = ConnectTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[42]
+	mi := &file_raft_v1_command_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3483,7 +3563,7 @@ func (x *ConnectTask) String() string {
 func (*ConnectTask) ProtoMessage() {}
 
 func (x *ConnectTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[42]
+	mi := &file_raft_v1_command_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3496,7 +3576,7 @@ func (x *ConnectTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectTask.ProtoReflect.Descriptor instead.
 func (*ConnectTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{42}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ConnectTask) GetId() string {
@@ -3538,7 +3618,7 @@ type DisconnectTask struct {
 
 func (x *DisconnectTask) Reset() {
 	*x = DisconnectTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[43]
+	mi := &file_raft_v1_command_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3550,7 +3630,7 @@ func (x *DisconnectTask) String() string {
 func (*DisconnectTask) ProtoMessage() {}
 
 func (x *DisconnectTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[43]
+	mi := &file_raft_v1_command_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3563,7 +3643,7 @@ func (x *DisconnectTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisconnectTask.ProtoReflect.Descriptor instead.
 func (*DisconnectTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{43}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *DisconnectTask) GetId() string {
@@ -3592,7 +3672,7 @@ type PutEndpoint struct {
 
 func (x *PutEndpoint) Reset() {
 	*x = PutEndpoint{}
-	mi := &file_raft_v1_command_proto_msgTypes[44]
+	mi := &file_raft_v1_command_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3604,7 +3684,7 @@ func (x *PutEndpoint) String() string {
 func (*PutEndpoint) ProtoMessage() {}
 
 func (x *PutEndpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[44]
+	mi := &file_raft_v1_command_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3617,7 +3697,7 @@ func (x *PutEndpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutEndpoint.ProtoReflect.Descriptor instead.
 func (*PutEndpoint) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{44}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *PutEndpoint) GetNodeId() string {
@@ -3645,7 +3725,7 @@ type DeleteEndpoint struct {
 
 func (x *DeleteEndpoint) Reset() {
 	*x = DeleteEndpoint{}
-	mi := &file_raft_v1_command_proto_msgTypes[45]
+	mi := &file_raft_v1_command_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3657,7 +3737,7 @@ func (x *DeleteEndpoint) String() string {
 func (*DeleteEndpoint) ProtoMessage() {}
 
 func (x *DeleteEndpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[45]
+	mi := &file_raft_v1_command_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3670,7 +3750,7 @@ func (x *DeleteEndpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteEndpoint.ProtoReflect.Descriptor instead.
 func (*DeleteEndpoint) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{45}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *DeleteEndpoint) GetNodeId() string {
@@ -3703,7 +3783,7 @@ type SetDesired struct {
 
 func (x *SetDesired) Reset() {
 	*x = SetDesired{}
-	mi := &file_raft_v1_command_proto_msgTypes[46]
+	mi := &file_raft_v1_command_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3715,7 +3795,7 @@ func (x *SetDesired) String() string {
 func (*SetDesired) ProtoMessage() {}
 
 func (x *SetDesired) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[46]
+	mi := &file_raft_v1_command_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3728,7 +3808,7 @@ func (x *SetDesired) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetDesired.ProtoReflect.Descriptor instead.
 func (*SetDesired) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{46}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *SetDesired) GetId() string {
@@ -3770,7 +3850,7 @@ type ObserveTask struct {
 
 func (x *ObserveTask) Reset() {
 	*x = ObserveTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[47]
+	mi := &file_raft_v1_command_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3782,7 +3862,7 @@ func (x *ObserveTask) String() string {
 func (*ObserveTask) ProtoMessage() {}
 
 func (x *ObserveTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[47]
+	mi := &file_raft_v1_command_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3795,7 +3875,7 @@ func (x *ObserveTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ObserveTask.ProtoReflect.Descriptor instead.
 func (*ObserveTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{47}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ObserveTask) GetId() string {
@@ -3822,7 +3902,7 @@ type DeleteTask struct {
 
 func (x *DeleteTask) Reset() {
 	*x = DeleteTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[48]
+	mi := &file_raft_v1_command_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3834,7 +3914,7 @@ func (x *DeleteTask) String() string {
 func (*DeleteTask) ProtoMessage() {}
 
 func (x *DeleteTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[48]
+	mi := &file_raft_v1_command_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3847,7 +3927,7 @@ func (x *DeleteTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTask.ProtoReflect.Descriptor instead.
 func (*DeleteTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{48}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *DeleteTask) GetId() string {
@@ -3867,7 +3947,7 @@ type SetClock struct {
 
 func (x *SetClock) Reset() {
 	*x = SetClock{}
-	mi := &file_raft_v1_command_proto_msgTypes[49]
+	mi := &file_raft_v1_command_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3879,7 +3959,7 @@ func (x *SetClock) String() string {
 func (*SetClock) ProtoMessage() {}
 
 func (x *SetClock) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[49]
+	mi := &file_raft_v1_command_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3892,14 +3972,14 @@ func (x *SetClock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetClock.ProtoReflect.Descriptor instead.
 func (*SetClock) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{49}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{50}
 }
 
 var File_raft_v1_command_proto protoreflect.FileDescriptor
 
 const file_raft_v1_command_proto_rawDesc = "" +
 	"\n" +
-	"\x15raft/v1/command.proto\x12\araft.v1\x1a\x13call/v1/audit.proto\x1a\x13call/v1/since.proto\x1a\x1acluster/v1/autoscale.proto\x1a\x17cluster/v1/backup.proto\x1a\x18cluster/v1/cluster.proto\x1a\x17cluster/v1/docker.proto\x1a\x15cluster/v1/file.proto\x1a\x14cluster/v1/job.proto\x1a\x18cluster/v1/network.proto\x1a\x15cluster/v1/node.proto\x1a\x18cluster/v1/service.proto\x1a\x16cluster/v1/stack.proto\x1a\x15cluster/v1/task.proto\x1a\x15cluster/v1/user.proto\x1a\x17cluster/v1/volume.proto\x1a\x16events/v1/events.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x8a\x02\n" +
+	"\x15raft/v1/command.proto\x12\araft.v1\x1a\x13call/v1/audit.proto\x1a\x13call/v1/since.proto\x1a\x1acluster/v1/autoscale.proto\x1a\x17cluster/v1/backup.proto\x1a\x19cluster/v1/balancer.proto\x1a\x18cluster/v1/cluster.proto\x1a\x17cluster/v1/docker.proto\x1a\x19cluster/v1/document.proto\x1a\x15cluster/v1/file.proto\x1a\x14cluster/v1/job.proto\x1a\x18cluster/v1/network.proto\x1a\x15cluster/v1/node.proto\x1a\x18cluster/v1/service.proto\x1a\x16cluster/v1/stack.proto\x1a\x15cluster/v1/task.proto\x1a\x15cluster/v1/user.proto\x1a\x17cluster/v1/volume.proto\x1a\x16events/v1/events.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x8a\x02\n" +
 	"\aCommand\x12;\n" +
 	"\vproposed_at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"proposedAt\x12)\n" +
@@ -4132,7 +4212,7 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\x12SetRebalanceStatus\x12\x1d\n" +
 	"\n" +
 	"service_id\x18\x01 \x01(\tR\tserviceId\x123\n" +
-	"\x06status\x18\x02 \x01(\v2\x1b.cluster.v1.RebalanceStatusR\x06status\"\xcd\x04\n" +
+	"\x06status\x18\x02 \x01(\v2\x1b.cluster.v1.RebalanceStatusR\x06status\"\xf4\x05\n" +
 	"\vChangeStack\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x127\n" +
@@ -4146,10 +4226,16 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\avolumes\x18\t \x03(\v2\x15.raft.v1.UpdateVolumeR\avolumes\x12/\n" +
 	"\bservices\x18\n" +
 	" \x03(\v2\x13.raft.v1.PutServiceR\bservices\x12>\n" +
-	"\bpolicies\x18\v \x03(\v2\".raft.v1.ChangeStack.PoliciesEntryR\bpolicies\x1aX\n" +
+	"\bpolicies\x18\v \x03(\v2\".raft.v1.ChangeStack.PoliciesEntryR\bpolicies\x128\n" +
+	"\tdocuments\x18\x14 \x03(\v2\x14.cluster.v1.DocumentB\x04\xe0\xf9\x18\x03R\tdocuments\x121\n" +
+	"\x11deleted_documents\x18\x15 \x03(\tB\x04\xe0\xf9\x18\x03R\x10deletedDocuments\x128\n" +
+	"\tbalancers\x18\x16 \x03(\v2\x14.raft.v1.PutBalancerB\x04\xe0\xf9\x18\x03R\tbalancers\x1aX\n" +
 	"\rPoliciesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x121\n" +
-	"\x05value\x18\x02 \x01(\v2\x1b.cluster.v1.AutoscalePolicyR\x05value:\x028\x01\" \n" +
+	"\x05value\x18\x02 \x01(\v2\x1b.cluster.v1.AutoscalePolicyR\x05value:\x028\x01\"K\n" +
+	"\vPutBalancer\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12,\n" +
+	"\x04spec\x18\x02 \x01(\v2\x18.cluster.v1.BalancerSpecR\x04spec\" \n" +
 	"\n" +
 	"SweepStack\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"2\n" +
@@ -4208,7 +4294,7 @@ func file_raft_v1_command_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_raft_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 52)
+	file_raft_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 53)
 	file_raft_v1_command_proto_goTypes  = []any{
 		(*Command)(nil),                  // 0: raft.v1.Command
 		(*Change)(nil),                   // 1: raft.v1.Change
@@ -4249,68 +4335,71 @@ var (
 		(*SetUpdateStatus)(nil),          // 36: raft.v1.SetUpdateStatus
 		(*SetRebalanceStatus)(nil),       // 37: raft.v1.SetRebalanceStatus
 		(*ChangeStack)(nil),              // 38: raft.v1.ChangeStack
-		(*SweepStack)(nil),               // 39: raft.v1.SweepStack
-		(*CreateTask)(nil),               // 40: raft.v1.CreateTask
-		(*AssignTask)(nil),               // 41: raft.v1.AssignTask
-		(*ConnectTask)(nil),              // 42: raft.v1.ConnectTask
-		(*DisconnectTask)(nil),           // 43: raft.v1.DisconnectTask
-		(*PutEndpoint)(nil),              // 44: raft.v1.PutEndpoint
-		(*DeleteEndpoint)(nil),           // 45: raft.v1.DeleteEndpoint
-		(*SetDesired)(nil),               // 46: raft.v1.SetDesired
-		(*ObserveTask)(nil),              // 47: raft.v1.ObserveTask
-		(*DeleteTask)(nil),               // 48: raft.v1.DeleteTask
-		(*SetClock)(nil),                 // 49: raft.v1.SetClock
-		nil,                              // 50: raft.v1.UpdateVolume.LabelsEntry
-		nil,                              // 51: raft.v1.ChangeStack.PoliciesEntry
-		(*timestamppb.Timestamp)(nil),    // 52: google.protobuf.Timestamp
-		(*v1.Origin)(nil),                // 53: events.v1.Origin
-		(*v11.Attribution)(nil),          // 54: call.v1.Attribution
-		(*v1.Note)(nil),                  // 55: events.v1.Note
-		(*v12.ClusterSpec)(nil),          // 56: cluster.v1.ClusterSpec
-		(*v12.AddrPool)(nil),             // 57: cluster.v1.AddrPool
-		v12.NodeRole(0),                  // 58: cluster.v1.NodeRole
-		(*v12.RootRotation)(nil),         // 59: cluster.v1.RootRotation
-		(*v12.NetworkSpec)(nil),          // 60: cluster.v1.NetworkSpec
-		(*v12.DockerForm)(nil),           // 61: cluster.v1.DockerForm
-		(*v12.FileSpec)(nil),             // 62: cluster.v1.FileSpec
-		(*v12.User)(nil),                 // 63: cluster.v1.User
-		(*v12.BackupSpec)(nil),           // 64: cluster.v1.BackupSpec
-		(*v12.BackupAttempt)(nil),        // 65: cluster.v1.BackupAttempt
-		(*v12.Recovery)(nil),             // 66: cluster.v1.Recovery
-		(*v12.VolumeSpec)(nil),           // 67: cluster.v1.VolumeSpec
-		(*v12.VolumePolicy)(nil),         // 68: cluster.v1.VolumePolicy
-		v12.VolumePolicy_Availability(0), // 69: cluster.v1.VolumePolicy.Availability
-		(*v12.VolumeMove)(nil),           // 70: cluster.v1.VolumeMove
-		v12.VolumeMove_Phase(0),          // 71: cluster.v1.VolumeMove.Phase
-		(*v12.NodeSpec)(nil),             // 72: cluster.v1.NodeSpec
-		(*v12.NodeDescription)(nil),      // 73: cluster.v1.NodeDescription
-		(*v12.NodeStatus)(nil),           // 74: cluster.v1.NodeStatus
-		(*v12.NodeImage)(nil),            // 75: cluster.v1.NodeImage
-		(*v12.NodeVolume)(nil),           // 76: cluster.v1.NodeVolume
-		(*v12.ServiceSpec)(nil),          // 77: cluster.v1.ServiceSpec
-		(*v12.Port)(nil),                 // 78: cluster.v1.Port
-		(*v12.ResolvedImage)(nil),        // 79: cluster.v1.ResolvedImage
-		(*v12.ResolvedFile)(nil),         // 80: cluster.v1.ResolvedFile
-		(*v12.AutoscalePolicy)(nil),      // 81: cluster.v1.AutoscalePolicy
-		(*v12.JobStatus)(nil),            // 82: cluster.v1.JobStatus
-		(*v12.UpdateStatus)(nil),         // 83: cluster.v1.UpdateStatus
-		(*v12.RebalanceStatus)(nil),      // 84: cluster.v1.RebalanceStatus
-		(*v12.StackRevision)(nil),        // 85: cluster.v1.StackRevision
-		(*v12.ObjectRef)(nil),            // 86: cluster.v1.ObjectRef
-		(*v12.Task)(nil),                 // 87: cluster.v1.Task
-		(*v12.Attachment)(nil),           // 88: cluster.v1.Attachment
-		(*v12.GenericResource)(nil),      // 89: cluster.v1.GenericResource
-		(*v12.NodeEndpoint)(nil),         // 90: cluster.v1.NodeEndpoint
-		v12.TaskState(0),                 // 91: cluster.v1.TaskState
-		(*v12.TaskStatus)(nil),           // 92: cluster.v1.TaskStatus
+		(*PutBalancer)(nil),              // 39: raft.v1.PutBalancer
+		(*SweepStack)(nil),               // 40: raft.v1.SweepStack
+		(*CreateTask)(nil),               // 41: raft.v1.CreateTask
+		(*AssignTask)(nil),               // 42: raft.v1.AssignTask
+		(*ConnectTask)(nil),              // 43: raft.v1.ConnectTask
+		(*DisconnectTask)(nil),           // 44: raft.v1.DisconnectTask
+		(*PutEndpoint)(nil),              // 45: raft.v1.PutEndpoint
+		(*DeleteEndpoint)(nil),           // 46: raft.v1.DeleteEndpoint
+		(*SetDesired)(nil),               // 47: raft.v1.SetDesired
+		(*ObserveTask)(nil),              // 48: raft.v1.ObserveTask
+		(*DeleteTask)(nil),               // 49: raft.v1.DeleteTask
+		(*SetClock)(nil),                 // 50: raft.v1.SetClock
+		nil,                              // 51: raft.v1.UpdateVolume.LabelsEntry
+		nil,                              // 52: raft.v1.ChangeStack.PoliciesEntry
+		(*timestamppb.Timestamp)(nil),    // 53: google.protobuf.Timestamp
+		(*v1.Origin)(nil),                // 54: events.v1.Origin
+		(*v11.Attribution)(nil),          // 55: call.v1.Attribution
+		(*v1.Note)(nil),                  // 56: events.v1.Note
+		(*v12.ClusterSpec)(nil),          // 57: cluster.v1.ClusterSpec
+		(*v12.AddrPool)(nil),             // 58: cluster.v1.AddrPool
+		v12.NodeRole(0),                  // 59: cluster.v1.NodeRole
+		(*v12.RootRotation)(nil),         // 60: cluster.v1.RootRotation
+		(*v12.NetworkSpec)(nil),          // 61: cluster.v1.NetworkSpec
+		(*v12.DockerForm)(nil),           // 62: cluster.v1.DockerForm
+		(*v12.FileSpec)(nil),             // 63: cluster.v1.FileSpec
+		(*v12.User)(nil),                 // 64: cluster.v1.User
+		(*v12.BackupSpec)(nil),           // 65: cluster.v1.BackupSpec
+		(*v12.BackupAttempt)(nil),        // 66: cluster.v1.BackupAttempt
+		(*v12.Recovery)(nil),             // 67: cluster.v1.Recovery
+		(*v12.VolumeSpec)(nil),           // 68: cluster.v1.VolumeSpec
+		(*v12.VolumePolicy)(nil),         // 69: cluster.v1.VolumePolicy
+		v12.VolumePolicy_Availability(0), // 70: cluster.v1.VolumePolicy.Availability
+		(*v12.VolumeMove)(nil),           // 71: cluster.v1.VolumeMove
+		v12.VolumeMove_Phase(0),          // 72: cluster.v1.VolumeMove.Phase
+		(*v12.NodeSpec)(nil),             // 73: cluster.v1.NodeSpec
+		(*v12.NodeDescription)(nil),      // 74: cluster.v1.NodeDescription
+		(*v12.NodeStatus)(nil),           // 75: cluster.v1.NodeStatus
+		(*v12.NodeImage)(nil),            // 76: cluster.v1.NodeImage
+		(*v12.NodeVolume)(nil),           // 77: cluster.v1.NodeVolume
+		(*v12.ServiceSpec)(nil),          // 78: cluster.v1.ServiceSpec
+		(*v12.Port)(nil),                 // 79: cluster.v1.Port
+		(*v12.ResolvedImage)(nil),        // 80: cluster.v1.ResolvedImage
+		(*v12.ResolvedFile)(nil),         // 81: cluster.v1.ResolvedFile
+		(*v12.AutoscalePolicy)(nil),      // 82: cluster.v1.AutoscalePolicy
+		(*v12.JobStatus)(nil),            // 83: cluster.v1.JobStatus
+		(*v12.UpdateStatus)(nil),         // 84: cluster.v1.UpdateStatus
+		(*v12.RebalanceStatus)(nil),      // 85: cluster.v1.RebalanceStatus
+		(*v12.StackRevision)(nil),        // 86: cluster.v1.StackRevision
+		(*v12.ObjectRef)(nil),            // 87: cluster.v1.ObjectRef
+		(*v12.Document)(nil),             // 88: cluster.v1.Document
+		(*v12.BalancerSpec)(nil),         // 89: cluster.v1.BalancerSpec
+		(*v12.Task)(nil),                 // 90: cluster.v1.Task
+		(*v12.Attachment)(nil),           // 91: cluster.v1.Attachment
+		(*v12.GenericResource)(nil),      // 92: cluster.v1.GenericResource
+		(*v12.NodeEndpoint)(nil),         // 93: cluster.v1.NodeEndpoint
+		v12.TaskState(0),                 // 94: cluster.v1.TaskState
+		(*v12.TaskStatus)(nil),           // 95: cluster.v1.TaskStatus
 	}
 )
 
 var file_raft_v1_command_proto_depIdxs = []int32{
-	52,  // 0: raft.v1.Command.proposed_at:type_name -> google.protobuf.Timestamp
+	53,  // 0: raft.v1.Command.proposed_at:type_name -> google.protobuf.Timestamp
 	1,   // 1: raft.v1.Command.changes:type_name -> raft.v1.Change
-	53,  // 2: raft.v1.Command.origin:type_name -> events.v1.Origin
-	54,  // 3: raft.v1.Command.call:type_name -> call.v1.Attribution
+	54,  // 2: raft.v1.Command.origin:type_name -> events.v1.Origin
+	55,  // 3: raft.v1.Command.call:type_name -> call.v1.Attribution
 	2,   // 4: raft.v1.Change.create_cluster:type_name -> raft.v1.CreateCluster
 	4,   // 5: raft.v1.Change.put_cluster_spec:type_name -> raft.v1.PutClusterSpec
 	3,   // 6: raft.v1.Change.raise_format:type_name -> raft.v1.RaiseFormat
@@ -4328,20 +4417,20 @@ var file_raft_v1_command_proto_depIdxs = []int32{
 	35,  // 18: raft.v1.Change.set_job_status:type_name -> raft.v1.SetJobStatus
 	33,  // 19: raft.v1.Change.pause_service:type_name -> raft.v1.PauseService
 	34,  // 20: raft.v1.Change.autoscale_service:type_name -> raft.v1.AutoscaleService
-	40,  // 21: raft.v1.Change.create_task:type_name -> raft.v1.CreateTask
-	41,  // 22: raft.v1.Change.assign_task:type_name -> raft.v1.AssignTask
-	46,  // 23: raft.v1.Change.set_desired:type_name -> raft.v1.SetDesired
-	47,  // 24: raft.v1.Change.observe_task:type_name -> raft.v1.ObserveTask
-	48,  // 25: raft.v1.Change.delete_task:type_name -> raft.v1.DeleteTask
+	41,  // 21: raft.v1.Change.create_task:type_name -> raft.v1.CreateTask
+	42,  // 22: raft.v1.Change.assign_task:type_name -> raft.v1.AssignTask
+	47,  // 23: raft.v1.Change.set_desired:type_name -> raft.v1.SetDesired
+	48,  // 24: raft.v1.Change.observe_task:type_name -> raft.v1.ObserveTask
+	49,  // 25: raft.v1.Change.delete_task:type_name -> raft.v1.DeleteTask
 	9,   // 26: raft.v1.Change.create_network:type_name -> raft.v1.CreateNetwork
-	49,  // 27: raft.v1.Change.set_clock:type_name -> raft.v1.SetClock
+	50,  // 27: raft.v1.Change.set_clock:type_name -> raft.v1.SetClock
 	10,  // 28: raft.v1.Change.delete_network:type_name -> raft.v1.DeleteNetwork
 	11,  // 29: raft.v1.Change.put_file:type_name -> raft.v1.PutFile
 	12,  // 30: raft.v1.Change.delete_file:type_name -> raft.v1.DeleteFile
 	13,  // 31: raft.v1.Change.put_user:type_name -> raft.v1.PutUser
 	14,  // 32: raft.v1.Change.delete_user:type_name -> raft.v1.DeleteUser
-	42,  // 33: raft.v1.Change.connect_task:type_name -> raft.v1.ConnectTask
-	43,  // 34: raft.v1.Change.disconnect_task:type_name -> raft.v1.DisconnectTask
+	43,  // 33: raft.v1.Change.connect_task:type_name -> raft.v1.ConnectTask
+	44,  // 34: raft.v1.Change.disconnect_task:type_name -> raft.v1.DisconnectTask
 	15,  // 35: raft.v1.Change.put_backup_spec:type_name -> raft.v1.PutBackupSpec
 	16,  // 36: raft.v1.Change.record_backup:type_name -> raft.v1.RecordBackup
 	17,  // 37: raft.v1.Change.set_recovery:type_name -> raft.v1.SetRecovery
@@ -4352,74 +4441,77 @@ var file_raft_v1_command_proto_depIdxs = []int32{
 	21,  // 42: raft.v1.Change.start_volume_move:type_name -> raft.v1.StartVolumeMove
 	22,  // 43: raft.v1.Change.advance_volume_move:type_name -> raft.v1.AdvanceVolumeMove
 	23,  // 44: raft.v1.Change.choose_volume_copy:type_name -> raft.v1.ChooseVolumeCopy
-	44,  // 45: raft.v1.Change.put_endpoint:type_name -> raft.v1.PutEndpoint
-	45,  // 46: raft.v1.Change.delete_endpoint:type_name -> raft.v1.DeleteEndpoint
+	45,  // 45: raft.v1.Change.put_endpoint:type_name -> raft.v1.PutEndpoint
+	46,  // 46: raft.v1.Change.delete_endpoint:type_name -> raft.v1.DeleteEndpoint
 	38,  // 47: raft.v1.Change.change_stack:type_name -> raft.v1.ChangeStack
-	39,  // 48: raft.v1.Change.sweep_stack:type_name -> raft.v1.SweepStack
-	55,  // 49: raft.v1.Change.note:type_name -> events.v1.Note
-	56,  // 50: raft.v1.CreateCluster.spec:type_name -> cluster.v1.ClusterSpec
-	57,  // 51: raft.v1.CreateCluster.addr_pools:type_name -> cluster.v1.AddrPool
-	56,  // 52: raft.v1.PutClusterSpec.spec:type_name -> cluster.v1.ClusterSpec
-	58,  // 53: raft.v1.RotateJoinSecret.role:type_name -> cluster.v1.NodeRole
-	56,  // 54: raft.v1.StartRootRotation.spec:type_name -> cluster.v1.ClusterSpec
-	59,  // 55: raft.v1.StartRootRotation.rotation:type_name -> cluster.v1.RootRotation
-	60,  // 56: raft.v1.CreateNetwork.spec:type_name -> cluster.v1.NetworkSpec
-	61,  // 57: raft.v1.CreateNetwork.docker_form:type_name -> cluster.v1.DockerForm
-	62,  // 58: raft.v1.PutFile.spec:type_name -> cluster.v1.FileSpec
-	63,  // 59: raft.v1.PutUser.user:type_name -> cluster.v1.User
-	64,  // 60: raft.v1.PutBackupSpec.spec:type_name -> cluster.v1.BackupSpec
-	65,  // 61: raft.v1.RecordBackup.attempt:type_name -> cluster.v1.BackupAttempt
-	66,  // 62: raft.v1.SetRecovery.recovery:type_name -> cluster.v1.Recovery
-	67,  // 63: raft.v1.CreateVolume.spec:type_name -> cluster.v1.VolumeSpec
-	68,  // 64: raft.v1.CreateVolume.policy:type_name -> cluster.v1.VolumePolicy
-	61,  // 65: raft.v1.CreateVolume.docker_form:type_name -> cluster.v1.DockerForm
-	50,  // 66: raft.v1.UpdateVolume.labels:type_name -> raft.v1.UpdateVolume.LabelsEntry
-	69,  // 67: raft.v1.UpdateVolume.availability:type_name -> cluster.v1.VolumePolicy.Availability
-	70,  // 68: raft.v1.StartVolumeMove.move:type_name -> cluster.v1.VolumeMove
-	71,  // 69: raft.v1.AdvanceVolumeMove.from:type_name -> cluster.v1.VolumeMove.Phase
-	71,  // 70: raft.v1.AdvanceVolumeMove.to:type_name -> cluster.v1.VolumeMove.Phase
-	72,  // 71: raft.v1.PutNode.spec:type_name -> cluster.v1.NodeSpec
-	58,  // 72: raft.v1.PutNode.role:type_name -> cluster.v1.NodeRole
-	73,  // 73: raft.v1.ObserveNode.description:type_name -> cluster.v1.NodeDescription
-	74,  // 74: raft.v1.ObserveNode.status:type_name -> cluster.v1.NodeStatus
+	40,  // 48: raft.v1.Change.sweep_stack:type_name -> raft.v1.SweepStack
+	56,  // 49: raft.v1.Change.note:type_name -> events.v1.Note
+	57,  // 50: raft.v1.CreateCluster.spec:type_name -> cluster.v1.ClusterSpec
+	58,  // 51: raft.v1.CreateCluster.addr_pools:type_name -> cluster.v1.AddrPool
+	57,  // 52: raft.v1.PutClusterSpec.spec:type_name -> cluster.v1.ClusterSpec
+	59,  // 53: raft.v1.RotateJoinSecret.role:type_name -> cluster.v1.NodeRole
+	57,  // 54: raft.v1.StartRootRotation.spec:type_name -> cluster.v1.ClusterSpec
+	60,  // 55: raft.v1.StartRootRotation.rotation:type_name -> cluster.v1.RootRotation
+	61,  // 56: raft.v1.CreateNetwork.spec:type_name -> cluster.v1.NetworkSpec
+	62,  // 57: raft.v1.CreateNetwork.docker_form:type_name -> cluster.v1.DockerForm
+	63,  // 58: raft.v1.PutFile.spec:type_name -> cluster.v1.FileSpec
+	64,  // 59: raft.v1.PutUser.user:type_name -> cluster.v1.User
+	65,  // 60: raft.v1.PutBackupSpec.spec:type_name -> cluster.v1.BackupSpec
+	66,  // 61: raft.v1.RecordBackup.attempt:type_name -> cluster.v1.BackupAttempt
+	67,  // 62: raft.v1.SetRecovery.recovery:type_name -> cluster.v1.Recovery
+	68,  // 63: raft.v1.CreateVolume.spec:type_name -> cluster.v1.VolumeSpec
+	69,  // 64: raft.v1.CreateVolume.policy:type_name -> cluster.v1.VolumePolicy
+	62,  // 65: raft.v1.CreateVolume.docker_form:type_name -> cluster.v1.DockerForm
+	51,  // 66: raft.v1.UpdateVolume.labels:type_name -> raft.v1.UpdateVolume.LabelsEntry
+	70,  // 67: raft.v1.UpdateVolume.availability:type_name -> cluster.v1.VolumePolicy.Availability
+	71,  // 68: raft.v1.StartVolumeMove.move:type_name -> cluster.v1.VolumeMove
+	72,  // 69: raft.v1.AdvanceVolumeMove.from:type_name -> cluster.v1.VolumeMove.Phase
+	72,  // 70: raft.v1.AdvanceVolumeMove.to:type_name -> cluster.v1.VolumeMove.Phase
+	73,  // 71: raft.v1.PutNode.spec:type_name -> cluster.v1.NodeSpec
+	59,  // 72: raft.v1.PutNode.role:type_name -> cluster.v1.NodeRole
+	74,  // 73: raft.v1.ObserveNode.description:type_name -> cluster.v1.NodeDescription
+	75,  // 74: raft.v1.ObserveNode.status:type_name -> cluster.v1.NodeStatus
 	28,  // 75: raft.v1.ObserveNode.images:type_name -> raft.v1.NodeImages
 	27,  // 76: raft.v1.ObserveNode.found:type_name -> raft.v1.NodeAddresses
 	29,  // 77: raft.v1.ObserveNode.volumes:type_name -> raft.v1.NodeVolumes
-	75,  // 78: raft.v1.NodeImages.images:type_name -> cluster.v1.NodeImage
-	76,  // 79: raft.v1.NodeVolumes.volumes:type_name -> cluster.v1.NodeVolume
-	52,  // 80: raft.v1.DeleteNode.expires_at:type_name -> google.protobuf.Timestamp
-	77,  // 81: raft.v1.PutService.spec:type_name -> cluster.v1.ServiceSpec
-	78,  // 82: raft.v1.PutService.ports:type_name -> cluster.v1.Port
-	79,  // 83: raft.v1.PutService.images:type_name -> cluster.v1.ResolvedImage
-	80,  // 84: raft.v1.PutService.files:type_name -> cluster.v1.ResolvedFile
-	61,  // 85: raft.v1.PutService.docker_form:type_name -> cluster.v1.DockerForm
-	81,  // 86: raft.v1.AutoscaleService.policy:type_name -> cluster.v1.AutoscalePolicy
-	82,  // 87: raft.v1.SetJobStatus.status:type_name -> cluster.v1.JobStatus
-	83,  // 88: raft.v1.SetUpdateStatus.status:type_name -> cluster.v1.UpdateStatus
-	77,  // 89: raft.v1.SetUpdateStatus.spec:type_name -> cluster.v1.ServiceSpec
-	79,  // 90: raft.v1.SetUpdateStatus.images:type_name -> cluster.v1.ResolvedImage
-	80,  // 91: raft.v1.SetUpdateStatus.files:type_name -> cluster.v1.ResolvedFile
-	84,  // 92: raft.v1.SetRebalanceStatus.status:type_name -> cluster.v1.RebalanceStatus
-	85,  // 93: raft.v1.ChangeStack.revisions:type_name -> cluster.v1.StackRevision
-	86,  // 94: raft.v1.ChangeStack.retired:type_name -> cluster.v1.ObjectRef
+	76,  // 78: raft.v1.NodeImages.images:type_name -> cluster.v1.NodeImage
+	77,  // 79: raft.v1.NodeVolumes.volumes:type_name -> cluster.v1.NodeVolume
+	53,  // 80: raft.v1.DeleteNode.expires_at:type_name -> google.protobuf.Timestamp
+	78,  // 81: raft.v1.PutService.spec:type_name -> cluster.v1.ServiceSpec
+	79,  // 82: raft.v1.PutService.ports:type_name -> cluster.v1.Port
+	80,  // 83: raft.v1.PutService.images:type_name -> cluster.v1.ResolvedImage
+	81,  // 84: raft.v1.PutService.files:type_name -> cluster.v1.ResolvedFile
+	62,  // 85: raft.v1.PutService.docker_form:type_name -> cluster.v1.DockerForm
+	82,  // 86: raft.v1.AutoscaleService.policy:type_name -> cluster.v1.AutoscalePolicy
+	83,  // 87: raft.v1.SetJobStatus.status:type_name -> cluster.v1.JobStatus
+	84,  // 88: raft.v1.SetUpdateStatus.status:type_name -> cluster.v1.UpdateStatus
+	78,  // 89: raft.v1.SetUpdateStatus.spec:type_name -> cluster.v1.ServiceSpec
+	80,  // 90: raft.v1.SetUpdateStatus.images:type_name -> cluster.v1.ResolvedImage
+	81,  // 91: raft.v1.SetUpdateStatus.files:type_name -> cluster.v1.ResolvedFile
+	85,  // 92: raft.v1.SetRebalanceStatus.status:type_name -> cluster.v1.RebalanceStatus
+	86,  // 93: raft.v1.ChangeStack.revisions:type_name -> cluster.v1.StackRevision
+	87,  // 94: raft.v1.ChangeStack.retired:type_name -> cluster.v1.ObjectRef
 	9,   // 95: raft.v1.ChangeStack.networks:type_name -> raft.v1.CreateNetwork
 	11,  // 96: raft.v1.ChangeStack.files:type_name -> raft.v1.PutFile
 	19,  // 97: raft.v1.ChangeStack.new_volumes:type_name -> raft.v1.CreateVolume
 	20,  // 98: raft.v1.ChangeStack.volumes:type_name -> raft.v1.UpdateVolume
 	31,  // 99: raft.v1.ChangeStack.services:type_name -> raft.v1.PutService
-	51,  // 100: raft.v1.ChangeStack.policies:type_name -> raft.v1.ChangeStack.PoliciesEntry
-	87,  // 101: raft.v1.CreateTask.task:type_name -> cluster.v1.Task
-	88,  // 102: raft.v1.AssignTask.attachments:type_name -> cluster.v1.Attachment
-	89,  // 103: raft.v1.AssignTask.generic:type_name -> cluster.v1.GenericResource
-	90,  // 104: raft.v1.PutEndpoint.endpoint:type_name -> cluster.v1.NodeEndpoint
-	91,  // 105: raft.v1.SetDesired.desired:type_name -> cluster.v1.TaskState
-	92,  // 106: raft.v1.ObserveTask.status:type_name -> cluster.v1.TaskStatus
-	81,  // 107: raft.v1.ChangeStack.PoliciesEntry.value:type_name -> cluster.v1.AutoscalePolicy
-	108, // [108:108] is the sub-list for method output_type
-	108, // [108:108] is the sub-list for method input_type
-	108, // [108:108] is the sub-list for extension type_name
-	108, // [108:108] is the sub-list for extension extendee
-	0,   // [0:108] is the sub-list for field type_name
+	52,  // 100: raft.v1.ChangeStack.policies:type_name -> raft.v1.ChangeStack.PoliciesEntry
+	88,  // 101: raft.v1.ChangeStack.documents:type_name -> cluster.v1.Document
+	39,  // 102: raft.v1.ChangeStack.balancers:type_name -> raft.v1.PutBalancer
+	89,  // 103: raft.v1.PutBalancer.spec:type_name -> cluster.v1.BalancerSpec
+	90,  // 104: raft.v1.CreateTask.task:type_name -> cluster.v1.Task
+	91,  // 105: raft.v1.AssignTask.attachments:type_name -> cluster.v1.Attachment
+	92,  // 106: raft.v1.AssignTask.generic:type_name -> cluster.v1.GenericResource
+	93,  // 107: raft.v1.PutEndpoint.endpoint:type_name -> cluster.v1.NodeEndpoint
+	94,  // 108: raft.v1.SetDesired.desired:type_name -> cluster.v1.TaskState
+	95,  // 109: raft.v1.ObserveTask.status:type_name -> cluster.v1.TaskStatus
+	82,  // 110: raft.v1.ChangeStack.PoliciesEntry.value:type_name -> cluster.v1.AutoscalePolicy
+	111, // [111:111] is the sub-list for method output_type
+	111, // [111:111] is the sub-list for method input_type
+	111, // [111:111] is the sub-list for extension type_name
+	111, // [111:111] is the sub-list for extension extendee
+	0,   // [0:111] is the sub-list for field type_name
 }
 
 func init() { file_raft_v1_command_proto_init() }
@@ -4481,7 +4573,7 @@ func file_raft_v1_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_raft_v1_command_proto_rawDesc), len(file_raft_v1_command_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   52,
+			NumMessages:   53,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -117,6 +117,8 @@ type SnapshotItem struct {
 	//	*SnapshotItem_Volume
 	//	*SnapshotItem_Stack
 	//	*SnapshotItem_User
+	//	*SnapshotItem_Document
+	//	*SnapshotItem_Balancer
 	Kind          isSnapshotItem_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -276,6 +278,24 @@ func (x *SnapshotItem) GetUser() *v11.User {
 	return nil
 }
 
+func (x *SnapshotItem) GetDocument() *v11.Document {
+	if x != nil {
+		if x, ok := x.Kind.(*SnapshotItem_Document); ok {
+			return x.Document
+		}
+	}
+	return nil
+}
+
+func (x *SnapshotItem) GetBalancer() *v11.Balancer {
+	if x != nil {
+		if x, ok := x.Kind.(*SnapshotItem_Balancer); ok {
+			return x.Balancer
+		}
+	}
+	return nil
+}
+
 type isSnapshotItem_Kind interface {
 	isSnapshotItem_Kind()
 }
@@ -333,6 +353,14 @@ type SnapshotItem_User struct {
 	User *v11.User `protobuf:"bytes,20,opt,name=user,proto3,oneof"`
 }
 
+type SnapshotItem_Document struct {
+	Document *v11.Document `protobuf:"bytes,21,opt,name=document,proto3,oneof"`
+}
+
+type SnapshotItem_Balancer struct {
+	Balancer *v11.Balancer `protobuf:"bytes,22,opt,name=balancer,proto3,oneof"`
+}
+
 func (*SnapshotItem_Cluster) isSnapshotItem_Kind() {}
 
 func (*SnapshotItem_Secrets) isSnapshotItem_Kind() {}
@@ -358,6 +386,10 @@ func (*SnapshotItem_Volume) isSnapshotItem_Kind() {}
 func (*SnapshotItem_Stack) isSnapshotItem_Kind() {}
 
 func (*SnapshotItem_User) isSnapshotItem_Kind() {}
+
+func (*SnapshotItem_Document) isSnapshotItem_Kind() {}
+
+func (*SnapshotItem_Balancer) isSnapshotItem_Kind() {}
 
 // AppliedRequest records the outcome of a user's request.
 type AppliedRequest struct {
@@ -505,12 +537,12 @@ var File_raft_v1_snapshot_proto protoreflect.FileDescriptor
 
 const file_raft_v1_snapshot_proto_rawDesc = "" +
 	"\n" +
-	"\x16raft/v1/snapshot.proto\x12\araft.v1\x1a\x13call/v1/since.proto\x1a\x18cluster/v1/cluster.proto\x1a\x15cluster/v1/file.proto\x1a\x18cluster/v1/network.proto\x1a\x15cluster/v1/node.proto\x1a\x18cluster/v1/service.proto\x1a\x16cluster/v1/stack.proto\x1a\x15cluster/v1/task.proto\x1a\x15cluster/v1/user.proto\x1a\x17cluster/v1/volume.proto\x1a\x16events/v1/events.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x9a\x01\n" +
+	"\x16raft/v1/snapshot.proto\x12\araft.v1\x1a\x13call/v1/since.proto\x1a\x19cluster/v1/balancer.proto\x1a\x18cluster/v1/cluster.proto\x1a\x19cluster/v1/document.proto\x1a\x15cluster/v1/file.proto\x1a\x18cluster/v1/network.proto\x1a\x15cluster/v1/node.proto\x1a\x18cluster/v1/service.proto\x1a\x16cluster/v1/stack.proto\x1a\x15cluster/v1/task.proto\x1a\x15cluster/v1/user.proto\x1a\x17cluster/v1/volume.proto\x1a\x16events/v1/events.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x9a\x01\n" +
 	"\x0eSnapshotHeader\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12.\n" +
 	"\x04time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12*\n" +
-	"\x06events\x18\x04 \x01(\v2\x12.events.v1.JournalR\x06events\"\xfd\x04\n" +
+	"\x06events\x18\x04 \x01(\v2\x12.events.v1.JournalR\x06events\"\xf1\x05\n" +
 	"\fSnapshotItem\x12/\n" +
 	"\acluster\x18\x01 \x01(\v2\x13.cluster.v1.ClusterH\x00R\acluster\x126\n" +
 	"\asecrets\x18\x02 \x01(\v2\x1a.cluster.v1.ClusterSecretsH\x00R\asecrets\x12&\n" +
@@ -525,7 +557,9 @@ const file_raft_v1_snapshot_proto_rawDesc = "" +
 	" \x01(\v2\x17.cluster.v1.FileContentH\x00R\vfileContent\x12,\n" +
 	"\x06volume\x18\v \x01(\v2\x12.cluster.v1.VolumeH\x00R\x06volume\x12)\n" +
 	"\x05stack\x18\f \x01(\v2\x11.cluster.v1.StackH\x00R\x05stack\x12,\n" +
-	"\x04user\x18\x14 \x01(\v2\x10.cluster.v1.UserB\x04\xe0\xf9\x18\x02H\x00R\x04userB\x06\n" +
+	"\x04user\x18\x14 \x01(\v2\x10.cluster.v1.UserB\x04\xe0\xf9\x18\x02H\x00R\x04user\x128\n" +
+	"\bdocument\x18\x15 \x01(\v2\x14.cluster.v1.DocumentB\x04\xe0\xf9\x18\x03H\x00R\bdocument\x128\n" +
+	"\bbalancer\x18\x16 \x01(\v2\x14.cluster.v1.BalancerB\x04\xe0\xf9\x18\x03H\x00R\bbalancerB\x06\n" +
 	"\x04kind\"\xd3\x01\n" +
 	"\x0eAppliedRequest\x12\x1d\n" +
 	"\n" +
@@ -573,6 +607,8 @@ var (
 		(*v11.Volume)(nil),            // 14: cluster.v1.Volume
 		(*v11.Stack)(nil),             // 15: cluster.v1.Stack
 		(*v11.User)(nil),              // 16: cluster.v1.User
+		(*v11.Document)(nil),          // 17: cluster.v1.Document
+		(*v11.Balancer)(nil),          // 18: cluster.v1.Balancer
 	}
 )
 
@@ -592,12 +628,14 @@ var file_raft_v1_snapshot_proto_depIdxs = []int32{
 	14, // 12: raft.v1.SnapshotItem.volume:type_name -> cluster.v1.Volume
 	15, // 13: raft.v1.SnapshotItem.stack:type_name -> cluster.v1.Stack
 	16, // 14: raft.v1.SnapshotItem.user:type_name -> cluster.v1.User
-	4,  // 15: raft.v1.AppliedRequest.at:type_name -> google.protobuf.Timestamp
-	16, // [16:16] is the sub-list for method output_type
-	16, // [16:16] is the sub-list for method input_type
-	16, // [16:16] is the sub-list for extension type_name
-	16, // [16:16] is the sub-list for extension extendee
-	0,  // [0:16] is the sub-list for field type_name
+	17, // 15: raft.v1.SnapshotItem.document:type_name -> cluster.v1.Document
+	18, // 16: raft.v1.SnapshotItem.balancer:type_name -> cluster.v1.Balancer
+	4,  // 17: raft.v1.AppliedRequest.at:type_name -> google.protobuf.Timestamp
+	18, // [18:18] is the sub-list for method output_type
+	18, // [18:18] is the sub-list for method input_type
+	18, // [18:18] is the sub-list for extension type_name
+	18, // [18:18] is the sub-list for extension extendee
+	0,  // [0:18] is the sub-list for field type_name
 }
 
 func init() { file_raft_v1_snapshot_proto_init() }
@@ -619,6 +657,8 @@ func file_raft_v1_snapshot_proto_init() {
 		(*SnapshotItem_Volume)(nil),
 		(*SnapshotItem_Stack)(nil),
 		(*SnapshotItem_User)(nil),
+		(*SnapshotItem_Document)(nil),
+		(*SnapshotItem_Balancer)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

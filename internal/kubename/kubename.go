@@ -1,0 +1,15 @@
+// Package kubename defines the names that the managers, the nodes and the Kubernetes API share.
+package kubename
+
+const (
+	// OwnerLabel marks a service, secret, config or volume that a Kubernetes object translates to. Its value is the
+	// object's RESOURCE/NAME, such as "deployments/web". The object's namespace is the stack.
+	OwnerLabel = "muster.kube.owner"
+	// Network is the name of the network that the pods of all namespaces share.
+	Network = "kubernetes"
+	// Domain is the DNS domain of the cluster's Services.
+	Domain = "cluster.local"
+)
+
+// Host returns the DNS name of a Service, without a trailing dot.
+func Host(namespace, service string) string { return service + "." + namespace + ".svc." + Domain }

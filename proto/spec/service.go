@@ -66,6 +66,7 @@ func ValidateService(s *clusterpb.ServiceSpec) error {
 		validateUpdate("rollback", s.GetRollback()),
 		ValidatePorts(s.GetPorts()),
 		validateCallers(s),
+		validateServiceRoutes(s),
 		validateAuxContainers(s),
 		validateJob(s),
 		validateDependencies(s.GetDependsOn()),

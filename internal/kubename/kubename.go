@@ -13,3 +13,14 @@ const (
 
 // Host returns the DNS name of a Service, without a trailing dot.
 func Host(namespace, service string) string { return service + "." + namespace + ".svc." + Domain }
+
+// The daemon authenticates each request to the Kubernetes API, and passes the result to muster-kube in these
+// headers. They are absent only from an anonymous GET of /healthz, /livez, /readyz or /version.
+const (
+	// UserHeader is the user's name.
+	UserHeader = "Muster-User"
+	// CredentialHeader is the ID of the user's token or certificate.
+	CredentialHeader = "Muster-Credential" //nolint:gosec // the name of a header
+	// AddrHeader is the client's address, IP:PORT.
+	AddrHeader = "Muster-Addr"
+)

@@ -105,9 +105,13 @@ func encodeCommand(cluster *clusterpb.Cluster, cmd *raftpb.Command) ([]byte, err
 	if err != nil {
 		return nil, fmt.Errorf("encode command: %w", err)
 	}
-	if len(data) > state.MaxCommand {
+	most := state.MaxCommand
+	if changes := cmd.GetChanges(); len(changes) == 1 && state.ChangesDocuments(changes[0].GetChangeStack()) {
+		most = state.MaxDocumentCommand
+	}
+	if len(data) > most {
 		return nil, fmt.Errorf("the change takes %.1f MiB, but at most %.1f MiB fit in one log entry: %w",
-			mebibytes(len(data)), mebibytes(state.MaxCommand), errdefs.ErrInvalidArgument)
+			mebibytes(len(data)), mebibytes(most), errdefs.ErrInvalidArgument)
 	}
 	return data, nil
 }

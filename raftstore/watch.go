@@ -20,6 +20,8 @@ type Subscription struct {
 
 	mu    sync.Mutex
 	dirty map[state.Ref]struct{}
+	// state is the state that dirty leads to. It is nil unless the subscription was created by Follow.
+	state *state.State
 }
 
 // Subscribe implements [Store.Subscribe].
@@ -37,13 +39,32 @@ func (f *FSM) SubscribeTo(match func(state.Ref) bool) *Subscription {
 	return s
 }
 
+// Follow subscribes to all changes of a store. The subscription is also signaled by a command that changes only the
+// index. Read it with [Subscription.TakeState].
+func Follow(store *Store) *Subscription {
+	s := store.Subscribe()
+	s.fsm.mu.Lock()
+	defer s.fsm.mu.Unlock()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.state = s.fsm.State()
+	return s
+}
+
 // Take returns the changed Refs. A State read afterwards includes those changes.
 func (s *Subscription) Take() map[state.Ref]struct{} {
+	_, dirty := s.TakeState()
+	return dirty
+}
+
+// TakeState is Take for a subscription from [Follow]. The returned state differs from the previously returned one only
+// in the returned Refs, whereas the store's own state may be ahead of them.
+func (s *Subscription) TakeState() (*state.State, map[state.Ref]struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	dirty := s.dirty
 	s.dirty = make(map[state.Ref]struct{})
-	return dirty
+	return s.state, dirty
 }
 
 // Close stops collecting.
@@ -54,9 +75,6 @@ func (s *Subscription) Close() {
 }
 
 func (f *FSM) publish(refs []state.Ref) {
-	if len(refs) == 0 {
-		return
-	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for s := range f.subs {
@@ -72,7 +90,9 @@ func (s *Subscription) add(refs []state.Ref) {
 			s.dirty[r] = struct{}{}
 		}
 	}
-	if len(s.dirty) == 0 {
+	if s.state != nil {
+		s.state = s.fsm.State()
+	} else if len(refs) == 0 || len(s.dirty) == 0 {
 		return
 	}
 	s.c.Notify()

@@ -104,6 +104,7 @@ func Committed(ctx context.Context, c *clusterpb.Cluster) {
 const (
 	DockerAPI = "DockerAPI"
 	Dashboard = "Dashboard"
+	KubeAPI   = "KubeAPI"
 )
 
 // Refuser records that one of the daemon's HTTP servers denied a request before making any gRPC call. The

@@ -52,7 +52,7 @@ func ParseFilter(terms []string) (Filter, error) {
 // isMethod reports whether name is a method that a record can contain, ignoring case. A filter for
 // an unknown method would match nothing and suggest that the action never happened.
 func isMethod(name string) bool {
-	found := strings.EqualFold(name, DockerAPI) || strings.EqualFold(name, Dashboard)
+	found := strings.EqualFold(name, DockerAPI) || strings.EqualFold(name, Dashboard) || strings.EqualFold(name, KubeAPI)
 	protoregistry.GlobalFiles.RangeFiles(func(f protoreflect.FileDescriptor) bool {
 		for i := range f.Services().Len() {
 			methods := f.Services().Get(i).Methods()

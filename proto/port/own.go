@@ -21,7 +21,7 @@ const maxHTTPPorts = 2
 // duplicates. Values that are not an address with a port are ignored.
 func OfNode(n *clusterpb.Node) []Key {
 	var own []Key
-	for _, addr := range []string{n.GetDescription().GetControlAddr(), n.GetRaftAddr()} {
+	for _, addr := range []string{n.GetDescription().GetControlAddr(), n.GetRaftAddr(), n.GetDescription().GetKubeAddr()} {
 		if number, ok := numberOf(addr); ok {
 			own = append(own, TCP(number))
 		}

@@ -20,6 +20,8 @@ type objects struct {
 	tasks    table[*clusterpb.Task]
 	users    table[*clusterpb.User]
 	requests table[*raftpb.AppliedRequest]
+
+	documents table[*clusterpb.Document]
 }
 
 func newObjects() objects {
@@ -36,10 +38,12 @@ func newObjects() objects {
 		tasks:    newTable(taskKind()),
 		users:    newTable(userKind()),
 		requests: newTable(requestKind()),
+
+		documents: newTable(documentKind()),
 	}
 }
 
 // tables lists every table in snapshot order. A table comes after the tables that it refers to.
 func (o *objects) tables() []anyTable {
-	return []anyTable{&o.cluster, &o.secrets, &o.networks, &o.files, &o.contents, &o.volumes, &o.nodes, &o.services, &o.stacks, &o.tasks, &o.users, &o.requests}
+	return []anyTable{&o.cluster, &o.secrets, &o.networks, &o.files, &o.contents, &o.volumes, &o.nodes, &o.services, &o.stacks, &o.documents, &o.tasks, &o.users, &o.requests}
 }

@@ -21,6 +21,10 @@ import (
 // in one piece, so a large entry delays heartbeats and ties up memory.
 const MaxCommand = 3 << 19 // 1.5 MiB
 
+// MaxDocumentCommand replaces MaxCommand for a write of the Kubernetes API. Such a write contains a Secret or ConfigMap
+// of up to 1 MiB, and a copy of its data for each workload that uses it.
+const MaxDocumentCommand = 6 << 20
+
 // maxItem limits the size of one snapshot object. A service contains up to eleven specs, each as
 // large as a command.
 const maxItem = 16 * MaxCommand

@@ -96,6 +96,13 @@ func ChangeStack(c *raftpb.ChangeStack) *raftpb.Change {
 }
 
 func changeStack(tx *tx, c *raftpb.ChangeStack) error {
+	if ChangesDocuments(c) {
+		return changeDocuments(tx, c)
+	}
+	return changeStackObjects(tx, c)
+}
+
+func changeStackObjects(tx *tx, c *raftpb.ChangeStack) error {
 	if c.GetName() == "" {
 		return refuse(invalid, "a stack needs a name")
 	}
@@ -114,10 +121,13 @@ func changeStack(tx *tx, c *raftpb.ChangeStack) error {
 	if err := putServices(tx, c); err != nil {
 		return err
 	}
-	if err := propagateFiles(tx, files, false); err != nil {
+	if err := cmp.Or(propagateStackFiles(tx, c, files), pauseServices(tx, c.GetPaused())); err != nil {
 		return err
 	}
 	s := shallow(old)
+	if ChangesDocuments(c) || c.GetRemove() && removeDocuments(tx, c.GetName()) {
+		s.DocumentsVersion = tx.index
+	}
 	s.Version, s.UpdatedAt, s.Retired, s.Removing = tx.index, now, c.GetRetired(), c.GetRemove()
 	for _, r := range c.GetRevisions() {
 		r = shallow(r)
@@ -134,6 +144,27 @@ func changeStack(tx *tx, c *raftpb.ChangeStack) error {
 	releaseContents(tx, old)
 	sweepStack(tx, s.GetId())
 	tx.answer = strconv.FormatUint(stack.Present(s).GetNumber(), 10)
+	return nil
+}
+
+// propagateStackFiles passes new content to the services. files are the results of c's Files, in the same order.
+func propagateStackFiles(tx *tx, c *raftpb.ChangeStack, files []*clusterpb.File) error {
+	byNoRoll := make(map[bool][]*clusterpb.File)
+	for i, f := range files {
+		noRoll := ChangesDocuments(c) && c.GetFiles()[i].GetNoRoll()
+		byNoRoll[noRoll] = append(byNoRoll[noRoll], f)
+	}
+	return cmp.Or(propagateFiles(tx, byNoRoll[true], true), propagateFiles(tx, byNoRoll[false], false))
+}
+
+// pauseServices pauses or resumes services by ID.
+func pauseServices(tx *tx, paused map[string]bool) error {
+	for _, id := range slices.Sorted(maps.Keys(paused)) {
+		svc, _ := tx.services.get(id)
+		if err := pauseService(tx, &raftpb.PauseService{Id: id, Version: svc.GetVersion(), Paused: paused[id]}); err != nil {
+			return err
+		}
+	}
 	return nil
 }
 

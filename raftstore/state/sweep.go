@@ -51,6 +51,9 @@ func sweepStack(tx *tx, name string) (waiting []string) {
 	case len(s.GetRetired()) == 0 && (s.GetRemoving() || isDismantled(tx, s)):
 		remove(tx, &tx.stacks, s)
 		releaseContents(tx, s)
+		if s.GetDocumentsVersion() != 0 {
+			raiseWatermark(tx)
+		}
 	case len(s.GetRetired()) < len(old.GetRetired()):
 		set(tx, &tx.stacks, s)
 	}
@@ -70,6 +73,9 @@ func sweepObject(tx *tx, s *clusterpb.Stack, ref *clusterpb.ObjectRef) error {
 		}
 		return nil
 	case stack.Volume:
+		if s.GetDocumentsVersion() != 0 {
+			return sweepClaim(tx, ref.GetName())
+		}
 		return sweepVolume(tx, s, ref.GetName())
 	case stack.Network:
 		return sweepNetwork(tx, s, ref)
@@ -141,6 +147,9 @@ func sweepFile(tx *tx, s *clusterpb.Stack, fileID string) error {
 // isDismantled reports whether a stack's objects were removed one by one, as "docker stack rm" does. That
 // command keeps volumes, so isDismantled always returns false for a stack that declares only volumes.
 func isDismantled(tx *tx, s *clusterpb.Stack) bool {
+	if tx.documents.has(documentByStack, s.GetId()) {
+		return false
+	}
 	declared := stack.Present(s).GetObjects()
 	if tx.services.has(serviceByStack, s.GetId()) || declared != nil && stack.Len(declared) == len(declared.GetVolumes()) {
 		return false

@@ -268,6 +268,11 @@ func removeVolume(tx *tx, r *raftpb.RemoveVolume) error {
 	if users := tx.VolumeUsers()[name]; len(users) > 0 {
 		return refuse(precondition, "volume %s is in use by %s", name, formatServiceNames(users))
 	}
+	return markRemoved(tx, name)
+}
+
+// markRemoved makes the nodes delete a volume, unless it is being moved.
+func markRemoved(tx *tx, name string) error {
 	now := timestamppb.New(tx.now)
 	old, ok := tx.Volume(name)
 	if !ok {

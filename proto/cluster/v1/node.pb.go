@@ -559,7 +559,9 @@ type NodeDescription struct {
 	HttpPorts []uint32 `protobuf:"varint,70,rep,packed,name=http_ports,json=httpPorts,proto3" json:"http_ports,omitempty"`
 	// runs_manager is true if the daemon runs as a manager and stores raft data. It lags behind
 	// Node.role after a role change.
-	RunsManager   bool `protobuf:"varint,80,opt,name=runs_manager,json=runsManager,proto3" json:"runs_manager,omitempty"`
+	RunsManager bool `protobuf:"varint,80,opt,name=runs_manager,json=runsManager,proto3" json:"runs_manager,omitempty"`
+	// kube_addr is the listen address of the Kubernetes API, IP:PORT. It is empty if the API is disabled.
+	KubeAddr      string `protobuf:"bytes,95,opt,name=kube_addr,json=kubeAddr,proto3" json:"kube_addr,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -746,6 +748,13 @@ func (x *NodeDescription) GetRunsManager() bool {
 		return x.RunsManager
 	}
 	return false
+}
+
+func (x *NodeDescription) GetKubeAddr() string {
+	if x != nil {
+		return x.KubeAddr
+	}
+	return ""
 }
 
 // NodeStatus is the state of a node as observed by the managers.
@@ -973,7 +982,7 @@ const file_cluster_v1_node_proto_rawDesc = "" +
 	"\x18AVAILABILITY_UNSPECIFIED\x10\x00\x12\x17\n" +
 	"\x13AVAILABILITY_ACTIVE\x10\x01\x12\x16\n" +
 	"\x12AVAILABILITY_PAUSE\x10\x02\x12\x16\n" +
-	"\x12AVAILABILITY_DRAIN\x10\x03\"\xc9\x06\n" +
+	"\x12AVAILABILITY_DRAIN\x10\x03\"\xec\x06\n" +
 	"\x0fNodeDescription\x12\x1a\n" +
 	"\bhostname\x18\x01 \x01(\tR\bhostname\x120\n" +
 	"\bplatform\x18\x02 \x01(\v2\x14.cluster.v1.PlatformR\bplatform\x123\n" +
@@ -999,7 +1008,8 @@ const file_cluster_v1_node_proto_rawDesc = "" +
 	"\adevices\x18< \x03(\tR\adevices\x12\x1d\n" +
 	"\n" +
 	"http_ports\x18F \x03(\rR\thttpPorts\x12'\n" +
-	"\fruns_manager\x18P \x01(\bB\x04\xe0\xf9\x18\x02R\vrunsManager\x1a9\n" +
+	"\fruns_manager\x18P \x01(\bB\x04\xe0\xf9\x18\x02R\vrunsManager\x12!\n" +
+	"\tkube_addr\x18_ \x01(\tB\x04\xe0\xf9\x18\x03R\bkubeAddr\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xba\x02\n" +

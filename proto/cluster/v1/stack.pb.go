@@ -214,9 +214,12 @@ type Stack struct {
 	// tasks or by a rollout.
 	Retired []*ObjectRef `protobuf:"bytes,6,rep,name=retired,proto3" json:"retired,omitempty"`
 	// removing is true if the stack was removed. The record is deleted with the last retired object.
-	Removing      bool `protobuf:"varint,7,opt,name=removing,proto3" json:"removing,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Removing bool `protobuf:"varint,7,opt,name=removing,proto3" json:"removing,omitempty"`
+	// documents_version is the log index of the last change of the stack's documents. It is set only if the stack is
+	// a Kubernetes namespace.
+	DocumentsVersion uint64 `protobuf:"varint,8,opt,name=documents_version,json=documentsVersion,proto3" json:"documents_version,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Stack) Reset() {
@@ -296,6 +299,13 @@ func (x *Stack) GetRemoving() bool {
 		return x.Removing
 	}
 	return false
+}
+
+func (x *Stack) GetDocumentsVersion() uint64 {
+	if x != nil {
+		return x.DocumentsVersion
+	}
+	return 0
 }
 
 // StackRevision is the content of a stack after one change.
@@ -866,7 +876,7 @@ var File_cluster_v1_stack_proto protoreflect.FileDescriptor
 const file_cluster_v1_stack_proto_rawDesc = "" +
 	"\n" +
 	"\x16cluster/v1/stack.proto\x12\n" +
-	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x1acluster/v1/autoscale.proto\x1a\x15cluster/v1/file.proto\x1a\x18cluster/v1/network.proto\x1a\x18cluster/v1/service.proto\x1a\x17cluster/v1/volume.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xad\x02\n" +
+	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x1acluster/v1/autoscale.proto\x1a\x15cluster/v1/file.proto\x1a\x18cluster/v1/network.proto\x1a\x18cluster/v1/service.proto\x1a\x17cluster/v1/volume.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe0\x02\n" +
 	"\x05Stack\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x129\n" +
@@ -876,7 +886,8 @@ const file_cluster_v1_stack_proto_rawDesc = "" +
 	"updated_at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\tupdatedAt\x127\n" +
 	"\trevisions\x18\x05 \x03(\v2\x19.cluster.v1.StackRevisionR\trevisions\x12/\n" +
 	"\aretired\x18\x06 \x03(\v2\x15.cluster.v1.ObjectRefR\aretired\x12\x1a\n" +
-	"\bremoving\x18\a \x01(\bR\bremoving\"\xdb\x05\n" +
+	"\bremoving\x18\a \x01(\bR\bremoving\x121\n" +
+	"\x11documents_version\x18\b \x01(\x04B\x04\xe0\xf9\x18\x03R\x10documentsVersion\"\xdb\x05\n" +
 	"\rStackRevision\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x129\n" +
 	"\n" +

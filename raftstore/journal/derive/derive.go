@@ -62,6 +62,7 @@ func (d *diff) compare(o object) {
 	case state.KindFile:
 		compareBy(d, o.id, (*state.State).File, fileEvents)
 	case state.KindFileContent: // reported as a revision of its secret or config
+	case state.KindDocument: // reported by the objects that it translates to
 	case state.KindNetwork:
 		compareBy(d, o.id, (*state.State).Network, networkEvents)
 	case state.KindNode:

@@ -82,14 +82,15 @@ func WithRecords(events []*eventspb.Event, after *state.State, records []*auditp
 	return events
 }
 
-// objects lists the objects that a command changed, with stacks before their members. Tasks are listed
-// only if nothing else changed. Otherwise their changes are side effects, for example of a node removal.
+// objects lists the objects that a command changed, with documents first and stacks before their members.
+// Tasks are listed only if nothing else changed. Otherwise their changes are side effects, for example of a node
+// removal.
 func (d *diff) objects(touched []state.Ref) []*auditpb.Object {
 	isTask := func(ref state.Ref) bool { return ref.Kind == state.KindTask }
 	if others := slices.DeleteFunc(slices.Clone(touched), isTask); len(others) > 0 {
 		touched = others
 	}
-	var stacks, rest []*auditpb.Object
+	var documents, stacks, rest []*auditpb.Object
 	seen := make(map[object]bool, len(touched))
 	for _, ref := range touched {
 		key := object{ref.Kind, ref.ID}
@@ -99,13 +100,15 @@ func (d *diff) objects(touched []state.Ref) []*auditpb.Object {
 		seen[key] = true
 		switch o := d.object(key); {
 		case o.GetType() == event.Cluster && len(o.GetChanges()) == 0: // bookkeeping only
+		case ref.Kind == state.KindDocument:
+			documents = append(documents, o)
 		case ref.Kind == state.KindStack:
 			stacks = append(stacks, o)
 		default:
 			rest = append(rest, o)
 		}
 	}
-	return append(stacks, rest...)
+	return slices.Concat(documents, stacks, rest)
 }
 
 // object compares the fields of one object that calls can set.
@@ -121,6 +124,9 @@ func (d *diff) object(key object) *auditpb.Object {
 	case state.KindFile:
 		spec := describeBy(d, o, (*state.State).File, "spec revisions").GetSpec()
 		o.Type, o.Name = file.Word(spec.GetKind()), spec.GetName()
+	case state.KindDocument: // no field is compared, because the content may be a Secret
+		doc := describeBy(d, o, state.Document, "")
+		o.Type, o.Name = doc.GetResource(), strings.TrimPrefix(doc.GetStack()+"/"+doc.GetName(), "/")
 	case state.KindNetwork:
 		o.Name = describeBy(d, o, (*state.State).Network, "spec removed").GetSpec().GetName()
 	case state.KindNode:

@@ -1,0 +1,132 @@
+package state
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/proto/volume"
+)
+
+const documentByStack = 0
+
+// KindDocument is the kind of Kubernetes objects.
+const KindDocument Kind = "document"
+
+// watermarkID is the ID of an internal document without content. Its version substitutes for the documents_version of
+// every stack that has no record, so deleted namespaces need no tombstones. It also covers documents without a stack.
+const watermarkID = "//"
+
+func documentKind() *kind[*clusterpb.Document] {
+	return &kind[*clusterpb.Document]{
+		name: KindDocument,
+		key:  (*clusterpb.Document).GetId,
+		indexes: []func(*clusterpb.Document) []string{
+			documentByStack: func(d *clusterpb.Document) []string { return []string{d.GetStack()} },
+		},
+		item: func(d *clusterpb.Document) *raftpb.SnapshotItem {
+			return &raftpb.SnapshotItem{Kind: &raftpb.SnapshotItem_Document{Document: d}}
+		},
+		object: (*raftpb.SnapshotItem).GetDocument,
+	}
+}
+
+// DocumentID returns the ID of a document in a stack.
+func DocumentID(stackName string, d *clusterpb.Document) string {
+	return stackName + "/" + d.GetResource() + "/" + d.GetName()
+}
+
+// Document returns the document with that ID. Its content may be confidential.
+func Document(s *State, id string) (*clusterpb.Document, bool) {
+	if id == watermarkID {
+		return nil, false
+	}
+	return s.documents.get(id)
+}
+
+// HasDocuments reports whether a stack is a Kubernetes namespace that contains an object.
+func HasDocuments(s *State, stackName string) bool {
+	return stackName != "" && s.documents.has(documentByStack, stackName)
+}
+
+// CheckDocuments returns a conflict if a document of the stack may have been written or deleted after index.
+func CheckDocuments(s *State, stackName string, index uint64) error {
+	return checkDocuments(&s.objects, stackName, index)
+}
+
+func checkDocuments(o *objects, stackName string, index uint64) error {
+	record, _ := o.stacks.get(stackName)
+	version := record.GetDocumentsVersion()
+	if version == 0 {
+		watermark, _ := o.documents.get(watermarkID)
+		version = watermark.GetVersion()
+	}
+	if version > index {
+		return refuse(conflict, "the objects of namespace %q were changed at index %d, after index %d", stackName, version, index)
+	}
+	return nil
+}
+
+func raiseWatermark(tx *tx) {
+	tx.documents.put(&clusterpb.Document{Id: watermarkID, Version: tx.index})
+}
+
+// ChangesDocuments reports whether c, which may be nil, is a change of the Kubernetes API.
+func ChangesDocuments(c *raftpb.ChangeStack) bool { return c != nil && c.DocumentsIndex != nil }
+
+// changeDocuments applies a change of the Kubernetes API. The command returns its log index.
+func changeDocuments(tx *tx, c *raftpb.ChangeStack) error {
+	if err := checkDocuments(&tx.objects, c.GetName(), c.GetDocumentsIndex()); err != nil {
+		return err
+	}
+	for _, id := range c.GetDeletedDocuments() {
+		if d, ok := tx.documents.get(id); ok && id != watermarkID && d.GetStack() == c.GetName() {
+			remove(tx, &tx.documents, d)
+		}
+	}
+	for _, d := range c.GetDocuments() {
+		if d.GetResource() == "" || d.GetName() == "" {
+			return refuse(invalid, "a document needs a resource and a name")
+		}
+		d = shallow(d)
+		d.Id, d.Version, d.Stack = DocumentID(c.GetName(), d), tx.index, c.GetName()
+		set(tx, &tx.documents, d)
+	}
+	if c.GetName() == "" {
+		raiseWatermark(tx)
+		tx.changed = true
+	} else if err := changeStackObjects(tx, c); err != nil {
+		return err
+	}
+	tx.answer = strconv.FormatUint(tx.index, 10)
+	return nil
+}
+
+// removeDocuments deletes all documents of a stack. It reports whether there were any.
+func removeDocuments(tx *tx, stackName string) bool {
+	all := slices.Collect(tx.documents.with(documentByStack, stackName))
+	for _, d := range all {
+		remove(tx, &tx.documents, d)
+	}
+	return len(all) > 0
+}
+
+// sweepClaim removes a retired volume of a Kubernetes namespace. Unlike a Compose stack's volume, it is not kept for a
+// service that refers to it. It is paused until its last task has stopped, so that no new task gets the old data.
+func sweepClaim(tx *tx, name string) error {
+	if v, _ := tx.Volume(name); v.GetRemoved() || !isKnown(tx, name) {
+		return nil
+	}
+	tasks := volumeTasks(&tx.objects)[name]
+	if len(tasks) == 0 {
+		return markRemoved(tx, name)
+	}
+	if v, err := editVolume(tx, name); err == nil && volume.Unavailable(v) == "" {
+		v.Policy = cmp.Or(v.GetPolicy(), new(clusterpb.VolumePolicy))
+		v.Policy.Availability = volume.Pause
+		putVolume(tx, v)
+	}
+	return refuse(precondition, "volume %s stays until the tasks of %s have stopped", name, tasks[0].GetServiceName())
+}

@@ -8,4 +8,6 @@
 // As in Git, a tree records names, contents, link targets and whether a file is executable. It has no owners, times or
 // other permissions, and is not compressed. Two checkouts of the same files therefore pack to the same bytes, and
 // deploying the same files from another host does not replace any task.
+//
+// A tree from [Build] is the exception: its entries have their own permissions. It can also be the content of a secret.
 package configtree

@@ -16,6 +16,8 @@ import (
 const (
 	maxName = 255  // Linux limit
 	maxPath = 1024 // leaves room for the directory that the tree is unpacked in
+	// ownMode is the bit in a tar header's mode that marks the permissions as significant. It is the sticky bit.
+	ownMode = 0o1000
 )
 
 // Entry is a directory, a regular file or a symbolic link in a tree.
@@ -28,6 +30,8 @@ type Entry struct {
 	Executable bool
 	// Content is the data of a file, or the target of a link.
 	Content []byte
+	// Mode, if not nil, contains the entry's own permissions. They override [Access].Mode.
+	Mode *fs.FileMode
 }
 
 // Parse returns the entries of a tree, root first, or an error if the archive is not a valid tree.
@@ -60,6 +64,9 @@ func Parse(archive []byte) ([]Entry, error) {
 
 func readEntry(r io.Reader, header *tar.Header, room int64) (Entry, error) {
 	e := Entry{Path: header.Name}
+	if header.Mode&ownMode != 0 {
+		e.Mode = new(fs.FileMode(header.Mode).Perm())
+	}
 	switch header.Typeflag {
 	case tar.TypeDir:
 		e.Type, e.Executable = fs.ModeDir, true

@@ -18,6 +18,8 @@ type Access struct {
 	// Mode has the permissions of regular files. Directories and executables also get an execute bit
 	// for each read bit.
 	Mode fs.FileMode
+	// GroupReadable adds read permission for the owner and the group to every entry.
+	GroupReadable bool
 }
 
 // Unpack creates the tree at path, which must not exist. The parent directory must not be writable by untrusted
@@ -67,7 +69,13 @@ func (e Entry) grant(at string, access Access) error {
 		return err
 	}
 	mode := access.Mode.Perm()
-	if e.Executable {
+	if e.Mode != nil {
+		mode = *e.Mode
+	}
+	if access.GroupReadable {
+		mode |= 0o440
+	}
+	if e.Type.IsDir() || e.Executable && e.Mode == nil {
 		mode |= (mode & 0o444) >> 2
 	}
 	return os.Chmod(at, mode)

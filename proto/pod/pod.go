@@ -14,6 +14,12 @@ import (
 // Name returns the full name of a task: SERVICE.SLOT.ID.
 func Name(t *clusterpb.Task) string { return ShortName(t) + "." + TaskID(t.GetId()) }
 
+// ShortID returns the first 8 characters of a task's ID.
+func ShortID(t *clusterpb.Task) string {
+	id := TaskID(t.GetId())
+	return id[:min(len(id), 8)]
+}
+
 // FullName returns the name of a task's container: the task's [Name], followed by .CONTAINER unless
 // it is the main one.
 func FullName(t *clusterpb.Task, c *clusterpb.ContainerSpec) string {

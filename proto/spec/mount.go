@@ -237,7 +237,7 @@ func volumesOf(t *clusterpb.Task, n *clusterpb.Node, is func(*clusterpb.Mount) b
 			continue
 		}
 		if template.Has(name) {
-			values := valuesOf(t, template.Node{Hostname: n.GetDescription().GetHostname()})
+			values := valuesOf(t, template.Node{Hostname: n.GetDescription().GetHostname(), IP: n.GetDescription().GetDataAddr()})
 			values.Node.ID = n.GetId() // the task may not be assigned yet
 			filled, err := template.New(values).Expand(name)
 			if err != nil {

@@ -1,9 +1,12 @@
 package spec
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"google.golang.org/protobuf/proto"
@@ -11,6 +14,7 @@ import (
 	"github.com/muster/muster/internal/text"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/constraint"
+	"github.com/muster/muster/proto/network"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/template"
 )
@@ -62,13 +66,40 @@ func Hostname(t *clusterpb.Task, n *clusterpb.Node) string {
 	if n == nil && strings.Contains(name, ".Node.") {
 		return ""
 	}
-	d := n.GetDescription()
-	platform := template.Platform{OS: d.GetPlatform().GetOs(), Architecture: constraint.Uname(d.GetPlatform().GetArchitecture())}
-	name, err := template.New(valuesOf(t, template.Node{Hostname: d.GetHostname(), Platform: platform})).Expand(name)
+	name, err := template.New(valuesOf(t, nodeValues(n))).Expand(name)
 	if err != nil || validateHostname(name) != nil {
 		return "" // the task's node reports the error
 	}
 	return name
+}
+
+// TaskLabels returns the labels by which selectors match a task of service s on node n: the labels in the task's spec,
+// with their templates expanded, and the service's task labels, which take precedence. s and n may be nil. A label whose
+// template fails is omitted. The result must not be modified.
+func TaskLabels(s *clusterpb.ServiceSpec, t *clusterpb.Task, n *clusterpb.Node) map[string]string {
+	own := t.GetSpec().GetLabels()
+	if len(own) == 0 {
+		return s.GetTaskLabels()
+	}
+	labels := maps.Clone(own)
+	for key, value := range own {
+		if !template.Has(value) {
+			continue
+		}
+		var err error
+		if labels[key], err = template.New(valuesOf(t, nodeValues(n))).Expand(value); err != nil {
+			delete(labels, key)
+		}
+	}
+	maps.Copy(labels, s.GetTaskLabels())
+	return labels
+}
+
+// nodeValues returns the template data of a node, which may be nil.
+func nodeValues(n *clusterpb.Node) template.Node {
+	d := n.GetDescription()
+	platform := template.Platform{OS: d.GetPlatform().GetOs(), Architecture: constraint.Uname(d.GetPlatform().GetArchitecture())}
+	return template.Node{Hostname: d.GetHostname(), Platform: platform, IP: d.GetDataAddr()}
 }
 
 // envError identifies a variable by its position, because task statuses must reveal neither the values nor the names of
@@ -91,7 +122,7 @@ func hasTemplates(t *clusterpb.TaskSpec) bool { return anyTemplate(t, template.H
 
 // anyTemplate reports whether the predicate is true for any string that may contain a template.
 func anyTemplate(t *clusterpb.TaskSpec, is func(string) bool) bool {
-	return is(t.GetHostname()) || is(tagTemplate(t)) ||
+	return is(t.GetHostname()) || is(tagTemplate(t)) || slices.ContainsFunc(slices.Collect(maps.Values(t.GetLabels())), is) ||
 		slices.ContainsFunc(t.GetContainers(), func(c *clusterpb.ContainerSpec) bool { return slices.ContainsFunc(c.GetEnv(), is) }) ||
 		slices.ContainsFunc(pod.Mounts(t), func(m *clusterpb.Mount) bool { return anyText(m, is) })
 }
@@ -101,8 +132,20 @@ func valuesOf(t *clusterpb.Task, node template.Node) template.Values {
 	return template.Values{
 		Service: template.Service{ID: t.GetServiceId(), Name: t.GetServiceName(), Labels: t.GetServiceLabels()},
 		Node:    node,
-		Task:    template.Task{ID: pod.TaskID(t.GetId()), Name: pod.Name(t), Slot: pod.Slot(t)},
+		Task: template.Task{
+			ID: pod.TaskID(t.GetId()), Name: pod.Name(t), Slot: pod.Slot(t), ShortID: pod.ShortID(t),
+			Ordinal: strconv.FormatUint(uint64(max(t.GetSlot(), 1)-1), 10), Run: strconv.FormatUint(t.GetRun(), 10),
+			IP: taskIP(t, node),
+		},
 	}
+}
+
+// taskIP returns a task's first address, or "" if it has none. On the host network, that is the node's address.
+func taskIP(t *clusterpb.Task, node template.Node) string {
+	if network.Instead(t.GetSpec()) == network.Host {
+		return node.IP
+	}
+	return cmp.Or(network.Known(t.GetAttachments())...)
 }
 
 // example returns a hypothetical task of the service, and its node.
@@ -110,11 +153,12 @@ func example(s *clusterpb.ServiceSpec) (*clusterpb.Task, template.Node) {
 	const id = "0123456789abcdefghijklmno"
 	t := &clusterpb.Task{
 		Id: id, ServiceId: id, NodeId: id, Slot: 1, ServiceName: s.GetName(), ServiceLabels: s.GetLabels(), Spec: s.GetTask(),
+		Attachments: []*clusterpb.Attachment{{Addresses: []string{"192.0.2.2"}}},
 	}
 	if IsGlobal(s) {
 		t.SlotNodeId = id
 	}
-	return t, template.Node{Hostname: "node", Platform: template.Platform{OS: "linux", Architecture: "x86_64"}}
+	return t, template.Node{Hostname: "node", IP: "192.0.2.1", Platform: template.Platform{OS: "linux", Architecture: "x86_64"}}
 }
 
 // validateTemplates expands the templates for an example task, so that errors are reported before

@@ -17,8 +17,9 @@ func SingleWriterStorage(s *clusterpb.ServiceSpec) (names []string) {
 	for _, m := range pod.Mounts(s.GetTask()) {
 		name := storageName(m)
 		location := name + m.GetVolume().GetSubpath()
-		perTask := strings.Contains(location, ".Task.ID") || strings.Contains(location, ".Task.Name")
-		shared := !IsGlobal(s) && Replicas(s) > 1 && !strings.Contains(location, ".Task.Slot")
+		uses := func(field string) bool { return strings.Contains(location, ".Task."+field) }
+		perTask := uses("ID") || uses("Name") || uses("ShortID") || uses("IP")
+		shared := !IsGlobal(s) && Replicas(s) > 1 && !uses("Slot") && !uses("Ordinal")
 		if name != "" && !m.GetReadOnly() && !perTask && !shared && !slices.Contains(names, name) {
 			names = append(names, name)
 		}

@@ -26,6 +26,8 @@ type Service struct {
 type Node struct {
 	ID, Hostname string
 	Platform     Platform
+	// IP is the node's data path address.
+	IP string
 }
 
 // Platform uses Docker's notation, such as "linux" and "x86_64".
@@ -36,6 +38,12 @@ type Platform struct {
 // Task is the task; Name is SERVICE.SLOT.ID.
 type Task struct {
 	ID, Name, Slot string
+	// ShortID is the first 8 characters of ID.
+	ShortID string
+	// Ordinal is the slot's number, counted from 0. Run is the number of the job run, or 0.
+	Ordinal, Run string
+	// IP is the task's address in the first network of its spec.
+	IP string
 }
 
 // Container has the fields of Docker's log tags. Hostname is the node's.
@@ -49,8 +57,8 @@ type Container struct {
 const containerFields = ".ID .FullID .Name .ImageID .ImageFullID .ImageName .Hostname .DaemonName"
 
 // fields lists the fields of Values, except for individual labels.
-const fields = ".Service.ID .Service.Name .Service.Labels .Node.ID .Node.Hostname " +
-	".Node.Platform.OS .Node.Platform.Architecture .Task.ID .Task.Name .Task.Slot"
+const fields = ".Service.ID .Service.Name .Service.Labels .Node.ID .Node.Hostname .Node.IP " +
+	".Node.Platform.OS .Node.Platform.Architecture .Task.ID .Task.Name .Task.Slot .Task.ShortID .Task.Ordinal .Task.IP .Task.Run"
 
 // functions lists the allowed text/template functions and Docker's join.
 const functions = "join index len and or not eq ne lt le gt ge"

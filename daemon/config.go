@@ -64,6 +64,8 @@ type Config struct {
 	Docker DockerConfig
 	// LogLevel is debug, info, warn or error; LogFormat is text or json.
 	LogLevel, LogFormat string
+	// RouteAccessLog enables the HTTP proxy's access log.
+	RouteAccessLog bool
 	// LogMaxSize is the size in bytes at which a task's log file is rotated;
 	// LogMaxFiles is how many are kept.
 	LogMaxSize  uint64
@@ -105,6 +107,7 @@ func (c *Config) AddFlags(set *pflag.FlagSet) {
 	c.Docker.addFlags(set)
 	set.StringVar(&c.LogLevel, "log-level", "info", "log level: debug, info, warn or error")
 	set.StringVar(&c.LogFormat, "log-format", "text", "log format: text or json")
+	set.BoolVar(&c.RouteAccessLog, "route-access-log", true, "log the requests of routes to proxy.log in the state directory")
 	c.LogMaxSize = 10 << 20
 	size := flags.Var(set, "task-log-max-size", "", "size at which a task's log file is rotated", flags.Size, func(n int64) { c.LogMaxSize = uint64(n) })
 	flags.Default(size, "10m")

@@ -31,6 +31,7 @@ import (
 func (r *runtime) machine(applied, named func(index uint64)) (*node.Machine, error) {
 	plane := r.newPlane(applied)
 	names, logs := resolverFeed{r.names, r.cfg.netnsDir(), named}, newShipper(r.cfg, false, r.log)
+	routes := r.newProxy()
 	x, err := r.newExecutor(network{plane}, logs)
 	if err != nil {
 		return nil, err
@@ -38,6 +39,7 @@ func (r *runtime) machine(applied, named func(index uint64)) (*node.Machine, err
 	return &node.Machine{
 		Plane:    observedPlane{plane, r},
 		Names:    names,
+		Proxy:    routes,
 		Executor: x,
 		Inside:   containerd.Inside(x),
 		Trace:    ingress.Trace{Plane: plane},
@@ -48,9 +50,9 @@ func (r *runtime) machine(applied, named func(index uint64)) (*node.Machine, err
 		Logs:     logs,
 		Disk:     r.disk(),
 		Describe: r.describe,
-		Troubles: trouble.New(r.log.With("part", "trouble"), r.checks(plane, names, x, logs)...),
-		Run:      func(ctx context.Context) error { return r.runMember(ctx, logs) },
-		Release:  func(ctx context.Context) error { return r.release(ctx, x, logs) },
+		Troubles: trouble.New(r.log.With("part", "trouble"), r.checks(plane, names, routes, x, logs)...),
+		Run:      func(ctx context.Context) error { return r.runMember(ctx, logs, routes) },
+		Release:  func(ctx context.Context) error { return errors.Join(routes.process.stop(ctx), r.release(ctx, x, logs)) },
 
 		Conflicts: func(ports []ingress.Port) ([]string, error) { return ingress.Conflicts(plane, ports) },
 		MeshSyncs: func() histogram.Counts { return ingress.SyncTimes(plane) },

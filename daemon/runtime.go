@@ -84,7 +84,7 @@ type runtime struct {
 	// key is this node's WireGuard key. encryption runs userspace WireGuard if the kernel has no
 	// support for it.
 	key        wireguard.Key
-	encryption *encryption
+	encryption *onDemand
 }
 
 func newRuntime(ctx context.Context, cfg Config, sock, dockerSock *socket, peers images.Fetcher, fetch files.Fetch, log *slog.Logger) (*runtime, error) {
@@ -195,7 +195,7 @@ func (r *runtime) runContainerd(ctx context.Context) error {
 }
 
 // runMember runs the components that only a cluster member needs, until ctx is done.
-func (r *runtime) runMember(ctx context.Context, logs *logship.Shipper) error {
+func (r *runtime) runMember(ctx context.Context, logs *logship.Shipper, routes *routeProxy) error {
 	release, err := r.children.demand(ctx)
 	if err != nil {
 		return err
@@ -203,6 +203,8 @@ func (r *runtime) runMember(ctx context.Context, logs *logship.Shipper) error {
 	g, running := errgroup.WithContext(ctx)
 	g.Go(func() error { return logs.Run(running) })
 	g.Go(func() error { return r.encryption.run(running) })
+	g.Go(func() error { return routes.process.run(running) })
+	g.Go(func() error { return routes.Run(running) })
 	err = g.Wait()
 	release()
 	return errors.Join(err, r.children.stopIdle(context.WithoutCancel(ctx)))

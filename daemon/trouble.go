@@ -27,7 +27,7 @@ const firewallPeriod = 15 * time.Second
 const listenerPeriod = 2 * time.Second
 
 // checks returns the node's health checks.
-func (r *runtime) checks(plane *ingress.Plane, names resolverFeed, x *containerd.Executor, logs *logship.Shipper) []trouble.Check {
+func (r *runtime) checks(plane *ingress.Plane, names resolverFeed, routes *routeProxy, x *containerd.Executor, logs *logship.Shipper) []trouble.Check {
 	near := ingress.Neighbourhood{Plane: plane}
 	return []trouble.Check{
 		{Name: "containerd", Look: r.checkContainerd, Cause: whypb.Cause_CAUSE_CONTAINERD_HUNG},
@@ -39,6 +39,7 @@ func (r *runtime) checks(plane *ingress.Plane, names resolverFeed, x *containerd
 		{Name: "route", Look: near.Covering, Period: conflictPeriod, Warning: true},
 		{Name: "excluded networks", Look: near.LeftOut, Warning: true},
 		{Name: "encrypted networks", Look: func(context.Context) error { return ingress.Unencrypted(plane) }, Warning: true},
+		{Name: "HTTP proxy", Look: routes.Trouble, Warning: true},
 		{Name: "scale to zero", Look: func(context.Context) error { return ingress.HoldTrouble(plane) }, Warning: true},
 		{Name: port.ConflictCheck, Look: plane.Shadowed, Period: listenerPeriod, Warning: true},
 		{Name: "tasks", Look: func(ctx context.Context) error { return containerd.Lost(ctx, x, conflictPeriod) }, Period: conflictPeriod, Warning: true},

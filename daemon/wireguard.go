@@ -1,11 +1,9 @@
 package daemon
 
 import (
-	"context"
 	"crypto/sha256"
 	"fmt"
 	"log/slog"
-	"os"
 	"path/filepath"
 	"time"
 
@@ -23,90 +21,16 @@ func wireguardName(cfg Config) string {
 	return fmt.Sprintf("muster-%x", sha256.Sum256([]byte(cfg.RunDir)))[:len("muster-")+8]
 }
 
-// encryption runs WireGuard in a separate process for as long as the data plane needs it.
-type encryption struct {
-	cfg    Config
-	log    *slog.Logger
-	needed chan bool // holds the latest value
-}
-
-func newEncryption(cfg Config, log *slog.Logger) *encryption {
-	return &encryption{cfg: cfg, log: log, needed: make(chan bool, 1)}
-}
-
-// serve sets whether the process is needed. Only the data plane calls it.
-func (e *encryption) serve(needed bool) {
-	select {
-	case <-e.needed:
-	default:
-	}
-	e.needed <- needed
-}
-
-// run keeps the process running while it is needed, until ctx is done. The process outlives the
-// daemon, because clients may enter through the node even if it has no tasks.
-func (e *encryption) run(ctx context.Context) error {
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case needed := <-e.needed:
-			if needed {
-				if err := e.keep(ctx); err != nil || ctx.Err() != nil {
-					return err
-				}
-			}
-			if err := e.stop(ctx); err != nil {
-				return err
-			}
-		}
-	}
-}
-
-// keep supervises the process until it is no longer needed or ctx is done. It does not stop the
-// process.
-func (e *encryption) keep(ctx context.Context) error {
-	child, err := e.child()
-	if err != nil {
-		return err
-	}
-	ctx, leave := context.WithCancel(ctx)
-	defer leave()
-	ended := make(chan error, 1)
-	go func() { ended <- child.Run(ctx) }()
-	for needed := true; needed; {
-		select {
-		case err := <-ended:
-			return err
-		case needed = <-e.needed:
-		}
-	}
-	leave()
-	return <-ended
-}
-
-// stop stops the process, even if an earlier daemon started it.
-func (e *encryption) stop(ctx context.Context) error {
-	child, err := e.child()
-	if err != nil {
-		return err
-	}
-	return child.Stop(ctx, childGrace)
-}
-
-func (e *encryption) child() (*supervise.Child, error) {
-	self, err := os.Executable()
-	if err != nil {
-		return nil, fmt.Errorf("locate the muster binary: %w", err)
-	}
-	return supervise.New(supervise.Config{
+// newEncryption returns the process that runs userspace WireGuard for as long as the data plane needs it.
+func newEncryption(cfg Config, log *slog.Logger) *onDemand {
+	return newOnDemand(supervise.Config{
 		Name:         "wireguard",
-		Command:      []string{self, WireguardCommand, "--state-dir", e.cfg.StateDir, "--run-dir", e.cfg.RunDir},
-		RunDir:       filepath.Join(e.cfg.RunDir, "wireguard"),
-		Sockets:      []string{wireguard.SocketOf(wireguardName(e.cfg))},
+		Command:      []string{WireguardCommand, "--state-dir", cfg.StateDir, "--run-dir", cfg.RunDir},
+		RunDir:       filepath.Join(cfg.RunDir, "wireguard"),
+		Sockets:      []string{wireguard.SocketOf(wireguardName(cfg))},
 		FirstRestart: time.Millisecond,
-		StateDir:     e.cfg.StateDir,
-		LogFile:      filepath.Join(e.cfg.StateDir, "wireguard.log"),
-		Log:          e.log,
-	}), nil
+		StateDir:     cfg.StateDir,
+		LogFile:      filepath.Join(cfg.StateDir, "wireguard.log"),
+		Log:          log,
+	})
 }

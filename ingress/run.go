@@ -264,7 +264,7 @@ func (p *Plane) facts(k *kernel.Handle, w *Want) (plan.Facts, error) {
 	loose, unknown := sysctl.Read("net/netfilter/nf_conntrack_tcp_loose") // missing until conntrack is in use
 	f := plan.Facts{
 		Underlay: dev.Name, MTU: dev.MTU, IPv6: k.IPv6, Zones: !p.noZones, StrictRPFilter: filter == "1",
-		NoPickup: unknown == nil && loose == "0", VNI: p.cfg.VNI, Port: desired.VXLANPort(w, p.cfg.Port),
+		NoPickup: unknown == nil && loose == "0", Proxy: w.Proxy, VNI: p.cfg.VNI, Port: desired.VXLANPort(w, p.cfg.Port),
 	}
 	f.IPv6 = plan.HasIPv6(w, f)
 	k.IPv6 = f.IPv6

@@ -54,6 +54,8 @@ type Config struct {
 	Plane Plane
 	// Names is the DNS resolver. If it is nil, tasks have no resolver.
 	Names Names
+	// Proxy is the HTTP proxy. If it is nil, the node serves no routes.
+	Proxy Proxy
 	// Images is the image store. If it is nil, the node offers no images to other nodes.
 	Images Images
 	// Volumes is the volume store. If it is nil, the node reports no volumes.

@@ -24,7 +24,11 @@ type desiredState struct {
 	ports    map[port.Key]*dispatchpb.MeshPort
 	services sharded.Map[*service] // by state.ServiceKey
 	// virtual holds the services that have VIPs, in the data plane's format.
-	virtual  sharded.Map[ingress.Service]
+	virtual sharded.Map[ingress.Service]
+	hosts   sharded.Map[*dispatchpb.MeshHost] // by name
+	// routed holds the ports on which local tasks serve routes, by task ID. A port stays for the task's lifetime, because
+	// other nodes learn of its removal at different times.
+	routed   map[string][]ingress.Listener
 	settings *dispatchpb.Settings // nil if the node has never reached a manager
 }
 
@@ -41,6 +45,7 @@ func restoreDesired(s *state.Saved) *desiredState {
 		h.ports[port.Of(p)] = p
 	}
 	h.applyServices(s.Services, nil)
+	h.applyHosts(&desiredState{}, s.Hosts, nil)
 	return h
 }
 
@@ -82,7 +87,7 @@ func (h *desiredState) apply(a *dispatchpb.Assignments) (next *desiredState, gon
 		return nil, nil, fmt.Errorf("incremental update is based on index %d, but this node is at index %d: %w", a.GetBase(), h.index, errdefs.ErrFailedPrecondition)
 	default:
 		next.tasks, next.peers, next.ports = maps.Clone(h.tasks), maps.Clone(h.peers), maps.Clone(h.ports)
-		next.services, next.virtual = h.services, h.virtual
+		next.services, next.virtual, next.hosts = h.services, h.virtual, h.hosts
 	}
 	for _, t := range a.GetTasks() {
 		next.tasks[t.GetTask().GetId()] = t
@@ -103,6 +108,7 @@ func (h *desiredState) apply(a *dispatchpb.Assignments) (next *desiredState, gon
 		delete(next.ports, port.Of(p))
 	}
 	next.applyServices(a.GetServices(), a.GetGoneServices())
+	next.applyHosts(h, a.GetHosts(), a.GetGoneHosts())
 	for id := range h.tasks {
 		if next.tasks[id] == nil {
 			gone = append(gone, id)

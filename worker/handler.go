@@ -93,6 +93,9 @@ func (h *handler) acknowledged() (index uint64, news bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	index = h.dnsSync.appliedIndex(h.applied)
+	if h.cfg.Proxy != nil {
+		index = h.cfg.Proxy.Applied(index)
+	}
 	news = index > h.acked
 	h.acked = max(h.acked, index)
 	return index, news

@@ -25,6 +25,7 @@ func wantOf(h *desiredState, tasks map[string]task.Snapshot, nodeID, dataAddr st
 		Self:  ingress.Node{ID: nodeID, Index: h.settings.GetSelfIndex(), Underlay: parseAddr(dataAddr)},
 		Port:  uint16(h.settings.GetDataPathPort()),
 		Index: h.index,
+		Proxy: h.hosts.Len() > 0,
 
 		EncryptedPort: port.Wireguard,
 	}
@@ -50,7 +51,7 @@ func wantOf(h *desiredState, tasks map[string]task.Snapshot, nodeID, dataAddr st
 	for _, id := range slices.Sorted(maps.Keys(tasks)) {
 		if t := tasks[id]; t.Attached {
 			w.Tasks = append(w.Tasks, ingress.Task{
-				ID: id, Attachments: Attachments(t.Task.GetAttachments()), Ports: targets(t.Task.GetPorts()),
+				ID: id, Attachments: Attachments(t.Task.GetAttachments()), Ports: append(targets(t.Task.GetPorts()), h.routed[id]...),
 			})
 		}
 	}

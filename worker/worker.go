@@ -94,7 +94,8 @@ func (w *Worker) newTasks(saved *state.Saved) *tasks {
 		cfg: task.Config{
 			Executor: w.cfg.Executor, Freezer: w.cfg.Freezer, Mesh: w.mesh, Log: w.cfg.Log,
 			Save: w.cfg.State.SaveStatus, Report: w.reports.Put,
-			Admit: w.writers.admit,
+			Admit:  w.writers.admit,
+			Routed: func(taskID string) bool { return len(w.currentDesired().routed[taskID]) > 0 },
 			Changed: func() {
 				w.mesh.due.Notify()
 				w.writers.notify()
@@ -151,6 +152,7 @@ func (w *Worker) Run(ctx context.Context) error {
 	g.Go(func() error { return w.volumes.run(ctx) })
 	g.Go(func() error { return w.describer.run(ctx) })
 	g.Go(func() error { return w.logs.run(ctx) })
+	g.Go(func() error { return followProxy(ctx, w.cfg.Proxy, w.due.Notify) })
 	g.Go(func() error {
 		return agent.Run(ctx, agent.Config{
 			Managers: w.managers, Local: w.cfg.Local, Dial: w.cfg.Dial, Handler: (*handler)(w), Log: w.cfg.Log,
@@ -221,7 +223,7 @@ func (w *Worker) currentDesired() *desiredState {
 }
 
 // refresh returns the current desired state of the node's kernel, and sends the matching records to
-// the resolver.
+// the resolver and the proxy.
 func (w *Worker) refresh() *ingress.Want {
 	// Read the tasks before the desired state. A task is attached before it reaches the ready state, so a Want never
 	// omits a task that an older Want had.
@@ -231,6 +233,9 @@ func (w *Worker) refresh() *ingress.Want {
 		if d := directoryOf(h, snapshots, w.cfg.NodeID, w.dataAddr, w.cfg.Names.Netns); d != nil {
 			w.dnsSync.send(d, w.pendingVIPs.withhold(d, h.index, w.kernelIndex()))
 		}
+	}
+	if w.cfg.Proxy != nil {
+		w.cfg.Proxy.Set(h.hosts, notServing(h, snapshots), h.index)
 	}
 	return wantOf(h, snapshots, w.cfg.NodeID, w.dataAddr, w.cfg.Own...)
 }

@@ -41,6 +41,8 @@ type Figures struct {
 	MeshIndex, MeshRepairs uint64
 	MeshSyncs              histogram.Counts
 	DNS                    dns.Stats
+	// Routes lists the routes that have had a request on this node.
+	Routes []Route
 	// Tasks lists the running tasks, ordered by ID.
 	Tasks []*statspb.TaskStats
 }
@@ -68,6 +70,7 @@ func (m *Member) collect(out metric.Out) {
 	queries.Set(float64(f.DNS.Refused), "refused")
 	out.Histogram("muster_dns_forward_duration_seconds", "Time to answer a query for a name outside the cluster.", f.DNS.Upstream)
 
+	collectRoutes(out, f.Routes)
 	collectTasks(out, f.Tasks)
 	if m.Manager != nil {
 		m.Manager.Collect(out)

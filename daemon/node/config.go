@@ -130,6 +130,12 @@ type Plane interface {
 	Remove(ctx context.Context) error
 }
 
+// Proxy is the HTTP proxy that serves routes on a node.
+type Proxy interface {
+	worker.Proxy
+	Stats() []metrics.Route
+}
+
 // Names is the DNS resolver for a node's tasks.
 type Names interface {
 	worker.Names
@@ -161,6 +167,8 @@ type Machine struct {
 	Conflicts func(ports []ingress.Port) ([]string, error)
 	// Names is the tasks' DNS resolver; nil if they have none.
 	Names Names
+	// Proxy is the HTTP proxy; nil if the node serves no routes.
+	Proxy Proxy
 	// Images is the image store; nil if the node offers no images to other nodes.
 	Images worker.Images
 	// Meter measures the resource usage of tasks.

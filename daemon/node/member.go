@@ -339,6 +339,9 @@ func metricsSource(m *member) metrics.Member {
 			MeshIndex: m.machine.Plane.Index(), MeshRepairs: m.machine.Plane.Repairs(), MeshSyncs: m.machine.MeshSyncs(),
 			DNS: m.machine.DNSStats(), Tasks: m.stats.Running(),
 		}
+		if m.machine.Proxy != nil {
+			f.Routes = m.machine.Proxy.Stats()
+		}
 		if m.machine.LostLogLines != nil {
 			f.LostLogLines = m.machine.LostLogLines()
 		}

@@ -27,6 +27,7 @@ func (m *member) newWorker(db *state.DB) (*worker.Worker, error) {
 		State:    db,
 		Plane:    m.machine.Plane,
 		Names:    m.machine.Names,
+		Proxy:    m.machine.Proxy,
 		Images:   m.machine.Images,
 		Volumes:  volumes.NewAgent(m.machine.Volumes, m.identity().NodeID, m.connect.Node, m.log.With("part", "volumes")),
 		Logs:     m.machine.Logs,

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/google/nftables/expr"
+	"golang.org/x/sys/unix"
 )
 
 // forward accepts the traffic that network isolation allows. From outside, it accepts only traffic
@@ -38,17 +39,30 @@ func forward(f family, n Names) []Rule {
 	})
 }
 
-// protectHost blocks tasks from the node itself. They can reach only its published ports, which are
+// protectHost blocks tasks from the node itself. They can reach only its HTTP proxy and its published ports, which are
 // translated earlier and never reach this chain. Tasks on other nodes are also rejected here,
 // because only this node has the list of ports that it publishes. Local tasks with host access are
 // left to the host's own rules.
 func protectHost(f family, n Names) []Rule {
 	isNew, ofTasks := ctAny(expr.CtKeySTATE, ctNew), []expr.Any{f.addr(false, 0), in(Subnets, false)}
-	return []Rule{
+	return slices.Concat(allowProxy(f, n, iif(n.Tasks)), []Rule{
 		rule(f.nft, "tasks do not call nodes", iif(n.Tasks), isNew, ifgroup(expr.MetaKeyIIFGROUP, expr.CmpOpNeq, n.HostAccessGroup), f.prohibit()),
 		rule(f.nft, "tasks call from their node", n.fromNodes(), isNew, ofTasks, f.foreignSource(), counter(), verdict(expr.VerdictDrop)),
+	}, allowProxy(f, n, n.fromNodes()), []Rule{
 		rule(f.nft, "tasks do not call nodes", n.fromNodes(), isNew, ofTasks, f.prohibit()),
+	})
+}
+
+// allowProxy lets the matching senders reach the node's HTTP proxy, so that tasks can use routes like any other client.
+func allowProxy(f family, n Names, from []expr.Any) (rules []Rule) {
+	if !n.Proxy {
+		return nil
 	}
+	for _, port := range []uint16{80, 443} {
+		rules = append(rules, rule(f.nft, "the HTTP proxy is open to tasks", l4proto(unix.IPPROTO_TCP),
+			[]expr.Any{destinationPort(0), match(expr.CmpOpEq, []byte{byte(port >> 8), byte(port)})}, from, verdict(expr.VerdictAccept)))
+	}
+	return rules
 }
 
 // foreignSource matches if the source address belongs neither to the node that sent the frame nor

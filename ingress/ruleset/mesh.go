@@ -30,6 +30,8 @@ type Names struct {
 	// NoPickup is true if conntrack classifies a mid-stream packet of an untracked connection as
 	// invalid instead of new (net.netfilter.nf_conntrack_tcp_loose is 0).
 	NoPickup bool
+	// Proxy is true if tasks may connect to the node's HTTP proxy.
+	Proxy bool
 }
 
 // fromNodes and toNodes match packets that enter and leave through the VXLAN devices.

@@ -54,12 +54,24 @@ func (f Family) Set(value float64, labels ...string) {
 }
 
 // Histogram exports durations in seconds.
-func (o Out) Histogram(name, help string, c histogram.Counts) {
+func (o Out) Histogram(name, help string, c histogram.Counts) { o.Histograms(name, help).SetCounts(c) }
+
+// Histograms declares a family of histograms, whose series are exported with [Family.SetCounts].
+func (o Out) Histograms(name, help string, labels ...string) Family {
+	return Family{out: o, desc: prometheus.NewDesc(name, help, labels, nil)}
+}
+
+// SetCounts is like Set, for a histogram of durations. It exports them in seconds.
+func (f Family) SetCounts(c histogram.Counts, labels ...string) {
 	buckets := make(map[float64]uint64, len(c.AtMost))
 	for i, n := range c.AtMost {
 		buckets[float64(histogram.Bound(i))/1e9] = n
 	}
-	o <- prometheus.MustNewConstHistogram(prometheus.NewDesc(name, help, nil, nil), c.Count, c.Sum.Seconds(), buckets)
+	m, err := prometheus.NewConstHistogram(f.desc, c.Count, c.Sum.Seconds(), buckets, labels...)
+	if err != nil {
+		m = prometheus.NewInvalidMetric(f.desc, err)
+	}
+	f.out <- m
 }
 
 // Limit returns the first MaxObjects objects of a kind, and exports how many it omitted.

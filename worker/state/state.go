@@ -22,7 +22,7 @@ import (
 const format = 1
 
 // Bucket names. Tasks, statuses and peers are keyed by ID. Ports are keyed by protocol and published port,
-// and services by ServiceKey.
+// services by ServiceKey, and hosts by name.
 const (
 	bucketMeta     = "meta"
 	bucketTasks    = "tasks"
@@ -30,6 +30,7 @@ const (
 	bucketPeers    = "peers"
 	bucketPorts    = "ports"
 	bucketServices = "services"
+	bucketHosts    = "hosts"
 
 	keyFormat   = "format"
 	keySettings = "settings"
@@ -82,6 +83,7 @@ type Saved struct {
 	Peers    []*dispatchpb.Peer
 	Ports    []*dispatchpb.MeshPort
 	Services []*dispatchpb.MeshService
+	Hosts    []*dispatchpb.MeshHost
 	// Settings is nil until the node has received settings from a manager.
 	Settings *dispatchpb.Settings
 }
@@ -106,6 +108,7 @@ func (db *DB) Load() (*Saved, error) {
 			each(tx, bucketPeers, func(_ string, p *dispatchpb.Peer) { s.Peers = append(s.Peers, p) }),
 			each(tx, bucketPorts, func(_ string, p *dispatchpb.MeshPort) { s.Ports = append(s.Ports, p) }),
 			each(tx, bucketServices, func(_ string, svc *dispatchpb.MeshService) { s.Services = append(s.Services, svc) }),
+			each(tx, bucketHosts, func(_ string, h *dispatchpb.MeshHost) { s.Hosts = append(s.Hosts, h) }),
 		)
 	})
 	if err != nil {
@@ -143,7 +146,7 @@ func (db *DB) SaveStatus(taskID string, status *clusterpb.TaskStatus) error {
 func (db *DB) Apply(a *dispatchpb.Assignments) error {
 	err := db.file.Update(func(tx *sealdb.Tx) error {
 		if a.GetFull() {
-			for _, name := range []string{bucketTasks, bucketPeers, bucketPorts, bucketServices} {
+			for _, name := range []string{bucketTasks, bucketPeers, bucketPorts, bucketServices, bucketHosts} {
 				first, last := tx.Bounds(name)
 				if err := tx.DeleteRange(name, first, last); err != nil {
 					return err
@@ -188,6 +191,12 @@ func applyMesh(tx *sealdb.Tx, a *dispatchpb.Assignments) error {
 	}
 	for _, s := range a.GetGoneServices() {
 		errs = append(errs, tx.Delete(bucketServices, ServiceKey(s)))
+	}
+	for _, h := range a.GetHosts() {
+		errs = append(errs, put(tx, bucketHosts, h.GetName(), h))
+	}
+	for _, name := range a.GetGoneHosts() {
+		errs = append(errs, tx.Delete(bucketHosts, name))
 	}
 	return errors.Join(errs...)
 }

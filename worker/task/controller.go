@@ -50,7 +50,9 @@ type Config struct {
 	// Admit blocks until the task may start its first container, or ctx is done. If the delay is noticeable, it passes
 	// the reason to the waiting callback. If Admit is nil, every task is admitted.
 	Admit func(ctx context.Context, t *clusterpb.Task, waiting func(reason string)) error
-	Log   *slog.Logger
+	// Routed reports whether the HTTP proxy may have connections to a task. It may be nil.
+	Routed func(taskID string) bool
+	Log    *slog.Logger
 }
 
 // Controller drives the lifecycle of one task.

@@ -64,7 +64,7 @@ func (w *watcher) setPaused(ctx context.Context, paused bool) error {
 	}
 	served := w.Snapshot().Serving
 	w.update(func(s *clusterpb.TaskStatus) { s.Paused = true })
-	if served && isReachable(w.of) {
+	if served && isReachable(w.cfg, w.of) {
 		w.processes[0].waitFor(ctx, pausePropagationDelay)
 		w.awaitIdle(ctx, w.of, min(pauseDrainTimeout, spec.DrainTimeout(pod.Main(w.of.GetSpec()))))
 	}

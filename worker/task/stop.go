@@ -37,15 +37,17 @@ func (c *Controller) stop(ctx context.Context, t *clusterpb.Task, act action, ne
 	c.processes[0].follow(ctx)
 	c.leave()
 	thawToStop(ctx, c)
-	if isReachable(t) && c.observed() == lifecycle.Running && !c.discarded() {
+	if isReachable(c.cfg, t) && c.observed() == lifecycle.Running && !c.discarded() {
 		c.drain(ctx, t, act)
 	}
 	c.end(ctx, t, next)
 }
 
-// isReachable reports whether clients may have connections to the task, through published ports or by
-// name in one of its networks.
-func isReachable(t *clusterpb.Task) bool { return len(t.GetPorts()) > 0 || hasDNSName(t) }
+// isReachable reports whether clients may have connections to the task, through published ports, through routes, or
+// by name in one of its networks.
+func isReachable(cfg Config, t *clusterpb.Task) bool {
+	return len(t.GetPorts()) > 0 || hasDNSName(t) || cfg.Routed != nil && cfg.Routed(t.GetId())
+}
 
 func hasDNSName(t *clusterpb.Task) bool { return len(network.Own(t.GetAttachments())) > 0 }
 

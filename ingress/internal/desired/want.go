@@ -33,6 +33,8 @@ type Want struct {
 	Services sharded.Map[Service]
 	// Guards are the network policies of local tasks, including tasks that are not attached yet.
 	Guards []Guard
+	// Proxy is true if the HTTP proxy runs on this node. Tasks may then connect to the node's ports 80 and 443.
+	Proxy bool
 	// Port is the UDP port of VXLAN, the same on all nodes; Config.Port if zero.
 	Port uint16
 	// EncryptedPort is the UDP port of WireGuard, the same on all nodes.

@@ -25,8 +25,10 @@ type Facts struct {
 	StrictRPFilter bool
 	// NoPickup is ruleset.Names.NoPickup.
 	NoPickup bool
-	VNI      int
-	Port     int
+	// Proxy is ruleset.Names.Proxy.
+	Proxy bool
+	VNI   int
+	Port  int
 }
 
 // Build returns the desired kernel state. The Want must be valid.
@@ -90,7 +92,7 @@ func names(w *desired.Want, f Facts) ruleset.Names {
 	n := ruleset.Names{
 		Overlay: reserved.Overlay, OverlayGroup: reserved.OverlayGroup, Tasks: reserved.TaskLinkPrefix + "*", Wireguard: wireguard.Device,
 		MarkTag: reserved.MarkTag, MarkTagMask: reserved.MarkTagMask, HostAccessGroup: reserved.HostAccessGroup,
-		VNI: uint32(f.VNI), EncryptedVNI: uint32(encryptedVNI(f)), VXLANPort: uint16(f.Port), NoPickup: f.NoPickup,
+		VNI: uint32(f.VNI), EncryptedVNI: uint32(encryptedVNI(f)), VXLANPort: uint16(f.Port), NoPickup: f.NoPickup, Proxy: f.Proxy,
 	}
 	if desired.AllEncrypted(w.Networks) { // there is only one device, and its encrypted frames use the first VNI
 		n.VNI, n.EncryptedVNI = n.EncryptedVNI, n.VNI

@@ -1,0 +1,129 @@
+package proxy
+
+import (
+	"context"
+	"crypto/tls"
+	"net"
+	"net/http"
+	"net/netip"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/id"
+)
+
+const (
+	// dialTimeout limits a connection attempt to a task. It covers one retransmission of the SYN.
+	dialTimeout = 1500 * time.Millisecond
+	// suspectPeriod is how long a backend is avoided after a failed connection attempt. The managers remove the tasks
+	// of a failed node within about that time.
+	suspectPeriod = 3 * time.Second
+	// backendIdleTimeout closes idle connections before Node.js and Apache do, at 5 s. A request that races with the
+	// server's close cannot be retried unless it is idempotent.
+	backendIdleTimeout = 4 * time.Second
+	maxIdlePerBackend  = 256
+)
+
+// backendKey identifies a backend of a route across updates.
+type backendKey struct {
+	task     string
+	addr     netip.AddrPort
+	protocol clusterpb.Route_Protocol
+}
+
+// backend is a task that serves a route. It has its own connection pools, so that they can be closed when it leaves.
+type backend struct {
+	backendKey
+	authority string
+	// plain is the pool of the route's protocol, and h2c is the pool for HTTP/2 without TLS. Both are created on first
+	// use.
+	plain, h2c atomic.Pointer[http.Transport]
+	failedAt   atomic.Pointer[time.Time]
+	retired    atomic.Bool
+}
+
+func newBackend(key backendKey) *backend {
+	return &backend{backendKey: key, authority: key.addr.String()}
+}
+
+// pin returns the value of the sticky cookie that selects this backend. It is the same on every node.
+func (b *backend) pin() string { return id.Short(b.task) }
+
+// suspect reports whether a connection attempt has failed recently.
+func (b *backend) suspect() bool {
+	at := b.failedAt.Load()
+	return at != nil && time.Since(*at) < suspectPeriod
+}
+
+// dialError is a failure to connect. The task has received no part of the request.
+type dialError struct{ error }
+
+func (e dialError) Unwrap() error { return e.error }
+
+// roundTrip sends a request to the task.
+func (b *backend) roundTrip(r *http.Request) (*http.Response, error) {
+	r.URL.Scheme, r.URL.Host = "http", b.authority
+	pool := &b.plain
+	switch {
+	case b.protocol == clusterpb.Route_PROTOCOL_HTTPS:
+		r.URL.Scheme = "https"
+	case r.Header.Get("Upgrade") != "": // only HTTP/1.1 has upgrades
+	case b.protocol == clusterpb.Route_PROTOCOL_H2C || isGRPC(r):
+		pool = &b.h2c
+	}
+	if pool.Load() == nil {
+		pool.CompareAndSwap(nil, b.newTransport(pool == &b.h2c))
+	}
+	return pool.Load().RoundTrip(r)
+}
+
+// isGRPC reports whether a request is a gRPC call. gRPC-Web is not, because it also works over HTTP/1.1.
+func isGRPC(r *http.Request) bool {
+	rest, ok := strings.CutPrefix(r.Header.Get("Content-Type"), "application/grpc")
+	return ok && !strings.HasPrefix(rest, "-")
+}
+
+func (b *backend) newTransport(h2c bool) *http.Transport {
+	protocols := new(http.Protocols)
+	protocols.SetHTTP1(!h2c)
+	protocols.SetHTTP2(!h2c)
+	protocols.SetUnencryptedHTTP2(h2c)
+	return &http.Transport{
+		Protocols: protocols, DialContext: b.dial, DisableCompression: true,
+		MaxIdleConnsPerHost: maxIdlePerBackend, IdleConnTimeout: backendIdleTimeout,
+		MaxResponseHeaderBytes: maxResponseHeader, ExpectContinueTimeout: time.Second, TLSHandshakeTimeout: headerTimeout,
+		TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, //nolint:gosec // tasks have no names that a CA could certify
+	}
+}
+
+func (b *backend) dial(ctx context.Context, network, addr string) (net.Conn, error) {
+	conn, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, network, addr)
+	if err != nil {
+		if ctx.Err() == nil {
+			b.failedAt.Store(new(time.Now()))
+		}
+		return nil, dialError{err}
+	}
+	return conn, nil
+}
+
+// retire closes the idle connections of a backend that has left its route. A draining task waits for its connections
+// to close, so an idle connection would delay its stop.
+func (b *backend) retire() {
+	b.retired.Store(true)
+	b.release()
+}
+
+// release is called after each request. It closes the request's connection if the backend has been retired meanwhile.
+func (b *backend) release() {
+	if !b.retired.Load() {
+		return
+	}
+	for _, pool := range []*http.Transport{b.plain.Load(), b.h2c.Load()} {
+		if pool != nil {
+			pool.CloseIdleConnections()
+		}
+	}
+}

@@ -1,0 +1,100 @@
+package proxy
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"os"
+	"strconv"
+	"sync"
+
+	"google.golang.org/protobuf/proto"
+
+	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
+)
+
+// control serves the daemon's requests on the control socket.
+type control struct {
+	handler *handler
+	// listen opens the ports that are not open yet. It is called only once there is a table, so that a starting proxy
+	// never responds with 404.
+	listen func() error
+
+	mu sync.Mutex // serializes updates
+}
+
+func (c *control) routes() http.Handler {
+	mux := http.NewServeMux()
+	mux.HandleFunc(pathHosts, c.update)
+	mux.HandleFunc(pathWaiting, func(w http.ResponseWriter, r *http.Request) { respond(w, c.handler.waiting.next(r.Context())) })
+	mux.HandleFunc(pathStats, func(w http.ResponseWriter, _ *http.Request) { respond(w, c.handler.table.Load().stats()) })
+	return mux
+}
+
+func respond[T status | []string | []RouteStats](w http.ResponseWriter, body T) {
+	_ = json.NewEncoder(w).Encode(body) //nolint:errchkjson // the daemon repeats a request that got no response
+}
+
+func (c *control) update(w http.ResponseWriter, r *http.Request) {
+	u, hosts, err := decodeUpdate(r)
+	if err != nil {
+		http.Error(w, err.Error(), http.StatusBadRequest)
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if u.Base != "" && u.Base != c.handler.table.Load().id {
+		http.Error(w, "the update is based on another table", http.StatusConflict)
+		return
+	}
+	c.handler.apply(u, hosts)
+	s := status{PID: os.Getpid()}
+	if err := c.listen(); err != nil {
+		s.ListenError = err.Error()
+	}
+	respond(w, s)
+}
+
+func decodeUpdate(r *http.Request) (*update, []*dispatchpb.MeshHost, error) {
+	u := new(update)
+	if err := json.NewDecoder(r.Body).Decode(u); err != nil {
+		return nil, nil, fmt.Errorf("decode the update: %w", err)
+	}
+	hosts := make([]*dispatchpb.MeshHost, len(u.Hosts))
+	for i, data := range u.Hosts {
+		hosts[i] = new(dispatchpb.MeshHost)
+		if err := proto.Unmarshal(data, hosts[i]); err != nil {
+			return nil, nil, fmt.Errorf("decode a host: %w", err)
+		}
+	}
+	return u, hosts, nil
+}
+
+// apply replaces the table. Requests in progress continue. Calls must not be concurrent.
+func (h *handler) apply(u *update, hosts []*dispatchpb.MeshHost) {
+	old := h.table.Load()
+	next, retired := old.with(u, hosts)
+	h.table.Store(next)
+	close(old.replaced)
+	for _, b := range retired {
+		b.retire()
+	}
+}
+
+// listenControl listens at path. It takes the path over from a running proxy atomically, and leaves it in place on exit,
+// because a successor may own it by then.
+func listenControl(ctx context.Context, path string) (net.Listener, error) {
+	temporary := path + "." + strconv.Itoa(os.Getpid())
+	_ = os.Remove(temporary) // left by an earlier process with this PID
+	l, err := new(net.ListenConfig).Listen(ctx, "unix", temporary)
+	if err != nil {
+		return nil, fmt.Errorf("open the control socket: %w", err)
+	}
+	if err := errors.Join(os.Chmod(temporary, 0o600), os.Rename(temporary, path)); err != nil {
+		return nil, errors.Join(fmt.Errorf("open the control socket: %w", err), l.Close())
+	}
+	return l, nil
+}

@@ -1,0 +1,303 @@
+package proxy
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/muster/muster/internal/sharded"
+	"github.com/muster/muster/internal/wait"
+	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
+	"github.com/muster/muster/proto/id"
+)
+
+const (
+	// lagLimit is how long the node withholds its acknowledgment of an index for the proxy. It equals the time that a
+	// stopping task waits for the nodes.
+	lagLimit = 5 * time.Second
+	// callTimeout limits an update or a query.
+	callTimeout = 10 * time.Second
+	// firstRetry and lastRetry bound the delay before a failed update is repeated.
+	firstRetry, lastRetry = 5 * time.Millisecond, time.Second
+)
+
+// FeedConfig configures a Feed.
+type FeedConfig struct {
+	// Socket is the path of the proxy's control socket.
+	Socket string
+	// Demand sets whether the proxy process is needed. It must not block.
+	Demand func(needed bool)
+	// Wake requests a replica for services that have waiting requests.
+	Wake func(ctx context.Context, serviceIDs []string) error
+	Log  *slog.Logger
+}
+
+// Feed keeps the proxy's table equal to the node's desired state. It sends only the hosts that have changed, and all
+// hosts to a new process.
+type Feed struct {
+	cfg     FeedConfig
+	client  *http.Client
+	due     wait.Signal
+	changed wait.Signal
+
+	mu   sync.Mutex
+	want *snapshot // nil before the first Set
+	// have is the proxy's table, and haveID its ID. The ID is empty if the table is unknown.
+	have   snapshot
+	haveID string
+	// behind is when want began to differ from have. It is zero while they are equal.
+	behind time.Time
+	pid    int   // the process that last accepted an update and listened on all ports
+	err    error // the reason why the proxy does not serve want
+}
+
+// snapshot is the desired table at an index of the cluster's state.
+type snapshot struct {
+	hosts    sharded.Map[*dispatchpb.MeshHost]
+	excluded []string
+	index    uint64
+}
+
+func (s snapshot) sameTable(o snapshot) bool {
+	return s.hosts == o.hosts && slices.Equal(s.excluded, o.excluded)
+}
+
+// NewFeed returns a feed. The proxy does not have to be running.
+func NewFeed(cfg FeedConfig) *Feed {
+	// Each request dials again, because a new process may have taken over the socket's path.
+	transport := &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, "unix", cfg.Socket)
+	}}
+	return &Feed{cfg: cfg, client: &http.Client{Transport: transport}, due: wait.NewSignal(), changed: wait.NewSignal()}
+}
+
+// Set sets the desired table without blocking. excluded are the local tasks that must get no requests.
+func (f *Feed) Set(hosts sharded.Map[*dispatchpb.MeshHost], excluded []string, index uint64) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	needed := hosts.Len() > 0
+	if f.want == nil || needed != (f.want.hosts.Len() > 0) {
+		f.cfg.Demand(needed)
+	}
+	f.want = &snapshot{hosts, excluded, index}
+	switch {
+	case !needed:
+		f.have, f.haveID, f.behind, f.err = *f.want, "", time.Time{}, nil
+	case f.behind.IsZero() && f.haveID != "" && f.want.sameTable(f.have):
+		f.have.index = index
+	default:
+		f.fallBehind()
+		f.due.Notify()
+	}
+}
+
+// fallBehind records that the proxy's table is outdated. The caller holds mu.
+func (f *Feed) fallBehind() {
+	if f.behind.IsZero() {
+		f.behind = time.Now()
+		time.AfterFunc(lagLimit, f.changed.Notify)
+	}
+}
+
+// Applied returns the index up to which the proxy is current, given that the rest of the node is current up to index.
+// It returns index itself once the proxy has been behind for too long.
+func (f *Feed) Applied(index uint64) uint64 {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.behind.IsZero() || time.Since(f.behind) >= lagLimit {
+		return index
+	}
+	return min(index, f.have.index)
+}
+
+// Changed notifies its single reader that the result of Applied may have changed.
+func (f *Feed) Changed() <-chan struct{} { return f.changed }
+
+// Trouble returns the reason why this node does not serve its routes, or nil.
+func (f *Feed) Trouble(context.Context) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if !f.behind.IsZero() && time.Since(f.behind) < lagLimit && !errors.Is(f.err, errListen) {
+		return nil // the process may be starting
+	}
+	return f.err
+}
+
+var errListen = errors.New("routes are not served on this node")
+
+// Run sends updates and wakes services until ctx is done.
+func (f *Feed) Run(ctx context.Context) error {
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	connected := wait.NewSignal()
+	watching.Go(func() { f.watch(ctx, connected) })
+	pause := wait.Exact(firstRetry, lastRetry)
+	var retry <-chan time.Time
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-f.due:
+		case <-retry:
+		}
+		accepted, err := f.send(ctx)
+		if accepted {
+			connected.Notify()
+		}
+		if retry = nil; err != nil {
+			retry = time.After(pause.Next())
+		} else {
+			pause.Reset()
+		}
+	}
+}
+
+// send sends one update. accepted is true if the proxy has applied it, even if it cannot listen.
+func (f *Feed) send(ctx context.Context) (accepted bool, err error) {
+	f.mu.Lock()
+	want, have, base := f.want, f.have, f.haveID
+	f.mu.Unlock()
+	if want == nil || want.hosts.Len() == 0 {
+		return false, nil
+	}
+	u, err := newUpdate(have, *want, base)
+	var s status
+	if err == nil {
+		timely, cancel := context.WithTimeout(ctx, callTimeout)
+		defer cancel()
+		s, err = call[status](timely, f.client, pathHosts, u)
+	}
+
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	defer f.changed.Notify()
+	switch {
+	case f.want.hosts.Len() == 0:
+		return false, nil
+	case err != nil:
+		f.haveID, f.err = "", fmt.Errorf("the proxy does not respond: %w", err)
+		f.fallBehind()
+		return false, f.err
+	}
+	f.have, f.haveID, f.behind, f.err = *want, u.ID, time.Time{}, nil
+	if !f.want.sameTable(*want) { // Set has signaled the next update
+		f.fallBehind()
+	}
+	if s.ListenError != "" {
+		f.err = fmt.Errorf("%w: %s", errListen, s.ListenError)
+	} else {
+		f.pid = s.PID
+	}
+	return true, f.err
+}
+
+// newUpdate returns the update from have to want. If base is empty, the update is complete.
+func newUpdate(have, want snapshot, base string) (*update, error) {
+	if base == "" {
+		have = snapshot{}
+	}
+	u := &update{ID: id.New(), Base: base, Excluded: want.excluded}
+	for _, name := range want.hosts.Since(have.hosts) {
+		h := want.hosts.Get(name)
+		if h == nil {
+			u.Gone = append(u.Gone, name)
+			continue
+		}
+		data, err := proto.Marshal(h)
+		if err != nil {
+			return nil, fmt.Errorf("encode host %s: %w", name, err)
+		}
+		u.Hosts = append(u.Hosts, data)
+	}
+	return u, nil
+}
+
+// watch wakes the services that the proxy has requests for. Its long poll also detects the exit of the process.
+func (f *Feed) watch(ctx context.Context, connected wait.Signal) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-connected:
+		}
+		for {
+			services, err := call[[]string](ctx, f.client, pathWaiting, nil)
+			if err != nil {
+				break
+			}
+			f.wake(ctx, services)
+		}
+		f.due.Notify()
+	}
+}
+
+func (f *Feed) wake(ctx context.Context, services []string) {
+	if len(services) == 0 {
+		return
+	}
+	timely, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	if err := f.cfg.Wake(timely, services); err != nil && ctx.Err() == nil {
+		f.cfg.Log.WarnContext(ctx, "cannot wake services for waiting requests", "err", err)
+	}
+}
+
+// Succeed waits until the process with the given PID serves the table, so that its predecessor can be stopped.
+func (f *Feed) Succeed(ctx context.Context, pid int) error {
+	for pause := wait.Exact(firstRetry, lastRetry); ; {
+		f.mu.Lock()
+		serving := f.pid
+		f.mu.Unlock()
+		if serving == pid {
+			return nil
+		}
+		f.due.Notify()
+		if !wait.Sleep(ctx, pause.Next()) {
+			return fmt.Errorf("wait for the new proxy: %w", context.Cause(ctx))
+		}
+	}
+}
+
+// Stats returns the statistics of the routes that have had a request. It returns nil if the proxy is not running.
+func (f *Feed) Stats() []RouteStats {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
+	stats, _ := call[[]RouteStats](ctx, f.client, pathStats, nil) // Trouble reports a proxy that should be running
+	return stats
+}
+
+// call sends a request to the control socket. u is nil for a query.
+func call[T status | []string | []RouteStats](ctx context.Context, client *http.Client, path string, u *update) (result T, err error) {
+	var body []byte
+	if u != nil {
+		if body, err = json.Marshal(u); err != nil {
+			return result, err
+		}
+	}
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://proxy"+path, bytes.NewReader(body))
+	if err != nil {
+		return result, err
+	}
+	response, err := client.Do(request)
+	if err != nil {
+		return result, errors.Unwrap(err) // without the meaningless URL
+	}
+	defer func() { _ = response.Body.Close() }()
+	if response.StatusCode != http.StatusOK {
+		reason, _ := io.ReadAll(io.LimitReader(response.Body, maxLogField))
+		return result, fmt.Errorf("%s: %s", response.Status, bytes.TrimSpace(reason))
+	}
+	err = json.NewDecoder(response.Body).Decode(&result)
+	return result, err
+}

@@ -1,0 +1,165 @@
+package proxy
+
+import (
+	"errors"
+	"hash/crc32"
+	"net/http"
+	"net/http/httputil"
+	"os"
+	"strconv"
+	"strings"
+	"time"
+)
+
+const (
+	// maxAttempts limits the number of tasks to which one request tries to connect.
+	maxAttempts = 4
+	// wakeTimeout limits how long a request waits for a service that is scaled to zero.
+	wakeTimeout = time.Minute
+)
+
+var (
+	errNoBackend  = errors.New("the service has no ready task")
+	errNoResponse = errors.New("the service did not respond")
+)
+
+// rewrite prepares the request for a task. ReverseProxy has already removed the client's Forwarded and X-Forwarded-For,
+// -Host and -Proto headers.
+func (x *exchange) rewrite(p *httputil.ProxyRequest) {
+	for name := range p.Out.Header {
+		// CGI and WSGI servers read X_Forwarded_For as X-Forwarded-For.
+		if canonical := strings.ReplaceAll(name, "_", "-"); hasPrefixFold(canonical, "X-Forwarded-") || strings.EqualFold(canonical, "X-Real-Ip") {
+			delete(p.Out.Header, name)
+		}
+	}
+	p.SetXForwarded()
+	p.Out.Header.Set("X-Real-Ip", x.client.String())
+	// ReverseProxy drops the parameters that Go cannot parse. The proxy does not interpret the query, so it is passed as is.
+	p.Out.URL.RawQuery = p.In.URL.RawQuery
+	if prefix := x.route.prefix(); x.route.spec.GetStripPath() && prefix != "" {
+		p.Out.URL.Path = rooted(strings.TrimPrefix(p.In.URL.Path, prefix))
+		// URL ignores a RawPath that is not an encoding of Path.
+		p.Out.URL.RawPath = rooted(strings.TrimPrefix(p.In.URL.RawPath, prefix))
+		p.Out.Header.Set("X-Forwarded-Prefix", prefix)
+	}
+	if p.Out.Body != nil {
+		x.body = newRequestBody(p.Out, x.out.ResponseWriter)
+		p.Out.Body = x.body
+	}
+}
+
+func hasPrefixFold(s, prefix string) bool {
+	return len(s) >= len(prefix) && strings.EqualFold(s[:len(prefix)], prefix)
+}
+
+func rooted(path string) string {
+	if path == "" {
+		return "/"
+	}
+	return path
+}
+
+// RoundTrip implements http.RoundTripper. It tries another task only if it could not connect, because no task has seen
+// the request in that case.
+func (x *exchange) RoundTrip(r *http.Request) (*http.Response, error) {
+	var tried []*backend
+	var failure error
+	for len(tried) < maxAttempts {
+		b, err := x.pick(tried)
+		if err != nil {
+			return nil, errors.Join(err, failure)
+		}
+		x.backend = b
+		response, err := b.roundTrip(r)
+		if _, notSent := errors.AsType[dialError](err); !notSent || r.Context().Err() != nil || x.body.started() {
+			return response, err
+		}
+		tried, failure = append(tried, b), err
+		r = r.Clone(r.Context())
+	}
+	return nil, failure
+}
+
+// pick returns a backend that has not been tried. It reads the newest table, and waits for a service at zero.
+func (x *exchange) pick(tried []*backend) (*backend, error) {
+	var timeout <-chan time.Time
+	for {
+		t := x.table.Load()
+		r := t.route(x.name, x.path())
+		if r == nil || r.routeKey != x.route.routeKey {
+			return nil, errNoBackend
+		}
+		if b := r.pick(x.pinned(), t.excluded, tried); b != nil {
+			return b, nil
+		}
+		if len(tried) > 0 {
+			return nil, errNoResponse
+		}
+		if !r.onDemand {
+			return nil, errNoBackend
+		}
+		if timeout == nil {
+			timeout = time.After(wakeTimeout)
+			defer x.waiting.add(r.serviceID)() //nolint:gocritic // it runs once
+		}
+		select {
+		case <-t.replaced:
+		case <-timeout:
+			return nil, errNoBackend
+		case <-x.in.Context().Done():
+			return nil, x.in.Context().Err()
+		}
+	}
+}
+
+// cookieName returns the name of the route's sticky cookie. A browser sends the cookies of all matching paths, so each
+// route of a host needs its own name.
+func (r *route) cookieName() string {
+	return "muster_" + strconv.FormatUint(uint64(crc32.ChecksumIEEE([]byte(r.serviceID+r.path))), 36)
+}
+
+// pinned returns the value of the client's sticky cookie, or "".
+func (x *exchange) pinned() string {
+	if x.route.spec.GetSticky() {
+		if c, err := x.in.Cookie(x.route.cookieName()); err == nil {
+			return c.Value
+		}
+	}
+	return ""
+}
+
+// amend completes a task's response.
+func (x *exchange) amend(r *http.Response) error {
+	if r.StatusCode == http.StatusSwitchingProtocols {
+		x.out.code = r.StatusCode // ReverseProxy writes this response to the hijacked connection
+	}
+	if _, typed := r.Header["Content-Type"]; !typed {
+		x.out.Header()["Content-Type"] = nil // net/http would guess a type, possibly HTML
+	}
+	if x.route.spec.GetSticky() && x.pinned() != x.backend.pin() {
+		cookie := http.Cookie{ //nolint:gosec // Secure would disable the cookie on a route without TLS
+			Name: x.route.cookieName(), Value: x.backend.pin(), Path: rooted(x.route.prefix()),
+			HttpOnly: true, Secure: x.in.TLS != nil, SameSite: http.SameSiteLaxMode,
+		}
+		r.Header.Add("Set-Cookie", cookie.String())
+	}
+	return nil
+}
+
+// fail responds to a request that got no response from a task. The details go only to the access log.
+func (x *exchange) fail(_ http.ResponseWriter, _ *http.Request, err error) {
+	x.err = err
+	switch {
+	case errors.Is(x.body.failure(), os.ErrDeadlineExceeded):
+		x.reject(http.StatusRequestTimeout, "the request body stalled")
+	case x.in.Context().Err() != nil:
+		// Without the panic, net/http would send 200 to a client that has only closed its sending side.
+		panic(http.ErrAbortHandler)
+	case x.body.failure() != nil:
+		x.reject(http.StatusBadRequest, "the request body is malformed")
+	case errors.Is(err, errNoBackend):
+		x.reject(http.StatusServiceUnavailable, errNoBackend.Error())
+	default:
+		x.reject(http.StatusBadGateway, errNoResponse.Error())
+	}
+}

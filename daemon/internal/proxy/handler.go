@@ -1,0 +1,162 @@
+package proxy
+
+import (
+	"io"
+	"log/slog"
+	"net/http"
+	"net/http/httputil"
+	"net/netip"
+	"path"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/muster/muster/internal/wait"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+)
+
+// handler serves requests from the current table.
+type handler struct {
+	table   atomic.Pointer[table]
+	waiting waiters
+	access  *slog.Logger // nil if there is no access log
+	log     *slog.Logger
+	buffers bufferPool
+}
+
+func newHandler(access, log *slog.Logger) *handler {
+	h := &handler{access: access, log: log, waiting: waiters{added: wait.NewSignal(), count: make(map[string]int)}}
+	h.table.Store(newTable())
+	return h
+}
+
+// ServeHTTP implements http.Handler.
+func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	peer, _ := netip.ParseAddrPort(r.RemoteAddr)
+	x := &exchange{handler: h, in: r, name: hostName(r.Host), client: peer.Addr().Unmap().WithZone(""), began: time.Now()}
+	x.out = recorder{ResponseWriter: w, multiplexed: r.ProtoMajor > 1}
+	// ReverseProxy panics to abort a response that the task has broken off.
+	defer x.finish()
+	x.serve()
+}
+
+// exchange is one request and its response.
+type exchange struct {
+	*handler
+	in     *http.Request
+	out    recorder
+	name   string
+	client netip.Addr
+	began  time.Time
+
+	route   *route   // nil if no route matches
+	backend *backend // the last backend that was tried
+	body    *requestBody
+	err     error // the reason for a 5xx response of the proxy itself
+}
+
+func (x *exchange) serve() {
+	t, r := x.table.Load(), x.in
+	if proof := t.httpChallenge(x.name, r.URL.Path); proof != "" {
+		x.out.Header().Set("Content-Type", "text/plain")
+		_, _ = io.WriteString(&x.out, proof)
+		return
+	}
+	x.route = t.route(x.name, x.path())
+	switch clean := cleanPath(x.path()); {
+	case r.Method == http.MethodConnect:
+		x.reject(http.StatusMethodNotAllowed, "CONNECT is not supported")
+	case clean != x.path() && t.route(x.name, clean) != x.route:
+		// Servers disagree on the meaning of such a path, so either route's allow list could be bypassed.
+		x.reject(http.StatusBadRequest, "the path has empty or dot segments that change its route")
+	case x.route == nil:
+		x.reject(http.StatusNotFound, "no route matches this host and path")
+	case !x.route.allows(x.client):
+		x.reject(http.StatusForbidden, "this client address is not allowed")
+	case r.TLS == nil && x.route.spec.GetTls() != clusterpb.Route_TLS_OFF && !x.route.spec.GetNoRedirect():
+		// 308 preserves the method and the body.
+		x.out.Header().Set("Location", "https://"+x.name+r.URL.RequestURI())
+		x.out.WriteHeader(http.StatusPermanentRedirect)
+	default:
+		proxy := httputil.ReverseProxy{
+			Rewrite: x.rewrite, Transport: x, ModifyResponse: x.amend, ErrorHandler: x.fail, BufferPool: &x.buffers, ErrorLog: quiet,
+		}
+		proxy.ServeHTTP(&x.out, r)
+	}
+}
+
+// quiet discards the messages of net/http. Any client can cause them, and the access log has the outcome of a request.
+var quiet = slog.NewLogLogger(slog.DiscardHandler, slog.LevelDebug) //nolint:gochecknoglobals // a constant
+
+// path returns the request's decoded path.
+func (x *exchange) path() string {
+	if x.in.URL.Path == "" {
+		return "/"
+	}
+	return x.in.URL.Path
+}
+
+// cleanPath removes empty and dot segments, and keeps a trailing slash.
+func cleanPath(p string) string {
+	if !strings.Contains(p, "//") && !strings.Contains(p, "/.") {
+		return p
+	}
+	clean := path.Clean(p)
+	if strings.HasSuffix(p, "/") && clean != "/" {
+		clean += "/"
+	}
+	return clean
+}
+
+func (x *exchange) reject(code int, reason string) { http.Error(&x.out, reason, code) }
+
+// finish records the request in the route's counters and in the access log.
+func (x *exchange) finish() {
+	x.body.detach()
+	var service, task string
+	if x.route != nil {
+		service = x.route.service
+		x.route.record(x.out.code, x.out.bytes, x.began)
+	}
+	if x.backend != nil {
+		task = x.backend.task
+		x.backend.release()
+	}
+	if x.access == nil {
+		return
+	}
+	// The query is omitted, because it often contains tokens.
+	entry := slog.NewRecord(x.began, slog.LevelInfo, "request", 0)
+	entry.AddAttrs(
+		slog.String("client", x.client.String()), slog.String("method", truncate(x.in.Method)), slog.String("host", truncate(x.name)),
+		slog.String("path", truncate(x.path())), slog.String("proto", x.in.Proto), slog.Bool("tls", x.in.TLS != nil),
+		slog.Int("status", x.out.code), slog.Uint64("bytes", x.out.bytes), slog.Int64("duration_us", time.Since(x.began).Microseconds()),
+		slog.String("service", service), slog.String("task", task))
+	if x.err != nil {
+		entry.AddAttrs(slog.String("err", truncate(x.err.Error())))
+	}
+	_ = x.access.Handler().Handle(x.in.Context(), entry) // a full disk must not fail requests
+}
+
+// maxLogField limits the size of a client's text in the access log.
+const maxLogField = 1024
+
+func truncate(s string) string { return s[:min(len(s), maxLogField)] }
+
+// copyBufferSize is the largest TLS record. Larger reads would not save writes.
+const copyBufferSize = 16 << 10
+
+// bufferPool implements httputil.BufferPool.
+type bufferPool struct{ pool sync.Pool }
+
+// Get implements httputil.BufferPool.
+func (p *bufferPool) Get() []byte {
+	if b, ok := p.pool.Get().(*[copyBufferSize]byte); ok {
+		return b[:]
+	}
+	return make([]byte, copyBufferSize)
+}
+
+// Put implements httputil.BufferPool.
+func (p *bufferPool) Put(b []byte) { p.pool.Put((*[copyBufferSize]byte)(b)) }

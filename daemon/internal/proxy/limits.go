@@ -1,0 +1,148 @@
+package proxy
+
+import (
+	"errors"
+	"io"
+	"net/http"
+	"sync"
+	"time"
+)
+
+// Limits on the resources that a client can use.
+const (
+	maxConnections, maxConnectionsEach = 20000, 5000
+	maxHeader                          = 64 << 10
+	maxResponseHeader                  = 1 << 20
+	// headerTimeout limits the TLS handshake and the transfer of a request's header.
+	headerTimeout = 10 * time.Second
+	// stallTimeout limits how long a client may neither send the next part of a request body nor accept the next part
+	// of a response. The total duration is not limited.
+	stallTimeout = time.Minute
+	// idleTimeout exceeds the 60 s after which common load balancers close an idle connection themselves.
+	idleTimeout = 75 * time.Second
+)
+
+// requestBody is a request's body that fails if the client stalls. It ignores Close, so that it can be sent to another
+// task after a failed connection attempt. ReverseProxy closes the underlying body.
+type requestBody struct {
+	body io.Reader
+	// control is nil for a gRPC call, whose stream may be silent for any time.
+	control *http.ResponseController
+
+	mu   sync.Mutex
+	read bool
+	err  error
+}
+
+func newRequestBody(r *http.Request, w http.ResponseWriter) *requestBody {
+	b := &requestBody{body: r.Body}
+	if !isGRPC(r) || r.ProtoMajor == 1 {
+		b.control = http.NewResponseController(w)
+	}
+	return b
+}
+
+// Read implements io.Reader.
+func (b *requestBody) Read(p []byte) (int, error) {
+	b.step(nil, time.Now().Add(stallTimeout))
+	n, err := b.body.Read(p)
+	b.step(err, time.Time{})
+	return n, err
+}
+
+// step records the result of a read and sets the deadline of the next. After a failure the deadline stays, so that
+// net/http does not wait for the rest of the body.
+func (b *requestBody) step(err error, deadline time.Time) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.read = true
+	if err != nil && !errors.Is(err, io.EOF) {
+		b.err = err
+	}
+	if b.control != nil && b.err == nil {
+		_ = b.control.SetReadDeadline(deadline) // fails only if the connection is closed
+	}
+}
+
+// Close implements io.Closer.
+func (*requestBody) Close() error { return nil }
+
+// detach ends the use of the ResponseWriter, because the transport may still read the body after the handler has
+// returned. b may be nil.
+func (b *requestBody) detach() {
+	if b != nil {
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		b.control = nil
+	}
+}
+
+// started reports whether the body has been read from. b may be nil.
+func (b *requestBody) started() bool {
+	if b == nil {
+		return false
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.read
+}
+
+// failure returns the error with which reading failed, if any. b may be nil.
+func (b *requestBody) failure() error {
+	if b == nil {
+		return nil
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.err
+}
+
+// recorder records the status and the size of a response.
+type recorder struct {
+	http.ResponseWriter
+	multiplexed bool // HTTP/2
+	code        int
+	bytes       uint64
+}
+
+// unlimitedBytes is the part of a response that net/http's HTTP/2 server buffers without blocking.
+const unlimitedBytes = 4 << 10
+
+// WriteHeader implements http.ResponseWriter.
+func (r *recorder) WriteHeader(code int) {
+	if code >= http.StatusOK {
+		r.code = code
+	}
+	r.ResponseWriter.WriteHeader(code)
+}
+
+// Write implements http.ResponseWriter. TCP_USER_TIMEOUT detects a client that stops reading its connection. An HTTP/2
+// client can also stall a single stream, through flow control, which needs a deadline.
+func (r *recorder) Write(p []byte) (int, error) {
+	if r.code == 0 {
+		r.code = http.StatusOK
+	}
+	if r.bytes += uint64(len(p)); r.bytes > unlimitedBytes {
+		defer r.limitStall()()
+	}
+	return r.ResponseWriter.Write(p)
+}
+
+// FlushError is called by http.ResponseController.
+func (r *recorder) FlushError() error {
+	defer r.limitStall()()
+	return http.NewResponseController(r.ResponseWriter).Flush()
+}
+
+// limitStall sets a write deadline on an HTTP/2 stream until the returned function is called.
+func (r *recorder) limitStall() (end func()) {
+	if !r.multiplexed {
+		return func() {}
+	}
+	control := http.NewResponseController(r.ResponseWriter)
+	_ = control.SetWriteDeadline(time.Now().Add(stallTimeout)) // fails only if the stream is closed
+	return func() { _ = control.SetWriteDeadline(time.Time{}) }
+}
+
+// Unwrap is called by http.ResponseController.
+func (r *recorder) Unwrap() http.ResponseWriter { return r.ResponseWriter }

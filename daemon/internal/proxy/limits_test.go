@@ -1,0 +1,89 @@
+package proxy
+
+import (
+	"bufio"
+	"errors"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// pipeListener accepts one in-memory connection.
+type pipeListener chan net.Conn
+
+func (l pipeListener) Accept() (net.Conn, error) {
+	if c, ok := <-l; ok {
+		return c, nil
+	}
+	return nil, net.ErrClosed
+}
+func (l pipeListener) Close() error { close(l); return nil }
+func (pipeListener) Addr() net.Addr { return &net.TCPAddr{} }
+
+// connect returns a connection to a port that serves h.
+func connect(t *testing.T, h http.HandlerFunc) net.Conn {
+	t.Helper()
+	client, server := net.Pipe()
+	l, p := make(pipeListener, 1), newPort("", h)
+	l <- server
+	go p.serve(l)
+	t.Cleanup(func() { _ = errors.Join(client.Close(), p.server.Close()) })
+	return client
+}
+
+func TestSlowHeaderIsCutOff(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, began := connect(t, http.NotFound), time.Now()
+		_, err := io.WriteString(c, "GET /a/long/path HTTP/1.1\r\nHost: shop.test\r\n")
+		go func() { _, _ = io.Copy(io.Discard, c) }()
+		for ; err == nil; _, err = io.WriteString(c, "A: b\r\n") {
+			time.Sleep(3 * time.Second)
+		}
+		if took := time.Since(began); took < headerTimeout || took > headerTimeout+3*time.Second {
+			t.Errorf("the connection was closed after %s", took)
+		}
+	})
+}
+
+func TestOversizedHeaderIsRejected(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := connect(t, http.NotFound)
+		go func() {
+			_, _ = io.WriteString(c, "GET / HTTP/1.1\r\nHost: shop.test\r\nA: "+strings.Repeat("a", 2*maxHeader)+"\r\n\r\n")
+		}()
+		if line, err := bufio.NewReader(c).ReadString('\n'); !strings.Contains(line, " 431 ") {
+			t.Errorf("got %q, %v", line, err)
+		}
+		time.Sleep(time.Second) // net/http lingers before it closes the connection
+	})
+}
+
+func TestOnlyAStalledBodyIsCutOff(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		received := make(chan int64)
+		c := connect(t, func(w http.ResponseWriter, r *http.Request) {
+			body := newRequestBody(r, w)
+			n, _ := io.Copy(io.Discard, body)
+			if !errors.Is(body.failure(), os.ErrDeadlineExceeded) {
+				t.Errorf("the body failed with %v", body.failure())
+			}
+			received <- n
+		})
+		_, _ = io.WriteString(c, "POST / HTTP/1.1\r\nHost: shop.test\r\nContent-Length: 10\r\nContent-Type: application/grpc\r\n\r\n")
+		for range 5 {
+			time.Sleep(stallTimeout - time.Second)
+			_, _ = io.WriteString(c, "a")
+		}
+		stalled := time.Now()
+		if n := <-received; n != 5 || time.Since(stalled) != stallTimeout {
+			t.Errorf("received %d bytes, and gave up after %s", n, time.Since(stalled))
+		}
+		_ = c.Close()
+		time.Sleep(time.Second) // net/http lingers before it closes the connection
+	})
+}

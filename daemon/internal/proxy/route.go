@@ -1,0 +1,144 @@
+package proxy
+
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/muster/muster/internal/histogram"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
+)
+
+// routeKey identifies a route of a host across updates.
+type routeKey struct {
+	serviceID, path string
+	exact           bool
+}
+
+func keyOf(m *dispatchpb.MeshRoute) routeKey {
+	return routeKey{m.GetServiceId(), cmp.Or(m.GetRoute().GetPath(), "/"), m.GetRoute().GetExact()}
+}
+
+// route is a route with its backends.
+type route struct {
+	routeKey
+	spec     *clusterpb.Route
+	service  string
+	onDemand bool
+	allow    []netip.Prefix
+	backends []*backend
+	*counters
+}
+
+// counters are the mutable part of a route. All versions of the route share them.
+type counters struct {
+	turn      atomic.Uint32 // the position of the round robin
+	responses [6]atomic.Uint64
+	bytes     atomic.Uint64
+	duration  histogram.Histogram
+}
+
+// newRoute converts a route from the managers. previous is its earlier version, or nil.
+func newRoute(m *dispatchpb.MeshRoute, previous *route) *route {
+	r := &route{routeKey: keyOf(m), spec: m.GetRoute(), service: m.GetName(), onDemand: m.GetOnDemand()}
+	for _, s := range r.spec.GetAllow() {
+		prefix, _ := netip.ParsePrefix(s) // an invalid prefix contains no address
+		r.allow = append(r.allow, prefix)
+	}
+	earlier := make(map[backendKey]*backend)
+	if previous == nil {
+		r.counters = new(counters)
+	} else {
+		r.counters = previous.counters
+		for _, b := range previous.backends {
+			earlier[b.backendKey] = b
+		}
+	}
+	for _, e := range m.GetEndpoints() {
+		if len(e.GetAddresses()) == 0 {
+			continue
+		}
+		addr, err := netip.ParseAddr(e.GetAddresses()[0])
+		if err != nil {
+			continue
+		}
+		key := backendKey{e.GetTaskId(), netip.AddrPortFrom(addr, uint16(e.GetTarget())), r.spec.GetProtocol()}
+		b := earlier[key]
+		if b == nil {
+			b = newBackend(key)
+		}
+		r.backends = append(r.backends, b)
+	}
+	return r
+}
+
+// matches reports whether the route serves a path. A prefix matches whole segments: /app matches /app/x, but not /apple.
+func (r *route) matches(path string) bool {
+	if r.exact {
+		return path == r.path
+	}
+	rest, ok := strings.CutPrefix(path, r.prefix())
+	return ok && (rest == "" || rest[0] == '/')
+}
+
+// prefix returns the route's path without a trailing slash.
+func (r *route) prefix() string { return strings.TrimSuffix(r.path, "/") }
+
+// allows reports whether a client may use the route.
+func (r *route) allows(client netip.Addr) bool {
+	return len(r.allow) == 0 || slices.ContainsFunc(r.allow, func(p netip.Prefix) bool { return p.Contains(client) })
+}
+
+// pick returns the backend for a request, or nil if all are excluded or tried. It prefers the task that the client is
+// pinned to, and then backends that have not failed recently.
+func (r *route) pick(pinned string, excluded map[string]bool, tried []*backend) (fallback *backend) {
+	usable := func(b *backend) bool { return !excluded[b.task] && !slices.Contains(tried, b) }
+	if pinned != "" {
+		if i := slices.IndexFunc(r.backends, func(b *backend) bool { return b.pin() == pinned && usable(b) }); i >= 0 {
+			return r.backends[i]
+		}
+	}
+	// Each skipped backend takes a turn, so that its successor does not get a double share.
+	for range r.backends {
+		if b := r.backends[int(r.turn.Add(1))%len(r.backends)]; usable(b) && !b.suspect() {
+			return b
+		}
+	}
+	// Concurrent requests also take turns, so the loop above may have missed a backend.
+	for _, b := range r.backends {
+		if usable(b) && (fallback == nil || fallback.suspect() && !b.suspect()) {
+			fallback = b
+		}
+	}
+	return fallback
+}
+
+// record counts a finished request. code is 0 if the client canceled it before the response.
+func (c *counters) record(code int, bytes uint64, began time.Time) {
+	c.responses[min(code/100, len(c.responses)-1)].Add(1)
+	c.bytes.Add(bytes)
+	c.duration.Since(began)
+}
+
+// stats returns the statistics of the routes that have had a request.
+func (t *table) stats() (all []RouteStats) {
+	for name, h := range t.hosts.All() {
+		for _, r := range h.routes {
+			s := RouteStats{Host: name, Path: r.path, Service: r.service, Bytes: r.bytes.Load(), Duration: r.duration.Counts()}
+			if r.exact {
+				s.Path = "=" + s.Path
+			}
+			for i := range r.responses {
+				s.Responses[i] = r.responses[i].Load()
+			}
+			if s.Duration.Count > 0 {
+				all = append(all, s)
+			}
+		}
+	}
+	return all
+}

@@ -1,0 +1,151 @@
+package proxy
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"sync"
+	"time"
+
+	"github.com/muster/muster/internal/quota"
+)
+
+const (
+	// shutdownTimeout limits how long requests may continue after SIGTERM. The daemon kills the process after 5 s.
+	shutdownTimeout = 4 * time.Second
+	// acceptGrace is how long an exiting proxy still accepts the connections that the kernel has queued for it.
+	acceptGrace = 250 * time.Millisecond
+	// flushDelay is the longest time for which an entry of the access log is buffered.
+	flushDelay = 200 * time.Millisecond
+)
+
+// Config configures the proxy process.
+type Config struct {
+	// Socket is the path of the control socket.
+	Socket string
+	// HTTP and HTTPS are the addresses to listen on.
+	HTTP, HTTPS string
+	// AccessLog receives one line of JSON for each request. It may be nil.
+	AccessLog io.Writer
+	// Confine is called once the control socket is open, before any client can connect. It may be nil.
+	Confine func() error
+	Log     *slog.Logger
+}
+
+// Run serves routes until ctx is done, and then lets the requests in progress finish.
+func Run(ctx context.Context, cfg Config) error {
+	socket, err := listenControl(ctx, cfg.Socket)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = socket.Close() }()
+	if cfg.Confine != nil {
+		if err := cfg.Confine(); err != nil {
+			return err
+		}
+	}
+	var access *slog.Logger
+	if cfg.AccessLog != nil {
+		out := &delayedWriter{out: cfg.AccessLog}
+		defer out.flush()
+		access = slog.New(slog.NewJSONHandler(out, nil))
+	}
+	h := newHandler(access, cfg.Log)
+	plain, secure := newPort(cfg.HTTP, h), newPort(cfg.HTTPS, h)
+	secure.server.TLSConfig = h.tlsConfig()
+	c := &control{handler: h, listen: func() error { return errors.Join(plain.open(ctx), secure.open(ctx)) }}
+	daemon := &http.Server{Handler: c.routes(), ReadHeaderTimeout: headerTimeout}
+	stop := context.AfterFunc(ctx, func() { _ = daemon.Close() })
+	defer stop()
+	if err := daemon.Serve(socket); ctx.Err() == nil {
+		return err
+	}
+
+	time.Sleep(acceptGrace)
+	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTimeout)
+	defer cancel()
+	var closing sync.WaitGroup
+	for _, p := range []*port{plain, secure} {
+		closing.Go(func() {
+			_ = p.server.Shutdown(last) // Close ends the remaining requests
+			_ = p.server.Close()
+		})
+	}
+	closing.Wait()
+	return nil
+}
+
+// port is one of the proxy's two ports.
+type port struct {
+	server    *http.Server
+	listening bool
+}
+
+func newPort(addr string, h http.Handler) *port {
+	protocols := new(http.Protocols)
+	protocols.SetHTTP1(true)
+	protocols.SetHTTP2(true)
+	protocols.SetUnencryptedHTTP2(true) // for gRPC on routes without TLS
+	return &port{server: &http.Server{
+		Addr: addr, Handler: h, Protocols: protocols, ErrorLog: quiet,
+		ReadHeaderTimeout: headerTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeader,
+	}}
+}
+
+// open starts serving unless the port is already open.
+func (p *port) open(ctx context.Context) error {
+	if p.listening {
+		return nil
+	}
+	l, err := listenShared(ctx, p.server.Addr)
+	if err != nil {
+		return err
+	}
+	p.listening = true
+	go p.serve(quota.Listener(l, maxConnections, maxConnectionsEach))
+	return nil
+}
+
+// serve returns when the server is closed. net/http retries if Accept fails for lack of resources.
+func (p *port) serve(l net.Listener) {
+	if p.server.TLSConfig != nil {
+		_ = p.server.ServeTLS(l, "", "")
+	} else {
+		_ = p.server.Serve(l)
+	}
+}
+
+// delayedWriter combines the lines of up to flushDelay into one write. An idle writer has no timer.
+type delayedWriter struct {
+	out io.Writer
+
+	mu     sync.Mutex
+	buffer *bufio.Writer // nil while nothing is buffered
+}
+
+// Write implements io.Writer. It never splits a line, because other processes append to the same file.
+func (w *delayedWriter) Write(line []byte) (int, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.buffer == nil {
+		w.buffer = bufio.NewWriterSize(w.out, 32<<10)
+		time.AfterFunc(flushDelay, w.flush)
+	}
+	if len(line) > w.buffer.Available() {
+		_ = w.buffer.Flush() // Write returns the error
+	}
+	return w.buffer.Write(line)
+}
+
+func (w *delayedWriter) flush() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.buffer != nil {
+		_ = w.buffer.Flush() // the next buffer tries again
+		w.buffer = nil
+	}
+}

@@ -1,0 +1,138 @@
+package proxy
+
+import (
+	"crypto/tls"
+	"iter"
+	"net"
+	"strings"
+	"sync"
+
+	"github.com/muster/muster/internal/sharded"
+	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
+)
+
+// table is the proxy's configuration. It is immutable, so requests read it without a lock.
+type table struct {
+	id       string
+	hosts    sharded.Map[*host]
+	excluded map[string]bool // task IDs
+	// replaced is closed when a newer table is in use.
+	replaced chan struct{}
+}
+
+// host is a host name with its routes, in order of precedence.
+type host struct {
+	routes     []*route
+	challenges map[string]string
+	// certificate is nil if the host has none. It parses the PEM on first use, because most of thousands of hosts are
+	// idle on any one node.
+	certificate func() (*tls.Certificate, error)
+}
+
+func newTable() *table { return &table{replaced: make(chan struct{})} }
+
+// with returns the table that results from an update, and the backends that it no longer has. A route that remains
+// keeps its counters and its connections.
+func (t *table) with(u *update, changed []*dispatchpb.MeshHost) (next *table, retired []*backend) {
+	next = newTable()
+	next.id, next.excluded = u.ID, make(map[string]bool, len(u.Excluded))
+	for _, id := range u.Excluded {
+		next.excluded[id] = true
+	}
+	if u.Base != "" {
+		next.hosts = t.hosts
+	}
+	put := make(map[string]*host, len(changed))
+	for _, h := range changed {
+		put[h.GetName()] = newHost(h, t.hosts.Get(h.GetName()))
+	}
+	next.hosts = next.hosts.With(put, u.Gone...)
+	for _, name := range next.hosts.Since(t.hosts) {
+		kept := make(map[*backend]bool)
+		for b := range next.hosts.Get(name).backends() {
+			kept[b] = true
+		}
+		for b := range t.hosts.Get(name).backends() {
+			if !kept[b] {
+				retired = append(retired, b)
+			}
+		}
+	}
+	return next, retired
+}
+
+// newHost converts a host from the managers. previous is its earlier version, or nil.
+func newHost(m *dispatchpb.MeshHost, previous *host) *host {
+	h := &host{challenges: m.GetChallenges()}
+	if pem := m.GetCertificate(); len(pem) > 0 {
+		h.certificate = sync.OnceValues(func() (*tls.Certificate, error) {
+			c, err := tls.X509KeyPair(pem, pem)
+			return &c, err
+		})
+	}
+	earlier := make(map[routeKey]*route)
+	if previous != nil {
+		for _, r := range previous.routes {
+			earlier[r.routeKey] = r
+		}
+	}
+	for _, r := range m.GetRoutes() {
+		h.routes = append(h.routes, newRoute(r, earlier[keyOf(r)]))
+	}
+	return h
+}
+
+// backends yields the backends of all routes. h may be nil.
+func (h *host) backends() iter.Seq[*backend] {
+	return func(yield func(*backend) bool) {
+		if h == nil {
+			return
+		}
+		for _, r := range h.routes {
+			for _, b := range r.backends {
+				if !yield(b) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// matching yields the hosts that match a name, the most specific first: the name itself, its wildcard, and "*".
+func (t *table) matching(name string) iter.Seq[*host] {
+	return func(yield func(*host) bool) {
+		if h := t.hosts.Get(name); h != nil && !yield(h) {
+			return
+		}
+		if dot := strings.IndexByte(name, '.'); dot > 0 {
+			if h := t.hosts.Get("*" + name[dot:]); h != nil && !yield(h) {
+				return
+			}
+		}
+		if h := t.hosts.Get("*"); h != nil {
+			yield(h)
+		}
+	}
+}
+
+// route returns the route for a host name and a path, or nil.
+func (t *table) route(name, path string) *route {
+	for h := range t.matching(name) {
+		for _, r := range h.routes {
+			if r.matches(path) {
+				return r
+			}
+		}
+	}
+	return nil
+}
+
+// hostName returns the canonical host name of a Host header or a TLS server name.
+func hostName(authority string) string {
+	if strings.Contains(authority, ":") {
+		if name, _, err := net.SplitHostPort(authority); err == nil {
+			authority = name
+		}
+	}
+	return strings.ToLower(strings.TrimSuffix(authority, "."))
+}

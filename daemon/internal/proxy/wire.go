@@ -1,0 +1,43 @@
+package proxy
+
+import (
+	"github.com/muster/muster/internal/histogram"
+)
+
+// The control socket speaks HTTP with JSON bodies.
+const (
+	// pathHosts takes an update and returns a status. It returns 409 if the update's base is not the current table.
+	pathHosts = "/hosts"
+	// pathWaiting blocks until requests wait for services that are scaled to zero, and returns the services' IDs.
+	pathWaiting = "/waiting"
+	// pathStats returns the RouteStats of all routes that have had a request.
+	pathStats = "/stats"
+)
+
+// update changes the proxy's table.
+type update struct {
+	// ID identifies the resulting table. Base is the ID of the table to change, or empty to replace any table.
+	ID, Base string
+	// Hosts are encoded dispatch.v1.MeshHost messages. Gone are the names of removed hosts.
+	Hosts [][]byte
+	Gone  []string
+	// Excluded replaces the list of local tasks that must get no requests, although the hosts may still list them.
+	Excluded []string
+}
+
+// status is the response to an update.
+type status struct {
+	PID int
+	// ListenError is the reason why the proxy does not listen on all of its ports.
+	ListenError string
+}
+
+// RouteStats counts the requests of one route since the proxy started or the route was added.
+type RouteStats struct {
+	Host, Path, Service string
+	// Responses counts responses by the first digit of their status. Index 0 counts requests that the client canceled.
+	Responses [6]uint64
+	// Bytes is the size of the response bodies.
+	Bytes    uint64
+	Duration histogram.Counts
+}

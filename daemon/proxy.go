@@ -1,0 +1,73 @@
+package daemon
+
+import (
+	"os"
+	"path/filepath"
+	"runtime/debug"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/muster/muster/daemon/internal/proxy"
+	"github.com/muster/muster/worker/supervise"
+)
+
+// proxyCommand is the hidden command that runs the HTTP proxy.
+const proxyCommand = "proxy"
+
+// routeProxy is the HTTP proxy of a cluster membership: the process, which runs while the cluster has routes, and its feed.
+type routeProxy struct {
+	*proxy.Feed
+	process *onDemand
+}
+
+func proxySocket(cfg Config) string { return filepath.Join(cfg.RunDir, "proxy", "proxy.sock") }
+
+func (r *runtime) newProxy() *routeProxy {
+	cfg, log, p := r.cfg, r.log.With("part", "proxy"), new(routeProxy)
+	socket := proxySocket(cfg)
+	p.Feed = proxy.NewFeed(proxy.FeedConfig{Socket: socket, Demand: func(needed bool) { p.process.serve(needed) }, Wake: r.wake, Log: log})
+	p.process = newOnDemand(supervise.Config{
+		Name: "proxy",
+		Command: []string{
+			proxyCommand, "--state-dir", cfg.StateDir, "--run-dir", cfg.RunDir, "--route-access-log=" + strconv.FormatBool(cfg.RouteAccessLog),
+		},
+		RunDir:       filepath.Dir(socket),
+		Sockets:      []string{socket},
+		FirstRestart: time.Millisecond,
+		Succeed:      p.Succeed,
+		StateDir:     cfg.StateDir,
+		LogFile:      filepath.Join(cfg.StateDir, "proxy.log"),
+		LogSize:      100 << 20,
+		Log:          log,
+	})
+	return p
+}
+
+// NewProxyCommand returns the command that serves the cluster's routes. The daemon runs it; it outlives the daemon.
+func NewProxyCommand() *cobra.Command {
+	var cfg Config
+	cmd := &cobra.Command{
+		Use:    proxyCommand,
+		Short:  "Serve the cluster's routes on this node (run by the daemon)",
+		Hidden: true,
+		Args:   cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := cfg.Complete(); err != nil {
+				return err
+			}
+			// The live heap is only a few megabytes, so at the default setting a busy proxy collects a hundred times a second.
+			if os.Getenv("GOGC") == "" {
+				debug.SetGCPercent(200)
+			}
+			run := proxy.Config{Socket: proxySocket(cfg), HTTP: ":80", HTTPS: ":443", Confine: proxy.DropPrivileges, Log: cfg.Logger()}
+			if cfg.RouteAccessLog {
+				run.AccessLog = cmd.OutOrStdout()
+			}
+			return proxy.Run(cmd.Context(), run)
+		},
+	}
+	cfg.AddFlags(cmd.Flags())
+	return cmd
+}

@@ -1,0 +1,89 @@
+package worker
+
+import (
+	"context"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/muster/muster/ingress"
+	"github.com/muster/muster/internal/sharded"
+	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
+	"github.com/muster/muster/worker/task"
+)
+
+// Proxy is the node's HTTP proxy.
+type Proxy interface {
+	// Set sets the hosts to serve at an index, without blocking. excluded are the IDs of local tasks that must get no
+	// requests.
+	Set(hosts sharded.Map[*dispatchpb.MeshHost], excluded []string, index uint64)
+	// Applied lowers an index to the highest one that the proxy has applied. Changed notifies its single reader that the
+	// result may have changed.
+	Applied(index uint64) uint64
+	Changed() <-chan struct{}
+}
+
+// applyHosts sets the hosts, and the ports on which local tasks serve them. h.tasks must be complete. earlier is the
+// previous desired state.
+func (h *desiredState) applyHosts(earlier *desiredState, changed []*dispatchpb.MeshHost, gone []string) {
+	put := make(map[string]*dispatchpb.MeshHost, len(changed))
+	for _, host := range changed {
+		put[host.GetName()] = host
+	}
+	h.hosts = h.hosts.With(put, gone...)
+
+	h.routed = make(map[string][]ingress.Listener)
+	byService, added := make(map[string][]string), false
+	for id, t := range h.tasks {
+		byService[t.GetTask().GetServiceId()] = append(byService[t.GetTask().GetServiceId()], id)
+		if ports := earlier.routed[id]; ports != nil {
+			h.routed[id] = ports
+		}
+		added = added || earlier.tasks[id] == nil
+	}
+	if added {
+		changed = h.hosts.Values()
+	}
+	for _, host := range changed {
+		for _, r := range host.GetRoutes() {
+			// A service's port opens before its task is ready, because another node's proxy may connect at once.
+			for _, id := range byService[r.GetServiceId()] {
+				h.addRouted(id, r.GetRoute().GetPort())
+			}
+			for _, e := range r.GetEndpoints() {
+				h.addRouted(e.GetTaskId(), e.GetTarget())
+			}
+		}
+	}
+}
+
+func (h *desiredState) addRouted(taskID string, port uint32) {
+	l := ingress.Listener{Protocol: unix.IPPROTO_TCP, Port: uint16(port)}
+	if h.tasks[taskID] != nil && !slices.Contains(h.routed[taskID], l) {
+		h.routed[taskID] = append(slices.Clip(h.routed[taskID]), l)
+	}
+}
+
+// notServing returns the sorted IDs of the local tasks that have routes but accept no connections right now.
+func notServing(h *desiredState, tasks map[string]task.Snapshot) (ids []string) {
+	for id := range h.routed {
+		if !tasks[id].Serving {
+			ids = append(ids, id)
+		}
+	}
+	slices.Sort(ids)
+	return ids
+}
+
+// followProxy acknowledges indexes as the proxy applies them, until ctx is done.
+func followProxy(ctx context.Context, p Proxy, changed func()) error {
+	for p != nil {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-p.Changed():
+			changed()
+		}
+	}
+	return nil
+}

@@ -54,6 +54,12 @@ var limitRows = map[string]string{
 	"Compose file":                               "size(internal/textfile.MaxSize), count(convert/compose/model.maxDepth) nesting levels",
 	"One write, such as a service or a deploy":   "size(raftstore/state.MaxCommand)",
 
+	"Client connections per port and node": "count(daemon/internal/proxy.maxConnections), and count(daemon/internal/proxy.maxConnectionsEach) per address",
+	"Request header":                       "size(daemon/internal/proxy.maxHeader), within duration(daemon/internal/proxy.headerTimeout)",
+	"Stalled request body or response":     "duration(daemon/internal/proxy.stallTimeout)",
+	"Idle client connection":               "duration(daemon/internal/proxy.idleTimeout)",
+	"Wait for a service at zero replicas":  "duration(daemon/internal/proxy.wakeTimeout)",
+
 	"Nodes": "count(raftstore/state.maxNodeIndex)",
 	"Node description, including daemon labels":    "size(dispatcher.maxDescription)",
 	"Generic resources per node":                   "count(proto/resource.maxKinds) kinds, count(proto/resource.maxNames) names each",

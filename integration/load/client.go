@@ -92,7 +92,7 @@ func (c *client) roundTrip(over *conn, u *url.URL, deadline time.Time) error {
 	}
 	defer answer.Body.Close()
 	_, err = io.Copy(io.Discard, answer.Body)
-	if err == nil && answer.StatusCode >= http.StatusInternalServerError {
+	if err == nil && (answer.StatusCode >= http.StatusInternalServerError || c.cfg.Status != 0 && answer.StatusCode != c.cfg.Status) {
 		err = fmt.Errorf("%s: %s", u, answer.Status)
 	}
 	keep = err == nil && c.cfg.KeepAlive && !answer.Close

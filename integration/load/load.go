@@ -18,7 +18,7 @@ import (
 
 // Config specifies the requests to send.
 type Config struct {
-	// URLs are requested in turn by every client. Their hosts are IP addresses.
+	// URLs are requested in turn by every client. Their hosts are passed to Dial.
 	URLs []string
 	// Clients is the number of concurrent clients; 1 if 0.
 	Clients int
@@ -26,6 +26,8 @@ type Config struct {
 	// before responding is not a failure. It is counted in Closed, and the request is retried on a
 	// new connection (RFC 9112, 9.3.1).
 	KeepAlive bool
+	// Status, if set, makes every other status a failure.
+	Status int
 	// Timeout of one request; 5 s when 0.
 	Timeout time.Duration
 	// Pause is each client's delay after a request.

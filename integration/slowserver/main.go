@@ -1,6 +1,6 @@
 // Command slowserver is a web server that is slow to start and slow to stop, for rollout tests. It
 // listens after a delay and becomes healthy after another. On SIGTERM it keeps serving for a while
-// before it exits. It also responds to UDP.
+// before it exits. It also responds to UDP, and echoes WebSocket messages at /echo.
 //
 // Environment: START_DELAY (default 1s) until it listens, HEALTH_DELAY (default 1s) until /health
 // returns 200, STOP_DELAY (default 1s) between SIGTERM and exit, ANSWER_DELAY (default 20ms) for
@@ -11,12 +11,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"os"
 	"os/signal"
 	"syscall"
 	"time"
+
+	"github.com/coder/websocket"
 
 	"github.com/muster/muster/internal/wait"
 )
@@ -40,6 +43,7 @@ func run() error {
 			http.Error(w, "not yet", http.StatusServiceUnavailable)
 		}
 	})
+	mux.HandleFunc("/echo", echo)
 	mux.HandleFunc("/version", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, os.Getenv("VERSION")) })
 	mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) {
 		time.Sleep(answer)
@@ -64,6 +68,14 @@ func run() error {
 		return err
 	}
 	return nil
+}
+
+// echo returns every message of a WebSocket.
+func echo(w http.ResponseWriter, r *http.Request) {
+	if c, err := websocket.Accept(w, r, nil); err == nil {
+		stream := websocket.NetConn(r.Context(), c, websocket.MessageText)
+		_, _ = io.Copy(stream, stream) // ends when the client leaves
+	}
 }
 
 // answerUDP responds to every datagram with the hostname, indefinitely.

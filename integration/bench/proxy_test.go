@@ -1,0 +1,273 @@
+package bench
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/muster/muster/client"
+	"github.com/muster/muster/integration/needs"
+	"github.com/muster/muster/integration/nodes"
+	"github.com/muster/muster/integration/nodes/fleet"
+	"github.com/muster/muster/integration/pack"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+)
+
+// The peers' configurations. Both keep as many idle connections as muster, and write no access log.
+const (
+	caddyfile = `{
+	admin off
+	auto_https off
+	persist_config off
+}
+(backend) {
+	reverse_proxy BACKEND {
+		transport http {
+			keepalive_idle_conns_per_host 256
+		}
+	}
+}
+http://shop.test:1080 {
+	import backend
+}
+https://shop.test:1443 {
+	tls PAIR PAIR
+	import backend
+}
+`
+	traefikRoutes = `
+http:
+  routers:
+    plain: {entryPoints: [plain], rule: "Host(\"shop.test\")", service: shop}
+    secure: {entryPoints: [secure], rule: "Host(\"shop.test\")", service: shop, tls: {}}
+  services:
+    shop: {loadBalancer: {servers: [{url: "http://BACKEND"}]}}
+tls:
+  certificates: [{certFile: PAIR, keyFile: PAIR}]
+`
+)
+
+// proxyUnderTest is a proxy on the node, with its two ports.
+type proxyUnderTest struct {
+	name        string
+	http, https int
+	process     []string
+}
+
+// BenchmarkProxy compares the route proxy with Traefik and Caddy. All three run on one node, with the same certificate
+// and the same nginx task. 32 keep-alive clients send requests for 2 s per round, and the order of the proxies rotates.
+// muster writes its access log, as by default.
+func BenchmarkProxy(b *testing.B) {
+	f, roots := startProxies(b)
+	proxies := []proxyUnderTest{
+		{"muster", 80, 443, []string{"muster", "proxy"}}, {"caddy", 1080, 1443, []string{"caddy"}}, {"traefik", 2080, 2443, []string{"traefik"}},
+	}
+	rates, tails := map[string][]float64{}, map[string][]time.Duration{}
+	for b.Loop() {
+		for round := range 7 {
+			for i := range proxies {
+				p := proxies[(i+round)%len(proxies)]
+				for scheme, port := range map[string]int{"http": p.http, "https": p.https} {
+					c := routeClient(&f.Clients[0].Namespace, f.Nodes[0], roots)
+					url := fmt.Sprintf("%s://shop.test:%d/quiet", scheme, port)
+					f.Eventually(url, time.Minute, func() error { return fetch(b.Context(), c, url) })
+					took, key := hammer(b, c, url), scheme+"-"+p.name
+					rates[key], tails[key] = append(rates[key], float64(len(took))/hammerTime.Seconds()), append(tails[key], took[len(took)*99/100])
+				}
+			}
+		}
+	}
+	for key, all := range rates {
+		slices.Sort(all)
+		b.ReportMetric(all[len(all)/2], key+"-req/s")
+		b.ReportMetric(median(tails[key]).Seconds()*1000, key+"-p99-ms")
+	}
+	for _, p := range proxies {
+		process, err := f.Nodes[0].Process(p.process[0], p.process[1:]...)
+		if err != nil {
+			b.Fatal(err)
+		}
+		rss, err := process.RSS()
+		if err != nil {
+			b.Fatal(err)
+		}
+		b.ReportMetric(float64(rss)/(1<<20), p.name+"-RSS-MiB")
+	}
+}
+
+// startProxies starts a node with a route to nginx, and starts the peers in the node's network namespace.
+func startProxies(b *testing.B) (*fleet.Fleet, *x509.CertPool) {
+	b.Helper()
+	caddy, traefik := needs.Cached(b, "caddy/bin/caddy"), needs.Cached(b, "traefik/bin/traefik")
+	f, roots, dir := fleet.Start(b, 1, 1), x509.NewCertPool(), b.TempDir()
+	node, pair := f.Nodes[0], filepath.Join(dir, "pair.pem")
+	pem, err := fleet.SelfSigned("shop.test", roots)
+	if err := errors.Join(err, os.WriteFile(pair, pem, 0o600)); err != nil {
+		b.Fatal(err)
+	}
+	f.Load(pack.Nginx("nginx:latest"))
+	node.MustMuster("secret", "create", "shop-tls", pair)
+	node.MustMuster("service", "create", "-q", "--name", "shop", "--route", "host=shop.test,port=80,tls=shop-tls,redirect=false", "nginx:latest")
+	address := node.MustMuster("inspect", "--format", "{{index (index .NetworksAttachments 0).Addresses 0}}", f.Running(node, "shop")[0].ID)
+	address, _, _ = strings.Cut(strings.TrimSpace(address), "/")
+	for name, config := range map[string]string{"Caddyfile": caddyfile, "routes.yml": traefikRoutes} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(strings.NewReplacer("BACKEND", address+":80", "PAIR", pair).Replace(config)), 0o600); err != nil {
+			b.Fatal(err)
+		}
+	}
+	for _, args := range [][]string{
+		{caddy, "run", "--config", filepath.Join(dir, "Caddyfile")},
+		{
+			traefik, "--global.checknewversion=false", "--entrypoints.plain.address=:2080", "--entrypoints.secure.address=:2443",
+			"--serverstransport.maxidleconnsperhost=256", "--providers.file.filename=" + filepath.Join(dir, "routes.yml"),
+		},
+	} {
+		peer := node.Command(context.Background(), args[0], args[1:]...)
+		peer.Env = []string{"HOME=" + dir}
+		if err := peer.Start(); err != nil {
+			b.Fatal(err)
+		}
+		go func() { _ = peer.Wait() }() // returns when the rack kills the process
+	}
+	return f, roots
+}
+
+const (
+	hammerClients = 32
+	hammerTime    = 2 * time.Second
+)
+
+// routeClient returns an HTTP/1.1 client for which every host name resolves to a node.
+func routeClient(from *nodes.Namespace, to *nodes.Node, roots *x509.CertPool) *http.Client {
+	return &http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{
+		DialContext: fleet.RoundRobin(from, to), MaxIdleConnsPerHost: hammerClients, DisableCompression: true,
+		TLSClientConfig: &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS13},
+	}}
+}
+
+func fetch(ctx context.Context, c *http.Client, url string) error {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+	if err != nil {
+		return err
+	}
+	response, err := c.Do(request)
+	if err != nil {
+		return err
+	}
+	defer response.Body.Close()
+	if _, err := io.Copy(io.Discard, response.Body); err != nil || response.StatusCode == http.StatusOK {
+		return err
+	}
+	return fmt.Errorf("%s: %s", url, response.Status)
+}
+
+// hammer sends requests as fast as possible, and returns their sorted latencies.
+func hammer(b *testing.B, c *http.Client, url string) []time.Duration {
+	b.Helper()
+	defer c.CloseIdleConnections()
+	var clients sync.WaitGroup
+	took, until := make([][]time.Duration, hammerClients), time.Now().Add(hammerTime)
+	for i := range took {
+		clients.Go(func() {
+			for began := time.Now(); began.Before(until); began = time.Now() {
+				if err := fetch(b.Context(), c, url); err != nil {
+					b.Error(err)
+					return
+				}
+				took[i] = append(took[i], time.Since(began))
+			}
+		})
+	}
+	clients.Wait()
+	all := slices.Concat(took...)
+	slices.Sort(all)
+	return all
+}
+
+// BenchmarkRouteChange measures the time from the request that adds a route until all three nodes serve it. The cluster
+// has 5,000 other routes, each with its own host and certificate.
+func BenchmarkRouteChange(b *testing.B) {
+	f := fleet.Start(b, 3, 1)
+	f.Load(pack.Nginx("nginx:latest"))
+	f.Nodes[0].MustMuster("service", "create", "-q", "--name", "shop", "--route", "host=shop.test,port=80,tls=off", "nginx:latest")
+	c, err := client.Connect(b.Context(), client.Config{Host: "unix://" + f.Nodes[0].Socket()})
+	if err != nil {
+		b.Fatal(err)
+	}
+	defer c.Close()
+	createRoutes(b, f, c)
+	var clients []*http.Client
+	for _, n := range f.Nodes {
+		clients = append(clients, routeClient(&f.Clients[0].Namespace, n, nil))
+	}
+	var took []time.Duration
+	for b.Loop() {
+		for range 50 {
+			time.Sleep(100 * time.Millisecond) // measure each change separately
+			got, err := c.Services().GetService(b.Context(), &controlpb.GetServiceRequest{Service: "shop"})
+			if err != nil {
+				b.Fatal(err)
+			}
+			s, host := got.GetService(), fmt.Sprintf("shop%d.test", len(took))
+			s.Spec.Routes[0].Host = host
+			began := time.Now()
+			if _, err := c.Services().UpdateService(b.Context(), &controlpb.UpdateServiceRequest{Service: "shop", Version: s.GetVersion(), Spec: s.GetSpec()}); err != nil {
+				b.Fatal(err)
+			}
+			for _, through := range clients {
+				for err := fetch(b.Context(), through, "http://"+host+":80/quiet"); err != nil; err = fetch(b.Context(), through, "http://"+host+":80/quiet") {
+					if time.Sleep(time.Millisecond); time.Since(began) > time.Minute {
+						b.Fatal(err)
+					}
+				}
+			}
+			took = append(took, time.Since(began))
+		}
+	}
+	b.ReportMetric(median(took).Seconds()*1000, "p50-ms")
+	b.ReportMetric(slices.Max(took).Seconds()*1000, "max-ms")
+}
+
+// createRoutes creates 500 services without tasks, with ten routes each, and waits for their certificates.
+func createRoutes(b *testing.B, f *fleet.Fleet, c *client.Client) {
+	b.Helper()
+	const services, each = 500, 10
+	var creating errgroup.Group
+	creating.SetLimit(8)
+	for i := range services {
+		spec := &clusterpb.ServiceSpec{
+			Name: fmt.Sprint("idle", i), Mode: &clusterpb.ServiceSpec_Replicated{Replicated: &clusterpb.ReplicatedMode{}},
+			Task: &clusterpb.TaskSpec{Containers: []*clusterpb.ContainerSpec{{Image: "nginx:latest"}}},
+		}
+		for j := range each {
+			spec.Routes = append(spec.Routes, &clusterpb.Route{Host: fmt.Sprintf("h%d.idle%d.test", j, i), Port: 80, Tls: clusterpb.Route_TLS_INTERNAL})
+		}
+		creating.Go(func() error {
+			_, err := c.Services().CreateService(b.Context(), &controlpb.CreateServiceRequest{Spec: spec})
+			return err
+		})
+	}
+	if err := creating.Wait(); err != nil {
+		b.Fatal(err)
+	}
+	f.Eventually("all certificates", 5*time.Minute, func() error {
+		if n := strings.Count(strings.ToLower(f.Nodes[0].MustMuster("route", "ls")), "valid"); n < services*each {
+			return fmt.Errorf("%d so far", n)
+		}
+		return nil
+	})
+}

@@ -1,19 +1,26 @@
 package spec
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/muster/muster/internal/selector"
 	"github.com/muster/muster/internal/text"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/network"
 	"github.com/muster/muster/proto/port"
 )
 
-// maxCallers limits the entries in a service's allow list.
-const maxCallers = 64
+const (
+	// maxCallers limits the entries in a service's allow list.
+	maxCallers = 64
+	// maxIsolatedCallers is the limit for an isolated service. A Kubernetes NetworkPolicy needs an entry for each
+	// combination of peer and port.
+	maxIsolatedCallers = 2048
+)
 
 // ParseCaller parses an allow list entry: NAME, CIDR or IP, optionally followed by :PORT or
 // :PORT/PROTOCOL. An IPv6 address with a port must be in brackets. The error describes the valid
@@ -58,30 +65,38 @@ func prefixOf(s string) (netip.Prefix, bool) {
 	return p, err == nil
 }
 
-// CallerText is the inverse of ParseCaller.
+// CallerText is the inverse of ParseCaller. Selectors and port ranges have a text for display only, such as
+// tasks(shop/app=web):8000-8010/tcp.
 func CallerText(c *clusterpb.Caller) string {
-	if c.GetPort() == 0 {
-		return c.GetFrom()
-	}
 	from := c.GetFrom()
-	if strings.Contains(from, ":") {
+	switch {
+	case c.GetTasks() != nil:
+		from = "tasks(" + cmp.Or(c.GetTasks().GetStack(), "*") + "/" + cmp.Or(selector.Text(c.GetTasks().GetLabels()), "*") + ")"
+	case c.GetPort() != 0 && strings.Contains(from, ":"):
 		from = "[" + from + "]"
+	}
+	switch {
+	case c.GetPort() == 0:
+		return from
+	case c.GetEndPort() != 0:
+		return from + ":" + port.Range{First: c.GetPort(), Last: c.GetEndPort()}.String() + "/" + port.ProtocolName(c.GetProtocol())
 	}
 	return from + ":" + port.Key{Protocol: c.GetProtocol(), Number: c.GetPort()}.String()
 }
 
 // IsGuarded reports whether a network policy restricts access to the service in a network.
 func IsGuarded(s *clusterpb.ServiceSpec, n *clusterpb.NetworkSpec) bool {
-	return len(s.GetAllowFrom()) > 0 || network.Denies(n)
+	return len(s.GetAllowFrom()) > 0 || s.GetIsolated() || network.Denies(n)
 }
 
 // Admits reports whether a client task may connect to a port of service s in network n. The client is
-// identified by the name of its service and by its addresses in that network.
+// identified by the name of its service and by its addresses in that network. Admits ignores the entries that select
+// tasks by label; see [AdmitsTask].
 func Admits(s *clusterpb.ServiceSpec, n *clusterpb.NetworkSpec, by string, addrs []string, to port.Key) bool {
-	return !IsGuarded(s, n) || by == s.GetName() || slices.ContainsFunc(s.GetAllowFrom(), func(c *clusterpb.Caller) bool {
+	return !IsGuarded(s, n) || by == s.GetName() && !s.GetIsolated() || slices.ContainsFunc(s.GetAllowFrom(), func(c *clusterpb.Caller) bool {
 		_, isPrefix := CallerPrefix(c)
 		switch {
-		case c.GetPort() != 0 && port.Key{Protocol: c.GetProtocol(), Number: c.GetPort()} != to:
+		case c.GetTasks() != nil || !allowsPort(c, to):
 			return false
 		case isPrefix:
 			return covers(c.GetFrom(), addrs)
@@ -90,6 +105,15 @@ func Admits(s *clusterpb.ServiceSpec, n *clusterpb.NetworkSpec, by string, addrs
 		}
 		return strings.EqualFold(c.GetFrom(), by)
 	})
+}
+
+// AdmitsTask reports whether an entry of the allow list of s selects task t of the client service by label, for a port.
+func AdmitsTask(s, client *clusterpb.ServiceSpec, t *clusterpb.Task, to port.Key) bool {
+	return slices.ContainsFunc(s.GetAllowFrom(), func(c *clusterpb.Caller) bool { return allowsPort(c, to) && Selects(c.GetTasks(), client, t) })
+}
+
+func allowsPort(c *clusterpb.Caller, to port.Key) bool {
+	return c.GetPort() == 0 || c.GetProtocol() == to.Protocol && c.GetPort() <= to.Number && to.Number <= max(c.GetPort(), c.GetEndPort())
 }
 
 // IsNetwork reports whether an allow list entry names one of the service's networks rather than a
@@ -119,12 +143,11 @@ func CallerPrefix(c *clusterpb.Caller) (netip.Prefix, bool) {
 }
 
 func validateCaller(c *clusterpb.Caller) error {
-	if strings.Contains(c.GetFrom(), "/") {
-		if _, err := prefix("caller", c.GetFrom()); err != nil {
-			return err
-		}
-	} else if err := validateNetworkName("caller", c.GetFrom()); err != nil {
+	if err := validateClients(c); err != nil {
 		return err
+	}
+	if end := c.GetEndPort(); end != 0 && (c.GetPort() == 0 || end < c.GetPort() || end > port.Max) {
+		return invalid("caller %s: ports %d to %d: use a range within 1 to 65535", CallerText(c), c.GetPort(), end)
 	}
 	if c.GetPort() > port.Max || (c.GetPort() == 0) != (c.GetProtocol() == clusterpb.Port_PROTOCOL_UNSPECIFIED) {
 		return invalid("caller %s: port %d: use 1 to 65535 with a protocol, or neither", c.GetFrom(), c.GetPort())
@@ -132,11 +155,31 @@ func validateCaller(c *clusterpb.Caller) error {
 	return nil
 }
 
+// validateClients validates the part of an entry that identifies the clients.
+func validateClients(c *clusterpb.Caller) error {
+	switch {
+	case c.GetTasks() != nil && c.GetFrom() != "":
+		return invalid("caller %s also has a task selector: use only one of them", text.Quote(c.GetFrom()))
+	case c.GetTasks() != nil:
+		return selector.Validate(c.GetTasks().GetLabels())
+	case strings.Contains(c.GetFrom(), "/"):
+		_, err := prefix("caller", c.GetFrom())
+		return err
+	}
+	return validateNetworkName("caller", c.GetFrom())
+}
+
 // validateCallers validates a service's allow list.
 func validateCallers(s *clusterpb.ServiceSpec) error {
-	callers := s.GetAllowFrom()
-	if len(callers) > maxCallers {
-		return invalid("%d allowed callers: at most %d", len(callers), maxCallers)
+	callers, limit := s.GetAllowFrom(), maxCallers
+	if s.GetIsolated() {
+		limit = maxIsolatedCallers
+	}
+	if len(callers) > limit {
+		return invalid("%d allowed callers: at most %d", len(callers), limit)
+	}
+	if s.GetIsolated() && (len(s.GetTask().GetNetworks()) == 0 || network.Instead(s.GetTask()) != "") {
+		return invalid("the service cannot be isolated: it is not attached to a network of the cluster")
 	}
 	if len(callers) > 0 && len(s.GetTask().GetNetworks()) == 0 {
 		return invalid("caller %s is allowed, but the service is not attached to a network: to restrict a published port, use its allow= option", callers[0].GetFrom())

@@ -1,0 +1,52 @@
+package spec
+
+import (
+	"github.com/muster/muster/internal/selector"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/port"
+	"github.com/muster/muster/proto/stack"
+	"github.com/muster/muster/proto/template"
+)
+
+// taskLabel returns one of the labels that [TaskLabels] returns for a task without a node. Selectors read few labels of
+// many tasks, so they do not build the complete map.
+func taskLabel(s *clusterpb.ServiceSpec, t *clusterpb.Task, key string) (string, bool) {
+	if value, ok := s.GetTaskLabels()[key]; ok {
+		return value, true
+	}
+	value, ok := t.GetSpec().GetLabels()[key]
+	if !template.Has(value) {
+		return value, ok
+	}
+	value, err := template.New(valuesOf(t, template.Node{})).Expand(value)
+	return value, err == nil
+}
+
+// Selects reports whether a selector selects a task of service s. A nil selector selects no task. s is nil if the
+// service was removed. Its tasks then belong to no stack.
+func Selects(by *clusterpb.TaskSelector, s *clusterpb.ServiceSpec, t *clusterpb.Task) bool {
+	return by != nil && (by.GetStack() == "" || by.GetStack() == stack.Of(s)) && hasLabels(by.GetLabels(), s, t)
+}
+
+// BalancerSelects reports whether a balancer selects a task of service s, regardless of the task's state.
+func BalancerSelects(b *clusterpb.BalancerSpec, s *clusterpb.ServiceSpec, t *clusterpb.Task) bool {
+	return b.GetSelector() != nil && b.GetStack() == stack.Of(s) && hasLabels(b.GetSelector(), s, t)
+}
+
+func hasLabels(by *clusterpb.Selector, s *clusterpb.ServiceSpec, t *clusterpb.Task) bool {
+	return selector.MatchesFunc(by, func(key string) (string, bool) { return taskLabel(s, t, key) })
+}
+
+// BalancerTarget returns the port of a task to which a balancer's port is translated. It returns 0 if the target is a
+// name that the task does not define for that protocol.
+func BalancerTarget(p *clusterpb.BalancerPort, t *clusterpb.TaskSpec) uint32 {
+	if p.GetTarget() != 0 {
+		return p.GetTarget()
+	}
+	for _, named := range t.GetNamedPorts() {
+		if named.GetName() == p.GetTargetName() && port.Protocol(named) == port.Protocol(p) {
+			return named.GetPort()
+		}
+	}
+	return 0
+}

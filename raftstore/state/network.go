@@ -254,8 +254,8 @@ func overlaps(n *clusterpb.Network, p netip.Prefix) bool {
 	return false
 }
 
-// deleteNetwork removes the network. It fails if a service references the network, or if an unfinished task or
-// a standalone container is attached to it.
+// deleteNetwork removes the network. It fails if a service or balancer references the network, or if an unfinished
+// task or a standalone container is attached to it.
 func (tx *tx) deleteNetwork(d *raftpb.DeleteNetwork) error {
 	if network.IsPredefined(d.GetId()) {
 		return refuse(invalid, "network %s cannot be removed: every node has it", d.GetId())
@@ -263,6 +263,9 @@ func (tx *tx) deleteNetwork(d *raftpb.DeleteNetwork) error {
 	n, ok := tx.networks.get(d.GetId())
 	if !ok || n.GetRemoved() {
 		return refuse(notFound, "network %s is gone", d.GetId())
+	}
+	if err := checkBalancersIn(&tx.objects, n); err != nil {
+		return err
 	}
 	name := n.GetSpec().GetName()
 	var users []string

@@ -8,36 +8,38 @@ import (
 // objects holds all tables of a State. Each kind of object is listed here and in the two functions
 // below, and is described in its own file.
 type objects struct {
-	cluster  table[*clusterpb.Cluster]
-	secrets  table[*clusterpb.ClusterSecrets]
-	networks table[*clusterpb.Network]
-	files    table[*clusterpb.File]
-	contents table[*clusterpb.FileContent]
-	volumes  table[*clusterpb.Volume]
-	nodes    table[*clusterpb.Node]
-	services table[*clusterpb.Service]
-	stacks   table[*clusterpb.Stack]
-	tasks    table[*clusterpb.Task]
-	users    table[*clusterpb.User]
-	requests table[*raftpb.AppliedRequest]
+	cluster   table[*clusterpb.Cluster]
+	secrets   table[*clusterpb.ClusterSecrets]
+	networks  table[*clusterpb.Network]
+	files     table[*clusterpb.File]
+	contents  table[*clusterpb.FileContent]
+	volumes   table[*clusterpb.Volume]
+	nodes     table[*clusterpb.Node]
+	services  table[*clusterpb.Service]
+	balancers table[*clusterpb.Balancer]
+	stacks    table[*clusterpb.Stack]
+	tasks     table[*clusterpb.Task]
+	users     table[*clusterpb.User]
+	requests  table[*raftpb.AppliedRequest]
 
 	documents table[*clusterpb.Document]
 }
 
 func newObjects() objects {
 	return objects{
-		cluster:  newTable(clusterKind()),
-		secrets:  newTable(secretsKind()),
-		networks: newTable(networkKind()),
-		files:    newTable(fileKind()),
-		contents: newTable(fileContentKind()),
-		volumes:  newTable(volumeKind()),
-		nodes:    newTable(nodeKind()),
-		services: newTable(serviceKind()),
-		stacks:   newTable(stackKind()),
-		tasks:    newTable(taskKind()),
-		users:    newTable(userKind()),
-		requests: newTable(requestKind()),
+		cluster:   newTable(clusterKind()),
+		secrets:   newTable(secretsKind()),
+		networks:  newTable(networkKind()),
+		files:     newTable(fileKind()),
+		contents:  newTable(fileContentKind()),
+		volumes:   newTable(volumeKind()),
+		nodes:     newTable(nodeKind()),
+		services:  newTable(serviceKind()),
+		balancers: newTable(balancerKind()),
+		stacks:    newTable(stackKind()),
+		tasks:     newTable(taskKind()),
+		users:     newTable(userKind()),
+		requests:  newTable(requestKind()),
 
 		documents: newTable(documentKind()),
 	}
@@ -45,5 +47,5 @@ func newObjects() objects {
 
 // tables lists every table in snapshot order. A table comes after the tables that it refers to.
 func (o *objects) tables() []anyTable {
-	return []anyTable{&o.cluster, &o.secrets, &o.networks, &o.files, &o.contents, &o.volumes, &o.nodes, &o.services, &o.stacks, &o.documents, &o.tasks, &o.users, &o.requests}
+	return []anyTable{&o.cluster, &o.secrets, &o.networks, &o.files, &o.contents, &o.volumes, &o.nodes, &o.services, &o.balancers, &o.stacks, &o.documents, &o.tasks, &o.users, &o.requests}
 }

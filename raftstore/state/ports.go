@@ -96,7 +96,7 @@ func (o *objects) portFree(key port.Key, serviceID string) bool {
 			return false
 		}
 	}
-	return true
+	return !o.balancers.has(balancerByPort, key.String())
 }
 
 // checkPorts rejects the cluster's own ports, which the own argument lists. Like Docker, it also rejects a port
@@ -114,6 +114,9 @@ func (o *objects) checkPorts(serviceID string, ports []*clusterpb.Port, own map[
 		key := port.Of(p)
 		if who := own[key]; who != "" {
 			return refuse(invalid, "port %s cannot be published: %s", key, who)
+		}
+		if err := checkNodePort(o, key, nil); err != nil {
+			return err
 		}
 		for other := range o.services.with(serviceByPort, key.String()) {
 			if other.GetId() != serviceID && (!port.HasHostMode(p) || publishes(other, key)) {
@@ -204,11 +207,11 @@ func (o *objects) ownPorts(old *clusterpb.Service, next *clusterpb.ServiceSpec) 
 	return own
 }
 
-// Contested returns the ports that node n reports as its cluster ports and that a service also
+// Contested returns the ports that node n reports as its cluster ports and that a service or balancer also
 // publishes in ingress mode. On these ports, no task is reachable through n.
 func (s *State) Contested(n *clusterpb.Node) (ports []port.Key) {
 	for _, key := range port.OfNode(n) {
-		if _, ok := s.PublishedBy(key); ok {
+		if _, ok := s.PublishedBy(key); ok || s.balancers.has(balancerByPort, key.String()) {
 			ports = append(ports, key)
 		}
 	}

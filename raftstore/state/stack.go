@@ -114,6 +114,7 @@ func changeStackObjects(tx *tx, c *raftpb.ChangeStack) error {
 	if old.GetVersion() != c.GetVersion() {
 		return refuse(conflict, "stack %s was changed meanwhile", c.GetName())
 	}
+	removeBalancers(tx, c)
 	files, err := putResources(tx, c)
 	if err != nil {
 		return err
@@ -196,7 +197,7 @@ func putResources(tx *tx, c *raftpb.ChangeStack) (files []*clusterpb.File, err e
 	return files, nil
 }
 
-// putServices removes the retired services and writes the others.
+// putServices removes the retired services, and writes the other services and the balancers.
 func putServices(tx *tx, c *raftpb.ChangeStack) error {
 	for _, ref := range c.GetRetired() {
 		if svc, ok := tx.services.get(ref.GetId()); ok && ref.GetKind() == stack.Service {
@@ -213,7 +214,7 @@ func putServices(tx *tx, c *raftpb.ChangeStack) error {
 			return err
 		}
 	}
-	return nil
+	return putBalancers(tx, c)
 }
 
 // stageServices replaces each service with a placeholder that has its next spec and ports, and

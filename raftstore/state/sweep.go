@@ -100,7 +100,7 @@ func sweepVolume(tx *tx, s *clusterpb.Stack, name string) error {
 }
 
 func sweepNetwork(tx *tx, s *clusterpb.Stack, ref *clusterpb.ObjectRef) error {
-	if _, ok := tx.networks.get(ref.GetId()); !ok || tx.services.has(serviceByNetwork, ref.GetName()) {
+	if _, ok := tx.networks.get(ref.GetId()); !ok || tx.services.has(serviceByNetwork, ref.GetName()) || tx.balancers.has(balancerByNetwork, ref.GetName()) {
 		return nil
 	}
 	for svc := range tx.services.with(serviceByStack, s.GetId()) {
@@ -164,7 +164,7 @@ func isDismantled(tx *tx, s *clusterpb.Stack) bool {
 			return false
 		}
 	}
-	return true
+	return !tx.balancers.has(balancerByStack, s.GetId())
 }
 
 // isInHistory reports whether any stack revision references that revision of a secret or config.

@@ -246,6 +246,9 @@ func (tx *tx) claimAddress(t *clusterpb.Task, text string) (string, error) {
 	for svc := range tx.services.with(serviceByAddress, addressKey(addr)) {
 		return "", refuse(conflict, "address %s is in use by service %s", text, svc.GetSpec().GetName())
 	}
+	if b, ok := balancerWith(&tx.objects, balancerByAddress, text); ok {
+		return "", refuse(conflict, "address %s is in use by Kubernetes Service %s", text, balancerName(b.GetSpec()))
+	}
 	if tx.nodes.has(nodeByEndpoint, text) {
 		return "", refuse(conflict, "address %s is in use by a container", text)
 	}

@@ -106,6 +106,9 @@ func (o *objects) checkRequestedAddress(n *clusterpb.Network, text string) error
 	for svc := range o.services.with(serviceByAddress, addressKey(addr)) {
 		return refuse(alreadyExists, "address %s of network %s is that of service %s", addr, n.GetSpec().GetName(), svc.GetSpec().GetName())
 	}
+	if b, ok := balancerWith(o, balancerByAddress, text); ok {
+		return refuse(alreadyExists, "address %s of network %s is in use by Kubernetes Service %s", addr, n.GetSpec().GetName(), balancerName(b.GetSpec()))
+	}
 	for t := range o.tasks.with(taskByAddress, text) {
 		return refuse(alreadyExists, "address %s of network %s is that of a task of service %s; "+
 			"tasks are given none that is outside of the network's --ip-range", addr, n.GetSpec().GetName(), t.GetServiceName())
@@ -136,9 +139,9 @@ func chooseVirtual(tx *tx, n *clusterpb.Network) (*clusterpb.Attachment, error) 
 	return nil, refuse(exhausted, "%s", hosts.Full(n.GetSpec().GetName()))
 }
 
-// AddressUsed reports whether a service, an unfinished task or a standalone container has the address.
+// AddressUsed reports whether a service, a balancer, an unfinished task or a standalone container has the address.
 func (o *objects) AddressUsed(addr string) bool {
-	if o.tasks.has(taskByAddress, addr) || o.nodes.has(nodeByEndpoint, addr) {
+	if o.tasks.has(taskByAddress, addr) || o.nodes.has(nodeByEndpoint, addr) || o.balancers.has(balancerByAddress, addr) {
 		return true
 	}
 	a, err := netip.ParseAddr(addr)

@@ -332,7 +332,10 @@ type PublishedPort struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Port  uint32                 `protobuf:"varint,1,opt,name=port,proto3" json:"port,omitempty"`
 	// allow is as in Port.
-	Allow         []string `protobuf:"bytes,2,rep,name=allow,proto3" json:"allow,omitempty"`
+	Allow []string `protobuf:"bytes,2,rep,name=allow,proto3" json:"allow,omitempty"`
+	// optional omits the port from Balancer.ports if it is in use, instead of rejecting the balancer. Each write of
+	// the balancer tries the port again.
+	Optional      bool `protobuf:"varint,3,opt,name=optional,proto3" json:"optional,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -381,6 +384,13 @@ func (x *PublishedPort) GetAllow() []string {
 	return nil
 }
 
+func (x *PublishedPort) GetOptional() bool {
+	if x != nil {
+		return x.Optional
+	}
+	return false
+}
+
 var File_cluster_v1_balancer_proto protoreflect.FileDescriptor
 
 const file_cluster_v1_balancer_proto_rawDesc = "" +
@@ -414,10 +424,11 @@ const file_cluster_v1_balancer_proto_rawDesc = "" +
 	"\x06target\x18\x04 \x01(\rR\x06target\x12\x1f\n" +
 	"\vtarget_name\x18\x05 \x01(\tR\n" +
 	"targetName\x127\n" +
-	"\tpublished\x18\x06 \x03(\v2\x19.cluster.v1.PublishedPortR\tpublished\"9\n" +
+	"\tpublished\x18\x06 \x03(\v2\x19.cluster.v1.PublishedPortR\tpublished\"U\n" +
 	"\rPublishedPort\x12\x12\n" +
 	"\x04port\x18\x01 \x01(\rR\x04port\x12\x14\n" +
-	"\x05allow\x18\x02 \x03(\tR\x05allowB\x9d\x01\n" +
+	"\x05allow\x18\x02 \x03(\tR\x05allow\x12\x1a\n" +
+	"\boptional\x18\x03 \x01(\bR\boptionalB\x9d\x01\n" +
 	"\x0ecom.cluster.v1B\rBalancerProtoP\x01Z3github.com/muster/muster/proto/cluster/v1;clusterv1\xa2\x02\x03CXX\xaa\x02\n" +
 	"Cluster.V1\xca\x02\n" +
 	"Cluster\\V1\xe2\x02\x16Cluster\\V1\\GPBMetadata\xea\x02\vCluster::V1b\x06proto3"

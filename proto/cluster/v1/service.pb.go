@@ -1238,7 +1238,8 @@ type ServiceSpec struct {
 	Routes []*Route `protobuf:"bytes,70,rep,name=routes,proto3" json:"routes,omitempty"`
 	// task_labels are added to the labels of all tasks for selectors. Changing them replaces no tasks.
 	TaskLabels map[string]string `protobuf:"bytes,71,rep,name=task_labels,json=taskLabels,proto3" json:"task_labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// isolated applies the network policy even if allow_from is empty, so that no client may connect.
+	// isolated applies the network policy even if allow_from is empty, so that no client may connect. The
+	// service's own tasks are not allowed implicitly, and the policy also applies to the clients of published ports.
 	Isolated bool `protobuf:"varint,72,opt,name=isolated,proto3" json:"isolated,omitempty"`
 	// blocked is the reason why new tasks must not be scheduled, such as a missing ConfigMap. Changing it replaces
 	// no tasks.

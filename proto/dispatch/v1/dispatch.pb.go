@@ -1703,7 +1703,9 @@ type MeshPort struct {
 	Allow  []string `protobuf:"bytes,6,rep,name=allow,proto3" json:"allow,omitempty"`
 	// on_demand enables scaling from zero: if there are no endpoints, the node queues connections
 	// and wakes the service.
-	OnDemand      bool `protobuf:"varint,7,opt,name=on_demand,json=onDemand,proto3" json:"on_demand,omitempty"`
+	OnDemand bool `protobuf:"varint,7,opt,name=on_demand,json=onDemand,proto3" json:"on_demand,omitempty"`
+	// sticky sends all connections of a client address to the same endpoint.
+	Sticky        bool `protobuf:"varint,8,opt,name=sticky,proto3" json:"sticky,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1787,16 +1789,25 @@ func (x *MeshPort) GetOnDemand() bool {
 	return false
 }
 
+func (x *MeshPort) GetSticky() bool {
+	if x != nil {
+		return x.Sticky
+	}
+	return false
+}
+
 // MeshEndpoint is a task that accepts connections.
 type MeshEndpoint struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	TaskId string                 `protobuf:"bytes,1,opt,name=task_id,json=taskId,proto3" json:"task_id,omitempty"`
 	// addresses are the addresses on which the task serves published ports, IPv4 first.
-	Addresses     []string `protobuf:"bytes,2,rep,name=addresses,proto3" json:"addresses,omitempty"`
-	Target        uint32   `protobuf:"varint,3,opt,name=target,proto3" json:"target,omitempty"`
-	NodeId        string   `protobuf:"bytes,4,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Addresses []string `protobuf:"bytes,2,rep,name=addresses,proto3" json:"addresses,omitempty"`
+	Target    uint32   `protobuf:"varint,3,opt,name=target,proto3" json:"target,omitempty"`
+	NodeId    string   `protobuf:"bytes,4,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
+	// ignore_readiness keeps the endpoint on its own node while its task is not ready.
+	IgnoreReadiness bool `protobuf:"varint,5,opt,name=ignore_readiness,json=ignoreReadiness,proto3" json:"ignore_readiness,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *MeshEndpoint) Reset() {
@@ -1857,6 +1868,13 @@ func (x *MeshEndpoint) GetNodeId() string {
 	return ""
 }
 
+func (x *MeshEndpoint) GetIgnoreReadiness() bool {
+	if x != nil {
+		return x.IgnoreReadiness
+	}
+	return false
+}
+
 // MeshService is a service in one of its networks, with the tasks that accept connections in that network.
 // An endpoint of a standalone container is sent as a service with the endpoint's ID and no virtual IPs.
 type MeshService struct {
@@ -1888,7 +1906,12 @@ type MeshService struct {
 	Stack string `protobuf:"bytes,13,opt,name=stack,proto3" json:"stack,omitempty"`
 	// unready are the tasks that should run but are not in endpoints, ordered by task_id. They get no traffic
 	// through the service, but their own names resolve. An entry without addresses only reserves its hostname.
-	Unready       []*ServiceEndpoint `protobuf:"bytes,14,rep,name=unready,proto3" json:"unready,omitempty"`
+	Unready []*ServiceEndpoint `protobuf:"bytes,14,rep,name=unready,proto3" json:"unready,omitempty"`
+	// isolated extends the network policy to the tasks' published ports. Each task may still connect to itself.
+	Isolated bool `protobuf:"varint,15,opt,name=isolated,proto3" json:"isolated,omitempty"`
+	// balancer is set if the entry is a balancer. service_id is then the balancer's ID and name is its full DNS name.
+	// unready lists all other selected tasks that have not ended, without addresses.
+	Balancer      *MeshBalancer `protobuf:"bytes,16,opt,name=balancer,proto3" json:"balancer,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2021,21 +2044,179 @@ func (x *MeshService) GetUnready() []*ServiceEndpoint {
 	return nil
 }
 
+func (x *MeshService) GetIsolated() bool {
+	if x != nil {
+		return x.Isolated
+	}
+	return false
+}
+
+func (x *MeshService) GetBalancer() *MeshBalancer {
+	if x != nil {
+		return x.Balancer
+	}
+	return nil
+}
+
+// MeshBalancer contains the settings that only a balancer has.
+type MeshBalancer struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// ports are the ports of the VIP.
+	Ports []*MeshBalancerPort `protobuf:"bytes,1,rep,name=ports,proto3" json:"ports,omitempty"`
+	// sticky and external_name are as in BalancerSpec.
+	Sticky        bool   `protobuf:"varint,2,opt,name=sticky,proto3" json:"sticky,omitempty"`
+	ExternalName  string `protobuf:"bytes,3,opt,name=external_name,json=externalName,proto3" json:"external_name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MeshBalancer) Reset() {
+	*x = MeshBalancer{}
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MeshBalancer) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MeshBalancer) ProtoMessage() {}
+
+func (x *MeshBalancer) ProtoReflect() protoreflect.Message {
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MeshBalancer.ProtoReflect.Descriptor instead.
+func (*MeshBalancer) Descriptor() ([]byte, []int) {
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *MeshBalancer) GetPorts() []*MeshBalancerPort {
+	if x != nil {
+		return x.Ports
+	}
+	return nil
+}
+
+func (x *MeshBalancer) GetSticky() bool {
+	if x != nil {
+		return x.Sticky
+	}
+	return false
+}
+
+func (x *MeshBalancer) GetExternalName() string {
+	if x != nil {
+		return x.ExternalName
+	}
+	return ""
+}
+
+// MeshBalancerPort is a port of a balancer. ServiceEndpoint.targets contains its translation.
+type MeshBalancerPort struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Name     string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Protocol v1.Port_Protocol       `protobuf:"varint,2,opt,name=protocol,proto3,enum=cluster.v1.Port_Protocol" json:"protocol,omitempty"`
+	Port     uint32                 `protobuf:"varint,3,opt,name=port,proto3" json:"port,omitempty"`
+	// published is true if a published port leads to this port.
+	Published bool `protobuf:"varint,4,opt,name=published,proto3" json:"published,omitempty"`
+	// routed is true if a route of the HTTP proxy leads to this port.
+	Routed        bool `protobuf:"varint,5,opt,name=routed,proto3" json:"routed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MeshBalancerPort) Reset() {
+	*x = MeshBalancerPort{}
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MeshBalancerPort) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MeshBalancerPort) ProtoMessage() {}
+
+func (x *MeshBalancerPort) ProtoReflect() protoreflect.Message {
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MeshBalancerPort.ProtoReflect.Descriptor instead.
+func (*MeshBalancerPort) Descriptor() ([]byte, []int) {
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *MeshBalancerPort) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *MeshBalancerPort) GetProtocol() v1.Port_Protocol {
+	if x != nil {
+		return x.Protocol
+	}
+	return v1.Port_Protocol(0)
+}
+
+func (x *MeshBalancerPort) GetPort() uint32 {
+	if x != nil {
+		return x.Port
+	}
+	return 0
+}
+
+func (x *MeshBalancerPort) GetPublished() bool {
+	if x != nil {
+		return x.Published
+	}
+	return false
+}
+
+func (x *MeshBalancerPort) GetRouted() bool {
+	if x != nil {
+		return x.Routed
+	}
+	return false
+}
+
 // MeshCaller is a network policy rule that allows clients to connect to a service's tasks in one network.
 type MeshCaller struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// prefixes are the allowed source prefixes, sorted.
 	Prefixes []string `protobuf:"bytes,1,rep,name=prefixes,proto3" json:"prefixes,omitempty"`
 	// port and protocol restrict the rule to one port of the tasks. If both are unset, all ports are allowed.
-	Port          uint32           `protobuf:"varint,2,opt,name=port,proto3" json:"port,omitempty"`
-	Protocol      v1.Port_Protocol `protobuf:"varint,3,opt,name=protocol,proto3,enum=cluster.v1.Port_Protocol" json:"protocol,omitempty"`
+	Port     uint32           `protobuf:"varint,2,opt,name=port,proto3" json:"port,omitempty"`
+	Protocol v1.Port_Protocol `protobuf:"varint,3,opt,name=protocol,proto3,enum=cluster.v1.Port_Protocol" json:"protocol,omitempty"`
+	// end_port extends port to a range.
+	EndPort       uint32 `protobuf:"varint,4,opt,name=end_port,json=endPort,proto3" json:"end_port,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *MeshCaller) Reset() {
 	*x = MeshCaller{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[26]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2047,7 +2228,7 @@ func (x *MeshCaller) String() string {
 func (*MeshCaller) ProtoMessage() {}
 
 func (x *MeshCaller) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[26]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2060,7 +2241,7 @@ func (x *MeshCaller) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MeshCaller.ProtoReflect.Descriptor instead.
 func (*MeshCaller) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{26}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *MeshCaller) GetPrefixes() []string {
@@ -2084,6 +2265,13 @@ func (x *MeshCaller) GetProtocol() v1.Port_Protocol {
 	return v1.Port_Protocol(0)
 }
 
+func (x *MeshCaller) GetEndPort() uint32 {
+	if x != nil {
+		return x.EndPort
+	}
+	return 0
+}
+
 // ServiceEndpoint is a task of a service in one network.
 type ServiceEndpoint struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -2094,14 +2282,19 @@ type ServiceEndpoint struct {
 	// addresses are the task's addresses in that network, IPv4 first.
 	Addresses []string `protobuf:"bytes,4,rep,name=addresses,proto3" json:"addresses,omitempty"`
 	// hostname is the hostname in the task's spec, with its templates expanded. It is empty for the default.
-	Hostname      string `protobuf:"bytes,5,opt,name=hostname,proto3" json:"hostname,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// In a balancer, it is set only if the task's subdomain is the balancer's name.
+	Hostname string `protobuf:"bytes,5,opt,name=hostname,proto3" json:"hostname,omitempty"`
+	// targets has the task's port for each of MeshBalancer.ports, or 0 if the task does not serve that port.
+	Targets []uint32 `protobuf:"varint,6,rep,packed,name=targets,proto3" json:"targets,omitempty"`
+	// ignore_readiness is as in MeshEndpoint.
+	IgnoreReadiness bool `protobuf:"varint,7,opt,name=ignore_readiness,json=ignoreReadiness,proto3" json:"ignore_readiness,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *ServiceEndpoint) Reset() {
 	*x = ServiceEndpoint{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[27]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2113,7 +2306,7 @@ func (x *ServiceEndpoint) String() string {
 func (*ServiceEndpoint) ProtoMessage() {}
 
 func (x *ServiceEndpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[27]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2126,7 +2319,7 @@ func (x *ServiceEndpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServiceEndpoint.ProtoReflect.Descriptor instead.
 func (*ServiceEndpoint) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{27}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ServiceEndpoint) GetTaskId() string {
@@ -2164,6 +2357,20 @@ func (x *ServiceEndpoint) GetHostname() string {
 	return ""
 }
 
+func (x *ServiceEndpoint) GetTargets() []uint32 {
+	if x != nil {
+		return x.Targets
+	}
+	return nil
+}
+
+func (x *ServiceEndpoint) GetIgnoreReadiness() bool {
+	if x != nil {
+		return x.IgnoreReadiness
+	}
+	return false
+}
+
 // ServicePort is a port on which a service's tasks listen.
 type ServicePort struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2175,7 +2382,7 @@ type ServicePort struct {
 
 func (x *ServicePort) Reset() {
 	*x = ServicePort{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[28]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2187,7 +2394,7 @@ func (x *ServicePort) String() string {
 func (*ServicePort) ProtoMessage() {}
 
 func (x *ServicePort) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[28]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2200,7 +2407,7 @@ func (x *ServicePort) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServicePort.ProtoReflect.Descriptor instead.
 func (*ServicePort) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{28}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ServicePort) GetProtocol() v1.Port_Protocol {
@@ -2238,7 +2445,7 @@ type Network struct {
 
 func (x *Network) Reset() {
 	*x = Network{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[29]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2250,7 +2457,7 @@ func (x *Network) String() string {
 func (*Network) ProtoMessage() {}
 
 func (x *Network) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[29]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2263,7 +2470,7 @@ func (x *Network) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Network.ProtoReflect.Descriptor instead.
 func (*Network) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{29}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Network) GetId() string {
@@ -2352,7 +2559,7 @@ type Settings struct {
 
 func (x *Settings) Reset() {
 	*x = Settings{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[30]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2364,7 +2571,7 @@ func (x *Settings) String() string {
 func (*Settings) ProtoMessage() {}
 
 func (x *Settings) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[30]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2377,7 +2584,7 @@ func (x *Settings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settings.ProtoReflect.Descriptor instead.
 func (*Settings) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{30}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Settings) GetSelfIndex() uint32 {
@@ -2510,7 +2717,7 @@ type ImageSource struct {
 
 func (x *ImageSource) Reset() {
 	*x = ImageSource{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[31]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2522,7 +2729,7 @@ func (x *ImageSource) String() string {
 func (*ImageSource) ProtoMessage() {}
 
 func (x *ImageSource) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[31]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2535,7 +2742,7 @@ func (x *ImageSource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageSource.ProtoReflect.Descriptor instead.
 func (*ImageSource) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{31}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ImageSource) GetImage() string {
@@ -2580,7 +2787,7 @@ type LogSubscription struct {
 
 func (x *LogSubscription) Reset() {
 	*x = LogSubscription{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[32]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2592,7 +2799,7 @@ func (x *LogSubscription) String() string {
 func (*LogSubscription) ProtoMessage() {}
 
 func (x *LogSubscription) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[32]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2605,7 +2812,7 @@ func (x *LogSubscription) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogSubscription.ProtoReflect.Descriptor instead.
 func (*LogSubscription) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{32}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *LogSubscription) GetId() string {
@@ -2762,7 +2969,7 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"\taddresses\x18\b \x03(\tR\taddresses\x12#\n" +
 	"\rwireguard_key\x18\t \x01(\fR\fwireguardKey\x12\x14\n" +
 	"\x05found\x18\n" +
-	" \x03(\tR\x05found\"\x83\x02\n" +
+	" \x03(\tR\x05found\"\x9b\x02\n" +
 	"\bMeshPort\x125\n" +
 	"\bprotocol\x18\x01 \x01(\x0e2\x19.cluster.v1.Port.ProtocolR\bprotocol\x12\x1c\n" +
 	"\tpublished\x18\x02 \x01(\rR\tpublished\x127\n" +
@@ -2771,12 +2978,14 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"service_id\x18\x04 \x01(\tR\tserviceId\x12\x17\n" +
 	"\ahost_ip\x18\x05 \x01(\tR\x06hostIp\x12\x14\n" +
 	"\x05allow\x18\x06 \x03(\tR\x05allow\x12\x1b\n" +
-	"\ton_demand\x18\a \x01(\bR\bonDemand\"v\n" +
+	"\ton_demand\x18\a \x01(\bR\bonDemand\x12\x16\n" +
+	"\x06sticky\x18\b \x01(\bR\x06sticky\"\xa1\x01\n" +
 	"\fMeshEndpoint\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x1c\n" +
 	"\taddresses\x18\x02 \x03(\tR\taddresses\x12\x16\n" +
 	"\x06target\x18\x03 \x01(\rR\x06target\x12\x17\n" +
-	"\anode_id\x18\x04 \x01(\tR\x06nodeId\"\xe5\x03\n" +
+	"\anode_id\x18\x04 \x01(\tR\x06nodeId\x12)\n" +
+	"\x10ignore_readiness\x18\x05 \x01(\bR\x0fignoreReadiness\"\xb8\x04\n" +
 	"\vMeshService\x12\x1d\n" +
 	"\n" +
 	"service_id\x18\x01 \x01(\tR\tserviceId\x12\x1d\n" +
@@ -2794,18 +3003,33 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"\acallers\x18\v \x03(\v2\x17.dispatch.v1.MeshCallerR\acallers\x12\x1b\n" +
 	"\ton_demand\x18\f \x01(\bR\bonDemand\x12\x14\n" +
 	"\x05stack\x18\r \x01(\tR\x05stack\x126\n" +
-	"\aunready\x18\x0e \x03(\v2\x1c.dispatch.v1.ServiceEndpointR\aunready\"s\n" +
+	"\aunready\x18\x0e \x03(\v2\x1c.dispatch.v1.ServiceEndpointR\aunready\x12\x1a\n" +
+	"\bisolated\x18\x0f \x01(\bR\bisolated\x125\n" +
+	"\bbalancer\x18\x10 \x01(\v2\x19.dispatch.v1.MeshBalancerR\bbalancer\"\x80\x01\n" +
+	"\fMeshBalancer\x123\n" +
+	"\x05ports\x18\x01 \x03(\v2\x1d.dispatch.v1.MeshBalancerPortR\x05ports\x12\x16\n" +
+	"\x06sticky\x18\x02 \x01(\bR\x06sticky\x12#\n" +
+	"\rexternal_name\x18\x03 \x01(\tR\fexternalName\"\xa7\x01\n" +
+	"\x10MeshBalancerPort\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x125\n" +
+	"\bprotocol\x18\x02 \x01(\x0e2\x19.cluster.v1.Port.ProtocolR\bprotocol\x12\x12\n" +
+	"\x04port\x18\x03 \x01(\rR\x04port\x12\x1c\n" +
+	"\tpublished\x18\x04 \x01(\bR\tpublished\x12\x16\n" +
+	"\x06routed\x18\x05 \x01(\bR\x06routed\"\x8e\x01\n" +
 	"\n" +
 	"MeshCaller\x12\x1a\n" +
 	"\bprefixes\x18\x01 \x03(\tR\bprefixes\x12\x12\n" +
 	"\x04port\x18\x02 \x01(\rR\x04port\x125\n" +
-	"\bprotocol\x18\x03 \x01(\x0e2\x19.cluster.v1.Port.ProtocolR\bprotocol\"\x91\x01\n" +
+	"\bprotocol\x18\x03 \x01(\x0e2\x19.cluster.v1.Port.ProtocolR\bprotocol\x12\x19\n" +
+	"\bend_port\x18\x04 \x01(\rR\aendPort\"\xd6\x01\n" +
 	"\x0fServiceEndpoint\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x17\n" +
 	"\anode_id\x18\x02 \x01(\tR\x06nodeId\x12\x12\n" +
 	"\x04slot\x18\x03 \x01(\rR\x04slot\x12\x1c\n" +
 	"\taddresses\x18\x04 \x03(\tR\taddresses\x12\x1a\n" +
-	"\bhostname\x18\x05 \x01(\tR\bhostname\"\\\n" +
+	"\bhostname\x18\x05 \x01(\tR\bhostname\x12\x18\n" +
+	"\atargets\x18\x06 \x03(\rR\atargets\x12)\n" +
+	"\x10ignore_readiness\x18\a \x01(\bR\x0fignoreReadiness\"\\\n" +
 	"\vServicePort\x125\n" +
 	"\bprotocol\x18\x01 \x01(\x0e2\x19.cluster.v1.Port.ProtocolR\bprotocol\x12\x16\n" +
 	"\x06target\x18\x02 \x01(\rR\x06target\"\x90\x02\n" +
@@ -2871,7 +3095,7 @@ func file_dispatch_v1_dispatch_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_dispatch_v1_dispatch_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
+	file_dispatch_v1_dispatch_proto_msgTypes = make([]protoimpl.MessageInfo, 37)
 	file_dispatch_v1_dispatch_proto_goTypes  = []any{
 		(*FetchFileRequest)(nil),       // 0: dispatch.v1.FetchFileRequest
 		(*FetchFileResponse)(nil),      // 1: dispatch.v1.FetchFileResponse
@@ -2899,27 +3123,29 @@ var (
 		(*MeshPort)(nil),               // 23: dispatch.v1.MeshPort
 		(*MeshEndpoint)(nil),           // 24: dispatch.v1.MeshEndpoint
 		(*MeshService)(nil),            // 25: dispatch.v1.MeshService
-		(*MeshCaller)(nil),             // 26: dispatch.v1.MeshCaller
-		(*ServiceEndpoint)(nil),        // 27: dispatch.v1.ServiceEndpoint
-		(*ServicePort)(nil),            // 28: dispatch.v1.ServicePort
-		(*Network)(nil),                // 29: dispatch.v1.Network
-		(*Settings)(nil),               // 30: dispatch.v1.Settings
-		(*ImageSource)(nil),            // 31: dispatch.v1.ImageSource
-		(*LogSubscription)(nil),        // 32: dispatch.v1.LogSubscription
-		nil,                            // 33: dispatch.v1.MeshHost.ChallengesEntry
-		nil,                            // 34: dispatch.v1.Network.OptionsEntry
-		(*v1.NodeDescription)(nil),     // 35: cluster.v1.NodeDescription
-		(*v1.NodeImage)(nil),           // 36: cluster.v1.NodeImage
-		(*v1.NodeVolume)(nil),          // 37: cluster.v1.NodeVolume
-		(*durationpb.Duration)(nil),    // 38: google.protobuf.Duration
-		(*v1.TaskStatus)(nil),          // 39: cluster.v1.TaskStatus
-		(*v1.Route)(nil),               // 40: cluster.v1.Route
-		(*v1.Task)(nil),                // 41: cluster.v1.Task
-		(*v1.Attachment)(nil),          // 42: cluster.v1.Attachment
-		v1.Port_Protocol(0),            // 43: cluster.v1.Port.Protocol
-		(*v1.Volume)(nil),              // 44: cluster.v1.Volume
-		(*v1.NodeEndpoint)(nil),        // 45: cluster.v1.NodeEndpoint
-		(*v11.LogOptions)(nil),         // 46: logs.v1.LogOptions
+		(*MeshBalancer)(nil),           // 26: dispatch.v1.MeshBalancer
+		(*MeshBalancerPort)(nil),       // 27: dispatch.v1.MeshBalancerPort
+		(*MeshCaller)(nil),             // 28: dispatch.v1.MeshCaller
+		(*ServiceEndpoint)(nil),        // 29: dispatch.v1.ServiceEndpoint
+		(*ServicePort)(nil),            // 30: dispatch.v1.ServicePort
+		(*Network)(nil),                // 31: dispatch.v1.Network
+		(*Settings)(nil),               // 32: dispatch.v1.Settings
+		(*ImageSource)(nil),            // 33: dispatch.v1.ImageSource
+		(*LogSubscription)(nil),        // 34: dispatch.v1.LogSubscription
+		nil,                            // 35: dispatch.v1.MeshHost.ChallengesEntry
+		nil,                            // 36: dispatch.v1.Network.OptionsEntry
+		(*v1.NodeDescription)(nil),     // 37: cluster.v1.NodeDescription
+		(*v1.NodeImage)(nil),           // 38: cluster.v1.NodeImage
+		(*v1.NodeVolume)(nil),          // 39: cluster.v1.NodeVolume
+		(*durationpb.Duration)(nil),    // 40: google.protobuf.Duration
+		(*v1.TaskStatus)(nil),          // 41: cluster.v1.TaskStatus
+		(*v1.Route)(nil),               // 42: cluster.v1.Route
+		(*v1.Task)(nil),                // 43: cluster.v1.Task
+		(*v1.Attachment)(nil),          // 44: cluster.v1.Attachment
+		v1.Port_Protocol(0),            // 45: cluster.v1.Port.Protocol
+		(*v1.Volume)(nil),              // 46: cluster.v1.Volume
+		(*v1.NodeEndpoint)(nil),        // 47: cluster.v1.NodeEndpoint
+		(*v11.LogOptions)(nil),         // 48: logs.v1.LogOptions
 	}
 )
 
@@ -2930,64 +3156,67 @@ var file_dispatch_v1_dispatch_proto_depIdxs = []int32{
 	12, // 3: dispatch.v1.SessionRequest.statuses:type_name -> dispatch.v1.ReportStatuses
 	15, // 4: dispatch.v1.SessionRequest.images:type_name -> dispatch.v1.ReportImages
 	10, // 5: dispatch.v1.SessionRequest.goodbye:type_name -> dispatch.v1.Goodbye
-	35, // 6: dispatch.v1.SessionRequest.description:type_name -> cluster.v1.NodeDescription
+	37, // 6: dispatch.v1.SessionRequest.description:type_name -> cluster.v1.NodeDescription
 	16, // 7: dispatch.v1.SessionRequest.volumes:type_name -> dispatch.v1.ReportVolumes
 	7,  // 8: dispatch.v1.SessionResponse.registered:type_name -> dispatch.v1.Registered
 	8,  // 9: dispatch.v1.SessionResponse.redirect:type_name -> dispatch.v1.Redirect
 	17, // 10: dispatch.v1.SessionResponse.assignments:type_name -> dispatch.v1.Assignments
 	14, // 11: dispatch.v1.SessionResponse.recorded:type_name -> dispatch.v1.StatusesRecorded
 	9,  // 12: dispatch.v1.SessionResponse.heartbeat:type_name -> dispatch.v1.Heartbeat
-	32, // 13: dispatch.v1.SessionResponse.logs:type_name -> dispatch.v1.LogSubscription
-	35, // 14: dispatch.v1.Register.description:type_name -> cluster.v1.NodeDescription
-	36, // 15: dispatch.v1.Register.images:type_name -> cluster.v1.NodeImage
-	37, // 16: dispatch.v1.Register.volumes:type_name -> cluster.v1.NodeVolume
-	38, // 17: dispatch.v1.Registered.heartbeat_period:type_name -> google.protobuf.Duration
+	34, // 13: dispatch.v1.SessionResponse.logs:type_name -> dispatch.v1.LogSubscription
+	37, // 14: dispatch.v1.Register.description:type_name -> cluster.v1.NodeDescription
+	38, // 15: dispatch.v1.Register.images:type_name -> cluster.v1.NodeImage
+	39, // 16: dispatch.v1.Register.volumes:type_name -> cluster.v1.NodeVolume
+	40, // 17: dispatch.v1.Registered.heartbeat_period:type_name -> google.protobuf.Duration
 	13, // 18: dispatch.v1.ReportStatuses.reports:type_name -> dispatch.v1.TaskReport
-	39, // 19: dispatch.v1.TaskReport.status:type_name -> cluster.v1.TaskStatus
-	36, // 20: dispatch.v1.ReportImages.images:type_name -> cluster.v1.NodeImage
-	37, // 21: dispatch.v1.ReportVolumes.volumes:type_name -> cluster.v1.NodeVolume
+	41, // 19: dispatch.v1.TaskReport.status:type_name -> cluster.v1.TaskStatus
+	38, // 20: dispatch.v1.ReportImages.images:type_name -> cluster.v1.NodeImage
+	39, // 21: dispatch.v1.ReportVolumes.volumes:type_name -> cluster.v1.NodeVolume
 	21, // 22: dispatch.v1.Assignments.tasks:type_name -> dispatch.v1.TaskAssignment
 	22, // 23: dispatch.v1.Assignments.peers:type_name -> dispatch.v1.Peer
 	23, // 24: dispatch.v1.Assignments.ports:type_name -> dispatch.v1.MeshPort
 	23, // 25: dispatch.v1.Assignments.gone_ports:type_name -> dispatch.v1.MeshPort
-	30, // 26: dispatch.v1.Assignments.settings:type_name -> dispatch.v1.Settings
+	32, // 26: dispatch.v1.Assignments.settings:type_name -> dispatch.v1.Settings
 	20, // 27: dispatch.v1.Assignments.image_orders:type_name -> dispatch.v1.ImageOrders
 	25, // 28: dispatch.v1.Assignments.services:type_name -> dispatch.v1.MeshService
 	25, // 29: dispatch.v1.Assignments.gone_services:type_name -> dispatch.v1.MeshService
 	18, // 30: dispatch.v1.Assignments.hosts:type_name -> dispatch.v1.MeshHost
 	19, // 31: dispatch.v1.MeshHost.routes:type_name -> dispatch.v1.MeshRoute
-	33, // 32: dispatch.v1.MeshHost.challenges:type_name -> dispatch.v1.MeshHost.ChallengesEntry
-	40, // 33: dispatch.v1.MeshRoute.route:type_name -> cluster.v1.Route
+	35, // 32: dispatch.v1.MeshHost.challenges:type_name -> dispatch.v1.MeshHost.ChallengesEntry
+	42, // 33: dispatch.v1.MeshRoute.route:type_name -> cluster.v1.Route
 	24, // 34: dispatch.v1.MeshRoute.endpoints:type_name -> dispatch.v1.MeshEndpoint
-	31, // 35: dispatch.v1.ImageOrders.fetch:type_name -> dispatch.v1.ImageSource
-	41, // 36: dispatch.v1.TaskAssignment.task:type_name -> cluster.v1.Task
-	31, // 37: dispatch.v1.TaskAssignment.sources:type_name -> dispatch.v1.ImageSource
-	42, // 38: dispatch.v1.Peer.attachments:type_name -> cluster.v1.Attachment
-	43, // 39: dispatch.v1.MeshPort.protocol:type_name -> cluster.v1.Port.Protocol
+	33, // 35: dispatch.v1.ImageOrders.fetch:type_name -> dispatch.v1.ImageSource
+	43, // 36: dispatch.v1.TaskAssignment.task:type_name -> cluster.v1.Task
+	33, // 37: dispatch.v1.TaskAssignment.sources:type_name -> dispatch.v1.ImageSource
+	44, // 38: dispatch.v1.Peer.attachments:type_name -> cluster.v1.Attachment
+	45, // 39: dispatch.v1.MeshPort.protocol:type_name -> cluster.v1.Port.Protocol
 	24, // 40: dispatch.v1.MeshPort.endpoints:type_name -> dispatch.v1.MeshEndpoint
-	27, // 41: dispatch.v1.MeshService.endpoints:type_name -> dispatch.v1.ServiceEndpoint
-	28, // 42: dispatch.v1.MeshService.ports:type_name -> dispatch.v1.ServicePort
-	26, // 43: dispatch.v1.MeshService.callers:type_name -> dispatch.v1.MeshCaller
-	27, // 44: dispatch.v1.MeshService.unready:type_name -> dispatch.v1.ServiceEndpoint
-	43, // 45: dispatch.v1.MeshCaller.protocol:type_name -> cluster.v1.Port.Protocol
-	43, // 46: dispatch.v1.ServicePort.protocol:type_name -> cluster.v1.Port.Protocol
-	34, // 47: dispatch.v1.Network.options:type_name -> dispatch.v1.Network.OptionsEntry
-	29, // 48: dispatch.v1.Settings.networks:type_name -> dispatch.v1.Network
-	38, // 49: dispatch.v1.Settings.heartbeat_period:type_name -> google.protobuf.Duration
-	44, // 50: dispatch.v1.Settings.volumes:type_name -> cluster.v1.Volume
-	45, // 51: dispatch.v1.Settings.endpoints:type_name -> cluster.v1.NodeEndpoint
-	46, // 52: dispatch.v1.LogSubscription.options:type_name -> logs.v1.LogOptions
-	4,  // 53: dispatch.v1.DispatcherService.Session:input_type -> dispatch.v1.SessionRequest
-	2,  // 54: dispatch.v1.InventoryService.FindImageUsers:input_type -> dispatch.v1.FindImageUsersRequest
-	0,  // 55: dispatch.v1.InventoryService.FetchFile:input_type -> dispatch.v1.FetchFileRequest
-	5,  // 56: dispatch.v1.DispatcherService.Session:output_type -> dispatch.v1.SessionResponse
-	3,  // 57: dispatch.v1.InventoryService.FindImageUsers:output_type -> dispatch.v1.FindImageUsersResponse
-	1,  // 58: dispatch.v1.InventoryService.FetchFile:output_type -> dispatch.v1.FetchFileResponse
-	56, // [56:59] is the sub-list for method output_type
-	53, // [53:56] is the sub-list for method input_type
-	53, // [53:53] is the sub-list for extension type_name
-	53, // [53:53] is the sub-list for extension extendee
-	0,  // [0:53] is the sub-list for field type_name
+	29, // 41: dispatch.v1.MeshService.endpoints:type_name -> dispatch.v1.ServiceEndpoint
+	30, // 42: dispatch.v1.MeshService.ports:type_name -> dispatch.v1.ServicePort
+	28, // 43: dispatch.v1.MeshService.callers:type_name -> dispatch.v1.MeshCaller
+	29, // 44: dispatch.v1.MeshService.unready:type_name -> dispatch.v1.ServiceEndpoint
+	26, // 45: dispatch.v1.MeshService.balancer:type_name -> dispatch.v1.MeshBalancer
+	27, // 46: dispatch.v1.MeshBalancer.ports:type_name -> dispatch.v1.MeshBalancerPort
+	45, // 47: dispatch.v1.MeshBalancerPort.protocol:type_name -> cluster.v1.Port.Protocol
+	45, // 48: dispatch.v1.MeshCaller.protocol:type_name -> cluster.v1.Port.Protocol
+	45, // 49: dispatch.v1.ServicePort.protocol:type_name -> cluster.v1.Port.Protocol
+	36, // 50: dispatch.v1.Network.options:type_name -> dispatch.v1.Network.OptionsEntry
+	31, // 51: dispatch.v1.Settings.networks:type_name -> dispatch.v1.Network
+	40, // 52: dispatch.v1.Settings.heartbeat_period:type_name -> google.protobuf.Duration
+	46, // 53: dispatch.v1.Settings.volumes:type_name -> cluster.v1.Volume
+	47, // 54: dispatch.v1.Settings.endpoints:type_name -> cluster.v1.NodeEndpoint
+	48, // 55: dispatch.v1.LogSubscription.options:type_name -> logs.v1.LogOptions
+	4,  // 56: dispatch.v1.DispatcherService.Session:input_type -> dispatch.v1.SessionRequest
+	2,  // 57: dispatch.v1.InventoryService.FindImageUsers:input_type -> dispatch.v1.FindImageUsersRequest
+	0,  // 58: dispatch.v1.InventoryService.FetchFile:input_type -> dispatch.v1.FetchFileRequest
+	5,  // 59: dispatch.v1.DispatcherService.Session:output_type -> dispatch.v1.SessionResponse
+	3,  // 60: dispatch.v1.InventoryService.FindImageUsers:output_type -> dispatch.v1.FindImageUsersResponse
+	1,  // 61: dispatch.v1.InventoryService.FetchFile:output_type -> dispatch.v1.FetchFileResponse
+	59, // [59:62] is the sub-list for method output_type
+	56, // [56:59] is the sub-list for method input_type
+	56, // [56:56] is the sub-list for extension type_name
+	56, // [56:56] is the sub-list for extension extendee
+	0,  // [0:56] is the sub-list for field type_name
 }
 
 func init() { file_dispatch_v1_dispatch_proto_init() }
@@ -3019,7 +3248,7 @@ func file_dispatch_v1_dispatch_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_dispatch_v1_dispatch_proto_rawDesc), len(file_dispatch_v1_dispatch_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   35,
+			NumMessages:   37,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

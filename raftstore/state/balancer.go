@@ -1,0 +1,278 @@
+package state
+
+import (
+	"iter"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/network"
+	"github.com/muster/muster/proto/port"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/proto/spec"
+)
+
+const (
+	balancerByStack = iota
+	balancerByName
+	balancerByNetwork
+	balancerByPort
+	balancerByAddress
+)
+
+// KindBalancer is the kind of balancers.
+const KindBalancer Kind = "balancer"
+
+func balancerKind() *kind[*clusterpb.Balancer] {
+	return &kind[*clusterpb.Balancer]{
+		name: KindBalancer,
+		key:  (*clusterpb.Balancer).GetId,
+		indexes: []func(*clusterpb.Balancer) []string{
+			balancerByStack:   func(b *clusterpb.Balancer) []string { return []string{b.GetSpec().GetStack()} },
+			balancerByName:    func(b *clusterpb.Balancer) []string { return []string{balancerName(b.GetSpec())} },
+			balancerByNetwork: func(b *clusterpb.Balancer) []string { return []string{b.GetSpec().GetNetwork()} },
+			balancerByPort: func(b *clusterpb.Balancer) (texts []string) {
+				for _, key := range balancerKeys(b.GetPorts()) {
+					texts = append(texts, key.String())
+				}
+				return texts
+			},
+			balancerByAddress: func(b *clusterpb.Balancer) []string { return b.GetVirtual().GetAddresses() },
+		},
+		item: func(b *clusterpb.Balancer) *raftpb.SnapshotItem {
+			return &raftpb.SnapshotItem{Kind: &raftpb.SnapshotItem_Balancer{Balancer: b}}
+		},
+		object: (*raftpb.SnapshotItem).GetBalancer,
+	}
+}
+
+// balancerName returns STACK/NAME, which is unique.
+func balancerName(s *clusterpb.BalancerSpec) string { return s.GetStack() + "/" + s.GetName() }
+
+// balancerKeys returns the keys of the published ports that have a number.
+func balancerKeys(ports []*clusterpb.BalancerPort) (keys []port.Key) {
+	for _, p := range ports {
+		for _, pub := range p.GetPublished() {
+			if pub.GetPort() != 0 {
+				keys = append(keys, port.Key{Protocol: port.Protocol(p), Number: pub.GetPort()})
+			}
+		}
+	}
+	return keys
+}
+
+// Balancer returns the balancer with that ID.
+func Balancer(s *State, id string) (*clusterpb.Balancer, bool) { return s.balancers.get(id) }
+
+// BalancerByName returns the balancer of a stack that has the name.
+func BalancerByName(s *State, stackName, name string) (*clusterpb.Balancer, bool) {
+	return balancerWith(&s.objects, balancerByName, stackName+"/"+name)
+}
+
+// Balancers yields all balancers, ordered by ID.
+func Balancers(s *State) iter.Seq[*clusterpb.Balancer] { return s.balancers.all() }
+
+// StackBalancers yields the balancers of a stack, ordered by ID.
+func StackBalancers(s *State, stackName string) iter.Seq[*clusterpb.Balancer] {
+	return s.balancers.with(balancerByStack, stackName)
+}
+
+// balancerWith returns the first balancer that has the index value.
+func balancerWith(o *objects, index int, value string) (*clusterpb.Balancer, bool) {
+	for b := range o.balancers.with(index, value) {
+		return b, true
+	}
+	return nil, false
+}
+
+// removeBalancers removes the balancers that a change retires, or all balancers of a stack that it removes.
+func removeBalancers(tx *tx, c *raftpb.ChangeStack) {
+	// Collect first, because the table must not be written during iteration.
+	for _, b := range slices.Collect(tx.balancers.with(balancerByStack, c.GetName())) {
+		retired := func(ref *clusterpb.ObjectRef) bool {
+			return ref.GetKind() == clusterpb.ObjectRef_KIND_BALANCER && ref.GetId() == b.GetId()
+		}
+		if c.GetRemove() || slices.ContainsFunc(c.GetRetired(), retired) {
+			remove(tx, &tx.balancers, b)
+		}
+	}
+}
+
+// putBalancers creates or replaces the balancers of a change.
+func putBalancers(tx *tx, c *raftpb.ChangeStack) error {
+	for _, p := range c.GetBalancers() {
+		if err := putBalancer(tx, c.GetName(), p); err != nil {
+			why, message := split(err)
+			return refuse(why, "balancer %s: %s", balancerName(p.GetSpec()), message)
+		}
+	}
+	return nil
+}
+
+func putBalancer(tx *tx, stackName string, p *raftpb.PutBalancer) error {
+	old, exists := tx.balancers.get(p.GetId())
+	other, taken := balancerWith(&tx.objects, balancerByName, balancerName(p.GetSpec()))
+	switch {
+	case p.GetId() == "" || p.GetSpec().GetName() == "":
+		return refuse(invalid, "it needs an id and a name")
+	case p.GetSpec().GetStack() != stackName || exists && old.GetSpec().GetStack() != stackName:
+		return refuse(invalid, "it does not belong to stack %s", stackName)
+	case taken && other != old:
+		return refuse(alreadyExists, "it exists already")
+	}
+	b := &clusterpb.Balancer{Id: p.GetId(), Version: old.GetVersion(), CreatedAt: old.GetCreatedAt(), Spec: p.GetSpec()}
+	if !exists {
+		b.CreatedAt = timestamppb.New(tx.now)
+	}
+	var err error
+	if b.Virtual, err = balancerVirtual(tx, old, p.GetSpec()); err != nil {
+		return err
+	}
+	if b.Ports, err = publishBalancer(&tx.objects, old, p.GetSpec()); err != nil {
+		return err
+	}
+	if !proto.Equal(b, old) {
+		b.Version = tx.index
+		set(tx, &tx.balancers, b)
+	}
+	return nil
+}
+
+// balancerVirtual returns the VIPs of a balancer whose spec becomes next.
+func balancerVirtual(tx *tx, old *clusterpb.Balancer, next *clusterpb.BalancerSpec) (*clusterpb.Attachment, error) {
+	n, ok := tx.NetworkByName(next.GetNetwork())
+	switch {
+	case !ok:
+		return nil, refuse(notFound, "there is no network %q", next.GetNetwork())
+	case n.GetId() == network.Ingress || network.IsPredefined(n.GetId()) || n.GetSpec().GetLocal():
+		return nil, refuse(invalid, "network %s does not connect the tasks of different nodes", next.GetNetwork())
+	case !spec.BalancerHasVirtual(next):
+		return nil, nil //nolint:nilnil // the balancer has no VIP
+	case old.GetVirtual().GetNetworkId() == n.GetId():
+		return old.GetVirtual(), nil
+	}
+	return chooseVirtual(tx, n)
+}
+
+// nodePorts holds the allocation state while the published ports of one balancer are chosen.
+type nodePorts struct {
+	*objects
+	old   *clusterpb.Balancer
+	own   map[port.Key]string // see ownPorts
+	taken map[port.Key]bool   // the ports that the next spec names, and those allocated so far
+}
+
+// publishBalancer returns the ports of a spec with a number for each published port. It omits an optional port that is
+// in use, and rejects any other.
+func publishBalancer(o *objects, old *clusterpb.Balancer, next *clusterpb.BalancerSpec) (ports []*clusterpb.BalancerPort, err error) {
+	if !slices.ContainsFunc(next.GetPorts(), func(p *clusterpb.BalancerPort) bool { return len(p.GetPublished()) > 0 }) {
+		return next.GetPorts(), nil
+	}
+	if n, _ := o.networks.get(network.Ingress); n.GetRemoved() {
+		return nil, refuse(precondition, "no port can be published without an ingress network: create one with network create --ingress")
+	}
+	c := nodePorts{objects: o, old: old, own: o.ownPorts(nil, nil), taken: make(map[port.Key]bool)}
+	for _, key := range balancerKeys(old.GetPorts()) {
+		delete(c.own, key)
+	}
+	for _, key := range balancerKeys(next.GetPorts()) {
+		if c.taken[key] {
+			return nil, refuse(invalid, "port %s is published twice", key)
+		}
+		c.taken[key] = true
+	}
+	for _, p := range next.GetPorts() {
+		p = shallow(p)
+		if p.Published, err = c.publish(p); err != nil {
+			return nil, err
+		}
+		ports = append(ports, p)
+	}
+	return ports, nil
+}
+
+func (c nodePorts) publish(p *clusterpb.BalancerPort) (published []*clusterpb.PublishedPort, err error) {
+	for _, pub := range p.GetPublished() {
+		if pub.GetPort() == 0 {
+			pub = shallow(pub)
+			if pub.Port = c.choose(p); pub.GetPort() == 0 {
+				return nil, refuse(exhausted, "no port of %s is free for %s", port.IngressRange(), port.ProtocolName(p.GetProtocol()))
+			}
+		}
+		if err := c.check(port.Key{Protocol: port.Protocol(p), Number: pub.GetPort()}); err == nil {
+			published = append(published, pub)
+		} else if !pub.GetOptional() {
+			return nil, err
+		}
+	}
+	return published, nil
+}
+
+// choose returns a node port for p, or 0 if none is free. It keeps the number of the old port with the same name or
+// number. New numbers are allocated downward, because manifests tend to name ports at the bottom of the range.
+func (c nodePorts) choose(p *clusterpb.BalancerPort) uint32 {
+	free, had := port.IngressRange(), balancerKeys(c.old.GetPorts())
+	take := func(n uint32) bool {
+		key := port.Key{Protocol: port.Protocol(p), Number: n}
+		if n < free.First || n > free.Last || c.taken[key] || c.check(key) != nil {
+			return false
+		}
+		c.taken[key] = true
+		return true
+	}
+	if i := previousPort(c.old.GetPorts(), p); i >= 0 {
+		for _, pub := range c.old.GetPorts()[i].GetPublished() {
+			if take(pub.GetPort()) {
+				return pub.GetPort()
+			}
+		}
+	}
+	for n := free.Last; n >= free.First; n-- {
+		// An old number may still be kept by a later port.
+		if !slices.Contains(had, port.Key{Protocol: port.Protocol(p), Number: n}) && take(n) {
+			return n
+		}
+	}
+	return 0
+}
+
+// previousPort returns the position of the old port that p replaces, or -1.
+func previousPort(old []*clusterpb.BalancerPort, p *clusterpb.BalancerPort) int {
+	if i := slices.IndexFunc(old, func(o *clusterpb.BalancerPort) bool { return o.GetName() == p.GetName() }); i >= 0 {
+		return i
+	}
+	return slices.IndexFunc(old, func(o *clusterpb.BalancerPort) bool { return o.GetPort() == p.GetPort() && port.Protocol(o) == port.Protocol(p) })
+}
+
+// check rejects a port that the cluster, a service or another balancer uses.
+func (c nodePorts) check(key port.Key) error {
+	if who := c.own[key]; who != "" {
+		return refuse(invalid, "port %s cannot be published: %s", key, who)
+	}
+	for svc := range c.services.with(serviceByPort, key.String()) {
+		return refuse(alreadyExists, "port %s is published by service %s", key, svc.GetSpec().GetName())
+	}
+	return checkNodePort(c.objects, key, c.old)
+}
+
+// checkNodePort rejects a port that a balancer other than self publishes.
+func checkNodePort(o *objects, key port.Key, self *clusterpb.Balancer) error {
+	if b, ok := balancerWith(o, balancerByPort, key.String()); ok && b != self {
+		return refuse(alreadyExists, "port %s is published by Kubernetes Service %s", key, balancerName(b.GetSpec()))
+	}
+	return nil
+}
+
+// checkBalancersIn rejects the removal of a network that a balancer uses.
+func checkBalancersIn(o *objects, n *clusterpb.Network) error {
+	b, used := balancerWith(o, balancerByNetwork, n.GetSpec().GetName())
+	if n.GetId() == network.Ingress {
+		b, used = o.balancers.first(balancerByPort)
+	}
+	if used {
+		return refuse(precondition, "network %s is in use by Kubernetes Service %s", n.GetSpec().GetName(), balancerName(b.GetSpec()))
+	}
+	return nil
+}

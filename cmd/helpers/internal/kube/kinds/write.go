@@ -1,24 +1,144 @@
 package kinds
 
 import (
+	"reflect"
+	"time"
+
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/equality"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/rand"
+	"k8s.io/apimachinery/pkg/util/uuid"
 	"k8s.io/apimachinery/pkg/util/validation/field"
+
+	"github.com/muster/muster/cmd/helpers/internal/kube/kinds/defaults"
+	"github.com/muster/muster/cmd/helpers/internal/kube/kinds/validation"
 )
 
-// Default sets Kubernetes' defaults in obj. It is idempotent. Call it after Decode and after a patch.
-func Default(obj Object) {}
+// A generated name is a prefix and a random suffix that together fit in a DNS label.
+const maxNamePrefix, nameSuffix = 58, 5
+
+// Default sets Kubernetes' defaults in obj, and merges a Secret's stringData into its data. It is idempotent. Call it
+// after Decode and after a patch.
+func Default(obj Object) { defaults.Set(obj) }
+
+// Validate checks a prepared object. old is nil on creation.
+func Validate(obj, old Object) field.ErrorList {
+	if old == nil {
+		return validation.Create(obj, Of(obj).Namespaced)
+	}
+	return validation.Update(obj, old, Of(obj).Namespaced)
+}
 
 // Prepare sets the fields of obj that the server owns, before Validate. Both objects have the stored version, and old
 // is nil on creation.
 //
 // On creation, Prepare generates the name from generateName, and sets the UID, the creation time, the generation, a
 // Job's selector and a Namespace's finalizer. On an update, it copies those and a Service's allocated addresses and
-// ports from old, and increments the generation if the spec changed. It replaces the status by that of old, or by an
-// empty one, and merges a Secret's stringData into its data. It does not change resourceVersion.
-func Prepare(obj, old Object) {}
+// ports from old, and increments the generation if the spec changed. It replaces the status by that of old, or by the
+// initial one. It does not change resourceVersion.
+func Prepare(obj, old Object) {
+	if !Of(obj).Namespaced {
+		obj.SetNamespace("")
+	}
+	obj.SetSelfLink("")
+	if old == nil {
+		prepareCreate(obj)
+	} else {
+		prepareUpdate(obj, Copy(old))
+	}
+}
 
-// Validate checks a prepared object. old is nil on creation.
-func Validate(obj, old Object) field.ErrorList { return nil }
+func prepareCreate(obj Object) {
+	if prefix := obj.GetGenerateName(); obj.GetName() == "" && prefix != "" {
+		obj.SetName(prefix[:min(len(prefix), maxNamePrefix)] + rand.String(nameSuffix))
+	}
+	obj.SetUID(uuid.NewUUID())
+	obj.SetCreationTimestamp(metav1.NewTime(time.Now().Truncate(time.Second)))
+	obj.SetDeletionTimestamp(nil)
+	obj.SetDeletionGracePeriodSeconds(nil)
+	if hasGeneration(obj) {
+		obj.SetGeneration(1)
+	}
+	if status := part(obj, "Status"); status.IsValid() {
+		status.SetZero()
+	}
+	switch o := obj.(type) {
+	case *corev1.Namespace:
+		o.Spec.Finalizers = []corev1.FinalizerName{corev1.FinalizerKubernetes}
+		o.Status.Phase = corev1.NamespaceActive
+	case *corev1.Pod:
+		o.Status.Phase = corev1.PodPending
+	case *corev1.PersistentVolumeClaim:
+		o.Status.Phase = corev1.ClaimPending
+	case *corev1.Service:
+		prepareAddresses(&o.Spec)
+	case *batchv1.Job:
+		generateSelector(o)
+	}
+	Default(obj) // some labels derive from the name
+}
 
-// Convert returns obj as an object of r, which must be a version of obj's resource. If obj already has that version,
-// the result is obj itself.
-func Convert(obj Object, r Resource) Object { return obj }
+func prepareUpdate(obj, old Object) {
+	if obj.GetUID() == "" {
+		obj.SetUID(old.GetUID())
+	}
+	obj.SetCreationTimestamp(old.GetCreationTimestamp())
+	if old.GetDeletionTimestamp() != nil {
+		obj.SetDeletionTimestamp(old.GetDeletionTimestamp())
+		obj.SetDeletionGracePeriodSeconds(old.GetDeletionGracePeriodSeconds())
+	}
+	if status := part(obj, "Status"); status.IsValid() {
+		status.Set(part(old, "Status"))
+	}
+	switch was := old.(type) {
+	case *corev1.Namespace:
+		part(obj, "Spec").Set(reflect.ValueOf(was.Spec))
+	case *corev1.Service:
+		if service, ok := obj.(*corev1.Service); ok {
+			prepareServiceUpdate(&service.Spec, &was.Spec)
+		}
+	}
+	obj.SetGeneration(old.GetGeneration())
+	if hasGeneration(obj) && startsGeneration(obj, old) {
+		obj.SetGeneration(old.GetGeneration() + 1)
+	}
+}
+
+// part returns a top-level field of obj. The value is invalid if the kind has no such field.
+func part(obj Object, name string) reflect.Value {
+	return reflect.ValueOf(obj).Elem().FieldByName(name)
+}
+
+func hasGeneration(obj Object) bool {
+	switch Of(obj).Plural {
+	case Pods, Deployments, StatefulSets, DaemonSets, Jobs, CronJobs, NetworkPolicies, Ingresses, PodDisruptionBudgets:
+		return true
+	}
+	return false
+}
+
+func startsGeneration(obj, old Object) bool {
+	// A Deployment's annotations are copied to its ReplicaSet.
+	return !equality.Semantic.DeepEqual(part(obj, "Spec").Interface(), part(old, "Spec").Interface()) ||
+		Of(obj).Plural == Deployments && !equality.Semantic.DeepEqual(obj.GetAnnotations(), old.GetAnnotations())
+}
+
+// generateSelector labels a Job's pods with its UID and name. It keeps conflicting labels, which Validate rejects.
+func generateSelector(job *batchv1.Job) {
+	if manual := job.Spec.ManualSelector; manual != nil && *manual {
+		return
+	}
+	for key, value := range validation.JobLabels(job) {
+		if !metav1.HasLabel(job.Spec.Template.ObjectMeta, key) {
+			metav1.SetMetaDataLabel(&job.Spec.Template.ObjectMeta, key, value)
+		}
+	}
+	if job.Spec.Selector == nil {
+		job.Spec.Selector = &metav1.LabelSelector{}
+	}
+	if _, ok := job.Spec.Selector.MatchLabels[batchv1.ControllerUidLabel]; !ok {
+		metav1.AddLabelToSelector(job.Spec.Selector, batchv1.ControllerUidLabel, string(job.UID))
+	}
+}

@@ -1,0 +1,222 @@
+package streams
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"time"
+
+	"k8s.io/cri-streaming/pkg/streaming/remotecommand"
+	"k8s.io/streaming/pkg/httpstream/wsstream"
+	utilexec "k8s.io/utils/exec"
+
+	"github.com/muster/muster/cmd/helpers/internal/kube/view"
+	"github.com/muster/muster/proto/call"
+	insidepb "github.com/muster/muster/proto/inside/v1"
+	"github.com/muster/muster/proto/pod"
+)
+
+// chunkSize is the largest amount of input in one message to a node.
+const chunkSize = 32 << 10
+
+// Exec runs a command in a pod's container, over WebSocket or SPDY.
+func (h *Handler) Exec(w http.ResponseWriter, r *http.Request, namespace, name string) error {
+	command := r.URL.Query()["command"]
+	if len(command) == 0 {
+		return badRequest("you must specify at least one command for the container")
+	}
+	exec := &insidepb.Exec{Command: &insidepb.Command{Args: command, Tty: flag(r.URL.Query(), "tty")}}
+	return h.serveSession(w, r, namespace, name, &insidepb.Start{Kind: &insidepb.Start_Exec{Exec: exec}})
+}
+
+// Attach connects to the main process of a pod's container, over WebSocket or SPDY.
+func (h *Handler) Attach(w http.ResponseWriter, r *http.Request, namespace, name string) error {
+	return h.serveSession(w, r, namespace, name, &insidepb.Start{Kind: &insidepb.Start_Attach{Attach: new(insidepb.Attach)}})
+}
+
+// locate checks that the user may access a running container, and returns the container's ID and a context that
+// addresses its node. Errors that occur after the connection is upgraded cannot have an HTTP status.
+func (h *Handler) locate(ctx context.Context, p view.Pod, container string) (context.Context, string, error) {
+	if p.Task.GetNodeId() == "" {
+		return nil, "", badRequest("pod %s does not have a host assigned", p.Name)
+	}
+	target := p.Task.GetId()
+	if i := p.ContainerIndex(container); i > 0 {
+		target += ":" + pod.At(p.Task.GetSpec(), i).GetName()
+	}
+	if p.ContainerState(container).Running == nil {
+		return nil, "", badRequest("container %s of pod %s is not running", container, p.Name)
+	}
+	found, err := insidepb.NewFinderServiceClient(h.conn).FindContainer(ctx, &insidepb.FindContainerRequest{Target: target, CheckExec: true})
+	if err != nil {
+		return nil, "", err
+	}
+	return call.To(ctx, found.GetNodeId()), found.GetContainerId(), nil
+}
+
+func (h *Handler) serveSession(w http.ResponseWriter, r *http.Request, namespace, name string, start *insidepb.Start) error {
+	query := r.URL.Query()
+	p, container, err := h.container(namespace, name, query)
+	if err != nil {
+		return err
+	}
+	tty := flag(query, "tty")
+	options := &remotecommand.Options{Stdin: flag(query, "stdin"), Stdout: flag(query, "stdout"), Stderr: flag(query, "stderr") && !tty, TTY: tty}
+	if !options.Stdin && !options.Stdout && !options.Stderr {
+		return badRequest("you must specify at least 1 of stdin, stdout, stderr")
+	}
+	ctx, containerID, err := h.locate(r.Context(), p, container)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	start.ContainerId, start.Stdin = containerID, options.Stdin
+	s := &session{api: insidepb.NewInsideServiceClient(h.conn), start: start}
+	w, r = &disconnectNotifier{w, cancel}, r.WithContext(ctx)
+	if wsstream.IsWebSocketRequestWithStreamCloseProtocol(r) {
+		serveWebSocket(w, r, s, options)
+		return nil
+	}
+	remotecommand.ServeExec(w, r, s, name, "", container, nil, options, idleTimeout, creationTimeout, remotecommand.SupportedStreamingProtocols)
+	return nil
+}
+
+// session is a command or an attachment in a container.
+type session struct {
+	api   insidepb.InsideServiceClient
+	start *insidepb.Start
+}
+
+// terminal contains the client's streams. Those that it has not requested are nil.
+type terminal struct {
+	stdin          io.Reader
+	stdout, stderr io.Writer
+	sizes          <-chan remotecommand.TerminalSize
+}
+
+// ExecInContainer implements [remotecommand.Executor].
+func (s *session) ExecInContainer(
+	ctx context.Context, _, _, _ string, _ []string, in io.Reader, out, errOut io.WriteCloser, tty bool, sizes <-chan remotecommand.TerminalSize, _ time.Duration,
+) error {
+	t := terminal{stdin: in, stdout: out, stderr: errOut}
+	if tty {
+		t.sizes = sizes
+	}
+	return s.run(ctx, t)
+}
+
+// run connects the terminal to the process until the process exits. A command's non-zero exit code is returned as a
+// [utilexec.CodeExitError].
+func (s *session) run(ctx context.Context, t terminal) error {
+	s.start.Size = initialSize(t.sizes)
+	stream, err := s.api.OpenSession(ctx)
+	if err != nil {
+		return err
+	}
+	// Recv reports the cause of a failed Send.
+	_ = stream.Send(&insidepb.OpenSessionRequest{Kind: &insidepb.OpenSessionRequest_Start{Start: s.start}})
+	for {
+		response, err := stream.Recv()
+		if err != nil {
+			return err
+		}
+		switch kind := response.GetKind().(type) {
+		case *insidepb.OpenSessionResponse_SessionId:
+			go s.resize(ctx, kind.SessionId, t.sizes)
+			if s.start.GetStdin() {
+				go sendInput(stream, t.stdin)
+			}
+		case *insidepb.OpenSessionResponse_Stdout:
+			err = writeTo(t.stdout, kind.Stdout)
+		case *insidepb.OpenSessionResponse_Stderr:
+			err = writeTo(t.stderr, kind.Stderr)
+		case *insidepb.OpenSessionResponse_Notice:
+			err = writeTo(t.stderr, []byte(kind.Notice+"\n"))
+		case *insidepb.OpenSessionResponse_Exit:
+			return s.exitError(kind.Exit)
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// initialSize waits briefly for the size that a client sends first, so that the process starts with it.
+func initialSize(sizes <-chan remotecommand.TerminalSize) *insidepb.Size {
+	const timeout = 500 * time.Millisecond
+	if sizes == nil {
+		return nil
+	}
+	select {
+	case size, ok := <-sizes:
+		if ok {
+			return sizeOf(size)
+		}
+	case <-time.After(timeout):
+	}
+	return nil
+}
+
+func sizeOf(size remotecommand.TerminalSize) *insidepb.Size {
+	return &insidepb.Size{Columns: uint32(size.Width), Rows: uint32(size.Height)}
+}
+
+func (s *session) resize(ctx context.Context, id string, sizes <-chan remotecommand.TerminalSize) {
+	if sizes == nil {
+		return
+	}
+	for size := range sizes {
+		// A failed resize must not end the session.
+		_, _ = s.api.ResizeSession(ctx, &insidepb.ResizeSessionRequest{SessionId: id, Size: sizeOf(size)})
+	}
+}
+
+// exitError returns the result for the client. As in Kubernetes, an attachment reports no exit code.
+func (s *session) exitError(exit *insidepb.Exit) error {
+	switch {
+	case exit.GetErr() != "":
+		return errors.New(exit.GetErr())
+	case exit.GetCode() == 0 || s.start.GetAttach() != nil:
+		return nil
+	}
+	return utilexec.CodeExitError{Err: fmt.Errorf("exit code %d", exit.GetCode()), Code: int(exit.GetCode())}
+}
+
+func sendInput(stream insidepb.InsideService_OpenSessionClient, stdin io.Reader) {
+	err := pump(stdin, func(data []byte) error {
+		return stream.Send(&insidepb.OpenSessionRequest{Kind: &insidepb.OpenSessionRequest_Stdin{Stdin: data}})
+	})
+	if err == nil {
+		_ = stream.CloseSend() // always nil
+	}
+}
+
+// pump passes the content of r to send. It returns nil at the end of r.
+func pump(r io.Reader, send func([]byte) error) error {
+	buffer := make([]byte, chunkSize)
+	for {
+		n, err := r.Read(buffer)
+		if n > 0 {
+			if err := send(buffer[:n]); err != nil {
+				return err
+			}
+		}
+		if errors.Is(err, io.EOF) {
+			return nil
+		} else if err != nil {
+			return err
+		}
+	}
+}
+
+// writeTo discards the output of a stream that the client has not requested.
+func writeTo(w io.Writer, data []byte) error {
+	if w == nil {
+		return nil
+	}
+	_, err := w.Write(data)
+	return err
+}

@@ -1,0 +1,219 @@
+package view
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/intstr"
+	"k8s.io/utils/ptr"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/rollout"
+)
+
+// counts summarizes pods. Only terminating counts the pods that are being stopped.
+type counts struct {
+	replicas, updated, ready, available, terminating int32
+	// changedAt is the last change of any pod, and progressAt is when an updated pod last became ready.
+	changedAt, progressAt metav1.Time
+	// everRan is set if any pod, or its predecessor, has passed its checks.
+	everRan bool
+}
+
+// count summarizes the pods of a revision, or all pods if hash is empty.
+func (w *workload) count(hash string, minReadySeconds int32) (c counts) {
+	current, rolling := w.hash(), w.rolling()
+	for p := range w.pods() {
+		if hash != "" && hashOf(p.Task.GetSpec()) != hash {
+			continue
+		}
+		if p.terminating {
+			c.terminating++
+			continue
+		}
+		c.replicas++
+		c.changedAt = later(c.changedAt, p.changedAt())
+		c.everRan = c.everRan || p.Task.GetRunningAt() != nil || p.Previous.GetRunningAt() != nil
+		// New content of a mounted ConfigMap or Secret starts a rollout without a new revision.
+		updated := hashOf(p.Task.GetSpec()) == current && (!rolling || p.Task.GetSpecVersion() == w.service.GetSpecVersion())
+		if updated {
+			c.updated++
+		}
+		if !p.ready {
+			continue
+		}
+		c.ready++
+		if updated {
+			c.progressAt = later(c.progressAt, timeOf(p.Task.GetRunningAt()))
+		}
+		// The rollout monitors a new pod for minReadySeconds.
+		progress := rollout.Progress(w.service.GetUpdate(), p.Task.GetSlot())
+		if minReadySeconds == 0 || !rolling || !updated || progress == nil || progress.GetDoneAt() != nil {
+			c.available++
+		}
+	}
+	return c
+}
+
+// hash identifies the revision that the service runs.
+func (w *workload) hash() string { return hashOf(w.service.GetSpec().GetTask()) }
+
+func (w *workload) rolling() bool { return !rollout.IsOver(w.service.GetUpdate().GetState()) }
+
+// liveReplicas returns the service's replica count, which the autoscaler can change. A preview of a write keeps the
+// count that the user submitted.
+func (w *workload) liveReplicas(declared *int32, generation int64) int32 {
+	if w.owner == nil || w.owner.GetGeneration() != generation || w.service.GetSpec().GetReplicated() == nil {
+		return ptr.Deref(declared, 1)
+	}
+	return int32(w.service.GetSpec().GetReplicated().GetReplicas())
+}
+
+// observedGeneration returns the generation that the service implements. Both are written in one log entry.
+func (w *workload) observedGeneration() int64 {
+	if w.owner == nil || w.service == nil {
+		return 0
+	}
+	return w.owner.GetGeneration()
+}
+
+func (w *workload) completeDeployment(d *appsv1.Deployment) {
+	want, c := w.liveReplicas(d.Spec.Replicas, d.Generation), w.count("", d.Spec.MinReadySeconds)
+	d.Spec.Replicas, d.Status = &want, appsv1.DeploymentStatus{}
+	if w.service == nil {
+		return
+	}
+	at := later(c.changedAt, d.CreationTimestamp)
+	available := appsv1.DeploymentCondition{
+		Type: appsv1.DeploymentAvailable, Status: corev1.ConditionTrue, LastUpdateTime: at, LastTransitionTime: at,
+		Reason: "MinimumReplicasAvailable", Message: "Deployment has minimum availability.",
+	}
+	if c.available < want-maxUnavailable(d) {
+		available.Status, available.Reason = corev1.ConditionFalse, "MinimumReplicasUnavailable"
+		available.Message = "Deployment does not have minimum availability."
+	}
+	d.Status = appsv1.DeploymentStatus{
+		ObservedGeneration: w.observedGeneration(), Replicas: c.replicas, UpdatedReplicas: c.updated, ReadyReplicas: c.ready,
+		AvailableReplicas: c.available, UnavailableReplicas: max(max(want, c.replicas)-c.available, 0), TerminatingReplicas: &c.terminating,
+		Conditions: []appsv1.DeploymentCondition{available, w.progressing(d, c)},
+	}
+}
+
+func maxUnavailable(d *appsv1.Deployment) int32 {
+	r := d.Spec.Strategy.RollingUpdate
+	if r == nil {
+		return 0
+	}
+	replicas := int(*d.Spec.Replicas)
+	unavailable := scaled(r.MaxUnavailable, replicas, false)
+	if unavailable == 0 && scaled(r.MaxSurge, replicas, true) == 0 {
+		unavailable = 1
+	}
+	return min(unavailable, int32(replicas))
+}
+
+// scaled resolves a number or a percentage of total. It returns 0 for nil.
+func scaled(v *intstr.IntOrString, total int, roundUp bool) int32 {
+	n, err := intstr.GetScaledValueFromIntOrPercent(v, total, roundUp)
+	if err != nil {
+		return 0
+	}
+	return int32(n)
+}
+
+func (w *workload) progressing(d *appsv1.Deployment, c counts) appsv1.DeploymentCondition {
+	began := timeOf(w.service.GetUpdate().GetStartedAt(), w.service.GetCreatedAt())
+	condition := appsv1.DeploymentCondition{
+		Type: appsv1.DeploymentProgressing, Status: corev1.ConditionTrue, LastTransitionTime: began, LastUpdateTime: later(began, c.progressAt),
+	}
+	name, want := d.Name+"-"+w.hash(), *d.Spec.Replicas
+	switch {
+	case d.Spec.Paused:
+		condition.Status, condition.Reason, condition.Message = corev1.ConditionUnknown, "DeploymentPaused", "Deployment is paused"
+	case c.updated == want && c.replicas == want && c.available == want:
+		condition.Reason, condition.Message = "NewReplicaSetAvailable", fmt.Sprintf("ReplicaSet %q has successfully progressed.", name)
+	case w.pastDeadline(d, c, later(condition.LastUpdateTime, timeOf(w.service.GetUpdatedAt()))):
+		condition.Status, condition.Reason = corev1.ConditionFalse, "ProgressDeadlineExceeded"
+		condition.Message = fmt.Sprintf("ReplicaSet %q has timed out progressing.", name)
+	default:
+		condition.Reason, condition.Message = "ReplicaSetUpdated", fmt.Sprintf("ReplicaSet %q is progressing.", name)
+	}
+	return condition
+}
+
+// pastDeadline reports whether a rollout has made no progress within its deadline. The times in the state take the
+// place of a clock: the updater records a slot that misses the deadline, and a failing pod keeps getting new tasks.
+func (w *workload) pastDeadline(d *appsv1.Deployment, c counts, progressAt metav1.Time) bool {
+	if d.Spec.ProgressDeadlineSeconds == nil || !w.rolling() && c.everRan {
+		return false
+	}
+	if w.rolling() && slices.ContainsFunc(w.service.GetUpdate().GetProgress(), missedDeadline) {
+		return true
+	}
+	return c.changedAt.Sub(progressAt.Time) >= time.Duration(*d.Spec.ProgressDeadlineSeconds)*time.Second
+}
+
+func missedDeadline(p *clusterpb.SlotUpdate) bool { return p.GetErr() != "" && p.GetDoneAt() == nil }
+
+func (w *workload) completeReplicaSet(r *appsv1.ReplicaSet) {
+	hash := cmp.Or(r.Labels[appsv1.DefaultDeploymentUniqueLabelKey], r.Name)
+	c := w.count(hash, r.Spec.MinReadySeconds)
+	want := c.replicas
+	if hash == w.hash() && !w.rolling() {
+		want = int32(w.service.GetSpec().GetReplicated().GetReplicas())
+	}
+	r.Spec.Replicas = &want
+	r.Status = appsv1.ReplicaSetStatus{
+		ObservedGeneration: r.Generation, Replicas: c.replicas, FullyLabeledReplicas: c.replicas, ReadyReplicas: c.ready,
+		AvailableReplicas: c.available, TerminatingReplicas: &c.terminating,
+	}
+}
+
+func (w *workload) completeStatefulSet(s *appsv1.StatefulSet) {
+	want, c := w.liveReplicas(s.Spec.Replicas, s.Generation), w.count("", s.Spec.MinReadySeconds)
+	s.Spec.Replicas, s.Status = &want, appsv1.StatefulSetStatus{}
+	if w.service == nil {
+		return
+	}
+	update := w.revisionWithHash(w.hash()).key.Name
+	s.Status = appsv1.StatefulSetStatus{
+		ObservedGeneration: w.observedGeneration(), Replicas: c.replicas + c.terminating, ReadyReplicas: c.ready, AvailableReplicas: c.available,
+		UpdatedReplicas: c.updated, CurrentReplicas: c.updated, UpdateRevision: update, CurrentRevision: update, CollisionCount: new(int32(0)),
+	}
+	for p := range w.pods() {
+		if hash := hashOf(p.Task.GetSpec()); hash != w.hash() {
+			s.Status.CurrentRevision = cmp.Or(p.revision.key.Name, hash)
+			s.Status.CurrentReplicas = w.count(hash, 0).replicas
+			break
+		}
+	}
+}
+
+func (w *workload) completeDaemonSet(d *appsv1.DaemonSet, all *nodes) {
+	d.Status = appsv1.DaemonSetStatus{ObservedGeneration: w.observedGeneration()}
+	if w.service == nil {
+		return
+	}
+	// The counts are of nodes. A node with an old and a new pod counts once, and as updated when the old pod is stopped.
+	expected := all.eligible(w.service.GetSpec().GetTask().GetPlacement())
+	for number, s := range w.slots {
+		c := (&workload{service: w.service, slots: w.slots[number : number+1]}).count("", d.Spec.MinReadySeconds)
+		if c.replicas == 0 {
+			continue
+		}
+		expected[s.pods[0].Task.GetSlotNodeId()] = true
+		d.Status.CurrentNumberScheduled++
+		d.Status.NumberReady += min(c.ready, 1)
+		d.Status.NumberAvailable += min(c.available, 1)
+		if c.updated == c.replicas {
+			d.Status.UpdatedNumberScheduled++
+		}
+	}
+	d.Status.DesiredNumberScheduled = int32(len(expected))
+	d.Status.NumberUnavailable = d.Status.DesiredNumberScheduled - d.Status.NumberAvailable
+}

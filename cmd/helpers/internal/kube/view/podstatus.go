@@ -1,0 +1,278 @@
+package view
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
+	taskpod "github.com/muster/muster/proto/pod"
+)
+
+// The reasons of waiting containers that other files refer to.
+const (
+	reasonInitializing = "PodInitializing"
+	reasonCrashLoop    = "CrashLoopBackOff"
+	reasonPullBackOff  = "ImagePullBackOff"
+	reasonConfigError  = "CreateContainerConfigError"
+	reasonCompleted    = "Completed"
+)
+
+// Kubernetes' exit codes for a process that could not be started, and for one whose status is unknown.
+const (
+	exitStartError = 128
+	exitUnknown    = 137
+)
+
+func (p *pod) status() corev1.PodStatus {
+	s := corev1.PodStatus{QOSClass: qosClass(p.Spec), HostIP: p.hostIP}
+	if p.node != "" || p.blocked != "" {
+		s.InitContainerStatuses, s.ContainerStatuses = p.containerStatuses(p.Spec.InitContainers), p.containerStatuses(p.Spec.Containers)
+	}
+	if p.node != "" {
+		s.StartTime, s.HostIPs = new(timeOf(p.Task.GetCreatedAt())), []corev1.HostIP{{IP: p.hostIP}}
+	}
+	for _, address := range p.addresses() {
+		s.PodIP, s.PodIPs = cmp.Or(s.PodIP, address), append(s.PodIPs, corev1.PodIP{IP: address})
+	}
+	s.Phase = p.phase()
+	s.Conditions = p.conditions(&s)
+	return s
+}
+
+// finished reports whether the pod has exited and is not restarted.
+func (p Pod) finished() bool {
+	state := p.Task.GetStatus().GetState()
+	switch {
+	case !lifecycle.Ended(state):
+		return false
+	case p.Spec.RestartPolicy == corev1.RestartPolicyNever, lifecycle.GivenUp(p.Task):
+		return true
+	}
+	return p.Spec.RestartPolicy == corev1.RestartPolicyOnFailure && state == lifecycle.Complete
+}
+
+func (p Pod) phase() corev1.PodPhase {
+	switch {
+	case p.finished() && p.Task.GetStatus().GetState() == lifecycle.Complete:
+		return corev1.PodSucceeded
+	case p.finished():
+		return corev1.PodFailed
+	case started(p.Task, 0) || started(p.Previous, 0) || p.Task.GetStatus().GetState() == lifecycle.Running:
+		return corev1.PodRunning
+	}
+	return corev1.PodPending
+}
+
+// started reports whether the process of a task's container i was started.
+func started(t *clusterpb.Task, i int) bool {
+	return taskpod.StatusAt(t.GetStatus(), i).GetState() != clusterpb.ContainerStatus_STATE_UNSPECIFIED
+}
+
+func (p *pod) conditions(s *corev1.PodStatus) []corev1.PodCondition {
+	t := p.Task
+	created, changed := timeOf(t.GetCreatedAt()), timeOf(t.GetStatus().GetAppliedAt(), t.GetCreatedAt())
+	scheduled := corev1.PodCondition{Type: corev1.PodScheduled, Status: conditionStatus(p.node != ""), LastTransitionTime: created}
+	if p.node == "" {
+		if scheduled.Message = p.unschedulable(); scheduled.Message == "" {
+			return nil
+		}
+		scheduled.Reason = corev1.PodReasonUnschedulable
+		return []corev1.PodCondition{scheduled}
+	}
+	initialized := corev1.PodCondition{Type: corev1.PodInitialized, Status: corev1.ConditionTrue, LastTransitionTime: created}
+	if len(p.Spec.InitContainers) > 0 && !started(t, 0) && !started(p.Previous, 0) {
+		initialized.Status, initialized.Reason = corev1.ConditionFalse, "ContainersNotInitialized"
+	}
+	ready := corev1.PodCondition{Type: corev1.PodReady, Status: conditionStatus(p.ready), LastTransitionTime: changed}
+	switch {
+	case s.Phase == corev1.PodSucceeded:
+		ready.Reason = "PodCompleted"
+	case s.Phase == corev1.PodFailed:
+		ready.Reason = "PodFailed"
+	case !p.ready:
+		var unready []string
+		for _, c := range s.ContainerStatuses {
+			if !c.Ready {
+				unready = append(unready, c.Name)
+			}
+		}
+		ready.Reason, ready.Message = "ContainersNotReady", "containers with unready status: ["+strings.Join(unready, " ")+"]"
+	}
+	containersReady := ready
+	containersReady.Type = corev1.ContainersReady
+	state := t.GetStatus().GetState()
+	sandbox := corev1.PodCondition{
+		Type: corev1.PodReadyToStartContainers, Status: conditionStatus(state >= lifecycle.Ready && !lifecycle.Ended(state)),
+		LastTransitionTime: changed,
+	}
+	return []corev1.PodCondition{sandbox, initialized, ready, containersReady, scheduled}
+}
+
+// unschedulable returns the reason why the scheduler has not placed the pod, or "".
+func (p *pod) unschedulable() string {
+	if p.node != "" || p.Task.GetStatus().GetState() != lifecycle.Pending || p.backingOff() {
+		return ""
+	}
+	return p.Task.GetStatus().GetErr()
+}
+
+func (p *pod) containerStatuses(containers []corev1.Container) []corev1.ContainerStatus {
+	if len(containers) == 0 {
+		return nil
+	}
+	list := make([]corev1.ContainerStatus, len(containers))
+	for n := range containers {
+		c, i := &containers[n], p.ContainerIndex(containers[n].Name)
+		s := corev1.ContainerStatus{Name: c.Name, Image: c.Image, State: p.containerState(i)}
+		if p.node == "" {
+			s.State.Waiting = &corev1.ContainerStateWaiting{Reason: reasonConfigError, Message: p.blocked}
+		}
+		status := taskpod.StatusAt(p.Task.GetStatus(), i)
+		if started(p.Task, i) {
+			s.Image = cmp.Or(taskpod.At(p.Task.GetSpec(), i).GetImage(), c.Image)
+			s.ContainerID, s.ImageID = containerURL(status), taskpod.Pinned(p.Task.GetImages(), s.Image)
+		}
+		s.Started = new(s.State.Running != nil && (status.GetState() == clusterpb.ContainerStatus_STATE_RUNNING || c.StartupProbe == nil))
+		s.Ready = p.containerReady(c, status, s.State)
+		if s.LastTerminationState.Terminated = terminated(p.Previous, i); s.LastTerminationState.Terminated != nil {
+			s.RestartCount = int32(p.Task.GetRestarted())
+		}
+		list[n] = s
+	}
+	return list
+}
+
+func (p *pod) containerReady(c *corev1.Container, status *clusterpb.ContainerStatus, state corev1.ContainerState) bool {
+	if state.Terminated != nil { // only a completed init container stays ready
+		isInit := slices.ContainsFunc(p.Spec.InitContainers, func(init corev1.Container) bool { return init.Name == c.Name })
+		return isInit && !isSidecar(c) && state.Terminated.ExitCode == 0
+	}
+	passes := c.ReadinessProbe == nil || status.GetReadiness().GetState() == clusterpb.HealthStatus_STATE_HEALTHY
+	return p.ready || len(p.Spec.Containers)+len(p.Spec.InitContainers) > 1 && passes && status.GetState() == clusterpb.ContainerStatus_STATE_RUNNING
+}
+
+func isSidecar(init *corev1.Container) bool {
+	return init.RestartPolicy != nil && *init.RestartPolicy == corev1.ContainerRestartPolicyAlways
+}
+
+func containerURL(s *clusterpb.ContainerStatus) string {
+	if s.GetId() == "" {
+		return ""
+	}
+	return "containerd://" + s.GetId()
+}
+
+// containerState returns the state of the task's container i.
+func (p Pod) containerState(i int) corev1.ContainerState {
+	if t := terminated(p.Task, i); t != nil {
+		return corev1.ContainerState{Terminated: t}
+	}
+	if started(p.Task, i) {
+		at := timeOf(taskpod.StatusAt(p.Task.GetStatus(), i).GetStartedAt(), p.Task.GetStatus().GetAppliedAt())
+		return corev1.ContainerState{Running: &corev1.ContainerStateRunning{StartedAt: at}}
+	}
+	return corev1.ContainerState{Waiting: p.waiting(i)}
+}
+
+// terminated returns the exit of a task's container i, or nil if the container has not run or is still running.
+func terminated(t *clusterpb.Task, i int) *corev1.ContainerStateTerminated {
+	s, taskEnded := taskpod.StatusAt(t.GetStatus(), i), lifecycle.Ended(t.GetStatus().GetState())
+	exit := &corev1.ContainerStateTerminated{
+		ExitCode: s.GetExitCode(), Reason: "Error", ContainerID: containerURL(s),
+		StartedAt: timeOf(s.GetStartedAt()), FinishedAt: timeOf(s.GetFinishedAt(), t.GetStatus().GetAppliedAt()),
+	}
+	switch {
+	case taskEnded && !started(t, i) && failedToStart(t, i):
+		exit.ExitCode, exit.Reason, exit.Message = exitStartError, "StartError", t.GetStatus().GetErr()
+	case !started(t, i), !taskpod.Ended(s) && !taskEnded:
+		return nil
+	case !taskpod.Ended(s) || s.GetExitCode() < 0:
+		exit.ExitCode, exit.Reason, exit.Message = exitUnknown, "ContainerStatusUnknown", t.GetStatus().GetErr()
+	case s.GetOomKilled():
+		exit.Reason = "OOMKilled"
+	case s.GetExitCode() == 0:
+		exit.Reason = reasonCompleted
+	}
+	return exit
+}
+
+// failedToStart reports whether the command of an exited task's container i could not be executed.
+func failedToStart(t *clusterpb.Task, i int) bool {
+	if t.GetStatus().GetFailure() != clusterpb.TaskStatus_FAILURE_COMMAND {
+		return false
+	}
+	culprit := slices.IndexFunc(t.GetStatus().GetContainers(), func(c *clusterpb.ContainerStatus) bool { return c.GetErr() != "" })
+	return i == max(culprit, 0)
+}
+
+// backingOff reports whether the task waits for its restart delay.
+func (p Pod) backingOff() bool { return p.Previous != nil && p.Task.GetDesired() < lifecycle.Running }
+
+// waiting returns the reason why the task's container i has not started.
+func (p Pod) waiting(i int) *corev1.ContainerStateWaiting {
+	failed, retrying := p.Task.GetStatus(), false
+	if p.backingOff() {
+		failed, retrying = p.Previous.GetStatus(), true
+	}
+	switch {
+	case isPullFailure(failed) && retrying:
+		return &corev1.ContainerStateWaiting{Reason: reasonPullBackOff, Message: failed.GetErr()}
+	case isPullFailure(failed):
+		return &corev1.ContainerStateWaiting{Reason: "ErrImagePull", Message: failed.GetErr()}
+	case retrying && p.causedRestart(i):
+		delay := timeOf(p.Task.GetStartAfter()).Sub(timeOf(failed.GetAppliedAt()).Time)
+		return &corev1.ContainerStateWaiting{
+			Reason: reasonCrashLoop, Message: fmt.Sprintf("back-off %s restarting failed container in pod %s", max(delay, 0), p.Name),
+		}
+	case lifecycle.IsFailure(failed.GetState()) && !slices.ContainsFunc(failed.GetContainers(), taskpod.Ended):
+		return &corev1.ContainerStateWaiting{Reason: "CreateContainerError", Message: failed.GetErr()}
+	case len(p.Spec.InitContainers) > 0:
+		return &corev1.ContainerStateWaiting{Reason: reasonInitializing}
+	}
+	return &corev1.ContainerStateWaiting{Reason: "ContainerCreating"}
+}
+
+// causedRestart reports whether container i ran in the previous task, other than as a successful init container.
+func (p Pod) causedRestart(i int) bool {
+	exit := terminated(p.Previous, i)
+	return exit != nil && (i == 0 || i > len(p.Spec.InitContainers) || exit.ExitCode != 0 && !started(p.Previous, 0))
+}
+
+func isPullFailure(s *clusterpb.TaskStatus) bool {
+	return slices.Contains([]clusterpb.TaskStatus_Failure{
+		clusterpb.TaskStatus_FAILURE_IMAGE_NOT_FOUND, clusterpb.TaskStatus_FAILURE_REGISTRY_DENIED, clusterpb.TaskStatus_FAILURE_REGISTRY_UNAVAILABLE,
+	}, s.GetFailure())
+}
+
+// qosClass follows Kubernetes: Guaranteed needs equal requests and limits of CPU and memory in every container.
+func qosClass(spec *corev1.PodSpec) corev1.PodQOSClass {
+	some, guaranteed := false, true
+	for _, containers := range [][]corev1.Container{spec.InitContainers, spec.Containers} {
+		for i := range containers {
+			for _, name := range []corev1.ResourceName{corev1.ResourceCPU, corev1.ResourceMemory} {
+				request, requested := containers[i].Resources.Requests[name]
+				limit := containers[i].Resources.Limits[name]
+				some = some || !request.IsZero() || !limit.IsZero()
+				guaranteed = guaranteed && !limit.IsZero() && (!requested || request.Cmp(limit) == 0)
+			}
+		}
+	}
+	switch {
+	case !some:
+		return corev1.PodQOSBestEffort
+	case guaranteed:
+		return corev1.PodQOSGuaranteed
+	}
+	return corev1.PodQOSBurstable
+}
+
+// changedAt returns when the pod's task last changed its state.
+func (p *pod) changedAt() metav1.Time {
+	return timeOf(p.Task.GetStatus().GetAppliedAt(), p.Task.GetCreatedAt())
+}

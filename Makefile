@@ -23,7 +23,7 @@ TOOLS := bin/tools
 RUNTIME := $(BIN)/containerd $(BIN)/containerd-shim-runc-v2 $(BIN)/runc $(BIN)/muster-init
 # The programs of the module cmd/helpers. The client runs CLIENT_HELPERS, and the daemon runs the others.
 HELPERS := $(patsubst cmd/helpers/%,$(BIN)/%,$(wildcard cmd/helpers/muster-*))
-CLIENT_HELPERS := ./muster-container ./muster-compose
+CLIENT_HELPERS := ./muster-container ./muster-compose ./muster-kube
 # The tools that tools/release/pack runs.
 PACKERS := $(TOOLS)/manual $(TOOLS)/sbom
 # A module of its own, so that muster does not depend on testcontainers-go.

@@ -62,6 +62,8 @@ type Config struct {
 	Dashboard DashboardConfig
 	// Docker configures where Docker's Engine API is served.
 	Docker DockerConfig
+	// KubeAddr is the address of the Kubernetes API, [IP]:PORT; empty disables it.
+	KubeAddr string
 	// LogLevel is debug, info, warn or error; LogFormat is text or json.
 	LogLevel, LogFormat string
 	// RouteAccessLog enables the HTTP proxy's access log.
@@ -105,6 +107,7 @@ func (c *Config) AddFlags(set *pflag.FlagSet) {
 	set.StringVar(&c.Metrics.ClientCA, "metrics-client-ca", "", "PEM `file` with the CAs that verify client certificates for /metrics")
 	c.Dashboard.addFlags(set)
 	c.Docker.addFlags(set)
+	set.StringVar(&c.KubeAddr, "kube-addr", "", "serve the Kubernetes API with TLS on this `address`, [IP]:PORT, while the node is a manager")
 	set.StringVar(&c.LogLevel, "log-level", "info", "log level: debug, info, warn or error")
 	set.StringVar(&c.LogFormat, "log-format", "text", "log format: text or json")
 	set.BoolVar(&c.RouteAccessLog, "route-access-log", true, "log the requests of routes to proxy.log in the state directory")
@@ -369,6 +372,9 @@ func (c *Config) httpPorts() (ports []uint32) {
 	}
 	if port := c.Metrics.Port(); port != 0 {
 		ports = append(ports, port)
+	}
+	if addr, err := c.kubeAddress(); err == nil && addr.IsValid() {
+		ports = append(ports, uint32(addr.Port()))
 	}
 	return ports
 }

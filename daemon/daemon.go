@@ -86,6 +86,7 @@ func runParts(ctx context.Context, cfg Config, version string, installed program
 		Machine:      r.machine,
 		Metrics:      exporter,
 		HTTPPorts:    cfg.httpPorts(),
+		KubeAddr:     cfg.advertisedKubeAddr(),
 		KeepStats:    true,
 		AuditSize:    cfg.AuditMaxSize,
 		PluginDir:    cfg.PluginDir,
@@ -99,8 +100,12 @@ func runParts(ctx context.Context, cfg Config, version string, installed program
 	})
 	self.Node = n
 	r.connectImages(n)
+	kube, err := serveKube(cfg, n, log)
+	if err != nil {
+		return err
+	}
 	return runAll(ctx, n, r, withReadiness(ready, n, exporter,
-		r.run, r.bridges.Run, web.serve, engine.Run, n.Run,
+		r.run, r.bridges.Run, web.serve, engine.Run, kube, n.Run,
 		func(ctx context.Context) error { return sock.keep(ctx, dockerSock) },
 		func(ctx context.Context) error { return n.ServeLocal(ctx, sock, self) },
 	))

@@ -158,7 +158,7 @@ func TestEveryMethodEnforcesItsRole(t *testing.T) {
 			u, _ := state.UsersOf(c.State()).Named(name)
 			forEachMethod(func(method string, rule call.Rule) {
 				p := access.Permission(rule.Permission)
-				allowed := access.Check(u, p) == nil
+				allowed := access.Check(u, p) == nil && !strings.HasPrefix(method, "/kube.v1.") // see TestKubeDocuments
 				if allowed && rule.Write && !p.PerObject() {
 					return // the call would really rotate the root or transfer leadership
 				}

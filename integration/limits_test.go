@@ -53,6 +53,7 @@ var limitRows = map[string]string{
 	"Objects per stack":                          "count(proto/stack.MaxObjects)",
 	"Compose file":                               "size(internal/textfile.MaxSize), count(convert/compose/model.maxDepth) nesting levels",
 	"One write, such as a service or a deploy":   "size(raftstore/state.MaxCommand)",
+	"One Kubernetes write, with its copies":      "size(raftstore/state.MaxDocumentCommand)",
 
 	"Client connections per port and node": "count(daemon/internal/proxy.maxConnections), and count(daemon/internal/proxy.maxConnectionsEach) per address",
 	"Request header":                       "size(daemon/internal/proxy.maxHeader), within duration(daemon/internal/proxy.headerTimeout)",
@@ -110,6 +111,7 @@ var limitRows = map[string]string{
 	"Filters per query":                   "count(proto/event.maxFilters) for events, count(proto/audit.maxFilters) for audit",
 	"Engine API JSON body":                "size(gateway/docker/rest.maxBody), count(gateway/docker/rest.maxValues) values",
 	"Engine API connections per listener": "count(gateway/docker.maxConnections) total, count(gateway/docker.maxConnectionsPerAddr) per address",
+	"Kubernetes API connections":          "count(daemon/internal/kubefront.maxConnections) total, count(daemon/internal/kubefront.maxConnectionsPerAddr) per address",
 	"Dashboard sessions":                  "count(gateway/dashboard/session.limit) total, count(gateway/dashboard/session.maxSessionsPerUser) per user",
 	"Dashboard session lifetime":          "duration(gateway/dashboard/session.Lifetime), duration(gateway/dashboard/session.IdleTimeout) if idle",
 	"Live dashboard pages and shells per user session or link role": "count(gateway/dashboard.maxRequests)",

@@ -27,6 +27,7 @@ import (
 	"github.com/muster/muster/manager/ca"
 	"github.com/muster/muster/manager/control"
 	"github.com/muster/muster/manager/forward"
+	"github.com/muster/muster/manager/internal/kubeapi"
 	"github.com/muster/muster/manager/logbroker"
 	"github.com/muster/muster/manager/login"
 	"github.com/muster/muster/manager/membership"
@@ -42,6 +43,7 @@ import (
 	controlpb "github.com/muster/muster/proto/control/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	eventspb "github.com/muster/muster/proto/events/v1"
+	kubepb "github.com/muster/muster/proto/kube/v1"
 	logspb "github.com/muster/muster/proto/logs/v1"
 	memberpb "github.com/muster/muster/proto/member/v1"
 	oidcpb "github.com/muster/muster/proto/oidc/v1"
@@ -144,9 +146,15 @@ func (m *Manager) register(s grpc.ServiceRegistrar) {
 	capb.RegisterCAServiceServer(s, ca.NewService(caState{m.cfg.Store}, m.cfg.ExternalCA, m.cfg.Log.With("part", "ca")))
 	dispatchpb.RegisterInventoryServiceServer(s, &dispatcher.Inventory{Store: m.cfg.Store, Driver: secretdriver.In(m.cfg.PluginDir).Get})
 	dispatchpb.RegisterEndpointServiceServer(s, &network.Endpoints{Store: m.cfg.Store})
+	kubepb.RegisterKubeServiceServer(s, &kubeapi.Server{Store: m.cfg.Store})
 	memberpb.RegisterMemberServiceServer(s, &membership.Server{Store: m.cfg.Store, Dial: m.cfg.Connect, Nodes: users, Lock: m.roles.Lock})
 	oidcpb.RegisterLoginServiceServer(s, login.NewServer(m.cfg.Store, m.cfg.Connect, m.cfg.Log.With("part", "login")))
 	quorumpb.RegisterLeaderServiceServer(s, &node.LeaderServer{Store: m.cfg.Store})
+}
+
+// FollowDocuments serves the method of that name from a manager's own store, until ctx is done.
+func FollowDocuments(ctx context.Context, store *raftstore.Store, send func(*kubepb.FollowDocumentsResponse) error) error {
+	return kubeapi.Follow(ctx, store, send)
 }
 
 // preview wraps the orchestrators' preview for the API, which does not import them.

@@ -59,6 +59,8 @@ type Config struct {
 	// HTTPPorts are the TCP ports on which the daemon serves HTTP. No service may
 	// publish them.
 	HTTPPorts []uint32
+	// KubeAddr is the listen address of the Kubernetes API, IP:PORT, or empty.
+	KubeAddr string
 	// GossipPort is the membership port, tcp and udp.
 	GossipPort uint16
 	// Gossip joins the membership gossip.

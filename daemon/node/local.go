@@ -55,6 +55,7 @@ func (n *Node) ServeLocal(ctx context.Context, l net.Listener, s Answers) error 
 	nodepb.RegisterLocalServiceServer(server, s)
 	controlpb.RegisterImageServiceServer(server, s)
 	recoverypb.RegisterRecoveryServiceServer(server, recoverer{node: n})
+	registerDocumentFeed(server, n)
 	if n.cfg.Services != nil {
 		n.cfg.Services(server)
 	}

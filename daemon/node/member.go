@@ -70,8 +70,9 @@ type member struct {
 	targets  *forward.Inside // serves the calls that target this node
 	uplink   *forward.Uplink // forwards reads from the socket to a manager; used by workers
 
-	cancel context.CancelFunc
-	ended  chan error
+	cancel   context.CancelFunc
+	stopping <-chan struct{} // closed by cancel
+	ended    chan error
 }
 
 // startMember starts this node as a member. If f is not nil, startMember bootstraps a new cluster, and the node is the
@@ -94,7 +95,7 @@ func (n *Node) startMember(ctx context.Context, s address.Settings, credentials 
 		return nil, errors.Join(err, port.Close())
 	}
 	runCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	m.cancel = cancel
+	m.cancel, m.stopping = cancel, runCtx.Done()
 	go func() {
 		err := run(runCtx)
 		m.ended <- err

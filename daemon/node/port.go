@@ -152,7 +152,7 @@ func localReads() *grpc.ServiceDesc {
 
 // server returns a gRPC server for the control port with the given limits.
 func (m controlPort) server(limits []grpc.ServerOption) *grpc.Server {
-	gate := mtls.Gate{Peer: m.holder.Peer, Standing: m.effectiveRole, Users: m.users(), Auditor: m.node.audit, StandingFor: map[string]mtls.Standing{
+	gate := mtls.Gate{Peer: m.peer, Standing: m.effectiveRole, Users: m.users(), Auditor: m.node.audit, StandingFor: map[string]mtls.Standing{
 		recoverypb.SurvivorService_Probe_FullMethodName:            m.recoveryPeerRole,
 		recoverypb.SurvivorService_ListLoggedEvents_FullMethodName: m.recoveryPeerRole,
 		recoverypb.SurvivorService_Announce_FullMethodName:         m.recoveryPeerRole,

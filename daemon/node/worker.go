@@ -78,7 +78,7 @@ func (m *member) describe(ctx context.Context) (*clusterpb.NodeDescription, erro
 	if err != nil {
 		return nil, err
 	}
-	d.HttpPorts = cfg.HTTPPorts
+	d.HttpPorts, d.KubeAddr = cfg.HTTPPorts, cfg.KubeAddr
 	d.TrustedRoots = m.holder.Current().RootPEM
 	d.Troubles, d.Warnings = m.machine.Troubles.Now()
 	d.Warnings = slices.Concat(d.Warnings, m.gossip.warnings(), m.roles.warnings(), m.guard.warnings())

@@ -11,6 +11,9 @@ const (
 	Domain = "cluster.local"
 )
 
+// Owner returns the value of OwnerLabel, or "" for an object that no Kubernetes object translates to.
+func Owner(labels map[string]string) string { return labels[OwnerLabel] }
+
 // Host returns the DNS name of a Service, without a trailing dot.
 func Host(namespace, service string) string { return service + "." + namespace + ".svc." + Domain }
 

@@ -32,6 +32,9 @@ func (s *Scope) Change(p access.Permission, change *raftpb.Change) error {
 	if name := change.GetRemoveVolume().GetName(); name != "" {
 		return s.volume(p, name)
 	}
+	if err := checkSuccessors(s, change.GetChangeStack()); err != nil {
+		return err
+	}
 	return checkEach(outcome.Touched, func(ref state.Ref) error {
 		switch ref.Kind {
 		case state.KindService:
@@ -48,6 +51,10 @@ func (s *Scope) Change(p access.Permission, change *raftpb.Change) error {
 			return d.volume(ref.ID)
 		case state.KindStack:
 			return d.stack(ref.ID)
+		case state.KindDocument:
+			return d.document(ref.ID)
+		case state.KindBalancer:
+			return d.balancer(ref.ID)
 		case state.KindNode:
 			return d.node(ref.ID)
 		default:
@@ -143,7 +150,12 @@ func (d diff) network(networkID string) error {
 		return nil // only an address was allocated to a service
 	}
 	n := cmp.Or(next, old)
-	if isCommon(n) {
+	switch {
+	case isPodNetwork(n) && old == nil:
+		return nil // the first write of the Kubernetes API creates it
+	case isPodNetwork(n):
+		return access.CheckAdmin(d.after.user, "the network of all Kubernetes pods")
+	case isCommon(n):
 		return access.CheckAdmin(d.after.user, "the ingress network")
 	}
 	return cmp.Or(err, d.after.adminOnly(networkObject(n), access.NetworkSetting(next.GetSpec())))

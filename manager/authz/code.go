@@ -28,7 +28,7 @@ func (s *Scope) checkCode(o access.Object, was, next *clusterpb.TaskSpec) error 
 	}
 	return cmp.Or(
 		checkEach(next.GetNetworks(), func(a *clusterpb.AttachmentSpec) error {
-			if a.GetNetwork() == network.None || contains(was.GetNetworks(), a) {
+			if a.GetNetwork() == network.None || contains(was.GetNetworks(), a) || joinsPodNetwork(s.st, o, a) {
 				return nil
 			}
 			return s.network(access.UseNetwork, a.GetNetwork())

@@ -30,6 +30,9 @@ func (s *Scope) Request(p access.Permission, request proto.Message) error {
 	if !p.PerObject() || p == access.ReadImage || p == access.WriteImage { // the handlers of images call CheckImage
 		return nil
 	}
+	if err := kubeRequest(s, p, request); !errors.Is(err, errUnknownRequest) {
+		return err
+	}
 	for _, check := range []func(access.Permission, proto.Message) error{s.serviceRequest, s.containerRequest, s.objectRequest} {
 		if err := check(p, request); !errors.Is(err, errUnknownRequest) {
 			return err

@@ -12,6 +12,7 @@ import (
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/event"
 	eventspb "github.com/muster/muster/proto/events/v1"
+	kubepb "github.com/muster/muster/proto/kube/v1"
 	statspb "github.com/muster/muster/proto/stats/v1"
 )
 
@@ -43,6 +44,8 @@ func (s *Scope) filterObjects(response any) error {
 		keep(&r.Tasks, f.seesTask)
 	case *controlpb.ListStacksResponse:
 		keep(&r.Stacks, func(v *controlpb.StackView) bool { return f.sees(access.Stack(v.GetStack().GetId())) })
+	case *kubepb.AuthorizeResponse:
+		filterStacks(f, r)
 	case *controlpb.ListNetworksResponse:
 		keep(&r.Networks, func(v *controlpb.NetworkView) bool {
 			return isCommon(v.GetNetwork()) || f.sees(networkObject(v.GetNetwork()))

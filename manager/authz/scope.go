@@ -136,10 +136,10 @@ func (s *Scope) network(p access.Permission, ref string) error {
 	}
 }
 
-// isCommon reports whether a network is shared by all users: the ingress network or a predefined
-// one.
+// isCommon reports whether a network is shared by all users: the ingress network, a predefined
+// one, or the network of the Kubernetes pods.
 func isCommon(n *clusterpb.Network) bool {
-	return n.GetId() == network.Ingress || network.IsPredefined(n.GetId())
+	return n.GetId() == network.Ingress || network.IsPredefined(n.GetId()) || isPodNetwork(n)
 }
 
 func (s *Scope) file(p access.Permission, kind clusterpb.FileKind, ref string) error {

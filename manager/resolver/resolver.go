@@ -69,6 +69,21 @@ func (r *Resolver) LookUp(ctx context.Context, s *state.State, name, auth string
 	return found, err
 }
 
+// Stored resolves a tag that was loaded or built in the cluster. It queries no registry.
+func Stored(s *state.State, name string) (*clusterpb.ResolvedImage, bool) {
+	ref, err := image.Parse(name)
+	if err != nil || ref.IsPinned() {
+		return nil, false
+	}
+	held := findHolders(s, ref.Name())
+	found := heldContent(held.loaded)
+	if held.loaded == nil && len(held.copies) > 0 && held.replica+held.worker != "" { // the manager with the original may be gone
+		found = inUse(s, ref.Name(), held.copies)
+	}
+	resolved, err := pin(name, ref, found)
+	return resolved, err == nil
+}
+
 // logClaims logs the workers that report a different manually loaded image under the name.
 func (r *Resolver) logClaims(ctx context.Context, s *state.State, name, pinned string) {
 	for n := range s.Nodes() {

@@ -128,6 +128,15 @@ func CheckAdmin(u *clusterpb.User, what string) error {
 	return deny(u, what+" needs the role admin")
 }
 
+// CheckUnscoped returns PermissionDenied unless the user has a permission for every object. The last argument
+// describes the action.
+func CheckUnscoped(u *clusterpb.User, p Permission, action string) error {
+	if AllowsAll(u, p) {
+		return nil
+	}
+	return deny(u, fmt.Sprintf("%s needs the role %s without a scope", action, RoleName(p.Role())))
+}
+
 func deny(u *clusterpb.User, why string) error {
 	return errdefs.ErrPermissionDenied.WithMessage(fmt.Sprintf("permission denied: %s; user %s has %s", why, u.GetName(), cmp.Or(FormatGrants(u), "no role")))
 }

@@ -148,6 +148,19 @@ func ServiceSetting(old, next *clusterpb.Service) string {
 	return ""
 }
 
+// BalancerSetting is [ServiceSetting] for a balancer. Either spec may be nil.
+func BalancerSetting(old, next *clusterpb.BalancerSpec) string {
+	for _, p := range next.GetPorts() {
+		for _, published := range p.GetPublished() {
+			kept := slices.ContainsFunc(old.GetPorts(), func(was *clusterpb.BalancerPort) bool { return proto.Equal(was, p) })
+			if isSystemPort(published.GetPort()) && !kept {
+				return fmt.Sprintf("the published port %d", published.GetPort())
+			}
+		}
+	}
+	return ""
+}
+
 // isSystemPort reports whether publishing a port could shadow a host daemon such as sshd. This includes ports
 // 2375 to 2378, where users expect Docker's API and the dashboard. The loopback port that "muster dashboard"
 // actually listens on cannot be checked, because the cluster does not track it.

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/muster/muster/internal/kubename"
 	"github.com/muster/muster/internal/text"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/configtree"
@@ -21,6 +22,10 @@ const (
 	maxFiles    = 128  // per container; each is a mount
 	maxPath     = 4095 // Linux limit, without the NUL
 )
+
+// maxGeneratedFile limits a secret or config of the Kubernetes API. It fits the 1 MiB of data that Kubernetes allows,
+// with the headers of an archive.
+const maxGeneratedFile = 1280 << 10
 
 // fileName matches valid names of secrets and configs.
 var fileName = regexp.MustCompile(`^[a-zA-Z0-9]([-_.a-zA-Z0-9]*[a-zA-Z0-9])?$`)
@@ -50,12 +55,16 @@ func ValidateFile(f *clusterpb.FileSpec, content []byte) error {
 	if err := validateLabels(file.Word(f.GetKind()), f.GetLabels()); err != nil {
 		return err
 	}
-	switch most := file.MaxSize(f.GetKind()); {
+	most, generated := file.MaxSize(f.GetKind()), kubename.Owner(f.GetLabels()) != ""
+	if generated {
+		most = maxGeneratedFile
+	}
+	switch {
 	case f.GetTree() && (f.GetKind() != file.Config || f.GetTemplate()):
 		return invalid("%s is a tree: only a config without templates can be one", file.Name(f))
 	case f.GetDriver() != "":
 		return validateDriver(f, content)
-	case len(content) == 0:
+	case len(content) == 0 && !generated:
 		return invalid("%s is empty: content is required", file.Name(f))
 	case len(content) > most:
 		return invalid("%s is too large: at most %d KiB are allowed", file.Name(f), most>>10)

@@ -24,6 +24,8 @@ const (
 	Config  = clusterpb.ObjectRef_KIND_CONFIG
 	Volume  = clusterpb.ObjectRef_KIND_VOLUME
 	Service = clusterpb.ObjectRef_KIND_SERVICE
+
+	Balancer = clusterpb.ObjectRef_KIND_BALANCER
 )
 
 // The actions that can be applied to an object.

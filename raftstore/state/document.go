@@ -2,6 +2,7 @@ package state
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strconv"
 
@@ -46,9 +47,10 @@ func Document(s *State, id string) (*clusterpb.Document, bool) {
 	return s.documents.get(id)
 }
 
-// HasDocuments reports whether a stack is a Kubernetes namespace that contains an object.
-func HasDocuments(s *State, stackName string) bool {
-	return stackName != "" && s.documents.has(documentByStack, stackName)
+// HasDocument reports whether a stack has the document RESOURCE/NAME.
+func HasDocument(s *State, stackName, resourceAndName string) bool {
+	_, ok := Document(s, stackName+"/"+resourceAndName)
+	return ok
 }
 
 // CheckDocuments returns a conflict if a document of the stack may have been written or deleted after index.
@@ -94,6 +96,9 @@ func changeDocuments(tx *tx, c *raftpb.ChangeStack) error {
 		d.Id, d.Version, d.Stack = DocumentID(c.GetName(), d), tx.index, c.GetName()
 		set(tx, &tx.documents, d)
 	}
+	if err := setSuccessors(tx, c.GetSuccessors()); err != nil {
+		return err
+	}
 	if c.GetName() == "" {
 		raiseWatermark(tx)
 		tx.changed = true
@@ -101,6 +106,25 @@ func changeDocuments(tx *tx, c *raftpb.ChangeStack) error {
 		return err
 	}
 	tx.answer = strconv.FormatUint(tx.index, 10)
+	return nil
+}
+
+func setSuccessors(tx *tx, successors map[string]*raftpb.CreateVolume) error {
+	for _, name := range slices.Sorted(maps.Keys(successors)) {
+		v, recorded := tx.Volume(name)
+		if !recorded {
+			var err error
+			if v, err = editVolume(tx, name); err != nil {
+				return refuse(conflict, "volume %s was removed meanwhile", name)
+			}
+		}
+		v = shallow(v)
+		v.Successor = nil
+		if next := successors[name]; next.GetSpec() != nil {
+			v.Successor = &clusterpb.Volume{Spec: next.GetSpec(), Policy: next.GetPolicy()}
+		}
+		putVolume(tx, v)
+	}
 	return nil
 }
 

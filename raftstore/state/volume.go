@@ -293,6 +293,9 @@ func pruneVolumeRecords(tx *tx) {
 	for _, v := range slices.Collect(tx.Volumes()) {
 		if v.GetRemoved() && !existsOnAnyNode(tx, v.GetSpec().GetName()) {
 			remove(tx, &tx.volumes, v)
+			if next := v.GetSuccessor(); next != nil {
+				putVolume(tx, &clusterpb.Volume{Id: v.GetId(), CreatedAt: timestamppb.New(tx.now), Spec: next.GetSpec(), Policy: next.GetPolicy()})
+			}
 		}
 	}
 }

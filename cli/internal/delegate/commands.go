@@ -48,6 +48,11 @@ func ImageCommands(env *command.Env) []*cobra.Command {
 	}
 }
 
+// KubeCheck returns the command "muster kube check".
+func KubeCheck(env *command.Env) *cobra.Command {
+	return Kube.command(env, "check [OPTIONS]", "Check Kubernetes manifests without a cluster")
+}
+
 // command returns a muster command that runs the helper program with the same command path and arguments.
 func (p Program) command(env *command.Env, use, short string) *cobra.Command {
 	cmd := &cobra.Command{
@@ -74,8 +79,14 @@ func (p Program) command(env *command.Env, use, short string) *cobra.Command {
 	return cmd
 }
 
-// pathOf returns the words that select cmd, without "muster".
-func pathOf(cmd *cobra.Command) []string { return strings.Fields(cmd.CommandPath())[1:] }
+// pathOf returns the words that select cmd in its helper program. They omit "muster", and the "kube" of muster-kube.
+func pathOf(cmd *cobra.Command) []string {
+	words := strings.Fields(cmd.CommandPath())[1:]
+	if words[0] == "kube" {
+		return words[1:]
+	}
+	return words
+}
 
 // complete returns the program's completions of the last of args. It ignores errors, because a shell cannot show them.
 func (p Program) complete(cmd *cobra.Command, env *command.Env, args []string) ([]cobra.Completion, cobra.ShellCompDirective) {

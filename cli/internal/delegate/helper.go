@@ -27,6 +27,7 @@ type Program string
 const (
 	Container Program = "muster-container"
 	Compose   Program = "muster-compose"
+	Kube      Program = "muster-kube"
 )
 
 // hostVar passes the socket of the Engine API to a helper.

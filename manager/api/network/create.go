@@ -9,6 +9,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/kubename"
 	"github.com/muster/muster/manager/allocator/ipam"
 	"github.com/muster/muster/manager/api/lookup"
 	"github.com/muster/muster/manager/api/once"
@@ -106,7 +107,7 @@ func checkIngressCapacity(st *state.State, n *clusterpb.Network) error {
 func subnetsFor(st *state.State, next *clusterpb.Network) (subnets []string, err error) {
 	u, n := usesOf(st, next.GetId()), next.GetSpec()
 	v4, v6 := spec.AddrPools(st.Cluster())
-	if n.GetIngress() {
+	if n.GetIngress() || kubename.Owner(n.GetLabels()) != "" { // the pods of all namespaces share one network
 		v4 = ipam.ForIngress(v4)
 	}
 	for _, family := range []struct {

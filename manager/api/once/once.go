@@ -3,12 +3,14 @@
 package once
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/manager/internal/claims"
+	"github.com/muster/muster/manager/internal/kubeowned"
 	"github.com/muster/muster/proto/audit"
 	"github.com/muster/muster/proto/call"
 	raftpb "github.com/muster/muster/proto/raft/v1"
@@ -112,9 +114,9 @@ func DryRun(ctx context.Context, s *state.State, decide func(*state.State) (*raf
 	return raftstore.DryRun(s, change)
 }
 
-// decideChecked calls decide and checks the resulting change against two rules. The caller must be
-// authorized for the change, and the change must not expose an object to another team's service. The
-// second rule also applies to root.
+// decideChecked calls decide and checks the resulting change against three rules. The caller must be
+// authorized for the change. The change must not bypass the Kubernetes API, and must not expose an object to another
+// team's service. The last two rules also apply to root.
 func decideChecked(ctx context.Context, s *state.State, decide func(*state.State) (*raftpb.Change, error)) (*raftpb.Change, error) {
 	change, err := decide(s)
 	if err != nil || change == nil {
@@ -125,7 +127,7 @@ func decideChecked(ctx context.Context, s *state.State, decide func(*state.State
 			return nil, err
 		}
 	}
-	return change, claims.Check(s, change)
+	return change, cmp.Or(kubeowned.Check(s, change), claims.Check(s, change))
 }
 
 // Check validates a change against the state from which it was computed.

@@ -9,6 +9,7 @@ import (
 	"github.com/muster/muster/manager/api/service"
 	"github.com/muster/muster/manager/api/stack/plan"
 	"github.com/muster/muster/manager/authz"
+	"github.com/muster/muster/manager/internal/kubeowned"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	raftpb "github.com/muster/muster/proto/raft/v1"
@@ -85,6 +86,9 @@ func (s *Server) write(ctx context.Context, name string, onlyPlan bool, decide f
 	p := &plan.Plan{Report: &controlpb.StackPlan{}} // stays empty for a repeated request
 	var ports []service.NewPort
 	change := authz.WithTagCheck(ctx, func(st *state.State) (_ *raftpb.Change, err error) {
+		if err := kubeowned.CheckCompose(st, name); err != nil {
+			return nil, err
+		}
 		if p, err = decide(st); err != nil {
 			return nil, err
 		}

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/muster/muster/internal/kubename"
+	volumeapi "github.com/muster/muster/manager/api/volume"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/image"
 	"github.com/muster/muster/proto/lifecycle"
@@ -31,6 +33,9 @@ func neededItemsOf(st *state.State, namedImages map[string]bool) *neededItems {
 		images: make(map[string]bool), volumes: make(map[string]bool), networks: map[string]bool{network.Ingress: true},
 	}
 	maps.Copy(n.images, namedImages)
+	if pods, _ := st.NetworkByName(kubename.Network); kubename.Owner(pods.GetSpec().GetLabels()) != "" {
+		n.networks[pods.GetId()] = true
+	}
 	for node := range st.Nodes() {
 		for _, i := range node.GetImages() {
 			// The image was loaded on a node that is now disconnected, so the original cannot be
@@ -74,7 +79,8 @@ func (n *neededItems) unused(kind systempb.Kind, itemID string) bool {
 		return !n.images[itemID]
 	case systempb.Kind_KIND_VOLUME:
 		v, _ := n.state.Volume(itemID)
-		return !n.volumes[itemID] && !volume.Moving(v.GetMove())
+		// A Kubernetes claim keeps its data while no pod mounts it.
+		return !n.volumes[itemID] && !volume.Moving(v.GetMove()) && kubename.Owner(volumeapi.Named(n.state, itemID).GetSpec().GetLabels()) == ""
 	case systempb.Kind_KIND_NETWORK:
 		return !n.networks[itemID] && !n.hasTasks(itemID)
 	default:

@@ -279,8 +279,11 @@ type Volume struct {
 	// move is the move in progress, or else the last move.
 	Move *VolumeMove `protobuf:"bytes,9,opt,name=move,proto3" json:"move,omitempty"`
 	// copies are the copies that are missing or superseded, oldest entry first.
-	Copies        []*VolumeCopy `protobuf:"bytes,10,rep,name=copies,proto3" json:"copies,omitempty"`
-	DockerForm    *DockerForm   `protobuf:"bytes,41,opt,name=docker_form,json=dockerForm,proto3" json:"docker_form,omitempty"`
+	Copies     []*VolumeCopy `protobuf:"bytes,10,rep,name=copies,proto3" json:"copies,omitempty"`
+	DockerForm *DockerForm   `protobuf:"bytes,41,opt,name=docker_form,json=dockerForm,proto3" json:"docker_form,omitempty"`
+	// successor replaces this record when the last copy of the removed volume is gone. Only its spec and policy
+	// are set. It belongs to a Kubernetes claim that was deleted and created again.
+	Successor     *Volume `protobuf:"bytes,42,opt,name=successor,proto3" json:"successor,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -388,6 +391,13 @@ func (x *Volume) GetCopies() []*VolumeCopy {
 func (x *Volume) GetDockerForm() *DockerForm {
 	if x != nil {
 		return x.DockerForm
+	}
+	return nil
+}
+
+func (x *Volume) GetSuccessor() *Volume {
+	if x != nil {
+		return x.Successor
 	}
 	return nil
 }
@@ -972,7 +982,7 @@ var File_cluster_v1_volume_proto protoreflect.FileDescriptor
 const file_cluster_v1_volume_proto_rawDesc = "" +
 	"\n" +
 	"\x17cluster/v1/volume.proto\x12\n" +
-	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x17cluster/v1/docker.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xc1\x04\n" +
+	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x17cluster/v1/docker.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xf9\x04\n" +
 	"\x06Volume\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x129\n" +
@@ -989,7 +999,8 @@ const file_cluster_v1_volume_proto_rawDesc = "" +
 	"\x06copies\x18\n" +
 	" \x03(\v2\x16.cluster.v1.VolumeCopyB\x04\xe0\xf9\x18\x03R\x06copies\x12=\n" +
 	"\vdocker_form\x18) \x01(\v2\x16.cluster.v1.DockerFormB\x04\xe0\xf9\x18\x03R\n" +
-	"dockerForm\x1a<\n" +
+	"dockerForm\x126\n" +
+	"\tsuccessor\x18* \x01(\v2\x12.cluster.v1.VolumeB\x04\xe0\xf9\x18\x03R\tsuccessor\x1a<\n" +
 	"\x0eSecretIdsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xeb\x01\n" +
@@ -1138,31 +1149,32 @@ var file_cluster_v1_volume_proto_depIdxs = []int32{
 	8,  // 5: cluster.v1.Volume.move:type_name -> cluster.v1.VolumeMove
 	5,  // 6: cluster.v1.Volume.copies:type_name -> cluster.v1.VolumeCopy
 	18, // 7: cluster.v1.Volume.docker_form:type_name -> cluster.v1.DockerForm
-	17, // 8: cluster.v1.VolumeCopy.created_at:type_name -> google.protobuf.Timestamp
-	17, // 9: cluster.v1.VolumeCopy.used_at:type_name -> google.protobuf.Timestamp
-	0,  // 10: cluster.v1.VolumePolicy.availability:type_name -> cluster.v1.VolumePolicy.Availability
-	1,  // 11: cluster.v1.VolumePolicy.scope:type_name -> cluster.v1.VolumePolicy.Scope
-	2,  // 12: cluster.v1.VolumePolicy.sharing:type_name -> cluster.v1.VolumePolicy.Sharing
-	7,  // 13: cluster.v1.VolumePolicy.required:type_name -> cluster.v1.Topology
-	7,  // 14: cluster.v1.VolumePolicy.preferred:type_name -> cluster.v1.Topology
-	13, // 15: cluster.v1.VolumePolicy.secrets:type_name -> cluster.v1.VolumePolicy.SecretsEntry
-	14, // 16: cluster.v1.Topology.labels:type_name -> cluster.v1.Topology.LabelsEntry
-	3,  // 17: cluster.v1.VolumeMove.phase:type_name -> cluster.v1.VolumeMove.Phase
-	17, // 18: cluster.v1.VolumeMove.started_at:type_name -> google.protobuf.Timestamp
-	17, // 19: cluster.v1.VolumeMove.stopped_at:type_name -> google.protobuf.Timestamp
-	19, // 20: cluster.v1.VolumeMove.max_downtime:type_name -> google.protobuf.Duration
-	3,  // 21: cluster.v1.VolumeTransfer.finished:type_name -> cluster.v1.VolumeMove.Phase
-	11, // 22: cluster.v1.NodeVolume.spec:type_name -> cluster.v1.VolumeSpec
-	17, // 23: cluster.v1.NodeVolume.created_at:type_name -> google.protobuf.Timestamp
-	17, // 24: cluster.v1.NodeVolume.used_at:type_name -> google.protobuf.Timestamp
-	9,  // 25: cluster.v1.NodeVolume.transfer:type_name -> cluster.v1.VolumeTransfer
-	15, // 26: cluster.v1.VolumeSpec.labels:type_name -> cluster.v1.VolumeSpec.LabelsEntry
-	16, // 27: cluster.v1.VolumeSpec.options:type_name -> cluster.v1.VolumeSpec.OptionsEntry
-	28, // [28:28] is the sub-list for method output_type
-	28, // [28:28] is the sub-list for method input_type
-	28, // [28:28] is the sub-list for extension type_name
-	28, // [28:28] is the sub-list for extension extendee
-	0,  // [0:28] is the sub-list for field type_name
+	4,  // 8: cluster.v1.Volume.successor:type_name -> cluster.v1.Volume
+	17, // 9: cluster.v1.VolumeCopy.created_at:type_name -> google.protobuf.Timestamp
+	17, // 10: cluster.v1.VolumeCopy.used_at:type_name -> google.protobuf.Timestamp
+	0,  // 11: cluster.v1.VolumePolicy.availability:type_name -> cluster.v1.VolumePolicy.Availability
+	1,  // 12: cluster.v1.VolumePolicy.scope:type_name -> cluster.v1.VolumePolicy.Scope
+	2,  // 13: cluster.v1.VolumePolicy.sharing:type_name -> cluster.v1.VolumePolicy.Sharing
+	7,  // 14: cluster.v1.VolumePolicy.required:type_name -> cluster.v1.Topology
+	7,  // 15: cluster.v1.VolumePolicy.preferred:type_name -> cluster.v1.Topology
+	13, // 16: cluster.v1.VolumePolicy.secrets:type_name -> cluster.v1.VolumePolicy.SecretsEntry
+	14, // 17: cluster.v1.Topology.labels:type_name -> cluster.v1.Topology.LabelsEntry
+	3,  // 18: cluster.v1.VolumeMove.phase:type_name -> cluster.v1.VolumeMove.Phase
+	17, // 19: cluster.v1.VolumeMove.started_at:type_name -> google.protobuf.Timestamp
+	17, // 20: cluster.v1.VolumeMove.stopped_at:type_name -> google.protobuf.Timestamp
+	19, // 21: cluster.v1.VolumeMove.max_downtime:type_name -> google.protobuf.Duration
+	3,  // 22: cluster.v1.VolumeTransfer.finished:type_name -> cluster.v1.VolumeMove.Phase
+	11, // 23: cluster.v1.NodeVolume.spec:type_name -> cluster.v1.VolumeSpec
+	17, // 24: cluster.v1.NodeVolume.created_at:type_name -> google.protobuf.Timestamp
+	17, // 25: cluster.v1.NodeVolume.used_at:type_name -> google.protobuf.Timestamp
+	9,  // 26: cluster.v1.NodeVolume.transfer:type_name -> cluster.v1.VolumeTransfer
+	15, // 27: cluster.v1.VolumeSpec.labels:type_name -> cluster.v1.VolumeSpec.LabelsEntry
+	16, // 28: cluster.v1.VolumeSpec.options:type_name -> cluster.v1.VolumeSpec.OptionsEntry
+	29, // [29:29] is the sub-list for method output_type
+	29, // [29:29] is the sub-list for method input_type
+	29, // [29:29] is the sub-list for extension type_name
+	29, // [29:29] is the sub-list for extension extendee
+	0,  // [0:29] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_volume_proto_init() }

@@ -395,7 +395,7 @@ type FollowDocumentsResponse struct {
 	// services are the services that documents translate to, without their history and registry credentials.
 	Services []*v1.Service `protobuf:"bytes,3,rep,name=services,proto3" json:"services,omitempty"`
 	// tasks are the tasks of those services, including removed services. Of spec, only labels and named_ports
-	// are set, and the name and image of each container.
+	// are set, and the name, role and image of each container.
 	Tasks     []*v1.Task     `protobuf:"bytes,4,rep,name=tasks,proto3" json:"tasks,omitempty"`
 	Balancers []*v1.Balancer `protobuf:"bytes,5,rep,name=balancers,proto3" json:"balancers,omitempty"`
 	// nodes omit their images.

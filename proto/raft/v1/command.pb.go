@@ -3192,7 +3192,9 @@ type ChangeStack struct {
 	// documents were changed after this log index. If name is empty, only documents are changed.
 	DocumentsIndex *uint64 `protobuf:"varint,23,opt,name=documents_index,json=documentsIndex,proto3,oneof" json:"documents_index,omitempty"`
 	// paused pauses services to zero tasks (true) or resumes them (false), keyed by service ID.
-	Paused        map[string]bool `protobuf:"bytes,24,rep,name=paused,proto3" json:"paused,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	Paused map[string]bool `protobuf:"bytes,24,rep,name=paused,proto3" json:"paused,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	// successors set Volume.successor, keyed by volume name. A value without a spec clears it.
+	Successors    map[string]*CreateVolume `protobuf:"bytes,25,rep,name=successors,proto3" json:"successors,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3335,6 +3337,13 @@ func (x *ChangeStack) GetDocumentsIndex() uint64 {
 func (x *ChangeStack) GetPaused() map[string]bool {
 	if x != nil {
 		return x.Paused
+	}
+	return nil
+}
+
+func (x *ChangeStack) GetSuccessors() map[string]*CreateVolume {
+	if x != nil {
+		return x.Successors
 	}
 	return nil
 }
@@ -4231,7 +4240,7 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\x12SetRebalanceStatus\x12\x1d\n" +
 	"\n" +
 	"service_id\x18\x01 \x01(\tR\tserviceId\x123\n" +
-	"\x06status\x18\x02 \x01(\v2\x1b.cluster.v1.RebalanceStatusR\x06status\"\xb7\a\n" +
+	"\x06status\x18\x02 \x01(\v2\x1b.cluster.v1.RebalanceStatusR\x06status\"\xd9\b\n" +
 	"\vChangeStack\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x127\n" +
@@ -4250,13 +4259,19 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\x11deleted_documents\x18\x15 \x03(\tB\x04\xe0\xf9\x18\x03R\x10deletedDocuments\x128\n" +
 	"\tbalancers\x18\x16 \x03(\v2\x14.raft.v1.PutBalancerB\x04\xe0\xf9\x18\x03R\tbalancers\x122\n" +
 	"\x0fdocuments_index\x18\x17 \x01(\x04B\x04\xe0\xf9\x18\x03H\x00R\x0edocumentsIndex\x88\x01\x01\x12>\n" +
-	"\x06paused\x18\x18 \x03(\v2 .raft.v1.ChangeStack.PausedEntryB\x04\xe0\xf9\x18\x03R\x06paused\x1aX\n" +
+	"\x06paused\x18\x18 \x03(\v2 .raft.v1.ChangeStack.PausedEntryB\x04\xe0\xf9\x18\x03R\x06paused\x12J\n" +
+	"\n" +
+	"successors\x18\x19 \x03(\v2$.raft.v1.ChangeStack.SuccessorsEntryB\x04\xe0\xf9\x18\x03R\n" +
+	"successors\x1aX\n" +
 	"\rPoliciesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x121\n" +
 	"\x05value\x18\x02 \x01(\v2\x1b.cluster.v1.AutoscalePolicyR\x05value:\x028\x01\x1a9\n" +
 	"\vPausedEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\bR\x05value:\x028\x01B\x12\n" +
+	"\x05value\x18\x02 \x01(\bR\x05value:\x028\x01\x1aT\n" +
+	"\x0fSuccessorsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12+\n" +
+	"\x05value\x18\x02 \x01(\v2\x15.raft.v1.CreateVolumeR\x05value:\x028\x01B\x12\n" +
 	"\x10_documents_index\"K\n" +
 	"\vPutBalancer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12,\n" +
@@ -4319,7 +4334,7 @@ func file_raft_v1_command_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_raft_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 54)
+	file_raft_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 55)
 	file_raft_v1_command_proto_goTypes  = []any{
 		(*Command)(nil),                  // 0: raft.v1.Command
 		(*Change)(nil),                   // 1: raft.v1.Change
@@ -4375,57 +4390,58 @@ var (
 		nil,                              // 51: raft.v1.UpdateVolume.LabelsEntry
 		nil,                              // 52: raft.v1.ChangeStack.PoliciesEntry
 		nil,                              // 53: raft.v1.ChangeStack.PausedEntry
-		(*timestamppb.Timestamp)(nil),    // 54: google.protobuf.Timestamp
-		(*v1.Origin)(nil),                // 55: events.v1.Origin
-		(*v11.Attribution)(nil),          // 56: call.v1.Attribution
-		(*v1.Note)(nil),                  // 57: events.v1.Note
-		(*v12.ClusterSpec)(nil),          // 58: cluster.v1.ClusterSpec
-		(*v12.AddrPool)(nil),             // 59: cluster.v1.AddrPool
-		v12.NodeRole(0),                  // 60: cluster.v1.NodeRole
-		(*v12.RootRotation)(nil),         // 61: cluster.v1.RootRotation
-		(*v12.NetworkSpec)(nil),          // 62: cluster.v1.NetworkSpec
-		(*v12.DockerForm)(nil),           // 63: cluster.v1.DockerForm
-		(*v12.FileSpec)(nil),             // 64: cluster.v1.FileSpec
-		(*v12.User)(nil),                 // 65: cluster.v1.User
-		(*v12.BackupSpec)(nil),           // 66: cluster.v1.BackupSpec
-		(*v12.BackupAttempt)(nil),        // 67: cluster.v1.BackupAttempt
-		(*v12.Recovery)(nil),             // 68: cluster.v1.Recovery
-		(*v12.VolumeSpec)(nil),           // 69: cluster.v1.VolumeSpec
-		(*v12.VolumePolicy)(nil),         // 70: cluster.v1.VolumePolicy
-		v12.VolumePolicy_Availability(0), // 71: cluster.v1.VolumePolicy.Availability
-		(*v12.VolumeMove)(nil),           // 72: cluster.v1.VolumeMove
-		v12.VolumeMove_Phase(0),          // 73: cluster.v1.VolumeMove.Phase
-		(*v12.NodeSpec)(nil),             // 74: cluster.v1.NodeSpec
-		(*v12.NodeDescription)(nil),      // 75: cluster.v1.NodeDescription
-		(*v12.NodeStatus)(nil),           // 76: cluster.v1.NodeStatus
-		(*v12.NodeImage)(nil),            // 77: cluster.v1.NodeImage
-		(*v12.NodeVolume)(nil),           // 78: cluster.v1.NodeVolume
-		(*v12.ServiceSpec)(nil),          // 79: cluster.v1.ServiceSpec
-		(*v12.Port)(nil),                 // 80: cluster.v1.Port
-		(*v12.ResolvedImage)(nil),        // 81: cluster.v1.ResolvedImage
-		(*v12.ResolvedFile)(nil),         // 82: cluster.v1.ResolvedFile
-		(*v12.AutoscalePolicy)(nil),      // 83: cluster.v1.AutoscalePolicy
-		(*v12.JobStatus)(nil),            // 84: cluster.v1.JobStatus
-		(*v12.UpdateStatus)(nil),         // 85: cluster.v1.UpdateStatus
-		(*v12.RebalanceStatus)(nil),      // 86: cluster.v1.RebalanceStatus
-		(*v12.StackRevision)(nil),        // 87: cluster.v1.StackRevision
-		(*v12.ObjectRef)(nil),            // 88: cluster.v1.ObjectRef
-		(*v12.Document)(nil),             // 89: cluster.v1.Document
-		(*v12.BalancerSpec)(nil),         // 90: cluster.v1.BalancerSpec
-		(*v12.Task)(nil),                 // 91: cluster.v1.Task
-		(*v12.Attachment)(nil),           // 92: cluster.v1.Attachment
-		(*v12.GenericResource)(nil),      // 93: cluster.v1.GenericResource
-		(*v12.NodeEndpoint)(nil),         // 94: cluster.v1.NodeEndpoint
-		v12.TaskState(0),                 // 95: cluster.v1.TaskState
-		(*v12.TaskStatus)(nil),           // 96: cluster.v1.TaskStatus
+		nil,                              // 54: raft.v1.ChangeStack.SuccessorsEntry
+		(*timestamppb.Timestamp)(nil),    // 55: google.protobuf.Timestamp
+		(*v1.Origin)(nil),                // 56: events.v1.Origin
+		(*v11.Attribution)(nil),          // 57: call.v1.Attribution
+		(*v1.Note)(nil),                  // 58: events.v1.Note
+		(*v12.ClusterSpec)(nil),          // 59: cluster.v1.ClusterSpec
+		(*v12.AddrPool)(nil),             // 60: cluster.v1.AddrPool
+		v12.NodeRole(0),                  // 61: cluster.v1.NodeRole
+		(*v12.RootRotation)(nil),         // 62: cluster.v1.RootRotation
+		(*v12.NetworkSpec)(nil),          // 63: cluster.v1.NetworkSpec
+		(*v12.DockerForm)(nil),           // 64: cluster.v1.DockerForm
+		(*v12.FileSpec)(nil),             // 65: cluster.v1.FileSpec
+		(*v12.User)(nil),                 // 66: cluster.v1.User
+		(*v12.BackupSpec)(nil),           // 67: cluster.v1.BackupSpec
+		(*v12.BackupAttempt)(nil),        // 68: cluster.v1.BackupAttempt
+		(*v12.Recovery)(nil),             // 69: cluster.v1.Recovery
+		(*v12.VolumeSpec)(nil),           // 70: cluster.v1.VolumeSpec
+		(*v12.VolumePolicy)(nil),         // 71: cluster.v1.VolumePolicy
+		v12.VolumePolicy_Availability(0), // 72: cluster.v1.VolumePolicy.Availability
+		(*v12.VolumeMove)(nil),           // 73: cluster.v1.VolumeMove
+		v12.VolumeMove_Phase(0),          // 74: cluster.v1.VolumeMove.Phase
+		(*v12.NodeSpec)(nil),             // 75: cluster.v1.NodeSpec
+		(*v12.NodeDescription)(nil),      // 76: cluster.v1.NodeDescription
+		(*v12.NodeStatus)(nil),           // 77: cluster.v1.NodeStatus
+		(*v12.NodeImage)(nil),            // 78: cluster.v1.NodeImage
+		(*v12.NodeVolume)(nil),           // 79: cluster.v1.NodeVolume
+		(*v12.ServiceSpec)(nil),          // 80: cluster.v1.ServiceSpec
+		(*v12.Port)(nil),                 // 81: cluster.v1.Port
+		(*v12.ResolvedImage)(nil),        // 82: cluster.v1.ResolvedImage
+		(*v12.ResolvedFile)(nil),         // 83: cluster.v1.ResolvedFile
+		(*v12.AutoscalePolicy)(nil),      // 84: cluster.v1.AutoscalePolicy
+		(*v12.JobStatus)(nil),            // 85: cluster.v1.JobStatus
+		(*v12.UpdateStatus)(nil),         // 86: cluster.v1.UpdateStatus
+		(*v12.RebalanceStatus)(nil),      // 87: cluster.v1.RebalanceStatus
+		(*v12.StackRevision)(nil),        // 88: cluster.v1.StackRevision
+		(*v12.ObjectRef)(nil),            // 89: cluster.v1.ObjectRef
+		(*v12.Document)(nil),             // 90: cluster.v1.Document
+		(*v12.BalancerSpec)(nil),         // 91: cluster.v1.BalancerSpec
+		(*v12.Task)(nil),                 // 92: cluster.v1.Task
+		(*v12.Attachment)(nil),           // 93: cluster.v1.Attachment
+		(*v12.GenericResource)(nil),      // 94: cluster.v1.GenericResource
+		(*v12.NodeEndpoint)(nil),         // 95: cluster.v1.NodeEndpoint
+		v12.TaskState(0),                 // 96: cluster.v1.TaskState
+		(*v12.TaskStatus)(nil),           // 97: cluster.v1.TaskStatus
 	}
 )
 
 var file_raft_v1_command_proto_depIdxs = []int32{
-	54,  // 0: raft.v1.Command.proposed_at:type_name -> google.protobuf.Timestamp
+	55,  // 0: raft.v1.Command.proposed_at:type_name -> google.protobuf.Timestamp
 	1,   // 1: raft.v1.Command.changes:type_name -> raft.v1.Change
-	55,  // 2: raft.v1.Command.origin:type_name -> events.v1.Origin
-	56,  // 3: raft.v1.Command.call:type_name -> call.v1.Attribution
+	56,  // 2: raft.v1.Command.origin:type_name -> events.v1.Origin
+	57,  // 3: raft.v1.Command.call:type_name -> call.v1.Attribution
 	2,   // 4: raft.v1.Change.create_cluster:type_name -> raft.v1.CreateCluster
 	4,   // 5: raft.v1.Change.put_cluster_spec:type_name -> raft.v1.PutClusterSpec
 	3,   // 6: raft.v1.Change.raise_format:type_name -> raft.v1.RaiseFormat
@@ -4471,74 +4487,76 @@ var file_raft_v1_command_proto_depIdxs = []int32{
 	46,  // 46: raft.v1.Change.delete_endpoint:type_name -> raft.v1.DeleteEndpoint
 	38,  // 47: raft.v1.Change.change_stack:type_name -> raft.v1.ChangeStack
 	40,  // 48: raft.v1.Change.sweep_stack:type_name -> raft.v1.SweepStack
-	57,  // 49: raft.v1.Change.note:type_name -> events.v1.Note
-	58,  // 50: raft.v1.CreateCluster.spec:type_name -> cluster.v1.ClusterSpec
-	59,  // 51: raft.v1.CreateCluster.addr_pools:type_name -> cluster.v1.AddrPool
-	58,  // 52: raft.v1.PutClusterSpec.spec:type_name -> cluster.v1.ClusterSpec
-	60,  // 53: raft.v1.RotateJoinSecret.role:type_name -> cluster.v1.NodeRole
-	58,  // 54: raft.v1.StartRootRotation.spec:type_name -> cluster.v1.ClusterSpec
-	61,  // 55: raft.v1.StartRootRotation.rotation:type_name -> cluster.v1.RootRotation
-	62,  // 56: raft.v1.CreateNetwork.spec:type_name -> cluster.v1.NetworkSpec
-	63,  // 57: raft.v1.CreateNetwork.docker_form:type_name -> cluster.v1.DockerForm
-	64,  // 58: raft.v1.PutFile.spec:type_name -> cluster.v1.FileSpec
-	65,  // 59: raft.v1.PutUser.user:type_name -> cluster.v1.User
-	66,  // 60: raft.v1.PutBackupSpec.spec:type_name -> cluster.v1.BackupSpec
-	67,  // 61: raft.v1.RecordBackup.attempt:type_name -> cluster.v1.BackupAttempt
-	68,  // 62: raft.v1.SetRecovery.recovery:type_name -> cluster.v1.Recovery
-	69,  // 63: raft.v1.CreateVolume.spec:type_name -> cluster.v1.VolumeSpec
-	70,  // 64: raft.v1.CreateVolume.policy:type_name -> cluster.v1.VolumePolicy
-	63,  // 65: raft.v1.CreateVolume.docker_form:type_name -> cluster.v1.DockerForm
+	58,  // 49: raft.v1.Change.note:type_name -> events.v1.Note
+	59,  // 50: raft.v1.CreateCluster.spec:type_name -> cluster.v1.ClusterSpec
+	60,  // 51: raft.v1.CreateCluster.addr_pools:type_name -> cluster.v1.AddrPool
+	59,  // 52: raft.v1.PutClusterSpec.spec:type_name -> cluster.v1.ClusterSpec
+	61,  // 53: raft.v1.RotateJoinSecret.role:type_name -> cluster.v1.NodeRole
+	59,  // 54: raft.v1.StartRootRotation.spec:type_name -> cluster.v1.ClusterSpec
+	62,  // 55: raft.v1.StartRootRotation.rotation:type_name -> cluster.v1.RootRotation
+	63,  // 56: raft.v1.CreateNetwork.spec:type_name -> cluster.v1.NetworkSpec
+	64,  // 57: raft.v1.CreateNetwork.docker_form:type_name -> cluster.v1.DockerForm
+	65,  // 58: raft.v1.PutFile.spec:type_name -> cluster.v1.FileSpec
+	66,  // 59: raft.v1.PutUser.user:type_name -> cluster.v1.User
+	67,  // 60: raft.v1.PutBackupSpec.spec:type_name -> cluster.v1.BackupSpec
+	68,  // 61: raft.v1.RecordBackup.attempt:type_name -> cluster.v1.BackupAttempt
+	69,  // 62: raft.v1.SetRecovery.recovery:type_name -> cluster.v1.Recovery
+	70,  // 63: raft.v1.CreateVolume.spec:type_name -> cluster.v1.VolumeSpec
+	71,  // 64: raft.v1.CreateVolume.policy:type_name -> cluster.v1.VolumePolicy
+	64,  // 65: raft.v1.CreateVolume.docker_form:type_name -> cluster.v1.DockerForm
 	51,  // 66: raft.v1.UpdateVolume.labels:type_name -> raft.v1.UpdateVolume.LabelsEntry
-	71,  // 67: raft.v1.UpdateVolume.availability:type_name -> cluster.v1.VolumePolicy.Availability
-	72,  // 68: raft.v1.StartVolumeMove.move:type_name -> cluster.v1.VolumeMove
-	73,  // 69: raft.v1.AdvanceVolumeMove.from:type_name -> cluster.v1.VolumeMove.Phase
-	73,  // 70: raft.v1.AdvanceVolumeMove.to:type_name -> cluster.v1.VolumeMove.Phase
-	74,  // 71: raft.v1.PutNode.spec:type_name -> cluster.v1.NodeSpec
-	60,  // 72: raft.v1.PutNode.role:type_name -> cluster.v1.NodeRole
-	75,  // 73: raft.v1.ObserveNode.description:type_name -> cluster.v1.NodeDescription
-	76,  // 74: raft.v1.ObserveNode.status:type_name -> cluster.v1.NodeStatus
+	72,  // 67: raft.v1.UpdateVolume.availability:type_name -> cluster.v1.VolumePolicy.Availability
+	73,  // 68: raft.v1.StartVolumeMove.move:type_name -> cluster.v1.VolumeMove
+	74,  // 69: raft.v1.AdvanceVolumeMove.from:type_name -> cluster.v1.VolumeMove.Phase
+	74,  // 70: raft.v1.AdvanceVolumeMove.to:type_name -> cluster.v1.VolumeMove.Phase
+	75,  // 71: raft.v1.PutNode.spec:type_name -> cluster.v1.NodeSpec
+	61,  // 72: raft.v1.PutNode.role:type_name -> cluster.v1.NodeRole
+	76,  // 73: raft.v1.ObserveNode.description:type_name -> cluster.v1.NodeDescription
+	77,  // 74: raft.v1.ObserveNode.status:type_name -> cluster.v1.NodeStatus
 	28,  // 75: raft.v1.ObserveNode.images:type_name -> raft.v1.NodeImages
 	27,  // 76: raft.v1.ObserveNode.found:type_name -> raft.v1.NodeAddresses
 	29,  // 77: raft.v1.ObserveNode.volumes:type_name -> raft.v1.NodeVolumes
-	77,  // 78: raft.v1.NodeImages.images:type_name -> cluster.v1.NodeImage
-	78,  // 79: raft.v1.NodeVolumes.volumes:type_name -> cluster.v1.NodeVolume
-	54,  // 80: raft.v1.DeleteNode.expires_at:type_name -> google.protobuf.Timestamp
-	79,  // 81: raft.v1.PutService.spec:type_name -> cluster.v1.ServiceSpec
-	80,  // 82: raft.v1.PutService.ports:type_name -> cluster.v1.Port
-	81,  // 83: raft.v1.PutService.images:type_name -> cluster.v1.ResolvedImage
-	82,  // 84: raft.v1.PutService.files:type_name -> cluster.v1.ResolvedFile
-	63,  // 85: raft.v1.PutService.docker_form:type_name -> cluster.v1.DockerForm
-	83,  // 86: raft.v1.AutoscaleService.policy:type_name -> cluster.v1.AutoscalePolicy
-	84,  // 87: raft.v1.SetJobStatus.status:type_name -> cluster.v1.JobStatus
-	85,  // 88: raft.v1.SetUpdateStatus.status:type_name -> cluster.v1.UpdateStatus
-	79,  // 89: raft.v1.SetUpdateStatus.spec:type_name -> cluster.v1.ServiceSpec
-	81,  // 90: raft.v1.SetUpdateStatus.images:type_name -> cluster.v1.ResolvedImage
-	82,  // 91: raft.v1.SetUpdateStatus.files:type_name -> cluster.v1.ResolvedFile
-	86,  // 92: raft.v1.SetRebalanceStatus.status:type_name -> cluster.v1.RebalanceStatus
-	87,  // 93: raft.v1.ChangeStack.revisions:type_name -> cluster.v1.StackRevision
-	88,  // 94: raft.v1.ChangeStack.retired:type_name -> cluster.v1.ObjectRef
+	78,  // 78: raft.v1.NodeImages.images:type_name -> cluster.v1.NodeImage
+	79,  // 79: raft.v1.NodeVolumes.volumes:type_name -> cluster.v1.NodeVolume
+	55,  // 80: raft.v1.DeleteNode.expires_at:type_name -> google.protobuf.Timestamp
+	80,  // 81: raft.v1.PutService.spec:type_name -> cluster.v1.ServiceSpec
+	81,  // 82: raft.v1.PutService.ports:type_name -> cluster.v1.Port
+	82,  // 83: raft.v1.PutService.images:type_name -> cluster.v1.ResolvedImage
+	83,  // 84: raft.v1.PutService.files:type_name -> cluster.v1.ResolvedFile
+	64,  // 85: raft.v1.PutService.docker_form:type_name -> cluster.v1.DockerForm
+	84,  // 86: raft.v1.AutoscaleService.policy:type_name -> cluster.v1.AutoscalePolicy
+	85,  // 87: raft.v1.SetJobStatus.status:type_name -> cluster.v1.JobStatus
+	86,  // 88: raft.v1.SetUpdateStatus.status:type_name -> cluster.v1.UpdateStatus
+	80,  // 89: raft.v1.SetUpdateStatus.spec:type_name -> cluster.v1.ServiceSpec
+	82,  // 90: raft.v1.SetUpdateStatus.images:type_name -> cluster.v1.ResolvedImage
+	83,  // 91: raft.v1.SetUpdateStatus.files:type_name -> cluster.v1.ResolvedFile
+	87,  // 92: raft.v1.SetRebalanceStatus.status:type_name -> cluster.v1.RebalanceStatus
+	88,  // 93: raft.v1.ChangeStack.revisions:type_name -> cluster.v1.StackRevision
+	89,  // 94: raft.v1.ChangeStack.retired:type_name -> cluster.v1.ObjectRef
 	9,   // 95: raft.v1.ChangeStack.networks:type_name -> raft.v1.CreateNetwork
 	11,  // 96: raft.v1.ChangeStack.files:type_name -> raft.v1.PutFile
 	19,  // 97: raft.v1.ChangeStack.new_volumes:type_name -> raft.v1.CreateVolume
 	20,  // 98: raft.v1.ChangeStack.volumes:type_name -> raft.v1.UpdateVolume
 	31,  // 99: raft.v1.ChangeStack.services:type_name -> raft.v1.PutService
 	52,  // 100: raft.v1.ChangeStack.policies:type_name -> raft.v1.ChangeStack.PoliciesEntry
-	89,  // 101: raft.v1.ChangeStack.documents:type_name -> cluster.v1.Document
+	90,  // 101: raft.v1.ChangeStack.documents:type_name -> cluster.v1.Document
 	39,  // 102: raft.v1.ChangeStack.balancers:type_name -> raft.v1.PutBalancer
 	53,  // 103: raft.v1.ChangeStack.paused:type_name -> raft.v1.ChangeStack.PausedEntry
-	90,  // 104: raft.v1.PutBalancer.spec:type_name -> cluster.v1.BalancerSpec
-	91,  // 105: raft.v1.CreateTask.task:type_name -> cluster.v1.Task
-	92,  // 106: raft.v1.AssignTask.attachments:type_name -> cluster.v1.Attachment
-	93,  // 107: raft.v1.AssignTask.generic:type_name -> cluster.v1.GenericResource
-	94,  // 108: raft.v1.PutEndpoint.endpoint:type_name -> cluster.v1.NodeEndpoint
-	95,  // 109: raft.v1.SetDesired.desired:type_name -> cluster.v1.TaskState
-	96,  // 110: raft.v1.ObserveTask.status:type_name -> cluster.v1.TaskStatus
-	83,  // 111: raft.v1.ChangeStack.PoliciesEntry.value:type_name -> cluster.v1.AutoscalePolicy
-	112, // [112:112] is the sub-list for method output_type
-	112, // [112:112] is the sub-list for method input_type
-	112, // [112:112] is the sub-list for extension type_name
-	112, // [112:112] is the sub-list for extension extendee
-	0,   // [0:112] is the sub-list for field type_name
+	54,  // 104: raft.v1.ChangeStack.successors:type_name -> raft.v1.ChangeStack.SuccessorsEntry
+	91,  // 105: raft.v1.PutBalancer.spec:type_name -> cluster.v1.BalancerSpec
+	92,  // 106: raft.v1.CreateTask.task:type_name -> cluster.v1.Task
+	93,  // 107: raft.v1.AssignTask.attachments:type_name -> cluster.v1.Attachment
+	94,  // 108: raft.v1.AssignTask.generic:type_name -> cluster.v1.GenericResource
+	95,  // 109: raft.v1.PutEndpoint.endpoint:type_name -> cluster.v1.NodeEndpoint
+	96,  // 110: raft.v1.SetDesired.desired:type_name -> cluster.v1.TaskState
+	97,  // 111: raft.v1.ObserveTask.status:type_name -> cluster.v1.TaskStatus
+	84,  // 112: raft.v1.ChangeStack.PoliciesEntry.value:type_name -> cluster.v1.AutoscalePolicy
+	19,  // 113: raft.v1.ChangeStack.SuccessorsEntry.value:type_name -> raft.v1.CreateVolume
+	114, // [114:114] is the sub-list for method output_type
+	114, // [114:114] is the sub-list for method input_type
+	114, // [114:114] is the sub-list for extension type_name
+	114, // [114:114] is the sub-list for extension extendee
+	0,   // [0:114] is the sub-list for field type_name
 }
 
 func init() { file_raft_v1_command_proto_init() }
@@ -4601,7 +4619,7 @@ func file_raft_v1_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_raft_v1_command_proto_rawDesc), len(file_raft_v1_command_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   54,
+			NumMessages:   55,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

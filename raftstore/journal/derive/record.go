@@ -127,6 +127,9 @@ func (d *diff) object(key object) *auditpb.Object {
 	case state.KindDocument: // no field is compared, because the content may be a Secret
 		doc := describeBy(d, o, state.Document, "")
 		o.Type, o.Name = doc.GetResource(), strings.TrimPrefix(doc.GetStack()+"/"+doc.GetName(), "/")
+	case state.KindBalancer:
+		spec := describeBy(d, o, state.Balancer, "spec").GetSpec()
+		o.Name = spec.GetStack() + "/" + spec.GetName()
 	case state.KindNetwork:
 		o.Name = describeBy(d, o, (*state.State).Network, "spec removed").GetSpec().GetName()
 	case state.KindNode:

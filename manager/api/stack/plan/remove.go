@@ -30,6 +30,7 @@ func Remove(st *state.State, name string, volumes bool) (change *raftpb.ChangeSt
 	for _, svc := range members.services {
 		retire(serviceKey(svc.GetSpec()), svc, "")
 	}
+	change.Retired = append(change.Retired, balancerRefs(st, name)...)
 	rest, err := try(st, state.ChangeStack(change))
 	if err != nil {
 		return nil, nil, err

@@ -23,6 +23,11 @@ func normalize(owner string, set *clusterpb.ObjectSet) (*clusterpb.ObjectSet, er
 	if n := stack.Len(set); n == 0 || n > stack.MaxObjects {
 		return nil, fmt.Errorf("stack %s declares %d objects: declare 1 to %d: %w", owner, n, stack.MaxObjects, errdefs.ErrInvalidArgument)
 	}
+	return labelSet(owner, set)
+}
+
+// labelSet is normalize without the checks of the stack's name and size.
+func labelSet(owner string, set *clusterpb.ObjectSet) (*clusterpb.ObjectSet, error) {
 	set = proto.CloneOf(set)
 	sortSet(set)
 	seen := make(map[key]bool)

@@ -1,0 +1,132 @@
+package kube
+
+import (
+	"context"
+	"encoding/base64"
+	"fmt"
+	"io"
+	"net"
+	"net/netip"
+	"net/url"
+	"slices"
+	"strconv"
+
+	"github.com/containerd/errdefs"
+	"google.golang.org/grpc"
+	"gopkg.in/yaml.v3"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/client"
+	"github.com/muster/muster/client/endpoint"
+	"github.com/muster/muster/dispatcher/mtls"
+	"github.com/muster/muster/proto/call"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/format"
+	"github.com/muster/muster/proto/lifecycle"
+	nodepb "github.com/muster/muster/proto/node/v1"
+	"github.com/muster/muster/proto/role"
+	"github.com/muster/muster/proto/userkey"
+)
+
+// cluster is the cluster entry of a kubeconfig.
+type cluster struct {
+	name string
+
+	Server string `yaml:"server"`
+	// ServerName is set if the host of Server is not in the managers' certificates.
+	ServerName string `yaml:"tls-server-name,omitempty"`
+	CA         string `yaml:"certificate-authority-data"`
+}
+
+// findCluster returns the address and the root CA of the Kubernetes API. server overrides the address.
+func findCluster(ctx context.Context, env *command.Env, server string) (cluster, error) {
+	u, err := url.Parse(server)
+	if server != "" && (err != nil || u.Scheme != "https" || u.Hostname() == "") {
+		return cluster{}, command.Misusef("--server %.100q: use https://HOST[:PORT]", server)
+	}
+	conn, err := env.Control()
+	if err != nil {
+		return cluster{}, err
+	}
+	got, err := controlpb.NewClusterServiceClient(conn).GetCluster(ctx, &controlpb.GetClusterRequest{})
+	if err != nil {
+		return cluster{}, err
+	}
+	if err := format.Require(got.GetCluster(), format.Third, "the Kubernetes API"); err != nil {
+		return cluster{}, err
+	}
+	addr, err := findAddress(ctx, env, conn)
+	if err != nil {
+		return cluster{}, err
+	}
+	if server == "" {
+		u = &url.URL{Scheme: "https", Host: addr}
+	}
+	c := cluster{name: fmt.Sprintf("muster-%.8s", got.GetCluster().GetId()), Server: u.String(), CA: base64.StdEncoding.EncodeToString(got.GetCluster().GetRootCa())}
+	if !slices.Contains(got.GetCluster().GetSpec().GetTlsSans(), u.Hostname()) {
+		c.ServerName = mtls.ManagerName()
+	}
+	return c, nil
+}
+
+// findAddress returns HOST:PORT of a manager that serves the API. It prefers the node that the client is connected to.
+func findAddress(ctx context.Context, env *command.Env, conn grpc.ClientConnInterface) (string, error) {
+	status, err := nodepb.NewLocalServiceClient(conn).GetStatus(ctx, &nodepb.GetStatusRequest{})
+	if err != nil {
+		return "", err
+	}
+	nodes, err := client.ListNodes(ctx, controlpb.NewNodeServiceClient(conn))
+	if err != nil {
+		return "", err
+	}
+	var best *clusterpb.Node
+	for _, v := range nodes {
+		n := v.GetNode()
+		if n.GetRole() == role.Manager && n.GetDescription().GetKubeAddr() != "" && (best == nil || lifecycle.Down(best) || n.GetId() == status.GetNodeId()) {
+			best = n
+		}
+	}
+	listen, err := netip.ParseAddrPort(best.GetDescription().GetKubeAddr())
+	if err != nil {
+		return "", fmt.Errorf("no manager serves the Kubernetes API: start a manager's daemon with --kube-addr :6443: %w", errdefs.ErrFailedPrecondition)
+	}
+	if !listen.Addr().IsUnspecified() {
+		return listen.String(), nil
+	}
+	host := call.Host(best.GetDescription().GetControlAddr())
+	// The advertised address may be private, whereas the context's host is known to be reachable.
+	if c, err := env.Selected(); err == nil && len(c.Hosts) == 1 && c.Hosts[0].Scheme == endpoint.TCP && best.GetId() == status.GetNodeId() {
+		host = call.Host(c.Hosts[0].Addr)
+	}
+	return net.JoinHostPort(host, strconv.Itoa(int(listen.Port()))), nil
+}
+
+// entry is an element of one of a kubeconfig's lists. It has a name and one other field.
+type entry struct {
+	Name    string            `yaml:"name"`
+	Cluster *cluster          `yaml:"cluster,omitempty"`
+	User    map[string]string `yaml:"user,omitempty"`
+	Context map[string]string `yaml:"context,omitempty"`
+}
+
+// writeConfig writes a kubeconfig. Its names are unique to the cluster and the user, so that it can be merged with
+// others.
+func writeConfig(w io.Writer, c cluster, user, namespace string, token userkey.Token) error {
+	name := user + "@" + c.name
+	encoder := yaml.NewEncoder(w)
+	encoder.SetIndent(2)
+	return encoder.Encode(struct {
+		APIVersion string  `yaml:"apiVersion"`
+		Kind       string  `yaml:"kind"`
+		Current    string  `yaml:"current-context"`
+		Clusters   []entry `yaml:"clusters"`
+		Users      []entry `yaml:"users"`
+		Contexts   []entry `yaml:"contexts"`
+	}{
+		APIVersion: "v1", Kind: "Config", Current: name,
+		Clusters: []entry{{Name: c.name, Cluster: &c}},
+		Users:    []entry{{Name: name, User: map[string]string{"token": token.Secret()}}},
+		Contexts: []entry{{Name: name, Context: map[string]string{"cluster": c.name, "user": name, "namespace": namespace}}},
+	})
+}

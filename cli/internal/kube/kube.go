@@ -1,0 +1,112 @@
+// Package kube implements the commands for the Kubernetes API.
+package kube
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/internal/delegate"
+	"github.com/muster/muster/convert/flags"
+	"github.com/muster/muster/proto/access"
+	accesspb "github.com/muster/muster/proto/access/v1"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/stack"
+	"github.com/muster/muster/proto/userkey"
+)
+
+// adminUser is the user of a kubeconfig for which no user is specified.
+const adminUser = "kube-admin"
+
+// New returns the kube command.
+func New(env *command.Env) *cobra.Command {
+	return command.Group("kube", "Use the cluster with kubectl and Helm", delegate.KubeCheck(env), newConfigCommand(env))
+}
+
+type configOptions struct {
+	user, namespace, server string
+	ttl                     *durationpb.Duration
+}
+
+func newConfigCommand(env *command.Env) *cobra.Command {
+	o := configOptions{ttl: durationpb.New(access.DefaultTTL)}
+	cmd := &cobra.Command{
+		Use:   "config [OPTIONS]",
+		Short: "Print a kubeconfig with a new token",
+		Long: `Print a self-contained kubeconfig with a new token. A manager must run with --kube-addr.
+
+Without --user, the token belongs to the admin ` + adminUser + `, who is created if necessary. Revoke it with "muster token revoke".`,
+		Args: command.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error { return o.run(cmd.Context(), env) },
+	}
+	cmd.Flags().StringVar(&o.user, "user", "", "existing user whose roles apply (default "+adminUser+")")
+	cmd.Flags().StringVarP(&o.namespace, "namespace", "n", "", `default namespace (default the user's only stack, or "default")`)
+	cmd.Flags().StringVar(&o.server, "server", "", "`URL` of the API, https://HOST[:PORT] (default the address of a manager)")
+	ttl := flags.Var(cmd.Flags(), "ttl", "", "validity period of the token", flags.AtLeast(time.Second), flags.Into(&o.ttl))
+	flags.Default(ttl, fmt.Sprintf("%dh", access.DefaultTTL/time.Hour))
+	return cmd
+}
+
+func (o *configOptions) run(ctx context.Context, env *command.Env) error {
+	if o.namespace != "" && (stack.ValidateName(o.namespace) != nil || strings.ContainsAny(o.namespace, "_ABCDEFGHIJKLMNOPQRSTUVWXYZ")) {
+		return command.Misusef("--namespace %.64q: use lowercase letters, digits and hyphens", o.namespace)
+	}
+	cluster, err := findCluster(ctx, env, o.server)
+	if err != nil {
+		return err
+	}
+	users, err := command.Client(env, accesspb.NewUserServiceClient)()
+	if err != nil {
+		return err
+	}
+	u, err := findUser(ctx, users, o.user)
+	if err != nil {
+		return err
+	}
+	token := userkey.NewToken()
+	added, err := users.AddCredential(ctx, &accesspb.AddCredentialRequest{
+		User: u.GetName(), Id: token.ID(), Kind: clusterpb.Credential_KIND_TOKEN, Description: "kubeconfig", Ttl: o.ttl,
+	})
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(env.Err, "Added %s for user %s.\n", access.DescribeCredential(added.GetCredential()), u.GetName())
+	return writeConfig(env.Out, cluster, u.GetName(), cmp.Or(o.namespace, onlyStack(u), "default"), token)
+}
+
+// findUser returns the named user. Without a name it returns adminUser, and creates that user if necessary.
+func findUser(ctx context.Context, users accesspb.UserServiceClient, name string) (*clusterpb.User, error) {
+	found, err := users.GetUser(ctx, &accesspb.GetUserRequest{Name: cmp.Or(name, adminUser)})
+	switch u := found.GetUser(); {
+	case name == "" && errdefs.IsNotFound(err):
+		u = &clusterpb.User{Name: adminUser, Grants: []*clusterpb.Grant{{Role: access.Admin}}}
+		_, err = users.CreateUser(ctx, &accesspb.CreateUserRequest{Name: u.GetName(), Grants: u.GetGrants()})
+		return u, err
+	case err != nil:
+		return nil, err
+	case u.GetDisabled():
+		return nil, fmt.Errorf(`user %s is disabled: run "muster user enable %[1]s": %w`, u.GetName(), errdefs.ErrFailedPrecondition)
+	case name == "" && !access.IsAdmin(u):
+		return nil, fmt.Errorf("user %s is not an admin: grant that role, or specify --user: %w", adminUser, errdefs.ErrFailedPrecondition)
+	default:
+		return u, nil
+	}
+}
+
+// onlyStack returns the stack that all of a user's roles are scoped to, or "".
+func onlyStack(u *clusterpb.User) (name string) {
+	for i, g := range u.GetGrants() {
+		if strings.Contains(g.GetStack(), "*") || i > 0 && g.GetStack() != name {
+			return ""
+		}
+		name = g.GetStack()
+	}
+	return name
+}

@@ -1,0 +1,102 @@
+package kubefront
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"io"
+	"net"
+	"os"
+	"os/exec"
+	"syscall"
+	"time"
+
+	"github.com/muster/muster/internal/wait"
+)
+
+const (
+	// rolePeriod is the interval for checking whether the node is a manager.
+	rolePeriod = time.Second
+	// startTimeout limits how long a request waits for the helper's socket.
+	startTimeout = 10 * time.Second
+	// stopTimeout limits the time between the end of the helper's input and its exit.
+	stopTimeout = 5 * time.Second
+	// maxRestartDelay limits the backoff between restarts. A longer run resets the backoff.
+	maxRestartDelay = 5 * time.Second
+)
+
+// helper runs muster-kube.
+type helper struct {
+	Server
+
+	socket string
+	// needed is signaled by a request that finds no helper, which avoids waiting for rolePeriod.
+	needed wait.Signal
+}
+
+// supervise keeps the helper running while the node is a manager, until ctx is done.
+func (h helper) supervise(ctx context.Context) {
+	for delays := wait.Exact(100*time.Millisecond, maxRestartDelay); ctx.Err() == nil; {
+		if !h.IsManager() {
+			select {
+			case <-time.After(rolePeriod):
+			case <-h.needed:
+			case <-ctx.Done():
+			}
+			continue
+		}
+		started := time.Now()
+		err := h.run(ctx)
+		if time.Since(started) > maxRestartDelay {
+			delays.Reset()
+		}
+		if ctx.Err() == nil && h.IsManager() {
+			h.Log.WarnContext(ctx, "muster-kube exited and is restarted", "err", err)
+			wait.Sleep(ctx, delays.Next())
+		}
+	}
+}
+
+// run runs the helper once. The helper exits when its input ends, so it never outlives the daemon.
+func (h helper) run(ctx context.Context) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	_ = os.Remove(h.socket) // left over by a crash
+	cmd := exec.CommandContext(ctx, h.Binary, "serve", "--socket", h.socket, "--daemon", h.DaemonSocket)
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // Ctrl-C must reach only the daemon
+	stdin, errIn := cmd.StdinPipe()
+	stderr, errErr := cmd.StderrPipe()
+	cmd.Cancel, cmd.WaitDelay = func() error { return stdin.Close() }, stopTimeout
+	if err := errors.Join(errIn, errErr); err != nil {
+		return err
+	}
+	if err := cmd.Start(); err != nil {
+		return err
+	}
+	go func() {
+		defer cancel()
+		for wait.Sleep(ctx, rolePeriod) && h.IsManager() { //nolint:revive // the condition does the work
+		}
+	}()
+	for lines := bufio.NewScanner(stderr); lines.Scan(); {
+		h.Log.WarnContext(ctx, "muster-kube reported a problem", "message", lines.Text())
+	}
+	_, _ = io.Copy(io.Discard, stderr) // the scanner stops at an overlong line
+	return cmd.Wait()
+}
+
+// dial connects to the helper. It waits for a helper that is starting.
+func (h helper) dial(ctx context.Context) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
+	defer cancel()
+	for delays := wait.Exact(5*time.Millisecond, 100*time.Millisecond); ; {
+		conn, err := new(net.Dialer).DialContext(ctx, "unix", h.socket)
+		if err == nil {
+			return conn, nil
+		}
+		h.needed.Notify()
+		if !wait.Sleep(ctx, delays.Next()) {
+			return nil, err
+		}
+	}
+}

@@ -1,0 +1,345 @@
+package plan
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"slices"
+
+	"github.com/containerd/errdefs"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/muster/muster/internal/kubename"
+	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/manager/api/network"
+	"github.com/muster/muster/manager/api/service"
+	volumeapi "github.com/muster/muster/manager/api/volume"
+	"github.com/muster/muster/proto/autoscale"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/file"
+	"github.com/muster/muster/proto/format"
+	"github.com/muster/muster/proto/id"
+	kubepb "github.com/muster/muster/proto/kube/v1"
+	"github.com/muster/muster/proto/pod"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/proto/stack"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// documentName matches a resource or a name. Kubernetes allows almost any character in the names of RBAC objects.
+var documentName = regexp.MustCompile(`^[^/[:cntrl:]]{1,253}$`)
+
+// partial plans a write of the Kubernetes API. It has no base revision, so nothing counts as drift, and it reads only
+// the objects that the request names.
+type partial struct {
+	*planner
+
+	write  *kubepb.WriteDocumentsRequest
+	stored StoredImages
+}
+
+// StoredImages resolves the name of an image that was loaded or built in the cluster.
+type StoredImages func(st *state.State, name string) (*clusterpb.ResolvedImage, bool)
+
+// Documents plans a write of documents and of the objects that they translate to. Unlike [Apply], it does not try the
+// change on the state machine.
+func Documents(st *state.State, stored StoredImages, r *kubepb.WriteDocumentsRequest) (change *raftpb.Change, warnings []string, err error) {
+	record, _ := state.Stack(st, r.GetStack())
+	p := partial{write: r, stored: stored, planner: &planner{
+		request: &controlpb.ApplyRequest{Stack: r.GetStack()}, before: st, trial: st, record: record,
+		next: &clusterpb.StackRevision{Objects: &clusterpb.ObjectSet{}}, objects: make(map[key]*controlpb.PlannedObject),
+		change: &raftpb.ChangeStack{
+			Name: r.GetStack(), Version: record.GetVersion(), DocumentsIndex: new(r.GetIndex()), Retired: slices.Clone(record.GetRetired()),
+			Policies: make(map[string]*clusterpb.AutoscalePolicy), Paused: make(map[string]bool), Successors: make(map[string]*raftpb.CreateVolume),
+		},
+	}}
+	err = cmp.Or(format.Require(st.Cluster(), format.Third, "the Kubernetes API"), state.CheckDocuments(st, r.GetStack(), r.GetIndex()), p.planDocuments())
+	switch {
+	case err != nil:
+	case r.GetStack() != "":
+		err = p.planObjects()
+	case stack.Len(r.GetObjects())+len(r.GetBalancers())+len(r.GetRemove()) > 0:
+		err = fmt.Errorf("a document without a namespace cannot translate to objects: %w", errdefs.ErrInvalidArgument)
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	return state.ChangeStack(p.change), p.warnings, nil
+}
+
+func (p partial) planDocuments() error {
+	for _, d := range slices.Concat(p.write.GetPut(), p.write.GetDelete()) {
+		if !documentName.MatchString(d.GetResource()) || !documentName.MatchString(d.GetName()) {
+			return fmt.Errorf("document %s of resource %s: use 1 to 253 characters other than a slash: %w",
+				text.Quote(d.GetName()), text.Quote(d.GetResource()), errdefs.ErrInvalidArgument)
+		}
+	}
+	for _, d := range p.write.GetPut() {
+		p.change.Documents = append(p.change.Documents, &clusterpb.Document{Resource: d.GetResource(), Name: d.GetName(), Content: d.GetContent()})
+	}
+	for _, d := range p.write.GetDelete() {
+		p.change.DeletedDocuments = append(p.change.DeletedDocuments, state.DocumentID(p.write.GetStack(), d))
+	}
+	return nil
+}
+
+func (p partial) planObjects() error {
+	want, err := labelSet(p.write.GetStack(), cmp.Or(p.write.GetObjects(), new(clusterpb.ObjectSet)))
+	if err := cmp.Or(stack.ValidateName(p.write.GetStack()), err, p.checkNamespace()); err != nil {
+		return err
+	}
+	for _, ref := range slices.Concat(p.write.GetRemove(), p.leftovers()) {
+		p.retire(key{ref.GetKind(), ref.GetName()})
+	}
+	if len(want.GetNetworks()) > 0 {
+		return fmt.Errorf("a namespace cannot declare networks: %w", errdefs.ErrInvalidArgument)
+	}
+	if len(want.GetServices())+len(p.write.GetBalancers()) > 0 {
+		if err := p.planSharedNetwork(); err != nil {
+			return err
+		}
+	}
+	// The arguments are evaluated in order, and the first error wins.
+	return cmp.Or(
+		each(want.GetFiles(), p.planOwnedFile), each(want.GetVolumes(), p.planClaim),
+		each(want.GetServices(), p.planWorkload), each(p.write.GetBalancers(), p.planBalancer),
+	)
+}
+
+// checkNamespace rejects a stack that Compose or Docker's tools deployed.
+func (p partial) checkNamespace() error {
+	if p.record.GetDocumentsVersion() != 0 || p.record == nil && len(state.StackServices(p.before, p.write.GetStack())) == 0 {
+		return nil
+	}
+	return fmt.Errorf(`namespace %[1]s has the name of a Compose stack: choose another name, or run "muster stack rm %[1]s": %[2]w`,
+		p.write.GetStack(), errdefs.ErrFailedPrecondition)
+}
+
+// leftovers returns all objects of the stack if the write deletes its Namespace. They include the volumes that were
+// created from a template.
+func (p partial) leftovers() (refs []*clusterpb.ObjectRef) {
+	if !slices.ContainsFunc(p.write.GetDelete(), func(d *clusterpb.Document) bool { return d.GetResource() == "namespaces" }) {
+		return nil
+	}
+	m := MembersOf(p.before, p.write.GetStack())
+	for _, svc := range m.services {
+		refs = append(refs, serviceKey(svc.GetSpec()).ref(svc))
+	}
+	for _, f := range m.files {
+		refs = append(refs, fileKey(f.GetSpec()).ref(f))
+	}
+	for _, v := range m.volumes {
+		refs = append(refs, volumeKey(v.GetSpec()).ref(v))
+	}
+	return append(refs, balancerRefs(p.before, p.write.GetStack())...)
+}
+
+func balancerRefs(st *state.State, name string) (refs []*clusterpb.ObjectRef) {
+	for b := range state.StackBalancers(st, name) {
+		refs = append(refs, key{stack.Balancer, b.GetSpec().GetName()}.ref(b))
+	}
+	return refs
+}
+
+// lookUp returns the object with that key, and reports whether it was written for this namespace.
+func (p partial) lookUp(k key) (live object, owned bool) {
+	var labels map[string]string
+	switch k.kind {
+	case stack.Balancer:
+		return state.BalancerByName(p.before, p.write.GetStack(), k.name)
+	case stack.Service:
+		svc, _ := p.before.ServiceByName(k.name)
+		live, labels = svc, svc.GetSpec().GetLabels()
+	case stack.Volume:
+		v := volumeapi.Named(p.before, k.name)
+		live, labels = v, v.GetSpec().GetLabels()
+	default:
+		f, _ := p.before.FileByName(fileKind(k), k.name)
+		live, labels = f, f.GetSpec().GetLabels()
+	}
+	return live, labels[stack.Label] == p.write.GetStack() && kubename.Owner(labels) != ""
+}
+
+func fileKind(k key) clusterpb.FileKind {
+	if k.kind == stack.Config {
+		return file.Config
+	}
+	return file.Secret
+}
+
+// retire schedules the removal of an object. It skips an object that the namespace does not own, such as a restored
+// volume that a claim has used as it is.
+func (p partial) retire(k key) {
+	live, owned := p.lookUp(k)
+	if !owned || k.kind == stack.Network {
+		return
+	}
+	if v, _ := p.before.Volume(k.name); k.kind == stack.Volume && v.GetSuccessor() != nil {
+		p.change.Successors[k.name] = &raftpb.CreateVolume{}
+	}
+	if !p.isRetired(k, live) {
+		p.change.Retired = append(p.change.Retired, k.ref(live))
+	}
+}
+
+func (p partial) isRetired(k key, live object) bool {
+	return stack.Contains(p.change.GetRetired(), k.kind, live.GetId())
+}
+
+// claim checks that a declared object names its owner, and that no other object has its name.
+func (p partial) claim(k key, labels map[string]string) error {
+	if kubename.Owner(labels) == "" {
+		return fmt.Errorf("%s needs the label %s: %w", k, kubename.OwnerLabel, errdefs.ErrInvalidArgument)
+	}
+	if live, owned := p.lookUp(k); live.GetId() != "" && !owned {
+		return fmt.Errorf("%s already exists and was not created for namespace %s: rename the Kubernetes object, or remove the %s: %w",
+			k, p.write.GetStack(), stack.Word(k.kind), errdefs.ErrFailedPrecondition)
+	}
+	return nil
+}
+
+func (p partial) planSharedNetwork() (err error) {
+	switch n, exists := p.before.NetworkByName(kubename.Network); {
+	case exists && kubename.Owner(n.GetSpec().GetLabels()) != "":
+		return nil
+	case exists:
+		return fmt.Errorf("a user created the network %s, but the Kubernetes API needs that name for its pods: remove the network: %w",
+			kubename.Network, errdefs.ErrFailedPrecondition)
+	}
+	create, err := network.Creation(p.before, &clusterpb.NetworkSpec{Name: kubename.Network, Labels: map[string]string{kubename.OwnerLabel: "namespaces"}})
+	if err != nil {
+		return err
+	}
+	p.change.Networks = append(p.change.Networks, create)
+	p.trial, err = try(p.trial, state.CreateNetwork(create))
+	return err
+}
+
+// planOwnedFile writes a secret or config. A retired one is used again, because its content is replaced.
+func (p partial) planOwnedFile(want *clusterpb.DeclaredFile) error {
+	k, planned := fileKey(want.GetSpec()), len(p.change.GetFiles())
+	if err := p.claim(k, want.GetSpec().GetLabels()); err != nil {
+		return err
+	}
+	if err := p.planFile(want); err != nil {
+		return err
+	}
+	p.change.Retired = slices.DeleteFunc(p.change.GetRetired(), func(ref *clusterpb.ObjectRef) bool { return k == key{ref.GetKind(), ref.GetName()} })
+	for _, put := range p.change.GetFiles()[planned:] {
+		put.NoRoll = slices.Contains(p.write.GetNoRoll(), k.name)
+	}
+	return nil
+}
+
+// planClaim writes a volume. If an earlier volume of that name is being removed, the new one is created after it.
+func (p partial) planClaim(want *clusterpb.DeclaredVolume) error {
+	k := volumeKey(want.GetSpec())
+	live := volumeapi.Named(p.before, k.name)
+	if live == nil || stack.Of(live.GetSpec()) != "" { // planVolume uses a volume without a stack as it is
+		if err := p.claim(k, want.GetSpec().GetLabels()); err != nil {
+			return err
+		}
+	}
+	switch {
+	case len(want.GetPolicy().GetSecrets()) > 0:
+		return fmt.Errorf("%s: the volume of a claim cannot refer to secrets: %w", k, errdefs.ErrInvalidArgument)
+	case live != nil && (live.GetRemoved() || p.isRetired(k, live)):
+		p.change.Successors[k.name] = &raftpb.CreateVolume{Spec: want.GetSpec(), Policy: want.GetPolicy()}
+		return nil
+	}
+	return p.planVolume(want)
+}
+
+func (p partial) planWorkload(want *clusterpb.DeclaredService) error {
+	k, next := serviceKey(want.GetSpec()), want.GetSpec()
+	if err := p.claim(k, next.GetLabels()); err != nil {
+		return err
+	}
+	if size := proto.Size(next); size > maxChange { // a snapshot item must fit a service with its history
+		return fmt.Errorf("%s takes %d KiB: at most %d KiB are allowed: %w", k, size>>10, maxChange>>10, errdefs.ErrInvalidArgument)
+	}
+	live, exists := p.before.ServiceByName(k.name)
+	if exists && (p.isRetired(k, live) || spec.Mode(live.GetSpec()) != spec.Mode(next)) {
+		p.retire(k)
+		live = nil
+	}
+	withNewFiles, _ := p.trial.Service(live.GetId())
+	if err := cmp.Or(service.Settle(p.trial, withNewFiles, next), keepReplicas(live, want)); err != nil {
+		return k.wrap(err)
+	}
+	put := &raftpb.PutService{
+		Id: cmp.Or(live.GetId(), id.New()), Version: live.GetVersion(), Spec: next, Restarts: live.GetRestarts(),
+		Images: p.pinImages(live, next), Files: p.rolledFiles(live),
+	}
+	if paused := slices.Contains(p.write.GetPaused(), k.name); paused != live.GetPausedToZero() {
+		p.change.Paused[put.GetId()] = paused
+	}
+	if live != nil && proto.Equal(declareService(live), want) {
+		return nil // the state machine passes new content of its secrets and configs on
+	}
+	p.change.Services = append(p.change.Services, put)
+	if want.GetAutoscale() != nil {
+		p.change.Policies[put.GetId()] = want.GetAutoscale()
+	}
+	return nil
+}
+
+// keepReplicas gives an autoscaled service its current replica count, within the bounds of its policy.
+func keepReplicas(live *clusterpb.Service, want *clusterpb.DeclaredService) error {
+	policy := want.GetAutoscale()
+	if policy == nil {
+		return nil
+	}
+	if err := autoscale.Validate(policy, want.GetSpec()); err != nil {
+		return err
+	}
+	spec.SetReplicas(want.GetSpec(), autoscale.Clamp(policy, spec.Replicas(cmp.Or(live.GetSpec(), want.GetSpec()))))
+	return nil
+}
+
+// rolledFiles returns the new revisions that replace a service's tasks. They are written with the spec, so that
+// there is only one rollout.
+func (p partial) rolledFiles(live *clusterpb.Service) (files []*clusterpb.ResolvedFile) {
+	for _, put := range p.change.GetFiles() {
+		uses := slices.ContainsFunc(live.GetFiles(), func(f *clusterpb.ResolvedFile) bool { return f.GetFileId() == put.GetId() })
+		if f, ok := p.trial.File(put.GetId()); ok && uses && !put.GetNoRoll() && !spec.IsJob(live.GetSpec()) {
+			files = append(files, state.ResolveFile(f))
+		}
+	}
+	return files
+}
+
+// pinImages pins the images that were loaded or built in the cluster. Nodes pull the others by name. Pins change
+// only if the tasks are replaced anyway.
+func (p partial) pinImages(live *clusterpb.Service, next *clusterpb.ServiceSpec) (images []*clusterpb.ResolvedImage) {
+	if live != nil && spec.SameButPlacement(live.GetSpec().GetTask(), next.GetTask(), live.GetImages(), live.GetImages()) {
+		return live.GetImages()
+	}
+	for name := range pod.Images(next.GetTask()) {
+		if found, ok := p.stored(p.before, name); ok && pod.Resolved(images, name) == nil {
+			images = append(images, found)
+		}
+	}
+	return images
+}
+
+func (p partial) planBalancer(want *clusterpb.BalancerSpec) error {
+	want = proto.CloneOf(want)
+	want.Stack = p.write.GetStack()
+	k := key{stack.Balancer, want.GetName()}
+	if err := spec.ValidateBalancer(want); err != nil {
+		return k.wrap(err)
+	}
+	if want.GetNetwork() != kubename.Network && want.GetNetwork() != "" {
+		return fmt.Errorf("%s: its network must be %s: %w", k, kubename.Network, errdefs.ErrInvalidArgument)
+	}
+	switch live, exists := state.BalancerByName(p.before, want.GetStack(), k.name); {
+	case !exists || p.isRetired(k, live):
+		p.change.Balancers = append(p.change.Balancers, &raftpb.PutBalancer{Id: id.New(), Spec: want})
+	case !proto.Equal(live.GetSpec(), want):
+		p.change.Balancers = append(p.change.Balancers, &raftpb.PutBalancer{Id: live.GetId(), Spec: want})
+	}
+	return nil
+}

@@ -1,0 +1,82 @@
+package authz
+
+import (
+	"cmp"
+	"fmt"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/muster/muster/internal/kubename"
+	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/proto/access"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	kubepb "github.com/muster/muster/proto/kube/v1"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// kubeRequest checks a request of the Kubernetes API.
+func kubeRequest(s *Scope, p access.Permission, request proto.Message) error {
+	switch r := request.(type) {
+	case *kubepb.AuthorizeRequest:
+		if r.GetShared() && p == access.ReadStack {
+			return nil // the response is filtered
+		}
+		return checkNamespace(s, p, r.GetStack())
+	case *kubepb.WriteDocumentsRequest:
+		return cmp.Or(checkNamespace(s, p, r.GetStack()), checkEach(r.GetObjects().GetVolumes(), func(v *clusterpb.DeclaredVolume) error {
+			return ifExists(s.volume(p, v.GetSpec().GetName()))
+		}))
+	}
+	return errUnknownRequest
+}
+
+// checkNamespace checks a permission for a namespace. An empty name means all namespaces, or none.
+func checkNamespace(s *Scope, p access.Permission, name string) error {
+	err := s.check(p, access.Stack(name))
+	if err != nil && name == "" {
+		return access.CheckUnscoped(s.user, p, "a request outside a single namespace")
+	}
+	return err
+}
+
+// filterStacks reduces a response to the namespaces that the user may read.
+func filterStacks(f filter, r *kubepb.AuthorizeResponse) {
+	r.AllStacks = access.AllowsAll(f.user, access.ReadStack)
+	keep(&r.Stacks, func(name string) bool { return !r.GetAllStacks() && f.sees(access.Stack(name)) })
+}
+
+func (d diff) document(documentID string) error {
+	object := func(doc *clusterpb.Document) access.Object { return access.Stack(doc.GetStack()) }
+	_, _, err := checkVersions(d, access.DeployStack, state.Document, documentID, object)
+	return err
+}
+
+func (d diff) balancer(balancerID string) error {
+	object := func(b *clusterpb.Balancer) access.Object { return access.Stack(b.GetSpec().GetStack()) }
+	old, next, err := checkVersions(d, access.DeployStack, state.Balancer, balancerID, object)
+	if setting := access.BalancerSetting(old.GetSpec(), next.GetSpec()); err == nil && setting != "" {
+		return access.CheckAdmin(d.after.user, fmt.Sprintf("the Service %s with %s", text.Quote(next.GetSpec().GetName()), setting))
+	}
+	return err
+}
+
+// checkSuccessors checks the volumes that a change creates later, when no user is present.
+func checkSuccessors(s *Scope, c *raftpb.ChangeStack) (err error) {
+	for _, v := range c.GetSuccessors() {
+		err = cmp.Or(err, s.adminOnly(volumeObject(v.GetSpec()), access.VolumeSetting(v.GetSpec())))
+	}
+	return err
+}
+
+// isPodNetwork reports whether n is the network that the Kubernetes API created for the pods of all namespaces.
+func isPodNetwork(n *clusterpb.Network) bool {
+	return n.GetSpec().GetName() == kubename.Network && kubename.Owner(n.GetSpec().GetLabels()) != ""
+}
+
+// joinsPodNetwork reports whether an attachment connects a Kubernetes workload to the pods' network, which needs no
+// permission. Only the Kubernetes API can give a service an owner.
+func joinsPodNetwork(st *state.State, service access.Object, a *clusterpb.AttachmentSpec) bool {
+	n, _ := st.NetworkByName(a.GetNetwork())
+	return isPodNetwork(n) && kubename.Owner(service.Labels) != ""
+}

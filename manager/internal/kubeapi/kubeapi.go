@@ -1,0 +1,72 @@
+// Package kubeapi implements KubeService, the storage of the Kubernetes API. See manager/api/stack/DESIGN.md.
+package kubeapi
+
+import (
+	"context"
+	"slices"
+	"strconv"
+
+	"github.com/muster/muster/manager/api/once"
+	"github.com/muster/muster/manager/api/stack/plan"
+	"github.com/muster/muster/manager/authz"
+	"github.com/muster/muster/manager/resolver"
+	kubepb "github.com/muster/muster/proto/kube/v1"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// Server implements the methods of KubeService that the leader serves. [Follow] implements the remaining one.
+type Server struct {
+	kubepb.UnimplementedKubeServiceServer
+
+	Store once.Store
+}
+
+// WriteDocuments changes documents and the objects that they translate to in one log entry.
+func (s *Server) WriteDocuments(ctx context.Context, r *kubepb.WriteDocumentsRequest) (*kubepb.WriteDocumentsResponse, error) {
+	resp := &kubepb.WriteDocumentsResponse{}
+	decide := authz.WithTagCheck(ctx, func(st *state.State) (change *raftpb.Change, err error) {
+		change, resp.Warnings, err = plan.Documents(st, resolver.Stored, r)
+		return change, err
+	})
+	answer := func(st *state.State, index string) (_ *kubepb.WriteDocumentsResponse, err error) {
+		for _, want := range r.GetBalancers() {
+			if b, ok := state.BalancerByName(st, r.GetStack(), want.GetName()); ok {
+				resp.Balancers = append(resp.Balancers, b)
+			}
+		}
+		resp.Index, err = strconv.ParseUint(index, 10, 64)
+		return resp, err
+	}
+	if !r.GetDryRun() {
+		return once.Write[*kubepb.WriteDocumentsResponse]{Decide: decide, Answer: answer}.Do(ctx, s.Store)
+	}
+	after, err := once.DryRun(ctx, s.Store.State(), decide)
+	if err != nil {
+		return nil, err
+	}
+	return answer(after, "0")
+}
+
+// AuthorizeRead returns the leader's index. Package authz has checked the request, and filters the response.
+func (s *Server) AuthorizeRead(ctx context.Context, r *kubepb.AuthorizeRequest) (*kubepb.AuthorizeResponse, error) {
+	st := s.Store.State()
+	resp := &kubepb.AuthorizeResponse{Index: st.Index, AllStacks: true}
+	if !r.GetShared() || !authz.IsRestricted(ctx) {
+		return resp, nil
+	}
+	resp.Stacks = []string{"default"} // exists without a document
+	for record := range state.Stacks(st) {
+		if record.GetDocumentsVersion() != 0 {
+			resp.Stacks = append(resp.Stacks, record.GetId())
+		}
+	}
+	slices.Sort(resp.Stacks)
+	resp.Stacks = slices.Compact(resp.Stacks)
+	return resp, nil
+}
+
+// AuthorizeSecretRead differs from AuthorizeRead only in its permission and its audit record.
+func (s *Server) AuthorizeSecretRead(ctx context.Context, r *kubepb.AuthorizeRequest) (*kubepb.AuthorizeResponse, error) {
+	return s.AuthorizeRead(ctx, r)
+}

@@ -1,0 +1,182 @@
+package kubeapi
+
+import (
+	"bytes"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/containerd/errdefs"
+	"google.golang.org/protobuf/encoding/prototext"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/muster/muster/manager/api/apitest"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/file"
+	"github.com/muster/muster/proto/format"
+	"github.com/muster/muster/proto/id"
+	kubepb "github.com/muster/muster/proto/kube/v1"
+	"github.com/muster/muster/proto/page"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/raftstore/state"
+	"github.com/muster/muster/raftstore/storetest"
+)
+
+const owned = `labels{key:"muster.kube.owner" value:"deployments/web"}`
+
+type fixture struct {
+	*apitest.Store
+
+	t *testing.T
+}
+
+func newFixture(t *testing.T) fixture {
+	t.Helper()
+	create := &raftpb.CreateCluster{Id: "c", Format: format.Third}
+	return fixture{apitest.New(t, &raftpb.Change{Kind: &raftpb.Change_CreateCluster{CreateCluster: create}}, storetest.Ingress("10.0.0.0/16")), t}
+}
+
+// request parses a write to the namespace shop that is based on the current state.
+func (f fixture) request(fields string) *kubepb.WriteDocumentsRequest {
+	f.t.Helper()
+	r := new(kubepb.WriteDocumentsRequest)
+	if err := prototext.Unmarshal([]byte(`stack:"shop" put{resource:"deployments" name:"web"} `+fields), r); err != nil {
+		f.t.Fatal(err)
+	}
+	r.Index = f.State().Index
+	return r
+}
+
+func (f fixture) send(r *kubepb.WriteDocumentsRequest) (*kubepb.WriteDocumentsResponse, error) {
+	return (&Server{Store: f.Store}).WriteDocuments(apitest.Request(f.t, id.New()), r)
+}
+
+// write returns the service shop_web after a write that must succeed.
+func (f fixture) write(fields string) *clusterpb.Service {
+	f.t.Helper()
+	if resp, err := f.send(f.request(fields)); err != nil || resp.GetIndex() != f.State().Index {
+		f.t.Fatalf("%s: %v, %v", fields, resp, err)
+	}
+	svc, _ := f.State().ServiceByName("shop_web")
+	return svc
+}
+
+func web(mode, container, more string) string {
+	return fmt.Sprintf(`services{spec{name:"shop_web" %s %s task{networks{network:"kubernetes"} containers{image:"nginx" %s}}} %s}`, owned, mode, container, more)
+}
+
+func secret(content string) string {
+	return fmt.Sprintf(`files{spec{kind:FILE_KIND_SECRET name:"shop_env" %s} content:%q}`, owned, content)
+}
+
+func TestNewContentRollsUnlessNoRoll(t *testing.T) {
+	f := newFixture(t)
+	const mount, noRoll = `files{kind:FILE_KIND_SECRET name:"shop_env"}`, ` no_roll:"shop_env"`
+	first := f.write("objects{" + secret("") + web("replicated{replicas:1}", mount, "") + "}")
+	quiet := f.write("objects{" + secret("2") + web("replicated{replicas:2}", mount, "") + "}" + noRoll)
+	if quiet.GetSpecVersion() != first.GetSpecVersion() || quiet.GetFiles()[0].GetRevision() != 2 {
+		t.Errorf("after no_roll the service is %v, want revision 2 and no rollout", quiet)
+	}
+	if rolled := f.write("objects{" + secret("3") + "}"); rolled.GetSpecVersion() != f.State().Index || rolled.GetFiles()[0].GetRevision() != 3 {
+		t.Errorf("the service is %v, want a rollout to revision 3", rolled)
+	}
+	f.write("objects{" + web("replicated{}", "", "") + `} remove{kind:KIND_SECRET name:"shop_env"}`)
+	f.write("objects{" + secret("4") + "}")
+	if record, _ := state.Stack(f.State(), "shop"); len(record.GetRetired())+len(record.GetRevisions()) > 0 {
+		t.Errorf("the stack is %v, want no revision, and the secret no longer retired", record)
+	}
+}
+
+func TestAutoscalingKeepsReplicasAndCausesNoConflict(t *testing.T) {
+	f := newFixture(t)
+	const policy = "autoscale{min:1 max:9 connections:5}"
+	svc := f.write("objects{" + web("replicated{replicas:2}", "", policy) + "}")
+	f.Races = append(f.Races, func(*state.State) *raftpb.Change {
+		return state.AutoscaleService(svc, svc.GetAutoscale().GetPolicy(), 7, "load")
+	})
+	if svc := f.write("objects{" + web("replicated{replicas:2}", `env:"A=b"`, policy) + "}"); spec.Replicas(svc.GetSpec()) != 7 {
+		t.Errorf("the service is %v, want the autoscaler's 7 replicas", svc)
+	}
+	if svc := f.write("objects{" + web("replicated{replicas:2}", `env:"A=b"`, "") + "}"); spec.Replicas(svc.GetSpec()) != 2 || svc.GetAutoscale() != nil {
+		t.Errorf("the service is %v, want 2 replicas and no policy", svc)
+	}
+}
+
+func TestServicesAreReplacedAndPaused(t *testing.T) {
+	f := newFixture(t)
+	replicated := f.write("objects{" + web("replicated{}", "", "") + `} paused:"shop_web"`)
+	job := "objects{" + web("replicated_job{completions:1}", "", "") + "}"
+	first := f.write(job)
+	second := f.write(job + ` remove{kind:KIND_SERVICE name:"shop_web"}`)
+	if !replicated.GetPausedToZero() || first.GetPausedToZero() || first.GetId() == replicated.GetId() || second.GetId() == first.GetId() {
+		t.Errorf("want a paused service and two new jobs, got\n%v\n%v\n%v", replicated, first, second)
+	}
+	if again := f.write(job); again != second {
+		t.Errorf("an unchanged job was written again: %v", again)
+	}
+}
+
+func TestRejectedWritesChangeNothing(t *testing.T) {
+	f := newFixture(t)
+	f.Commit(
+		state.PutService(&raftpb.PutService{Id: "a", Spec: &clusterpb.ServiceSpec{Name: "blog_web", Labels: map[string]string{"com.docker.stack.namespace": "blog"}}}),
+		state.PutFile(&raftpb.PutFile{Id: "b", Spec: &clusterpb.FileSpec{Kind: file.Secret, Name: "shop_env"}}),
+		storetest.Network("c", "kubernetes", "10.9.0.0/24"),
+	)
+	f.write("")
+	for want, edit := range map[string]func(*kubepb.WriteDocumentsRequest){
+		"were changed at index":     func(r *kubepb.WriteDocumentsRequest) { r.Index-- },
+		"name of a Compose stack":   func(r *kubepb.WriteDocumentsRequest) { r.Stack = "blog" },
+		"other than a slash":        func(r *kubepb.WriteDocumentsRequest) { r.Put[0].Name = "a/b" },
+		"not created for namespace": func(r *kubepb.WriteDocumentsRequest) { proto.Merge(r, f.request("objects{"+secret("x")+"}")) },
+		"a user created the network": func(r *kubepb.WriteDocumentsRequest) {
+			proto.Merge(r, f.request("objects{"+web("replicated{}", "", "")+"}"))
+		},
+	} {
+		r, before := f.request(""), f.State()
+		edit(r)
+		if _, err := f.send(r); err == nil || !strings.Contains(err.Error(), want) || f.State() != before {
+			t.Errorf("got %v, want %q and no change", err, want)
+		}
+	}
+	f.write(`remove{kind:KIND_SECRET name:"shop_env"}`)
+	if _, ok := f.State().File("b"); !ok {
+		t.Error("the namespace removed a secret that it does not own")
+	}
+}
+
+// TestLargestSecret uses dry runs, which check the size of the log entry as a write does.
+func TestLargestSecret(t *testing.T) {
+	f := newFixture(t)
+	for copies, fits := range map[int]bool{4: true, 5: false} {
+		r := f.request("dry_run:true objects{" + strings.Repeat(secret(""), copies) + "}")
+		r.Put[0].Content = make([]byte, 4<<20/3) // base64
+		for i, declared := range r.GetObjects().GetFiles() {
+			declared.Spec.Name, declared.Content = fmt.Sprint("shop_", i), make([]byte, 1<<20)
+		}
+		if _, err := f.send(r); (err == nil) != fits || err != nil && !errdefs.IsInvalidArgument(err) || f.Proposals > 0 {
+			t.Errorf("%d copies: %v after %d proposals", copies, err, f.Proposals)
+		}
+	}
+}
+
+func TestBatchesAreSplit(t *testing.T) {
+	f := newFixture(t)
+	r := f.request("")
+	for i := range 4 {
+		r.Put = append(r.Put, &clusterpb.Document{Resource: "secrets", Name: fmt.Sprint(i), Content: bytes.Repeat([]byte("x"), page.MostBytes/3)})
+	}
+	if _, err := f.send(r); err != nil {
+		t.Fatal(err)
+	}
+	var indexes []uint64
+	documents := 0
+	follow := follower{sent: state.NewState(), send: func(m *kubepb.FollowDocumentsResponse) error {
+		indexes, documents = append(indexes, m.GetIndex()), documents+len(m.GetDocuments())
+		return nil
+	}}
+	if err := follow.sendBatch(f.State(), f.State().Refs()); err != nil || documents != 5 || len(indexes) != 2 || indexes[0] != 0 || indexes[1] != f.State().Index {
+		t.Errorf("sent %d documents with the indexes %v: %v", documents, indexes, err)
+	}
+}

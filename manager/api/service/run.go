@@ -53,3 +53,26 @@ func submit(svc *clusterpb.Service, run *clusterpb.JobRun, now time.Time) (*raft
 	}
 	return state.SetJobStatus(svc.GetId(), status), nil
 }
+
+// RemoveRun drops a run from a scheduled job's status. The orchestrator then stops and deletes its tasks.
+func (s *Server) RemoveRun(ctx context.Context, r *controlpb.RemoveRunRequest) (*controlpb.RemoveRunResponse, error) {
+	_, err := s.write(ctx, false, func(st *state.State) (*raftpb.Change, error) {
+		svc, err := find(st, r.GetService(), 0)
+		switch {
+		case err != nil:
+			return nil, err
+		case !job.IsScheduled(svc.GetSpec()):
+			return nil, fmt.Errorf("service %s is not a scheduled job: %w", svc.GetSpec().GetName(), errdefs.ErrFailedPrecondition)
+		case job.Find(svc.GetJob(), r.GetRun()) == nil:
+			return nil, fmt.Errorf("job %s has no run %d: %w", svc.GetSpec().GetName(), r.GetRun(), errdefs.ErrNotFound)
+		}
+		status := job.Clone(svc.GetJob())
+		removed := func(run *clusterpb.JobRun) bool { return run.GetNumber() == r.GetRun() }
+		status.Runs, status.Queue = slices.DeleteFunc(status.GetRuns(), removed), slices.DeleteFunc(status.GetQueue(), removed)
+		return state.SetJobStatus(svc.GetId(), status), nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return &controlpb.RemoveRunResponse{}, nil
+}

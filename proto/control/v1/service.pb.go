@@ -1776,6 +1776,95 @@ func (x *RunServiceResponse) GetRun() uint64 {
 	return 0
 }
 
+type RemoveRunRequest struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Service string                 `protobuf:"bytes,1,opt,name=service,proto3" json:"service,omitempty"`
+	// run is the number of the run.
+	Run           uint64 `protobuf:"varint,2,opt,name=run,proto3" json:"run,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RemoveRunRequest) Reset() {
+	*x = RemoveRunRequest{}
+	mi := &file_control_v1_service_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RemoveRunRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RemoveRunRequest) ProtoMessage() {}
+
+func (x *RemoveRunRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_control_v1_service_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RemoveRunRequest.ProtoReflect.Descriptor instead.
+func (*RemoveRunRequest) Descriptor() ([]byte, []int) {
+	return file_control_v1_service_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *RemoveRunRequest) GetService() string {
+	if x != nil {
+		return x.Service
+	}
+	return ""
+}
+
+func (x *RemoveRunRequest) GetRun() uint64 {
+	if x != nil {
+		return x.Run
+	}
+	return 0
+}
+
+type RemoveRunResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RemoveRunResponse) Reset() {
+	*x = RemoveRunResponse{}
+	mi := &file_control_v1_service_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RemoveRunResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RemoveRunResponse) ProtoMessage() {}
+
+func (x *RemoveRunResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_control_v1_service_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RemoveRunResponse.ProtoReflect.Descriptor instead.
+func (*RemoveRunResponse) Descriptor() ([]byte, []int) {
+	return file_control_v1_service_proto_rawDescGZIP(), []int{26}
+}
+
 type RemoveServiceRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Service       string                 `protobuf:"bytes,1,opt,name=service,proto3" json:"service,omitempty"`
@@ -1785,7 +1874,7 @@ type RemoveServiceRequest struct {
 
 func (x *RemoveServiceRequest) Reset() {
 	*x = RemoveServiceRequest{}
-	mi := &file_control_v1_service_proto_msgTypes[25]
+	mi := &file_control_v1_service_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1797,7 +1886,7 @@ func (x *RemoveServiceRequest) String() string {
 func (*RemoveServiceRequest) ProtoMessage() {}
 
 func (x *RemoveServiceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_service_proto_msgTypes[25]
+	mi := &file_control_v1_service_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1810,7 +1899,7 @@ func (x *RemoveServiceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServiceRequest.ProtoReflect.Descriptor instead.
 func (*RemoveServiceRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_service_proto_rawDescGZIP(), []int{25}
+	return file_control_v1_service_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *RemoveServiceRequest) GetService() string {
@@ -1830,7 +1919,7 @@ type RemoveServiceResponse struct {
 
 func (x *RemoveServiceResponse) Reset() {
 	*x = RemoveServiceResponse{}
-	mi := &file_control_v1_service_proto_msgTypes[26]
+	mi := &file_control_v1_service_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1842,7 +1931,7 @@ func (x *RemoveServiceResponse) String() string {
 func (*RemoveServiceResponse) ProtoMessage() {}
 
 func (x *RemoveServiceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_service_proto_msgTypes[26]
+	mi := &file_control_v1_service_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1855,7 +1944,7 @@ func (x *RemoveServiceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServiceResponse.ProtoReflect.Descriptor instead.
 func (*RemoveServiceResponse) Descriptor() ([]byte, []int) {
-	return file_control_v1_service_proto_rawDescGZIP(), []int{26}
+	return file_control_v1_service_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *RemoveServiceResponse) GetId() string {
@@ -1881,7 +1970,7 @@ type FollowServiceRequest struct {
 
 func (x *FollowServiceRequest) Reset() {
 	*x = FollowServiceRequest{}
-	mi := &file_control_v1_service_proto_msgTypes[27]
+	mi := &file_control_v1_service_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1893,7 +1982,7 @@ func (x *FollowServiceRequest) String() string {
 func (*FollowServiceRequest) ProtoMessage() {}
 
 func (x *FollowServiceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_service_proto_msgTypes[27]
+	mi := &file_control_v1_service_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1906,7 +1995,7 @@ func (x *FollowServiceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowServiceRequest.ProtoReflect.Descriptor instead.
 func (*FollowServiceRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_service_proto_rawDescGZIP(), []int{27}
+	return file_control_v1_service_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *FollowServiceRequest) GetService() string {
@@ -1946,7 +2035,7 @@ type FollowServiceResponse struct {
 
 func (x *FollowServiceResponse) Reset() {
 	*x = FollowServiceResponse{}
-	mi := &file_control_v1_service_proto_msgTypes[28]
+	mi := &file_control_v1_service_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1958,7 +2047,7 @@ func (x *FollowServiceResponse) String() string {
 func (*FollowServiceResponse) ProtoMessage() {}
 
 func (x *FollowServiceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_service_proto_msgTypes[28]
+	mi := &file_control_v1_service_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1971,7 +2060,7 @@ func (x *FollowServiceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowServiceResponse.ProtoReflect.Descriptor instead.
 func (*FollowServiceResponse) Descriptor() ([]byte, []int) {
-	return file_control_v1_service_proto_rawDescGZIP(), []int{28}
+	return file_control_v1_service_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *FollowServiceResponse) GetService() *v1.Service {
@@ -2165,7 +2254,11 @@ const file_control_v1_service_proto_rawDesc = "" +
 	"\x04args\x18\x02 \x03(\tR\x04args\"U\n" +
 	"\x12RunServiceResponse\x12-\n" +
 	"\aservice\x18\x01 \x01(\v2\x13.cluster.v1.ServiceR\aservice\x12\x10\n" +
-	"\x03run\x18\x02 \x01(\x04R\x03run\"6\n" +
+	"\x03run\x18\x02 \x01(\x04R\x03run\"J\n" +
+	"\x10RemoveRunRequest\x12\x1e\n" +
+	"\aservice\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\aservice\x12\x16\n" +
+	"\x03run\x18\x02 \x01(\x04B\x04\xe0\xf3\x18\x01R\x03run\"\x13\n" +
+	"\x11RemoveRunResponse\"6\n" +
 	"\x14RemoveServiceRequest\x12\x1e\n" +
 	"\aservice\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\aservice\"C\n" +
 	"\x15RemoveServiceResponse\x12\x0e\n" +
@@ -2187,7 +2280,7 @@ const file_control_v1_service_proto_rawDesc = "" +
 	"\x1aRESOLVE_IMAGES_UNSPECIFIED\x10\x00\x12\x1a\n" +
 	"\x16RESOLVE_IMAGES_CHANGED\x10\x01\x12\x19\n" +
 	"\x15RESOLVE_IMAGES_ALWAYS\x10\x02\x12\x18\n" +
-	"\x14RESOLVE_IMAGES_NEVER\x10\x032\xb1\v\n" +
+	"\x14RESOLVE_IMAGES_NEVER\x10\x032\x9d\f\n" +
 	"\x0eServiceService\x12v\n" +
 	"\fListServices\x12\x1f.control.v1.ListServicesRequest\x1a .control.v1.ListServicesResponse\"#\xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x03\x03\x04\x05\xe2\xf4\x18\fread service\xb0\xf5\x18\x01\x12p\n" +
 	"\n" +
@@ -2200,7 +2293,8 @@ const file_control_v1_service_proto_rawDesc = "" +
 	"\x0fRollbackService\x12\".control.v1.RollbackServiceRequest\x1a#.control.v1.RollbackServiceResponse\" \xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\x0eupdate service\x12y\n" +
 	"\x0eControlRollout\x12!.control.v1.ControlRolloutRequest\x1a\".control.v1.ControlRolloutResponse\" \xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\x0eupdate service\x12m\n" +
 	"\n" +
-	"RunService\x12\x1d.control.v1.RunServiceRequest\x1a\x1e.control.v1.RunServiceResponse\" \xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\x0eupdate service\x12v\n" +
+	"RunService\x12\x1d.control.v1.RunServiceRequest\x1a\x1e.control.v1.RunServiceResponse\" \xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\x0eupdate service\x12j\n" +
+	"\tRemoveRun\x12\x1c.control.v1.RemoveRunRequest\x1a\x1d.control.v1.RemoveRunResponse\" \xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\x0eupdate service\x12v\n" +
 	"\rRemoveService\x12 .control.v1.RemoveServiceRequest\x1a!.control.v1.RemoveServiceResponse\" \xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\x0eremove service\x12v\n" +
 	"\rFollowService\x12 .control.v1.FollowServiceRequest\x1a!.control.v1.FollowServiceResponse\"\x1e\xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\fread service0\x01B\x9c\x01\n" +
 	"\x0ecom.control.v1B\fServiceProtoP\x01Z3github.com/muster/muster/proto/control/v1;controlv1\xa2\x02\x03CXX\xaa\x02\n" +
@@ -2221,7 +2315,7 @@ func file_control_v1_service_proto_rawDescGZIP() []byte {
 
 var (
 	file_control_v1_service_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-	file_control_v1_service_proto_msgTypes  = make([]protoimpl.MessageInfo, 29)
+	file_control_v1_service_proto_msgTypes  = make([]protoimpl.MessageInfo, 31)
 	file_control_v1_service_proto_goTypes   = []any{
 		ResolveImages(0),                  // 0: control.v1.ResolveImages
 		UpdateServiceRequest_LoginFrom(0), // 1: control.v1.UpdateServiceRequest.LoginFrom
@@ -2251,47 +2345,49 @@ var (
 		(*ControlRolloutResponse)(nil),    // 25: control.v1.ControlRolloutResponse
 		(*RunServiceRequest)(nil),         // 26: control.v1.RunServiceRequest
 		(*RunServiceResponse)(nil),        // 27: control.v1.RunServiceResponse
-		(*RemoveServiceRequest)(nil),      // 28: control.v1.RemoveServiceRequest
-		(*RemoveServiceResponse)(nil),     // 29: control.v1.RemoveServiceResponse
-		(*FollowServiceRequest)(nil),      // 30: control.v1.FollowServiceRequest
-		(*FollowServiceResponse)(nil),     // 31: control.v1.FollowServiceResponse
-		(*v1.Service)(nil),                // 32: cluster.v1.Service
-		(*v1.ServiceSpec)(nil),            // 33: cluster.v1.ServiceSpec
-		(*v1.Platform)(nil),               // 34: cluster.v1.Platform
-		(*v1.DockerForm)(nil),             // 35: cluster.v1.DockerForm
-		(*v1.Task)(nil),                   // 36: cluster.v1.Task
-		(*v1.SlotUpdate)(nil),             // 37: cluster.v1.SlotUpdate
+		(*RemoveRunRequest)(nil),          // 28: control.v1.RemoveRunRequest
+		(*RemoveRunResponse)(nil),         // 29: control.v1.RemoveRunResponse
+		(*RemoveServiceRequest)(nil),      // 30: control.v1.RemoveServiceRequest
+		(*RemoveServiceResponse)(nil),     // 31: control.v1.RemoveServiceResponse
+		(*FollowServiceRequest)(nil),      // 32: control.v1.FollowServiceRequest
+		(*FollowServiceResponse)(nil),     // 33: control.v1.FollowServiceResponse
+		(*v1.Service)(nil),                // 34: cluster.v1.Service
+		(*v1.ServiceSpec)(nil),            // 35: cluster.v1.ServiceSpec
+		(*v1.Platform)(nil),               // 36: cluster.v1.Platform
+		(*v1.DockerForm)(nil),             // 37: cluster.v1.DockerForm
+		(*v1.Task)(nil),                   // 38: cluster.v1.Task
+		(*v1.SlotUpdate)(nil),             // 39: cluster.v1.SlotUpdate
 	}
 )
 
 var file_control_v1_service_proto_depIdxs = []int32{
 	5,  // 0: control.v1.ListServicesResponse.services:type_name -> control.v1.ServiceView
-	32, // 1: control.v1.ServiceView.service:type_name -> cluster.v1.Service
-	32, // 2: control.v1.GetServiceResponse.service:type_name -> cluster.v1.Service
+	34, // 1: control.v1.ServiceView.service:type_name -> cluster.v1.Service
+	34, // 2: control.v1.GetServiceResponse.service:type_name -> cluster.v1.Service
 	10, // 3: control.v1.ExplainServiceResponse.waiting:type_name -> control.v1.WaitingTask
 	11, // 4: control.v1.ExplainServiceResponse.nodes:type_name -> control.v1.NodeVerdict
-	32, // 5: control.v1.RebalanceServiceResponse.service:type_name -> cluster.v1.Service
+	34, // 5: control.v1.RebalanceServiceResponse.service:type_name -> cluster.v1.Service
 	14, // 6: control.v1.RebalanceServiceResponse.plan:type_name -> control.v1.PlannedMove
-	33, // 7: control.v1.CreateServiceRequest.spec:type_name -> cluster.v1.ServiceSpec
+	35, // 7: control.v1.CreateServiceRequest.spec:type_name -> cluster.v1.ServiceSpec
 	0,  // 8: control.v1.CreateServiceRequest.resolve:type_name -> control.v1.ResolveImages
-	34, // 9: control.v1.CreateServiceRequest.platforms:type_name -> cluster.v1.Platform
-	35, // 10: control.v1.CreateServiceRequest.docker_form:type_name -> cluster.v1.DockerForm
-	32, // 11: control.v1.CreateServiceResponse.service:type_name -> cluster.v1.Service
-	33, // 12: control.v1.UpdateServiceRequest.spec:type_name -> cluster.v1.ServiceSpec
+	36, // 9: control.v1.CreateServiceRequest.platforms:type_name -> cluster.v1.Platform
+	37, // 10: control.v1.CreateServiceRequest.docker_form:type_name -> cluster.v1.DockerForm
+	34, // 11: control.v1.CreateServiceResponse.service:type_name -> cluster.v1.Service
+	35, // 12: control.v1.UpdateServiceRequest.spec:type_name -> cluster.v1.ServiceSpec
 	0,  // 13: control.v1.UpdateServiceRequest.resolve:type_name -> control.v1.ResolveImages
-	34, // 14: control.v1.UpdateServiceRequest.platforms:type_name -> cluster.v1.Platform
+	36, // 14: control.v1.UpdateServiceRequest.platforms:type_name -> cluster.v1.Platform
 	1,  // 15: control.v1.UpdateServiceRequest.login_from:type_name -> control.v1.UpdateServiceRequest.LoginFrom
-	35, // 16: control.v1.UpdateServiceRequest.docker_form:type_name -> cluster.v1.DockerForm
-	32, // 17: control.v1.UpdateServiceResponse.service:type_name -> cluster.v1.Service
+	37, // 16: control.v1.UpdateServiceRequest.docker_form:type_name -> cluster.v1.DockerForm
+	34, // 17: control.v1.UpdateServiceResponse.service:type_name -> cluster.v1.Service
 	19, // 18: control.v1.UpdateServiceResponse.plan:type_name -> control.v1.PlannedSlot
-	32, // 19: control.v1.ScaleServiceResponse.service:type_name -> cluster.v1.Service
-	32, // 20: control.v1.RollbackServiceResponse.service:type_name -> cluster.v1.Service
+	34, // 19: control.v1.ScaleServiceResponse.service:type_name -> cluster.v1.Service
+	34, // 20: control.v1.RollbackServiceResponse.service:type_name -> cluster.v1.Service
 	2,  // 21: control.v1.ControlRolloutRequest.action:type_name -> control.v1.ControlRolloutRequest.Action
-	32, // 22: control.v1.ControlRolloutResponse.service:type_name -> cluster.v1.Service
-	32, // 23: control.v1.RunServiceResponse.service:type_name -> cluster.v1.Service
-	32, // 24: control.v1.FollowServiceResponse.service:type_name -> cluster.v1.Service
-	36, // 25: control.v1.FollowServiceResponse.tasks:type_name -> cluster.v1.Task
-	37, // 26: control.v1.FollowServiceResponse.progress:type_name -> cluster.v1.SlotUpdate
+	34, // 22: control.v1.ControlRolloutResponse.service:type_name -> cluster.v1.Service
+	34, // 23: control.v1.RunServiceResponse.service:type_name -> cluster.v1.Service
+	34, // 24: control.v1.FollowServiceResponse.service:type_name -> cluster.v1.Service
+	38, // 25: control.v1.FollowServiceResponse.tasks:type_name -> cluster.v1.Task
+	39, // 26: control.v1.FollowServiceResponse.progress:type_name -> cluster.v1.SlotUpdate
 	3,  // 27: control.v1.ServiceService.ListServices:input_type -> control.v1.ListServicesRequest
 	6,  // 28: control.v1.ServiceService.GetService:input_type -> control.v1.GetServiceRequest
 	8,  // 29: control.v1.ServiceService.ExplainService:input_type -> control.v1.ExplainServiceRequest
@@ -2302,22 +2398,24 @@ var file_control_v1_service_proto_depIdxs = []int32{
 	22, // 34: control.v1.ServiceService.RollbackService:input_type -> control.v1.RollbackServiceRequest
 	24, // 35: control.v1.ServiceService.ControlRollout:input_type -> control.v1.ControlRolloutRequest
 	26, // 36: control.v1.ServiceService.RunService:input_type -> control.v1.RunServiceRequest
-	28, // 37: control.v1.ServiceService.RemoveService:input_type -> control.v1.RemoveServiceRequest
-	30, // 38: control.v1.ServiceService.FollowService:input_type -> control.v1.FollowServiceRequest
-	4,  // 39: control.v1.ServiceService.ListServices:output_type -> control.v1.ListServicesResponse
-	7,  // 40: control.v1.ServiceService.GetService:output_type -> control.v1.GetServiceResponse
-	9,  // 41: control.v1.ServiceService.ExplainService:output_type -> control.v1.ExplainServiceResponse
-	13, // 42: control.v1.ServiceService.RebalanceService:output_type -> control.v1.RebalanceServiceResponse
-	16, // 43: control.v1.ServiceService.CreateService:output_type -> control.v1.CreateServiceResponse
-	18, // 44: control.v1.ServiceService.UpdateService:output_type -> control.v1.UpdateServiceResponse
-	21, // 45: control.v1.ServiceService.ScaleService:output_type -> control.v1.ScaleServiceResponse
-	23, // 46: control.v1.ServiceService.RollbackService:output_type -> control.v1.RollbackServiceResponse
-	25, // 47: control.v1.ServiceService.ControlRollout:output_type -> control.v1.ControlRolloutResponse
-	27, // 48: control.v1.ServiceService.RunService:output_type -> control.v1.RunServiceResponse
-	29, // 49: control.v1.ServiceService.RemoveService:output_type -> control.v1.RemoveServiceResponse
-	31, // 50: control.v1.ServiceService.FollowService:output_type -> control.v1.FollowServiceResponse
-	39, // [39:51] is the sub-list for method output_type
-	27, // [27:39] is the sub-list for method input_type
+	28, // 37: control.v1.ServiceService.RemoveRun:input_type -> control.v1.RemoveRunRequest
+	30, // 38: control.v1.ServiceService.RemoveService:input_type -> control.v1.RemoveServiceRequest
+	32, // 39: control.v1.ServiceService.FollowService:input_type -> control.v1.FollowServiceRequest
+	4,  // 40: control.v1.ServiceService.ListServices:output_type -> control.v1.ListServicesResponse
+	7,  // 41: control.v1.ServiceService.GetService:output_type -> control.v1.GetServiceResponse
+	9,  // 42: control.v1.ServiceService.ExplainService:output_type -> control.v1.ExplainServiceResponse
+	13, // 43: control.v1.ServiceService.RebalanceService:output_type -> control.v1.RebalanceServiceResponse
+	16, // 44: control.v1.ServiceService.CreateService:output_type -> control.v1.CreateServiceResponse
+	18, // 45: control.v1.ServiceService.UpdateService:output_type -> control.v1.UpdateServiceResponse
+	21, // 46: control.v1.ServiceService.ScaleService:output_type -> control.v1.ScaleServiceResponse
+	23, // 47: control.v1.ServiceService.RollbackService:output_type -> control.v1.RollbackServiceResponse
+	25, // 48: control.v1.ServiceService.ControlRollout:output_type -> control.v1.ControlRolloutResponse
+	27, // 49: control.v1.ServiceService.RunService:output_type -> control.v1.RunServiceResponse
+	29, // 50: control.v1.ServiceService.RemoveRun:output_type -> control.v1.RemoveRunResponse
+	31, // 51: control.v1.ServiceService.RemoveService:output_type -> control.v1.RemoveServiceResponse
+	33, // 52: control.v1.ServiceService.FollowService:output_type -> control.v1.FollowServiceResponse
+	40, // [40:53] is the sub-list for method output_type
+	27, // [27:40] is the sub-list for method input_type
 	27, // [27:27] is the sub-list for extension type_name
 	27, // [27:27] is the sub-list for extension extendee
 	0,  // [0:27] is the sub-list for field type_name
@@ -2334,7 +2432,7 @@ func file_control_v1_service_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_control_v1_service_proto_rawDesc), len(file_control_v1_service_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   29,
+			NumMessages:   31,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

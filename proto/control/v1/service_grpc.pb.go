@@ -30,6 +30,7 @@ const (
 	ServiceService_RollbackService_FullMethodName  = "/control.v1.ServiceService/RollbackService"
 	ServiceService_ControlRollout_FullMethodName   = "/control.v1.ServiceService/ControlRollout"
 	ServiceService_RunService_FullMethodName       = "/control.v1.ServiceService/RunService"
+	ServiceService_RemoveRun_FullMethodName        = "/control.v1.ServiceService/RemoveRun"
 	ServiceService_RemoveService_FullMethodName    = "/control.v1.ServiceService/RemoveService"
 	ServiceService_FollowService_FullMethodName    = "/control.v1.ServiceService/FollowService"
 )
@@ -57,6 +58,8 @@ type ServiceServiceClient interface {
 	// RunService runs a job immediately. If a run is in progress, the job's overlap policy applies. If the
 	// policy would skip the new run, the call returns FailedPrecondition.
 	RunService(ctx context.Context, in *RunServiceRequest, opts ...grpc.CallOption) (*RunServiceResponse, error)
+	// RemoveRun removes a run of a scheduled job, together with its tasks. A run in progress is stopped.
+	RemoveRun(ctx context.Context, in *RemoveRunRequest, opts ...grpc.CallOption) (*RemoveRunResponse, error)
 	RemoveService(ctx context.Context, in *RemoveServiceRequest, opts ...grpc.CallOption) (*RemoveServiceResponse, error)
 	// FollowService streams the current service, its tasks and the slots of its rollout, followed by their
 	// changes. It also reports when every node routes to the tasks.
@@ -171,6 +174,16 @@ func (c *serviceServiceClient) RunService(ctx context.Context, in *RunServiceReq
 	return out, nil
 }
 
+func (c *serviceServiceClient) RemoveRun(ctx context.Context, in *RemoveRunRequest, opts ...grpc.CallOption) (*RemoveRunResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RemoveRunResponse)
+	err := c.cc.Invoke(ctx, ServiceService_RemoveRun_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *serviceServiceClient) RemoveService(ctx context.Context, in *RemoveServiceRequest, opts ...grpc.CallOption) (*RemoveServiceResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(RemoveServiceResponse)
@@ -223,6 +236,8 @@ type ServiceServiceServer interface {
 	// RunService runs a job immediately. If a run is in progress, the job's overlap policy applies. If the
 	// policy would skip the new run, the call returns FailedPrecondition.
 	RunService(context.Context, *RunServiceRequest) (*RunServiceResponse, error)
+	// RemoveRun removes a run of a scheduled job, together with its tasks. A run in progress is stopped.
+	RemoveRun(context.Context, *RemoveRunRequest) (*RemoveRunResponse, error)
 	RemoveService(context.Context, *RemoveServiceRequest) (*RemoveServiceResponse, error)
 	// FollowService streams the current service, its tasks and the slots of its rollout, followed by their
 	// changes. It also reports when every node routes to the tasks.
@@ -275,6 +290,10 @@ func (UnimplementedServiceServiceServer) ControlRollout(context.Context, *Contro
 
 func (UnimplementedServiceServiceServer) RunService(context.Context, *RunServiceRequest) (*RunServiceResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RunService not implemented")
+}
+
+func (UnimplementedServiceServiceServer) RemoveRun(context.Context, *RemoveRunRequest) (*RemoveRunResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RemoveRun not implemented")
 }
 
 func (UnimplementedServiceServiceServer) RemoveService(context.Context, *RemoveServiceRequest) (*RemoveServiceResponse, error) {
@@ -485,6 +504,24 @@ func _ServiceService_RunService_Handler(srv interface{}, ctx context.Context, de
 	return interceptor(ctx, in, info, handler)
 }
 
+func _ServiceService_RemoveRun_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RemoveRunRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ServiceServiceServer).RemoveRun(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ServiceService_RemoveRun_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ServiceServiceServer).RemoveRun(ctx, req.(*RemoveRunRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _ServiceService_RemoveService_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(RemoveServiceRequest)
 	if err := dec(in); err != nil {
@@ -560,6 +597,10 @@ var ServiceService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "RunService",
 			Handler:    _ServiceService_RunService_Handler,
+		},
+		{
+			MethodName: "RemoveRun",
+			Handler:    _ServiceService_RemoveRun_Handler,
 		},
 		{
 			MethodName: "RemoveService",

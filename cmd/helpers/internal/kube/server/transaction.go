@@ -1,0 +1,146 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/containerd/errdefs"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/util/validation/field"
+
+	"github.com/muster/muster/cmd/helpers/internal/kube/cache"
+	"github.com/muster/muster/cmd/helpers/internal/kube/kinds"
+	"github.com/muster/muster/cmd/helpers/internal/kube/translate"
+	"github.com/muster/muster/cmd/helpers/internal/kube/view"
+	"github.com/muster/muster/internal/wait"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	kubepb "github.com/muster/muster/proto/kube/v1"
+)
+
+// maxAttempts limits how often a write is computed again because another manager wrote to its namespace.
+const maxAttempts = 30
+
+// transaction is one attempt to change one object, based on the state at one raft index.
+type transaction struct {
+	server   *Server
+	resource apiResource
+	key      view.Key
+	dryRun   bool
+	warn     func(...string)
+
+	index uint64
+	// entry and live are the object as users read it. live is a private copy of the stored version. Both are nil if
+	// the object does not exist.
+	entry *cache.Entry
+	live  kinds.Object
+	// stored is the shared content of the object's document. It is nil for an object that muster computes.
+	stored kinds.Object
+	// written is the raft index of the last change that conflicts with an earlier resourceVersion.
+	written uint64
+	// node is set if the object is a Node.
+	node *clusterpb.Node
+}
+
+// run calls attempt with the object's current state, and again while the leader reports that the state was outdated.
+func (t *transaction) run(ctx context.Context, attempt func() error) error {
+	unlock, err := t.server.lockStack(ctx, t.stack())
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	delays := wait.Jittered(time.Millisecond, 100*time.Millisecond)
+	for attempts := 1; ; attempts++ {
+		if err := t.read(); err != nil {
+			return err
+		}
+		err := attempt()
+		if !errdefs.IsConflict(err) || attempts == maxAttempts || !wait.Sleep(ctx, delays.Next()) {
+			return err
+		}
+		if latest, errIndex := t.server.catchUp(ctx); errIndex != nil || latest <= t.index {
+			return errors.Join(errIndex, err)
+		}
+	}
+}
+
+func (t *transaction) stack() string { return stackOf(t.key.Resource, t.key.Namespace, t.key.Name) }
+
+func (t *transaction) read() (err error) {
+	t.server.cache.Read(func(state cache.Snapshot) {
+		t.index, t.entry = state.Index, state.Entry(t.key)
+		t.stored, t.written = state.Stored(t.key)
+		if t.key.Resource == kinds.Nodes {
+			t.node = state.Node(t.key.Name)
+			t.written = t.node.GetVersion()
+		}
+	})
+	if t.live = nil; t.entry != nil {
+		t.live, err = t.entry.Decode(t.resource.Stored())
+	}
+	return err
+}
+
+func (t *transaction) notFound() error {
+	return apierrors.NewNotFound(t.resource.GroupResource(), t.key.Name)
+}
+
+func (t *transaction) conflict(format string, args ...any) error {
+	return apierrors.NewConflict(t.resource.GroupResource(), t.key.Name, fmt.Errorf(format, args...))
+}
+
+// isCurrent reports whether the object has not been written since a version. Versions are not compared for equality,
+// because managers give the same object different versions.
+func (t *transaction) isCurrent(v cache.Version) bool {
+	return v == t.entry.Version || v.Index() >= max(t.written, 1) && v.Index() <= t.index
+}
+
+// commit translates a write and sends it to the leader. Except for a deletion, it returns the object as users read it.
+func (t *transaction) commit(ctx context.Context, write translate.Write) (*cache.Entry, error) {
+	var plan translate.Result
+	var errs field.ErrorList
+	write.Now = time.Now()
+	// The state may be newer than t.index. If the namespace has changed in between, the leader reports a conflict.
+	t.server.cache.Read(func(state cache.Snapshot) { plan, errs = translate.Plan(state.State, write) })
+	if len(errs) > 0 {
+		return nil, invalid(write.Object, errs)
+	}
+	plan.Request.Index, plan.Request.DryRun = t.index, t.dryRun
+	written, err := t.server.store.WriteDocuments(ctx, plan.Request)
+	if isRejection(err) {
+		return nil, invalidTranslation(write.Object, err)
+	}
+	if err != nil {
+		return nil, err
+	}
+	t.warn(plan.Warnings...)
+	t.warn(written.GetWarnings()...)
+	// The write has succeeded even if this manager's copy is slow. Later reads wait for it themselves.
+	visible := !t.dryRun && t.server.cache.AwaitIndex(ctx, written.GetIndex()) == nil
+	if write.Delete {
+		return t.entry, nil
+	}
+	if entry := t.server.cache.Get(t.key); visible && entry != nil {
+		return entry, nil
+	}
+	return t.preview(plan.Object, written)
+}
+
+// preview returns the entry for an object that the cache does not contain.
+func (t *transaction) preview(obj kinds.Object, written *kubepb.WriteDocumentsResponse) (*cache.Entry, error) {
+	var balancer *clusterpb.Balancer
+	for _, b := range written.GetBalancers() {
+		if t.key.Resource == kinds.Services && b.GetSpec().GetName() == t.key.Name {
+			balancer = b
+		}
+	}
+	t.server.cache.Read(func(state cache.Snapshot) { obj = state.Preview(obj, balancer) })
+	var version cache.Version
+	if !t.dryRun {
+		version = cache.VersionAt(written.GetIndex())
+	} else if t.entry != nil {
+		version = t.entry.Version
+	}
+	return cache.NewEntry(obj, version)
+}

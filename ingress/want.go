@@ -1,6 +1,8 @@
 package ingress
 
 import (
+	"net/netip"
+
 	"github.com/muster/muster/ingress/internal/desired"
 	"github.com/muster/muster/ingress/internal/reserved"
 )
@@ -20,6 +22,8 @@ type (
 	Network = desired.Network
 	// Service is a service in one of its networks: its VIPs and their endpoints.
 	Service = desired.Service
+	// VirtualPort is a port of a VIP that is translated to the ports of its endpoints.
+	VirtualPort = desired.VirtualPort
 	// Task is a task on this node, with its attachments and the targets of its published ports.
 	Task = desired.Task
 	// Attachment holds the addresses of a task, or of a node's tasks, in one network.
@@ -54,3 +58,7 @@ const (
 	DefaultVNI  = reserved.DefaultVNI
 	DefaultPort = reserved.DefaultPort
 )
+
+// TunnelPrefixes returns the prefixes of the addresses from which a node's own processes reach the tasks of other
+// nodes.
+func TunnelPrefixes() []netip.Prefix { return reserved.TunnelRanges() }

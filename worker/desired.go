@@ -28,8 +28,10 @@ type desiredState struct {
 	hosts   sharded.Map[*dispatchpb.MeshHost] // by name
 	// routed holds the ports on which local tasks serve routes, by task ID. A port stays for the task's lifetime, because
 	// other nodes learn of its removal at different times.
-	routed   map[string][]ingress.Listener
-	settings *dispatchpb.Settings // nil if the node has never reached a manager
+	routed map[string][]ingress.Listener
+	// balancers holds the entries of services that are balancers.
+	balancers sharded.Map[*service]
+	settings  *dispatchpb.Settings // nil if the node has never reached a manager
 }
 
 // restoreDesired returns the desired state that was saved before the daemon restarted.
@@ -87,7 +89,7 @@ func (h *desiredState) apply(a *dispatchpb.Assignments) (next *desiredState, gon
 		return nil, nil, fmt.Errorf("incremental update is based on index %d, but this node is at index %d: %w", a.GetBase(), h.index, errdefs.ErrFailedPrecondition)
 	default:
 		next.tasks, next.peers, next.ports = maps.Clone(h.tasks), maps.Clone(h.peers), maps.Clone(h.ports)
-		next.services, next.virtual, next.hosts = h.services, h.virtual, h.hosts
+		next.services, next.virtual, next.balancers, next.hosts = h.services, h.virtual, h.balancers, h.hosts
 	}
 	for _, t := range a.GetTasks() {
 		next.tasks[t.GetTask().GetId()] = t
@@ -129,4 +131,5 @@ func (h *desiredState) applyServices(changed, gone []*dispatchpb.MeshService) {
 		remove[i] = state.ServiceKey(s)
 	}
 	h.services, h.virtual = h.services.With(put, remove...), withVirtual(h.virtual, put).With(nil, remove...)
+	h.balancers = withBalancers(h.balancers, put).With(nil, remove...)
 }

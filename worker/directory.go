@@ -8,6 +8,7 @@ import (
 
 	"github.com/muster/muster/ingress"
 	"github.com/muster/muster/ingress/dns/names"
+	"github.com/muster/muster/internal/kubename"
 	"github.com/muster/muster/internal/sharded"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
@@ -89,6 +90,8 @@ func (d *directory) client(t *clusterpb.Task) names.Client {
 		c.Networks = append(c.Networks, a.GetNetworkId())
 	}
 	c.Stack, c.Removed = d.stackOf(t, c.Networks)
+	c.Pod = slices.Contains(t.GetSpec().GetDns().GetSearch(), kubename.Domain) &&
+		slices.ContainsFunc(c.Networks, func(n string) bool { return d.networks[n].GetName() == kubename.Network })
 	c.Internal = len(c.Networks) > 0 && !slices.ContainsFunc(c.Networks, func(n string) bool { return !d.networks[n].GetInternal() })
 	for _, addr := range parseAddrs(t.GetSpec().GetDns().GetServers()) {
 		c.Upstreams = append(c.Upstreams, netip.AddrPortFrom(addr, 53))
@@ -126,11 +129,30 @@ func (d *directory) service(key string) *dispatchpb.MeshService {
 
 // resolverService converts a service to the resolver's format.
 func resolverService(s *dispatchpb.MeshService) names.Service {
+	if s.GetBalancer() != nil {
+		return resolverBalancer(s)
+	}
 	n := names.Service{Key: serviceKeyOf(s), Aliases: s.GetAliases(), Stack: s.GetStack(), Virtual: parseAddrs(s.GetVirtual())}
 	n.Container = id.IsStandalone(s.GetServiceId())
 	n.Endpoints, n.Unready = resolverEndpoints(s.GetEndpoints()), resolverEndpoints(s.GetUnready())
 	for _, p := range s.GetPorts() {
 		n.Ports = append(n.Ports, names.Port{Protocol: port.ProtocolName(p.GetProtocol()), Port: uint16(p.GetTarget())})
+	}
+	return n
+}
+
+// resolverBalancer converts a balancer to the resolver's format.
+func resolverBalancer(s *dispatchpb.MeshService) names.Service {
+	n := names.Service{Key: serviceKeyOf(s), Balancer: true, CNAME: s.GetBalancer().GetExternalName(), Virtual: parseAddrs(s.GetVirtual())}
+	for _, p := range s.GetBalancer().GetPorts() {
+		n.Ports = append(n.Ports, names.Port{Name: p.GetName(), Protocol: port.ProtocolName(p.GetProtocol()), Port: uint16(p.GetPort())})
+	}
+	for _, e := range s.GetEndpoints() {
+		to := names.Endpoint{Addrs: parseAddrs(e.GetAddresses()), Hostname: e.GetHostname()}
+		for i := range n.Ports {
+			to.Targets = append(to.Targets, targetOf(e, i))
+		}
+		n.Endpoints = append(n.Endpoints, to)
 	}
 	return n
 }

@@ -36,16 +36,35 @@ func guards(h *desiredState, tasks map[string]task.Snapshot) (list []ingress.Gua
 
 // guardsOf returns the network policies of one task.
 func guardsOf(h *desiredState, t *clusterpb.Task) (list []ingress.Guard) {
+	isolated := false
+	var outside []ingress.Caller
 	for _, a := range network.Own(t.GetAttachments()) {
 		s := h.services.Get(state.ServiceKey(&dispatchpb.MeshService{ServiceId: t.GetServiceId(), NetworkId: a.GetNetworkId()}))
 		switch {
 		case s == nil: // the service was removed, so its allow list is unknown
 			list = append(list, ingress.Guard{Tasks: parseAddrs(a.GetAddresses())})
+		case s.GetIsolated():
+			list = append(list, isolate(a.GetAddresses(), s.callers))
+			isolated, outside = true, append(outside, s.callers...)
 		case s.GetGuarded():
 			list = append(list, ingress.Guard{Tasks: parseAddrs(a.GetAddresses()), Callers: s.callers})
 		}
 	}
-	return list
+	if !isolated {
+		return list
+	}
+	// Published ports lead to the task's ingress addresses, and keep the client's address. The HTTP proxy
+	// of another node connects from that node's tunnel address.
+	for _, to := range h.routed[t.GetId()] {
+		outside = append(outside, ingress.Caller{From: ingress.TunnelPrefixes(), To: to})
+	}
+	return append(list, isolate(network.Answering(t.GetAttachments()), outside))
+}
+
+// isolate returns a policy for a task's addresses that allows the callers and the task itself.
+func isolate(addresses []string, callers []ingress.Caller) ingress.Guard {
+	own := parseAddrs(addresses)
+	return ingress.Guard{Tasks: own, Callers: append(slices.Clip(callers), ingress.Caller{From: hostPrefixes(own)})}
 }
 
 func callers(list []*dispatchpb.MeshCaller) (callers []ingress.Caller) {
@@ -53,6 +72,7 @@ func callers(list []*dispatchpb.MeshCaller) (callers []ingress.Caller) {
 		caller := ingress.Caller{From: parsePrefixes(c.GetPrefixes())}
 		if c.GetPort() != 0 {
 			caller.To = ingress.Listener{Protocol: port.IPProtocol(c.GetProtocol()), Port: uint16(c.GetPort())}
+			caller.LastPort = uint16(c.GetEndPort())
 		}
 		callers = append(callers, caller)
 	}

@@ -19,17 +19,23 @@ type service struct {
 	*dispatchpb.MeshService
 	kernel  ingress.Service
 	callers []ingress.Caller // the allow list, if access is restricted
+	// members are the tasks that a balancer selects, by node ID.
+	members map[string][]*dispatchpb.ServiceEndpoint
 }
 
 func newService(s *dispatchpb.MeshService) *service {
 	k := ingress.Service{Network: s.GetNetworkId(), Virtual: parseAddrs(slices.Concat(s.GetVirtual(), s.GetFormer()))}
+	if b := s.GetBalancer(); b != nil {
+		k.Ports, k.Sticky = virtualPorts(s), b.GetSticky()
+		return &service{MeshService: s, kernel: k, members: membersByNode(s)}
+	}
 	if s.GetOnDemand() {
 		k.OnDemand = s.GetServiceId()
 	}
 	for _, e := range s.GetEndpoints() {
 		k.Endpoints = append(k.Endpoints, parseAddrs(e.GetAddresses())...)
 	}
-	return &service{s, k, callers(s.GetCallers())}
+	return &service{MeshService: s, kernel: k, callers: callers(s.GetCallers())}
 }
 
 // serving returns the service with only the endpoints that accept new connections from this node. It lists the other
@@ -76,6 +82,14 @@ func servingNow(h *desiredState, tasks map[string]task.Snapshot, nodeID string) 
 			if now := s.serving(tasks, nodeID); now != s {
 				fewer[key] = now
 			}
+		}
+	}
+	for key, s := range h.balancers.All() {
+		idle := func(e *dispatchpb.ServiceEndpoint) bool {
+			return len(e.GetAddresses()) > 0 && !acceptsConnections(e, nodeID, tasks)
+		}
+		if slices.ContainsFunc(s.members[nodeID], idle) {
+			fewer[key] = s.serving(tasks, nodeID)
 		}
 	}
 	for id, a := range h.tasks {

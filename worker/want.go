@@ -48,10 +48,11 @@ func wantOf(h *desiredState, tasks map[string]task.Snapshot, nodeID, dataAddr st
 		}
 		w.Nodes = append(w.Nodes, n)
 	}
+	balanced := balancedPortsOn(h, nodeID)
 	for _, id := range slices.Sorted(maps.Keys(tasks)) {
 		if t := tasks[id]; t.Attached {
 			w.Tasks = append(w.Tasks, ingress.Task{
-				ID: id, Attachments: Attachments(t.Task.GetAttachments()), Ports: append(targets(t.Task.GetPorts()), h.routed[id]...),
+				ID: id, Attachments: Attachments(t.Task.GetAttachments()), Ports: slices.Concat(targets(t.Task.GetPorts()), balanced[id].published, h.routed[id]),
 			})
 		}
 	}
@@ -92,19 +93,25 @@ func targets(ports []*clusterpb.Port) (list []ingress.Listener) {
 type endpointView interface {
 	GetNodeId() string
 	GetTaskId() string
+	GetIgnoreReadiness() bool
 }
 
 // acceptsConnections reports whether an endpoint accepts new connections. A local endpoint does so only if
 // its task is serving right now, so a stopping or unhealthy task is removed before managers learn of it.
 // The endpoint of a standalone container has no task.
 func acceptsConnections(e endpointView, nodeID string, tasks map[string]task.Snapshot) bool {
-	return e.GetNodeId() != nodeID || e.GetTaskId() == "" || tasks[e.GetTaskId()].Serving
+	if e.GetNodeId() != nodeID || e.GetTaskId() == "" {
+		return true
+	}
+	t := tasks[e.GetTaskId()]
+	return t.Serving || e.GetIgnoreReadiness() && !t.Stopping && !t.Released
 }
 
 // meshPorts returns the ports that are published on every node.
 func meshPorts(h *desiredState, tasks map[string]task.Snapshot, nodeID string) (ports []ingress.Port) {
 	for _, p := range slices.SortedFunc(maps.Values(h.ports), port.Compare) {
 		meshed := published(p)
+		meshed.Sticky = p.GetSticky()
 		if p.GetOnDemand() {
 			meshed.OnDemand = p.GetServiceId()
 		}

@@ -96,6 +96,9 @@ func (w *Worker) newTasks(saved *state.Saved) *tasks {
 			Save: w.cfg.State.SaveStatus, Report: w.reports.Put,
 			Admit:  w.writers.admit,
 			Routed: func(taskID string) bool { return len(w.currentDesired().routed[taskID]) > 0 },
+			Targets: func(t *clusterpb.Task) []uint16 {
+				return balancedPortsOn(w.currentDesired(), t.GetNodeId())[t.GetId()].virtual
+			},
 			Changed: func() {
 				w.mesh.due.Notify()
 				w.writers.notify()

@@ -7,23 +7,26 @@ import (
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
+	"github.com/muster/muster/proto/network"
 	"github.com/muster/muster/proto/spec"
 )
 
-// setAllowedCallers records in s which callers may reach the tasks of svc in one network: the service's own tasks and
-// the entries of its allow list. If no network policy applies, every caller in the network is allowed.
+// setAllowedCallers records in s which callers may reach the tasks of svc in one network: the entries of its allow list
+// and, unless it is isolated, its own tasks. If no network policy applies, every caller in the network is allowed.
 func setAllowedCallers(v View, svc *clusterpb.Service, s *dispatchpb.MeshService) {
 	n, ok := v.Network(s.GetNetworkId())
 	if !ok || !spec.IsGuarded(svc.GetSpec(), n.GetSpec()) {
 		return
 	}
-	s.Guarded = true
+	s.Guarded, s.Isolated = true, svc.GetSpec().GetIsolated()
 	add := func(prefixes []string, c *clusterpb.Caller) {
 		if len(prefixes) > 0 {
-			s.Callers = append(s.GetCallers(), &dispatchpb.MeshCaller{Prefixes: prefixes, Port: c.GetPort(), Protocol: c.GetProtocol()})
+			s.Callers = append(s.GetCallers(), &dispatchpb.MeshCaller{Prefixes: prefixes, Port: c.GetPort(), EndPort: c.GetEndPort(), Protocol: c.GetProtocol()})
 		}
 	}
-	add(addressesIn(v, svc, n), nil)
+	if !s.GetIsolated() {
+		add(addressesIn(v, svc, n), nil)
+	}
 	for _, c := range svc.GetSpec().GetAllowFrom() {
 		add(prefixesOf(v, svc, c, n), c)
 	}
@@ -31,6 +34,9 @@ func setAllowedCallers(v View, svc *clusterpb.Service, s *dispatchpb.MeshService
 
 // prefixesOf returns the source prefixes of a service's caller in a network.
 func prefixesOf(v View, svc *clusterpb.Service, c *clusterpb.Caller, n *clusterpb.Network) []string {
+	if c.GetTasks() != nil {
+		return selectedIn(v, c.GetTasks(), n)
+	}
 	if p, ok := spec.CallerPrefix(c); ok {
 		return []string{p.String()}
 	}
@@ -40,7 +46,7 @@ func prefixesOf(v View, svc *clusterpb.Service, c *clusterpb.Caller, n *clusterp
 		}
 		return n.GetSubnets()
 	}
-	if other, ok := v.ServiceByName(c.GetFrom()); ok && other.GetId() != svc.GetId() {
+	if other, ok := v.ServiceByName(c.GetFrom()); ok && (other.GetId() != svc.GetId() || svc.GetSpec().GetIsolated()) {
 		return addressesIn(v, other, n)
 	}
 	return nil
@@ -49,13 +55,32 @@ func prefixesOf(v View, svc *clusterpb.Service, c *clusterpb.Caller, n *clusterp
 // addressesIn returns the sorted addresses of all of a service's tasks in a network.
 func addressesIn(v View, svc *clusterpb.Service, n *clusterpb.Network) (prefixes []string) {
 	for _, in := range activeAttachments(v, svc.GetId()) {
-		for _, text := range in.GetAddresses() {
-			if a, err := netip.ParseAddr(text); err == nil && in.GetNetworkId() == n.GetId() {
-				prefixes = append(prefixes, netip.PrefixFrom(a, a.BitLen()).String())
-			}
+		if in.GetNetworkId() == n.GetId() {
+			prefixes = appendPrefixes(prefixes, in)
 		}
 	}
 	slices.Sort(prefixes)
+	return prefixes
+}
+
+// selectedIn returns the sorted addresses of the selected tasks in a network.
+func selectedIn(v View, by *clusterpb.TaskSelector, n *clusterpb.Network) (prefixes []string) {
+	for svc, t := range stackTasks(v, by.GetStack()) {
+		if in := network.In(t.GetAttachments(), n.GetId()); in != nil && spec.Selects(by, svc.GetSpec(), t) {
+			prefixes = appendPrefixes(prefixes, in)
+		}
+	}
+	slices.Sort(prefixes)
+	return prefixes
+}
+
+// appendPrefixes appends each address of an attachment as a prefix.
+func appendPrefixes(prefixes []string, in *clusterpb.Attachment) []string {
+	for _, text := range in.GetAddresses() {
+		if a, err := netip.ParseAddr(text); err == nil {
+			prefixes = append(prefixes, netip.PrefixFrom(a, a.BitLen()).String())
+		}
+	}
 	return prefixes
 }
 

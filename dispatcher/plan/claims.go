@@ -37,7 +37,7 @@ func (m *mesh) nextClaims(v View, changed map[string]struct{}) (byService, byPor
 	for id := range changed {
 		old := m.claims.Get(id)
 		// Unchanged ports keep their pointers, so that only real changes are sent.
-		now := keepPorts(old, claimsOf(v, id))
+		now := keepPorts(old, append(claimsOf(v, id), balancerClaims(v, id)...))
 		if slices.Equal(old, now) {
 			continue
 		}

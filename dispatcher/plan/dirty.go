@@ -14,7 +14,10 @@ import (
 type dirty struct {
 	// nodes lists the nodes whose tasks changed. peers lists the nodes whose node object or task addresses changed.
 	// services lists the services whose ports or endpoints changed, and the nodes whose standalone containers changed.
+	// It also lists the balancers that changed or whose endpoints may have changed.
 	nodes, peers, services map[string]struct{}
+	// clients lists the services whose tasks may have other addresses or labels.
+	clients map[string]struct{}
 	// images is set if a node's images may have changed. settings is set if managers, keys, networks
 	// or the cluster object changed.
 	images, settings bool
@@ -29,6 +32,9 @@ func allDirty(v View) dirty {
 	for s := range v.Services() {
 		d.services[s.GetId()] = struct{}{}
 	}
+	for b := range state.Balancers(stateOf(v)) {
+		d.services[b.GetId()] = struct{}{}
+	}
 	for t := range v.Tasks() {
 		// Tasks outlive their service.
 		d.services[t.GetServiceId()] = struct{}{}
@@ -38,16 +44,18 @@ func allDirty(v View) dirty {
 
 // dirtyOf maps changed objects to the parts of the plan that they affect.
 func dirtyOf(refs map[state.Ref]struct{}, before, now View) dirty {
-	d := dirty{nodes: map[string]struct{}{}, peers: map[string]struct{}{}, services: map[string]struct{}{}}
+	d := dirty{nodes: map[string]struct{}{}, peers: map[string]struct{}{}, services: map[string]struct{}{}, clients: map[string]struct{}{}}
 	for ref := range refs {
 		switch ref.Kind {
 		case state.KindTask:
 			d.nodes[ref.Node] = struct{}{}
 			d.services[ref.Owner] = struct{}{}
 			if movesAddresses(before, now, ref.ID) {
-				d.peers[ref.Node] = struct{}{}
+				d.peers[ref.Node], d.clients[ref.Owner] = struct{}{}, struct{}{}
 			}
 		case state.KindService:
+			d.services[ref.ID], d.clients[ref.ID] = struct{}{}, struct{}{}
+		case state.KindBalancer:
 			d.services[ref.ID] = struct{}{}
 		case state.KindNode:
 			d.node(ref.ID, before, now)
@@ -58,6 +66,7 @@ func dirtyOf(refs map[state.Ref]struct{}, before, now View) dirty {
 	}
 	delete(d.nodes, "") // tasks that are not assigned yet
 	delete(d.peers, "")
+	d.markSelecting(before, now)
 	return d
 }
 

@@ -21,7 +21,7 @@ type mesh struct {
 	claims, ports sharded.Map[[]claim]
 
 	// services holds the services in user-defined networks, by ID, with one entry per network. Under a
-	// node's ID, it holds the endpoints of the node's standalone containers.
+	// node's ID, it holds the endpoints of the node's standalone containers. A balancer has one entry.
 	services sharded.Map[[]*dispatchpb.MeshService]
 
 	// deltas caches the difference from each older mesh, keyed by that mesh's serial. Most nodes have the same

@@ -25,7 +25,7 @@ func (m *mesh) nextServices(v View, changed map[string]struct{}) sharded.Map[[]*
 	for id := range m.withCallees(v, changed) {
 		old := m.services.Get(id)
 		// Unchanged entries keep their pointers, so that only real changes are sent.
-		now := keepServices(old, append(servicesOf(v, id), containersOn(v, id)...))
+		now := keepServices(old, slices.Concat(servicesOf(v, id), containersOn(v, id), balancerEntries(v, id)))
 		if !slices.Equal(old, now) {
 			news[id] = now
 		}

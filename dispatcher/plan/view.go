@@ -4,6 +4,7 @@ import (
 	"iter"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/raftstore/state"
 )
 
 // View is an immutable cluster state from which plans are built. The objects that it returns are
@@ -25,4 +26,13 @@ type View interface {
 	Task(id string) (*clusterpb.Task, bool)
 	TasksOf(serviceID string) iter.Seq[*clusterpb.Task]
 	TasksOn(nodeID string) iter.Seq[*clusterpb.Task]
+}
+
+// stateOf returns the state behind a view. View is a stable interface, so it has no methods for the kinds of objects
+// that were added later. Another implementation has no such objects.
+func stateOf(v View) *state.State {
+	if s, ok := v.(*state.State); ok {
+		return s
+	}
+	return state.NewState()
 }

@@ -15,6 +15,8 @@ const (
 	defaultUDPSize = dns.MinMsgSize
 	maxUDPSize     = 4096
 	headerLen      = 12
+	// maxAliases limits a chain of aliases in the table, which may form a loop.
+	maxAliases = 8
 )
 
 // answer calls reply exactly once with the response to a client's packet, or with nil if the sender
@@ -43,17 +45,32 @@ func (r *resolver) answer(client string, packet []byte, stream bool, reply func(
 		reply(nil) // the client is being added or removed
 		return
 	}
-	if a := t.Answer(c, q.Question[0]); a.Ours {
+	r.resolve(t, c, q, maxAliases, send)
+}
+
+// resolve calls send exactly once with the response to a valid query. It follows at most the given number of aliases.
+func (r *resolver) resolve(t *names.Table, c *names.Client, q *dns.Msg, aliases int, send func(*dns.Msg)) {
+	switch a := t.Answer(c, q.Question[0]); {
+	case a.Alias != nil && q.Question[0].Qtype != dns.TypeCNAME && aliases == 0:
+		r.count.failed.Add(1)
+		send(failure(q, dns.RcodeServerFailure))
+	case a.Alias != nil && q.Question[0].Qtype != dns.TypeCNAME:
+		// Stub resolvers do not follow an alias. They expect the target's records in the same response.
+		target := q.Copy()
+		target.Question[0].Name = a.Alias.Target
+		r.resolve(t, c, target, aliases-1, func(m *dns.Msg) {
+			m.Question, m.Answer, m.AuthenticatedData = q.Question, append([]dns.RR{a.Alias}, m.Answer...), false
+			send(m)
+		})
+	case a.Ours:
 		r.count.cluster.Add(1)
 		send(compose(q, a))
-		return
-	}
-	if c.Internal {
+	case c.Internal:
 		r.count.refused.Add(1)
 		send(failure(q, dns.RcodeRefused))
-		return
+	default:
+		r.others.Answer(upstream.Source{Client: c.ID, Netns: c.Netns, Servers: c.Upstreams}, q, r.count.forwarding(send))
 	}
-	r.others.Answer(upstream.Source{Client: c.ID, Netns: c.Netns, Servers: c.Upstreams}, q, r.count.forwarding(send))
 }
 
 // validateQuery validates a query. It returns RcodeSuccess if the query is valid.
@@ -97,6 +114,9 @@ func compose(q *dns.Msg, a names.Answer) *dns.Msg {
 	m.SetRcode(q, a.Rcode)
 	m.Authoritative, m.RecursionAvailable = true, true
 	m.Answer, m.Extra = a.Records, a.Extra
+	if a.Alias != nil {
+		m.Answer = []dns.RR{a.Alias}
+	}
 	rand.Shuffle(len(m.Answer), func(i, j int) { //nolint:gosec // load balancing, not security-sensitive
 		m.Answer[i], m.Answer[j] = m.Answer[j], m.Answer[i]
 	})

@@ -71,15 +71,9 @@ func calledPorts(f family) [][]expr.Any {
 	}
 }
 
-// roundRobin applies DNAT to the endpoints of a port in round-robin order. A packet that arrives just as its slot is
-// removed is dropped, so the client retransmits it. Without the drop rule, the connection would be refused.
+// roundRobin applies DNAT to the endpoints of a port in round-robin order.
 func roundRobin(f family, endpoints int, first uint32) []Rule {
-	return []Rule{
-		rule(f.nft, "spread", port(), []expr.Any{
-			&expr.Numgen{Register: reg(2), Modulus: uint32(endpoints), Type: unix.NFT_NG_INCREMENTAL, Offset: first},
-			pick(Endpoints),
-			&expr.NAT{Type: expr.NATTypeDestNAT, Family: uint32(f.nft), RegAddrMin: reg(0), RegProtoMin: reg(f.portReg), Specified: true},
-		}),
-		rule(f.nft, "the slot has just gone", verdict(expr.VerdictDrop)),
-	}
+	return translate(f, Endpoints, port(), []expr.Any{
+		&expr.Numgen{Register: reg(2), Modulus: uint32(endpoints), Type: unix.NFT_NG_INCREMENTAL, Offset: first},
+	})
 }

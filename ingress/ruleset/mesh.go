@@ -68,6 +68,8 @@ const (
 	PortClients      = "port_clients"      // protocol . published port . client, for the same ports
 	Virtual          = "virtual"           // VIP → jump to the balancer for its endpoint count
 	VirtualEndpoints = "virtual_endpoints" // VIP . slot → task address
+	VirtualPorts     = "virtual_ports"     // VIP . protocol . port → jump to the balancer for its endpoint count
+	VirtualTargets   = "virtual_targets"   // VIP . protocol . port . slot → task address . task port
 	Together         = "together"          // source . destination, when both are in the same network
 	Guarded          = "guarded"           // local task with restricted callers → jump to the caller check
 	Callers          = "callers"           // guarded task . caller . protocol . port; 0 . 0 for all ports
@@ -120,6 +122,7 @@ func (t *Table) addSets(f family) {
 	caller := nftables.MustConcatSetType(f.addrType, f.addrType, nftables.TypeInetProto, nftables.TypeInetService)
 	home := nftables.MustConcatSetType(nftables.TypeEtherAddr, f.addrType)
 	virtualSlot := nftables.MustConcatSetType(f.addrType, nftables.TypeMark)
+	targetSlot := nftables.MustConcatSetType(f.addrType, nftables.TypeInetProto, nftables.TypeInetService, nftables.TypeMark)
 	for _, s := range []nftables.Set{
 		{Name: Ports, KeyType: port, Concatenation: true, IsMap: true, DataType: nftables.TypeVerdict},
 		{Name: Endpoints, KeyType: slot, Concatenation: true, IsMap: true, DataType: endpoint},
@@ -128,6 +131,8 @@ func (t *Table) addSets(f family) {
 		{Name: PortClients, KeyType: limit, Concatenation: true, Interval: true},
 		{Name: Virtual, KeyType: f.addrType, IsMap: true, DataType: nftables.TypeVerdict},
 		{Name: VirtualEndpoints, KeyType: virtualSlot, Concatenation: true, IsMap: true, DataType: f.addrType},
+		{Name: VirtualPorts, KeyType: target, Concatenation: true, IsMap: true, DataType: nftables.TypeVerdict},
+		{Name: VirtualTargets, KeyType: targetSlot, Concatenation: true, IsMap: true, DataType: endpoint},
 		{Name: Together, KeyType: pair, Concatenation: true, Interval: true},
 		{Name: Guarded, KeyType: f.addrType, IsMap: true, DataType: nftables.TypeVerdict},
 		{Name: Callers, KeyType: caller, Concatenation: true, Interval: true},
@@ -191,7 +196,7 @@ func untracked(f family, n Names) []Rule {
 
 func publish(f family, n Names) []Rule {
 	ports := rule(f.nft, "published ports", toLocal(), port(), []expr.Any{jumpTo(Ports)})
-	return slices.Concat([]Rule{ports}, publishVirtual(f, n), rejectUnassigned(f, n))
+	return slices.Concat([]Rule{ports}, publishVirtualPorts(f, n), publishVirtual(f, n), rejectUnassigned(f, n))
 }
 
 // rejectUnassigned rejects packets from tasks to an unassigned cluster address. The kernel's routes would also report

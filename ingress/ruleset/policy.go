@@ -18,8 +18,15 @@ func (t *Table) PutGuarded(task netip.Addr) {
 // PutCaller allows the addresses of a prefix to reach one port of a guarded task, or all ports if
 // both port and proto are 0. Prefixes for the same port must not overlap.
 func (t *Table) PutCaller(task netip.Addr, from netip.Prefix, proto byte, port uint16) {
-	key := func(a netip.Addr) string { return string(task.AsSlice()) + string(a.AsSlice()) + portKey(proto, port) }
-	t.Sets[Callers].Elements[Element{Key: key(from.Masked().Addr()), Last: key(lastAddr(from))}] = ""
+	PutCallerRange(t, task, from, proto, port, port)
+}
+
+// PutCallerRange is like [Table.PutCaller] for the ports from first to last. Different ranges must not overlap.
+func PutCallerRange(t *Table, task netip.Addr, from netip.Prefix, proto byte, first, last uint16) {
+	key := func(a netip.Addr, port uint16) string {
+		return string(task.AsSlice()) + string(a.AsSlice()) + portKey(proto, port)
+	}
+	t.Sets[Callers].Elements[Element{Key: key(from.Masked().Addr(), first), Last: key(lastAddr(from), last)}] = ""
 }
 
 // policyChain builds the chain that returns to the calling chain for allowed clients and rejects

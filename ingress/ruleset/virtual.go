@@ -24,7 +24,7 @@ func (t *Table) PutVirtual(virtual netip.Addr, endpoints []netip.Addr) {
 }
 
 // PutItself makes a local task's connection to itself through its own service appear to come from the VIP. Otherwise
-// the task would reply to itself directly. A service has several VIPs while it moves to a new VIP. The lowest VIP is
+// the task would reply to itself directly. A task may be an endpoint of several VIPs. The lowest VIP is
 // then used, regardless of the order of the PutItself calls.
 func (t *Table) PutItself(task, virtual netip.Addr) {
 	key, value := string(task.AsSlice())+string(task.AsSlice()), string(virtual.AsSlice())

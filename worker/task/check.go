@@ -47,7 +47,7 @@ func (w *watcher) startChecks(ctx context.Context, i int) {
 	case status.GetState() == pod.Running:
 	case i == 0 && readiness == nil:
 		w.wg.Go(func() {
-			silent := awaitListeners(ctx, w.cfg.Mesh, w.cfg.Executor, w.of)
+			silent := awaitListeners(ctx, w.cfg, w.of)
 			w.post(ctx, func() { w.running(i, silent) })
 		})
 	default:

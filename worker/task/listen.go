@@ -26,24 +26,30 @@ const (
 )
 
 // awaitListeners waits until the task listens, because earlier connections would be refused. The
-// task must listen on all its published TCP ports. If it has none and is reached by name, it must
-// listen on one of its image's exposed ports. The result is a status message for a task that does
-// not listen, or "".
-func awaitListeners(ctx context.Context, mesh Mesh, run executor.Executor, t *clusterpb.Task) string {
+// task must listen on all its published TCP ports. If it has none, it must listen on one of the ports
+// that balancers lead to or, if it is reached only by name, on one of its image's exposed ports. The
+// result is a status message for a task that does not listen, or "".
+func awaitListeners(ctx context.Context, cfg Config, t *clusterpb.Task) string {
 	var ports []uint16
 	for _, p := range t.GetPorts() {
 		if key := port.Of(p); key == port.TCP(key.Number) {
 			ports = append(ports, uint16(p.GetTarget()))
 		}
 	}
+	maxSilent := 0
+	if len(ports) == 0 && cfg.Targets != nil {
+		// A balancer may list ports that only some of its tasks serve.
+		ports = slices.Compact(slices.Sorted(slices.Values(cfg.Targets(t))))
+		maxSilent = len(ports) - 1
+	}
 	if len(ports) == 0 {
-		if prober, ok := run.(executor.Prober); ok && hasDNSName(t) {
+		if prober, ok := cfg.Executor.(executor.Prober); ok && hasDNSName(t) {
 			exposed, _ := prober.Exposed(ctx, t.GetId()) // on error, do not wait
-			_, _ = awaitPorts(ctx, mesh, t.GetId(), exposed, len(exposed)-1, exposedTimeout)
+			_, _ = awaitPorts(ctx, cfg.Mesh, t.GetId(), exposed, len(exposed)-1, exposedTimeout)
 		}
 		return ""
 	}
-	silent, err := awaitPorts(ctx, mesh, t.GetId(), ports, 0, listenTimeout)
+	silent, err := awaitPorts(ctx, cfg.Mesh, t.GetId(), ports, maxSilent, listenTimeout)
 	switch {
 	case err != nil:
 		return fmt.Sprintf("cannot determine whether it is listening: %v", err)

@@ -72,3 +72,15 @@ func TestTaskIsRunningOnceItListens(t *testing.T) {
 		})
 	}
 }
+
+// TestBalancedTaskWaitsForOneTarget checks that a task waits for one of the ports that balancers lead to, not for all.
+func TestBalancedTaskWaitsForOneTarget(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, one := newNode(t), web(lifecycle.Running)
+		one.Ports, n.listensAt = nil, time.Now().Add(5*time.Second)
+		cfg := Config{Mesh: n, Targets: func(*clusterpb.Task) []uint16 { return []uint16{443, 80, 443} }}
+		if message := awaitListeners(t.Context(), cfg, one); message != "" || time.Now().Before(n.listensAt) {
+			t.Errorf("the wait ended %s before the task listens, with message %q", time.Until(n.listensAt), message)
+		}
+	})
+}

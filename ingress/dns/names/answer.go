@@ -26,6 +26,8 @@ type Answer struct {
 	Rcode   int
 	Records []dns.RR
 	Extra   []dns.RR
+	// Alias is set instead of Records if the name is an alias. The caller must resolve its target.
+	Alias *dns.CNAME
 }
 
 // Answer answers a client's question, with the records in the table's order. The client may be nil:
@@ -40,6 +42,11 @@ func (t *Table) Answer(c *Client, q dns.Question) Answer {
 	}
 	if addr, ok := parseReverseName(name); ok {
 		return t.answerPTR(c, q, addr)
+	}
+	if inDomain(name) {
+		if a := t.answerDomain(c, q, name); a.Ours {
+			return a
+		}
 	}
 	if m, ok := t.resolve(c, name); ok {
 		return m.answer(q)
@@ -145,7 +152,7 @@ func (t *Table) find(c *Client, name string) (all []*Service) {
 	if hasService(all) {
 		all = slices.DeleteFunc(all, func(s *Service) bool { return s.Container })
 	}
-	if all = t.inScope(c, name, all); len(all) == 0 {
+	if all = t.inScope(c, name, c.visible(all)); len(all) == 0 {
 		return nil
 	}
 	return all
@@ -160,7 +167,7 @@ func (t *Table) findHosts(c *Client, name string, exact []*Service) (all []*Serv
 			all = append(all, services...)
 		}
 	}
-	if all = t.hostsInScope(c, name, all); len(all) == 0 {
+	if all = t.hostsInScope(c, name, c.visible(all)); len(all) == 0 {
 		return nil
 	}
 	precedes := func(s *Service) bool {

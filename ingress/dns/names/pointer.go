@@ -21,6 +21,9 @@ func (t *Table) answerPTR(c *Client, q dns.Question, addr netip.Addr) Answer {
 		}
 		owners, _ := n.owners.Get(addr.AsSlice())
 		for _, o := range owners {
+			if c.Pod && !o.service.Balancer {
+				continue
+			}
 			a.Ours, a.Rcode = true, dns.RcodeSuccess
 			if q.Qtype != dns.TypePTR && q.Qtype != dns.TypeANY {
 				continue

@@ -56,6 +56,12 @@ func serviceOf(name string) string {
 	return name
 }
 
+// visible removes the services of other stacks from matches if the client is a pod. All pods share one network, and a
+// name that a pod's search list did not resolve must not reach another namespace.
+func (c *Client) visible(matches []*Service) []*Service {
+	return slices.DeleteFunc(matches, func(s *Service) bool { return c.Pod && s.Stack != "" && !c.owns(s) })
+}
+
 // owns reports whether a service belongs to the client's stack.
 func (c *Client) owns(s *Service) bool { return c.Stack != "" && s.Stack == c.Stack }
 

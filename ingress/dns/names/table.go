@@ -221,7 +221,7 @@ func aliases(s *Service) []string {
 // hostnames returns the hostnames of a service's tasks without duplicates.
 func hostnames(s *Service) (all []string) {
 	for e := range s.tasks() {
-		if e.Hostname != "" {
+		if e.Hostname != "" && !s.Balancer {
 			all = append(all, normalizeName(e.Hostname))
 		}
 	}
@@ -250,9 +250,16 @@ func ownedAddrs(s *Service) iter.Seq2[netip.Addr, owner] {
 				return
 			}
 		}
+		if s.Balancer && len(s.Virtual) > 0 {
+			return // only a headless balancer gives names to the addresses of tasks
+		}
 		for e := range s.tasks() {
 			for _, a := range e.Addrs {
-				if !yield(a.Unmap(), owner{service: s, slot: e.Slot}) {
+				o := owner{service: s, slot: e.Slot}
+				if s.Balancer {
+					o.slot = e.label(a)
+				}
+				if !yield(a.Unmap(), o) {
 					return
 				}
 			}

@@ -58,6 +58,11 @@ type Service struct {
 	// Container marks a standalone container in a network of the cluster. Any worker can give its containers arbitrary
 	// names, so every other match takes precedence.
 	Container bool `json:"container,omitempty"`
+	// Balancer marks a Kubernetes Service. Its name is in the Kubernetes domain, and it has the records that Kubernetes
+	// specifies.
+	Balancer bool `json:"balancer,omitempty"`
+	// CNAME makes a balancer's name an alias for another name.
+	CNAME string `json:"cname,omitempty"`
 	// Virtual are the service's VIPs in the network. A service without VIPs resolves to its
 	// endpoints' addresses.
 	Virtual []netip.Addr `json:"virtual,omitempty"`
@@ -80,6 +85,8 @@ type Endpoint struct {
 	Task string `json:"task,omitempty"`
 	// Hostname is the task's hostname. The names and aliases of services take precedence over it.
 	Hostname string `json:"hostname,omitempty"`
+	// Targets has the task's port for each port of a balancer, or 0 if the task does not serve that port.
+	Targets []uint16 `json:"targets,omitempty"`
 }
 
 // Port is a port that a service listens on. Its SRV name is _NAME._PROTOCOL.SERVICE, where NAME is
@@ -104,6 +111,9 @@ type Client struct {
 	// Removed is set if the client's service was removed, possibly with the whole stack. The aliases of other stacks
 	// then stay hidden until the task has stopped.
 	Removed bool `json:"removed,omitempty"`
+	// Pod is set for a Kubernetes pod. Its queries for names in the Kubernetes domain are never forwarded, and it
+	// cannot resolve the services and hostnames of other stacks.
+	Pod bool `json:"pod,omitempty"`
 	// Upstreams are the client's own servers for non-cluster names, queried from its network namespace. If the list is
 	// empty, the node's servers are used.
 	Upstreams []netip.AddrPort `json:"upstreams,omitempty"`

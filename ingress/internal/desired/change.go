@@ -45,7 +45,7 @@ func ChangeOf(prev, next *Want) (c change, ok bool) {
 	removed, added := trimCommon(prev.Tasks, next.Tasks, func(a, b Task) bool { return reflect.DeepEqual(a, b) })
 	moved, local := addrsOfTasks(removed, added), addrsOfTasks(prev.Tasks, next.Tasks)
 	c.Old.Ports, c.New.Ports = differingPorts(prev.Ports, next.Ports, local, moved)
-	c.Old.Services, c.New.Services = differingServices(prev.Services, next.Services, moved)
+	c.Old.Services, c.New.Services = differingServices(prev.Services, next.Services, local, moved)
 	return c, true
 }
 
@@ -96,7 +96,7 @@ func byNetwork(attachments []Attachment) map[string][]netip.Addr {
 
 func (p Port) equal(o Port) bool {
 	return p.Protocol == o.Protocol && p.Published == o.Published && p.HostMode == o.HostMode && p.OnDemand == o.OnDemand &&
-		SameLimits(p, o) && slices.Equal(p.Endpoints, o.Endpoints)
+		p.Sticky == o.Sticky && SameLimits(p, o) && slices.Equal(p.Endpoints, o.Endpoints)
 }
 
 func (p Port) endpointAddrs() (addrs []netip.Addr) {
@@ -107,17 +107,47 @@ func (p Port) endpointAddrs() (addrs []netip.Addr) {
 }
 
 func (s Service) equal(o Service) bool {
-	return s.Network == o.Network && s.OnDemand == o.OnDemand && slices.Equal(s.Virtual, o.Virtual) && slices.Equal(s.Endpoints, o.Endpoints)
+	return s.Network == o.Network && s.OnDemand == o.OnDemand && slices.Equal(s.Virtual, o.Virtual) && slices.Equal(s.Endpoints, o.Endpoints) &&
+		s.Sticky == o.Sticky && reflect.DeepEqual(s.Ports, o.Ports)
 }
 
-// differingServices returns the services that differ, and those that route to an address that has
-// moved to or from this node.
-func differingServices(prev, next sharded.Map[Service], moved set.Set[netip.Addr]) (removed, added sharded.Map[Service]) {
+// endpointAddrs yields the addresses that the service routes to, on any port.
+func (s Service) endpointAddrs(yield func(netip.Addr) bool) {
+	for _, a := range s.Endpoints {
+		if !yield(a) {
+			return
+		}
+	}
+	for _, p := range s.Ports {
+		for _, e := range p.Endpoints {
+			if !yield(e.Addr4.Addr()) || !yield(e.Addr6.Addr()) {
+				return
+			}
+		}
+	}
+}
+
+// differingServices returns the services that differ. Like differingPorts, it also returns those that route to an
+// address that has moved to or from this node, and those that share a local endpoint with a service that differs.
+func differingServices(prev, next sharded.Map[Service], local, moved set.Set[netip.Addr]) (removed, added sharded.Map[Service]) {
 	keys := slices.DeleteFunc(next.Since(prev), func(key string) bool { return prev.Get(key).equal(next.Get(key)) })
-	if len(moved) > 0 {
+	touched := maps.Clone(moved)
+	for _, key := range keys {
+		for _, s := range []Service{prev.Get(key), next.Get(key)} {
+			for a := range s.endpointAddrs {
+				if local.Has(a) {
+					touched.Add(a)
+				}
+			}
+		}
+	}
+	if len(touched) > 0 {
 		for key, s := range next.All() {
-			if slices.ContainsFunc(s.Endpoints, moved.Has) {
-				keys = append(keys, key)
+			for a := range s.endpointAddrs {
+				if touched.Has(a) {
+					keys = append(keys, key)
+					break
+				}
 			}
 		}
 	}

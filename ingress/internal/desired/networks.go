@@ -107,6 +107,11 @@ func PoliciesByAddr(w *Want) map[netip.Addr]Guard {
 // PolicyAllows reports whether the policy allows the client to connect to the listener.
 func PolicyAllows(g Guard, client netip.Addr, to Listener) bool {
 	return slices.ContainsFunc(g.Callers, func(c Caller) bool {
-		return (c.To == Listener{} || c.To == to) && slices.ContainsFunc(c.From, func(p netip.Prefix) bool { return p.Contains(client) })
+		return (c.To == Listener{} || HasPort(c, to)) && slices.ContainsFunc(c.From, func(p netip.Prefix) bool { return p.Contains(client) })
 	})
+}
+
+// HasPort reports whether the listener is in the caller's port range.
+func HasPort(c Caller, to Listener) bool {
+	return c.To.Protocol == to.Protocol && c.To.Port <= to.Port && to.Port <= max(c.To.Port, c.LastPort)
 }

@@ -51,21 +51,44 @@ func PortEndpoints(w *Want, v6 bool) map[PortKey][]netip.AddrPort {
 		if !IsPublished(p) || IsOwnPort(w, p) || p.At.IsValid() && p.At.Addr().Is6() != v6 {
 			continue
 		}
-		key := KeyOf(p)
-		endpoints := m[key]
-		for _, e := range p.Endpoints {
-			a := e.Addr4
-			if v6 {
-				a = e.Addr6
-			}
-			if a.IsValid() {
-				endpoints = append(endpoints, netip.AddrPortFrom(a.Addr().Unmap(), a.Port()))
-			}
-		}
-		slices.SortFunc(endpoints, netip.AddrPort.Compare)
-		m[key] = slices.Compact(endpoints)
+		m[KeyOf(p)] = appendEndpoints(m[KeyOf(p)], p.Endpoints, v6)
 	}
 	return m
+}
+
+// appendEndpoints appends the endpoints of one family to a list, and returns it sorted and without duplicates.
+func appendEndpoints(list []netip.AddrPort, endpoints []Endpoint, v6 bool) []netip.AddrPort {
+	for _, e := range endpoints {
+		a := e.Addr4
+		if v6 {
+			a = e.Addr6
+		}
+		if a.IsValid() {
+			list = append(list, netip.AddrPortFrom(a.Addr().Unmap(), a.Port()))
+		}
+	}
+	slices.SortFunc(list, netip.AddrPort.Compare)
+	return slices.Compact(list)
+}
+
+// Translation is a port of one VIP with its sorted endpoints.
+type Translation struct {
+	Protocol  byte
+	Virtual   netip.AddrPort
+	Endpoints []netip.AddrPort
+	Sticky    bool
+}
+
+// Translations returns the translated ports of the VIPs in one family.
+func Translations(w *Want, v6 bool) (list []Translation) {
+	for _, s := range w.Services.All() {
+		for _, p := range s.Ports {
+			for _, v := range cidr.OfFamily(s.Virtual, v6) {
+				list = append(list, Translation{p.Protocol, netip.AddrPortFrom(v, p.Port), appendEndpoints(nil, p.Endpoints, v6), s.Sticky})
+			}
+		}
+	}
+	return list
 }
 
 // VIPEndpoints returns the endpoints of each VIP in one family. They are sorted by address, so that

@@ -27,9 +27,8 @@ type Want struct {
 	Own []Listener
 	// Networks are all networks of the cluster. They do not overlap.
 	Networks []Network
-	// Services are all services with VIPs, once for each of their networks, under arbitrary keys. No two share a VIP or
-	// an endpoint address. Entries that the map shares with the previous Want's map are treated as unchanged without
-	// being compared.
+	// Services are all services with VIPs, once for each of their networks, under arbitrary keys. No two share a VIP.
+	// Entries that the map shares with the previous Want's map are treated as unchanged without being compared.
 	Services sharded.Map[Service]
 	// Guards are the network policies of local tasks, including tasks that are not attached yet.
 	Guards []Guard
@@ -111,6 +110,17 @@ type Service struct {
 	Endpoints []netip.Addr
 	// OnDemand has the same meaning as Port.OnDemand.
 	OnDemand string
+	// Ports are translated to their own endpoints. Endpoints and OnDemand apply only to the other ports, and to the
+	// ports that have no endpoints.
+	Ports []VirtualPort
+	// Sticky has the same meaning as Port.Sticky. It applies only to Ports.
+	Sticky bool
+}
+
+// VirtualPort is a port of a VIP that is translated to the ports of its endpoints.
+type VirtualPort struct {
+	Listener
+	Endpoints []Endpoint
 }
 
 // Guard is the network policy for local tasks in one network. It exists only if access is
@@ -128,6 +138,8 @@ type Caller struct {
 	From []netip.Prefix
 	// To is the allowed port; all ports if zero.
 	To Listener
+	// LastPort extends To to a range if it is greater than To.Port.
+	LastPort uint16
 }
 
 // Attachment holds the addresses of a task, or of a node's tasks, in one network.
@@ -169,6 +181,8 @@ type Port struct {
 	// OnDemand, if set, is the ID of the service to scale up when a connection arrives. While there is
 	// no endpoint, connections are held instead of refused, and Config.Wake is called.
 	OnDemand string
+	// Sticky sends all connections of a client address to the same endpoint, on every node.
+	Sticky bool
 }
 
 // Endpoint is where a task listens. An invalid address means that the task has none in that family.

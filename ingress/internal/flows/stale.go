@@ -70,9 +70,11 @@ type classifier struct {
 	// endpoints holds the endpoints of each published UDP port, and virtual those of each VIP.
 	endpoints map[desired.PortKey]map[netip.AddrPort]bool
 	virtual   map[netip.Addr]map[netip.Addr]bool
-	local     map[netip.Addr]bool
-	ports     map[desired.PortKey]desired.Port
-	guards    map[netip.Addr]desired.Guard
+	// targets holds the endpoints of each translated UDP port of a VIP.
+	targets map[netip.AddrPort]map[netip.AddrPort]bool
+	local   map[netip.Addr]bool
+	ports   map[desired.PortKey]desired.Port
+	guards  map[netip.Addr]desired.Guard
 	// before is the previous state, or nil if it is unknown. Both states may be partial Wants from
 	// desired.ChangeOf. Anything that they omit is then unchanged.
 	before *classifier
@@ -82,7 +84,7 @@ func newClassifier(w *desired.Want, local map[netip.Addr]bool) *classifier {
 	s := &classifier{
 		subnets: desired.AllSubnets(w), tasks: make(map[netip.Addr]bool), local: local,
 		endpoints: make(map[desired.PortKey]map[netip.AddrPort]bool), virtual: make(map[netip.Addr]map[netip.Addr]bool),
-		ports: make(map[desired.PortKey]desired.Port), guards: desired.PoliciesByAddr(w),
+		ports: make(map[desired.PortKey]desired.Port), guards: desired.PoliciesByAddr(w), targets: udpTargets(w),
 	}
 	for _, p := range w.Ports {
 		s.ports[desired.KeyOf(p)] = p
@@ -119,6 +121,32 @@ func newClassifier(w *desired.Want, local map[netip.Addr]bool) *classifier {
 	return s
 }
 
+// udpTargets returns the endpoints of each translated UDP port of a VIP.
+func udpTargets(w *desired.Want) map[netip.AddrPort]map[netip.AddrPort]bool {
+	targets := make(map[netip.AddrPort]map[netip.AddrPort]bool)
+	for _, t := range slices.Concat(desired.Translations(w, false), desired.Translations(w, true)) {
+		if t.Protocol != unix.IPPROTO_UDP {
+			continue
+		}
+		targets[t.Virtual] = make(map[netip.AddrPort]bool, len(t.Endpoints))
+		for _, e := range t.Endpoints {
+			targets[t.Virtual][e] = true
+		}
+	}
+	return targets
+}
+
+// addFormer adds to left the address of each endpoint that a key had before and no longer has.
+func addFormer[K comparable](left set.Set[netip.Addr], before, now map[K]map[netip.AddrPort]bool) {
+	for key, endpoints := range before {
+		for e := range endpoints {
+			if !now[key][e] {
+				left.Add(e.Addr())
+			}
+		}
+	}
+}
+
 // filters returns filters for the flows that may have become stale since before: flows to removed
 // tasks, UDP flows to former endpoints, flows to newly published ports, and flows to ports whose
 // allowed clients changed.
@@ -133,13 +161,8 @@ func (s *classifier) filters() (filters []conntrack.Filter) {
 		filters = append(filters, conntrack.Filter{Servers: slices.Collect(maps.Keys(gone))})
 	}
 	left := make(set.Set[netip.Addr])
-	for key, endpoints := range s.before.endpoints {
-		for e := range endpoints {
-			if !s.endpoints[key][e] {
-				left.Add(e.Addr())
-			}
-		}
-	}
+	addFormer(left, s.before.endpoints, s.endpoints)
+	addFormer(left, s.before.targets, s.targets)
 	for virtual, endpoints := range s.before.virtual {
 		for e := range endpoints {
 			if !s.virtual[virtual][e] {
@@ -203,7 +226,8 @@ func (s *classifier) isStale(f *conntrack.Flow) bool {
 	case s.local[called]:
 		return (s.before == nil || s.before.endpoints[port] != nil) && s.isTaskAddr(server) && !s.endpoints[port][f.Server]
 	default: // in a direct call to a task, called equals server
-		return (s.before == nil || s.before.virtual[called] != nil) && called != server && s.isTaskAddr(called) && !s.virtual[called][server]
+		return (s.before == nil || s.before.virtual[called] != nil) && called != server && s.isTaskAddr(called) &&
+			!s.virtual[called][server] && !s.targets[f.Called][f.Server]
 	}
 }
 
@@ -211,7 +235,7 @@ func (s *classifier) isStale(f *conntrack.Flow) bool {
 // allowed, for example for health checks.
 func (s *classifier) isDenied(f *conntrack.Flow) bool {
 	g := s.guards[f.Server.Addr()]
-	return len(g.Callers) > 0 && !s.local[f.Client] && !desired.PolicyAllows(g, f.Client, desired.Listener{Protocol: f.Protocol, Port: f.Called.Port()})
+	return len(g.Callers) > 0 && !s.local[f.Client] && !desired.PolicyAllows(g, f.Client, desired.Listener{Protocol: f.Protocol, Port: f.Server.Port()})
 }
 
 // isGone reports whether the address no longer belongs to a task.
@@ -247,7 +271,7 @@ func MayBeStale(have, want *netstate.State, tables netstate.TableChanges) bool {
 		if c.Rebuild != "" || len(c.AddElements[ruleset.Ports])+len(c.AddElements[ruleset.Guarded]) > 0 {
 			return true
 		}
-		for _, name := range []string{ruleset.Endpoints, ruleset.VirtualEndpoints, ruleset.Hairpin, ruleset.PortClients, ruleset.PortAddresses, ruleset.Callers} {
+		for _, name := range []string{ruleset.Endpoints, ruleset.VirtualEndpoints, ruleset.VirtualTargets, ruleset.Hairpin, ruleset.PortClients, ruleset.PortAddresses, ruleset.Callers} {
 			if len(c.DelElements[name]) > 0 {
 				return true
 			}

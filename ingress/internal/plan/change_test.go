@@ -80,7 +80,7 @@ func mutateWant(rng *rand.Rand, old *desired.Want) *desired.Want {
 			}
 			return addrs
 		}
-		switch rng.IntN(5) {
+		switch rng.IntN(6) {
 		case 0: // add, remove or replace a local task
 			w.Tasks = slices.DeleteFunc(slices.Clone(w.Tasks), func(t desired.Task) bool { return t.ID == fmt.Sprint(number) })
 			if rng.IntN(2) == 0 {
@@ -101,7 +101,7 @@ func mutateWant(rng *rand.Rand, old *desired.Want) *desired.Want {
 				n.Attachments = append(n.Attachments, desired.Attachment{Network: network, Addrs: slices.Compact(slices.SortedFunc(slices.Values(have[network]), netip.Addr.Compare))})
 			}
 		case 3: // a port
-			p := desired.Port{Protocol: unix.IPPROTO_TCP, Published: uint16(8000 + rng.IntN(8)), HostMode: rng.IntN(4) == 0}
+			p := desired.Port{Protocol: unix.IPPROTO_TCP, Published: uint16(8000 + rng.IntN(8)), HostMode: rng.IntN(4) == 0, Sticky: rng.IntN(8) == 0}
 			for i := range rng.IntN(3) {
 				p.Allow = append(p.Allow, cidr.Host(desiredtest.Addrs("front", number+i)[0]))
 			}
@@ -120,6 +120,16 @@ func mutateWant(rng *rand.Rand, old *desired.Want) *desired.Want {
 			if rng.IntN(6) == 0 {
 				w.Services = w.Services.With(nil, fmt.Sprint(s.Virtual))
 			}
+		case 5: // a service with translated ports, which shares its tasks with others
+			s := desired.Service{Network: "front", Virtual: desiredtest.Addrs("front", 200+rng.IntN(4)), Sticky: rng.IntN(8) == 0}
+			for i := range rng.IntN(3) {
+				p := desired.VirtualPort{Listener: desired.Listener{Protocol: unix.IPPROTO_TCP, Port: uint16(8000 + i)}}
+				for _, a := range endpoints("front", number, number+4) {
+					p.Endpoints = append(p.Endpoints, desired.Endpoint{Addr4: netip.AddrPortFrom(a[0], 80), Addr6: netip.AddrPortFrom(a[1], 80)})
+				}
+				s.Ports = append(s.Ports, p)
+			}
+			desiredtest.PutServices(&w, s)
 		}
 	}
 	return &w

@@ -81,7 +81,12 @@ func HeldDestinations(w *desired.Want) map[hold.Destination]string {
 
 // putPorts adds the published ports and their endpoints.
 func (r *tableBuilder) putPorts(w *desired.Want, waiting map[hold.Destination]string) {
-	limits := portLimits(w, r.v6)
+	limits, sticky := portLimits(w, r.v6), make(map[desired.PortKey]bool)
+	for _, p := range w.Ports {
+		if p.Sticky {
+			sticky[desired.KeyOf(p)] = true
+		}
+	}
 	for key, endpoints := range desired.PortEndpoints(w, r.v6) {
 		l, isLimited := limits[key]
 		if !isLimited {
@@ -90,6 +95,8 @@ func (r *tableBuilder) putPorts(w *desired.Want, waiting map[hold.Destination]st
 		switch {
 		case waiting[hold.Destination{Protocol: key.Protocol, Port: key.Port}] != "":
 			ruleset.HoldPort(r.Table, key.Protocol, key.Port, l.at, l.clients)
+		case sticky[key]:
+			ruleset.PutStickyPort(r.Table, key.Protocol, key.Port, endpoints, l.at, l.clients)
 		case isLimited:
 			r.PutLimitedPort(key.Protocol, key.Port, endpoints, l.at, l.clients)
 		default:
@@ -114,6 +121,14 @@ func (r *tableBuilder) putVirtual(w *desired.Want, waiting map[hold.Destination]
 		for _, e := range endpoints {
 			if r.local[e] {
 				r.PutItself(e, virtual)
+			}
+		}
+	}
+	for _, t := range desired.Translations(w, r.v6) {
+		ruleset.PutVirtualPort(r.Table, t.Protocol, t.Virtual, t.Endpoints, t.Sticky)
+		for _, e := range t.Endpoints {
+			if r.local[e.Addr()] {
+				r.PutItself(e.Addr(), t.Virtual.Addr())
 			}
 		}
 	}
@@ -249,26 +264,6 @@ func portLimits(w *desired.Want, v6 bool) map[desired.PortKey]limits {
 		}
 	}
 	return m
-}
-
-// putPolicy adds the network policy for the guard's tasks.
-func (r *tableBuilder) putPolicy(g desired.Guard) {
-	from := make(map[desired.Listener][]netip.Prefix)
-	for _, c := range g.Callers {
-		for _, p := range c.From {
-			if p.Addr().Is6() == r.v6 {
-				from[c.To] = append(from[c.To], p)
-			}
-		}
-	}
-	for _, task := range cidr.OfFamily(g.Tasks, r.v6) {
-		r.PutGuarded(task)
-		for to, prefixes := range from {
-			for _, p := range cidr.Outermost(prefixes) {
-				r.PutCaller(task, p, to.Protocol, to.Port)
-			}
-		}
-	}
 }
 
 // ProbeTasks returns the two tasks that the firewall probe simulates. Their addresses are not used

@@ -90,14 +90,14 @@ func placeIn(st *state.State, n *clusterpb.Network, from *clusterpb.Task, addr n
 		if slices.Contains(network.In(t.GetAttachments(), n.GetId()).GetAddresses(), addr.String()) {
 			p.kind, p.name, p.backends = task, pod.ShortName(t), []backend{backendOf(st, t, to.Number)}
 			if svc, ok := st.Service(t.GetServiceId()); ok {
-				p.denial = denialReason(svc, n, from, to)
+				p.denial = denialReason(st, svc, n, from, to)
 			}
 			return p
 		}
 	}
 	for svc := range st.Services() {
 		if slices.Contains(network.In(svc.GetVirtual(), n.GetId()).GetAddresses(), addr.String()) {
-			p.kind, p.name, p.denial = service, svc.GetSpec().GetName(), denialReason(svc, n, from, to)
+			p.kind, p.name, p.denial = service, svc.GetSpec().GetName(), denialReason(st, svc, n, from, to)
 			p.addBackends(st, svc, func(t *clusterpb.Task) uint32 {
 				if network.In(t.GetAttachments(), n.GetId()) == nil {
 					return 0
@@ -106,15 +106,27 @@ func placeIn(st *state.State, n *clusterpb.Network, from *clusterpb.Task, addr n
 			})
 		}
 	}
+	for b := range state.Balancers(st) {
+		if slices.Contains(b.GetVirtual().GetAddresses(), addr.String()) {
+			p.kind, p.name = service, balancerName(b)
+			p.addBalancer(st, b, n, from, to)
+		}
+	}
 	return p
 }
 
 // denialReason returns why a service rejects connections from a task in a network, or "" if it allows
 // them.
-func denialReason(svc *clusterpb.Service, n *clusterpb.Network, from *clusterpb.Task, to port.Key) string {
+func denialReason(st *state.State, svc *clusterpb.Service, n *clusterpb.Network, from *clusterpb.Task, to port.Key) string {
 	name, by := svc.GetSpec().GetName(), from.GetServiceName()
 	if spec.Admits(svc.GetSpec(), n.GetSpec(), by, network.In(from.GetAttachments(), n.GetId()).GetAddresses(), to) {
 		return ""
+	}
+	switch client, _ := st.Service(from.GetServiceId()); {
+	case spec.AdmitsTask(svc.GetSpec(), client.GetSpec(), from, to):
+		return ""
+	case svc.GetSpec().GetIsolated():
+		return fmt.Sprintf("the network policy of service %s does not allow %s to connect to port %s", name, by, to)
 	}
 	return fmt.Sprintf("service %s does not allow %s to connect to port %s: allow it with \"muster service update --allow-from-add %s %s\"", name, by, to, by, name)
 }
@@ -141,6 +153,9 @@ func placeOn(st *state.State, n *clusterpb.Node, from *clusterpb.Task, to port.K
 			p.addBackends(st, svc, func(t *clusterpb.Task) uint32 { return target(t.GetPorts(), false) })
 			return p
 		}
+	}
+	if p.addNodePort(st, from, to) {
+		return p
 	}
 	for t := range st.TasksOn(n.GetId()) {
 		if to := target(t.GetStatus().GetHostPorts(), true); to != 0 && isUp(t) {

@@ -2128,9 +2128,7 @@ type MeshBalancerPort struct {
 	Protocol v1.Port_Protocol       `protobuf:"varint,2,opt,name=protocol,proto3,enum=cluster.v1.Port_Protocol" json:"protocol,omitempty"`
 	Port     uint32                 `protobuf:"varint,3,opt,name=port,proto3" json:"port,omitempty"`
 	// published is true if a published port leads to this port.
-	Published bool `protobuf:"varint,4,opt,name=published,proto3" json:"published,omitempty"`
-	// routed is true if a route of the HTTP proxy leads to this port.
-	Routed        bool `protobuf:"varint,5,opt,name=routed,proto3" json:"routed,omitempty"`
+	Published     bool `protobuf:"varint,4,opt,name=published,proto3" json:"published,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2189,13 +2187,6 @@ func (x *MeshBalancerPort) GetPort() uint32 {
 func (x *MeshBalancerPort) GetPublished() bool {
 	if x != nil {
 		return x.Published
-	}
-	return false
-}
-
-func (x *MeshBalancerPort) GetRouted() bool {
-	if x != nil {
-		return x.Routed
 	}
 	return false
 }
@@ -3009,13 +3000,12 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"\fMeshBalancer\x123\n" +
 	"\x05ports\x18\x01 \x03(\v2\x1d.dispatch.v1.MeshBalancerPortR\x05ports\x12\x16\n" +
 	"\x06sticky\x18\x02 \x01(\bR\x06sticky\x12#\n" +
-	"\rexternal_name\x18\x03 \x01(\tR\fexternalName\"\xa7\x01\n" +
+	"\rexternal_name\x18\x03 \x01(\tR\fexternalName\"\x8f\x01\n" +
 	"\x10MeshBalancerPort\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x125\n" +
 	"\bprotocol\x18\x02 \x01(\x0e2\x19.cluster.v1.Port.ProtocolR\bprotocol\x12\x12\n" +
 	"\x04port\x18\x03 \x01(\rR\x04port\x12\x1c\n" +
-	"\tpublished\x18\x04 \x01(\bR\tpublished\x12\x16\n" +
-	"\x06routed\x18\x05 \x01(\bR\x06routed\"\x8e\x01\n" +
+	"\tpublished\x18\x04 \x01(\bR\tpublished\"\x8e\x01\n" +
 	"\n" +
 	"MeshCaller\x12\x1a\n" +
 	"\bprefixes\x18\x01 \x03(\tR\bprefixes\x12\x12\n" +

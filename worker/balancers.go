@@ -1,0 +1,92 @@
+package worker
+
+import (
+	"net/netip"
+	"slices"
+
+	"github.com/muster/muster/ingress"
+	"github.com/muster/muster/internal/sharded"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
+	"github.com/muster/muster/proto/port"
+)
+
+// virtualPorts returns the ports of a balancer's VIP with their endpoints.
+func virtualPorts(s *dispatchpb.MeshService) (ports []ingress.VirtualPort) {
+	for i, p := range s.GetBalancer().GetPorts() {
+		v := ingress.VirtualPort{Listener: ingress.Listener{Protocol: port.IPProtocol(p.GetProtocol()), Port: uint16(p.GetPort())}}
+		for _, e := range s.GetEndpoints() {
+			if target := targetOf(e, i); target != 0 {
+				v.Endpoints = append(v.Endpoints, endpoint(e.GetAddresses(), uint32(target)))
+			}
+		}
+		ports = append(ports, v)
+	}
+	return ports
+}
+
+// targetOf returns the endpoint's port for the i-th port of its balancer, or 0 if it has none.
+func targetOf(e *dispatchpb.ServiceEndpoint, i int) uint16 {
+	if i >= len(e.GetTargets()) {
+		return 0
+	}
+	return uint16(e.GetTargets()[i])
+}
+
+// membersByNode returns the tasks that a balancer selects, ready or not, by node ID.
+func membersByNode(s *dispatchpb.MeshService) map[string][]*dispatchpb.ServiceEndpoint {
+	members := make(map[string][]*dispatchpb.ServiceEndpoint)
+	for _, e := range slices.Concat(s.GetEndpoints(), s.GetUnready()) {
+		members[e.GetNodeId()] = append(members[e.GetNodeId()], e)
+	}
+	return members
+}
+
+// withBalancers applies changed services to the map of balancers, and returns the result.
+func withBalancers(balancers sharded.Map[*service], changed map[string]*service) sharded.Map[*service] {
+	put := make(map[string]*service)
+	for key, s := range changed {
+		if s.GetBalancer() != nil {
+			put[key] = s
+		}
+	}
+	return balancers.With(put)
+}
+
+// balancedPorts are the ports of one task to which balancers lead.
+type balancedPorts struct {
+	// virtual are the TCP targets of VIPs.
+	virtual []uint16
+	// published are the targets of published ports.
+	published []ingress.Listener
+}
+
+// balancedPortsOn returns the balanced ports of a node's tasks, by task ID. It includes the tasks that are not
+// endpoints, because other nodes send connections to a former endpoint until they receive the update.
+func balancedPortsOn(h *desiredState, nodeID string) map[string]balancedPorts {
+	all := make(map[string]balancedPorts)
+	for _, s := range h.balancers.All() {
+		for _, e := range s.members[nodeID] {
+			b := all[e.GetTaskId()]
+			for i, p := range s.GetBalancer().GetPorts() {
+				target := targetOf(e, i)
+				if target != 0 && len(s.GetVirtual()) > 0 && port.Protocol(p) == clusterpb.Port_PROTOCOL_TCP {
+					b.virtual = append(b.virtual, target)
+				}
+				if target != 0 && p.GetPublished() {
+					b.published = append(b.published, ingress.Listener{Protocol: port.IPProtocol(p.GetProtocol()), Port: target})
+				}
+			}
+			all[e.GetTaskId()] = b
+		}
+	}
+	return all
+}
+
+// hostPrefixes returns each address as a prefix.
+func hostPrefixes(addrs []netip.Addr) (prefixes []netip.Prefix) {
+	for _, a := range addrs {
+		prefixes = append(prefixes, netip.PrefixFrom(a, a.BitLen()))
+	}
+	return prefixes
+}

@@ -1,0 +1,112 @@
+package bench
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/muster/muster/integration/nodes"
+	"github.com/muster/muster/integration/nodes/fleet"
+	"github.com/muster/muster/integration/nodes/kubectl"
+	"github.com/muster/muster/integration/pack"
+)
+
+const (
+	// The arguments of these manifests are the name, and for the Deployment the replicas and the image.
+	kubeDeployment = `{"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": %[1]q}, "spec": {"replicas": %[2]d,
+"selector": {"matchLabels": {"app": %[1]q}}, "template": {"metadata": {"labels": {"app": %[1]q}},
+"spec": {"containers": [{"name": "app", "image": %[3]q, "ports": [{"containerPort": 80}]}]}}}}`
+	kubeService   = `{"apiVersion": "v1", "kind": "Service", "metadata": {"name": %[1]q}, "spec": {"selector": {"app": %[1]q}, "ports": [{"port": 80}]}}`
+	kubeConfigMap = `{"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": %q}, "data": {"level": "debug"}}`
+	kubeSecret    = `{"apiVersion": "v1", "kind": "Secret", "metadata": {"name": %q}, "stringData": {"password": "sesame"}}`
+	kubePod       = `{"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "many-%[1]d", "labels": {"app": "many"}},
+"spec": {"containers": [{"name": "app", "image": "app:1", "ports": [{"containerPort": 80}]}]}}`
+)
+
+// BenchmarkKubeAPI compares muster's Kubernetes API with kube-apiserver and etcd: "kubectl apply" of 100 new objects,
+// "kubectl get" of 5,000 pending pods, and the resident memory after each. The reference runs no controllers, so it
+// only stores the objects, and its pods are created one by one.
+func BenchmarkKubeAPI(b *testing.B) {
+	const pods = 5000
+	c := fleet.Start(b, 1, 1, kubectl.Flag)
+	manager := c.Nodes[0]
+	manager.MustMuster("node", "update", "--availability", "drain", manager.Name)
+	reference, referencePIDs := kubectl.Reference(b, c.Clients[0])
+	muster := kubectl.New(b, manager)
+	front, err := manager.Process("muster-kube")
+	if err != nil {
+		b.Fatal(err)
+	}
+	compare := func(name string, run func(k *kubectl.Client, round int)) {
+		var ours, theirs []time.Duration
+		for round := range rounds {
+			ours = append(ours, timed(func() { run(muster, round) }))
+			theirs = append(theirs, timed(func() { run(reference, round) }))
+		}
+		report(b, name+"-s", ours)
+		report(b, name+"-reference-s", theirs)
+		b.ReportMetric(rss(b, front.PID), name+"-MB")
+		b.ReportMetric(rss(b, referencePIDs[0])+rss(b, referencePIDs[1]), name+"-reference-MB")
+	}
+
+	for _, k := range []*kubectl.Client{muster, reference} {
+		for _, namespace := range []string{"round0", "round1", "round2", "many"} {
+			k.Must("create", "namespace", namespace)
+		}
+	}
+	var objects strings.Builder
+	for i := range 25 {
+		name := fmt.Sprint("app", i)
+		fmt.Fprintf(&objects, kubeConfigMap+kubeSecret, name, name)
+		fmt.Fprintf(&objects, kubeDeployment, name, 1, "app:1")
+		fmt.Fprintf(&objects, kubeService, name)
+	}
+	compare("apply", func(k *kubectl.Client, round int) { k.Apply(objects.String(), "-n", fmt.Sprint("round", round)) })
+
+	muster.Apply(fmt.Sprintf(kubeDeployment, "many", pods, "app:1"), "-n", "many")
+	for first := 0; first < pods; first += 500 {
+		objects.Reset()
+		for i := range 500 {
+			fmt.Fprintf(&objects, kubePod, first+i)
+		}
+		reference.Pipe(objects.String(), "create", "-n", "many", "--validate=false", "-f", "-")
+	}
+	list := func(k *kubectl.Client) error {
+		if n := strings.Count(k.Must("get", "pods", "-n", "many", "--no-headers"), "\n"); n != pods {
+			return fmt.Errorf("%d pods are listed", n)
+		}
+		return nil
+	}
+	nodes.Eventually(b, "all pods", 3*time.Minute, func() error { return list(muster) })
+	compare("list", func(k *kubectl.Client, _ int) {
+		if err := list(k); err != nil {
+			b.Fatal(err)
+		}
+	})
+	compare("list-json", func(k *kubectl.Client, _ int) { k.Must("get", "--raw", "/api/v1/namespaces/many/pods") })
+}
+
+// BenchmarkKubeReady measures the time until three replicas are ready, with "kubectl apply" and "kubectl rollout
+// status" against "muster service create".
+func BenchmarkKubeReady(b *testing.B) {
+	c := fleet.Start(b, 3, 1, kubectl.Flag)
+	c.Load(pack.Nginx("nginx:1"))
+	manager := c.Nodes[0]
+	k := kubectl.New(b, manager)
+	manager.MustMuster("network", "create", "--driver", "overlay", "plain")
+	var applied, created []time.Duration
+	for round := range rounds + 1 {
+		name := fmt.Sprint("web", round)
+		applied = append(applied, timed(func() {
+			k.Apply(fmt.Sprintf(kubeDeployment, name, 3, "nginx:1"))
+			k.Must("rollout", "status", "deployment", name)
+		}))
+		created = append(created, timed(func() {
+			manager.MustMuster("service", "create", "-q", "--name", name, "--replicas", "3", "--network", "plain", "--update-monitor", "0s", "nginx:1")
+		}))
+	}
+	// The first round creates the networks on the nodes and fills kubectl's cache.
+	report(b, "apply-s", applied[1:])
+	report(b, "create-s", created[1:])
+}

@@ -63,6 +63,7 @@ func (d *diff) compare(o object) {
 		compareBy(d, o.id, (*state.State).File, fileEvents)
 	case state.KindFileContent: // reported as a revision of its secret or config
 	case state.KindDocument: // reported by the objects that it translates to
+	case state.KindBalancer: // only the audit log records it
 	case state.KindNetwork:
 		compareBy(d, o.id, (*state.State).Network, networkEvents)
 	case state.KindNode:

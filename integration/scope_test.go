@@ -80,7 +80,7 @@ func TestTasksDoNotStartWithAVolumeOutOfScope(t *testing.T) {
 
 		for _, line := range []string{
 			`ScaleService service:"a_idle" replicas:1`, `ControlRollout service:"a_crash" action:ACTION_RESTART`, `RestartTask task:"a_crash.1"`,
-			`ControlRollout service:"a_paused" action:ACTION_RESUME`, `RestartStack stack:"a"`,
+			`ControlRollout service:"a_paused" action:ACTION_RESUME`, `RestartStack stack:"a"`, `StopTask task:"a_crash.1"`,
 		} {
 			ci.expect(ctx, line, `^permission denied: volume "a_data" .* covers it`)
 		}

@@ -95,6 +95,7 @@ func (w *Worker) newTasks(saved *state.Saved) *tasks {
 			Executor: w.cfg.Executor, Freezer: w.cfg.Freezer, Mesh: w.mesh, Log: w.cfg.Log,
 			Save: w.cfg.State.SaveStatus, Report: w.reports.Put,
 			Admit:  w.writers.admit,
+			NodeIP: func() string { return w.dataAddr },
 			Routed: func(taskID string) bool { return len(w.currentDesired().routed[taskID]) > 0 },
 			Targets: func(t *clusterpb.Task) []uint16 {
 				return balancedPortsOn(w.currentDesired(), t.GetNodeId())[t.GetId()].virtual
@@ -142,6 +143,7 @@ func (w *Worker) Run(ctx context.Context) error {
 	}
 	w.dataAddr = desc.GetDataAddr()
 	w.writers.resolver.node = runconfig.Node(desc.GetHostname())
+	w.writers.resolver.node.IP = w.dataAddr
 	w.forwardSettings(w.currentDesired())
 
 	g, ctx := errgroup.WithContext(ctx)

@@ -51,6 +51,19 @@ func byName[S interface{ GetName() string }, T interface{ GetSpec() S }](list []
 	slices.SortStableFunc(list, func(a, b T) int { return cmp.Compare(a.GetSpec().GetName(), b.GetSpec().GetName()) })
 }
 
+// kubernetesOnly lists the fields that only the Kubernetes API sets, by message.
+var kubernetesOnly = map[protoreflect.Name]string{
+	"ServiceSpec":   "task_labels isolated blocked slot_order",
+	"TaskSpec":      "labels named_ports subdomain fs_group",
+	"ContainerSpec": "concurrent expand startup post_start pre_stop non_root pull",
+	"HealthCheck":   "initial_delay assume_healthy successes https headers grpc",
+	"Placement":     "node_selectors preferred_nodes task_affinities",
+	"Caller":        "tasks end_port",
+	"FileReference": "env",
+	"VolumeMount":   "create_subpath",
+	"PodMount":      "subpath memory size_bytes",
+}
+
 // TestExportRoundTrips also checks that the examples set every spec field. A new field fails the test
 // until a compose file can set it.
 func TestExportRoundTrips(t *testing.T) {
@@ -76,6 +89,9 @@ func TestExportRoundTrips(t *testing.T) {
 	var check func(protoreflect.MessageDescriptor)
 	check = func(m protoreflect.MessageDescriptor) {
 		for i := range m.Fields().Len() {
+			if slices.Contains(strings.Fields(kubernetesOnly[m.Name()]), string(m.Fields().Get(i).Name())) {
+				continue
+			}
 			if f := m.Fields().Get(i); !tried[f.FullName()] {
 				t.Errorf("no example sets %s: give it a key, and export it", f.FullName())
 			} else if f.Message() != nil && !f.IsMap() {

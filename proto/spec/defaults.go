@@ -59,7 +59,7 @@ func DrainTimeout(c *clusterpb.ContainerSpec) time.Duration {
 
 // Checks reports whether h defines a check to run.
 func Checks(h *clusterpb.HealthCheck) bool {
-	if h.GetHttp() != "" || h.GetTcp() != 0 {
+	if isNetworkCheck(h) {
 		return true
 	}
 	return len(h.GetTest()) > 0 && h.GetTest()[0] != "NONE"

@@ -60,8 +60,8 @@ func ValidateFile(f *clusterpb.FileSpec, content []byte) error {
 		most = maxGeneratedFile
 	}
 	switch {
-	case f.GetTree() && (f.GetKind() != file.Config || f.GetTemplate()):
-		return invalid("%s is a tree: only a config without templates can be one", file.Name(f))
+	case f.GetTree() && f.GetDriver() != "":
+		return invalid("%s is a tree: it cannot have a driver", file.Name(f))
 	case f.GetDriver() != "":
 		return validateDriver(f, content)
 	case len(content) == 0 && !generated:
@@ -76,10 +76,34 @@ func ValidateFile(f *clusterpb.FileSpec, content []byte) error {
 	if !f.GetTemplate() {
 		return nil
 	}
-	if err := template.Check(string(content), slices.Collect(maps.Keys(fileCalls(nil, nil)))...); err != nil {
+	_, err := mapContent(content, f.GetTree(), func(s string) (string, error) {
+		return s, template.Check(s, slices.Collect(maps.Keys(fileCalls(nil, nil)))...)
+	})
+	if err != nil {
 		return fmt.Errorf("%s: %w", file.Name(f), err)
 	}
 	return nil
+}
+
+// mapContent applies f to the content of a secret or config or, in a tree, to each regular file.
+func mapContent(content []byte, tree bool, f func(string) (string, error)) ([]byte, error) {
+	if !tree {
+		mapped, err := f(string(content))
+		return []byte(mapped), err
+	}
+	entries, err := configtree.Parse(content)
+	if err != nil {
+		return nil, err
+	}
+	for i, e := range entries {
+		if !e.Type.IsRegular() {
+			continue
+		}
+		if entries[i].Content, err = mapContent(e.Content, false, f); err != nil {
+			return nil, err
+		}
+	}
+	return configtree.Encode(entries)
 }
 
 func validateDriver(f *clusterpb.FileSpec, content []byte) error {
@@ -102,6 +126,12 @@ func validateFiles(list []*clusterpb.FileReference) error {
 			return err
 		}
 		name, at := file.Name(ref), file.Path(ref)
+		if ref.GetEnv() {
+			if ref.GetTarget() != "" || ref.Mode != nil || max(ref.GetUid(), ref.GetGid()) > 0 {
+				return invalid("%s is read as environment variables: it has no target, owner or mode", name)
+			}
+			continue
+		}
 		if t := ref.GetTarget(); t != "" && !isFilePath(t) || len(at) > maxPath {
 			return invalid("%s: target %s: use the path of a file, without \"..\"", name, text.Quote(t))
 		}
@@ -115,7 +145,7 @@ func validateFiles(list []*clusterpb.FileReference) error {
 			return invalid("%s: owner %d:%d: use numbers up to %d", name, ref.GetUid(), ref.GetGid(), uint32(math.MaxUint32-1))
 		}
 		for _, other := range list[:i] {
-			if there := file.Path(other); conceals(other, at) || conceals(ref, there) {
+			if there := file.Path(other); conceals(other, at) {
 				return invalid("%s and %s: %s and %s overlap: neither may be at or inside the other", file.Name(other), name, there, at)
 			}
 		}
@@ -123,20 +153,25 @@ func validateFiles(list []*clusterpb.FileReference) error {
 	return nil
 }
 
-// conceals reports whether the target of a secret or config blocks any other mount at the given path. A path below a
-// config is allowed here, because the config may be a tree that contains the mount point. The spec does not show
-// whether a config is a tree, so the managers check such paths with [MountsInside].
+// conceals reports whether the target of a secret or config blocks any other mount at the given path. A path below the
+// target is allowed here, because the content may be a tree that contains the mount point. The spec does not show
+// whether it is a tree, so the managers check such paths with [MountsInside].
 func conceals(ref *clusterpb.FileReference, at string) bool {
-	return at == file.Path(ref) || ref.GetKind() != file.Config && within(at, file.Path(ref))
+	return !ref.GetEnv() && at == file.Path(ref)
 }
 
 // MountsInside returns the paths of a container's mounts, secrets and configs that are below the target of ref.
 func MountsInside(c *clusterpb.ContainerSpec, ref *clusterpb.FileReference) (paths []string) {
+	if ref.GetEnv() {
+		return nil
+	}
 	for _, m := range c.GetMounts() {
 		paths = append(paths, MountPath(m))
 	}
 	for _, other := range c.GetFiles() {
-		paths = append(paths, file.Path(other))
+		if !other.GetEnv() {
+			paths = append(paths, file.Path(other))
+		}
 	}
 	return slices.DeleteFunc(paths, func(at string) bool { return !strings.HasPrefix(at, file.Path(ref)+"/") })
 }
@@ -172,10 +207,13 @@ func validateFileTemplates(s *clusterpb.ServiceSpec, read func(*clusterpb.FileRe
 	}
 	refs := pod.Main(t.GetSpec()).GetFiles()
 	for n, ref := range refs {
-		if _, has := read(ref); !has {
+		content, has := read(ref)
+		if !has {
 			continue
 		}
-		_, err := FillFile(t, node, n, func(n int) ([]byte, error) {
+		_, err := configtree.Parse(content)
+		t.Files = []*clusterpb.ResolvedFile{{Kind: ref.GetKind(), Name: ref.GetName(), Tree: err == nil}}
+		_, err = FillFile(t, node, n, func(n int) ([]byte, error) {
 			content, _ := read(refs[n])
 			return content, nil
 		})
@@ -194,12 +232,14 @@ func FillFile(t *clusterpb.Task, node template.Node, n int, read func(n int) ([]
 	if err != nil {
 		return nil, err
 	}
-	filled, err := template.New(valuesOf(t, node)).With(fileCalls(pod.Main(t.GetSpec()), read)).Expand(string(content))
-	if err != nil && pod.Main(t.GetSpec()).GetFiles()[n].GetKind() == file.Secret {
+	c := pod.Main(t.GetSpec())
+	ref, e := c.GetFiles()[n], template.New(valuesOf(t, node)).With(fileCalls(c, read))
+	filled, err := mapContent(content, file.Resolved(t.GetFiles(), ref).GetTree(), e.Expand)
+	if err != nil && ref.GetKind() == file.Secret {
 		// Omit the original error, which may quote the template.
 		return nil, invalid("its templates cannot be expanded: check that the service has all labels, secrets and configs that they reference")
 	}
-	return []byte(filled), err
+	return filled, err
 }
 
 // fileCalls returns the additional template functions for secrets and configs, as in Docker. They

@@ -28,8 +28,10 @@ func TestValidateFileReferences(t *testing.T) {
 		"no kind":                              {[]*clusterpb.FileReference{{Name: "key"}}, `file "key" has no kind`},
 		"no name":                              {[]*clusterpb.FileReference{ref("", "")}, `secret name ""`},
 		"same target":                          {[]*clusterpb.FileReference{ref("a", "/x"), ref("b", "/x")}, "secret a and secret b: /x and /x overlap: neither may be at or inside the other"},
-		"target inside an earlier one":         {[]*clusterpb.FileReference{ref("a", "/x"), ref("b", "/x/y")}, "/x and /x/y overlap: neither may be at or inside the other"},
-		"target contains an earlier one":       {[]*clusterpb.FileReference{ref("a", "/x/y"), ref("b", "/x")}, "overlap: neither may be at or inside the other"},
+		"target inside an earlier one":         {[]*clusterpb.FileReference{ref("a", "/x"), ref("b", "/x/y")}, ""}, // the managers check that it is a tree
+		"target contains an earlier one":       {[]*clusterpb.FileReference{ref("a", "/x/y"), ref("b", "/x")}, ""},
+		"environment files":                    {[]*clusterpb.FileReference{{Kind: file.Secret, Name: "a", Env: true}, ref("a", "")}, ""},
+		"environment file with a target":       {[]*clusterpb.FileReference{{Kind: file.Secret, Name: "a", Env: true, Target: "/x"}}, "it has no target"},
 		"path traversal":                       {[]*clusterpb.FileReference{ref("a", "../../etc/shadow")}, `target "../../etc/shadow": use the path of a file`},
 		"target is a directory":                {[]*clusterpb.FileReference{ref("a", "/etc/")}, `target "/etc/"`},
 		"target is the root":                   {[]*clusterpb.FileReference{{Kind: file.Config, Name: "a", Target: "."}}, `config a: target "."`},
@@ -134,9 +136,10 @@ func TestValidateTree(t *testing.T) {
 		"text":     {&clusterpb.FileSpec{Kind: file.Config}, []byte("listen 80;")},
 		"secret":   {&clusterpb.FileSpec{Kind: file.Secret}, tree},
 		"template": {&clusterpb.FileSpec{Kind: file.Config, Template: true}, tree},
+		"driver":   {&clusterpb.FileSpec{Kind: file.Secret, Driver: "vault"}, nil},
 	} {
 		c.spec.Name, c.spec.Tree = name, true
-		if err := ValidateFile(c.spec, c.content); (err == nil) != (name == "valid") {
+		if err := ValidateFile(c.spec, c.content); (err == nil) == (name == "text" || name == "driver") {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"net"
 	"net/url"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
 
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/muster/muster/internal/text"
@@ -27,24 +29,63 @@ func Readiness(c *clusterpb.ContainerSpec) *clusterpb.HealthCheck {
 	if h == nil {
 		return nil
 	}
+	return withDefaults(h, DefaultReadinessStartPeriod)
+}
+
+// Startup returns the startup check of a container with its defaults filled in, or nil if it has none. The defaults
+// are those of a readiness check, without a start period. The result expresses the retries as a start period of that
+// many intervals. The check can then run more often than once per interval, and still fails no earlier.
+func Startup(c *clusterpb.ContainerSpec) *clusterpb.HealthCheck {
+	if c.GetStartup() == nil {
+		return nil
+	}
+	h := withDefaults(c.GetStartup(), 0)
+	allowed := min(Times(h.GetInterval().AsDuration(), h.GetRetries()), longest)
+	h.StartPeriod, h.Retries = durationpb.New(h.GetStartPeriod().AsDuration()+allowed), 1
+	return h
+}
+
+// withDefaults returns a copy of a readiness or startup check with its defaults filled in.
+func withDefaults(h *clusterpb.HealthCheck, startPeriod time.Duration) *clusterpb.HealthCheck {
 	orDefault := func(d *durationpb.Duration, unset time.Duration) *durationpb.Duration {
 		return durationpb.New(cmp.Or(d.AsDuration(), unset))
 	}
-	return &clusterpb.HealthCheck{
-		Test: h.GetTest(), Http: h.GetHttp(), Tcp: h.GetTcp(),
-		Interval:      orDefault(h.GetInterval(), DefaultReadinessInterval),
-		Timeout:       orDefault(h.GetTimeout(), DefaultReadinessTimeout),
-		StartPeriod:   orDefault(h.GetStartPeriod(), DefaultReadinessStartPeriod),
-		StartInterval: orDefault(h.GetStartInterval(), DefaultReadinessStartInterval),
-		Retries:       cmp.Or(h.GetRetries(), DefaultHealthRetries),
-	}
+	h = proto.CloneOf(h)
+	h.Interval = orDefault(h.GetInterval(), DefaultReadinessInterval)
+	h.Timeout = orDefault(h.GetTimeout(), DefaultReadinessTimeout)
+	h.StartPeriod = orDefault(h.GetStartPeriod(), startPeriod)
+	h.StartInterval = orDefault(h.GetStartInterval(), DefaultReadinessStartInterval)
+	h.Retries = cmp.Or(h.GetRetries(), DefaultHealthRetries)
+	return h
 }
 
-func validateReadiness(h *clusterpb.HealthCheck) error {
-	if h != nil && !Checks(h) {
-		return invalid("the readiness check has nothing to check: specify a command, http or tcp")
+// validateChecks validates the checks and hooks of a container.
+func validateChecks(c *clusterpb.ContainerSpec) error {
+	switch {
+	case c.GetReadiness().GetAssumeHealthy() || c.GetStartup().GetAssumeHealthy():
+		return invalid("only a health check can assume that the container is healthy")
+	case max(c.GetHealth().GetSuccesses(), c.GetStartup().GetSuccesses()) > 1:
+		return invalid("only a readiness check can require more than one success")
 	}
-	return validateCheck("readiness", h)
+	return cmp.Or(
+		validateCheck("health", c.GetHealth()), validateOwnCheck("readiness", c.GetReadiness()), validateOwnCheck("startup", c.GetStartup()),
+		validateHook("post-start", c.GetPostStart()), validateHook("pre-stop", c.GetPreStop()),
+	)
+}
+
+// validateOwnCheck validates a check that inherits nothing from the image.
+func validateOwnCheck(what string, h *clusterpb.HealthCheck) error {
+	if h != nil && !Checks(h) {
+		return invalid("the %s check has nothing to check: specify a command, http or tcp", what)
+	}
+	return validateCheck(what, h)
+}
+
+func validateHook(what string, h *clusterpb.Hook) error {
+	if h != nil && (h.GetAction() == nil) == (h.GetSleep() == nil) {
+		return invalid("the %s hook needs either an action or a time to sleep", what)
+	}
+	return cmp.Or(validateOwnCheck(what, h.GetAction()), validateDurations(what+" ", longest, namedDuration{"sleep", h.GetSleep()}))
 }
 
 // validateCheck validates a health or readiness check. The first argument names the check in errors.
@@ -57,13 +98,14 @@ func validateCheck(what string, h *clusterpb.HealthCheck) error {
 		{"timeout", h.GetTimeout()},
 		{"start period", h.GetStartPeriod()},
 		{"start interval", h.GetStartInterval()},
+		{"initial delay", h.GetInitialDelay()},
 	} {
 		if d := t.AsDuration(); d != 0 && (d < MinHealthTime || d > longest) {
 			return invalid("%s %s %s: use 0s, or 1ms to %gh", what, t.name, d, longest.Hours())
 		}
 	}
 	kinds := 0
-	for _, set := range []bool{len(h.GetTest()) > 0, h.GetHttp() != "", h.GetTcp() != 0} {
+	for _, set := range []bool{len(h.GetTest()) > 0, h.GetHttp() != "", h.GetTcp() != 0, h.GetGrpc() != ""} {
 		if set {
 			kinds++
 		}
@@ -79,7 +121,29 @@ func validateCheck(what string, h *clusterpb.HealthCheck) error {
 			return err
 		}
 	}
-	return validateTest(what, h.GetTest())
+	if target := h.GetGrpc(); target != "" {
+		number, _, _ := strings.Cut(target, "/")
+		if n, err := strconv.ParseUint(number, 10, 16); err != nil || n == 0 {
+			return invalid("%s grpc %s: use PORT[/SERVICE] such as 9000/shop.Cart", what, text.Quote(target))
+		}
+	}
+	return cmp.Or(validateRequest(what, h), validateTest(what, h.GetTest()))
+}
+
+// headerLine matches an HTTP header whose name is a token (RFC 9110, 5.6.2).
+var headerLine = regexp.MustCompile("^[-!#$%&'*+.^_`|~0-9A-Za-z]+:")
+
+// validateRequest validates the options of an HTTP check.
+func validateRequest(what string, h *clusterpb.HealthCheck) error {
+	if h.GetHttp() == "" && (h.GetHttps() || len(h.GetHeaders()) > 0) {
+		return invalid("the %s check has https or headers, but is not an http check", what)
+	}
+	for i, line := range h.GetHeaders() {
+		if !headerLine.MatchString(line) {
+			return invalid("%s header %d: use NAME: VALUE", what, i+1)
+		}
+	}
+	return nil
 }
 
 func validateTest(what string, test []string) error {

@@ -76,6 +76,24 @@ func validateMode(s *clusterpb.ServiceSpec) error {
 	return nil
 }
 
+// IsOrdered reports whether the slots of a service are stable identities.
+func IsOrdered(s *clusterpb.ServiceSpec) bool {
+	return s.GetSlotOrder() != clusterpb.ServiceSpec_SLOT_ORDER_UNSPECIFIED
+}
+
+// validateSlotOrder rejects settings that would run two tasks in an ordered slot.
+func validateSlotOrder(s *clusterpb.ServiceSpec) error {
+	const startFirst = clusterpb.UpdateConfig_ORDER_START_FIRST
+	switch {
+	case !IsOrdered(s):
+	case s.GetReplicated() == nil:
+		return invalid("a %s service cannot have a slot order: only a replicated service can", Mode(s))
+	case s.GetUpdate().GetOrder() == startFirst || s.GetRollback().GetOrder() == startFirst || s.GetUpdate().GetCanary() > 0:
+		return invalid("a service with a slot order runs one task per slot: it cannot use start-first or canaries")
+	}
+	return nil
+}
+
 // validateGlobal rejects settings for the number or distribution of tasks, because a global service
 // has one task on each node.
 func validateGlobal(s *clusterpb.ServiceSpec) error {

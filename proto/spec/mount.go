@@ -1,6 +1,7 @@
 package spec
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -86,7 +87,7 @@ func validateSource(m *clusterpb.Mount) error {
 		}
 		return text.CheckLine("bind source", from.Bind.GetSource())
 	case *clusterpb.Mount_Pod:
-		return validatePodName("pod volume name", from.Pod.GetName())
+		return validatePodMount(from.Pod)
 	case *clusterpb.Mount_Tmpfs:
 		return validateTmpfs(from.Tmpfs)
 	case *clusterpb.Mount_Image:
@@ -106,13 +107,20 @@ func validateVolumeMount(m *clusterpb.VolumeMount) error {
 	if strings.HasPrefix(v.GetName(), "group:") {
 		return invalid("volume name %s: tasks do not pick from a group; give each replica its own volume with a name such as data-{{.Task.Slot}}", text.Quote(v.GetName()))
 	}
-	if v.GetName() == "" && m.GetSubpath() != "" {
+	if v.GetName() == "" && m.GetSubpath() != "" && !m.GetCreateSubpath() {
 		return invalid("an anonymous volume is empty: it cannot have a subpath")
 	}
 	if err := validateVolume(v); err != nil {
 		return err
 	}
 	return validateSubpath(m.GetSubpath())
+}
+
+func validatePodMount(m *clusterpb.PodMount) error {
+	if size := m.GetSizeBytes(); size < 0 || size > maxMemory || size > 0 && !m.GetMemory() {
+		return invalid("pod volume size %d bytes: only a volume in memory has a size, of up to 1 PiB", size)
+	}
+	return cmp.Or(validatePodName("pod volume name", m.GetName()), validateSubpath(m.GetSubpath()))
 }
 
 func validateTmpfs(t *clusterpb.TmpfsMount) error {
@@ -197,6 +205,8 @@ func expandMount(m *clusterpb.Mount, e *template.Expander) (err error) {
 		fill(&from.Bind.Source)
 	case *clusterpb.Mount_Image:
 		fill(&from.Image.Subpath)
+	case *clusterpb.Mount_Pod:
+		fill(&from.Pod.Subpath)
 	case *clusterpb.Mount_Volume:
 		fill(&from.Volume.Subpath)
 		if v := from.Volume.GetVolume(); v != nil {

@@ -71,9 +71,11 @@ func normalize(t *clusterpb.TaskSpec, images []*clusterpb.ResolvedImage) *cluste
 		}
 		c.CapAdd, c.CapDrop = asSet(c.GetCapAdd()), asSet(c.GetCapDrop())
 		for _, ref := range c.GetFiles() {
-			ref.Target, ref.Mode = file.Path(ref), new(file.Mode(ref))
+			if !ref.GetEnv() { // environment files have no target, so they keep their order
+				ref.Target, ref.Mode = file.Path(ref), new(file.Mode(ref))
+			}
 		}
-		slices.SortFunc(c.GetFiles(), func(a, b *clusterpb.FileReference) int { return cmp.Compare(a.GetTarget(), b.GetTarget()) })
+		slices.SortStableFunc(c.GetFiles(), func(a, b *clusterpb.FileReference) int { return cmp.Compare(a.GetTarget(), b.GetTarget()) })
 		for _, m := range c.GetMounts() {
 			normalizeMount(m, images)
 		}

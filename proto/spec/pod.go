@@ -3,11 +3,13 @@ package spec
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"regexp"
 	"time"
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/text"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/network"
 	"github.com/muster/muster/proto/pod"
@@ -30,7 +32,29 @@ func validatePod(t *clusterpb.TaskSpec) error {
 	if main.GetRole() != clusterpb.ContainerSpec_ROLE_UNSPECIFIED || main.GetName() != "" || main.GetLimits() != nil || main.GetReservations() != nil {
 		return invalid("the first container is the main one: it has no role and no name, and its resources are set on the task")
 	}
-	return cmp.Or(validateHostSettings(t), validateContainer(main))
+	switch {
+	case main.GetConcurrent():
+		return invalid("the main container cannot be concurrent: only a sidecar can")
+	case t.GetFsGroup() > math.MaxInt32:
+		return invalid("file system group %d: use 0 to %d", t.GetFsGroup(), math.MaxInt32)
+	case t.GetUserns() && t.GetFsGroup() >= UsernsIDs:
+		return invalid("userns auto: file system group %d: use 0 to %d", t.GetFsGroup(), UsernsIDs-1)
+	}
+	return cmp.Or(validateHostSettings(t), validateContainer(main), validatePodVolumes(t))
+}
+
+// validatePodVolumes rejects mounts that describe the same pod volume differently.
+func validatePodVolumes(t *clusterpb.TaskSpec) error {
+	first := make(map[string]*clusterpb.PodMount)
+	for _, m := range pod.Mounts(t) {
+		v := m.GetPod()
+		other := cmp.Or(first[v.GetName()], v)
+		if other.GetMemory() != v.GetMemory() || other.GetSizeBytes() != v.GetSizeBytes() {
+			return invalid("pod volume %s: all of its mounts need the same memory and size settings", text.Quote(v.GetName()))
+		}
+		first[v.GetName()] = other
+	}
+	return nil
 }
 
 // validateAuxContainers checks the init containers and sidecars of a service.
@@ -80,6 +104,8 @@ func validateAuxContainer(s *clusterpb.ServiceSpec) error {
 		return invalid("only the main container can have generic resources")
 	case c.GetRole() == pod.Init && (c.GetHealth() != nil || c.GetReadiness() != nil):
 		return invalid("it runs to completion and cannot have a health or readiness check")
+	case c.GetRole() == pod.Init && (c.GetStartup() != nil || c.GetPostStart() != nil || c.GetPreStop() != nil || c.GetConcurrent()):
+		return invalid("it runs to completion: it cannot be concurrent, or have a startup check or a hook")
 	case c.GetRole() == pod.Sidecar && network.Instead(t) == network.None:
 		return invalid("with network none there is no network to share: use an internal network")
 	}
@@ -90,12 +116,19 @@ func validateAuxContainer(s *clusterpb.ServiceSpec) error {
 	)
 }
 
+// GraceAfterHook is the minimum time between the stop signal and the kill, if a pre-stop hook has used up the grace
+// period. The value is the kubelet's.
+const GraceAfterHook = 2 * time.Second
+
 // StopTime returns the longest time that a task may take to stop: the drain timeout plus each
 // container's grace period in turn.
 func StopTime(t *clusterpb.TaskSpec) time.Duration {
 	total := DrainTimeout(pod.Main(t))
 	for _, c := range t.GetContainers() {
 		total += StopGracePeriod(c)
+		if c.GetPreStop() != nil {
+			total += GraceAfterHook
+		}
 	}
 	return total
 }

@@ -33,6 +33,8 @@ func validatePredefined(s *clusterpb.ServiceSpec) error {
 		return invalid("a readiness check by HTTP or TCP needs a network; with network none use a command")
 	case name == network.None && isNetworkCheck(main.GetHealth()):
 		return invalid("a health check by HTTP or TCP needs a network; with network none use a command")
+	case name == network.None && slices.ContainsFunc([]*clusterpb.HealthCheck{main.GetStartup(), main.GetPostStart().GetAction(), main.GetPreStop().GetAction()}, isNetworkCheck):
+		return invalid("a startup check or hook by HTTP or TCP needs a network; with network none use a command")
 	case name == network.Host && len(s.GetPorts()) > 0:
 		return invalid("ports cannot be published with network host: its tasks already listen on the node's ports")
 	}
@@ -47,4 +49,6 @@ func validatePredefined(s *clusterpb.ServiceSpec) error {
 }
 
 // isNetworkCheck reports whether a check connects to the task from its node.
-func isNetworkCheck(h *clusterpb.HealthCheck) bool { return h.GetHttp() != "" || h.GetTcp() != 0 }
+func isNetworkCheck(h *clusterpb.HealthCheck) bool {
+	return h.GetHttp() != "" || h.GetTcp() != 0 || h.GetGrpc() != ""
+}

@@ -61,6 +61,9 @@ func ValidateService(s *clusterpb.ServiceSpec) error {
 		validateConfinement(s.GetTask()),
 		validateShares(s.GetTask().GetLimits(), s.GetTask().GetReservations()),
 		validatePlacement(s.GetName(), s.GetTask().GetPlacement()),
+		validateSelectors(s.GetTask().GetPlacement()),
+		validateIdentity(s),
+		validateSlotOrder(s),
 		validatePriority(s.GetPriority()),
 		validateUpdate("update", s.GetUpdate()),
 		validateUpdate("rollback", s.GetRollback()),
@@ -107,8 +110,7 @@ func validateContainer(c *clusterpb.ContainerSpec) error {
 		return invalid("oom score adjustment %d: use -1000 to 1000", n)
 	}
 	for _, check := range []error{
-		validateLabels("container", c.GetLabels()), validateRuntimeSettings(c), validateCheck("health", c.GetHealth()), validateReadiness(c.GetReadiness()),
-		validateFiles(c.GetFiles()),
+		validateLabels("container", c.GetLabels()), validateRuntimeSettings(c), validateChecks(c), validateFiles(c.GetFiles()),
 	} {
 		if check != nil {
 			return check

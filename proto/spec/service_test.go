@@ -450,9 +450,34 @@ func embedInSpec(s *clusterpb.ServiceSpec, m protoreflect.Message) *clusterpb.Se
 	case *clusterpb.Ulimit:
 		s.Task.Containers[0].Ulimits = append(s.Task.Containers[0].Ulimits, m)
 	default:
-		panic(fmt.Sprintf("a spec has no place for %T: add it", m))
+		if !embedAnywhere(s.ProtoReflect(), m.ProtoReflect()) {
+			panic(fmt.Sprintf("a spec has no place for %T: add it", m))
+		}
 	}
 	return s
+}
+
+// embedAnywhere stores m in the first field of its type below parent, and reports whether there is such a field.
+func embedAnywhere(parent, m protoreflect.Message) bool {
+	fields := parent.Descriptor().Fields()
+	for i := range fields.Len() {
+		fd, child := fields.Get(i), m
+		if fd.Message() == nil || fd.IsMap() {
+			continue
+		}
+		if fd.Message() != m.Descriptor() {
+			if child = newMessageFor(fd); !embedAnywhere(child, m) {
+				continue
+			}
+		}
+		if fd.IsList() {
+			parent.Mutable(fd).List().Append(protoreflect.ValueOfMessage(child))
+		} else {
+			parent.Set(fd, protoreflect.ValueOfMessage(child))
+		}
+		return true
+	}
+	return false
 }
 
 func TestNodeLabels(t *testing.T) {

@@ -27,6 +27,7 @@ var (
 	domain    = regexp.MustCompile(`^(\.|[a-zA-Z0-9_]([-a-zA-Z0-9_.]*[a-zA-Z0-9_.])?)$`)
 	dnsOption = regexp.MustCompile(`^[-a-zA-Z0-9_]+(:[0-9]+)?$`)
 	account   = regexp.MustCompile(`^[^\s:]+(:[^\s:]+)?$`)
+	groupOnly = regexp.MustCompile(`^:[0-9]{1,10}$`) // the image's user with another group
 	labelKey  = regexp.MustCompile(`^[^\s=]+$`)
 	// The label names and values that constraints can match (package constraint).
 	nodeLabel      = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9\-_./]*$`)
@@ -125,7 +126,7 @@ func validateHostSettings(t *clusterpb.TaskSpec) error {
 
 // validateRuntimeSettings validates the container settings that the runtime interprets.
 func validateRuntimeSettings(c *clusterpb.ContainerSpec) error {
-	if u := c.GetUser(); u != "" {
+	if u := c.GetUser(); u != "" && !groupOnly.MatchString(u) {
 		if err := validatePattern("user", account, maxDomain, "NAME or UID, optionally followed by :GROUP or :GID", u); err != nil {
 			return err
 		}

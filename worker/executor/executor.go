@@ -61,6 +61,8 @@ type Request struct {
 	// Sources lists the other nodes that have the task's images. An image without a source is pulled
 	// from its registry, unless it is already present.
 	Sources []*dispatchpb.ImageSource
+	// NodeIP is the node's data path address, for templates.
+	NodeIP string
 }
 
 // Exit describes how a process exited.

@@ -14,7 +14,7 @@ import (
 // task's spec. Each field comes from that check, else from the image's check, else from Docker's defaults.
 // The result is nil if there is no check or the test is NONE. Both arguments may be nil.
 //
-// If the spec's check sets test, http or tcp, it replaces the image's test but, as in Docker, inherits the
+// If the spec's check sets test, http, tcp or grpc, it replaces the image's test but, as in Docker, inherits the
 // image's timing.
 func MergeHealth(own, image *clusterpb.HealthCheck) *clusterpb.HealthCheck {
 	h := &clusterpb.HealthCheck{}
@@ -26,9 +26,11 @@ func MergeHealth(own, image *clusterpb.HealthCheck) *clusterpb.HealthCheck {
 			}
 		}
 	}
-	if len(own.GetTest()) > 0 || own.GetHttp() != "" || own.GetTcp() != 0 {
-		h.Test, h.Http, h.Tcp = own.GetTest(), own.GetHttp(), own.GetTcp()
+	if len(own.GetTest()) > 0 || spec.Checks(own) {
+		h.Test, h.Http, h.Tcp, h.Grpc = own.GetTest(), own.GetHttp(), own.GetTcp(), own.GetGrpc()
+		h.Https, h.Headers = own.GetHttps(), own.GetHeaders()
 	}
+	h.InitialDelay, h.AssumeHealthy = own.GetInitialDelay(), own.GetAssumeHealthy()
 	if !spec.Checks(h) {
 		return nil
 	}

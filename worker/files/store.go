@@ -8,12 +8,15 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"sync"
 
+	"github.com/containerd/errdefs"
 	"github.com/opencontainers/runtime-spec/specs-go"
 	"golang.org/x/sync/singleflight"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/configtree"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/proto/file"
 	"github.com/muster/muster/proto/pod"
@@ -150,6 +153,9 @@ func write(path string, content []byte, ref *clusterpb.FileReference) error {
 func (s *Store) Make(t *clusterpb.Task, node template.Node) (mounts []specs.Mount, err error) {
 	refs := pod.Main(t.GetSpec()).GetFiles()
 	for n, ref := range refs {
+		if ref.GetEnv() {
+			continue
+		}
 		if err := s.make(t, node, n); err != nil {
 			return nil, fmt.Errorf("make %s %s: %w", file.Word(ref.GetKind()), ref.GetName(), err)
 		}
@@ -165,22 +171,53 @@ func (s *Store) Make(t *clusterpb.Task, node template.Node) (mounts []specs.Moun
 func (s *Store) make(t *clusterpb.Task, node template.Node, n int) error {
 	ref := pod.Main(t.GetSpec()).GetFiles()[n]
 	resolved := file.Resolved(t.GetFiles(), ref)
-	if resolved.GetTree() {
-		return unpack(s.link(t.GetId(), n), s.at(t.GetId(), n), ref)
+	group := t.GetSpec().FsGroup
+	if group != nil {
+		ref = &clusterpb.FileReference{Uid: ref.GetUid(), Gid: *group, Mode: new(file.Mode(ref) | 0o440)}
 	}
-	plain := !resolved.GetTemplate()
-	if plain && ref.GetUid() == 0 && ref.GetGid() == 0 && file.Mode(ref) == file.DefaultMode {
+	if !resolved.GetTree() && !resolved.GetTemplate() && ref.GetUid() == 0 && ref.GetGid() == 0 && file.Mode(ref) == file.DefaultMode {
 		return link(s.link(t.GetId(), n), s.at(t.GetId(), n))
 	}
-	read := func(n int) ([]byte, error) { return os.ReadFile(s.link(t.GetId(), n)) }
-	content, err := read(n)
-	if err == nil && !plain {
-		content, err = spec.FillFile(t, node, n, read)
-	}
-	if err != nil {
+	content, err := s.content(t, node, n)
+	switch {
+	case err != nil:
 		return err
+	case resolved.GetTree():
+		return unpack(content, s.at(t.GetId(), n), configtree.Access{
+			UID: int(ref.GetUid()), GID: int(ref.GetGid()), Mode: fs.FileMode(file.Mode(ref)), GroupReadable: group != nil,
+		})
 	}
 	return write(s.at(t.GetId(), n), content, ref)
+}
+
+// content returns the content of a task's nth secret or config, with its templates expanded.
+func (s *Store) content(t *clusterpb.Task, node template.Node, n int) ([]byte, error) {
+	read := func(n int) ([]byte, error) { return os.ReadFile(s.link(t.GetId(), n)) }
+	if file.Resolved(t.GetFiles(), pod.Main(t.GetSpec()).GetFiles()[n]).GetTemplate() {
+		return spec.FillFile(t, node, n, read)
+	}
+	return read(n)
+}
+
+// Environment returns the KEY=VALUE entries of a task's environment files, in order. Its preconditions are those of
+// Make. Errors never quote the content.
+func (s *Store) Environment(t *clusterpb.Task, node template.Node) (env []string, err error) {
+	for n, ref := range pod.Main(t.GetSpec()).GetFiles() {
+		if !ref.GetEnv() {
+			continue
+		}
+		content, err := s.content(t, node, n)
+		if err != nil {
+			return nil, fmt.Errorf("read %s: %w", file.Name(ref), err)
+		}
+		for entry := range strings.FieldsFuncSeq(string(content), func(r rune) bool { return r == 0 }) {
+			if strings.Index(entry, "=") < 1 {
+				return nil, fmt.Errorf("%s is not an environment file: use KEY=VALUE entries, each terminated by a NUL byte: %w", file.Name(ref), errdefs.ErrInvalidArgument)
+			}
+			env = append(env, entry)
+		}
+	}
+	return env, nil
 }
 
 // Release removes a task's files and any content that no other task uses.

@@ -11,33 +11,25 @@ import (
 
 	"github.com/opencontainers/runtime-spec/specs-go"
 
-	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/configtree"
-	"github.com/muster/muster/proto/file"
 )
 
-// unpack atomically extracts a config tree. The parameter content is the path of the archive, and the parameter at is
-// the destination.
-func unpack(content, at string, ref *clusterpb.FileReference) error {
+// unpack atomically extracts a tree. The parameter at is the destination.
+func unpack(archive []byte, at string, access configtree.Access) error {
 	if _, err := os.Lstat(at); !errors.Is(err, fs.ErrNotExist) {
 		return err // if it exists, a container may have it mounted
-	}
-	archive, err := os.ReadFile(content)
-	if err != nil {
-		return err
 	}
 	half := at + ".half"
 	if err := os.RemoveAll(half); err != nil {
 		return err
 	}
-	access := configtree.Access{UID: int(ref.GetUid()), GID: int(ref.GetGid()), Mode: fs.FileMode(file.Mode(ref))}
 	if err := configtree.Unpack(archive, half, access); err != nil {
 		return err
 	}
 	return os.Rename(half, at)
 }
 
-// AddMountPoints creates the mount points that other mounts need inside config trees. The runtime cannot create them,
+// AddMountPoints creates the mount points that other mounts need inside trees. The runtime cannot create them,
 // because trees are mounted read-only. made is the result of [Store.Make], and the parameter others lists the
 // container's remaining mounts.
 func AddMountPoints(made, others []specs.Mount) error {

@@ -1,7 +1,10 @@
 package health
 
 import (
+	"cmp"
 	"context"
+	"crypto/tls"
+	"errors"
 	"fmt"
 	"net"
 	"net/http"
@@ -10,6 +13,9 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/spec"
@@ -34,6 +40,9 @@ type Checker struct {
 	Exec      Exec
 	// Dial replaces net.Dialer in tests; nil uses the real network.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
+
+	// anyStatus accepts every HTTP response.
+	anyStatus bool
 }
 
 // Run runs checks until ctx is done or the task becomes unhealthy, and calls changed after every
@@ -89,12 +98,29 @@ func (c *Checker) runOnce(ctx context.Context) (r Result, ok bool) {
 	return r, true
 }
 
+// RunHook performs the check once as the action of a hook, without a timeout of its own. As in Kubernetes, an HTTP
+// request succeeds with any response.
+func (c *Checker) RunHook(ctx context.Context) error {
+	hook := *c
+	hook.anyStatus = true
+	code, output, err := hook.perform(ctx)
+	switch output = strings.Join(strings.Fields(output), " "); {
+	case err != nil || code == 0:
+		return err
+	case len(c.Check.GetTest()) == 0:
+		return errors.New(output)
+	}
+	return errors.New(strings.TrimSuffix(fmt.Sprintf("exit status %d: %s", code, output), ": "))
+}
+
 func (c *Checker) perform(ctx context.Context) (int32, string, error) {
 	switch {
 	case c.Check.GetHttp() != "":
 		return c.http(ctx, c.Check.GetHttp())
 	case c.Check.GetTcp() != 0:
 		return c.tcp(ctx, c.Check.GetTcp())
+	case c.Check.GetGrpc() != "":
+		return c.grpc(ctx, c.Check.GetGrpc())
 	}
 	argv, err := command(c.Check.GetTest())
 	if err != nil {
@@ -126,13 +152,23 @@ func (c *Checker) http(ctx context.Context, target string) (int32, string, error
 	if err != nil {
 		return 0, "", err
 	}
+	if c.Check.GetHttps() {
+		at.Scheme = "https"
+	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, at.String(), nil)
 	if err != nil {
 		return 0, "", fmt.Errorf("health check http %q: %w", target, err)
 	}
-	req.Close = true
+	for _, line := range c.Check.GetHeaders() {
+		name, value, _ := strings.Cut(line, ":")
+		req.Header.Add(name, strings.TrimSpace(value))
+	}
+	req.Host, req.Close = cmp.Or(req.Header.Get("Host"), req.Host), true
 	client := http.Client{
-		Transport: &http.Transport{DialContext: c.dial, DisableKeepAlives: true, MaxResponseHeaderBytes: maxHeader},
+		Transport: &http.Transport{
+			DialContext: c.dial, DisableKeepAlives: true, MaxResponseHeaderBytes: maxHeader,
+			TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, //nolint:gosec // no certificate names the task's address
+		},
 		// A redirect counts as a response. Its target does not reflect the task's health.
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
@@ -141,7 +177,7 @@ func (c *Checker) http(ctx context.Context, target string) (int32, string, error
 		return 1, err.Error(), nil //nolint:nilerr // the error is the check's result
 	}
 	_ = resp.Body.Close()
-	if resp.StatusCode >= http.StatusBadRequest {
+	if resp.StatusCode >= http.StatusBadRequest && !c.anyStatus {
 		return 1, fmt.Sprintf("GET %s: %s", at.RequestURI(), resp.Status), nil
 	}
 	return 0, resp.Status, nil
@@ -160,6 +196,29 @@ func (c *Checker) tcp(ctx context.Context, port uint32) (int32, string, error) {
 	}
 	_ = conn.Close()
 	return 0, "connected to " + addr, nil
+}
+
+// grpc queries the task's PORT[/SERVICE] with the gRPC health checking protocol. Only SERVING is healthy.
+func (c *Checker) grpc(ctx context.Context, target string) (int32, string, error) {
+	host, err := c.address()
+	if err != nil {
+		return 0, "", err
+	}
+	port, service, _ := strings.Cut(target, "/")
+	conn, err := grpc.NewClient("passthrough:///"+net.JoinHostPort(host, port), grpc.WithTransportCredentials(insecure.NewCredentials()),
+		grpc.WithContextDialer(func(ctx context.Context, addr string) (net.Conn, error) { return c.dial(ctx, "tcp", addr) }))
+	if err != nil {
+		return 0, "", fmt.Errorf("health check grpc %q: %w", target, err)
+	}
+	defer conn.Close()
+	resp, err := healthpb.NewHealthClient(conn).Check(ctx, &healthpb.HealthCheckRequest{Service: service})
+	switch {
+	case err != nil:
+		return 1, err.Error(), nil //nolint:nilerr // the error is the check's result
+	case resp.GetStatus() != healthpb.HealthCheckResponse_SERVING:
+		return 1, resp.GetStatus().String(), nil
+	}
+	return 0, resp.GetStatus().String(), nil
 }
 
 func (c *Checker) address() (string, error) {

@@ -14,6 +14,8 @@ const (
 	logLength = 5
 	// maxOutput limits the output stored for one check.
 	maxOutput = 4 << 10
+	// minWait is the shortest delay before a check that has an initial delay.
+	minWait = 10 * time.Millisecond
 )
 
 // Result is the outcome of one check.
@@ -27,19 +29,26 @@ type Result struct {
 // Tracker derives a health state from results by Docker's rules. A success makes the task healthy
 // immediately and ends the start period. Failures count only outside the start period. The task is
 // unhealthy once the number of consecutive failures reaches the check's Retries.
+//
+// A check can require several consecutive successes, and can have an initial delay, which postpones the start period.
 type Tracker struct {
 	check *clusterpb.HealthCheck
 	start time.Time
 
 	state  clusterpb.HealthStatus_State
 	streak uint32
+	passes uint32 // consecutive successes
 	log    []Result
 }
 
 // NewTracker returns the tracker of a task whose process started at the given time. The check must have
 // all defaults filled in.
 func NewTracker(check *clusterpb.HealthCheck, start time.Time) *Tracker {
-	return &Tracker{check: check, start: start, state: clusterpb.HealthStatus_STATE_STARTING}
+	t := &Tracker{check: check, start: start.Add(check.GetInitialDelay().AsDuration()), state: clusterpb.HealthStatus_STATE_STARTING}
+	if check.GetAssumeHealthy() {
+		t.Resume()
+	}
+	return t
 }
 
 // Next takes one result and returns the state after it.
@@ -49,11 +58,14 @@ func (t *Tracker) Next(r Result) clusterpb.HealthStatus_State {
 	t.log = t.log[max(0, len(t.log)-logLength):]
 	switch {
 	case r.ExitCode == 0:
-		t.state, t.streak = clusterpb.HealthStatus_STATE_HEALTHY, 0
+		t.streak, t.passes = 0, t.passes+1
+		if t.passes >= t.check.GetSuccesses() {
+			t.state = clusterpb.HealthStatus_STATE_HEALTHY
+		}
 	case t.starting(r.Start):
-		// Failures are expected before the task has come up.
+		t.passes = 0 // failures are expected before the task has come up
 	default:
-		t.streak++
+		t.streak, t.passes = t.streak+1, 0
 		if t.streak >= max(t.check.GetRetries(), 1) {
 			t.state = clusterpb.HealthStatus_STATE_UNHEALTHY
 		}
@@ -68,8 +80,21 @@ func (t *Tracker) starting(at time.Time) bool {
 
 // Wait returns the delay from now until the next check: the start interval during the start period,
 // and the regular interval otherwise.
+//
+// A check with an initial delay, even of 0, first runs as soon as that delay is over. Until it passes, the delays grow
+// from minWait to the start interval, so a task that comes up quickly is ready quickly. A check that assumes health
+// can only fail a task, so it is never brought forward.
 func (t *Tracker) Wait(now time.Time) time.Duration {
-	interval := t.check.GetInterval().AsDuration()
+	interval, elapsed := t.check.GetInterval().AsDuration(), now.Sub(t.start)
+	switch {
+	case t.check.GetInitialDelay() == nil:
+	case t.check.GetAssumeHealthy() || t.passes > 0:
+		return max(-elapsed, interval)
+	case len(t.log) == 0:
+		return max(-elapsed, minWait)
+	case t.starting(now):
+		interval = min(interval, max(elapsed/2, minWait))
+	}
 	if left := t.start.Add(t.check.GetStartPeriod().AsDuration()).Sub(now); t.starting(now) {
 		// A long start interval must not run past the end of the start period.
 		return min(t.check.GetStartInterval().AsDuration(), max(left, time.Millisecond), interval)

@@ -30,8 +30,18 @@ func (s *Store) Ensure(ctx context.Context, name string, source Source, auth str
 	if img := s.cachedImage(r); img != nil {
 		return img, nil
 	}
-	return s.flights.do(ctx, flightKey{contentKey(r), auth}, progress, func(ctx context.Context, progress func(Progress)) (*Image, error) {
+	key := contentKey(r)
+	if source.Pull != clusterpb.ContainerSpec_PULL_UNSPECIFIED {
+		key += " " + source.Pull.String()
+	}
+	return s.flights.do(ctx, flightKey{key, auth}, progress, func(ctx context.Context, progress func(Progress)) (*Image, error) {
 		record, err := s.records().find(ctx, r)
+		stored := err == nil || source.holds(r) // otherwise fetch uses the registry anyway
+		if stored && source.Pull == clusterpb.ContainerSpec_PULL_ALWAYS && !r.IsPinned() && !source.Loaded && record.Labels[loadedLabel] == "" {
+			if fresh, ok := refresh(ctx, s, r, auth, progress); ok {
+				return s.prepare(ctx, fresh)
+			}
+		}
 		if errdefs.IsNotFound(err) || err == nil && omitsThisPlatform(ctx, s.cfg.Client.ContentStore(), record.Target) && listsThisPlatform(ctx, s, record) {
 			record, err = s.fetch(ctx, r, source, auth, progress)
 		}
@@ -40,6 +50,21 @@ func (s *Store) Ensure(ctx context.Context, name string, source Source, auth str
 		}
 		return s.prepare(ctx, record)
 	})
+}
+
+// refresh pulls the image that a tag currently refers to. If that fails, the caller uses a stored copy, so that a
+// registry outage does not keep tasks from starting.
+func refresh(ctx context.Context, s *Store, r image.Ref, auth string, progress func(Progress)) (record images.Image, ok bool) {
+	record, err := s.fromRegistry(ctx, r, platforms.DefaultSpec(), auth, progress)
+	if err == nil {
+		record, err = s.records().adopt(ctx, r, record.Target, false)
+	}
+	if err != nil {
+		s.cfg.Log.WarnContext(ctx, "cannot pull image, will use a stored copy", "image", r.Name(), "err", err)
+		return record, false
+	}
+	s.changed.Notify()
+	return record, true
 }
 
 // listsThisPlatform reports whether an image has a variant for this node, stored or not. A user may have pulled
@@ -128,6 +153,9 @@ func (s *Store) fetch(ctx context.Context, r image.Ref, source Source, auth stri
 		}
 		errPeers = fmt.Errorf("other nodes: %w", err)
 		s.cfg.Log.WarnContext(ctx, "cannot fetch image from other nodes, will try its registry", "image", r.Name(), "err", err)
+	}
+	if source.Pull == clusterpb.ContainerSpec_PULL_NEVER {
+		return images.Image{}, cmp.Or(errPeers, errdefs.ErrNotFound.WithMessage("no node has it, and the pull policy is never: change the policy, "+image.LoadRemedy))
 	}
 	record, err := s.fromRegistry(ctx, r, platforms.DefaultSpec(), auth, progress)
 	if err == nil {

@@ -17,6 +17,7 @@ import (
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/image"
 )
 
@@ -32,6 +33,8 @@ type Source struct {
 	Addrs []string
 	// Loaded is true if the image came from an archive rather than a registry.
 	Loaded bool
+	// Pull specifies when the image's registry is used.
+	Pull clusterpb.ContainerSpec_Pull
 }
 
 // Fetcher reads content from other nodes.

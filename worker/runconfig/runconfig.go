@@ -3,6 +3,7 @@
 package runconfig
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"path"
@@ -93,6 +94,15 @@ func Workdir(spec *clusterpb.ContainerSpec, image string) (string, error) {
 		return "", fmt.Errorf("working directory %q: want an absolute path: %w", dir, errdefs.ErrInvalidArgument)
 	}
 	return path.Clean(dir), nil
+}
+
+// User returns the process's user, as NAME|UID[:GROUP|GID]. A spec with only a group keeps the image's user.
+func User(spec *clusterpb.ContainerSpec, image string) string {
+	if !strings.HasPrefix(spec.GetUser(), ":") {
+		return cmp.Or(spec.GetUser(), image)
+	}
+	account, _, _ := strings.Cut(image, ":")
+	return cmp.Or(account, "0") + spec.GetUser()
 }
 
 // Hostname returns the spec's hostname, or the task's short ID.

@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/kubename"
 	"github.com/muster/muster/internal/text"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/network"
@@ -28,7 +29,8 @@ const (
 var errNoExec = errors.New("this runtime cannot run health checks inside containers")
 
 // startChecks runs the liveness and readiness checks of container i. A main container with neither check counts as
-// running once it listens on its ports. Any other container without a liveness check counts as running immediately.
+// running once it listens on its ports. Any other container without a liveness check counts as running immediately. A
+// liveness check that assumes health does not count for these rules.
 func (w *watcher) startChecks(ctx context.Context, i int) {
 	liveness, err := w.livenessCheck(ctx, pod.Narrow(w.of, i))
 	if err != nil {
@@ -41,10 +43,11 @@ func (w *watcher) startChecks(ctx context.Context, i int) {
 	if readiness != nil {
 		w.wg.Go(func() { w.check(ctx, i, readiness, status.GetReadiness().GetState() == passing, w.handleReadiness) })
 	}
-	switch {
-	case liveness != nil:
+	if liveness != nil {
 		w.wg.Go(func() { w.check(ctx, i, liveness, status.GetState() == pod.Running, w.handleLiveness) })
-	case status.GetState() == pod.Running:
+	}
+	switch {
+	case liveness != nil && !liveness.GetAssumeHealthy(), status.GetState() == pod.Running:
 	case i == 0 && readiness == nil:
 		w.wg.Go(func() {
 			silent := awaitListeners(ctx, w.cfg, w.of)
@@ -87,7 +90,7 @@ func (w *watcher) check(ctx context.Context, i int, check *clusterpb.HealthCheck
 	if passed {
 		tracker.Resume()
 	}
-	checker := &health.Checker{TaskID: w.processes[i].id, Check: check, Addresses: checkAddresses(w.of), Exec: w.exec}
+	checker := newChecker(w.cfg.Executor, w.of, i, check)
 	for ctx.Err() == nil { // Run returns on failure; run it again, because readiness may recover
 		checker.Run(ctx, tracker, func(tr *health.Tracker) {
 			outcome := tr.Status()
@@ -98,22 +101,33 @@ func (w *watcher) check(ctx context.Context, i int, check *clusterpb.HealthCheck
 
 // handleLiveness acts on the outcome of a liveness check.
 func (w *watcher) handleLiveness(i int, h *clusterpb.HealthStatus) {
+	if hasCompleted(w, i) {
+		return
+	}
 	write := w.update
 	if old := pod.Health(w.Snapshot().Status, i); h.GetState() == old.GetState() && h.GetFailingStreak() == old.GetFailingStreak() {
 		write = w.amend // a repeated success needs no report
 	}
 	write(func(s *clusterpb.TaskStatus) {
-		if i == 0 {
-			s.Health = h
-		} else {
-			statusOf(s, i).Health = truncateHealth(h)
-		}
+		setHealth(s, i, h)
 		if h.GetState() == passing {
 			statusOf(s, i).State = pod.Running
 		}
 	})
 	if h.GetState() == failing {
 		w.conclude(i, attributeError(w.of.GetSpec(), i, unhealthy{output: lastOutput(h)}), nil)
+	}
+}
+
+// setHealth stores the outcome of the liveness or startup check of container i. A nil outcome clears it.
+func setHealth(s *clusterpb.TaskStatus, i int, h *clusterpb.HealthStatus) {
+	switch {
+	case i == 0:
+		s.Health = h
+	case h == nil:
+		statusOf(s, i).Health = nil
+	default:
+		statusOf(s, i).Health = truncateHealth(h)
 	}
 }
 
@@ -142,10 +156,20 @@ func lastOutput(h *clusterpb.HealthStatus) string {
 	return ""
 }
 
-// exec runs a check's command. If the runtime is unavailable, exec waits for it within the check's timeout,
+// newChecker returns the checker for a check or hook of container i.
+func newChecker(run executor.Executor, t *clusterpb.Task, i int, check *clusterpb.HealthCheck) *health.Checker {
+	return &health.Checker{
+		TaskID: pod.ContainerID(t.GetId(), pod.At(t.GetSpec(), i).GetName()), Check: check, Addresses: checkAddresses(t),
+		Exec: func(ctx context.Context, id string, argv []string) (int32, string, error) {
+			return execCheck(ctx, run, id, argv)
+		},
+	}
+}
+
+// execCheck runs a check's command. If the runtime is unavailable, execCheck waits for it within the check's timeout,
 // because a runtime outage does not reflect the task's health.
-func (w *watcher) exec(ctx context.Context, id string, argv []string) (status int32, output string, err error) {
-	prober, ok := w.cfg.Executor.(executor.Prober)
+func execCheck(ctx context.Context, run executor.Executor, id string, argv []string) (status int32, output string, err error) {
+	prober, ok := run.(executor.Prober)
 	if !ok {
 		return 0, "", errNoExec
 	}
@@ -160,6 +184,9 @@ func (w *watcher) exec(ctx context.Context, id string, argv []string) (status in
 func checkAddresses(t *clusterpb.Task) []string {
 	if network.Instead(t.GetSpec()) == network.Host {
 		return []string{"127.0.0.1"}
+	}
+	if own := t.GetSpec().GetNetworks(); len(own) > 0 && own[0].GetNetwork() == kubename.Network {
+		return network.Known(t.GetAttachments()) // a pod's server may be bound to the pod's IP only
 	}
 	return network.Addresses(t.GetAttachments())
 }

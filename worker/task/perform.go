@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -79,7 +80,7 @@ func throttleDelay(err error) time.Duration {
 	return min(cmp.Or(refusal.RetryAfter, time.Minute), maxThrottleDelay)
 }
 
-// prepare creates all containers. It is canceled if the task should stop.
+// prepare creates the containers, except those that are prepared late. It is canceled if the task should stop.
 func (c *Controller) prepare(ctx context.Context, t *clusterpb.Task) error {
 	ctx, cancel := cancelOnClose(ctx, c.unwanted)
 	defer cancel()
@@ -89,19 +90,33 @@ func (c *Controller) prepare(ctx context.Context, t *clusterpb.Task) error {
 		}
 	}
 	for i := range c.processes {
-		err := retryUnavailable(ctx, runtimeTimeout, func(ctx context.Context) error {
-			// A retry may have new source nodes for the image.
-			err := c.cfg.Executor.Prepare(ctx, executor.Request{Task: pod.Narrow(t, i), Sources: c.imageSources()}, c.progress)
-			if throttleDelay(err) > 0 && c.observed() == lifecycle.Preparing {
-				c.report(lifecycle.Preparing, func(s *clusterpb.TaskStatus) { s.Message = "waiting to pull again: " + err.Error() })
-			}
+		if isPreparedLate(t.GetSpec(), i) {
+			continue
+		}
+		if err := prepareContainer(ctx, c, t, i); err != nil {
 			return err
-		})
-		if err != nil {
-			return attributeError(t.GetSpec(), i, err)
 		}
 	}
 	c.prepared = true
+	return nil
+}
+
+func prepareContainer(ctx context.Context, c *Controller, t *clusterpb.Task, i int) error {
+	nodeIP := ""
+	if c.cfg.NodeIP != nil {
+		nodeIP = c.cfg.NodeIP()
+	}
+	err := retryUnavailable(ctx, runtimeTimeout, func(ctx context.Context) error {
+		// A retry may have new source nodes for the image.
+		err := c.cfg.Executor.Prepare(ctx, executor.Request{Task: pod.Narrow(t, i), Sources: c.imageSources(), NodeIP: nodeIP}, c.progress)
+		if throttleDelay(err) > 0 && c.observed() == lifecycle.Preparing {
+			c.report(lifecycle.Preparing, func(s *clusterpb.TaskStatus) { s.Message = "waiting to pull again: " + err.Error() })
+		}
+		return err
+	})
+	if err != nil {
+		return attributeError(t.GetSpec(), i, err)
+	}
 	return nil
 }
 
@@ -154,6 +169,11 @@ func (c *Controller) start(ctx context.Context, t *clusterpb.Task, i int) (edit 
 	}
 	wanted, cancel := cancelOnClose(ctx, c.unwanted)
 	defer cancel()
+	if isPreparedLate(t.GetSpec(), i) {
+		if err := prepareContainer(wanted, c, t, i); err != nil {
+			return nil, err
+		}
+	}
 	if len(t.GetAttachments()) > 0 {
 		c.cfg.Mesh.Known(wanted, c.id) // many applications exit if their first DNS lookup fails
 	}
@@ -207,12 +227,16 @@ func (c *Controller) finish(ctx context.Context, t *clusterpb.Task, next cluster
 	c.cfg.Changed()
 }
 
-// end stops the containers that are still running, in reverse start order, and reports a final
+// end stops the containers that are still running, in their stop order, and reports a final
 // state with its reason.
 func (c *Controller) end(ctx context.Context, t *clusterpb.Task, next clusterpb.TaskState) {
 	if c.observed() >= lifecycle.Starting {
-		for _, i := range slices.Backward(pod.StartOrder(t.GetSpec())) {
-			if c.stopContainer(ctx, t, i); ctx.Err() != nil {
+		for _, group := range stopOrder(t.GetSpec()) {
+			var wg sync.WaitGroup
+			for _, i := range group {
+				wg.Go(func() { c.stopContainer(ctx, t, i) })
+			}
+			if wg.Wait(); ctx.Err() != nil {
 				return
 			}
 		}

@@ -3,6 +3,7 @@ package task
 import (
 	"cmp"
 	"errors"
+	"slices"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -15,7 +16,7 @@ import (
 // A pod's progress is recorded entirely in its status, which is on disk, so a restarted daemon
 // resumes from there. The rules in this file read and write nothing else.
 
-// firstBlocking returns the first container, in start order, that blocks the later ones: an init
+// firstBlocking returns the first container, in start order, that keeps the task from running: an init
 // container that has not exited, or any other container that is not running yet.
 func firstBlocking(t *clusterpb.TaskSpec, s *clusterpb.TaskStatus) (i int, ok bool) {
 	for _, i := range pod.StartOrder(t) {
@@ -28,6 +29,62 @@ func firstBlocking(t *clusterpb.TaskSpec, s *clusterpb.TaskStatus) (i int, ok bo
 		}
 	}
 	return 0, false
+}
+
+// nextToStart returns the container that may start now, if any. A concurrent sidecar blocks the later containers only
+// until its process has started.
+func nextToStart(t *clusterpb.TaskSpec, s *clusterpb.TaskStatus) (i int, ok bool) {
+	for _, i := range pod.StartOrder(t) {
+		switch c, state := pod.At(t, i), pod.StatusAt(s, i).GetState(); {
+		case state == pod.Waiting:
+			return i, true
+		case c.GetRole() == pod.Init && state < pod.Exited, !c.GetConcurrent() && state < pod.Running:
+			return 0, false
+		}
+	}
+	return 0, false
+}
+
+// stopOrder returns the containers in groups, in the order in which the groups stop. The main container and the
+// concurrent sidecars stop first and together. The other containers follow one by one, in reverse start order.
+func stopOrder(t *clusterpb.TaskSpec) [][]int {
+	groups := [][]int{nil}
+	for _, i := range slices.Backward(pod.StartOrder(t)) {
+		if i == 0 || pod.At(t, i).GetConcurrent() {
+			groups[0] = append(groups[0], i)
+		} else {
+			groups = append(groups, []int{i})
+		}
+	}
+	return groups
+}
+
+// isWork reports whether the task completes only after container i has. That applies to the main container and the
+// concurrent sidecars of a task that is not restarted after a success.
+func isWork(t *clusterpb.TaskSpec, i int) bool {
+	restart := t.GetRestart().GetCondition()
+	return (restart == clusterpb.RestartPolicy_CONDITION_NONE || restart == clusterpb.RestartPolicy_CONDITION_ON_FAILURE) &&
+		(i == 0 || pod.At(t, i).GetConcurrent())
+}
+
+// hasConcurrentWork reports whether a concurrent sidecar has yet to exit.
+func hasConcurrentWork(t *clusterpb.TaskSpec, s *clusterpb.TaskStatus) bool {
+	for i, c := range t.GetContainers() {
+		if c.GetConcurrent() && !pod.Ended(pod.StatusAt(s, i)) {
+			return true
+		}
+	}
+	return false
+}
+
+// isPreparedLate reports whether container i is created only just before it starts. That is necessary if it mounts a
+// subpath that an init container may create, as a file or as a directory.
+func isPreparedLate(t *clusterpb.TaskSpec, i int) bool {
+	order := pod.StartOrder(t)
+	return slices.ContainsFunc(order[:slices.Index(order, i)], func(earlier int) bool { return pod.At(t, earlier).GetRole() == pod.Init }) &&
+		slices.ContainsFunc(pod.At(t, i).GetMounts(), func(m *clusterpb.Mount) bool {
+			return m.GetPod().GetSubpath() != "" || m.GetVolume().GetCreateSubpath()
+		})
 }
 
 // unreadyReason reports whether anything prevents a task from accepting connections, and returns a

@@ -130,22 +130,23 @@ func (c *Controller) stopContainer(ctx context.Context, t *clusterpb.Task, i int
 	}
 	p := c.processes[i]
 	p.follow(ctx)
-	c.retryUntilDone(ctx, "stop", func(ctx context.Context) error { return p.terminate(ctx, pod.Narrow(t, i)) })
+	grace := preStop(ctx, c, t, i)
+	c.retryUntilDone(ctx, "stop", func(ctx context.Context) error { return p.terminate(ctx, pod.Narrow(t, i), grace) })
 	if p.gone() && known.GetState() != pod.Waiting {
 		c.amend(func(s *clusterpb.TaskStatus) { recordExit(statusOf(s, i), pod.Stopped, p.cause) })
 	}
 }
 
-// terminate sends the stop signal and kills the process if it does not exit. t is narrowed to its
-// container.
-func (p *process) terminate(ctx context.Context, t *clusterpb.Task) error {
-	if p.gone() {
-		return nil
+// terminate sends the stop signal and kills the process if it does not exit within the grace period. t is narrowed to
+// its container.
+func (p *process) terminate(ctx context.Context, t *clusterpb.Task, grace time.Duration) error {
+	if p.gone() || ctx.Err() != nil {
+		return nil //nolint:nilerr // the next daemon stops the process
 	}
 	if err := p.exec.Signal(ctx, t); err != nil {
 		return err
 	}
-	if p.waitFor(ctx, spec.StopGracePeriod(pod.Main(t.GetSpec()))) || ctx.Err() != nil {
+	if p.waitFor(ctx, grace) || ctx.Err() != nil {
 		return nil //nolint:nilerr // the next daemon gives the process its grace period
 	}
 	if err := p.exec.Kill(ctx, p.id); err != nil {

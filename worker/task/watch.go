@@ -50,8 +50,7 @@ func (w *watcher) run(ctx context.Context) *pauseRequest {
 		follow(i)
 	}
 	for c.cause == nil && watching.Err() == nil && !c.stopping() {
-		status := c.Snapshot().Status
-		if i, ok := firstBlocking(t.GetSpec(), status); ok && pod.StatusAt(status, i).GetState() == pod.Waiting {
+		if i, ok := nextToStart(t.GetSpec(), c.Snapshot().Status); ok {
 			w.launch(watching, i)
 			follow(i)
 			continue
@@ -98,15 +97,25 @@ func (w *watcher) observe(ctx context.Context, i int) {
 		}
 	})
 	if pod.At(w.of.GetSpec(), i).GetRole() != pod.Init && !w.Snapshot().Status.GetPaused() {
-		w.startChecks(ctx, i)
+		startUp(ctx, w, i)
 	}
 }
 
 // exited handles the exit of container i's process.
 func (w *watcher) exited(ctx context.Context, i int) {
+	if hasCompleted(w, i) {
+		if i > 0 {
+			w.update(func(s *clusterpb.TaskStatus) { recordExit(statusOf(s, i), pod.Exited, w.processes[i].cause) })
+		}
+		// The main container's exit ends the task, so it is recorded last.
+		if !hasCompleted(w, 0) || hasConcurrentWork(w.of.GetSpec(), w.Snapshot().Status) {
+			return
+		}
+		i = 0
+	}
 	if main := w.processes[0]; i > 0 && pod.MainStatus(w.Snapshot().Status).GetState() != pod.Waiting {
 		w.leave()
-		if main.waitFor(ctx, mainExitGracePeriod) && succeeded(main.cause) {
+		if !isWork(w.of.GetSpec(), i) && main.waitFor(ctx, mainExitGracePeriod) && succeeded(main.cause) {
 			i = 0
 		} else if ctx.Err() != nil {
 			return
@@ -119,6 +128,11 @@ func (w *watcher) exited(ctx context.Context, i int) {
 	} else {
 		w.update(edit)
 	}
+}
+
+// hasCompleted reports whether container i is part of the task's work and has exited with status 0.
+func hasCompleted(w *watcher, i int) bool {
+	return isWork(w.of.GetSpec(), i) && w.processes[i].gone() && succeeded(w.processes[i].cause)
 }
 
 // conclude ends the watch because container i has exited or failed. edit may be nil. A pod takes time to

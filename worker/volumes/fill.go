@@ -68,7 +68,7 @@ func IsForeign(s *Store, dir string) bool {
 	at := filepath.Dir(dir)
 	v := directory(at)
 	if filepath.Base(dir) == partPath {
-		name, _ := os.ReadFile(filepath.Join(at, nameFile)) // only a named volume can have a subpath
+		name, _ := os.ReadFile(filepath.Join(at, nameFile)) // an anonymous volume has no name, and is not foreign
 		v = s.named(string(name))
 	}
 	made, err := v.spec()

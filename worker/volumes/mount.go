@@ -1,6 +1,7 @@
 package volumes
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -45,6 +46,36 @@ func unmount(path string) error {
 func removeEmpty(path string) error {
 	if err := os.Remove(path); !errors.Is(err, fs.ErrNotExist) {
 		return err
+	}
+	return nil
+}
+
+// Subpath mounts a subpath of dir for a task's mount number n, and returns the mount point. It creates the subpath as a
+// directory if necessary. The mount lasts until [Store.Release].
+func Subpath(s *Store, taskID string, n int, dir, subpath string) (string, error) {
+	at := s.mountDir(taskID, n)
+	if err := cmp.Or(os.MkdirAll(at, 0o700), createSubpath(dir, subpath)); err != nil {
+		return "", err
+	}
+	return mountSubpath(dir, subpath, filepath.Join(at, partPath))
+}
+
+// createSubpath creates a missing subpath of dir as a directory. As in Kubernetes, it gets the permissions of dir.
+func createSubpath(dir, subpath string) error {
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	if _, err := root.Lstat(subpath); !errors.Is(err, fs.ErrNotExist) {
+		return nil // mountSubpath reports any other problem
+	}
+	top, err := root.Stat(".")
+	if err == nil {
+		err = cmp.Or(root.MkdirAll(subpath, 0o755), root.Chmod(subpath, top.Mode()))
+	}
+	if err != nil {
+		return fmt.Errorf("create subpath %s: %w", subpath, err)
 	}
 	return nil
 }

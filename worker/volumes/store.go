@@ -109,6 +109,9 @@ func (s *Store) acquire(ctx context.Context, taskID string, n int, m *clusterpb.
 	if name != "" {
 		s.changed.Notify()
 	}
+	if err == nil && m.GetSubpath() != "" && m.GetCreateSubpath() {
+		err = createSubpath(path, m.GetSubpath())
+	}
 	if err == nil && m.GetSubpath() != "" {
 		path, err = mountSubpath(path, m.GetSubpath(), filepath.Join(at, partPath))
 	}

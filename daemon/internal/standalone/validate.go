@@ -51,6 +51,8 @@ func validate(s *standalonepb.Spec) error {
 	case t.GetUserns() || len(main.GetFiles()) > 0 || len(t.GetReservations().GetGeneric()) > 0 ||
 		slices.ContainsFunc(main.GetMounts(), func(m *clusterpb.Mount) bool { return m.GetPod() != nil }):
 		return invalid("user namespaces, secrets, configs, generic resources and pod volumes are available only to services")
+	case hasPodSettings(t):
+		return invalid("the settings of Kubernetes pods, such as startup checks and hooks, are available only to services")
 	}
 	for _, entry := range main.GetEnv() {
 		if entry == "" || entry[0] == '=' {
@@ -63,6 +65,14 @@ func validate(s *standalonepb.Spec) error {
 		}
 	}
 	return cmp.Or(validateRestart(s), validateLimits(s), validateSharing(s), validatePorts(s), reword(spec.ValidateService(asService(s))))
+}
+
+// hasPodSettings reports whether a spec has settings that only the controller of a task implements.
+func hasPodSettings(t *clusterpb.TaskSpec) bool {
+	c := pod.Main(t)
+	return len(t.GetLabels())+len(t.GetNamedPorts()) > 0 || t.GetSubdomain() != "" || t.FsGroup != nil ||
+		c.GetExpand() || c.GetNonRoot() || c.GetPull() != clusterpb.ContainerSpec_PULL_UNSPECIFIED ||
+		c.GetStartup() != nil || c.GetPostStart() != nil || c.GetPreStop() != nil || c.GetHealth().GetAssumeHealthy()
 }
 
 // asService converts a spec to a service spec for validation. The result has only the settings that follow the same

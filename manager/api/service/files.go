@@ -40,7 +40,7 @@ func checkFiles(st *state.State, have []*clusterpb.ResolvedFile, next *clusterpb
 	})
 }
 
-// checkMountsInside rejects mounts inside a config that is not a tree. Before state format 3 it also rejects
+// checkMountsInside rejects mounts inside a secret or config that is not a tree. Before state format 3 it also rejects
 // mounts inside a tree, because the cluster may have older nodes that do not create mount points in trees.
 func checkMountsInside(st *state.State, f *clusterpb.File, ref *clusterpb.FileReference, inside []string) error {
 	switch {

@@ -45,16 +45,21 @@ func TestMountsInsideConfigs(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, want := range map[string]string{
-		"tree": "", "plain": "mount at /app/cache: config plain is a file at /app", "early": "a mount inside a config tree needs state format 3",
+		"tree": "", "secret-tree": "", "secret-plain": "mount at /app/cache: secret secret-plain is a file at /app",
+		"plain": "mount at /app/cache: config plain is a file at /app", "early": "a mount inside a config tree needs state format 3",
 	} {
 		s, app, cluster := newStore(t, web()), specNamed("app"), &raftpb.CreateCluster{Id: "c", Format: format.Third}
 		if name == "early" {
 			cluster.Format = format.Second
 		}
 		s.Commit(state.CreateCluster(cluster))
-		s.Commit(state.PutFile(&raftpb.PutFile{Id: "f1", Spec: &clusterpb.FileSpec{Kind: file.Config, Name: name, Tree: name != "plain"}, Content: archive}))
+		kind := file.Config
+		if strings.HasPrefix(name, "secret") {
+			kind = file.Secret
+		}
+		s.Commit(state.PutFile(&raftpb.PutFile{Id: "f1", Spec: &clusterpb.FileSpec{Kind: kind, Name: name, Tree: !strings.HasSuffix(name, "plain")}, Content: archive}))
 		c := pod.Main(app.GetTask())
-		c.Files = []*clusterpb.FileReference{{Kind: file.Config, Name: name, Target: "/app"}}
+		c.Files = []*clusterpb.FileReference{{Kind: kind, Name: name, Target: "/app"}}
 		c.Mounts = []*clusterpb.Mount{{Target: "/app/cache", Source: &clusterpb.Mount_Tmpfs{Tmpfs: &clusterpb.TmpfsMount{}}}}
 		_, err := serve(s).CreateService(apitest.Request(t, "r1"), createWithoutResolving(app))
 		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {

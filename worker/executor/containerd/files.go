@@ -9,6 +9,7 @@ import (
 
 	"github.com/opencontainers/runtime-spec/specs-go"
 
+	"github.com/muster/muster/internal/kubename"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/network"
 	"github.com/muster/muster/proto/pod"
@@ -72,8 +73,13 @@ func hosts(t *clusterpb.Task) string {
 	for _, line := range t.GetSpec().GetHosts() {
 		b.WriteString(line + "\n")
 	}
+	names := runconfig.Hostname(t)
+	if subdomain := t.GetSpec().GetSubdomain(); subdomain != "" { // the first name is the result of "hostname -f"
+		namespace, _, _ := strings.Cut(t.GetServiceName(), "_")
+		names = kubename.Host(namespace, names+"."+subdomain) + "\t" + names
+	}
 	for _, addr := range network.Known(t.GetAttachments()) {
-		fmt.Fprintf(&b, "%s\t%s\n", addr, runconfig.Hostname(t))
+		fmt.Fprintf(&b, "%s\t%s\n", addr, names)
 	}
 	return b.String()
 }

@@ -56,7 +56,7 @@ func (x *Executor) prepareMounts(ctx context.Context, r executor.Request, progre
 		case *clusterpb.Mount_Bind:
 			at, err = bindSource(from.Bind)
 		case *clusterpb.Mount_Pod:
-			at, err = podVolume(x.taskDir(pod.TaskID(r.Task.GetId())), from.Pod.GetName())
+			at, err = podMount(ctx, x, r.Task, n, from.Pod)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("mount at %s: %w", m.GetTarget(), err)
@@ -64,29 +64,6 @@ func (x *Executor) prepareMounts(ctx context.Context, r executor.Request, progre
 		list = append(list, resolvedMount{Mount: m, at: at})
 	}
 	return list, nil
-}
-
-// podVolume creates a directory shared by a task's containers and returns its path. The containers
-// may run as any user; the parent directory keeps host users out.
-func podVolume(taskDir, name string) (string, error) {
-	if err := os.MkdirAll(taskDir, 0o711); err != nil {
-		return "", err
-	}
-	dir := filepath.Join(taskDir, "volumes", name)
-	if err := os.MkdirAll(filepath.Dir(dir), 0o700); err != nil {
-		return "", err
-	}
-	if exists(dir) {
-		return dir, nil // keep any mode set by an init container
-	}
-	half, err := os.MkdirTemp(filepath.Dir(dir), ".half")
-	if err != nil {
-		return "", err
-	}
-	if err := os.Chmod(half, 0o777); err != nil {
-		return "", err
-	}
-	return dir, os.Rename(half, dir)
 }
 
 // viewKey returns the snapshot key for mount number n of a task, which must be an image mount. Container

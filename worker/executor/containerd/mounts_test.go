@@ -58,6 +58,7 @@ func TestMounts(t *testing.T) {
 		"seen": testSeenMounts, "rejected": testRejectedMounts, "after a reboot": testMountsAfterReboot,
 		"above a declared volume": testMountAboveADeclaredVolume, "propagation": testPropagation, "read-only use": testReadOnlyUse,
 		"inside read-only mounts": testMountsInsideReadOnlyMounts, "foreign owner": testForeignDirectoryKeepsItsOwner, "idmap": testMountWithoutIdmap,
+		"pod settings": testPodSettings,
 	} {
 		t.Run(name, func(t *testing.T) { test(t, n) })
 	}

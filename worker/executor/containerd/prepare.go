@@ -21,6 +21,7 @@ import (
 	"github.com/muster/muster/proto/image"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/proto/template"
 	"github.com/muster/muster/worker/executor"
 	"github.com/muster/muster/worker/files"
 	"github.com/muster/muster/worker/images"
@@ -38,7 +39,9 @@ const maxLabel = 4096
 // Prepare implements executor.Executor.
 func (x *Executor) Prepare(ctx context.Context, r executor.Request, progress func(message string)) error {
 	ctx = x.inNamespace(ctx)
-	t, err := spec.Expand(r.Task, x.node)
+	node := x.node
+	node.IP = r.NodeIP
+	t, err := spec.Expand(r.Task, node)
 	if err != nil {
 		return err
 	}
@@ -69,14 +72,14 @@ func (x *Executor) Prepare(ctx context.Context, r executor.Request, progress fun
 		return err
 	}
 	defer release()
-	err = x.create(ctx, t, img, mounts)
+	err = x.create(ctx, t, node, img, mounts)
 	if errdefs.IsNotFound(err) {
 		// The image's snapshot was removed without going through the store.
 		x.cfg.Images.Forget(img)
 		if img, err = x.ensureImage(ctx, r, pod.Main(t.GetSpec()).GetImage(), progress); err != nil {
 			return err
 		}
-		err = x.create(ctx, t, img, mounts)
+		err = x.create(ctx, t, node, img, mounts)
 	}
 	return err
 }
@@ -86,6 +89,7 @@ func (x *Executor) Prepare(ctx context.Context, r executor.Request, progress fun
 func (x *Executor) ensureImage(ctx context.Context, r executor.Request, written string, progress func(string)) (*images.Image, error) {
 	name, auth := pod.Pinned(r.Task.GetImages(), written), spec.ImageLogin(pod.Main(r.Task.GetSpec()), written)
 	from := source(r.Sources, name)
+	from.Pull = pod.Main(r.Task.GetSpec()).GetPull()
 	// If the spec's author chose the digest, drop the tag, because nothing has verified that the tag refers to that
 	// digest. A pull would move the tag to the pulled content, and other services rely on that tag.
 	if ref, err := image.Parse(written); err == nil && ref.IsPinned() {
@@ -118,7 +122,7 @@ func describe(p images.Progress) string {
 }
 
 // create creates the namespaces, snapshot, files and container. Each step is idempotent.
-func (x *Executor) create(ctx context.Context, t *clusterpb.Task, img *images.Image, mounts []resolvedMount) error {
+func (x *Executor) create(ctx context.Context, t *clusterpb.Task, node template.Node, img *images.Image, mounts []resolvedMount) error {
 	users, netns, err := namespacesOf(ctx, x, t)
 	if err != nil {
 		return err
@@ -126,7 +130,7 @@ func (x *Executor) create(ctx context.Context, t *clusterpb.Task, img *images.Im
 	if err := x.snapshot(ctx, t.GetId(), img.ChainID, users.SnapshotOpts()); err != nil {
 		return err
 	}
-	runs, err := x.spec(ctx, t, img, netns, mounts)
+	runs, err := x.spec(ctx, t, node, img, netns, mounts)
 	if err != nil {
 		return err
 	}
@@ -149,7 +153,7 @@ func (x *Executor) create(ctx context.Context, t *clusterpb.Task, img *images.Im
 		return err
 	}
 	labels := x.labels(t, img)
-	err = x.cfg.Logs.Add(logship.Container{Task: t, Node: x.node, ImageDigest: img.Digest.String(), Labels: labels, Env: runs.Process.Env})
+	err = x.cfg.Logs.Add(logship.Container{Task: t, Node: node, ImageDigest: img.Digest.String(), Labels: labels, Env: publicEnv(t, img, runs)})
 	if err != nil {
 		return err
 	}
@@ -172,6 +176,15 @@ func (x *Executor) create(ctx context.Context, t *clusterpb.Task, img *images.Im
 	return nil
 }
 
+// publicEnv returns the variables that a log driver may attach to log lines. They exclude the values from environment
+// files.
+func publicEnv(t *clusterpb.Task, img *images.Image, runs *specs.Spec) []string {
+	if c := pod.Main(t.GetSpec()); slices.ContainsFunc(c.GetFiles(), (*clusterpb.FileReference).GetEnv) {
+		return runconfig.Environment(c, img.Config.Env, runs.Hostname)
+	}
+	return runs.Process.Env
+}
+
 // gcRootOpt protects a snapshot from garbage collection until it is removed.
 func gcRootOpt() snapshots.Opt {
 	return snapshots.WithLabels(map[string]string{rootLabel: time.Now().UTC().Format(time.RFC3339)})
@@ -188,21 +201,19 @@ func (x *Executor) snapshot(ctx context.Context, key, parent string, opts []snap
 	return nil
 }
 
-func (x *Executor) spec(ctx context.Context, t *clusterpb.Task, img *images.Image, netns string, held []resolvedMount) (*specs.Spec, error) {
+func (x *Executor) spec(ctx context.Context, t *clusterpb.Task, node template.Node, img *images.Image, netns string, held []resolvedMount) (*specs.Spec, error) {
 	t, err := runconfig.WithMachineHostname(t)
 	if err != nil {
 		return nil, err
 	}
-	c := pod.Main(t.GetSpec())
-	name := c.GetUser()
-	if name == "" {
-		name = img.Config.User
-	}
-	user, err := x.user(ctx, img.ChainID, t.GetId(), name, c.GetGroups())
+	user, err := taskUser(ctx, x, t, img)
 	if err != nil {
 		return nil, err
 	}
 	if held, err = withImageVolumes(ctx, x, t.GetId(), held, img); err != nil {
+		return nil, err
+	}
+	if err := shareVolumes(ctx, x.cfg.Volumes, t.GetSpec(), held); err != nil {
 		return nil, err
 	}
 	mounts, err := mountsOf(held, x.host, x.cfg.StateDir)
@@ -213,11 +224,18 @@ func (x *Executor) spec(ctx context.Context, t *clusterpb.Task, img *images.Imag
 	if err != nil {
 		return nil, err
 	}
-	secrets, err := x.cfg.Files.Make(t, x.node)
+	secrets, err := x.cfg.Files.Make(t, node)
 	if err != nil {
 		return nil, err
 	}
 	if err := files.AddMountPoints(secrets, slices.Concat(etc, mounts)); err != nil {
+		return nil, err
+	}
+	env, err := x.cfg.Files.Environment(t, node)
+	if err != nil {
+		return nil, err
+	}
+	if t, err = runconfig.WithVariables(t, env); err != nil {
 		return nil, err
 	}
 	runs, err := specInputs{

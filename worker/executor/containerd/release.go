@@ -1,6 +1,7 @@
 package containerd
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -67,7 +68,7 @@ func (x *Executor) Release(ctx context.Context, taskID string) error {
 	if err != nil {
 		return err
 	}
-	if err := userns.Release(x.taskDir(taskID)); err != nil {
+	if err := cmp.Or(userns.Release(x.taskDir(taskID)), unmountPodVolumes(x.taskDir(taskID))); err != nil {
 		return err
 	}
 	if err := os.RemoveAll(x.taskDir(taskID)); err != nil {

@@ -14,8 +14,12 @@ import (
 )
 
 // fetchFile returns the template "ID of SERVICE" as the content of each secret or config, except for the file with the
-// ID "script", which is a shell script.
+// ID "script", which is a shell script, and those of podFile.
 func fetchFile(_ context.Context, r *dispatchpb.FetchFileRequest) (*dispatchpb.FetchFileResponse, error) {
+	if id := r.GetFileId(); id == "env" || id == "tree" {
+		content, err := podFile(id)
+		return &dispatchpb.FetchFileResponse{Content: content}, err
+	}
 	if r.GetFileId() == "script" {
 		return &dispatchpb.FetchFileResponse{Content: []byte("#!/bin/sh\necho executed\n")}, nil
 	}

@@ -78,7 +78,7 @@ func (s *Standalone) user(ctx context.Context, c Container) (specs.User, error) 
 			chainID = c.Image.ChainID
 		}
 	}
-	return s.x.user(ctx, chainID, key, cmp.Or(main.GetUser(), c.Image.Config.User), main.GetGroups())
+	return s.x.user(ctx, chainID, key, runconfig.User(main, c.Image.Config.User), main.GetGroups())
 }
 
 // changesAccounts reports whether the upper directory of an overlay replaces /etc/passwd or /etc/group.

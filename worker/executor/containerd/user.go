@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -17,12 +18,30 @@ import (
 	"github.com/opencontainers/runtime-spec/specs-go"
 
 	"github.com/muster/muster/internal/text"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/worker/images"
+	"github.com/muster/muster/worker/runconfig"
 )
 
 // userKey is the cache key for a user lookup. It identifies the image's passwd and group files, and the
 // user and group names.
 type userKey struct {
 	chainID, user, groups string
+}
+
+// taskUser returns the user and the groups of a task's process.
+func taskUser(ctx context.Context, x *Executor, t *clusterpb.Task, img *images.Image) (specs.User, error) {
+	c := pod.Main(t.GetSpec())
+	groups := c.GetGroups()
+	if group := t.GetSpec().FsGroup; group != nil {
+		groups = append(slices.Clip(groups), strconv.FormatUint(uint64(*group), 10))
+	}
+	user, err := x.user(ctx, img.ChainID, t.GetId(), runconfig.User(c, img.Config.User), groups)
+	if err == nil && user.UID == 0 && c.GetNonRoot() {
+		err = fmt.Errorf("the container must not run as root, but its user is root: set another user: %w", errdefs.ErrInvalidArgument)
+	}
+	return user, err
 }
 
 // user resolves NAME|UID[:GROUP|GID] and additional groups to IDs in a snapshot's root file system.

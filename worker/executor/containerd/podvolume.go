@@ -1,0 +1,97 @@
+package containerd
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"github.com/containerd/containerd/v2/core/mount"
+	"github.com/moby/sys/mountinfo"
+	"golang.org/x/sys/unix"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/worker/volumes"
+)
+
+// podVolumesDir is the subdirectory of a task's directory that contains its pod volumes.
+const podVolumesDir = "volumes"
+
+// podMount returns the source path of a container's mount number n, which mounts a pod volume.
+func podMount(ctx context.Context, x *Executor, t *clusterpb.Task, n int, m *clusterpb.PodMount) (string, error) {
+	dir, err := podVolume(x.taskDir(pod.TaskID(t.GetId())), m.GetName())
+	if err == nil && m.GetMemory() {
+		err = mountMemory(dir, m.GetSizeBytes())
+	}
+	if group := t.GetSpec().FsGroup; err == nil && group != nil {
+		err = volumes.ShareWithGroup(ctx, dir, *group)
+	}
+	if err != nil || m.GetSubpath() == "" {
+		return dir, err
+	}
+	return volumes.Subpath(x.cfg.Volumes, t.GetId(), n, dir, m.GetSubpath())
+}
+
+// podVolume creates a directory shared by a task's containers and returns its path. The containers
+// may run as any user; the parent directory keeps host users out.
+func podVolume(taskDir, name string) (string, error) {
+	if err := os.MkdirAll(taskDir, 0o711); err != nil {
+		return "", err
+	}
+	dir := filepath.Join(taskDir, podVolumesDir, name)
+	if err := os.MkdirAll(filepath.Dir(dir), 0o700); err != nil {
+		return "", err
+	}
+	if exists(dir) {
+		return dir, nil // keep any mode set by an init container
+	}
+	half, err := os.MkdirTemp(filepath.Dir(dir), ".half")
+	if err != nil {
+		return "", err
+	}
+	if err := os.Chmod(half, 0o777); err != nil {
+		return "", err
+	}
+	return dir, os.Rename(half, dir)
+}
+
+// mountMemory mounts a tmpfs on a pod volume, unless it has one. A size of 0 selects half of the node's memory.
+func mountMemory(dir string, size int64) error {
+	if there, err := mountinfo.Mounted(dir); there || err != nil {
+		return err
+	}
+	options := "mode=0777"
+	if size > 0 {
+		options += fmt.Sprintf(",size=%d", size)
+	}
+	if err := unix.Mount("tmpfs", dir, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV, options); err != nil {
+		return fmt.Errorf("mount a tmpfs: %w", err)
+	}
+	return nil
+}
+
+// unmountPodVolumes unmounts the pod volumes of a task that are in memory.
+func unmountPodVolumes(taskDir string) error {
+	entries, _ := os.ReadDir(filepath.Join(taskDir, podVolumesDir)) // most tasks have none
+	for _, e := range entries {
+		if err := mount.UnmountAll(filepath.Join(taskDir, podVolumesDir, e.Name()), unix.MNT_DETACH); err != nil {
+			return fmt.Errorf("unmount pod volume %s: %w", e.Name(), err)
+		}
+	}
+	return nil
+}
+
+// shareVolumes gives the task's file system group access to the volumes that a container writes. As in Kubernetes, it
+// skips data that the node does not own, such as a file server's.
+func shareVolumes(ctx context.Context, store *volumes.Store, t *clusterpb.TaskSpec, list []resolvedMount) error {
+	for _, m := range list {
+		if t.FsGroup == nil || m.GetVolume() == nil || m.GetReadOnly() || volumes.IsForeign(store, m.at) {
+			continue
+		}
+		if err := volumes.ShareWithGroup(ctx, m.at, t.GetFsGroup()); err != nil {
+			return fmt.Errorf("%s: %w", m.name(), err)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,91 @@
+package task
+
+import (
+	"context"
+	"time"
+
+	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/internal/wait"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/worker/executor"
+	"github.com/muster/muster/worker/health"
+)
+
+// startUp runs the post-start hook and the startup check of container i, and then starts its other checks. The status
+// records only that the container is running. A daemon that restarts before then therefore repeats the hook: as in
+// Kubernetes, a hook runs at least once.
+func startUp(ctx context.Context, w *watcher, i int) {
+	c := pod.At(w.of.GetSpec(), i)
+	if c.GetPostStart() == nil && c.GetStartup() == nil || pod.StatusAt(w.Snapshot().Status, i).GetState() == pod.Running {
+		w.startChecks(ctx, i)
+		return
+	}
+	w.wg.Go(func() {
+		if err := runHook(ctx, w.cfg.Executor, w.of, i, c.GetPostStart()); err != nil {
+			cause := failed{reason: "post-start hook: " + text.Clean(err.Error(), briefOutput)}
+			w.post(ctx, func() {
+				if !w.processes[i].gone() { // otherwise the exit is the cause
+					w.conclude(i, attributeError(w.of.GetSpec(), i, cause), nil)
+				}
+			})
+			return
+		}
+		if awaitStartup(ctx, w, i) {
+			w.post(ctx, func() {
+				w.amend(func(s *clusterpb.TaskStatus) { setHealth(s, i, nil) })
+				w.startChecks(ctx, i)
+			})
+		}
+	})
+}
+
+// awaitStartup repeats the startup check of container i, and reports whether it has passed. The failures appear in the
+// status in place of the results of the liveness check, and fail the task in the same way.
+func awaitStartup(ctx context.Context, w *watcher, i int) (passed bool) {
+	check := spec.Startup(pod.At(w.of.GetSpec(), i))
+	if check == nil {
+		return true
+	}
+	checking, stop := context.WithCancel(ctx)
+	defer stop()
+	tracker := health.NewTracker(check, pod.StatusAt(w.Snapshot().Status, i).GetStartedAt().AsTime())
+	newChecker(w.cfg.Executor, w.of, i, check).Run(checking, tracker, func(tr *health.Tracker) {
+		outcome := tr.Status()
+		if passed = outcome.GetState() == passing; passed {
+			stop()
+			return
+		}
+		w.post(ctx, func() { w.handleLiveness(i, outcome) })
+	})
+	return passed
+}
+
+// preStop runs the pre-stop hook of container i, and returns the time that remains between the stop signal and the kill.
+// A failure of the hook does not affect the stop.
+func preStop(ctx context.Context, c *Controller, t *clusterpb.Task, i int) (grace time.Duration) {
+	container, p := pod.At(t.GetSpec(), i), c.processes[i]
+	grace = spec.StopGracePeriod(container)
+	if container.GetPreStop() == nil || grace == 0 || p.gone() || pod.StatusAt(c.Snapshot().Status, i).GetState() == pod.Waiting {
+		return grace
+	}
+	deadline := time.Now().Add(grace)
+	alive, stop := cancelOnClose(ctx, p.ended)
+	defer stop()
+	limited, cancel := context.WithDeadline(alive, deadline)
+	defer cancel()
+	if err := runHook(limited, c.cfg.Executor, t, i, container.GetPreStop()); err != nil && alive.Err() == nil {
+		c.log.Warn("pre-stop hook failed", "container", pod.ContainerName(container), "err", text.Clean(err.Error(), briefOutput))
+	}
+	return max(time.Until(deadline), spec.GraceAfterHook)
+}
+
+// runHook runs a hook of container i. The hook may be nil.
+func runHook(ctx context.Context, run executor.Executor, t *clusterpb.Task, i int, h *clusterpb.Hook) error {
+	if h.GetAction() != nil {
+		return newChecker(run, t, i, h.GetAction()).RunHook(ctx)
+	}
+	wait.Sleep(ctx, h.GetSleep().AsDuration())
+	return context.Cause(ctx)
+}

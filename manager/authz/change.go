@@ -35,6 +35,10 @@ func (s *Scope) Change(p access.Permission, change *raftpb.Change) error {
 	if err := checkSuccessors(s, change.GetChangeStack()); err != nil {
 		return err
 	}
+	if t, ok := s.st.Task(cmp.Or(change.GetSetDesired().GetId(), change.GetDeleteTask().GetId())); ok { // its slot gets a new task
+		svc, _ := s.st.Service(t.GetServiceId())
+		return cmp.Or(d.task(t.GetId()), s.checkStart(svc))
+	}
 	return checkEach(outcome.Touched, func(ref state.Ref) error {
 		switch ref.Kind {
 		case state.KindService:

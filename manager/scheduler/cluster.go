@@ -34,6 +34,8 @@ type cluster struct {
 	volume       func(name string) (*clusterpb.Volume, bool)
 	uses         volumeUses
 	scopes       claims.Gate
+	// neighborhoods belong to the groups of the pass. attracted contains those that have task affinities.
+	neighborhoods, attracted []*neighborhood
 }
 
 // host is a node with the resource accounting of its tasks.
@@ -78,6 +80,7 @@ func newCluster(s *state.State, groups []*group, now time.Time) *cluster {
 	for _, g := range groups {
 		byService[g.service] = append(byService[g.service], g)
 		g.copies = c.copiesOf(g.service)
+		c.addNeighborhood(g.neighborhood)
 		for i, a := range g.affinities {
 			if svc, ok := s.ServiceByName(a.Service()); ok {
 				g.affinities[i].copies = c.copiesOf(svc.GetId())
@@ -108,6 +111,7 @@ func (c *cluster) count(t *clusterpb.Task, h *host, groups []*group, now time.Ti
 	observed := t.GetStatus().GetState()
 	if !lifecycle.Ended(observed) {
 		h.hold(t)
+		c.addNeighbor(t, h.node)
 		if t.GetDesired() > lifecycle.Running {
 			h.stopping = append(h.stopping, t)
 			return

@@ -1,35 +1,33 @@
 package scheduler
 
 import (
+	"slices"
 	"time"
 
+	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/dependency"
 	"github.com/muster/muster/proto/lifecycle"
 	raftpb "github.com/muster/muster/proto/raft/v1"
+	whypb "github.com/muster/muster/proto/why/v1"
 	"github.com/muster/muster/raftstore/state"
 )
 
-// unblocked removes from the groups the tasks that wait for a dependency. It returns the groups that
-// have tasks left, and the changes that record why the removed tasks wait. Tasks wait for their
-// dependencies before they are assigned to a node, so that they reserve no resources meanwhile.
+// unblocked removes from the groups the tasks that must not be placed yet. It returns the groups that
+// have tasks left, and the changes that record why the removed tasks wait. Tasks wait before they are
+// assigned to a node, so that they reserve no resources meanwhile.
 func unblocked(s *state.State, groups []*group, now time.Time) (ready []*group, changes []*raftpb.Change, again time.Duration) {
 	for _, g := range groups {
 		svc, _ := s.Service(g.service)
-		why := dependency.Unmet(svc.GetSpec(), s)
-		if why == "" {
-			ready = append(ready, g)
-			continue
-		}
-		var replacements []*clusterpb.Task
-		for _, t := range g.tasks {
-			if dependency.Gates(t, s.Task) {
-				changes = append(changes, g.recordPendingReason(t, why, now)...)
-			} else {
-				replacements = append(replacements, t)
+		waits := gate(s, svc)
+		g.tasks = slices.DeleteFunc(g.tasks, func(t *clusterpb.Task) bool {
+			o := waits(t)
+			if o.Text != "" {
+				changes = append(changes, g.recordPendingReason(t, o.Text, now)...)
 			}
-		}
-		if g.tasks = replacements; len(replacements) > 0 {
+			return o.Text != ""
+		})
+		if len(g.tasks) > 0 {
 			ready = append(ready, g)
 		}
 		if g.reasonDeferred {
@@ -37,6 +35,21 @@ func unblocked(s *state.State, groups []*group, now time.Time) (ready []*group, 
 		}
 	}
 	return ready, changes, again
+}
+
+// gate returns a function that returns the obstacle that keeps a task of the service off every node: a block, a
+// dependency, or a task that has to stop first. The obstacle has no text if there is none.
+func gate(s *state.State, svc *clusterpb.Service) func(*clusterpb.Task) Obstacle {
+	unmet, excluded := dependency.Unmet(svc.GetSpec(), s), slot.Exclusion(svc, s.TasksOf(svc.GetId()), s.Node)
+	return func(t *clusterpb.Task) Obstacle {
+		if why := slot.Blocked(svc, t); why != "" {
+			return Obstacle{Cause: whypb.Cause_CAUSE_BLOCKED, Text: why}
+		}
+		if unmet != "" && dependency.Gates(t, s.Task) {
+			return Obstacle{Cause: whypb.Cause_CAUSE_DEPENDENCY, Text: unmet}
+		}
+		return Obstacle{Cause: whypb.Cause_CAUSE_STARTING, Text: excluded(t)}
+	}
 }
 
 // mayUnblock reports whether the task's progress may satisfy a dependency of another service.

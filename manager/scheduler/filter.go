@@ -17,6 +17,9 @@ const (
 	noMemory     reason = "insufficient memory on %s"
 	tainted      reason = "taints that are not tolerated on %s"
 	notMatching  reason = "scheduling constraints not satisfied on %s"
+	notSelected  reason = "node selectors not matched on %s"
+	noNeighbor   reason = "task affinity not satisfied on %s"
+	badNeighbor  reason = "task anti-affinity not satisfied on %s"
 	badPlatform  reason = "unsupported platform on %s"
 	noDevice     reason = "missing devices on %s"
 	badTopology  reason = "topology of a volume not satisfied on %s"
@@ -31,7 +34,7 @@ type filter func(g *group, h *host) reason
 
 // filters returns all filters, in Swarm's order.
 func filters() []filter {
-	return []filter{ready, cpu, memory, generic, constraints, taints, platform, hasDevices, topology, currentData, hostPorts, maxPerNode}
+	return []filter{ready, cpu, memory, generic, constraints, selectors, taints, platform, hasDevices, topology, currentData, hostPorts, maxPerNode, neighbors}
 }
 
 // rejectionReason runs all filters and returns the first rejection.
@@ -39,7 +42,7 @@ func (g *group) rejectionReason(h *host) reason { return g.first(h, filters()...
 
 // capacityShortfall runs the filters whose result changes as tasks are placed.
 func (g *group) capacityShortfall(h *host) reason {
-	return g.first(h, cpu, memory, generic, hostPorts, maxPerNode)
+	return g.first(h, cpu, memory, generic, hostPorts, maxPerNode, neighbors)
 }
 
 // staticMismatch runs the filters whose result does not change as tasks are placed.
@@ -50,7 +53,7 @@ func (g *group) staticMismatch(h *host) reason {
 // suitable checks that the node meets the task's static requirements, regardless of the node's
 // state.
 func suitable(g *group, h *host) reason {
-	return g.first(h, constraints, taints, platform, hasDevices, topology, currentData)
+	return g.first(h, constraints, selectors, taints, platform, hasDevices, topology, currentData)
 }
 
 func (g *group) first(h *host, filters ...filter) reason {
@@ -107,6 +110,20 @@ func constraints(g *group, h *host) reason {
 		return notMatching
 	}
 	return ""
+}
+
+// selectors checks that the node matches one of the node selectors.
+func selectors(g *group, h *host) reason {
+	if !constraint.Selected(g.spec.GetPlacement(), h.node) {
+		return notSelected
+	}
+	return ""
+}
+
+// neighbors checks the required task affinities.
+func neighbors(g *group, h *host) reason {
+	why, _ := g.neighborhood.check(h.node)
+	return why
 }
 
 // taints checks that the service tolerates all of the node's taints.

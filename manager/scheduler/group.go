@@ -34,6 +34,8 @@ type group struct {
 
 	copies   map[*host]int // wanted tasks of the service, shared by its groups; set by newCluster
 	failures map[*host]int // recent failures of this spec
+	// neighborhood contains the tasks that attract or repel the group's tasks. newCluster fills it.
+	neighborhood *neighborhood
 
 	tree *branch
 	// refused counts nodes by the reason why they cannot take a task.
@@ -125,6 +127,7 @@ func newGroup(t *clusterpb.Task) *group {
 		tolerated:  constraint.Tolerations(t.GetSpec().GetPlacement()),
 		maxPerNode: int(t.GetSpec().GetPlacement().GetMaxPerNode()),
 		failures:   make(map[*host]int), refused: make(map[reason]int),
+		neighborhood: newNeighborhood(t),
 	}
 	for _, p := range t.GetPorts() {
 		if port.IsFixedOnHost(p) {
@@ -151,7 +154,12 @@ func (g *group) affinityWeight(h *host) (sum int) {
 	for _, v := range g.volumes {
 		sum += preferenceWeight * volume.Preference(v, h.node)
 	}
-	return sum
+	for _, p := range g.spec.GetPlacement().GetPreferredNodes() {
+		if constraint.Selects(p.GetSelector(), h.node) {
+			sum += int(p.GetWeight())
+		}
+	}
+	return sum + g.neighborhood.weight(h.node)
 }
 
 // choose returns the best node for the task, or nil if there is none. A task of a global service is

@@ -7,7 +7,6 @@ import (
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
-	"github.com/muster/muster/proto/dependency"
 	whypb "github.com/muster/muster/proto/why/v1"
 	"github.com/muster/muster/raftstore/state"
 )
@@ -26,8 +25,8 @@ type Obstacle struct {
 // nodes are missing a label and the node that has it is short of memory, the cause is memory.
 func ObstacleOf(s *state.State, t *clusterpb.Task, now time.Time) Obstacle {
 	svc, _ := s.Service(t.GetServiceId())
-	if why := dependency.Unmet(svc.GetSpec(), s); why != "" && dependency.Gates(t, s.Task) {
-		return Obstacle{Cause: whypb.Cause_CAUSE_DEPENDENCY, Text: why}
+	if o := gate(s, svc)(t); o.Text != "" {
+		return o
 	}
 	g := newGroup(t)
 	g.volumes, _ = withTopology(s, t)
@@ -62,7 +61,7 @@ func ObstacleOf(s *state.State, t *clusterpb.Task, now time.Time) Obstacle {
 // is that it is unavailable ranks closer than a full node.
 func distance(g *group, h *host) (int, whypb.Cause) {
 	switch lacks := g.capacityShortfall(h); {
-	case suitable(g, h) != "":
+	case suitable(g, h) != "" || neighbors(g, h) != "":
 		return 4, whypb.Cause_CAUSE_NO_NODE_FITS
 	case lacks == portInUse:
 		return 2, whypb.Cause_CAUSE_PORT_TAKEN

@@ -75,6 +75,9 @@ func plan(s *state.State, addresses *allocator.Allocator, now time.Time) (change
 			again = reasonInterval
 		}
 	}
+	if mayAttract(groups, changes) {
+		again = time.Millisecond
+	}
 	return changes, again
 }
 
@@ -106,7 +109,10 @@ func (c *cluster) place(g *group, free *allocator.Pass, now time.Time) (changes 
 		assigned := state.AssignTask(t.GetId(), h.node.GetId(), attachments)
 		assigned.GetAssignTask().Generic = h.take(t)
 		c.uses.add(t, h)
-		g.placed(h)
+		c.addNeighbor(t, h.node)
+		if g.placed(h); len(g.neighborhood.rules) > 0 { // the task may have changed the rank of other nodes
+			g.tree, g.refused = nil, make(map[reason]int)
+		}
 		changes = append(changes, assigned)
 	}
 	noNode := g.explain(g.refused)

@@ -43,7 +43,7 @@ func Explain(s *state.State, svc *clusterpb.Service, now time.Time) []*controlpb
 	}
 	g.filterNodes(c)
 	home, waits := c.home(next)
-	waits = cmp.Or(dependency.Unmet(svc.GetSpec(), s), waits)
+	waits = cmp.Or(svc.GetSpec().GetBlocked(), dependency.Unmet(svc.GetSpec(), s), waits)
 	if svc.GetPausedToZero() {
 		waits = "the service is paused"
 	}
@@ -124,6 +124,11 @@ func (g *group) describeReason(why reason, h *host) string {
 		return g.broken.Error()
 	case notMatching:
 		return describeUnmet(g.constraints, h.node)
+	case notSelected:
+		return describeUnselected(g.spec.GetPlacement(), h.node)
+	case noNeighbor, badNeighbor:
+		_, text := g.neighborhood.check(h.node)
+		return text
 	case tainted:
 		return joinTexts(constraint.Repelling(h.taints, g.tolerated), func(t constraint.Taint) string {
 			return fmt.Sprintf("has the taint %s, which the service does not tolerate", t)
@@ -178,6 +183,22 @@ func describeUnmet(list []constraint.Constraint, n *clusterpb.Node) string {
 	return joinTexts(list, func(c constraint.Constraint) string {
 		return fmt.Sprintf("%s does not hold: it is %q", c, constraint.Attribute(n, c.Key))
 	})
+}
+
+// describeUnselected lists the node's values for the keys of the node selectors.
+func describeUnselected(p *clusterpb.Placement, n *clusterpb.Node) string {
+	var values []string
+	for _, s := range p.GetNodeSelectors() {
+		for _, r := range s.GetRequirements() {
+			if value, ok := constraint.Lookup(n, r.GetKey()); ok {
+				values = append(values, fmt.Sprintf("%s is %q", r.GetKey(), value))
+			} else {
+				values = append(values, r.GetKey()+" is not set")
+			}
+		}
+	}
+	slices.Sort(values)
+	return "matches no node selector: " + strings.Join(slices.Compact(values), ", ")
 }
 
 // compare describes why a node ranks below the best one. The text is only displayed.

@@ -86,3 +86,14 @@ func Portion(old, next *clusterpb.UpdateStatus, most int) (part *clusterpb.Updat
 	}
 	return next, true
 }
+
+// Overdue returns the error of the first slot that has passed its progress deadline but is still in progress, or "".
+// Only a rollout with the failure action "wait" has such slots.
+func Overdue(u *clusterpb.UpdateStatus) string {
+	for _, p := range u.GetProgress() {
+		if !p.GetFailed() && p.GetErr() != "" {
+			return p.GetErr()
+		}
+	}
+	return ""
+}

@@ -43,11 +43,24 @@ type planner struct {
 // plan returns the changes that give the service its desired slots, each with one task that should
 // run.
 func (p planner) plan(tasks []*clusterpb.Task) (changes []*raftpb.Change) {
+	for _, t := range tasks {
+		if lifecycle.Wanted(t) && slot.Obsolete(p.svc, t) {
+			changes = append(changes, slot.Desire(t, lifecycle.Remove, "it was created while its service was blocked"))
+		}
+	}
+	if len(changes) > 0 {
+		return changes // the next plan refills the slots
+	}
 	slots := slot.Group(slices.Values(tasks))
 	gone, missing := slot.Differ(p.svc, slots, p.nodes)
 	left := make(map[uint32]bool, len(gone))
 	for _, s := range gone {
 		left[s.Number] = true
+	}
+	if !p.svc.GetPausedToZero() {
+		gone, missing = slot.Due(p.svc, tasks, gone, missing, p.nodes.Node)
+	}
+	for _, s := range gone {
 		why := "its service was scaled down"
 		if s.Node != "" {
 			why = "its node is no longer eligible for its service"

@@ -171,9 +171,14 @@ func (p planner) refill(s slot.Slot, leaving, stranded []*clusterpb.Task) []*raf
 		return append(changes, restart.After(next, s, p.id, p.now)...)
 	}
 	t := next.Successor(p.id(), s, last, p.now)
-	if old := s.LastToStop(p.nodes.Node); old != nil && (!lifecycle.Serving(old) && !lifecycle.Unready(old) || !slot.Overlaps(p.svc)) {
+	if old := s.LastToStop(p.nodes.Node); old != nil && !p.mayRunBeside(old) {
 		t.Predecessor = old.GetId()
 		slot.HoldBack(t)
 	}
 	return append(changes, state.CreateTask(t))
+}
+
+// mayRunBeside reports whether a replacement may start before the old task has stopped.
+func (p planner) mayRunBeside(old *clusterpb.Task) bool {
+	return (lifecycle.Serving(old) || lifecycle.Unready(old) || old.GetDesiredReason() == lifecycle.StoppedByUser) && slot.Overlaps(p.svc)
 }

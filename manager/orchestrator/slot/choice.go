@@ -37,10 +37,11 @@ func TemplateFor(svc *clusterpb.Service, s Slot) Template {
 // TemplateForNew returns the template for the first task of a new slot, given the existing slots.
 // During a rollout, the template has the last known-good spec, which is also the spec that a
 // rollback restores. There is one exception: if the service has no slots and its rollout is not held (see
-// [rollout.IsHeld]), the rollout has nothing to replace, so the template has the new spec.
+// [rollout.IsHeld]), the rollout has nothing to replace, so the template has the new spec. An ordered service also gets
+// the new spec, because its rollout would begin with the new slots anyway.
 func TemplateForNew(svc *clusterpb.Service, slots []Slot) Template {
 	state := svc.GetUpdate().GetState()
-	if rollout.IsOver(state) || rollout.IsRollback(state) || len(slots) == 0 && !rollout.IsHeld(svc) {
+	if rollout.IsOver(state) || rollout.IsRollback(state) || (len(slots) == 0 || spec.IsOrdered(svc.GetSpec())) && !rollout.IsHeld(svc) {
 		return Current(svc)
 	}
 	return lastGoodTemplate(svc)
@@ -49,9 +50,10 @@ func TemplateForNew(svc *clusterpb.Service, slots []Slot) Template {
 // templateOf returns the template from which the task was created.
 func templateOf(svc *clusterpb.Service, t *clusterpb.Task) Template {
 	next := Current(svc)
-	if t.GetSpecVersion() == svc.GetSpecVersion() {
+	if t.GetSpecVersion() == svc.GetSpecVersion() || t.GetBlocked() && t.GetNodeId() == "" {
 		return next
 	}
+	next.Blocked = false
 	next.Spec, next.SpecVersion = t.GetSpec(), t.GetSpecVersion()
 	next.Images, next.Files, next.Restarts, next.Ports = t.GetImages(), t.GetFiles(), t.GetRestarts(), t.GetPorts()
 	next.ServiceLabels = t.GetServiceLabels()
@@ -59,13 +61,14 @@ func templateOf(svc *clusterpb.Service, t *clusterpb.Task) Template {
 }
 
 // lastGoodTemplate returns the template of the last fully rolled out spec, or of the current spec if there is
-// no earlier one.
+// no earlier one that can run.
 func lastGoodTemplate(svc *clusterpb.Service) Template {
 	next := Current(svc)
 	r := rollout.Retreat(svc)
-	if r == nil {
+	if r == nil || r.GetSpec().GetBlocked() != "" {
 		return next
 	}
+	next.Blocked = false
 	next.Spec, next.SpecVersion = r.GetSpec().GetTask(), r.GetSpecVersion()
 	next.Images, next.Files, next.Restarts, next.Ports = r.GetImages(), r.GetFiles(), r.GetRestarts(), rollout.Ports(r)
 	next.ServiceLabels = nil

@@ -25,6 +25,9 @@ func Differ(svc *clusterpb.Service, slots []Slot, nodes Cluster) (gone []Slot, m
 	if spec.IsGlobal(svc.GetSpec()) {
 		return differByNode(svc, slots, nodes)
 	}
+	if spec.IsOrdered(svc.GetSpec()) {
+		return differInOrder(svc, slots)
+	}
 	replicas := spec.Replicas(svc.GetSpec())
 	switch {
 	case len(slots) < int(replicas):

@@ -76,6 +76,9 @@ func Rests(svc *clusterpb.Service, n *clusterpb.Node) bool {
 // Within returns the slots that a rollout can change now. It omits the slots of nodes that take no
 // tasks (see [Rests]) or do not suit the spec, because a new task there would only wait.
 func Within(svc *clusterpb.Service, slots []Slot, nodes Nodes) []Slot {
+	if spec.IsOrdered(svc.GetSpec()) { // surplus slots may be waiting for their turn to stop
+		return slices.DeleteFunc(slices.Clone(slots), func(s Slot) bool { return s.Number > spec.Replicas(svc.GetSpec()) })
+	}
 	if !spec.IsGlobal(svc.GetSpec()) {
 		return slots
 	}

@@ -72,13 +72,13 @@ func Expelled(t *clusterpb.Task, svc *clusterpb.Service, nodes Nodes) string {
 // Misplaced returns why the task has to leave a node whose labels or role have changed, or "" if it may
 // stay. It returns "" in three more cases. First, a paused node keeps its tasks. Second, for a global service, Differ
 // removes the entire slot instead. Third, if a task violates only the new constraints of a rollout, it waits for its
-// turn in that rollout.
+// turn in that rollout. As in Kubernetes, node selectors do not move a running task.
 func Misplaced(t *clusterpb.Task, svc *clusterpb.Service, nodes Nodes) string {
 	n, ok := nodes(t.GetNodeId())
-	if !ok || !lifecycle.Active(n) || t.GetSlotNodeId() != "" || Fits(svc.GetSpec().GetTask().GetPlacement(), svc.GetImages(), n) {
+	if !ok || !lifecycle.Active(n) || t.GetSlotNodeId() != "" || meetsConstraints(svc.GetSpec().GetTask().GetPlacement(), svc.GetImages(), n) {
 		return ""
 	}
-	if !rollout.IsOver(svc.GetUpdate().GetState()) && Fits(t.GetSpec().GetPlacement(), t.GetImages(), n) {
+	if !rollout.IsOver(svc.GetUpdate().GetState()) && meetsConstraints(t.GetSpec().GetPlacement(), t.GetImages(), n) {
 		return ""
 	}
 	return "its node no longer meets its constraints"
@@ -94,12 +94,12 @@ func evictingTaints(n *clusterpb.Node, p *clusterpb.Placement) []constraint.Tain
 // never overlap, because the same work must not run twice concurrently. See also [HandsOver].
 func Overlaps(svc *clusterpb.Service) bool { return allowsOverlap(svc) && !HandsOver(svc) }
 
-// HandsOver reports whether the service's storage is the only reason why tasks must not overlap. That is the case if
-// the service has a single writer and did not request start-first. A task that has to leave its node then runs until
-// its replacement is assigned, and stops before the replacement starts.
+// HandsOver reports whether the service's storage or slot order is the only reason why tasks must not overlap. That is
+// the case if the service is ordered or has a single writer, and did not request start-first. A task that has to leave
+// its node then runs until its replacement is assigned, and stops before the replacement starts.
 func HandsOver(svc *clusterpb.Service) bool {
 	requested := svc.GetSpec().GetUpdate().GetOrder() == clusterpb.UpdateConfig_ORDER_START_FIRST
-	return allowsOverlap(svc) && !requested && len(spec.SingleWriterStorage(svc.GetSpec())) > 0
+	return allowsOverlap(svc) && !requested && (spec.IsOrdered(svc.GetSpec()) || len(spec.SingleWriterStorage(svc.GetSpec())) > 0)
 }
 
 // StandsBy reports whether t is a held replacement of old, and old has not been requested to stop.
@@ -145,9 +145,14 @@ func MayFollow(t, old *clusterpb.Task, nodes Nodes) bool {
 	return Stopped(old, nodes)
 }
 
-// Fits reports whether the node meets the constraints and all images support its platform.
+// Fits reports whether the node meets the constraints and node selectors, and all images support its platform.
 // Constraints that do not parse are never met.
 func Fits(p *clusterpb.Placement, images []*clusterpb.ResolvedImage, n *clusterpb.Node) bool {
+	return meetsConstraints(p, images, n) && constraint.Selected(p, n)
+}
+
+// meetsConstraints is Fits without the node selectors.
+func meetsConstraints(p *clusterpb.Placement, images []*clusterpb.ResolvedImage, n *clusterpb.Node) bool {
 	list, err := constraint.ParseAll(p.GetConstraints())
 	return err == nil && constraint.MatchAll(list, n) && RunsOn(images, n)
 }

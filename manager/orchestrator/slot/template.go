@@ -28,6 +28,8 @@ type Template struct {
 	Ports       []*clusterpb.Port
 	// Run is the number of the current run of a job.
 	Run uint64
+	// Blocked is set if the service is blocked.
+	Blocked bool
 }
 
 // Current returns the template of the service's current spec.
@@ -36,6 +38,7 @@ func Current(svc *clusterpb.Service) Template {
 		ServiceID: svc.GetId(), ServiceName: svc.GetSpec().GetName(),
 		Spec: svc.GetSpec().GetTask(), SpecVersion: svc.GetSpecVersion(),
 		Images: svc.GetImages(), Files: svc.GetFiles(), Restarts: svc.GetRestarts(), Ports: svc.GetPorts(),
+		Blocked: svc.GetSpec().GetBlocked() != "",
 	}
 	if run := job.Current(svc.GetJob()); run != nil {
 		t.Run, t.Spec = run.GetNumber(), spec.WithArgs(t.Spec, run.GetArgs())
@@ -59,7 +62,7 @@ func (t Template) Task(id string, s Slot, now time.Time) *clusterpb.Task {
 		Id: id, CreatedAt: timestamppb.New(created),
 		ServiceId: t.ServiceID, ServiceName: t.ServiceName, ServiceLabels: t.ServiceLabels, Slot: s.Number, SlotNodeId: s.Node,
 		Spec: t.Spec, SpecVersion: t.SpecVersion, Images: t.Images, Files: t.Files, Restarts: t.Restarts, Ports: t.Ports,
-		Run:     t.Run,
+		Run: t.Run, Blocked: t.Blocked,
 		Desired: lifecycle.Running,
 		Status:  &clusterpb.TaskStatus{State: lifecycle.New, At: timestamppb.New(now), AppliedAt: timestamppb.New(now)},
 	}

@@ -8,6 +8,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/rollout"
+	"github.com/muster/muster/proto/spec"
 )
 
 // outdated returns the slot's wanted tasks that are out of date.
@@ -62,7 +63,7 @@ func (p *planner) unproven(s slot.Slot) bool {
 
 // waiting returns the slots that the rollout has yet to start. Slots that are not serving come
 // first, because updating them costs nothing. Unschedulable slots are the last choice for canaries, because a canary
-// that cannot run proves nothing.
+// that cannot run proves nothing. In an ordered service, the highest slots come first within each of these classes.
 func (p *planner) waiting() (out []slot.Slot) {
 	var serving, unplaced []slot.Slot
 	for _, s := range p.slots {
@@ -75,6 +76,10 @@ func (p *planner) waiting() (out []slot.Slot) {
 		default:
 			out = append(out, s)
 		}
+	}
+	if spec.IsOrdered(p.svc.GetSpec()) {
+		slices.Reverse(out)
+		slices.Reverse(serving)
 	}
 	return slices.Concat(out, serving, unplaced)
 }

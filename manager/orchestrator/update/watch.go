@@ -33,7 +33,7 @@ func (p *planner) watch() {
 }
 
 func (p *planner) watchSlot(e *clusterpb.SlotUpdate, s slot.Slot) {
-	if t, why := p.failure(e, s); t != nil {
+	if t, why := p.failure(e, s); t != nil && !p.waitsOutFailures() {
 		p.fail(e, t, why)
 		return
 	}
@@ -44,7 +44,7 @@ func (p *planner) watchSlot(e *clusterpb.SlotUpdate, s slot.Slot) {
 	case deferred: // the deferred slot has a node now; monitor it like any other slot
 		e.StartedAt, e.DoneAt, e.TaskId = timestamppb.New(p.now), nil, ""
 	case stillUnplaced(t):
-		e.RunningAt, e.DoneAt, e.TaskId = nil, timestamppb.New(p.now), t.GetId()
+		e.RunningAt, e.DoneAt, e.TaskId, e.Err = nil, timestamppb.New(p.now), t.GetId(), ""
 		return
 	}
 	if t == nil || !lifecycle.Serving(t) {
@@ -52,7 +52,11 @@ func (p *planner) watchSlot(e *clusterpb.SlotUpdate, s slot.Slot) {
 			e.StartedAt, e.DoneAt = timestamppb.New(p.now), nil
 		}
 		e.RunningAt = nil
-		p.checkDeadline(e, s)
+		if p.waitsOutFailures() {
+			p.checkOverdue(e, s)
+		} else {
+			p.checkDeadline(e, s)
+		}
 		return
 	}
 	since := runningSince(t)
@@ -64,7 +68,26 @@ func (p *planner) watchSlot(e *clusterpb.SlotUpdate, s slot.Slot) {
 		p.wake(end)
 		return
 	}
-	e.DoneAt = timestamppb.New(p.now)
+	e.DoneAt, e.Err = timestamppb.New(p.now), ""
+}
+
+// waitsOutFailures reports whether a slot whose new task fails stays in progress instead of failing.
+func (p *planner) waitsOutFailures() bool {
+	return p.cfg.GetFailureAction() == clusterpb.UpdateConfig_FAILURE_ACTION_WAIT && !p.inCanaryPhase()
+}
+
+// checkOverdue records in a slot's progress that it has passed its deadline. The slot stays in progress. The deadline
+// covers all attempts, because each restart would otherwise extend it.
+func (p *planner) checkOverdue(e *clusterpb.SlotUpdate, s slot.Slot) {
+	allowed := spec.ProgressDeadline(p.cfg)
+	switch end := slotStartTime(p.status, e).Add(allowed); {
+	case e.GetErr() != "":
+	case end.After(p.now):
+		p.wake(end)
+	case p.reasons < maxReasons:
+		p.reasons++
+		e.Err = fmt.Sprintf("not running after %s: %s", allowed, describeStuck(p.upToDateTask(s)))
+	}
 }
 
 // failure returns the slot's first failed task that has the new spec and counts against the rollout, and the reason for

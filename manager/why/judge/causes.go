@@ -53,6 +53,9 @@ var causes = map[whypb.Cause]struct {
 	whypb.Cause_CAUSE_DEPENDENCY: {"waiting for a dependency", waiting, []string{
 		"Diagnose the service that it is waiting for: muster service why SERVICE",
 	}},
+	whypb.Cause_CAUSE_BLOCKED: {"blocked", broken, []string{
+		"Create the missing Kubernetes object, or remove the reference to it. The tasks then start automatically.",
+	}},
 	whypb.Cause_CAUSE_NO_CAPACITY: {"no capacity", broken, []string{
 		"Reserve less (--reserve-cpu, --reserve-memory), allow more replicas per node, scale down, or add a node.",
 		"See which resources each node is missing: muster service explain {service}",

@@ -142,7 +142,7 @@ func (c *Case) rollout() []finding {
 	default:
 		cause = whypb.Cause_CAUSE_ROLLING_OUT
 	}
-	text := cmp.Or(u.GetMessage(), rollout.Name(u.GetState())) + detail(u.GetBlocked())
+	text := cmp.Or(u.GetMessage(), rollout.Name(u.GetState())) + detail(u.GetBlocked()) + detail(rollout.Overdue(u))
 	c.chain.addf("rollout", rollout.IsPaused(u.GetState()), "started %s ago; %s", formatDuration(c.now.Sub(u.GetStartedAt().AsTime())), text)
 	return []finding{{cause: cause, text: c.service.GetSpec().GetName() + detail(text)}}
 }

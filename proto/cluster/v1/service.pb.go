@@ -4061,7 +4061,7 @@ type SlotUpdate struct {
 	DoneAt *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=done_at,json=doneAt,proto3" json:"done_at,omitempty"`
 	Failed bool                   `protobuf:"varint,5,opt,name=failed,proto3" json:"failed,omitempty"`
 	// task_id is the task whose failure was counted, and err is the reason. If very many slots fail, err is
-	// omitted for the later ones.
+	// omitted for the later ones. With FAILURE_ACTION_WAIT, err alone marks a slot that has passed its deadline.
 	TaskId        string `protobuf:"bytes,6,opt,name=task_id,json=taskId,proto3" json:"task_id,omitempty"`
 	Err           string `protobuf:"bytes,7,opt,name=err,proto3" json:"err,omitempty"`
 	unknownFields protoimpl.UnknownFields

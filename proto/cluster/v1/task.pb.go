@@ -11,6 +11,7 @@ import (
 	sync "sync"
 	unsafe "unsafe"
 
+	_ "github.com/muster/muster/proto/call/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
@@ -371,6 +372,9 @@ type Task struct {
 	// desired_reason explains the desired state: why the task is being stopped, or why a replacement is waiting
 	// in READY. It comes from SetDesired.reason or is set at creation.
 	DesiredReason string `protobuf:"bytes,22,opt,name=desired_reason,json=desiredReason,proto3" json:"desired_reason,omitempty"`
+	// blocked is true if the task was created while ServiceSpec.blocked was set. Its spec, secrets and configs may be
+	// incomplete, so it is scheduled only if they are still the service's once the block is cleared.
+	Blocked       bool `protobuf:"varint,70,opt,name=blocked,proto3" json:"blocked,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -627,6 +631,13 @@ func (x *Task) GetDesiredReason() string {
 		return x.DesiredReason
 	}
 	return ""
+}
+
+func (x *Task) GetBlocked() bool {
+	if x != nil {
+		return x.Blocked
+	}
+	return false
 }
 
 // TaskStatus is the observed status of a task. The task's worker writes it. Managers write it before a worker
@@ -1030,7 +1041,7 @@ var File_cluster_v1_task_proto protoreflect.FileDescriptor
 const file_cluster_v1_task_proto_rawDesc = "" +
 	"\n" +
 	"\x15cluster/v1/task.proto\x12\n" +
-	"cluster.v1\x1a\x15cluster/v1/file.proto\x1a\x18cluster/v1/network.proto\x1a\x18cluster/v1/service.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa3\n" +
+	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x15cluster/v1/file.proto\x1a\x18cluster/v1/network.proto\x1a\x18cluster/v1/service.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xc3\n" +
 	"\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
@@ -1071,7 +1082,8 @@ const file_cluster_v1_task_proto_rawDesc = "" +
 	"\x06canary\x18\x14 \x01(\bR\x06canary\x129\n" +
 	"\n" +
 	"running_at\x18\x15 \x01(\v2\x1a.google.protobuf.TimestampR\trunningAt\x12%\n" +
-	"\x0edesired_reason\x18\x16 \x01(\tR\rdesiredReason\x1a@\n" +
+	"\x0edesired_reason\x18\x16 \x01(\tR\rdesiredReason\x12\x1e\n" +
+	"\ablocked\x18F \x01(\bB\x04\xe0\xf9\x18\x03R\ablocked\x1a@\n" +
 	"\x12ServiceLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x84\x05\n" +

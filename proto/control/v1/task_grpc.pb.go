@@ -37,7 +37,7 @@ type TaskServiceClient interface {
 	// progress. The call is rejected during a rollout, a rebalance or another restart.
 	RestartTask(ctx context.Context, in *RestartTaskRequest, opts ...grpc.CallOption) (*RestartTaskResponse, error)
 	// StopTask stops a task immediately, even during a rollout. Its slot gets a new task, regardless of the restart
-	// policy.
+	// policy. A task that has ended is deleted instead, unless a job's current run still needs its result.
 	StopTask(ctx context.Context, in *StopTaskRequest, opts ...grpc.CallOption) (*StopTaskResponse, error)
 	GetTask(ctx context.Context, in *GetTaskRequest, opts ...grpc.CallOption) (*GetTaskResponse, error)
 }
@@ -101,7 +101,7 @@ type TaskServiceServer interface {
 	// progress. The call is rejected during a rollout, a rebalance or another restart.
 	RestartTask(context.Context, *RestartTaskRequest) (*RestartTaskResponse, error)
 	// StopTask stops a task immediately, even during a rollout. Its slot gets a new task, regardless of the restart
-	// policy.
+	// policy. A task that has ended is deleted instead, unless a job's current run still needs its result.
 	StopTask(context.Context, *StopTaskRequest) (*StopTaskResponse, error)
 	GetTask(context.Context, *GetTaskRequest) (*GetTaskResponse, error)
 	mustEmbedUnimplementedTaskServiceServer()

@@ -1,0 +1,67 @@
+package slot
+
+import (
+	"fmt"
+	"iter"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/file"
+	"github.com/muster/muster/proto/rollout"
+	"github.com/muster/muster/proto/spec"
+)
+
+// Blocked returns the reason why the service's block keeps an unassigned task from being scheduled, or "". A
+// replacement with an earlier, complete spec is not blocked.
+func Blocked(svc *clusterpb.Service, t *clusterpb.Task) string {
+	switch {
+	case Obsolete(svc, t):
+		return "it was created while its service was blocked, and is being replaced"
+	case t.GetBlocked() || t.GetSpecVersion() == svc.GetSpecVersion():
+		return svc.GetSpec().GetBlocked()
+	}
+	return ""
+}
+
+// Obsolete reports whether a task must be replaced without ever running. That is the case if it was created while its
+// service was blocked, and the spec, secrets or configs had changed by the time that the block was cleared.
+func Obsolete(svc *clusterpb.Service, t *clusterpb.Task) bool {
+	return t.GetBlocked() && t.GetNodeId() == "" && svc.GetSpec().GetBlocked() == "" &&
+		(t.GetSpecVersion() != svc.GetSpecVersion() || !file.Same(t.GetFiles(), svc.GetFiles()))
+}
+
+// Exclusion returns a function that returns why an unassigned task has to wait for other tasks of its service to stop,
+// or "". In an ordered service, a task waits for the other tasks of its slot. In a service that is being recreated, an
+// up-to-date task waits for all outdated tasks. The scheduler applies these rules, so that they cover the tasks of every
+// orchestrator.
+func Exclusion(svc *clusterpb.Service, tasks iter.Seq[*clusterpb.Task], nodes Nodes) func(*clusterpb.Task) string {
+	ordered, recreates := spec.IsOrdered(svc.GetSpec()), isRecreated(svc)
+	if !ordered && !recreates {
+		return func(*clusterpb.Task) string { return "" }
+	}
+	dates, outdated, running := NewDates(svc, nodes), false, make(map[uint32][]string)
+	for t := range tasks {
+		if !Stopped(t, nodes) {
+			outdated = outdated || recreates && dates.OutOfDate(t)
+			running[t.GetSlot()] = append(running[t.GetSlot()], t.GetId())
+		}
+	}
+	return func(t *clusterpb.Task) string {
+		if outdated && !dates.OutOfDate(t) {
+			return "waiting for the tasks of the previous spec to stop"
+		}
+		for _, other := range running[t.GetSlot()] {
+			if ordered && (!t.GetHold() || other != t.GetPredecessor()) { // a held task waits for its predecessor on its node
+				return fmt.Sprintf("waiting for the previous task of slot %d to stop", t.GetSlot())
+			}
+		}
+		return ""
+	}
+}
+
+// isRecreated reports whether a replicated service stops all old tasks before it starts a new one, like a Kubernetes
+// Deployment with the Recreate strategy.
+func isRecreated(svc *clusterpb.Service) bool {
+	cfg := rollout.Config(svc)
+	return svc.GetSpec().GetReplicated() != nil && cfg.GetFailureAction() == clusterpb.UpdateConfig_FAILURE_ACTION_WAIT &&
+		cfg.GetOrder() != clusterpb.UpdateConfig_ORDER_START_FIRST && spec.Parallelism(cfg) == 0 && cfg.GetCanary() == 0
+}

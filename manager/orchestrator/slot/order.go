@@ -1,0 +1,58 @@
+package slot
+
+import (
+	"slices"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/spec"
+)
+
+// differInOrder is Differ for a service whose slots are numbered without gaps.
+func differInOrder(svc *clusterpb.Service, slots []Slot) (gone []Slot, missing []New) {
+	replicas := spec.Replicas(svc.GetSpec())
+	taken := make(map[uint32]bool, len(slots))
+	for _, s := range slots {
+		if taken[s.Number] = true; s.Number > replicas {
+			gone = append(gone, s)
+		}
+	}
+	if len(slots)-len(gone) == int(replicas) {
+		return gone, nil
+	}
+	next := TemplateForNew(svc, slots)
+	for n := uint32(1); n <= replicas; n++ {
+		if !taken[n] {
+			missing = append(missing, New{Slot{Number: n}, next})
+		}
+	}
+	return gone, missing
+}
+
+// Due returns the part of Differ's result that may be applied now. A sequential service gets its lowest missing slot
+// once all lower slots serve, and loses its highest surplus slot once all higher slots have stopped. tasks are all tasks
+// of the service.
+func Due(svc *clusterpb.Service, tasks []*clusterpb.Task, gone []Slot, missing []New, nodes Nodes) ([]Slot, []New) {
+	if svc.GetSpec().GetSlotOrder() != clusterpb.ServiceSpec_SLOT_ORDER_SEQUENTIAL {
+		return gone, missing
+	}
+	if len(gone) > 0 {
+		gone = gone[len(gone)-1:]
+		if slices.ContainsFunc(tasks, func(t *clusterpb.Task) bool { return t.GetSlot() > gone[0].Number && !Stopped(t, nodes) }) {
+			gone = nil
+		}
+	}
+	if len(missing) == 0 {
+		return gone, nil
+	}
+	serving := make(map[uint32]bool)
+	for _, t := range tasks {
+		if t.GetSlot() < missing[0].Number && lifecycle.Serving(t) && Lost(t, nodes) == "" {
+			serving[t.GetSlot()] = true
+		}
+	}
+	if len(serving) < int(missing[0].Number)-1 {
+		return gone, nil
+	}
+	return gone, missing[:1]
+}

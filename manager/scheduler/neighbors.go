@@ -1,0 +1,129 @@
+package scheduler
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/muster/muster/manager/orchestrator/slot"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/constraint"
+	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/pod"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/proto/spec"
+)
+
+// neighborhood evaluates the task affinities that apply to a group: its own, and the required anti-affinities of
+// assigned tasks that select its tasks.
+type neighborhood struct {
+	task    *clusterpb.Task // represents the group
+	service *clusterpb.ServiceSpec
+	rules   []neighborRule
+	// repellers names a task whose anti-affinity excludes the group, by topology key and value.
+	repellers map[string]map[string]string
+}
+
+// neighborRule is a task affinity with the number of selected tasks for each value of its topology key.
+type neighborRule struct {
+	*clusterpb.TaskAffinity
+
+	counts map[string]int
+}
+
+func newNeighborhood(t *clusterpb.Task) *neighborhood {
+	nb := &neighborhood{task: t, repellers: make(map[string]map[string]string)}
+	for _, a := range t.GetSpec().GetPlacement().GetTaskAffinities() {
+		nb.rules = append(nb.rules, neighborRule{a, make(map[string]int)})
+	}
+	return nb
+}
+
+func (c *cluster) addNeighborhood(nb *neighborhood) {
+	svc, _ := c.service(nb.task.GetServiceId())
+	nb.service, c.neighborhoods = svc.GetSpec(), append(c.neighborhoods, nb)
+	if len(nb.rules) > 0 {
+		c.attracted = append(c.attracted, nb)
+	}
+}
+
+// addNeighbor counts a task on node n in all neighborhoods. It ignores the tasks of nodes that are down or being
+// emptied. Such a task waits for its replacement to be placed, so it must not repel that replacement.
+func (c *cluster) addNeighbor(t *clusterpb.Task, n *clusterpb.Node) {
+	own := t.GetSpec().GetPlacement().GetTaskAffinities()
+	if len(own)+len(c.attracted) == 0 || lifecycle.Down(n) || slot.Emptied(n) != "" {
+		return
+	}
+	svc, _ := c.service(t.GetServiceId())
+	for _, nb := range c.attracted {
+		for _, r := range nb.rules {
+			if value, ok := constraint.Lookup(n, r.GetTopology()); ok && spec.Selects(r.GetTasks(), svc.GetSpec(), t) {
+				r.counts[value]++
+			}
+		}
+	}
+	for _, a := range own {
+		if value, ok := constraint.Lookup(n, a.GetTopology()); ok && a.GetAnti() && a.GetWeight() == 0 {
+			for _, nb := range c.neighborhoods {
+				nb.repel(a, value, t)
+			}
+		}
+	}
+}
+
+// repel applies the anti-affinity of task t, whose node has the given value for the topology key.
+func (nb *neighborhood) repel(a *clusterpb.TaskAffinity, value string, t *clusterpb.Task) {
+	if !spec.Selects(a.GetTasks(), nb.service, nb.task) {
+		return
+	}
+	if nb.repellers[a.GetTopology()] == nil {
+		nb.repellers[a.GetTopology()] = make(map[string]string)
+	}
+	nb.repellers[a.GetTopology()][value] = pod.ShortName(t)
+}
+
+// check returns the reason why the required affinities exclude a node, and a description. Both are empty if they do not.
+func (nb *neighborhood) check(n *clusterpb.Node) (why reason, text string) {
+	for _, r := range nb.rules {
+		value, ok := constraint.Lookup(n, r.GetTopology())
+		// As in Kubernetes, the first of a set of tasks that attract each other may run anywhere.
+		first := len(r.counts) == 0 && spec.Selects(r.GetTasks(), nb.service, nb.task)
+		switch {
+		case r.GetWeight() > 0:
+		case r.GetAnti():
+			if ok && r.counts[value] > 0 {
+				return badNeighbor, fmt.Sprintf("an anti-affinity selects %s where %s is %q", tasks(r.counts[value]), r.GetTopology(), value)
+			}
+		case !ok:
+			return noNeighbor, fmt.Sprintf("an affinity needs %s, which is not set", r.GetTopology())
+		case r.counts[value] == 0 && !first:
+			return noNeighbor, fmt.Sprintf("an affinity selects no task where %s is %q", r.GetTopology(), value)
+		}
+	}
+	for key, byValue := range nb.repellers {
+		if value, ok := constraint.Lookup(n, key); ok && byValue[value] != "" {
+			why, text = badNeighbor, max(text, fmt.Sprintf("task %s has an anti-affinity to it where %s is %q", byValue[value], key, value))
+		}
+	}
+	return why, text
+}
+
+// weight returns the total weight of the preferred affinities for a node. Each selected task counts.
+func (nb *neighborhood) weight(n *clusterpb.Node) (sum int) {
+	for _, r := range nb.rules {
+		switch value, ok := constraint.Lookup(n, r.GetTopology()); {
+		case !ok:
+		case r.GetAnti():
+			sum -= int(r.GetWeight()) * r.counts[value]
+		default:
+			sum += int(r.GetWeight()) * r.counts[value]
+		}
+	}
+	return sum
+}
+
+// mayAttract reports whether a pass has placed a task that a pending task's affinity may be waiting for. An assignment
+// does not trigger another pass by itself.
+func mayAttract(groups []*group, changes []*raftpb.Change) bool {
+	return slices.ContainsFunc(groups, func(g *group) bool { return len(g.neighborhood.rules) > 0 }) &&
+		slices.ContainsFunc(changes, func(c *raftpb.Change) bool { return c.GetAssignTask() != nil })
+}

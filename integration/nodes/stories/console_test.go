@@ -27,12 +27,17 @@ type console struct {
 
 func openConsole(t *testing.T, on *nodes.Node, args ...string) *console {
 	t.Helper()
+	return startConsole(t, func(ctx context.Context) *exec.Cmd { return on.MusterCommand(ctx, args...) })
+}
+
+func startConsole(t *testing.T, command func(context.Context) *exec.Cmd) *console {
+	t.Helper()
 	fd, err := unix.Open("/dev/ptmx", unix.O_RDWR|unix.O_NOCTTY|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
-	c := &console{t: t, cmd: on.MusterCommand(ctx, args...), pty: os.NewFile(uintptr(fd), "pty"), fd: fd}
+	c := &console{t: t, cmd: command(ctx), pty: os.NewFile(uintptr(fd), "pty"), fd: fd}
 	t.Cleanup(func() {
 		cancel()
 		_ = c.cmd.Wait()

@@ -1,0 +1,104 @@
+package stories
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+)
+
+// streams checks the subresources that reach a container. kubectl uses WebSocket unless a variable selects SPDY.
+func (k *kube) streams() {
+	k.applySingle()
+	for _, websockets := range []string{"true", "false"} {
+		command := func(ctx context.Context, args ...string) *exec.Cmd {
+			cmd := k.Command(ctx, "kubectl", args...)
+			cmd.Env = append(cmd.Env, "KUBECTL_REMOTE_COMMAND_WEBSOCKETS="+websockets, "KUBECTL_PORT_FORWARD_WEBSOCKETS="+websockets)
+			return cmd
+		}
+		var stdout, stderr bytes.Buffer
+		cmd := command(k.t.Context(), "exec", "-i", "single", "--", "sh", "-c", "tr a-z A-Z; echo failed >&2; exit 7")
+		cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader("input"), &stdout, &stderr
+		if err := cmd.Run(); cmd.ProcessState.ExitCode() != 7 || stdout.String() != "INPUT" || !strings.HasPrefix(stderr.String(), "failed\n") {
+			k.t.Errorf("exec with WebSocket %s: %v, stdout %q, stderr %q", websockets, err, &stdout, &stderr)
+		}
+
+		shell := startConsole(k.t, func(ctx context.Context) *exec.Cmd { return command(ctx, "exec", "-it", "single", "--", "sh") })
+		shell.press("stty size; until [ \"$(stty size)\" = '40 120' ]; do sleep 0.1; done; exit 5\n")
+		shell.expect(`30 100`)
+		shell.resize(120, 40)
+		shell.exits(5)
+
+		forward := startConsole(k.t, func(ctx context.Context) *exec.Cmd { return command(ctx, "port-forward", "service/single", ":8080") })
+		url := "http://127.0.0.1:" + forward.expect(`127.0.0.1:(\d+) `) + "/whoami?websockets=" + websockets
+		for range 2 {
+			if body, err := k.From.Get(url); err != nil || !strings.HasPrefix(body, "single ") {
+				k.t.Errorf("port-forward with WebSocket %s: %q, %v", websockets, body, err)
+			}
+		}
+	}
+	k.await(`^\d{4}-\S+Z .*websockets=false.*\n$`, "logs", "single", "--tail=1", "--timestamps")
+	k.expect(`(?s)^.{10}$`, "logs", "single", "--limit-bytes=10", "--follow")
+	k.copyFile()
+	k.await(`single +\d+m +[1-9]\d*Mi`, "top", "pod", "single")
+	k.expect(`(?s)(node\d +\d+m .*){3}`, "top", "nodes")
+
+	run := k.console("kubectl", "run", "shell", "-it", "--rm", "--restart=Never", "--image=busybox:latest", "--", "sh")
+	run.expect(`command prompt`)
+	run.press("echo $((6*7)); exit 4\n")
+	run.expect(`42`)
+	run.exits(4)
+}
+
+func (k *kube) copyFile() {
+	dir, content := k.t.TempDir(), []byte(strings.Repeat(rand.Text(), 100_000))
+	if err := os.WriteFile(filepath.Join(dir, "sent"), content, 0o600); err != nil {
+		k.t.Fatal(err)
+	}
+	k.Must("cp", filepath.Join(dir, "sent"), "single:/tmp/file")
+	k.Must("cp", "single:/tmp/file", filepath.Join(dir, "received"))
+	if received, err := os.ReadFile(filepath.Join(dir, "received")); err != nil || !bytes.Equal(received, content) {
+		k.t.Errorf("kubectl cp returned %d of %d bytes: %v", len(received), len(content), err)
+	}
+}
+
+func (k *kube) helm() {
+	chart := filepath.Join(k.t.TempDir(), "chart")
+	helm := func(pattern string, args ...string) {
+		k.t.Helper()
+		out, err := k.Command(k.t.Context(), "helm", append(args, "--namespace=charts")...).CombinedOutput()
+		if err != nil || !regexp.MustCompile(pattern).Match(out) {
+			k.t.Fatalf("helm %s: %v\n%s\nwant %s", strings.Join(args, " "), err, out, pattern)
+		}
+	}
+	serves := func(image string) {
+		k.t.Helper()
+		k.await("^"+image+"\n$", "-n", "charts", "exec", "deployment/demo-chart", "--", "wget", "-qO-", "http://demo-chart/version")
+	}
+	// The chart's probes request /, which the packed image does not serve.
+	install := []string{"demo", chart, "--wait", kubeTimeout, "--set=livenessProbe.httpGet.path=/quiet,readinessProbe.httpGet.path=/quiet"}
+	helm(`Creating`, "create", chart)
+	helm(`STATUS: deployed`, append([]string{"install", "--create-namespace", "--set-string=image.tag=1"}, install...)...)
+	serves("nginx:1")
+	helm(`REVISION: 2`, append([]string{"upgrade", "--set-string=image.tag=2"}, install...)...)
+	serves("nginx:2")
+	helm(`Rollback was a success`, "rollback", "demo", "1", "--wait", kubeTimeout)
+	serves("nginx:1")
+	helm(`uninstalled`, "uninstall", "demo", "--wait", kubeTimeout)
+	k.await(`No resources found`, "-n", "charts", "get", "all,secrets")
+}
+
+func (k *kube) k9s() {
+	k.Must("create", "namespace", "viewed")
+	k.Must("-n", "viewed", "run", "talker", "--image=nginx:1", "--", "sh", "-c", "echo marker$((6*7)); exec nginx -g 'daemon off; error_log /dev/null;' 2>/dev/null")
+	k.Must("-n", "viewed", "wait", "--for=condition=Ready", "pod/talker", kubeTimeout)
+	screen := k.console("k9s", "--namespace=viewed", "--command=pods", "--headless", "--splashless")
+	screen.expect(`(?s)talker.*Running`)
+	screen.press("l")
+	screen.expect(`marker42`)
+	k.Must("delete", "namespace", "viewed", "--wait=false")
+}

@@ -20,6 +20,7 @@ type ContainerSpec struct {
 	DrainTimeout *time.Duration
 	Healthcheck  *Healthcheck      `json:",omitempty"`
 	Readiness    *Healthcheck      `json:",omitempty"`
+	Startup      *Healthcheck      `json:",omitempty"`
 	Secrets      []SecretReference `json:",omitempty"`
 	Configs      []ConfigReference `json:",omitempty"`
 }
@@ -42,11 +43,16 @@ type Confinement struct {
 // SecurityOpt is KEY[=VALUE]. For seccomp the value may be an entire profile.
 type SecurityOpt string
 
-// Healthcheck is a probe of a task. One of Test, HTTP (PORT[/PATH]) and TCP (a port) is set.
+// Healthcheck is a probe of a task. One of Test, HTTP (PORT[/PATH]), TCP (a port) and GRPC (PORT[/SERVICE]) is set.
 type Healthcheck struct {
 	container.HealthConfig
 	HTTP string `json:",omitempty"`
 	TCP  uint32 `json:",omitempty"`
+	// Only the probes of Kubernetes pods have the remaining fields.
+	GRPC         string        `json:",omitempty"`
+	HTTPS        bool          `json:",omitempty"`
+	InitialDelay time.Duration `json:",omitempty"`
+	Successes    uint32        `json:",omitempty"`
 }
 
 // containerSpec converts the main container of a task. Docker's type also includes the settings
@@ -85,6 +91,7 @@ func containerSpec(t *clusterpb.TaskSpec, images []*clusterpb.ResolvedImage, fil
 		DrainTimeout: &drain,
 		Healthcheck:  healthcheck(c.GetHealth()),
 		Readiness:    healthcheck(spec.Readiness(c)),
+		Startup:      healthcheck(c.GetStartup()),
 		Secrets:      secrets(c.GetFiles(), files),
 		Configs:      configs(c.GetFiles(), files),
 	}
@@ -139,6 +146,7 @@ func healthcheck(h *clusterpb.HealthCheck) *Healthcheck {
 		},
 		HTTP: h.GetHttp(),
 		TCP:  h.GetTcp(),
+		GRPC: h.GetGrpc(), HTTPS: h.GetHttps(), InitialDelay: h.GetInitialDelay().AsDuration(), Successes: h.GetSuccesses(),
 	}
 }
 

@@ -14,7 +14,6 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/muster/muster/cmd/helpers/internal/kube/translate/names"
-	"github.com/muster/muster/internal/selector"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/constraint"
 	"github.com/muster/muster/proto/id"
@@ -50,7 +49,7 @@ func (ns *nodes) oldestFirst() []*clusterpb.Node {
 func (ns *nodes) assignNames() (renamed []string) {
 	assigned, taken := make(map[string]string, len(ns.byID)), make(map[string]bool, len(ns.byID))
 	for _, n := range slices.Backward(ns.oldestFirst()) {
-		name := lifecycle.NodeName(n)
+		name := strings.ToLower(lifecycle.NodeName(n))
 		if taken[name] {
 			name += "-" + id.Short(n.GetId())
 		}
@@ -82,17 +81,7 @@ func (ns *nodes) eligible(p *clusterpb.Placement) map[string]bool {
 	constraints, _ := constraint.ParseAll(p.GetConstraints()) // validated when they were written
 	found := make(map[string]bool)
 	for nodeID, n := range ns.byID {
-		selects := func(s *clusterpb.Selector) bool {
-			return selector.MatchesFunc(s, func(key string) (string, bool) {
-				if label, ok := strings.CutPrefix(key, "node.labels."); ok {
-					value, exists := n.GetSpec().GetLabels()[label]
-					return value, exists
-				}
-				return constraint.Attribute(n, key), true
-			})
-		}
-		if lifecycle.TakesTasks(n) && constraint.MatchAll(constraints, n) &&
-			(len(p.GetNodeSelectors()) == 0 || slices.ContainsFunc(p.GetNodeSelectors(), selects)) &&
+		if lifecycle.TakesTasks(n) && constraint.MatchAll(constraints, n) && constraint.Selected(p, n) &&
 			len(constraint.Repelling(constraint.Taints(n), constraint.Tolerations(p))) == 0 {
 			found[nodeID] = true
 		}

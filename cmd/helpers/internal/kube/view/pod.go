@@ -157,7 +157,7 @@ func (w *workload) newPod(t, previous *clusterpb.Task, all *nodes) *pod {
 	status := t.GetStatus()
 	p.ready = status.GetState() == lifecycle.Running && !status.GetUnready() && all.isUp(t.GetNodeId()) &&
 		status.GetHealth().GetState() != clusterpb.HealthStatus_STATE_UNHEALTHY
-	p.terminating = w.deleted || t.GetDesired() > lifecycle.Running && !lifecycle.Ended(status.GetState())
+	p.terminating = w.deleted || t.GetServiceId() != w.service.GetId() || t.GetDesired() > lifecycle.Running && !lifecycle.Ended(status.GetState())
 	if w.key.Resource == kinds.Pods {
 		p.uid, p.ready, p.terminating = w.owner.GetUID(), p.ready && t.GetDesired() <= lifecycle.Running, w.deleted
 	}

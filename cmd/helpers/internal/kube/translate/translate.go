@@ -3,13 +3,24 @@
 package translate
 
 import (
+	"encoding/json"
 	"time"
 
+	appsv1 "k8s.io/api/apps/v1"
+	autoscalingv2 "k8s.io/api/autoscaling/v2"
+	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
+	rbacv1 "k8s.io/api/rbac/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/muster/muster/cmd/helpers/internal/kube/kinds"
+	"github.com/muster/muster/cmd/helpers/internal/kube/translate/names"
+	"github.com/muster/muster/cmd/helpers/internal/kube/translate/network"
+	"github.com/muster/muster/cmd/helpers/internal/kube/translate/objects"
+	"github.com/muster/muster/cmd/helpers/internal/kube/translate/verdict"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	kubepb "github.com/muster/muster/proto/kube/v1"
+	"github.com/muster/muster/proto/stack"
 )
 
 // State is the stored state from which a write is planned. Plan does not modify the results of its methods.
@@ -45,5 +56,146 @@ type Result struct {
 // Plan translates a write. It returns errors if muster cannot implement the object, or if the write would make the
 // translation of another object invalid.
 func Plan(s State, w Write) (Result, field.ErrorList) {
-	return Result{}, nil
+	namespace := w.Object.GetNamespace()
+	if _, ok := w.Object.(*corev1.Namespace); ok {
+		namespace = w.Object.GetName()
+	}
+	p := &planner{
+		now: w.Now, request: &kubepb.WriteDocumentsRequest{Stack: namespace},
+		objects: objects.New(namespace, s.Objects(namespace)), services: make(map[string]*clusterpb.Service),
+	}
+	for _, svc := range s.Services(namespace) {
+		p.services[svc.GetSpec().GetName()] = svc
+	}
+	var result Result
+	if w.Delete {
+		p.delete(w.Object)
+	} else {
+		result.Object = p.put(w.Object)
+	}
+	if len(p.report.Errors) > 0 {
+		return Result{}, p.report.Errors
+	}
+	result.Request, result.Warnings = p.request, p.report.Warnings
+	return result, nil
+}
+
+// planner builds the request of one write.
+type planner struct {
+	now time.Time
+	// objects includes the changes that request already contains.
+	objects *objects.Set
+	// services are the existing services, by name.
+	services map[string]*clusterpb.Service
+	request  *kubepb.WriteDocumentsRequest
+	// report is about the written object.
+	report verdict.Report
+}
+
+func (p *planner) put(obj kinds.Object) kinds.Object {
+	old := p.objects.Stored(obj)
+	verdict.Check(obj, &p.report)
+	p.checkObject(obj, old)
+	if len(p.report.Errors) > 0 {
+		return nil
+	}
+	if d, ok := obj.(*appsv1.Deployment); ok {
+		obj = p.reviseDeployment(d)
+	}
+	routing := p.routingBefore(obj)
+	p.store(obj)
+	if w, ok := asWorkload(obj); ok {
+		p.putWorkload(w)
+	}
+	if claim, ok := obj.(*corev1.PersistentVolumeClaim); ok {
+		p.declareVolume(claim)
+	}
+	p.updateDependents(old, obj)
+	p.updateBalancers(routing, obj)
+	return obj
+}
+
+// checkObject applies the rules for one object that the table of verdicts cannot express.
+func (p *planner) checkObject(obj, old kinds.Object) {
+	switch obj := obj.(type) {
+	case *corev1.Namespace:
+		p.report.Check(field.NewPath("metadata", "name"), stack.ValidateName(obj.Name))
+	case *corev1.ServiceAccount:
+		p.report.Warnings = append(p.report.Warnings, "a ServiceAccount is stored but grants nothing: pods get no token, and only its imagePullSecrets apply")
+	case *rbacv1.Role, *rbacv1.RoleBinding, *rbacv1.ClusterRole, *rbacv1.ClusterRoleBinding:
+		p.report.Warnings = append(p.report.Warnings, "a "+kinds.Of(obj).Kind+` is stored but grants nothing: use muster's roles ("muster user")`)
+	case *corev1.Secret:
+		if obj.Type == corev1.SecretTypeServiceAccountToken {
+			p.report.Warn(field.NewPath("type"), "no token is added to the Secret: muster has no service account tokens")
+		}
+	case *corev1.PersistentVolumeClaim:
+		checkClaim(&obj.Spec, field.NewPath("spec"), &p.report)
+	case *corev1.Service:
+		was, _ := old.(*corev1.Service)
+		network.CheckService(obj, was, &p.report)
+	case *networkingv1.NetworkPolicy:
+		network.CheckPolicy(obj, &p.report)
+	case *networkingv1.Ingress:
+		network.CheckIngress(obj, p.objects, &p.report)
+	case *autoscalingv2.HorizontalPodAutoscaler:
+		p.checkAutoscaler(obj)
+	}
+}
+
+func (p *planner) delete(obj kinds.Object) {
+	if _, ok := obj.(*corev1.Namespace); ok {
+		for _, member := range p.objects.All() {
+			p.discard(member)
+		}
+		return
+	}
+	routing := p.routingBefore(obj)
+	old := p.objects.Stored(obj)
+	if old == nil { // a volume of a StatefulSet can exist without its claim
+		old = obj
+	}
+	p.discard(old)
+	if w, ok := asWorkload(old); ok {
+		p.discardGenerated(w)
+	}
+	p.updateDependents(old, nil)
+	p.updateBalancers(routing, obj)
+}
+
+// store adds a document to the request.
+func (p *planner) store(obj kinds.Object) {
+	content, err := json.Marshal(obj)
+	if err != nil {
+		p.report.Errors = append(p.report.Errors, field.InternalError(nil, err))
+	}
+	p.objects.Put(obj)
+	p.request.Put = append(p.request.Put, &clusterpb.Document{Resource: kinds.Of(obj).Plural, Name: obj.GetName(), Content: content})
+}
+
+// discard removes a document and the muster objects that it translates to.
+func (p *planner) discard(obj kinds.Object) {
+	p.objects.Delete(obj)
+	p.request.Delete = append(p.request.Delete, &clusterpb.Document{Resource: kinds.Of(obj).Plural, Name: obj.GetName()})
+	switch obj.(type) {
+	case *corev1.Service:
+		p.remove(clusterpb.ObjectRef_KIND_BALANCER, obj.GetName())
+	case *corev1.PersistentVolumeClaim:
+		p.remove(clusterpb.ObjectRef_KIND_VOLUME, names.Volume(p.objects.Namespace, obj.GetName()))
+	}
+	if w, ok := asWorkload(obj); ok {
+		p.remove(clusterpb.ObjectRef_KIND_SERVICE, w.service())
+		p.removeUnusedFiles(w, nil)
+	}
+}
+
+func (p *planner) remove(kind clusterpb.ObjectRef_Kind, name string) {
+	p.request.Remove = append(p.request.Remove, &clusterpb.ObjectRef{Kind: kind, Name: name})
+}
+
+// declared returns the request's objects. They stay unset in a write that changes only documents.
+func (p *planner) declared() *clusterpb.ObjectSet {
+	if p.request.GetObjects() == nil {
+		p.request.Objects = &clusterpb.ObjectSet{}
+	}
+	return p.request.GetObjects()
 }

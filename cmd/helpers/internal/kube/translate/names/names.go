@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	appsv1 "k8s.io/api/apps/v1"
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 
@@ -139,9 +140,9 @@ func PodTemplate(resource, name string, labels map[string]string) string {
 	case kinds.Pods:
 		return name
 	case kinds.StatefulSets:
-		return truncate(name, maxHostname-1-len("65532")) + "-" + Ordinal
+		return name + "-" + Ordinal
 	case kinds.Deployments:
-		suffix = "-" + labels["pod-template-hash"]
+		suffix = "-" + labels[appsv1.DefaultDeploymentUniqueLabelKey]
 		reserved += len(suffix)
 	case kinds.CronJobs:
 		suffix = "-" + Run

@@ -1,0 +1,91 @@
+package network
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	networkingv1 "k8s.io/api/networking/v1"
+	"k8s.io/apimachinery/pkg/util/validation/field"
+
+	"github.com/muster/muster/cmd/helpers/internal/kube/translate/verdict"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+)
+
+const (
+	ownPrefix   = "muster.ingress.kubernetes.io/"
+	nginxPrefix = "nginx.ingress.kubernetes.io/"
+)
+
+// options returns a route with the settings of an Ingress's annotations. Its TLS mode is unspecified unless an
+// annotation selects one.
+func options(ingress *networkingv1.Ingress, r *verdict.Report) *clusterpb.Route {
+	route := &clusterpb.Route{}
+	for _, key := range slices.Sorted(maps.Keys(ingress.Annotations)) {
+		path, value := field.NewPath("metadata", "annotations").Key(key), ingress.Annotations[key]
+		domain, name, _ := strings.Cut(key, "/")
+		known, valid := setOption(route, key, value)
+		switch {
+		case known && valid != "":
+			r.Reject(path, "use %s", valid)
+		case known, key == "kubernetes.io/ingress.class" && value == verdict.IngressClass, !isControllerDomain(domain) && key != "kubernetes.io/ingress.class":
+		case strings.HasPrefix(key, ownPrefix):
+			r.Reject(path, "unknown annotation: use tls, redirect, sticky, allow, protocol or strip-path")
+		case strings.HasPrefix(name, "auth-"), name == "denylist-source-range":
+			r.Reject(path, "not supported, and ignoring it would expose the backend: restrict access in the application, or with %sallow", ownPrefix)
+		default:
+			r.Warn(path, "ignored: it configures another ingress controller")
+		}
+	}
+	return route
+}
+
+func isControllerDomain(domain string) bool {
+	return slices.ContainsFunc([]string{"ingress", "nginx", "traefik", "haproxy", "konghq", "contour"}, func(word string) bool { return strings.Contains(domain, word) })
+}
+
+// setOption applies an annotation. If its value is invalid, valid describes the allowed values.
+func setOption(route *clusterpb.Route, key, value string) (known bool, valid string) {
+	ok, isTrue := value == "true" || value == "false", value == "true"
+	valid = `"true" or "false"`
+	switch key {
+	case ownPrefix + "tls":
+		route.Tls, ok = map[string]clusterpb.Route_Tls{"auto": clusterpb.Route_TLS_AUTO, "internal": clusterpb.Route_TLS_INTERNAL}[value]
+		valid = "auto or internal"
+	case ownPrefix + "redirect", nginxPrefix + "ssl-redirect":
+		route.NoRedirect = !isTrue
+	case ownPrefix + "sticky":
+		route.Sticky = isTrue
+	case nginxPrefix + "affinity":
+		route.Sticky, ok, valid = true, value == "cookie", "cookie"
+	case ownPrefix + "strip-path":
+		route.StripPath = isTrue
+	case ownPrefix + "allow", nginxPrefix + "whitelist-source-range", nginxPrefix + "allowlist-source-range":
+		route.Allow, ok = prefixes(value)
+		valid = "a comma-separated list of prefixes such as 192.0.2.0/24"
+	case ownPrefix + "protocol", nginxPrefix + "backend-protocol":
+		route.Protocol, ok = protocols()[strings.ToLower(value)]
+		valid = "http, https, h2c or grpc"
+	default:
+		return false, ""
+	}
+	if ok {
+		valid = ""
+	}
+	return true, valid
+}
+
+// protocols maps the values of annotations and of a Service's appProtocol to the protocol between proxy and pods.
+func protocols() map[string]clusterpb.Route_Protocol {
+	const h2c, https = clusterpb.Route_PROTOCOL_H2C, clusterpb.Route_PROTOCOL_HTTPS
+	return map[string]clusterpb.Route_Protocol{
+		"http": clusterpb.Route_PROTOCOL_UNSPECIFIED, "h2c": h2c, "grpc": h2c, "kubernetes.io/h2c": h2c,
+		"https": https, "grpcs": https, "kubernetes.io/wss": https,
+	}
+}
+
+// usesCertManager reports whether an Ingress requests its certificate from cert-manager.
+func usesCertManager(ingress *networkingv1.Ingress) bool {
+	a := ingress.Annotations
+	return a["cert-manager.io/issuer"] != "" || a["cert-manager.io/cluster-issuer"] != "" || a["kubernetes.io/tls-acme"] == "true"
+}

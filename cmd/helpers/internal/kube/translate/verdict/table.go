@@ -1,0 +1,182 @@
+package verdict
+
+import (
+	"slices"
+
+	appsv1 "k8s.io/api/apps/v1"
+	autoscalingv2 "k8s.io/api/autoscaling/v2"
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
+	policyv1 "k8s.io/api/policy/v1"
+	rbacv1 "k8s.io/api/rbac/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+)
+
+// table returns all verdicts, in the order of the reference page.
+func table() []section {
+	return slices.Concat(common(), workloads(), jobs(), pods(), containers(), security(), scheduling(), volumes(), data(), networking(), scaling())
+}
+
+func common() []section {
+	return []section{
+		of[metav1.ObjectMeta](
+			accept("name generateName namespace selfLink uid resourceVersion generation creationTimestamp deletionTimestamp"),
+			accept("deletionGracePeriodSeconds labels annotations finalizers managedFields"),
+			ignore("ownerReferences", "the object is not deleted with its owner"),
+		),
+		of[metav1.LabelSelector](support("matchLabels matchExpressions")),
+		of[metav1.LabelSelectorRequirement](support("key operator values")),
+		of[corev1.LocalObjectReference](support("name")),
+		object[corev1.Namespace](),
+		of[corev1.NamespaceSpec](support("finalizers")),
+		object[rbacv1.Role](accept("rules")),
+		object[rbacv1.ClusterRole](accept("rules aggregationRule")),
+		object[rbacv1.RoleBinding](accept("subjects roleRef")),
+		object[rbacv1.ClusterRoleBinding](accept("subjects roleRef")),
+	}
+}
+
+func workloads() []section {
+	const onDelete = "use RollingUpdate"
+	return []section{
+		object[appsv1.Deployment](),
+		of[appsv1.DeploymentSpec](support("replicas selector template strategy minReadySeconds revisionHistoryLimit paused progressDeadlineSeconds")),
+		of[appsv1.DeploymentStrategy](support("type rollingUpdate")),
+		of[appsv1.RollingUpdateDeployment](limit("maxSurge maxUnavailable", "see [Rollouts](#rollouts)")),
+		object[appsv1.StatefulSet](),
+		of[appsv1.StatefulSetSpec](
+			support("replicas selector template volumeClaimTemplates serviceName podManagementPolicy updateStrategy"),
+			support("revisionHistoryLimit minReadySeconds persistentVolumeClaimRetentionPolicy ordinals"),
+		),
+		of[appsv1.StatefulSetUpdateStrategy](support("rollingUpdate"), reject("type", onDelete).unless("RollingUpdate")),
+		of[appsv1.RollingUpdateStatefulSetStrategy](support("maxUnavailable"), reject("partition", "a rollout updates all pods").unless("0")),
+		of[appsv1.StatefulSetPersistentVolumeClaimRetentionPolicy](support("whenDeleted whenScaled")),
+		of[appsv1.StatefulSetOrdinals](reject("start", "ordinals start at 0")),
+		object[appsv1.DaemonSet](),
+		of[appsv1.DaemonSetSpec](support("selector template updateStrategy minReadySeconds revisionHistoryLimit")),
+		of[appsv1.DaemonSetUpdateStrategy](support("rollingUpdate"), reject("type", onDelete).unless("RollingUpdate")),
+		of[appsv1.RollingUpdateDaemonSet](limit("maxSurge maxUnavailable", "a percentage below 100 means one node")),
+	}
+}
+
+func jobs() []section {
+	return []section{
+		object[batchv1.Job](),
+		of[batchv1.JobSpec](
+			support("parallelism completions activeDeadlineSeconds backoffLimitPerIndex selector manualSelector template"),
+			support("ttlSecondsAfterFinished completionMode suspend podReplacementPolicy"),
+			limit("backoffLimit", "applies to each completion separately"),
+			reject("podFailurePolicy maxFailedIndexes", "use backoffLimit"),
+			reject("successPolicy", "all completions must succeed"),
+			reject("managedBy", "muster has no external controllers").unless("kubernetes.io/job-controller"),
+			reject("scheduling", "pods are scheduled one by one"),
+		),
+		object[batchv1.CronJob](),
+		of[batchv1.CronJobSpec](
+			support("schedule timeZone suspend jobTemplate"),
+			limit("concurrencyPolicy", "Allow queues a run until the previous run ends"),
+			limit("startingDeadlineSeconds", "any value drops the runs that are over a minute late"),
+			limit("successfulJobsHistoryLimit failedJobsHistoryLimit", "their sum limits all runs, from 1 to 100"),
+		),
+		of[batchv1.JobTemplateSpec](support("metadata spec")),
+	}
+}
+
+func data() []section {
+	return []section{
+		object[corev1.ConfigMap](support("immutable data binaryData")),
+		object[corev1.Secret](support("immutable data stringData"), limit("type", "a service account token is never filled in")),
+		object[corev1.ServiceAccount](accept("secrets automountServiceAccountToken"), support("imagePullSecrets")),
+		object[corev1.PersistentVolumeClaim](),
+		of[corev1.PersistentVolumeClaimSpec](
+			support("resources"),
+			limit("accessModes", "all pods that mount a claim run on one node"),
+			ignore("storageClassName", "the volume is a directory on a node's disk").unless(StorageClass),
+			ignore("volumeAttributesClassName", "the volume is a directory on a node's disk"),
+			reject("volumeName selector", "a claim creates its own volume; for a file server, use an nfs volume"),
+			reject("dataSource dataSourceRef", "a volume starts empty; fill it with an init container"),
+			reject("volumeMode", "use Filesystem").unless("Filesystem"),
+		),
+		of[corev1.VolumeResourceRequirements](limit("requests limits", "the size is not enforced")),
+	}
+}
+
+// The names of muster's only StorageClass and IngressClass.
+const (
+	StorageClass = "muster"
+	IngressClass = "muster"
+)
+
+func networking() []section {
+	return []section{
+		object[corev1.Service](),
+		of[corev1.ServiceSpec](
+			support("ports type sessionAffinity sessionAffinityConfig externalName publishNotReadyAddresses"),
+			support("allocateLoadBalancerNodePorts"),
+			limit("selector", "without a selector, a Service has no endpoints"),
+			limit("clusterIP clusterIPs", "an address cannot be chosen"),
+			limit("loadBalancerSourceRanges", "also restricts the node port"),
+			limit("externalTrafficPolicy", "every node serves the port and preserves the client's address"),
+			ignore("loadBalancerIP loadBalancerClass healthCheckNodePort", "every node serves the port on its own addresses"),
+			ignore("trafficDistribution", "connections are spread over all ready pods"),
+			reject("externalIPs", "use type LoadBalancer or NodePort"),
+			reject("internalTrafficPolicy", "to reach the pod on the same node, use a hostPort").unless("Cluster"),
+			reject("ipFamilies", "Services have only IPv4 addresses").unless("[IPv4]"),
+			reject("ipFamilyPolicy", "Services have only IPv4 addresses").unless("SingleStack", "PreferDualStack"),
+		),
+		of[corev1.ServicePort](support("name protocol appProtocol port targetPort nodePort")),
+		of[corev1.SessionAffinityConfig](support("clientIP")),
+		of[corev1.ClientIPConfig](ignore("timeoutSeconds", "the affinity does not expire").unless("10800")),
+		object[networkingv1.NetworkPolicy](support("spec")),
+		of[networkingv1.NetworkPolicySpec](
+			support("ingress egress"),
+			limit("podSelector", "cannot use a label that differs between the pods of a workload"),
+			limit("policyTypes", "Egress is rejected unless a rule allows everything"),
+		),
+		of[networkingv1.NetworkPolicyIngressRule](support("ports from")),
+		of[networkingv1.NetworkPolicyEgressRule](support("ports to")),
+		of[networkingv1.NetworkPolicyPort](support("protocol port endPort")),
+		of[networkingv1.NetworkPolicyPeer](support("podSelector namespaceSelector ipBlock")),
+		of[networkingv1.IPBlock](support("cidr except")),
+		object[networkingv1.Ingress](),
+		of[networkingv1.IngressSpec](
+			support("defaultBackend tls rules"),
+			ignore("ingressClassName", "muster's HTTP proxy serves every Ingress").unless(IngressClass),
+		),
+		of[networkingv1.IngressTLS](support("hosts secretName")),
+		of[networkingv1.IngressRule](support("host http")),
+		of[networkingv1.HTTPIngressRuleValue](support("paths")),
+		of[networkingv1.HTTPIngressPath](support("backend"), limit("path pathType", "ImplementationSpecific means Prefix; patterns are rejected")),
+		of[networkingv1.IngressBackend](support("service"), reject("resource", "use a Service")),
+		of[networkingv1.IngressServiceBackend](support("name port")),
+		of[networkingv1.ServiceBackendPort](support("name number")),
+	}
+}
+
+func scaling() []section {
+	return []section{
+		object[autoscalingv2.HorizontalPodAutoscaler](),
+		of[autoscalingv2.HorizontalPodAutoscalerSpec](
+			support("minReplicas maxReplicas metrics behavior"),
+			limit("scaleTargetRef", "a Deployment or a StatefulSet"),
+		),
+		of[autoscalingv2.CrossVersionObjectReference](support("apiVersion kind name")),
+		of[autoscalingv2.MetricSpec](
+			support("type resource"),
+			reject("object pods containerResource external", "use a Resource metric"),
+		),
+		of[autoscalingv2.ResourceMetricSource](support("target"), reject("name", "use cpu or memory").unless("cpu", "memory")),
+		of[autoscalingv2.MetricTarget](support("type averageValue averageUtilization"), reject("value", "use averageValue")),
+		of[autoscalingv2.HorizontalPodAutoscalerBehavior](support("scaleUp scaleDown")),
+		of[autoscalingv2.HPAScalingRules](
+			support("stabilizationWindowSeconds"),
+			limit("policies", "become a fixed number of pods per 15 s, at least 1"),
+			reject("selectPolicy", "use Max or Min").unless("Max", "Min"),
+			ignore("tolerance", "the tolerance is 10 %"),
+		),
+		of[autoscalingv2.HPAScalingPolicy](support("type value periodSeconds")),
+		object[policyv1.PodDisruptionBudget](),
+		of[policyv1.PodDisruptionBudgetSpec](support("minAvailable maxUnavailable selector unhealthyPodEvictionPolicy")),
+	}
+}

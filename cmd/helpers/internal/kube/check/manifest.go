@@ -1,0 +1,121 @@
+package check
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	utilyaml "k8s.io/apimachinery/pkg/util/yaml"
+	"sigs.k8s.io/yaml"
+
+	"github.com/muster/muster/internal/textfile"
+)
+
+// maxDocument is the size limit of one object, which is the API's limit for a request.
+const maxDocument = 3 << 20
+
+// document is the JSON of one object in a file.
+type document struct {
+	// line is the first line of the YAML document or JSON value that contains the object.
+	line int
+	json []byte
+	// err is set if the document cannot be parsed.
+	err error
+	// duplicate describes a key that a YAML mapping has twice.
+	duplicate error
+}
+
+// split returns the objects of a file of YAML documents or JSON values. It replaces a List by its items.
+func split(data []byte) (list []document) {
+	if line := textfile.InvalidLine(data); line != 0 {
+		return []document{{line: line, err: textfile.ErrEncoding}}
+	}
+	documents, ok := splitJSON(data)
+	if !ok {
+		documents = splitYAML(data)
+	}
+	for _, d := range documents {
+		list = append(list, items(d)...)
+	}
+	return list
+}
+
+// splitJSON returns false if data is not a sequence of JSON objects. It may still be YAML in flow style.
+func splitJSON(data []byte) (list []document, ok bool) {
+	if !utilyaml.IsJSONBuffer(data) {
+		return nil, false
+	}
+	decoder := json.NewDecoder(bytes.NewReader(data))
+	for line, offset := 1, 0; ; {
+		var raw json.RawMessage
+		if err := decoder.Decode(&raw); err != nil {
+			return list, errors.Is(err, io.EOF)
+		}
+		start := int(decoder.InputOffset()) - len(raw)
+		line, offset = line+bytes.Count(data[offset:start], []byte("\n")), start
+		list = append(list, document{line: line, json: raw})
+	}
+}
+
+func splitYAML(data []byte) (list []document) {
+	start, end, first, number := 0, 0, 1, 0
+	flush := func() {
+		if d := parseYAML(data[start:end], first); string(d.json) != "null" { // a document may have only comments
+			list = append(list, d)
+		}
+	}
+	for line := range bytes.Lines(data) {
+		number++
+		rest, isSeparator := bytes.CutPrefix(line, []byte("---"))
+		if rest = bytes.TrimSpace(rest); isSeparator && (len(rest) == 0 || rest[0] == '#') {
+			flush()
+			start, first = end+len(line), number+1
+		} else if isSeparator { // the YAML parser would drop the rest of the document
+			return append(list, document{line: number, err: errors.New(`only a comment may follow "---" on its line`)})
+		}
+		end += len(line)
+	}
+	flush()
+	return list
+}
+
+func parseYAML(data []byte, line int) document {
+	d := document{line: line}
+	if len(bytes.TrimSpace(data)) == 0 {
+		d.json = []byte("null")
+	} else if d.json, d.duplicate = yaml.YAMLToJSONStrict(data); d.duplicate != nil {
+		d.json, d.err = yaml.YAMLToJSON(data)
+	}
+	return d
+}
+
+// items returns the items of a List, or the document itself.
+func items(d document) []document {
+	var list struct {
+		metav1.TypeMeta `json:",inline"`
+		Items           []json.RawMessage `json:"items"`
+	}
+	if d.err != nil || json.Unmarshal(d.json, &list) != nil || !strings.HasSuffix(list.Kind, "List") {
+		return []document{limited(d)}
+	}
+	var out []document
+	for _, item := range list.Items {
+		out = append(out, limited(document{line: d.line, json: item}))
+	}
+	return out
+}
+
+func limited(d document) document {
+	switch {
+	case d.err != nil:
+	case len(d.json) > maxDocument:
+		d.err = fmt.Errorf("the object is larger than %d MiB", maxDocument>>20)
+	case !utilyaml.IsJSONBuffer(d.json):
+		d.err = errors.New("the document is not a Kubernetes object: it must be a mapping with an apiVersion and a kind")
+	}
+	return d
+}

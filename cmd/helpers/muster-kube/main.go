@@ -17,6 +17,8 @@ func main() {
 	switch command {
 	case "serve":
 		err = serve(context.Background(), os.Args[2:])
+	case "check":
+		err = checkManifests(os.Args[2:], os.Stdin, os.Stdout)
 	default:
 		fmt.Fprintln(os.Stderr, `muster-kube is started by muster; use "muster kube" or "muster daemon --kube-addr"`)
 		os.Exit(2)

@@ -114,5 +114,21 @@ func TestManualRun(t *testing.T) {
 		if got, want := fmt.Sprint(args), "map[1:[special] 2:[usual]]"; got != want {
 			t.Errorf("arguments by run are %s, want %s", got, want)
 		}
+
+		t.Log("removing a run in progress stops and deletes its task, and does not repeat the earlier run")
+		c.Script("tick", executortest.Behaviour{})
+		third, err := run("d")
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.Eventually("the third run's task", func() bool { return len(c.Tasks("tick")) == 3 })
+		remove := &controlpb.RemoveRunRequest{Service: "tick", Run: third}
+		if _, err := services(c.Control()).RemoveRun(ctx, remove); err != nil {
+			t.Fatal(err)
+		}
+		c.Eventually("its task to be deleted", func() bool { return len(c.Tasks("tick")) == 2 })
+		if _, err := services(c.Control()).RemoveRun(ctx, remove); !errdefs.IsNotFound(err) {
+			t.Errorf("remove the run again: %v, want not found", err)
+		}
 	})
 }

@@ -97,7 +97,9 @@ func (s *Server) deleteCollection(ctx context.Context, r *request) error {
 
 // execute deletes the object and then handles its dependents. On success, d.entry is the object's last state.
 func (d *deletion) execute(ctx context.Context) error {
-	if err := d.run(ctx, func() error { return d.attempt(ctx) }); err != nil || d.dryRun || d.finalizing {
+	err := d.run(ctx, func() error { return d.attempt(ctx) })
+	// Dependents are orphaned immediately, but deleted only after their owner.
+	if err != nil || d.dryRun || d.finalizing && d.policy() != metav1.DeletePropagationOrphan {
 		return err
 	}
 	if err := d.releaseDependents(ctx, d.policy()); err != nil {

@@ -83,7 +83,7 @@ func (s *Server) put(ctx context.Context, r *request) error {
 	}
 	t := &transaction{server: s, resource: r.resource, key: r.key(), dryRun: len(e.DryRun) > 0, warn: r.warn}
 	var result *cache.Entry
-	code := http.StatusOK
+	var code int
 	err = t.run(ctx, func() error {
 		if r.verb == verbCreate && r.name == "" { // an earlier attempt has generated another name
 			t.entry, t.live, t.stored = nil, nil, nil
@@ -93,6 +93,7 @@ func (s *Server) put(ctx context.Context, r *request) error {
 			return err
 		}
 		if t.live != nil && r.verb != verbCreate {
+			code = http.StatusOK
 			result, err = t.update(ctx, obj)
 			return err
 		}
@@ -100,6 +101,9 @@ func (s *Server) put(ctx context.Context, r *request) error {
 		result, err = t.create(ctx, obj)
 		return err
 	})
+	if err == nil && t.finalized {
+		err = t.releaseDependents(ctx, metav1.DeletePropagationBackground)
+	}
 	if err != nil {
 		return err
 	}
@@ -222,6 +226,7 @@ func (t *transaction) update(ctx context.Context, obj kinds.Object) (*cache.Entr
 		if _, err := t.commit(ctx, translate.Write{Object: obj, Delete: true}); err != nil {
 			return nil, err
 		}
+		t.finalized = !t.dryRun
 		return cache.NewEntry(obj, t.entry.Version)
 	}
 	return t.commit(ctx, translate.Write{Object: t.document(obj)})

@@ -41,6 +41,8 @@ type transaction struct {
 	written uint64
 	// node is set if the object is a Node.
 	node *clusterpb.Node
+	// finalized is set if an update has deleted the object by removing its last finalizer.
+	finalized bool
 }
 
 // run calls attempt with the object's current state, and again while the leader reports that the state was outdated.

@@ -1,0 +1,220 @@
+package server
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"path"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+
+	"github.com/containerd/errdefs"
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/muster/muster/internal/kubename"
+	"github.com/muster/muster/proto/access"
+	accesspb "github.com/muster/muster/proto/access/v1"
+	"github.com/muster/muster/proto/call"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	kubepb "github.com/muster/muster/proto/kube/v1"
+	"github.com/muster/muster/proto/lifecycle"
+)
+
+// fakeDaemon stores documents and services, and runs no tasks by itself. A credential's ID is its user's only grant.
+type fakeDaemon struct {
+	mu       sync.Mutex
+	index    uint64
+	batches  chan *kubepb.FollowDocumentsResponse
+	services map[string]*clusterpb.Service
+	tasks    map[string]*clusterpb.Task
+	// written is the index of the last write of each stack.
+	written map[string]uint64
+	revoked string
+	// beforeWrite runs once, before the next write. Its error fails the write.
+	beforeWrite func() error
+}
+
+// commit appends a log entry. The caller holds mu, or no request is in progress.
+func (d *fakeDaemon) commit(batch *kubepb.FollowDocumentsResponse) {
+	d.index++
+	batch.Index = d.index
+	d.batches <- proto.CloneOf(batch)
+}
+
+func (d *fakeDaemon) NewStream(ctx context.Context, _ *grpc.StreamDesc, _ string, _ ...grpc.CallOption) (grpc.ClientStream, error) {
+	return &fakeStream{ctx: ctx, batches: d.batches}, nil
+}
+
+type fakeStream struct {
+	grpc.ClientStream
+	ctx     context.Context
+	batches chan *kubepb.FollowDocumentsResponse
+}
+
+func (*fakeStream) SendMsg(any) error { return nil }
+func (*fakeStream) CloseSend() error  { return nil }
+
+func (s *fakeStream) RecvMsg(into any) error {
+	select {
+	case batch := <-s.batches:
+		proto.Merge(into.(proto.Message), batch)
+		return nil
+	case <-s.ctx.Done():
+		return s.ctx.Err()
+	}
+}
+
+func (d *fakeDaemon) Invoke(ctx context.Context, method string, args, reply any, _ ...grpc.CallOption) error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	credential := call.ActingCredential(ctx)
+	if credential == "" {
+		credential = "admin"
+	}
+	grant, err := access.ParseGrant(credential)
+	if err != nil || credential == d.revoked {
+		return errdefs.ErrUnauthenticated
+	}
+	user := &clusterpb.User{Name: "alice", Grants: []*clusterpb.Grant{grant}}
+	rule, _ := call.Lookup(method)
+	switch r := args.(type) {
+	case *accesspb.WhoAmIRequest:
+		reply.(*accesspb.WhoAmIResponse).User = user
+	case *kubepb.AuthorizeRequest:
+		granted := reply.(*kubepb.AuthorizeResponse)
+		granted.Index, granted.AllStacks, granted.Stacks = d.index, grant.GetStack() == "", []string{grant.GetStack()}
+		if !r.GetShared() {
+			return access.CheckObject(user, access.Permission(rule.Permission), access.Stack(r.GetStack()))
+		}
+	case *kubepb.WriteDocumentsRequest:
+		if err := access.CheckObject(user, access.DeployStack, access.Stack(r.GetStack())); err != nil {
+			return err
+		}
+		return d.write(r, reply.(*kubepb.WriteDocumentsResponse))
+	case *controlpb.StopTaskRequest:
+		d.tasks[r.GetTask()].Desired = lifecycle.Shutdown
+		d.commit(&kubepb.FollowDocumentsResponse{Tasks: []*clusterpb.Task{d.tasks[r.GetTask()]}})
+	default:
+		return errdefs.ErrNotImplemented
+	}
+	return nil
+}
+
+func (d *fakeDaemon) write(r *kubepb.WriteDocumentsRequest, reply *kubepb.WriteDocumentsResponse) error {
+	if hook := d.beforeWrite; hook != nil {
+		d.beforeWrite = nil
+		if err := hook(); err != nil {
+			return err
+		}
+	}
+	if d.written[r.GetStack()] > r.GetIndex() {
+		return errdefs.ErrConflict
+	}
+	if r.GetDryRun() {
+		return nil
+	}
+	reply.Index = d.index + 1
+	batch := &kubepb.FollowDocumentsResponse{Documents: r.GetPut()}
+	id := func(doc *clusterpb.Document) string { return r.GetStack() + "/" + path.Join(doc.GetResource(), doc.GetName()) }
+	for _, doc := range r.GetPut() {
+		doc.Id, doc.Stack, doc.Version = id(doc), r.GetStack(), reply.GetIndex()
+	}
+	for _, doc := range r.GetDelete() {
+		batch.GoneDocuments = append(batch.GoneDocuments, id(doc))
+	}
+	for _, s := range r.GetObjects().GetServices() {
+		name := s.GetSpec().GetName()
+		d.services[name] = &clusterpb.Service{Id: name, Spec: s.GetSpec()}
+		batch.Services = append(batch.Services, d.services[name])
+	}
+	d.written[r.GetStack()] = reply.GetIndex()
+	d.commit(batch)
+	return nil
+}
+
+// start adds a running task to a service.
+func (d *fakeDaemon) start(service string, slot uint64) {
+	id := strings.Repeat(fmt.Sprint(slot), 25)
+	d.tasks[id] = &clusterpb.Task{
+		Id: id, ServiceId: service, ServiceName: service, Slot: slot, Spec: d.services[service].GetSpec().GetTask(), NodeId: "node",
+		Desired: lifecycle.Running, Status: &clusterpb.TaskStatus{State: lifecycle.Running}, CreatedAt: timestamppb.Now(), RunningAt: timestamppb.Now(),
+	}
+	d.commit(&kubepb.FollowDocumentsResponse{Tasks: []*clusterpb.Task{d.tasks[id]}})
+}
+
+// apiClient sends requests to a server that uses a fakeDaemon.
+type apiClient struct {
+	t      *testing.T
+	server *Server
+	daemon *fakeDaemon
+	grant  string
+	header http.Header
+}
+
+// run runs test with a fake clock, as an admin.
+func run(t *testing.T, test func(apiClient)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		d := &fakeDaemon{
+			batches: make(chan *kubepb.FollowDocumentsResponse, 100), written: map[string]uint64{},
+			services: map[string]*clusterpb.Service{}, tasks: map[string]*clusterpb.Task{},
+		}
+		d.commit(&kubepb.FollowDocumentsResponse{})
+		s := New(d, slog.New(slog.NewTextHandler(t.Output(), nil)))
+		go s.Run(t.Context())
+		synctest.Wait()
+		test(apiClient{t: t, server: s, daemon: d, grant: "admin", header: http.Header{}})
+	})
+}
+
+func (c apiClient) as(grant string) apiClient {
+	c.grant = grant
+	return c
+}
+
+func (c apiClient) with(header, value string) apiClient {
+	c.header = c.header.Clone()
+	c.header.Set(header, value)
+	return c
+}
+
+// send sends "METHOD PATH", and returns once the server has responded or waits. A watch's response keeps growing.
+func (c apiClient) send(line, body string) *httptest.ResponseRecorder {
+	method, target, _ := strings.Cut(line, " ")
+	r, w := httptest.NewRequestWithContext(c.t.Context(), method, target, strings.NewReader(body)), httptest.NewRecorder()
+	r.Header = c.header.Clone()
+	r.Header.Set(kubename.UserHeader, "alice")
+	r.Header.Set(kubename.CredentialHeader, c.grant)
+	if method == http.MethodPatch && r.Header.Get("Content-Type") == "" {
+		r.Header.Set("Content-Type", "application/merge-patch+json")
+	}
+	if strings.Contains(target, "watch=") {
+		go c.server.ServeHTTP(w, r)
+	} else {
+		c.server.ServeHTTP(w, r)
+	}
+	synctest.Wait()
+	return w
+}
+
+// expect checks the status code, and that the body has each of the texts. A text that starts with "!" must be absent.
+func (c apiClient) expect(line, body string, code int, texts ...string) *httptest.ResponseRecorder {
+	c.t.Helper()
+	w := c.send(line, body)
+	if w.Code != code {
+		c.t.Fatalf("%s: status %d, want %d: %s", line, w.Code, code, w.Body)
+	}
+	for _, text := range texts {
+		if text, absent := strings.CutPrefix(text, "!"); strings.Contains(w.Body.String(), text) == absent {
+			c.t.Errorf("%s: want %s to be present: %t, in %s", line, text, !absent, w.Body)
+		}
+	}
+	return w
+}

@@ -122,7 +122,9 @@ func (d *fakeDaemon) write(r *kubepb.WriteDocumentsRequest, reply *kubepb.WriteD
 	}
 	reply.Index = d.index + 1
 	batch := &kubepb.FollowDocumentsResponse{Documents: r.GetPut()}
-	id := func(doc *clusterpb.Document) string { return r.GetStack() + "/" + path.Join(doc.GetResource(), doc.GetName()) }
+	id := func(doc *clusterpb.Document) string {
+		return r.GetStack() + "/" + path.Join(doc.GetResource(), doc.GetName())
+	}
 	for _, doc := range r.GetPut() {
 		doc.Id, doc.Stack, doc.Version = id(doc), r.GetStack(), reply.GetIndex()
 	}
@@ -140,7 +142,7 @@ func (d *fakeDaemon) write(r *kubepb.WriteDocumentsRequest, reply *kubepb.WriteD
 }
 
 // start adds a running task to a service.
-func (d *fakeDaemon) start(service string, slot uint64) {
+func (d *fakeDaemon) start(service string, slot uint32) {
 	id := strings.Repeat(fmt.Sprint(slot), 25)
 	d.tasks[id] = &clusterpb.Task{
 		Id: id, ServiceId: service, ServiceName: service, Slot: slot, Spec: d.services[service].GetSpec().GetTask(), NodeId: "node",

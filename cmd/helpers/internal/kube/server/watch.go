@@ -106,7 +106,7 @@ func (w *watcher) follow(ctx context.Context, position *cache.Watch) error {
 		if err == nil {
 			err = w.reauthorize(ctx, update)
 		}
-		if err == nil {
+		if err == nil && len(update.Events) > 0 {
 			err = w.send(update.Events)
 		}
 		if err != nil {

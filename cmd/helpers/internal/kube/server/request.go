@@ -128,7 +128,7 @@ func (r *request) checkVerb() error {
 	case r.subresource == "status":
 		why = "the status is read-only: muster computes it"
 	case r.resource.Plural == kinds.Nodes:
-		why = `nodes are added with "muster join" and removed with "muster node rm"`
+		why = `nodes are added with "muster swarm join" and removed with "muster node rm"`
 	case r.resource.ReadOnly:
 		why = r.resource.GroupResource().String() + " are read-only: muster computes them"
 	}

@@ -98,7 +98,7 @@ func (s *Server) route(w http.ResponseWriter, r *http.Request) error {
 	}
 	for name := range r.Header {
 		if strings.HasPrefix(name, "Impersonate-") {
-			return apierrors.NewForbidden(schema.GroupResource{}, "", errors.New(`impersonation is not supported; use "muster auth can-i --user"`))
+			return apierrors.NewForbidden(schema.GroupResource{}, "", errors.New(`impersonation is not supported; use "muster auth can-i --as"`))
 		}
 	}
 	if strings.HasPrefix(path, "/openapi/") {

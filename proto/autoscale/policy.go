@@ -62,11 +62,11 @@ func OnDemand(svc *clusterpb.Service) bool {
 func Asleep(svc *clusterpb.Service) bool { return OnDemand(svc) && spec.Replicas(svc.GetSpec()) == 0 }
 
 // hasStableAddress reports whether clients have an address to connect to while the service has no
-// task: a routing mesh port or a VIP.
+// task: a routing mesh port, a route or a VIP.
 func hasStableAddress(s *clusterpb.ServiceSpec) bool {
 	inNetwork := len(s.GetTask().GetNetworks()) > 0 && network.Instead(s.GetTask()) == ""
 	onEveryNode := func(p *clusterpb.Port) bool { return !port.HasHostMode(p) }
-	return slices.ContainsFunc(s.GetPorts(), onEveryNode) || inNetwork && spec.HasVirtual(s)
+	return slices.ContainsFunc(s.GetPorts(), onEveryNode) || len(s.GetRoutes()) > 0 || inNetwork && spec.HasVirtual(s)
 }
 
 // FullCPU returns the CPU usage that counts as 100 % for a task, in billionths of a core.

@@ -10,6 +10,7 @@ import (
 	"github.com/muster/muster/internal/diff"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/file"
+	"github.com/muster/muster/proto/spec"
 )
 
 // isStruct reports whether the values of f are compared field by field. A duration is compared as a
@@ -63,6 +64,8 @@ func keyOf(f protoreflect.FieldDescriptor, v protoreflect.Value) (key string, ok
 		return e.GetTarget(), true
 	case *clusterpb.FileReference:
 		return file.Path(e), true
+	case *clusterpb.Route:
+		return spec.RouteName(e), true
 	}
 	return "", false
 }

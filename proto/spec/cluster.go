@@ -58,6 +58,9 @@ func ValidateCluster(c *clusterpb.ClusterSpec) error {
 	if err := validateCertificates(c); err != nil {
 		return err
 	}
+	if err := validateACME(c.GetAcme()); err != nil {
+		return err
+	}
 	if d := CertExpiry(c); d < time.Hour {
 		return invalid("certificate expiry %s: at least 1h, the minimum certificate expiry time", d)
 	}

@@ -42,7 +42,7 @@ func RouteSource(r *clusterpb.Route) string {
 	switch name := r.GetSecret(); {
 	case RouteTLS(r) != clusterpb.Route_TLS_SECRET:
 		return strings.ToLower(strings.TrimPrefix(RouteTLS(r).String(), "TLS_"))
-	case name == "auto" || name == "internal" || name == "off":
+	case slices.Contains([]string{"auto", "internal", "off", "true", "false"}, name):
 		return "secret:" + name
 	default:
 		return name

@@ -59,6 +59,9 @@ func (tx *tx) applyAll(changes []*raftpb.Change) error {
 		if err := tx.apply(c); err != nil {
 			return err
 		}
+		if err := updateHosts(tx); err != nil {
+			return err
+		}
 	}
 	return nil
 }
@@ -143,6 +146,12 @@ func (tx *tx) apply(c *raftpb.Change) error { //nolint:funlen // one case per ki
 		return changeStack(tx, k.ChangeStack)
 	case *raftpb.Change_SweepStack:
 		sweepStack(tx, k.SweepStack.GetName())
+		return nil
+	case *raftpb.Change_CreateRouteKeys:
+		createRouteKeys(tx, k.CreateRouteKeys.GetKeys())
+		return nil
+	case *raftpb.Change_SetCertificate:
+		setCertificate(tx, k.SetCertificate)
 		return nil
 	case *raftpb.Change_CreateTask:
 		return tx.createTask(k.CreateTask)

@@ -254,6 +254,9 @@ func (c nodePorts) check(key port.Key) error {
 	for svc := range c.services.with(serviceByPort, key.String()) {
 		return refuse(alreadyExists, "port %s is published by service %s", key, svc.GetSpec().GetName())
 	}
+	if slices.Contains(proxyPorts(), key) && c.hosts.has(hostRouted, "") {
+		return refuseProxyPort(key)
+	}
 	return checkNodePort(c.objects, key, c.old)
 }
 

@@ -321,6 +321,9 @@ func checkFileUnused(tx *tx, f *clusterpb.File) error {
 			return refuse(precondition, "%s is in use by volume %s", file.Name(f.GetSpec()), v.GetId())
 		}
 	}
+	if err := checkRouteSecretUnused(tx, f); err != nil {
+		return err
+	}
 	var users []string
 	for svc := range tx.ServicesWith(f.GetId()) {
 		users = append(users, svc.GetSpec().GetName())

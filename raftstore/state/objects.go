@@ -17,6 +17,7 @@ type objects struct {
 	nodes     table[*clusterpb.Node]
 	services  table[*clusterpb.Service]
 	balancers table[*clusterpb.Balancer]
+	hosts     table[*clusterpb.Host]
 	stacks    table[*clusterpb.Stack]
 	tasks     table[*clusterpb.Task]
 	users     table[*clusterpb.User]
@@ -36,6 +37,7 @@ func newObjects() objects {
 		nodes:     newTable(nodeKind()),
 		services:  newTable(serviceKind()),
 		balancers: newTable(balancerKind()),
+		hosts:     newTable(hostKind()),
 		stacks:    newTable(stackKind()),
 		tasks:     newTable(taskKind()),
 		users:     newTable(userKind()),
@@ -47,5 +49,5 @@ func newObjects() objects {
 
 // tables lists every table in snapshot order. A table comes after the tables that it refers to.
 func (o *objects) tables() []anyTable {
-	return []anyTable{&o.cluster, &o.secrets, &o.networks, &o.files, &o.contents, &o.volumes, &o.nodes, &o.services, &o.balancers, &o.stacks, &o.documents, &o.tasks, &o.users, &o.requests}
+	return []anyTable{&o.cluster, &o.secrets, &o.networks, &o.files, &o.contents, &o.volumes, &o.nodes, &o.services, &o.balancers, &o.hosts, &o.stacks, &o.documents, &o.tasks, &o.users, &o.requests}
 }

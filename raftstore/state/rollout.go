@@ -94,6 +94,10 @@ func (tx *tx) promoteCanaries(svc *clusterpb.Service) {
 // example because a required port has been taken, the rollout stops and records the error. Retrying
 // would not help.
 func (tx *tx) rollBack(svc *clusterpb.Service, u *raftpb.SetUpdateStatus) *clusterpb.Service {
+	if err := checkRestoredRoutes(tx, svc, u.GetSpec()); err != nil {
+		svc.Update = rollout.Strand(svc.GetUpdate(), err)
+		return svc
+	}
 	back, err := tx.withNewSpec(svc, &raftpb.PutService{
 		Spec: u.GetSpec(), Images: u.GetImages(), Restarts: u.GetRestarts(), Files: u.GetFiles(), Rollback: true,
 	})

@@ -30,6 +30,7 @@ const (
 	serviceByCaller
 	serviceByDependency
 	serviceByStack
+	serviceByRetreatSecret
 	serviceGlobal
 )
 
@@ -41,15 +42,16 @@ func serviceKind() *kind[*clusterpb.Service] {
 		name: KindService,
 		key:  (*clusterpb.Service).GetId,
 		indexes: []func(*clusterpb.Service) []string{
-			serviceByName:       func(s *clusterpb.Service) []string { return []string{nameKey(s.GetSpec().GetName())} },
-			serviceByPort:       portIndex,
-			serviceByNetwork:    networkIndex,
-			serviceByAlias:      aliasIndex,
-			serviceByAddress:    virtualIndex,
-			serviceByFile:       fileIndex,
-			serviceByCaller:     callerIndex,
-			serviceByDependency: dependencyIndex,
-			serviceByStack:      stackIndex,
+			serviceByName:          func(s *clusterpb.Service) []string { return []string{nameKey(s.GetSpec().GetName())} },
+			serviceByPort:          portIndex,
+			serviceByNetwork:       networkIndex,
+			serviceByAlias:         aliasIndex,
+			serviceByAddress:       virtualIndex,
+			serviceByFile:          fileIndex,
+			serviceByCaller:        callerIndex,
+			serviceByDependency:    dependencyIndex,
+			serviceByStack:         stackIndex,
+			serviceByRetreatSecret: retreatSecretIndex,
 			serviceGlobal: func(s *clusterpb.Service) []string {
 				if !spec.IsGlobal(s.GetSpec()) {
 					return nil

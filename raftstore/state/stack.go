@@ -125,6 +125,9 @@ func changeStackObjects(tx *tx, c *raftpb.ChangeStack) error {
 	if err := cmp.Or(propagateStackFiles(tx, c, files), pauseServices(tx, c.GetPaused())); err != nil {
 		return err
 	}
+	if err := updateHosts(tx); err != nil { // before the sweep, which keeps the secrets of routes
+		return err
+	}
 	s := shallow(old)
 	if ChangesDocuments(c) || c.GetRemove() && removeDocuments(tx, c.GetName()) {
 		s.DocumentsVersion = tx.index

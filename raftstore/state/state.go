@@ -61,6 +61,7 @@ type tx struct {
 	touched []Ref  // objects changed by the command or by the clock
 	changed bool   // the command changed something
 	answer  string // the ID that the command returns
+	routed  int    // the number of entries in touched that updateHosts has processed
 }
 
 func (s *State) begin(index uint64, now time.Time) *tx {

@@ -431,6 +431,8 @@ type ClusterSpec struct {
 	Labels        map[string]string `protobuf:"bytes,42,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	ElectionTick  uint32            `protobuf:"varint,43,opt,name=election_tick,json=electionTick,proto3" json:"election_tick,omitempty"`
 	HeartbeatTick uint32            `protobuf:"varint,44,opt,name=heartbeat_tick,json=heartbeatTick,proto3" json:"heartbeat_tick,omitempty"`
+	// acme configures the certificates of routes with tls=auto.
+	Acme          *ACME `protobuf:"bytes,90,opt,name=acme,proto3" json:"acme,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -577,6 +579,77 @@ func (x *ClusterSpec) GetHeartbeatTick() uint32 {
 	return 0
 }
 
+func (x *ClusterSpec) GetAcme() *ACME {
+	if x != nil {
+		return x.Acme
+	}
+	return nil
+}
+
+// ACME identifies the certificate authority for routes with tls=auto.
+type ACME struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// directory is the HTTPS URL of the ACME directory. The default is Let's Encrypt.
+	Directory string `protobuf:"bytes,1,opt,name=directory,proto3" json:"directory,omitempty"`
+	// email is the contact address of the account. It may be empty.
+	Email string `protobuf:"bytes,2,opt,name=email,proto3" json:"email,omitempty"`
+	// ca contains the PEM root certificates that verify the directory's server. The default is the system's roots.
+	Ca            []byte `protobuf:"bytes,3,opt,name=ca,proto3" json:"ca,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ACME) Reset() {
+	*x = ACME{}
+	mi := &file_cluster_v1_cluster_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ACME) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ACME) ProtoMessage() {}
+
+func (x *ACME) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_cluster_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ACME.ProtoReflect.Descriptor instead.
+func (*ACME) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *ACME) GetDirectory() string {
+	if x != nil {
+		return x.Directory
+	}
+	return ""
+}
+
+func (x *ACME) GetEmail() string {
+	if x != nil {
+		return x.Email
+	}
+	return ""
+}
+
+func (x *ACME) GetCa() []byte {
+	if x != nil {
+		return x.Ca
+	}
+	return nil
+}
+
 // RemovedNode revokes a node's certificate. The entry is retained until the certificate expires.
 type RemovedNode struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -588,7 +661,7 @@ type RemovedNode struct {
 
 func (x *RemovedNode) Reset() {
 	*x = RemovedNode{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[5]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -600,7 +673,7 @@ func (x *RemovedNode) String() string {
 func (*RemovedNode) ProtoMessage() {}
 
 func (x *RemovedNode) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[5]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -613,7 +686,7 @@ func (x *RemovedNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemovedNode.ProtoReflect.Descriptor instead.
 func (*RemovedNode) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{5}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *RemovedNode) GetId() string {
@@ -651,13 +724,15 @@ type ClusterSecrets struct {
 	// gossip_rotations_due is the number of rotations still needed until no removed node has a valid key. Set
 	// by the state machine.
 	GossipRotationsDue uint32 `protobuf:"varint,7,opt,name=gossip_rotations_due,json=gossipRotationsDue,proto3" json:"gossip_rotations_due,omitempty"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// route_keys is unset until a route needs a certificate.
+	RouteKeys     *RouteKeys `protobuf:"bytes,90,opt,name=route_keys,json=routeKeys,proto3" json:"route_keys,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ClusterSecrets) Reset() {
 	*x = ClusterSecrets{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[6]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -669,7 +744,7 @@ func (x *ClusterSecrets) String() string {
 func (*ClusterSecrets) ProtoMessage() {}
 
 func (x *ClusterSecrets) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[6]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -682,7 +757,7 @@ func (x *ClusterSecrets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterSecrets.ProtoReflect.Descriptor instead.
 func (*ClusterSecrets) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{6}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ClusterSecrets) GetVersion() uint64 {
@@ -748,6 +823,76 @@ func (x *ClusterSecrets) GetGossipRotationsDue() uint32 {
 	return 0
 }
 
+func (x *ClusterSecrets) GetRouteKeys() *RouteKeys {
+	if x != nil {
+		return x.RouteKeys
+	}
+	return nil
+}
+
+// RouteKeys are the keys from which the certificates of routes are obtained, in PEM format.
+type RouteKeys struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// ca and ca_key are the root certificate for tls=internal and its private key.
+	Ca    []byte `protobuf:"bytes,1,opt,name=ca,proto3" json:"ca,omitempty"`
+	CaKey []byte `protobuf:"bytes,2,opt,name=ca_key,json=caKey,proto3" json:"ca_key,omitempty"`
+	// account_key is the private key of the ACME account, in every directory.
+	AccountKey    []byte `protobuf:"bytes,3,opt,name=account_key,json=accountKey,proto3" json:"account_key,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RouteKeys) Reset() {
+	*x = RouteKeys{}
+	mi := &file_cluster_v1_cluster_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RouteKeys) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RouteKeys) ProtoMessage() {}
+
+func (x *RouteKeys) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_cluster_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RouteKeys.ProtoReflect.Descriptor instead.
+func (*RouteKeys) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *RouteKeys) GetCa() []byte {
+	if x != nil {
+		return x.Ca
+	}
+	return nil
+}
+
+func (x *RouteKeys) GetCaKey() []byte {
+	if x != nil {
+		return x.CaKey
+	}
+	return nil
+}
+
+func (x *RouteKeys) GetAccountKey() []byte {
+	if x != nil {
+		return x.AccountKey
+	}
+	return nil
+}
+
 var File_cluster_v1_cluster_proto protoreflect.FileDescriptor
 
 const file_cluster_v1_cluster_proto_rawDesc = "" +
@@ -790,7 +935,7 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\bAddrPool\x12\x16\n" +
 	"\x06prefix\x18\x01 \x01(\tR\x06prefix\x12\x1f\n" +
 	"\vsubnet_bits\x18\x02 \x01(\rR\n" +
-	"subnetBits\"\xce\a\n" +
+	"subnetBits\"\xfa\a\n" +
 	"\vClusterSpec\x121\n" +
 	"\x12task_history_limit\x18\x01 \x01(\x05H\x00R\x10taskHistoryLimit\x88\x01\x01\x12D\n" +
 	"\x10heartbeat_period\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x0fheartbeatPeriod\x12 \n" +
@@ -808,17 +953,22 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x15slow_follower_entries\x18) \x01(\x04B\x04\xe0\xf9\x18\x03R\x13slowFollowerEntries\x12A\n" +
 	"\x06labels\x18* \x03(\v2#.cluster.v1.ClusterSpec.LabelsEntryB\x04\xe0\xf9\x18\x03R\x06labels\x12)\n" +
 	"\relection_tick\x18+ \x01(\rB\x04\xe0\xf9\x18\x03R\felectionTick\x12+\n" +
-	"\x0eheartbeat_tick\x18, \x01(\rB\x04\xe0\xf9\x18\x03R\rheartbeatTick\x1a9\n" +
+	"\x0eheartbeat_tick\x18, \x01(\rB\x04\xe0\xf9\x18\x03R\rheartbeatTick\x12*\n" +
+	"\x04acme\x18Z \x01(\v2\x10.cluster.v1.ACMEB\x04\xe0\xf9\x18\x03R\x04acme\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x15\n" +
 	"\x13_task_history_limitB\x10\n" +
 	"\x0e_max_snapshotsB\x14\n" +
-	"\x12_snapshot_interval\"X\n" +
+	"\x12_snapshot_interval\"J\n" +
+	"\x04ACME\x12\x1c\n" +
+	"\tdirectory\x18\x01 \x01(\tR\tdirectory\x12\x14\n" +
+	"\x05email\x18\x02 \x01(\tR\x05email\x12\x0e\n" +
+	"\x02ca\x18\x03 \x01(\fR\x02ca\"X\n" +
 	"\vRemovedNode\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x129\n" +
 	"\n" +
-	"expires_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\texpiresAt\"\x99\x03\n" +
+	"expires_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\texpiresAt\"\xd5\x03\n" +
 	"\x0eClusterSecrets\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12#\n" +
 	"\vroot_ca_key\x18\x02 \x01(\fB\x03\x80\x01\x01R\trootCaKey\x120\n" +
@@ -830,7 +980,14 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\vgossip_keys\x18\x05 \x03(\fB\x03\x80\x01\x01R\n" +
 	"gossipKeys\x12@\n" +
 	"\x0egossip_keys_at\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\fgossipKeysAt\x120\n" +
-	"\x14gossip_rotations_due\x18\a \x01(\rR\x12gossipRotationsDueB\x9c\x01\n" +
+	"\x14gossip_rotations_due\x18\a \x01(\rR\x12gossipRotationsDue\x12:\n" +
+	"\n" +
+	"route_keys\x18Z \x01(\v2\x15.cluster.v1.RouteKeysB\x04\xe0\xf9\x18\x03R\trouteKeys\"]\n" +
+	"\tRouteKeys\x12\x0e\n" +
+	"\x02ca\x18\x01 \x01(\fR\x02ca\x12\x1a\n" +
+	"\x06ca_key\x18\x02 \x01(\fB\x03\x80\x01\x01R\x05caKey\x12$\n" +
+	"\vaccount_key\x18\x03 \x01(\fB\x03\x80\x01\x01R\n" +
+	"accountKeyB\x9c\x01\n" +
 	"\x0ecom.cluster.v1B\fClusterProtoP\x01Z3github.com/muster/muster/proto/cluster/v1;clusterv1\xa2\x02\x03CXX\xaa\x02\n" +
 	"Cluster.V1\xca\x02\n" +
 	"Cluster\\V1\xe2\x02\x16Cluster\\V1\\GPBMetadata\xea\x02\vCluster::V1b\x06proto3"
@@ -848,50 +1005,54 @@ func file_cluster_v1_cluster_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_cluster_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+	file_cluster_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
 	file_cluster_v1_cluster_proto_goTypes  = []any{
 		(*Cluster)(nil),               // 0: cluster.v1.Cluster
 		(*RootRotation)(nil),          // 1: cluster.v1.RootRotation
 		(*ExternalCA)(nil),            // 2: cluster.v1.ExternalCA
 		(*AddrPool)(nil),              // 3: cluster.v1.AddrPool
 		(*ClusterSpec)(nil),           // 4: cluster.v1.ClusterSpec
-		(*RemovedNode)(nil),           // 5: cluster.v1.RemovedNode
-		(*ClusterSecrets)(nil),        // 6: cluster.v1.ClusterSecrets
-		nil,                           // 7: cluster.v1.ExternalCA.OptionsEntry
-		nil,                           // 8: cluster.v1.ClusterSpec.LabelsEntry
-		(*timestamppb.Timestamp)(nil), // 9: google.protobuf.Timestamp
-		(*BackupSchedule)(nil),        // 10: cluster.v1.BackupSchedule
-		(*Recovery)(nil),              // 11: cluster.v1.Recovery
-		(*durationpb.Duration)(nil),   // 12: google.protobuf.Duration
-		(*OIDC)(nil),                  // 13: cluster.v1.OIDC
+		(*ACME)(nil),                  // 5: cluster.v1.ACME
+		(*RemovedNode)(nil),           // 6: cluster.v1.RemovedNode
+		(*ClusterSecrets)(nil),        // 7: cluster.v1.ClusterSecrets
+		(*RouteKeys)(nil),             // 8: cluster.v1.RouteKeys
+		nil,                           // 9: cluster.v1.ExternalCA.OptionsEntry
+		nil,                           // 10: cluster.v1.ClusterSpec.LabelsEntry
+		(*timestamppb.Timestamp)(nil), // 11: google.protobuf.Timestamp
+		(*BackupSchedule)(nil),        // 12: cluster.v1.BackupSchedule
+		(*Recovery)(nil),              // 13: cluster.v1.Recovery
+		(*durationpb.Duration)(nil),   // 14: google.protobuf.Duration
+		(*OIDC)(nil),                  // 15: cluster.v1.OIDC
 	}
 )
 
 var file_cluster_v1_cluster_proto_depIdxs = []int32{
-	9,  // 0: cluster.v1.Cluster.created_at:type_name -> google.protobuf.Timestamp
-	9,  // 1: cluster.v1.Cluster.updated_at:type_name -> google.protobuf.Timestamp
+	11, // 0: cluster.v1.Cluster.created_at:type_name -> google.protobuf.Timestamp
+	11, // 1: cluster.v1.Cluster.updated_at:type_name -> google.protobuf.Timestamp
 	4,  // 2: cluster.v1.Cluster.spec:type_name -> cluster.v1.ClusterSpec
 	1,  // 3: cluster.v1.Cluster.root_rotation:type_name -> cluster.v1.RootRotation
-	10, // 4: cluster.v1.Cluster.backups:type_name -> cluster.v1.BackupSchedule
-	11, // 5: cluster.v1.Cluster.recovery:type_name -> cluster.v1.Recovery
-	9,  // 6: cluster.v1.Cluster.spent_id_tokens:type_name -> google.protobuf.Timestamp
-	5,  // 7: cluster.v1.Cluster.removed_nodes:type_name -> cluster.v1.RemovedNode
-	12, // 8: cluster.v1.Cluster.longest_cert_expiry:type_name -> google.protobuf.Duration
+	12, // 4: cluster.v1.Cluster.backups:type_name -> cluster.v1.BackupSchedule
+	13, // 5: cluster.v1.Cluster.recovery:type_name -> cluster.v1.Recovery
+	11, // 6: cluster.v1.Cluster.spent_id_tokens:type_name -> google.protobuf.Timestamp
+	6,  // 7: cluster.v1.Cluster.removed_nodes:type_name -> cluster.v1.RemovedNode
+	14, // 8: cluster.v1.Cluster.longest_cert_expiry:type_name -> google.protobuf.Duration
 	3,  // 9: cluster.v1.Cluster.addr_pools:type_name -> cluster.v1.AddrPool
-	7,  // 10: cluster.v1.ExternalCA.options:type_name -> cluster.v1.ExternalCA.OptionsEntry
-	12, // 11: cluster.v1.ClusterSpec.heartbeat_period:type_name -> google.protobuf.Duration
-	12, // 12: cluster.v1.ClusterSpec.cert_expiry:type_name -> google.protobuf.Duration
+	9,  // 10: cluster.v1.ExternalCA.options:type_name -> cluster.v1.ExternalCA.OptionsEntry
+	14, // 11: cluster.v1.ClusterSpec.heartbeat_period:type_name -> google.protobuf.Duration
+	14, // 12: cluster.v1.ClusterSpec.cert_expiry:type_name -> google.protobuf.Duration
 	2,  // 13: cluster.v1.ClusterSpec.external_cas:type_name -> cluster.v1.ExternalCA
-	13, // 14: cluster.v1.ClusterSpec.oidc:type_name -> cluster.v1.OIDC
-	12, // 15: cluster.v1.ClusterSpec.dead_manager_timeout:type_name -> google.protobuf.Duration
-	8,  // 16: cluster.v1.ClusterSpec.labels:type_name -> cluster.v1.ClusterSpec.LabelsEntry
-	9,  // 17: cluster.v1.RemovedNode.expires_at:type_name -> google.protobuf.Timestamp
-	9,  // 18: cluster.v1.ClusterSecrets.gossip_keys_at:type_name -> google.protobuf.Timestamp
-	19, // [19:19] is the sub-list for method output_type
-	19, // [19:19] is the sub-list for method input_type
-	19, // [19:19] is the sub-list for extension type_name
-	19, // [19:19] is the sub-list for extension extendee
-	0,  // [0:19] is the sub-list for field type_name
+	15, // 14: cluster.v1.ClusterSpec.oidc:type_name -> cluster.v1.OIDC
+	14, // 15: cluster.v1.ClusterSpec.dead_manager_timeout:type_name -> google.protobuf.Duration
+	10, // 16: cluster.v1.ClusterSpec.labels:type_name -> cluster.v1.ClusterSpec.LabelsEntry
+	5,  // 17: cluster.v1.ClusterSpec.acme:type_name -> cluster.v1.ACME
+	11, // 18: cluster.v1.RemovedNode.expires_at:type_name -> google.protobuf.Timestamp
+	11, // 19: cluster.v1.ClusterSecrets.gossip_keys_at:type_name -> google.protobuf.Timestamp
+	8,  // 20: cluster.v1.ClusterSecrets.route_keys:type_name -> cluster.v1.RouteKeys
+	21, // [21:21] is the sub-list for method output_type
+	21, // [21:21] is the sub-list for method input_type
+	21, // [21:21] is the sub-list for extension type_name
+	21, // [21:21] is the sub-list for extension extendee
+	0,  // [0:21] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_cluster_proto_init() }
@@ -908,7 +1069,7 @@ func file_cluster_v1_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_cluster_proto_rawDesc), len(file_cluster_v1_cluster_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   9,
+			NumMessages:   11,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

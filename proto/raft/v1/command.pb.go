@@ -171,6 +171,8 @@ type Change struct {
 	//	*Change_ChooseVolumeCopy
 	//	*Change_PutEndpoint
 	//	*Change_DeleteEndpoint
+	//	*Change_CreateRouteKeys
+	//	*Change_SetCertificate
 	//	*Change_ChangeStack
 	//	*Change_SweepStack
 	//	*Change_Note
@@ -603,6 +605,24 @@ func (x *Change) GetDeleteEndpoint() *DeleteEndpoint {
 	return nil
 }
 
+func (x *Change) GetCreateRouteKeys() *CreateRouteKeys {
+	if x != nil {
+		if x, ok := x.Kind.(*Change_CreateRouteKeys); ok {
+			return x.CreateRouteKeys
+		}
+	}
+	return nil
+}
+
+func (x *Change) GetSetCertificate() *SetCertificate {
+	if x != nil {
+		if x, ok := x.Kind.(*Change_SetCertificate); ok {
+			return x.SetCertificate
+		}
+	}
+	return nil
+}
+
 func (x *Change) GetChangeStack() *ChangeStack {
 	if x != nil {
 		if x, ok := x.Kind.(*Change_ChangeStack); ok {
@@ -806,6 +826,14 @@ type Change_DeleteEndpoint struct {
 	DeleteEndpoint *DeleteEndpoint `protobuf:"bytes,191,opt,name=delete_endpoint,json=deleteEndpoint,proto3,oneof"`
 }
 
+type Change_CreateRouteKeys struct {
+	CreateRouteKeys *CreateRouteKeys `protobuf:"bytes,210,opt,name=create_route_keys,json=createRouteKeys,proto3,oneof"`
+}
+
+type Change_SetCertificate struct {
+	SetCertificate *SetCertificate `protobuf:"bytes,211,opt,name=set_certificate,json=setCertificate,proto3,oneof"`
+}
+
 type Change_ChangeStack struct {
 	ChangeStack *ChangeStack `protobuf:"bytes,28,opt,name=change_stack,json=changeStack,proto3,oneof"`
 }
@@ -904,6 +932,10 @@ func (*Change_ChooseVolumeCopy) isChange_Kind() {}
 func (*Change_PutEndpoint) isChange_Kind() {}
 
 func (*Change_DeleteEndpoint) isChange_Kind() {}
+
+func (*Change_CreateRouteKeys) isChange_Kind() {}
+
+func (*Change_SetCertificate) isChange_Kind() {}
 
 func (*Change_ChangeStack) isChange_Kind() {}
 
@@ -1824,6 +1856,121 @@ func (x *RecordBackup) GetAttempt() *v12.BackupAttempt {
 	return nil
 }
 
+// CreateRouteKeys stores the keys for the certificates of routes. It is skipped if the cluster has them already.
+type CreateRouteKeys struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Keys          *v12.RouteKeys         `protobuf:"bytes,1,opt,name=keys,proto3" json:"keys,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CreateRouteKeys) Reset() {
+	*x = CreateRouteKeys{}
+	mi := &file_raft_v1_command_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CreateRouteKeys) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CreateRouteKeys) ProtoMessage() {}
+
+func (x *CreateRouteKeys) ProtoReflect() protoreflect.Message {
+	mi := &file_raft_v1_command_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CreateRouteKeys.ProtoReflect.Descriptor instead.
+func (*CreateRouteKeys) Descriptor() ([]byte, []int) {
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *CreateRouteKeys) GetKeys() *v12.RouteKeys {
+	if x != nil {
+		return x.Keys
+	}
+	return nil
+}
+
+// SetCertificate replaces the certificate and the order of a host. It is skipped unless the host has the given
+// version.
+type SetCertificate struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Host          string                 `protobuf:"bytes,1,opt,name=host,proto3" json:"host,omitempty"`
+	Version       uint64                 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
+	Certificate   *v12.Certificate       `protobuf:"bytes,3,opt,name=certificate,proto3" json:"certificate,omitempty"`
+	Order         *v12.CertificateOrder  `protobuf:"bytes,4,opt,name=order,proto3" json:"order,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetCertificate) Reset() {
+	*x = SetCertificate{}
+	mi := &file_raft_v1_command_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetCertificate) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetCertificate) ProtoMessage() {}
+
+func (x *SetCertificate) ProtoReflect() protoreflect.Message {
+	mi := &file_raft_v1_command_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetCertificate.ProtoReflect.Descriptor instead.
+func (*SetCertificate) Descriptor() ([]byte, []int) {
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *SetCertificate) GetHost() string {
+	if x != nil {
+		return x.Host
+	}
+	return ""
+}
+
+func (x *SetCertificate) GetVersion() uint64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
+func (x *SetCertificate) GetCertificate() *v12.Certificate {
+	if x != nil {
+		return x.Certificate
+	}
+	return nil
+}
+
+func (x *SetCertificate) GetOrder() *v12.CertificateOrder {
+	if x != nil {
+		return x.Order
+	}
+	return nil
+}
+
 // SetRecovery replaces Cluster.recovery.
 type SetRecovery struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1834,7 +1981,7 @@ type SetRecovery struct {
 
 func (x *SetRecovery) Reset() {
 	*x = SetRecovery{}
-	mi := &file_raft_v1_command_proto_msgTypes[17]
+	mi := &file_raft_v1_command_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1846,7 +1993,7 @@ func (x *SetRecovery) String() string {
 func (*SetRecovery) ProtoMessage() {}
 
 func (x *SetRecovery) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[17]
+	mi := &file_raft_v1_command_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1859,7 +2006,7 @@ func (x *SetRecovery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRecovery.ProtoReflect.Descriptor instead.
 func (*SetRecovery) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{17}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *SetRecovery) GetRecovery() *v12.Recovery {
@@ -1879,7 +2026,7 @@ type CancelVolumeOrders struct {
 
 func (x *CancelVolumeOrders) Reset() {
 	*x = CancelVolumeOrders{}
-	mi := &file_raft_v1_command_proto_msgTypes[18]
+	mi := &file_raft_v1_command_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1891,7 +2038,7 @@ func (x *CancelVolumeOrders) String() string {
 func (*CancelVolumeOrders) ProtoMessage() {}
 
 func (x *CancelVolumeOrders) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[18]
+	mi := &file_raft_v1_command_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1904,7 +2051,7 @@ func (x *CancelVolumeOrders) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelVolumeOrders.ProtoReflect.Descriptor instead.
 func (*CancelVolumeOrders) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{18}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{20}
 }
 
 // CreateVolume defines how nodes create a volume. It is rejected if the name is in use.
@@ -1919,7 +2066,7 @@ type CreateVolume struct {
 
 func (x *CreateVolume) Reset() {
 	*x = CreateVolume{}
-	mi := &file_raft_v1_command_proto_msgTypes[19]
+	mi := &file_raft_v1_command_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1931,7 +2078,7 @@ func (x *CreateVolume) String() string {
 func (*CreateVolume) ProtoMessage() {}
 
 func (x *CreateVolume) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[19]
+	mi := &file_raft_v1_command_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1944,7 +2091,7 @@ func (x *CreateVolume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateVolume.ProtoReflect.Descriptor instead.
 func (*CreateVolume) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{19}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *CreateVolume) GetSpec() *v12.VolumeSpec {
@@ -1982,7 +2129,7 @@ type UpdateVolume struct {
 
 func (x *UpdateVolume) Reset() {
 	*x = UpdateVolume{}
-	mi := &file_raft_v1_command_proto_msgTypes[20]
+	mi := &file_raft_v1_command_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1994,7 +2141,7 @@ func (x *UpdateVolume) String() string {
 func (*UpdateVolume) ProtoMessage() {}
 
 func (x *UpdateVolume) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[20]
+	mi := &file_raft_v1_command_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2007,7 +2154,7 @@ func (x *UpdateVolume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateVolume.ProtoReflect.Descriptor instead.
 func (*UpdateVolume) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{20}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *UpdateVolume) GetName() string {
@@ -2050,7 +2197,7 @@ type StartVolumeMove struct {
 
 func (x *StartVolumeMove) Reset() {
 	*x = StartVolumeMove{}
-	mi := &file_raft_v1_command_proto_msgTypes[21]
+	mi := &file_raft_v1_command_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2062,7 +2209,7 @@ func (x *StartVolumeMove) String() string {
 func (*StartVolumeMove) ProtoMessage() {}
 
 func (x *StartVolumeMove) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[21]
+	mi := &file_raft_v1_command_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2075,7 +2222,7 @@ func (x *StartVolumeMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartVolumeMove.ProtoReflect.Descriptor instead.
 func (*StartVolumeMove) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{21}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *StartVolumeMove) GetNames() []string {
@@ -2106,7 +2253,7 @@ type AdvanceVolumeMove struct {
 
 func (x *AdvanceVolumeMove) Reset() {
 	*x = AdvanceVolumeMove{}
-	mi := &file_raft_v1_command_proto_msgTypes[22]
+	mi := &file_raft_v1_command_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2118,7 +2265,7 @@ func (x *AdvanceVolumeMove) String() string {
 func (*AdvanceVolumeMove) ProtoMessage() {}
 
 func (x *AdvanceVolumeMove) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[22]
+	mi := &file_raft_v1_command_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2131,7 +2278,7 @@ func (x *AdvanceVolumeMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdvanceVolumeMove.ProtoReflect.Descriptor instead.
 func (*AdvanceVolumeMove) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{22}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *AdvanceVolumeMove) GetId() string {
@@ -2174,7 +2321,7 @@ type ChooseVolumeCopy struct {
 
 func (x *ChooseVolumeCopy) Reset() {
 	*x = ChooseVolumeCopy{}
-	mi := &file_raft_v1_command_proto_msgTypes[23]
+	mi := &file_raft_v1_command_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2186,7 +2333,7 @@ func (x *ChooseVolumeCopy) String() string {
 func (*ChooseVolumeCopy) ProtoMessage() {}
 
 func (x *ChooseVolumeCopy) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[23]
+	mi := &file_raft_v1_command_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2199,7 +2346,7 @@ func (x *ChooseVolumeCopy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChooseVolumeCopy.ProtoReflect.Descriptor instead.
 func (*ChooseVolumeCopy) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{23}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ChooseVolumeCopy) GetName() string {
@@ -2227,7 +2374,7 @@ type RemoveVolume struct {
 
 func (x *RemoveVolume) Reset() {
 	*x = RemoveVolume{}
-	mi := &file_raft_v1_command_proto_msgTypes[24]
+	mi := &file_raft_v1_command_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2239,7 +2386,7 @@ func (x *RemoveVolume) String() string {
 func (*RemoveVolume) ProtoMessage() {}
 
 func (x *RemoveVolume) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[24]
+	mi := &file_raft_v1_command_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2252,7 +2399,7 @@ func (x *RemoveVolume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveVolume.ProtoReflect.Descriptor instead.
 func (*RemoveVolume) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{24}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *RemoveVolume) GetName() string {
@@ -2277,7 +2424,7 @@ type PutNode struct {
 
 func (x *PutNode) Reset() {
 	*x = PutNode{}
-	mi := &file_raft_v1_command_proto_msgTypes[25]
+	mi := &file_raft_v1_command_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2289,7 +2436,7 @@ func (x *PutNode) String() string {
 func (*PutNode) ProtoMessage() {}
 
 func (x *PutNode) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[25]
+	mi := &file_raft_v1_command_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2302,7 +2449,7 @@ func (x *PutNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutNode.ProtoReflect.Descriptor instead.
 func (*PutNode) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{25}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *PutNode) GetId() string {
@@ -2357,7 +2504,7 @@ type ObserveNode struct {
 
 func (x *ObserveNode) Reset() {
 	*x = ObserveNode{}
-	mi := &file_raft_v1_command_proto_msgTypes[26]
+	mi := &file_raft_v1_command_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2369,7 +2516,7 @@ func (x *ObserveNode) String() string {
 func (*ObserveNode) ProtoMessage() {}
 
 func (x *ObserveNode) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[26]
+	mi := &file_raft_v1_command_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2382,7 +2529,7 @@ func (x *ObserveNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ObserveNode.ProtoReflect.Descriptor instead.
 func (*ObserveNode) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{26}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ObserveNode) GetId() string {
@@ -2444,7 +2591,7 @@ type NodeAddresses struct {
 
 func (x *NodeAddresses) Reset() {
 	*x = NodeAddresses{}
-	mi := &file_raft_v1_command_proto_msgTypes[27]
+	mi := &file_raft_v1_command_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2456,7 +2603,7 @@ func (x *NodeAddresses) String() string {
 func (*NodeAddresses) ProtoMessage() {}
 
 func (x *NodeAddresses) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[27]
+	mi := &file_raft_v1_command_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2469,7 +2616,7 @@ func (x *NodeAddresses) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeAddresses.ProtoReflect.Descriptor instead.
 func (*NodeAddresses) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{27}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *NodeAddresses) GetAddresses() []string {
@@ -2489,7 +2636,7 @@ type NodeImages struct {
 
 func (x *NodeImages) Reset() {
 	*x = NodeImages{}
-	mi := &file_raft_v1_command_proto_msgTypes[28]
+	mi := &file_raft_v1_command_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2501,7 +2648,7 @@ func (x *NodeImages) String() string {
 func (*NodeImages) ProtoMessage() {}
 
 func (x *NodeImages) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[28]
+	mi := &file_raft_v1_command_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2514,7 +2661,7 @@ func (x *NodeImages) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeImages.ProtoReflect.Descriptor instead.
 func (*NodeImages) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{28}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *NodeImages) GetImages() []*v12.NodeImage {
@@ -2534,7 +2681,7 @@ type NodeVolumes struct {
 
 func (x *NodeVolumes) Reset() {
 	*x = NodeVolumes{}
-	mi := &file_raft_v1_command_proto_msgTypes[29]
+	mi := &file_raft_v1_command_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2546,7 +2693,7 @@ func (x *NodeVolumes) String() string {
 func (*NodeVolumes) ProtoMessage() {}
 
 func (x *NodeVolumes) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[29]
+	mi := &file_raft_v1_command_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2559,7 +2706,7 @@ func (x *NodeVolumes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeVolumes.ProtoReflect.Descriptor instead.
 func (*NodeVolumes) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{29}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *NodeVolumes) GetVolumes() []*v12.NodeVolume {
@@ -2581,7 +2728,7 @@ type DeleteNode struct {
 
 func (x *DeleteNode) Reset() {
 	*x = DeleteNode{}
-	mi := &file_raft_v1_command_proto_msgTypes[30]
+	mi := &file_raft_v1_command_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2593,7 +2740,7 @@ func (x *DeleteNode) String() string {
 func (*DeleteNode) ProtoMessage() {}
 
 func (x *DeleteNode) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[30]
+	mi := &file_raft_v1_command_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2606,7 +2753,7 @@ func (x *DeleteNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteNode.ProtoReflect.Descriptor instead.
 func (*DeleteNode) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{30}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *DeleteNode) GetId() string {
@@ -2652,7 +2799,7 @@ type PutService struct {
 
 func (x *PutService) Reset() {
 	*x = PutService{}
-	mi := &file_raft_v1_command_proto_msgTypes[31]
+	mi := &file_raft_v1_command_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2664,7 +2811,7 @@ func (x *PutService) String() string {
 func (*PutService) ProtoMessage() {}
 
 func (x *PutService) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[31]
+	mi := &file_raft_v1_command_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2677,7 +2824,7 @@ func (x *PutService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutService.ProtoReflect.Descriptor instead.
 func (*PutService) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{31}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *PutService) GetId() string {
@@ -2763,7 +2910,7 @@ type DeleteService struct {
 
 func (x *DeleteService) Reset() {
 	*x = DeleteService{}
-	mi := &file_raft_v1_command_proto_msgTypes[32]
+	mi := &file_raft_v1_command_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2775,7 +2922,7 @@ func (x *DeleteService) String() string {
 func (*DeleteService) ProtoMessage() {}
 
 func (x *DeleteService) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[32]
+	mi := &file_raft_v1_command_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2788,7 +2935,7 @@ func (x *DeleteService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteService.ProtoReflect.Descriptor instead.
 func (*DeleteService) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{32}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *DeleteService) GetId() string {
@@ -2817,7 +2964,7 @@ type PauseService struct {
 
 func (x *PauseService) Reset() {
 	*x = PauseService{}
-	mi := &file_raft_v1_command_proto_msgTypes[33]
+	mi := &file_raft_v1_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2829,7 +2976,7 @@ func (x *PauseService) String() string {
 func (*PauseService) ProtoMessage() {}
 
 func (x *PauseService) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[33]
+	mi := &file_raft_v1_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2842,7 +2989,7 @@ func (x *PauseService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseService.ProtoReflect.Descriptor instead.
 func (*PauseService) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{33}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *PauseService) GetId() string {
@@ -2882,7 +3029,7 @@ type AutoscaleService struct {
 
 func (x *AutoscaleService) Reset() {
 	*x = AutoscaleService{}
-	mi := &file_raft_v1_command_proto_msgTypes[34]
+	mi := &file_raft_v1_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2894,7 +3041,7 @@ func (x *AutoscaleService) String() string {
 func (*AutoscaleService) ProtoMessage() {}
 
 func (x *AutoscaleService) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[34]
+	mi := &file_raft_v1_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2907,7 +3054,7 @@ func (x *AutoscaleService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AutoscaleService.ProtoReflect.Descriptor instead.
 func (*AutoscaleService) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{34}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *AutoscaleService) GetId() string {
@@ -2957,7 +3104,7 @@ type SetJobStatus struct {
 
 func (x *SetJobStatus) Reset() {
 	*x = SetJobStatus{}
-	mi := &file_raft_v1_command_proto_msgTypes[35]
+	mi := &file_raft_v1_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2969,7 +3116,7 @@ func (x *SetJobStatus) String() string {
 func (*SetJobStatus) ProtoMessage() {}
 
 func (x *SetJobStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[35]
+	mi := &file_raft_v1_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2982,7 +3129,7 @@ func (x *SetJobStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetJobStatus.ProtoReflect.Descriptor instead.
 func (*SetJobStatus) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{35}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *SetJobStatus) GetServiceId() string {
@@ -3025,7 +3172,7 @@ type SetUpdateStatus struct {
 
 func (x *SetUpdateStatus) Reset() {
 	*x = SetUpdateStatus{}
-	mi := &file_raft_v1_command_proto_msgTypes[36]
+	mi := &file_raft_v1_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3037,7 +3184,7 @@ func (x *SetUpdateStatus) String() string {
 func (*SetUpdateStatus) ProtoMessage() {}
 
 func (x *SetUpdateStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[36]
+	mi := &file_raft_v1_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3050,7 +3197,7 @@ func (x *SetUpdateStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetUpdateStatus.ProtoReflect.Descriptor instead.
 func (*SetUpdateStatus) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{36}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *SetUpdateStatus) GetServiceId() string {
@@ -3121,7 +3268,7 @@ type SetRebalanceStatus struct {
 
 func (x *SetRebalanceStatus) Reset() {
 	*x = SetRebalanceStatus{}
-	mi := &file_raft_v1_command_proto_msgTypes[37]
+	mi := &file_raft_v1_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3133,7 +3280,7 @@ func (x *SetRebalanceStatus) String() string {
 func (*SetRebalanceStatus) ProtoMessage() {}
 
 func (x *SetRebalanceStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[37]
+	mi := &file_raft_v1_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3146,7 +3293,7 @@ func (x *SetRebalanceStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRebalanceStatus.ProtoReflect.Descriptor instead.
 func (*SetRebalanceStatus) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{37}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *SetRebalanceStatus) GetServiceId() string {
@@ -3201,7 +3348,7 @@ type ChangeStack struct {
 
 func (x *ChangeStack) Reset() {
 	*x = ChangeStack{}
-	mi := &file_raft_v1_command_proto_msgTypes[38]
+	mi := &file_raft_v1_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3213,7 +3360,7 @@ func (x *ChangeStack) String() string {
 func (*ChangeStack) ProtoMessage() {}
 
 func (x *ChangeStack) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[38]
+	mi := &file_raft_v1_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3226,7 +3373,7 @@ func (x *ChangeStack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeStack.ProtoReflect.Descriptor instead.
 func (*ChangeStack) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{38}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ChangeStack) GetName() string {
@@ -3360,7 +3507,7 @@ type PutBalancer struct {
 
 func (x *PutBalancer) Reset() {
 	*x = PutBalancer{}
-	mi := &file_raft_v1_command_proto_msgTypes[39]
+	mi := &file_raft_v1_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3372,7 +3519,7 @@ func (x *PutBalancer) String() string {
 func (*PutBalancer) ProtoMessage() {}
 
 func (x *PutBalancer) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[39]
+	mi := &file_raft_v1_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3385,7 +3532,7 @@ func (x *PutBalancer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutBalancer.ProtoReflect.Descriptor instead.
 func (*PutBalancer) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{39}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *PutBalancer) GetId() string {
@@ -3413,7 +3560,7 @@ type SweepStack struct {
 
 func (x *SweepStack) Reset() {
 	*x = SweepStack{}
-	mi := &file_raft_v1_command_proto_msgTypes[40]
+	mi := &file_raft_v1_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3425,7 +3572,7 @@ func (x *SweepStack) String() string {
 func (*SweepStack) ProtoMessage() {}
 
 func (x *SweepStack) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[40]
+	mi := &file_raft_v1_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3438,7 +3585,7 @@ func (x *SweepStack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SweepStack.ProtoReflect.Descriptor instead.
 func (*SweepStack) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{40}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *SweepStack) GetName() string {
@@ -3458,7 +3605,7 @@ type CreateTask struct {
 
 func (x *CreateTask) Reset() {
 	*x = CreateTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[41]
+	mi := &file_raft_v1_command_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3470,7 +3617,7 @@ func (x *CreateTask) String() string {
 func (*CreateTask) ProtoMessage() {}
 
 func (x *CreateTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[41]
+	mi := &file_raft_v1_command_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3483,7 +3630,7 @@ func (x *CreateTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTask.ProtoReflect.Descriptor instead.
 func (*CreateTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{41}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *CreateTask) GetTask() *v12.Task {
@@ -3509,7 +3656,7 @@ type AssignTask struct {
 
 func (x *AssignTask) Reset() {
 	*x = AssignTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[42]
+	mi := &file_raft_v1_command_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3521,7 +3668,7 @@ func (x *AssignTask) String() string {
 func (*AssignTask) ProtoMessage() {}
 
 func (x *AssignTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[42]
+	mi := &file_raft_v1_command_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3534,7 +3681,7 @@ func (x *AssignTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignTask.ProtoReflect.Descriptor instead.
 func (*AssignTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{42}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *AssignTask) GetId() string {
@@ -3579,7 +3726,7 @@ type ConnectTask struct {
 
 func (x *ConnectTask) Reset() {
 	*x = ConnectTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[43]
+	mi := &file_raft_v1_command_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3591,7 +3738,7 @@ func (x *ConnectTask) String() string {
 func (*ConnectTask) ProtoMessage() {}
 
 func (x *ConnectTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[43]
+	mi := &file_raft_v1_command_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3604,7 +3751,7 @@ func (x *ConnectTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectTask.ProtoReflect.Descriptor instead.
 func (*ConnectTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{43}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ConnectTask) GetId() string {
@@ -3646,7 +3793,7 @@ type DisconnectTask struct {
 
 func (x *DisconnectTask) Reset() {
 	*x = DisconnectTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[44]
+	mi := &file_raft_v1_command_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3658,7 +3805,7 @@ func (x *DisconnectTask) String() string {
 func (*DisconnectTask) ProtoMessage() {}
 
 func (x *DisconnectTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[44]
+	mi := &file_raft_v1_command_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3671,7 +3818,7 @@ func (x *DisconnectTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisconnectTask.ProtoReflect.Descriptor instead.
 func (*DisconnectTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{44}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *DisconnectTask) GetId() string {
@@ -3700,7 +3847,7 @@ type PutEndpoint struct {
 
 func (x *PutEndpoint) Reset() {
 	*x = PutEndpoint{}
-	mi := &file_raft_v1_command_proto_msgTypes[45]
+	mi := &file_raft_v1_command_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3712,7 +3859,7 @@ func (x *PutEndpoint) String() string {
 func (*PutEndpoint) ProtoMessage() {}
 
 func (x *PutEndpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[45]
+	mi := &file_raft_v1_command_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3725,7 +3872,7 @@ func (x *PutEndpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutEndpoint.ProtoReflect.Descriptor instead.
 func (*PutEndpoint) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{45}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *PutEndpoint) GetNodeId() string {
@@ -3753,7 +3900,7 @@ type DeleteEndpoint struct {
 
 func (x *DeleteEndpoint) Reset() {
 	*x = DeleteEndpoint{}
-	mi := &file_raft_v1_command_proto_msgTypes[46]
+	mi := &file_raft_v1_command_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3765,7 +3912,7 @@ func (x *DeleteEndpoint) String() string {
 func (*DeleteEndpoint) ProtoMessage() {}
 
 func (x *DeleteEndpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[46]
+	mi := &file_raft_v1_command_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3778,7 +3925,7 @@ func (x *DeleteEndpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteEndpoint.ProtoReflect.Descriptor instead.
 func (*DeleteEndpoint) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{46}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *DeleteEndpoint) GetNodeId() string {
@@ -3811,7 +3958,7 @@ type SetDesired struct {
 
 func (x *SetDesired) Reset() {
 	*x = SetDesired{}
-	mi := &file_raft_v1_command_proto_msgTypes[47]
+	mi := &file_raft_v1_command_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3823,7 +3970,7 @@ func (x *SetDesired) String() string {
 func (*SetDesired) ProtoMessage() {}
 
 func (x *SetDesired) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[47]
+	mi := &file_raft_v1_command_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3836,7 +3983,7 @@ func (x *SetDesired) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetDesired.ProtoReflect.Descriptor instead.
 func (*SetDesired) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{47}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *SetDesired) GetId() string {
@@ -3878,7 +4025,7 @@ type ObserveTask struct {
 
 func (x *ObserveTask) Reset() {
 	*x = ObserveTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[48]
+	mi := &file_raft_v1_command_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3890,7 +4037,7 @@ func (x *ObserveTask) String() string {
 func (*ObserveTask) ProtoMessage() {}
 
 func (x *ObserveTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[48]
+	mi := &file_raft_v1_command_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3903,7 +4050,7 @@ func (x *ObserveTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ObserveTask.ProtoReflect.Descriptor instead.
 func (*ObserveTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{48}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ObserveTask) GetId() string {
@@ -3930,7 +4077,7 @@ type DeleteTask struct {
 
 func (x *DeleteTask) Reset() {
 	*x = DeleteTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[49]
+	mi := &file_raft_v1_command_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3942,7 +4089,7 @@ func (x *DeleteTask) String() string {
 func (*DeleteTask) ProtoMessage() {}
 
 func (x *DeleteTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[49]
+	mi := &file_raft_v1_command_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3955,7 +4102,7 @@ func (x *DeleteTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTask.ProtoReflect.Descriptor instead.
 func (*DeleteTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{49}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *DeleteTask) GetId() string {
@@ -3975,7 +4122,7 @@ type SetClock struct {
 
 func (x *SetClock) Reset() {
 	*x = SetClock{}
-	mi := &file_raft_v1_command_proto_msgTypes[50]
+	mi := &file_raft_v1_command_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3987,7 +4134,7 @@ func (x *SetClock) String() string {
 func (*SetClock) ProtoMessage() {}
 
 func (x *SetClock) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[50]
+	mi := &file_raft_v1_command_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4000,14 +4147,14 @@ func (x *SetClock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetClock.ProtoReflect.Descriptor instead.
 func (*SetClock) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{50}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{52}
 }
 
 var File_raft_v1_command_proto protoreflect.FileDescriptor
 
 const file_raft_v1_command_proto_rawDesc = "" +
 	"\n" +
-	"\x15raft/v1/command.proto\x12\araft.v1\x1a\x13call/v1/audit.proto\x1a\x13call/v1/since.proto\x1a\x1acluster/v1/autoscale.proto\x1a\x17cluster/v1/backup.proto\x1a\x19cluster/v1/balancer.proto\x1a\x18cluster/v1/cluster.proto\x1a\x17cluster/v1/docker.proto\x1a\x19cluster/v1/document.proto\x1a\x15cluster/v1/file.proto\x1a\x14cluster/v1/job.proto\x1a\x18cluster/v1/network.proto\x1a\x15cluster/v1/node.proto\x1a\x18cluster/v1/service.proto\x1a\x16cluster/v1/stack.proto\x1a\x15cluster/v1/task.proto\x1a\x15cluster/v1/user.proto\x1a\x17cluster/v1/volume.proto\x1a\x16events/v1/events.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x8a\x02\n" +
+	"\x15raft/v1/command.proto\x12\araft.v1\x1a\x13call/v1/audit.proto\x1a\x13call/v1/since.proto\x1a\x1acluster/v1/autoscale.proto\x1a\x17cluster/v1/backup.proto\x1a\x19cluster/v1/balancer.proto\x1a\x18cluster/v1/cluster.proto\x1a\x17cluster/v1/docker.proto\x1a\x19cluster/v1/document.proto\x1a\x15cluster/v1/file.proto\x1a\x15cluster/v1/host.proto\x1a\x14cluster/v1/job.proto\x1a\x18cluster/v1/network.proto\x1a\x15cluster/v1/node.proto\x1a\x18cluster/v1/service.proto\x1a\x16cluster/v1/stack.proto\x1a\x15cluster/v1/task.proto\x1a\x15cluster/v1/user.proto\x1a\x17cluster/v1/volume.proto\x1a\x16events/v1/events.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x8a\x02\n" +
 	"\aCommand\x12;\n" +
 	"\vproposed_at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"proposedAt\x12)\n" +
@@ -4018,7 +4165,7 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"request_of\x18\x04 \x01(\tR\trequestOf\x12)\n" +
 	"\x06origin\x18\x05 \x01(\v2\x11.events.v1.OriginR\x06origin\x12.\n" +
 	"\x04call\x18\n" +
-	" \x01(\v2\x14.call.v1.AttributionB\x04\xe0\xf9\x18\x02R\x04call\"\xac\x17\n" +
+	" \x01(\v2\x14.call.v1.AttributionB\x04\xe0\xf9\x18\x02R\x04call\"\xc6\x18\n" +
 	"\x06Change\x12?\n" +
 	"\x0ecreate_cluster\x18\x01 \x01(\v2\x16.raft.v1.CreateClusterH\x00R\rcreateCluster\x12C\n" +
 	"\x10put_cluster_spec\x18\x02 \x01(\v2\x17.raft.v1.PutClusterSpecH\x00R\x0eputClusterSpec\x12?\n" +
@@ -4071,7 +4218,9 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\x13advance_volume_move\x18\x1b \x01(\v2\x1a.raft.v1.AdvanceVolumeMoveH\x00R\x11advanceVolumeMove\x12P\n" +
 	"\x12choose_volume_copy\x18\xb4\x01 \x01(\v2\x19.raft.v1.ChooseVolumeCopyB\x04\xe0\xf9\x18\x03H\x00R\x10chooseVolumeCopy\x12@\n" +
 	"\fput_endpoint\x18\xbe\x01 \x01(\v2\x14.raft.v1.PutEndpointB\x04\xe0\xf9\x18\x03H\x00R\vputEndpoint\x12I\n" +
-	"\x0fdelete_endpoint\x18\xbf\x01 \x01(\v2\x17.raft.v1.DeleteEndpointB\x04\xe0\xf9\x18\x03H\x00R\x0edeleteEndpoint\x129\n" +
+	"\x0fdelete_endpoint\x18\xbf\x01 \x01(\v2\x17.raft.v1.DeleteEndpointB\x04\xe0\xf9\x18\x03H\x00R\x0edeleteEndpoint\x12M\n" +
+	"\x11create_route_keys\x18\xd2\x01 \x01(\v2\x18.raft.v1.CreateRouteKeysB\x04\xe0\xf9\x18\x03H\x00R\x0fcreateRouteKeys\x12I\n" +
+	"\x0fset_certificate\x18\xd3\x01 \x01(\v2\x17.raft.v1.SetCertificateB\x04\xe0\xf9\x18\x03H\x00R\x0esetCertificate\x129\n" +
 	"\fchange_stack\x18\x1c \x01(\v2\x14.raft.v1.ChangeStackH\x00R\vchangeStack\x126\n" +
 	"\vsweep_stack\x18\x1d \x01(\v2\x13.raft.v1.SweepStackH\x00R\n" +
 	"sweepStack\x12%\n" +
@@ -4140,7 +4289,14 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\x04spec\x18\x01 \x01(\v2\x16.cluster.v1.BackupSpecR\x04spec\"]\n" +
 	"\fRecordBackup\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x123\n" +
-	"\aattempt\x18\x02 \x01(\v2\x19.cluster.v1.BackupAttemptR\aattempt\"?\n" +
+	"\aattempt\x18\x02 \x01(\v2\x19.cluster.v1.BackupAttemptR\aattempt\"<\n" +
+	"\x0fCreateRouteKeys\x12)\n" +
+	"\x04keys\x18\x01 \x01(\v2\x15.cluster.v1.RouteKeysR\x04keys\"\xad\x01\n" +
+	"\x0eSetCertificate\x12\x12\n" +
+	"\x04host\x18\x01 \x01(\tR\x04host\x12\x18\n" +
+	"\aversion\x18\x02 \x01(\x04R\aversion\x129\n" +
+	"\vcertificate\x18\x03 \x01(\v2\x17.cluster.v1.CertificateR\vcertificate\x122\n" +
+	"\x05order\x18\x04 \x01(\v2\x1c.cluster.v1.CertificateOrderR\x05order\"?\n" +
 	"\vSetRecovery\x120\n" +
 	"\brecovery\x18\x01 \x01(\v2\x14.cluster.v1.RecoveryR\brecovery\"\x14\n" +
 	"\x12CancelVolumeOrders\"\xab\x01\n" +
@@ -4334,7 +4490,7 @@ func file_raft_v1_command_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_raft_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 55)
+	file_raft_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 57)
 	file_raft_v1_command_proto_goTypes  = []any{
 		(*Command)(nil),                  // 0: raft.v1.Command
 		(*Change)(nil),                   // 1: raft.v1.Change
@@ -4353,95 +4509,100 @@ var (
 		(*DeleteUser)(nil),               // 14: raft.v1.DeleteUser
 		(*PutBackupSpec)(nil),            // 15: raft.v1.PutBackupSpec
 		(*RecordBackup)(nil),             // 16: raft.v1.RecordBackup
-		(*SetRecovery)(nil),              // 17: raft.v1.SetRecovery
-		(*CancelVolumeOrders)(nil),       // 18: raft.v1.CancelVolumeOrders
-		(*CreateVolume)(nil),             // 19: raft.v1.CreateVolume
-		(*UpdateVolume)(nil),             // 20: raft.v1.UpdateVolume
-		(*StartVolumeMove)(nil),          // 21: raft.v1.StartVolumeMove
-		(*AdvanceVolumeMove)(nil),        // 22: raft.v1.AdvanceVolumeMove
-		(*ChooseVolumeCopy)(nil),         // 23: raft.v1.ChooseVolumeCopy
-		(*RemoveVolume)(nil),             // 24: raft.v1.RemoveVolume
-		(*PutNode)(nil),                  // 25: raft.v1.PutNode
-		(*ObserveNode)(nil),              // 26: raft.v1.ObserveNode
-		(*NodeAddresses)(nil),            // 27: raft.v1.NodeAddresses
-		(*NodeImages)(nil),               // 28: raft.v1.NodeImages
-		(*NodeVolumes)(nil),              // 29: raft.v1.NodeVolumes
-		(*DeleteNode)(nil),               // 30: raft.v1.DeleteNode
-		(*PutService)(nil),               // 31: raft.v1.PutService
-		(*DeleteService)(nil),            // 32: raft.v1.DeleteService
-		(*PauseService)(nil),             // 33: raft.v1.PauseService
-		(*AutoscaleService)(nil),         // 34: raft.v1.AutoscaleService
-		(*SetJobStatus)(nil),             // 35: raft.v1.SetJobStatus
-		(*SetUpdateStatus)(nil),          // 36: raft.v1.SetUpdateStatus
-		(*SetRebalanceStatus)(nil),       // 37: raft.v1.SetRebalanceStatus
-		(*ChangeStack)(nil),              // 38: raft.v1.ChangeStack
-		(*PutBalancer)(nil),              // 39: raft.v1.PutBalancer
-		(*SweepStack)(nil),               // 40: raft.v1.SweepStack
-		(*CreateTask)(nil),               // 41: raft.v1.CreateTask
-		(*AssignTask)(nil),               // 42: raft.v1.AssignTask
-		(*ConnectTask)(nil),              // 43: raft.v1.ConnectTask
-		(*DisconnectTask)(nil),           // 44: raft.v1.DisconnectTask
-		(*PutEndpoint)(nil),              // 45: raft.v1.PutEndpoint
-		(*DeleteEndpoint)(nil),           // 46: raft.v1.DeleteEndpoint
-		(*SetDesired)(nil),               // 47: raft.v1.SetDesired
-		(*ObserveTask)(nil),              // 48: raft.v1.ObserveTask
-		(*DeleteTask)(nil),               // 49: raft.v1.DeleteTask
-		(*SetClock)(nil),                 // 50: raft.v1.SetClock
-		nil,                              // 51: raft.v1.UpdateVolume.LabelsEntry
-		nil,                              // 52: raft.v1.ChangeStack.PoliciesEntry
-		nil,                              // 53: raft.v1.ChangeStack.PausedEntry
-		nil,                              // 54: raft.v1.ChangeStack.SuccessorsEntry
-		(*timestamppb.Timestamp)(nil),    // 55: google.protobuf.Timestamp
-		(*v1.Origin)(nil),                // 56: events.v1.Origin
-		(*v11.Attribution)(nil),          // 57: call.v1.Attribution
-		(*v1.Note)(nil),                  // 58: events.v1.Note
-		(*v12.ClusterSpec)(nil),          // 59: cluster.v1.ClusterSpec
-		(*v12.AddrPool)(nil),             // 60: cluster.v1.AddrPool
-		v12.NodeRole(0),                  // 61: cluster.v1.NodeRole
-		(*v12.RootRotation)(nil),         // 62: cluster.v1.RootRotation
-		(*v12.NetworkSpec)(nil),          // 63: cluster.v1.NetworkSpec
-		(*v12.DockerForm)(nil),           // 64: cluster.v1.DockerForm
-		(*v12.FileSpec)(nil),             // 65: cluster.v1.FileSpec
-		(*v12.User)(nil),                 // 66: cluster.v1.User
-		(*v12.BackupSpec)(nil),           // 67: cluster.v1.BackupSpec
-		(*v12.BackupAttempt)(nil),        // 68: cluster.v1.BackupAttempt
-		(*v12.Recovery)(nil),             // 69: cluster.v1.Recovery
-		(*v12.VolumeSpec)(nil),           // 70: cluster.v1.VolumeSpec
-		(*v12.VolumePolicy)(nil),         // 71: cluster.v1.VolumePolicy
-		v12.VolumePolicy_Availability(0), // 72: cluster.v1.VolumePolicy.Availability
-		(*v12.VolumeMove)(nil),           // 73: cluster.v1.VolumeMove
-		v12.VolumeMove_Phase(0),          // 74: cluster.v1.VolumeMove.Phase
-		(*v12.NodeSpec)(nil),             // 75: cluster.v1.NodeSpec
-		(*v12.NodeDescription)(nil),      // 76: cluster.v1.NodeDescription
-		(*v12.NodeStatus)(nil),           // 77: cluster.v1.NodeStatus
-		(*v12.NodeImage)(nil),            // 78: cluster.v1.NodeImage
-		(*v12.NodeVolume)(nil),           // 79: cluster.v1.NodeVolume
-		(*v12.ServiceSpec)(nil),          // 80: cluster.v1.ServiceSpec
-		(*v12.Port)(nil),                 // 81: cluster.v1.Port
-		(*v12.ResolvedImage)(nil),        // 82: cluster.v1.ResolvedImage
-		(*v12.ResolvedFile)(nil),         // 83: cluster.v1.ResolvedFile
-		(*v12.AutoscalePolicy)(nil),      // 84: cluster.v1.AutoscalePolicy
-		(*v12.JobStatus)(nil),            // 85: cluster.v1.JobStatus
-		(*v12.UpdateStatus)(nil),         // 86: cluster.v1.UpdateStatus
-		(*v12.RebalanceStatus)(nil),      // 87: cluster.v1.RebalanceStatus
-		(*v12.StackRevision)(nil),        // 88: cluster.v1.StackRevision
-		(*v12.ObjectRef)(nil),            // 89: cluster.v1.ObjectRef
-		(*v12.Document)(nil),             // 90: cluster.v1.Document
-		(*v12.BalancerSpec)(nil),         // 91: cluster.v1.BalancerSpec
-		(*v12.Task)(nil),                 // 92: cluster.v1.Task
-		(*v12.Attachment)(nil),           // 93: cluster.v1.Attachment
-		(*v12.GenericResource)(nil),      // 94: cluster.v1.GenericResource
-		(*v12.NodeEndpoint)(nil),         // 95: cluster.v1.NodeEndpoint
-		v12.TaskState(0),                 // 96: cluster.v1.TaskState
-		(*v12.TaskStatus)(nil),           // 97: cluster.v1.TaskStatus
+		(*CreateRouteKeys)(nil),          // 17: raft.v1.CreateRouteKeys
+		(*SetCertificate)(nil),           // 18: raft.v1.SetCertificate
+		(*SetRecovery)(nil),              // 19: raft.v1.SetRecovery
+		(*CancelVolumeOrders)(nil),       // 20: raft.v1.CancelVolumeOrders
+		(*CreateVolume)(nil),             // 21: raft.v1.CreateVolume
+		(*UpdateVolume)(nil),             // 22: raft.v1.UpdateVolume
+		(*StartVolumeMove)(nil),          // 23: raft.v1.StartVolumeMove
+		(*AdvanceVolumeMove)(nil),        // 24: raft.v1.AdvanceVolumeMove
+		(*ChooseVolumeCopy)(nil),         // 25: raft.v1.ChooseVolumeCopy
+		(*RemoveVolume)(nil),             // 26: raft.v1.RemoveVolume
+		(*PutNode)(nil),                  // 27: raft.v1.PutNode
+		(*ObserveNode)(nil),              // 28: raft.v1.ObserveNode
+		(*NodeAddresses)(nil),            // 29: raft.v1.NodeAddresses
+		(*NodeImages)(nil),               // 30: raft.v1.NodeImages
+		(*NodeVolumes)(nil),              // 31: raft.v1.NodeVolumes
+		(*DeleteNode)(nil),               // 32: raft.v1.DeleteNode
+		(*PutService)(nil),               // 33: raft.v1.PutService
+		(*DeleteService)(nil),            // 34: raft.v1.DeleteService
+		(*PauseService)(nil),             // 35: raft.v1.PauseService
+		(*AutoscaleService)(nil),         // 36: raft.v1.AutoscaleService
+		(*SetJobStatus)(nil),             // 37: raft.v1.SetJobStatus
+		(*SetUpdateStatus)(nil),          // 38: raft.v1.SetUpdateStatus
+		(*SetRebalanceStatus)(nil),       // 39: raft.v1.SetRebalanceStatus
+		(*ChangeStack)(nil),              // 40: raft.v1.ChangeStack
+		(*PutBalancer)(nil),              // 41: raft.v1.PutBalancer
+		(*SweepStack)(nil),               // 42: raft.v1.SweepStack
+		(*CreateTask)(nil),               // 43: raft.v1.CreateTask
+		(*AssignTask)(nil),               // 44: raft.v1.AssignTask
+		(*ConnectTask)(nil),              // 45: raft.v1.ConnectTask
+		(*DisconnectTask)(nil),           // 46: raft.v1.DisconnectTask
+		(*PutEndpoint)(nil),              // 47: raft.v1.PutEndpoint
+		(*DeleteEndpoint)(nil),           // 48: raft.v1.DeleteEndpoint
+		(*SetDesired)(nil),               // 49: raft.v1.SetDesired
+		(*ObserveTask)(nil),              // 50: raft.v1.ObserveTask
+		(*DeleteTask)(nil),               // 51: raft.v1.DeleteTask
+		(*SetClock)(nil),                 // 52: raft.v1.SetClock
+		nil,                              // 53: raft.v1.UpdateVolume.LabelsEntry
+		nil,                              // 54: raft.v1.ChangeStack.PoliciesEntry
+		nil,                              // 55: raft.v1.ChangeStack.PausedEntry
+		nil,                              // 56: raft.v1.ChangeStack.SuccessorsEntry
+		(*timestamppb.Timestamp)(nil),    // 57: google.protobuf.Timestamp
+		(*v1.Origin)(nil),                // 58: events.v1.Origin
+		(*v11.Attribution)(nil),          // 59: call.v1.Attribution
+		(*v1.Note)(nil),                  // 60: events.v1.Note
+		(*v12.ClusterSpec)(nil),          // 61: cluster.v1.ClusterSpec
+		(*v12.AddrPool)(nil),             // 62: cluster.v1.AddrPool
+		v12.NodeRole(0),                  // 63: cluster.v1.NodeRole
+		(*v12.RootRotation)(nil),         // 64: cluster.v1.RootRotation
+		(*v12.NetworkSpec)(nil),          // 65: cluster.v1.NetworkSpec
+		(*v12.DockerForm)(nil),           // 66: cluster.v1.DockerForm
+		(*v12.FileSpec)(nil),             // 67: cluster.v1.FileSpec
+		(*v12.User)(nil),                 // 68: cluster.v1.User
+		(*v12.BackupSpec)(nil),           // 69: cluster.v1.BackupSpec
+		(*v12.BackupAttempt)(nil),        // 70: cluster.v1.BackupAttempt
+		(*v12.RouteKeys)(nil),            // 71: cluster.v1.RouteKeys
+		(*v12.Certificate)(nil),          // 72: cluster.v1.Certificate
+		(*v12.CertificateOrder)(nil),     // 73: cluster.v1.CertificateOrder
+		(*v12.Recovery)(nil),             // 74: cluster.v1.Recovery
+		(*v12.VolumeSpec)(nil),           // 75: cluster.v1.VolumeSpec
+		(*v12.VolumePolicy)(nil),         // 76: cluster.v1.VolumePolicy
+		v12.VolumePolicy_Availability(0), // 77: cluster.v1.VolumePolicy.Availability
+		(*v12.VolumeMove)(nil),           // 78: cluster.v1.VolumeMove
+		v12.VolumeMove_Phase(0),          // 79: cluster.v1.VolumeMove.Phase
+		(*v12.NodeSpec)(nil),             // 80: cluster.v1.NodeSpec
+		(*v12.NodeDescription)(nil),      // 81: cluster.v1.NodeDescription
+		(*v12.NodeStatus)(nil),           // 82: cluster.v1.NodeStatus
+		(*v12.NodeImage)(nil),            // 83: cluster.v1.NodeImage
+		(*v12.NodeVolume)(nil),           // 84: cluster.v1.NodeVolume
+		(*v12.ServiceSpec)(nil),          // 85: cluster.v1.ServiceSpec
+		(*v12.Port)(nil),                 // 86: cluster.v1.Port
+		(*v12.ResolvedImage)(nil),        // 87: cluster.v1.ResolvedImage
+		(*v12.ResolvedFile)(nil),         // 88: cluster.v1.ResolvedFile
+		(*v12.AutoscalePolicy)(nil),      // 89: cluster.v1.AutoscalePolicy
+		(*v12.JobStatus)(nil),            // 90: cluster.v1.JobStatus
+		(*v12.UpdateStatus)(nil),         // 91: cluster.v1.UpdateStatus
+		(*v12.RebalanceStatus)(nil),      // 92: cluster.v1.RebalanceStatus
+		(*v12.StackRevision)(nil),        // 93: cluster.v1.StackRevision
+		(*v12.ObjectRef)(nil),            // 94: cluster.v1.ObjectRef
+		(*v12.Document)(nil),             // 95: cluster.v1.Document
+		(*v12.BalancerSpec)(nil),         // 96: cluster.v1.BalancerSpec
+		(*v12.Task)(nil),                 // 97: cluster.v1.Task
+		(*v12.Attachment)(nil),           // 98: cluster.v1.Attachment
+		(*v12.GenericResource)(nil),      // 99: cluster.v1.GenericResource
+		(*v12.NodeEndpoint)(nil),         // 100: cluster.v1.NodeEndpoint
+		v12.TaskState(0),                 // 101: cluster.v1.TaskState
+		(*v12.TaskStatus)(nil),           // 102: cluster.v1.TaskStatus
 	}
 )
 
 var file_raft_v1_command_proto_depIdxs = []int32{
-	55,  // 0: raft.v1.Command.proposed_at:type_name -> google.protobuf.Timestamp
+	57,  // 0: raft.v1.Command.proposed_at:type_name -> google.protobuf.Timestamp
 	1,   // 1: raft.v1.Command.changes:type_name -> raft.v1.Change
-	56,  // 2: raft.v1.Command.origin:type_name -> events.v1.Origin
-	57,  // 3: raft.v1.Command.call:type_name -> call.v1.Attribution
+	58,  // 2: raft.v1.Command.origin:type_name -> events.v1.Origin
+	59,  // 3: raft.v1.Command.call:type_name -> call.v1.Attribution
 	2,   // 4: raft.v1.Change.create_cluster:type_name -> raft.v1.CreateCluster
 	4,   // 5: raft.v1.Change.put_cluster_spec:type_name -> raft.v1.PutClusterSpec
 	3,   // 6: raft.v1.Change.raise_format:type_name -> raft.v1.RaiseFormat
@@ -4449,114 +4610,119 @@ var file_raft_v1_command_proto_depIdxs = []int32{
 	6,   // 8: raft.v1.Change.rotate_gossip_keys:type_name -> raft.v1.RotateGossipKeys
 	7,   // 9: raft.v1.Change.start_root_rotation:type_name -> raft.v1.StartRootRotation
 	8,   // 10: raft.v1.Change.finish_root_rotation:type_name -> raft.v1.FinishRootRotation
-	25,  // 11: raft.v1.Change.put_node:type_name -> raft.v1.PutNode
-	26,  // 12: raft.v1.Change.observe_node:type_name -> raft.v1.ObserveNode
-	30,  // 13: raft.v1.Change.delete_node:type_name -> raft.v1.DeleteNode
-	31,  // 14: raft.v1.Change.put_service:type_name -> raft.v1.PutService
-	32,  // 15: raft.v1.Change.delete_service:type_name -> raft.v1.DeleteService
-	36,  // 16: raft.v1.Change.set_update_status:type_name -> raft.v1.SetUpdateStatus
-	37,  // 17: raft.v1.Change.set_rebalance_status:type_name -> raft.v1.SetRebalanceStatus
-	35,  // 18: raft.v1.Change.set_job_status:type_name -> raft.v1.SetJobStatus
-	33,  // 19: raft.v1.Change.pause_service:type_name -> raft.v1.PauseService
-	34,  // 20: raft.v1.Change.autoscale_service:type_name -> raft.v1.AutoscaleService
-	41,  // 21: raft.v1.Change.create_task:type_name -> raft.v1.CreateTask
-	42,  // 22: raft.v1.Change.assign_task:type_name -> raft.v1.AssignTask
-	47,  // 23: raft.v1.Change.set_desired:type_name -> raft.v1.SetDesired
-	48,  // 24: raft.v1.Change.observe_task:type_name -> raft.v1.ObserveTask
-	49,  // 25: raft.v1.Change.delete_task:type_name -> raft.v1.DeleteTask
+	27,  // 11: raft.v1.Change.put_node:type_name -> raft.v1.PutNode
+	28,  // 12: raft.v1.Change.observe_node:type_name -> raft.v1.ObserveNode
+	32,  // 13: raft.v1.Change.delete_node:type_name -> raft.v1.DeleteNode
+	33,  // 14: raft.v1.Change.put_service:type_name -> raft.v1.PutService
+	34,  // 15: raft.v1.Change.delete_service:type_name -> raft.v1.DeleteService
+	38,  // 16: raft.v1.Change.set_update_status:type_name -> raft.v1.SetUpdateStatus
+	39,  // 17: raft.v1.Change.set_rebalance_status:type_name -> raft.v1.SetRebalanceStatus
+	37,  // 18: raft.v1.Change.set_job_status:type_name -> raft.v1.SetJobStatus
+	35,  // 19: raft.v1.Change.pause_service:type_name -> raft.v1.PauseService
+	36,  // 20: raft.v1.Change.autoscale_service:type_name -> raft.v1.AutoscaleService
+	43,  // 21: raft.v1.Change.create_task:type_name -> raft.v1.CreateTask
+	44,  // 22: raft.v1.Change.assign_task:type_name -> raft.v1.AssignTask
+	49,  // 23: raft.v1.Change.set_desired:type_name -> raft.v1.SetDesired
+	50,  // 24: raft.v1.Change.observe_task:type_name -> raft.v1.ObserveTask
+	51,  // 25: raft.v1.Change.delete_task:type_name -> raft.v1.DeleteTask
 	9,   // 26: raft.v1.Change.create_network:type_name -> raft.v1.CreateNetwork
-	50,  // 27: raft.v1.Change.set_clock:type_name -> raft.v1.SetClock
+	52,  // 27: raft.v1.Change.set_clock:type_name -> raft.v1.SetClock
 	10,  // 28: raft.v1.Change.delete_network:type_name -> raft.v1.DeleteNetwork
 	11,  // 29: raft.v1.Change.put_file:type_name -> raft.v1.PutFile
 	12,  // 30: raft.v1.Change.delete_file:type_name -> raft.v1.DeleteFile
 	13,  // 31: raft.v1.Change.put_user:type_name -> raft.v1.PutUser
 	14,  // 32: raft.v1.Change.delete_user:type_name -> raft.v1.DeleteUser
-	43,  // 33: raft.v1.Change.connect_task:type_name -> raft.v1.ConnectTask
-	44,  // 34: raft.v1.Change.disconnect_task:type_name -> raft.v1.DisconnectTask
+	45,  // 33: raft.v1.Change.connect_task:type_name -> raft.v1.ConnectTask
+	46,  // 34: raft.v1.Change.disconnect_task:type_name -> raft.v1.DisconnectTask
 	15,  // 35: raft.v1.Change.put_backup_spec:type_name -> raft.v1.PutBackupSpec
 	16,  // 36: raft.v1.Change.record_backup:type_name -> raft.v1.RecordBackup
-	17,  // 37: raft.v1.Change.set_recovery:type_name -> raft.v1.SetRecovery
-	18,  // 38: raft.v1.Change.cancel_volume_orders:type_name -> raft.v1.CancelVolumeOrders
-	19,  // 39: raft.v1.Change.create_volume:type_name -> raft.v1.CreateVolume
-	24,  // 40: raft.v1.Change.remove_volume:type_name -> raft.v1.RemoveVolume
-	20,  // 41: raft.v1.Change.update_volume:type_name -> raft.v1.UpdateVolume
-	21,  // 42: raft.v1.Change.start_volume_move:type_name -> raft.v1.StartVolumeMove
-	22,  // 43: raft.v1.Change.advance_volume_move:type_name -> raft.v1.AdvanceVolumeMove
-	23,  // 44: raft.v1.Change.choose_volume_copy:type_name -> raft.v1.ChooseVolumeCopy
-	45,  // 45: raft.v1.Change.put_endpoint:type_name -> raft.v1.PutEndpoint
-	46,  // 46: raft.v1.Change.delete_endpoint:type_name -> raft.v1.DeleteEndpoint
-	38,  // 47: raft.v1.Change.change_stack:type_name -> raft.v1.ChangeStack
-	40,  // 48: raft.v1.Change.sweep_stack:type_name -> raft.v1.SweepStack
-	58,  // 49: raft.v1.Change.note:type_name -> events.v1.Note
-	59,  // 50: raft.v1.CreateCluster.spec:type_name -> cluster.v1.ClusterSpec
-	60,  // 51: raft.v1.CreateCluster.addr_pools:type_name -> cluster.v1.AddrPool
-	59,  // 52: raft.v1.PutClusterSpec.spec:type_name -> cluster.v1.ClusterSpec
-	61,  // 53: raft.v1.RotateJoinSecret.role:type_name -> cluster.v1.NodeRole
-	59,  // 54: raft.v1.StartRootRotation.spec:type_name -> cluster.v1.ClusterSpec
-	62,  // 55: raft.v1.StartRootRotation.rotation:type_name -> cluster.v1.RootRotation
-	63,  // 56: raft.v1.CreateNetwork.spec:type_name -> cluster.v1.NetworkSpec
-	64,  // 57: raft.v1.CreateNetwork.docker_form:type_name -> cluster.v1.DockerForm
-	65,  // 58: raft.v1.PutFile.spec:type_name -> cluster.v1.FileSpec
-	66,  // 59: raft.v1.PutUser.user:type_name -> cluster.v1.User
-	67,  // 60: raft.v1.PutBackupSpec.spec:type_name -> cluster.v1.BackupSpec
-	68,  // 61: raft.v1.RecordBackup.attempt:type_name -> cluster.v1.BackupAttempt
-	69,  // 62: raft.v1.SetRecovery.recovery:type_name -> cluster.v1.Recovery
-	70,  // 63: raft.v1.CreateVolume.spec:type_name -> cluster.v1.VolumeSpec
-	71,  // 64: raft.v1.CreateVolume.policy:type_name -> cluster.v1.VolumePolicy
-	64,  // 65: raft.v1.CreateVolume.docker_form:type_name -> cluster.v1.DockerForm
-	51,  // 66: raft.v1.UpdateVolume.labels:type_name -> raft.v1.UpdateVolume.LabelsEntry
-	72,  // 67: raft.v1.UpdateVolume.availability:type_name -> cluster.v1.VolumePolicy.Availability
-	73,  // 68: raft.v1.StartVolumeMove.move:type_name -> cluster.v1.VolumeMove
-	74,  // 69: raft.v1.AdvanceVolumeMove.from:type_name -> cluster.v1.VolumeMove.Phase
-	74,  // 70: raft.v1.AdvanceVolumeMove.to:type_name -> cluster.v1.VolumeMove.Phase
-	75,  // 71: raft.v1.PutNode.spec:type_name -> cluster.v1.NodeSpec
-	61,  // 72: raft.v1.PutNode.role:type_name -> cluster.v1.NodeRole
-	76,  // 73: raft.v1.ObserveNode.description:type_name -> cluster.v1.NodeDescription
-	77,  // 74: raft.v1.ObserveNode.status:type_name -> cluster.v1.NodeStatus
-	28,  // 75: raft.v1.ObserveNode.images:type_name -> raft.v1.NodeImages
-	27,  // 76: raft.v1.ObserveNode.found:type_name -> raft.v1.NodeAddresses
-	29,  // 77: raft.v1.ObserveNode.volumes:type_name -> raft.v1.NodeVolumes
-	78,  // 78: raft.v1.NodeImages.images:type_name -> cluster.v1.NodeImage
-	79,  // 79: raft.v1.NodeVolumes.volumes:type_name -> cluster.v1.NodeVolume
-	55,  // 80: raft.v1.DeleteNode.expires_at:type_name -> google.protobuf.Timestamp
-	80,  // 81: raft.v1.PutService.spec:type_name -> cluster.v1.ServiceSpec
-	81,  // 82: raft.v1.PutService.ports:type_name -> cluster.v1.Port
-	82,  // 83: raft.v1.PutService.images:type_name -> cluster.v1.ResolvedImage
-	83,  // 84: raft.v1.PutService.files:type_name -> cluster.v1.ResolvedFile
-	64,  // 85: raft.v1.PutService.docker_form:type_name -> cluster.v1.DockerForm
-	84,  // 86: raft.v1.AutoscaleService.policy:type_name -> cluster.v1.AutoscalePolicy
-	85,  // 87: raft.v1.SetJobStatus.status:type_name -> cluster.v1.JobStatus
-	86,  // 88: raft.v1.SetUpdateStatus.status:type_name -> cluster.v1.UpdateStatus
-	80,  // 89: raft.v1.SetUpdateStatus.spec:type_name -> cluster.v1.ServiceSpec
-	82,  // 90: raft.v1.SetUpdateStatus.images:type_name -> cluster.v1.ResolvedImage
-	83,  // 91: raft.v1.SetUpdateStatus.files:type_name -> cluster.v1.ResolvedFile
-	87,  // 92: raft.v1.SetRebalanceStatus.status:type_name -> cluster.v1.RebalanceStatus
-	88,  // 93: raft.v1.ChangeStack.revisions:type_name -> cluster.v1.StackRevision
-	89,  // 94: raft.v1.ChangeStack.retired:type_name -> cluster.v1.ObjectRef
-	9,   // 95: raft.v1.ChangeStack.networks:type_name -> raft.v1.CreateNetwork
-	11,  // 96: raft.v1.ChangeStack.files:type_name -> raft.v1.PutFile
-	19,  // 97: raft.v1.ChangeStack.new_volumes:type_name -> raft.v1.CreateVolume
-	20,  // 98: raft.v1.ChangeStack.volumes:type_name -> raft.v1.UpdateVolume
-	31,  // 99: raft.v1.ChangeStack.services:type_name -> raft.v1.PutService
-	52,  // 100: raft.v1.ChangeStack.policies:type_name -> raft.v1.ChangeStack.PoliciesEntry
-	90,  // 101: raft.v1.ChangeStack.documents:type_name -> cluster.v1.Document
-	39,  // 102: raft.v1.ChangeStack.balancers:type_name -> raft.v1.PutBalancer
-	53,  // 103: raft.v1.ChangeStack.paused:type_name -> raft.v1.ChangeStack.PausedEntry
-	54,  // 104: raft.v1.ChangeStack.successors:type_name -> raft.v1.ChangeStack.SuccessorsEntry
-	91,  // 105: raft.v1.PutBalancer.spec:type_name -> cluster.v1.BalancerSpec
-	92,  // 106: raft.v1.CreateTask.task:type_name -> cluster.v1.Task
-	93,  // 107: raft.v1.AssignTask.attachments:type_name -> cluster.v1.Attachment
-	94,  // 108: raft.v1.AssignTask.generic:type_name -> cluster.v1.GenericResource
-	95,  // 109: raft.v1.PutEndpoint.endpoint:type_name -> cluster.v1.NodeEndpoint
-	96,  // 110: raft.v1.SetDesired.desired:type_name -> cluster.v1.TaskState
-	97,  // 111: raft.v1.ObserveTask.status:type_name -> cluster.v1.TaskStatus
-	84,  // 112: raft.v1.ChangeStack.PoliciesEntry.value:type_name -> cluster.v1.AutoscalePolicy
-	19,  // 113: raft.v1.ChangeStack.SuccessorsEntry.value:type_name -> raft.v1.CreateVolume
-	114, // [114:114] is the sub-list for method output_type
-	114, // [114:114] is the sub-list for method input_type
-	114, // [114:114] is the sub-list for extension type_name
-	114, // [114:114] is the sub-list for extension extendee
-	0,   // [0:114] is the sub-list for field type_name
+	19,  // 37: raft.v1.Change.set_recovery:type_name -> raft.v1.SetRecovery
+	20,  // 38: raft.v1.Change.cancel_volume_orders:type_name -> raft.v1.CancelVolumeOrders
+	21,  // 39: raft.v1.Change.create_volume:type_name -> raft.v1.CreateVolume
+	26,  // 40: raft.v1.Change.remove_volume:type_name -> raft.v1.RemoveVolume
+	22,  // 41: raft.v1.Change.update_volume:type_name -> raft.v1.UpdateVolume
+	23,  // 42: raft.v1.Change.start_volume_move:type_name -> raft.v1.StartVolumeMove
+	24,  // 43: raft.v1.Change.advance_volume_move:type_name -> raft.v1.AdvanceVolumeMove
+	25,  // 44: raft.v1.Change.choose_volume_copy:type_name -> raft.v1.ChooseVolumeCopy
+	47,  // 45: raft.v1.Change.put_endpoint:type_name -> raft.v1.PutEndpoint
+	48,  // 46: raft.v1.Change.delete_endpoint:type_name -> raft.v1.DeleteEndpoint
+	17,  // 47: raft.v1.Change.create_route_keys:type_name -> raft.v1.CreateRouteKeys
+	18,  // 48: raft.v1.Change.set_certificate:type_name -> raft.v1.SetCertificate
+	40,  // 49: raft.v1.Change.change_stack:type_name -> raft.v1.ChangeStack
+	42,  // 50: raft.v1.Change.sweep_stack:type_name -> raft.v1.SweepStack
+	60,  // 51: raft.v1.Change.note:type_name -> events.v1.Note
+	61,  // 52: raft.v1.CreateCluster.spec:type_name -> cluster.v1.ClusterSpec
+	62,  // 53: raft.v1.CreateCluster.addr_pools:type_name -> cluster.v1.AddrPool
+	61,  // 54: raft.v1.PutClusterSpec.spec:type_name -> cluster.v1.ClusterSpec
+	63,  // 55: raft.v1.RotateJoinSecret.role:type_name -> cluster.v1.NodeRole
+	61,  // 56: raft.v1.StartRootRotation.spec:type_name -> cluster.v1.ClusterSpec
+	64,  // 57: raft.v1.StartRootRotation.rotation:type_name -> cluster.v1.RootRotation
+	65,  // 58: raft.v1.CreateNetwork.spec:type_name -> cluster.v1.NetworkSpec
+	66,  // 59: raft.v1.CreateNetwork.docker_form:type_name -> cluster.v1.DockerForm
+	67,  // 60: raft.v1.PutFile.spec:type_name -> cluster.v1.FileSpec
+	68,  // 61: raft.v1.PutUser.user:type_name -> cluster.v1.User
+	69,  // 62: raft.v1.PutBackupSpec.spec:type_name -> cluster.v1.BackupSpec
+	70,  // 63: raft.v1.RecordBackup.attempt:type_name -> cluster.v1.BackupAttempt
+	71,  // 64: raft.v1.CreateRouteKeys.keys:type_name -> cluster.v1.RouteKeys
+	72,  // 65: raft.v1.SetCertificate.certificate:type_name -> cluster.v1.Certificate
+	73,  // 66: raft.v1.SetCertificate.order:type_name -> cluster.v1.CertificateOrder
+	74,  // 67: raft.v1.SetRecovery.recovery:type_name -> cluster.v1.Recovery
+	75,  // 68: raft.v1.CreateVolume.spec:type_name -> cluster.v1.VolumeSpec
+	76,  // 69: raft.v1.CreateVolume.policy:type_name -> cluster.v1.VolumePolicy
+	66,  // 70: raft.v1.CreateVolume.docker_form:type_name -> cluster.v1.DockerForm
+	53,  // 71: raft.v1.UpdateVolume.labels:type_name -> raft.v1.UpdateVolume.LabelsEntry
+	77,  // 72: raft.v1.UpdateVolume.availability:type_name -> cluster.v1.VolumePolicy.Availability
+	78,  // 73: raft.v1.StartVolumeMove.move:type_name -> cluster.v1.VolumeMove
+	79,  // 74: raft.v1.AdvanceVolumeMove.from:type_name -> cluster.v1.VolumeMove.Phase
+	79,  // 75: raft.v1.AdvanceVolumeMove.to:type_name -> cluster.v1.VolumeMove.Phase
+	80,  // 76: raft.v1.PutNode.spec:type_name -> cluster.v1.NodeSpec
+	63,  // 77: raft.v1.PutNode.role:type_name -> cluster.v1.NodeRole
+	81,  // 78: raft.v1.ObserveNode.description:type_name -> cluster.v1.NodeDescription
+	82,  // 79: raft.v1.ObserveNode.status:type_name -> cluster.v1.NodeStatus
+	30,  // 80: raft.v1.ObserveNode.images:type_name -> raft.v1.NodeImages
+	29,  // 81: raft.v1.ObserveNode.found:type_name -> raft.v1.NodeAddresses
+	31,  // 82: raft.v1.ObserveNode.volumes:type_name -> raft.v1.NodeVolumes
+	83,  // 83: raft.v1.NodeImages.images:type_name -> cluster.v1.NodeImage
+	84,  // 84: raft.v1.NodeVolumes.volumes:type_name -> cluster.v1.NodeVolume
+	57,  // 85: raft.v1.DeleteNode.expires_at:type_name -> google.protobuf.Timestamp
+	85,  // 86: raft.v1.PutService.spec:type_name -> cluster.v1.ServiceSpec
+	86,  // 87: raft.v1.PutService.ports:type_name -> cluster.v1.Port
+	87,  // 88: raft.v1.PutService.images:type_name -> cluster.v1.ResolvedImage
+	88,  // 89: raft.v1.PutService.files:type_name -> cluster.v1.ResolvedFile
+	66,  // 90: raft.v1.PutService.docker_form:type_name -> cluster.v1.DockerForm
+	89,  // 91: raft.v1.AutoscaleService.policy:type_name -> cluster.v1.AutoscalePolicy
+	90,  // 92: raft.v1.SetJobStatus.status:type_name -> cluster.v1.JobStatus
+	91,  // 93: raft.v1.SetUpdateStatus.status:type_name -> cluster.v1.UpdateStatus
+	85,  // 94: raft.v1.SetUpdateStatus.spec:type_name -> cluster.v1.ServiceSpec
+	87,  // 95: raft.v1.SetUpdateStatus.images:type_name -> cluster.v1.ResolvedImage
+	88,  // 96: raft.v1.SetUpdateStatus.files:type_name -> cluster.v1.ResolvedFile
+	92,  // 97: raft.v1.SetRebalanceStatus.status:type_name -> cluster.v1.RebalanceStatus
+	93,  // 98: raft.v1.ChangeStack.revisions:type_name -> cluster.v1.StackRevision
+	94,  // 99: raft.v1.ChangeStack.retired:type_name -> cluster.v1.ObjectRef
+	9,   // 100: raft.v1.ChangeStack.networks:type_name -> raft.v1.CreateNetwork
+	11,  // 101: raft.v1.ChangeStack.files:type_name -> raft.v1.PutFile
+	21,  // 102: raft.v1.ChangeStack.new_volumes:type_name -> raft.v1.CreateVolume
+	22,  // 103: raft.v1.ChangeStack.volumes:type_name -> raft.v1.UpdateVolume
+	33,  // 104: raft.v1.ChangeStack.services:type_name -> raft.v1.PutService
+	54,  // 105: raft.v1.ChangeStack.policies:type_name -> raft.v1.ChangeStack.PoliciesEntry
+	95,  // 106: raft.v1.ChangeStack.documents:type_name -> cluster.v1.Document
+	41,  // 107: raft.v1.ChangeStack.balancers:type_name -> raft.v1.PutBalancer
+	55,  // 108: raft.v1.ChangeStack.paused:type_name -> raft.v1.ChangeStack.PausedEntry
+	56,  // 109: raft.v1.ChangeStack.successors:type_name -> raft.v1.ChangeStack.SuccessorsEntry
+	96,  // 110: raft.v1.PutBalancer.spec:type_name -> cluster.v1.BalancerSpec
+	97,  // 111: raft.v1.CreateTask.task:type_name -> cluster.v1.Task
+	98,  // 112: raft.v1.AssignTask.attachments:type_name -> cluster.v1.Attachment
+	99,  // 113: raft.v1.AssignTask.generic:type_name -> cluster.v1.GenericResource
+	100, // 114: raft.v1.PutEndpoint.endpoint:type_name -> cluster.v1.NodeEndpoint
+	101, // 115: raft.v1.SetDesired.desired:type_name -> cluster.v1.TaskState
+	102, // 116: raft.v1.ObserveTask.status:type_name -> cluster.v1.TaskStatus
+	89,  // 117: raft.v1.ChangeStack.PoliciesEntry.value:type_name -> cluster.v1.AutoscalePolicy
+	21,  // 118: raft.v1.ChangeStack.SuccessorsEntry.value:type_name -> raft.v1.CreateVolume
+	119, // [119:119] is the sub-list for method output_type
+	119, // [119:119] is the sub-list for method input_type
+	119, // [119:119] is the sub-list for extension type_name
+	119, // [119:119] is the sub-list for extension extendee
+	0,   // [0:119] is the sub-list for field type_name
 }
 
 func init() { file_raft_v1_command_proto_init() }
@@ -4608,18 +4774,20 @@ func file_raft_v1_command_proto_init() {
 		(*Change_ChooseVolumeCopy)(nil),
 		(*Change_PutEndpoint)(nil),
 		(*Change_DeleteEndpoint)(nil),
+		(*Change_CreateRouteKeys)(nil),
+		(*Change_SetCertificate)(nil),
 		(*Change_ChangeStack)(nil),
 		(*Change_SweepStack)(nil),
 		(*Change_Note)(nil),
 	}
-	file_raft_v1_command_proto_msgTypes[38].OneofWrappers = []any{}
+	file_raft_v1_command_proto_msgTypes[40].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_raft_v1_command_proto_rawDesc), len(file_raft_v1_command_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   55,
+			NumMessages:   57,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -119,6 +119,7 @@ type SnapshotItem struct {
 	//	*SnapshotItem_User
 	//	*SnapshotItem_Document
 	//	*SnapshotItem_Balancer
+	//	*SnapshotItem_Host
 	Kind          isSnapshotItem_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -296,6 +297,15 @@ func (x *SnapshotItem) GetBalancer() *v11.Balancer {
 	return nil
 }
 
+func (x *SnapshotItem) GetHost() *v11.Host {
+	if x != nil {
+		if x, ok := x.Kind.(*SnapshotItem_Host); ok {
+			return x.Host
+		}
+	}
+	return nil
+}
+
 type isSnapshotItem_Kind interface {
 	isSnapshotItem_Kind()
 }
@@ -361,6 +371,10 @@ type SnapshotItem_Balancer struct {
 	Balancer *v11.Balancer `protobuf:"bytes,22,opt,name=balancer,proto3,oneof"`
 }
 
+type SnapshotItem_Host struct {
+	Host *v11.Host `protobuf:"bytes,30,opt,name=host,proto3,oneof"`
+}
+
 func (*SnapshotItem_Cluster) isSnapshotItem_Kind() {}
 
 func (*SnapshotItem_Secrets) isSnapshotItem_Kind() {}
@@ -390,6 +404,8 @@ func (*SnapshotItem_User) isSnapshotItem_Kind() {}
 func (*SnapshotItem_Document) isSnapshotItem_Kind() {}
 
 func (*SnapshotItem_Balancer) isSnapshotItem_Kind() {}
+
+func (*SnapshotItem_Host) isSnapshotItem_Kind() {}
 
 // AppliedRequest records the outcome of a user's request.
 type AppliedRequest struct {
@@ -537,12 +553,12 @@ var File_raft_v1_snapshot_proto protoreflect.FileDescriptor
 
 const file_raft_v1_snapshot_proto_rawDesc = "" +
 	"\n" +
-	"\x16raft/v1/snapshot.proto\x12\araft.v1\x1a\x13call/v1/since.proto\x1a\x19cluster/v1/balancer.proto\x1a\x18cluster/v1/cluster.proto\x1a\x19cluster/v1/document.proto\x1a\x15cluster/v1/file.proto\x1a\x18cluster/v1/network.proto\x1a\x15cluster/v1/node.proto\x1a\x18cluster/v1/service.proto\x1a\x16cluster/v1/stack.proto\x1a\x15cluster/v1/task.proto\x1a\x15cluster/v1/user.proto\x1a\x17cluster/v1/volume.proto\x1a\x16events/v1/events.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x9a\x01\n" +
+	"\x16raft/v1/snapshot.proto\x12\araft.v1\x1a\x13call/v1/since.proto\x1a\x19cluster/v1/balancer.proto\x1a\x18cluster/v1/cluster.proto\x1a\x19cluster/v1/document.proto\x1a\x15cluster/v1/file.proto\x1a\x15cluster/v1/host.proto\x1a\x18cluster/v1/network.proto\x1a\x15cluster/v1/node.proto\x1a\x18cluster/v1/service.proto\x1a\x16cluster/v1/stack.proto\x1a\x15cluster/v1/task.proto\x1a\x15cluster/v1/user.proto\x1a\x17cluster/v1/volume.proto\x1a\x16events/v1/events.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x9a\x01\n" +
 	"\x0eSnapshotHeader\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12.\n" +
 	"\x04time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12*\n" +
-	"\x06events\x18\x04 \x01(\v2\x12.events.v1.JournalR\x06events\"\xf1\x05\n" +
+	"\x06events\x18\x04 \x01(\v2\x12.events.v1.JournalR\x06events\"\x9f\x06\n" +
 	"\fSnapshotItem\x12/\n" +
 	"\acluster\x18\x01 \x01(\v2\x13.cluster.v1.ClusterH\x00R\acluster\x126\n" +
 	"\asecrets\x18\x02 \x01(\v2\x1a.cluster.v1.ClusterSecretsH\x00R\asecrets\x12&\n" +
@@ -559,7 +575,8 @@ const file_raft_v1_snapshot_proto_rawDesc = "" +
 	"\x05stack\x18\f \x01(\v2\x11.cluster.v1.StackH\x00R\x05stack\x12,\n" +
 	"\x04user\x18\x14 \x01(\v2\x10.cluster.v1.UserB\x04\xe0\xf9\x18\x02H\x00R\x04user\x128\n" +
 	"\bdocument\x18\x15 \x01(\v2\x14.cluster.v1.DocumentB\x04\xe0\xf9\x18\x03H\x00R\bdocument\x128\n" +
-	"\bbalancer\x18\x16 \x01(\v2\x14.cluster.v1.BalancerB\x04\xe0\xf9\x18\x03H\x00R\bbalancerB\x06\n" +
+	"\bbalancer\x18\x16 \x01(\v2\x14.cluster.v1.BalancerB\x04\xe0\xf9\x18\x03H\x00R\bbalancer\x12,\n" +
+	"\x04host\x18\x1e \x01(\v2\x10.cluster.v1.HostB\x04\xe0\xf9\x18\x03H\x00R\x04hostB\x06\n" +
 	"\x04kind\"\xd3\x01\n" +
 	"\x0eAppliedRequest\x12\x1d\n" +
 	"\n" +
@@ -609,6 +626,7 @@ var (
 		(*v11.User)(nil),              // 16: cluster.v1.User
 		(*v11.Document)(nil),          // 17: cluster.v1.Document
 		(*v11.Balancer)(nil),          // 18: cluster.v1.Balancer
+		(*v11.Host)(nil),              // 19: cluster.v1.Host
 	}
 )
 
@@ -630,12 +648,13 @@ var file_raft_v1_snapshot_proto_depIdxs = []int32{
 	16, // 14: raft.v1.SnapshotItem.user:type_name -> cluster.v1.User
 	17, // 15: raft.v1.SnapshotItem.document:type_name -> cluster.v1.Document
 	18, // 16: raft.v1.SnapshotItem.balancer:type_name -> cluster.v1.Balancer
-	4,  // 17: raft.v1.AppliedRequest.at:type_name -> google.protobuf.Timestamp
-	18, // [18:18] is the sub-list for method output_type
-	18, // [18:18] is the sub-list for method input_type
-	18, // [18:18] is the sub-list for extension type_name
-	18, // [18:18] is the sub-list for extension extendee
-	0,  // [0:18] is the sub-list for field type_name
+	19, // 17: raft.v1.SnapshotItem.host:type_name -> cluster.v1.Host
+	4,  // 18: raft.v1.AppliedRequest.at:type_name -> google.protobuf.Timestamp
+	19, // [19:19] is the sub-list for method output_type
+	19, // [19:19] is the sub-list for method input_type
+	19, // [19:19] is the sub-list for extension type_name
+	19, // [19:19] is the sub-list for extension extendee
+	0,  // [0:19] is the sub-list for field type_name
 }
 
 func init() { file_raft_v1_snapshot_proto_init() }
@@ -659,6 +678,7 @@ func file_raft_v1_snapshot_proto_init() {
 		(*SnapshotItem_User)(nil),
 		(*SnapshotItem_Document)(nil),
 		(*SnapshotItem_Balancer)(nil),
+		(*SnapshotItem_Host)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -173,6 +173,10 @@ const (
 	// A job's runs do not finish.
 	Cause_CAUSE_RUN_TOO_LONG  Cause = 45
 	Cause_CAUSE_RUN_TIMED_OUT Cause = 46
+	// A route has no valid certificate, or its renewal fails.
+	Cause_CAUSE_ROUTE_CERTIFICATE_PENDING Cause = 47
+	Cause_CAUSE_ROUTE_ORDER_FAILED        Cause = 48
+	Cause_CAUSE_ROUTE_CERTIFICATE_INVALID Cause = 49
 	// The cause is in the cluster or its nodes.
 	Cause_CAUSE_NO_QUORUM           Cause = 50
 	Cause_CAUSE_CERTIFICATE_EXPIRED Cause = 51
@@ -228,6 +232,9 @@ var (
 		42: "CAUSE_ROLLED_BACK",
 		45: "CAUSE_RUN_TOO_LONG",
 		46: "CAUSE_RUN_TIMED_OUT",
+		47: "CAUSE_ROUTE_CERTIFICATE_PENDING",
+		48: "CAUSE_ROUTE_ORDER_FAILED",
+		49: "CAUSE_ROUTE_CERTIFICATE_INVALID",
 		50: "CAUSE_NO_QUORUM",
 		51: "CAUSE_CERTIFICATE_EXPIRED",
 		52: "CAUSE_CERTIFICATE_REFUSED",
@@ -247,54 +254,57 @@ var (
 		74: "CAUSE_NETWORK_FAULT",
 	}
 	Cause_value = map[string]int32{
-		"CAUSE_UNSPECIFIED":          0,
-		"CAUSE_NONE":                 1,
-		"CAUSE_COMPLETED":            2,
-		"CAUSE_STOPPED":              3,
-		"CAUSE_STARTING":             4,
-		"CAUSE_DEPENDENCY":           5,
-		"CAUSE_NO_CAPACITY":          10,
-		"CAUSE_NO_NODE_FITS":         11,
-		"CAUSE_NO_NODE_AVAILABLE":    12,
-		"CAUSE_PORT_TAKEN":           13,
-		"CAUSE_VOLUME_ELSEWHERE":     14,
-		"CAUSE_VOLUME_UNAVAILABLE":   15,
-		"CAUSE_NOT_PLACED":           16,
-		"CAUSE_BLOCKED":              17,
-		"CAUSE_IMAGE_MISSING":        20,
-		"CAUSE_REGISTRY_REFUSES":     21,
-		"CAUSE_REGISTRY_UNREACHABLE": 22,
-		"CAUSE_WRONG_COMMAND":        23,
-		"CAUSE_CANNOT_START":         24,
-		"CAUSE_EXITS_AT_ONCE":        25,
-		"CAUSE_CRASH_LOOP":           26,
-		"CAUSE_EXITED":               27,
-		"CAUSE_OUT_OF_MEMORY":        28,
-		"CAUSE_UNHEALTHY":            29,
-		"CAUSE_NOT_READY":            30,
-		"CAUSE_NOT_LISTENING":        31,
-		"CAUSE_ROLLING_OUT":          40,
-		"CAUSE_ROLLOUT_PAUSED":       41,
-		"CAUSE_ROLLED_BACK":          42,
-		"CAUSE_RUN_TOO_LONG":         45,
-		"CAUSE_RUN_TIMED_OUT":        46,
-		"CAUSE_NO_QUORUM":            50,
-		"CAUSE_CERTIFICATE_EXPIRED":  51,
-		"CAUSE_CERTIFICATE_REFUSED":  52,
-		"CAUSE_DAEMON_STOPPED":       53,
-		"CAUSE_NODE_UNREACHABLE":     54,
-		"CAUSE_NODE_DISCONNECTED":    55,
-		"CAUSE_DISK_FULL":            56,
-		"CAUSE_CONTAINERD_HUNG":      57,
-		"CAUSE_NODE_UNWELL":          58,
-		"CAUSE_CLOCK_SKEW":           59,
-		"CAUSE_NODE_INACTIVE":        60,
-		"CAUSE_NODE_WARNING":         61,
-		"CAUSE_FORWARD_DROP":         70,
-		"CAUSE_TUNNEL_CLOSED":        71,
-		"CAUSE_MTU_TOO_LARGE":        72,
-		"CAUSE_MESH_DRIFT":           73,
-		"CAUSE_NETWORK_FAULT":        74,
+		"CAUSE_UNSPECIFIED":               0,
+		"CAUSE_NONE":                      1,
+		"CAUSE_COMPLETED":                 2,
+		"CAUSE_STOPPED":                   3,
+		"CAUSE_STARTING":                  4,
+		"CAUSE_DEPENDENCY":                5,
+		"CAUSE_NO_CAPACITY":               10,
+		"CAUSE_NO_NODE_FITS":              11,
+		"CAUSE_NO_NODE_AVAILABLE":         12,
+		"CAUSE_PORT_TAKEN":                13,
+		"CAUSE_VOLUME_ELSEWHERE":          14,
+		"CAUSE_VOLUME_UNAVAILABLE":        15,
+		"CAUSE_NOT_PLACED":                16,
+		"CAUSE_BLOCKED":                   17,
+		"CAUSE_IMAGE_MISSING":             20,
+		"CAUSE_REGISTRY_REFUSES":          21,
+		"CAUSE_REGISTRY_UNREACHABLE":      22,
+		"CAUSE_WRONG_COMMAND":             23,
+		"CAUSE_CANNOT_START":              24,
+		"CAUSE_EXITS_AT_ONCE":             25,
+		"CAUSE_CRASH_LOOP":                26,
+		"CAUSE_EXITED":                    27,
+		"CAUSE_OUT_OF_MEMORY":             28,
+		"CAUSE_UNHEALTHY":                 29,
+		"CAUSE_NOT_READY":                 30,
+		"CAUSE_NOT_LISTENING":             31,
+		"CAUSE_ROLLING_OUT":               40,
+		"CAUSE_ROLLOUT_PAUSED":            41,
+		"CAUSE_ROLLED_BACK":               42,
+		"CAUSE_RUN_TOO_LONG":              45,
+		"CAUSE_RUN_TIMED_OUT":             46,
+		"CAUSE_ROUTE_CERTIFICATE_PENDING": 47,
+		"CAUSE_ROUTE_ORDER_FAILED":        48,
+		"CAUSE_ROUTE_CERTIFICATE_INVALID": 49,
+		"CAUSE_NO_QUORUM":                 50,
+		"CAUSE_CERTIFICATE_EXPIRED":       51,
+		"CAUSE_CERTIFICATE_REFUSED":       52,
+		"CAUSE_DAEMON_STOPPED":            53,
+		"CAUSE_NODE_UNREACHABLE":          54,
+		"CAUSE_NODE_DISCONNECTED":         55,
+		"CAUSE_DISK_FULL":                 56,
+		"CAUSE_CONTAINERD_HUNG":           57,
+		"CAUSE_NODE_UNWELL":               58,
+		"CAUSE_CLOCK_SKEW":                59,
+		"CAUSE_NODE_INACTIVE":             60,
+		"CAUSE_NODE_WARNING":              61,
+		"CAUSE_FORWARD_DROP":              70,
+		"CAUSE_TUNNEL_CLOSED":             71,
+		"CAUSE_MTU_TOO_LARGE":             72,
+		"CAUSE_MESH_DRIFT":                73,
+		"CAUSE_NETWORK_FAULT":             74,
 	}
 )
 
@@ -572,7 +582,7 @@ const file_why_v1_why_proto_rawDesc = "" +
 	"\n" +
 	"VERDICT_OK\x10\x01\x12\x13\n" +
 	"\x0fVERDICT_WAITING\x10\x02\x12\x12\n" +
-	"\x0eVERDICT_BROKEN\x10\x03*\x8e\t\n" +
+	"\x0eVERDICT_BROKEN\x10\x03*\xf6\t\n" +
 	"\x05Cause\x12\x15\n" +
 	"\x11CAUSE_UNSPECIFIED\x10\x00\x12\x0e\n" +
 	"\n" +
@@ -606,7 +616,10 @@ const file_why_v1_why_proto_rawDesc = "" +
 	"\x14CAUSE_ROLLOUT_PAUSED\x10)\x12\x15\n" +
 	"\x11CAUSE_ROLLED_BACK\x10*\x12\x16\n" +
 	"\x12CAUSE_RUN_TOO_LONG\x10-\x12\x17\n" +
-	"\x13CAUSE_RUN_TIMED_OUT\x10.\x12\x13\n" +
+	"\x13CAUSE_RUN_TIMED_OUT\x10.\x12#\n" +
+	"\x1fCAUSE_ROUTE_CERTIFICATE_PENDING\x10/\x12\x1c\n" +
+	"\x18CAUSE_ROUTE_ORDER_FAILED\x100\x12#\n" +
+	"\x1fCAUSE_ROUTE_CERTIFICATE_INVALID\x101\x12\x13\n" +
 	"\x0fCAUSE_NO_QUORUM\x102\x12\x1d\n" +
 	"\x19CAUSE_CERTIFICATE_EXPIRED\x103\x12\x1d\n" +
 	"\x19CAUSE_CERTIFICATE_REFUSED\x104\x12\x18\n" +

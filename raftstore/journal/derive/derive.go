@@ -64,6 +64,8 @@ func (d *diff) compare(o object) {
 	case state.KindFileContent: // reported as a revision of its secret or config
 	case state.KindDocument: // reported by the objects that it translates to
 	case state.KindBalancer: // only the audit log records it
+	case state.KindHost:
+		compareBy(d, o.id, (*state.State).Host, hostEvents)
 	case state.KindNetwork:
 		compareBy(d, o.id, (*state.State).Network, networkEvents)
 	case state.KindNode:

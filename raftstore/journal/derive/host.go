@@ -1,0 +1,36 @@
+package derive
+
+import (
+	"bytes"
+	"cmp"
+	"time"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/event"
+	"github.com/muster/muster/proto/stack"
+)
+
+// hostEvents adds an event for a new certificate or a failed order to each owner of the host's routes. The stack of a
+// balancer gets that balancer's event. Changes of routes are reported as changes of their owners.
+func hostEvents(d *diff, old, now *clusterpb.Host) {
+	action, reason, a := "", "", attributes{"host": now.GetId()}
+	switch c := now.GetCertificate(); {
+	case c != nil && !bytes.Equal(c.GetPem(), old.GetCertificate().GetPem()):
+		action, a["issuer"], a["expires"] = "certificate: issued", cmp.Or(c.GetDirectory(), "internal"), c.GetNotAfter().AsTime().Format(time.RFC3339)
+	case now.GetOrder().GetFailures() > old.GetOrder().GetFailures():
+		action, reason, a["failures"] = "certificate: failed", now.GetOrder().GetErr(), number(now.GetOrder().GetFailures())
+	default:
+		return
+	}
+	reported := make(map[string]bool)
+	for _, r := range now.GetRoutes() {
+		s := subject{kind: event.Stack, id: r.GetStack(), name: r.GetStack(), labels: map[string]string{stack.Label: r.GetStack()}}
+		if svc, ok := d.after.Service(r.GetOwnerId()); ok {
+			s = serviceSubject(svc)
+		}
+		if !reported[s.id] {
+			reported[s.id] = true
+			d.add(s, action, reason, a)
+		}
+	}
+}

@@ -1,0 +1,143 @@
+package state
+
+import (
+	"iter"
+	"slices"
+	"time"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/proto/spec"
+)
+
+const (
+	hostByOwner = iota
+	hostBySecret
+	hostByWildcard // the wildcard that matches the host, if the host has routes
+	hostRouted
+	hostOrdering
+)
+
+// KindHost is the kind of HTTP hosts.
+const KindHost Kind = "host"
+
+func hostKind() *kind[*clusterpb.Host] {
+	when := func(listed bool, value string) []string {
+		if !listed {
+			return nil
+		}
+		return []string{value}
+	}
+	return &kind[*clusterpb.Host]{
+		name: KindHost,
+		key:  (*clusterpb.Host).GetId,
+		indexes: []func(*clusterpb.Host) []string{
+			hostByOwner: func(h *clusterpb.Host) (ids []string) {
+				for _, r := range h.GetRoutes() {
+					ids = append(ids, r.GetOwnerId())
+				}
+				return ids
+			},
+			hostBySecret:   func(h *clusterpb.Host) []string { return when(Secured(h).GetSecret() != "", Secured(h).GetSecret()) },
+			hostByWildcard: func(h *clusterpb.Host) []string { return when(len(h.GetRoutes()) > 0, spec.Wildcard(h.GetId())) },
+			hostRouted:     func(h *clusterpb.Host) []string { return when(len(h.GetRoutes()) > 0, "") },
+			hostOrdering:   func(h *clusterpb.Host) []string { return when(IsOrdering(h), "") },
+		},
+		item: func(h *clusterpb.Host) *raftpb.SnapshotItem {
+			return &raftpb.SnapshotItem{Kind: &raftpb.SnapshotItem_Host{Host: h}}
+		},
+		object: (*raftpb.SnapshotItem).GetHost,
+		setBack: func(old *clusterpb.Host, by time.Duration) *clusterpb.Host {
+			if old.GetOrder() == nil {
+				return old
+			}
+			h := shallow(old)
+			h.Order = shallow(old.GetOrder())
+			shiftBack(by, &h.Order.RetryAt)
+			return h
+		},
+	}
+}
+
+// Host returns the host with that name.
+func (s *State) Host(name string) (*clusterpb.Host, bool) { return s.hosts.get(name) }
+
+// Hosts yields every host, ordered by name.
+func (s *State) Hosts() iter.Seq[*clusterpb.Host] { return s.hosts.all() }
+
+// HostsOf yields the hosts on which a service or balancer has a route, ordered by name.
+func HostsOf(s *State, ownerID string) iter.Seq[*clusterpb.Host] {
+	return s.hosts.with(hostByOwner, ownerID)
+}
+
+// OrderingHosts yields the hosts for which [IsOrdering] is true, ordered by name.
+func OrderingHosts(s *State) iter.Seq[*clusterpb.Host] { return s.hosts.with(hostOrdering, "") }
+
+// IsOrdering reports whether an attempt to order the host's certificate is due or in progress.
+func IsOrdering(h *clusterpb.Host) bool {
+	return h.GetOrder() != nil && h.GetOrder().GetRetryAt() == nil
+}
+
+// Secured returns the route that determines the source of a host's certificate, or nil if no route has TLS.
+func Secured(h *clusterpb.Host) *clusterpb.Route {
+	for _, r := range h.GetRoutes() {
+		if spec.RouteTLS(r.GetRoute()) != clusterpb.Route_TLS_OFF {
+			return r.GetRoute()
+		}
+	}
+	return nil
+}
+
+// Overlapping returns the routes that may match the same requests as a route of the named host: those of the host
+// itself, of its wildcard, and of the hosts that it matches as a wildcard. It omits the routes of [spec.AnyHost],
+// unless that is the host.
+func Overlapping(s *State, name string) []*clusterpb.HostRoute { return overlapping(&s.objects, name) }
+
+func overlapping(o *objects, name string) []*clusterpb.HostRoute {
+	own, _ := o.hosts.get(name)
+	wildcard, _ := o.hosts.get(spec.Wildcard(name))
+	routes := slices.Concat(own.GetRoutes(), wildcard.GetRoutes())
+	for h := range o.hosts.with(hostByWildcard, name) {
+		routes = append(routes, h.GetRoutes()...)
+	}
+	return routes
+}
+
+// SetCertificate replaces the certificate and the order of a host. It is skipped if they have changed since h was read.
+func SetCertificate(h *clusterpb.Host, c *clusterpb.Certificate, order *clusterpb.CertificateOrder) *raftpb.Change {
+	return &raftpb.Change{Kind: &raftpb.Change_SetCertificate{
+		SetCertificate: &raftpb.SetCertificate{Host: h.GetId(), Version: h.GetVersion(), Certificate: c, Order: order},
+	}}
+}
+
+func setCertificate(tx *tx, c *raftpb.SetCertificate) {
+	old, ok := tx.hosts.get(c.GetHost())
+	if !ok || old.GetVersion() != c.GetVersion() {
+		return
+	}
+	h := shallow(old)
+	h.Version, h.Certificate, h.Order = tx.index, c.GetCertificate(), c.GetOrder()
+	storeHost(tx, h)
+}
+
+// storeHost writes a host, or deletes it if it has neither a route nor a certificate.
+func storeHost(tx *tx, h *clusterpb.Host) {
+	if len(h.GetRoutes()) == 0 && h.GetCertificate() == nil {
+		remove(tx, &tx.hosts, h)
+		return
+	}
+	set(tx, &tx.hosts, h)
+}
+
+// CreateRouteKeys stores the keys for the certificates of routes, unless the cluster has them already.
+func CreateRouteKeys(keys *clusterpb.RouteKeys) *raftpb.Change {
+	return &raftpb.Change{Kind: &raftpb.Change_CreateRouteKeys{CreateRouteKeys: &raftpb.CreateRouteKeys{Keys: keys}}}
+}
+
+func createRouteKeys(tx *tx, keys *clusterpb.RouteKeys) {
+	if old := tx.secrets.one(); old != nil && old.GetRouteKeys() == nil {
+		next := shallow(old)
+		next.RouteKeys = keys
+		tx.setSecrets(next)
+	}
+}

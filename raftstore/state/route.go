@@ -1,0 +1,281 @@
+package state
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/file"
+	"github.com/muster/muster/proto/port"
+	"github.com/muster/muster/proto/rollout"
+	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/proto/stack"
+)
+
+// updateHosts copies the routes of the services and balancers that the command has written to their hosts, and checks
+// the result. It runs after all writes of a change, so owners may swap routes, or swap a port for a route.
+func updateHosts(tx *tx) error {
+	declared := make(map[string][]*clusterpb.HostRoute)
+	for _, ref := range tx.touched[tx.routed:] {
+		switch ref.Kind {
+		case KindService:
+			svc, _ := tx.services.get(ref.ID)
+			declared[ref.ID] = serviceRoutes(ref.ID, svc.GetSpec())
+		case KindBalancer:
+			b, _ := tx.balancers.get(ref.ID)
+			declared[ref.ID] = balancerRoutes(b)
+		default: // has no routes
+		}
+	}
+	tx.routed = len(tx.touched)
+	if len(declared) == 0 {
+		return nil
+	}
+	hadRoutes := tx.hosts.has(hostRouted, "")
+	for _, h := range changedHosts(tx, declared) {
+		if err := checkHost(tx, h); err != nil {
+			return err
+		}
+		storeHost(tx, h)
+	}
+	if tx.hosts.len() > spec.MaxHosts {
+		return refuse(exhausted, "the cluster would have %d hosts with a route or a certificate: at most %d", tx.hosts.len(), spec.MaxHosts)
+	}
+	if !tx.hosts.has(hostRouted, "") {
+		return nil
+	}
+	return checkProxyPorts(tx, hadRoutes, "")
+}
+
+func serviceRoutes(serviceID string, s *clusterpb.ServiceSpec) (routes []*clusterpb.HostRoute) {
+	for _, r := range s.GetRoutes() {
+		routes = append(routes, &clusterpb.HostRoute{Route: r, OwnerId: serviceID, OwnerName: s.GetName(), Stack: stack.Of(s)})
+	}
+	return routes
+}
+
+func balancerRoutes(b *clusterpb.Balancer) (routes []*clusterpb.HostRoute) {
+	for _, r := range b.GetSpec().GetRoutes() {
+		routes = append(routes, &clusterpb.HostRoute{Route: r, OwnerId: b.GetId(), OwnerName: b.GetSpec().GetName(), Stack: b.GetSpec().GetStack(), Balancer: true})
+	}
+	return routes
+}
+
+// changedHosts returns the new versions of the hosts that change if the owners get the declared routes, ordered by name.
+func changedHosts(tx *tx, declared map[string][]*clusterpb.HostRoute) (changed []*clusterpb.Host) {
+	byHost := make(map[string][]*clusterpb.HostRoute)
+	for _, owner := range slices.Sorted(maps.Keys(declared)) {
+		for h := range tx.hosts.with(hostByOwner, owner) {
+			byHost[h.GetId()] = slices.Clip(byHost[h.GetId()]) // list the host even if it gets no route
+		}
+		for _, r := range declared[owner] {
+			byHost[r.GetRoute().GetHost()] = append(byHost[r.GetRoute().GetHost()], r)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(byHost)) {
+		old, ok := tx.hosts.get(name)
+		if !ok {
+			old = &clusterpb.Host{Id: name, Version: tx.index}
+		}
+		routes := byHost[name]
+		for _, r := range old.GetRoutes() {
+			if _, replaced := declared[r.GetOwnerId()]; !replaced {
+				routes = append(routes, r)
+			}
+		}
+		slices.SortStableFunc(routes, byPrecedence)
+		if !slices.EqualFunc(routes, old.GetRoutes(), sameRoute) {
+			h := shallow(old)
+			h.Routes = routes
+			changed = append(changed, h)
+		}
+	}
+	return changed
+}
+
+func sameRoute(a, b *clusterpb.HostRoute) bool { return a == b || proto.Equal(a, b) }
+
+// byPrecedence puts longer paths first, and an exact path before the same prefix. It returns 0 for routes that match
+// the same requests.
+func byPrecedence(a, b *clusterpb.HostRoute) int {
+	x, y := spec.RoutePath(a.GetRoute()), spec.RoutePath(b.GetRoute())
+	switch order := cmp.Or(cmp.Compare(len(y), len(x)), cmp.Compare(x, y)); {
+	case order != 0 || a.GetRoute().GetExact() == b.GetRoute().GetExact():
+		return order
+	case a.GetRoute().GetExact():
+		return -1
+	}
+	return 1
+}
+
+// checkHost rejects a host whose routes conflict or name a secret that does not exist.
+func checkHost(tx *tx, h *clusterpb.Host) error {
+	routes := h.GetRoutes()
+	if h.GetId() == "" {
+		return refuse(invalid, "a route needs a host")
+	}
+	if len(routes) > spec.MaxRoutes {
+		return refuse(exhausted, "host %s would have %d routes: at most %d", h.GetId(), len(routes), spec.MaxRoutes)
+	}
+	var secured *clusterpb.HostRoute
+	for i, r := range routes {
+		if i > 0 && byPrecedence(routes[i-1], r) == 0 {
+			return refuse(alreadyExists, "route %s belongs to %s", spec.RouteName(r.GetRoute()), otherOwner(r, routes[i-1]))
+		}
+		if spec.RouteTLS(r.GetRoute()) == clusterpb.Route_TLS_OFF {
+			continue
+		}
+		if secured = cmp.Or(secured, r); spec.RouteSource(secured.GetRoute()) != spec.RouteSource(r.GetRoute()) {
+			return refuse(precondition, `the routes of host %s would have different certificates: give them the same value of tls; see "muster route ls"`, h.GetId())
+		}
+	}
+	if name := secured.GetRoute().GetSecret(); name != "" {
+		if _, ok := tx.FileByName(file.Secret, name); !ok {
+			return refuse(notFound, "route %s: there is no secret %q; tls is auto, internal, off or the name of a secret", spec.RouteName(secured.GetRoute()), name)
+		}
+	}
+	return nil
+}
+
+// otherOwner describes the owner of a route to the writer of a conflicting one. It names only owners in the writer's
+// own stack, because the writer's scope may not cover other stacks.
+func otherOwner(other, own *clusterpb.HostRoute) string {
+	if other.GetStack() != own.GetStack() {
+		return `another service; see "muster route ls"`
+	}
+	return "service " + other.GetOwnerName()
+}
+
+// proxyPorts returns the ports on which every node listens while the cluster has a route.
+func proxyPorts() []port.Key { return []port.Key{port.TCP(80), port.TCP(443)} }
+
+// checkProxyPorts fails if a port of the proxy is published in any mode, except by the service with the given ID.
+// hadRoutes selects the text: the change either publishes the port or adds the first route.
+func checkProxyPorts(tx *tx, hadRoutes bool, except string) error {
+	for _, key := range proxyPorts() {
+		publisher := ""
+		for svc := range tx.services.with(serviceByPort, key.String()) {
+			if svc.GetId() != except {
+				publisher = svc.GetSpec().GetName()
+			}
+		}
+		for b := range tx.balancers.with(balancerByPort, key.String()) {
+			publisher = b.GetSpec().GetName()
+		}
+		switch {
+		case publisher == "":
+		case hadRoutes:
+			return refuseProxyPort(key)
+		default:
+			return refuse(alreadyExists, "routes need ports 80 and 443 on every node, but port %s is published by service %s", key, publisher)
+		}
+	}
+	return nil
+}
+
+func refuseProxyPort(key port.Key) error {
+	return refuse(alreadyExists, "port %s cannot be published: routes use it on every node; add a route instead, or publish another port", key)
+}
+
+// checkRestoredRoutes checks the routes and ports of the spec that an automatic rollback is about to restore.
+// updateHosts would reject the entire command, and the rollout would then never end.
+//
+// No user is authorized for the rollback, so it does not return to a host that another stack has started to use.
+func checkRestoredRoutes(tx *tx, svc *clusterpb.Service, back *clusterpb.ServiceSpec) error {
+	routed := len(back.GetRoutes()) > 0
+	for h := range tx.hosts.with(hostRouted, "") {
+		if routed = routed || slices.ContainsFunc(h.GetRoutes(), func(r *clusterpb.HostRoute) bool { return r.GetOwnerId() != svc.GetId() }); routed {
+			break
+		}
+	}
+	for _, key := range publishedKeys(back.GetPorts()) {
+		if routed && slices.Contains(proxyPorts(), key) {
+			return refuseProxyPort(key)
+		}
+	}
+	added := 0
+	for _, h := range changedHosts(tx, map[string][]*clusterpb.HostRoute{svc.GetId(): serviceRoutes(svc.GetId(), back)}) {
+		if err := cmp.Or(checkHost(tx, h), checkReturn(tx, svc, h)); err != nil {
+			return err
+		}
+		if _, exists := tx.hosts.get(h.GetId()); !exists {
+			added++
+		}
+	}
+	switch {
+	case tx.hosts.len()+added > spec.MaxHosts:
+		return refuse(exhausted, "the cluster would have more than %d hosts with a route or a certificate", spec.MaxHosts)
+	case len(back.GetRoutes()) > 0:
+		return checkProxyPorts(tx, false, svc.GetId())
+	}
+	return nil
+}
+
+// checkReturn fails if svc has a route in the new version of a host but none in the current one, and the host overlaps
+// with a route outside the service's stack.
+func checkReturn(tx *tx, svc *clusterpb.Service, next *clusterpb.Host) error {
+	isOwn := func(r *clusterpb.HostRoute) bool { return r.GetOwnerId() == svc.GetId() }
+	if old, _ := tx.hosts.get(next.GetId()); slices.ContainsFunc(old.GetRoutes(), isOwn) {
+		return nil
+	}
+	for _, r := range overlapping(&tx.objects, next.GetId()) {
+		if !isOwn(r) && (r.GetStack() == "" || r.GetStack() != stack.Of(svc.GetSpec())) {
+			return refuse(alreadyExists, "host %s is in use by another service", next.GetId())
+		}
+	}
+	return nil
+}
+
+// RoutesWith returns the routes whose certificate is in the secret f. It returns nil for a config.
+func RoutesWith(s *State, f *clusterpb.File) []*clusterpb.HostRoute { return routesWith(&s.objects, f) }
+
+func routesWith(o *objects, f *clusterpb.File) (routes []*clusterpb.HostRoute) {
+	if f.GetSpec().GetKind() != file.Secret {
+		return nil
+	}
+	for h := range o.hosts.with(hostBySecret, f.GetSpec().GetName()) {
+		for _, r := range h.GetRoutes() {
+			if r.GetRoute().GetSecret() != "" {
+				routes = append(routes, r)
+			}
+		}
+	}
+	return routes
+}
+
+// retreatSecretIndex returns the names of the secrets of the routes that an unfinished rollout may roll back to.
+func retreatSecretIndex(svc *clusterpb.Service) (names []string) {
+	hadRoutes := slices.ContainsFunc(svc.GetHistory(), func(r *clusterpb.SpecRecord) bool { return len(r.GetSpec().GetRoutes()) > 0 })
+	if !hadRoutes || rollout.IsOver(svc.GetUpdate().GetState()) {
+		return nil
+	}
+	for _, r := range rollout.Retreat(svc).GetSpec().GetRoutes() {
+		if r.GetSecret() != "" && !slices.Contains(names, r.GetSecret()) {
+			names = append(names, r.GetSecret())
+		}
+	}
+	return names
+}
+
+// checkRouteSecretUnused fails if f is the secret of a route, or of a route that a rollout may roll back to.
+func checkRouteSecretUnused(tx *tx, f *clusterpb.File) error {
+	if routes := routesWith(&tx.objects, f); len(routes) > 0 {
+		return refuse(precondition, "%s is in use by route %s", file.Name(f.GetSpec()), spec.RouteName(routes[0].GetRoute()))
+	}
+	for svc := range tx.services.with(serviceByRetreatSecret, f.GetSpec().GetName()) {
+		if f.GetSpec().GetKind() == file.Secret {
+			return refuse(precondition, "%s is needed until the rollout of service %s is over, which may go back to it", file.Name(f.GetSpec()), svc.GetSpec().GetName())
+		}
+	}
+	return nil
+}
+
+// RouteSecret returns the current content of the named secret. Unlike tasks, routes always use the newest revision.
+func RouteSecret(s *State, name string) []byte {
+	f, _ := s.FileByName(file.Secret, name)
+	content, _ := s.FileContent(f.GetId(), file.Present(f).GetNumber())
+	return content
+}

@@ -12,6 +12,7 @@ import (
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/proto/call"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
+	"github.com/muster/muster/proto/spec"
 )
 
 const (
@@ -58,7 +59,8 @@ func (l *managerStream) open(ctx context.Context, cfg Config) (err error) {
 			return err
 		}
 	}
-	l.stream, err = dispatchpb.NewDispatcherServiceClient(l.conn).Session(ctx, grpc.MaxCallRecvMsgSize(call.MaxMessage))
+	const maxAssignments = call.MaxMessage + spec.MaxHosts*spec.MaxKeyPair // a full set has the certificate of every host
+	l.stream, err = dispatchpb.NewDispatcherServiceClient(l.conn).Session(ctx, grpc.MaxCallRecvMsgSize(maxAssignments))
 	return err
 }
 

@@ -17,6 +17,8 @@ type meshDelta struct {
 	services  []*dispatchpb.MeshService
 	// goneServices contain only IDs.
 	goneServices []*dispatchpb.MeshService
+	hosts        []*dispatchpb.MeshHost
+	goneHosts    []string
 }
 
 // since returns the difference from old. It is computed once for all nodes with the same old mesh.
@@ -63,6 +65,7 @@ func (m *mesh) compare(old *mesh) *meshDelta {
 	for _, id := range m.services.Since(old.services) {
 		d.compareService(old.services.Get(id), m.services.Get(id))
 	}
+	d.compareHosts(old, m)
 	slices.SortFunc(d.peers, func(a, b *dispatchpb.Peer) int { return cmp.Compare(a.GetId(), b.GetId()) })
 	slices.Sort(d.gonePeers)
 	slices.SortFunc(d.ports, port.Compare)

@@ -18,6 +18,8 @@ type dirty struct {
 	nodes, peers, services map[string]struct{}
 	// clients lists the services whose tasks may have other addresses or labels.
 	clients map[string]struct{}
+	// hosts lists the HTTP hosts whose routes, certificate or challenges changed.
+	hosts []string
 	// images is set if a node's images may have changed. settings is set if managers, keys, networks
 	// or the cluster object changed.
 	images, settings bool
@@ -59,7 +61,11 @@ func dirtyOf(refs map[state.Ref]struct{}, before, now View) dirty {
 			d.services[ref.ID] = struct{}{}
 		case state.KindNode:
 			d.node(ref.ID, before, now)
-		case state.KindFile, state.KindFileContent: // nodes fetch these for their tasks
+		case state.KindHost:
+			d.hosts = append(d.hosts, ref.ID)
+		case state.KindFile:
+			d.hosts = append(d.hosts, hostsWith(now, ref.ID)...)
+		case state.KindFileContent: // nodes fetch these for their tasks
 		default: // state shared by all nodes
 			d.settings = true
 		}

@@ -7,8 +7,8 @@ import (
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 )
 
-// mesh is the part of the assignments that all nodes share: the peers, the published ports and the
-// services that are discoverable by name. It is immutable and shares unchanged entries with the
+// mesh is the part of the assignments that all nodes share: the peers, the published ports, the HTTP hosts and
+// the services that are discoverable by name. It is immutable and shares unchanged entries with the
 // previous mesh, so two meshes can be compared by pointer.
 type mesh struct {
 	// serial numbers the meshes of one leadership term. The empty mesh has 0.
@@ -23,6 +23,9 @@ type mesh struct {
 	// services holds the services in user-defined networks, by ID, with one entry per network. Under a
 	// node's ID, it holds the endpoints of the node's standalone containers. A balancer has one entry.
 	services sharded.Map[[]*dispatchpb.MeshService]
+
+	// hosts holds the HTTP hosts that have a route, by name.
+	hosts sharded.Map[*dispatchpb.MeshHost]
 
 	// deltas caches the difference from each older mesh, keyed by that mesh's serial. Most nodes have the same
 	// older mesh, so they share an entry.
@@ -52,5 +55,5 @@ func (m *mesh) next(v View, nodes, services map[string]struct{}) *mesh {
 	if !peersChanged && claims == m.claims && named == m.services {
 		return m
 	}
-	return &mesh{serial: m.serial + 1, peers: peers, claims: claims, ports: ports, services: named}
+	return &mesh{serial: m.serial + 1, peers: peers, claims: claims, ports: ports, services: named, hosts: m.hosts}
 }

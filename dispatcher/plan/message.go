@@ -20,7 +20,7 @@ func (s *Set) Full() *dispatchpb.Assignments {
 		Index: s.index, Full: true, Settings: s.settings,
 		Tasks: s.assignments(maps.Keys(s.tasks.byID)),
 		Peers: peersExcept(d.peers, s.nodeID),
-		Ports: d.ports, Services: d.services, ImageOrders: s.images,
+		Ports: d.ports, Services: d.services, Hosts: d.hosts, ImageOrders: s.images,
 	}
 }
 
@@ -38,12 +38,14 @@ func (s *Set) Since(old *Set) (a *dispatchpb.Assignments, changed bool) {
 	}
 	a.Ports, a.GonePorts = d.ports, d.gonePorts
 	a.Services, a.GoneServices = d.services, d.goneServices
+	a.Hosts, a.GoneHosts = d.hosts, d.goneHosts
 	if !proto.Equal(old.images, s.images) {
 		a.ImageOrders = s.images
 	}
 
 	changed = len(a.GetTasks())+len(a.GetGoneTasks())+len(a.GetPeers())+len(a.GetGonePeers())+
-		len(a.GetPorts())+len(a.GetGonePorts())+len(a.GetServices())+len(a.GetGoneServices()) > 0 || a.GetImageOrders() != nil ||
+		len(a.GetPorts())+len(a.GetGonePorts())+len(a.GetServices())+len(a.GetGoneServices())+
+		len(a.GetHosts())+len(a.GetGoneHosts()) > 0 || a.GetImageOrders() != nil ||
 		(old.settings != s.settings && !proto.Equal(old.settings, s.settings))
 	return a, changed
 }

@@ -50,7 +50,7 @@ func (p *Plan) Next(v View, index uint64, changed map[state.Ref]struct{}) Step {
 
 func (p *Plan) next(v View, index uint64, d dirty) Step {
 	q := &Plan{index: index, view: v, sources: p.sources, imagePlacement: p.imagePlacement, settings: p.settings}
-	q.mesh = p.mesh.next(v, d.peers, d.services)
+	q.mesh = p.mesh.next(v, d.peers, d.services).withHosts(v, d)
 	if d.images {
 		q.sources = newSources(v.Nodes())
 	}

@@ -1,0 +1,155 @@
+package plan
+
+import (
+	"bytes"
+	"maps"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/muster/muster/internal/textfile"
+	"github.com/muster/muster/proto/autoscale"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
+	"github.com/muster/muster/proto/network"
+	"github.com/muster/muster/proto/port"
+	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// hostsBuilder computes the HTTP hosts that one step may have changed.
+type hostsBuilder struct {
+	st *state.State
+	// owners are the services and balancers whose endpoints may have changed.
+	owners map[string]struct{}
+	// endpoints and secrets are computed once per step, and shared by the hosts.
+	endpoints map[backend][]*dispatchpb.MeshEndpoint
+	secrets   map[string][]byte
+}
+
+// backend is a port of a service or balancer.
+type backend struct {
+	owner string
+	port  uint32
+}
+
+// withHosts returns the mesh with the hosts of v. It returns m if none has changed. The cost depends only on the changed
+// hosts and on the hosts of the changed owners.
+func (m *mesh) withHosts(v View, d dirty) *mesh {
+	b := hostsBuilder{st: stateOf(v), owners: d.services, endpoints: make(map[backend][]*dispatchpb.MeshEndpoint), secrets: make(map[string][]byte)}
+	names := make(map[string]struct{})
+	for _, name := range d.hosts {
+		names[name] = struct{}{}
+	}
+	for owner := range d.services {
+		for h := range state.HostsOf(b.st, owner) {
+			names[h.GetId()] = struct{}{}
+		}
+	}
+	changed := make(map[string]*dispatchpb.MeshHost)
+	var gone []string
+	for name := range names {
+		old := m.hosts.Get(name)
+		if h, _ := b.st.Host(name); len(h.GetRoutes()) == 0 {
+			if old != nil {
+				gone = append(gone, name)
+			}
+		} else if now := b.host(h, old); now != old {
+			changed[name] = now
+		}
+	}
+	if len(changed)+len(gone) == 0 {
+		return m
+	}
+	return &mesh{serial: m.serial + 1, peers: m.peers, claims: m.claims, ports: m.ports, services: m.services, hosts: m.hosts.With(changed, gone...)}
+}
+
+// host returns the entry of a host. It returns old if the entry is unchanged.
+func (b hostsBuilder) host(h *clusterpb.Host, old *dispatchpb.MeshHost) *dispatchpb.MeshHost {
+	had := make(map[string]*dispatchpb.MeshRoute, len(old.GetRoutes()))
+	for _, r := range old.GetRoutes() {
+		had[spec.RouteName(r.GetRoute())] = r
+	}
+	now := &dispatchpb.MeshHost{Name: h.GetId(), Certificate: b.certificate(h), Challenges: h.GetOrder().GetChallenges()}
+	for _, r := range h.GetRoutes() {
+		now.Routes = append(now.GetRoutes(), b.route(r, had[spec.RouteName(r.GetRoute())]))
+	}
+	if slices.Equal(old.GetRoutes(), now.GetRoutes()) && bytes.Equal(old.GetCertificate(), now.GetCertificate()) && maps.Equal(old.GetChallenges(), now.GetChallenges()) {
+		return old
+	}
+	return now
+}
+
+// route returns the entry of a route. It returns old if the entry is unchanged.
+func (b hostsBuilder) route(r *clusterpb.HostRoute, old *dispatchpb.MeshRoute) *dispatchpb.MeshRoute {
+	if _, dirty := b.owners[r.GetOwnerId()]; !dirty && old.GetRoute() == r.GetRoute() && old.GetServiceId() == r.GetOwnerId() {
+		return old
+	}
+	to := backend{r.GetOwnerId(), r.GetRoute().GetPort()}
+	if _, known := b.endpoints[to]; !known {
+		b.endpoints[to] = RouteEndpoints(b.st, r)
+	}
+	svc, _ := b.st.Service(r.GetOwnerId())
+	now := &dispatchpb.MeshRoute{Route: r.GetRoute(), ServiceId: r.GetOwnerId(), Name: r.GetOwnerName(), Endpoints: b.endpoints[to], OnDemand: autoscale.OnDemand(svc)}
+	if r.GetBalancer() {
+		now.Name = r.GetStack() + "/" + r.GetOwnerName()
+	}
+	if proto.Equal(old, now) {
+		return old
+	}
+	return now
+}
+
+// certificate returns the chain and key that nodes serve for a host. After a change between tls=auto and tls=internal,
+// that is the previous certificate until the next one is issued.
+func (b hostsBuilder) certificate(h *clusterpb.Host) []byte {
+	source := state.Secured(h)
+	name := source.GetSecret()
+	switch {
+	case source == nil:
+		return nil
+	case name == "":
+		return h.GetCertificate().GetPem()
+	case b.secrets[name] == nil:
+		b.secrets[name] = textfile.Decode(state.RouteSecret(b.st, name))
+	}
+	return b.secrets[name]
+}
+
+// RouteEndpoints returns the tasks that receive the requests of a route, ordered by ID. They are the tasks that a
+// published port of the same owner would have.
+func RouteEndpoints(st *state.State, r *clusterpb.HostRoute) (endpoints []*dispatchpb.MeshEndpoint) {
+	b, _ := state.Balancer(st, r.GetOwnerId())
+	for _, p := range b.GetPorts() {
+		if p.GetPort() == r.GetRoute().GetPort() && port.Protocol(p) == clusterpb.Port_PROTOCOL_TCP {
+			return balancerEndpoints(st, b, p)
+		}
+	}
+	svc, _ := st.Service(r.GetOwnerId())
+	for t := range servingTasks(st, svc, r.GetOwnerId()) {
+		if addresses := network.Answering(t.GetAttachments()); len(addresses) > 0 {
+			endpoints = append(endpoints, &dispatchpb.MeshEndpoint{TaskId: t.GetId(), Addresses: addresses, Target: r.GetRoute().GetPort(), NodeId: t.GetNodeId()})
+		}
+	}
+	return endpoints
+}
+
+// hostsWith returns the names of the hosts whose certificate is in the secret with that ID.
+func hostsWith(v View, fileID string) (names []string) {
+	f, _ := stateOf(v).File(fileID)
+	for _, r := range state.RoutesWith(stateOf(v), f) {
+		names = append(names, r.GetRoute().GetHost())
+	}
+	return names
+}
+
+// compareHosts adds the hosts that differ between two meshes, sorted by name.
+func (d *meshDelta) compareHosts(old, now *mesh) {
+	for _, name := range slices.Sorted(slices.Values(now.hosts.Since(old.hosts))) {
+		if h := now.hosts.Get(name); h != nil {
+			d.hosts = append(d.hosts, h)
+		} else {
+			d.goneHosts = append(d.goneHosts, name)
+		}
+	}
+}

@@ -10,6 +10,7 @@ import (
 	"github.com/muster/muster/manager/clock"
 	"github.com/muster/muster/manager/control"
 	"github.com/muster/muster/manager/gossipkeys"
+	"github.com/muster/muster/manager/internal/certificates"
 	"github.com/muster/muster/manager/login"
 	"github.com/muster/muster/manager/membership"
 	"github.com/muster/muster/manager/orchestrator/enforce"
@@ -72,5 +73,10 @@ func (m *Manager) lead(term context.Context) error {
 	})
 	g.Go(func() error { return m.autoscaler.Lead(term) })
 	g.Go(func() error { return m.backups.Lead(term) })
+	g.Go(func() error {
+		return certificates.Run(term, certificates.Config{
+			Store: m.cfg.Store, Connect: m.cfg.Connect, LowWaterMark: m.dispatcher.LowWaterMark, Log: m.cfg.Log.With("part", "certificates"),
+		})
+	})
 	return g.Wait()
 }

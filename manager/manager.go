@@ -28,6 +28,7 @@ import (
 	"github.com/muster/muster/manager/control"
 	"github.com/muster/muster/manager/forward"
 	"github.com/muster/muster/manager/internal/kubeapi"
+	"github.com/muster/muster/manager/internal/routes"
 	"github.com/muster/muster/manager/logbroker"
 	"github.com/muster/muster/manager/login"
 	"github.com/muster/muster/manager/membership"
@@ -65,7 +66,7 @@ type Config struct {
 	// It must not wait for the connection to be established.
 	Node func(id, addr string) (*grpc.ClientConn, error)
 	// Connect opens a raw connection to HOST:PORT. The leader uses it to check that a new manager is
-	// reachable, and to contact Prometheus, S3 servers and identity providers.
+	// reachable, and to contact Prometheus, S3 servers, ACME directories and identity providers.
 	Connect func(ctx context.Context, addr string) (net.Conn, error)
 	// Images resolves image references.
 	Images service.Images
@@ -134,6 +135,7 @@ func (m *Manager) register(s grpc.ServiceRegistrar) {
 		LowWaterMark: m.dispatcher.LowWaterMark, Node: m.cfg.Node, Objections: scheduler.Objections, Autoscaling: m.autoscaler.Status,
 	})
 	users.Register(s)
+	controlpb.RegisterRouteServiceServer(s, &routes.Server{State: m.cfg.Store.State})
 	eventspb.RegisterEventServiceServer(s, &events.Server{Store: m.cfg.Store, Journal: m.cfg.Store.Events})
 	systempb.RegisterSystemServiceServer(s, &system.Server{Store: m.cfg.Store, Node: m.cfg.Node, NamedImages: namedImages})
 	upgradepb.RegisterFormatServiceServer(s, &upgrade.Server{Store: m.cfg.Store, Ask: upgrade.AskOver(m.cfg.Node)})

@@ -24,7 +24,10 @@ func (s *Scope) Change(p access.Permission, change *raftpb.Change) error {
 	cmd := &raftpb.Command{ProposedAt: timestamppb.New(s.st.Time), Changes: []*raftpb.Change{proto.CloneOf(change)}}
 	after, outcome := s.st.Apply(s.st.Index+1, cmd)
 	if outcome.Err != nil {
-		return outcome.Err
+		// A conflict names the owner of the route, whom the user may not be allowed to see.
+		put := change.GetPutService()
+		old, _ := s.st.Service(put.GetId())
+		return cmp.Or(s.checkRoutes(put.GetId(), old.GetSpec().GetRoutes(), put.GetSpec().GetRoutes()), outcome.Err)
 	}
 	d := diff{before: s, after: NewScope(after, s.user)}
 	// Authorize a volume removal against the state before the change. If the volume exists only on
@@ -59,6 +62,8 @@ func (s *Scope) Change(p access.Permission, change *raftpb.Change) error {
 			return d.document(ref.ID)
 		case state.KindBalancer:
 			return d.balancer(ref.ID)
+		case state.KindHost:
+			return d.host(ref.ID)
 		case state.KindNode:
 			return d.node(ref.ID)
 		default:

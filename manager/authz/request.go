@@ -48,7 +48,7 @@ var errUnknownRequest = fmt.Errorf("this call is not available to a role with a 
 
 func (s *Scope) serviceRequest(p access.Permission, request proto.Message) error {
 	switch r := request.(type) {
-	case *controlpb.ListServicesRequest, *controlpb.ListTasksRequest:
+	case *controlpb.ListServicesRequest, *controlpb.ListTasksRequest, *controlpb.ListRoutesRequest:
 		return nil // the response is filtered
 	case *controlpb.CreateServiceRequest:
 		if svc, ok := s.st.ServiceByName(r.GetSpec().GetName()); ok { // a retried request would return the existing service

@@ -42,6 +42,8 @@ func (s *Scope) filterObjects(response any) error {
 		}
 	case *controlpb.ListTasksResponse:
 		keep(&r.Tasks, f.seesTask)
+	case *controlpb.ListRoutesResponse:
+		keep(&r.Routes, func(v *controlpb.RouteView) bool { return f.sees(routeOwner(s.st, v.GetRoute())) })
 	case *controlpb.ListStacksResponse:
 		keep(&r.Stacks, func(v *controlpb.StackView) bool { return f.sees(access.Stack(v.GetStack().GetId())) })
 	case *kubepb.AuthorizeResponse:

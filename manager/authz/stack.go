@@ -50,7 +50,8 @@ func (d diff) declaredService(before *clusterpb.ObjectSet, declared *clusterpb.D
 		return nil
 	}
 	o := serviceObject(next)
-	return cmp.Or(d.after.adminOnly(o, access.ServiceSetting(old, next)), d.after.checkCode(o, old.GetSpec().GetTask(), next.GetSpec().GetTask()))
+	return cmp.Or(d.after.adminOnly(o, access.ServiceSetting(old, next)), d.after.checkCode(o, old.GetSpec().GetTask(), next.GetSpec().GetTask()),
+		d.after.checkRoutes(live.GetId(), old.GetSpec().GetRoutes(), next.GetSpec().GetRoutes()))
 }
 
 func asService(s *clusterpb.DeclaredService) *clusterpb.Service {

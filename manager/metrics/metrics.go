@@ -44,6 +44,7 @@ func (e *Exporter) Collect(out metric.Out) {
 	collectNodes(out, st)
 	collectTasks(out, st)
 	collectBackups(out, st.Cluster().GetBackups())
+	collectRoutes(out, st)
 	e.collectServices(out, st)
 	e.collectQueues(out)
 	out <- e.progress.scheduling

@@ -142,6 +142,17 @@ var causes = map[whypb.Cause]struct {
 		"If it only needs more time: muster service update --run-timeout DURATION {service}",
 		"Start another run: muster service run {service}",
 	}},
+	whypb.Cause_CAUSE_ROUTE_CERTIFICATE_PENDING: {"certificate pending", waiting, []string{
+		"Wait, and watch it: muster route ls",
+	}},
+	whypb.Cause_CAUSE_ROUTE_ORDER_FAILED: {"certificate order failed", broken, []string{
+		"The host must resolve to nodes of this cluster, and the certificate authority must reach their port 80 or 443.",
+		"The order is retried automatically. To retry it now, remove the route and add it again.",
+		"For a host that is not public, use tls=internal or tls=SECRET.",
+	}},
+	whypb.Cause_CAUSE_ROUTE_CERTIFICATE_INVALID: {"route certificate invalid", broken, []string{
+		"Check the clock. If the certificate is in a secret, replace it: muster secret update SECRET FILE",
+	}},
 	whypb.Cause_CAUSE_NO_QUORUM: {"no quorum", broken, []string{
 		"Check another manager too: this one may be the one that is cut off.",
 		"Bring the missing managers back. Until then tasks keep running, but nothing is changed or replaced.",

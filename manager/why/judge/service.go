@@ -45,8 +45,8 @@ func Service(st *state.State, svc *clusterpb.Service, now time.Time) *Case {
 			c.involve(f.task.GetNodeId(), host)
 		}
 	}
-	c.findings = append(append(c.findings, runs...), whole)
-	if slices.ContainsFunc(svc.GetPorts(), port.IsMeshed) {
+	c.findings = slices.Concat(c.findings, runs, diagnoseRoutes(c), []finding{whole})
+	if slices.ContainsFunc(svc.GetPorts(), port.IsMeshed) || len(svc.GetSpec().GetRoutes()) > 0 {
 		for n := range st.Nodes() {
 			if lifecycle.Connected(n) {
 				c.involve(n.GetId(), entry)

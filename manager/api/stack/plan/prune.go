@@ -43,6 +43,12 @@ func (p *planner) isExternal(k key, live object) bool {
 	if k.kind == stack.Network {
 		users = p.trial.ServicesIn(k.name)
 	}
+	f, _ := p.trial.File(live.GetId())
+	for _, r := range state.RoutesWith(p.trial, f) {
+		if r.GetStack() == p.request.GetStack() && p.objects[key{stack.Service, r.GetOwnerName()}].GetAction() != stack.Orphan {
+			return true
+		}
+	}
 	for svc := range users {
 		if stack.Of(svc.GetSpec()) == p.request.GetStack() && p.objects[serviceKey(svc.GetSpec())].GetAction() != stack.Orphan {
 			return true
@@ -169,6 +175,9 @@ func fileUser(st *state.State, f *clusterpb.File, retired []*clusterpb.ObjectRef
 		if volume.HasSecret(v, f.GetId()) && !stack.Contains(retired, stack.Volume, v.GetId()) {
 			return volumeKey(v.GetSpec()).String()
 		}
+	}
+	for _, r := range state.RoutesWith(st, f) {
+		return "route " + spec.RouteName(r.GetRoute())
 	}
 	return firstUser(st.ServicesWith(f.GetId()))
 }

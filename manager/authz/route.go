@@ -1,0 +1,78 @@
+package authz
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/proto/access"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/file"
+	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// routeOwner returns the access object of a route's service, or of its balancer's stack.
+func routeOwner(st *state.State, r *clusterpb.HostRoute) access.Object {
+	if svc, ok := st.Service(r.GetOwnerId()); ok {
+		return serviceObject(svc)
+	}
+	return access.Stack(r.GetStack())
+}
+
+// host checks the routes that a change adds to a host. Their owners are checked as objects of their own.
+func (d diff) host(name string) error {
+	byOwner := func(st *state.State) map[string][]*clusterpb.Route {
+		h, _ := st.Host(name)
+		routes := make(map[string][]*clusterpb.Route)
+		for _, r := range h.GetRoutes() {
+			routes[r.GetOwnerId()] = append(routes[r.GetOwnerId()], r.GetRoute())
+		}
+		return routes
+	}
+	was := byOwner(d.before.st)
+	for owner, routes := range byOwner(d.after.st) {
+		if err := d.after.checkRoutes(owner, was[owner], routes); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkRoutes checks that the user may change the routes of an owner from was to next. It does not check a path or a
+// secret that the owner has already, so an admin can share a host or a certificate with a team.
+func (s *Scope) checkRoutes(ownerID string, was, next []*clusterpb.Route) error {
+	paths, secrets := make(map[string]bool), make(map[[2]string]bool)
+	for _, r := range was {
+		paths[spec.RouteName(r)], secrets[[2]string{r.GetHost(), r.GetSecret()}] = true, true
+	}
+	claimed := make(map[string]bool)
+	return checkEach(next, func(r *clusterpb.Route) (err error) {
+		if !paths[spec.RouteName(r)] && !claimed[r.GetHost()] {
+			err, claimed[r.GetHost()] = s.claimHost(ownerID, r.GetHost()), true
+		}
+		if r.GetSecret() != "" && !secrets[[2]string{r.GetHost(), r.GetSecret()}] {
+			err = cmp.Or(err, ifExists(s.file(access.UseFile, file.Secret, r.GetSecret())))
+		}
+		return err
+	})
+}
+
+// claimHost checks that the user may update every other owner whose requests a new route of the host could receive.
+// The error does not name that owner.
+func (s *Scope) claimHost(ownerID, host string) error {
+	isForeign := func(r *clusterpb.HostRoute) bool {
+		return r.GetOwnerId() != ownerID && !access.Allows(s.user, access.UpdateService, routeOwner(s.st, r))
+	}
+	switch {
+	case access.AllowsAll(s.user, access.UpdateService):
+		return nil
+	case host == spec.AnyHost:
+		return errdefs.ErrPermissionDenied.WithMessage("permission denied: a route for every host (*) needs the role deployer without a scope")
+	case slices.ContainsFunc(state.Overlapping(s.st, host), isForeign):
+		return errdefs.ErrPermissionDenied.WithMessage(fmt.Sprintf("permission denied: host %s overlaps with a route outside the scope of user %s", host, s.user.GetName()))
+	}
+	return nil
+}

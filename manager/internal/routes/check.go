@@ -1,0 +1,131 @@
+// Package routes checks that new routes can get a certificate, and reports the state of routes to users. The state
+// machine detects conflicts between routes, and package certificates obtains the certificates.
+package routes
+
+import (
+	"crypto/x509"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/containerd/errdefs"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/muster/muster/internal/text"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/file"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/raftstore"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// privateDomains are the top-level domains that are reserved, or withheld from delegation because intranets use them.
+const privateDomains = "alt arpa corp example home internal intranet invalid lan local localdomain localhost private test"
+
+// Check rejects a change that gives a route a source that cannot provide its certificate. These rules are not part of
+// the state machine, because the parser of certificates and the list of domains may change between versions.
+func Check(st *state.State, change *raftpb.Change) error {
+	routes := writtenRoutes(st, change)
+	if len(routes) == 0 {
+		return nil
+	}
+	after, err := raftstore.DryRun(st, proto.CloneOf(change))
+	if err != nil {
+		return nil //nolint:nilerr // the proposal reports the same error, and a conflict is retried only there
+	}
+	leaves := make(map[string]*x509.Certificate)
+	for _, r := range routes {
+		h, _ := after.Host(r.GetRoute().GetHost())
+		if err := checkSource(after, h, r.GetBalancer(), leaves); err != nil {
+			return fmt.Errorf("route %s: %w: %w", spec.RouteName(r.GetRoute()), err, errdefs.ErrInvalidArgument)
+		}
+	}
+	return nil
+}
+
+// writtenRoutes returns the routes whose host gets another source of its certificate, or whose secret is written.
+func writtenRoutes(st *state.State, change *raftpb.Change) (routes []*clusterpb.HostRoute) {
+	add := func(declared []*clusterpb.Route, balancer bool) {
+		for _, r := range declared {
+			h, _ := st.Host(r.GetHost())
+			if old := state.Secured(h); spec.RouteTLS(r) != clusterpb.Route_TLS_OFF && (old == nil || spec.RouteSource(old) != spec.RouteSource(r)) {
+				routes = append(routes, &clusterpb.HostRoute{Route: r, Balancer: balancer})
+			}
+		}
+	}
+	set := change.GetChangeStack()
+	for _, p := range append(slices.Clip(set.GetServices()), change.GetPutService()) {
+		add(p.GetSpec().GetRoutes(), false)
+	}
+	for _, p := range set.GetBalancers() {
+		add(p.GetSpec().GetRoutes(), true)
+	}
+	for _, p := range append(slices.Clip(set.GetFiles()), change.GetPutFile()) {
+		f, _ := st.File(p.GetId())
+		routes = append(routes, state.RoutesWith(st, f)...)
+	}
+	return routes
+}
+
+// checkSource checks the source of a host's certificate. As in Kubernetes, the secret of a balancer's route may be for
+// another host. leaves caches the certificates of secrets by name.
+func checkSource(st *state.State, h *clusterpb.Host, balancer bool, leaves map[string]*x509.Certificate) (err error) {
+	source := state.Secured(h)
+	name := source.GetSecret()
+	switch {
+	case source == nil:
+		return nil
+	case spec.RouteTLS(source) == clusterpb.Route_TLS_AUTO:
+		return checkPublic(st, h.GetId())
+	case name == "":
+		return nil
+	case leaves[name] == nil:
+		if leaves[name], err = parseSecret(st, name); err != nil {
+			return err
+		}
+	}
+	if !balancer && !covers(leaves[name], h.GetId()) {
+		return fmt.Errorf("the certificate in secret %s is valid for %s", name, namesOf(leaves[name]))
+	}
+	return nil
+}
+
+func checkPublic(st *state.State, host string) error {
+	dot := strings.LastIndex(host, ".")
+	isPrivate := dot < 0 || slices.Contains(strings.Fields(privateDomains), host[dot+1:])
+	if isPrivate && spec.ACMEDirectory(st.Cluster().GetSpec()) == spec.DefaultACMEDirectory {
+		return fmt.Errorf("no public CA issues a certificate for %s; use tls=internal, tls=SECRET or tls=off, or a private CA (swarm update --acme-directory)", host)
+	}
+	return nil
+}
+
+func parseSecret(st *state.State, name string) (*x509.Certificate, error) {
+	f, _ := st.FileByName(file.Secret, name)
+	if f.GetSpec().GetDriver() != "" || f.GetSpec().GetTemplate() {
+		return nil, fmt.Errorf("secret %s has a driver or is a template, so only tasks can read it", name)
+	}
+	leaf, err := spec.ParseKeyPair(state.RouteSecret(st, name))
+	if err != nil {
+		return nil, fmt.Errorf("secret %s: %w", name, err)
+	}
+	return leaf, nil
+}
+
+// covers reports whether a certificate is valid for a host. For a wildcard, one of the hosts that it matches is enough.
+func covers(leaf *x509.Certificate, host string) bool {
+	return host == spec.AnyHost || slices.ContainsFunc(leaf.DNSNames, func(name string) bool {
+		name = strings.ToLower(name)
+		return name == host || name == spec.Wildcard(host) || spec.Wildcard(name) == host
+	})
+}
+
+func namesOf(leaf *x509.Certificate) string {
+	if len(leaf.DNSNames) == 0 {
+		return "no host: it has no subject alternative name"
+	}
+	return text.Clean(text.List(leaf.DNSNames, 3), maxNames)
+}
+
+// maxNames limits the names of a certificate in a message, in bytes.
+const maxNames = 512

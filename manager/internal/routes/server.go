@@ -1,0 +1,71 @@
+package routes
+
+import (
+	"context"
+	"fmt"
+	"iter"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/dispatcher/plan"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/page"
+	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// Server implements RouteService.
+type Server struct {
+	controlpb.UnimplementedRouteServiceServer
+
+	State func() *state.State
+}
+
+// ListRoutes returns every route, a page at a time.
+func (s *Server) ListRoutes(_ context.Context, r *controlpb.ListRoutesRequest) (*controlpb.ListRoutesResponse, error) {
+	p, err := page.Of("routes", r)
+	if err != nil {
+		return nil, err
+	}
+	st, now, resp := s.State(), time.Now(), &controlpb.ListRoutesResponse{}
+	resp.Routes, resp.NextPageToken = page.Cut(p, all(st), pageKey, func(r *clusterpb.HostRoute) *controlpb.RouteView {
+		v := &controlpb.RouteView{Route: r, Backends: uint32(len(plan.RouteEndpoints(st, r)))}
+		if h, _ := st.Host(r.GetRoute().GetHost()); spec.RouteTLS(r.GetRoute()) != clusterpb.Route_TLS_OFF {
+			v.Certificate = Status(st, h, now)
+		}
+		return v
+	})
+	return resp, nil
+}
+
+// pageKey orders routes by host first: a space sorts before every character of a host.
+func pageKey(r *clusterpb.HostRoute) string {
+	return r.GetRoute().GetHost() + " " + spec.RouteName(r.GetRoute())
+}
+
+// all yields every route, ordered by pageKey.
+func all(st *state.State) iter.Seq[*clusterpb.HostRoute] {
+	return func(yield func(*clusterpb.HostRoute) bool) {
+		for h := range st.Hosts() {
+			byKey := func(a, b *clusterpb.HostRoute) int { return strings.Compare(pageKey(a), pageKey(b)) }
+			for _, r := range slices.SortedFunc(slices.Values(h.GetRoutes()), byKey) {
+				if !yield(r) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// GetRouteCA returns the root certificate for tls=internal.
+func (s *Server) GetRouteCA(context.Context, *controlpb.GetRouteCARequest) (*controlpb.GetRouteCAResponse, error) {
+	root := s.State().Secrets().GetRouteKeys().GetCa()
+	if len(root) == 0 {
+		return nil, fmt.Errorf("the cluster has no CA for routes yet: it is created for the first route with tls=internal: %w", errdefs.ErrNotFound)
+	}
+	return &controlpb.GetRouteCAResponse{Root: root}, nil
+}

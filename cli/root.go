@@ -19,6 +19,7 @@ import (
 	"github.com/muster/muster/cli/inside"
 	"github.com/muster/muster/cli/internal/delegate"
 	"github.com/muster/muster/cli/internal/kube"
+	"github.com/muster/muster/cli/internal/route"
 	"github.com/muster/muster/cli/logs"
 	"github.com/muster/muster/cli/network"
 	"github.com/muster/muster/cli/node"
@@ -41,7 +42,7 @@ func Root(env *command.Env, more ...*cobra.Command) *cobra.Command {
 	images := image.New(env)
 	images.AddCommand(delegate.ImageCommands(env)...)
 	root := command.Group("muster", "Build images, and run containers on one host or a cluster",
-		swarm.New(env), node.New(env), service.New(env), network.New(env), file.NewSecret(env), file.NewConfig(env), volume.New(env), images,
+		swarm.New(env), node.New(env), service.New(env), network.New(env), route.New(env), file.NewSecret(env), file.NewConfig(env), volume.New(env), images,
 		logs.NewCommand(env), taskcmd.NewCommand(env), taskcmd.NewWaitCommand(env), newInspectCommand(env),
 		system.New(env), system.NewEventsCommand(env), system.NewInfoCommand(env), newVersionCommand(env),
 		stack.New(env), stats.New(env), audit.NewCommand(env),

@@ -15,6 +15,7 @@ var staleReads = map[string][]string{
 	"muster config":  {"ls", "inspect"},
 	"muster network": {"ls", "inspect"},
 	"muster node":    {"ls", "inspect", "ps"},
+	"muster route":   {"ls", "ca"},
 	"muster secret":  {"ls", "inspect"},
 	"muster service": {"ls", "inspect", "ps", "history", "runs"},
 	"muster stack":   {"ls", "ps", "services", "history"},

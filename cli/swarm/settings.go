@@ -20,6 +20,7 @@ type settings []func(*clusterpb.ClusterSpec)
 func (s *settings) addFlags(fs *pflag.FlagSet) {
 	s.addSigningFlags(fs)
 	s.addTLSSANFlag(fs)
+	s.addACMEFlags(fs)
 	flags.Switch(fs, "auto-promote", "", "replace a dead manager with a worker that has the node label "+role.SpareLabel+"="+role.SpareValue,
 		func(on bool) {
 			*s = append(*s, func(c *clusterpb.ClusterSpec) { c.AutoPromote = on })
@@ -59,6 +60,7 @@ func setHelpDefaults(fs *pflag.FlagSet) {
 	for name, text := range map[string]string{"cert-expiry": "2160h", "dead-manager-timeout": "10m", "dispatcher-heartbeat": "1s", "task-history-limit": "5"} {
 		flags.Default(fs.Lookup(name), text)
 	}
+	flags.Default(fs.Lookup("acme-directory"), spec.DefaultACMEDirectory)
 	flags.Default(fs.Lookup("max-snapshots"), strconv.Itoa(spec.DefaultMaxSnapshots))
 	flags.Default(fs.Lookup("snapshot-interval"), strconv.Itoa(spec.DefaultSnapshotInterval))
 }

@@ -33,6 +33,7 @@ func (e *exporter) service(declared *clusterpb.DeclaredService) mapping {
 		"job":               encode(s.GetJob()),
 		"max_concurrent":    when(job.GetMaxConcurrent() != job.GetCompletions(), job.GetMaxConcurrent()),
 		"autoscale":         encode(declared.GetAutoscale()),
+		"routes":            each(s.GetRoutes(), func(r *clusterpb.Route) mapping { return exportRoute(e, r) }),
 		"allow_from":        each(s.GetAllowFrom(), func(c *clusterpb.Caller) string { return e.caller(s, c) }),
 	})
 	maps.Copy(out, exportTask(t))

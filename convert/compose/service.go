@@ -59,6 +59,7 @@ func readService(p *project, v value) *clusterpb.DeclaredService {
 		Update:    orNil(decode(&clusterpb.UpdateConfig{}, deploy.Get("update_config"), x.Get("update_config"))),
 		Rollback:  orNil(decode(&clusterpb.UpdateConfig{}, deploy.Get("rollback_config"), x.Get("rollback_config"))),
 		Ports:     readPorts(v),
+		Routes:    readRoutes(p, v),
 		AllowFrom: readCallers(p, v),
 		DependsOn: readDependencies(p, v),
 		Job:       orNil(decode(readTriggers(v.Get("triggers")), x.Get("job"))),

@@ -48,7 +48,9 @@ type ServiceSpec struct {
 	// DependsOn are the services that its tasks wait for, as NAME:CONDITION.
 	DependsOn []string `json:",omitempty"`
 	// AllowFrom lists the clients allowed to connect to the service in its networks.
-	AllowFrom []string   `json:",omitempty"`
+	AllowFrom []string `json:",omitempty"`
+	// Routes are the HTTP routes, as values of --route.
+	Routes    []string   `json:",omitempty"`
 	JobPolicy *JobPolicy `json:",omitempty"`
 }
 
@@ -100,6 +102,9 @@ func ServiceSpecOf(
 	}
 	for _, c := range s.GetAllowFrom() {
 		out.AllowFrom = append(out.AllowFrom, spec.CallerText(c))
+	}
+	for _, r := range s.GetRoutes() {
+		out.Routes = append(out.Routes, spec.RouteText(r))
 	}
 	return out
 }

@@ -55,6 +55,7 @@ func newEdits(fs *pflag.FlagSet, lookup flags.Lookup, update bool) *Edits {
 		{"container", e.files},
 		{"container", e.mounts},
 		{"network", e.network},
+		{"network", func() { routes(e) }},
 		{"resource", e.resources},
 		{"log", e.logs},
 		{"health check", e.health},

@@ -72,6 +72,9 @@ func Pretty(w io.Writer, s *clusterpb.Service, now time.Time) {
 	p.line(0, "Allowed From", strings.Join(v.Spec.AllowFrom, " "))
 	p.line(0, "Endpoint Mode", v.Spec.EndpointSpec.Mode)
 	p.ports(v.Endpoint.Ports)
+	for _, route := range v.Spec.Routes {
+		p.line(0, "Route", route)
+	}
 }
 
 // layout writes "Key: value" lines in sections.

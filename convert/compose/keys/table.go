@@ -106,6 +106,7 @@ func workloads() []Row {
 		works("networks.*.{ipv4_address,ipv6_address}", "the service's virtual IP"),
 		works("ports.[].{target,published,protocol,mode,host_ip}", "all ports of a published range are published"),
 		works("ports.[].x-muster.allow", "CIDR ranges of allowed clients"),
+		works("x-muster.routes.[].{host,path,exact,port,tls,redirect,sticky,allow,protocol,strip_path}", "same as --route; tls may be the key of a secret"),
 		works("x-muster.name", "replaces the name STACK_SERVICE"),
 		works("x-muster.{allow_from,depends_on}", "lists of flag values; they may refer to objects outside the stack"),
 		works("x-muster.{priority,preemption_budget,drain_timeout} x-muster.placement.{tolerations,affinities}", "same as the flags"),

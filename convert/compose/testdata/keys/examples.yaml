@@ -150,6 +150,14 @@ workload/extension:
       restart_policy: {max_delay: 1m}
       placement: {tolerations: [gpu], affinities: ["service==db,weight=3"]}
   services: {db: {image: db}}
+workload/routes:
+  app:
+    x-muster:
+      routes:
+        - Shop.Example.org/api,port=8080,sticky
+        - {host: "*.example.org", path: /a, exact: true, port: 81, tls: pair, redirect: false, sticky: true, allow: [192.0.2.1], protocol: h2c, strip_path: true}
+        - {host: plain.example.org, tls: off}
+  secrets: {pair: {file: password.txt}}
 runs:
   app:
     scale: 4

@@ -1,0 +1,121 @@
+package flags
+
+import (
+	"encoding/csv"
+	"errors"
+	"strings"
+
+	"golang.org/x/net/idna"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/spec"
+)
+
+// Route is an HTTP route: HOST[/PATH] or host=HOST, followed by other keys. The port defaults to 80.
+var Route = Kind[*clusterpb.Route]{"route", parseRoute}
+
+const routeForm = "must be host=HOST[,path=PATH][,exact][,port=PORT][,tls=auto|internal|off|SECRET][,redirect=false][,sticky]" +
+	"[,allow=CIDR[;CIDR...]][,protocol=http|h2c|https][,strip-path]"
+
+// NewRoute returns a route with the defaults that [SetRouteKey] starts from.
+func NewRoute() *clusterpb.Route { return &clusterpb.Route{Port: 80} }
+
+func parseRoute(s string) (*clusterpb.Route, error) {
+	fields, err := csv.NewReader(strings.NewReader(s)).Read()
+	if err != nil || strings.ContainsAny(s, "\r\n") {
+		return nil, errorf("%s", routeForm)
+	}
+	if first := fields[0]; !strings.Contains(first, "=") && !strings.Contains(first, "://") {
+		host, path, hasPath := strings.Cut(first, "/")
+		if fields[0] = "host=" + host; hasPath {
+			fields = append(fields, "path=/"+path)
+		}
+	}
+	r, given := NewRoute(), make(map[string]bool)
+	for _, field := range fields {
+		key, value, hasValue := strings.Cut(field, "=")
+		if key = strings.ToLower(strings.TrimSpace(key)); given[key] && key != "allow" {
+			return nil, errorf("has the key %s twice", key)
+		}
+		given[key] = true
+		if !hasValue && (key == "exact" || key == "redirect" || key == "sticky" || key == "strip-path") {
+			value = "true"
+		}
+		if err := SetRouteKey(r, key, value); err != nil {
+			return nil, err
+		}
+	}
+	if r.GetHost() == "" {
+		return nil, errorf("has no host: %s", routeForm)
+	}
+	return r, nil
+}
+
+// SetRouteKey sets the field of a route that a key of [Route] refers to.
+func SetRouteKey(r *clusterpb.Route, key, value string) (err error) {
+	switch key {
+	case "host":
+		r.Host, err = parseRouteHost(value)
+		return err
+	case "path":
+		r.Path = value
+	case "exact":
+		r.Exact, err = Bool.Parse(value)
+	case "port":
+		if r.Port, err = parsePort(value); err != nil {
+			err = errors.New("must be from 1 to 65535")
+		}
+	case "tls":
+		r.Tls, r.Secret, err = parseRouteTLS(value)
+	case "redirect":
+		var redirect bool
+		redirect, err = Bool.Parse(value)
+		r.NoRedirect = !redirect
+	case "sticky":
+		r.Sticky, err = Bool.Parse(value)
+	case "allow":
+		r.Allow, err = parseAllowed(r.GetAllow(), value)
+		return err
+	case "protocol":
+		r.Protocol, err = OneOf([]string{"http", "h2c", "https"}, map[string]clusterpb.Route_Protocol{
+			"http": clusterpb.Route_PROTOCOL_UNSPECIFIED, "h2c": clusterpb.Route_PROTOCOL_H2C, "https": clusterpb.Route_PROTOCOL_HTTPS,
+		}).Parse(value)
+	case "strip-path":
+		r.StripPath, err = Bool.Parse(value)
+	default:
+		return errorf("unknown key %q: %s", key, routeForm)
+	}
+	if err != nil {
+		return errorf("%s %q %s", key, value, err)
+	}
+	return nil
+}
+
+// parseRouteHost returns a host as clients send it: in lower case, in Punycode and without a trailing dot.
+func parseRouteHost(s string) (string, error) {
+	name, isWildcard := strings.CutPrefix(s, "*.")
+	if ascii, err := idna.Lookup.ToASCII(name); err == nil {
+		name = ascii
+	}
+	if name = strings.ToLower(strings.TrimSuffix(name, ".")); isWildcard {
+		name = "*." + name
+	}
+	if err := spec.ValidateRouteHost(name); err != nil {
+		return "", errors.New(reason(err))
+	}
+	return name, nil
+}
+
+func parseRouteTLS(s string) (mode clusterpb.Route_Tls, secret string, err error) {
+	switch {
+	case s == "auto":
+		return clusterpb.Route_TLS_UNSPECIFIED, "", nil
+	case s == "internal":
+		return clusterpb.Route_TLS_INTERNAL, "", nil
+	case s == "off":
+		return clusterpb.Route_TLS_OFF, "", nil
+	case strings.TrimPrefix(s, "secret:") == "" || s == "true" || s == "false":
+		return 0, "", errors.New("must be auto, internal, off or the name of a secret")
+	}
+	return clusterpb.Route_TLS_SECRET, strings.TrimPrefix(s, "secret:"), nil
+}

@@ -61,6 +61,11 @@ var limitRows = map[string]string{
 	"One write, such as a service or a deploy":          "size(raftstore/state.MaxCommand)",
 	"One Kubernetes write, with its copies":             "size(raftstore/state.MaxDocumentCommand)",
 
+	"Routes":                               "count(proto/spec.MaxRoutes) per service and per host",
+	"Hosts with a route or a certificate":  "count(proto/spec.MaxHosts)",
+	"Path of a route":                      "size(proto/spec.maxRoutePath)",
+	"Certificate chain and key":            "size(proto/spec.MaxKeyPair)",
+	"Concurrent ACME orders":               "count(manager/internal/certificates.maxOrders)",
 	"Client connections per port and node": "count(daemon/internal/proxy.maxConnections), and count(daemon/internal/proxy.maxConnectionsEach) per address",
 	"Request header":                       "size(daemon/internal/proxy.maxHeader), within duration(daemon/internal/proxy.headerTimeout)",
 	"Stalled request body or response":     "duration(daemon/internal/proxy.stallTimeout)",

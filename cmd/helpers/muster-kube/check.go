@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/spf13/pflag"
+	"github.com/spf13/cobra"
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/muster/muster/cmd/helpers/internal/kube/check"
@@ -21,21 +21,55 @@ import (
 // maxLine limits a line of the report, which can quote a manifest.
 const maxLine = 1000
 
-// checkManifests implements "muster kube check". It returns an error if any object is rejected.
-func checkManifests(args []string, stdin io.Reader, out io.Writer) error {
-	flags := pflag.NewFlagSet("muster kube check", pflag.ContinueOnError)
-	paths := flags.StringArrayP("filename", "f", nil, "file or directory of manifests, or - for standard input")
-	namespace := flags.StringP("namespace", "n", "default", "namespace of the objects that specify none")
-	recursive := flags.BoolP("recursive", "R", false, "also read the subdirectories")
-	switch err := flags.Parse(args); {
-	case err != nil:
-		return err
-	case len(*paths) == 0 || flags.NArg() > 0:
-		return errors.New("specify each file or directory with -f")
-	case len(validation.IsDNS1123Label(*namespace)) > 0:
-		return fmt.Errorf("namespace %s: use at most 63 lower-case letters, digits and hyphens", text.Quote(*namespace))
+// errRejected is the result of a check that ran and found an object that the API would reject.
+var errRejected = errors.New("the Kubernetes API would reject these manifests")
+
+// runCheck implements "muster kube check" and its shell completion. It returns the exit status: 1 if an object is
+// rejected, and 2 if the arguments are invalid or a file cannot be read.
+func runCheck(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
+	var (
+		paths     []string
+		namespace string
+		recursive bool
+	)
+	cmd := &cobra.Command{
+		Use: "check [OPTIONS]", Short: "Check Kubernetes manifests without a cluster", DisableFlagsInUseLine: true,
+		Long: "Check Kubernetes manifests without a cluster.\n\nReports each field that the Kubernetes API would reject or ignore. " +
+			"Exits with 1 if an object would be rejected.",
+		Example: "  muster kube check -R -f manifests/\n  helm template ./chart | muster kube check -f -",
+		RunE: func(_ *cobra.Command, args []string) error {
+			if len(paths) == 0 || len(args) > 0 {
+				return errors.New("specify each file or directory with -f")
+			}
+			if len(validation.IsDNS1123Label(namespace)) > 0 {
+				return fmt.Errorf("namespace %s: use at most 63 lower-case letters, digits and hyphens", text.Quote(namespace))
+			}
+			return checkManifests(paths, recursive, namespace, stdin, stdout)
+		},
 	}
-	files, err := manifestFiles(*paths, *recursive)
+	cmd.Flags().StringArrayVarP(&paths, "filename", "f", nil, "file or directory of manifests, or - for standard input")
+	cmd.Flags().StringVarP(&namespace, "namespace", "n", "default", "namespace of the objects that specify none")
+	cmd.Flags().BoolVarP(&recursive, "recursive", "R", false, "also read the subdirectories")
+	root := &cobra.Command{
+		Use: "kube", Annotations: map[string]string{cobra.CommandDisplayNameAnnotation: "muster kube"}, SilenceErrors: true, SilenceUsage: true,
+	}
+	root.AddCommand(cmd)
+	root.SetArgs(args)
+	root.SetOut(stdout)
+	root.SetErr(stderr)
+	switch err := root.Execute(); {
+	case err == nil:
+		return 0
+	case errors.Is(err, errRejected):
+		return 1
+	default:
+		_, _ = fmt.Fprintln(stderr, "muster:", text.Clean(err.Error(), maxLine))
+		return 2
+	}
+}
+
+func checkManifests(paths []string, recursive bool, namespace string, stdin io.Reader, out io.Writer) error {
+	files, err := manifestFiles(paths, recursive)
 	if err != nil {
 		return err
 	}
@@ -45,7 +79,7 @@ func checkManifests(args []string, stdin io.Reader, out io.Writer) error {
 		if err != nil {
 			return err
 		}
-		for _, f := range cluster.Apply(data, *namespace) {
+		for _, f := range cluster.Apply(data, namespace) {
 			report.add(name, f)
 		}
 	}
@@ -125,7 +159,7 @@ func (r *checkReport) finish() error {
 	}
 	r.print(0, "%d accepted (%d with warnings), %d rejected", r.total-r.rejected, r.warned, r.rejected)
 	if r.rejected > 0 {
-		return fmt.Errorf("%d of %d objects would be rejected", r.rejected, r.total)
+		return errRejected
 	}
 	return nil
 }

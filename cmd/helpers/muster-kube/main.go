@@ -6,6 +6,8 @@ import (
 	"context"
 	"fmt"
 	"os"
+
+	"github.com/spf13/cobra"
 )
 
 func main() {
@@ -17,8 +19,8 @@ func main() {
 	switch command {
 	case "serve":
 		err = serve(context.Background(), os.Args[2:])
-	case "check":
-		err = checkManifests(os.Args[2:], os.Stdin, os.Stdout)
+	case "check", cobra.ShellCompRequestCmd:
+		os.Exit(runCheck(os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
 	default:
 		fmt.Fprintln(os.Stderr, `muster-kube is started by muster; use "muster kube" or "muster daemon --kube-addr"`)
 		os.Exit(2)

@@ -75,6 +75,7 @@ func splitYAML(data []byte) (list []document) {
 			flush()
 			start, first = end+len(line), number+1
 		} else if isSeparator { // the YAML parser would drop the rest of the document
+			flush()
 			return append(list, document{line: number, err: errors.New(`only a comment may follow "---" on its line`)})
 		}
 		end += len(line)
@@ -113,7 +114,7 @@ func limited(d document) document {
 	switch {
 	case d.err != nil:
 	case len(d.json) > maxDocument:
-		d.err = fmt.Errorf("the object is larger than %d MiB", maxDocument>>20)
+		d.json, d.err = nil, fmt.Errorf("the object is larger than %d MiB", maxDocument>>20)
 	case !utilyaml.IsJSONBuffer(d.json):
 		d.err = errors.New("the document is not a Kubernetes object: it must be a mapping with an apiVersion and a kind")
 	}

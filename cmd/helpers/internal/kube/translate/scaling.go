@@ -53,6 +53,9 @@ func (p *planner) autoscalePolicy(w workload, s *clusterpb.ServiceSpec) *cluster
 	h := list[0]
 	policy := &clusterpb.AutoscalePolicy{Min: uint32(valueOr(h.Spec.MinReplicas, 1)), Max: uint32(h.Spec.MaxReplicas)}
 	for _, metric := range h.Spec.Metrics {
+		if metric.Resource == nil {
+			continue
+		}
 		target := &policy.CpuPercent
 		if metric.Resource.Name == corev1.ResourceMemory {
 			target = &policy.MemoryPercent

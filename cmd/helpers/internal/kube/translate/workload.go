@@ -2,7 +2,6 @@ package translate
 
 import (
 	"maps"
-	"slices"
 
 	appsv1 "k8s.io/api/apps/v1"
 	autoscalingv2 "k8s.io/api/autoscaling/v2"
@@ -99,8 +98,8 @@ func merge(list ...map[string]string) map[string]string {
 
 // updateDependents translates the workloads that depend on an object again. Either old or next may be nil.
 func (p *planner) updateDependents(old, next kinds.Object) {
-	tests := slices.DeleteFunc([]func(workload) bool{p.dependency(old, next), p.dependency(next, old)}, func(f func(workload) bool) bool { return f == nil })
-	if len(tests) == 0 {
+	before, after := p.dependency(old, next), p.dependency(next, old)
+	if before == nil && after == nil {
 		return
 	}
 	for _, obj := range p.objects.All() {
@@ -109,7 +108,7 @@ func (p *planner) updateDependents(old, next kinds.Object) {
 		if !ok || p.services[w.service()] == nil {
 			continue
 		}
-		if w = p.resolve(w); slices.ContainsFunc(tests, func(depends func(workload) bool) bool { return depends(w) }) {
+		if w = p.resolve(w); before != nil && before(w) || after != nil && after(w) {
 			var r verdict.Report
 			p.declareService(w, false, &r)
 			for _, err := range r.Errors {

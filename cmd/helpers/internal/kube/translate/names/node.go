@@ -2,6 +2,7 @@ package names
 
 import (
 	"maps"
+	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 
@@ -23,9 +24,11 @@ const (
 // computedLabels maps the node labels that reflect a node's attributes to the constraint keys of those attributes.
 func computedLabels() map[string]string {
 	return map[string]string{
-		corev1.LabelHostname:   HostnameKey,
-		corev1.LabelOSStable:   osKey,
-		corev1.LabelArchStable: archKey, "beta.kubernetes.io/os": osKey, "beta.kubernetes.io/arch": archKey,
+		corev1.LabelHostname:      HostnameKey,
+		corev1.LabelOSStable:      osKey,
+		corev1.LabelArchStable:    archKey,
+		"beta.kubernetes.io/os":   osKey,
+		"beta.kubernetes.io/arch": archKey,
 	}
 }
 
@@ -47,6 +50,7 @@ func NodeLabels(n *clusterpb.Node) map[string]string {
 	for label, key := range computedLabels() {
 		labels[label] = constraint.Attribute(n, key)
 	}
+	labels[corev1.LabelHostname] = strings.ToLower(labels[corev1.LabelHostname]) // as the scheduler compares it
 	delete(labels, ControlPlaneLabel)
 	if n.GetRole() == clusterpb.NodeRole_NODE_ROLE_MANAGER {
 		labels[ControlPlaneLabel] = ""

@@ -1,6 +1,7 @@
 package podspec
 
 import (
+	"cmp"
 	"encoding/base64"
 	"encoding/json"
 	"maps"
@@ -48,10 +49,7 @@ func pullSecrets(spec *corev1.PodSpec, set *objects.Set) []corev1.LocalObjectRef
 }
 
 func accountName(spec *corev1.PodSpec) string {
-	if spec.ServiceAccountName == "" {
-		return "default"
-	}
-	return spec.ServiceAccountName
+	return cmp.Or(spec.ServiceAccountName, spec.DeprecatedServiceAccount, "default")
 }
 
 // dockerLogin is an entry of Docker's config.json.

@@ -108,7 +108,9 @@ func (b *builder) setSource(out *clusterpb.Mount, m corev1.VolumeMount, v corev1
 		out.Source = &clusterpb.Mount_Bind{Bind: b.bind(m, v.HostPath, subPath, at.Child("hostPath"))}
 	case v.Image != nil:
 		out.Source, out.ReadOnly = &clusterpb.Mount_Image{Image: &clusterpb.ImageMount{Image: v.Image.Reference, Subpath: subPath}}, true
-	default: // an emptyDir or an ephemeral volume
+	case v.EmptyDir == nil && v.Ephemeral == nil:
+		b.report.Reject(at, "the volume %s is missing or has no supported source", m.Name)
+	default:
 		dir := &clusterpb.PodMount{Name: names.PodLocal(m.Name), Subpath: subPath}
 		dir.Memory = v.EmptyDir != nil && v.EmptyDir.Medium == corev1.StorageMediumMemory
 		if v.EmptyDir != nil && v.EmptyDir.SizeLimit != nil {

@@ -22,7 +22,7 @@ func pods() []section {
 			limit("hostNetwork", "such a pod is not an endpoint of Services and cannot reach them"),
 			limit("serviceAccountName serviceAccount", "only selects imagePullSecrets"),
 			ignore("automountServiceAccountToken", noToken),
-			ignore("enableServiceLinks", "pods get no variables for Services; use their DNS names").unless("true"),
+			limit("enableServiceLinks", "pods never get variables for Services; use their DNS names"),
 			ignore("schedulerName", "muster has one scheduler").unless("default-scheduler"),
 			ignore("priorityClassName priority preemptionPolicy", "all pods have the same priority").unless("0", "PreemptLowerPriority"),
 			ignore("overhead", "only the containers' requests are reserved"),

@@ -2,7 +2,6 @@ package network
 
 import (
 	"cmp"
-	"crypto/tls"
 	"slices"
 	"strings"
 
@@ -197,7 +196,7 @@ func keyPair(set *objects.Set, name string) *clusterpb.DeclaredFile {
 		return nil
 	}
 	content := slices.Concat(secret.Data[corev1.TLSCertKey], []byte("\n"), secret.Data[corev1.TLSPrivateKeyKey])
-	if _, err := tls.X509KeyPair(content, content); err != nil {
+	if _, err := spec.ParseKeyPair(content); err != nil {
 		return nil
 	}
 	return &clusterpb.DeclaredFile{

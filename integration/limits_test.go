@@ -43,6 +43,8 @@ var limitRows = map[string]string{
 	"Allowed callers":                                   "count(proto/spec.maxCallers)",
 	"Allowed callers under a NetworkPolicy":             "count(proto/spec.maxIsolatedCallers)",
 	"Ports of a Kubernetes Service":                     "count(proto/spec.maxBalancerPorts)",
+	"Claims of a StatefulSet":                           "count(cmd/helpers/internal/kube/translate.maxClaims)",
+	"StatefulSet name":                                  "size(cmd/helpers/internal/kube/translate.maxStatefulSetName)",
 	"Requirements per label selector":                   "count(internal/selector.maxRequirements)",
 	"Values per selector requirement":                   "count(internal/selector.maxValues)",
 	"Allowed prefixes per published port":               "count(proto/spec.maxAllowed)",

@@ -22,8 +22,7 @@ func common() []section {
 	return []section{
 		of[metav1.ObjectMeta](
 			accept("name generateName namespace selfLink uid resourceVersion generation creationTimestamp deletionTimestamp"),
-			accept("deletionGracePeriodSeconds labels annotations finalizers managedFields"),
-			ignore("ownerReferences", "the object is not deleted with its owner"),
+			accept("deletionGracePeriodSeconds labels annotations ownerReferences finalizers managedFields"),
 		),
 		of[metav1.LabelSelector](support("matchLabels matchExpressions")),
 		of[metav1.LabelSelectorRequirement](support("key operator values")),

@@ -115,10 +115,14 @@ func TestResumeOnAnyManager(t *testing.T) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		managers := []*manager{newManager(), newManager(), newManager()}
 		var log []write
+		exists := make(map[string]bool)
 		state, version := list(t, managers[0], 0)
 		for range 60 {
 			w := write{name: fmt.Sprint("map", random.IntN(4)), color: []string{"red", "red", "blue", ""}[random.IntN(4)], data: fmt.Sprint(random.IntN(2))}
-			log = append(log, w)
+			if w.color == "" && !exists[w.name] {
+				continue
+			}
+			log, exists[w.name] = append(log, w), w.color != ""
 			for _, m := range managers {
 				if n := random.IntN(60); n == 0 {
 					m.reconnect(log)

@@ -25,6 +25,8 @@ func versionBetween(complete, index uint64) Version {
 	return Version(index*versionBase + maxDistance - min(index-complete, maxDistance))
 }
 
+func unresumable(index uint64) Version { return Version(index * versionBase) }
+
 // ParseVersion parses a resourceVersion. It returns 0 for "" and "0". The error is a BadRequest status.
 func ParseVersion(s string) (Version, error) {
 	if s == "" {

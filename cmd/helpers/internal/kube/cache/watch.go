@@ -59,25 +59,37 @@ func (w *Watch) Next() (Update, error) {
 	}
 	update := Update{Version: VersionAt(c.index), UserChanges: c.userChanges, Changed: c.changed}
 	for _, b := range c.history.after(w.position) {
-		split := b.splits(w.from.complete()) || b.splits(w.from.Index())
-		if split && b.lossy {
-			return Update{}, expired(w.from, b.index)
+		events, err := w.replay(b)
+		if err != nil {
+			return Update{}, err
 		}
-		for _, ch := range b.changes {
-			if ch.resource != w.query.resource {
-				continue
-			}
-			if split || b.index < w.from.Index() {
-				// The client may have states that the batch's own versions do not describe, until the replay is complete.
-				ch.version = versionBetween(w.from.complete(), max(b.index, w.from.Index()))
-			}
-			if event, ok := w.event(ch, split); ok {
-				update.Events = append(update.Events, event)
-			}
-		}
+		update.Events = append(update.Events, events...)
+	}
+	if n := len(update.Events); n > 0 && update.Events[n-1].Entry.Version.complete() == 0 {
+		update.Events[n-1].Entry.Version = update.Version
 	}
 	w.position = c.index
 	return update, nil
+}
+
+// replay returns the events of a batch.
+func (w *Watch) replay(b *batch) (events []Event, err error) {
+	split := b.splits(w.from.complete()) || b.splits(w.from.Index())
+	if split && b.lossy {
+		return nil, expired(w.from, b.index)
+	}
+	for _, ch := range b.changes {
+		if ch.resource != w.query.resource {
+			continue
+		}
+		if split || b.index < w.from.Index() {
+			ch.version = unresumable(b.index) // the client has a mix of two managers' states
+		}
+		if event, ok := w.event(ch, split); ok {
+			events = append(events, event)
+		}
+	}
+	return events, nil
 }
 
 // event returns the event for a change, if there is one. If split is set, the client may have a state of the object

@@ -168,7 +168,9 @@ func run(t *testing.T, test func(apiClient)) {
 			batches: make(chan *kubepb.FollowDocumentsResponse, 100), written: map[string]uint64{},
 			services: map[string]*clusterpb.Service{}, tasks: map[string]*clusterpb.Task{},
 		}
-		d.commit(&kubepb.FollowDocumentsResponse{})
+		d.commit(&kubepb.FollowDocumentsResponse{Nodes: []*clusterpb.Node{{
+			Id: "node", Description: &clusterpb.NodeDescription{Hostname: "node"}, Status: &clusterpb.NodeStatus{State: clusterpb.NodeStatus_STATE_READY},
+		}}})
 		s := New(d, slog.New(slog.NewTextHandler(t.Output(), nil)))
 		go s.Run(t.Context())
 		synctest.Wait()

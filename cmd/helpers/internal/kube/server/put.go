@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"reflect"
 	"slices"
 	"strings"
 
@@ -203,6 +202,9 @@ func (t *transaction) update(ctx context.Context, obj kinds.Object) (*cache.Entr
 	switch {
 	case err != nil:
 		return nil, err
+	case t.isComputed():
+		return nil, apierrors.NewForbidden(t.resource.GroupResource(), t.key.Name,
+			errors.New("muster computes this object from the workload that owns it; change the workload's template instead"))
 	case obj.GetUID() != "" && obj.GetUID() != t.live.GetUID():
 		return nil, t.conflict("Precondition failed: UID in precondition: %s, UID in object meta: %s", obj.GetUID(), t.live.GetUID())
 	case version != 0 && !t.isCurrent(version):
@@ -219,9 +221,6 @@ func (t *transaction) update(ctx context.Context, obj kinds.Object) (*cache.Entr
 	switch {
 	case isSame(obj, t.live):
 		return t.entry, t.server.checkWrite(ctx, t.resource, t.stack())
-	case t.isComputed():
-		return nil, apierrors.NewForbidden(t.resource.GroupResource(), t.key.Name,
-			errors.New("muster computes this object from the workload that owns it; change the workload's template instead"))
 	case obj.GetDeletionTimestamp() != nil && len(pendingFinalizers(obj)) == 0:
 		if _, err := t.commit(ctx, translate.Write{Object: obj, Delete: true}); err != nil {
 			return nil, err
@@ -255,7 +254,7 @@ func isSame(a, b kinds.Object) bool {
 // document removes the parts of obj that muster computes, and returns obj.
 func (t *transaction) document(obj kinds.Object) kinds.Object {
 	obj.SetResourceVersion("")
-	if status := reflect.ValueOf(obj).Elem().FieldByName("Status"); status.IsValid() {
+	if status := statusField(obj); status.IsValid() {
 		status.SetZero()
 	}
 	// Storing the scheduler's choice would turn it into a constraint.

@@ -182,7 +182,7 @@ func (s *Server) dispatch(ctx context.Context, r *request) error {
 		err = s.put(ctx, r)
 	}
 	// A write that failed early has not reached the leader's check. A missing permission takes precedence.
-	if err != nil && statusOf(err).Code < http.StatusInternalServerError {
+	if err != nil && !isDenied(err) && statusOf(err).Code < http.StatusInternalServerError {
 		if denied := s.checkWrite(ctx, r.resource, r.stack()); isDenied(denied) {
 			return denied
 		}

@@ -82,6 +82,7 @@ func TestRejectedRequestsChangeNothing(t *testing.T) {
 		t.Log("neither do dry runs and writes of the same content")
 		c.expect("POST "+configMaps+"?dryRun=All", `{"metadata":{"generateName":"b-"}}`, 201, `"name":"b-`, "!resourceVersion")
 		c.expect("DELETE "+configMaps+"/a?dryRun=All", "", 200)
+		c.expect("PATCH "+deployments+"/web?dryRun=All", `{"spec":{"replicas":9}}`, 200, `"replicas":9`, `"unavailableReplicas":2`)
 		c.expect("PATCH "+configMaps+"/a", `{"data":{"k":"1"}}`, 200)
 		c.expect("PUT "+deployments+"/web", c.expect("GET "+deployments+"/web", "", 200).Body.String(), 200)
 		if c.daemon.index != index {

@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/containerd/errdefs"
 	corev1 "k8s.io/api/core/v1"
@@ -109,6 +110,7 @@ func invalidTranslation(obj kinds.Object, err error) error {
 	case *corev1.ConfigMap, *corev1.Secret:
 		cause = field.Forbidden(field.NewPath("data"), message)
 	case *corev1.Service:
+		message = strings.TrimPrefix(message, "balancer "+o.Namespace+"/"+o.Name+": ")
 		named := portInMessage.FindStringSubmatch(message)
 		for i, p := range o.Spec.Ports {
 			path := field.NewPath("spec", "ports").Index(i)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -142,7 +143,15 @@ func (t *transaction) preview(obj kinds.Object, written *kubepb.WriteDocumentsRe
 	if !t.dryRun {
 		version = cache.VersionAt(written.GetIndex())
 	} else if t.entry != nil {
-		version = t.entry.Version
+		// A predicted status would clutter "kubectl diff".
+		if version = t.entry.Version; statusField(obj).IsValid() {
+			statusField(obj).Set(statusField(t.live))
+		}
 	}
 	return cache.NewEntry(obj, version)
+}
+
+// statusField returns obj's status, or an invalid value if its kind has none.
+func statusField(obj kinds.Object) reflect.Value {
+	return reflect.ValueOf(obj).Elem().FieldByName("Status")
 }

@@ -247,7 +247,7 @@ test-vm-short: setup-vm build $(PACKERS) $(TOOLS)/nfpm ## Run the part of "test-
 # "make test" runs the short form, with fewer requests.
 .PHONY: zero
 zero: setup build ## Send REQUESTS (200000) requests, and 2.5 times as many with keep-alive, during each planned action. Takes 90 minutes on two cores.
-	MUSTER_REQUESTS=$(or $(REQUESTS),200000) go test -count=1 -timeout 3h -v -run TestPlannedActionsDropNothing ./integration/nodes/stories
+	MUSTER_REQUESTS=$(or $(REQUESTS),200000) go test -count=1 -timeout 3h -v -run 'Test(PlannedActions|Routes)DropNothing' ./integration/nodes/stories
 
 # "make check" runs six minutes of it. MUSTER_SEED repeats the choices of a run, and MUSTER_HARM limits them to the
 # named actions.

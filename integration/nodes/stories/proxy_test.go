@@ -24,7 +24,7 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// proxyScenario has the service shop with a route over HTTPS, and the service chat with a route over HTTP.
+// proxyScenario has three services: shop is under load, chat serves WebSockets, and nap scales to zero.
 type proxyScenario struct {
 	*fleet.Fleet
 	t     *testing.T
@@ -38,19 +38,15 @@ func TestRoutesDropNothing(t *testing.T) {
 	manager, last := s.Nodes[0], s.Nodes[2]
 	s.Load(pack.Nginx("nginx:latest"))
 	loadSlowServer(t, s.Fleet)
-	for i := range s.certificates {
-		pair, err := fleet.SelfSigned("shop.test", s.roots)
-		s.certificates[i] = filepath.Join(t.TempDir(), "shop.pem")
-		if err := errors.Join(err, os.WriteFile(s.certificates[i], pair, 0o600)); err != nil {
-			t.Fatal(err)
-		}
-	}
+	s.certificates = [2]string{s.writeCertificate(), s.writeCertificate()}
 	s.awaitProxies(0)
 	manager.MustMuster("secret", "create", "shop-tls", s.certificates[0])
 	manager.MustMuster("service", "create", "-q", "--name", "shop", "--replicas", "3", "--health-http", "80/quiet", "--health-interval", "1s",
 		"--update-monitor", "1ms", "--route", "host=shop.test,port=80,tls=shop-tls", "nginx:latest")
 	manager.MustMuster("service", "create", "-q", "--name", "chat", "--constraint", "node.role==manager", "--env", "START_DELAY=0s", "--env", "STOP_DELAY=0s",
 		"--health-tcp", "8080", "--health-interval", "1s", "--update-monitor", "1ms", "--route", "host=chat.test,port=8080,tls=off", "slow:latest")
+	manager.MustMuster("service", "create", "-d", "--name", "nap", "--readiness-tcp", "80", "--route", "host=nap.test,tls=off", "nginx:latest")
+	manager.MustMuster("service", "autoscale", "--min", "0", "--max", "1", "--connections", "10", "--interval", "1s", "--down-window", "3s", "nap")
 	s.awaitCertificate(0)
 	s.checkClients()
 
@@ -69,8 +65,8 @@ func TestRoutesDropNothing(t *testing.T) {
 		n.Start()
 		s.AwaitReady(3)
 	}
-	s.Eventually("100,000 requests", 10*time.Minute, func() error {
-		if n := traffic.Requests(); n < 100_000 {
+	s.Eventually("enough requests", time.Hour, func() error {
+		if n := traffic.Requests(); n < minRequests() {
 			return fmt.Errorf("%d so far", n)
 		}
 		return nil
@@ -80,8 +76,19 @@ func TestRoutesDropNothing(t *testing.T) {
 
 	s.checkKilledProxy(last)
 	s.checkWake()
-	manager.MustMuster("service", "rm", "shop", "chat")
+	manager.MustMuster("service", "rm", "shop", "chat", "nap")
 	s.awaitProxies(0)
+}
+
+// writeCertificate returns the path of a new certificate and key for shop.test.
+func (s proxyScenario) writeCertificate() string {
+	s.t.Helper()
+	pair, err := fleet.SelfSigned("shop.test", s.roots)
+	path := filepath.Join(s.t.TempDir(), "shop.pem")
+	if err := errors.Join(err, os.WriteFile(path, pair, 0o600)); err != nil {
+		s.t.Fatal(err)
+	}
+	return path
 }
 
 func (s proxyScenario) dialer() fleet.Dialer {
@@ -218,9 +225,8 @@ func (s proxyScenario) checkKilledProxy(n *nodes.Node) {
 // checkWake checks that a single request starts a service that was scaled to zero, and gets its response.
 func (s proxyScenario) checkWake() {
 	s.t.Helper()
-	s.Nodes[0].MustMuster("service", "autoscale", "--min", "0", "--max", "1", "--connections", "10", "--interval", "1s", "--down-window", "3s", "chat")
-	s.AwaitRunning("chat", 0)
-	if _, err := s.get(&s.Clients[0].Namespace, s.Nodes[2], "http://chat.test/"); err != nil {
+	s.AwaitRunning("nap", 0)
+	if _, err := s.get(&s.Clients[0].Namespace, s.Nodes[2], "http://nap.test/"); err != nil {
 		s.t.Errorf("at zero replicas: %v", err)
 	}
 }

@@ -133,7 +133,7 @@ func (d *fakeDaemon) write(r *kubepb.WriteDocumentsRequest, reply *kubepb.WriteD
 	}
 	for _, s := range r.GetObjects().GetServices() {
 		name := s.GetSpec().GetName()
-		d.services[name] = &clusterpb.Service{Id: name, Spec: s.GetSpec()}
+		d.services[name] = &clusterpb.Service{Id: name, Spec: s.GetSpec(), Job: d.services[name].GetJob()}
 		batch.Services = append(batch.Services, d.services[name])
 	}
 	d.written[r.GetStack()] = reply.GetIndex()
@@ -142,13 +142,14 @@ func (d *fakeDaemon) write(r *kubepb.WriteDocumentsRequest, reply *kubepb.WriteD
 }
 
 // start adds a running task to a service.
-func (d *fakeDaemon) start(service string, slot uint32) {
+func (d *fakeDaemon) start(service string, slot uint32) *clusterpb.Task {
 	id := strings.Repeat(fmt.Sprint(slot), 25)
 	d.tasks[id] = &clusterpb.Task{
 		Id: id, ServiceId: service, ServiceName: service, Slot: slot, Spec: d.services[service].GetSpec().GetTask(), NodeId: "node",
 		Desired: lifecycle.Running, Status: &clusterpb.TaskStatus{State: lifecycle.Running}, CreatedAt: timestamppb.Now(), RunningAt: timestamppb.Now(),
 	}
 	d.commit(&kubepb.FollowDocumentsResponse{Tasks: []*clusterpb.Task{d.tasks[id]}})
+	return d.tasks[id]
 }
 
 // apiClient sends requests to a server that uses a fakeDaemon.

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	policyv1 "k8s.io/api/policy/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -19,12 +20,14 @@ import (
 
 	"github.com/muster/muster/cmd/helpers/internal/kube/cache"
 	"github.com/muster/muster/cmd/helpers/internal/kube/kinds"
+	"github.com/muster/muster/cmd/helpers/internal/kube/translate"
 	"github.com/muster/muster/cmd/helpers/internal/kube/translate/names"
 	"github.com/muster/muster/cmd/helpers/internal/kube/view"
 	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/lifecycle"
 )
 
-// stopPod deletes a pod of a workload. The workload replaces it.
+// stopPod deletes a pod of a workload. The workload replaces it, unless it has finished.
 func (d *deletion) stopPod(ctx context.Context) error {
 	pod, ok := podSource{d.server.cache}.Pod(d.key.Namespace, d.key.Name)
 	switch {
@@ -32,6 +35,17 @@ func (d *deletion) stopPod(ctx context.Context) error {
 		return d.notFound()
 	case d.dryRun || d.live.GetDeletionTimestamp() != nil:
 		return d.server.checkWrite(ctx, d.resource, d.stack())
+	}
+	if owner := metav1.GetControllerOf(d.live); owner != nil && owner.Kind == "Job" && lifecycle.Ended(pod.Task.GetStatus().GetState()) {
+		job := d.server.newDeletion(view.Key{Resource: kinds.Jobs, Namespace: d.key.Namespace, Name: owner.Name}, d.options, func(...string) {})
+		if err := job.read(); err != nil {
+			return err
+		}
+		if live, ok := job.live.(*batchv1.Job); ok && job.stored != nil {
+			view.DeletePod(live, d.key.Name)
+			_, err := job.commit(ctx, translate.Write{Object: job.document(live)})
+			return err
+		}
 	}
 	if _, err := controlpb.NewTaskServiceClient(d.server.daemon).StopTask(ctx, &controlpb.StopTaskRequest{Task: pod.Task.GetId()}); err != nil {
 		return err

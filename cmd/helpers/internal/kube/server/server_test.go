@@ -17,6 +17,7 @@ import (
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	kubepb "github.com/muster/muster/proto/kube/v1"
+	"github.com/muster/muster/proto/lifecycle"
 )
 
 const (
@@ -276,7 +277,8 @@ func TestEvictionRespectsBudget(t *testing.T) {
 	})
 }
 
-func TestFinishedJobExpires(t *testing.T) {
+// TestFinishedJob deletes the pod of a finished Job, and waits for the Job to expire.
+func TestFinishedJob(t *testing.T) {
 	run(t, func(c apiClient) {
 		const jobs = "/apis/batch/v1/namespaces/default/jobs"
 		c.expect("POST "+jobs, `{"metadata":{"name":"once"},"spec":{"ttlSecondsAfterFinished":60,
@@ -284,10 +286,15 @@ func TestFinishedJobExpires(t *testing.T) {
 		time.Sleep(time.Hour)
 		for _, svc := range c.daemon.services {
 			svc.Job = &clusterpb.JobStatus{Runs: []*clusterpb.JobRun{{Number: 1, State: clusterpb.JobRun_STATE_COMPLETED, StartedAt: timestamppb.Now(), EndedAt: timestamppb.Now()}}}
-			c.daemon.commit(&kubepb.FollowDocumentsResponse{Services: []*clusterpb.Service{svc}})
+			task := c.daemon.start(svc.GetId(), 1)
+			task.Run, task.Status.State = 1, lifecycle.Complete
+			c.daemon.commit(&kubepb.FollowDocumentsResponse{Services: []*clusterpb.Service{svc}, Tasks: []*clusterpb.Task{task}})
 		}
+		synctest.Wait()
+		c.expect("DELETE "+pods+"?fieldSelector=status.phase=Succeeded", "", 200, "once-11111111")
+		c.expect("GET "+pods, "", 200, "!once")
 		time.Sleep(59 * time.Second)
-		c.expect("GET "+jobs+"/once", "", 200, `"type":"Complete"`)
+		c.expect("GET "+jobs+"/once", "", 200, `"type":"Complete"`, `"succeeded":1`)
 		time.Sleep(2 * expiryInterval)
 		c.expect("GET "+jobs+"/once", "", 404)
 	})

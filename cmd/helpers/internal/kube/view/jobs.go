@@ -18,6 +18,22 @@ import (
 	"github.com/muster/muster/proto/lifecycle"
 )
 
+// deletedPodsAnnotation lists the last part of the name of each finished pod of a Job that a user has deleted. The
+// task of such a pod remains, because its slot would otherwise run again.
+const deletedPodsAnnotation = "muster/deleted-pods"
+
+// DeletePod edits a Job so that one of its finished pods is no longer shown. The pod still counts in the Job's status.
+func DeletePod(j *batchv1.Job, podName string) {
+	metav1.SetMetaDataAnnotation(&j.ObjectMeta, deletedPodsAnnotation, strings.TrimSpace(j.Annotations[deletedPodsAnnotation]+" "+nameSuffix(podName)))
+}
+
+func (w *workload) isDeleted(p *pod) bool {
+	return w.key.Resource == kinds.Jobs && lifecycle.Ended(p.Task.GetStatus().GetState()) &&
+		strings.Contains(w.owner.GetAnnotations()[deletedPodsAnnotation], nameSuffix(p.Name))
+}
+
+func nameSuffix(name string) string { return name[strings.LastIndexByte(name, '-')+1:] }
+
 func (w *workload) completeJob(j *batchv1.Job) {
 	j.Status = batchv1.JobStatus{}
 	if w.service != nil {

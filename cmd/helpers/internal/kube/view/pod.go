@@ -200,8 +200,9 @@ func withEntries(m map[string]string, pairs ...string) map[string]string {
 
 func (w *workload) renderSlot(number uint32) (list []kinds.Object) {
 	for _, p := range w.slot(number).pods {
-		list = append(list, w.renderPod(p))
-		list = append(list, p.events()...)
+		if !w.isDeleted(p) {
+			list = append(append(list, w.renderPod(p)), p.events()...)
+		}
 	}
 	return list
 }

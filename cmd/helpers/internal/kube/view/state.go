@@ -167,7 +167,7 @@ func (s *State) Nodes() (list []*corev1.Node) {
 func (s *State) Pod(namespace, name string) (Pod, bool) {
 	for _, w := range s.workloads.in(namespace) {
 		for p := range w.pods() {
-			if p.Name == name {
+			if p.Name == name && !w.isDeleted(p) {
 				return p.Pod, true
 			}
 		}
@@ -184,7 +184,9 @@ func (s *State) Pods(namespace string) (list []Pod) {
 	for _, namespace := range selected {
 		for _, w := range s.workloads.in(namespace) {
 			for p := range w.pods() {
-				list = append(list, p.Pod)
+				if !w.isDeleted(p) {
+					list = append(list, p.Pod)
+				}
 			}
 		}
 	}

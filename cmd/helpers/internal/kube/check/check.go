@@ -55,10 +55,10 @@ func (c *Cluster) Services(namespace string) []*clusterpb.Service {
 func (c *Cluster) Apply(data []byte, namespace string) (findings []Finding) {
 	for _, d := range split(data) {
 		f := Finding{Line: d.line, Object: describe(d.json)}
-		if err := cmp.Or(d.err, d.duplicate); err != nil {
-			f.Errors = []string{err.Error()}
-		} else {
-			f.Errors, f.Warnings = c.apply(d.json, namespace)
+		if d.err != nil {
+			f.Errors = []string{d.err.Error()}
+		} else if f.Errors, f.Warnings = c.apply(d.json, namespace); d.duplicate != nil {
+			f.Warnings = append(f.Warnings, "kubectl sends only the last value of a duplicate key: "+d.duplicate.Error())
 		}
 		findings = append(findings, f)
 	}

@@ -20,7 +20,6 @@ func TestDocuments(t *testing.T) {
 		"JSON in YAML":     {configJSON + "\n---\n" + config, "1 ConfigMap/a; 3 ConfigMap/a"},
 		"List":             {"apiVersion: v1\nkind: List\nitems: [" + configJSON + ", 5]", "1 ConfigMap/a; 1  not a Kubernetes object"},
 		"syntax error":     {"a: [\n---\n" + config, "1  yaml: line 1; 3 ConfigMap/a"},
-		"duplicate key":    {config + "data: {a: b, a: c}", `1 ConfigMap/a key "a" already set`},
 		"unknown field":    {config + "date: {}", `1 ConfigMap/a unknown field "date"`},
 		"text after ---":   {config + "--- kind: Pod\n", `1 ConfigMap/a; 4  only a comment`},
 		"custom resource":  {"apiVersion: example.com/v1\nkind: Thing\nmetadata: {name: a}", "1 Thing/a custom resource"},
@@ -41,6 +40,13 @@ func TestDocuments(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestDuplicateKeyIsAWarning(t *testing.T) {
+	f := check.New().Apply([]byte(config+"data: {a: b, a: c}"), "default")[0]
+	if len(f.Errors) > 0 || !strings.Contains(fmt.Sprint(f.Warnings), `key "a" already set`) {
+		t.Errorf("got %v", f)
 	}
 }
 

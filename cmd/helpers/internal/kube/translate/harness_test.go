@@ -9,6 +9,8 @@ import (
 
 	"google.golang.org/protobuf/encoding/prototext"
 	"google.golang.org/protobuf/proto"
+	batchv1 "k8s.io/api/batch/v1"
+	"k8s.io/apimachinery/pkg/api/equality"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
@@ -59,6 +61,10 @@ func (c *cluster) try(manifest string) field.ErrorList {
 		obj.SetNamespace("shop")
 	}
 	old := c.stored(kinds.Of(obj).Plural, obj.GetName())
+	if was, ok := old.(*batchv1.Job); ok { // "kubectl apply" keeps the generated fields
+		job := obj.(*batchv1.Job)
+		job.Spec.Selector, job.Spec.Template.Labels = was.Spec.Selector, was.Spec.Template.Labels
+	}
 	kinds.Default(obj)
 	kinds.Prepare(obj, old)
 	if errs := kinds.Validate(obj, nil); len(errs) > 0 {
@@ -78,7 +84,7 @@ func (c *cluster) write(w translate.Write) field.ErrorList {
 	if again, _ := translate.Plan(c, w); !proto.Equal(again.Request, result.Request) {
 		c.t.Fatal("two plans of the same write differ")
 	}
-	if fmt.Sprint(submitted) != fmt.Sprint(w.Object) {
+	if !equality.Semantic.DeepEqual(submitted, w.Object) {
 		c.t.Fatal("the plan modified the object")
 	}
 	if err := c.Commit(result.Request); err != nil {

@@ -33,7 +33,7 @@ func (k *kube) streams() {
 		shell.resize(120, 40)
 		shell.exits(5)
 
-		forward := startConsole(k.t, func(ctx context.Context) *exec.Cmd { return command(ctx, "port-forward", "service/single", ":8080") })
+		forward := startConsole(k.t, func(ctx context.Context) *exec.Cmd { return command(ctx, "port-forward", "service/front", ":8080") })
 		url := "http://127.0.0.1:" + forward.expect(`127.0.0.1:(\d+) `) + "/whoami?websockets=" + websockets
 		for range 2 {
 			if body, err := k.From.Get(url); err != nil || !strings.HasPrefix(body, "single ") {

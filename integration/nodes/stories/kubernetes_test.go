@@ -115,14 +115,14 @@ func (k *kube) applyWebserver() {
 func (k *kube) barePod() {
 	k.applySingle()
 	k.expect(`single +1/1 +Running +0 +\S+ +[\d.]+ +node\d`, "get", "pods", "-o", "wide")
-	for _, name := range []string{"single", "single.default", "single.default.svc.cluster.local"} {
+	for _, name := range []string{"front", "front.default", "front.default.svc.cluster.local"} {
 		k.expect(`^single `, "exec", "single", "--", "wget", "-qO-", "http://"+name+":8080/whoami")
 	}
-	k.expect(`single-\w+ +IPv4 +80 +[\d.]+`, "get", "endpointslices")
+	k.expect(`front-\w+ +IPv4 +80 +[\d.]+`, "get", "endpointslices")
 	k.expect(`(?s)Status: +Running.*Ready +True.*Scheduled.*Started container nginx`, "describe", "pod", "single")
 	k.expect(`(?s)(node\d +Ready +control-plane.*){3}`, "get", "nodes")
 	k.Must("delete", "pod", "single", kubeTimeout)
-	k.expect(`single +<none>`, "get", "endpoints", "single")
+	k.expect(`front +<none>`, "get", "endpoints", "front")
 }
 
 func (k *kube) failingPods() {

@@ -31,7 +31,7 @@ const (
 
 func (p *pod) status() corev1.PodStatus {
 	s := corev1.PodStatus{QOSClass: qosClass(p.Spec), HostIP: p.hostIP}
-	if p.node != "" || p.blocked != "" {
+	if p.node != "" || p.blocked != "" || p.Previous != nil { // the retry of a failed pull has no node during its delay
 		s.InitContainerStatuses, s.ContainerStatuses = p.containerStatuses(p.Spec.InitContainers), p.containerStatuses(p.Spec.Containers)
 	}
 	if p.node != "" {
@@ -130,7 +130,7 @@ func (p *pod) containerStatuses(containers []corev1.Container) []corev1.Containe
 	for n := range containers {
 		c, i := &containers[n], p.ContainerIndex(containers[n].Name)
 		s := corev1.ContainerStatus{Name: c.Name, Image: c.Image, State: p.containerState(i)}
-		if p.node == "" {
+		if p.node == "" && p.blocked != "" {
 			s.State.Waiting = &corev1.ContainerStateWaiting{Reason: reasonConfigError, Message: p.blocked}
 		}
 		status := taskpod.StatusAt(p.Task.GetStatus(), i)

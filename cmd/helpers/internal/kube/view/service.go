@@ -27,13 +27,18 @@ func completeService(s *corev1.Service, b *clusterpb.Balancer, nodeAddresses []s
 			s.Spec.Ports[i].NodePort = cmp.Or(s.Spec.Ports[i].NodePort, int32(published[0].GetPort()))
 		}
 	}
-	if s.Spec.Type == corev1.ServiceTypeLoadBalancer {
+	if s.Spec.Type == corev1.ServiceTypeLoadBalancer && !slices.ContainsFunc(b.GetPorts(), isUnpublished) {
 		for _, address := range nodeAddresses {
 			s.Status.LoadBalancer.Ingress = append(s.Status.LoadBalancer.Ingress, corev1.LoadBalancerIngress{
 				IP: address, IPMode: new(corev1.LoadBalancerIPModeVIP),
 			})
 		}
 	}
+}
+
+// isUnpublished reports whether the nodes do not serve a port under its own number, because another object has it.
+func isUnpublished(p *clusterpb.BalancerPort) bool {
+	return !slices.ContainsFunc(p.GetPublished(), func(published *clusterpb.PublishedPort) bool { return published.GetPort() == p.GetPort() })
 }
 
 func familyOf(address string) corev1.IPFamily {

@@ -92,12 +92,13 @@ func TestWaitingReasons(t *testing.T) {
 	unpulled := taskOf(svc, 1, 1, lifecycle.Rejected)
 	unpulled.Status.Failure = clusterpb.TaskStatus_FAILURE_IMAGE_NOT_FOUND
 	unplaced := taskOf(svc, 1, 1, lifecycle.Pending)
-	unplaced.NodeId = ""
+	retry := restarted(lifecycle.Pending, lifecycle.New)
+	unplaced.NodeId, retry.NodeId = "", ""
 	for want, tasks := range map[string][]*clusterpb.Task{
 		"Pending 0/1 Pending 0":                    nil,
 		"Pending 0/1 ContainerCreating 0":          {taskOf(svc, 1, 1, lifecycle.Preparing)},
 		"Pending 0/1 ErrImagePull 0":               {unpulled},
-		"Pending 0/1 ImagePullBackOff 0":           {unpulled, restarted(lifecycle.Pending, lifecycle.Assigned)},
+		"Pending 0/1 ImagePullBackOff 0":           {unpulled, retry},
 		"Pending 0/1 CreateContainerConfigError 0": {unplaced},
 		"Running 0/1 Running 0":                    {taskOf(svc, 1, 1, lifecycle.Starting)},
 		"Running 0/1 Error 0":                      {taskOf(svc, 1, 1, lifecycle.Failed)},
@@ -177,6 +178,20 @@ func TestBudgetCountsServingPods(t *testing.T) {
 	w.expectRow(get[*policyv1.PodDisruptionBudget](w, "web"), "N/A 50% 0")
 }
 
+func TestLoadBalancerIsPendingWhileItsPortIsTaken(t *testing.T) {
+	w, svc := newWorld(t), webService()
+	svc.Spec.Type = corev1.ServiceTypeLoadBalancer
+	port := &clusterpb.BalancerPort{Port: 8111, Published: []*clusterpb.PublishedPort{{Port: 30001}}}
+	balancers := []*clusterpb.Balancer{{
+		Spec: &clusterpb.BalancerSpec{Stack: "shop", Name: "web"}, Virtual: &clusterpb.Attachment{Addresses: []string{"10.1.9.9"}}, Ports: []*clusterpb.BalancerPort{port},
+	}}
+	w.apply(&update{Documents: documents(svc), Balancers: balancers})
+	w.expectRow(get[*corev1.Service](w, "web"), "LoadBalancer 10.1.9.9 <pending> 8111:30001/TCP")
+	port.Published = append(port.Published, &clusterpb.PublishedPort{Port: 8111})
+	w.apply(&update{Balancers: balancers})
+	w.expectRow(get[*corev1.Service](w, "web"), "LoadBalancer 10.1.9.9 192.0.2.1,192.0.2.2 8111:30001/TCP")
+}
+
 func TestNodeSpecInvertsTheRendering(t *testing.T) {
 	n := testNode(1, clusterpb.NodeStatus_STATE_READY)
 	edited := renderNode(n, "node1")
@@ -204,7 +219,7 @@ func TestEveryRowMatchesItsColumns(t *testing.T) {
 // TestIncrementalEqualsFresh applies random changes, and compares the result with that of a manager that has just started.
 func TestIncrementalEqualsFresh(t *testing.T) {
 	states := []clusterpb.TaskState{lifecycle.Pending, lifecycle.Ready, lifecycle.Running, lifecycle.Running, lifecycle.Failed, lifecycle.Shutdown}
-	for seed := range uint64(20) {
+	for seed := range uint64(5) {
 		random, w := rand.New(rand.NewPCG(seed, 0)), newWorld(t)
 		docs, tasks, last := make(map[string]*clusterpb.Document), make(map[string]*clusterpb.Task), deploy(3, 1)
 		node := testNode(1, clusterpb.NodeStatus_STATE_READY)

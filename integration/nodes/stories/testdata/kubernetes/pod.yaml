@@ -2,7 +2,7 @@
 apiVersion: v1
 kind: Service
 metadata:
-  name: single
+  name: front
 spec:
   selector: {app: single}
   ports:

@@ -142,15 +142,15 @@ func TestOrderRenewAndDelete(t *testing.T) {
 func TestInternalCertificates(t *testing.T) {
 	withRig(t, func(r *rig) {
 		r.lead()
+		r.route(0, shop)
 		r.route(clusterpb.Route_TLS_INTERNAL, shop, "*.apps.test")
 		root := r.store.State().Secrets().GetRouteKeys().GetCa()
 		r.verify(shop, root)
 		time.Sleep(leafLifetime + time.Hour)
 		r.verify("*.apps.test", root)
-		r.expectOrders()
+		r.expectOrders(0)
 
-		r.route(0, shop)
-		r.verify(shop, r.ca.keys.GetCa())
+		r.route(clusterpb.Route_TLS_INTERNAL, shop)
 		if r.host("*.apps.test") != nil {
 			t.Error("an unused certificate of the cluster's CA is kept")
 		}

@@ -14,11 +14,14 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/muster/muster/cmd/helpers/internal/kube/view"
+	"github.com/muster/muster/internal/wait"
 )
 
 // Cache is safe for concurrent use.
 type Cache struct {
 	log *slog.Logger
+	// burst is signaled by a batch that needs much memory for a short time.
+	burst wait.Signal
 
 	mu    sync.RWMutex
 	state *view.State
@@ -35,7 +38,7 @@ type Cache struct {
 
 // New returns an empty cache. Follow fills it.
 func New(log *slog.Logger) *Cache {
-	return &Cache{log: log, state: view.New(), history: &history{}, changed: make(chan struct{})}
+	return &Cache{log: log, burst: wait.NewSignal(), state: view.New(), history: &history{}, changed: make(chan struct{})}
 }
 
 // Snapshot is the state at one raft index. It is valid only during a call of Read or Await.

@@ -3,6 +3,7 @@ package cache
 import (
 	"bytes"
 	"context"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"time"
@@ -15,6 +16,7 @@ import (
 
 // Follow keeps the cache current until ctx is done. While the stream is broken, the cache retains its last state.
 func (c *Cache) Follow(ctx context.Context, store kubepb.KubeServiceClient) {
+	go c.releaseMemory(ctx)
 	delays := wait.Jittered(50*time.Millisecond, time.Second)
 	for {
 		f := &follower{cache: c}
@@ -26,6 +28,23 @@ func (c *Cache) Follow(ctx context.Context, store kubepb.KubeServiceClient) {
 		if !wait.Sleep(ctx, delays.Next()) {
 			return
 		}
+	}
+}
+
+// releaseMemory returns the memory of each burst of changes to the system. An idle process would keep it for minutes.
+func (c *Cache) releaseMemory(ctx context.Context) {
+	for {
+		select {
+		case <-c.burst:
+		case <-ctx.Done():
+		}
+		if !wait.Sleep(ctx, burstAge) {
+			return
+		}
+		c.mu.Lock()
+		c.history.trim(time.Now())
+		c.mu.Unlock()
+		debug.FreeOSMemory()
 	}
 }
 
@@ -92,6 +111,9 @@ func (f *follower) apply(parts []*kubepb.FollowDocumentsResponse) {
 	c.update(b, changes)
 	if !restart {
 		c.history.add(b)
+	}
+	if first || c.history.bytes > historyBytes {
+		c.burst.Notify()
 	}
 	c.index = b.index
 	close(c.changed)

@@ -11,9 +11,9 @@ const (
 	historyBytes = 4 << 20
 	// burstBytes is the limit for changes younger than burstAge, so that a burst does not end every watch.
 	burstBytes = 32 << 20
-	burstAge   = 10 * time.Second
+	burstAge   = 3 * time.Second
 	// changeBytes approximates the memory of a change, without the JSON of the replaced object.
-	changeBytes = 512
+	changeBytes = 1024
 )
 
 // change is the transition of one object in a batch. before and after are nil if the object is absent. They are the
@@ -45,7 +45,7 @@ type history struct {
 	bytes   int
 }
 
-// add appends b unless it is empty, and drops the oldest batches that exceed the limits. It never drops b itself.
+// add appends b unless it is empty.
 func (h *history) add(b *batch) {
 	for _, c := range b.changes {
 		b.bytes += changeBytes
@@ -57,9 +57,14 @@ func (h *history) add(b *batch) {
 		b.bytes += changeBytes
 		h.batches, h.bytes = append(h.batches, b), h.bytes+b.bytes
 	}
+	h.trim(b.added)
+}
+
+// trim drops the oldest batches that exceed the limits. The latest batch remains for burstAge, whatever its size.
+func (h *history) trim(now time.Time) {
 	dropped := 0
-	for _, oldest := range h.batches {
-		if oldest == b || h.bytes <= historyBytes || h.bytes <= burstBytes && b.added.Sub(oldest.added) < burstAge {
+	for i, oldest := range h.batches {
+		if h.bytes <= historyBytes || now.Sub(oldest.added) < burstAge && (h.bytes <= burstBytes || i == len(h.batches)-1) {
 			break
 		}
 		h.start, h.bytes = oldest.index, h.bytes-oldest.bytes

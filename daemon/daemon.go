@@ -78,8 +78,25 @@ func runParts(ctx context.Context, cfg Config, version string, installed program
 	}
 	engine.TLS.Refused = refused
 	self := &local{ImageServiceServer: &r.imageService, version: version, runtime: r, dashboard: web.server}
-	n = node.New(node.Config{
-		Name: cfg.Name, Version: version, Installed: installed, Labels: cfg.labels(), Generic: cfg.generic(), StateDir: cfg.StateDir,
+	n = newNode(cfg, installed, self, exporter, log)
+	self.Node = n
+	r.connectImages(n)
+	kube, err := serveKube(cfg, n, log)
+	if err != nil {
+		return err
+	}
+	return runAll(ctx, n, r, withReadiness(ready, n, exporter,
+		r.run, r.bridges.Run, web.serve, engine.Run, kube, n.Run,
+		func(ctx context.Context) error { return sock.keep(ctx, dockerSock) },
+		func(ctx context.Context) error { return n.ServeLocal(ctx, sock, self) },
+	))
+}
+
+// newNode assembles the cluster components on top of the runtime of self.
+func newNode(cfg Config, installed program.Installed, self *local, exporter *metrics.Server, log *slog.Logger) *node.Node {
+	r := self.runtime
+	return node.New(node.Config{
+		Name: cfg.Name, Version: self.version, Installed: installed, Labels: cfg.labels(), Generic: cfg.generic(), StateDir: cfg.StateDir,
 		Network:      tcp{},
 		GossipPort:   cfg.GossipPort,
 		Gossip:       func(c gossip.Config) (node.Gossip, error) { return gossip.New(c) },
@@ -98,17 +115,6 @@ func runParts(ctx context.Context, cfg Config, version string, installed program
 		Images:       &resolver.Resolver{HostsDir: cfg.HostsDir, Log: log.With("part", "images")},
 		Log:          log,
 	})
-	self.Node = n
-	r.connectImages(n)
-	kube, err := serveKube(cfg, n, log)
-	if err != nil {
-		return err
-	}
-	return runAll(ctx, n, r, withReadiness(ready, n, exporter,
-		r.run, r.bridges.Run, web.serve, engine.Run, kube, n.Run,
-		func(ctx context.Context) error { return sock.keep(ctx, dockerSock) },
-		func(ctx context.Context) error { return n.ServeLocal(ctx, sock, self) },
-	))
 }
 
 // withReadiness adds the metrics server, which may be nil, and the component that notifies systemd of the start.

@@ -57,7 +57,7 @@ func followedIDs(c *cluster.Cluster, stream kubepb.KubeService_FollowDocumentsCl
 }
 
 func TestKubeDocuments(t *testing.T) {
-	cluster.Run(t, cluster.Config{Managers: 3}, func(ctx context.Context, c *cluster.Cluster) {
+	cluster.Run(t, cluster.Config{Managers: 3, Mixed: true}, func(ctx context.Context, c *cluster.Cluster) {
 		t, o, follower := c.T(), operator{c}, c.Others(c.Leader())[0]
 		socket := dialSocket(c, follower)
 		defer socket.Close()
@@ -153,7 +153,7 @@ func checkNoFileContains(t *testing.T, secret string, dirs ...string) {
 
 // TestKubeClaimIsCreatedAgain deletes and declares a claim while a task still mounts its volume.
 func TestKubeClaimIsCreatedAgain(t *testing.T) {
-	cluster.Run(t, cluster.Config{Managers: 1}, func(ctx context.Context, c *cluster.Cluster) {
+	cluster.Run(t, cluster.Config{Managers: 1, Mixed: true}, func(ctx context.Context, c *cluster.Cluster) {
 		t, m1 := c.T(), c.Leader()
 		socket := dialSocket(c, m1)
 		defer socket.Close()

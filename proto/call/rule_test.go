@@ -20,6 +20,7 @@ import (
 	_ "github.com/muster/muster/proto/dispatch/v1"
 	_ "github.com/muster/muster/proto/events/v1"
 	_ "github.com/muster/muster/proto/inside/v1"
+	_ "github.com/muster/muster/proto/kube/v1"
 	_ "github.com/muster/muster/proto/logs/v1"
 	_ "github.com/muster/muster/proto/member/v1"
 	_ "github.com/muster/muster/proto/node/v1"

@@ -155,7 +155,7 @@ func TestLargestSecret(t *testing.T) {
 		for i, declared := range r.GetObjects().GetFiles() {
 			declared.Spec.Name, declared.Content = fmt.Sprint("shop_", i), make([]byte, 1<<20)
 		}
-		if _, err := f.send(r); (err == nil) != fits || err != nil && !errdefs.IsInvalidArgument(err) || f.Proposals > 0 {
+		if _, err := f.send(r); (err == nil) != fits || err != nil && !errdefs.IsResourceExhausted(err) || f.Proposals > 0 {
 			t.Errorf("%d copies: %v after %d proposals", copies, err, f.Proposals)
 		}
 	}

@@ -28,6 +28,9 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
+// maxDocumentChange is maxChange for a write of the Kubernetes API.
+const maxDocumentChange = state.MaxDocumentCommand - 4<<10
+
 // documentName matches a resource or a name. Kubernetes allows almost any character in the names of RBAC objects.
 var documentName = regexp.MustCompile(`^[^/[:cntrl:]]{1,253}$`)
 
@@ -66,7 +69,12 @@ func Documents(st *state.State, stored StoredImages, r *kubepb.WriteDocumentsReq
 	if err != nil {
 		return nil, nil, err
 	}
-	return state.ChangeStack(p.change), p.warnings, nil
+	change = state.ChangeStack(p.change)
+	if size := proto.Size(change); size > maxDocumentChange {
+		return nil, nil, fmt.Errorf("the objects and the copies of their data for each workload take %d KiB, but at most %d KiB can be written at once: "+
+			"split large ConfigMaps and Secrets: %w", size>>10, maxDocumentChange>>10, errdefs.ErrResourceExhausted)
+	}
+	return change, p.warnings, nil
 }
 
 func (p partial) planDocuments() error {

@@ -107,7 +107,7 @@ func TestSelection(t *testing.T) {
 	step("it has stopped", "vip "+b+" callers [10.1.0.3/32] 80 90", taskIs("a", lifecycle.Shutdown))
 	step("another label", "vip callers 30080", edit("b", func(s *clusterpb.ServiceSpec) { s.TaskLabels = map[string]string{"app": "db"} }))
 	step("the first label", "vip "+b+" callers [10.1.0.3/32] 80 90 30080 [10.0.0.3] 8003", edit("b", func(s *clusterpb.ServiceSpec) { s.TaskLabels = nil }))
-	step("the node is down", "vip -b 30080", nodeIs("n1", clusterpb.NodeStatus_STATE_DOWN))
+	step("the node is down", "vip -b callers [10.1.0.3/32] 80 90 30080", nodeIs("n1", clusterpb.NodeStatus_STATE_DOWN))
 	step("the service is removed", "vip callers", state.DeleteService("b"))
 	record, _ := state.Stack(w.st, "shop")
 	step("the stack is removed", "", state.ChangeStack(&raftpb.ChangeStack{Name: "shop", Version: record.GetVersion(), Remove: true}))

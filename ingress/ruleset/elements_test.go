@@ -52,6 +52,8 @@ virtual 10.99.0.250 : jump v2_58
 virtual 10.99.0.251 : jump v0
 virtual_endpoints 10.99.0.250 . 0x0 : 10.99.0.1
 virtual_endpoints 10.99.0.250 . 0x1 : 10.99.0.2
+virtual_ports 10.99.0.251 . udp . 54 : jump t1_49
+virtual_targets 10.99.0.251 . udp . 54 . 0x0 : 10.99.0.1 . 5353
 `,
 		nftables.TableFamilyIPv6: `callers fd99::2 . fd99::7 . 0 . 0 to fd99::2 . fd99::7 . 0 . 0
 callers fd99::2 . fd99::9 . tcp . 6379 to fd99::2 . fd99::9 . tcp . 6379
@@ -93,6 +95,8 @@ virtual fd99::fa : jump v2_58
 virtual fd99::fb : jump v0
 virtual_endpoints fd99::fa . 0x0 : fd99::1
 virtual_endpoints fd99::fa . 0x1 : fd99::2
+virtual_ports fd99::fb . udp . 54 : jump t1_49
+virtual_targets fd99::fb . udp . 54 . 0x0 : fd99::1 . 5353
 `,
 	}
 	for fam, table := range node() {

@@ -68,6 +68,7 @@ func node() map[nftables.TableFamily]*Table {
 		t.PutSubnet(netip.PrefixFrom(addr("10.88.0.0", "fd88::"), map[nftables.TableFamily]int{2: 16, 10: 64}[fam]))
 		t.PutVirtual(addr("10.99.0.250", "fd99::fa"), []netip.Addr{addr("10.99.0.1", "fd99::1"), addr("10.99.0.2", "fd99::2")})
 		t.PutVirtual(addr("10.99.0.251", "fd99::fb"), nil)
+		PutVirtualPort(t, udp, netip.AddrPortFrom(addr("10.99.0.251", "fd99::fb"), 54), []netip.AddrPort{netip.AddrPortFrom(addr("10.99.0.1", "fd99::1"), 5353)}, false)
 		t.PutItself(addr("10.99.0.1", "fd99::1"), addr("10.99.0.250", "fd99::fa"))
 		network := netip.PrefixFrom(addr("10.99.0.0", "fd99::"), map[nftables.TableFamily]int{2: 24, 10: 64}[fam])
 		t.PutTogether(network, network)

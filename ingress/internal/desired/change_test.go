@@ -10,8 +10,9 @@ import (
 func TestEqualComparesEveryField(t *testing.T) {
 	eachField(t, Port.equal, Port{
 		Protocol: 6, Published: 1, HostMode: true, Endpoints: []Endpoint{{}}, At: netip.MustParsePrefix("::/0"), Allow: []netip.Prefix{{}}, OnDemand: "web",
+		Sticky: true,
 	})
-	eachField(t, Service.equal, Service{Network: "x", Virtual: []netip.Addr{{}}, Endpoints: []netip.Addr{{}}, OnDemand: "web"})
+	eachField(t, Service.equal, Service{Network: "x", Virtual: []netip.Addr{{}}, Endpoints: []netip.Addr{{}}, OnDemand: "web", Ports: []VirtualPort{{}}, Sticky: true})
 }
 
 // eachField zeroes each field of full in turn and checks that equal detects it. All fields of full

@@ -35,9 +35,7 @@ func serve(ctx context.Context, args []string) error {
 	if err := flags.Parse(args); err != nil || *socket == "" || *daemon == "" || flags.NArg() > 0 {
 		return errors.New("serve needs --socket and --daemon, and takes no arguments")
 	}
-	if os.Getenv("GOGC") == "" {
-		debug.SetGCPercent(gcPercent)
-	}
+	debug.SetGCPercent(gcPercent) // an inherited GOGC is meant for the daemon
 	ctx, stop := signal.NotifyContext(ctx, syscall.SIGTERM, syscall.SIGINT)
 	defer stop()
 	go func() {

@@ -225,7 +225,7 @@ func TestScopesAreEnforcedEverywhere(t *testing.T) {
 		}
 		for _, line := range []string{
 			"ForwardPort container_id:TASK_ID port:80", `WriteArchive container_id:TASK_ID path:"/"`, `KillContainer container_id:TASK_ID signal:"KILL"`,
-			"FollowService service:NAME", "RemoveService service:PREFIX", "RollbackService service:NAME", "RestartTask task:TASK_ID", "RemoveStack stack:NAME",
+			"FollowService service:NAME", "RemoveService service:PREFIX", "RollbackService service:NAME", "RestartTask task:TASK_ID", "StopTask task:TASK_ID", "RemoveStack stack:NAME",
 			"BackupVolume name:NAME", "RestoreVolume name:NAME", `MoveVolumes names:"none" names:NAME node:"m1"`, `ConnectTask network:NAME task:"mine.1"`,
 			"Apply stack:NAME plan:true objects{}", `Apply stack:"mine" plan:true objects{volumes{spec{name:NAME}}}`,
 			`Apply stack:"mine" objects{services{spec{name:"mine_2" replicated{} task{containers{image:"nginx"} networks{network:NAME}}}}}`,

@@ -65,6 +65,7 @@ func Pretty(w io.Writer, s *clusterpb.Service, now time.Time) {
 	}
 	p.health("Healthcheck", v.Spec.TaskTemplate.ContainerSpec.Healthcheck)
 	p.health("Readiness check", v.Spec.TaskTemplate.ContainerSpec.Readiness)
+	p.health("Startup check", v.Spec.TaskTemplate.ContainerSpec.Startup)
 	p.resources(v.Spec.TaskTemplate.Resources)
 	writeAuxContainers(w, v.Spec.TaskTemplate.Containers)
 	p.log(v.Spec.TaskTemplate.LogDriver)
@@ -277,6 +278,8 @@ func (p layout) health(name string, h *docker.Healthcheck) {
 	p.words("Test", h.Test)
 	p.line(1, "HTTP", h.HTTP)
 	number(p, "TCP", h.TCP)
+	p.line(1, "gRPC", h.GRPC)
+	p.nonzeroDuration("Initial delay", h.InitialDelay)
 	p.nonzeroDuration("Interval", h.Interval)
 	p.nonzeroDuration("Timeout", h.Timeout)
 	p.nonzeroDuration("Start period", h.StartPeriod)

@@ -36,6 +36,7 @@ import (
 	"github.com/muster/muster/worker/executor/containerd"
 	"github.com/muster/muster/worker/images"
 
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
 
@@ -339,6 +340,35 @@ func login(user, password string) string {
 	return base64.URLEncoding.EncodeToString(fmt.Appendf(nil, `{"username":%q,"password":%q}`, user, password))
 }
 
+func testPullPolicy(t *testing.T, s *images.Store) {
+	t.Helper()
+	server := httptest.NewServer(registry.New(registry.Logger(log.New(io.Discard, "", 0))))
+	defer server.Close()
+	tag := strings.TrimPrefix(server.URL, "http://") + "/web:1"
+	push := func() string {
+		img := sample(t)
+		if err := remote.Write(must(name.ParseReference(tag)), img); err != nil {
+			t.Fatal(err)
+		}
+		return must(img.Digest()).String()
+	}
+	expect := func(when string, pull clusterpb.ContainerSpec_Pull, want string) {
+		if img, err := s.Ensure(t.Context(), tag, images.Source{Pull: pull}, "", quiet); err != nil || img.Digest.String() != want {
+			t.Errorf("%s, %s: got %v, %v, want %s", when, pull, img, err, want)
+		}
+	}
+	first := push()
+	if _, err := s.Ensure(t.Context(), tag, images.Source{Pull: clusterpb.ContainerSpec_PULL_NEVER}, "", quiet); !errdefs.IsNotFound(err) {
+		t.Errorf("an image that must not be pulled: %v", err)
+	}
+	expect("not stored", clusterpb.ContainerSpec_PULL_ALWAYS, first)
+	second := push()
+	expect("tag moved", clusterpb.ContainerSpec_PULL_UNSPECIFIED, first)
+	expect("tag moved", clusterpb.ContainerSpec_PULL_ALWAYS, second)
+	server.Close()
+	expect("registry down", clusterpb.ContainerSpec_PULL_ALWAYS, second)
+}
+
 func TestPull(t *testing.T) {
 	host := startRegistry(t, sample(t))
 	var certs string
@@ -349,6 +379,7 @@ func TestPull(t *testing.T) {
 			t.Errorf("Ensure = %v", err)
 		}
 	})
+	t.Run("pull policy", func(t *testing.T) { testPullPolicy(t, store(t, func(*images.Config) {})) })
 	t.Run("unreachable", func(t *testing.T) {
 		_, err := s.Pull(t.Context(), "localhost:1/web:1", "", quiet)
 		if err == nil || !strings.HasPrefix(err.Error(), `image "localhost:1/web:1": registry localhost:1 cannot be reached: dial tcp`) {

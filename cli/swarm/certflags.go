@@ -112,7 +112,7 @@ func (s *settings) addACMEFlags(fs *pflag.FlagSet) {
 			}
 		})
 	}
-	flags.Var(fs, "acme-directory", "", `URL of the ACME directory that issues the certificates of routes; "" for Let's Encrypt`, flags.Text, func(url string) {
+	flags.Var(fs, "acme-directory", "", `URL of the ACME directory that issues the certificates of routes; Let's Encrypt if empty`, flags.Text, func(url string) {
 		edit(func(a *clusterpb.ACME) { a.Directory = url })
 	})
 	flags.Var(fs, "acme-email", "", "contact address of the ACME account", flags.Text, func(email string) {

@@ -60,7 +60,6 @@ func setHelpDefaults(fs *pflag.FlagSet) {
 	for name, text := range map[string]string{"cert-expiry": "2160h", "dead-manager-timeout": "10m", "dispatcher-heartbeat": "1s", "task-history-limit": "5"} {
 		flags.Default(fs.Lookup(name), text)
 	}
-	flags.Default(fs.Lookup("acme-directory"), spec.DefaultACMEDirectory)
 	flags.Default(fs.Lookup("max-snapshots"), strconv.Itoa(spec.DefaultMaxSnapshots))
 	flags.Default(fs.Lookup("snapshot-interval"), strconv.Itoa(spec.DefaultSnapshotInterval))
 }

@@ -11,7 +11,7 @@ import (
 
 // routes defines the flags for HTTP routes.
 func routes(e *Edits) {
-	const form = ": host=HOST[,path=PATH][,port=PORT][,tls=auto|internal|off|SECRET], and the keys exact, redirect, sticky, allow, protocol and strip-path"
+	const form = ": host=HOST, and optionally path, port, tls (auto, internal, off or a secret), exact, redirect, sticky, allow, protocol and strip-path"
 	listFlagWithKey(e, list{
 		"route", "", "serve a port (default 80) over HTTPS under a host name, on every node" + form,
 		"add a route, or replace the one with the same host and path" + form, "remove a route: HOST[/PATH]; without a path, remove all routes of the host",

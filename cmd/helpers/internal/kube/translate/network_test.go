@@ -71,8 +71,8 @@ func routes(r *kubepb.WriteDocumentsRequest) string {
 	return strings.Join(lines, "\n")
 }
 
-func ingress(metadata, spec string) string {
-	return object("networking.k8s.io/v1", "Ingress", metadata, "spec: {"+strings.ReplaceAll(spec, "WEB", "{service: {name: web, port: {name: http}}}")+"}")
+func ingress(metadata, fields string) string {
+	return object("networking.k8s.io/v1", "Ingress", metadata, "spec: {"+strings.ReplaceAll(fields, "WEB", "{service: {name: web, port: {name: http}}}")+"}")
 }
 
 func TestIngressInAnyOrder(t *testing.T) {
@@ -97,6 +97,25 @@ host=*,path=/,port=80,tls=off`
 	equal(t, "conflict", fmt.Sprint(errs), "[spec.rules[0].http.paths[0]: Forbidden: the Ingress a already serves a.example.com/api]")
 	r = c.delete(kinds.Ingresses, "a")
 	equal(t, "deleted", fmt.Sprint(len(r.GetBalancers()), " ", routes(r), removed(r)), "1 secret shop_cert.tls")
+}
+
+func TestIngressRewrite(t *testing.T) {
+	for rewrite, want := range map[[2]string]string{
+		{"/api(/|$)(.*)", "/$2"}: "host=*,path=/api,port=80,tls=off,strip-path=true 0",
+		{"/api/(.*)", "/$1"}:     "host=*,path=/api,port=80,tls=off,strip-path=true 0",
+		{"/api", "/"}:            "host=*,path=/api,port=80,tls=off 1",
+		{"/v[12]/(.+)", "/$1"}:   "spec.rules[0].http.paths[0].path",
+	} {
+		c := newCluster(t)
+		c.put(object("v1", "Service", "web", "spec: {selector: {app: web}, ports: [{name: http, port: 80}]}"))
+		errs := c.try(ingress("a, annotations: {nginx.ingress.kubernetes.io/rewrite-target: '"+rewrite[1]+"'}",
+			"rules: [{http: {paths: [{path: '"+rewrite[0]+"', pathType: ImplementationSpecific, backend: WEB}]}}]"))
+		got := fmt.Sprint(routes(c.last.Request), " ", len(c.last.Warnings))
+		if len(errs) > 0 {
+			got = errs[0].Field
+		}
+		equal(t, rewrite[0], got, want)
+	}
 }
 
 func TestIngressAnnotations(t *testing.T) {

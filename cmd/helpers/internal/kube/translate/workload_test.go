@@ -58,8 +58,8 @@ func TestRolloutOrderAndParallelism(t *testing.T) {
 
 func TestRevisionsFollowTheTemplate(t *testing.T) {
 	c := newCluster(t)
-	deploy := func(spec, version string) (revision, running string) {
-		s := service(t, c.put(workload("Deployment", "revisionHistoryLimit: 2, "+spec, nginx("args: ["+version+"]"))))
+	deploy := func(fields, version string) (revision, running string) {
+		s := service(t, c.put(workload("Deployment", "revisionHistoryLimit: 2, "+fields, nginx("args: ["+version+"]"))))
 		return c.last.Object.GetAnnotations()["deployment.kubernetes.io/revision"], s.GetTask().GetContainers()[0].GetArgs()[0]
 	}
 	for _, step := range []struct {
@@ -82,8 +82,8 @@ func TestRevisionsFollowTheTemplate(t *testing.T) {
 
 func TestStatefulSetKeepsItsClaims(t *testing.T) {
 	c := newCluster(t)
-	manifest := func(spec string) string {
-		return workload("StatefulSet", spec+`, serviceName: db,
+	manifest := func(fields string) string {
+		return workload("StatefulSet", fields+`, serviceName: db,
   volumeClaimTemplates: [{metadata: {name: data}, spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}}]`,
 			nginx("volumeMounts: [{name: data, mountPath: /data, subPath: pg}]"))
 	}
@@ -105,8 +105,8 @@ func TestStatefulSetKeepsItsClaims(t *testing.T) {
 	equal(t, "whenDeleted", removed(c.delete(kinds.StatefulSets, "web")), "service shop_web_sts, volume shop_data-web-0, volume shop_data-web-1")
 }
 
-func job(spec, pod string) string {
-	return "template: {spec: {restartPolicy: Never, " + pod + "}}, " + spec
+func job(fields, pod string) string {
+	return "template: {spec: {restartPolicy: Never, " + pod + "}}, " + fields
 }
 
 func TestJobs(t *testing.T) {
@@ -120,8 +120,8 @@ func TestJobs(t *testing.T) {
 	equal(t, "env", fmt.Sprint(s.GetTask().GetContainers()[0].GetEnv()), "[JOB_COMPLETION_INDEX={{.Task.Ordinal}}]")
 	equal(t, "pod", names.Pod(kinds.Jobs, "import", &clusterpb.Task{Id: "0123456789", Slot: 2, Spec: s.GetTask()}), "import-1-01234567")
 
-	cron := func(spec string) *clusterpb.ServiceSpec {
-		return service(t, c.put(object("batch/v1", "CronJob", "nightly", "spec: {schedule: '0 2 ? * *', jobTemplate: {spec: {"+job("backoffLimit: 0", nginx(""))+"}}, "+spec+"}")))
+	cron := func(fields string) *clusterpb.ServiceSpec {
+		return service(t, c.put(object("batch/v1", "CronJob", "nightly", "spec: {schedule: '0 2 ? * *', jobTemplate: {spec: {"+job("backoffLimit: 0", nginx(""))+"}}, "+fields+"}")))
 	}
 	s = cron("timeZone: Europe/Berlin, concurrencyPolicy: Forbid, startingDeadlineSeconds: 30")
 	equalProto(t, s.GetJob(), `schedule: "0 2 * * *" time_zone: "Europe/Berlin" overlap: OVERLAP_SKIP missed: MISSED_SKIP history: 4`)
@@ -196,8 +196,8 @@ func TestDeletingANamespaceRemovesEverything(t *testing.T) {
 
 func TestRejectedAndIgnoredFields(t *testing.T) {
 	deployment := func(pod, container string) string { return workload("Deployment", "", pod+nginx(container)) }
-	policy := func(spec string) string {
-		return object("networking.k8s.io/v1", "NetworkPolicy", "p", "spec: {"+spec+"}")
+	policy := func(fields string) string {
+		return object("networking.k8s.io/v1", "NetworkPolicy", "p", "spec: {"+fields+"}")
 	}
 	const pod = "spec.template.spec."
 	for manifest, want := range map[string]string{

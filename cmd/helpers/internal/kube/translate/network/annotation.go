@@ -13,8 +13,9 @@ import (
 )
 
 const (
-	ownPrefix   = "muster.ingress.kubernetes.io/"
-	nginxPrefix = "nginx.ingress.kubernetes.io/"
+	ownPrefix     = "muster.ingress.kubernetes.io/"
+	nginxPrefix   = "nginx.ingress.kubernetes.io/"
+	rewriteTarget = nginxPrefix + "rewrite-target"
 )
 
 // options returns a route with the settings of an Ingress's annotations. Its TLS mode is unspecified unless an
@@ -29,6 +30,7 @@ func options(ingress *networkingv1.Ingress, r *verdict.Report) *clusterpb.Route 
 		case known && valid != "":
 			r.Reject(path, "use %s", valid)
 		case known, key == "kubernetes.io/ingress.class" && value == verdict.IngressClass, !isControllerDomain(domain) && key != "kubernetes.io/ingress.class":
+		case (key == rewriteTarget || key == nginxPrefix+"use-regex") && onlyStripsPrefixes(ingress):
 		case strings.HasPrefix(key, ownPrefix):
 			r.Reject(path, "unknown annotation: use tls, redirect, sticky, allow, protocol or strip-path")
 		case strings.HasPrefix(name, "auth-"), name == "denylist-source-range":
@@ -38,6 +40,33 @@ func options(ingress *networkingv1.Ingress, r *verdict.Report) *clusterpb.Route 
 		}
 	}
 	return route
+}
+
+// strippedPrefix recognizes the patterns with which ingress-nginx removes a prefix from the path, and returns the prefix.
+func strippedPrefix(ingress *networkingv1.Ingress, pattern string) (prefix string, ok bool) {
+	for _, suffix := range map[string][]string{"/$2": {"(/|$)(.*)"}, "/$1": {"/(.*)", "/?(.*)"}}[ingress.Annotations[rewriteTarget]] {
+		if prefix, ok = strings.CutSuffix(pattern, suffix); ok && !strings.ContainsAny(prefix, patternCharacters) {
+			return prefix, true
+		}
+	}
+	return "", false
+}
+
+// patternCharacters make a path a regular expression in ingress-nginx, if rewrite-target or use-regex is set.
+const patternCharacters = "()[]{}|+*?^$\\"
+
+// usesPatterns reports whether ingress-nginx would read the paths of an Ingress as regular expressions.
+func usesPatterns(ingress *networkingv1.Ingress) bool {
+	return ingress.Annotations[rewriteTarget] != "" || ingress.Annotations[nginxPrefix+"use-regex"] == "true"
+}
+
+func onlyStripsPrefixes(ingress *networkingv1.Ingress) bool {
+	return !slices.ContainsFunc(ingress.Spec.Rules, func(r networkingv1.IngressRule) bool {
+		return r.HTTP != nil && slices.ContainsFunc(r.HTTP.Paths, func(p networkingv1.HTTPIngressPath) bool {
+			_, ok := strippedPrefix(ingress, p.Path)
+			return !ok
+		})
+	})
 }
 
 func isControllerDomain(domain string) bool {

@@ -42,6 +42,11 @@ func rules(ingress *networkingv1.Ingress, r *verdict.Report) (list []rule) {
 	add := func(host, prefix string, exact bool, backend *networkingv1.IngressServiceBackend, path *field.Path, fallback bool) {
 		route := proto.CloneOf(base)
 		route.Host, route.Path, route.Exact = cmp.Or(host, spec.AnyHost), prefix, exact
+		if stripped, ok := strippedPrefix(ingress, prefix); ok {
+			route.Path, route.Exact, route.StripPath = stripped, false, true
+		} else if usesPatterns(ingress) && strings.ContainsAny(prefix, patternCharacters) {
+			r.Reject(path.Child("path"), "regular expressions are not supported: use a prefix, and %sstrip-path to remove it", ownPrefix)
+		}
 		route.Path = spec.RoutePath(route)
 		list = append(list, rule{route, backend, path, fallback})
 	}

@@ -109,7 +109,7 @@ func validateCompatible(p *clusterpb.AutoscalePolicy, s *clusterpb.ServiceSpec) 
 	case p.GetConnections() > 0 && instead != "":
 		return invalid("autoscale connections %d: connections are not counted for tasks on network %s", p.GetConnections(), instead)
 	case p.GetMin() == 0 && p.GetMetric() == nil && !hasStableAddress(s):
-		return invalid("autoscale min 0: nothing would scale service %s up from zero: it needs a port published in mode ingress, a network in endpoint mode vip, or --metric", s.GetName())
+		return invalid("autoscale min 0: nothing would scale service %s up from zero: it needs a port published in mode ingress, a route, a network in endpoint mode vip, or --metric", s.GetName())
 	}
 	largest := proto.CloneOf(s)
 	spec.SetReplicas(largest, p.GetMax())

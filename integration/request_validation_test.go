@@ -118,6 +118,18 @@ var optional = map[string]string{
 	"PruneBuildCacheRequest.unused_for":         "any age",
 	"CheckBuildImageRequest.name":               "an untagged image",
 	"AddBuiltImageRequest.names":                "an untagged image",
+
+	"AuthorizeRequest.stack":          "all namespaces",
+	"AuthorizeRequest.resource":       "none in the audit record",
+	"AuthorizeRequest.name":           "a list",
+	"WriteDocumentsRequest.stack":     "documents without a namespace",
+	"WriteDocumentsRequest.put":       "none",
+	"WriteDocumentsRequest.delete":    "none",
+	"WriteDocumentsRequest.objects":   "none",
+	"WriteDocumentsRequest.balancers": "none",
+	"WriteDocumentsRequest.remove":    "none",
+	"WriteDocumentsRequest.no_roll":   "none",
+	"WriteDocumentsRequest.paused":    "none",
 }
 
 // forEachRequest calls f with the name and an empty request of each method that takes a single request.
@@ -195,6 +207,8 @@ func set(m protoreflect.Message, fd protoreflect.FieldDescriptor, text string) {
 		v = protoreflect.ValueOfString(text)
 	case protoreflect.BytesKind:
 		v = protoreflect.ValueOfBytes([]byte(text))
+	case protoreflect.Uint64Kind:
+		v = protoreflect.ValueOfUint64(1)
 	case protoreflect.MessageKind:
 		m.Mutable(fd) // present but empty
 		return

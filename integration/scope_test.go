@@ -158,6 +158,7 @@ func TestDryRunsFailLikeRealCalls(t *testing.T) {
 		},
 		"RebalanceService": {`service:"a_lent"`, `service:"none"`},
 		"FinalizeUpgrade":  {""},
+		"WriteDocuments":   {`stack:"a" index:1000000`, `stack:"b" index:1000000`},
 	}
 	// Only root calls these methods, on the local socket. Their dry runs report a rejection in the preview; see
 	// TestRecover and TestRestore.
@@ -196,6 +197,9 @@ func TestDryRunsFailLikeRealCalls(t *testing.T) {
 				compare(ci, method, request)
 			}
 		}
+		socket := dialSocket(c, c.Leader()) // users cannot call WriteDocuments directly
+		defer socket.Close()
+		compare(socket, "WriteDocuments", rejected["WriteDocuments"][0])
 		var large strings.Builder
 		for i := range 16 {
 			fmt.Fprintf(&large, `env:"A%d=%s" `, i, strings.Repeat("x", 100<<10))

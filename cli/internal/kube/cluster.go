@@ -18,7 +18,6 @@ import (
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/client"
 	"github.com/muster/muster/client/endpoint"
-	"github.com/muster/muster/dispatcher/mtls"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
@@ -65,7 +64,7 @@ func findCluster(ctx context.Context, env *command.Env, server string) (cluster,
 	}
 	c := cluster{name: fmt.Sprintf("muster-%.8s", got.GetCluster().GetId()), Server: u.String(), CA: base64.StdEncoding.EncodeToString(got.GetCluster().GetRootCa())}
 	if !slices.Contains(got.GetCluster().GetSpec().GetTlsSans(), u.Hostname()) {
-		c.ServerName = mtls.ManagerName()
+		c.ServerName = client.ManagerName()
 	}
 	return c, nil
 }

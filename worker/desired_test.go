@@ -215,7 +215,7 @@ func TestNetworkPolicyLifetime(t *testing.T) {
 		"t4": {Attached: true, Status: running, Task: &clusterpb.Task{Id: "t4", ServiceId: "gone", Attachments: attachments("10.1.0.4")[:2]}},
 		"t5": {Attached: true, Status: ended, Task: &clusterpb.Task{Id: "t5", ServiceId: "gone", Attachments: attachments("10.1.0.5")}},
 	}
-	want := "[{[10.1.0.1] [{[10.1.0.1/32] {0 0}} {[10.1.0.3/32] {6 6379}}]} {[10.1.0.4] []}]"
+	want := "[{[10.1.0.1] [{[10.1.0.1/32] {0 0} 0} {[10.1.0.3/32] {6 6379} 0}]} {[10.1.0.4] []}]"
 	if got := fmt.Sprint(wantOf(h, tasks, "n1", "192.0.2.1").Guards); got != want {
 		t.Errorf("%s, want %s", got, want)
 	}
@@ -242,9 +242,9 @@ func TestWantServices(t *testing.T) {
 		tasks map[string]task.Snapshot
 		want  string
 	}{
-		"serving":                   {map[string]task.Snapshot{"t1": {Task: &clusterpb.Task{}, Serving: true}}, "[{x1 [10.1.0.9 fd01::9] [10.1.0.1 fd01::1 10.1.0.2 fd01::2] }]"},
-		"stopping":                  {map[string]task.Snapshot{"t1": {Task: &clusterpb.Task{}}}, "[{x1 [10.1.0.9 fd01::9] [10.1.0.2 fd01::2] }]"},
-		"task unknown to this node": {nil, "[{x1 [10.1.0.9 fd01::9] [10.1.0.2 fd01::2] }]"},
+		"serving":                   {map[string]task.Snapshot{"t1": {Task: &clusterpb.Task{}, Serving: true}}, "[{x1 [10.1.0.9 fd01::9] [10.1.0.1 fd01::1 10.1.0.2 fd01::2]  [] false}]"},
+		"stopping":                  {map[string]task.Snapshot{"t1": {Task: &clusterpb.Task{}}}, "[{x1 [10.1.0.9 fd01::9] [10.1.0.2 fd01::2]  [] false}]"},
+		"task unknown to this node": {nil, "[{x1 [10.1.0.9 fd01::9] [10.1.0.2 fd01::2]  [] false}]"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

@@ -18,6 +18,8 @@ import (
 var unshiftedTimes = []string{
 	"cluster.created_at", "cluster.updated_at", "cluster.recovery.at",
 	"cluster.removed_nodes.expires_at", // fixed by the certificate
+	"balancer.created_at",
+	"host.certificate.not_before", "host.certificate.not_after", // fixed by the certificate
 	"network.created_at", "network.updated_at",
 	"file.created_at", "file.updated_at", "file.revisions.created_at",
 	"stack.created_at", "stack.updated_at", "stack.revisions.created_at",
@@ -42,7 +44,7 @@ func visitTimestamps(m protoreflect.Message, path string, visit func(path string
 	fields := m.Descriptor().Fields()
 	for i := range fields.Len() {
 		f := fields.Get(i)
-		if f.Message() == nil || f.IsMap() || f.ContainingOneof() != nil {
+		if f.Message() == nil || f.IsMap() || f.ContainingOneof() != nil || f.Message() == m.Descriptor() { // a recursive field has no end
 			continue
 		}
 		var next protoreflect.Message
@@ -80,6 +82,12 @@ func TestClockIsSetBack(t *testing.T) {
 		visitTimestamps(object(item), string(field.Name()), func(_ string, at *timestamppb.Timestamp) {
 			proto.Merge(at, timestamppb.New(start.Add(ahead)))
 		})
+		if s := item.GetService().GetSpec(); s != nil {
+			s.Routes = nil // an empty route is invalid
+		}
+		if s := item.GetBalancer().GetSpec(); s != nil {
+			s.Routes = nil
+		}
 		tx := NewState().begin(1, start.Add(ahead))
 		if err := tx.restore(item); err != nil {
 			t.Fatal(err)

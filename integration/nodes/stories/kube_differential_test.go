@@ -60,6 +60,11 @@ apply --server-side --field-manager=two -f - < {"apiVersion": "apps/v1", "kind":
 apply --server-side --field-manager=one --force-conflicts -f - -o json --show-managed-fields < ` + appliedDeployment + `
 apply --server-side --field-manager=two -f - -o json < {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "shared"}}
 apply --server-side -f - -o json --show-managed-fields < {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "settings"}, "data": {"a": "3"}}
+apply --server-side -f testdata/differential/valid.yaml --field-manager=other --force-conflicts -o json --show-managed-fields
+create job manual --from=cronjob/yearly -o json
+run probe --image=app:1 --restart=Never -o json
+autoscale deployment typed --max=3 -o json
+! patch configmap settings -p {"data":{"a":1}}
 explain deployment.spec.selector.matchLabels
 delete configmap settings --dry-run=server
 delete -f testdata/differential/valid.yaml --wait=false
@@ -111,8 +116,10 @@ var incidental = []struct {
 	{regexp.MustCompile(`(nodePort: )3\d{4}`), "${1}PORT"},
 	// kube-apiserver prints a rejected struct as one of its internal Go types.
 	{regexp.MustCompile(`(Invalid value: )\{.*\}: `), "${1}STRUCT: "},
-	// muster warns about settings that have no effect in it.
-	{regexp.MustCompile(`(?m)^Warning: (spec|metadata|muster|\w+ (objects )?(is|are) stored).*\n`), ""},
+	// muster warns about ServiceAccounts and RBAC objects.
+	{regexp.MustCompile(`(?m)^Warning: a \w+ is stored but grants nothing.*\n`), ""},
+	// muster appends the cause to these two messages.
+	{regexp.MustCompile(`(already allocated|error in our request): .*`), "$1"},
 }
 
 // comparableLines returns a command's result without its incidental parts. JSON becomes one line for each value.
@@ -128,7 +135,7 @@ func comparableLines(r nodes.Result) []string {
 }
 
 // controllerMade matches the fields that controllers write, since the reference server runs without any.
-var controllerMade = regexp.MustCompile(`^(\.items\[\d+\])?\.(status|metadata\.annotations\.(deployment\.kubernetes\.io/revision|deprecated\.daemonset.*))$`)
+var controllerMade = regexp.MustCompile(`^(\.items\[\d+\])?\.status$|deployment\.kubernetes\.io/revision$|deprecated\.daemonset\.template\.generation$`)
 
 func flatten(path string, value json.RawMessage) (lines []string) {
 	var object map[string]json.RawMessage

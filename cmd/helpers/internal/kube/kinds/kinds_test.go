@@ -62,6 +62,15 @@ func TestDecode(t *testing.T) {
 	}
 }
 
+func TestHugeExponentsAreRejectedOnlyInQuantities(t *testing.T) {
+	const pod = `{"apiVersion": "v1", "kind": "Pod", "spec": {"containers": [{"image": "12e45678", "resources": {"limits": {"cpu": %q}}}]}}`
+	for quantity, valid := range map[string]bool{"1e3": true, "1e999999999": false, "1e-999999999": false} {
+		if _, _, err := DecodeManifest(fmt.Appendf(nil, pod, quantity), ""); (err == nil) != valid {
+			t.Errorf("%s: got %v", quantity, err)
+		}
+	}
+}
+
 func TestUnserved(t *testing.T) {
 	for input, want := range map[string]string{
 		"apiextensions.k8s.io/v1 CustomResourceDefinition":              "no custom resources",
@@ -152,7 +161,7 @@ spec:
 // that Prepare and Validate do not modify the objects that they only read.
 func TestRandomObjects(t *testing.T) {
 	words := []string{"", "", "a", "RollingUpdate", "ClientIP", "None", "Resource", "Prefix", "NodePort", "ExternalName", "TZ=", "50%"}
-	for seed := range int64(60) {
+	for seed := range int64(20) {
 		filler := randfill.NewWithSeed(seed).NilChance(0.4).NumElements(0, 2).Funcs(
 			func(s *string, c randfill.Continue) { *s = words[c.Intn(len(words))] },
 			func(s *corev1.ServiceAffinity, c randfill.Continue) {

@@ -115,7 +115,7 @@ func invalidTranslation(obj kinds.Object, err error) error {
 		for i, p := range o.Spec.Ports {
 			path := field.NewPath("spec", "ports").Index(i)
 			if slices.Contains(named, strconv.Itoa(int(p.NodePort))) {
-				cause = field.Invalid(path.Child("nodePort"), p.NodePort, message)
+				cause = field.Invalid(path.Child("nodePort"), p.NodePort, "provided port is already allocated: "+message)
 			} else if slices.Contains(named, strconv.Itoa(int(p.Port))) {
 				cause = field.Invalid(path.Child("port"), p.Port, message)
 			}

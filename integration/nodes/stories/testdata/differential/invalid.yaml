@@ -122,3 +122,23 @@ metadata: {name: paths}
 spec: {rules: [{host: 10.0.0.1, http: {paths: [{path: /}, {path: a, pathType: Prefix, backend: {service: {name: a}}}]}}]}
 ---
 {apiVersion: rbac.authorization.k8s.io/v1, kind: Role, metadata: {name: verbs}, rules: [{resources: [pods]}]}
+---
+{apiVersion: v1, kind: Pod, metadata: {name: hook}, spec: {containers: [{name: a, image: a, lifecycle: {preStop: {sleep: {seconds: 60}}}}]}}
+---
+{apiVersion: v1, kind: Pod, metadata: {name: names}, spec: {containers: [{name: My_App, image: a}, {name: b, image: a}, {name: b, image: a}]}}
+---
+{apiVersion: v1, kind: Pod, metadata: {name: env}, spec: {containers: [{name: a, image: a, env: [{name: PORT, value: 80}]}]}}
+---
+{apiVersion: v1, kind: Service, metadata: {name: type}, spec: {type: Nodeport, ports: [{port: 80, protocol: HTTP}]}}
+---
+{apiVersion: v1, kind: Service, metadata: {name: headless}, spec: {type: NodePort, clusterIP: None, ports: [{port: 80}]}}
+---
+{apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: mode}, spec: {accessModes: [RWO], resources: {requests: {storage: 0}}}}
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata: {name: recreate}
+spec:
+  selector: {matchLabels: {app: a}}
+  template: {metadata: {labels: {app: a}}, spec: {containers: [{name: a, image: a}]}}
+  strategy: {type: Recreate, rollingUpdate: {maxSurge: 1}}

@@ -2,6 +2,7 @@
 package ownership
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"sync"
@@ -10,9 +11,10 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
+	utiljson "k8s.io/apimachinery/pkg/util/json"
 	"k8s.io/apimachinery/pkg/util/managedfields"
-	utilyaml "k8s.io/apimachinery/pkg/util/yaml"
 	"sigs.k8s.io/structured-merge-diff/v6/fieldpath"
+	"sigs.k8s.io/yaml"
 
 	"github.com/muster/muster/cmd/helpers/internal/kube/kinds"
 	"github.com/muster/muster/cmd/helpers/internal/kube/kinds/openapi"
@@ -47,7 +49,11 @@ func Update(live, obj kinds.Object, manager, subresource string) {
 // The error is an API status: Conflict if another manager owns a changed field and force is not set, or BadRequest.
 func Apply(r kinds.Resource, live kinds.Object, patch []byte, manager string, force bool) (kinds.Object, error) {
 	var config unstructured.Unstructured
-	if err := utilyaml.Unmarshal(patch, &config.Object); err != nil {
+	data, err := yaml.YAMLToJSON(patch)
+	if err == nil {
+		err = cmp.Or(kinds.CheckExponents(data, r.New()), utiljson.Unmarshal(data, &config.Object))
+	}
+	if err != nil {
 		return nil, apierrors.NewBadRequest(fmt.Sprintf("error decoding YAML: %v", err))
 	}
 	fields, err := fieldManager(r, "")

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/resource"
 	"k8s.io/apimachinery/pkg/api/validate/content"
 	"k8s.io/apimachinery/pkg/util/sets"
 	utilvalidation "k8s.io/apimachinery/pkg/util/validation"
@@ -136,28 +137,28 @@ func resourceRef(r *report, path *field.Path, ref *corev1.ResourceFieldSelector)
 }
 
 func resources(r *report, path *field.Path, spec corev1.ResourceRequirements) {
-	quantities(r, path.Child("limits"), spec.Limits)
-	quantities(r, path.Child("requests"), spec.Requests)
+	for _, name := range slices.Sorted(maps.Keys(spec.Limits)) {
+		quantity(r, path.Child("limits"), name, spec.Limits[name])
+	}
 	for _, name := range slices.Sorted(maps.Keys(spec.Requests)) {
 		request := spec.Requests[name]
+		quantity(r, path.Child("requests"), name, request)
 		if limit, ok := spec.Limits[name]; ok && request.Cmp(limit) > 0 {
 			invalid(r, path.Child("requests"), request.String(), fmt.Sprintf("must be less than or equal to %s limit of %s", name, &limit))
 		}
 	}
 }
 
-func quantities(r *report, list *field.Path, values corev1.ResourceList) {
-	for _, name := range slices.Sorted(maps.Keys(values)) {
-		text, quantity := string(name), values[name]
-		path := list.Key(text)
-		invalid(r, path, text, content.IsLabelKey(text)...)
-		standard := name == corev1.ResourceCPU || name == corev1.ResourceMemory || name == corev1.ResourceEphemeralStorage ||
-			strings.HasPrefix(text, corev1.ResourceHugePagesPrefix)
-		if !standard && !strings.Contains(text, "/") {
-			invalid(r, path, text, "must be a standard resource type or fully qualified", "must be a standard resource for containers")
-		}
-		invalidIf(r, quantity.Sign() < 0, path, quantity.String(), "must be greater than or equal to 0")
+func quantity(r *report, list *field.Path, name corev1.ResourceName, amount resource.Quantity) {
+	text := string(name)
+	path := list.Key(text)
+	invalid(r, path, text, content.IsLabelKey(text)...)
+	standard := name == corev1.ResourceCPU || name == corev1.ResourceMemory || name == corev1.ResourceEphemeralStorage ||
+		strings.HasPrefix(text, corev1.ResourceHugePagesPrefix)
+	if !standard && !strings.Contains(text, "/") {
+		invalid(r, path, text, "must be a standard resource type or fully qualified", "must be a standard resource for containers")
 	}
+	invalidIf(r, amount.Sign() < 0, path, amount.String(), "must be greater than or equal to 0")
 }
 
 // probe checks a probe. restarts is set for the probes whose failure restarts the container.

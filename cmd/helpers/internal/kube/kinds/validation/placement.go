@@ -30,9 +30,6 @@ func placement(r *report, path *field.Path, spec *corev1.PodSpec) {
 		oneOf(r, at.Child("whenUnsatisfiable"), spread.WhenUnsatisfiable, corev1.DoNotSchedule, corev1.ScheduleAnyway)
 		r.labelSelector(spread.LabelSelector, at.Child("labelSelector"))
 	}
-	for i := range spec.Tolerations {
-		toleration(r, path.Child("tolerations").Index(i), &spec.Tolerations[i])
-	}
 }
 
 func nodeAffinity(r *report, path *field.Path, affinity *corev1.NodeAffinity) {

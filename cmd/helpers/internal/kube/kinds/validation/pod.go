@@ -40,6 +40,11 @@ func podSpec(r *report, path *field.Path, spec *corev1.PodSpec) {
 	if seconds := spec.ActiveDeadlineSeconds; seconds != nil {
 		invalidIf(r, *seconds < 1 || *seconds > math.MaxInt32, path.Child("activeDeadlineSeconds"), *seconds, utilvalidation.InclusiveRangeError(1, math.MaxInt32))
 	}
+	optional(r, path.Child("hostname"), spec.Hostname, dnsLabel)
+	optional(r, path.Child("subdomain"), spec.Subdomain, dnsLabel)
+	for i := range spec.Tolerations {
+		toleration(r, path.Child("tolerations").Index(i), &spec.Tolerations[i])
+	}
 }
 
 func containers(r *report, path *field.Path, spec *corev1.PodSpec, volumeNames sets.Set[string]) {
@@ -71,8 +76,6 @@ func containers(r *report, path *field.Path, spec *corev1.PodSpec, volumeNames s
 
 func podDNS(r *report, path *field.Path, spec *corev1.PodSpec) {
 	oneOf(r, path.Child("dnsPolicy"), spec.DNSPolicy, corev1.DNSClusterFirstWithHostNet, corev1.DNSClusterFirst, corev1.DNSDefault, corev1.DNSNone)
-	optional(r, path.Child("hostname"), spec.Hostname, dnsLabel)
-	optional(r, path.Child("subdomain"), spec.Subdomain, dnsLabel)
 	for i, alias := range spec.HostAliases {
 		at := path.Child("hostAliases").Index(i)
 		r.add(utilvalidation.IsValidIPForLegacyField(at.Child("ip"), alias.IP, false, nil)...)

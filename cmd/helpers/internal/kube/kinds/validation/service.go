@@ -13,7 +13,11 @@ import (
 	"github.com/muster/muster/cmd/helpers/internal/kube/kinds/defaults"
 )
 
-const maxAffinitySeconds = 86400
+const (
+	maxAffinitySeconds = 86400
+	// This is the default range of kube-apiserver. A LoadBalancer Service publishes any other port.
+	firstNodePort, lastNodePort = 30000, 32767
+)
 
 func service(r *report, path *field.Path, spec *corev1.ServiceSpec) {
 	headless := spec.ClusterIP == corev1.ClusterIPNone
@@ -85,10 +89,14 @@ func servicePorts(r *report, list *field.Path, spec *corev1.ServiceSpec) {
 		portNumber(r, path.Child("port"), port.Port)
 		protocol(r, path.Child("protocol"), port.Protocol)
 		portNumberOrName(r, path.Child("targetPort"), port.TargetPort)
+	}
+	for i, port := range spec.Ports {
+		path := list.Index(i)
 		unique(r, ports, path, fmt.Sprint(port.Port, "/", port.Protocol))
 		if port.NodePort != 0 {
 			r.forbidIf(spec.Type == corev1.ServiceTypeClusterIP, path.Child("nodePort"), "may not be used when `type` is 'ClusterIP'")
-			portNumber(r, path.Child("nodePort"), port.NodePort)
+			invalidIf(r, port.NodePort < firstNodePort || port.NodePort > lastNodePort, path.Child("nodePort"), port.NodePort,
+				fmt.Sprintf("provided port is not in the valid range. The range of valid ports is %d-%d", firstNodePort, lastNodePort))
 			unique(r, nodePorts, path.Child("nodePort"), fmt.Sprint(port.NodePort, "/", port.Protocol))
 		}
 	}

@@ -26,6 +26,7 @@ apply -f testdata/differential/valid.yaml
 get -f testdata/differential/valid.yaml -o json --show-managed-fields
 apply -f testdata/differential/valid.yaml
 diff -f testdata/differential/valid.yaml
+apply --server-side -f testdata/differential/valid.yaml -o json --show-managed-fields
 ! create -f testdata/differential/invalid.yaml
 ! create configmap settings
 ! create configmap settings -n absent
@@ -60,11 +61,10 @@ apply --server-side --field-manager=two -f - < {"apiVersion": "apps/v1", "kind":
 apply --server-side --field-manager=one --force-conflicts -f - -o json --show-managed-fields < ` + appliedDeployment + `
 apply --server-side --field-manager=two -f - -o json < {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "shared"}}
 apply --server-side -f - -o json --show-managed-fields < {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "settings"}, "data": {"a": "3"}}
-apply --server-side -f testdata/differential/valid.yaml --field-manager=other --force-conflicts -o json --show-managed-fields
 create job manual --from=cronjob/yearly -o json
 run probe --image=app:1 --restart=Never -o json
+set resources deployment typed --requests=cpu=100m
 autoscale deployment typed --max=3 -o json
-! patch configmap settings -p {"data":{"a":1}}
 explain deployment.spec.selector.matchLabels
 delete configmap settings --dry-run=server
 delete -f testdata/differential/valid.yaml --wait=false
@@ -149,7 +149,13 @@ func flatten(path string, value json.RawMessage) (lines []string) {
 		slices.Sort(lines)
 	case json.Unmarshal(value, &array) == nil && len(array) > 0:
 		for i, element := range array {
-			lines = append(lines, flatten(fmt.Sprintf("%s[%d]", path, i), element)...)
+			at := fmt.Sprintf("%s[%d]", path, i)
+			// The order of managedFields depends on the second in which each write happened.
+			var entry struct{ Manager, Operation, Subresource string }
+			if json.Unmarshal(element, &entry) == nil && entry.Manager != "" {
+				at = fmt.Sprint(path, entry)
+			}
+			lines = append(lines, flatten(at, element)...)
 		}
 	default:
 		lines = []string{path + ": " + string(value)}

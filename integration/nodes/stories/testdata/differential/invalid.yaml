@@ -33,7 +33,7 @@ spec:
     imagePullPolicy: always
     ports: [{name: much-too-long-a-name, containerPort: 70000, protocol: tcp}]
     env: [{name: A, value: a, valueFrom: {secretKeyRef: {name: a, key: a}}}, {name: B, valueFrom: {fieldRef: {fieldPath: status.phase}}}]
-    resources: {requests: {cpu: 2}, limits: {cpu: 1, gpu: 1}}
+    resources: {requests: {cpu: 2}, limits: {cpu: 1}}
     livenessProbe: {successThreshold: 2}
     readinessProbe: {exec: {command: [a]}, tcpSocket: {port: 80}}
 ---
@@ -125,7 +125,7 @@ spec: {rules: [{host: 10.0.0.1, http: {paths: [{path: /}, {path: a, pathType: Pr
 ---
 {apiVersion: v1, kind: Pod, metadata: {name: hook}, spec: {containers: [{name: a, image: a, lifecycle: {preStop: {sleep: {seconds: 60}}}}]}}
 ---
-{apiVersion: v1, kind: Pod, metadata: {name: names}, spec: {containers: [{name: My_App, image: a}, {name: b, image: a}, {name: b, image: a}]}}
+{apiVersion: v1, kind: Pod, metadata: {name: names}, spec: {containers: [{name: My_App, image: a, resources: {limits: {gpu: 1}}}, {name: b, image: a}, {name: b, image: a}]}}
 ---
 {apiVersion: v1, kind: Pod, metadata: {name: env}, spec: {containers: [{name: a, image: a, env: [{name: PORT, value: 80}]}]}}
 ---

@@ -28,9 +28,7 @@ func service(r *report, path *field.Path, spec *corev1.ServiceSpec) {
 	case corev1.ServiceTypeExternalName:
 		r.forbidIf(spec.ClusterIP != "" || len(spec.ClusterIPs) > 0, path.Child("clusterIPs"), "may not be set for ExternalName services")
 		required(r, path.Child("externalName"), strings.TrimSuffix(spec.ExternalName, "."), dnsSubdomain)
-	default:
-		oneOf(r, path.Child("type"), spec.Type,
-			corev1.ServiceTypeClusterIP, corev1.ServiceTypeExternalName, corev1.ServiceTypeLoadBalancer, corev1.ServiceTypeNodePort)
+	case corev1.ServiceTypeClusterIP:
 	}
 	servicePorts(r, path.Child("ports"), spec)
 	r.add(metavalidation.ValidateLabels(spec.Selector, path.Child("selector"))...)
@@ -41,6 +39,8 @@ func service(r *report, path *field.Path, spec *corev1.ServiceSpec) {
 			fmt.Sprintf("must be greater than 0 and less than %d", maxAffinitySeconds))
 	}
 	serviceAddresses(r, path, spec)
+	oneOf(r, path.Child("type"), spec.Type,
+		corev1.ServiceTypeClusterIP, corev1.ServiceTypeExternalName, corev1.ServiceTypeLoadBalancer, corev1.ServiceTypeNodePort)
 	if policy := spec.ExternalTrafficPolicy; defaults.External(spec) {
 		oneOf(r, path.Child("externalTrafficPolicy"), policy, corev1.ServiceExternalTrafficPolicyCluster, corev1.ServiceExternalTrafficPolicyLocal)
 	} else {

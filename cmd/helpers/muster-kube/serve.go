@@ -16,6 +16,8 @@ import (
 	"syscall"
 	"time"
 
+	"k8s.io/klog/v2"
+
 	"github.com/muster/muster/client"
 	"github.com/muster/muster/cmd/helpers/internal/kube/server"
 )
@@ -52,6 +54,8 @@ func serve(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
+	// The streaming library logs an error for every closed connection. Its other errors reach the client.
+	klog.SetSlogLogger(slog.New(slog.DiscardHandler))
 	log := slog.New(slog.NewTextHandler(os.Stderr, nil))
 	api := server.New(conn, log)
 	go api.Run(ctx)

@@ -114,6 +114,7 @@ func TestSavedStateMatchesInMemoryState(t *testing.T) {
 		}
 		if diff := cmp.Diff(h, restoreDesired(saved), cmp.AllowUnexported(desiredState{}, service{}, peer{}), cmpopts.IgnoreFields(desiredState{}, "index"),
 			cmp.Transformer("services", sharded.Map[*service].Values), cmp.Transformer("virtual", sharded.Map[ingress.Service].Values),
+			cmp.Transformer("hosts", sharded.Map[*dispatchpb.MeshHost].Values),
 			cmpopts.EquateComparable(netip.Addr{}), protocmp.Transform()); diff != "" {
 			t.Errorf("after message %d (-in memory +restored):\n%s", i, diff)
 		}

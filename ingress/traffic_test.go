@@ -8,8 +8,11 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/muster/muster/ingress/internal/desired"
 	"github.com/muster/muster/ingress/namespace"
+	"github.com/muster/muster/ingress/ruleset"
 	"github.com/muster/muster/ingress/traffic"
 )
 
@@ -76,5 +79,32 @@ func TestTraffic(t *testing.T) {
 	}
 	if tables := l.in(n.netns, "nft", "list", "tables"); strings.Contains(tables, "muster") {
 		t.Errorf("left behind: %s", tables)
+	}
+}
+
+// TestTrafficOfTheProxy checks that the proxy's connection to a task on its own node is not taken for a health check.
+func TestTrafficOfTheProxy(t *testing.T) {
+	l := newLab(t, 1, false)
+	l.apply()
+	addr, meter := in(l.task(0, "a", "front"), "ingress")[0], traffic.NewMeter(TaskLinkPrefix)
+	l.apply()
+	if err := namespace.In(l.nodes[0].netns, func() error {
+		_, err := meter.Measure(t.Context(), []netip.Addr{addr})
+		if err := errors.Join(err, unix.Setfsuid(ruleset.ProxyUID)); err != nil {
+			return err
+		}
+		c, err := new(net.Dialer).DialContext(t.Context(), "tcp", netip.AddrPortFrom(addr, 80).String())
+		if err := errors.Join(err, unix.Setfsuid(0)); err != nil {
+			return err
+		}
+		open, err := traffic.NewMeter(TaskLinkPrefix).Measure(t.Context(), []netip.Addr{addr})
+		err = errors.Join(err, c.(*net.TCPConn).SetLinger(0), c.Close())
+		closed, failed := traffic.NewMeter(TaskLinkPrefix).Measure(t.Context(), []netip.Addr{addr})
+		if open[addr].Connections != 1 || closed[addr].Idle > time.Hour {
+			t.Errorf("while connected: %+v; afterward: %+v", open[addr], closed[addr])
+		}
+		return errors.Join(err, failed)
+	}); err != nil {
+		t.Fatal(err)
 	}
 }

@@ -21,6 +21,8 @@ type Flow struct {
 	// TCPState is the kernel's state of a TCP flow (linux/netfilter/nf_conntrack_tcp.h), or 0 for
 	// other protocols.
 	TCPState uint8
+	// Mark is the connection mark.
+	Mark uint32
 
 	key key
 }
@@ -60,6 +62,7 @@ const (
 	attrTupleOriginal = 1
 	attrTupleReply    = 2
 	attrProtoInfo     = 4
+	attrMark          = 8
 	attrID            = 12
 	attrZone          = 18
 	attrFilter        = 25
@@ -103,6 +106,10 @@ func (f *Flow) parse(b []byte) bool {
 			reply = f.Server.IsValid()
 		case attrProtoInfo:
 			f.TCPState = parseTCPState(a.Data)
+		case attrMark:
+			if len(a.Data) == 4 {
+				f.Mark = binary.BigEndian.Uint32(a.Data)
+			}
 		case attrZone:
 			f.key.zone = a.Whole
 		case attrID:

@@ -15,11 +15,15 @@ const (
 	// packet path populates it, so its elements are never compared.
 	calledSet  = "called"
 	callMemory = 2 * time.Hour
+	// ProxyUID is the user of the HTTP proxy. The table gives that user's connections to local tasks the mark ProxyMark,
+	// which distinguishes them from health checks. The mark is not a node's mark, so it does not affect routing.
+	ProxyUID  = 65534
+	ProxyMark = 0x8000_2000
 )
 
 // NewCalls returns the table that records when the last flow to each task started. tasks has the same
-// meaning as Names.Tasks. Flows from the node itself count only if they use a published port, because the
-// node's direct flows to tasks are health checks.
+// meaning as Names.Tasks. Flows from the node itself count only if they use a published port or come from
+// the HTTP proxy, because the node's other flows to tasks are health checks.
 func NewCalls(fam nftables.TableFamily, tasks string) *Table {
 	f := familyOf(fam)
 	note := func(why string, which []expr.Any) Rule {
@@ -29,6 +33,10 @@ func NewCalls(fam nftables.TableFamily, tasks string) *Table {
 	}
 	fromOthers := []expr.Any{
 		&expr.Fib{Register: reg(0), ResultADDRTYPE: true, FlagSADDR: true}, match(expr.CmpOpNeq, native(typeLocal)),
+	}
+	fromProxy := []expr.Any{
+		&expr.Meta{Key: expr.MetaKeySKUID, Register: reg(0)}, match(expr.CmpOpEq, native(ProxyUID)),
+		&expr.Immediate{Register: reg(0), Data: native(ProxyMark)}, &expr.Ct{Key: expr.CtKeyMARK, SourceRegister: true, Register: reg(0)},
 	}
 	return &Table{
 		ID: ID{Family: fam, Name: Calls},
@@ -40,6 +48,7 @@ func NewCalls(fam nftables.TableFamily, tasks string) *Table {
 			Rules: []Rule{
 				note("called by others than the node", fromOthers),
 				note("called by a published port", ctAny(expr.CtKeySTATUS, ctDNAT)),
+				note("called by the HTTP proxy", fromProxy),
 			},
 		}},
 	}

@@ -108,7 +108,7 @@ func addOpen(found map[netip.Addr]Traffic, addrs []netip.Addr) error {
 	defer c.Close()
 	return c.Each(conntrack.Filter{Servers: addrs}, func(f *conntrack.Flow) {
 		switch task := f.Server.Addr(); {
-		case own[f.Client] && f.Called == f.Server: // a health check
+		case own[f.Client] && f.Called == f.Server && f.Mark != ruleset.ProxyMark: // a health check
 		case f.Client == task: // a task's connection to itself is not load
 		case f.IsOpen() && f.TCPState >= conntrack.TCPEstablished: // a spoofed SYN is not load
 			found[task] = Traffic{Connections: found[task].Connections + 1}

@@ -9,6 +9,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/muster/muster/ingress/ruleset"
 )
 
 // listenShared listens on a port that a proxy of another version may still be serving. From then on, all new connections
@@ -56,8 +58,8 @@ func withFD(c syscall.RawConn, do func(fd int) error) (err error) {
 	return err
 }
 
-// nobody is the UID and GID of the confined proxy.
-const nobody = 65534
+// nobody is the UID and GID of the confined proxy. The data plane recognizes the proxy's connections by it.
+const nobody = ruleset.ProxyUID
 
 // DropPrivileges makes the process run as nobody, with no capability except CAP_NET_BIND_SERVICE. It needs a binary
 // without cgo, because only then can Go make a system call on all threads.

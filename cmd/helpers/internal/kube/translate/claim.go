@@ -15,7 +15,9 @@ import (
 	"github.com/muster/muster/cmd/helpers/internal/kube/translate/objects"
 	"github.com/muster/muster/cmd/helpers/internal/kube/translate/podspec"
 	"github.com/muster/muster/cmd/helpers/internal/kube/translate/verdict"
+	"github.com/muster/muster/proto/autoscale"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/spec"
 )
 
 const (
@@ -69,20 +71,39 @@ func (p *planner) updateClaims(set *appsv1.StatefulSet, pods uint32, r *verdict.
 		}
 	}
 	if retention(set).WhenScaled == appsv1.DeletePersistentVolumeClaimRetentionPolicyType {
-		p.discardClaims(set, pods)
+		before := maxPods(p, set)
+		p.discardClaims(set, func(ordinal uint32, _ *corev1.PersistentVolumeClaim) bool { return pods <= ordinal && ordinal < before })
 	}
+}
+
+// maxPods returns the number of pods that a StatefulSet could have before the write.
+func maxPods(p *planner, set *appsv1.StatefulSet) uint32 {
+	live := p.services[names.Service(set.Namespace, kinds.StatefulSets, set.Name)]
+	if live == nil {
+		return 0
+	}
+	return max(spec.Replicas(live.GetSpec()), autoscale.Policy(live).GetMax())
+}
+
+// discardOwnClaims deletes the claims of a StatefulSet's pods, and the claims that it created for earlier pods.
+func discardOwnClaims(p *planner, set *appsv1.StatefulSet) {
+	pods := maxPods(p, set)
+	p.discardClaims(set, func(ordinal uint32, claim *corev1.PersistentVolumeClaim) bool {
+		return ordinal < pods || objects.Matches(set.Spec.Selector, claim.Labels)
+	})
 }
 
 func retention(set *appsv1.StatefulSet) *appsv1.StatefulSetPersistentVolumeClaimRetentionPolicy {
 	return cmp.Or(set.Spec.PersistentVolumeClaimRetentionPolicy, &appsv1.StatefulSetPersistentVolumeClaimRetentionPolicy{})
 }
 
-// discardClaims deletes the claims of a StatefulSet's pods, starting at an ordinal.
-func (p *planner) discardClaims(set *appsv1.StatefulSet, first uint32) {
+// discardClaims deletes the selected claims among those that are named after a StatefulSet's pods. The name alone is not
+// enough: a user or an earlier StatefulSet may have created the claim.
+func (p *planner) discardClaims(set *appsv1.StatefulSet, selected func(ordinal uint32, claim *corev1.PersistentVolumeClaim) bool) {
 	for _, template := range set.Spec.VolumeClaimTemplates {
 		for _, claim := range objects.List[*corev1.PersistentVolumeClaim](p.objects) {
 			suffix, ok := strings.CutPrefix(claim.Name, names.Claim(template.Name, set.Name, ""))
-			if n, err := strconv.ParseUint(suffix, 10, 32); ok && err == nil && n >= uint64(first) && suffix == strconv.FormatUint(n, 10) {
+			if n, err := strconv.ParseUint(suffix, 10, 32); ok && err == nil && suffix == strconv.FormatUint(n, 10) && selected(uint32(n), claim) {
 				p.discard(claim)
 			}
 		}

@@ -156,6 +156,6 @@ func (p *planner) discardGenerated(w workload) {
 		p.discard(revision)
 	}
 	if set, ok := w.object.(*appsv1.StatefulSet); ok && retention(set).WhenDeleted == appsv1.DeletePersistentVolumeClaimRetentionPolicyType {
-		p.discardClaims(set, 0)
+		discardOwnClaims(p, set)
 	}
 }

@@ -100,9 +100,11 @@ func TestStatefulSetKeepsItsClaims(t *testing.T) {
 	equal(t, "deleted", removed(c.delete(kinds.StatefulSets, "web")), "service shop_web_sts")
 	equal(t, "claims", fmt.Sprint(c.names(kinds.PersistentVolumeClaims)), "[data-web-0 data-web-1 data-web-2]")
 
-	r = c.put(manifest("replicas: 2, persistentVolumeClaimRetentionPolicy: {whenScaled: Delete, whenDeleted: Delete}"))
-	equal(t, "whenScaled", removed(r), "volume shop_data-web-2")
-	equal(t, "whenDeleted", removed(c.delete(kinds.StatefulSets, "web")), "service shop_web_sts, volume shop_data-web-0, volume shop_data-web-1")
+	const policy = ", persistentVolumeClaimRetentionPolicy: {whenScaled: Delete, whenDeleted: Delete}"
+	c.put(object("v1", "PersistentVolumeClaim", "data-web-2024", "spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}"))
+	equal(t, "created again with fewer pods", removed(c.put(manifest("replicas: 2"+policy))), "")
+	equal(t, "whenScaled", removed(c.put(manifest("replicas: 1"+policy))), "volume shop_data-web-1")
+	equal(t, "whenDeleted", removed(c.delete(kinds.StatefulSets, "web")), "service shop_web_sts, volume shop_data-web-0, volume shop_data-web-2")
 }
 
 func job(fields, pod string) string {

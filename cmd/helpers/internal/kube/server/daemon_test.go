@@ -97,6 +97,11 @@ func (d *fakeDaemon) Invoke(ctx context.Context, method string, args, reply any,
 		if err := access.CheckObject(user, access.DeployStack, access.Stack(r.GetStack())); err != nil {
 			return err
 		}
+		for _, s := range r.GetObjects().GetServices() {
+			if err := access.CheckAdmin(user, access.TaskPrivilege(s.GetSpec().GetTask())); err != nil {
+				return err
+			}
+		}
 		return d.write(r, reply.(*kubepb.WriteDocumentsResponse))
 	case *controlpb.StopTaskRequest:
 		d.tasks[r.GetTask()].Desired = lifecycle.Shutdown

@@ -239,6 +239,15 @@ func TestScopes(t *testing.T) {
 	})
 }
 
+func TestPausedTemplateIsAuthorized(t *testing.T) {
+	run(t, func(c apiClient) {
+		c.expect("POST "+deployments, web, 201)
+		const patch = `{"spec":{"paused":true,"template":{"spec":{"hostPID":%t,"hostname":"a"}}}}`
+		c.as("deployer").expect("PATCH "+deployments+"/web", fmt.Sprintf(patch, true), 403, "needs the role admin")
+		c.as("deployer").expect("PATCH "+deployments+"/web", fmt.Sprintf(patch, false), 200, `"paused":true`)
+	})
+}
+
 func TestFinalizersAndDependents(t *testing.T) {
 	run(t, func(c apiClient) {
 		owned := func(owner corev1.ConfigMap) string {

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
+	appsv1 "k8s.io/api/apps/v1"
+	"k8s.io/apimachinery/pkg/api/equality"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
@@ -101,6 +103,9 @@ func (t *transaction) isCurrent(v cache.Version) bool {
 
 // commit translates a write and sends it to the leader. Except for a deletion, it returns the object as users read it.
 func (t *transaction) commit(ctx context.Context, write translate.Write) (*cache.Entry, error) {
+	if err := t.checkPausedTemplate(ctx, write); err != nil {
+		return nil, err
+	}
 	var plan translate.Result
 	var errs field.ErrorList
 	write.Now = time.Now()
@@ -128,6 +133,20 @@ func (t *transaction) commit(ctx context.Context, write translate.Write) (*cache
 		return entry, nil
 	}
 	return t.preview(plan.Object, written)
+}
+
+// checkPausedTemplate authorizes a new template of a paused Deployment with a dry run of its rollout. The write itself
+// changes no service, so the template would otherwise run with the rights of the user who resumes the Deployment.
+func (t *transaction) checkPausedTemplate(ctx context.Context, write translate.Write) error {
+	next, isDeployment := write.Object.(*appsv1.Deployment)
+	old, exists := t.stored.(*appsv1.Deployment)
+	if !isDeployment || !exists || write.Delete || !next.Spec.Paused || equality.Semantic.DeepEqual(old.Spec.Template, next.Spec.Template) {
+		return nil
+	}
+	trial, resumed := *t, next.DeepCopy()
+	trial.dryRun, trial.warn, resumed.Spec.Paused = true, func(...string) {}, false
+	_, err := trial.commit(ctx, translate.Write{Object: resumed})
+	return err
 }
 
 // preview returns the entry for an object that the cache does not contain.

@@ -91,6 +91,7 @@ func TestKubeDocuments(t *testing.T) {
 		privileged := kubeWrite("shop", strings.Replace(web, `image:"nginx"`, `image:"nginx" privileged:true`, 1))
 		socket.expect(ci, privileged, needsAdmin)
 		socket.expect(ctx, privileged, succeeds)
+		socket.expect(ci, privileged, needsAdmin) // writes the Secret, but changes no service
 		socket.expect(ci, kubeWrite("shop", `objects{files{spec{kind:FILE_KIND_SECRET name:"shop_env" OWNED} content:"x"}} no_roll:"shop_env"`), needsAdmin)
 
 		t.Log("the ordinary API scales the objects, but does not change them")

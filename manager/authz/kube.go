@@ -3,6 +3,7 @@ package authz
 import (
 	"cmp"
 	"fmt"
+	"slices"
 
 	"google.golang.org/protobuf/proto"
 
@@ -24,11 +25,25 @@ func kubeRequest(s *Scope, p access.Permission, request proto.Message) error {
 		}
 		return checkNamespace(s, p, r.GetStack())
 	case *kubepb.WriteDocumentsRequest:
-		return cmp.Or(checkNamespace(s, p, r.GetStack()), checkEach(r.GetObjects().GetVolumes(), func(v *clusterpb.DeclaredVolume) error {
+		return cmp.Or(checkNamespace(s, p, r.GetStack()), checkSources(s, r), checkEach(r.GetObjects().GetVolumes(), func(v *clusterpb.DeclaredVolume) error {
 			return ifExists(s.volume(p, v.GetSpec().GetName()))
 		}))
 	}
 	return errUnknownRequest
+}
+
+// checkSources rejects a write of a ConfigMap or Secret that a privileged workload reads, even if the translation stays
+// the same. The new content could take effect in a later write by an admin, such as the creation of a missing source.
+func checkSources(s *Scope, r *kubepb.WriteDocumentsRequest) error {
+	isSource := func(d *clusterpb.Document) bool {
+		return d.GetResource() == "configmaps" || d.GetResource() == "secrets"
+	}
+	if !slices.ContainsFunc(slices.Concat(r.GetPut(), r.GetDelete()), isSource) {
+		return nil
+	}
+	return checkEach(r.GetObjects().GetServices(), func(d *clusterpb.DeclaredService) error {
+		return s.adminOnly(serviceObject(asService(d)), privilege(s.st, d.GetSpec().GetName(), d.GetSpec().GetTask()))
+	})
 }
 
 // checkNamespace checks a permission for a namespace. An empty name means all namespaces, or none.

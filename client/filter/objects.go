@@ -2,6 +2,7 @@ package filter
 
 import (
 	"github.com/muster/muster/convert/docker"
+	"github.com/muster/muster/internal/kubename"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/network"
@@ -70,9 +71,9 @@ func Volumes() []Filter[*controlpb.VolumeView] {
 	}
 }
 
-// UnusedVolume reports whether pruning may remove the volume.
+// UnusedVolume reports whether pruning may remove the volume. A Kubernetes claim keeps its data while no pod mounts it.
 func UnusedVolume(v *controlpb.VolumeView) bool {
-	return len(v.GetServices()) == 0 && !v.GetVolume().GetRemoved()
+	return len(v.GetServices()) == 0 && !v.GetVolume().GetRemoved() && kubename.Owner(v.GetVolume().GetSpec().GetLabels()) == ""
 }
 
 func dangling[T any](is func(T) bool) Filter[T] {

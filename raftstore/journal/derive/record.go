@@ -100,6 +100,7 @@ func (d *diff) objects(touched []state.Ref) []*auditpb.Object {
 		seen[key] = true
 		switch o := d.object(key); {
 		case o.GetType() == event.Cluster && len(o.GetChanges()) == 0: // bookkeeping only
+		case o.GetType() == "": // the watermark of documents
 		case ref.Kind == state.KindDocument:
 			documents = append(documents, o)
 		case ref.Kind == state.KindStack:

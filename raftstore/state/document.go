@@ -143,14 +143,14 @@ func sweepClaim(tx *tx, name string) error {
 	if v, _ := tx.Volume(name); v.GetRemoved() || !isKnown(tx, name) {
 		return nil
 	}
-	tasks := volumeTasks(&tx.objects)[name]
-	if len(tasks) == 0 {
-		return markRemoved(tx, name)
-	}
+	// This also gives a volume that exists only on nodes a record with its labels, which determine its scope.
 	if v, err := editVolume(tx, name); err == nil && volume.Unavailable(v) == "" {
 		v.Policy = cmp.Or(v.GetPolicy(), new(clusterpb.VolumePolicy))
 		v.Policy.Availability = volume.Pause
 		putVolume(tx, v)
 	}
-	return refuse(precondition, "volume %s stays until the tasks of %s have stopped", name, tasks[0].GetServiceName())
+	if tasks := volumeTasks(&tx.objects)[name]; len(tasks) > 0 {
+		return refuse(precondition, "volume %s stays until the tasks of %s have stopped", name, tasks[0].GetServiceName())
+	}
+	return markRemoved(tx, name)
 }

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/manager/api/apitest"
+	"github.com/muster/muster/manager/internal/kubeowned"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/file"
 	"github.com/muster/muster/proto/format"
@@ -143,6 +144,27 @@ func TestRejectedWritesChangeNothing(t *testing.T) {
 	f.write(`remove{kind:KIND_SECRET name:"shop_env"}`)
 	if _, ok := f.State().File("b"); !ok {
 		t.Error("the namespace removed a secret that it does not own")
+	}
+}
+
+// TestVolumesWithoutRecord covers a volume that a StatefulSet's pod created, and a restored volume.
+func TestVolumesWithoutRecord(t *testing.T) {
+	f := newFixture(t)
+	labels := map[string]string{"com.docker.stack.namespace": "shop", "muster.kube.owner": "deployments/web"}
+	f.Commit(state.PutNode(&raftpb.PutNode{Id: "n", Role: clusterpb.NodeRole_NODE_ROLE_WORKER}), state.ObserveNode(&raftpb.ObserveNode{
+		Id: "n", Volumes: &raftpb.NodeVolumes{Volumes: []*clusterpb.NodeVolume{
+			{Spec: &clusterpb.VolumeSpec{Name: "shop_data", Labels: labels}}, {Spec: &clusterpb.VolumeSpec{Name: "shop_restored"}},
+		}},
+	}))
+	for _, claim := range []string{"data", "restored"} {
+		f.write(fmt.Sprintf(`put{resource:"persistentvolumeclaims" name:%q} objects{volumes{spec{name:"shop_%[1]s" %s} policy{scope:SCOPE_SINGLE}}}`, claim, owned))
+		if err := kubeowned.Check(f.State(), state.RemoveVolume("shop_"+claim)); !errdefs.IsFailedPrecondition(err) {
+			t.Errorf("the removal of the volume of claim %s returns %v", claim, err)
+		}
+	}
+	f.write(`remove{kind:KIND_VOLUME name:"shop_data"}`)
+	if v, _ := f.State().Volume("shop_data"); !v.GetRemoved() || len(v.GetSpec().GetLabels()) != len(labels) {
+		t.Errorf("the volume is %v, want it removed and still in the scope of its namespace", v)
 	}
 }
 

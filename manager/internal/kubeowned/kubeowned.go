@@ -5,6 +5,7 @@ package kubeowned
 import (
 	"cmp"
 	"fmt"
+	"strings"
 
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/proto"
@@ -45,7 +46,7 @@ func Check(st *state.State, c *raftpb.Change) error {
 	case *raftpb.Change_UpdateVolume:
 		return checkVolume(st, k.UpdateVolume)
 	case *raftpb.Change_RemoveVolume:
-		return checkRemoval(st, "volume "+k.RemoveVolume.GetName(), volumeSpec(st, k.RemoveVolume.GetName()))
+		return checkVolumeRemoval(st, k.RemoveVolume.GetName())
 	case *raftpb.Change_ChangeStack:
 		return checkStack(st, k.ChangeStack)
 	}
@@ -133,6 +134,15 @@ func checkVolume(st *state.State, u *raftpb.UpdateVolume) error {
 		return reject("volume "+u.GetName(), old, "edit")
 	}
 	return nil
+}
+
+// checkVolumeRemoval also protects a volume without a stack that a claim uses as it is, such as a restored volume.
+func checkVolumeRemoval(st *state.State, name string) error {
+	spec := volumeSpec(st, name)
+	if namespace, claim, _ := strings.Cut(name, "_"); stack.Of(spec) == "" && state.HasDocument(st, namespace, "persistentvolumeclaims/"+claim) {
+		return fmt.Errorf(`volume %s is in use by a claim: first run "kubectl -n %s delete pvc %s": %w`, name, namespace, claim, errdefs.ErrFailedPrecondition)
+	}
+	return checkRemoval(st, "volume "+name, spec)
 }
 
 func volumeSpec(st *state.State, name string) *clusterpb.VolumeSpec {

@@ -25,6 +25,7 @@ import (
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/proto/stack"
+	"github.com/muster/muster/proto/volume"
 	"github.com/muster/muster/raftstore/state"
 )
 
@@ -192,6 +193,10 @@ func (p partial) retire(k key) {
 	}
 }
 
+func (p partial) cancelRemoval(k key) {
+	p.change.Retired = slices.DeleteFunc(p.change.GetRetired(), func(ref *clusterpb.ObjectRef) bool { return k == key{ref.GetKind(), ref.GetName()} })
+}
+
 func (p partial) isRetired(k key, live object) bool {
 	return stack.Contains(p.change.GetRetired(), k.kind, live.GetId())
 }
@@ -234,7 +239,7 @@ func (p partial) planOwnedFile(want *clusterpb.DeclaredFile) error {
 	if err := p.planFile(want); err != nil {
 		return err
 	}
-	p.change.Retired = slices.DeleteFunc(p.change.GetRetired(), func(ref *clusterpb.ObjectRef) bool { return k == key{ref.GetKind(), ref.GetName()} })
+	p.cancelRemoval(k)
 	for _, put := range p.change.GetFiles()[planned:] {
 		put.NoRoll = slices.Contains(p.write.GetNoRoll(), k.name)
 	}
@@ -255,8 +260,14 @@ func (p partial) planClaim(want *clusterpb.DeclaredVolume) error {
 		return fmt.Errorf("%s: the volume of a claim cannot refer to secrets: %w", k, errdefs.ErrInvalidArgument)
 	case live != nil && (live.GetRemoved() || p.isRetired(k, live)):
 		p.change.Successors[k.name] = &raftpb.CreateVolume{Spec: want.GetSpec(), Policy: want.GetPolicy()}
+		if !live.GetRemoved() {
+			p.warn("%s belongs to a deleted claim: its data is deleted when its pods stop, and the new claim starts empty", k)
+		}
 		return nil
+	case stack.Of(live.GetSpec()) != "" && !volume.SingleNode(live):
+		return nil // a StatefulSet's pod created the volume while it had no claim, and a policy cannot be added
 	}
+	p.cancelRemoval(k) // the earlier volume may be gone but not yet swept
 	return p.planVolume(want)
 }
 

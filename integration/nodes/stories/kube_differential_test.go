@@ -26,7 +26,7 @@ apply -f testdata/differential/valid.yaml
 get -f testdata/differential/valid.yaml -o json --show-managed-fields
 apply -f testdata/differential/valid.yaml
 diff -f testdata/differential/valid.yaml
-apply --server-side -f testdata/differential/valid.yaml -o json --show-managed-fields
+! apply --server-side -f testdata/differential/valid.yaml -o json --show-managed-fields
 ! create -f testdata/differential/invalid.yaml
 ! create configmap settings
 ! create configmap settings -n absent

@@ -8,7 +8,9 @@ import (
 
 	"github.com/muster/muster/ingress"
 	"github.com/muster/muster/internal/sharded"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
+	"github.com/muster/muster/proto/port"
 	"github.com/muster/muster/worker/task"
 )
 
@@ -23,8 +25,8 @@ type Proxy interface {
 	Changed() <-chan struct{}
 }
 
-// applyHosts sets the hosts, and the ports on which local tasks serve them. h.tasks must be complete. earlier is the
-// previous desired state.
+// applyHosts sets the hosts, and the ports on which local tasks serve them. h.tasks and h.balancers must be
+// complete. earlier is the previous desired state.
 func (h *desiredState) applyHosts(earlier *desiredState, changed []*dispatchpb.MeshHost, gone []string) {
 	put := make(map[string]*dispatchpb.MeshHost, len(changed))
 	for _, host := range changed {
@@ -44,9 +46,28 @@ func (h *desiredState) applyHosts(earlier *desiredState, changed []*dispatchpb.M
 	if added {
 		changed = h.hosts.Values()
 	}
-	for _, host := range changed {
+	if len(changed) > 0 {
+		h.openRouted(changed, byService)
+	}
+}
+
+// openRouted adds the ports on which local tasks serve the hosts. byService has the IDs of the local tasks. A port opens
+// before its task is ready, because another node's proxy may receive the endpoint before this node does.
+func (h *desiredState) openRouted(hosts []*dispatchpb.MeshHost, byService map[string][]string) {
+	balancers := make(map[string]*dispatchpb.MeshService, h.balancers.Len())
+	for _, s := range h.balancers.All() {
+		balancers[s.GetServiceId()] = s.MeshService
+	}
+	for _, host := range hosts {
 		for _, r := range host.GetRoutes() {
-			// A service's port opens before its task is ready, because another node's proxy may connect at once.
+			b := balancers[r.GetServiceId()]
+			for i, p := range b.GetBalancer().GetPorts() {
+				if p.GetPort() == r.GetRoute().GetPort() && port.Protocol(p) == clusterpb.Port_PROTOCOL_TCP {
+					for _, e := range b.GetUnready() {
+						h.addRouted(e.GetTaskId(), uint32(targetOf(e, i)))
+					}
+				}
+			}
 			for _, id := range byService[r.GetServiceId()] {
 				h.addRouted(id, r.GetRoute().GetPort())
 			}
@@ -57,9 +78,9 @@ func (h *desiredState) applyHosts(earlier *desiredState, changed []*dispatchpb.M
 	}
 }
 
-func (h *desiredState) addRouted(taskID string, port uint32) {
-	l := ingress.Listener{Protocol: unix.IPPROTO_TCP, Port: uint16(port)}
-	if h.tasks[taskID] != nil && !slices.Contains(h.routed[taskID], l) {
+func (h *desiredState) addRouted(taskID string, target uint32) {
+	l := ingress.Listener{Protocol: unix.IPPROTO_TCP, Port: uint16(target)}
+	if target != 0 && h.tasks[taskID] != nil && !slices.Contains(h.routed[taskID], l) {
 		h.routed[taskID] = append(slices.Clip(h.routed[taskID]), l)
 	}
 }

@@ -19,6 +19,10 @@ func TestRoutedPorts(t *testing.T) {
 		return []*dispatchpb.MeshHost{{Name: name, Routes: []*dispatchpb.MeshRoute{r}}}
 	}
 	selected := []*dispatchpb.MeshEndpoint{{TaskId: "pod", Target: 8080}, {TaskId: "remote", Target: 8080}}
+	starting := []*dispatchpb.MeshService{{
+		ServiceId: "balancer", Balancer: &dispatchpb.MeshBalancer{Ports: []*dispatchpb.MeshBalancerPort{{Port: 90}, {Port: 80}}},
+		Unready: []*dispatchpb.ServiceEndpoint{{TaskId: "new", Targets: []uint32{9090, 8081}}},
+	}}
 	h := restoreDesired(&state.Saved{})
 	for i, step := range []struct {
 		delta *dispatchpb.Assignments
@@ -27,6 +31,11 @@ func TestRoutedPorts(t *testing.T) {
 		{&dispatchpb.Assignments{Full: true, Hosts: host("a.test", &dispatchpb.MeshRoute{ServiceId: "web", Route: &clusterpb.Route{Port: 80}})}, nil},
 		{&dispatchpb.Assignments{Tasks: slices.Concat(assigned("web1", "web"), assigned("pod", "api"))}, map[string]uint16{"web1": 80}},
 		{&dispatchpb.Assignments{Hosts: host("b.test", &dispatchpb.MeshRoute{ServiceId: "balancer", Endpoints: selected})}, map[string]uint16{"web1": 80, "pod": 8080}},
+		{
+			&dispatchpb.Assignments{Tasks: assigned("new", "api"), Services: starting, Hosts: host("b.test", &dispatchpb.MeshRoute{ServiceId: "balancer", Route: &clusterpb.Route{Port: 80}})},
+			map[string]uint16{"web1": 80, "pod": 8080, "new": 8081},
+		},
+		{&dispatchpb.Assignments{GoneTasks: []string{"new"}}, map[string]uint16{"web1": 80, "pod": 8080}},
 		{&dispatchpb.Assignments{GoneHosts: []string{"a.test", "b.test"}}, map[string]uint16{"web1": 80, "pod": 8080}},
 		{&dispatchpb.Assignments{GoneTasks: []string{"web1"}}, map[string]uint16{"pod": 8080}},
 	} {

@@ -71,6 +71,7 @@ var limitRows = map[string]string{
 	"Client connections per port and node": "count(daemon/internal/proxy.maxConnections), and count(daemon/internal/proxy.maxConnectionsEach) per address",
 	"Request header":                       "size(daemon/internal/proxy.maxHeader), within duration(daemon/internal/proxy.headerTimeout)",
 	"Stalled request body or response":     "duration(daemon/internal/proxy.stallTimeout)",
+	"Request body after the response":      "duration(daemon/internal/proxy.headerTimeout)",
 	"Idle client connection":               "duration(daemon/internal/proxy.idleTimeout)",
 	"Wait for a service at zero replicas":  "duration(daemon/internal/proxy.wakeTimeout)",
 

@@ -32,6 +32,12 @@ func (x *exchange) rewrite(p *httputil.ProxyRequest) {
 			delete(p.Out.Header, name)
 		}
 	}
+	if strings.Contains(strings.ToLower(strings.Join(p.Out.Header["Upgrade"], ",")), "h2c") {
+		// After this upgrade the client could send any request to the task, regardless of routes and allow lists.
+		for _, name := range []string{"Upgrade", "Connection", "Http2-Settings"} {
+			p.Out.Header.Del(name)
+		}
+	}
 	p.SetXForwarded()
 	p.Out.Header.Set("X-Real-Ip", x.client.String())
 	// ReverseProxy drops the parameters that Go cannot parse. The proxy does not interpret the query, so it is passed as is.
@@ -52,8 +58,9 @@ func hasPrefixFold(s, prefix string) bool {
 	return len(s) >= len(prefix) && strings.EqualFold(s[:len(prefix)], prefix)
 }
 
+// rooted returns the path, or "/" if it does not start with a slash.
 func rooted(path string) string {
-	if path == "" {
+	if !strings.HasPrefix(path, "/") {
 		return "/"
 	}
 	return path
@@ -132,6 +139,8 @@ func (x *exchange) pinned() string {
 func (x *exchange) amend(r *http.Response) error {
 	if r.StatusCode == http.StatusSwitchingProtocols {
 		x.out.code = r.StatusCode // ReverseProxy writes this response to the hijacked connection
+	} else {
+		x.closeIfUploading()
 	}
 	if _, typed := r.Header["Content-Type"]; !typed {
 		x.out.Header()["Content-Type"] = nil // net/http would guess a type, possibly HTML

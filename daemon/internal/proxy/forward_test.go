@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"crypto/tls"
 	"io"
+	"net"
 	"net/http"
 	"net/http/cookiejar"
 	"net/http/httptest"
@@ -61,6 +62,34 @@ func TestRequestIsNotRepeatedAfterATaskReceivedIt(t *testing.T) {
 	n.put(site(t, newTask(t, crash), newTask(t, crash)))
 	if r := send(t.Context(), n.client(), "http://shop.test/", "order"); r.code != http.StatusBadGateway || len(received) != 1 {
 		t.Errorf("got %d after %d deliveries", r.code, len(received))
+	}
+}
+
+// TestResponseDuringUpload sends the second half of a body only after the task has responded to the first.
+func TestResponseDuringUpload(t *testing.T) {
+	t.Parallel()
+	n := newNode(t)
+	n.put(site(t, newTask(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		control := http.NewResponseController(w)
+		_ = control.EnableFullDuplex()
+		_ = control.Flush()
+		body, _ := io.ReadAll(r.Body)
+		_, _ = w.Write(body) //nolint:gosec // a test server
+	}))))
+	c, err := new(net.Dialer).DialContext(t.Context(), "tcp", n.cfg.HTTP)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	_, _ = io.WriteString(c, "POST / HTTP/1.1\r\nHost: shop.test\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nab\r\n")
+	response, err := http.ReadResponse(bufio.NewReader(c), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer response.Body.Close()
+	_, _ = io.WriteString(c, "2\r\ncd\r\n0\r\n\r\n")
+	if got, err := io.ReadAll(response.Body); err != nil || string(got) != "abcd" {
+		t.Errorf("got %q, %v", got, err)
 	}
 }
 

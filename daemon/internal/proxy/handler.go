@@ -64,12 +64,14 @@ func (x *exchange) serve() {
 		return
 	}
 	x.route = t.route(x.name, x.path())
-	switch clean := cleanPath(x.path()); {
+	switch {
 	case r.Method == http.MethodConnect:
 		x.reject(http.StatusMethodNotAllowed, "CONNECT is not supported")
-	case clean != x.path() && t.route(x.name, clean) != x.route:
-		// Servers disagree on the meaning of such a path, so either route's allow list could be bypassed.
-		x.reject(http.StatusBadRequest, "the path has empty or dot segments that change its route")
+	case r.URL.Opaque != "":
+		// The target "a:http://host/admin" has no path here, but a task would receive "http://host/admin".
+		x.reject(http.StatusBadRequest, "the request target is malformed")
+	case x.isAmbiguous(t):
+		x.reject(http.StatusBadRequest, "the path is ambiguous: servers could resolve it to another route")
 	case x.route == nil:
 		x.reject(http.StatusNotFound, "no route matches this host and path")
 	case !x.route.allows(x.client):
@@ -97,8 +99,29 @@ func (x *exchange) path() string {
 	return x.in.URL.Path
 }
 
-// cleanPath removes empty and dot segments, and keeps a trailing slash.
+// isAmbiguous reports whether a task might resolve the request's path to a path of another route, which would bypass
+// that route's allow list.
+func (x *exchange) isAmbiguous(t *table) bool {
+	p := x.path()
+	// The segment that ".." removes depends on which of these a server treats as a separator.
+	unclear := strings.ContainsAny(p, `;\`) || strings.Contains(strings.ToLower(x.in.URL.RawPath), "%2f")
+	if unclear && (strings.Contains(p, "/..") || strings.Contains(p, `\..`)) {
+		return true
+	}
+	clean := cleanPath(p)
+	return clean != p && t.route(x.name, clean) != x.route
+}
+
+// cleanPath removes empty and dot segments, and keeps a trailing slash. Like servlet containers, it first removes each
+// segment's parameters. Like Node.js and IIS, it treats a backslash as a slash.
 func cleanPath(p string) string {
+	if strings.ContainsAny(p, `;\`) {
+		segments := strings.Split(strings.ReplaceAll(p, `\`, "/"), "/")
+		for i, s := range segments {
+			segments[i], _, _ = strings.Cut(s, ";")
+		}
+		p = strings.Join(segments, "/")
+	}
 	if !strings.Contains(p, "//") && !strings.Contains(p, "/.") {
 		return p
 	}
@@ -109,11 +132,14 @@ func cleanPath(p string) string {
 	return clean
 }
 
-func (x *exchange) reject(code int, reason string) { http.Error(&x.out, reason, code) }
+func (x *exchange) reject(code int, reason string) {
+	x.closeIfUploading()
+	http.Error(&x.out, reason, code)
+}
 
 // finish records the request in the route's counters and in the access log.
 func (x *exchange) finish() {
-	x.body.detach()
+	x.endUpload()
 	var service, task string
 	if x.route != nil {
 		service = x.route.service

@@ -8,11 +8,13 @@ import (
 	"crypto/x509/pkix"
 	"fmt"
 	"net/http"
+	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 )
 
 func TestRouting(t *testing.T) {
@@ -48,6 +50,13 @@ func TestRouting(t *testing.T) {
 		"shop.test/app/../admin":                "400",
 		"shop.test/app/%2e%2e%2fadmin":          "400",
 		"shop.test/admin/../app":                "400",
+		"shop.test/admin;a/users":               "400",
+		"shop.test/app/..;/admin":               "400",
+		"shop.test/app/..%5Cadmin":              "400",
+		"shop.test/a%5Cb/../admin":              "400",
+		"shop.test/a%2Fb/../admin":              "400",
+		"shop.test/app/a;b":                     "200 app /app/a;b",
+		"shop.test/strip%2Fa":                   "200 app /a",
 		"shop.test/idle":                        "503",
 		"a.shop.test/":                          "200 wildcard /",
 		"a.b.shop.test/":                        "404",
@@ -70,6 +79,23 @@ func TestRouting(t *testing.T) {
 	}
 }
 
+func TestUnusualRequestTargets(t *testing.T) {
+	t.Parallel()
+	h := newHandler(nil, nil)
+	h.apply(&update{}, []*dispatchpb.MeshHost{hostOf("*", routeTo(&clusterpb.Route{Tls: clusterpb.Route_TLS_INTERNAL}))})
+	for target, want := range map[string]string{
+		"a:http://shop.test/admin":  "400 ",
+		"http://[2001:db8::1]:80/a": "308 https://[2001:db8::1]/a",
+		"http://[2001:db8::1]/a":    "308 https://[2001:db8::1]/a",
+	} {
+		w := httptest.NewRecorder()
+		h.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodGet, target, nil))
+		if got := fmt.Sprint(w.Code, " ", w.Header().Get("Location")); got != want {
+			t.Errorf("%s: got %q, want %q", target, got, want)
+		}
+	}
+}
+
 func TestForwardedHeaders(t *testing.T) {
 	t.Parallel()
 	n := newNode(t)
@@ -85,6 +111,10 @@ func TestForwardedHeaders(t *testing.T) {
 		if !strings.Contains(r.body, want) || strings.Contains(r.body, "forged") {
 			t.Errorf("the task received %q, want %q and no forged value", r.body, want)
 		}
+	}
+	upgrade := send(t.Context(), n.client(), "http://shop.test/", "", "Connection", "Upgrade", "Upgrade", "h2c", "HTTP2-Settings", "AA")
+	if upgrade.code != http.StatusOK || strings.Contains(upgrade.body, "Upgrade") || strings.Contains(upgrade.body, "Settings") {
+		t.Errorf("an upgrade to h2c got %+v", upgrade)
 	}
 	if got := r.header.Get("Content-Type"); got != "" {
 		t.Errorf("the proxy added the content type %q", got)

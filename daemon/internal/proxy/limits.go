@@ -29,9 +29,11 @@ type requestBody struct {
 	// control is nil for a gRPC call, whose stream may be silent for any time.
 	control *http.ResponseController
 
-	mu   sync.Mutex
-	read bool
-	err  error
+	reading sync.Mutex // held during a read
+
+	mu        sync.Mutex
+	read, eof bool
+	err       error
 }
 
 func newRequestBody(r *http.Request, w http.ResponseWriter) *requestBody {
@@ -44,6 +46,13 @@ func newRequestBody(r *http.Request, w http.ResponseWriter) *requestBody {
 
 // Read implements io.Reader.
 func (b *requestBody) Read(p []byte) (int, error) {
+	b.reading.Lock()
+	defer b.reading.Unlock()
+	if b.complete() {
+		// The transport reads once more after the last byte. If the response has started, net/http has closed the body by
+		// then, and the error would abort the response.
+		return 0, io.EOF
+	}
 	b.step(nil, time.Now().Add(stallTimeout))
 	n, err := b.body.Read(p)
 	b.step(err, time.Time{})
@@ -56,7 +65,7 @@ func (b *requestBody) step(err error, deadline time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.read = true
-	if err != nil && !errors.Is(err, io.EOF) {
+	if b.eof = errors.Is(err, io.EOF); err != nil && !b.eof {
 		b.err = err
 	}
 	if b.control != nil && b.err == nil {
@@ -87,6 +96,16 @@ func (b *requestBody) started() bool {
 	return b.read
 }
 
+// complete reports whether the body has been read to its end. b may be nil.
+func (b *requestBody) complete() bool {
+	if b == nil {
+		return false
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.eof
+}
+
 // failure returns the error with which reading failed, if any. b may be nil.
 func (b *requestBody) failure() error {
 	if b == nil {
@@ -95,6 +114,35 @@ func (b *requestBody) failure() error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.err
+}
+
+// uploading reports whether an HTTP/1 client's connection may still deliver a part of the request body.
+func (x *exchange) uploading() bool {
+	return x.in.ProtoMajor == 1 && x.in.ContentLength != 0 && !x.body.complete()
+}
+
+// closeIfUploading makes a response that precedes the end of a forwarded body the last one of its connection. Otherwise
+// net/http would delay the response and discard the rest of the body, while the task may still be reading it.
+func (x *exchange) closeIfUploading() {
+	if x.body != nil && x.uploading() {
+		x.out.Header().Set("Connection", "close")
+	}
+}
+
+// endUpload limits the time for which net/http waits for the rest of a body after the handler has returned.
+func (x *exchange) endUpload() {
+	x.body.detach()
+	if !x.uploading() || x.body.failure() != nil {
+		return
+	}
+	control := http.NewResponseController(x.out.ResponseWriter)
+	if x.body != nil {
+		// Interrupt the transport's read. If net/http did that, it would also clear the deadline.
+		_ = control.SetReadDeadline(time.Now()) // fails only if the connection is closed
+		x.body.reading.Lock()
+		defer x.body.reading.Unlock()
+	}
+	_ = control.SetReadDeadline(time.Now().Add(headerTimeout))
 }
 
 // recorder records the status and the size of a response.

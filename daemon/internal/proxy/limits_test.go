@@ -87,3 +87,14 @@ func TestOnlyAStalledBodyIsCutOff(t *testing.T) {
 		time.Sleep(time.Second) // net/http lingers before it closes the connection
 	})
 }
+
+func TestStalledBodyOfARejectedRequestIsCutOff(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, began := connect(t, newHandler(nil, nil).ServeHTTP), time.Now()
+		_, _ = io.WriteString(c, "POST / HTTP/1.1\r\nHost: shop.test\r\nContent-Length: 10\r\n\r\n")
+		if got, _ := io.ReadAll(c); !strings.Contains(string(got), " 404 ") || time.Since(began) > stallTimeout {
+			t.Errorf("got %q after %s", got, time.Since(began))
+		}
+		time.Sleep(time.Second) // net/http lingers before it closes the connection
+	})
+}

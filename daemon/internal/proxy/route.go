@@ -104,7 +104,7 @@ func (r *route) pick(pinned string, excluded map[string]bool, tried []*backend) 
 	}
 	// Each skipped backend takes a turn, so that its successor does not get a double share.
 	for range r.backends {
-		if b := r.backends[int(r.turn.Add(1))%len(r.backends)]; usable(b) && !b.suspect() {
+		if b := r.backends[uint(r.turn.Add(1))%uint(len(r.backends))]; usable(b) && !b.suspect() {
 			return b
 		}
 	}

@@ -3,7 +3,6 @@ package proxy
 import (
 	"crypto/tls"
 	"iter"
-	"net"
 	"strings"
 	"sync"
 
@@ -127,12 +126,11 @@ func (t *table) route(name, path string) *route {
 	return nil
 }
 
-// hostName returns the canonical host name of a Host header or a TLS server name.
+// hostName returns the canonical host name of a Host header or a TLS server name. An IPv6 address keeps its
+// brackets.
 func hostName(authority string) string {
-	if strings.Contains(authority, ":") {
-		if name, _, err := net.SplitHostPort(authority); err == nil {
-			authority = name
-		}
+	if colon := strings.LastIndexByte(authority, ':'); colon > strings.LastIndexByte(authority, ']') {
+		authority = authority[:colon]
 	}
 	return strings.ToLower(strings.TrimSuffix(authority, "."))
 }

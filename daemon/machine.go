@@ -31,7 +31,7 @@ import (
 func (r *runtime) machine(applied, named func(index uint64)) (*node.Machine, error) {
 	plane := r.newPlane(applied)
 	names, logs := resolverFeed{r.names, r.cfg.netnsDir(), named}, newShipper(r.cfg, false, r.log)
-	routes := r.newProxy()
+	routes := newRouteProxy(r)
 	x, err := r.newExecutor(network{plane}, logs)
 	if err != nil {
 		return nil, err

@@ -24,7 +24,7 @@ type routeProxy struct {
 
 func proxySocket(cfg Config) string { return filepath.Join(cfg.RunDir, "proxy", "proxy.sock") }
 
-func (r *runtime) newProxy() *routeProxy {
+func newRouteProxy(r *runtime) *routeProxy {
 	cfg, log, p := r.cfg, r.log.With("part", "proxy"), new(routeProxy)
 	socket := proxySocket(cfg)
 	p.Feed = proxy.NewFeed(proxy.FeedConfig{Socket: socket, Demand: func(needed bool) { p.process.serve(needed) }, Wake: r.wake, Log: log})

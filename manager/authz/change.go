@@ -27,7 +27,7 @@ func (s *Scope) Change(p access.Permission, change *raftpb.Change) error {
 		// A conflict names the owner of the route, whom the user may not be allowed to see.
 		put := change.GetPutService()
 		old, _ := s.st.Service(put.GetId())
-		return cmp.Or(s.checkRoutes(put.GetId(), old.GetSpec().GetRoutes(), put.GetSpec().GetRoutes()), outcome.Err)
+		return cmp.Or(checkRoutes(s, put.GetId(), old.GetSpec().GetRoutes(), put.GetSpec().GetRoutes()), outcome.Err)
 	}
 	d := diff{before: s, after: NewScope(after, s.user)}
 	// Authorize a volume removal against the state before the change. If the volume exists only on

@@ -34,7 +34,7 @@ func (d diff) host(name string) error {
 	}
 	was := byOwner(d.before.st)
 	for owner, routes := range byOwner(d.after.st) {
-		if err := d.after.checkRoutes(owner, was[owner], routes); err != nil {
+		if err := checkRoutes(d.after, owner, was[owner], routes); err != nil {
 			return err
 		}
 	}
@@ -43,7 +43,7 @@ func (d diff) host(name string) error {
 
 // checkRoutes checks that the user may change the routes of an owner from was to next. It does not check a path or a
 // secret that the owner has already, so an admin can share a host or a certificate with a team.
-func (s *Scope) checkRoutes(ownerID string, was, next []*clusterpb.Route) error {
+func checkRoutes(s *Scope, ownerID string, was, next []*clusterpb.Route) error {
 	paths, secrets := make(map[string]bool), make(map[[2]string]bool)
 	for _, r := range was {
 		paths[spec.RouteName(r)], secrets[[2]string{r.GetHost(), r.GetSecret()}] = true, true
@@ -51,7 +51,7 @@ func (s *Scope) checkRoutes(ownerID string, was, next []*clusterpb.Route) error 
 	claimed := make(map[string]bool)
 	return checkEach(next, func(r *clusterpb.Route) (err error) {
 		if !paths[spec.RouteName(r)] && !claimed[r.GetHost()] {
-			err, claimed[r.GetHost()] = s.claimHost(ownerID, r.GetHost()), true
+			err, claimed[r.GetHost()] = claimHost(s, ownerID, r.GetHost()), true
 		}
 		if r.GetSecret() != "" && !secrets[[2]string{r.GetHost(), r.GetSecret()}] {
 			err = cmp.Or(err, ifExists(s.file(access.UseFile, file.Secret, r.GetSecret())))
@@ -62,7 +62,7 @@ func (s *Scope) checkRoutes(ownerID string, was, next []*clusterpb.Route) error 
 
 // claimHost checks that the user may update every other owner whose requests a new route of the host could receive.
 // The error does not name that owner.
-func (s *Scope) claimHost(ownerID, host string) error {
+func claimHost(s *Scope, ownerID, host string) error {
 	isForeign := func(r *clusterpb.HostRoute) bool {
 		return r.GetOwnerId() != ownerID && !access.Allows(s.user, access.UpdateService, routeOwner(s.st, r))
 	}

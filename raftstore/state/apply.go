@@ -28,18 +28,18 @@ func (s *State) Apply(index uint64, cmd *raftpb.Command) (*State, Outcome) {
 	now := cmd.GetProposedAt().AsTime()
 	if done, ok := s.Applied(cmd.GetRequestId()); ok {
 		// Return the original result. Only the time advances.
-		tx := s.begin(index, now)
+		tx := begin(s, index, now)
 		return tx.commit(), Outcome{ObjectID: done.GetObjectId(), Err: AppliedError(done, cmd.GetRequestOf()), Touched: tx.touched}
 	}
 
-	tx := s.begin(index, now)
+	tx := begin(s, index, now)
 	err := tx.applyAll(cmd.GetChanges())
 	if err == nil && cmd.GetRequestId() != "" && !tx.changed {
 		// Controllers retry on their own if a change had no effect, but a user must get an error.
 		err = refuse(conflict, "another change came first, and left nothing of this one to be made")
 	}
 	if err != nil {
-		tx = s.begin(index, now) // discard the earlier changes
+		tx = begin(s, index, now) // discard the earlier changes
 	}
 	out := Outcome{ObjectID: tx.answer, Err: err, Touched: tx.touched}
 	if cmd.GetRequestId() != "" {

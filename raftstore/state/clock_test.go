@@ -88,7 +88,7 @@ func TestClockIsSetBack(t *testing.T) {
 		if s := item.GetBalancer().GetSpec(); s != nil {
 			s.Routes = nil
 		}
-		tx := NewState().begin(1, start.Add(ahead))
+		tx := begin(NewState(), 1, start.Add(ahead))
 		if err := tx.restore(item); err != nil {
 			t.Fatal(err)
 		}
@@ -96,7 +96,7 @@ func TestClockIsSetBack(t *testing.T) {
 		if out.Err != nil || !s.Time.Equal(start) {
 			t.Errorf("time is %v, %v, want %v", s.Time, out.Err, start)
 		}
-		for got := range s.items() {
+		for got := range snapshotItems(s) {
 			visitTimestamps(object(proto.CloneOf(got)), string(field.Name()), func(path string, at *timestamppb.Timestamp) {
 				seen = append(seen, path)
 				if want := start.Add(ahead); slices.Contains(unshiftedTimes, path) && !at.AsTime().Equal(want) {
@@ -191,7 +191,7 @@ func TestClockAdjustmentDoesNotAffectOutcome(t *testing.T) {
 // timestamp blocked the pruning of all later requests.
 func TestRequestsExpireAfterClockIsSetBack(t *testing.T) {
 	start := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
-	tx := NewState().begin(1, start.Add(24*time.Hour))
+	tx := begin(NewState(), 1, start.Add(24*time.Hour))
 	for range keepRequests + 1 {
 		tx.index++
 		tx.recordRequest(Request{ID: appliedOrder(&raftpb.AppliedRequest{Index: tx.index})}, Outcome{})

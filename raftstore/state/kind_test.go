@@ -44,7 +44,7 @@ func TestEverySnapshotItemHasAKind(t *testing.T) {
 		}
 		t.Run(string(field.Name()), func(t *testing.T) {
 			item := itemOf(field)
-			tx := NewState().begin(1, time.Time{})
+			tx := begin(NewState(), 1, time.Time{})
 			if err := tx.restore(proto.CloneOf(item)); err != nil {
 				t.Fatalf("no kind in objects.go restores the item: %v", err)
 			}
@@ -60,7 +60,7 @@ func TestEverySnapshotItemHasAKind(t *testing.T) {
 				t.Fatal(err)
 			}
 			var got []*raftpb.SnapshotItem
-			for i := range s.items() {
+			for i := range snapshotItems(s) {
 				got = append(got, i)
 			}
 			if len(got) != 1 || !proto.Equal(got[0], item) {
@@ -107,7 +107,7 @@ func TestEveryChangeIsHandled(t *testing.T) {
 		t.Run(string(field.Name()), func(t *testing.T) {
 			change := new(raftpb.Change)
 			change.ProtoReflect().Set(field, change.ProtoReflect().NewField(field))
-			_ = NewState().begin(1, time.Time{}).apply(change) // rejected or skipped, but recognized
+			_ = begin(NewState(), 1, time.Time{}).apply(change) // rejected or skipped, but recognized
 		})
 	}
 }

@@ -37,7 +37,7 @@ func WriteSnapshot(to io.Writer, s *State) error { return WriteSnapshotWithEvent
 func WriteSnapshotWithEvents(to io.Writer, s *State, events *eventspb.Journal) error {
 	w := snapshotWriter{to: bufio.NewWriter(to)}
 	w.write(&raftpb.SnapshotHeader{Format: format.Of(s.Cluster()), Index: s.Index, Time: timestamppb.New(s.Time), Events: events})
-	for item := range s.items() {
+	for item := range snapshotItems(s) {
 		w.write(item)
 		w.items++
 	}
@@ -98,7 +98,7 @@ func readSnapshot(from io.Reader, stop func(*raftpb.SnapshotItem) bool) (*State,
 	if err := format.CheckReadable(header.GetFormat()); err != nil {
 		return nil, nil, err
 	}
-	tx := NewState().begin(header.GetIndex(), header.GetTime().AsTime())
+	tx := begin(NewState(), header.GetIndex(), header.GetTime().AsTime())
 	for n := uint64(0); ; n++ {
 		item := new(raftpb.SnapshotItem)
 		if err := r.read(item); err != nil {

@@ -38,8 +38,8 @@ func (s *State) Refs() []Ref {
 	return refs
 }
 
-// items yields every object as a snapshot item.
-func (s *State) items() iter.Seq[*raftpb.SnapshotItem] {
+// snapshotItems yields every object as a snapshot item.
+func snapshotItems(s *State) iter.Seq[*raftpb.SnapshotItem] {
 	return func(yield func(*raftpb.SnapshotItem) bool) {
 		for _, t := range s.tables() {
 			for item := range t.items() {
@@ -64,7 +64,7 @@ type tx struct {
 	routed  int    // the number of entries in touched that updateHosts has processed
 }
 
-func (s *State) begin(index uint64, now time.Time) *tx {
+func begin(s *State, index uint64, now time.Time) *tx {
 	tx := &tx{index: index, objects: s.objects}
 	for _, t := range tx.tables() {
 		t.begin()

@@ -24,7 +24,7 @@ func RetiringStacks(s *State) iter.Seq[*clusterpb.Stack] { return s.stacks.with(
 // TrySweep reports whether [SweepStack] would change anything, and returns the reason why each
 // remaining object has to wait.
 func TrySweep(s *State, name string) (due bool, waiting []string) {
-	tx := s.begin(s.Index+1, s.Time)
+	tx := begin(s, s.Index+1, s.Time)
 	waiting = sweepStack(tx, name)
 	return tx.changed, waiting
 }

@@ -33,7 +33,7 @@ func (p *planner) watch() {
 }
 
 func (p *planner) watchSlot(e *clusterpb.SlotUpdate, s slot.Slot) {
-	if t, why := p.failure(e, s); t != nil && !p.waitsOutFailures() {
+	if t, why := p.failure(e, s); t != nil && !waitsOutFailures(p) {
 		p.fail(e, t, why)
 		return
 	}
@@ -52,8 +52,8 @@ func (p *planner) watchSlot(e *clusterpb.SlotUpdate, s slot.Slot) {
 			e.StartedAt, e.DoneAt = timestamppb.New(p.now), nil
 		}
 		e.RunningAt = nil
-		if p.waitsOutFailures() {
-			p.checkOverdue(e, s)
+		if waitsOutFailures(p) {
+			checkOverdue(p, e, s)
 		} else {
 			p.checkDeadline(e, s)
 		}
@@ -72,13 +72,13 @@ func (p *planner) watchSlot(e *clusterpb.SlotUpdate, s slot.Slot) {
 }
 
 // waitsOutFailures reports whether a slot whose new task fails stays in progress instead of failing.
-func (p *planner) waitsOutFailures() bool {
+func waitsOutFailures(p *planner) bool {
 	return p.cfg.GetFailureAction() == clusterpb.UpdateConfig_FAILURE_ACTION_WAIT && !p.inCanaryPhase()
 }
 
 // checkOverdue records in a slot's progress that it has passed its deadline. The slot stays in progress. The deadline
 // covers all attempts, because each restart would otherwise extend it.
-func (p *planner) checkOverdue(e *clusterpb.SlotUpdate, s slot.Slot) {
+func checkOverdue(p *planner, e *clusterpb.SlotUpdate, s slot.Slot) {
 	allowed := spec.ProgressDeadline(p.cfg)
 	switch end := slotStartTime(p.status, e).Add(allowed); {
 	case e.GetErr() != "":

@@ -133,9 +133,9 @@ func step(rules *autoscalingv2.HPAScalingRules, minReplicas uint32) uint32 {
 
 // preemptionBudget returns the number of a workload's pods that its PodDisruptionBudgets allow to be unavailable, or
 // nil if there is no limit.
-func (p *planner) preemptionBudget(w workload, s *clusterpb.ServiceSpec) (budget *uint32) {
+func preemptionBudget(set *objects.Set, w workload, s *clusterpb.ServiceSpec) (budget *uint32) {
 	replicas := spec.Replicas(s)
-	for _, b := range objects.List[*policyv1.PodDisruptionBudget](p.objects) {
+	for _, b := range objects.List[*policyv1.PodDisruptionBudget](set) {
 		if s.GetReplicated() == nil || !objects.Matches(b.Spec.Selector, w.Labels) {
 			continue
 		}

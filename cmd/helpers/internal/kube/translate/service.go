@@ -47,7 +47,7 @@ func (p *planner) declareService(w workload, written bool, r *verdict.Report) {
 	pod := podspec.Translate(w.Workload, p.objects, r)
 	s := &clusterpb.ServiceSpec{
 		Name: w.service(), Labels: names.Labels(p.objects.Namespace, w.Resource, w.Name), EndpointMode: clusterpb.ServiceSpec_ENDPOINT_MODE_DNSRR,
-		Task: pod.Task, Ports: pod.Ports, Blocked: pod.Blocked, TaskLabels: p.namespaceLabels(),
+		Task: pod.Task, Ports: pod.Ports, Blocked: pod.Blocked, TaskLabels: namespaceLabels(p.objects),
 	}
 	s.Task.Restart = restartPolicy(w.Template.Spec.RestartPolicy)
 	paused := p.setMode(s, w, r)
@@ -60,7 +60,7 @@ func (p *planner) declareService(w workload, written bool, r *verdict.Report) {
 	if !w.Template.Spec.HostNetwork { // network policies do not apply to such pods in Kubernetes either
 		s.Isolated, s.AllowFrom = network.Policy(p.objects, w.Labels, s.GetTask().GetNamedPorts())
 	}
-	s.PreemptionBudget = p.preemptionBudget(w, s)
+	s.PreemptionBudget = preemptionBudget(p.objects, w, s)
 	declared := &clusterpb.DeclaredService{Spec: s, Autoscale: p.autoscalePolicy(w, s)}
 	if len(r.Errors) == 0 {
 		r.Check(w.Path, validate(declared))
@@ -82,12 +82,12 @@ func validate(s *clusterpb.DeclaredService) error {
 	return autoscale.Validate(s.GetAutoscale(), s.GetSpec())
 }
 
-func (p *planner) namespaceLabels() map[string]string {
+func namespaceLabels(set *objects.Set) map[string]string {
 	var labels map[string]string
-	if namespace := objects.Get[*corev1.Namespace](p.objects, p.objects.Namespace); namespace != nil {
+	if namespace := objects.Get[*corev1.Namespace](set, set.Namespace); namespace != nil {
 		labels = namespace.Labels
 	}
-	return names.NamespaceLabels(p.objects.Namespace, labels)
+	return names.NamespaceLabels(set.Namespace, labels)
 }
 
 // setMode applies the settings that depend on the workload's kind. It reports whether no pod may run.

@@ -98,7 +98,7 @@ func merge(list ...map[string]string) map[string]string {
 
 // updateDependents translates the workloads that depend on an object again. Either old or next may be nil.
 func (p *planner) updateDependents(old, next kinds.Object) {
-	before, after := p.dependency(old, next), p.dependency(next, old)
+	before, after := dependency(p.objects, old, next), dependency(p.objects, next, old)
 	if before == nil && after == nil {
 		return
 	}
@@ -120,11 +120,11 @@ func (p *planner) updateDependents(old, next kinds.Object) {
 
 // dependency returns the test of whether a workload's translation reads obj. It returns nil if none does, or if the
 // change between obj and its other version cannot matter.
-func (p *planner) dependency(obj, other kinds.Object) func(workload) bool {
+func dependency(set *objects.Set, obj, other kinds.Object) func(workload) bool {
 	switch obj := obj.(type) {
 	case *corev1.ConfigMap, *corev1.Secret, *corev1.PersistentVolumeClaim, *corev1.ServiceAccount:
 		resource := kinds.Of(obj).Plural
-		return func(w workload) bool { return podspec.Uses(&w.Template.Spec, p.objects, resource, obj.GetName()) }
+		return func(w workload) bool { return podspec.Uses(&w.Template.Spec, set, resource, obj.GetName()) }
 	case *networkingv1.NetworkPolicy:
 		return func(w workload) bool { return objects.Matches(&obj.Spec.PodSelector, w.Labels) }
 	case *policyv1.PodDisruptionBudget:

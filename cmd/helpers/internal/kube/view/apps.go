@@ -16,6 +16,9 @@ import (
 	"github.com/muster/muster/proto/rollout"
 )
 
+// appsRenderer computes the status of Deployments, ReplicaSets, StatefulSets and DaemonSets.
+type appsRenderer struct{ *workload }
+
 // counts summarizes pods. Only terminating counts the pods that are being stopped.
 type counts struct {
 	replicas, updated, ready, available, terminating int32
@@ -67,7 +70,7 @@ func (w *workload) rolling() bool { return !rollout.IsOver(w.service.GetUpdate()
 
 // liveReplicas returns the service's replica count, which the autoscaler can change. A preview of a write keeps the
 // count that the user submitted.
-func (w *workload) liveReplicas(declared *int32, generation int64) int32 {
+func (w appsRenderer) liveReplicas(declared *int32, generation int64) int32 {
 	if w.owner == nil || w.owner.GetGeneration() != generation || w.service.GetSpec().GetReplicated() == nil {
 		return ptr.Deref(declared, 1)
 	}
@@ -75,14 +78,14 @@ func (w *workload) liveReplicas(declared *int32, generation int64) int32 {
 }
 
 // observedGeneration returns the generation that the service implements. Both are written in one log entry.
-func (w *workload) observedGeneration() int64 {
+func (w appsRenderer) observedGeneration() int64 {
 	if w.owner == nil || w.service == nil {
 		return 0
 	}
 	return w.owner.GetGeneration()
 }
 
-func (w *workload) completeDeployment(d *appsv1.Deployment) {
+func (w appsRenderer) completeDeployment(d *appsv1.Deployment) {
 	want, c := w.liveReplicas(d.Spec.Replicas, d.Generation), w.count("", d.Spec.MinReadySeconds)
 	d.Spec.Replicas, d.Status = &want, appsv1.DeploymentStatus{}
 	if w.service == nil {
@@ -126,7 +129,7 @@ func scaled(v *intstr.IntOrString, total int, roundUp bool) int32 {
 	return int32(n)
 }
 
-func (w *workload) progressing(d *appsv1.Deployment, c counts) appsv1.DeploymentCondition {
+func (w appsRenderer) progressing(d *appsv1.Deployment, c counts) appsv1.DeploymentCondition {
 	began := timeOf(w.service.GetUpdate().GetStartedAt(), w.service.GetCreatedAt())
 	condition := appsv1.DeploymentCondition{
 		Type: appsv1.DeploymentProgressing, Status: corev1.ConditionTrue, LastTransitionTime: began, LastUpdateTime: later(began, c.progressAt),
@@ -148,7 +151,7 @@ func (w *workload) progressing(d *appsv1.Deployment, c counts) appsv1.Deployment
 
 // pastDeadline reports whether a rollout has made no progress within its deadline. The times in the state take the
 // place of a clock: the updater records a slot that misses the deadline, and a failing pod keeps getting new tasks.
-func (w *workload) pastDeadline(d *appsv1.Deployment, c counts, progressAt metav1.Time) bool {
+func (w appsRenderer) pastDeadline(d *appsv1.Deployment, c counts, progressAt metav1.Time) bool {
 	if d.Spec.ProgressDeadlineSeconds == nil || !w.rolling() && c.everRan {
 		return false
 	}
@@ -160,7 +163,7 @@ func (w *workload) pastDeadline(d *appsv1.Deployment, c counts, progressAt metav
 
 func missedDeadline(p *clusterpb.SlotUpdate) bool { return p.GetErr() != "" && p.GetDoneAt() == nil }
 
-func (w *workload) completeReplicaSet(r *appsv1.ReplicaSet) {
+func (w appsRenderer) completeReplicaSet(r *appsv1.ReplicaSet) {
 	hash := cmp.Or(r.Labels[appsv1.DefaultDeploymentUniqueLabelKey], r.Name)
 	c := w.count(hash, r.Spec.MinReadySeconds)
 	want := c.replicas
@@ -174,7 +177,7 @@ func (w *workload) completeReplicaSet(r *appsv1.ReplicaSet) {
 	}
 }
 
-func (w *workload) completeStatefulSet(s *appsv1.StatefulSet) {
+func (w appsRenderer) completeStatefulSet(s *appsv1.StatefulSet) {
 	want, c := w.liveReplicas(s.Spec.Replicas, s.Generation), w.count("", s.Spec.MinReadySeconds)
 	s.Spec.Replicas, s.Status = &want, appsv1.StatefulSetStatus{}
 	if w.service == nil {
@@ -194,7 +197,7 @@ func (w *workload) completeStatefulSet(s *appsv1.StatefulSet) {
 	}
 }
 
-func (w *workload) completeDaemonSet(d *appsv1.DaemonSet, all *nodes) {
+func (w appsRenderer) completeDaemonSet(d *appsv1.DaemonSet, all *nodes) {
 	d.Status = appsv1.DaemonSetStatus{ObservedGeneration: w.observedGeneration()}
 	if w.service == nil {
 		return

@@ -18,6 +18,9 @@ import (
 	"github.com/muster/muster/proto/lifecycle"
 )
 
+// jobRenderer computes the status of Jobs and CronJobs, and the Jobs of a CronJob.
+type jobRenderer struct{ *workload }
+
 // deletedPodsAnnotation lists the last part of the name of each finished pod of a Job that a user has deleted. The
 // task of such a pod remains, because its slot would otherwise run again.
 const deletedPodsAnnotation = "muster/deleted-pods"
@@ -34,7 +37,7 @@ func (w *workload) isDeleted(p *pod) bool {
 
 func nameSuffix(name string) string { return name[strings.LastIndexByte(name, '-')+1:] }
 
-func (w *workload) completeJob(j *batchv1.Job) {
+func (w jobRenderer) completeJob(j *batchv1.Job) {
 	j.Status = batchv1.JobStatus{}
 	if w.service != nil {
 		j.Status = w.runStatus(j, job.Current(w.service.GetJob()))
@@ -42,7 +45,7 @@ func (w *workload) completeJob(j *batchv1.Job) {
 }
 
 // runStatus returns the status of the Job j, which a run implements. run is nil before the job has started.
-func (w *workload) runStatus(j *batchv1.Job, run *clusterpb.JobRun) batchv1.JobStatus {
+func (w jobRenderer) runStatus(j *batchv1.Job, run *clusterpb.JobRun) batchv1.JobStatus {
 	s := w.countRun(run.GetNumber(), ptr.Deref(j.Spec.CompletionMode, "") == batchv1.IndexedCompletion)
 	suspended := w.key.Resource == kinds.Jobs && ptr.Deref(j.Spec.Suspend, false)
 	if run.GetStartedAt() != nil && !suspended {
@@ -72,7 +75,7 @@ func (w *workload) runStatus(j *batchv1.Job, run *clusterpb.JobRun) batchv1.JobS
 }
 
 // countRun counts the pods of a run.
-func (w *workload) countRun(number uint64, indexed bool) batchv1.JobStatus {
+func (w jobRenderer) countRun(number uint64, indexed bool) batchv1.JobStatus {
 	s := batchv1.JobStatus{Ready: new(int32(0)), Terminating: new(int32(0))}
 	var completed []int
 	for slot := range w.slots {
@@ -128,7 +131,7 @@ func intervals(numbers []int) string {
 	return strings.Join(parts, ",")
 }
 
-func (w *workload) completeCronJob(c *batchv1.CronJob) {
+func (w jobRenderer) completeCronJob(c *batchv1.CronJob) {
 	c.Status = batchv1.CronJobStatus{}
 	for _, run := range w.service.GetJob().GetRuns() {
 		if run.GetScheduledAt() != nil {
@@ -169,8 +172,8 @@ func (w *workload) expired(number uint64) bool {
 }
 
 // renderRuns returns a Job for each retained run of a CronJob.
-func (w *workload) renderRuns(c *batchv1.CronJob) (list []kinds.Object) {
-	if w == nil {
+func (w jobRenderer) renderRuns(c *batchv1.CronJob) (list []kinds.Object) {
+	if w.workload == nil {
 		return nil
 	}
 	for _, run := range w.service.GetJob().GetRuns() {
@@ -184,7 +187,7 @@ func (w *workload) renderRuns(c *batchv1.CronJob) (list []kinds.Object) {
 }
 
 // runJob returns the Job of a CronJob's run, without its status.
-func (w *workload) runJob(c *batchv1.CronJob, run *clusterpb.JobRun) *batchv1.Job {
+func (w jobRenderer) runJob(c *batchv1.CronJob, run *clusterpb.JobRun) *batchv1.Job {
 	template, uid := &c.Spec.JobTemplate, w.runUID(run.GetNumber())
 	j := &batchv1.Job{
 		ObjectMeta: metav1.ObjectMeta{

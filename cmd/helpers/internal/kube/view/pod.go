@@ -224,7 +224,7 @@ func (w *workload) renderPod(p *pod) *corev1.Pod {
 		out.Spec.Volumes = append(claimVolumes(owner, p.Task), out.Spec.Volumes...)
 	case *batchv1.CronJob:
 		if run := job.Find(w.service.GetJob(), p.Task.GetRun()); run != nil {
-			out.OwnerReferences = controlledBy(w.runJob(owner, run))
+			out.OwnerReferences = controlledBy(jobRenderer{w}.runJob(owner, run))
 		}
 	}
 	if p.node != "" {

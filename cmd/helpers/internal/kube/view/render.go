@@ -107,7 +107,7 @@ func (s *State) renderDocument(key Key) []kinds.Object {
 	list := []kinds.Object{s.Preview(stored, nil)}
 	switch obj := stored.(type) {
 	case *batchv1.CronJob:
-		list = append(list, w.renderRuns(obj)...)
+		list = append(list, jobRenderer{w}.renderRuns(obj)...)
 	case *corev1.Namespace:
 		list = append(list, s.namespaceObjects(obj)...)
 	}
@@ -141,7 +141,7 @@ func (s *State) Preview(obj kinds.Object, balancer *clusterpb.Balancer) kinds.Ob
 		o.Status = budgetStatus(o, s.workloads.in(o.Namespace))
 	case *appsv1.ReplicaSet:
 		owner, _ := ownerOf(key, o)
-		s.workloads.live(owner).completeReplicaSet(o)
+		appsRenderer{s.workloads.live(owner)}.completeReplicaSet(o)
 	default:
 		s.workloads.live(key).complete(out, &s.nodes)
 	}
@@ -152,15 +152,15 @@ func (s *State) Preview(obj kinds.Object, balancer *clusterpb.Balancer) kinds.Ob
 func (w *workload) complete(obj kinds.Object, all *nodes) {
 	switch o := obj.(type) {
 	case *appsv1.Deployment:
-		w.completeDeployment(o)
+		appsRenderer{w}.completeDeployment(o)
 	case *appsv1.StatefulSet:
-		w.completeStatefulSet(o)
+		appsRenderer{w}.completeStatefulSet(o)
 	case *appsv1.DaemonSet:
-		w.completeDaemonSet(o, all)
+		appsRenderer{w}.completeDaemonSet(o, all)
 	case *batchv1.Job:
-		w.completeJob(o)
+		jobRenderer{w}.completeJob(o)
 	case *batchv1.CronJob:
-		w.completeCronJob(o)
+		jobRenderer{w}.completeCronJob(o)
 	case *corev1.Pod:
 		o.Status = corev1.PodStatus{Phase: corev1.PodPending, QOSClass: qosClass(&o.Spec)}
 		for p := range w.pods() {

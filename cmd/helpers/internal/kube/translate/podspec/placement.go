@@ -11,11 +11,20 @@ import (
 
 	"github.com/muster/muster/cmd/helpers/internal/kube/kinds"
 	"github.com/muster/muster/cmd/helpers/internal/kube/translate/names"
+	"github.com/muster/muster/cmd/helpers/internal/kube/translate/verdict"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/constraint"
 )
 
-func (b *builder) placement() *clusterpb.Placement {
+// placementBuilder translates the scheduling fields of a pod.
+type placementBuilder struct {
+	Workload
+	spec      *corev1.PodSpec
+	namespace string
+	report    *verdict.Report
+}
+
+func (b placementBuilder) placement() *clusterpb.Placement {
 	p := &clusterpb.Placement{Tolerations: tolerations(b.spec.Tolerations)}
 	affinity, path := cmp.Or(b.spec.Affinity, &corev1.Affinity{}), b.Path.Child("affinity")
 	b.addNodeAffinity(p, cmp.Or(affinity.NodeAffinity, &corev1.NodeAffinity{}))
@@ -46,7 +55,7 @@ func tolerations(list []corev1.Toleration) (out []string) {
 	return out
 }
 
-func (b *builder) addNodeAffinity(p *clusterpb.Placement, a *corev1.NodeAffinity) {
+func (b placementBuilder) addNodeAffinity(p *clusterpb.Placement, a *corev1.NodeAffinity) {
 	var common corev1.NodeSelectorTerm // applies in addition to each required term
 	for _, key := range slices.Sorted(maps.Keys(b.spec.NodeSelector)) {
 		common.MatchExpressions = append(common.MatchExpressions,
@@ -108,7 +117,7 @@ func roleRequirement(e corev1.NodeSelectorRequirement) *clusterpb.Requirement {
 	return r
 }
 
-func (b *builder) addPodAffinity(p *clusterpb.Placement, a corev1.PodAffinity, anti bool, path *field.Path) {
+func (b placementBuilder) addPodAffinity(p *clusterpb.Placement, a corev1.PodAffinity, anti bool, path *field.Path) {
 	add := func(term corev1.PodAffinityTerm, weight int32, path *field.Path) {
 		if term.LabelSelector == nil { // selects no pod
 			if !anti && weight == 0 {
@@ -128,7 +137,7 @@ func (b *builder) addPodAffinity(p *clusterpb.Placement, a corev1.PodAffinity, a
 	}
 }
 
-func (b *builder) affinityTasks(term corev1.PodAffinityTerm, path *field.Path) *clusterpb.TaskSelector {
+func (b placementBuilder) affinityTasks(term corev1.PodAffinityTerm, path *field.Path) *clusterpb.TaskSelector {
 	pods := term.LabelSelector.DeepCopy()
 	addKeys := func(keys []string, op metav1.LabelSelectorOperator) {
 		for _, key := range keys {
@@ -144,7 +153,7 @@ func (b *builder) affinityTasks(term corev1.PodAffinityTerm, path *field.Path) *
 	namespaces := term.NamespaceSelector
 	switch {
 	case len(term.Namespaces) == 0 && namespaces == nil:
-		return &clusterpb.TaskSelector{Stack: b.objects.Namespace, Labels: names.Selector(pods, nil)}
+		return &clusterpb.TaskSelector{Stack: b.namespace, Labels: names.Selector(pods, nil)}
 	case namespaces == nil:
 		namespaces = &metav1.LabelSelector{MatchExpressions: []metav1.LabelSelectorRequirement{
 			{Key: corev1.LabelMetadataName, Operator: metav1.LabelSelectorOpIn, Values: term.Namespaces},

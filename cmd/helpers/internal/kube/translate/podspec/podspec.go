@@ -62,23 +62,26 @@ type Pod struct {
 // builder holds the state of one translation.
 type builder struct {
 	Workload
-	spec    *corev1.PodSpec
-	objects *objects.Set
-	report  *verdict.Report
-	service string
-	out     Pod
+	spec     *corev1.PodSpec
+	objects  *objects.Set
+	report   *verdict.Report
+	security securityBuilder
+	service  string
+	out      Pod
 }
 
 // Translate translates the pods of a workload, given the objects of its namespace.
 func Translate(w Workload, set *objects.Set, r *verdict.Report) Pod {
 	b := &builder{Workload: w, spec: &w.Template.Spec, objects: set, report: r, service: names.Service(set.Namespace, w.Resource, w.Name)}
-	t := &clusterpb.TaskSpec{Placement: b.placement(), Dns: b.dns(), Subdomain: cmp.Or(w.Subdomain, b.spec.Subdomain)}
+	b.security = securityBuilder{spec: b.spec, annotations: w.Template.Annotations, report: r}
+	placement := placementBuilder{Workload: w, spec: b.spec, namespace: set.Namespace, report: r}.placement()
+	t := &clusterpb.TaskSpec{Placement: placement, Dns: b.dns(), Subdomain: cmp.Or(w.Subdomain, b.spec.Subdomain)}
 	b.out.Task = t
 	if w.Resource != kinds.Pods { // a Pod's labels can change while it runs
 		t.Labels = w.Labels
 	}
 	b.addNetwork(t)
-	b.addPodSecurity(t)
+	b.security.addPodSecurity(t)
 	b.addContainers(t)
 	return b.out
 }
@@ -125,11 +128,11 @@ func (b *builder) container(c *corev1.Container, role clusterpb.ContainerSpec_Ro
 	}
 	b.addImage(out, c, path)
 	b.addResources(out, c, path.Child("resources"))
-	b.addSecurity(out, c, path.Child("securityContext"))
+	b.security.addSecurity(out, c, path.Child("securityContext"))
 	b.addEnv(out, c, path)
 	b.addMounts(out, c, path)
 	if role != clusterpb.ContainerSpec_ROLE_INIT {
-		b.addProbes(out, c, path)
+		probeBuilder{b.report}.addProbes(out, c, path)
 		b.addPorts(c)
 	}
 	return out

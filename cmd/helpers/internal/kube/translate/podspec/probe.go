@@ -10,10 +10,14 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
+	"github.com/muster/muster/cmd/helpers/internal/kube/translate/verdict"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-func (b *builder) addProbes(out *clusterpb.ContainerSpec, c *corev1.Container, path *field.Path) {
+// probeBuilder translates a container's probes and lifecycle hooks.
+type probeBuilder struct{ report *verdict.Report }
+
+func (b probeBuilder) addProbes(out *clusterpb.ContainerSpec, c *corev1.Container, path *field.Path) {
 	out.Health = &clusterpb.HealthCheck{Test: []string{"NONE"}} // Kubernetes ignores an image's HEALTHCHECK
 	if p := c.LivenessProbe; p != nil {
 		out.Health = b.probe(p, c, path.Child("livenessProbe"))
@@ -38,7 +42,7 @@ func (b *builder) addProbes(out *clusterpb.ContainerSpec, c *corev1.Container, p
 	}
 }
 
-func (b *builder) probe(p *corev1.Probe, c *corev1.Container, path *field.Path) *clusterpb.HealthCheck {
+func (b probeBuilder) probe(p *corev1.Probe, c *corev1.Container, path *field.Path) *clusterpb.HealthCheck {
 	h := b.action(p.ProbeHandler, c, path)
 	// The kubelet expands a probe's command with the literal values of the container's variables.
 	for i := 1; i < len(h.GetTest()); i++ {
@@ -56,14 +60,14 @@ func (b *builder) probe(p *corev1.Probe, c *corev1.Container, path *field.Path) 
 	return h
 }
 
-func (b *builder) hook(h *corev1.LifecycleHandler, c *corev1.Container, path *field.Path) *clusterpb.Hook {
+func (b probeBuilder) hook(h *corev1.LifecycleHandler, c *corev1.Container, path *field.Path) *clusterpb.Hook {
 	if h.Sleep != nil {
 		return &clusterpb.Hook{Sleep: Seconds(h.Sleep.Seconds)}
 	}
 	return &clusterpb.Hook{Action: b.action(corev1.ProbeHandler{Exec: h.Exec, HTTPGet: h.HTTPGet, TCPSocket: h.TCPSocket}, c, path)}
 }
 
-func (b *builder) action(h corev1.ProbeHandler, c *corev1.Container, path *field.Path) *clusterpb.HealthCheck {
+func (b probeBuilder) action(h corev1.ProbeHandler, c *corev1.Container, path *field.Path) *clusterpb.HealthCheck {
 	out := &clusterpb.HealthCheck{}
 	switch {
 	case h.Exec != nil:
@@ -86,7 +90,7 @@ func (b *builder) action(h corev1.ProbeHandler, c *corev1.Container, path *field
 	return out
 }
 
-func (b *builder) port(p intstr.IntOrString, c *corev1.Container, path *field.Path) int32 {
+func (b probeBuilder) port(p intstr.IntOrString, c *corev1.Container, path *field.Path) int32 {
 	if p.Type == intstr.Int {
 		return p.IntVal
 	}

@@ -9,15 +9,23 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
+	"github.com/muster/muster/cmd/helpers/internal/kube/translate/verdict"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/spec"
 )
 
-func (b *builder) podContext() *corev1.PodSecurityContext {
+// securityBuilder translates the security settings of a pod and its containers.
+type securityBuilder struct {
+	spec        *corev1.PodSpec
+	annotations map[string]string
+	report      *verdict.Report
+}
+
+func (b securityBuilder) podContext() *corev1.PodSecurityContext {
 	return cmp.Or(b.spec.SecurityContext, &corev1.PodSecurityContext{})
 }
 
-func (b *builder) addPodSecurity(t *clusterpb.TaskSpec) {
+func (b securityBuilder) addPodSecurity(t *clusterpb.TaskSpec) {
 	if b.spec.HostPID {
 		t.Pid = clusterpb.NamespaceMode_NAMESPACE_MODE_HOST
 	}
@@ -38,7 +46,7 @@ func (b *builder) addPodSecurity(t *clusterpb.TaskSpec) {
 	}
 }
 
-func (b *builder) addSecurity(out *clusterpb.ContainerSpec, c *corev1.Container, path *field.Path) {
+func (b securityBuilder) addSecurity(out *clusterpb.ContainerSpec, c *corev1.Container, path *field.Path) {
 	pod, own := b.podContext(), cmp.Or(c.SecurityContext, &corev1.SecurityContext{})
 	if user := cmp.Or(own.RunAsUser, pod.RunAsUser); user != nil {
 		out.User = strconv.FormatInt(*user, 10)
@@ -66,8 +74,8 @@ func (b *builder) addSecurity(out *clusterpb.ContainerSpec, c *corev1.Container,
 }
 
 // appArmor returns the profile of a container. Older manifests specify it in an annotation.
-func (b *builder) appArmor(container string, p *corev1.AppArmorProfile) string {
-	switch annotation := b.Template.Annotations["container.apparmor.security.beta.kubernetes.io/"+container]; {
+func (b securityBuilder) appArmor(container string, p *corev1.AppArmorProfile) string {
+	switch annotation := b.annotations["container.apparmor.security.beta.kubernetes.io/"+container]; {
 	case annotation != "" && annotation != "runtime/default":
 		return strings.TrimPrefix(annotation, "localhost/")
 	case p == nil:
@@ -80,7 +88,7 @@ func (b *builder) appArmor(container string, p *corev1.AppArmorProfile) string {
 	return ""
 }
 
-func (b *builder) capabilities(list []corev1.Capability, path *field.Path) (out []string) {
+func (b securityBuilder) capabilities(list []corev1.Capability, path *field.Path) (out []string) {
 	for i, c := range list {
 		name, err := spec.Capability(string(c))
 		b.report.Check(path.Index(i), err)

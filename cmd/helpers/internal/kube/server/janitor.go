@@ -2,6 +2,8 @@ package server
 
 import (
 	"context"
+	"net/http"
+	"slices"
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
@@ -11,26 +13,50 @@ import (
 
 	"github.com/muster/muster/cmd/helpers/internal/kube/cache"
 	"github.com/muster/muster/cmd/helpers/internal/kube/kinds"
+	"github.com/muster/muster/cmd/helpers/internal/kube/translate"
 	"github.com/muster/muster/cmd/helpers/internal/kube/view"
 	"github.com/muster/muster/internal/wait"
 )
 
-// expiryInterval is the time between searches for expired Jobs.
-const expiryInterval = 2 * time.Second
+// janitorInterval is the time between searches for expired Jobs and missing claims.
+const janitorInterval = 2 * time.Second
 
-// expireJobs deletes the Jobs whose ttlSecondsAfterFinished has passed, as root. Every manager that serves the API
-// does so. The preconditions make that safe.
-func (s *Server) expireJobs(ctx context.Context) {
-	for wait.Sleep(ctx, expiryInterval) {
+// runJanitor performs the writes that no user requests, as root. Every manager that serves the API does so. Each write
+// is conditional on the state that it was planned from, which makes that safe.
+func (s *Server) runJanitor(ctx context.Context) {
+	report := func(message string, key view.Key, err error) {
+		if err != nil && !apierrors.IsNotFound(err) && statusOf(err).Code != http.StatusConflict && !isUnavailable(err) && ctx.Err() == nil {
+			s.log.Warn(message, "namespace", key.Namespace, "name", key.Name, "error", err)
+		}
+	}
+	for wait.Sleep(ctx, janitorInterval) {
 		for _, job := range s.expiredJobs() {
 			key := view.Key{Resource: kinds.Jobs, Namespace: job.Namespace, Name: job.Name}
 			options := &metav1.DeleteOptions{Preconditions: &metav1.Preconditions{UID: &job.UID, ResourceVersion: &job.ResourceVersion}}
-			err := s.newDeletion(key, options, func(...string) {}).execute(ctx)
-			if err != nil && !apierrors.IsNotFound(err) && !apierrors.IsConflict(err) && !isUnavailable(err) && ctx.Err() == nil {
-				s.log.Warn("cannot delete an expired job", "namespace", job.Namespace, "job", job.Name, "error", err)
-			}
+			report("cannot delete an expired job", key, s.newDeletion(key, options, func(...string) {}).execute(ctx))
+		}
+		for _, key := range s.setsWithoutClaims() {
+			report("cannot create the claims of a StatefulSet", key, s.createClaims(ctx, key))
 		}
 	}
+}
+
+func (s *Server) setsWithoutClaims() (keys []view.Key) {
+	s.cache.Read(func(state cache.Snapshot) { keys = state.SetsWithoutClaims() })
+	return keys
+}
+
+// createClaims writes a StatefulSet unchanged. Its translation creates the missing claims.
+func (s *Server) createClaims(ctx context.Context, key view.Key) error {
+	resource, _ := kinds.ByPlural(key.Resource)
+	t := &transaction{server: s, resource: apiResource{Resource: resource}, key: key, warn: func(...string) {}}
+	return t.run(ctx, func() error {
+		if t.live == nil || !slices.Contains(s.setsWithoutClaims(), key) {
+			return nil
+		}
+		_, err := t.commit(ctx, translate.Write{Object: t.document(t.live)})
+		return err
+	})
 }
 
 func (s *Server) expiredJobs() (expired []*batchv1.Job) {

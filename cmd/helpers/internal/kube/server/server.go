@@ -68,11 +68,11 @@ func New(daemon grpc.ClientConnInterface, log *slog.Logger) *Server {
 	return s
 }
 
-// Run follows the cluster's state and deletes expired Jobs until ctx is done.
+// Run follows the cluster's state and runs the janitor until ctx is done.
 func (s *Server) Run(ctx context.Context) {
 	var wg sync.WaitGroup
 	wg.Go(func() { s.cache.Follow(ctx, s.store) })
-	wg.Go(func() { s.expireJobs(ctx) })
+	wg.Go(func() { s.runJanitor(ctx) })
 	wg.Wait()
 }
 

@@ -18,6 +18,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	kubepb "github.com/muster/muster/proto/kube/v1"
 	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/volume"
 )
 
 const (
@@ -304,8 +305,31 @@ func TestFinishedJob(t *testing.T) {
 		c.expect("GET "+pods, "", 200, "!once")
 		time.Sleep(59 * time.Second)
 		c.expect("GET "+jobs+"/once", "", 200, `"type":"Complete"`, `"succeeded":1`)
-		time.Sleep(2 * expiryInterval)
+		time.Sleep(2 * janitorInterval)
 		c.expect("GET "+jobs+"/once", "", 404)
+	})
+}
+
+func TestDeletedClaimReturnsWithItsPod(t *testing.T) {
+	run(t, func(c apiClient) {
+		const claim = "/api/v1/namespaces/default/persistentvolumeclaims/data-web-0"
+		c.expect("POST /apis/apps/v1/namespaces/default/statefulsets", strings.Replace(web, `"replicas":2`, `"volumeClaimTemplates":[
+			{"metadata":{"name":"data"},"spec":{"accessModes":["ReadWriteOnce"],"resources":{"requests":{"storage":"1Gi"}}}}]`, 1), 201)
+		c.daemon.start("default_web_sts", 1)
+		old := decode[corev1.PersistentVolumeClaim](t, c.expect("DELETE "+claim, "", 200))
+		paused := &clusterpb.Volume{Id: "default_data-web-0", Policy: &clusterpb.VolumePolicy{Availability: volume.Pause}}
+		c.daemon.commit(&kubepb.FollowDocumentsResponse{Volumes: []*clusterpb.Volume{paused}})
+		time.Sleep(time.Minute + janitorInterval/2)
+		c.expect("GET "+claim, "", 404)
+
+		t.Log("the cluster removes the volume when the old pod has stopped")
+		c.daemon.commit(&kubepb.FollowDocumentsResponse{GoneVolumes: []string{paused.GetId()}})
+		time.Sleep(janitorInterval)
+		c.expect("GET "+claim, "", 200, "!"+string(old.UID))
+		index := c.daemon.index
+		if time.Sleep(time.Minute); c.daemon.index != index {
+			t.Error("the StatefulSet was written again")
+		}
 	})
 }
 

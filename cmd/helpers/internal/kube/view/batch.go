@@ -10,6 +10,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	kubepb "github.com/muster/muster/proto/kube/v1"
 	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/volume"
 )
 
 // batch applies the parts of one batch to a State, and marks the units that they affect.
@@ -48,6 +49,7 @@ func (b *batch) apply(p *kubepb.FollowDocumentsResponse) error {
 		b.touch(b.workloads.putTask(t))
 	}
 	b.applyBalancers(p)
+	b.applyVolumes(p)
 	for _, id := range p.GetGoneNodes() {
 		b.setNode(id, nil)
 	}
@@ -109,6 +111,15 @@ func (b *batch) applyBalancers(p *kubepb.FollowDocumentsResponse) {
 		key := Key{kinds.Services, balancer.GetSpec().GetStack(), balancer.GetSpec().GetName()}
 		b.balancers[key] = balancer
 		b.mark(key)
+	}
+}
+
+func (b *batch) applyVolumes(p *kubepb.FollowDocumentsResponse) {
+	for _, name := range p.GetGoneVolumes() {
+		delete(b.pausedVolumes, name)
+	}
+	for _, v := range p.GetVolumes() {
+		b.pausedVolumes[v.GetId()] = !v.GetRemoved() && v.GetPolicy().GetAvailability() == volume.Pause
 	}
 }
 

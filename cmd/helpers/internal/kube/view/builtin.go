@@ -1,6 +1,7 @@
 package view
 
 import (
+	"slices"
 	"strconv"
 	"time"
 
@@ -76,4 +77,26 @@ func claimVolumes(s *appsv1.StatefulSet, t *clusterpb.Task) (volumes []corev1.Vo
 		volumes = append(volumes, corev1.Volume{Name: name, VolumeSource: corev1.VolumeSource{PersistentVolumeClaim: claim}})
 	}
 	return volumes
+}
+
+// SetsWithoutClaims returns the StatefulSets that have a pod without its claim. It ignores a pod that still uses the
+// volume of a deleted claim.
+func (s *State) SetsWithoutClaims() (keys []Key) {
+	for _, w := range s.workloads.byName {
+		set, ok := w.owner.(*appsv1.StatefulSet)
+		if !ok {
+			continue
+		}
+		missing := func(v corev1.Volume) bool {
+			name := v.PersistentVolumeClaim.ClaimName
+			return s.stored(Key{kinds.PersistentVolumeClaims, set.Namespace, name}) == nil && !s.pausedVolumes[names.Volume(set.Namespace, name)]
+		}
+		for p := range w.podsOfSlots(1, 1+int(w.service.GetSpec().GetReplicated().GetReplicas())) {
+			if p.active() && slices.ContainsFunc(claimVolumes(set, p.Task), missing) {
+				keys = append(keys, w.key)
+				break
+			}
+		}
+	}
+	return keys
 }

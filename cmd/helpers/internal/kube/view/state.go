@@ -64,6 +64,8 @@ type State struct {
 	workloads workloads
 	balancers map[Key]*clusterpb.Balancer // by the key of the Service
 	nodes     nodes
+	// pausedVolumes is keyed by name. The volume of a deleted claim is paused until its pod has stopped.
+	pausedVolumes map[string]bool
 
 	parts   []*kubepb.FollowDocumentsResponse
 	dirty   map[unit]bool
@@ -73,12 +75,13 @@ type State struct {
 // New returns an empty State.
 func New() *State {
 	return &State{
-		documents: make(map[string]map[Key]document),
-		workloads: newWorkloads(),
-		balancers: make(map[Key]*clusterpb.Balancer),
-		nodes:     nodes{byID: make(map[string]*clusterpb.Node)},
-		dirty:     map[unit]bool{{kind: builtinUnit}: true},
-		outputs:   make(map[unit][]output),
+		documents:     make(map[string]map[Key]document),
+		pausedVolumes: make(map[string]bool),
+		workloads:     newWorkloads(),
+		balancers:     make(map[Key]*clusterpb.Balancer),
+		nodes:         nodes{byID: make(map[string]*clusterpb.Node)},
+		dirty:         map[unit]bool{{kind: builtinUnit}: true},
+		outputs:       make(map[unit][]output),
 	}
 }
 

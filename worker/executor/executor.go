@@ -12,6 +12,8 @@ import (
 	"context"
 	"errors"
 
+	"github.com/containerd/errdefs"
+
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 )
@@ -105,3 +107,6 @@ type Network interface {
 	// Attached lists the tasks that have a namespace.
 	Attached() ([]string, error)
 }
+
+// ErrPullForbidden reports that an image with the pull policy "never" is not stored in the cluster. Its kind is NotFound.
+var ErrPullForbidden = errdefs.ErrNotFound.WithMessage("no node has it, and the pull policy is never")

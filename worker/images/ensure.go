@@ -14,6 +14,7 @@ import (
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/image"
+	"github.com/muster/muster/worker/executor"
 )
 
 // Ensure returns the named image, ready to run. It tries the local store, then the nodes in source,
@@ -155,7 +156,7 @@ func (s *Store) fetch(ctx context.Context, r image.Ref, source Source, auth stri
 		s.cfg.Log.WarnContext(ctx, "cannot fetch image from other nodes, will try its registry", "image", r.Name(), "err", err)
 	}
 	if source.Pull == clusterpb.ContainerSpec_PULL_NEVER {
-		return images.Image{}, cmp.Or(errPeers, errdefs.ErrNotFound.WithMessage("no node has it, and the pull policy is never: change the policy, "+image.LoadRemedy))
+		return images.Image{}, cmp.Or(errPeers, fmt.Errorf("%w: change the policy, %s", executor.ErrPullForbidden, image.LoadRemedy))
 	}
 	record, err := s.fromRegistry(ctx, r, platforms.DefaultSpec(), auth, progress)
 	if err == nil {

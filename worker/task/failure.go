@@ -33,6 +33,8 @@ func failureOf(cause error) clusterpb.TaskStatus_Failure {
 		return clusterpb.TaskStatus_FAILURE_COMMAND
 	case strings.Contains(cause.Error(), syscall.ENOSPC.Error()): // containerd's API carries no errno
 		return clusterpb.TaskStatus_FAILURE_NO_SPACE
+	case errors.Is(cause, executor.ErrPullForbidden):
+		return clusterpb.TaskStatus_FAILURE_IMAGE_NOT_FOUND
 	case !errors.As(cause, &refusal):
 	case errdefs.IsNotFound(refusal):
 		return clusterpb.TaskStatus_FAILURE_IMAGE_NOT_FOUND

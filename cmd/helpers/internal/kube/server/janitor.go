@@ -21,9 +21,12 @@ import (
 // janitorInterval is the time between searches for expired Jobs and missing claims.
 const janitorInterval = 2 * time.Second
 
-// runJanitor performs the writes that no user requests, as root. Every manager that serves the API does so. Each write
+// janitor makes the writes that no request triggers.
+type janitor struct{ *Server }
+
+// run performs the writes that no user requests, as root. Every manager that serves the API does so. Each write
 // is conditional on the state that it was planned from, which makes that safe.
-func (s *Server) runJanitor(ctx context.Context) {
+func (s janitor) run(ctx context.Context) {
 	report := func(message string, key view.Key, err error) {
 		if err != nil && !apierrors.IsNotFound(err) && statusOf(err).Code != http.StatusConflict && !isUnavailable(err) && ctx.Err() == nil {
 			s.log.Warn(message, "namespace", key.Namespace, "name", key.Name, "error", err)
@@ -41,15 +44,15 @@ func (s *Server) runJanitor(ctx context.Context) {
 	}
 }
 
-func (s *Server) setsWithoutClaims() (keys []view.Key) {
+func (s janitor) setsWithoutClaims() (keys []view.Key) {
 	s.cache.Read(func(state cache.Snapshot) { keys = state.SetsWithoutClaims() })
 	return keys
 }
 
 // createClaims writes a StatefulSet unchanged. Its translation creates the missing claims.
-func (s *Server) createClaims(ctx context.Context, key view.Key) error {
+func (s janitor) createClaims(ctx context.Context, key view.Key) error {
 	resource, _ := kinds.ByPlural(key.Resource)
-	t := &transaction{server: s, resource: apiResource{Resource: resource}, key: key, warn: func(...string) {}}
+	t := &transaction{server: s.Server, resource: apiResource{Resource: resource}, key: key, warn: func(...string) {}}
 	return t.run(ctx, func() error {
 		if t.live == nil || !slices.Contains(s.setsWithoutClaims(), key) {
 			return nil
@@ -59,7 +62,7 @@ func (s *Server) createClaims(ctx context.Context, key view.Key) error {
 	})
 }
 
-func (s *Server) expiredJobs() (expired []*batchv1.Job) {
+func (s janitor) expiredJobs() (expired []*batchv1.Job) {
 	resource, _ := kinds.ByPlural(kinds.Jobs)
 	query, _ := cache.NewQuery(resource, "", nil, nil) // only a selector can be invalid
 	entries, _, _ := s.cache.List(query, 0)            // the latest version is always available

@@ -72,7 +72,7 @@ func New(daemon grpc.ClientConnInterface, log *slog.Logger) *Server {
 func (s *Server) Run(ctx context.Context) {
 	var wg sync.WaitGroup
 	wg.Go(func() { s.cache.Follow(ctx, s.store) })
-	wg.Go(func() { s.runJanitor(ctx) })
+	wg.Go(func() { janitor{s}.run(ctx) })
 	wg.Wait()
 }
 

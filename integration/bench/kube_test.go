@@ -24,9 +24,27 @@ const (
 "spec": {"containers": [{"name": "app", "image": "app:1", "ports": [{"containerPort": 80}]}]}}`
 )
 
+// kubeRounds is the number of timed runs of each side of a comparison.
+const kubeRounds = 7
+
+// alternate times two functions in turns, and reports their medians. The side that runs first changes with each round,
+// because a run leaves background work behind. Round 0 fills caches and is not counted.
+func alternate(b *testing.B, name string, ours, reference func(round int)) {
+	b.Helper()
+	sides, took := [2]func(int){ours, reference}, [2][]time.Duration{}
+	for round := range kubeRounds + 1 {
+		for _, side := range []int{round % 2, 1 - round%2} {
+			took[side] = append(took[side], timed(func() { sides[side](round) }))
+		}
+	}
+	report(b, name+"-s", took[0][1:])
+	report(b, name+"-reference-s", took[1][1:])
+}
+
 // BenchmarkKubeAPI compares muster's Kubernetes API with kube-apiserver and etcd: "kubectl apply" of 100 new objects,
 // "kubectl get" of 5,000 pending pods, and the resident memory after each. The reference runs no controllers, so it
-// only stores the objects, and its pods are created one by one.
+// only stores the objects, and its pods are created one by one. muster also creates tasks, tries to schedule them,
+// programs the Services in the kernel and writes its audit log.
 func BenchmarkKubeAPI(b *testing.B) {
 	const pods = 5000
 	c := fleet.Start(b, 1, 1, kubectl.Flag)
@@ -39,20 +57,15 @@ func BenchmarkKubeAPI(b *testing.B) {
 		b.Fatal(err)
 	}
 	compare := func(name string, run func(k *kubectl.Client, round int)) {
-		var ours, theirs []time.Duration
-		for round := range rounds {
-			ours = append(ours, timed(func() { run(muster, round) }))
-			theirs = append(theirs, timed(func() { run(reference, round) }))
-		}
-		report(b, name+"-s", ours)
-		report(b, name+"-reference-s", theirs)
+		alternate(b, name, func(round int) { run(muster, round) }, func(round int) { run(reference, round) })
 		b.ReportMetric(rss(b, front.PID), name+"-MB")
 		b.ReportMetric(rss(b, referencePIDs[0])+rss(b, referencePIDs[1]), name+"-reference-MB")
 	}
 
 	for _, k := range []*kubectl.Client{muster, reference} {
-		for _, namespace := range []string{"round0", "round1", "round2", "many"} {
-			k.Must("create", "namespace", namespace)
+		k.Must("create", "namespace", "many")
+		for round := range kubeRounds + 1 {
+			k.Must("create", "namespace", fmt.Sprint("round", round))
 		}
 	}
 	var objects strings.Builder
@@ -88,25 +101,19 @@ func BenchmarkKubeAPI(b *testing.B) {
 }
 
 // BenchmarkKubeReady measures the time until three replicas are ready, with "kubectl apply" and "kubectl rollout
-// status" against "muster service create".
+// status" against "muster service create" as the reference.
 func BenchmarkKubeReady(b *testing.B) {
 	c := fleet.Start(b, 3, 1, kubectl.Flag)
 	c.Load(pack.Nginx("nginx:1"))
 	manager := c.Nodes[0]
 	k := kubectl.New(b, manager)
 	manager.MustMuster("network", "create", "--driver", "overlay", "plain")
-	var applied, created []time.Duration
-	for round := range rounds + 1 {
+	alternate(b, "ready", func(round int) {
 		name := fmt.Sprint("web", round)
-		applied = append(applied, timed(func() {
-			k.Apply(fmt.Sprintf(kubeDeployment, name, 3, "nginx:1"))
-			k.Must("rollout", "status", "deployment", name)
-		}))
-		created = append(created, timed(func() {
-			manager.MustMuster("service", "create", "-q", "--name", name, "--replicas", "3", "--network", "plain", "--update-monitor", "0s", "nginx:1")
-		}))
-	}
-	// The first round creates the networks on the nodes and fills kubectl's cache.
-	report(b, "apply-s", applied[1:])
-	report(b, "create-s", created[1:])
+		k.Apply(fmt.Sprintf(kubeDeployment, name, 3, "nginx:1"))
+		k.Must("rollout", "status", "deployment", name)
+	}, func(round int) {
+		name := fmt.Sprint("web", round)
+		manager.MustMuster("service", "create", "-q", "--name", name, "--replicas", "3", "--network", "plain", "--update-monitor", "0s", "nginx:1")
+	})
 }

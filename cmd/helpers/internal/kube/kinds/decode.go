@@ -6,11 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
-	"regexp"
 	"strings"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
@@ -89,23 +87,6 @@ func Unmarshal(data []byte, into runtime.Object) (strict []error, err error) {
 	return append(strict, unknown...), err
 }
 
-var hugeExponent = regexp.MustCompile(`"[+-]?[0-9.]+[eE][+-]?[0-9]{3,}"`)
-
-// CheckExponents rejects a quantity such as "1e999999999" in the JSON of an object of obj's type. Parsing or comparing
-// that quantity would compute all of its digits. The same text is valid in other fields, for example as a commit ID.
-func CheckExponents(data []byte, obj runtime.Object) error {
-	if !hugeExponent.Match(data) {
-		return nil
-	}
-	// The replacement is base64 and an ordinary string, but not a quantity.
-	scratch := reflect.New(reflect.TypeOf(obj).Elem()).Interface()
-	err := json.UnmarshalCaseSensitivePreserveInts(hugeExponent.ReplaceAllLiteral(data, []byte(`"1xyz"`)), scratch)
-	if errors.Is(err, resource.ErrFormatWrong) {
-		return errors.New("a quantity is malformed, or its exponent has more than two digits")
-	}
-	return nil
-}
-
 func unmarshalProtobuf(data []byte, into runtime.Object) error {
 	var envelope runtime.Unknown
 	if err := envelope.Unmarshal(data); err != nil {
@@ -116,6 +97,11 @@ func unmarshalProtobuf(data []byte, into runtime.Object) error {
 		return fmt.Errorf("%s has no protobuf encoding", reflect.TypeOf(into).Elem().Name())
 	}
 	into.GetObjectKind().SetGroupVersionKind(envelope.GroupVersionKind())
+	if hugeExponent.Match(envelope.Raw) {
+		if err := checkProtobufExponents(envelope.Raw, reflect.TypeOf(into)); err != nil {
+			return err
+		}
+	}
 	return message.Unmarshal(envelope.Raw)
 }
 

@@ -1,6 +1,7 @@
 package kinds
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -63,10 +64,26 @@ func TestDecode(t *testing.T) {
 }
 
 func TestHugeExponentsAreRejectedOnlyInQuantities(t *testing.T) {
-	const pod = `{"apiVersion": "v1", "kind": "Pod", "spec": {"containers": [{"image": "12e45678", "resources": {"limits": {"cpu": %q}}}]}}`
-	for quantity, valid := range map[string]bool{"1e3": true, "1e999999999": false, "1e-999999999": false} {
+	const pod = `{"apiVersion": "v1", "kind": "Pod", "spec": {"containers": [{"image": "12e45678", "resources": {"limits": {"cpu": %s}}}]}}`
+	for quantity, valid := range map[string]bool{
+		`"1e3"`: true, `1e3`: true, `"1e999999999"`: false, `"1e-999999999"`: false, `" 1e-999999999 "`: false, `1e-999999999`: false,
+	} {
 		if _, _, err := DecodeManifest(fmt.Appendf(nil, pod, quantity), ""); (err == nil) != valid {
 			t.Errorf("%s: got %v", quantity, err)
+		}
+	}
+	const placeholder = "123456789123"
+	container := corev1.Container{Image: "12e45678"}
+	container.Resources.Limits = corev1.ResourceList{corev1.ResourceCPU: resource.MustParse(placeholder)}
+	raw, errPod := (&corev1.Pod{Spec: corev1.PodSpec{Containers: []corev1.Container{container}}}).Marshal()
+	envelope, err := (&runtime.Unknown{Raw: raw}).Marshal()
+	if errPod != nil || err != nil {
+		t.Fatal(errPod, err)
+	}
+	for quantity, want := range map[string]error{placeholder: nil, "1e-999999999": errExponent} {
+		body := protobufMagic + strings.Replace(string(envelope), placeholder, quantity, 1)
+		if _, err := Unmarshal([]byte(body), new(corev1.Pod)); !errors.Is(err, want) {
+			t.Errorf("%s in protobuf: got %v, want %v", quantity, err, want)
 		}
 	}
 }

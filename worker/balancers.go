@@ -6,7 +6,6 @@ import (
 
 	"github.com/muster/muster/ingress"
 	"github.com/muster/muster/internal/sharded"
-	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/proto/port"
 )
@@ -70,7 +69,7 @@ func balancedPortsOn(h *desiredState, nodeID string) map[string]balancedPorts {
 			b := all[e.GetTaskId()]
 			for i, p := range s.GetBalancer().GetPorts() {
 				target := targetOf(e, i)
-				if target != 0 && len(s.GetVirtual()) > 0 && port.Protocol(p) == clusterpb.Port_PROTOCOL_TCP {
+				if target != 0 && len(s.GetVirtual()) > 0 && port.IsTCP(p) {
 					b.virtual = append(b.virtual, target)
 				}
 				if target != 0 && p.GetPublished() {

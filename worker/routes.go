@@ -8,7 +8,6 @@ import (
 
 	"github.com/muster/muster/ingress"
 	"github.com/muster/muster/internal/sharded"
-	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/proto/port"
 	"github.com/muster/muster/worker/task"
@@ -62,7 +61,7 @@ func (h *desiredState) openRouted(hosts []*dispatchpb.MeshHost, byService map[st
 		for _, r := range host.GetRoutes() {
 			b := balancers[r.GetServiceId()]
 			for i, p := range b.GetBalancer().GetPorts() {
-				if p.GetPort() == r.GetRoute().GetPort() && port.Protocol(p) == clusterpb.Port_PROTOCOL_TCP {
+				if p.GetPort() == r.GetRoute().GetPort() && port.IsTCP(p) {
 					for _, e := range b.GetUnready() {
 						h.addRouted(e.GetTaskId(), uint32(targetOf(e, i)))
 					}

@@ -121,7 +121,7 @@ func (b hostsBuilder) certificate(h *clusterpb.Host) []byte {
 func RouteEndpoints(st *state.State, r *clusterpb.HostRoute) (endpoints []*dispatchpb.MeshEndpoint) {
 	b, _ := state.Balancer(st, r.GetOwnerId())
 	for _, p := range b.GetPorts() {
-		if p.GetPort() == r.GetRoute().GetPort() && port.Protocol(p) == clusterpb.Port_PROTOCOL_TCP {
+		if p.GetPort() == r.GetRoute().GetPort() && port.IsTCP(p) {
 			return balancerEndpoints(st, b, p)
 		}
 	}

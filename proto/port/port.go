@@ -58,6 +58,14 @@ func (r Range) String() string { return fmt.Sprintf("%d-%d", r.First, r.Last) }
 
 const firstIngress, lastIngress = 30000, 32767
 
+// IsTCP reports whether a port has the protocol TCP, which is the default.
+func IsTCP(p interface {
+	GetProtocol() clusterpb.Port_Protocol
+},
+) bool {
+	return Protocol(p) == clusterpb.Port_PROTOCOL_TCP
+}
+
 // IngressRange returns the range from which ingress ports are allocated if the user specifies none.
 // It is Docker's range.
 func IngressRange() Range { return Range{firstIngress, lastIngress} }

@@ -47,7 +47,7 @@ Without --user, the token belongs to the admin ` + adminUser + `, who is created
 		RunE: func(cmd *cobra.Command, _ []string) error { return o.run(cmd.Context(), env) },
 	}
 	cmd.Flags().StringVar(&o.user, "user", "", "existing user whose roles apply (default "+adminUser+")")
-	cmd.Flags().StringVarP(&o.namespace, "namespace", "n", "", `default namespace (default the user's only stack, or "default")`)
+	cmd.Flags().StringVarP(&o.namespace, "namespace", "n", "", `namespace of the context (default the user's only stack, or "default")`)
 	cmd.Flags().StringVar(&o.server, "server", "", "`URL` of the API, https://HOST[:PORT] (default the address of a manager)")
 	ttl := flags.Var(cmd.Flags(), "ttl", "", "validity period of the token", flags.AtLeast(time.Second), flags.Into(&o.ttl))
 	flags.Default(ttl, fmt.Sprintf("%dh", access.DefaultTTL/time.Hour))

@@ -20,7 +20,7 @@ import (
 	"github.com/muster/muster/cmd/helpers/internal/kube/kinds"
 	"github.com/muster/muster/cmd/helpers/internal/kube/translate/names"
 	"github.com/muster/muster/cmd/helpers/internal/kube/translate/objects"
-	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/rollout"
 )
 
 const (
@@ -81,7 +81,7 @@ func revise[T kinds.Object](p *planner, w workload, name string, limit *int32, c
 	}
 	keep := int(valueOr(limit, defaultHistoryLimit))
 	// The pods of earlier revisions still run during a rollout, and their specs come from those revisions.
-	if p.services[w.service()].GetUpdate().GetState() == clusterpb.UpdateStatus_STATE_UPDATING {
+	if rollout.TakesSlots(p.services[w.service()].GetUpdate().GetState()) {
 		keep = max(keep, 2)
 	} else if !unchanged {
 		keep = max(keep, 1)

@@ -30,8 +30,8 @@ func restartPolicy(policy corev1.RestartPolicy) *clusterpb.RestartPolicy {
 	return r
 }
 
-// rollout returns the settings of a rollout that stops pods before it starts their replacements.
-func rollout(s *clusterpb.ServiceSpec, minReadySeconds int32, parallelism uint32) *clusterpb.UpdateConfig {
+// updateConfig returns the settings of a rollout that stops pods before it starts their replacements.
+func updateConfig(s *clusterpb.ServiceSpec, minReadySeconds int32, parallelism uint32) *clusterpb.UpdateConfig {
 	if pod.Main(s.GetTask()).GetReadiness() == nil {
 		// Without a probe, a version that crashes immediately would count as ready and replace all working pods.
 		const crashSeconds = 2
@@ -52,7 +52,7 @@ func scale(v *intstr.IntOrString, total uint32, roundUp bool) uint32 {
 func setDeployment(s *clusterpb.ServiceSpec, d *appsv1.Deployment) {
 	replicas := uint32(valueOr(d.Spec.Replicas, 1))
 	spec.SetReplicas(s, replicas)
-	s.Update = rollout(s, d.Spec.MinReadySeconds, 0)
+	s.Update = updateConfig(s, d.Spec.MinReadySeconds, 0)
 	const year = 365 * 24 * 60 * 60 // Kubernetes' value for no deadline exceeds muster's limit
 	s.Update.ProgressDeadline = podspec.Seconds(min(valueOr(d.Spec.ProgressDeadlineSeconds, year), year))
 	rolling := d.Spec.Strategy.RollingUpdate
@@ -80,7 +80,7 @@ func setStatefulSet(s *clusterpb.ServiceSpec, set *appsv1.StatefulSet) {
 	replicas := uint32(valueOr(set.Spec.Replicas, 1))
 	spec.SetReplicas(s, replicas)
 	rolling := cmp.Or(set.Spec.UpdateStrategy.RollingUpdate, &appsv1.RollingUpdateStatefulSetStrategy{})
-	s.Update = rollout(s, set.Spec.MinReadySeconds, max(scale(rolling.MaxUnavailable, replicas, false), 1))
+	s.Update = updateConfig(s, set.Spec.MinReadySeconds, max(scale(rolling.MaxUnavailable, replicas, false), 1))
 	s.SlotOrder = clusterpb.ServiceSpec_SLOT_ORDER_SEQUENTIAL
 	if set.Spec.PodManagementPolicy == appsv1.ParallelPodManagement {
 		s.SlotOrder = clusterpb.ServiceSpec_SLOT_ORDER_PARALLEL
@@ -99,6 +99,6 @@ func setDaemonSet(s *clusterpb.ServiceSpec, set *appsv1.DaemonSet) {
 	if limit != nil && limit.StrVal == "100%" {
 		parallelism = 0
 	}
-	s.Update = rollout(s, set.Spec.MinReadySeconds, parallelism)
+	s.Update = updateConfig(s, set.Spec.MinReadySeconds, parallelism)
 	s.Update.Order = order
 }

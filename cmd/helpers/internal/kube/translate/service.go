@@ -112,7 +112,7 @@ func (p *planner) setMode(s *clusterpb.ServiceSpec, w workload, r *verdict.Repor
 		return valueOr(obj.Spec.JobTemplate.Spec.Parallelism, 1) == 0 || isTrue(obj.Spec.JobTemplate.Spec.Suspend)
 	case *corev1.Pod:
 		spec.SetReplicas(s, 1)
-		s.TaskLabels, s.Update = merge(obj.Labels, s.GetTaskLabels()), rollout(s, 0, 1)
+		s.TaskLabels, s.Update = merge(obj.Labels, s.GetTaskLabels()), updateConfig(s, 0, 1)
 	}
 	return false
 }

@@ -23,6 +23,7 @@ import (
 	"github.com/muster/muster/cmd/helpers/internal/kube/translate/verdict"
 	"github.com/muster/muster/internal/kubename"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/proto/network"
 	"github.com/muster/muster/proto/port"
 )
@@ -113,8 +114,8 @@ func (b *builder) addContainers(t *clusterpb.TaskSpec) {
 		}
 		main := b.container(c, clusterpb.ContainerSpec_ROLE_UNSPECIFIED, path)
 		t.Limits, t.Reservations, main.Limits, main.Reservations, main.Name = main.GetLimits(), main.GetReservations(), nil, nil, ""
-		if main.GetStopGracePeriod().AsDuration() == 0 {
-			main.DrainTimeout = main.GetStopGracePeriod()
+		if spec.StopGracePeriod(main) == 0 {
+			main.DrainTimeout = durationpb.New(0)
 		}
 		t.Containers = append(t.Containers, main)
 	}

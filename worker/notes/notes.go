@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
-	"golang.org/x/time/rate"
 	"google.golang.org/grpc"
 
 	"github.com/muster/muster/internal/wait"
@@ -26,10 +25,6 @@ const (
 	// reportTimeout limits one attempt; maxDelay is the maximum backoff.
 	reportTimeout = 5 * time.Second
 	maxDelay      = 5 * time.Second
-	// Each report costs a TLS handshake and a raft entry. After reportBurst reports in quick succession, notes are
-	// therefore collected for up to reportPeriod.
-	reportBurst  = 5
-	reportPeriod = 500 * time.Millisecond
 )
 
 // Ask makes a call over a connection to any manager.
@@ -79,39 +74,18 @@ func (r *Recorder) Add(n *eventspb.Note) {
 
 // Run reports notes in their order until ctx is done.
 func (r *Recorder) Run(ctx context.Context) error {
-	limiter := rate.NewLimiter(rate.Every(reportPeriod), reportBurst)
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case first := <-r.queue:
-			notes := r.collect(ctx, first, takeDelay(limiter))
+			notes := []*eventspb.Note{first}
+			for len(notes) < event.MaxNotes && len(r.queue) > 0 {
+				notes = append(notes, <-r.queue)
+			}
 			r.deliver(ctx, &eventspb.ReportEventsRequest{Notes: notes, Dropped: r.dropped.Swap(0)})
 		}
 	}
-}
-
-// takeDelay takes a token and returns the time until it is due. Full reports are sent early, so the debt is capped.
-func takeDelay(limiter *rate.Limiter) time.Duration {
-	if limiter.Tokens() < 0 {
-		return reportPeriod
-	}
-	return limiter.Reserve().Delay()
-}
-
-// collect returns the notes of one report. It waits for additional notes until the report is full or delay has passed.
-func (r *Recorder) collect(ctx context.Context, first *eventspb.Note, delay time.Duration) []*eventspb.Note {
-	ctx, cancel := context.WithTimeout(ctx, delay)
-	defer cancel()
-	notes := []*eventspb.Note{first}
-	for len(notes) < event.MaxNotes && (ctx.Err() == nil || len(r.queue) > 0) {
-		select {
-		case n := <-r.queue:
-			notes = append(notes, n)
-		case <-ctx.Done():
-		}
-	}
-	return notes
 }
 
 // deliver retries until the leader accepts a report or rejects it as invalid. All attempts share

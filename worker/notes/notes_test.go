@@ -51,33 +51,3 @@ func TestWithoutALeader(t *testing.T) {
 		}
 	})
 }
-
-// TestReportsAreBatched checks that a steady stream of notes causes few reports, and that batching delays a note by
-// at most one period and drops none.
-func TestReportsAreBatched(t *testing.T) {
-	for interval, maxReports := range map[time.Duration]int{20 * time.Millisecond: 90, 100 * time.Microsecond: 30} {
-		synctest.Test(t, func(t *testing.T) {
-			const total = 2000
-			start, got, reports := time.Now(), 0, 0
-			r := New(nil, slog.New(slog.DiscardHandler))
-			r.report = func(_ context.Context, report *eventspb.ReportEventsRequest) error {
-				if delay := time.Since(start) - time.Duration(got)*interval; delay > reportPeriod || reports < reportBurst && delay > 0 {
-					t.Errorf("report %d was delayed by %s", reports, delay)
-				}
-				got, reports = got+len(report.GetNotes()), reports+1
-				return nil
-			}
-			go func() {
-				for range total {
-					r.Add(new(eventspb.Note))
-					time.Sleep(interval)
-				}
-			}()
-			ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
-			defer cancel()
-			if err := r.Run(ctx); err != nil || got != total || reports > maxReports {
-				t.Errorf("a note every %s: %d notes in %d reports: %v", interval, got, reports, err)
-			}
-		})
-	}
-}

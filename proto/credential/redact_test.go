@@ -21,8 +21,8 @@ var sensitiveName = regexp.MustCompile(`(auth|secret|passw|token|credential|priv
 
 // safeFields matches the fields that have sensitive names but are safe to show: join tokens in the responses
 // whose purpose is to return them, page tokens, a node's WireGuard public key, the name of a secret in a backup
-// schedule, and the secret of the public OIDC client.
-var safeFields = regexp.MustCompile(`^control\.v1\.(\w*JoinToken\w*\.\w*token\w*|List\w*\.(next_)?page_token)$|^cluster\.v1\.(NodeDescription\.wireguard_key|BackupSpec\.s3_secret|OIDC\.client_secret)$`)
+// schedule or a route, and the secret of the public OIDC client.
+var safeFields = regexp.MustCompile(`^control\.v1\.(\w*JoinToken\w*\.\w*token\w*|List\w*\.(next_)?page_token)$|^cluster\.v1\.(NodeDescription\.wireguard_key|BackupSpec\.s3_secret|Route\.secret|OIDC\.client_secret)$`)
 
 // TestEverySecretIsMarked fails if a field of an object or of a control API response is named like
 // a secret but is not redacted.

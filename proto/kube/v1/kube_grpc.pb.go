@@ -36,8 +36,10 @@ type KubeServiceClient interface {
 	// WriteDocuments changes documents and the objects that they translate to in one log entry.
 	WriteDocuments(ctx context.Context, in *WriteDocumentsRequest, opts ...grpc.CallOption) (*WriteDocumentsResponse, error)
 	// AuthorizeRead succeeds if the caller may read the stack's documents, other than Secrets.
+	// buf:lint:ignore RPC_REQUEST_STANDARD_NAME
 	AuthorizeRead(ctx context.Context, in *AuthorizeRequest, opts ...grpc.CallOption) (*AuthorizeResponse, error)
 	// AuthorizeSecretRead succeeds if the caller may read the stack's Secrets.
+	// buf:lint:ignore RPC_REQUEST_STANDARD_NAME
 	AuthorizeSecretRead(ctx context.Context, in *AuthorizeRequest, opts ...grpc.CallOption) (*AuthorizeResponse, error)
 	// FollowDocuments streams this manager's copy of all documents and of the objects that they translate to,
 	// followed by their changes. It continues through elections. Only root may call it.
@@ -111,8 +113,10 @@ type KubeServiceServer interface {
 	// WriteDocuments changes documents and the objects that they translate to in one log entry.
 	WriteDocuments(context.Context, *WriteDocumentsRequest) (*WriteDocumentsResponse, error)
 	// AuthorizeRead succeeds if the caller may read the stack's documents, other than Secrets.
+	// buf:lint:ignore RPC_REQUEST_STANDARD_NAME
 	AuthorizeRead(context.Context, *AuthorizeRequest) (*AuthorizeResponse, error)
 	// AuthorizeSecretRead succeeds if the caller may read the stack's Secrets.
+	// buf:lint:ignore RPC_REQUEST_STANDARD_NAME
 	AuthorizeSecretRead(context.Context, *AuthorizeRequest) (*AuthorizeResponse, error)
 	// FollowDocuments streams this manager's copy of all documents and of the objects that they translate to,
 	// followed by their changes. It continues through elections. Only root may call it.

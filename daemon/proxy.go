@@ -61,7 +61,7 @@ func NewProxyCommand() *cobra.Command {
 			if os.Getenv("GOGC") == "" {
 				debug.SetGCPercent(200)
 			}
-			run := proxy.Config{Socket: proxySocket(cfg), HTTP: ":80", HTTPS: ":443", Confine: proxy.DropPrivileges, Log: cfg.Logger()}
+			run := proxy.Config{Socket: proxySocket(cfg), HTTP: ":80", HTTPS: ":443", Confine: true, Log: cfg.Logger()}
 			if cfg.RouteAccessLog {
 				run.AccessLog = cmd.OutOrStdout()
 			}

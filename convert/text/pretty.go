@@ -26,21 +26,7 @@ func Pretty(w io.Writer, s *clusterpb.Service, now time.Time) {
 	p.line(0, "ID", v.ID)
 	p.line(0, "Name", v.Spec.Name)
 	p.pairs(0, "Labels", v.Spec.Labels)
-	if r := v.Spec.Mode.Replicated; r != nil {
-		p.line(0, "Service Mode", "Replicated")
-		p.line(1, "Replicas", *r.Replicas)
-	}
-	if v.Spec.Mode.Global != nil {
-		p.line(0, "Service Mode", "Global")
-	}
-	if j := v.Spec.Mode.ReplicatedJob; j != nil {
-		p.line(0, "Service Mode", "Replicated Job")
-		p.line(1, "Completions", *j.TotalCompletions)
-		p.line(1, "Max concurrent", *j.MaxConcurrent)
-	}
-	if v.Spec.Mode.GlobalJob != nil {
-		p.line(0, "Service Mode", "Global Job")
-	}
+	writeMode(p, v.Spec.Mode)
 	if policy := autoscale.Policy(s); policy != nil {
 		p.line(1, "Autoscaled", autoscale.Summary(policy))
 	}
@@ -75,6 +61,24 @@ func Pretty(w io.Writer, s *clusterpb.Service, now time.Time) {
 	p.ports(v.Endpoint.Ports)
 	for _, route := range v.Spec.Routes {
 		p.line(0, "Route", route)
+	}
+}
+
+func writeMode(p layout, mode swarm.ServiceMode) {
+	if r := mode.Replicated; r != nil {
+		p.line(0, "Service Mode", "Replicated")
+		p.line(1, "Replicas", *r.Replicas)
+	}
+	if mode.Global != nil {
+		p.line(0, "Service Mode", "Global")
+	}
+	if j := mode.ReplicatedJob; j != nil {
+		p.line(0, "Service Mode", "Replicated Job")
+		p.line(1, "Completions", *j.TotalCompletions)
+		p.line(1, "Max concurrent", *j.MaxConcurrent)
+	}
+	if mode.GlobalJob != nil {
+		p.line(0, "Service Mode", "Global Job")
 	}
 }
 

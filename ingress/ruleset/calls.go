@@ -15,9 +15,10 @@ const (
 	// packet path populates it, so its elements are never compared.
 	calledSet  = "called"
 	callMemory = 2 * time.Hour
-	// ProxyUID is the user of the HTTP proxy. The table gives that user's connections to local tasks the mark ProxyMark,
-	// which distinguishes them from health checks. The mark is not a node's mark, so it does not affect routing.
-	ProxyUID  = 65534
+	// ProxyUID is the user of the HTTP proxy.
+	ProxyUID = 65534
+	// ProxyMark marks that user's connections to local tasks, which distinguishes them from health checks. It is not a
+	// node's mark, so it does not affect routing.
 	ProxyMark = 0x8000_2000
 )
 

@@ -243,7 +243,9 @@ func previousPort(old []*clusterpb.BalancerPort, p *clusterpb.BalancerPort) int 
 	if i := slices.IndexFunc(old, func(o *clusterpb.BalancerPort) bool { return o.GetName() == p.GetName() }); i >= 0 {
 		return i
 	}
-	return slices.IndexFunc(old, func(o *clusterpb.BalancerPort) bool { return o.GetPort() == p.GetPort() && port.Protocol(o) == port.Protocol(p) })
+	return slices.IndexFunc(old, func(o *clusterpb.BalancerPort) bool {
+		return o.GetPort() == p.GetPort() && port.Protocol(o) == port.Protocol(p)
+	})
 }
 
 // check rejects a port that the cluster, a service or another balancer uses.

@@ -214,7 +214,7 @@ func (c *Checker) grpc(ctx context.Context, target string) (int32, string, error
 	resp, err := healthpb.NewHealthClient(conn).Check(ctx, &healthpb.HealthCheckRequest{Service: service})
 	switch {
 	case err != nil:
-		return 1, err.Error(), nil //nolint:nilerr // the error is the check's result
+		return 1, err.Error(), nil
 	case resp.GetStatus() != healthpb.HealthCheckResponse_SERVING:
 		return 1, resp.GetStatus().String(), nil
 	}

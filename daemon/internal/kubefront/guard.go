@@ -52,7 +52,7 @@ func (s Server) guard(next http.Handler) http.HandlerFunc {
 		defer cancel()
 		go func() {
 			defer cancel()
-			for wait.Sleep(ctx, recheckPeriod) && s.Users.Valid(caller.CredentialID) == nil { //nolint:revive // the condition does the work
+			for wait.Sleep(ctx, recheckPeriod) && s.Users.Valid(caller.CredentialID) == nil {
 			}
 		}()
 		next.ServeHTTP(w, r.WithContext(ctx))

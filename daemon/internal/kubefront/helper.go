@@ -75,7 +75,7 @@ func (h helper) run(ctx context.Context) error {
 	}
 	go func() {
 		defer cancel()
-		for wait.Sleep(ctx, rolePeriod) && h.IsManager() { //nolint:revive // the condition does the work
+		for wait.Sleep(ctx, rolePeriod) && h.IsManager() {
 		}
 	}()
 	for lines := bufio.NewScanner(stderr); lines.Scan(); {

@@ -74,7 +74,7 @@ func TestResponseDuringUpload(t *testing.T) {
 		_ = control.EnableFullDuplex()
 		_ = control.Flush()
 		body, _ := io.ReadAll(r.Body)
-		_, _ = w.Write(body) //nolint:gosec // a test server
+		_, _ = w.Write(body)
 	}))))
 	c, err := new(net.Dialer).DialContext(t.Context(), "tcp", n.cfg.HTTP)
 	if err != nil {
@@ -174,7 +174,7 @@ func TestGRPC(t *testing.T) {
 	n.put(site(t, newTask(t, server)))
 	for addr, security := range map[string]credentials.TransportCredentials{
 		n.cfg.HTTP:  insecure.NewCredentials(),
-		n.cfg.HTTPS: credentials.NewTLS(&tls.Config{InsecureSkipVerify: true}), //nolint:gosec // a self-signed certificate
+		n.cfg.HTTPS: credentials.NewTLS(&tls.Config{InsecureSkipVerify: true}),
 	} {
 		conn, err := grpc.NewClient(addr, grpc.WithTransportCredentials(security), grpc.WithAuthority("shop.test"))
 		if err != nil {
@@ -200,7 +200,7 @@ func TestGRPC(t *testing.T) {
 
 func TestBackendProtocols(t *testing.T) {
 	t.Parallel()
-	n, protocol := newNode(t), http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { _, _ = io.WriteString(w, r.Proto) }) //nolint:gosec // a test server
+	n, protocol := newNode(t), http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { _, _ = io.WriteString(w, r.Proto) })
 	secure := httptest.NewTLSServer(protocol)
 	defer secure.Close()
 	n.put(hostOf("shop.test",

@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"context"
 	"io"
 	"log/slog"
 	"net/http"
@@ -37,7 +38,7 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	x := &exchange{handler: h, in: r, name: hostName(r.Host), client: peer.Addr().Unmap().WithZone(""), began: time.Now()}
 	x.out = recorder{ResponseWriter: w, multiplexed: r.ProtoMajor > 1}
 	// ReverseProxy panics to abort a response that the task has broken off.
-	defer x.finish()
+	defer x.finish(r.Context())
 	x.serve()
 }
 
@@ -89,7 +90,7 @@ func (x *exchange) serve() {
 }
 
 // quiet discards the messages of net/http. Any client can cause them, and the access log has the outcome of a request.
-var quiet = slog.NewLogLogger(slog.DiscardHandler, slog.LevelDebug) //nolint:gochecknoglobals // a constant
+var quiet = slog.NewLogLogger(slog.DiscardHandler, slog.LevelDebug)
 
 // path returns the request's decoded path.
 func (x *exchange) path() string {
@@ -138,7 +139,7 @@ func (x *exchange) reject(code int, reason string) {
 }
 
 // finish records the request in the route's counters and in the access log.
-func (x *exchange) finish() {
+func (x *exchange) finish(ctx context.Context) {
 	x.endUpload()
 	var service, task string
 	if x.route != nil {
@@ -162,7 +163,7 @@ func (x *exchange) finish() {
 	if x.err != nil {
 		entry.AddAttrs(slog.String("err", truncate(x.err.Error())))
 	}
-	_ = x.access.Handler().Handle(x.in.Context(), entry) // a full disk must not fail requests
+	_ = x.access.Handler().Handle(ctx, entry) // a full disk must not fail requests
 }
 
 // maxLogField limits the size of a client's text in the access log.

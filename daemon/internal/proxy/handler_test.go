@@ -101,7 +101,7 @@ func TestForwardedHeaders(t *testing.T) {
 	n := newNode(t)
 	n.put(site(t, newTask(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header()["Content-Type"] = nil
-		_, _ = fmt.Fprintln(w, "<html>", r.Host) //nolint:gosec // a test server
+		_, _ = fmt.Fprintln(w, "<html>", r.Host)
 		_ = r.Header.Write(w)
 	}))))
 	r := send(t.Context(), n.client(), "https://shop.test/", "",
@@ -128,7 +128,7 @@ func TestCertificates(t *testing.T) {
 	exact.Challenges, wildcard.Certificate = map[string]string{"token": "token.proof"}, keyPair(t, "*.shop.test")
 	n.put(exact, wildcard)
 	leaf := func(name string, protocols ...string) (*x509.Certificate, error) {
-		config := &tls.Config{ServerName: name, NextProtos: protocols, InsecureSkipVerify: true} //nolint:gosec // checked below
+		config := &tls.Config{ServerName: name, NextProtos: protocols, InsecureSkipVerify: true}
 		conn, err := (&tls.Dialer{Config: config}).DialContext(t.Context(), "tcp", n.cfg.HTTPS)
 		if err != nil {
 			return nil, err

@@ -132,7 +132,7 @@ func eventually(t *testing.T, what string, holds func() bool) {
 // client returns a client that sends all requests to the proxy and follows no redirect.
 func (n *node) client() *http.Client {
 	transport := &http.Transport{
-		ForceAttemptHTTP2: true, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, //nolint:gosec // tests check the certificate themselves
+		ForceAttemptHTTP2: true, TLSClientConfig: &tls.Config{InsecureSkipVerify: true},
 		DialContext: func(ctx context.Context, network, addr string) (net.Conn, error) {
 			if strings.HasSuffix(addr, ":443") {
 				return new(net.Dialer).DialContext(ctx, network, n.cfg.HTTPS)

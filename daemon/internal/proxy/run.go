@@ -31,8 +31,8 @@ type Config struct {
 	HTTP, HTTPS string
 	// AccessLog receives one line of JSON for each request. It may be nil.
 	AccessLog io.Writer
-	// Confine is called once the control socket is open, before any client can connect. It may be nil.
-	Confine func() error
+	// Confine makes the process drop its privileges once the control socket is open.
+	Confine bool
 	Log     *slog.Logger
 }
 
@@ -43,8 +43,9 @@ func Run(ctx context.Context, cfg Config) error {
 		return err
 	}
 	defer func() { _ = socket.Close() }()
-	if cfg.Confine != nil {
-		if err := cfg.Confine(); err != nil {
+	var privileged binder
+	if cfg.Confine {
+		if privileged, err = dropPrivileges(); err != nil {
 			return err
 		}
 	}
@@ -57,7 +58,8 @@ func Run(ctx context.Context, cfg Config) error {
 	h := newHandler(access, cfg.Log)
 	plain, secure := newPort(cfg.HTTP, h), newPort(cfg.HTTPS, h)
 	secure.server.TLSConfig = h.tlsConfig()
-	c := &control{handler: h, listen: func() error { return errors.Join(plain.open(ctx), secure.open(ctx)) }}
+	open := func() error { return errors.Join(plain.open(ctx), secure.open(ctx)) }
+	c := &control{handler: h, listen: func() error { return privileged.do(open) }}
 	daemon := &http.Server{Handler: c.routes(), ReadHeaderTimeout: headerTimeout}
 	stop := context.AfterFunc(ctx, func() { _ = daemon.Close() })
 	defer stop()

@@ -6,11 +6,8 @@ import (
 	"fmt"
 	"net"
 	"syscall"
-	"unsafe"
 
 	"golang.org/x/sys/unix"
-
-	"github.com/muster/muster/ingress/ruleset"
 )
 
 // listenShared listens on a port that a proxy of another version may still be serving. From then on, all new connections
@@ -56,31 +53,4 @@ func withFD(c syscall.RawConn, do func(fd int) error) (err error) {
 		return failed
 	}
 	return err
-}
-
-// nobody is the UID and GID of the confined proxy. The data plane recognizes the proxy's connections by it.
-const nobody = ruleset.ProxyUID
-
-// DropPrivileges makes the process run as nobody, with no capability except CAP_NET_BIND_SERVICE. It needs a binary
-// without cgo, because only then can Go make a system call on all threads.
-func DropPrivileges() error {
-	const keep = 1 << unix.CAP_NET_BIND_SERVICE
-	header := &unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
-	sets := &[2]unix.CapUserData{{Effective: keep, Permitted: keep}}
-	for _, call := range [][4]uintptr{
-		{unix.SYS_PRCTL, unix.PR_SET_KEEPCAPS, 1},
-		{unix.SYS_SETGROUPS},
-		{unix.SYS_SETRESGID, nobody, nobody, nobody},
-		{unix.SYS_SETRESUID, nobody, nobody, nobody},
-		{unix.SYS_PRCTL, unix.PR_SET_NO_NEW_PRIVS, 1},
-	} {
-		if _, _, errno := syscall.AllThreadsSyscall6(call[0], call[1], call[2], call[3], 0, 0, 0); errno != 0 {
-			return fmt.Errorf("drop privileges: system call %d: %w", call[0], errno)
-		}
-	}
-	//nolint:gosec // capset takes two pointers
-	if _, _, errno := syscall.AllThreadsSyscall(unix.SYS_CAPSET, uintptr(unsafe.Pointer(header)), uintptr(unsafe.Pointer(sets)), 0); errno != 0 {
-		return fmt.Errorf("drop capabilities: %w", errno)
-	}
-	return nil
 }

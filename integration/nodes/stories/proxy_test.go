@@ -174,7 +174,7 @@ func (s proxyScenario) checkClients() {
 		s.t.Fatal(err)
 	}
 	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.PID))
-	if !strings.Contains(string(status), "Uid:\t65534\t65534\t65534") || !strings.Contains(string(status), "CapPrm:\t0000000000000400") {
+	if !strings.Contains(string(status), "Uid:\t65534\t65534\t65534") || !strings.Contains(string(status), "CapPrm:\t0000000000000000") {
 		s.t.Errorf("the proxy is privileged:\n%s", status)
 	}
 }

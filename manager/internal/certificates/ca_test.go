@@ -47,6 +47,7 @@ type fakeOrder struct {
 }
 
 func startCA(t *testing.T) *fakeCA {
+	t.Helper()
 	ca := &fakeCA{keys: newKeys("ca", time.Now()), listener: bufconn.Listen(1 << 16), before: func(string) int { return 0 }}
 	pair := issue(ca.keys, "ca.test", time.Now()).GetPem()
 	server := &http.Server{

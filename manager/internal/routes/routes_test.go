@@ -37,7 +37,7 @@ func keyPair(t *testing.T, name string) (certificate, key string) {
 }
 
 func newCluster(directory string) *raftpb.Change {
-	return state.CreateCluster(&raftpb.CreateCluster{Id: "c", Format: uint32(format.Third), Spec: &clusterpb.ClusterSpec{Acme: &clusterpb.ACME{Directory: directory}}})
+	return state.CreateCluster(&raftpb.CreateCluster{Id: "c", Format: format.Third, Spec: &clusterpb.ClusterSpec{Acme: &clusterpb.ACME{Directory: directory}}})
 }
 
 func putSecret(version uint64, content string) *raftpb.Change {

@@ -39,11 +39,6 @@ type Resource struct {
 // All returns the served resources in discovery order. The stored version of a resource precedes its other versions.
 func All() []Resource { return slices.Clone(table) }
 
-// Lookup returns the resource that a URL names.
-func Lookup(version schema.GroupVersion, plural string) (Resource, bool) {
-	return find(func(r *Resource) bool { return r.Plural == plural && r.GroupVersion() == version })
-}
-
 // ByPlural returns the stored version of a resource.
 func ByPlural(plural string) (Resource, bool) {
 	return find(func(r *Resource) bool { return r.Plural == plural })

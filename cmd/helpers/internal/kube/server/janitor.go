@@ -27,19 +27,19 @@ type janitor struct{ *Server }
 // run performs the writes that no user requests, as root. Every manager that serves the API does so. Each write
 // is conditional on the state that it was planned from, which makes that safe.
 func (s janitor) run(ctx context.Context) {
-	report := func(message string, key view.Key, err error) {
+	report := func(action string, key view.Key, err error) {
 		if err != nil && !apierrors.IsNotFound(err) && statusOf(err).Code != http.StatusConflict && !isUnavailable(err) && ctx.Err() == nil {
-			s.log.Warn(message, "namespace", key.Namespace, "name", key.Name, "error", err)
+			s.log.Warn("a background write failed", "action", action, "namespace", key.Namespace, "name", key.Name, "error", err)
 		}
 	}
 	for wait.Sleep(ctx, janitorInterval) {
 		for _, job := range s.expiredJobs() {
 			key := view.Key{Resource: kinds.Jobs, Namespace: job.Namespace, Name: job.Name}
 			options := &metav1.DeleteOptions{Preconditions: &metav1.Preconditions{UID: &job.UID, ResourceVersion: &job.ResourceVersion}}
-			report("cannot delete an expired job", key, s.newDeletion(key, options, func(...string) {}).execute(ctx))
+			report("delete an expired job", key, s.newDeletion(key, options, func(...string) {}).execute(ctx))
 		}
 		for _, key := range s.setsWithoutClaims() {
-			report("cannot create the claims of a StatefulSet", key, s.createClaims(ctx, key))
+			report("create the claims of a StatefulSet", key, s.createClaims(ctx, key))
 		}
 	}
 }

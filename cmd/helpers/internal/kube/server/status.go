@@ -153,5 +153,5 @@ func writeBytes(w http.ResponseWriter, code int, data []byte) {
 		w.Header().Set("Content-Type", runtime.ContentTypeJSON)
 	}
 	w.WriteHeader(code)
-	_, _ = w.Write(append(data, '\n'))
+	_, _ = w.Write(append(data, '\n')) //nolint:gosec // the content type is never HTML
 }

@@ -57,7 +57,7 @@ func (h *Handler) Log(w http.ResponseWriter, r *http.Request, namespace, name st
 		return err
 	}
 	out.begin()
-	return nil
+	return nil //nolint:nilerr // the limit or the client has ended the log
 }
 
 // logOptions parses the parameters that select lines, and limitBytes.

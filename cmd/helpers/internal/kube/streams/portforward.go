@@ -106,7 +106,7 @@ func forwardPort(ctx context.Context, api insidepb.InsideServiceClient, first *i
 			return err
 		}
 		if _, err := conn.Write(response.GetData()); err != nil {
-			return nil //nolint:nilerr // the client has closed this connection; an error would end all of its forwarding
+			return nil // the client has closed this connection; an error would end all of its forwarding
 		}
 	}
 }

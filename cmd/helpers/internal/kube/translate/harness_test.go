@@ -30,7 +30,10 @@ type cluster struct {
 	last translate.Result
 }
 
-func newCluster(t *testing.T) *cluster { return &cluster{Cluster: check.New(), t: t} }
+func newCluster(t *testing.T) *cluster {
+	t.Helper()
+	return &cluster{Cluster: check.New(), t: t}
+}
 
 func (c *cluster) stored(resource, name string) kinds.Object {
 	for _, obj := range c.Objects("shop") {

@@ -119,9 +119,9 @@ func (e elapsed) MarshalJSON() ([]byte, error) {
 }
 
 // joinAtMost joins the first items with commas, and counts the others.
-func joinAtMost(items []string, limit int, empty string) string {
-	if len(items) > limit {
-		return fmt.Sprintf("%s + %d more...", strings.Join(items[:limit], ","), len(items)-limit)
+func joinAtMost(items []string, empty string) string {
+	if len(items) > listedItems {
+		return fmt.Sprintf("%s + %d more...", strings.Join(items[:listedItems], ","), len(items)-listedItems)
 	}
 	return cmp.Or(strings.Join(items, ","), empty)
 }

@@ -52,7 +52,7 @@ func networkCells(obj kinds.Object, age elapsed) cells {
 				}
 			}
 		}
-		return cells{joinAtMost(addresses, listedItems, none), age}
+		return cells{joinAtMost(addresses, none), age}
 	case *discoveryv1.EndpointSlice:
 		var ports, addresses []string
 		for _, p := range o.Ports {
@@ -61,7 +61,7 @@ func networkCells(obj kinds.Object, age elapsed) cells {
 		for _, e := range o.Endpoints {
 			addresses = append(addresses, e.Addresses...)
 		}
-		return cells{string(o.AddressType), joinAtMost(ports, listedItems, unset), joinAtMost(addresses, listedItems, unset), age}
+		return cells{string(o.AddressType), joinAtMost(ports, unset), joinAtMost(addresses, unset), age}
 	case *networkingv1.NetworkPolicy:
 		return cells{metav1.FormatLabelSelector(&o.Spec.PodSelector), age}
 	case *networkingv1.Ingress:
@@ -105,7 +105,7 @@ func ingressCells(i *networkingv1.Ingress, age elapsed) cells {
 	if len(i.Spec.TLS) > 0 {
 		ports = "80, 443"
 	}
-	return cells{ptr.Deref(i.Spec.IngressClassName, none), joinAtMost(hosts, listedItems, "*"), strings.Join(addresses, ","), ports, age}
+	return cells{ptr.Deref(i.Spec.IngressClassName, none), joinAtMost(hosts, "*"), strings.Join(addresses, ","), ports, age}
 }
 
 func storageCells(obj kinds.Object, age elapsed) cells {

@@ -37,7 +37,7 @@ func podSpec(spec *corev1.PodSpec) {
 	value(&spec.SchedulerName, corev1.DefaultSchedulerName)
 	pointer(&spec.SecurityContext, corev1.PodSecurityContext{})
 	pointer(&spec.TerminationGracePeriodSeconds, corev1.DefaultTerminationGracePeriodSeconds)
-	//nolint:staticcheck // kube-apiserver keeps the deprecated alias equal to serviceAccountName
+	// kube-apiserver keeps the deprecated alias equal to serviceAccountName.
 	alias := &spec.DeprecatedServiceAccount
 	value(&spec.ServiceAccountName, *alias)
 	*alias = spec.ServiceAccountName

@@ -81,7 +81,7 @@ func sourceRanges(svc *corev1.Service) string {
 
 // prefixes parses a comma-separated list of prefixes and addresses, and returns it in canonical form.
 func prefixes(list string) (out []string, ok bool) {
-	for _, text := range strings.Fields(strings.ReplaceAll(list, ",", " ")) {
+	for text := range strings.FieldsSeq(strings.ReplaceAll(list, ",", " ")) {
 		prefix, err := netip.ParsePrefix(text)
 		if addr, addrErr := netip.ParseAddr(text); addrErr == nil {
 			prefix, err = addr.Prefix(addr.BitLen())

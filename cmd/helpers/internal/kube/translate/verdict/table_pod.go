@@ -3,7 +3,7 @@ package verdict
 import corev1 "k8s.io/api/core/v1"
 
 const (
-	noToken     = "pods get no token for the Kubernetes API"
+	noToken     = "pods get no token for the Kubernetes API" //nolint:gosec // not a credential
 	noSELinux   = "containers get no SELinux label"
 	onlyLinux   = "all nodes run Linux"
 	noClaims    = "request an extended resource, such as nvidia.com/gpu"

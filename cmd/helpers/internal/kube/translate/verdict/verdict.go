@@ -44,9 +44,9 @@ func limit(fields, note string) row  { return row{verdict: supported, fields: fi
 func accept(fields string) row       { return row{verdict: opaque, fields: fields} }
 func ignore(fields, note string) row { return row{verdict: ignored, fields: fields, note: note} }
 func reject(fields, note string) row { return row{verdict: rejected, fields: fields, note: note} }
-func (r row) unless(values ...string) row {
-	r.except = values
-	return r
+func (w row) unless(values ...string) row {
+	w.except = values
+	return w
 }
 
 // section contains the rows of one struct.

@@ -1,7 +1,6 @@
 package daemon
 
 import (
-	"os"
 	"path/filepath"
 	"runtime/debug"
 	"strconv"
@@ -15,6 +14,9 @@ import (
 
 // proxyCommand is the hidden command that runs the HTTP proxy.
 const proxyCommand = "proxy"
+
+// proxyGCPercent trades a little memory for throughput. The live heap is small, so a busy proxy collects very often.
+const proxyGCPercent = 130
 
 // routeProxy is the HTTP proxy of a cluster membership: the process, which runs while the cluster has routes, and its feed.
 type routeProxy struct {
@@ -57,10 +59,7 @@ func NewProxyCommand() *cobra.Command {
 			if err := cfg.Complete(); err != nil {
 				return err
 			}
-			// The live heap is only a few megabytes, so at the default setting a busy proxy collects a hundred times a second.
-			if os.Getenv("GOGC") == "" {
-				debug.SetGCPercent(200)
-			}
+			debug.SetGCPercent(proxyGCPercent) // an inherited GOGC is meant for the daemon
 			run := proxy.Config{Socket: proxySocket(cfg), HTTP: ":80", HTTPS: ":443", Confine: true, Log: cfg.Logger()}
 			if cfg.RouteAccessLog {
 				run.AccessLog = cmd.OutOrStdout()

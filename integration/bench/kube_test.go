@@ -1,6 +1,8 @@
 package bench
 
 import (
+	"bufio"
+	"cmp"
 	"fmt"
 	"strings"
 	"testing"
@@ -100,18 +102,29 @@ func BenchmarkKubeAPI(b *testing.B) {
 	compare("list-json", func(k *kubectl.Client, _ int) { k.Must("get", "--raw", "/api/v1/namespaces/many/pods") })
 }
 
-// BenchmarkKubeReady measures the time until three replicas are ready, with "kubectl apply" and "kubectl rollout
-// status" against "muster service create" as the reference.
+// BenchmarkKubeReady measures the time until three replicas are ready, from the start of "kubectl apply" until a
+// watch reports them, against "muster service create" as the reference.
 func BenchmarkKubeReady(b *testing.B) {
 	c := fleet.Start(b, 3, 1, kubectl.Flag)
 	c.Load(pack.Nginx("nginx:1"))
 	manager := c.Nodes[0]
 	k := kubectl.New(b, manager)
 	manager.MustMuster("network", "create", "--driver", "overlay", "plain")
+	watch := k.Command(b.Context(), "kubectl", "get", "deployments", "--watch", "-o", `jsonpath={.metadata.name} {.status.availableReplicas}{"\n"}`)
+	events, err := watch.StdoutPipe()
+	if err := cmp.Or(err, watch.Start()); err != nil {
+		b.Fatal(err)
+	}
+	b.Cleanup(func() { _ = watch.Wait() }) // it is killed with the context
+	lines := bufio.NewScanner(events)
 	alternate(b, "ready", func(round int) {
 		name := fmt.Sprint("web", round)
 		k.Apply(fmt.Sprintf(kubeDeployment, name, 3, "nginx:1"))
-		k.Must("rollout", "status", "deployment", name)
+		for lines.Text() != name+" 3" {
+			if !lines.Scan() {
+				b.Fatalf("the watch ended: %v", lines.Err())
+			}
+		}
 	}, func(round int) {
 		name := fmt.Sprint("web", round)
 		manager.MustMuster("service", "create", "-q", "--name", name, "--replicas", "3", "--network", "plain", "--update-monitor", "0s", "nginx:1")

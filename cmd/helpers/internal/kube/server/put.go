@@ -71,7 +71,14 @@ func parseEdit(r *request) (*edit, error) {
 	return e, nil
 }
 
-// put serves create, update and patch.
+// isCreation reports whether the request creates an object in a namespace.
+func (r *request) isCreation() bool {
+	return r.verb == verbCreate && r.subresource == "" && r.resource.Namespaced
+}
+
+// put serves create, update and patch. A creation is first tried without [Server.authorize]: the leader authorizes the
+// write and detects an outdated cache, and the response contains only the caller's own object. A rejection by this
+// server may stem from an outdated cache or reveal other objects, so the creation is then repeated after authorization.
 func (s *Server) put(ctx context.Context, r *request) error {
 	e, err := parseEdit(r)
 	if err != nil {
@@ -81,9 +88,23 @@ func (s *Server) put(ctx context.Context, r *request) error {
 		return err
 	}
 	t := &transaction{server: s, resource: r.resource, key: r.key(), dryRun: len(e.DryRun) > 0, warn: r.warn}
+	if r.isCreation() {
+		if err := e.write(ctx, t); t.sent {
+			return err
+		}
+		if _, err := s.authorize(ctx, r); err != nil {
+			return err
+		}
+	}
+	return e.write(ctx, t)
+}
+
+// write applies an edit and sends the response.
+func (e *edit) write(ctx context.Context, t *transaction) error {
+	r := e.request
 	var result *cache.Entry
 	var code int
-	err = t.run(ctx, func() error {
+	err := t.run(ctx, func() error {
 		if r.verb == verbCreate && r.name == "" { // an earlier attempt has generated another name
 			t.entry, t.live, t.stored = nil, nil, nil
 		}

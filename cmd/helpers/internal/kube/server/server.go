@@ -160,7 +160,11 @@ func (s *Server) dispatch(ctx context.Context, r *request) error {
 	case r.verb == verbWatch:
 		return s.watch(ctx, r)
 	}
-	scope, err := s.authorize(ctx, r)
+	var scope scope
+	var err error
+	if !r.isCreation() { // see put
+		scope, err = s.authorize(ctx, r)
+	}
 	switch {
 	case err != nil:
 		return err

@@ -46,6 +46,8 @@ type transaction struct {
 	node *clusterpb.Node
 	// finalized is set if an update has deleted the object by removing its last finalizer.
 	finalized bool
+	// sent is set once an attempt has been sent to the leader.
+	sent bool
 }
 
 // run calls attempt with the object's current state, and again while the leader reports that the state was outdated.
@@ -114,7 +116,7 @@ func (t *transaction) commit(ctx context.Context, write translate.Write) (*cache
 	if len(errs) > 0 {
 		return nil, invalid(write.Object, errs)
 	}
-	plan.Request.Index, plan.Request.DryRun = t.index, t.dryRun
+	plan.Request.Index, plan.Request.DryRun, t.sent = t.index, t.dryRun, true
 	written, err := t.server.store.WriteDocuments(ctx, plan.Request)
 	if isRejection(err) {
 		return nil, invalidTranslation(write.Object, err)

@@ -9,5 +9,7 @@ import (
 )
 
 func daemonCommands() []*cobra.Command {
-	return []*cobra.Command{daemon.NewCommand(version), daemon.NewLoggerCommand(), daemon.NewResolverCommand(), daemon.NewWireguardCommand()}
+	return []*cobra.Command{
+		daemon.NewCommand(version), daemon.NewLoggerCommand(), daemon.NewResolverCommand(), daemon.NewWireguardCommand(), daemon.NewProxyCommand(),
+	}
 }

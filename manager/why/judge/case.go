@@ -161,7 +161,7 @@ func (c *Case) Answer(e Evidence) *whypb.WhyResponse {
 	silent := c.listeners(told, &steps)
 	deeper, others := c.judgeNodes(e, &steps)
 	resp := answer(slices.Concat(first, deeper, c.findings, silent, others), steps, c.service.GetSpec().GetName(), c.insteadOfRollback())
-	resp.Remedies = append(resp.GetRemedies(), c.volumeRemedies(resp.GetCause())...)
+	resp.Remedies = append(forOwner(resp.GetRemedies(), c.service), c.volumeRemedies(resp.GetCause())...)
 	if resp.GetVerdict() != broken && slices.ContainsFunc(c.parties, func(p party) bool { return !e.Reports[p.node.GetId()].complete() }) {
 		resp.Summary += " (not everything could be checked)"
 	}

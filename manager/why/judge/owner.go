@@ -1,0 +1,24 @@
+package judge
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+
+	"github.com/muster/muster/internal/kubename"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/stack"
+)
+
+// changesSpec matches the commands that are rejected for a service that belongs to a Kubernetes object.
+var changesSpec = regexp.MustCompile(`muster service (update|rollback|autoscale|rm)\b`)
+
+// forOwner replaces the remedies that change a service's spec if the service belongs to a Kubernetes object.
+func forOwner(remedies []string, svc *clusterpb.Service) []string {
+	owner := kubename.Owner(svc.GetSpec().GetLabels())
+	if owner == "" || !slices.ContainsFunc(remedies, changesSpec.MatchString) {
+		return remedies
+	}
+	edit := fmt.Sprintf("Correct the manifest and apply it again, or run kubectl edit --namespace %s %s", stack.Of(svc.GetSpec()), owner)
+	return append(slices.DeleteFunc(remedies, changesSpec.MatchString), oneLine(edit))
+}

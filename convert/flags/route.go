@@ -25,7 +25,10 @@ func parseRoute(s string) (*clusterpb.Route, error) {
 	if err != nil || strings.ContainsAny(s, "\r\n") {
 		return nil, errorf("%s", routeForm)
 	}
-	if first := fields[0]; !strings.Contains(first, "=") && !strings.Contains(first, "://") {
+	if first := fields[0]; !strings.Contains(first, "=") {
+		if strings.Contains(first, "://") {
+			return nil, errorf("is a URL: remove the scheme")
+		}
 		host, path, hasPath := strings.Cut(first, "/")
 		if fields[0] = "host=" + host; hasPath {
 			fields = append(fields, "path=/"+path)

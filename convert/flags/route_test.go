@@ -25,7 +25,7 @@ func routeValues() map[string]string {
 		"a.org,tls=pair,protocol=h2c,strip-path":  "host=a.org,port=80,tls=pair,protocol=h2c,strip-path=true",
 		"":                                        "!must be host=",
 		"port=80":                                 "!has no host",
-		"https://a.org":                           "!unknown key",
+		"https://a.org":                           "!remove the scheme",
 		"a.org:443":                               "!without a scheme, port or path",
 		"192.0.2.1":                               "!IP address",
 		"a.org,host=b.org":                        "!twice",

@@ -10,6 +10,7 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/containerd/errdefs"
 	"google.golang.org/grpc"
@@ -41,7 +42,7 @@ type cluster struct {
 // findCluster returns the address and the root CA of the Kubernetes API. server overrides the address.
 func findCluster(ctx context.Context, env *command.Env, server string) (cluster, error) {
 	u, err := url.Parse(server)
-	if server != "" && (err != nil || u.Scheme != "https" || u.Hostname() == "") {
+	if server != "" && (err != nil || u.Scheme != "https" || u.Hostname() == "" || strings.Trim(u.Path, "/") != "") {
 		return cluster{}, command.Misusef("--server %.100q: use https://HOST[:PORT]", server)
 	}
 	conn, err := env.Control()

@@ -49,7 +49,7 @@ func containers() []section {
 			support("name image command args workingDir ports envFrom env resources volumeMounts lifecycle imagePullPolicy"),
 			support("livenessProbe readinessProbe startupProbe securityContext stdin tty"),
 			limit("restartPolicy", "only Always, in an init container"),
-			limit("stdinOnce", "standard input stays open after a client detaches"),
+			limit("stdinOnce", "standard input never ends; to pipe data into a command, use kubectl exec -i"),
 			ignore("terminationMessagePath", "the status has no termination message").unless("/dev/termination-log"),
 			ignore("terminationMessagePolicy", "the status has no termination message").unless("File"),
 			ignore("resizePolicy", "a change of resources replaces the pod"),

@@ -209,7 +209,7 @@ func echo(t *testing.T, name string) *task {
 	t.Helper()
 	return newTask(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
-		_, _ = fmt.Fprintf(w, "%s %s%s", name, r.RequestURI, body) //nolint:gosec // a test server
+		_, _ = fmt.Fprintf(w, "%s %s%s", name, r.RequestURI, body)
 	}))
 }
 

@@ -3,6 +3,7 @@ package stories
 import (
 	"crypto/tls"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -34,7 +35,7 @@ func TestStatsAndMetrics(t *testing.T) {
 	manager.MustMuster("network", "create", "back")
 	// The task uses 20 MiB, serves 1 MB and runs a busy loop. One of its processes is OOM-killed.
 	manager.MustMuster("service", "create", "-q", "--name", "busy", "--constraint", "node.role==worker", "-p", "8080:80", "--network", "back",
-		"--limit-cpu", "0.1", "--limit-memory", "40m", "busybox", "sh", "-c",
+		"--route", "host=busy.test,port=80,tls=internal", "--limit-cpu", "0.1", "--limit-memory", "40m", "busybox", "sh", "-c",
 		"dd if=/dev/zero of=/dev/shm/held bs=1M count=20; dd if=/dev/zero of=/dev/null bs=100M count=1; nslookup -type=a busy; "+
 			"dd if=/dev/zero of=/mb bs=1000000 count=1; httpd -h /; while :; do :; done")
 	manager.MustMuster("service", "create", "-d", "--name", "greedy", "--constraint", "node.role==manager", "--restart-delay", "1s",
@@ -64,6 +65,26 @@ func TestStatsAndMetrics(t *testing.T) {
 			"muster_raft_commit_index > 0", "muster_raft_fsync_duration_seconds_sum > 0", "muster_scheduling_delay_seconds_sum > 0",
 			"muster_mesh_sync_duration_seconds_sum > 0", `muster_dns_queries_total{result="cluster"} > 0`,
 			`rate(muster_task_cpu_usage_seconds_total{service="busy",slot="1",node="node2"}[1m]) > 0`)
+	})
+	t.Run("a route counts its requests", func(t *testing.T) {
+		transport := &http.Transport{DialContext: fleet.RoundRobin(&c.Clients[0].Namespace, manager), DisableKeepAlives: true}
+		nodes.Eventually(t, "a redirect to HTTPS", fleet.Converge, func() error {
+			request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://busy.test/mb", nil)
+			if err != nil {
+				return err
+			}
+			response, err := transport.RoundTrip(request)
+			if err != nil {
+				return err
+			}
+			defer response.Body.Close()
+			if response.Header.Get("Location") != "https://busy.test/mb" {
+				return errors.New(response.Status)
+			}
+			return nil
+		})
+		p.await(t, `muster_route_requests_total{host="busy.test",service="busy",code="3xx"} > 0`,
+			`muster_route_certificate_expiry_timestamp_seconds{host="busy.test"} > time()`)
 	})
 	t.Run("an alert fires", func(t *testing.T) {
 		p.await(t, `ALERTS{alertname="MusterOutOfMemory",alertstate="firing",service="greedy"}`)

@@ -116,7 +116,7 @@ func TestClientArchives(t *testing.T) {
 	needs.Programs(t, "zip", "unzip")
 	needs.Runtime(t, "tools/sbom")
 	mustRunAtRepoRoot(t, `for run in 1 2; do
-			for program in "$1"/muster{,-compose,-container}{,.exe}; do cp bin/tools/sbom "$program"; done
+			for program in "$1"/muster{,-compose,-container,-kube}{,.exe}; do cp bin/tools/sbom "$program"; done
 			SOURCE_DATE_EPOCH=1700000000 tools/release/pack 1.2.0 "$1/$run" darwin-arm64="$1" windows-amd64="$1"
 		done
 		cd "$1/1"; cmp SHA256SUMS ../2/SHA256SUMS
@@ -124,7 +124,7 @@ func TestClientArchives(t *testing.T) {
 		for file in $mac.{tar.gz,cdx.json} $windows.{zip,cdx.json}; do grep " $file$" SHA256SUMS | sha256sum --check; done
 		tar -xzf $mac.tar.gz; unzip $windows.zip; unzip -Z -T $windows.zip | grep 20231114.221320
 		test -x $mac/muster; cmp ../muster $mac/muster; cmp ../muster.exe $windows/muster.exe
-		ls $mac/muster-{compose,container} $windows/muster-{compose,container}.exe {$mac,$windows}/{LICENSE,THIRD-PARTY-LICENSES,sbom.cdx.json}`, t.TempDir())
+		ls $mac/muster-{compose,container,kube} $windows/muster-{compose,container,kube}.exe {$mac,$windows}/{LICENSE,THIRD-PARTY-LICENSES,sbom.cdx.json}`, t.TempDir())
 }
 
 func TestVersionNumbers(t *testing.T) {

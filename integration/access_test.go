@@ -22,6 +22,7 @@ import (
 	"github.com/muster/muster/dispatcher/listen"
 	"github.com/muster/muster/dispatcher/rpcerror"
 	"github.com/muster/muster/integration/cluster"
+	"github.com/muster/muster/integration/internal/visitor"
 	"github.com/muster/muster/internal/goldentest"
 	"github.com/muster/muster/proto/access"
 	"github.com/muster/muster/proto/call"
@@ -253,14 +254,14 @@ func TestScopesAreEnforcedEverywhere(t *testing.T) {
 		boss.expect(call.WithRequestID(ctx, "once"), scale, "used already")
 
 		t.Log("the dashboard acts as the user")
-		v := newVisitor(c)
-		v.expect("POST /login?user-token="+userkey.NewToken().Secret(), 401, "unknown to this cluster")
-		v.signIn("user-token=" + token.Secret())
+		v := visitor.New(c)
+		v.Expect("POST /login?user-token="+userkey.NewToken().Secret(), 401, "unknown to this cluster")
+		v.SignIn("user-token=" + token.Secret())
 		for _, page := range []string{"/", "/services", "/networks", "/events", "/nodes/w1", "/services/mine/stats"} {
-			v.expect("GET "+page, 200, "Sign out alice", "mine", "!theirs|denied")
+			v.Expect("GET "+page, 200, "Sign out alice", "mine", "!theirs|denied")
 		}
-		v.expect("GET /services/theirs/logs", 403)
-		v.expect("POST /services/theirs/restart", 403)
+		v.Expect("GET /services/theirs/logs", 403)
+		v.Expect("POST /services/theirs/restart", 403)
 
 		t.Log("when a service leaves the scope, its streams are closed and its cached responses are no longer served")
 		follow := alice.open(ctx, `FollowService service:"mine"`)

@@ -17,6 +17,7 @@ import (
 
 	"github.com/muster/muster/gateway/dashboard/session"
 	"github.com/muster/muster/integration/cluster"
+	"github.com/muster/muster/integration/internal/visitor"
 	"github.com/muster/muster/proto/call"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/credential"
@@ -149,7 +150,7 @@ func TestAuditIdentifiesEveryKindOfCaller(t *testing.T) {
 			t.Errorf("%+v", r)
 		}
 
-		visit(c, session.Operator).expect("POST /services/db/scale?replicas=1", 200)
+		visitor.WithLink(c, session.Operator).Expect("POST /services/db/scale?replicas=1", 200)
 		expectAudit(ctx, c, m1, "-f source=192.0.2.1", "ok ScaleService dashboard:operator db")
 
 		if r := c.Nodes["w1"].Muster(ctx, "exec", "web.1", "hostname"); r.Status != 0 {
@@ -157,8 +158,8 @@ func TestAuditIdentifiesEveryKindOfCaller(t *testing.T) {
 		}
 		time.Sleep(time.Second)
 		expectAudit(ctx, c, m1, "-f node=w1 -f method=OpenSession", "started OpenSession root web.1", "ok OpenSession root web.1")
-		visit(c, session.Admin).expect("GET /events?q=type%3Daudit", 200, "OpenSession")
-		visit(c, session.Operator).expect("GET /events?q=type%3Daudit+type%3Duser", 200, "!OpenSession", "!alice")
+		visitor.WithLink(c, session.Admin).Expect("GET /events?q=type%3Daudit", 200, "OpenSession")
+		visitor.WithLink(c, session.Operator).Expect("GET /events?q=type%3Daudit+type%3Duser", 200, "!OpenSession", "!alice")
 		events := pastEvents(ctx, t, m1, "{{.Action}} {{.Actor.Attributes.method}}", "--filter", "type=audit", "--filter", "by=alice")
 		if want := "ok ScaleService\ndenied RemoveService\ndenied RestoreVolume\ndenied ReadAudit\n"; events != want {
 			t.Errorf("events: %q, want %q", events, want)

@@ -6,6 +6,7 @@ import (
 	"os"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 
 	"google.golang.org/grpc"
@@ -84,5 +85,14 @@ func remove(ctx context.Context, t *testing.T, c *cluster.Cluster, service strin
 	t.Helper()
 	if _, err := services(c.Control()).RemoveService(ctx, &controlpb.RemoveServiceRequest{Service: service}); err != nil {
 		t.Fatal(err)
+	}
+}
+
+func runOnM1(ctx context.Context, c *cluster.Cluster, lines ...string) {
+	c.T().Helper()
+	for _, line := range lines {
+		if r := c.Nodes["m1"].Muster(ctx, strings.Fields(line)...); r.Status != 0 {
+			c.T().Fatalf("%s: %+v", line, r)
+		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/muster/muster/integration/cluster"
+	"github.com/muster/muster/integration/internal/visitor"
 	"github.com/muster/muster/proto/call"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/worker/executor/executortest"
@@ -243,9 +244,9 @@ func TestScopedUsersDoNotSeeOtherTeams(t *testing.T) {
 		ci.expect(ctx, "ListNodes", "log drivers")
 		ci.expect(ctx, "ListTasks", "preempted by")
 		ci.expect(ctx, `Why kind:KIND_SERVICE name:"a_web"`, succeeds, `!billing|198\.51`)
-		v := newVisitor(c).signIn("user-token=" + token.Secret())
+		v := visitor.New(c).SignIn("user-token=" + token.Secret())
 		for _, page := range []string{"/", "/nodes", "/nodes/m1", "/events", "/services/a_web"} {
-			v.expect("GET "+page, 200, `!billing|198\.51`)
+			v.Expect("GET "+page, 200, `!billing|198\.51`)
 		}
 
 		runOnM1(ctx, c, "service rm billing")

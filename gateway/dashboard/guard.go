@@ -8,10 +8,12 @@ import (
 	"net/http"
 	"net/url"
 
+	"github.com/muster/muster/gateway/dashboard/internal/ui"
 	"github.com/muster/muster/gateway/dashboard/session"
-	"github.com/muster/muster/gateway/dashboard/view"
+	"github.com/muster/muster/proto/access"
 	"github.com/muster/muster/proto/audit"
 	"github.com/muster/muster/proto/call"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
 const (
@@ -30,7 +32,8 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h.Set("Cross-Origin-Opener-Policy", "same-origin")
 	h.Set("Cross-Origin-Resource-Policy", "same-origin")
 	h.Set("Cache-Control", "no-store")
-	r.Body = http.MaxBytesReader(w, r.Body, maxRequest)
+	rt, _ := s.route(r.Method, r.URL.Path)
+	r.Body = http.MaxBytesReader(w, r.Body, max(maxRequest, rt.MaxBody))
 	switch {
 	case !s.isOwnHost(r.Host):
 		http.Error(w, "unknown host: use an IP address, localhost, or a name in the dashboard's certificate", http.StatusMisdirectedRequest)
@@ -55,12 +58,12 @@ func isWrite(r *http.Request) bool {
 }
 
 // guard serves a route to sessions that have the required role, until the session ends.
-func (s *Server) guard(rt route) http.HandlerFunc {
+func (s *Server) guard(rt ui.Route) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if site := r.Header.Get("Sec-Fetch-Site"); site == "cross-site" || site == "same-site" {
 			// The request comes from a shared link or was forged by another site. Only a real user will
 			// click through the notice.
-			writeNotice(w, http.StatusForbidden, view.Notice{Text: "This link was opened from another site.", Continue: r.URL.RequestURI()})
+			writeNotice(w, http.StatusForbidden, ui.Notice{Text: "This link was opened from another site.", Continue: r.URL.RequestURI()})
 			return
 		}
 		signedIn := s.sessions.Use(r.Context(), sessionID(r), func(ctx context.Context, who *session.Session) {
@@ -74,11 +77,11 @@ func (s *Server) guard(rt route) http.HandlerFunc {
 			verified := who.HasCSRF(cmp.Or(r.Header.Get("X-Csrf-Token"), r.Header.Get("Sec-WebSocket-Protocol")))
 			switch {
 			case isWrite(r) && !verified:
-				s.audit(r, who, rt.pattern+" without the CSRF token")
+				s.audit(r, who, rt.Pattern+" without the CSRF token")
 				writeRejection(w, r, http.StatusForbidden, "The CSRF token is missing or wrong. Sign in again, with JavaScript enabled.")
-			case who.Role < rt.role:
-				s.audit(r, who, fmt.Sprintf("%s requires the role %s", rt.pattern, rt.role))
-				writeRejection(w, r, http.StatusForbidden, fmt.Sprintf("This action requires the role %s; you are signed in as %s.", rt.role, who.Role))
+			case who.Role < rt.Link:
+				s.audit(r, who, fmt.Sprintf("%s requires the role %s", rt.Pattern, rt.Link))
+				writeRejection(w, r, http.StatusForbidden, fmt.Sprintf("This action requires the role %s; you are signed in as %s.", rt.Link, who.Role))
 			default:
 				s.admit(w, r.WithContext(ctx), rt, who, verified)
 			}
@@ -87,10 +90,10 @@ func (s *Server) guard(rt route) http.HandlerFunc {
 		switch {
 		case signedIn:
 		case isWrite(r):
-			s.audit(r, nil, rt.pattern+" without a session")
+			s.audit(r, nil, rt.Pattern+" without a session")
 			writeRejection(w, r, http.StatusUnauthorized, notSignedIn)
 		default:
-			writeNotice(w, http.StatusUnauthorized, view.Notice{Text: notSignedIn, AskToken: s.cfg.Users})
+			writeNotice(w, http.StatusUnauthorized, ui.Notice{Text: notSignedIn, AskToken: s.cfg.Users})
 		}
 	}
 }
@@ -112,7 +115,7 @@ func (s *Server) audit(r *http.Request, who *session.Session, why string) {
 }
 
 // admit serves a request that has passed every check, unless too many requests are in progress.
-func (s *Server) admit(w http.ResponseWriter, r *http.Request, rt route, who *session.Session, verified bool) {
+func (s *Server) admit(w http.ResponseWriter, r *http.Request, rt ui.Route, who *session.Session, verified bool) {
 	// Requests are counted per role for link sessions, and per session for signed-in users, so that no one can lock out
 	// an admin by using up a shared limit.
 	open := &s.requests[who.Role]
@@ -124,21 +127,30 @@ func (s *Server) admit(w http.ResponseWriter, r *http.Request, rt route, who *se
 		writeRejection(w, r, http.StatusTooManyRequests, fmt.Sprintf("%d pages and shells are already open. Close some.", maxRequests))
 		return
 	}
-	conn, err := s.cfg.Connect()
-	if err != nil {
-		writeRejection(w, r, http.StatusBadGateway, view.Message(err))
+	if err := r.ParseForm(); err != nil {
+		writeRejection(w, r, http.StatusBadRequest, ui.Message(err))
 		return
 	}
-	rt.serve(w, r, &view.Request{
+	conn, err := s.cfg.Connect()
+	if err != nil {
+		writeRejection(w, r, http.StatusBadGateway, ui.Message(err))
+		return
+	}
+	rt.Serve(w, r, &ui.Request{
 		Conn: conn, URL: r.URL, Name: r.PathValue("name"), Role: who.Name(), Admin: who.Role == session.Admin, Verified: verified,
 		Allows: func(method, path string) bool { return s.allows(who.Role, method, path) },
+		Permission: func(method, path string) access.Permission {
+			rt, _ := s.route(method, path)
+			return rt.Permission
+		},
+		User: &clusterpb.User{Name: "root", Grants: []*clusterpb.Grant{{Role: access.Admin}}}, Form: r.PostForm,
 	})
 }
 
 // withInlineStyles relaxes the content policy for the terminal, which writes its colors into style
 // elements and attributes.
-func withInlineStyles(serve handler) handler {
-	return func(w http.ResponseWriter, r *http.Request, req *view.Request) {
+func withInlineStyles(serve ui.Handler) ui.Handler {
+	return func(w http.ResponseWriter, r *http.Request, req *ui.Request) {
 		w.Header().Set("Content-Security-Policy", contentPolicy+" 'unsafe-inline'")
 		serve(w, r, req)
 	}

@@ -59,7 +59,7 @@ func TestEveryRouteEnforcesItsRole(t *testing.T) {
 	forAdmins := regexp.MustCompile(`/(shell|exec)$|^POST .*/(update|remove)$`)
 	forOperators := regexp.MustCompile(`/(spec|update)$|^POST /.*/`)
 	for _, rt := range s.routes() {
-		request := strings.NewReplacer("{name}", "web", "{$}", "").Replace(rt.pattern)
+		request := strings.NewReplacer("{name}", "web", "{$}", "").Replace(rt.Pattern)
 		for role, may := range map[session.Role]bool{
 			session.Viewer:   !forAdmins.MatchString(request) && !forOperators.MatchString(request),
 			session.Operator: !forAdmins.MatchString(request),

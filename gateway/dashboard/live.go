@@ -9,8 +9,8 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/muster/muster/client"
+	"github.com/muster/muster/gateway/dashboard/internal/ui"
 	"github.com/muster/muster/gateway/dashboard/session"
-	"github.com/muster/muster/gateway/dashboard/view"
 	"github.com/muster/muster/internal/wait"
 	eventspb "github.com/muster/muster/proto/events/v1"
 )
@@ -27,9 +27,9 @@ const (
 )
 
 // page serves a page as HTML or, at the same URL, its changes as server-sent events.
-func page(subject view.Finder, content view.Content) handler {
-	return func(w http.ResponseWriter, r *http.Request, req *view.Request) {
-		load := func(ctx context.Context) *view.Page { return view.Load(ctx, req, subject, content) }
+func page(subject ui.Finder, content ui.Content) ui.Handler {
+	return func(w http.ResponseWriter, r *http.Request, req *ui.Request) {
+		load := func(ctx context.Context) *ui.Page { return ui.Load(ctx, req, subject, content) }
 		if r.Header.Get("Accept") == eventStreamType && content.Refresh > 0 {
 			out := newEventWriter(w, r)
 			defer out.close()
@@ -37,9 +37,13 @@ func page(subject view.Finder, content view.Content) handler {
 			return
 		}
 		p := load(r.Context())
-		html, err := p.Document()
+		render := p.Document
+		if r.Method == http.MethodPost {
+			render = p.Fragment
+		}
+		html, err := render()
 		if err != nil {
-			writeRejection(w, r, http.StatusInternalServerError, view.Message(err))
+			writeRejection(w, r, http.StatusInternalServerError, ui.Message(err))
 			return
 		}
 		writeHTML(w, r, statusOf(p.Err), html)
@@ -48,7 +52,7 @@ func page(subject view.Finder, content view.Content) handler {
 
 // follow sends a page whenever it changes, until ctx is done or the client disconnects. Nothing is
 // queued, so a slow client skips intermediate versions of the page.
-func follow(ctx context.Context, out *eventWriter, conn grpc.ClientConnInterface, load func(context.Context) *view.Page) {
+func follow(ctx context.Context, out *eventWriter, conn grpc.ClientConnInterface, load func(context.Context) *ui.Page) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var changed <-chan struct{}

@@ -7,8 +7,8 @@ import (
 	"net/url"
 	"strings"
 
+	"github.com/muster/muster/gateway/dashboard/internal/ui"
 	"github.com/muster/muster/gateway/dashboard/session"
-	"github.com/muster/muster/gateway/dashboard/view"
 	"github.com/muster/muster/proto/access"
 	accesspb "github.com/muster/muster/proto/access/v1"
 	"github.com/muster/muster/proto/call"
@@ -18,7 +18,7 @@ import (
 // loginForm serves the form that a one-time link opens. Only submitting the form consumes the token, so neither a link
 // preview nor another site can consume it.
 func (s *Server) loginForm(w http.ResponseWriter, r *http.Request) {
-	writeNotice(w, http.StatusOK, view.Notice{Text: `A link from "muster dashboard" signs you in once.`, Token: r.URL.Query().Get("token"), AskToken: s.cfg.Users})
+	writeNotice(w, http.StatusOK, ui.Notice{Text: `A link from "muster dashboard" signs you in once.`, Token: r.URL.Query().Get("token"), AskToken: s.cfg.Users})
 }
 
 // login starts a session. Its response is the only one that contains the CSRF token.
@@ -27,18 +27,18 @@ func (s *Server) login(w http.ResponseWriter, r *http.Request) {
 	if secret := r.PostFormValue("user-token"); who == nil && secret != "" && s.cfg.Users {
 		var err error
 		if who, err = s.signIn(r.Context(), strings.TrimSpace(secret), r.RemoteAddr); err != nil {
-			refusal = view.Message(err)
+			refusal = ui.Message(err)
 		}
 	}
 	if who == nil {
 		s.audit(r, nil, "the link or the token is not valid")
-		writeNotice(w, http.StatusUnauthorized, view.Notice{Text: refusal, AskToken: s.cfg.Users})
+		writeNotice(w, http.StatusUnauthorized, ui.Notice{Text: refusal, AskToken: s.cfg.Users})
 		return
 	}
 	s.sessions.End(sessionID(r))
 	setCookie(w, r, who.ID, int(session.Lifetime.Seconds()))
 	s.cfg.Log.InfoContext(r.Context(), "dashboard session started", "role", who.Role.String(), "user", who.User, "from", r.RemoteAddr)
-	writeNotice(w, http.StatusOK, view.Notice{Text: "You are signed in.", CSRF: who.CSRF, Continue: "/"})
+	writeNotice(w, http.StatusOK, ui.Notice{Text: "You are signed in.", CSRF: who.CSRF, Continue: "/"})
 }
 
 // signIn starts a session for a token's user. The session's role only selects the pages and buttons
@@ -66,7 +66,7 @@ func (s *Server) signIn(ctx context.Context, secret, addr string) (*session.Sess
 	return s.sessions.StartUser(r.GetUser().GetName(), token.ID(), role), nil
 }
 
-func (s *Server) logout(w http.ResponseWriter, r *http.Request, _ *view.Request) {
+func (s *Server) logout(w http.ResponseWriter, r *http.Request, _ *ui.Request) {
 	s.sessions.End(sessionID(r))
 	setCookie(w, r, "", -1)
 	w.Header().Set("Location", "/login")

@@ -9,7 +9,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/gateway/dashboard/assets"
-	"github.com/muster/muster/gateway/dashboard/view"
+	"github.com/muster/muster/gateway/dashboard/internal/ui"
 )
 
 const htmlType = "text/html; charset=utf-8"
@@ -38,7 +38,7 @@ func writeHTML(w http.ResponseWriter, r *http.Request, status int, body []byte) 
 }
 
 // writeNotice sends a notice page uncompressed, because the compressed size could leak the secrets in it.
-func writeNotice(w http.ResponseWriter, status int, notice view.Notice) {
+func writeNotice(w http.ResponseWriter, status int, notice ui.Notice) {
 	w.Header().Set("Content-Type", htmlType)
 	w.WriteHeader(status)
 	_ = notice.Write(w) // fails only if the client has disconnected
@@ -51,7 +51,7 @@ func writeRejection(w http.ResponseWriter, r *http.Request, status int, why stri
 		http.Error(w, why, status)
 		return
 	}
-	writeNotice(w, status, view.Notice{Text: why})
+	writeNotice(w, status, ui.Notice{Text: why})
 }
 
 func statusOf(err error) int {

@@ -18,6 +18,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/muster/muster/gateway/dashboard/internal/ui"
 	"github.com/muster/muster/gateway/dashboard/session"
 	"github.com/muster/muster/internal/quota"
 	"github.com/muster/muster/proto/audit"
@@ -57,17 +58,17 @@ type Config struct {
 
 // Server is a dashboard.
 type Server struct {
-	cfg      Config
-	cert     *certificate // nil without TLS
-	sessions session.Store
-	mux      http.ServeMux
-	roles    map[string]session.Role // required role by route pattern
-	requests [session.Admin + 1]atomic.Int32
+	cfg       Config
+	cert      *certificate // nil without TLS
+	sessions  session.Store
+	mux       http.ServeMux
+	byPattern map[string]ui.Route
+	requests  [session.Admin + 1]atomic.Int32
 }
 
 // New returns a dashboard. It fails if the certificate cannot be read or generated.
 func New(cfg Config) (s *Server, err error) {
-	s = &Server{cfg: cfg, roles: make(map[string]session.Role)}
+	s = &Server{cfg: cfg, byPattern: make(map[string]ui.Route)}
 	switch {
 	case cfg.CertFile != "":
 		s.cert, err = loadCertificate(cfg.CertFile, cfg.KeyFile)

@@ -11,7 +11,7 @@ import (
 	"github.com/coder/websocket"
 
 	"github.com/muster/muster/convert/flags"
-	"github.com/muster/muster/gateway/dashboard/view"
+	"github.com/muster/muster/gateway/dashboard/internal/ui"
 	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/proto/call"
 	insidepb "github.com/muster/muster/proto/inside/v1"
@@ -29,7 +29,7 @@ const (
 // shell connects a WebSocket to a command in a task. Binary messages carry the terminal's input and
 // output. A text message from the browser is either "ack" for one output message or a new size,
 // "COLUMNS ROWS". A text message to the browser reports how the command exited.
-func (s *Server) shell(w http.ResponseWriter, r *http.Request, req *view.Request) {
+func (s *Server) shell(w http.ResponseWriter, r *http.Request, req *ui.Request) {
 	// The subprotocol is the CSRF token. Browsers require it to be echoed.
 	socket, err := websocket.Accept(w, r, &websocket.AcceptOptions{Subprotocols: r.Header.Values("Sec-WebSocket-Protocol")})
 	if err != nil {
@@ -42,7 +42,7 @@ func (s *Server) shell(w http.ResponseWriter, r *http.Request, req *view.Request
 	exit, err := t.run(ctx, req)
 	outcome := cmp.Or(exit.GetErr(), fmt.Sprintf("exit status %d", exit.GetCode()))
 	if err != nil {
-		outcome = view.Message(cmp.Or(context.Cause(ctx), err))
+		outcome = ui.Message(cmp.Or(context.Cause(ctx), err))
 	}
 	hangUp(nil)
 	_ = t.write(ctx, websocket.MessageText, []byte(outcome)) // the browser may have disconnected
@@ -59,8 +59,8 @@ type terminal struct {
 	inFlight chan struct{}
 }
 
-func (t *terminal) run(ctx context.Context, req *view.Request) (*insidepb.Exit, error) {
-	args, err := field(req.URL.Query(), "command", flags.Words)
+func (t *terminal) run(ctx context.Context, req *ui.Request) (*insidepb.Exit, error) {
+	args, err := ui.Field(req.URL.Query(), "command", flags.Words)
 	if err != nil {
 		return nil, err
 	}

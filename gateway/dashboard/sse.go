@@ -9,7 +9,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/muster/muster/gateway/dashboard/view"
+	"github.com/muster/muster/gateway/dashboard/internal/ui"
 )
 
 // eventWriter writes server-sent events. Each event's data is a JSON string, so a newline in the content cannot
@@ -33,11 +33,11 @@ func newEventWriter(w http.ResponseWriter, r *http.Request) *eventWriter {
 
 // sendPage sends the event "page" if the content has changed, and "same" if not. While the cluster is not
 // responding, it sends "stale" with the reason, and the browser keeps its current content.
-func (e *eventWriter) sendPage(p *view.Page) error {
+func (e *eventWriter) sendPage(p *ui.Page) error {
 	html, err := p.Main()
 	switch {
 	case err != nil || statusOf(p.Err) >= http.StatusInternalServerError:
-		return e.send("stale", view.Message(cmp.Or(err, p.Err)))
+		return e.send("stale", ui.Message(cmp.Or(err, p.Err)))
 	case bytes.Equal(html, e.shown):
 		return e.send("same", "")
 	}

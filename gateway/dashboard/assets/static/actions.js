@@ -18,6 +18,13 @@ async function post(form, label) {
     headers: { "X-Csrf-Token": localStorage.csrf ?? "" },
     body: new URLSearchParams(new FormData(form)),
   });
+  // A form with data-target shows its result or its error in that element.
+  if (form.dataset.target && response.headers.get("Content-Type")?.startsWith("text/html")) {
+    const target = document.getElementById(form.dataset.target);
+    target.innerHTML = await response.text();
+    toast.replaceChildren();
+    return target.focus();
+  }
   if (!response.ok) throw new Error(await response.text());
   tell(`${label}: accepted`, "good");
   if (response.headers.has("Location")) location.assign(response.headers.get("Location"));

@@ -1,0 +1,31 @@
+package observe
+
+import (
+	"context"
+
+	"github.com/muster/muster/gateway/dashboard/internal/ui"
+	whypb "github.com/muster/muster/proto/why/v1"
+)
+
+// Why shows a diagnosis of its subject's problems. It probes nodes, so the page does not refresh.
+var Why = ui.Content{Template: Templates.Named("why"), Load: loadWhy, Leaderless: true}
+
+type why struct {
+	*whypb.WhyResponse
+	Tone ui.Tone
+}
+
+func loadWhy(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) {
+	answer, err := whypb.NewWhyServiceClient(r.Conn).Why(ctx, &whypb.WhyRequest{Kind: s.Kind, Name: r.Name})
+	if err != nil {
+		return nil, err
+	}
+	switch answer.GetVerdict() {
+	case whypb.Verdict_VERDICT_OK:
+		return why{answer, ui.Good}, nil
+	case whypb.Verdict_VERDICT_WAITING:
+		return why{answer, ui.Busy}, nil
+	default:
+		return why{answer, ui.Bad}, nil
+	}
+}

@@ -1,0 +1,76 @@
+package service
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"net/url"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/convert/flags"
+	"github.com/muster/muster/gateway/dashboard/internal/ui"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+)
+
+// serviceAtVersion returns the service if it is still at the version that the user saw.
+func serviceAtVersion(ctx context.Context, req *ui.Request, form url.Values) (*clusterpb.Service, error) {
+	version, err := ui.Field(form, "version", flags.Int(1, math.MaxInt64))
+	if err != nil {
+		return nil, err
+	}
+	r, err := req.Services().GetService(ctx, &controlpb.GetServiceRequest{Service: req.Name})
+	if err == nil && r.GetService().GetVersion() != uint64(version) {
+		err = fmt.Errorf("the service has changed since this page was loaded: reload it and check again: %w", errdefs.ErrConflict)
+	}
+	return r.GetService(), err
+}
+
+func scale(ctx context.Context, req *ui.Request, form url.Values) (string, error) {
+	replicas, err := ui.Field(form, "replicas", flags.Replicas)
+	if err != nil {
+		return "", err
+	}
+	_, err = req.Services().ScaleService(ctx, &controlpb.ScaleServiceRequest{Service: req.Name, Replicas: replicas})
+	return "", err
+}
+
+func control(action controlpb.ControlRolloutRequest_Action) ui.Change {
+	return func(ctx context.Context, req *ui.Request, _ url.Values) (string, error) {
+		_, err := req.Services().ControlRollout(ctx, &controlpb.ControlRolloutRequest{Service: req.Name, Action: action})
+		return "", err
+	}
+}
+
+func rollback(ctx context.Context, req *ui.Request, form url.Values) (string, error) {
+	svc, err := serviceAtVersion(ctx, req, form)
+	if err != nil {
+		return "", err
+	}
+	_, err = req.Services().RollbackService(ctx, &controlpb.RollbackServiceRequest{Service: svc.GetId(), Version: svc.GetVersion()})
+	return "", err
+}
+
+func runJob(ctx context.Context, req *ui.Request, _ url.Values) (string, error) {
+	_, err := req.Services().RunService(ctx, &controlpb.RunServiceRequest{Service: req.Name})
+	return "", err
+}
+
+func update(ctx context.Context, req *ui.Request, form url.Values) (string, error) {
+	svc, err := serviceAtVersion(ctx, req, form)
+	if err != nil {
+		return "", err
+	}
+	request, err := UpdateRequest(svc, form.Get("options"))
+	if err != nil {
+		return "", err
+	}
+	_, err = req.Services().UpdateService(ctx, request)
+	return "/services/" + svc.GetSpec().GetName(), err
+}
+
+func remove(ctx context.Context, req *ui.Request, _ url.Values) (string, error) {
+	_, err := req.Services().RemoveService(ctx, &controlpb.RemoveServiceRequest{Service: req.Name})
+	return "/services", err
+}

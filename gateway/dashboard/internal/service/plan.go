@@ -1,0 +1,105 @@
+package service
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/spf13/pflag"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/muster/muster/convert/docker"
+	"github.com/muster/muster/convert/edit"
+	"github.com/muster/muster/convert/flags"
+	"github.com/muster/muster/convert/text"
+	"github.com/muster/muster/gateway/dashboard/internal/ui"
+	"github.com/muster/muster/internal/errtext"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+)
+
+// Plan shows how the "service update" flags in the "options" parameter would change a service. It
+// is not live, so the user applies exactly the plan that was displayed.
+var Plan = ui.Content{Template: Templates.Named("plan"), Load: loadPlan}
+
+// allowedFlags lists the "service update" flags that a browser may use. An entry also matches as a prefix
+// before a hyphen: "limit" allows --limit-cpu. It is an allow list because some other flags read files,
+// which would come from the host that serves the dashboard.
+var allowedFlags = []string{
+	"image", "args", "entrypoint", "replicas", "env-add", "env-rm", "label", "limit", "reserve", "constraint", "publish",
+	"network", "secret", "config", "health", "restart", "stop", "update", "rollback",
+}
+
+type plan struct {
+	Service  *clusterpb.Service
+	Planned  bool
+	Changes  []text.Change
+	Warnings []string
+	Slots    ui.List[plannedRow]
+}
+
+type plannedRow struct {
+	*controlpb.PlannedSlot
+	Node ui.Link
+}
+
+func loadPlan(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) {
+	data := plan{Service: s.Service}
+	if r.Param("options") == "" || !r.Verified {
+		return data, nil
+	}
+	request, err := UpdateRequest(data.Service, r.Param("options"))
+	if err != nil {
+		return data, err
+	}
+	request.Plan = true
+	response, err := r.Services().UpdateService(ctx, request)
+	if err != nil {
+		return data, err
+	}
+	var rows []plannedRow
+	for _, slot := range response.GetPlan() {
+		rows = append(rows, plannedRow{slot, s.NodeLink(slot.GetNodeId())})
+	}
+	data.Planned, data.Warnings, data.Slots = true, response.GetWarnings(), ui.Paginate(r, rows)
+	data.Changes = text.Diff(docker.ServiceOf(data.Service).Spec, docker.ServiceOf(response.GetService()).Spec)
+	return data, nil
+}
+
+// UpdateRequest builds an update request for the given version of a service. options is a command line of
+// "service update" flags.
+func UpdateRequest(svc *clusterpb.Service, options string) (*controlpb.UpdateServiceRequest, error) {
+	args, err := flags.Words.Parse(options)
+	if err != nil {
+		return nil, errtext.Invalidf("%.64q %w", options, err)
+	}
+	set := pflag.NewFlagSet("update", pflag.ContinueOnError)
+	set.SetOutput(io.Discard)
+	edits := edit.ForUpdate(set, func(string) (string, bool) { return "", false }) // do not expose the server's environment either
+	err = set.ParseAll(args, func(f *pflag.Flag, value string) error {
+		if !slices.ContainsFunc(allowedFlags, func(name string) bool { return strings.HasPrefix(f.Name+"-", name+"-") }) {
+			return fmt.Errorf("--%s is available on the command line only", f.Name)
+		}
+		return set.Set(f.Name, value)
+	})
+	if err != nil {
+		return nil, flags.Error("muster service update", err)
+	}
+	if set.NArg() > 0 {
+		return nil, errtext.Invalidf("%.64q is not an option: use options such as --image nginx:1.29", set.Arg(0))
+	}
+	if err := edits.Check(); err != nil {
+		return nil, err
+	}
+	request := &controlpb.UpdateServiceRequest{
+		Service: svc.GetId(), Version: svc.GetVersion(), Spec: proto.CloneOf(svc.GetSpec()),
+		LoginFrom: controlpb.UpdateServiceRequest_LOGIN_FROM_SPEC,
+	}
+	if set.Changed("image") {
+		request.Resolve = controlpb.ResolveImages_RESOLVE_IMAGES_ALWAYS
+	}
+	edits.Apply(request.GetSpec())
+	return request, edits.Missing()
+}

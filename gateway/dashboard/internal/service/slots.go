@@ -1,0 +1,51 @@
+package service
+
+import (
+	"context"
+
+	"github.com/muster/muster/client/converge"
+	"github.com/muster/muster/gateway/dashboard/internal/ui"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
+)
+
+// Slots shows a service's rollout: the current and outgoing tasks of each slot.
+var Slots = ui.Content{Template: Templates.Named("slots"), Load: loadSlots, Refresh: ui.RefreshFast}
+
+type slots struct {
+	ui.List[slotRow]
+	Report converge.Report
+}
+
+type slotRow struct {
+	converge.Slot
+	// Task occupies the slot. Others are the slot's other tasks that are still serving or draining.
+	Task   *TaskRow
+	Others []TaskRow
+}
+
+func loadSlots(_ context.Context, r *ui.Request, s *ui.Subject) (any, error) {
+	data := slots{Report: s.Report}
+	var rows []slotRow
+	filling := make(map[string]*clusterpb.Task)
+	for _, slot := range data.Report.Slots {
+		rows = append(rows, slotRow{Slot: slot})
+		filling[slot.TaskID] = nil
+	}
+	others := make(map[uint32][]TaskRow)
+	for _, t := range s.Tasks {
+		if _, ok := filling[t.GetId()]; ok {
+			filling[t.GetId()] = t
+		} else if !lifecycle.Ended(t.GetStatus().GetState()) {
+			others[t.GetSlot()] = append(others[t.GetSlot()], taskRowOf(s, t))
+		}
+	}
+	data.List = ui.Paginate(r, rows)
+	for i, row := range data.Rows {
+		if t := filling[row.TaskID]; t != nil {
+			data.Rows[i].Task, data.Rows[i].Others = new(taskRowOf(s, t)), others[t.GetSlot()]
+			delete(others, t.GetSlot()) // do not list these tasks again in the slot's canary row
+		}
+	}
+	return data, nil
+}

@@ -1,0 +1,136 @@
+// Package ui holds the parts that all pages of the dashboard share: routes, the layout, lists and statuses.
+//
+// A page consists of a [Subject], which is its heading, and a [Content] below it. The URL fully
+// determines the page's selection of data.
+package ui
+
+import (
+	"context"
+	"fmt"
+	"net/url"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/muster/muster/internal/errtext"
+	"github.com/muster/muster/proto/access"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+)
+
+const (
+	// subjectTimeout limits loading the subject. It is longer than a leader election.
+	subjectTimeout = 8 * time.Second
+	// contentTimeout limits loading the content. It is longer than the slowest call, Why.
+	contentTimeout = 25 * time.Second
+
+	// Pages also refresh on a timer, because ages, metrics and log lines change without an event.
+	RefreshFast = time.Second
+	RefreshSlow = 5 * time.Second
+)
+
+// Request is a request for a page.
+type Request struct {
+	Conn grpc.ClientConnInterface
+	URL  *url.URL
+	// Name is the object that the path names, if any.
+	Name string
+	// Role is the name of the signed-in user. If the session has no user, it is the name of the session's role. Allows
+	// reports whether the session may send a request.
+	Role   string
+	Allows func(method, path string) bool
+	// Permission returns the permission that a request needs. It must be set if User is.
+	Permission func(method, path string) access.Permission
+	// User holds the permissions of the session's calls. Root is an admin.
+	User *clusterpb.User
+	// Form is the body of a POST request.
+	Form url.Values
+	// Admin is set if the session has the admin role. Pages must check it themselves: a session started
+	// with a link makes its calls with root's permissions, so the cluster hides nothing from it.
+	Admin bool
+	// Verified is set if the request included the CSRF token. The cookie alone is not enough, because it may leak.
+	// Plans are computed and variable values are shown only for verified requests.
+	Verified bool
+
+	// OldestLine is the timestamp of the first log line of the previous load, if that load filled the page.
+	OldestLine *timestamppb.Timestamp
+}
+
+// Can reports whether the session may send a request that concerns an object. For the zero object, it reports whether
+// the session may send the request for any object.
+func (r *Request) Can(method, path string, o access.Object) bool {
+	return r.Allows(method, path) && (o.Name == "" || r.User == nil || access.Allows(r.User, r.Permission(method, path), o))
+}
+
+// Param returns a parameter of the query.
+func (r *Request) Param(key string) string { return r.URL.Query().Get(key) }
+
+// With returns the page's URL with one parameter changed.
+func (r *Request) With(key string, value any) string {
+	query := r.URL.Query()
+	query.Set(key, fmt.Sprint(value))
+	return "?" + query.Encode()
+}
+
+// Services returns a client for services.
+func (r *Request) Services() controlpb.ServiceServiceClient {
+	return controlpb.NewServiceServiceClient(r.Conn)
+}
+
+// Nodes returns a client for nodes.
+func (r *Request) Nodes() controlpb.NodeServiceClient { return controlpb.NewNodeServiceClient(r.Conn) }
+
+// Content is the part of a page below its subject.
+type Content struct {
+	// Refresh is the reload interval in the absence of events, or 0 if the page is not live.
+	Refresh time.Duration
+
+	Template Template
+	// Load returns the data for the template.
+	Load func(context.Context, *Request, *Subject) (any, error)
+	// Leaderless is set if the content should be loaded even when its subject failed to load.
+	Leaderless bool
+}
+
+// Missing is the content for an unknown path.
+var Missing = Content{Load: func(_ context.Context, r *Request, _ *Subject) (any, error) {
+	return nil, fmt.Errorf("no page %.100q: %w", r.URL.Path, errdefs.ErrNotFound)
+}}
+
+// Page is the data that the templates render.
+type Page struct {
+	*Request
+	Content
+	Subject *Subject
+	// Data is the loaded content. On error it is nil, or holds the data for the form in which the
+	// user can correct the error.
+	Data any
+	Err  error
+}
+
+// Load queries the cluster for a page's data. A page with an error still renders.
+func Load(ctx context.Context, r *Request, find Finder, content Content) *Page {
+	p := &Page{Request: r, Content: content}
+	findCtx, cancel := context.WithTimeout(ctx, subjectTimeout)
+	defer cancel()
+	if p.Subject, p.Err = find(findCtx, r); p.Err != nil && !content.Leaderless {
+		return p
+	}
+	ctx, cancel = context.WithTimeout(ctx, contentTimeout)
+	defer cancel()
+	p.Data, p.Err = content.Load(ctx, r, p.Subject)
+	return p
+}
+
+// Message formats an error as one line for the user.
+func Message(err error) string {
+	if errdefs.IsDeadlineExceeded(err) {
+		return "the cluster did not respond in time; its managers may have no quorum"
+	}
+	return errtext.Line(err)
+}
+
+// TimedOut reports whether the page's request to the cluster timed out.
+func (p *Page) TimedOut() bool { return errdefs.IsDeadlineExceeded(p.Err) }

@@ -1,0 +1,125 @@
+package ui
+
+import (
+	"cmp"
+	"context"
+	"strings"
+
+	"github.com/muster/muster/client"
+	"github.com/muster/muster/client/converge"
+	"github.com/muster/muster/proto/access"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/id"
+	whypb "github.com/muster/muster/proto/why/v1"
+)
+
+// Subject is the topic of a page: a section, or an object in a section.
+type Subject struct {
+	Section, Title string
+	// Path is the path of the object's first tab; empty for a section.
+	Path    string
+	Tabs    []string
+	Status  Status
+	Facts   []Fact
+	Actions []Action
+	// EventFilters select the events that concern the subject.
+	EventFilters []string
+
+	// Object is matched against the scopes of the user to select tabs and actions.
+	Object access.Object
+
+	Kind  whypb.Kind
+	Nodes map[string]*controlpb.NodeView // by node ID
+	// Tasks holds the tasks of a service or a node, or the task itself.
+	Tasks []*clusterpb.Task
+	// ServiceIDs and TaskIDs select the subject's logs and stats.
+	ServiceIDs, TaskIDs []string
+	Service             *clusterpb.Service
+	Report              converge.Report // convergence report of the service
+	Network             *controlpb.GetNetworkResponse
+}
+
+// Finder looks up the subject that a request names. On error it still returns a Subject, in which only the fields that
+// need no cluster query are set.
+type Finder func(context.Context, *Request) (*Subject, error)
+
+// Section is the subject of a page about the whole cluster.
+func Section(title string) Finder {
+	return func(ctx context.Context, r *Request) (*Subject, error) {
+		s := &Subject{Section: title, Title: title}
+		return s, s.LoadNodes(ctx, r)
+	}
+}
+
+// LoadNodes fills Nodes.
+func (s *Subject) LoadNodes(ctx context.Context, r *Request) error {
+	all, err := client.ListNodes(ctx, r.Nodes())
+	s.Nodes = make(map[string]*controlpb.NodeView, len(all))
+	for _, v := range all {
+		s.Nodes[v.GetNode().GetId()] = v
+	}
+	return err
+}
+
+// Link is text that is rendered as a hyperlink if it has a path.
+type Link struct {
+	Text, Path string
+	Current    bool
+}
+
+// ServiceLink links to a service.
+func ServiceLink(name string) Link { return Link{Text: name, Path: "/services/" + name} }
+
+// NodeLink links to a node by ID, because host names need not be unique.
+func (s *Subject) NodeLink(nodeID string) Link {
+	v := s.Nodes[nodeID]
+	if v == nil {
+		return Link{Text: id.Short(nodeID)}
+	}
+	return Link{Text: cmp.Or(v.GetNode().GetDescription().GetHostname(), id.Short(nodeID)), Path: "/nodes/" + nodeID}
+}
+
+// Fact is a property in the heading. It is hidden if it has no value.
+type Fact struct {
+	Name  string
+	Value Link
+}
+
+// Plain returns a fact without a link.
+func Plain(name, value string) Fact { return Fact{name, Link{Text: value}} }
+
+// Action is a button that posts a form, with at most one field.
+type Action struct {
+	Label, Path  string
+	Field, Value string
+	// Editable renders the field as a number input.
+	Editable bool
+	// Confirm is the confirmation prompt shown before posting.
+	Confirm string
+	// Destructive marks an action that removes or overwrites something.
+	Destructive bool
+}
+
+// Sections returns the main navigation.
+func (p *Page) Sections() []Link {
+	all := []Link{{"Overview", "/", p.Subject.Section == "Overview"}}
+	for _, name := range []string{"Services", "Nodes", "Networks", "Events"} {
+		all = append(all, Link{name, "/" + strings.ToLower(name), p.Subject.Section == name})
+	}
+	return all
+}
+
+// Tabs returns the subject's tabs that the user may open.
+func (p *Page) Tabs() (all []Link) {
+	for i, name := range p.Subject.Tabs {
+		path := p.Subject.Path
+		if i > 0 {
+			path += "/" + strings.ToLower(name)
+		}
+		if p.Can("GET", path, p.Subject.Object) {
+			all = append(all, Link{name, path, path == p.URL.EscapedPath()})
+		}
+	}
+	return all
+}

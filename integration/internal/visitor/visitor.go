@@ -1,0 +1,123 @@
+// Package visitor uses the dashboard of an in-process cluster in tests.
+package visitor
+
+import (
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"net/netip"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"github.com/muster/muster/gateway/dashboard"
+	"github.com/muster/muster/gateway/dashboard/session"
+	"github.com/muster/muster/integration/cluster"
+)
+
+// Visitor uses a dashboard like a browser without JavaScript, and sends POST requests like the
+// dashboard's script.
+type Visitor struct {
+	t      *testing.T
+	server *dashboard.Server
+	Header http.Header
+}
+
+func WithLink(c *cluster.Cluster, role session.Role) *Visitor {
+	v := New(c)
+	_, form, _ := strings.Cut(v.server.Link(role, "").GetUrl(), "?")
+	return v.SignIn(form)
+}
+
+func New(c *cluster.Cluster) *Visitor {
+	server, err := dashboard.New(dashboard.Config{
+		Addr: netip.MustParseAddrPort("127.0.0.1:80"), Log: slog.New(slog.DiscardHandler),
+		Connect: func() (grpc.ClientConnInterface, error) { return c.Control(), nil }, Users: true,
+	})
+	if err != nil {
+		c.T().Fatal(err)
+	}
+	return &Visitor{c.T(), server, http.Header{"Origin": {"http://localhost"}, "Content-Type": {"application/x-www-form-urlencoded"}}}
+}
+
+func (v *Visitor) SignIn(form string) *Visitor {
+	w := v.Expect("POST /login?"+form, 200)
+	v.Header.Set("Cookie", w.Header().Get("Set-Cookie"))
+	v.Header.Set("X-Csrf-Token", regexp.MustCompile(`data-csrf="(\w+)"`).FindStringSubmatch(w.Body.String())[1])
+	return v
+}
+
+// request builds a request from "METHOD PATH?FORM".
+func (v *Visitor) request(line string) *http.Request {
+	method, path, _ := strings.Cut(line, " ")
+	_, form, _ := strings.Cut(path, "?")
+	r := httptest.NewRequestWithContext(v.t.Context(), method, "http://localhost"+path, strings.NewReader(form))
+	r.Header = v.Header.Clone()
+	return r
+}
+
+var markup = regexp.MustCompile(`(<[^>]*>|\s|\\n)+`)
+
+// Expect checks the response status and that the response text matches the patterns. A pattern that
+// starts with "!" must not match.
+func (v *Visitor) Expect(line string, status int, patterns ...string) *httptest.ResponseRecorder {
+	v.t.Helper()
+	w := httptest.NewRecorder()
+	v.server.ServeHTTP(w, v.request(line))
+	shown := markup.ReplaceAllString(w.Body.String(), " ")
+	if w.Code != status {
+		v.t.Errorf("%s: status %d, want %d: %s", line, w.Code, status, shown)
+	}
+	for _, p := range patterns {
+		if pattern, not := strings.CutPrefix(p, "!"); regexp.MustCompile(pattern).MatchString(shown) == not {
+			v.t.Errorf("%s: want %q in: %s", line, p, shown)
+		}
+	}
+	if csrf := v.Header.Get("X-Csrf-Token"); csrf != "" && strings.Contains(w.Body.String(), csrf) {
+		v.t.Errorf("%s leaks the CSRF token in the response body", line)
+	}
+	return w
+}
+
+// LivePage receives the server-sent events of a page.
+type LivePage struct {
+	*httptest.ResponseRecorder
+	t      *testing.T
+	events chan string
+}
+
+func (v *Visitor) Follow(path string) LivePage {
+	p, r := LivePage{httptest.NewRecorder(), v.t, make(chan string, 1000)}, v.request("GET "+path)
+	r.Header.Set("Accept", "text/event-stream")
+	go func() {
+		v.server.ServeHTTP(p, r)
+		p.events <- "closed"
+	}()
+	return p
+}
+
+func (LivePage) SetWriteDeadline(time.Time) error { return nil }
+
+func (p LivePage) Flush() {
+	p.events <- markup.ReplaceAllString(p.Body.String(), " ")
+	p.Body.Reset()
+}
+
+func (p LivePage) Await(limit time.Duration, pattern string) {
+	p.t.Helper()
+	var seen []string
+	for timeout := time.After(limit); ; {
+		select {
+		case e := <-p.events:
+			if seen = append(seen, e); regexp.MustCompile(pattern).MatchString(e) {
+				return
+			}
+		case <-timeout:
+			p.t.Fatalf("no %q within %s in:\n%s", pattern, limit, strings.Join(slices.Compact(seen), "\n"))
+		}
+	}
+}

@@ -17,6 +17,7 @@ import (
 	"github.com/muster/muster/gateway/dashboard"
 	"github.com/muster/muster/gateway/dashboard/session"
 	"github.com/muster/muster/integration/cluster"
+	"github.com/muster/muster/proto/userkey"
 )
 
 // Visitor uses a dashboard like a browser without JavaScript, and sends POST requests like the
@@ -31,6 +32,31 @@ func WithLink(c *cluster.Cluster, role session.Role) *Visitor {
 	v := New(c)
 	_, form, _ := strings.Cut(v.server.Link(role, "").GetUrl(), "?")
 	return v.SignIn(form)
+}
+
+// AsUser creates a user with grants such as "deployer,stack=shop", and signs in with a new token of that user.
+func AsUser(c *cluster.Cluster, name string, grants ...string) *Visitor {
+	c.T().Helper()
+	return New(c).SignIn("user-token=" + NewUser(c, name, grants...).Secret())
+}
+
+// NewUser creates a user and returns a token that is valid for a day.
+func NewUser(c *cluster.Cluster, name string, grants ...string) userkey.Token {
+	t := c.T()
+	t.Helper()
+	create := []string{"user", "create", name}
+	for _, grant := range grants {
+		create = append(create, "--role", grant)
+	}
+	if out := c.Leader().Muster(t.Context(), create...); out.Status != 0 {
+		t.Fatalf("%s: %+v", create, out)
+	}
+	out := c.Leader().Muster(t.Context(), "token", "create", "--ttl", "24h", name)
+	token, err := userkey.ParseToken(strings.TrimSpace(out.Out))
+	if err != nil {
+		t.Fatalf("%v: %+v", err, out)
+	}
+	return token
 }
 
 func New(c *cluster.Cluster) *Visitor {

@@ -8,12 +8,14 @@ import (
 	"net/http"
 	"net/url"
 
+	"github.com/containerd/errdefs"
+	"google.golang.org/grpc"
+
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
 	"github.com/muster/muster/gateway/dashboard/session"
 	"github.com/muster/muster/proto/access"
 	"github.com/muster/muster/proto/audit"
 	"github.com/muster/muster/proto/call"
-	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
 const (
@@ -81,20 +83,18 @@ func (s *Server) guard(rt ui.Route) http.HandlerFunc {
 				writeRejection(w, r, http.StatusForbidden, "The CSRF token is missing or wrong. Sign in again, with JavaScript enabled.")
 			case who.Role < rt.Link:
 				s.audit(r, who, fmt.Sprintf("%s requires the role %s", rt.Pattern, rt.Link))
-				writeRejection(w, r, http.StatusForbidden, fmt.Sprintf("This action requires the role %s; you are signed in as %s.", rt.Link, who.Role))
+				writeRejection(w, r, http.StatusForbidden, fmt.Sprintf("This action requires a link with --role %s; you are signed in as %s.", rt.Link, who.Role))
 			default:
 				s.admit(w, r.WithContext(ctx), rt, who, verified)
 			}
 		})
-		const notSignedIn = `You are not signed in. Run "muster dashboard" for a link.`
-		switch {
-		case signedIn:
-		case isWrite(r):
-			s.audit(r, nil, rt.Pattern+" without a session")
-			writeRejection(w, r, http.StatusUnauthorized, notSignedIn)
-		default:
-			writeNotice(w, http.StatusUnauthorized, ui.Notice{Text: notSignedIn, AskToken: s.cfg.Users})
+		if signedIn {
+			return
 		}
+		if isWrite(r) {
+			s.audit(r, nil, rt.Pattern+" without a session")
+		}
+		s.requireSignIn(w, r, `You are not signed in. Run "muster dashboard" for a link.`)
 	}
 }
 
@@ -136,15 +136,43 @@ func (s *Server) admit(w http.ResponseWriter, r *http.Request, rt ui.Route, who 
 		writeRejection(w, r, http.StatusBadGateway, ui.Message(err))
 		return
 	}
-	rt.Serve(w, r, &ui.Request{
-		Conn: conn, URL: r.URL, Name: r.PathValue("name"), Role: who.Name(), Admin: who.Role == session.Admin, Verified: verified,
-		Allows: func(method, path string) bool { return s.allows(who.Role, method, path) },
-		Permission: func(method, path string) access.Permission {
-			rt, _ := s.route(method, path)
-			return rt.Permission
-		},
-		User: &clusterpb.User{Name: "root", Grants: []*clusterpb.Grant{{Role: access.Admin}}}, Form: r.PostForm,
-	})
+	req := s.newRequest(r, rt, who, conn)
+	// The link role viewer has never included variable values.
+	req.Verified = verified && who.Role > session.Viewer
+	switch err := req.Authorize(r.Context()); {
+	case errdefs.IsUnauthorized(err):
+		s.requireSignIn(w, r, ui.Message(err))
+	case err != nil:
+		s.audit(r, who, rt.Pattern+": "+ui.Message(err))
+		writeDenied(w, r, req, err)
+	default:
+		rt.Serve(w, r, req)
+	}
+}
+
+func (s *Server) newRequest(r *http.Request, rt ui.Route, who *session.Session, conn grpc.ClientConnInterface) *ui.Request {
+	req := &ui.Request{Conn: conn, URL: r.URL, Name: r.PathValue("name"), Form: r.PostForm, Link: who.Role}
+	req.Allows = func(method, path string) bool { return s.allows(who.Role, req.User, method, path) }
+	req.Permission = func(method, path string) access.Permission {
+		other, _ := s.route(method, path)
+		return other.Permission
+	}
+	req.Authorize = func(ctx context.Context) error {
+		if err := s.identify(ctx, req, who); err != nil {
+			return err
+		}
+		return access.Check(req.User, rt.Permission)
+	}
+	return req
+}
+
+// requireSignIn rejects a request that has no valid session.
+func (s *Server) requireSignIn(w http.ResponseWriter, r *http.Request, why string) {
+	if isWrite(r) {
+		writeRejection(w, r, http.StatusUnauthorized, why)
+		return
+	}
+	writeNotice(w, http.StatusUnauthorized, ui.Notice{Text: why, AskToken: s.cfg.Users})
 }
 
 // withInlineStyles relaxes the content policy for the terminal, which writes its colors into style

@@ -66,7 +66,7 @@ func TestEveryRouteEnforcesItsRole(t *testing.T) {
 			session.Admin:    true,
 		} {
 			method, path, _ := strings.Cut(request, " ")
-			if code := send(s, role, request).Code; (code == statusAdmitted) != may || s.allows(role, method, path) != may {
+			if code := send(s, role, request).Code; (code == statusAdmitted) != may || s.allows(role, root, method, path) != may {
 				t.Errorf("%s as %s: status %d; want allowed = %t", request, role, code, may)
 			}
 		}

@@ -33,7 +33,14 @@ func page(subject ui.Finder, content ui.Content) ui.Handler {
 		if r.Header.Get("Accept") == eventStreamType && content.Refresh > 0 {
 			out := newEventWriter(w, r)
 			defer out.close()
-			follow(r.Context(), out, req.Conn, load)
+			follow(r.Context(), out, req.Conn, func(ctx context.Context) *ui.Page {
+				if err := req.Authorize(ctx); err != nil {
+					denied := deniedPage(req, err)
+					denied.Refresh = ui.RefreshSlow // the role may be granted again
+					return denied
+				}
+				return load(ctx)
+			})
 			return
 		}
 		p := load(r.Context())

@@ -9,7 +9,6 @@ import (
 
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
 	"github.com/muster/muster/gateway/dashboard/session"
-	"github.com/muster/muster/proto/access"
 	accesspb "github.com/muster/muster/proto/access/v1"
 	"github.com/muster/muster/proto/call"
 	"github.com/muster/muster/proto/userkey"
@@ -37,12 +36,11 @@ func (s *Server) login(w http.ResponseWriter, r *http.Request) {
 	}
 	s.sessions.End(sessionID(r))
 	setCookie(w, r, who.ID, int(session.Lifetime.Seconds()))
-	s.cfg.Log.InfoContext(r.Context(), "dashboard session started", "role", who.Role.String(), "user", who.User, "from", r.RemoteAddr)
+	s.cfg.Log.InfoContext(r.Context(), "dashboard session started", "role", who.Name(), "user", who.User, "from", r.RemoteAddr)
 	writeNotice(w, http.StatusOK, ui.Notice{Text: "You are signed in.", CSRF: who.CSRF, Continue: "/"})
 }
 
-// signIn starts a session for a token's user. The session's role only selects the pages and buttons
-// that are shown; the cluster authorizes each call.
+// signIn starts a session for a token's user.
 func (s *Server) signIn(ctx context.Context, secret, addr string) (*session.Session, error) {
 	token, err := userkey.ParseToken(secret)
 	if err != nil {
@@ -59,11 +57,9 @@ func (s *Server) signIn(ctx context.Context, secret, addr string) (*session.Sess
 	if r.GetCredential().GetId() != token.ID() {
 		return nil, errors.New("this dashboard cannot act as a user")
 	}
-	role := session.Viewer
-	if access.Check(r.GetUser(), access.UpdateService) == nil {
-		role = session.Admin
-	}
-	return s.sessions.StartUser(r.GetUser().GetName(), token.ID(), role), nil
+	who := s.sessions.StartUser(r.GetUser().GetName(), token.ID(), session.Admin) // no link role limits a user
+	who.Account.Store(r.GetUser())
+	return who, nil
 }
 
 func (s *Server) logout(w http.ResponseWriter, r *http.Request, _ *ui.Request) {

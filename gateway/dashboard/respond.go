@@ -54,6 +54,21 @@ func writeRejection(w http.ResponseWriter, r *http.Request, status int, why stri
 	writeNotice(w, status, ui.Notice{Text: why})
 }
 
+// writeDenied rejects a request for which the user has no permission. A page keeps its navigation.
+func writeDenied(w http.ResponseWriter, r *http.Request, req *ui.Request, denied error) {
+	if !isWrite(r) {
+		if html, err := deniedPage(req, denied).Document(); err == nil {
+			writeHTML(w, r, http.StatusForbidden, html)
+			return
+		}
+	}
+	writeRejection(w, r, http.StatusForbidden, ui.Message(denied))
+}
+
+func deniedPage(req *ui.Request, denied error) *ui.Page {
+	return &ui.Page{Request: req, Subject: &ui.Subject{Title: "Permission denied"}, Err: denied}
+}
+
 func statusOf(err error) int {
 	switch {
 	case err == nil:

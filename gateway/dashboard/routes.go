@@ -11,7 +11,6 @@ import (
 	"github.com/muster/muster/gateway/dashboard/internal/overview"
 	"github.com/muster/muster/gateway/dashboard/internal/service"
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
-	"github.com/muster/muster/gateway/dashboard/session"
 	"github.com/muster/muster/proto/access"
 )
 
@@ -55,10 +54,4 @@ func (s *Server) route(method, path string) (ui.Route, bool) {
 	_, pattern := s.mux.Handler(&http.Request{Method: method, URL: &url.URL{Path: path}})
 	rt, ok := s.byPattern[pattern]
 	return rt, ok
-}
-
-// allows reports whether the role may send a request with the given method and path.
-func (s *Server) allows(role session.Role, method, path string) bool {
-	rt, ok := s.route(method, path)
-	return ok && role >= rt.Link
 }

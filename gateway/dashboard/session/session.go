@@ -12,6 +12,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
 const (
@@ -47,10 +49,13 @@ type token struct {
 type Session struct {
 	// ID is the secret in the cookie. CSRF is the secret that scripts add to requests.
 	ID, CSRF string
-	Role     Role
+	// Role limits the session to the routes that a link with this role may use.
+	Role Role
 	// User and CredentialID identify a user who signed in with a cluster token. They are empty for a
 	// session started with a one-time link.
 	User, CredentialID string
+	// Account is the most recent record of the user whose permissions apply. The server maintains it.
+	Account atomic.Pointer[clusterpb.User]
 	// Requests counts the session's in-flight requests. The server maintains it.
 	Requests atomic.Int32
 

@@ -5,6 +5,7 @@
 package ui
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/url"
@@ -14,6 +15,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/muster/muster/gateway/dashboard/session"
 	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/proto/access"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -45,13 +47,20 @@ type Request struct {
 	Permission func(method, path string) access.Permission
 	// User holds the permissions of the session's calls. Root is an admin.
 	User *clusterpb.User
+	// Link is the role of the sign-in link, which limits User further. It is session.Admin for a signed-in user.
+	Link session.Role
+	// Authorize looks up User again, and returns an error if the user may no longer send this request.
+	Authorize func(context.Context) error
+	// Cluster names the cluster in the header. It is empty until the cluster has responded.
+	Cluster string
 	// Form is the body of a POST request.
 	Form url.Values
-	// Admin is set if the session has the admin role. Pages must check it themselves: a session started
-	// with a link makes its calls with root's permissions, so the cluster hides nothing from it.
+	// Admin is set if User is an admin and Link does not limit the session. Pages must check it themselves: a link
+	// session can make its calls with root's permissions, so the cluster hides nothing from it.
 	Admin bool
 	// Verified is set if the request included the CSRF token. The cookie alone is not enough, because it may leak.
-	// Plans are computed and variable values are shown only for verified requests.
+	// Plans are computed and variable values are shown only for verified requests. It is never set for a link
+	// with the role viewer.
 	Verified bool
 
 	// OldestLine is the timestamp of the first log line of the previous load, if that load filled the page.
@@ -62,6 +71,15 @@ type Request struct {
 // the session may send the request for any object.
 func (r *Request) Can(method, path string, o access.Object) bool {
 	return r.Allows(method, path) && (o.Name == "" || r.User == nil || access.Allows(r.User, r.Permission(method, path), o))
+}
+
+// Grants describes the session's permissions, such as "deployer,stack=shop" or "admin, limited to viewer".
+func (r *Request) Grants() string {
+	grants := cmp.Or(access.FormatGrants(r.User), "no role")
+	if r.Link == session.Viewer || r.Link == session.Operator {
+		return grants + ", limited to " + r.Link.String()
+	}
+	return grants
 }
 
 // Param returns a parameter of the query.

@@ -1,0 +1,53 @@
+package dashboard
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/gateway/dashboard/internal/ui"
+	"github.com/muster/muster/gateway/dashboard/session"
+	"github.com/muster/muster/proto/access"
+	accesspb "github.com/muster/muster/proto/access/v1"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+)
+
+// identityTimeout limits the lookup of a session's user. It is short, because the lookup needs a leader and some pages
+// do not.
+const identityTimeout = time.Second
+
+// root is the user of calls that have no credential.
+var root = &clusterpb.User{Name: "root", Grants: []*clusterpb.Grant{{Role: access.Admin}}}
+
+// identify sets the user of a request to the cluster's current record. If the cluster does not respond, it uses the
+// previous record. That is safe, because the cluster authorizes every call again. If the credential is no longer valid,
+// identify ends the session and returns Unauthenticated.
+func (s *Server) identify(ctx context.Context, req *ui.Request, who *session.Session) error {
+	// The calls of a link session use the dashboard's own connection. On a daemon's socket, they are always root's.
+	if isRoot := who.User == "" && s.cfg.Users || who.Account.Load() == root; !isRoot {
+		ctx, cancel := context.WithTimeout(ctx, identityTimeout)
+		defer cancel()
+		switch r, err := accesspb.NewUserServiceClient(req.Conn).WhoAmI(ctx, &accesspb.WhoAmIRequest{}); {
+		case errdefs.IsUnauthorized(err):
+			s.sessions.End(who.ID)
+			return err
+		case err == nil:
+			who.Account.Store(cmp.Or(r.GetUser(), root))
+		}
+	}
+	req.User = cmp.Or(who.Account.Load(), root)
+	req.Admin = who.Role == session.Admin && access.IsAdmin(req.User)
+	req.Role = who.Name()
+	if req.User != root {
+		req.Role = req.User.GetName()
+	}
+	return nil
+}
+
+// allows reports whether a user may send a request for at least one object. link is the role of the session.
+func (s *Server) allows(link session.Role, user *clusterpb.User, method, path string) bool {
+	rt, ok := s.route(method, path)
+	return ok && link >= rt.Link && access.Check(user, rt.Permission) == nil
+}

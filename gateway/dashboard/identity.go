@@ -49,5 +49,5 @@ func (s *Server) identify(ctx context.Context, req *ui.Request, who *session.Ses
 // allows reports whether a user may send a request for at least one object. link is the role of the session.
 func (s *Server) allows(link session.Role, user *clusterpb.User, method, path string) bool {
 	rt, ok := s.route(method, path)
-	return ok && link >= rt.Link && access.Check(user, rt.Permission) == nil
+	return ok && rt.Pattern != unknownPage && link >= rt.Link && access.Check(user, rt.Permission) == nil
 }

@@ -14,6 +14,9 @@ import (
 	"github.com/muster/muster/proto/access"
 )
 
+// unknownPage is the pattern of the paths that no other route matches.
+const unknownPage = "GET /"
+
 // routes lists the endpoints for sessions. The guard enforces their permissions, and pages use them to hide the tabs and
 // buttons that would be rejected.
 func (s *Server) routes() []ui.Route {
@@ -24,7 +27,7 @@ func (s *Server) routes() []ui.Route {
 		network.Routes(),
 		observe.Routes(),
 		[]ui.Route{
-			ui.Show("GET /", "read self", ui.Section("Not found"), ui.Missing),
+			ui.Show(unknownPage, "read self", ui.Section("Not found"), ui.Missing),
 			ui.Serve("POST /logout", "read self", s.logout),
 			ui.Serve("GET /tasks/{name}/shell", access.ExecService, withInlineStyles(page(service.FindTask, service.Shell))),
 			ui.Serve("GET /tasks/{name}/exec", access.ExecService, s.shell),

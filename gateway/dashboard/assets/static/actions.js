@@ -1,46 +1,93 @@
-// Posts forms with the CSRF token, and shows the outcome.
+// Posts forms with the CSRF token, and shows the outcome. A submit button can override its form's action, data-confirm
+// and data-target.
 const toast = document.getElementById("toast");
+const dialog = document.getElementById("confirm");
 const pending = new Set();
 let timer;
 
 // An error stays until it is dismissed.
-function tell(text, tone) {
+function notify(text, tone) {
   toast.textContent = text;
   toast.className = `banner ${tone}`;
   clearTimeout(timer);
   if (tone === "good") timer = setTimeout(() => toast.replaceChildren(), 3000);
 }
 
-async function post(form, label) {
-  tell(`${label}…`, "busy");
-  const response = await fetch(form.action, {
-    method: "POST",
-    headers: { "X-Csrf-Token": localStorage.csrf ?? "" },
-    body: new URLSearchParams(new FormData(form)),
-  });
-  // A form with data-target shows its result or its error in that element.
-  if (form.dataset.target && response.headers.get("Content-Type")?.startsWith("text/html")) {
-    const target = document.getElementById(form.dataset.target);
-    target.innerHTML = await response.text();
-    toast.replaceChildren();
-    return target.focus();
-  }
+// A field shadows the form's property of the same name, such as "action", so forms are read through their attributes.
+const setting = (form, button, name) => button?.getAttribute(name) ?? form.getAttribute(name);
+const targetOf = (form, button) => document.getElementById(setting(form, button, "data-target"));
+
+// The dialog opens with the focus on Cancel, so that a repeated Enter does not confirm.
+function confirmed(text, label, destructive) {
+  const [question, ...details] = text.split("\n");
+  const yes = document.getElementById("confirm-yes");
+  document.getElementById("confirm-title").textContent = question;
+  document.getElementById("confirm-text").textContent = details.join("\n").trim();
+  yes.textContent = label;
+  yes.className = destructive ? "danger" : "primary";
+  dialog.returnValue = "";
+  dialog.showModal();
+  return new Promise((resolve) => dialog.addEventListener("close", () => resolve(dialog.returnValue === "yes"), { once: true }));
+}
+
+function showResult(target, html) {
+  target.innerHTML = html;
+  target.dataset.keep = "";
+  target.tabIndex = -1;
+  toast.replaceChildren();
+  target.focus();
+  dispatchEvent(new Event("rendered"));
+}
+
+async function post(form, button, label) {
+  // The request is built before the dialog opens, so it has the version that the user saw.
+  const address = button?.getAttribute("formaction") ?? form.getAttribute("action") ?? location.href;
+  const body = new URLSearchParams(new FormData(form, button));
+  const question = setting(form, button, "data-confirm");
+  if (question && !(await confirmed(question, label, button?.matches(".danger")))) return;
+  notify(`${label}…`, "busy");
+  const response = await fetch(address, { method: "POST", headers: { "X-Csrf-Token": localStorage.csrf ?? "" }, body });
+  const target = targetOf(form, button);
+  if (target && response.headers.get("Content-Type")?.startsWith("text/html")) return showResult(target, await response.text());
   if (!response.ok) throw new Error(await response.text());
-  tell(`${label}: accepted`, "good");
+  notify(`${label}: accepted`, "good");
+  form.removeAttribute("data-keep");
   if (response.headers.has("Location")) location.assign(response.headers.get("Location"));
   else if (!document.getElementById("live")) location.reload();
+  else if (!form.querySelector("[type=number]")) HTMLFormElement.prototype.reset.call(form);
 }
 
 addEventListener("submit", (event) => {
   const form = event.target;
-  if (form.method !== "post") return;
+  const button = event.submitter;
+  if ((button?.getAttribute("formmethod") ?? form.getAttribute("method")) !== "post") return;
   event.preventDefault();
-  if (pending.has(form) || (form.dataset.confirm && !confirm(form.dataset.confirm))) return;
-  const label = form.querySelector("button").firstChild.textContent.trim();
+  if (pending.has(form)) return;
+  const label = button?.firstChild.textContent.trim() ?? "Submit";
   pending.add(form);
-  post(form, label)
-    .catch((error) => tell(`${label}: ${error.message}`, "bad"))
+  post(form, button, label)
+    .catch((error) => notify(`${label}: ${error.message}`, "bad"))
     .finally(() => pending.delete(form));
+});
+
+// Live updates skip an edited form. A plan for the previous input can no longer be applied.
+addEventListener("input", ({ target: { form } }) => {
+  if (!form) return;
+  form.setAttribute("data-keep", "");
+  for (const source of [null, ...form.querySelectorAll("[data-target]")]) {
+    const result = targetOf(form, source);
+    if (!result || result.contains(form)) continue;
+    for (const button of result.querySelectorAll("button")) {
+      button.disabled = true;
+      button.title = "The form has changed. Submit it again.";
+    }
+  }
+});
+
+// A file input with data-into copies the file into the textarea with that ID.
+addEventListener("change", async ({ target }) => {
+  if (!target.dataset.into || !target.files.length) return;
+  document.getElementById(target.dataset.into).value = await target.files[0].text();
 });
 
 toast.addEventListener("click", () => toast.replaceChildren());

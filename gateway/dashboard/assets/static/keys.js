@@ -1,11 +1,12 @@
-// Keyboard shortcuts. layout.html lists them for the user.
-const sections = { o: "/", s: "/services", n: "/nodes", w: "/networks", e: "/events" };
+// Keyboard access: the shortcuts that layout.html lists, and focus for panels that scroll.
+const enabled = document.getElementById("shortcuts");
 const click = (selector) => document.querySelector(selector)?.click();
 
 function moveFocus(step) {
-  const rows = [...document.querySelectorAll("tbody tr:has(a)")];
+  const link = "a:not([tabindex='-1'])";
+  const rows = [...document.querySelectorAll(`tbody tr:has(${link})`)];
   const current = rows.findIndex((row) => row.contains(document.activeElement));
-  rows[Math.max(current + step, 0)]?.querySelector("a").focus();
+  rows[Math.max(current + step, 0)]?.querySelector(link).focus();
 }
 
 const keys = {
@@ -13,26 +14,42 @@ const keys = {
   k: () => moveFocus(-1),
   p: () => click("#live"),
   t: () => click("#theme"),
-  "?": () => click("#help"),
+  "?": () => document.getElementById("keys").togglePopover(),
   "/": () => document.querySelector("[type=search]")?.focus(),
 };
 
 let previous;
 addEventListener("keydown", (event) => {
   const { key, target } = event;
-  if (event.ctrlKey || event.metaKey || event.altKey || target.closest("#terminal")) return;
+  if (target.closest("#terminal") || document.querySelector("dialog[open]")) return;
+  if (key === "Enter" && (event.ctrlKey || event.metaKey) && target.matches("textarea")) {
+    target.form?.querySelector("button")?.click();
+  }
+  if (event.ctrlKey || event.metaKey || event.altKey) return;
+  const typing = target.matches("input:not([type=checkbox]), select, textarea");
   if (key === "Escape") {
-    target.blur();
+    if (typing) target.blur();
     click("#toast");
   }
-  if (target.matches("input, select")) return;
-  if (previous === "g" && key in sections) {
-    location.assign(sections[key]);
+  if (typing || !enabled.checked) return;
+  if (previous === "g") {
+    click(`#sections [data-key="${CSS.escape(key)}"]`);
   } else if (/^[1-9]$/.test(key)) {
     click(`.tabs a:nth-child(${key})`);
-  } else if (key in keys) {
+  } else if (Object.hasOwn(keys, key)) {
     event.preventDefault();
     keys[key]();
   }
   previous = key;
 });
+
+enabled.checked = !localStorage.noShortcuts;
+enabled.addEventListener("change", () => (localStorage.noShortcuts = enabled.checked ? "" : "1"));
+
+// The arrow keys scroll only a focused element, and not every browser lets a scrolling element take the focus.
+function focusScrollers() {
+  for (const panel of document.querySelectorAll("main :is(.panel, pre):not([tabindex])")) {
+    if (panel.scrollWidth > panel.clientWidth || panel.scrollHeight > panel.clientHeight) panel.tabIndex = 0;
+  }
+}
+for (const name of ["load", "resize", "rendered", "toggle"]) addEventListener(name, focusScrollers, true);

@@ -2,6 +2,10 @@
 await new Promise(requestAnimationFrame); // the first paint needs none of this
 const { default: htmx } = await import("../third_party/htmx/htmx.esm.min.js");
 
+// actions.js sets data-keep on edited forms and on their results.
+htmx.config.morphSkip = "[data-keep], dialog[open]";
+htmx.config.morphIgnore.push("open", "tabindex");
+
 const main = document.getElementById("main");
 const button = document.getElementById("live");
 const banner = document.getElementById("stale");
@@ -10,12 +14,14 @@ let source, timer;
 let paused = false;
 let failures = 0;
 
-function show(state, tone, trouble = "") {
+function show(state, tone, reason = "") {
   button.textContent = state;
   button.className = `status ${tone}`;
-  const text = trouble && `This page is out of date: ${trouble}.`;
+  const text = reason && `This page is out of date: ${reason}.`;
   if (banner.textContent !== text) banner.textContent = text;
 }
+
+const rendered = () => dispatchEvent(new Event("rendered"));
 
 function disconnect() {
   source?.close();
@@ -48,13 +54,13 @@ function connect() {
   source.onerror = retry;
   timer = setTimeout(retry, silenceLimit);
   on("page", (text) => {
-    htmx.swap({ text, target: main, sourceElement: main, swap: "innerMorph" });
+    htmx.swap({ text, target: main, sourceElement: main, swap: "innerMorph" }).then(rendered);
     show("live", "good");
   });
   on("same", () => show("live", "good"));
   on("ping", () => {});
   on("stale", (why) => show("stale", "warn", why));
-  on("ended", () => location.assign("/login"));
+  on("ended", () => location.reload());
 }
 
 button.addEventListener("click", () => {

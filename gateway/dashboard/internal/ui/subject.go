@@ -95,19 +95,25 @@ type Action struct {
 	Field, Value string
 	// Editable renders the field as a number input.
 	Editable bool
-	// Confirm is the confirmation prompt shown before posting.
+	// Confirm is shown in a dialog before posting. Its first line is the question, and further lines are details.
 	Confirm string
 	// Destructive marks an action that removes or overwrites something.
 	Destructive bool
 }
 
-// Sections returns the main navigation.
-func (p *Page) Sections() []Link {
-	all := []Link{{"Overview", "/", p.Subject.Section == "Overview"}}
-	for _, name := range []string{"Services", "Nodes", "Networks", "Events"} {
-		all = append(all, Link{name, "/" + strings.ToLower(name), p.Subject.Section == name})
+// Actions returns the subject's actions that the user may take, with the destructive ones last.
+func (p *Page) Actions() []Action {
+	var safe, destructive []Action
+	for _, a := range p.Subject.Actions {
+		switch {
+		case !p.Can("POST", a.Path, p.Subject.Object):
+		case a.Destructive:
+			destructive = append(destructive, a)
+		default:
+			safe = append(safe, a)
+		}
 	}
-	return all
+	return append(safe, destructive...)
 }
 
 // Tabs returns the subject's tabs that the user may open.

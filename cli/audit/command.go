@@ -5,16 +5,21 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/logprint"
 	"github.com/muster/muster/cli/render"
+	"github.com/muster/muster/client/auditmerge"
 	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/proto/audit"
 	auditpb "github.com/muster/muster/proto/audit/v1"
 )
+
+// requestTimeout limits one request to a manager.
+const requestTimeout = 30 * time.Second
 
 // NewCommand returns "muster audit".
 func NewCommand(env *command.Env) *cobra.Command {
@@ -61,15 +66,15 @@ func run(ctx context.Context, env *command.Env, request *auditpb.ReadAuditReques
 	if err != nil {
 		return err
 	}
-	m := &merger{client: client, request: request, warn: env.Warn, show: func(r *auditpb.Record) error {
+	m := &auditmerge.Merger{Client: client, Request: request, Timeout: requestTimeout, Warn: env.Warn, Show: func(r *auditpb.Record) error {
 		s, err := text(r)
 		if err == nil {
 			_, err = fmt.Fprintln(env.Out, s)
 		}
 		return err
 	}}
-	if err := m.printExisting(ctx); err != nil || !follow {
+	if err := m.Read(ctx); err != nil || !follow {
 		return err
 	}
-	return m.follow(ctx)
+	return m.Follow(ctx)
 }

@@ -90,7 +90,7 @@ func (r record) text() string {
 	for _, o := range r.Objects {
 		lines = append(lines, fmt.Sprintf("  %s %s %s", cmp.Or(o.Action, "in"), o.Type, cmp.Or(o.Name, o.ID)))
 		for _, c := range o.Changes {
-			lines = append(lines, "    "+c.text())
+			lines = append(lines, "    "+human.Change(c.Field, c.From, c.To))
 		}
 	}
 	if r.Omitted > 0 {
@@ -100,13 +100,6 @@ func (r record) text() string {
 		lines[i] = command.Printable(lines[i])
 	}
 	return strings.Join(lines, "\n")
-}
-
-func (c change) text() string {
-	if c.From == "" {
-		return c.Field + ": " + c.To
-	}
-	return fmt.Sprintf("%s: %s -> %s", c.Field, c.From, cmp.Or(c.To, "(unset)"))
 }
 
 // quoteIfNeeded quotes a string that contains separators, so that it cannot spoof other fields.

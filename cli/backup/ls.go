@@ -2,8 +2,6 @@ package backup
 
 import (
 	"context"
-	"errors"
-	"io"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -58,22 +56,11 @@ func listScheduled(ctx context.Context, env *command.Env) (files []backupstore.F
 	if err != nil {
 		return nil, err
 	}
-	err = client.AwaitLeader(ctx, env.Err, func() error {
-		files = nil
-		stream, err := backups.ListBackups(ctx, &backuppb.ListBackupsRequest{})
-		for err == nil {
-			var r *backuppb.ListBackupsResponse
-			r, err = stream.Recv()
-			for _, f := range r.GetFiles() {
-				if name, ok := backup.ParseFileName(f.GetName()); ok {
-					files = append(files, backupstore.File{FileName: name, SizeBytes: f.GetSizeBytes()})
-				}
-			}
+	stored, err := client.ListBackups(ctx, backups, env.Err)
+	for _, f := range stored {
+		if name, ok := backup.ParseFileName(f.GetName()); ok {
+			files = append(files, backupstore.File{FileName: name, SizeBytes: f.GetSizeBytes()})
 		}
-		return err
-	})
-	if !errors.Is(err, io.EOF) {
-		return nil, err
 	}
-	return files, nil
+	return files, err
 }

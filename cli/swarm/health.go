@@ -5,16 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
-	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/cli/render"
-	"github.com/muster/muster/convert/human"
+	"github.com/muster/muster/convert/health"
 	quorumpb "github.com/muster/muster/proto/quorum/v1"
 )
 
@@ -47,8 +44,8 @@ func runHealth(ctx context.Context, env *command.Env, format string) error {
 	if err != nil {
 		return err
 	}
-	if report := healthReportOf(h); format == "" {
-		err = report.write(env.Out)
+	if report := health.ReportOf(h); format == "" {
+		err = writeHealth(env.Out, report)
 	} else {
 		err = render.Inspect(env.Out, format, []any{report})
 	}
@@ -58,55 +55,7 @@ func runHealth(ctx context.Context, env *command.Env, format string) error {
 	return err
 }
 
-// healthReport is the machine-readable output of "swarm health". Durations are in nanoseconds, as
-// in Docker's API.
-type healthReport struct {
-	Healthy                          bool
-	Voters, Quorum, FailureTolerance uint32
-	Managers                         []managerHealth
-	Problems                         []healthProblem
-}
-
-type managerHealth struct {
-	ID, Hostname, Addr, Version string
-	Leader, Voter, Reachable    bool
-	// The remaining fields are zero if the manager did not report them.
-	Term, AppliedIndex, Lag, LogBytes uint64
-	DiskLatency, ClockSkew            time.Duration
-	CertificateExpiresAt              time.Time `json:",omitzero"`
-}
-
-type healthProblem struct{ Severity, Check, NodeID, Message string }
-
-func healthReportOf(h *quorumpb.GetHealthResponse) healthReport {
-	report := healthReport{
-		Healthy: h.GetHealthy(), Voters: h.GetVoters(), Quorum: h.GetQuorum(), FailureTolerance: h.GetFailureTolerance(),
-		Problems: []healthProblem{}, // an empty list is [] in JSON
-	}
-	for _, m := range h.GetManagers() {
-		r := m.GetReplica()
-		one := managerHealth{
-			ID: m.GetId(), Hostname: m.GetHostname(), Addr: m.GetAddr(), Version: m.GetVersion(),
-			Leader: m.GetLeader(), Voter: m.GetVoter(), Reachable: m.GetReachable(),
-			Term: r.GetTerm(), AppliedIndex: r.GetAppliedIndex(), Lag: m.GetLag(), LogBytes: r.GetLogBytes(),
-			DiskLatency: r.GetDiskLatency().AsDuration(), ClockSkew: m.GetClockSkew().AsDuration(),
-		}
-		if m.GetReachable() {
-			one.CertificateExpiresAt = m.GetCertificateExpiresAt().AsTime()
-		}
-		report.Managers = append(report.Managers, one)
-	}
-	for _, p := range h.GetProblems() {
-		one := healthProblem{Severity: "error", Check: strings.ToLower(strings.TrimPrefix(p.GetCheck().String(), "CHECK_")), NodeID: p.GetNodeId(), Message: p.GetMessage()}
-		if p.GetWarning() {
-			one.Severity = "warning"
-		}
-		report.Problems = append(report.Problems, one)
-	}
-	return report
-}
-
-func (r healthReport) write(w io.Writer) error {
+func writeHealth(w io.Writer, r health.Report) error {
 	table := render.Table{
 		{Field: "Manager", Header: "MANAGER"},
 		{Field: "Status", Header: "STATUS"},
@@ -117,17 +66,10 @@ func (r healthReport) write(w io.Writer) error {
 		{Field: "Certificate", Header: "CERT EXPIRES"},
 		{Field: "Version", Header: "VERSION"},
 	}
-	if err := table.Write(w, "", noun.Each(managerHealth.row)(r.Managers)); err != nil {
+	if err := table.Write(w, "", noun.Each(managerRow)(r.Managers)); err != nil {
 		return err
 	}
-	fmt.Fprintf(w, "\nThe quorum is %d of %d managers", r.Quorum, r.Voters)
-	if others := len(r.Managers) - int(r.Voters); others > 0 {
-		fmt.Fprintf(w, ", not counting %d without a vote", others)
-	}
-	if !slices.ContainsFunc(r.Problems, func(p healthProblem) bool { return p.Check == "quorum" && p.Severity == "error" }) {
-		fmt.Fprintf(w, "; %d more may fail", r.FailureTolerance)
-	}
-	fmt.Fprintln(w, ".")
+	fmt.Fprintf(w, "\n%s\n", health.Quorum(r))
 	for _, p := range r.Problems {
 		fmt.Fprintf(w, "%s: %s\n", p.Severity, command.Printable(p.Message))
 	}
@@ -137,25 +79,10 @@ func (r healthReport) write(w io.Writer) error {
 	return nil
 }
 
-func (m managerHealth) row() render.Row {
-	row := render.Row{"Manager": m.Hostname, "Status": m.status(), "Version": m.Version, "Lag": "-", "Log": "-", "Disk": "-", "Clock": "-", "Certificate": "-"}
-	if m.Reachable {
-		row["Clock"], row["Certificate"] = m.ClockSkew.Round(time.Millisecond).String(), m.CertificateExpiresAt.Format(time.DateOnly)
+func managerRow(m health.Manager) render.Row {
+	f := health.Format(m)
+	return render.Row{
+		"Manager": m.Hostname, "Status": f.Status, "Version": m.Version,
+		"Lag": f.Lag, "Log": f.Log, "Disk": f.DiskLatency, "Clock": f.ClockSkew, "Certificate": f.CertificateExpiry,
 	}
-	if m.Term > 0 {
-		row["Lag"], row["Log"], row["Disk"] = m.Lag, human.Size(int64(m.LogBytes)), m.DiskLatency.Round(10*time.Microsecond).String()
-	}
-	return row
-}
-
-func (m managerHealth) status() string {
-	switch {
-	case !m.Reachable:
-		return "Unreachable"
-	case m.Leader:
-		return "Leader"
-	case m.Voter:
-		return "Reachable"
-	}
-	return "No vote"
 }

@@ -18,7 +18,7 @@ import (
 )
 
 func newInspectCommand(env *command.Env) *cobra.Command {
-	return noun.Inspect[client, *clusterpb.User]{Connect: connect(env), Get: get, Shape: shape, Pretty: pretty}.Command(env, &cobra.Command{
+	return noun.Inspect[userClient, *clusterpb.User]{Connect: connect(env), Get: get, Shape: shape, Pretty: pretty}.Command(env, &cobra.Command{
 		Use:               "inspect [OPTIONS] USER [USER...]",
 		Short:             "Show details of users",
 		Args:              command.MinArgs(1),
@@ -26,7 +26,7 @@ func newInspectCommand(env *command.Env) *cobra.Command {
 	})
 }
 
-func get(ctx context.Context, users client, name string) (*clusterpb.User, error) {
+func get(ctx context.Context, users userClient, name string) (*clusterpb.User, error) {
 	r, err := users.GetUser(ctx, &accesspb.GetUserRequest{Name: name})
 	return r.GetUser(), err
 }

@@ -10,15 +10,14 @@ import (
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/cli/render"
+	"github.com/muster/muster/client"
 	"github.com/muster/muster/client/filter"
 	"github.com/muster/muster/proto/access"
-	accesspb "github.com/muster/muster/proto/access/v1"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
-	"github.com/muster/muster/proto/page"
 )
 
 func newListCommand(env *command.Env) *cobra.Command {
-	return noun.List[client, *clusterpb.User]{
+	return noun.List[userClient, *clusterpb.User]{
 		Connect: connect(env),
 		Table: func() render.Table {
 			return render.Table{
@@ -29,8 +28,8 @@ func newListCommand(env *command.Env) *cobra.Command {
 				{Field: "ID", Header: "ID", Hidden: true}, // the name, printed by --quiet
 			}
 		},
-		Find: func(ctx context.Context, users client, _ []string, _ filter.Values) ([]*clusterpb.User, error) {
-			return list(ctx, users)
+		Find: func(ctx context.Context, users userClient, _ []string, _ filter.Values) ([]*clusterpb.User, error) {
+			return client.ListUsers(ctx, users)
 		},
 		Rows: noun.Each(func(u *clusterpb.User) render.Row {
 			valid := slices.DeleteFunc(u.GetCredentials(), func(c *clusterpb.Credential) bool { return access.Expired(c, env.Now()) })
@@ -54,19 +53,12 @@ func status(u *clusterpb.User) string {
 	return "enabled"
 }
 
-func list(ctx context.Context, users client) ([]*clusterpb.User, error) {
-	return page.All(func(token string) ([]*clusterpb.User, string, error) {
-		r, err := users.ListUsers(ctx, &accesspb.ListUsersRequest{PageToken: token})
-		return r.GetUsers(), r.GetNextPageToken(), err
-	})
-}
-
 func names(ctx context.Context, env *command.Env) (all []string, err error) {
 	users, err := connect(env)()
 	if err != nil {
 		return nil, err
 	}
-	found, err := list(ctx, users)
+	found, err := client.ListUsers(ctx, users)
 	for _, u := range found {
 		all = append(all, u.GetName())
 	}

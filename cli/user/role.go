@@ -14,6 +14,7 @@ import (
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/cli/render"
 	"github.com/muster/muster/client/filter"
+	"github.com/muster/muster/convert/human"
 	"github.com/muster/muster/proto/access"
 	accesspb "github.com/muster/muster/proto/access/v1"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -30,15 +31,6 @@ the objects that match every part of a scope; * matches any characters:
 The role network-user lets a deployer connect services to a shared network:
 
   network-user,name=proxy`
-
-var descriptions = map[clusterpb.Role]string{
-	access.Viewer:   "reads specs, logs, statistics and events",
-	access.Deployer: "also updates and execs into unprivileged services and manages their resources",
-	access.Operator: "also drains and labels nodes, moves volumes and prunes",
-	access.Admin:    "has full access, equivalent to root on every node",
-
-	access.NetworkUser: "only connects the user's own services to shared networks",
-}
 
 // NewRole returns the role command.
 func NewRole(env *command.Env) *cobra.Command {
@@ -70,7 +62,7 @@ func newGrantCommand(env *command.Env, verb, short string, add func(*accesspb.Up
 				}
 				add(request, g)
 			}
-			return forEach(env, func(ctx context.Context, users client, _ string) error {
+			return forEach(env, func(ctx context.Context, users userClient, _ string) error {
 				_, err := users.UpdateUser(ctx, request)
 				return err
 			})(cmd, args[:1])
@@ -92,7 +84,7 @@ func newRoleListCommand(env *command.Env) *cobra.Command {
 			return access.AllRoles(), nil
 		},
 		Rows: noun.Each(func(r clusterpb.Role) render.Row {
-			return render.Row{"Name": access.RoleName(r), "Description": descriptions[r]}
+			return render.Row{"Name": access.RoleName(r), "Description": human.Role(r)}
 		}),
 	}.Command(env, &cobra.Command{
 		Use:     "ls [OPTIONS]",
@@ -109,7 +101,7 @@ func newRoleInspectCommand(env *command.Env) *cobra.Command {
 			return access.ParseRole(name)
 		},
 		Shape: func(r clusterpb.Role) any {
-			return map[string]any{"Name": access.RoleName(r), "Description": descriptions[r], "Permissions": access.Verbs(r), "OnlyUnscoped": access.UnscopedVerbs(r)}
+			return map[string]any{"Name": access.RoleName(r), "Description": human.Role(r), "Permissions": access.Verbs(r), "OnlyUnscoped": access.UnscopedVerbs(r)}
 		},
 		Pretty: func(w io.Writer, r clusterpb.Role, _ time.Time) {
 			line, verbs := render.Fields(w), access.Verbs(r)

@@ -11,6 +11,7 @@ import (
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/cli/render"
+	"github.com/muster/muster/client"
 	"github.com/muster/muster/client/filter"
 	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/convert/human"
@@ -70,7 +71,7 @@ func register(ctx context.Context, env *command.Env, request *accesspb.AddCreden
 }
 
 func newTokenListCommand(env *command.Env) *cobra.Command {
-	return noun.List[client, *clusterpb.User]{
+	return noun.List[userClient, *clusterpb.User]{
 		Connect: connect(env),
 		Table: func() render.Table {
 			return render.Table{
@@ -107,14 +108,14 @@ func newTokenListCommand(env *command.Env) *cobra.Command {
 }
 
 // owners returns the named user, or all users that the caller may see.
-func owners(ctx context.Context, users client, args []string, _ filter.Values) ([]*clusterpb.User, error) {
+func owners(ctx context.Context, users userClient, args []string, _ filter.Values) ([]*clusterpb.User, error) {
 	r, err := users.WhoAmI(ctx, &accesspb.WhoAmIRequest{})
 	u := r.GetUser()
 	switch {
 	case err != nil:
 		return nil, err
 	case len(args) == 0 && (u == nil || access.AllowsAll(u, access.ManageUser)):
-		return list(ctx, users)
+		return client.ListUsers(ctx, users)
 	case len(args) > 0 && args[0] != u.GetName():
 		if u, err = get(ctx, users, args[0]); err != nil {
 			return nil, err
@@ -136,7 +137,7 @@ func newTokenRevokeCommand(env *command.Env) *cobra.Command {
 					ids[i] = token.ID()
 				}
 			}
-			return forEach(env, func(ctx context.Context, users client, id string) error {
+			return forEach(env, func(ctx context.Context, users userClient, id string) error {
 				_, err := users.RevokeCredential(ctx, &accesspb.RevokeCredentialRequest{Id: id})
 				return err
 			})(cmd, ids)

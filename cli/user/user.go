@@ -15,9 +15,9 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-type client = accesspb.UserServiceClient
+type userClient = accesspb.UserServiceClient
 
-func connect(env *command.Env) func() (client, error) {
+func connect(env *command.Env) func() (userClient, error) {
 	return command.Client(env, accesspb.NewUserServiceClient)
 }
 
@@ -41,7 +41,7 @@ func newCreateCommand(env *command.Env) *cobra.Command {
 		Short: "Create a user",
 		Long:  "Create a user. Give it a credential with \"muster token create\" or \"muster user cert\".\n\n" + roleHelp,
 		Args:  command.ExactArgs(1),
-		RunE: forEach(env, func(ctx context.Context, users client, name string) error {
+		RunE: forEach(env, func(ctx context.Context, users userClient, name string) error {
 			request.Name = name
 			_, err := users.CreateUser(ctx, request)
 			return err
@@ -58,7 +58,7 @@ func newSwitchCommand(env *command.Env, verb, short string, disabled bool) *cobr
 		Short:             short,
 		Args:              command.MinArgs(1),
 		ValidArgsFunction: command.Complete(env, 0, names),
-		RunE: forEach(env, func(ctx context.Context, users client, name string) error {
+		RunE: forEach(env, func(ctx context.Context, users userClient, name string) error {
 			_, err := users.UpdateUser(ctx, &accesspb.UpdateUserRequest{Name: name, Disabled: &disabled})
 			return err
 		}),
@@ -72,7 +72,7 @@ func newRemoveCommand(env *command.Env) *cobra.Command {
 		Short:             "Remove users and revoke their credentials",
 		Args:              command.MinArgs(1),
 		ValidArgsFunction: command.Complete(env, 0, names),
-		RunE: forEach(env, func(ctx context.Context, users client, name string) error {
+		RunE: forEach(env, func(ctx context.Context, users userClient, name string) error {
 			_, err := users.RemoveUser(ctx, &accesspb.RemoveUserRequest{Name: name})
 			return err
 		}),
@@ -81,7 +81,7 @@ func newRemoveCommand(env *command.Env) *cobra.Command {
 
 // forEach returns a command function that calls the do function for each argument. It prints each
 // argument for which the call succeeded.
-func forEach(env *command.Env, do func(ctx context.Context, users client, name string) error) func(*cobra.Command, []string) error {
+func forEach(env *command.Env, do func(ctx context.Context, users userClient, name string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
 		users, err := connect(env)()
 		if err != nil {

@@ -1,4 +1,4 @@
-package audit
+package auditmerge
 
 import (
 	"context"
@@ -6,15 +6,15 @@ import (
 	"sync"
 	"time"
 
-	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/internal/wait"
+	"github.com/muster/muster/proto/audit"
 	auditpb "github.com/muster/muster/proto/audit/v1"
 )
 
 const (
-	// listPeriod is how often --follow refreshes the list of managers.
+	// listPeriod is how often Follow refreshes the list of managers.
 	listPeriod = 10 * time.Second
-	// untilGrace is how long to wait after --until for records that are still in flight.
+	// untilGrace is how long to wait after Request.Until for records that are still in flight.
 	untilGrace = time.Second
 )
 
@@ -25,12 +25,12 @@ type batch struct {
 	denied   error
 }
 
-// follow prints new records as they arrive, starting where printExisting stopped. It returns when --until is
+// Follow shows new records as they arrive, starting where [Merger.Read] stopped. It returns when Request.Until is
 // reached or the user loses read permission. After a node is disconnected, reading resumes from its
 // last position.
-func (m *merger) follow(ctx context.Context) error {
+func (m *Merger) Follow(ctx context.Context) error {
 	var end <-chan time.Time
-	if until := m.request.GetUntil(); until != nil {
+	if until := m.Request.GetUntil(); until != nil {
 		end = time.After(time.Until(until.AsTime()) + untilGrace)
 	}
 	var running sync.WaitGroup
@@ -41,7 +41,7 @@ func (m *merger) follow(ctx context.Context) error {
 	start := func(s *source) {
 		ctx, stop := context.WithCancel(ctx)
 		stops[s.id] = stop
-		running.Go(func() { s.follow(ctx, m.client, arrived) })
+		running.Go(func() { s.follow(ctx, m.Client, arrived) })
 	}
 	for _, s := range m.sources {
 		start(s)
@@ -62,13 +62,13 @@ func (m *merger) follow(ctx context.Context) error {
 	}
 }
 
-func (m *merger) handleBatch(n batch) error {
+func (m *Merger) handleBatch(n batch) error {
 	for _, w := range n.warnings {
-		m.warn(w)
+		m.Warn(w)
 	}
 	for _, r := range n.records {
 		if m.isNew(r) {
-			if err := m.show(r); err != nil {
+			if err := m.Show(r); err != nil {
 				return err
 			}
 		}
@@ -77,7 +77,7 @@ func (m *merger) handleBatch(n batch) error {
 }
 
 // relist starts following new managers and stops following removed ones.
-func (m *merger) relist(ctx context.Context, stops map[string]context.CancelFunc, start func(*source)) {
+func (m *Merger) relist(ctx context.Context, stops map[string]context.CancelFunc, start func(*source)) {
 	nodes, err := m.nodes(ctx)
 	if err != nil {
 		return // each source reports the failure itself
@@ -105,7 +105,7 @@ func (s *source) follow(ctx context.Context, client auditpb.AuditServiceClient, 
 		}
 		n := batch{records: s.page.GetRecords()}
 		switch {
-		case command.IsDenied(s.err):
+		case audit.ResultOf(s.err) == audit.Denied:
 			n.denied = s.err
 		case s.err == nil || !failed:
 			n.warnings = slices.DeleteFunc(s.warnings(), func(w string) bool { return slices.Contains(told, w) })

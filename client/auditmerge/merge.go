@@ -1,4 +1,5 @@
-package audit
+// Package auditmerge reads the audit logs of all managers as one log. It needs no quorum.
+package auditmerge
 
 import (
 	"cmp"
@@ -12,25 +13,27 @@ import (
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/internal/errtext"
+	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/proto/audit"
 	auditpb "github.com/muster/muster/proto/audit/v1"
 	"github.com/muster/muster/proto/call"
 )
 
-const (
-	// requestTimeout limits one request, because a node with a hung disk still responds to pings.
-	requestTimeout = 30 * time.Second
-	// dedupWindow is the minimum size of the deduplication window, in records.
-	dedupWindow = 200_000
-)
+// dedupWindow is the minimum size of the deduplication window, in records.
+const dedupWindow = 200_000
 
-// merger merges several audit logs and removes duplicate records.
-type merger struct {
-	client  auditpb.AuditServiceClient
-	request *auditpb.ReadAuditRequest
-	show    func(*auditpb.Record) error
-	warn    func(string)
+// Merger merges several audit logs and removes duplicate records. All exported fields are required.
+type Merger struct {
+	Client  auditpb.AuditServiceClient
+	Request *auditpb.ReadAuditRequest
+	// Timeout limits one request, because a node with a hung disk still responds to pings.
+	Timeout time.Duration
+	// Show receives the records, oldest first. An error stops the merger. The records are not sanitized; see
+	// [audit.Bound].
+	Show func(*auditpb.Record) error
+	// Warn receives the reasons why records may be missing.
+	Warn func(string)
 
 	sources      []*source
 	seen, former map[string]bool // record IDs in the current and the previous dedup window
@@ -39,24 +42,25 @@ type merger struct {
 // source is the log of one node.
 type source struct {
 	id, name string
+	timeout  time.Duration
 	request  *auditpb.ReadAuditRequest // request for the next page
 	page     *auditpb.ReadAuditResponse
 	err      error // error from the last request
 }
 
-func (m *merger) newSource(nodeID, name string) *source {
-	return &source{id: nodeID, name: command.Printable(name), request: proto.CloneOf(m.request)}
+func (m *Merger) newSource(nodeID, name string) *source {
+	return &source{id: nodeID, name: text.Printable(name), timeout: m.Timeout, request: proto.CloneOf(m.Request)}
 }
 
 // fetch replaces the current page with the next page.
 func (s *source) fetch(ctx context.Context, client auditpb.AuditServiceClient) {
-	ctx, cancel := context.WithTimeout(call.To(ctx, s.id), requestTimeout)
+	ctx, cancel := context.WithTimeout(call.To(ctx, s.id), s.timeout)
 	defer cancel()
 	switch s.page, s.err = client.ReadAudit(ctx, s.request); {
 	case s.err == nil:
 		s.request.Cursor = s.page.GetCursor()
 	case errdefs.IsDeadlineExceeded(s.err):
-		s.err = fmt.Errorf("no response within %s: %w", requestTimeout, errdefs.ErrUnavailable)
+		s.err = fmt.Errorf("no response within %s: %w", s.timeout, errdefs.ErrUnavailable)
 	case call.IsUnknownMethod(s.err):
 		s.err = fmt.Errorf("its muster version has no audit log: %w", errdefs.ErrNotImplemented)
 	}
@@ -65,34 +69,34 @@ func (s *source) fetch(ctx context.Context, client auditpb.AuditServiceClient) {
 // warnings returns the user-facing warnings from the last request.
 func (s *source) warnings() (all []string) {
 	if s.err != nil {
-		return []string{fmt.Sprintf("the audit log of %s is omitted: %s", s.name, command.Text(s.err))}
+		return []string{fmt.Sprintf("the audit log of %s is omitted: %s", s.name, errtext.Line(s.err))}
 	}
 	for _, w := range s.page.GetWarnings() {
-		all = append(all, fmt.Sprintf("the audit log of %s: %s", s.name, command.Printable(w)))
+		all = append(all, fmt.Sprintf("the audit log of %s: %s", s.name, text.Printable(w)))
 	}
 	return all
 }
 
-func (m *merger) nodes(ctx context.Context) (*auditpb.ListAuditNodesResponse, error) {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+func (m *Merger) nodes(ctx context.Context) (*auditpb.ListAuditNodesResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, m.Timeout)
 	defer cancel()
-	return m.client.ListAuditNodes(ctx, new(auditpb.ListAuditNodesRequest))
+	return m.Client.ListAuditNodes(ctx, new(auditpb.ListAuditNodesRequest))
 }
 
-// printExisting prints the existing records in time order. It fails if no log can be read.
-func (m *merger) printExisting(ctx context.Context) error {
+// Read shows the existing records in time order. It fails if no log can be read.
+func (m *Merger) Read(ctx context.Context) error {
 	nodes, err := m.nodes(ctx)
 	if err != nil {
 		return err
 	}
 	if nodes.GetAlone() {
-		m.warn("this node is not a manager and shows only the requests that it received: run the command on a manager for the whole cluster")
+		m.Warn("this node is not a manager and shows only the requests that it received: run the command on a manager for the whole cluster")
 	}
 	var first sync.WaitGroup // concurrent, so per-node timeouts do not add up
 	for _, nodeID := range slices.Sorted(maps.Keys(nodes.GetNames())) {
 		s := m.newSource(nodeID, nodes.GetNames()[nodeID])
 		m.sources = append(m.sources, s)
-		first.Go(func() { s.fetch(ctx, m.client) })
+		first.Go(func() { s.fetch(ctx, m.Client) })
 	}
 	first.Wait()
 	if len(m.sources) > 0 && !slices.ContainsFunc(m.sources, func(s *source) bool { return s.err == nil }) {
@@ -100,44 +104,44 @@ func (m *merger) printExisting(ctx context.Context) error {
 	}
 	slices.SortStableFunc(m.sources, func(a, b *source) int { return cmp.Compare(a.name, b.name) })
 	for _, s := range m.sources {
-		m.printWarnings(s)
+		m.reportWarnings(s)
 	}
-	if n := int(m.request.GetTail()); n > 0 {
+	if n := int(m.Request.GetTail()); n > 0 {
 		return m.showLast(ctx, n)
 	}
-	return m.each(ctx, m.show)
+	return m.each(ctx, m.Show)
 }
 
-func (m *merger) printWarnings(s *source) {
+func (m *Merger) reportWarnings(s *source) {
 	for _, w := range s.warnings() {
-		m.warn(w)
+		m.Warn(w)
 	}
 }
 
-// showLast prints the last n merged records. The nodes may send more than n in total, because a node's log
+// showLast shows the last n merged records. The nodes may send more than n in total, because a node's log
 // can consist of several file series, and the node sends the last n records of each.
-func (m *merger) showLast(ctx context.Context, n int) error {
+func (m *Merger) showLast(ctx context.Context, n int) error {
 	var last []*auditpb.Record
 	err := m.each(ctx, func(r *auditpb.Record) error {
 		last = append(last[max(0, len(last)+1-n):], r)
 		return nil
 	})
 	for i := 0; err == nil && i < len(last); i++ {
-		err = m.show(last[i])
+		err = m.Show(last[i])
 	}
 	return err
 }
 
 // each calls f for every record until all sources are exhausted.
-func (m *merger) each(ctx context.Context, f func(*auditpb.Record) error) error {
+func (m *Merger) each(ctx context.Context, f func(*auditpb.Record) error) error {
 	for {
 		var next *auditpb.ReadAuditResponse
 		for _, s := range m.sources {
 			for len(s.page.GetRecords()) == 0 && s.page.GetMore() {
-				if s.fetch(ctx, m.client); ctx.Err() != nil {
+				if s.fetch(ctx, m.Client); ctx.Err() != nil {
 					return ctx.Err()
 				}
-				m.printWarnings(s)
+				m.reportWarnings(s)
 			}
 			if records := s.page.GetRecords(); len(records) > 0 && (next == nil || audit.Compare(records[0], next.GetRecords()[0]) < 0) {
 				next = s.page
@@ -156,7 +160,7 @@ func (m *merger) each(ctx context.Context, f func(*auditpb.Record) error) error 
 }
 
 // isNew reports whether r has not been seen before.
-func (m *merger) isNew(r *auditpb.Record) bool {
+func (m *Merger) isNew(r *auditpb.Record) bool {
 	if m.seen[r.GetId()] || m.former[r.GetId()] {
 		return false
 	}

@@ -15,7 +15,7 @@ func TestPrintableLine(t *testing.T) {
 		"a\tb\xff":                 "a    b\uFFFD",
 		"\x1b[2J\u202e":            `\x1b[2J\u202e`,
 	} {
-		if got := printableLine([]byte(line)); got != want {
+		if got, _ := printableLine([]byte(line), nil); got != want {
 			t.Errorf("%q: %q, want %q", line, got, want)
 		}
 	}

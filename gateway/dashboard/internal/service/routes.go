@@ -23,6 +23,7 @@ func Routes() []ui.Route {
 		ui.Show("GET /services/{name}", access.ReadService, Find, Slots),
 		ui.Show("GET /services/{name}/tasks", access.ReadService, Find, Tasks),
 		ui.Show("GET /services/{name}/logs", "logs service", Find, observe.Logs),
+		ui.Serve("GET /services/{name}/logs/download", "logs service", observe.DownloadLogs(Find)),
 		ui.Show("GET /services/{name}/stats", access.ReadService, Find, observe.Stats),
 		ui.Show("GET /services/{name}/events", "read event", Find, observe.Events),
 		ui.Show("GET /services/{name}/why", access.ReadService, Find, observe.Why),
@@ -41,6 +42,7 @@ func Routes() []ui.Route {
 
 		ui.Show("GET /tasks/{name}", access.ReadService, FindTask, Containers),
 		ui.Show("GET /tasks/{name}/logs", "logs service", FindTask, observe.Logs),
+		ui.Serve("GET /tasks/{name}/logs/download", "logs service", observe.DownloadLogs(FindTask)),
 		ui.Show("GET /tasks/{name}/stats", access.ReadService, FindTask, observe.Stats),
 		ui.Show("GET /tasks/{name}/events", "read event", FindTask, observe.Events),
 		ui.Show("GET /tasks/{name}/why", access.ReadService, FindTask, observe.Why),

@@ -35,9 +35,12 @@ type Subject struct {
 	Tasks []*clusterpb.Task
 	// ServiceIDs and TaskIDs select the subject's logs and stats.
 	ServiceIDs, TaskIDs []string
-	Service             *clusterpb.Service
-	Report              converge.Report // convergence report of the service
-	Network             *controlpb.GetNetworkResponse
+	// ContainerID selects the logs of one container instead. ContainerNodeID is its node; empty selects the local node.
+	ContainerID, ContainerNodeID string
+
+	Service *clusterpb.Service
+	Report  converge.Report // convergence report of the service
+	Network *controlpb.GetNetworkResponse
 }
 
 // Finder looks up the subject that a request names. On error it still returns a Subject, in which only the fields that

@@ -54,7 +54,7 @@ async function post(form, button, label) {
   form.removeAttribute("data-keep");
   if (response.headers.has("Location")) location.assign(response.headers.get("Location"));
   else if (!document.getElementById("live")) location.reload();
-  else if (!form.querySelector("[type=number]")) HTMLFormElement.prototype.reset.call(form);
+  else HTMLFormElement.prototype.reset.call(form);
 }
 
 addEventListener("submit", (event) => {

@@ -24,6 +24,8 @@ function send(message) {
 
 terminal.loadAddon(fit);
 terminal.open(element);
+// Tab belongs to the shell while it is connected. Shift+Tab always leaves the terminal.
+terminal.attachCustomKeyEventHandler((e) => e.key !== "Tab" || (!e.shiftKey && socket?.readyState === WebSocket.OPEN));
 terminal.onResize(() => send(size()));
 terminal.onBinary((text) => send(Uint8Array.from(text, (c) => c.charCodeAt(0))));
 terminal.onData((text) => {
@@ -41,7 +43,7 @@ form.addEventListener("submit", (event) => {
   socket = new WebSocket(`${form.action.replace(/^http/, "ws")}?${query}`, localStorage.csrf);
   socket.binaryType = "arraybuffer";
   socket.onopen = () => {
-    outcome.value = "connected";
+    outcome.value = "connected; Shift+Tab leaves the terminal";
     send(size());
     terminal.focus();
   };

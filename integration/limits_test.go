@@ -131,6 +131,7 @@ var limitRows = map[string]string{
 	"Kubernetes API watch history":        "size(cmd/helpers/internal/kube/cache.historyBytes), or size(cmd/helpers/internal/kube/cache.burstBytes) within duration(cmd/helpers/internal/kube/cache.burstAge)",
 	"Dashboard sessions":                  "count(gateway/dashboard/session.limit) total, count(gateway/dashboard/session.maxSessionsPerUser) per user",
 	"Dashboard session lifetime":          "duration(gateway/dashboard/session.Lifetime), duration(gateway/dashboard/session.IdleTimeout) if idle",
+	"Dashboard single sign-on":            "count(gateway/dashboard/internal/sso.maxPending) pending for duration(gateway/dashboard/internal/sso.Lifetime) each, count(gateway/dashboard.maxSSOStarts) per minute and address",
 	"Live dashboard pages and shells per user session or link role": "count(gateway/dashboard.maxRequests)",
 }
 

@@ -43,6 +43,7 @@ func NewCommand(env *command.Env) *cobra.Command {
 		Use:   "dashboard [OPTIONS]",
 		Short: "Open the web dashboard",
 		Long: "Print a one-time sign-in link for the web dashboard, and open it in a browser.\n\n" +
+			"The session has your own permissions, limited by --role.\n\n" +
 			"If the local daemon runs with --dashboard-addr, the link points to that address. " +
 			"Otherwise, or with --listen, this command serves the dashboard until it is interrupted.",
 		Args: command.NoArgs,
@@ -50,7 +51,7 @@ func NewCommand(env *command.Env) *cobra.Command {
 	}
 	set := cmd.Flags()
 	role := flags.Kind[session.Role]{Name: "string", Parse: session.ParseRole}
-	flags.Default(flags.Var(set, "role", "", "role of the session: viewer, operator or admin", role, flags.Into(&opts.role)), opts.role.String())
+	flags.Default(flags.Var(set, "role", "", "limit the session to a link role: viewer, operator or admin (no limit)", role, flags.Into(&opts.role)), opts.role.String())
 	loopback := flags.Kind[netip.AddrPort]{Name: "address", Parse: parseLoopback}
 	flags.Default(flags.Var(set, "listen", "", "loopback address to serve on; port 0 selects a free port", loopback, flags.Into(&opts.listen)), defaultAddr)
 	flags.On(set, &opts.noOpen, "no-open", "", "do not open a browser")
@@ -74,7 +75,7 @@ func run(ctx context.Context, env *command.Env, opts options) error {
 	if local, err := env.Local(); err == nil && !opts.listen.IsValid() {
 		link, err := local.CreateDashboardLink(ctx, &nodepb.CreateDashboardLinkRequest{Role: opts.role.String()})
 		if err == nil {
-			showLink(ctx, env, link, opts)
+			showLink(ctx, env, link, "as "+opts.role.String(), opts)
 		}
 		if !errdefs.IsFailedPrecondition(err) {
 			return err
@@ -89,19 +90,25 @@ func serveLocally(ctx context.Context, env *command.Env, opts options) error {
 		return fmt.Errorf("%w; choose another address with --listen", err)
 	}
 	defer l.Close()
-	server, err := dashboard.New(dashboard.Config{Addr: netip.MustParseAddrPort(l.Addr().String()), Connect: env.Control, Log: slog.New(slog.DiscardHandler)})
+	identity, err := describeIdentity(ctx, env, opts.role)
 	if err != nil {
 		return err
 	}
-	showLink(ctx, env, server.Link(opts.role, ""), opts)
+	server, err := dashboard.New(dashboard.Config{
+		Addr: netip.MustParseAddrPort(l.Addr().String()), Connect: env.Control, Context: contextName(env), Log: slog.New(slog.DiscardHandler),
+	})
+	if err != nil {
+		return err
+	}
+	showLink(ctx, env, server.Link(opts.role, ""), identity, opts)
 	fmt.Fprintln(env.Err, "Serving the dashboard; press Ctrl-C to stop.")
 	return server.Serve(ctx, l)
 }
 
 // showLink prints a link, and opens it if there is a desktop and the output is a terminal.
-func showLink(ctx context.Context, env *command.Env, link *nodepb.CreateDashboardLinkResponse, opts options) {
+func showLink(ctx context.Context, env *command.Env, link *nodepb.CreateDashboardLinkResponse, identity string, opts options) {
 	fmt.Fprintln(env.Out, link.GetUrl())
-	fmt.Fprintf(env.Err, "The link signs in as %s, can be used once, and expires in %.0f minutes.\n", opts.role, session.TokenLifetime.Minutes())
+	fmt.Fprintf(env.Err, "The link signs in %s, can be used once, and expires in %.0f minutes.\n", identity, session.TokenLifetime.Minutes())
 	if link.GetFingerprint() != "" {
 		fmt.Fprintf(env.Err, "The certificate is self-signed; its SHA-256 fingerprint is %s.\n", link.GetFingerprint())
 	}

@@ -23,6 +23,8 @@ const (
 		"base-uri 'none'; form-action 'self'; frame-ancestors 'none'; style-src 'self'"
 	// maxRequest is the size limit in bytes for a request's header, and separately for its body.
 	maxRequest = 64 << 10
+
+	notSignedIn = "You are not signed in."
 )
 
 // ServeHTTP applies the checks that every request must pass, whether or not it has a session.
@@ -62,10 +64,7 @@ func isWrite(r *http.Request) bool {
 // guard serves a route to sessions that have the required role, until the session ends.
 func (s *Server) guard(rt ui.Route) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		if site := r.Header.Get("Sec-Fetch-Site"); site == "cross-site" || site == "same-site" {
-			// The request comes from a shared link or was forged by another site. Only a real user will
-			// click through the notice.
-			writeNotice(w, http.StatusForbidden, ui.Notice{Text: "This link was opened from another site.", Continue: r.URL.RequestURI()})
+		if confirmCrossSite(w, r) {
 			return
 		}
 		signedIn := s.sessions.Use(r.Context(), sessionID(r), func(ctx context.Context, who *session.Session) {
@@ -94,8 +93,18 @@ func (s *Server) guard(rt ui.Route) http.HandlerFunc {
 		if isWrite(r) {
 			s.audit(r, nil, rt.Pattern+" without a session")
 		}
-		s.requireSignIn(w, r, `You are not signed in. Run "muster dashboard" for a link.`)
+		s.requireSignIn(w, r, notSignedIn)
 	}
+}
+
+// confirmCrossSite reports whether a request comes from another site, and if so responds with a link to the same URL.
+// The request is a shared link or was forged. Only a real user will click through the notice.
+func confirmCrossSite(w http.ResponseWriter, r *http.Request) bool {
+	if site := r.Header.Get("Sec-Fetch-Site"); site != "cross-site" && site != "same-site" {
+		return false
+	}
+	writeNotice(w, http.StatusForbidden, ui.Notice{Text: "This link was opened from another site.", Continue: r.URL.RequestURI()})
+	return true
 }
 
 // linkUser returns the user name to record for the API calls of a session that was started with a one-time link.
@@ -139,15 +148,20 @@ func (s *Server) admit(w http.ResponseWriter, r *http.Request, rt ui.Route, who 
 	req := s.newRequest(r, rt, who, conn)
 	// The link role viewer has never included variable values.
 	req.Verified = verified && who.Role > session.Viewer
-	switch err := req.Authorize(r.Context()); {
-	case errdefs.IsUnauthorized(err):
+	err = req.Authorize(r.Context())
+	if errdefs.IsUnauthorized(err) {
 		s.requireSignIn(w, r, ui.Message(err))
-	case err != nil:
+		return
+	}
+	if !isWrite(r) && r.Header.Get("Accept") != eventStreamType {
+		req.Cluster = s.clusterName(r.Context(), req.User)
+	}
+	if err != nil {
 		s.audit(r, who, rt.Pattern+": "+ui.Message(err))
 		writeDenied(w, r, req, err)
-	default:
-		rt.Serve(w, r, req)
+		return
 	}
+	rt.Serve(w, r, req)
 }
 
 func (s *Server) newRequest(r *http.Request, rt ui.Route, who *session.Session, conn grpc.ClientConnInterface) *ui.Request {
@@ -172,7 +186,7 @@ func (s *Server) requireSignIn(w http.ResponseWriter, r *http.Request, why strin
 		writeRejection(w, r, http.StatusUnauthorized, why)
 		return
 	}
-	writeNotice(w, http.StatusUnauthorized, ui.Notice{Text: why, AskToken: s.cfg.Users})
+	s.writeSignIn(w, r, http.StatusUnauthorized, ui.Notice{Text: why, Failed: why != notSignedIn, Next: localPath(r.URL.RequestURI())})
 }
 
 // withInlineStyles relaxes the content policy for the terminal, which writes its colors into style

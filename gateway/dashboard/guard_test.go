@@ -17,7 +17,9 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/muster/muster/gateway/dashboard/assets"
+	"github.com/muster/muster/gateway/dashboard/internal/ui"
 	"github.com/muster/muster/gateway/dashboard/session"
+	"github.com/muster/muster/proto/access"
 	"github.com/muster/muster/proto/call"
 )
 
@@ -54,24 +56,76 @@ func send(s *Server, role session.Role, request string, headers ...string) *http
 	return w
 }
 
+// lowestLinkRole returns the lowest link role that a route may accept. A link can make its calls as root, so these
+// rules are its only limit.
+func lowestLinkRole(rt ui.Route) session.Role {
+	var (
+		// These pages show only values that a viewer must not see.
+		values = regexp.MustCompile(`^GET .*/(update|edit)$`)
+		// These requests control existing objects or compute a plan. None runs code of the user's choice.
+		controls = regexp.MustCompile(`^POST .*/(scale|pause|resume|promote|restart|rollback|run|availability|plan)$`)
+	)
+	switch role, isGet := rt.Permission.Role(), strings.HasPrefix(rt.Pattern, "GET "); {
+	case rt.Pattern == "POST /logout", isGet && role <= access.Viewer && !values.MatchString(rt.Pattern):
+		return session.Viewer
+	case role <= access.Operator && rt.Permission != access.ExecService && (isGet || controls.MatchString(rt.Pattern)):
+		return session.Operator
+	}
+	return session.Admin
+}
+
 func TestEveryRouteEnforcesItsRole(t *testing.T) {
 	s := newServer(t, "127.0.0.1:2378", Config{})
-	forAdmins := regexp.MustCompile(`/(shell|exec)$|^POST .*/(update|remove)$`)
-	forOperators := regexp.MustCompile(`/(spec|update)$|^POST /.*/`)
+	wildcard := regexp.MustCompile(`\{\w+(\.\.\.)?\}`)
 	for _, rt := range s.routes() {
-		request := strings.NewReplacer("{name}", "web", "{$}", "").Replace(rt.Pattern)
-		for role, may := range map[session.Role]bool{
-			session.Viewer:   !forAdmins.MatchString(request) && !forOperators.MatchString(request),
-			session.Operator: !forAdmins.MatchString(request),
-			session.Admin:    true,
-		} {
-			method, path, _ := strings.Cut(request, " ")
+		if _, err := access.ParsePermission(rt.Permission.Verb(), rt.Permission.Kinds()[0]); err != nil {
+			t.Errorf("%s: %v", rt.Pattern, err)
+		}
+		if lowest := lowestLinkRole(rt); rt.Link < lowest {
+			t.Errorf("%s accepts the link role %s, but needs at least %s", rt.Pattern, rt.Link, lowest)
+		}
+		request := wildcard.ReplaceAllString(strings.TrimSuffix(rt.Pattern, "{$}"), "web")
+		method, path, _ := strings.Cut(request, " ")
+		for role := session.Viewer; role <= session.Admin; role++ {
+			may := role >= rt.Link
 			if code := send(s, role, request).Code; (code == statusAdmitted) != may || s.allows(role, root, method, path) != may {
 				t.Errorf("%s as %s: status %d; want allowed = %t", request, role, code, may)
 			}
 		}
 		if code := send(s, session.Admin, request, "Cookie: muster-2378=guess").Code; code != http.StatusUnauthorized {
 			t.Errorf("%s without a session: status %d", request, code)
+		}
+	}
+}
+
+func TestLinkRolesKeepTheirRights(t *testing.T) {
+	s := newServer(t, "127.0.0.1:2378", Config{})
+	for lowest, requests := range map[session.Role]string{
+		session.Viewer: `GET /|GET /events|GET /networks|GET /networks/n|GET /nodes|GET /nodes/n|GET /nodes/n/stats|GET /nodes/n/events|
+			GET /nodes/n/why|GET /services|GET /services/s|GET /services/s/tasks|GET /services/s/logs|GET /services/s/stats|
+			GET /services/s/events|GET /services/s/why|GET /tasks/t|GET /tasks/t/logs|GET /tasks/t/stats|
+			GET /tasks/t/events|GET /tasks/t/why|POST /logout`,
+		session.Operator: `GET /services/s/spec|GET /services/s/update|POST /services/s/scale|POST /services/s/pause|POST /services/s/resume|
+			POST /services/s/promote|POST /services/s/restart|POST /services/s/rollback|POST /services/s/run|POST /nodes/n/availability`,
+		session.Admin: `POST /services/s/update|POST /services/s/remove|GET /tasks/t/shell|GET /tasks/t/exec`,
+	} {
+		for request := range strings.SplitSeq(requests, "|") {
+			method, path, _ := strings.Cut(strings.TrimSpace(request), " ")
+			if rt, _ := s.route(method, path); rt.Link != lowest || rt.Pattern == "GET /" {
+				t.Errorf("%s %s: route %q needs the link role %s, want %s", method, path, rt.Pattern, rt.Link, lowest)
+			}
+		}
+	}
+}
+
+func TestSignInReturnsOnlyToLocalPaths(t *testing.T) {
+	for target, local := range map[string]bool{
+		"/": true, "/services/web/logs?q=a+b&tail=5": true, "/services?q=https://example.org": true,
+		"": false, "services": false, "//example.org": false, `/\example.org`: false, "/\t/example.org": false, "/%zz": false,
+		"https://example.org/": false, "javascript:alert(1)": false, "/login/sso": false, "/" + strings.Repeat("a", maxNext): false,
+	} {
+		if got := localPath(target); local && got != target || !local && got != "" {
+			t.Errorf("localPath(%.40q) = %.40q", target, got)
 		}
 	}
 }

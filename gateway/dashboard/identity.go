@@ -11,7 +11,10 @@ import (
 	"github.com/muster/muster/gateway/dashboard/session"
 	"github.com/muster/muster/proto/access"
 	accesspb "github.com/muster/muster/proto/access/v1"
+	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/id"
 )
 
 // identityTimeout limits the lookup of a session's user. It is short, because the lookup needs a leader and some pages
@@ -32,6 +35,9 @@ func (s *Server) identify(ctx context.Context, req *ui.Request, who *session.Ses
 		switch r, err := accesspb.NewUserServiceClient(req.Conn).WhoAmI(ctx, &accesspb.WhoAmIRequest{}); {
 		case errdefs.IsUnauthorized(err):
 			s.sessions.End(who.ID)
+			if who.OwnsCredential { // the cluster's error names a CLI command
+				return errdefs.ErrUnauthenticated.WithMessage("your login has expired or was revoked: sign in again")
+			}
 			return err
 		case err == nil:
 			who.Account.Store(cmp.Or(r.GetUser(), root))
@@ -50,4 +56,32 @@ func (s *Server) identify(ctx context.Context, req *ui.Request, who *session.Ses
 func (s *Server) allows(link session.Role, user *clusterpb.User, method, path string) bool {
 	rt, ok := s.route(method, path)
 	return ok && rt.Pattern != unknownPage && link >= rt.Link && access.Check(user, rt.Permission) == nil
+}
+
+// cluster returns the cluster object. It does not need a quorum.
+func (s *Server) cluster(ctx context.Context) (*clusterpb.Cluster, error) {
+	conn, err := s.cfg.Connect()
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(call.AcceptStale(ctx), identityTimeout)
+	defer cancel()
+	r, err := controlpb.NewClusterServiceClient(conn).GetCluster(ctx, &controlpb.GetClusterRequest{})
+	return r.GetCluster(), err
+}
+
+// clusterName names the cluster for a user. A cluster has only an ID, so it is named after the context, or after the
+// manager that serves the dashboard.
+func (s *Server) clusterName(ctx context.Context, user *clusterpb.User) string {
+	if s.cfg.Context != "" || access.Check(user, "read cluster") != nil {
+		return cmp.Or(s.cfg.Context, s.cfg.Hostname)
+	}
+	switch cluster, err := s.cluster(ctx); {
+	case err != nil:
+		return s.cfg.Hostname
+	case s.cfg.Hostname == "":
+		return "cluster " + id.Short(cluster.GetId())
+	default:
+		return s.cfg.Hostname + " · " + id.Short(cluster.GetId())
+	}
 }

@@ -1,11 +1,16 @@
 package dashboard
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
 	"net/url"
 	"strings"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"google.golang.org/grpc/metadata"
 
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
 	"github.com/muster/muster/gateway/dashboard/session"
@@ -14,79 +19,114 @@ import (
 	"github.com/muster/muster/proto/userkey"
 )
 
-// loginForm serves the form that a one-time link opens. Only submitting the form consumes the token, so neither a link
-// preview nor another site can consume it.
+const (
+	// signInTimeout limits the verification of a credential. It is longer than a leader election.
+	signInTimeout = 8 * time.Second
+	// maxNext limits the path that is opened after sign-in, in bytes.
+	maxNext = 4 << 10
+)
+
+// loginForm serves the sign-in page, or the form that a one-time link opens. Only submitting the form consumes the
+// token, so neither a link preview nor another site can consume it.
 func (s *Server) loginForm(w http.ResponseWriter, r *http.Request) {
-	writeNotice(w, http.StatusOK, ui.Notice{Text: `A link from "muster dashboard" signs you in once.`, Token: r.URL.Query().Get("token"), AskToken: s.cfg.Users})
+	if token := r.URL.Query().Get("token"); token != "" {
+		writeNotice(w, http.StatusOK, ui.Notice{Text: `A link from "muster dashboard" signs you in once.`, Token: token})
+		return
+	}
+	s.writeSignIn(w, r, http.StatusOK, ui.Notice{Text: notSignedIn, Next: localPath(r.URL.Query().Get("next"))})
 }
 
-// login starts a session. Its response is the only one that contains the CSRF token.
+// writeSignIn sends a notice with all available sign-in methods.
+func (s *Server) writeSignIn(w http.ResponseWriter, r *http.Request, status int, n ui.Notice) {
+	n.AskLink, n.AskToken = true, s.cfg.Users
+	if s.cfg.Users {
+		// The request's context may belong to a session that has just ended, and carry its credential.
+		ctx := metadata.NewOutgoingContext(context.WithoutCancel(r.Context()), nil)
+		cluster, _ := s.cluster(ctx) // on error, the other methods remain
+		if issuer, err := url.Parse(cluster.GetSpec().GetOidc().GetIssuer()); err == nil {
+			n.Provider, n.RedirectURI = issuer.Host, s.redirectURI(r)
+		}
+	}
+	writeNotice(w, status, n)
+}
+
+// login starts a session with a one-time link or a user's token.
 func (s *Server) login(w http.ResponseWriter, r *http.Request) {
-	who, refusal := s.sessions.Redeem(r.PostFormValue("token")), `This link has been used or has expired. Run "muster dashboard" for a new one.`
+	next := localPath(r.PostFormValue("next"))
+	who, refusal := s.sessions.Redeem(r.PostFormValue("token")), "This link has been used or has expired."
 	if secret := r.PostFormValue("user-token"); who == nil && secret != "" && s.cfg.Users {
-		var err error
-		if who, err = s.signIn(r.Context(), strings.TrimSpace(secret), r.RemoteAddr); err != nil {
+		token, err := userkey.ParseToken(strings.TrimSpace(secret))
+		if err == nil {
+			who, err = s.startUser(r.Context(), token.ID(), r.RemoteAddr)
+		}
+		if err != nil {
 			refusal = ui.Message(err)
 		}
 	}
 	if who == nil {
 		s.audit(r, nil, "the link or the token is not valid")
-		writeNotice(w, http.StatusUnauthorized, ui.Notice{Text: refusal, AskToken: s.cfg.Users})
+		s.writeSignIn(w, r, http.StatusUnauthorized, ui.Notice{Text: refusal, Failed: true, Next: next})
 		return
 	}
-	s.sessions.End(sessionID(r))
-	setCookie(w, r, who.ID, int(session.Lifetime.Seconds()))
-	s.cfg.Log.InfoContext(r.Context(), "dashboard session started", "role", who.Name(), "user", who.User, "from", r.RemoteAddr)
-	writeNotice(w, http.StatusOK, ui.Notice{Text: "You are signed in.", CSRF: who.CSRF, Continue: "/"})
+	s.completeSignIn(w, r, who, next)
 }
 
-// signIn starts a session for a token's user.
-func (s *Server) signIn(ctx context.Context, secret, addr string) (*session.Session, error) {
-	token, err := userkey.ParseToken(secret)
-	if err != nil {
-		return nil, err
-	}
+// startUser starts a session for the owner of a credential.
+func (s *Server) startUser(ctx context.Context, credentialID, addr string) (*session.Session, error) {
 	conn, err := s.cfg.Connect()
 	if err != nil {
 		return nil, err
 	}
-	r, err := accesspb.NewUserServiceClient(conn).WhoAmI(call.AsPerson(ctx, token.ID(), addr), &accesspb.WhoAmIRequest{})
+	ctx, cancel := context.WithTimeout(ctx, signInTimeout)
+	defer cancel()
+	r, err := accesspb.NewUserServiceClient(conn).WhoAmI(call.AsPerson(ctx, credentialID, addr), &accesspb.WhoAmIRequest{})
 	if err != nil {
 		return nil, err
 	}
-	if r.GetCredential().GetId() != token.ID() {
+	if r.GetCredential().GetId() != credentialID {
 		return nil, errors.New("this dashboard cannot act as a user")
 	}
-	who := s.sessions.StartUser(r.GetUser().GetName(), token.ID(), session.Admin) // no link role limits a user
+	who := s.sessions.StartUser(r.GetUser().GetName(), credentialID, session.Admin) // no link role limits a user
 	who.Account.Store(r.GetUser())
 	return who, nil
 }
 
-func (s *Server) logout(w http.ResponseWriter, r *http.Request, _ *ui.Request) {
+// completeSignIn hands a new session to the browser. Its response is the only one that contains the CSRF token.
+func (s *Server) completeSignIn(w http.ResponseWriter, r *http.Request, who *session.Session, next string) {
 	s.sessions.End(sessionID(r))
-	setCookie(w, r, "", -1)
+	setCookie(w, r, cookieName(r), who.ID, http.SameSiteStrictMode, int(session.Lifetime.Seconds()))
+	s.cfg.Log.InfoContext(r.Context(), "dashboard session started", "role", who.Name(), "user", who.User, "from", r.RemoteAddr)
+	writeNotice(w, http.StatusOK, ui.Notice{Text: "You are signed in.", CSRF: who.CSRF, Continue: cmp.Or(next, "/")})
+}
+
+// rejectSignIn shows why single sign-on failed.
+func (s *Server) rejectSignIn(w http.ResponseWriter, r *http.Request, next string, err error) {
+	s.audit(r, nil, "single sign-on: "+ui.Message(err))
+	status := statusOf(err)
+	if errdefs.IsUnauthorized(err) {
+		status = http.StatusUnauthorized
+	}
+	s.writeSignIn(w, r, status, ui.Notice{Text: ui.Message(err), Failed: true, Next: next})
+}
+
+func (s *Server) logout(w http.ResponseWriter, r *http.Request, req *ui.Request) {
+	s.sessions.Use(r.Context(), sessionID(r), func(ctx context.Context, who *session.Session) {
+		if who.OwnsCredential {
+			s.revoke(ctx, req, who)
+		}
+	})
+	s.sessions.End(sessionID(r))
+	setCookie(w, r, cookieName(r), "", http.SameSiteStrictMode, -1)
 	w.Header().Set("Location", "/login")
 }
 
-// cookieName includes the port: dashboards on two ports of one host share cookies.
-func cookieName(r *http.Request) string {
-	name := "muster-" + (&url.URL{Host: r.Host}).Port()
-	if r.TLS != nil {
-		return "__Host-" + name
+// localPath returns target if it is the path and query of a page on this server, and "" otherwise. Browsers read a
+// backslash as a slash and skip tabs and newlines, which url.Parse rejects.
+func localPath(target string) string {
+	u, err := url.Parse(target)
+	if err != nil || len(target) > maxNext || !strings.HasPrefix(target, "/") || strings.HasPrefix(target, "//") ||
+		strings.HasPrefix(target, `/\`) || strings.HasPrefix(u.Path, "/login") {
+		return ""
 	}
-	return name
-}
-
-func setCookie(w http.ResponseWriter, r *http.Request, value string, maxAge int) {
-	http.SetCookie(w, &http.Cookie{ //nolint:gosec // without TLS it is served on loopback only
-		Name: cookieName(r), Value: value, Path: "/", MaxAge: maxAge,
-		HttpOnly: true, Secure: r.TLS != nil, SameSite: http.SameSiteStrictMode,
-	})
-}
-
-func sessionID(r *http.Request) string {
-	if cookie, err := r.Cookie(cookieName(r)); err == nil {
-		return cookie.Value
-	}
-	return ""
+	return target
 }

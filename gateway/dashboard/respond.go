@@ -51,7 +51,7 @@ func writeRejection(w http.ResponseWriter, r *http.Request, status int, why stri
 		http.Error(w, why, status)
 		return
 	}
-	writeNotice(w, status, ui.Notice{Text: why})
+	writeNotice(w, status, ui.Notice{Text: why, Failed: true, Continue: "/"})
 }
 
 // writeDenied rejects a request for which the user has no permission. A page keeps its navigation.

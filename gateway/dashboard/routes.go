@@ -11,6 +11,7 @@ import (
 	"github.com/muster/muster/gateway/dashboard/internal/overview"
 	"github.com/muster/muster/gateway/dashboard/internal/service"
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
+	"github.com/muster/muster/gateway/dashboard/session"
 	"github.com/muster/muster/proto/access"
 )
 
@@ -28,8 +29,8 @@ func (s *Server) routes() []ui.Route {
 		observe.Routes(),
 		[]ui.Route{
 			ui.Show(unknownPage, "read self", ui.Section("Not found"), ui.Missing),
-			ui.Serve("POST /logout", "read self", s.logout),
-			ui.Serve("GET /tasks/{name}/shell", access.ExecService, withInlineStyles(page(service.FindTask, service.Shell))),
+			{Pattern: "POST /logout", Permission: "read self", Link: session.Viewer, Serve: s.logout},
+			ui.Serve("GET /tasks/{name}/shell", access.ExecService, withInlineStyles(page(ui.Finder(service.FindTask).Checked(access.ExecService), service.Shell))),
 			ui.Serve("GET /tasks/{name}/exec", access.ExecService, s.shell),
 		},
 	)
@@ -40,12 +41,16 @@ func (s *Server) register() {
 	s.mux.HandleFunc("GET /assets/{version}/{file...}", serveAsset)
 	s.mux.HandleFunc("GET /login", s.loginForm)
 	s.mux.HandleFunc("POST /login", s.login)
+	if s.cfg.Users {
+		s.mux.HandleFunc("GET /login/sso", s.startSSO)
+		s.mux.HandleFunc("GET "+callbackPath, s.finishSSO)
+	}
 	for _, rt := range s.routes() {
 		switch {
 		case rt.Change != nil:
 			rt.Serve = s.action(rt.Change)
 		case rt.Find != nil:
-			rt.Serve = page(rt.Find, rt.Content)
+			rt.Serve = page(rt.Find.Checked(rt.Permission), rt.Content)
 		}
 		s.byPattern[rt.Pattern] = rt
 		s.mux.HandleFunc(rt.Pattern, s.guard(rt))

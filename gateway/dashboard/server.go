@@ -18,6 +18,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/muster/muster/gateway/dashboard/internal/sso"
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
 	"github.com/muster/muster/gateway/dashboard/session"
 	"github.com/muster/muster/internal/quota"
@@ -51,6 +52,11 @@ type Config struct {
 	// Users lets the cluster's users sign in with their tokens. Connect must then use the daemon's
 	// socket, because only calls on that socket can act on behalf of a user.
 	Users bool
+	// Dial connects to the identity provider and to the managers' control port for single sign-on. Nil means the host's
+	// network.
+	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
+	// Context is the name of the context that Connect uses, if any. The header shows it as the cluster's name.
+	Context string
 	// Refused is notified of each write or sign-in that the dashboard itself rejects. It may be nil.
 	Refused audit.Refuser
 	Log     *slog.Logger
@@ -61,6 +67,8 @@ type Server struct {
 	cfg       Config
 	cert      *certificate // nil without TLS
 	sessions  session.Store
+	flows     sso.Flows
+	ssoStarts *quota.Failures // counts every attempt
 	mux       http.ServeMux
 	byPattern map[string]ui.Route
 	requests  [session.Admin + 1]atomic.Int32
@@ -68,7 +76,7 @@ type Server struct {
 
 // New returns a dashboard. It fails if the certificate cannot be read or generated.
 func New(cfg Config) (s *Server, err error) {
-	s = &Server{cfg: cfg, byPattern: make(map[string]ui.Route)}
+	s = &Server{cfg: cfg, byPattern: make(map[string]ui.Route), ssoStarts: quota.NewFailures(maxSSOStarts, time.Minute)}
 	switch {
 	case cfg.CertFile != "":
 		s.cert, err = loadCertificate(cfg.CertFile, cfg.KeyFile)

@@ -54,6 +54,8 @@ type Session struct {
 	// User and CredentialID identify a user who signed in with a cluster token. They are empty for a
 	// session started with a one-time link.
 	User, CredentialID string
+	// OwnsCredential is set if the credential was registered for this session, by single sign-on.
+	OwnsCredential bool
 	// Account is the most recent record of the user whose permissions apply. The server maintains it.
 	Account atomic.Pointer[clusterpb.User]
 	// Requests counts the session's in-flight requests. The server maintains it.

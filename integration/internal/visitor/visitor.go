@@ -28,8 +28,10 @@ type Visitor struct {
 	Header http.Header
 }
 
-func WithLink(c *cluster.Cluster, role session.Role) *Visitor {
-	v := New(c)
+func WithLink(c *cluster.Cluster, role session.Role) *Visitor { return New(c).OpenLink(role) }
+
+// OpenLink signs in with a one-time link.
+func (v *Visitor) OpenLink(role session.Role) *Visitor {
 	_, form, _ := strings.Cut(v.server.Link(role, "").GetUrl(), "?")
 	return v.SignIn(form)
 }
@@ -59,11 +61,17 @@ func NewUser(c *cluster.Cluster, name string, grants ...string) userkey.Token {
 	return token
 }
 
-func New(c *cluster.Cluster) *Visitor {
-	server, err := dashboard.New(dashboard.Config{
+// New returns a visitor of a daemon's dashboard who has not signed in.
+func New(c *cluster.Cluster) *Visitor { return Configured(c, func(*dashboard.Config) {}) }
+
+// Configured is like New, but lets the caller change the dashboard's configuration.
+func Configured(c *cluster.Cluster, change func(*dashboard.Config)) *Visitor {
+	cfg := dashboard.Config{
 		Addr: netip.MustParseAddrPort("127.0.0.1:80"), Log: slog.New(slog.DiscardHandler),
 		Connect: func() (grpc.ClientConnInterface, error) { return c.Control(), nil }, Users: true,
-	})
+	}
+	change(&cfg)
+	server, err := dashboard.New(cfg)
 	if err != nil {
 		c.T().Fatal(err)
 	}
@@ -71,7 +79,11 @@ func New(c *cluster.Cluster) *Visitor {
 }
 
 func (v *Visitor) SignIn(form string) *Visitor {
-	w := v.Expect("POST /login?"+form, 200)
+	return v.KeepSession(v.Expect("POST /login?"+form, 200))
+}
+
+// KeepSession stores the cookie and the CSRF token from the response to a sign-in.
+func (v *Visitor) KeepSession(w *httptest.ResponseRecorder) *Visitor {
 	v.Header.Set("Cookie", w.Header().Get("Set-Cookie"))
 	v.Header.Set("X-Csrf-Token", regexp.MustCompile(`data-csrf="(\w+)"`).FindStringSubmatch(w.Body.String())[1])
 	return v
@@ -88,12 +100,18 @@ func (v *Visitor) request(line string) *http.Request {
 
 var markup = regexp.MustCompile(`(<[^>]*>|\s|\\n)+`)
 
+// Send returns the response to "METHOD PATH?FORM".
+func (v *Visitor) Send(line string) *httptest.ResponseRecorder {
+	w := httptest.NewRecorder()
+	v.server.ServeHTTP(w, v.request(line))
+	return w
+}
+
 // Expect checks the response status and that the response text matches the patterns. A pattern that
 // starts with "!" must not match.
 func (v *Visitor) Expect(line string, status int, patterns ...string) *httptest.ResponseRecorder {
 	v.t.Helper()
-	w := httptest.NewRecorder()
-	v.server.ServeHTTP(w, v.request(line))
+	w := v.Send(line)
 	shown := markup.ReplaceAllString(w.Body.String(), " ")
 	if w.Code != status {
 		v.t.Errorf("%s: status %d, want %d: %s", line, w.Code, status, shown)

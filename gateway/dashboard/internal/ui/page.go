@@ -5,7 +5,6 @@
 package ui
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"net/url"
@@ -51,7 +50,7 @@ type Request struct {
 	Link session.Role
 	// Authorize looks up User again, and returns an error if the user may no longer send this request.
 	Authorize func(context.Context) error
-	// Cluster names the cluster in the header. It is empty until the cluster has responded.
+	// Cluster names the cluster in the header. It may be empty.
 	Cluster string
 	// Form is the body of a POST request.
 	Form url.Values
@@ -65,21 +64,8 @@ type Request struct {
 
 	// OldestLine is the timestamp of the first log line of the previous load, if that load filled the page.
 	OldestLine *timestamppb.Timestamp
-}
 
-// Can reports whether the session may send a request that concerns an object. For the zero object, it reports whether
-// the session may send the request for any object.
-func (r *Request) Can(method, path string, o access.Object) bool {
-	return r.Allows(method, path) && (o.Name == "" || r.User == nil || access.Allows(r.User, r.Permission(method, path), o))
-}
-
-// Grants describes the session's permissions, such as "deployer,stack=shop" or "admin, limited to viewer".
-func (r *Request) Grants() string {
-	grants := cmp.Or(access.FormatGrants(r.User), "no role")
-	if r.Link == session.Viewer || r.Link == session.Operator {
-		return grants + ", limited to " + r.Link.String()
-	}
-	return grants
+	restricted restriction // of the subject
 }
 
 // Param returns a parameter of the query.

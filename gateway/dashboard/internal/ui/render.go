@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"embed"
 	"html/template"
-	"io"
 	"io/fs"
 	"strings"
 	"sync"
@@ -91,19 +90,3 @@ func (p *Page) render(t Template) ([]byte, error) {
 	err := t.set.parsed().ExecuteTemplate(&html, t.name, p)
 	return html.Bytes(), err
 }
-
-// Notice is a page without cluster data.
-type Notice struct {
-	Text string
-	// Continue is a path to offer as a link.
-	Continue string
-	// Token is a one-time token to sign in with.
-	Token string
-	// AskToken shows a form for signing in with a user's token. It is ignored if Token is set.
-	AskToken bool
-	// CSRF is the token that the browser must store before it continues.
-	CSRF string
-}
-
-// Write renders the notice.
-func (n Notice) Write(w io.Writer) error { return layout.parsed().ExecuteTemplate(w, "notice", n) }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 	"net/url"
+	"strings"
 
 	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/gateway/dashboard/session"
@@ -39,7 +40,8 @@ type Change func(ctx context.Context, r *Request, form url.Values) (next string,
 var viewer = &clusterpb.User{Grants: []*clusterpb.Grant{{Role: access.Viewer}}}
 
 func newRoute(pattern string, p access.Permission) Route {
-	if access.AllowsAll(viewer, p) {
+	// A link can make its calls as root, for whom even "revoke self" applies to all users.
+	if strings.HasPrefix(pattern, "GET ") && access.AllowsAll(viewer, p) {
 		return Route{Pattern: pattern, Permission: p, Link: session.Viewer}
 	}
 	return Route{Pattern: pattern, Permission: p, Link: session.Admin}

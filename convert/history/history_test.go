@@ -1,4 +1,4 @@
-package service
+package history
 
 import (
 	"testing"
@@ -22,8 +22,8 @@ func TestHistoryEntries(t *testing.T) {
 		},
 	}
 	var got []string
-	for _, e := range entries(svc) {
-		got = append(got, string(e.outcome))
+	for _, e := range Entries(svc) {
+		got = append(got, string(e.State))
 	}
 	if diff := cmp.Diff([]string{"", "interrupted", "", "rolled_back", "updating", ""}, got); diff != "" {
 		t.Errorf("outcomes (-want +got):\n%s", diff)

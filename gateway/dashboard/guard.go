@@ -165,7 +165,7 @@ func (s *Server) admit(w http.ResponseWriter, r *http.Request, rt ui.Route, who 
 }
 
 func (s *Server) newRequest(r *http.Request, rt ui.Route, who *session.Session, conn grpc.ClientConnInterface) *ui.Request {
-	req := &ui.Request{Conn: conn, URL: r.URL, Name: r.PathValue("name"), Form: r.PostForm, Link: who.Role}
+	req := &ui.Request{Conn: conn, URL: r.URL, Name: r.PathValue("name"), Form: r.PostForm, Link: who.Role, Diagnoses: &s.diagnoses}
 	req.Allows = func(method, path string) bool { return s.allows(who.Role, req.User, method, path) }
 	req.Permission = func(method, path string) access.Permission {
 		other, _ := s.route(method, path)

@@ -72,6 +72,7 @@ type Server struct {
 	mux       http.ServeMux
 	byPattern map[string]ui.Route
 	requests  [session.Admin + 1]atomic.Int32
+	diagnoses ui.Diagnoses
 }
 
 // New returns a dashboard. It fails if the certificate cannot be read or generated.

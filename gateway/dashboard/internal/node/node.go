@@ -91,10 +91,10 @@ func AddTasks(ctx context.Context, r *ui.Request, s *ui.Subject, rows []Row) err
 		return err
 	}
 	slices.SortFunc(tasks, human.CompareTasks)
-	byNode := make(map[string][]service.TaskRow)
+	byNode, crashes := make(map[string][]service.TaskRow), service.Crashes(ctx, r, tasks)
 	for _, t := range tasks {
 		if on := t.GetNodeId(); !lifecycle.Ended(t.GetStatus().GetState()) {
-			byNode[on] = append(byNode[on], service.TaskRow{ID: t.GetId(), Name: pod.ShortName(t), Status: ui.TaskStatus(t, s.Nodes[on].GetNode())})
+			byNode[on] = append(byNode[on], service.TaskRow{ID: t.GetId(), Name: pod.ShortName(t), Status: crashes.TaskStatus(t, s.Nodes[on].GetNode())})
 		}
 	}
 	for i, nodeID := range nodeIDs {

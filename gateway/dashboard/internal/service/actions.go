@@ -48,8 +48,20 @@ func rollback(ctx context.Context, req *ui.Request, form url.Values) (string, er
 	if err != nil {
 		return "", err
 	}
-	_, err = req.Services().RollbackService(ctx, &controlpb.RollbackServiceRequest{Service: svc.GetId(), Version: svc.GetVersion()})
-	return "", err
+	to, err := rollbackTarget(form)
+	if err != nil {
+		return "", err
+	}
+	_, err = req.Services().RollbackService(ctx, &controlpb.RollbackServiceRequest{Service: svc.GetId(), Version: svc.GetVersion(), To: to})
+	if to == 0 {
+		return "", err
+	}
+	return ui.ServiceLink(svc.GetSpec().GetName()).Path, err
+}
+
+func restartTask(ctx context.Context, req *ui.Request, _ url.Values) (string, error) {
+	r, err := controlpb.NewTaskServiceClient(req.Conn).RestartTask(ctx, &controlpb.RestartTaskRequest{Task: req.Name})
+	return "/services/" + r.GetServiceId(), err
 }
 
 func runJob(ctx context.Context, req *ui.Request, _ url.Values) (string, error) {

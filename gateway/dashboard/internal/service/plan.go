@@ -4,25 +4,30 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net/url"
 	"slices"
 	"strings"
 
 	"github.com/spf13/pflag"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/muster/muster/convert/docker"
 	"github.com/muster/muster/convert/edit"
 	"github.com/muster/muster/convert/flags"
-	"github.com/muster/muster/convert/text"
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
 	"github.com/muster/muster/internal/errtext"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/proto/rollout"
+	"github.com/muster/muster/proto/spec"
 )
 
 // Plan shows how the "service update" flags in the "options" parameter would change a service. It
 // is not live, so the user applies exactly the plan that was displayed.
 var Plan = ui.Content{Template: Templates.Named("plan"), Load: loadPlan}
+
+// FormPlan is the plan for one of the forms of [Plan]. The forms are posted, which keeps variables out of URLs.
+var FormPlan = ui.Content{Template: Templates.Named("planned"), Load: loadFormPlan}
 
 // allowedFlags lists the "service update" flags that a browser may use. An entry also matches as a prefix
 // before a hyphen: "limit" allows --limit-cpu. It is an allow list because some other flags read files,
@@ -33,9 +38,18 @@ var allowedFlags = []string{
 }
 
 type plan struct {
-	Service  *clusterpb.Service
-	Planned  bool
-	Changes  []text.Change
+	Service *clusterpb.Service
+	// Image, Replicas and Variables are the current values for the forms. Variables has only names.
+	Image     string
+	Replicas  uint32
+	Variables []string
+	Scalable  bool
+	// Kubectl is the command that changes the service, if the dashboard can only scale it.
+	Kubectl string
+
+	// Options is set if a plan was computed.
+	Options  string
+	Changes  []change
 	Warnings []string
 	Slots    ui.List[plannedRow]
 }
@@ -46,11 +60,15 @@ type plannedRow struct {
 }
 
 func loadPlan(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) {
-	data := plan{Service: s.Service}
+	svc, main := s.Service, pod.Main(s.Service.GetSpec().GetTask())
+	data := plan{Service: svc, Image: main.GetImage(), Replicas: spec.Replicas(svc.GetSpec()), Scalable: isScalable(svc), Kubectl: kubectl(svc, "edit")}
+	for _, variable := range main.GetEnv() {
+		data.Variables = append(data.Variables, variableName(variable))
+	}
 	if r.Param("options") == "" || !r.Verified {
 		return data, nil
 	}
-	request, err := UpdateRequest(data.Service, r.Param("options"))
+	request, err := UpdateRequest(svc, r.Param("options"))
 	if err != nil {
 		return data, err
 	}
@@ -63,17 +81,28 @@ func loadPlan(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) {
 	for _, slot := range response.GetPlan() {
 		rows = append(rows, plannedRow{slot, s.NodeLink(slot.GetNodeId())})
 	}
-	data.Planned, data.Warnings, data.Slots = true, response.GetWarnings(), ui.Paginate(r, rows)
-	data.Changes = text.Diff(docker.ServiceOf(data.Service).Spec, docker.ServiceOf(response.GetService()).Spec)
+	data.Options, data.Warnings, data.Slots = r.Param("options"), response.GetWarnings(), ui.Paginate(r, rows)
+	data.Changes = diff(rollout.Present(svc), rollout.Present(response.GetService()), specDetail(r))
 	return data, nil
+}
+
+func loadFormPlan(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) {
+	options, err := formOptions(r.Form)
+	if err != nil {
+		return nil, err
+	}
+	// The result appears on the Update tab, so the pager's links select the same plan there.
+	asQuery := *r
+	asQuery.URL = &url.URL{RawQuery: url.Values{"options": {options}}.Encode()}
+	return loadPlan(ctx, &asQuery, s)
 }
 
 // UpdateRequest builds an update request for the given version of a service. options is a command line of
 // "service update" flags.
 func UpdateRequest(svc *clusterpb.Service, options string) (*controlpb.UpdateServiceRequest, error) {
-	args, err := flags.Words.Parse(options)
+	args, err := splitOptions(options)
 	if err != nil {
-		return nil, errtext.Invalidf("%.64q %w", options, err)
+		return nil, err
 	}
 	set := pflag.NewFlagSet("update", pflag.ContinueOnError)
 	set.SetOutput(io.Discard)

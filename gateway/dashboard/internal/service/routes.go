@@ -20,16 +20,20 @@ var Templates = ui.NewTemplates(sources)
 func Routes() []ui.Route {
 	return []ui.Route{
 		ui.Show("GET /services", access.ReadService, ui.Section("Services"), List),
+		ui.Show("GET /jobs", access.ReadService, ui.Section("Jobs"), Jobs),
 		ui.Show("GET /services/{name}", access.ReadService, Find, Slots),
+		ui.Show("GET /services/{name}/runs", access.ReadService, Find, Runs),
 		ui.Show("GET /services/{name}/tasks", access.ReadService, Find, Tasks),
 		ui.Show("GET /services/{name}/logs", "logs service", Find, observe.Logs),
 		ui.Serve("GET /services/{name}/logs/download", "logs service", observe.DownloadLogs(Find)),
 		ui.Show("GET /services/{name}/stats", access.ReadService, Find, observe.Stats),
 		ui.Show("GET /services/{name}/events", "read event", Find, observe.Events),
 		ui.Show("GET /services/{name}/why", access.ReadService, Find, observe.Why),
-		// A spec and a plan show environment variables, which often hold passwords.
+		// A spec, its history and a plan show environment variables, which often hold passwords.
 		ui.Show("GET /services/{name}/spec", access.ReadService, Find, Spec).ForOperators(),
 		ui.Show("GET /services/{name}/update", access.UpdateService, Find, Plan).ForOperators(),
+		ui.Show("GET /services/{name}/history", access.ReadService, Find, History).ForOperators(),
+		ui.Show("POST /services/{name}/plan", access.UpdateService, Find, FormPlan).ForOperators(),
 		ui.Do("POST /services/{name}/scale", access.UpdateService, scale).ForOperators(),
 		ui.Do("POST /services/{name}/pause", access.UpdateService, control(controlpb.ControlRolloutRequest_ACTION_PAUSE)).ForOperators(),
 		ui.Do("POST /services/{name}/resume", access.UpdateService, control(controlpb.ControlRolloutRequest_ACTION_RESUME)).ForOperators(),
@@ -46,5 +50,6 @@ func Routes() []ui.Route {
 		ui.Show("GET /tasks/{name}/stats", access.ReadService, FindTask, observe.Stats),
 		ui.Show("GET /tasks/{name}/events", "read event", FindTask, observe.Events),
 		ui.Show("GET /tasks/{name}/why", access.ReadService, FindTask, observe.Why),
+		ui.Do("POST /tasks/{name}/restart", access.UpdateService, restartTask).ForOperators(),
 	}
 }

@@ -2,6 +2,8 @@ package service
 
 import (
 	"context"
+	"slices"
+	"time"
 
 	"github.com/muster/muster/client/converge"
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
@@ -15,6 +17,12 @@ var Slots = ui.Content{Template: Templates.Named("slots"), Load: loadSlots, Refr
 type slots struct {
 	ui.List[slotRow]
 	Report converge.Report
+	// Settled is set if all slots run the current spec and none needs attention.
+	Settled bool
+	// Serving counts the slots with a running task of any revision.
+	Serving  int
+	Problems []Problem
+	Rollout  *rolloutSummary
 }
 
 type slotRow struct {
@@ -24,8 +32,12 @@ type slotRow struct {
 	Others []TaskRow
 }
 
-func loadSlots(_ context.Context, r *ui.Request, s *ui.Subject) (any, error) {
-	data := slots{Report: s.Report}
+func loadSlots(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) {
+	data := slots{
+		Report: s.Report, Settled: !s.Status.Troubled() && s.Report.Running == s.Report.Desired, Serving: s.Report.Running + s.Report.Before,
+		Problems: Problems(ctx, r, []Row{subjectRow(s)}), Rollout: summarizeRollout(ctx, r, s),
+	}
+	crashes := ui.FindCrashes(s.Tasks, time.Now())
 	var rows []slotRow
 	filling := make(map[string]*clusterpb.Task)
 	for _, slot := range data.Report.Slots {
@@ -37,15 +49,21 @@ func loadSlots(_ context.Context, r *ui.Request, s *ui.Subject) (any, error) {
 		if _, ok := filling[t.GetId()]; ok {
 			filling[t.GetId()] = t
 		} else if !lifecycle.Ended(t.GetStatus().GetState()) {
-			others[t.GetSlot()] = append(others[t.GetSlot()], taskRowOf(s, t))
+			others[t.GetSlot()] = append(others[t.GetSlot()], taskRowOf(s, crashes, t))
 		}
 	}
-	data.List = ui.Paginate(r, rows)
+	data.List = ui.Paginate(r, crashingFirst(rows, crashes))
 	for i, row := range data.Rows {
 		if t := filling[row.TaskID]; t != nil {
-			data.Rows[i].Task, data.Rows[i].Others = new(taskRowOf(s, t)), others[t.GetSlot()]
+			data.Rows[i].Task, data.Rows[i].Others = new(taskRowOf(s, crashes, t)), others[t.GetSlot()]
 			delete(others, t.GetSlot()) // do not list these tasks again in the slot's canary row
 		}
 	}
 	return data, nil
+}
+
+// crashingFirst keeps a crash loop on the first page of a large service.
+func crashingFirst(rows []slotRow, crashes ui.Crashes) []slotRow {
+	slices.SortStableFunc(rows, func(a, b slotRow) int { return min(crashes[b.TaskID].Count, 1) - min(crashes[a.TaskID].Count, 1) })
+	return rows
 }

@@ -1,7 +1,9 @@
 package service
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"net/url"
 	"slices"
 	"strings"
@@ -12,11 +14,13 @@ import (
 	"github.com/muster/muster/convert/docker"
 	"github.com/muster/muster/convert/human"
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
+	"github.com/muster/muster/proto/access"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/network"
 	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/proto/rollout"
 	whypb "github.com/muster/muster/proto/why/v1"
 )
 
@@ -29,31 +33,50 @@ var (
 	Shell = ui.Content{Template: Templates.Named("shell"), Load: loadPod}
 )
 
+// TaskRow is a task in a list.
 type TaskRow struct {
 	ID, Name, Image, Error string
 	Node                   ui.Link
 	Status                 ui.Status
 	Since                  *timestamppb.Timestamp
+	// Revision is set if the subject is the task's service and the revision is still in its history. Outdated is set if
+	// that service has a different spec now.
+	Revision uint64
+	Outdated bool
 }
 
+// Texts returns the texts that a search matches.
 func (t TaskRow) Texts() []string {
 	return []string{t.ID, t.Name, t.Image, t.Error, t.Node.Text, t.Status.Text}
 }
 
-func taskRowOf(s *ui.Subject, t *clusterpb.Task) TaskRow {
-	return TaskRow{
+func taskRowOf(s *ui.Subject, crashes ui.Crashes, t *clusterpb.Task) TaskRow {
+	row := TaskRow{
 		ID: t.GetId(), Name: pod.ShortName(t), Image: human.Image(pod.Image(t.GetSpec(), t.GetImages()), false), Error: human.TaskError(t),
-		Node: s.NodeLink(t.GetNodeId()), Status: ui.TaskStatus(t, s.Nodes[t.GetNodeId()].GetNode()), Since: t.GetStatus().GetAppliedAt(),
+		Node: s.NodeLink(t.GetNodeId()), Status: crashes.TaskStatus(t, s.Nodes[t.GetNodeId()].GetNode()), Since: t.GetStatus().GetAppliedAt(),
 	}
+	if s.Service != nil {
+		row.Revision = revisionOf(s.Service, t)
+		row.Outdated = row.Revision != rollout.Present(s.Service).GetNumber()
+	}
+	return row
 }
 
-func loadTasks(_ context.Context, r *ui.Request, s *ui.Subject) (any, error) {
+// Crashes returns the crashes among tasks of any services. If a task was restarted recently, Crashes fetches its
+// predecessors, which may be on other nodes.
+func Crashes(ctx context.Context, r *ui.Request, tasks []*clusterpb.Task) ui.Crashes {
+	more, _ := tasksOf(ctx, r, restarted(tasks)) // fast loops are found without them
+	return ui.FindCrashes(slices.Concat(more, tasks), time.Now())
+}
+
+func loadTasks(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) {
 	var current, ended []TaskRow
+	crashes := Crashes(ctx, r, s.Tasks)
 	for _, t := range slices.SortedFunc(slices.Values(s.Tasks), human.CompareTasks) {
 		if lifecycle.Ended(t.GetStatus().GetState()) {
-			ended = append(ended, taskRowOf(s, t))
+			ended = append(ended, taskRowOf(s, crashes, t))
 		} else {
-			current = append(current, taskRowOf(s, t))
+			current = append(current, taskRowOf(s, crashes, t))
 		}
 	}
 	return ui.Search(r, append(current, ended...)), nil
@@ -77,14 +100,24 @@ func FindTask(ctx context.Context, r *ui.Request) (*ui.Subject, error) {
 		return s, err
 	}
 	t := found.GetTask()
-	row := taskRowOf(s, t)
+	row := taskRowOf(s, Crashes(ctx, r, []*clusterpb.Task{t}), t)
 	s.Title, s.Status = row.Name, row.Status
 	s.Tasks, s.TaskIDs, s.EventFilters = []*clusterpb.Task{t}, []string{t.GetId()}, []string{"task=" + t.GetId()}
 	s.Facts = []ui.Fact{
-		{"Service", ui.ServiceLink(t.GetServiceName())},
-		{"Node", row.Node},
+		{Name: "Service", Value: ui.ServiceLink(t.GetServiceName())},
+		{Name: "Node", Value: row.Node},
 		ui.Plain("Image", row.Image), ui.Plain("State", human.TaskState(t, time.Now())),
 		ui.Plain("Addresses", strings.Join(network.Addresses(t.GetAttachments()), ", ")), ui.Plain("ID", row.ID), ui.Plain("Error", row.Error),
+	}
+	// A task can outlive its service. Its page then works without the service.
+	owner, _ := r.Services().GetService(ctx, &controlpb.GetServiceRequest{Service: t.GetServiceId()})
+	svc := owner.GetService()
+	s.Object = access.ObjectOf("service", cmp.Or(svc.GetSpec(), &clusterpb.ServiceSpec{Name: t.GetServiceName()}))
+	if number := revisionOf(svc, t); svc != nil && number > 0 {
+		s.Facts = append(s.Facts, ui.Plain("Revision", fmt.Sprint(number)))
+	}
+	if rollout.CheckRestart(svc, t) == nil {
+		s.Actions = []ui.Action{{Label: "Restart", Path: "/tasks/" + t.GetId() + "/restart", Confirm: "Replace " + row.Name + " with a new task?"}}
 	}
 	return s, nil
 }

@@ -62,6 +62,9 @@ type Request struct {
 	// with the role viewer.
 	Verified bool
 
+	// Diagnoses is the cache of the server. If it is nil, only the Why tab shows a diagnosis.
+	Diagnoses *Diagnoses
+
 	// OldestLine is the timestamp of the first log line of the previous load, if that load filled the page.
 	OldestLine *timestamppb.Timestamp
 

@@ -40,6 +40,7 @@ type Subject struct {
 
 	Service *clusterpb.Service
 	Report  converge.Report // convergence report of the service
+	Desired uint32          // number of tasks that the service should run
 	Network *controlpb.GetNetworkResponse
 }
 

@@ -1,0 +1,118 @@
+package service
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/muster/muster/convert/docker"
+	"github.com/muster/muster/convert/human"
+	"github.com/muster/muster/convert/text"
+	"github.com/muster/muster/gateway/dashboard/internal/ui"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/pod"
+)
+
+const (
+	// hidden stands in for a value that the request may not see.
+	hidden = "…"
+	// maxValue is the number of characters that a diff shows of a value.
+	maxValue = 2000
+)
+
+// detail selects the values that a diff shows.
+type detail int
+
+const (
+	// showNames shows only the values that the list of services has too.
+	showNames detail = iota
+	// showSpec shows all values except those of environment variables.
+	showSpec
+	showVariables
+)
+
+// specDetail returns the detail for a route that link sessions need the role operator for.
+func specDetail(r *ui.Request) detail {
+	if r.Verified {
+		return showVariables
+	}
+	return showSpec
+}
+
+// change is a changed field, for the template "changes".
+type change = text.Change
+
+// diff compares two revisions. Each environment variable is a field of its own.
+func diff(from, to *clusterpb.SpecRecord, show detail) []change {
+	specA, envA := splitEnv(from)
+	specB, envB := splitEnv(to)
+	changes := text.Diff(specA, specB)
+	for i, c := range changes {
+		c.Field = strings.TrimPrefix(strings.TrimPrefix(c.Field, "TaskTemplate."), "ContainerSpec.")
+		switch a, b := human.Image(c.From, false), human.Image(c.To, false); {
+		case c.Field == "Image" && a != b: // otherwise only the digests differ
+			c.From, c.To = a, b
+		case c.Field == "Mode.Replicated.Replicas":
+			c.Field = "Replicas"
+		case c.Field == "ForceUpdate":
+			c.Field = "Restarts"
+		case c.Field != "Image" && show == showNames:
+			c = hide(c)
+		}
+		changes[i] = c
+	}
+	all := maps.Clone(envA)
+	maps.Copy(all, envB)
+	for _, field := range slices.Sorted(maps.Keys(all)) {
+		switch c := (change{Field: field, From: envA[field], To: envB[field]}); {
+		case c.From == c.To:
+		case show == showVariables:
+			changes = append(changes, c)
+		default:
+			changes = append(changes, hide(c))
+		}
+	}
+	for i, c := range changes {
+		changes[i] = change{Field: printable(c.Field), From: printable(c.From), To: printable(c.To)}
+	}
+	return changes
+}
+
+func printable(s string) string { return human.Ellipsis(human.Printable(s), maxValue) }
+
+func hide(c change) change {
+	for _, value := range []*string{&c.From, &c.To} {
+		if *value != "" {
+			*value = hidden
+		}
+	}
+	return c
+}
+
+// splitEnv returns a revision's spec without environment variables, and the variables by field name.
+func splitEnv(r *clusterpb.SpecRecord) (docker.ServiceSpec, map[string]string) {
+	svc := &clusterpb.Service{Spec: proto.CloneOf(r.GetSpec()), Images: r.GetImages(), Restarts: r.GetRestarts(), Files: r.GetFiles()}
+	env := make(map[string]string)
+	for i, c := range svc.GetSpec().GetTask().GetContainers() {
+		prefix := "Env."
+		if i > 0 {
+			prefix = "Containers." + c.GetName() + ".Env."
+		}
+		for _, variable := range c.GetEnv() {
+			env[prefix+variableName(variable)] = variable
+		}
+		c.Env = nil
+	}
+	return docker.ServiceOf(svc).Spec, env
+}
+
+func variableName(variable string) string {
+	name, _, _ := strings.Cut(variable, "=")
+	return name
+}
+
+func imageOf(r *clusterpb.SpecRecord) string {
+	return human.Image(pod.Image(r.GetSpec().GetTask(), r.GetImages()), false)
+}

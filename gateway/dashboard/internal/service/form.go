@@ -1,0 +1,72 @@
+package service
+
+import (
+	"net/url"
+	"strings"
+
+	"github.com/muster/muster/convert/flags"
+	"github.com/muster/muster/gateway/dashboard/internal/ui"
+	"github.com/muster/muster/internal/errtext"
+)
+
+// shellOperators end a command line unless they are quoted.
+const shellOperators = ";&|<>"
+
+// formOptions translates the fields of the Update tab's forms to "service update" flags, so that all forms share one
+// way to plan and apply a change.
+func formOptions(form url.Values) (string, error) {
+	var words []string
+	if form.Has("image") {
+		words = append(words, "--image", quote(strings.TrimSpace(form.Get("image"))))
+	}
+	if form.Has("replicas") {
+		if _, err := ui.Field(form, "replicas", flags.Replicas); err != nil {
+			return "", err
+		}
+		words = append(words, "--replicas", quote(form.Get("replicas")))
+	}
+	for _, name := range form["env-rm"] {
+		words = append(words, "--env-rm", quote(name))
+	}
+	for i, line := range strings.Split(form.Get("env"), "\n") {
+		line = strings.TrimLeft(strings.TrimSuffix(line, "\r"), " \t")
+		if line == "" || line[0] == '#' {
+			continue
+		}
+		if name, _, ok := strings.Cut(line, "="); !ok || name == "" || strings.ContainsAny(name, " \t") {
+			return "", errtext.Invalidf("line %d of the variables must be NAME=VALUE, without spaces in the name", i+1)
+		}
+		words = append(words, "--env-add", quote(line))
+	}
+	if len(words) == 0 {
+		return "", errtext.Invalidf("the form is empty: enter a variable to set, or select one to remove")
+	}
+	return strings.Join(words, " "), nil
+}
+
+// quote returns s as one word of a command line.
+func quote(s string) string {
+	const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-+=.,:/@"
+	if s != "" && strings.Trim(s, plain) == "" {
+		return s
+	}
+	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
+}
+
+// splitOptions splits a command line of flags. No shell runs it, so the remedy for an operator is only to quote it.
+func splitOptions(options string) ([]string, error) {
+	args, err := flags.Words.Parse(options)
+	if err == nil {
+		return args, nil
+	}
+	withoutOperators := strings.Map(func(r rune) rune {
+		if strings.ContainsRune(shellOperators, r) {
+			return '_'
+		}
+		return r
+	}, options)
+	if _, other := flags.Words.Parse(withoutOperators); other != nil {
+		return nil, errtext.Invalidf("%.64q %w", options, other)
+	}
+	return nil, errtext.Invalidf("%.64q has one of %s outside quotes: put the value in quotes, as in --env-add 'A=x<y'", options, shellOperators)
+}

@@ -1,0 +1,156 @@
+package service
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"net/url"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/muster/muster/client"
+	"github.com/muster/muster/convert/human"
+	"github.com/muster/muster/convert/text"
+	"github.com/muster/muster/gateway/dashboard/internal/ui"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/proto/stack"
+)
+
+// List lists the services.
+var List = ui.Content{Template: Templates.Named("services"), Load: loadServices, Refresh: ui.RefreshSlow}
+
+// maxServiceFilter is the number of services above which a request for their tasks has no filter.
+const maxServiceFilter = 200
+
+// Row is a service in a list.
+type Row struct {
+	Name, Mode, Replicas, Image, Ports string
+	Stack                              ui.Link
+	Status                             ui.Status
+	Updated                            *timestamppb.Timestamp
+
+	View *controlpb.ServiceView
+
+	crash ui.Crash
+	// failed is the newest task that has failed, if any.
+	failed *clusterpb.Task
+}
+
+// Texts returns the texts that a search matches.
+func (s Row) Texts() []string {
+	return []string{s.Name, s.Mode, s.Image, s.Ports, s.Stack.Text, s.Status.Text}
+}
+
+// RowOf returns the row of a service. It needs the service's tasks to detect a crash loop.
+func RowOf(v *controlpb.ServiceView, tasks ...*clusterpb.Task) Row {
+	svc := v.GetService()
+	row := Row{
+		Name: svc.GetSpec().GetName(), Mode: spec.Mode(svc.GetSpec()), Replicas: text.Replicas(v),
+		Image: human.Image(pod.Image(svc.GetSpec().GetTask(), svc.GetImages()), false), Ports: text.Ports(svc.GetPorts()),
+		Stack: linkTo("/stacks/", stack.Of(svc.GetSpec())), Updated: svc.GetUpdatedAt(), View: v,
+	}
+	crashes := ui.FindCrashes(tasks, time.Now())
+	for _, t := range tasks {
+		if c := crashes[t.GetId()]; c.Count > row.crash.Count {
+			row.crash = c
+		}
+		if lifecycle.IsFailure(t.GetStatus().GetState()) && (row.failed == nil || lifecycle.NewestFirst(t, row.failed) < 0) {
+			row.failed = t
+		}
+	}
+	row.Status = row.crash.ServiceStatus(v)
+	return row
+}
+
+// linkTo links to the named object of a section. An empty name results in no link.
+func linkTo(section, name string) ui.Link {
+	if name == "" {
+		return ui.Link{}
+	}
+	return ui.Link{Text: name, Path: section + url.PathEscape(name)}
+}
+
+// Rows returns all services. Services that need attention come first.
+func Rows(ctx context.Context, r *ui.Request) ([]Row, error) {
+	all, err := client.ListServices(ctx, r.Services())
+	if err != nil {
+		return nil, err
+	}
+	return RowsOf(ctx, r, all)
+}
+
+// RowsOf returns the rows of some services. Services that need attention come first.
+func RowsOf(ctx context.Context, r *ui.Request, views []*controlpb.ServiceView) (rows []Row, err error) {
+	byService, err := tasksByService(ctx, r, views)
+	for _, v := range views {
+		rows = append(rows, RowOf(v, byService[v.GetService().GetId()]...))
+	}
+	slices.SortFunc(rows, func(a, b Row) int {
+		return cmp.Or(cmp.Compare(a.Status.Tone, b.Status.Tone), cmp.Compare(b.crash.Count, a.crash.Count), cmp.Compare(a.Name, b.Name))
+	})
+	return rows, err
+}
+
+// tasksByService returns the tasks that the statuses of services depend on. The task history is several times larger
+// than the current tasks, so it is fetched only for the services that have failed recently.
+func tasksByService(ctx context.Context, r *ui.Request, views []*controlpb.ServiceView) (map[string][]*clusterpb.Task, error) {
+	var all, rolledBack []string
+	for _, v := range views {
+		if all = append(all, v.GetService().GetId()); ui.UpdateFailed(v.GetService()) {
+			rolledBack = append(rolledBack, v.GetService().GetId())
+		}
+	}
+	current, err := tasksOf(ctx, r, all, lifecycle.Pending, lifecycle.Ready, lifecycle.Running)
+	if err != nil {
+		return nil, err
+	}
+	withHistory, err := tasksOf(ctx, r, append(restarted(current), rolledBack...))
+	byService := groupByService(current)
+	maps.Copy(byService, groupByService(withHistory))
+	return byService, err
+}
+
+func groupByService(tasks []*clusterpb.Task) map[string][]*clusterpb.Task {
+	byService := make(map[string][]*clusterpb.Task)
+	for _, t := range tasks {
+		byService[t.GetServiceId()] = append(byService[t.GetServiceId()], t)
+	}
+	return byService
+}
+
+// restarted returns the service IDs of the tasks that may be in a crash loop.
+func restarted(tasks []*clusterpb.Task) (serviceIDs []string) {
+	now := time.Now()
+	for _, t := range tasks {
+		if ui.InProbation(t, now) || t.GetAttempt() > 0 && t.GetDesired() <= lifecycle.Running && lifecycle.IsFailure(t.GetStatus().GetState()) {
+			serviceIDs = append(serviceIDs, t.GetServiceId())
+		}
+	}
+	return serviceIDs
+}
+
+// tasksOf returns at least the tasks of some services, optionally limited to some desired states.
+func tasksOf(ctx context.Context, r *ui.Request, serviceIDs []string, desired ...clusterpb.TaskState) ([]*clusterpb.Task, error) {
+	request := &controlpb.ListTasksRequest{Desired: desired}
+	switch serviceIDs = slices.Compact(slices.Sorted(slices.Values(serviceIDs))); {
+	case len(serviceIDs) == 0:
+		return nil, nil
+	case len(serviceIDs) <= maxServiceFilter:
+		request.ServiceIds = serviceIDs
+	}
+	return client.ListTasks(ctx, controlpb.NewTaskServiceClient(r.Conn), request)
+}
+
+func loadServices(ctx context.Context, r *ui.Request, _ *ui.Subject) (any, error) {
+	rows, err := Rows(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	return ui.Search(r, rows), nil
+}

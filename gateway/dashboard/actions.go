@@ -25,3 +25,14 @@ func (s *Server) action(do ui.Change) ui.Handler {
 		}
 	}
 }
+
+// confidential wraps an action whose response contains a credential. The response is not compressed, because its
+// compressed size could leak the credential.
+func (s *Server) confidential(serve ui.Handler) ui.Handler {
+	return func(w http.ResponseWriter, r *http.Request, req *ui.Request) {
+		s.cfg.Log.InfoContext(r.Context(), "dashboard action", "path", r.URL.Path, "role", req.Role, "from", r.RemoteAddr)
+		plain := r.Clone(r.Context())
+		plain.Header.Del("Accept-Encoding")
+		serve(w, plain, req)
+	}
+}

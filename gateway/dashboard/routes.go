@@ -5,6 +5,7 @@ import (
 	"net/url"
 	"slices"
 
+	"github.com/muster/muster/gateway/dashboard/internal/admin"
 	"github.com/muster/muster/gateway/dashboard/internal/network"
 	"github.com/muster/muster/gateway/dashboard/internal/node"
 	"github.com/muster/muster/gateway/dashboard/internal/observe"
@@ -27,6 +28,7 @@ func (s *Server) routes() []ui.Route {
 		node.Routes(),
 		network.Routes(),
 		observe.Routes(),
+		admin.Routes(),
 		[]ui.Route{
 			ui.Show(unknownPage, "read self", ui.Section("Not found"), ui.Missing),
 			{Pattern: "POST /logout", Permission: "read self", Link: session.Viewer, Serve: s.logout},
@@ -49,6 +51,8 @@ func (s *Server) register() {
 		switch {
 		case rt.Change != nil:
 			rt.Serve = s.action(rt.Change)
+		case rt.Content.Confidential:
+			rt.Serve = s.confidential(page(rt.Find, rt.Content))
 		case rt.Find != nil:
 			rt.Serve = page(rt.Find.Checked(rt.Permission), rt.Content)
 		}

@@ -3,7 +3,6 @@ package observe
 import (
 	"cmp"
 	"strconv"
-	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
@@ -26,23 +25,9 @@ func spanOf(r *ui.Request) (s span, err error) {
 	if s.tail, err = flags.Int(1, maxTail).Parse(cmp.Or(r.Param("tail"), strconv.Itoa(defaultTail))); err != nil {
 		return s, errtext.Invalidf("tail %.64q: %w", r.Param("tail"), err)
 	}
-	if s.since, err = timeParam(r, "since"); err != nil {
+	if s.since, err = ui.TimeParam(r, "since"); err != nil {
 		return s, err
 	}
-	s.until, err = timeParam(r, "until")
+	s.until, err = ui.TimeParam(r, "until")
 	return s, err
-}
-
-func timeParam(r *ui.Request, key string) (*timestamppb.Timestamp, error) {
-	if r.Param(key) == "" {
-		return nil, nil //nolint:nilnil // nil means no time limit
-	}
-	t, err := flags.ParseTime(r.Param(key)+"Z", time.Now()) // a time without a zone is UTC, as on the page
-	if err != nil {
-		t, err = flags.ParseTime(r.Param(key), time.Now())
-	}
-	if err != nil {
-		return nil, errtext.Invalidf("%s %.64q: %w", key, r.Param(key), err)
-	}
-	return timestamppb.New(t), nil
 }

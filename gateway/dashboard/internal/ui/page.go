@@ -99,6 +99,8 @@ type Content struct {
 	Load func(context.Context, *Request, *Subject) (any, error)
 	// Leaderless is set if the content should be loaded even when its subject failed to load.
 	Leaderless bool
+	// Confidential is set if Load creates a credential that the content shows.
+	Confidential bool
 }
 
 // Missing is the content for an unknown path.

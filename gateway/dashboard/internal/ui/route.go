@@ -5,6 +5,9 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/gateway/dashboard/session"
@@ -81,4 +84,19 @@ func Field[T any](form url.Values, name string, kind flags.Kind[T]) (T, error) {
 		return value, errtext.Invalidf("%s %.64q: %w", name, form.Get(name), err)
 	}
 	return value, nil
+}
+
+// TimeParam parses a parameter of the query as a time or an age. It returns nil if the parameter is empty.
+func TimeParam(r *Request, key string) (*timestamppb.Timestamp, error) {
+	if r.Param(key) == "" {
+		return nil, nil //nolint:nilnil // nil means no time limit
+	}
+	t, err := flags.ParseTime(r.Param(key)+"Z", time.Now()) // a time without a zone is UTC, as on the page
+	if err != nil {
+		t, err = flags.ParseTime(r.Param(key), time.Now())
+	}
+	if err != nil {
+		return nil, errtext.Invalidf("%s %.64q: %w", key, r.Param(key), err)
+	}
+	return timestamppb.New(t), nil
 }

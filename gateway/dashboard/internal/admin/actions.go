@@ -1,0 +1,68 @@
+package admin
+
+import (
+	"context"
+	"net/url"
+	"strings"
+
+	"github.com/muster/muster/gateway/dashboard/internal/ui"
+	"github.com/muster/muster/proto/access"
+	accesspb "github.com/muster/muster/proto/access/v1"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+)
+
+// grantOf reads a grant from the fields "role", "stack", "pattern" and "labels". It does not trim them, because a
+// blank scope must not become the whole cluster.
+func grantOf(form url.Values) (*clusterpb.Grant, error) {
+	grant := form.Get("role")
+	if stack := form.Get("stack"); stack != "" {
+		grant += ",stack=" + stack
+	}
+	if pattern := form.Get("pattern"); pattern != "" {
+		grant += ",name=" + pattern
+	}
+	if labels := form.Get("labels"); labels != "" {
+		for label := range strings.SplitSeq(labels, ",") {
+			grant += ",label=" + strings.TrimSpace(label)
+		}
+	}
+	return access.ParseGrant(grant)
+}
+
+func createUser(ctx context.Context, r *ui.Request, form url.Values) (string, error) {
+	g, err := grantOf(form)
+	if err != nil {
+		return "", err
+	}
+	name := strings.TrimSpace(form.Get("name"))
+	_, err = users(r).CreateUser(ctx, &accesspb.CreateUserRequest{Name: name, Grants: []*clusterpb.Grant{g}})
+	return userPath(name), err
+}
+
+func grantRole(ctx context.Context, r *ui.Request, form url.Values) (string, error) {
+	g, err := grantOf(form)
+	if err == nil {
+		_, err = users(r).UpdateUser(ctx, &accesspb.UpdateUserRequest{Name: r.Name, AddGrants: []*clusterpb.Grant{g}})
+	}
+	return "", err
+}
+
+func revokeRole(ctx context.Context, r *ui.Request, form url.Values) (string, error) {
+	g, err := access.ParseGrant(form.Get("grant"))
+	if err == nil {
+		_, err = users(r).UpdateUser(ctx, &accesspb.UpdateUserRequest{Name: r.Name, RemoveGrants: []*clusterpb.Grant{g}})
+	}
+	return "", err
+}
+
+func setDisabled(disabled bool) ui.Change {
+	return func(ctx context.Context, r *ui.Request, _ url.Values) (string, error) {
+		_, err := users(r).UpdateUser(ctx, &accesspb.UpdateUserRequest{Name: r.Name, Disabled: &disabled})
+		return "", err
+	}
+}
+
+func removeUser(ctx context.Context, r *ui.Request, _ url.Values) (string, error) {
+	_, err := users(r).RemoveUser(ctx, &accesspb.RemoveUserRequest{Name: r.Name})
+	return "/users", err
+}

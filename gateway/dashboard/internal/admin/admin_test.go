@@ -1,0 +1,63 @@
+package admin
+
+import (
+	"net/url"
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/muster/muster/gateway/dashboard/internal/ui"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+)
+
+func TestBackupStatus(t *testing.T) {
+	const day = 24 * time.Hour
+	taken := time.Date(2026, 1, 1, 0, 0, 1, 0, time.UTC)
+	for _, tt := range []struct {
+		schedule string
+		age      time.Duration
+		failures uint32
+		version  uint64
+		want     ui.Status
+	}{
+		{"@daily", time.Hour, 0, 1, ui.Status{Text: "up to date", Tone: ui.Good}},
+		{"@daily", day, 1, 1, ui.Status{Text: "failing", Tone: ui.Warn}},
+		{"@daily", 2 * day, 9, 1, ui.Status{Text: "failing", Tone: ui.Bad}},
+		{"@daily", 2 * day, 0, 1, ui.Status{Text: "overdue", Tone: ui.Bad}},
+		{"@daily", time.Hour, 0, 8, ui.Status{Text: "outdated", Tone: ui.Warn}},
+		{"@yearly", 7 * day, 0, 1, ui.Status{Text: "up to date", Tone: ui.Good}},
+		{"@yearly", 9 * day, 0, 1, ui.Status{Text: "no recent backup", Tone: ui.Warn}},
+	} {
+		got, warning := backupStatus(&clusterpb.Cluster{Backups: &clusterpb.BackupSchedule{
+			Spec: &clusterpb.BackupSpec{Schedule: tt.schedule}, Failures: tt.failures, Version: tt.version,
+			LastSuccess: &clusterpb.BackupAttempt{At: timestamppb.New(taken), Name: "muster-c-20260101T000001Z-7.age"},
+		}}, taken.Add(tt.age))
+		if got != tt.want || (warning != "") != got.Troubled() {
+			t.Errorf("%+v: got %v, %q", tt, got, warning)
+		}
+	}
+}
+
+func TestExpiry(t *testing.T) {
+	const day = 24 * time.Hour
+	for _, tt := range []struct {
+		age, left time.Duration
+		want      ui.Tone
+	}{{day, 29 * day, ui.Good}, {25 * day, 5 * day, ui.Warn}, {350 * day, 15 * day, ui.Good}, {time.Hour, 7 * time.Hour, ui.Good}, {day, -time.Hour, ui.Idle}} {
+		c := &clusterpb.Credential{CreatedAt: timestamppb.New(time.Now().Add(-tt.age)), ExpiresAt: timestamppb.New(time.Now().Add(tt.left))}
+		if got := expiry(c); got.Tone != tt.want {
+			t.Errorf("%+v: got %v", tt, got)
+		}
+	}
+}
+
+func TestProviderUserHasNoForms(t *testing.T) {
+	u := &clusterpb.User{Name: "oidc:eve", Identity: &clusterpb.Identity{Subject: "eve"}}
+	r := &ui.Request{URL: &url.URL{}, Admin: true}
+	html, err := (&ui.Page{Request: r, Content: userPage, Data: profileOf(r, u)}).Fragment()
+	if page := string(html); err != nil || strings.Contains(page, `method="post"`) || !strings.Contains(page, "muster auth oidc") {
+		t.Errorf("%v: %s", err, page)
+	}
+}

@@ -1,0 +1,187 @@
+package admin
+
+import (
+	"context"
+	"crypto/x509"
+	"encoding/pem"
+	"maps"
+	"slices"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"github.com/muster/muster/convert/health"
+	"github.com/muster/muster/convert/human"
+	"github.com/muster/muster/gateway/dashboard/internal/ui"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/event"
+	quorumpb "github.com/muster/muster/proto/quorum/v1"
+)
+
+var healthPage = ui.Content{Template: Templates.Named("health"), Load: loadHealth, Refresh: ui.RefreshSlow}
+
+// detailTimeout limits a call for details that the health page can omit, in case the leader has just been lost.
+const detailTimeout = time.Second
+
+// Finding is a problem of the cluster's health.
+type Finding struct {
+	// Severity is "error" or "warning".
+	Severity ui.Status
+	// Message describes the problem and its remedy.
+	Message string
+	// Details links to the page that has more information, if one exists.
+	Details ui.Link
+}
+
+type healthView struct {
+	health.Report
+	HasQuorum       bool
+	Summary, Leader string
+	// Reachable counts the voters that responded.
+	Reachable uint32
+	Findings  []Finding
+	Rows      []managerRow
+	Versions  []versionRow
+}
+
+type managerRow struct {
+	health.Cells
+	Link              ui.Link
+	State             ui.Status
+	ID, Addr, Version string
+	// Tones has the CSS classes for each check that found a problem on this manager.
+	Tones map[string]string
+}
+
+type versionRow struct {
+	Version string
+	Nodes   int
+}
+
+// checkup is the result of a health check. The cluster is nil if there is no quorum.
+type checkup struct {
+	report  health.Report
+	cluster *clusterpb.Cluster
+}
+
+func checkHealth(ctx context.Context, conn grpc.ClientConnInterface) (checkup, error) {
+	h, err := quorumpb.NewHealthServiceClient(conn).GetHealth(ctx, &quorumpb.GetHealthRequest{})
+	if err != nil {
+		return checkup{}, err
+	}
+	c := checkup{report: health.ReportOf(h)}
+	if health.HasQuorum(c.report) {
+		c.cluster, _ = getCluster(ctx, conn, detailTimeout) // the report is useful without it
+	}
+	return c, nil
+}
+
+// findings returns the problems, errors first.
+func (c checkup) findings(r *ui.Request) (all []Finding) {
+	backups := ui.Link{Text: "Backups", Path: "/backups"}
+	for _, p := range c.report.Problems {
+		f := Finding{Severity: ui.Status{Text: p.Severity, Tone: toneOf(p)}, Message: human.Printable(p.Message)}
+		switch {
+		case c.cluster == nil: // the other pages need a quorum
+		case p.NodeID != "":
+			f.Details = ui.Link{Text: "Diagnose", Path: "/nodes/" + p.NodeID + "/why"}
+		case p.Check == "backup":
+			f.Details = backups
+		case p.Check == "worker":
+			f.Details = ui.Link{Text: "Nodes", Path: "/nodes"}
+		}
+		all = append(all, f)
+	}
+	// The managers report only a schedule that is not met. A missing or rare schedule concerns only users who can fix it.
+	reported := slices.ContainsFunc(c.report.Problems, func(p health.Problem) bool { return p.Check == "backup" })
+	if c.cluster != nil && !reported && r.Allows("POST", "/backups/run") {
+		if _, warning := backupStatus(c.cluster, time.Now()); warning != "" {
+			all = append(all, Finding{ui.Status{Text: "warning", Tone: ui.Warn}, warning, backups})
+		}
+	}
+	return all
+}
+
+func toneOf(p health.Problem) ui.Tone {
+	if p.Severity == "error" {
+		return ui.Bad
+	}
+	return ui.Warn
+}
+
+func loadHealth(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) {
+	s.EventFilters = []string{"type=" + event.Node, "type=" + event.Cluster}
+	c, err := checkHealth(ctx, r.Conn)
+	if err != nil {
+		return nil, err
+	}
+	v := healthView{Report: c.report, HasQuorum: health.HasQuorum(c.report), Summary: health.Quorum(c.report), Findings: c.findings(r)}
+	for _, m := range c.report.Managers {
+		v.Rows = append(v.Rows, c.managerRow(m))
+		if m.Leader {
+			v.Leader = human.Printable(m.Hostname)
+		}
+		if m.Voter && m.Reachable {
+			v.Reachable++
+		}
+	}
+	switch {
+	case !v.HasQuorum:
+		s.Status = ui.Status{Text: "no quorum", Tone: ui.Bad}
+	case !v.Healthy:
+		s.Status = ui.Status{Text: "unhealthy", Tone: ui.Bad}
+	case len(v.Findings) > 0:
+		s.Status = ui.Status{Text: "healthy, with warnings", Tone: ui.Warn}
+	default:
+		s.Status = ui.Status{Text: "healthy", Tone: ui.Good}
+	}
+	if c.cluster != nil {
+		s.Facts = []ui.Fact{ui.Plain("Cluster ID", c.cluster.GetId()), ui.Plain("Root certificate expires", rootExpiry(c.cluster))}
+		v.Versions = nodeVersions(ctx, r, s)
+	}
+	return v, nil
+}
+
+func (c checkup) managerRow(m health.Manager) managerRow {
+	row := managerRow{
+		Cells: health.Format(m), Link: ui.Link{Text: human.Printable(m.Hostname)},
+		ID: m.ID, Addr: human.Printable(m.Addr), Version: human.Printable(m.Version), Tones: make(map[string]string),
+	}
+	if c.cluster != nil {
+		row.Link.Path = "/nodes/" + m.ID
+	}
+	row.State = ui.Status{Text: row.Status, Tone: ui.Good}
+	for _, p := range slices.Backward(c.report.Problems) { // errors come first and take precedence
+		if p.NodeID == m.ID {
+			row.Tones[p.Check], row.State.Tone = "toned "+toneOf(p).String(), toneOf(p)
+		}
+	}
+	return row
+}
+
+// rootExpiry returns "" for a certificate that cannot be parsed. The health check reports that problem.
+func rootExpiry(c *clusterpb.Cluster) string {
+	if block, _ := pem.Decode(c.GetRootCa()); block != nil {
+		if root, err := x509.ParseCertificate(block.Bytes); err == nil {
+			return root.NotAfter.Format(time.DateOnly)
+		}
+	}
+	return ""
+}
+
+// nodeVersions counts the nodes by version. It returns nil if the nodes cannot be listed.
+func nodeVersions(ctx context.Context, r *ui.Request, s *ui.Subject) (rows []versionRow) {
+	ctx, cancel := context.WithTimeout(ctx, detailTimeout)
+	defer cancel()
+	if s.LoadNodes(ctx, r) != nil {
+		return nil
+	}
+	counts := make(map[string]int)
+	for _, n := range s.Nodes {
+		counts[human.Printable(n.GetNode().GetDescription().GetVersion())]++
+	}
+	for _, version := range slices.Sorted(maps.Keys(counts)) {
+		rows = append(rows, versionRow{version, counts[version]})
+	}
+	return rows
+}

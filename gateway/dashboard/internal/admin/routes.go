@@ -1,0 +1,58 @@
+// Package admin provides the pages that administer the cluster: users and tokens, the audit log, backups and health.
+//
+// The cluster audits every read of users and of stored backups. Those pages are therefore not live: an open tab would
+// flood the audit log.
+package admin
+
+import (
+	"context"
+	"embed"
+	"time"
+
+	"github.com/muster/muster/gateway/dashboard/internal/ui"
+	"github.com/muster/muster/gateway/dashboard/session"
+	"github.com/muster/muster/proto/access"
+)
+
+// leaderTimeout limits a call that needs a leader. It is longer than a leader election.
+const leaderTimeout = 8 * time.Second
+
+//go:embed templates
+var sources embed.FS
+
+// Templates renders the pages of this package.
+var Templates = ui.NewTemplates(sources)
+
+// Routes returns the pages and actions of this package.
+func Routes() []ui.Route {
+	// Every user may revoke its own credentials, but the credentials of a link session belong to the link's creator.
+	revokeOwn := ui.Do("POST /account/revoke", access.RevokeSelf, revokeOwnCredential)
+	revokeOwn.Link = session.Admin
+	return []ui.Route{
+		ui.Show("GET /users", access.ManageUser, section("Users"), userList),
+		ui.Do("POST /users", access.ManageUser, createUser),
+		ui.Show("GET /users/{name}", access.ManageUser, findUser, userPage),
+		ui.Do("POST /users/{name}/grant", access.ManageUser, grantRole),
+		ui.Do("POST /users/{name}/revoke-role", access.ManageUser, revokeRole),
+		ui.Do("POST /users/{name}/disable", access.ManageUser, setDisabled(true)),
+		ui.Do("POST /users/{name}/enable", access.ManageUser, setDisabled(false)),
+		ui.Do("POST /users/{name}/remove", access.ManageUser, removeUser),
+		ui.Show("POST /users/{name}/tokens", access.ManageUser, findUser, newToken),
+		ui.Do("POST /users/{name}/revoke", access.ManageUser, revokeCredential),
+		ui.Show("GET /account", "read self", section("Account"), accountPage),
+		revokeOwn,
+
+		ui.Show("GET /audit", "read audit", section("Audit"), auditLog),
+		ui.Show("GET /audit/record", "read audit", section("Audit"), auditRecord),
+		ui.Show("GET /backups", "read cluster", section("Backups"), backupPage),
+		ui.Do("POST /backups/run", "manage cluster", runBackup),
+		ui.Show("GET /health", "read cluster", section("Health"), healthPage),
+	}
+}
+
+// section is like [ui.Section], but does not list the nodes. It therefore needs neither a leader nor a role.
+func section(title string) ui.Finder {
+	return func(context.Context, *ui.Request) (*ui.Subject, error) {
+		return &ui.Subject{Section: title, Title: title}, nil
+	}
+}

@@ -134,6 +134,9 @@ var limitRows = map[string]string{
 	"Dashboard session lifetime":          "duration(gateway/dashboard/session.Lifetime), duration(gateway/dashboard/session.IdleTimeout) if idle",
 	"Dashboard single sign-on":            "count(gateway/dashboard/internal/sso.maxPending) pending for duration(gateway/dashboard/internal/sso.Lifetime) each, count(gateway/dashboard.maxSSOStarts) per minute and address",
 	"Live dashboard pages and shells per user session or link role": "count(gateway/dashboard.maxRequests)",
+
+	"Diagnoses for live dashboard pages": "count(gateway/dashboard/internal/service.maxProblems) services per page, " +
+		"one per duration(gateway/dashboard/internal/ui.diagnosisInterval) for each service and user, count(gateway/dashboard/internal/ui.maxDiagnoses) concurrent",
 }
 
 var (

@@ -51,7 +51,7 @@ func TestDashboardShowsFailures(t *testing.T) {
 
 		for range 15 { // longer than one cycle of the slow loop
 			for _, name := range []string{"fast", "slow", "absent", "sick"} {
-				const red = `class="status bad">crashing, \d+ in a row`
+				const red = `class="status bad">crashing, (at least )?\d+ in a row`
 				expectMarkup(t, viewer, "/services?q="+name+"+crashing", red)
 				expectMarkup(t, viewer, "/services/"+name, `(?s)`+red+`.*class="problem bad".*id="slot-1".*class="status bad"`)
 			}
@@ -69,9 +69,14 @@ func TestDashboardShowsFailures(t *testing.T) {
 		admin.Expect("GET /services/web/history", 200, "Revision 3 current rollback completed nginx:1 .* by manager/", "Revision 2 rolled back fast:1 .* by root")
 
 		viewer.Expect("GET /jobs", 200, `nightly failed why. failed run 1, .* 3s @yearly \d+.*, in `, "once completed completed run 1", "!web")
+		viewer.Expect("GET /services/nightly", 200, "nightly : failed", "exit status 3", "Logs of the failed task")
 		viewer.Expect("GET /services/nightly/runs", 200, "Next run", `1 failed manual .* 3s nightly\.1 \(failed\) .*3`, "Arguments: &lt;i&gt;")
 		expectMarkup(t, viewer, "/services/once/runs", `href="/tasks/\w+/logs">once\.1 \(complete\)`)
 		viewer.Expect("GET /services/web/runs", 404, "only jobs have runs")
+
+		runOnM1(ctx, c, "service rm slow absent sick", "service update -d --update-failure-action pause --image fast:1 web")
+		time.Sleep(30 * time.Second)
+		viewer.Expect("GET /services/web", 200, `web rollout paused; crashing, \d in a row`, "exit status 3", "hello from", "Image nginx:1 fast:1", "until the rollout is resumed")
 
 		c.Script("fast:1", executortest.Behaviour{})
 		time.Sleep(8 * time.Minute) // the next task was prepared with the old behavior
@@ -114,7 +119,7 @@ func TestDashboardShowsAndMakesChanges(t *testing.T) {
 
 		time.Sleep(time.Minute)
 		link.Expect("GET /services", 200, "shop_web updating 1/4 4/4 shop")
-		link.Expect("GET "+web, 200, "1 of 4 up to date", "Update from revision 1 to revision 2", "by ci", "Image nginx:1 nginx:2", "Env.KEY … …",
+		link.Expect("GET "+web, 200, "1 of 4 up to date", "Update from revision 1 to revision 2", "by ci", "Image nginx:1 nginx:2", "Env.KEY .hidden. .hidden.",
 			`update delay of 10m0s, the next slot starts at \S+ UTC, in 9m`, "nginx:1 .* 1 old waiting", "nginx:2 [^.]* ago 2 ", "!s3cret|private")
 		admin.Expect("GET "+web, 200, "Args not set .*private", "!s3cret")
 		link.Expect("GET "+web+"/history", 403)
@@ -137,7 +142,7 @@ func TestDashboardShowsAndMakesChanges(t *testing.T) {
 		deployer.Expect("GET "+task, 200, "shutdown", "!Restart")
 
 		admin.Header.Del("X-Csrf-Token") // simulate a leaked cookie
-		if page := admin.Expect("GET "+web+"/history?to=2", 200, "Env.KEY … …").Body.String(); strings.Contains(page, "s3cret") {
+		if page := admin.Expect("GET "+web+"/history?to=2", 200, "Env.KEY .hidden. .hidden.").Body.String(); strings.Contains(page, "s3cret") {
 			t.Errorf("the history shows a variable without the CSRF token: %s", page)
 		}
 	})

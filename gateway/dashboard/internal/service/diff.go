@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// hidden stands in for a value that the request may not see.
-	hidden = "…"
+	// hidden replaces a value that the request may not see.
+	hidden = "(hidden)"
 	// maxValue is the number of characters that a diff shows of a value.
 	maxValue = 2000
 )

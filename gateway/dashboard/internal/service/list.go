@@ -6,6 +6,7 @@ import (
 	"maps"
 	"net/url"
 	"slices"
+	"sync"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -16,6 +17,7 @@ import (
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/job"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/spec"
@@ -27,6 +29,9 @@ var List = ui.Content{Template: Templates.Named("services"), Load: loadServices,
 
 // maxServiceFilter is the number of services above which a request for their tasks has no filter.
 const maxServiceFilter = 200
+
+// notStopped are the desired states of the tasks that should run now or later.
+var notStopped = []clusterpb.TaskState{lifecycle.Pending, lifecycle.Ready, lifecycle.Running}
 
 // Row is a service in a list.
 type Row struct {
@@ -40,6 +45,8 @@ type Row struct {
 	crash ui.Crash
 	// failed is the newest task that has failed, if any.
 	failed *clusterpb.Task
+	// givenUp is set if that task has the current spec, belongs to the current run, and is not restarted.
+	givenUp bool
 }
 
 // Texts returns the texts that a search matches.
@@ -64,6 +71,11 @@ func RowOf(v *controlpb.ServiceView, tasks ...*clusterpb.Task) Row {
 			row.failed = t
 		}
 	}
+	if t := row.failed; t != nil && t.GetSpecVersion() == svc.GetSpecVersion() && t.GetRun() == job.Current(svc.GetJob()).GetNumber() {
+		row.givenUp = !slices.ContainsFunc(tasks, func(next *clusterpb.Task) bool {
+			return next.GetSlot() == t.GetSlot() && lifecycle.NewestFirst(next, t) < 0
+		})
+	}
 	row.Status = row.crash.ServiceStatus(v)
 	return row
 }
@@ -78,42 +90,55 @@ func linkTo(section, name string) ui.Link {
 
 // Rows returns all services. Services that need attention come first.
 func Rows(ctx context.Context, r *ui.Request) ([]Row, error) {
+	var current []*clusterpb.Task
+	var tasksErr error
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		current, tasksErr = client.ListTasks(ctx, controlpb.NewTaskServiceClient(r.Conn), &controlpb.ListTasksRequest{Desired: notStopped})
+	})
 	all, err := client.ListServices(ctx, r.Services())
-	if err != nil {
+	wg.Wait()
+	if err := cmp.Or(err, tasksErr); err != nil {
 		return nil, err
 	}
-	return RowsOf(ctx, r, all)
+	return sortedRows(ctx, r, all, current)
 }
 
 // RowsOf returns the rows of some services. Services that need attention come first.
-func RowsOf(ctx context.Context, r *ui.Request, views []*controlpb.ServiceView) (rows []Row, err error) {
-	byService, err := tasksByService(ctx, r, views)
+func RowsOf(ctx context.Context, r *ui.Request, views []*controlpb.ServiceView) ([]Row, error) {
+	var serviceIDs []string
+	for _, v := range views {
+		serviceIDs = append(serviceIDs, v.GetService().GetId())
+	}
+	current, err := tasksOf(ctx, r, serviceIDs, notStopped...)
+	if err != nil {
+		return nil, err
+	}
+	return sortedRows(ctx, r, views, current)
+}
+
+// sortedRows returns the rows of services, given their current tasks. The task history is several times larger, so it is
+// fetched only for the services that have failed recently.
+func sortedRows(ctx context.Context, r *ui.Request, views []*controlpb.ServiceView, current []*clusterpb.Task) (rows []Row, err error) {
+	failed := restarted(current)
+	for _, v := range views {
+		if ui.UpdateFailed(v.GetService()) {
+			failed = append(failed, v.GetService().GetId())
+		}
+	}
+	withHistory, err := tasksOf(ctx, r, failed)
+	if err != nil {
+		return nil, err
+	}
+	byService := groupByService(current)
+	maps.Copy(byService, groupByService(withHistory))
 	for _, v := range views {
 		rows = append(rows, RowOf(v, byService[v.GetService().GetId()]...))
 	}
 	slices.SortFunc(rows, func(a, b Row) int {
 		return cmp.Or(cmp.Compare(a.Status.Tone, b.Status.Tone), cmp.Compare(b.crash.Count, a.crash.Count), cmp.Compare(a.Name, b.Name))
 	})
-	return rows, err
-}
-
-// tasksByService returns the tasks that the statuses of services depend on. The task history is several times larger
-// than the current tasks, so it is fetched only for the services that have failed recently.
-func tasksByService(ctx context.Context, r *ui.Request, views []*controlpb.ServiceView) (map[string][]*clusterpb.Task, error) {
-	var all, rolledBack []string
-	for _, v := range views {
-		if all = append(all, v.GetService().GetId()); ui.UpdateFailed(v.GetService()) {
-			rolledBack = append(rolledBack, v.GetService().GetId())
-		}
-	}
-	current, err := tasksOf(ctx, r, all, lifecycle.Pending, lifecycle.Ready, lifecycle.Running)
-	if err != nil {
-		return nil, err
-	}
-	withHistory, err := tasksOf(ctx, r, append(restarted(current), rolledBack...))
-	byService := groupByService(current)
-	maps.Copy(byService, groupByService(withHistory))
-	return byService, err
+	return rows, nil
 }
 
 func groupByService(tasks []*clusterpb.Task) map[string][]*clusterpb.Task {

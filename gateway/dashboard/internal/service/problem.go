@@ -44,6 +44,8 @@ func Problems(ctx context.Context, r *ui.Request, rows []Row) (problems []Proble
 		if row.crash.Count == 0 && ui.UpdateFailed(svc) && row.failed != nil && row.View.GetRunning() >= row.View.GetDesired() {
 			// The current tasks are healthy. The cause of the rollback is in the task that failed.
 			row.crash.Exited, kind, objectID = row.failed, whypb.Kind_KIND_TASK, row.failed.GetId()
+		} else if row.crash.Count == 0 && row.givenUp {
+			row.crash.Exited = row.failed
 		}
 		troubled, results = append(troubled, row), append(results, r.Diagnose(ctx, kind, objectID))
 		if len(troubled) == maxProblems {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/muster/muster/convert/history"
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
+	"github.com/muster/muster/gateway/dashboard/session"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/rollout"
 	"github.com/muster/muster/proto/spec"
@@ -41,7 +42,7 @@ func summarizeRollout(ctx context.Context, r *ui.Request, s *ui.Subject) *rollou
 	if first > 0 {
 		// Every link role may open this page, and its updates carry no CSRF token. It therefore never shows variables.
 		show := showNames
-		if r.Can("GET", s.Path+"/spec", s.Object) {
+		if r.Link >= session.Operator {
 			show = showSpec
 		}
 		summary.From, summary.Changes = entries[first-1].GetNumber(), diff(entries[first-1].SpecRecord, present, show)
@@ -56,7 +57,7 @@ func nextStep(svc *clusterpb.Service, now time.Time) string {
 	case svc.GetPausedToZero():
 		return "The rollout continues when the service is resumed."
 	case rollout.IsPaused(u.GetState()):
-		return "No further slot is updated until the rollout is resumed or rolled back."
+		return "No other slot is updated until the rollout is resumed or rolled back."
 	case rollout.AwaitsPromotion(u.GetState()):
 		return "The remaining slots are updated when the canaries are promoted."
 	case u.GetBlocked() != "":

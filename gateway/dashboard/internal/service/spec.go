@@ -33,7 +33,7 @@ func loadSpec(_ context.Context, r *ui.Request, s *ui.Subject) (any, error) {
 	for _, c := range svc.GetSpec().GetTask().GetContainers() {
 		for i, variable := range c.GetEnv() {
 			if !r.Verified {
-				c.Env[i] = variableName(variable) + "=" + hidden
+				c.Env[i] = variableName(variable) + "=…"
 			}
 		}
 	}

@@ -19,13 +19,18 @@ const (
 type Crash struct {
 	// Count is the number of consecutive exits.
 	Count int
+	// Truncated is set if the task history ends before the first of these exits, so that Count is a lower limit.
+	Truncated bool
 	// Exited is the last task that exited. It is nil if it is no longer in the task history.
 	Exited *clusterpb.Task
 }
 
 func (c Crash) status() Status {
-	if c.Count == 1 {
+	switch {
+	case c.Count == 1:
 		return Status{"exited, restarting", Bad}
+	case c.Truncated:
+		return Status{fmt.Sprintf("crashing, at least %d in a row", c.Count), Bad}
 	}
 	return Status{fmt.Sprintf("crashing, %d in a row", c.Count), Bad}
 }
@@ -49,7 +54,9 @@ func FindCrashes(tasks []*clusterpb.Task, now time.Time) Crashes {
 			}
 		case lifecycle.IsFailure(status.GetState()) && t.GetDesired() <= lifecycle.Running && !replaced[t.GetId()] &&
 			now.Sub(status.GetAppliedAt().AsTime()) < minProbation: // its replacement is about to be created
-			found[t.GetId()] = Crash{crashBefore(t, byID).Count + 1, t}
+			c := crashBefore(t, byID)
+			c.Count, c.Exited = c.Count+1, t
+			found[t.GetId()] = c
 		}
 	}
 	return found
@@ -65,7 +72,7 @@ func crashBefore(t *clusterpb.Task, byID map[string]*clusterpb.Task) (c Crash) {
 	for t.GetAttempt() > 0 {
 		before := byID[t.GetPredecessor()]
 		if before == nil || !lifecycle.EndedByItself(before.GetStatus().GetState()) {
-			c.Count += int(t.GetAttempt())
+			c.Count, c.Truncated = c.Count+int(t.GetAttempt()), t.GetRestarted() > t.GetAttempt()
 			break
 		}
 		if c.Count++; c.Exited == nil {

@@ -1,0 +1,101 @@
+package service
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/muster/muster/gateway/dashboard/internal/ui"
+	"github.com/muster/muster/internal/kubename"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/rollout"
+	"github.com/muster/muster/proto/stack"
+)
+
+func replicatedService() *clusterpb.Service {
+	return &clusterpb.Service{Spec: &clusterpb.ServiceSpec{
+		Name: "web", Task: &clusterpb.TaskSpec{Containers: []*clusterpb.ContainerSpec{{Image: "a:1"}}},
+		Mode: &clusterpb.ServiceSpec_Replicated{Replicated: &clusterpb.ReplicatedMode{Replicas: 2}},
+	}}
+}
+
+// restartedSlot returns the last tasks of a slot. The earlier ones failed after the given lifetimes.
+func restartedSlot(restarts uint32, uptime time.Duration, lifetimes ...time.Duration) (tasks []*clusterpb.Task) {
+	end := time.Now()
+	for i, lifetime := range slices.Backward(append(lifetimes, uptime)) {
+		t := &clusterpb.Task{
+			Id: fmt.Sprint(i), Predecessor: fmt.Sprint(i - 1), Slot: 1, Attempt: min(restarts, 1), Restarted: restarts, Desired: lifecycle.Running,
+			RunningAt: timestamppb.New(end.Add(-lifetime)), Status: &clusterpb.TaskStatus{State: lifecycle.Running},
+		}
+		if i < len(lifetimes) {
+			t.Desired, t.Status = lifecycle.Shutdown, &clusterpb.TaskStatus{State: lifecycle.Failed, AppliedAt: timestamppb.New(end)}
+		}
+		tasks, end, restarts = append(tasks, t), end.Add(-lifetime), restarts-1
+	}
+	return tasks
+}
+
+func TestStatusOfAServiceWithOneRestartedReplica(t *testing.T) {
+	const s, m = time.Second, time.Minute
+	running := ui.Status{Text: "running", Tone: ui.Good}
+	for name, tt := range map[string]struct {
+		tasks []*clusterpb.Task
+		want  ui.Status
+	}{
+		"just restarted":       {restartedSlot(1, s, 60*m), ui.Status{Text: "exited, restarting", Tone: ui.Bad}},
+		"recovered":            {restartedSlot(1, m, 60*m), running},
+		"slow loop":            {restartedSlot(3, m, m, m, m), ui.Status{Text: "crashing, 3 in a row", Tone: ui.Bad}},
+		"longer than history":  {restartedSlot(9, m, m, m), ui.Status{Text: "crashing, at least 3 in a row", Tone: ui.Bad}},
+		"outlived the loop":    {restartedSlot(3, 3*m, m, m, m), running},
+		"isolated daily exits": {restartedSlot(2, m, 1440*m, 1440*m), running},
+	} {
+		if got := RowOf(&controlpb.ServiceView{Service: replicatedService(), Running: 2, Desired: 2}, tt.tasks...).Status; got != tt.want {
+			t.Errorf("%s: status = %v, want %v", name, got, tt.want)
+		}
+	}
+}
+
+func TestServiceOfAKubernetesObjectOffersOnlyPermittedActions(t *testing.T) {
+	svc := replicatedService()
+	svc.SpecVersion, svc.History = 2, []*clusterpb.SpecRecord{{Number: 1, SpecVersion: 1, Spec: replicatedService().GetSpec()}}
+	for _, want := range []string{"Roll back, Scale, Restart, Remove", "Scale, Restart"} {
+		var labels []string
+		for _, a := range serviceActions(RowOf(&controlpb.ServiceView{Service: svc}), mounted{}) {
+			labels = append(labels, a.Label)
+		}
+		if got := strings.Join(labels, ", "); got != want {
+			t.Errorf("actions = %s, want %s", got, want)
+		}
+		svc.Spec.Labels = map[string]string{kubename.OwnerLabel: "deployments/web", stack.Label: "shop"}
+	}
+	hint := ui.Plain("Managed by Kubernetes", "kubectl -n shop edit deployments/web")
+	if got := facts(RowOf(&controlpb.ServiceView{Service: svc}), mounted{}); !slices.Contains(got, hint) {
+		t.Errorf("facts = %v, want %v", got, hint)
+	}
+}
+
+func TestNextStep(t *testing.T) {
+	now := time.Date(2026, 1, 2, 12, 0, 0, 0, time.UTC)
+	ago := timestamppb.New(now.Add(-2 * time.Second))
+	for want, tt := range map[string]struct {
+		canary uint32
+		slot   *clusterpb.SlotUpdate
+	}{
+		"The new task of slot 1 is not running yet. Its progress deadline is at 12:09:58 UTC, in 9m58s.": {0, &clusterpb.SlotUpdate{Slot: 1, StartedAt: ago}},
+		"The canary of slot 1 passes its monitor period of 5s at 12:00:03 UTC, in 3s.":                   {1, &clusterpb.SlotUpdate{Slot: 1, RunningAt: ago}},
+		"": {0, &clusterpb.SlotUpdate{Slot: 1, DoneAt: ago}},
+	} {
+		svc := replicatedService()
+		svc.Spec.Update, svc.Update = &clusterpb.UpdateConfig{Canary: tt.canary}, rollout.Begin(false, "", now)
+		svc.Update.Slots, svc.Update.Progress = 2, []*clusterpb.SlotUpdate{tt.slot}
+		if got := nextStep(svc, now); got != want {
+			t.Errorf("next step = %q, want %q", got, want)
+		}
+	}
+}

@@ -1,0 +1,83 @@
+package ui
+
+import (
+	"context"
+	"fmt"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"google.golang.org/grpc"
+
+	whypb "github.com/muster/muster/proto/why/v1"
+)
+
+// slowWhy is a connection on which every call takes the same time.
+type slowWhy struct {
+	grpc.ClientConnInterface
+	delay time.Duration
+	calls atomic.Int32
+}
+
+func (c *slowWhy) Invoke(ctx context.Context, _ string, _, reply any, _ ...grpc.CallOption) error {
+	c.calls.Add(1)
+	select {
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-time.After(c.delay):
+		reply.(*whypb.WhyResponse).Summary = "crash loop"
+		return nil
+	}
+}
+
+// diagnose acts like a page that waits for 100 ms and then ends its request.
+func diagnose(r *Request, objectID string) string {
+	ctx, cancel := context.WithTimeout(context.Background(), 100*time.Millisecond)
+	defer cancel()
+	return r.Diagnose(ctx, whypb.Kind_KIND_SERVICE, objectID)(ctx).GetSummary()
+}
+
+func TestDiagnosesRunInTheBackgroundAtALimitedRate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		conn := &slowWhy{delay: 5 * time.Second}
+		r, began := &Request{Conn: conn, Role: "a", Diagnoses: new(Diagnoses)}, time.Now()
+		if got := diagnose(r, "web"); got != "" || time.Since(began) != 100*time.Millisecond {
+			t.Errorf("first load: %q after %s", got, time.Since(began))
+		}
+		for range 28 {
+			time.Sleep(time.Second)
+			before := time.Now()
+			if got := diagnose(r, "web"); (got != "") != (before.Sub(began) > conn.delay) || time.Since(before) > 0 {
+				t.Errorf("at %s: %q after %s", before.Sub(began), got, time.Since(before))
+			}
+		}
+		if calls := conn.calls.Load(); calls != 2 {
+			t.Errorf("%d calls, want 2", calls)
+		}
+		if got := diagnose(&Request{Conn: conn, Role: "b", Diagnoses: r.Diagnoses}, "web"); got != "" {
+			t.Errorf("another user received %q", got)
+		}
+		time.Sleep(time.Minute)
+		if got := diagnose(r, "web"); got != "" {
+			t.Errorf("an expired diagnosis was shown: %q", got)
+		}
+		time.Sleep(conn.delay)
+	})
+}
+
+func TestDiagnosesThatHangAreLimitedAndTimeOut(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		conn := &slowWhy{delay: time.Hour}
+		r := &Request{Conn: conn, Diagnoses: new(Diagnoses)}
+		for round := range int32(2) {
+			for i := range 20 {
+				diagnose(r, fmt.Sprint(round, "-", i))
+			}
+			if calls := conn.calls.Load(); calls != (round+1)*maxDiagnoses {
+				t.Errorf("round %d: %d calls", round, calls)
+			}
+			time.Sleep(diagnosisTimeout)
+		}
+	})
+}

@@ -31,6 +31,9 @@ func copyBind(p *project, v value) *clusterpb.FileReference {
 	source, target, readOnly := v.Get("source").Text(), v.Get("target"), v.Get("read_only")
 	ref := &clusterpb.FileReference{Kind: file.Config, Name: treeName(p.name, source), Target: parse(target, flags.MountTarget, target.Text())}
 	rejectOptions(v, "a copy of "+source, "bind", "volume", "tmpfs", "image", extension)
+	if !p.mayRead(v, "use a config, a named volume, or an absolute path of the nodes") {
+		return ref
+	}
 	if p.trees[ref.GetName()] == nil {
 		content, err := configtree.Pack(p.Abs(source))
 		if err != nil {

@@ -33,6 +33,9 @@ type Options struct {
 	BindHost bool
 	// SkipInterpolation leaves variables unexpanded. It is intended for [Config].
 	SkipInterpolation bool
+	// Isolated loads the file in Stdin with the variables in Environ, and accesses nothing else on this host. Keys that
+	// refer to local files are errors, and Files and EnvFiles must be empty. A server must set it to load a user's text.
+	Isolated bool
 }
 
 // Stack is the result of translating compose files.
@@ -98,7 +101,7 @@ func Config(ctx context.Context, o Options) (merged []byte, warnings []string, e
 func load(ctx context.Context, o Options, maxObjects int) (*model.Model, error) {
 	m, err := model.Load(ctx, model.Options{
 		Name: o.Name, Dir: o.Dir, Files: o.Files, Stdin: o.Stdin, Environ: o.Environ, EnvFiles: o.EnvFiles,
-		Profiles: o.Profiles, SkipInterpolation: o.SkipInterpolation, BindHost: o.BindHost, MaxObjects: maxObjects,
+		Profiles: o.Profiles, SkipInterpolation: o.SkipInterpolation, BindHost: o.BindHost, MaxObjects: maxObjects, Isolated: o.Isolated,
 	})
 	if err == nil {
 		keys.Check(m)

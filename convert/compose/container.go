@@ -69,7 +69,8 @@ func setSecurity(p *project, c *clusterpb.ContainerSpec, v value) {
 	// As in Docker, cap_add takes precedence.
 	c.CapDrop = slices.DeleteFunc(c.GetCapDrop(), func(name string) bool { return slices.Contains(c.GetCapAdd(), name) })
 	for _, item := range v.Get("security_opt").Items() {
-		if option, isFile := withProfilePath(p, item.Text()); !isFile || !p.checkOnly {
+		option, isFile := withProfilePath(p, item.Text())
+		if !isFile || !p.checkOnly && p.mayRead(item, "put the profile's JSON into x-muster.seccomp") {
 			flags.SetSecurityOpt(c, parse(item, flags.SecurityOpt, option))
 		}
 	}

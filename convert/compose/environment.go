@@ -28,6 +28,13 @@ func setEnvironment(p *project, c *clusterpb.ContainerSpec, v value) {
 	env := types.NewMapping(c.GetEnv())
 	maps.Copy(env, written) // env files may refer to these variables
 	for _, item := range v.Get("env_file").Items() {
+		if p.isolated && !get(item.Get("required"), flags.Bool) {
+			item.Warnf("ignored: %v", model.ErrIsolated)
+			continue
+		}
+		if !p.mayRead(item, "list the variables under environment") {
+			continue
+		}
 		fromFile, err := readEnvFile(p, item, env)
 		if optional := errors.Is(err, fs.ErrNotExist) && !get(item.Get("required"), flags.Bool); !optional && !p.canSkip(err) {
 			check(item, err)
@@ -78,6 +85,9 @@ func readDotEnv(p *project, path string, earlier types.Mapping, remedy string) (
 func setLabels(p *project, c *clusterpb.ContainerSpec, v value) {
 	labels := maps.Collect(maps.All(c.GetLabels()))
 	for _, item := range v.Get("label_file").Items() {
+		if !p.mayRead(item, "list the labels under labels") {
+			continue
+		}
 		f, err := readDotEnv(p, item.Text(), labels, model.QuoteRemedy)
 		if !p.canSkip(err) {
 			check(item, err)

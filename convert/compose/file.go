@@ -40,6 +40,9 @@ func readContent(p *project, v value, isTree bool) (content []byte, ok bool) {
 		return nil, false
 	}
 	if path := v.Get("file"); path.IsSet() {
+		if !p.mayRead(path, `use "external: true" for an existing object, "environment: VARIABLE", or "content" for a config`) {
+			return nil, false
+		}
 		read := model.ReadFile
 		if isTree {
 			read = configtree.Pack

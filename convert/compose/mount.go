@@ -43,7 +43,7 @@ func readMount(p *project, v value) *clusterpb.Mount {
 	case "bind":
 		rejectOptions(v, "a bind", "volume", "tmpfs", "image", extension)
 		b := &clusterpb.BindMount{
-			Source:       p.Abs(parse(source, flags.Name, source.Text())),
+			Source:       p.nodePath(source, parse(source, flags.Name, source.Text())),
 			CreateSource: get(v.Get("bind", "create_host_path"), flags.Bool),
 		}
 		setEnum(&b.Propagation, v.Get("bind", "propagation"))

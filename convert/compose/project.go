@@ -20,6 +20,7 @@ type project struct {
 	*model.Model
 	name     string
 	bindHost bool
+	isolated bool
 	// checkOnly is set if the objects are discarded. In that case, the files that the objects refer to may be missing.
 	checkOnly bool
 	// workloads holds the services and jobs by key.
@@ -38,7 +39,7 @@ type project struct {
 
 func newProject(m *model.Model, o Options) *project {
 	return &project{
-		Model: m, name: o.Name, bindHost: o.BindHost, literalEnv: make(map[string]bool), declarations: make(map[string]value),
+		Model: m, name: o.Name, bindHost: o.BindHost, isolated: o.Isolated, literalEnv: make(map[string]bool), declarations: make(map[string]value),
 		workloads: make(map[string]value), awaited: make(map[string]bool), trees: make(map[string]*clusterpb.DeclaredFile),
 	}
 }

@@ -87,6 +87,7 @@ func readMain(p *project, v value) *clusterpb.ContainerSpec {
 		DrainTimeout: get(v.Get(extension, "drain_timeout"), flags.Duration),
 	}
 	if v.Get("build").IsSet() {
+		p.checkBuild(v)
 		c.Image = strings.ToLower(p.name + "-" + v.Key()) // the name that docker compose build uses
 	}
 	setContainer(p, c, v)

@@ -61,7 +61,7 @@ func readVolumeSpec(p *project, v value) *clusterpb.VolumeSpec {
 	}
 	putPairs(&s.Options, v.Get("driver_opts"))
 	if path := s.GetOptions()["device"]; path != "" && slices.Contains(strings.Split(s.GetOptions()["o"], ","), "bind") {
-		s.Options["device"] = p.Abs(path)
+		s.Options["device"] = p.nodePath(v.Get("driver_opts", "device"), path)
 	}
 	return s
 }

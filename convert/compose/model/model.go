@@ -30,6 +30,8 @@ type Options struct {
 	BindHost bool
 	// MaxObjects is the object limit, or 0 for none. Files that clearly exceed it are rejected before the slow merge.
 	MaxObjects int
+	// Isolated loads only Stdin and Environ, and accesses no file.
+	Isolated bool
 }
 
 // Model is the merged content of compose files, mostly in the long syntax. Paths that
@@ -56,11 +58,15 @@ func Load(ctx context.Context, o Options) (*Model, error) {
 		return nil, err
 	}
 	m := &Model{options: o, report: report{dir: o.Dir}}
-	if err = m.readInput(); err != nil {
+	read := m.readInput
+	if o.Isolated {
+		read = m.readIsolated
+	}
+	if err = read(); err != nil {
 		return nil, err
 	}
 	m.options.Name = cmp.Or(o.Name, m.details.Environment[consts.ComposeProjectName])
-	m.sources = &sources{details: m.details}
+	m.sources = &sources{details: m.details, isolated: o.Isolated}
 	m.refuseAliasCycles()
 	for _, at := range m.sources.notUTF8 {
 		m.fail(at, textfile.ErrEncoding.Error())
@@ -68,7 +74,7 @@ func Load(ctx context.Context, o Options) (*Model, error) {
 	if m.Failures() > 0 {
 		return nil, m.Err()
 	}
-	if err = m.checkObjectCount(); err != nil {
+	if err = cmp.Or(m.checkObjectCount(), m.checkExpandedSize()); err != nil {
 		return nil, err
 	}
 	variables := make(substitutions)
@@ -76,7 +82,10 @@ func Load(ctx context.Context, o Options) (*Model, error) {
 		// Schema validation reports only one error. Skip it so that the caller can find all of them.
 		m.root, _ = m.merge(ctx, variables, loader.WithSkipValidation)
 	}
-	m.sources = &sources{details: m.details, variables: variables}
+	m.sources = &sources{details: m.details, variables: variables, isolated: o.Isolated}
+	if o.Isolated {
+		m.rejectOtherFiles(err)
+	}
 	m.reportVariables(variables)
 	if err != nil {
 		m.explain(err)
@@ -84,15 +93,19 @@ func Load(ctx context.Context, o Options) (*Model, error) {
 	if m.root == nil {
 		return nil, m.Err()
 	}
+	m.checkIncludes()
+	m.selectProfiles()
+	m.undoMountGuesses()
+	return m, nil
+}
+
+func (m *Model) checkIncludes() {
 	for _, f := range m.details.ConfigFiles {
 		if bytes.Contains(f.Content, []byte("include")) { // avoids reparsing files without includes
 			m.sources.index()
 			m.checkIncludedEnvFiles(m.sources.files[f.Filename], nil, m.details.WorkingDir, m.details.Environment)
 		}
 	}
-	m.selectProfiles()
-	m.undoMountGuesses()
-	return m, nil
 }
 
 func (m *Model) merge(ctx context.Context, variables substitutions, more ...func(*loader.Options)) (root map[string]any, err error) {
@@ -109,6 +122,9 @@ func (m *Model) merge(ctx context.Context, variables substitutions, more ...func
 		o.SkipNormalization = true // normalization adds keys that the user has not written
 		o.SkipInterpolation = m.options.SkipInterpolation
 		o.Interpolate.Substitute = variables.substitute
+		if m.options.Isolated {
+			o.SkipInclude, o.ResourceLoaders = true, []loader.ResourceLoader{noFiles{}}
+		}
 	})...)
 }
 

@@ -19,6 +19,8 @@ import (
 type sources struct {
 	details   types.ConfigDetails
 	variables substitutions
+	// isolated keeps the files that include and extends name from being opened.
+	isolated bool
 	// roots are the merged documents. An overriding document comes before the document that it
 	// overrides.
 	roots []node
@@ -69,6 +71,9 @@ func (s *sources) parse(f types.ConfigFile, dir string) []node {
 
 // open parses the file that n names.
 func (s *sources) open(n node) []node {
+	if s.isolated {
+		return nil
+	}
 	path := join(n.dir, s.text(n))
 	return s.parse(types.ConfigFile{Filename: path}, filepath.Dir(path))
 }

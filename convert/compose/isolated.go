@@ -1,0 +1,35 @@
+package compose
+
+import (
+	"path"
+
+	"github.com/muster/muster/convert/compose/model"
+)
+
+// mayRead reports whether the translation may read the local file that v names. If not, it records an error with the
+// remedy.
+func (p *project) mayRead(v value, remedy string) bool {
+	if p.isolated {
+		v.Errorf("%v: %s", model.ErrIsolated, remedy)
+	}
+	return !p.isolated
+}
+
+// nodePath returns the absolute form of a path on the nodes. A relative path depends on the client's working directory
+// or home directory, so an isolated file must not have one.
+func (p *project) nodePath(v value, written string) string {
+	if !path.IsAbs(written) && !p.mayRead(v, "use an absolute path of the nodes") {
+		return written
+	}
+	return p.Abs(written)
+}
+
+// checkBuild reports a build section of an isolated file, which has no build context.
+func (p *project) checkBuild(service value) {
+	switch build := service.Get("build"); {
+	case !service.Get("image").IsSet():
+		p.mayRead(build, "build and push the image, and name it with the key image")
+	case p.isolated:
+		build.Warnf("ignored: the image is not built, so it must already exist")
+	}
+}

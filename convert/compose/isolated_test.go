@@ -1,0 +1,107 @@
+package compose_test
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/convert/compose"
+	"github.com/muster/muster/proto/pod"
+)
+
+// hostDir returns a directory with valid files of each kind, and makes it the working directory and the home directory.
+func hostDir(t *testing.T) string {
+	dir := t.TempDir()
+	for name, content := range map[string]string{
+		".env": "FROM_FILE=leaked\n", "app.env": "KEY=leaked\n", "profile.json": `{"defaultAction": "leaked"}`,
+		"compose.yaml": "services: {base: {image: leaked}}\n", "broken.yaml": "leaked: \xff",
+	} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(content), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	t.Chdir(dir)
+	t.Setenv("HOME", dir)
+	t.Setenv("FROM_HOST", "leaked")
+	return dir
+}
+
+func loadIsolated(t *testing.T, text string, environ ...string) (*compose.Stack, error) {
+	return compose.Load(t.Context(), compose.Options{Name: "s", Isolated: true, Stdin: strings.NewReader(text), Environ: environ})
+}
+
+func TestIsolatedRejectsLocalFiles(t *testing.T) {
+	dir := hostDir(t)
+	const web, reason = "services:\n  web:\n    image: nginx\n", ": a pasted compose file cannot refer to local files"
+	for text, want := range map[string]string{
+		web + "    env_file: app.env":                                            `:4: services.web.env_file\S*` + reason,
+		web + "    env_file: [{path: DIR/app.env, format: raw}]":                 `:4: services.web.env_file\S*` + reason,
+		web + "    label_file: DIR/app.env":                                      `:4: services.web.label_file\S*` + reason,
+		web + "    pre_start: [{command: x, env_file: app.env}]":                 `:4: services.web.pre_start`,
+		web + "    security_opt: ['seccomp=DIR/profile.json']":                   `:4: services.web.security_opt\S*` + reason,
+		web + "    security_opt: ['seccomp:profile.json']":                       `:4: services.web.security_opt\S*` + reason,
+		web + "    volumes: ['./app.env:/a:ro']":                                 `:4: services.web.volumes\S*` + reason,
+		web + "    volumes: ['~/app.env:/a']":                                    `:4: services.web.volumes\S*` + reason,
+		web + "    extends: {file: DIR/compose.yaml, service: base}":             `:4: services.web.extends.file` + reason,
+		web + "    extends: {file: broken.yaml, service: base}":                  `:4: services.web.extends.file` + reason,
+		web + "    x-f: &f compose.yaml\n    extends: {file: *f, service: base}": reason,
+		web + "secrets: {a: {file: DIR/app.env}}":                                `:4: secrets.a.file` + reason,
+		web + "configs: {a: {file: ., x-muster: {tree: true}}}":                  `:4: configs.a.file` + reason,
+		web + "volumes: {a: {driver_opts: {o: bind, device: ./x}}}":              `:4: volumes.a.driver_opts.device` + reason,
+		web + "include: [DIR/compose.yaml]":                                      `:4: include` + reason,
+		web + "include: [{path: broken.yaml, env_file: app.env}]":                `:4: include` + reason,
+		web + "---\ninclude: [compose.yaml]":                                     `:5: include` + reason,
+		web + "x-key: &key include\n*key : [compose.yaml]":                       `include` + reason,
+		web + "secrets: {a: {environment: FROM_HOST}}":                           `:4: .*FROM_HOST has no value`,
+		web + "    user: ${FROM_FILE:?}":                                         `:4: .*FROM_FILE`,
+		"services:\n  web:\n    build: .":                                        `:3: services.web.build` + reason,
+		"":                                                                       "is empty",
+		"\ufeff":                                                                 "is empty",
+	} {
+		_, err := loadIsolated(t, strings.ReplaceAll(text, "DIR", dir))
+		if !errdefs.IsInvalidArgument(err) || !regexp.MustCompile(want).MatchString(err.Error()) || strings.Contains(err.Error(), "leaked") ||
+			strings.Contains(err.Error(), "UTF-8") {
+			t.Errorf("%s\ngot %v, want %s", text, err, want)
+		}
+	}
+}
+
+func TestIsolatedUsesOnlyItsOwnInput(t *testing.T) {
+	hostDir(t)
+	text := "\ufeff" + strings.ReplaceAll(`services:
+  base: {image: "nginx:${TAG}", build: .}
+  web:
+    extends: base
+    env_file: [{path: app.env, required: false}]
+    environment: [FROM_HOST, "A=${FROM_HOST}${FROM_FILE}${HOME}"]
+    volumes: ["/srv:/srv"]
+`, "\n", "\r\n")
+	s, err := loadIsolated(t, text, "TAG=2", "COMPOSE_ENV_FILES=.env", "COMPOSE_FILE=compose.yaml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	web := pod.Main(s.Objects.GetServices()[1].GetSpec().GetTask())
+	if web.GetImage() != "nginx:2" || !slices.Equal(web.GetEnv(), []string{"A="}) || web.GetMounts()[0].GetBind().GetSource() != "/srv" {
+		t.Errorf("got %v", web)
+	}
+	for _, want := range []string{"compose.yaml:2: services.base.build: ignored", "compose.yaml:5: services.web.env_file", "FROM_HOST is not set"} {
+		if !strings.Contains(strings.Join(s.Warnings, "\n"), want) {
+			t.Errorf("no warning %q in %q", want, s.Warnings)
+		}
+	}
+}
+
+func TestIsolatedLimitsExpansion(t *testing.T) {
+	large := strings.Repeat("x", 100<<10)
+	for _, list := range []string{strings.Repeat("*a,", 100), strings.Repeat("$A,", 100)} {
+		_, err := loadIsolated(t, "x-a: &a "+large+"\nx-b: ["+list+"]", "A="+large)
+		if err == nil || !strings.Contains(err.Error(), "expand to more than 8 MiB") {
+			t.Errorf("%.9s: got %v", list, err)
+		}
+	}
+}

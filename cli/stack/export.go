@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/client/stackplan"
 	"github.com/muster/muster/convert/compose"
 	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/proto/configtree"
@@ -47,7 +48,7 @@ func runExport(ctx context.Context, env *command.Env, name, dir string) error {
 	}
 	if dir == "" {
 		if len(trees) > 0 {
-			env.Warn("the compose file refers to files that are written only with --output: " + truncateList(slices.Sorted(maps.Keys(trees))))
+			env.Warn("the compose file refers to files that are written only with --output: " + stackplan.List(slices.Sorted(maps.Keys(trees))))
 		}
 		_, err = env.Out.Write(yaml)
 		return err

@@ -2,7 +2,6 @@ package stack
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,6 +13,7 @@ import (
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/cli/render"
 	"github.com/muster/muster/client/filter"
+	"github.com/muster/muster/client/stackplan"
 	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/convert/human"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -63,32 +63,15 @@ func historyRows(list []*clusterpb.StackRevision, noTrunc bool, now time.Time) (
 		width = 0
 	}
 	for i, r := range slices.Backward(list) {
-		cause := strings.ToLower(strings.TrimPrefix(r.GetCause().String(), "CAUSE_"))
-		if to := r.GetRollbackTo(); to != 0 {
-			cause += fmt.Sprintf(" to %d", to)
-		}
 		rows = append(rows, render.Row{
 			"Number":     strconv.FormatUint(r.GetNumber(), 10),
 			"Current":    i == len(list)-1,
 			"Created":    human.Ago(r.GetCreatedAt(), now),
 			"CreatedAt":  r.GetCreatedAt().AsTime().Format(time.RFC3339),
-			"Cause":      cause,
-			"Changes":    human.Ellipsis(changes(r), width),
+			"Cause":      stackplan.Cause(r),
+			"Changes":    human.Ellipsis(strings.Join(stackplan.Changes(r), " "), width),
 			"RolledBack": strings.Join(stack.RolledBack(r), " "),
 		})
 	}
 	return rows
-}
-
-// changes lists the objects that a revision changed, with the same signs as a plan.
-func changes(r *clusterpb.StackRevision) string {
-	var names []string
-	for _, a := range actions {
-		for _, c := range r.GetChanges() {
-			if c.GetAction() == a.action {
-				names = append(names, a.sign+c.GetObject().GetName())
-			}
-		}
-	}
-	return strings.Join(names, " ")
 }

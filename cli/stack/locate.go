@@ -2,10 +2,10 @@ package stack
 
 import (
 	"errors"
-	"regexp"
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/progress"
+	"github.com/muster/muster/client/stackplan"
 	"github.com/muster/muster/convert/compose"
 	"github.com/muster/muster/proto/call"
 )
@@ -21,26 +21,21 @@ func (e restatedError) Error() string { return e.message }
 // Unwrap returns the original error, which determines the exit status.
 func (e restatedError) Unwrap() error { return e.cause }
 
-// nextService matches the start of another service's error in the managers' message.
-var nextService = regexp.MustCompile(`; (service ([\w-]+)[: ])`)
-
 // locateRejection returns one error for each service in the managers' rejection of a deploy, each with its
 // position in the files.
 func locateRejection(err error, loaded *compose.Stack) error {
-	var errs []error
-	message, cause, start := err.Error(), err, 0
-	add := func(end int) {
-		part := command.Text(errors.New(message[start:end]))
-		errs = append(errs, explainBuild(restatedError{cause, loaded.Locate(part)}, loaded.Built))
-	}
-	for _, at := range nextService.FindAllStringSubmatchIndex(message, -1) {
-		add(at[0])
-		cause, start = call.WithSubject(err, call.ReasonOf(err), loaded.Built[message[at[4]:at[5]]]), at[2]
-	}
-	if start == 0 && loaded.Locate(message) == message {
+	parts := stackplan.SplitRejection(err.Error())
+	if len(parts) == 1 && loaded.Locate(err.Error()) == err.Error() {
 		return explainBuild(err, loaded.Built)
 	}
-	add(len(message))
+	var errs []error
+	for _, part := range parts {
+		cause := err
+		if part.Service != "" {
+			cause = call.WithSubject(err, call.ReasonOf(err), loaded.Built[part.Service])
+		}
+		errs = append(errs, explainBuild(restatedError{cause, loaded.Locate(command.Text(errors.New(part.Message)))}, loaded.Built))
+	}
 	return errors.Join(errs...)
 }
 

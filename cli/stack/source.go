@@ -18,6 +18,7 @@ import (
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/client/login"
+	"github.com/muster/muster/client/stackplan"
 	"github.com/muster/muster/convert/compose"
 	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/proto/call"
@@ -102,7 +103,7 @@ func (s *source) load(ctx context.Context, env *command.Env, name string) (*comp
 func (s *source) apply(ctx context.Context, env *command.Env, loaded *compose.Stack, request *controlpb.ApplyRequest) (*controlpb.StackPlan, error) {
 	for _, f := range loaded.Objects.GetFiles() {
 		if links := escapingLinks(f); len(links) > 0 {
-			env.Warn(fmt.Sprintf("%s has links to files outside it, which are not sent to the nodes: %s", loaded.Locate("config "+f.GetSpec().GetName()), truncateList(links)))
+			env.Warn(fmt.Sprintf("%s has links to files outside it, which are not sent to the nodes: %s", loaded.Locate("config "+f.GetSpec().GetName()), stackplan.List(links)))
 		}
 	}
 	if s.registryAuth {
@@ -118,7 +119,11 @@ func (s *source) apply(ctx context.Context, env *command.Env, loaded *compose.St
 	}
 	warnOfReinterpretedEnv(ctx, env, request.GetStack(), loaded)
 	request.Objects, request.Resolve, request.Prune, request.PruneFiles = loaded.Objects, s.resolve, s.prune, true
-	if request.ExternalVolumes, err = ownedVolumes(ctx, env, request.GetStack(), loaded.UnmountedExternal); err != nil {
+	volumes, err := command.Client(env, controlpb.NewVolumeServiceClient)()
+	if err != nil {
+		return nil, err
+	}
+	if request.ExternalVolumes, err = stackplan.OwnedVolumes(ctx, volumes, request.GetStack(), loaded.UnmountedExternal); err != nil {
 		return nil, err
 	}
 	r, err := stacks.Apply(ctx, request)

@@ -1,26 +1,18 @@
-package stack
+package stackplan
 
 import (
 	"context"
 
 	"github.com/containerd/errdefs"
 
-	"github.com/muster/muster/cli/command"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/stack"
 )
 
-// ownedVolumes returns the external volumes that carry the stack's label. A deploy request lists only these external
+// OwnedVolumes returns the external volumes that carry the stack's label. A deploy request lists only these external
 // volumes, because older managers reject a request that lists any. The list is usually empty, so most deploys still
 // work with those managers.
-func ownedVolumes(ctx context.Context, env *command.Env, name string, external []string) (owned []string, err error) {
-	if len(external) == 0 {
-		return nil, nil
-	}
-	volumes, err := command.Client(env, controlpb.NewVolumeServiceClient)()
-	if err != nil {
-		return nil, err
-	}
+func OwnedVolumes(ctx context.Context, volumes controlpb.VolumeServiceClient, name string, external []string) (owned []string, err error) {
 	for _, volume := range external {
 		r, err := volumes.GetVolume(ctx, &controlpb.GetVolumeRequest{Name: volume})
 		if err != nil && !errdefs.IsNotFound(err) && !errdefs.IsPermissionDenied(err) {

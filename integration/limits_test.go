@@ -130,6 +130,7 @@ var limitRows = map[string]string{
 	"Kubernetes API requests per manager": "count(cmd/helpers/internal/kube/server.maxReads) reads, count(cmd/helpers/internal/kube/server.maxWrites) writes, count(cmd/helpers/internal/kube/server.maxStreams) watches and streams",
 	"Kubernetes API watch history":        "size(cmd/helpers/internal/kube/cache.historyBytes), or size(cmd/helpers/internal/kube/cache.burstBytes) within duration(cmd/helpers/internal/kube/cache.burstAge)",
 	"Audit records per dashboard page":    "count(gateway/dashboard/internal/admin.recordsPerPage); paging reaches count(gateway/dashboard/internal/admin.maxTies) with the same timestamp",
+	"Compose file in the dashboard":       "size(gateway/dashboard/internal/stack.maxFile), with size(gateway/dashboard/internal/stack.maxVariables) of variables; size(convert/compose/model.maxExpanded) when expanded",
 	"Dashboard sessions":                  "count(gateway/dashboard/session.limit) total, count(gateway/dashboard/session.maxSessionsPerUser) per user",
 	"Dashboard session lifetime":          "duration(gateway/dashboard/session.Lifetime), duration(gateway/dashboard/session.IdleTimeout) if idle",
 	"Dashboard single sign-on":            "count(gateway/dashboard/internal/sso.maxPending) pending for duration(gateway/dashboard/internal/sso.Lifetime) each, count(gateway/dashboard.maxSSOStarts) per minute and address",

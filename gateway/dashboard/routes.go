@@ -11,6 +11,7 @@ import (
 	"github.com/muster/muster/gateway/dashboard/internal/observe"
 	"github.com/muster/muster/gateway/dashboard/internal/overview"
 	"github.com/muster/muster/gateway/dashboard/internal/service"
+	"github.com/muster/muster/gateway/dashboard/internal/stack"
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
 	"github.com/muster/muster/gateway/dashboard/session"
 	"github.com/muster/muster/proto/access"
@@ -24,6 +25,7 @@ const unknownPage = "GET /"
 func (s *Server) routes() []ui.Route {
 	return slices.Concat(
 		overview.Routes(),
+		stack.Routes(),
 		service.Routes(),
 		node.Routes(),
 		network.Routes(),

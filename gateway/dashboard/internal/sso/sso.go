@@ -76,7 +76,7 @@ func (fs *Flows) Start(ctx context.Context, o *clusterpb.OIDC, dial https.Dial, 
 	}
 	var err error
 	if f.provider, err = gooidc.NewProvider(f.withClient(ctx), f.issuer); err != nil {
-		return "", f.unavailable("cannot fetch its configuration: "+err.Error())
+		return "", f.unavailable("cannot fetch its configuration: " + err.Error())
 	}
 	f.config = oauth2.Config{
 		ClientID: o.GetClientId(), ClientSecret: o.GetClientSecret(), Scopes: oidc.Scopes(o), Endpoint: f.provider.Endpoint(), RedirectURL: a.RedirectURI,
@@ -126,7 +126,7 @@ func (f *Flow) IDToken(ctx context.Context, response url.Values) (string, error)
 		return "", f.rejection(rejected.ErrorCode, rejected.ErrorDescription)
 	}
 	if err != nil {
-		return "", f.unavailable("cannot fetch the ID token: "+err.Error())
+		return "", f.unavailable("cannot fetch the ID token: " + err.Error())
 	}
 	raw, _ := token.Extra("id_token").(string)
 	if raw == "" {
@@ -135,7 +135,7 @@ func (f *Flow) IDToken(ctx context.Context, response url.Values) (string, error)
 	// The leader verifies the token too, but it accepts one without a nonce, because the device flow has none.
 	switch id, err := f.provider.VerifierContext(ctx, &gooidc.Config{ClientID: f.config.ClientID}).Verify(ctx, raw); {
 	case err != nil:
-		return "", f.unauthenticated("invalid ID token: "+err.Error())
+		return "", f.unauthenticated("invalid ID token: " + err.Error())
 	case id.Nonce != oidc.Nonce(f.CredentialID):
 		return "", f.unauthenticated("the ID token was issued for another sign-in")
 	}
@@ -153,7 +153,7 @@ func (f *Flow) rejection(code, description string) error {
 	if description != "" {
 		code += ": " + description
 	}
-	return f.unauthenticated("it rejected the sign-in: "+code)
+	return f.unauthenticated("it rejected the sign-in: " + code)
 }
 
 func (f *Flow) unavailable(problem string) error {

@@ -42,6 +42,7 @@ type Subject struct {
 	Report  converge.Report // convergence report of the service
 	Desired uint32          // number of tasks that the service should run
 	Network *controlpb.GetNetworkResponse
+	Stack   *controlpb.GetStackResponse
 }
 
 // Finder looks up the subject that a request names. On error it still returns a Subject, in which only the fields that

@@ -1,0 +1,174 @@
+package stack
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/url"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/client/stackplan"
+	"github.com/muster/muster/convert/compose"
+	"github.com/muster/muster/convert/human"
+	"github.com/muster/muster/gateway/dashboard/internal/ui"
+	"github.com/muster/muster/internal/errtext"
+	"github.com/muster/muster/internal/textfile"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/stack"
+)
+
+// planPage is the response to the editor's form: the plan of a deploy, or the problems that prevent it.
+var planPage = ui.Content{Template: Templates.Named("stack-deploy"), Load: loadPlan}
+
+const (
+	// maxProblems is the number of problems that a response lists.
+	maxProblems = 50
+	// maxQuote is the number of characters that a problem quotes from its line.
+	maxQuote = 200
+)
+
+type planned struct {
+	Plan     *plan
+	Problems []problem
+}
+
+// problem is an error in the compose file, with the line that it refers to. Line is 0 if there is none.
+type problem struct {
+	Message, Source string
+	Line            int
+}
+
+var linePattern = regexp.MustCompile(`compose\.yaml:(\d+)`)
+
+func loadPlan(ctx context.Context, r *ui.Request, _ *ui.Subject) (any, error) {
+	_, p, err := planDeploy(ctx, r, r.Form)
+	rejected, ok := errors.AsType[rejection](err)
+	if !ok {
+		return planned{Plan: p}, err
+	}
+	var data planned
+	lines := strings.Split(string(textfile.Decode([]byte(r.Form.Get("compose")))), "\n")
+	for _, message := range ui.First(maxProblems, rejected.messages) {
+		found := problem{Message: inFormTerms(message)}
+		if match := linePattern.FindStringSubmatch(message); match != nil {
+			if n, _ := strconv.Atoi(match[1]); n >= 1 && n <= len(lines) {
+				found.Line, found.Source = n, human.Ellipsis(human.Printable(lines[n-1]), maxQuote)
+			}
+		}
+		data.Problems = append(data.Problems, found)
+	}
+	return data, rejection{rejected.cause, []string{count(len(rejected.messages), "problem") + " found. Nothing was changed."}}
+}
+
+// loadForm translates the compose file of the editor's form.
+func loadForm(ctx context.Context, name string, form url.Values) (*compose.Stack, error) {
+	text, variables := form.Get("compose"), form.Get("variables")
+	switch {
+	case len(text) > maxFile:
+		return nil, errtext.Invalidf(`the compose file is larger than %s: deploy it with "muster stack deploy"`, human.Memory(maxFile))
+	case len(variables) > maxVariables:
+		return nil, errtext.Invalidf("the variables are larger than %s", human.Memory(maxVariables))
+	}
+	environ, err := parseVariables(variables)
+	if err != nil {
+		return nil, err
+	}
+	loaded, err := translate(ctx, name, text, environ)
+	if joined, ok := err.(interface{ Unwrap() []error }); ok { // only the outermost error is a join
+		rejected := rejection{cause: err}
+		for _, e := range joined.Unwrap() {
+			rejected.messages = append(rejected.messages, ui.Message(e))
+		}
+		return nil, rejected
+	}
+	return loaded, err
+}
+
+// applyRequest returns the dry run that the editor's form describes. It sends no registry credentials, so services keep
+// theirs. It prunes secrets and configs only on request, because an export does not declare the stack's secrets.
+func applyRequest(ctx context.Context, r *ui.Request, name string, form url.Values, loaded *compose.Stack) (request *controlpb.ApplyRequest, err error) {
+	request = &controlpb.ApplyRequest{Stack: name, Objects: loaded.Objects, Plan: true, Prune: form.Get("prune") != ""}
+	if form.Get("pull") != "" {
+		request.Resolve = controlpb.ResolveImages_RESOLVE_IMAGES_ALWAYS
+	}
+	if request.OnDrift, err = onDrift(form, "refuse"); err != nil {
+		return nil, err
+	}
+	request.ExternalVolumes, err = stackplan.OwnedVolumes(ctx, controlpb.NewVolumeServiceClient(r.Conn), name, loaded.UnmountedExternal)
+	return request, err
+}
+
+// planDeploy returns the plan of the editor's form, and the request that applies it.
+func planDeploy(ctx context.Context, r *ui.Request, form url.Values) (*controlpb.ApplyRequest, *plan, error) {
+	name := strings.TrimSpace(form.Get("name"))
+	loaded, err := loadForm(ctx, name, form)
+	if err != nil {
+		return nil, nil, err
+	}
+	request, err := applyRequest(ctx, r, name, form, loaded)
+	if err != nil {
+		return nil, nil, err
+	}
+	// The stack may be new. The dry run reports other errors.
+	live, _ := stacks(r).GetStack(ctx, &controlpb.GetStackRequest{Stack: name, Objects: true})
+	if live != nil {
+		keepUnedited(ctx, name, request.GetObjects(), live.GetObjects())
+	}
+	response, err := stacks(r).Apply(ctx, request)
+	if err != nil {
+		return nil, nil, locate(err, loaded)
+	}
+	report := response.GetPlan()
+	for i, warning := range report.GetWarnings() {
+		report.Warnings[i] = loaded.Locate(warning)
+	}
+	report.Warnings = slices.Concat(overwriteWarning(live, form.Get("revision")), loaded.Warnings, report.GetWarnings())
+	p, err := planOf(name, request, report)
+	request.Plan = false
+	for _, o := range report.GetObjects() {
+		request.BasedOn = append(request.BasedOn, &controlpb.ObjectVersion{Object: o.GetObject(), Version: o.GetVersion()})
+	}
+	return request, p, err
+}
+
+// overwriteWarning warns if the deploy replaces a revision that the user has not seen. exported is the revision that
+// the editor was filled from, or empty for a new stack.
+func overwriteWarning(live *controlpb.GetStackResponse, exported string) []string {
+	switch now := fmt.Sprint(stack.Present(recordOf(live)).GetNumber()); {
+	case live == nil || exported == now:
+		return nil
+	case exported == "":
+		return []string{"stack " + recordOf(live).GetId() + " already exists: this deploy updates it"}
+	default:
+		return []string{fmt.Sprintf("the stack was deployed again after you opened the editor: it is at revision %s, and this plan may revert that revision", now)}
+	}
+}
+
+// locate adds the lines of the compose file to the managers' rejection of a deploy.
+func locate(err error, loaded *compose.Stack) error {
+	if errdefs.IsDeadlineExceeded(err) {
+		return err
+	}
+	rejected := rejection{cause: err}
+	for _, part := range stackplan.SplitRejection(ui.Message(err)) {
+		rejected.messages = append(rejected.messages, loaded.Locate(part.Message))
+	}
+	return rejected
+}
+
+func deploy(ctx context.Context, r *ui.Request, form url.Values) (string, error) {
+	request, p, err := planDeploy(ctx, r, form)
+	if err != nil {
+		return "", err
+	}
+	if err := p.check(form); err != nil {
+		return "", err
+	}
+	_, err = stacks(r).Apply(ctx, request)
+	return pathOf(request.GetStack()), err
+}

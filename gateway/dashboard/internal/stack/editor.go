@@ -1,0 +1,113 @@
+package stack
+
+import (
+	"context"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/muster/muster/convert/compose"
+	"github.com/muster/muster/convert/human"
+	"github.com/muster/muster/gateway/dashboard/internal/ui"
+	"github.com/muster/muster/internal/errtext"
+	"github.com/muster/muster/internal/textfile"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/stack"
+)
+
+// editorPage is the form for a compose file. For an existing stack, it contains the stack's export.
+var editorPage = ui.Content{Template: Templates.Named("stack-editor"), Load: loadEditor}
+
+// Size limits in bytes.
+const (
+	maxFile      = 512 << 10
+	maxVariables = 64 << 10
+	// maxInlineConfig is the size of the largest config whose content appears in the editor.
+	maxInlineConfig = 32 << 10
+)
+
+type editor struct {
+	Text, Limit string
+	// Revision is the revision that Text was exported from.
+	Revision uint64
+}
+
+func loadEditor(ctx context.Context, r *ui.Request, _ *ui.Subject) (any, error) {
+	data := editor{Limit: human.Memory(maxFile)}
+	if r.Name == "" || !r.Verified {
+		return data, nil
+	}
+	found, err := stacks(r).GetStack(ctx, &controlpb.GetStackRequest{Stack: r.Name, Objects: true})
+	if err != nil {
+		return nil, err
+	}
+	if data.Text, err = export(r.Name, found.GetObjects()); err != nil {
+		return nil, err
+	}
+	data.Revision = stack.Present(recordOf(found)).GetNumber()
+	return data, nil
+}
+
+// export returns a stack's compose file. Like secrets, the configs that cannot be edited as text become external, so
+// that a deploy keeps them.
+func export(name string, objects *clusterpb.ObjectSet) (string, error) {
+	objects = proto.CloneOf(objects)
+	objects.Files = slices.DeleteFunc(objects.GetFiles(), func(f *clusterpb.DeclaredFile) bool {
+		return f.GetSpec().GetTree() || len(f.GetContent()) > maxInlineConfig || !utf8.Valid(f.GetContent())
+	})
+	text, _, err := compose.Export(name, objects)
+	return string(text), err
+}
+
+// translate loads a compose file without access to the files and the environment of this host.
+func translate(ctx context.Context, name, text string, environ []string) (*compose.Stack, error) {
+	return compose.Load(ctx, compose.Options{Name: name, Dir: "/", Isolated: true, Stdin: strings.NewReader(text), Environ: environ})
+}
+
+// keepUnedited replaces each declared service that equals its export with the live service. A translation adds labels
+// and defaults, so it would otherwise change a service that was created or updated without a compose file.
+func keepUnedited(ctx context.Context, name string, declared, live *clusterpb.ObjectSet) {
+	text, err := export(name, live)
+	if err != nil {
+		return
+	}
+	exported, err := translate(ctx, name, text, nil)
+	if err != nil {
+		return // the plan shows every difference
+	}
+	byName := func(set *clusterpb.ObjectSet) map[string]*clusterpb.DeclaredService {
+		services := make(map[string]*clusterpb.DeclaredService)
+		for _, s := range set.GetServices() {
+			services[s.GetSpec().GetName()] = s
+		}
+		return services
+	}
+	unedited, current := byName(exported.Objects), byName(live)
+	for i, s := range declared.GetServices() {
+		if service := s.GetSpec().GetName(); current[service] != nil && proto.Equal(s, unedited[service]) {
+			declared.Services[i] = current[service]
+		}
+	}
+}
+
+var assignment = regexp.MustCompile(`^(?:export\s+)?([A-Za-z_]\w*)=(?:"(.*)"|'(.*)'|(.*))$`)
+
+// parseVariables reads lines of NAME=VALUE. Values are literal, except that enclosing quotes are removed. Errors do not
+// quote the text, because it often contains passwords.
+func parseVariables(text string) (environ []string, err error) {
+	for i, line := range strings.Split(string(textfile.Decode([]byte(text))), "\n") {
+		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
+			continue
+		}
+		match := assignment.FindStringSubmatch(line)
+		if match == nil || !utf8.ValidString(line) {
+			return nil, errtext.Invalidf("line %d of the variables: must be NAME=VALUE", i+1)
+		}
+		environ = append(environ, match[1]+"="+match[2]+match[3]+match[4])
+	}
+	return environ, nil
+}

@@ -1,0 +1,73 @@
+package stack
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/muster/muster/client"
+	"github.com/muster/muster/client/stackplan"
+	"github.com/muster/muster/gateway/dashboard/internal/ui"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/event"
+	eventspb "github.com/muster/muster/proto/events/v1"
+	"github.com/muster/muster/proto/stack"
+)
+
+var historyPage = ui.Content{Template: Templates.Named("stack-history"), Load: loadHistory, Refresh: ui.RefreshSlow}
+
+// maxAuthors is the number of recent events in which authors are looked up.
+const maxAuthors = 1000
+
+type revision struct {
+	*clusterpb.StackRevision
+	Current bool
+	// Previous is the number of the preceding revision in the history, or 0.
+	Previous uint64
+	// RolledBack lists the services whose rollout failed and was rolled back automatically.
+	Author, Reason, Changed, RolledBack string
+}
+
+// revisions returns the history of a stack, newest first.
+func revisions(ctx context.Context, r *ui.Request, s *ui.Subject) (all []revision) {
+	history := recordOf(s.Stack).GetRevisions()
+	if len(history) == 0 {
+		return nil
+	}
+	by, previous := authors(ctx, r, s.EventFilters...), uint64(0)
+	for i, rev := range history {
+		all = append(all, revision{
+			StackRevision: rev, Current: i == len(history)-1, Previous: previous, Author: by[revisionKey{r.Name, fmt.Sprint(rev.GetNumber())}],
+			Reason: stackplan.Cause(rev), Changed: stackplan.List(stackplan.Changes(rev)), RolledBack: stackplan.List(stack.RolledBack(rev)),
+		})
+		previous = rev.GetNumber()
+	}
+	slices.Reverse(all)
+	return all
+}
+
+func loadHistory(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) {
+	return revisions(ctx, r, s), nil
+}
+
+type revisionKey struct{ stack, number string }
+
+// authors returns the users who created revisions. Only events record them, so old revisions have no author. A page
+// works without authors, so errors are ignored.
+func authors(ctx context.Context, r *ui.Request, filters ...string) map[revisionKey]string {
+	by := make(map[revisionKey]string)
+	request := &eventspb.WatchEventsRequest{
+		Filters: append([]string{"type=" + event.Stack, "event=" + event.Create, "event=" + event.Update, "event=rollback"}, filters...),
+		Tail:    maxAuthors, NoFollow: true,
+	}
+	_ = client.FollowEvents(ctx, eventspb.NewEventServiceClient(r.Conn), request, func(response *eventspb.WatchEventsResponse) error {
+		for _, e := range response.GetEvents() {
+			if number := e.GetAttributes()["revision"]; number != "" || e.GetAction() == event.Create {
+				by[revisionKey{e.GetName(), cmp.Or(number, "1")}] = e.GetBy()
+			}
+		}
+		return nil
+	}, nil)
+	return by
+}

@@ -11,7 +11,7 @@ import (
 
 // ListItems lists the items that use disk space in the cluster. It also returns a warning for each
 // node that did not respond. It restarts the listing if the leader changes, and then writes to notices
-// as [AwaitLeader] does.
+// as [AwaitLeader] does. With an error, such as an expired deadline, it returns the items received so far.
 func ListItems(
 	ctx context.Context, api systempb.SystemServiceClient, request *systempb.ListItemsRequest, notices io.Writer,
 ) (items []*systempb.Item, warnings []string, err error) {
@@ -28,9 +28,9 @@ func ListItems(
 		}
 		return err
 	})
-	if !errors.Is(err, io.EOF) {
-		return nil, nil, err
+	if errors.Is(err, io.EOF) {
+		err = nil
 	}
 	slices.Sort(warnings)
-	return items, warnings, nil
+	return items, warnings, err
 }

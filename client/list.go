@@ -88,6 +88,14 @@ func ListVolumes(ctx context.Context, api controlpb.VolumeServiceClient) ([]*con
 	})
 }
 
+// ListRoutes lists all HTTP routes, ordered by host and path.
+func ListRoutes(ctx context.Context, api controlpb.RouteServiceClient) ([]*controlpb.RouteView, error) {
+	return page.All(func(token string) ([]*controlpb.RouteView, string, error) {
+		r, err := api.ListRoutes(ctx, &controlpb.ListRoutesRequest{PageToken: token})
+		return r.GetRoutes(), r.GetNextPageToken(), err
+	})
+}
+
 // ListImages lists all images on the connected node.
 func ListImages(ctx context.Context, api controlpb.ImageServiceClient) ([]*controlpb.LocalImage, error) {
 	return ListImageManifests(ctx, api, false)

@@ -93,7 +93,7 @@ func pretty(w io.Writer, v catalog.Volume, now time.Time) {
 	for _, c := range volume.Missing(v.GetVolume()) {
 		line("Missing copy", fmt.Sprintf("last seen on %s, used %s", c.GetHostname(), human.Ago(c.GetUsedAt(), now)))
 	}
-	line("Move", moveStatus(v.VolumeView))
+	line("Move", human.VolumeMove(v.VolumeView))
 	line("Services", strings.Join(v.GetServices(), " "))
 	line("Containers", strings.Join(v.Local.GetContainers(), " "))
 }

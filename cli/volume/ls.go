@@ -115,7 +115,7 @@ func status(v catalog.Volume) string {
 	case v.GetVolume().GetRemoved():
 		return "being removed"
 	case volume.Moving(v.GetVolume().GetMove()):
-		return "moving from " + moveStatus(v.VolumeView)
+		return "moving from " + human.VolumeMove(v.VolumeView)
 	case v.GetTasks() > 0 || v.Local.GetMounted():
 		return "in use"
 	case len(volume.Missing(v.GetVolume())) > 0:

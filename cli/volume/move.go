@@ -1,17 +1,16 @@
 package volume
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"strings"
 	"time"
 
-	"github.com/docker/go-units"
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/convert/flags"
+	"github.com/muster/muster/convert/human"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/volume"
 )
@@ -76,7 +75,7 @@ func move(ctx context.Context, env *command.Env, volumes controlpb.VolumeService
 			env.Warn(fmt.Sprintf("node %s is down and will remove its old copy when it reconnects", v.GetMoveSource()))
 			return true, nil
 		}
-		if line := moveStatus(v); line != shown && !quiet {
+		if line := human.VolumeMove(v); line != shown && !quiet {
 			shown = line
 			fmt.Fprintln(env.Err, command.Printable(line))
 		}
@@ -86,20 +85,4 @@ func move(ctx context.Context, env *command.Env, volumes controlpb.VolumeService
 		env.Warn(fmt.Sprintf(`the move continues in the background: cancel it with "muster volume move --cancel %s"`, r.GetNames()[0]))
 	}
 	return err
-}
-
-// moveStatus describes the progress of a volume's last move. It returns "" if there was none.
-func moveStatus(v *controlpb.VolumeView) string {
-	m := v.GetVolume().GetMove()
-	if m == nil {
-		return ""
-	}
-	status := fmt.Sprintf("%s to %s: %s", v.GetMoveSource(), v.GetMoveTarget(), volume.Word(m.GetPhase()))
-	if why := cmp.Or(m.GetErr(), v.GetTransfer().GetErr()); why != "" {
-		return status + ": " + why
-	}
-	if t := v.GetTransfer(); t.GetReceivedBytes() > 0 && t.GetFinished() == 0 {
-		return status + ", " + units.BytesSize(float64(t.GetReceivedBytes()))
-	}
-	return status
 }

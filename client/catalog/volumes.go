@@ -74,8 +74,8 @@ func (v Volume) withUsers() *controlpb.VolumeView {
 	return &controlpb.VolumeView{Volume: v.GetVolume(), Services: users}
 }
 
-// isLocalCopy reports whether a holder is this node.
-func (v Volume) isLocalCopy(h *controlpb.VolumeHolder) bool {
+// IsLocalCopy reports whether a holder is this node.
+func (v Volume) IsLocalCopy(h *controlpb.VolumeHolder) bool {
 	return v.Local.GetMountpoint() != "" && proto.Equal(h.GetVolume().GetCreatedAt(), v.Local.GetCreatedAt())
 }
 
@@ -175,7 +175,7 @@ func (s Volumes) Remove(ctx context.Context, name string) (down []string, err er
 	}
 	own := errGet == nil && !v.InCluster || len(v.Local.GetContainers()) > 0 || v.Local.GetStandalone() && len(v.GetServices()) == 0
 	if own {
-		elsewhere := slices.ContainsFunc(v.GetHolders(), func(h *controlpb.VolumeHolder) bool { return !v.isLocalCopy(h) })
+		elsewhere := slices.ContainsFunc(v.GetHolders(), func(h *controlpb.VolumeHolder) bool { return !v.IsLocalCopy(h) })
 		if err := s.removeLocal(ctx, name); err != nil || !v.InCluster || elsewhere {
 			return nil, err
 		}

@@ -12,10 +12,10 @@ import (
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/cli/render"
+	"github.com/muster/muster/client"
 	"github.com/muster/muster/client/filter"
 	"github.com/muster/muster/convert/human"
 	controlpb "github.com/muster/muster/proto/control/v1"
-	"github.com/muster/muster/proto/page"
 	"github.com/muster/muster/proto/spec"
 )
 
@@ -24,10 +24,7 @@ func newListCommand(env *command.Env) *cobra.Command {
 		Connect: command.Client(env, controlpb.NewRouteServiceClient),
 		Table:   table,
 		Find: func(ctx context.Context, api controlpb.RouteServiceClient, _ []string, _ filter.Values) ([]*controlpb.RouteView, error) {
-			return page.All(func(token string) ([]*controlpb.RouteView, string, error) {
-				r, err := api.ListRoutes(ctx, &controlpb.ListRoutesRequest{PageToken: token})
-				return r.GetRoutes(), r.GetNextPageToken(), err
-			})
+			return client.ListRoutes(ctx, api)
 		},
 		Rows:  noun.Each(row),
 		Notes: notes,

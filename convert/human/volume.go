@@ -1,0 +1,25 @@
+package human
+
+import (
+	"cmp"
+	"fmt"
+
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/volume"
+)
+
+// VolumeMove describes the progress of a volume's last move. It returns "" if there was none.
+func VolumeMove(v *controlpb.VolumeView) string {
+	m := v.GetVolume().GetMove()
+	if m == nil {
+		return ""
+	}
+	status := fmt.Sprintf("%s to %s: %s", v.GetMoveSource(), v.GetMoveTarget(), volume.Word(m.GetPhase()))
+	if why := cmp.Or(m.GetErr(), v.GetTransfer().GetErr()); why != "" {
+		return status + ": " + why
+	}
+	if t := v.GetTransfer(); t.GetReceivedBytes() > 0 && t.GetFinished() == 0 {
+		return status + ", " + Memory(t.GetReceivedBytes())
+	}
+	return status
+}

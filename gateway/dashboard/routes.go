@@ -6,13 +6,18 @@ import (
 	"slices"
 
 	"github.com/muster/muster/gateway/dashboard/internal/admin"
+	"github.com/muster/muster/gateway/dashboard/internal/container"
+	"github.com/muster/muster/gateway/dashboard/internal/file"
+	"github.com/muster/muster/gateway/dashboard/internal/image"
 	"github.com/muster/muster/gateway/dashboard/internal/network"
 	"github.com/muster/muster/gateway/dashboard/internal/node"
 	"github.com/muster/muster/gateway/dashboard/internal/observe"
 	"github.com/muster/muster/gateway/dashboard/internal/overview"
+	"github.com/muster/muster/gateway/dashboard/internal/route"
 	"github.com/muster/muster/gateway/dashboard/internal/service"
 	"github.com/muster/muster/gateway/dashboard/internal/stack"
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
+	"github.com/muster/muster/gateway/dashboard/internal/volume"
 	"github.com/muster/muster/gateway/dashboard/session"
 	"github.com/muster/muster/proto/access"
 )
@@ -29,6 +34,11 @@ func (s *Server) routes() []ui.Route {
 		service.Routes(),
 		node.Routes(),
 		network.Routes(),
+		route.Routes(),
+		volume.Routes(),
+		file.Routes(),
+		image.Routes(),
+		container.Routes(),
 		observe.Routes(),
 		admin.Routes(),
 		[]ui.Route{

@@ -6,9 +6,11 @@ import (
 	"strings"
 
 	"github.com/muster/muster/client"
+	"github.com/muster/muster/client/catalog"
 	"github.com/muster/muster/client/converge"
 	"github.com/muster/muster/proto/access"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	containerspb "github.com/muster/muster/proto/containers/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/id"
 	whypb "github.com/muster/muster/proto/why/v1"
@@ -43,6 +45,10 @@ type Subject struct {
 	Desired uint32          // number of tasks that the service should run
 	Network *controlpb.GetNetworkResponse
 	Stack   *controlpb.GetStackResponse
+
+	Volume    catalog.Volume
+	File      *controlpb.GetFileResponse // a secret or config
+	Container *containerspb.Container    // a standalone container
 }
 
 // Finder looks up the subject that a request names. On error it still returns a Subject, in which only the fields that
@@ -54,6 +60,13 @@ func Section(title string) Finder {
 	return func(ctx context.Context, r *Request) (*Subject, error) {
 		s := &Subject{Section: title, Title: title}
 		return s, s.LoadNodes(ctx, r)
+	}
+}
+
+// Topic is the subject of a page in a section that needs no list of nodes. The filters select the events that concern it.
+func Topic(section, title string, eventFilters ...string) Finder {
+	return func(context.Context, *Request) (*Subject, error) {
+		return &Subject{Section: section, Title: title, EventFilters: eventFilters}, nil
 	}
 }
 

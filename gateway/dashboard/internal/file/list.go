@@ -1,0 +1,103 @@
+package file
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/url"
+	"slices"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/muster/muster/client"
+	"github.com/muster/muster/convert/human"
+	"github.com/muster/muster/gateway/dashboard/internal/ui"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/file"
+	"github.com/muster/muster/proto/spec"
+)
+
+type table struct {
+	kind
+	ui.List[row]
+}
+
+type row struct {
+	File             ui.Link
+	Status           ui.Status
+	Revision         uint64
+	Users            ui.Links
+	Created, Changed *timestamppb.Timestamp
+	labels           []string
+}
+
+func (r row) Texts() []string {
+	return slices.Concat([]string{r.File.Text, r.Status.Text}, r.Users.Texts(), r.labels)
+}
+
+func (k kind) link(name string) ui.Link {
+	return ui.Link{Text: name, Path: k.Path() + "/" + url.PathEscape(name)}
+}
+
+func (k kind) loadList(ctx context.Context, r *ui.Request, _ *ui.Subject) (any, error) {
+	all, err := client.ListFiles(ctx, controlpb.NewFileServiceClient(r.Conn), k.kind)
+	if err != nil {
+		return nil, err
+	}
+	routes := k.routesBySecret(ctx, r)
+	var rows []row
+	for _, v := range all {
+		f := v.GetFile()
+		name, present := f.GetSpec().GetName(), file.Present(f)
+		rows = append(rows, row{
+			File: k.link(name), Status: status(v, routes[name]), Revision: present.GetNumber(), Users: append(services(v), routes[name]...),
+			Created: f.GetCreatedAt(), Changed: present.GetCreatedAt(), labels: human.Pairs(f.GetSpec().GetLabels()),
+		})
+	}
+	slices.SortFunc(rows, func(a, b row) int { return cmp.Compare(a.File.Text, b.File.Text) })
+	return table{k, ui.Search(r, rows)}, nil
+}
+
+// routesBySecret returns the HTTP routes that serve a certificate from each secret.
+func (k kind) routesBySecret(ctx context.Context, r *ui.Request) map[string]ui.Links {
+	if !k.IsSecret() {
+		return nil
+	}
+	all, _ := client.ListRoutes(ctx, controlpb.NewRouteServiceClient(r.Conn)) // the page is useful without them
+	routes := make(map[string]ui.Links)
+	for _, v := range all {
+		if route := v.GetRoute().GetRoute(); spec.RouteTLS(route) == clusterpb.Route_TLS_SECRET {
+			link := ui.Link{Text: "route " + spec.RouteName(route), Path: "/routes?q=" + url.QueryEscape(route.GetHost())}
+			routes[route.GetSecret()] = append(routes[route.GetSecret()], link)
+		}
+	}
+	return routes
+}
+
+// services links to each service that uses a secret or config, with its oldest revision unless that is the current one.
+func services(v *controlpb.FileView) (links ui.Links) {
+	users := slices.CompactFunc(slices.Clone(v.GetUsers()), func(a, b *controlpb.FileUser) bool { return a.GetName() == b.GetName() })
+	for _, u := range users {
+		link := ui.ServiceLink(u.GetName())
+		if isOutdated(v, u) {
+			link.Text += fmt.Sprintf(" (revision %d)", u.GetRevision())
+		}
+		links = append(links, link)
+	}
+	return links
+}
+
+func isOutdated(v *controlpb.FileView, u *controlpb.FileUser) bool {
+	return u.GetRevision() != file.Present(v.GetFile()).GetNumber()
+}
+
+func status(v *controlpb.FileView, routes ui.Links) ui.Status {
+	switch {
+	case slices.ContainsFunc(v.GetUsers(), func(u *controlpb.FileUser) bool { return isOutdated(v, u) }):
+		return ui.Status{Text: "old revision in use", Tone: ui.Warn}
+	case len(v.GetUsers())+len(routes) > 0:
+		return ui.Status{Text: "in use", Tone: ui.Good}
+	}
+	return ui.Status{Text: "no services", Tone: ui.Idle}
+}

@@ -1,0 +1,48 @@
+// Package route provides the page of HTTP routes and their certificates.
+package route
+
+import (
+	"context"
+	"embed"
+	"net/http"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/gateway/dashboard/internal/ui"
+	"github.com/muster/muster/proto/access"
+	controlpb "github.com/muster/muster/proto/control/v1"
+)
+
+//go:embed templates
+var sources embed.FS
+
+var templates = ui.NewTemplates(sources)
+
+// caTimeout is longer than a leader election.
+const caTimeout = 8 * time.Second
+
+// Routes returns the pages of this package.
+func Routes() []ui.Route {
+	return []ui.Route{
+		ui.Show("GET /routes", access.ReadService, ui.Topic("Routes", "Routes", "type=service"), list),
+		ui.Serve("GET /routes/ca.pem", "read cluster", downloadCA),
+	}
+}
+
+// downloadCA sends the root certificate of the routes with tls=internal.
+func downloadCA(w http.ResponseWriter, request *http.Request, r *ui.Request) {
+	ctx, cancel := context.WithTimeout(request.Context(), caTimeout)
+	defer cancel()
+	ca, err := controlpb.NewRouteServiceClient(r.Conn).GetRouteCA(ctx, &controlpb.GetRouteCARequest{})
+	switch {
+	case errdefs.IsNotFound(err):
+		http.Error(w, ui.Message(err), http.StatusNotFound)
+	case err != nil:
+		http.Error(w, ui.Message(err), http.StatusBadGateway)
+	default:
+		w.Header().Set("Content-Type", "application/x-pem-file")
+		w.Header().Set("Content-Disposition", `attachment; filename="muster-routes-ca.pem"`)
+		_, _ = w.Write(ca.GetRoot()) // fails only if the client has disconnected
+	}
+}

@@ -1,0 +1,62 @@
+package ui
+
+import (
+	"fmt"
+	"maps"
+	"net/url"
+	"slices"
+
+	"github.com/muster/muster/convert/human"
+	"github.com/muster/muster/internal/kubename"
+	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/proto/stack"
+)
+
+// linksPerCell is how many links fit into a cell of a list.
+const linksPerCell = 3
+
+// Links is a list of links, which the template "links" separates with commas.
+type Links []Link
+
+// ServiceLinks links to services.
+func ServiceLinks(names []string) (all Links) {
+	for _, name := range names {
+		all = append(all, ServiceLink(name))
+	}
+	return all
+}
+
+// Few returns the first links, followed by the number of the others.
+func (l Links) Few() Links {
+	if len(l) <= linksPerCell+1 {
+		return l
+	}
+	return append(slices.Clone(l[:linksPerCell]), Link{Text: fmt.Sprintf("%d more", len(l)-linksPerCell)})
+}
+
+// Texts returns the text of each link.
+func (l Links) Texts() (texts []string) {
+	for _, link := range l {
+		texts = append(texts, link.Text)
+	}
+	return texts
+}
+
+// OwnerFacts returns the stack and the Kubernetes object that an object's labels name.
+func OwnerFacts(labels map[string]string) []Fact {
+	name := labels[stack.Label]
+	return []Fact{{"Stack", Link{Text: name, Path: "/stacks/" + url.PathEscape(name)}}, Plain("Kubernetes object", kubename.Owner(labels))}
+}
+
+// LabelsFact lists an object's labels, except for those that OwnerFacts covers.
+func LabelsFact(labels map[string]string) Fact {
+	const mostLabels, mostCharacters = 12, 100
+	labels = maps.Clone(labels)
+	delete(labels, stack.Label)
+	delete(labels, kubename.OwnerLabel)
+	pairs := human.Pairs(labels)
+	for i, pair := range First(mostLabels, pairs) {
+		pairs[i] = human.Ellipsis(human.Printable(pair), mostCharacters)
+	}
+	return Plain("Labels", text.List(pairs, mostLabels))
+}

@@ -1,0 +1,191 @@
+package volume
+
+import (
+	"context"
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/containerd/errdefs"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/muster/muster/client/catalog"
+	"github.com/muster/muster/convert/human"
+	"github.com/muster/muster/gateway/dashboard/internal/ui"
+	"github.com/muster/muster/internal/kubename"
+	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/proto/access"
+	"github.com/muster/muster/proto/event"
+	"github.com/muster/muster/proto/volume"
+)
+
+var copies = ui.Content{Template: templates.Named("volume"), Load: loadCopies, Refresh: ui.RefreshSlow}
+
+// namedNodes is how many nodes a confirmation names.
+const namedNodes = 20
+
+func find(ctx context.Context, r *ui.Request) (s *ui.Subject, err error) {
+	s = &ui.Subject{Section: "Volumes", Title: r.Name, EventFilters: []string{"type=volume"}}
+	if s.Volume, err = catalog.NewVolumes(r.Conn).Get(ctx, r.Name); err != nil {
+		return s, err
+	}
+	v := s.Volume
+	spec, policy := v.GetVolume().GetSpec(), v.GetVolume().GetPolicy()
+	s.Path, s.Tabs, s.Status, s.Object = link(v.Name()).Path, []string{"Overview", "Size"}, status(v), access.ObjectOf(event.Volume, spec)
+	s.Facts = append(ui.OwnerFacts(spec.GetLabels()),
+		ui.Plain("Mounts", external(v)), ui.Plain("Size limit", limit(v)), ui.Plain("Group", policy.GetGroup()),
+		ui.Plain("Scope", volume.Word(policy.GetScope())), ui.Plain("Sharing", volume.Word(policy.GetSharing())),
+		ui.Plain("Created", ui.Ago(v.GetVolume().GetCreatedAt())), ui.LabelsFact(spec.GetLabels()),
+	)
+	if obstacle(v) == "" {
+		s.Actions = []ui.Action{{
+			Label: "Remove", Path: s.Path + "/remove", Field: "nodes", Value: affected(v), Confirm: confirmation(v), Destructive: true,
+		}}
+	}
+	return s, nil
+}
+
+// obstacle returns the reason why the dashboard cannot remove a volume, or "".
+func obstacle(v catalog.Volume) string {
+	switch {
+	case v.GetVolume().GetRemoved():
+		return "The volume is being removed. A node that is down deletes its copy when it reconnects."
+	case kubename.Owner(v.GetVolume().GetSpec().GetLabels()) != "":
+		return "To remove the volume, delete its Kubernetes object."
+	case len(v.GetServices()) > 0 || v.GetTasks() > 0 || len(v.Local.GetContainers()) > 0:
+		return "The volume cannot be removed while a service or a container uses it."
+	case volume.Moving(v.GetVolume().GetMove()):
+		return "The volume cannot be removed during a move."
+	case !v.Local.GetStandalone() && slices.ContainsFunc(v.GetHolders(), isStandalone):
+		return `A standalone volume belongs to its node. To remove it, run "muster volume rm" on that node.`
+	}
+	return ""
+}
+
+// affected names the nodes from which a removal deletes data, or returns "" if there are none.
+func affected(v catalog.Volume) string {
+	var names []string
+	for _, h := range v.GetHolders() {
+		if !v.Local.GetStandalone() || v.IsLocalCopy(h) {
+			names = append(names, h.GetHostname())
+		}
+	}
+	slices.Sort(names)
+	switch {
+	case len(names) > 1:
+		return "nodes " + text.List(names, namedNodes)
+	case len(names) == 1:
+		return "node " + names[0]
+	case v.Local.GetMountpoint() != "":
+		return thisManager
+	}
+	return ""
+}
+
+func confirmation(v catalog.Volume) string {
+	switch {
+	case external(v) != "":
+		return fmt.Sprintf("Remove volume %s?\nThis cannot be undone. The files in %s are not deleted.", v.Name(), external(v))
+	case affected(v) == "":
+		return fmt.Sprintf("Remove volume %s?\nNo node reports a copy of it. This cannot be undone.", v.Name())
+	}
+	var down []string
+	for _, h := range v.GetHolders() {
+		if h.GetDown() && !v.Local.GetStandalone() {
+			down = append(down, h.GetHostname())
+		}
+	}
+	prompt := fmt.Sprintf("Remove volume %s?\nAll its data on %s is deleted. This cannot be undone.", v.Name(), affected(v))
+	if len(down) > 0 {
+		prompt += fmt.Sprintf("\nA node that is down (%s) deletes its copy when it reconnects.", text.List(down, namedNodes))
+	}
+	return prompt
+}
+
+// remove removes a volume if its data is still on the nodes that the user has confirmed.
+func remove(ctx context.Context, r *ui.Request, form url.Values) (string, error) {
+	volumes := catalog.NewVolumes(r.Conn)
+	v, err := volumes.Get(ctx, r.Name)
+	if err != nil {
+		return "", err
+	}
+	if form.Get("nodes") != affected(v) {
+		return "", fmt.Errorf("the nodes of the volume have changed since this page was loaded: reload it and check again: %w", errdefs.ErrConflict)
+	}
+	_, err = volumes.Remove(ctx, r.Name)
+	return "/volumes", err
+}
+
+type details struct {
+	Name                 string
+	Copies               ui.List[copyRow]
+	Services, Containers ui.Links
+	// Move describes the move in progress, or the last move if it failed.
+	Move ui.Status
+	// Missing, Down and Diverged select the advice on the page.
+	Missing, Down, Diverged bool
+	Obstacle                string
+}
+
+type copyRow struct {
+	Node          ui.Link
+	Status        ui.Status
+	Created, Used *timestamppb.Timestamp
+}
+
+func loadCopies(_ context.Context, r *ui.Request, s *ui.Subject) (any, error) {
+	v := s.Volume
+	all, down := countCopies(v)
+	data := details{
+		Name: v.Name(), Copies: ui.Paginate(r, copyRows(v)), Services: ui.ServiceLinks(v.GetServices()), Obstacle: obstacle(v),
+		Missing: len(volume.Missing(v.GetVolume())) > 0, Down: down > 0, Diverged: all > 1,
+	}
+	switch m := v.GetVolume().GetMove(); {
+	case volume.Moving(m):
+		data.Move = ui.Status{Text: "Moving from " + human.VolumeMove(v.VolumeView), Tone: s.Status.Tone}
+	case m.GetErr() != "":
+		data.Move = ui.Status{Text: "Last move, from " + human.VolumeMove(v.VolumeView), Tone: ui.Warn}
+	}
+	if r.Allows("GET", "/containers") {
+		for _, name := range v.Local.GetContainers() {
+			data.Containers = append(data.Containers, ui.Link{Text: name, Path: "/containers/" + url.PathEscape(name)})
+		}
+	}
+	return data, nil
+}
+
+func copyRows(v catalog.Volume) (rows []copyRow) {
+	for _, c := range volume.Missing(v.GetVolume()) {
+		rows = append(rows, copyRow{ui.Link{Text: c.GetHostname()}, ui.Status{Text: "missing", Tone: ui.Bad}, c.GetCreatedAt(), c.GetUsedAt()})
+	}
+	for _, h := range v.GetHolders() {
+		row := copyRow{nodeLink(h), ui.Status{Text: "available", Tone: ui.Good}, h.GetVolume().GetCreatedAt(), h.GetVolume().GetUsedAt()}
+		var notes []string
+		if isStandalone(h) {
+			notes = append(notes, "standalone")
+		}
+		if volume.Superseded(v.GetVolume(), h.GetNodeId()) {
+			notes = append(notes, "superseded")
+		}
+		tone := ui.Idle
+		if h.GetDown() {
+			notes, tone = append(notes, "node down"), ui.Bad
+		}
+		if len(notes) > 0 {
+			row.Status = ui.Status{Text: strings.Join(notes, ", "), Tone: tone}
+		}
+		if volume.Unwritten(h.GetVolume()) {
+			row.Used = nil
+		}
+		rows = append(rows, row)
+	}
+	if m := v.GetVolume().GetMove(); volume.Transferring(m) {
+		target := ui.Link{Text: v.GetMoveTarget(), Path: "/nodes/" + m.GetTarget()}
+		rows = append(rows, copyRow{Node: target, Status: ui.Status{Text: "receiving a copy", Tone: ui.Busy}, Created: m.GetStartedAt()})
+	}
+	if !v.InCluster {
+		rows = append(rows, copyRow{Node: ui.Link{Text: thisManager}, Status: ui.Status{Text: "standalone", Tone: ui.Idle}, Created: v.Local.GetCreatedAt()})
+	}
+	return rows
+}

@@ -138,6 +138,7 @@ var limitRows = map[string]string{
 	"Dashboard session lifetime":                                    "duration(gateway/dashboard/session.Lifetime), duration(gateway/dashboard/session.IdleTimeout) if idle",
 	"Dashboard single sign-on":                                      "count(gateway/dashboard/internal/sso.maxPending) pending for duration(gateway/dashboard/internal/sso.Lifetime) each, count(gateway/dashboard.maxSSOStarts) per minute and address",
 	"Live dashboard pages and shells per user session or link role": "count(gateway/dashboard.maxRequests)",
+	"Dashboard log download":                                        "size(gateway/dashboard/internal/observe.maxDownload)",
 
 	"Diagnoses for live dashboard pages": "count(gateway/dashboard/internal/service.maxProblems) services per page, " +
 		"one per duration(gateway/dashboard/internal/ui.diagnosisInterval) for each service and user, count(gateway/dashboard/internal/ui.maxDiagnoses) concurrent",

@@ -31,6 +31,7 @@ func page(subject ui.Finder, content ui.Content) ui.Handler {
 	return func(w http.ResponseWriter, r *http.Request, req *ui.Request) {
 		load := func(ctx context.Context) *ui.Page { return ui.Load(ctx, req, subject, content) }
 		if r.Header.Get("Accept") == eventStreamType && content.Refresh > 0 {
+			req.Live = true
 			out := newEventWriter(w, r)
 			defer out.close()
 			follow(r.Context(), out, req.Conn, func(ctx context.Context) *ui.Page {

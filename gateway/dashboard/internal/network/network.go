@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"maps"
+	"net/url"
 	"slices"
 	"strings"
 
@@ -102,11 +103,12 @@ func topologyRows(services []service.Row) (rows []topologyRow) {
 
 // Find finds a network.
 func Find(ctx context.Context, r *ui.Request) (s *ui.Subject, err error) {
-	s = &ui.Subject{Section: "Networks", Title: r.Name}
+	s = &ui.Subject{Section: "Networks", Title: r.Name, Path: "/networks/" + url.PathEscape(r.Name), Tabs: []string{"Members", "Events"}}
 	if s.Network, err = controlpb.NewNetworkServiceClient(r.Conn).GetNetwork(ctx, &controlpb.GetNetworkRequest{Network: r.Name}); err != nil {
 		return s, err
 	}
 	n := s.Network.GetNetwork()
+	s.EventFilters = []string{"network=" + n.GetId()}
 	row := networkRowOf(&controlpb.NetworkView{Network: n})
 	s.Title, s.Facts = row.Name, []ui.Fact{ui.Plain("Subnets", strings.Join(row.Subnets, ", ")), ui.Plain("Properties", row.Traits), ui.Plain("Created", ui.Ago(n.GetCreatedAt()))}
 	return s, s.LoadNodes(ctx, r)
@@ -132,6 +134,11 @@ func loadMembers(_ context.Context, r *ui.Request, s *ui.Subject) (any, error) {
 			row.Task, row.Node, row.Addresses = ui.Link{Text: t.GetName(), Path: "/tasks/" + t.GetId()}, s.NodeLink(t.GetNodeId()), t.GetAddresses()
 			rows = append(rows, row)
 		}
+	}
+	for _, c := range s.Network.GetContainers() {
+		rows = append(rows, memberRow{
+			Service: ui.Link{Text: "(standalone container)"}, Task: ui.Link{Text: c.GetName()}, Node: s.NodeLink(c.GetNodeId()), Addresses: c.GetAddresses(),
+		})
 	}
 	return ui.Search(r, rows), nil
 }

@@ -4,6 +4,7 @@ package network
 import (
 	"embed"
 
+	"github.com/muster/muster/gateway/dashboard/internal/observe"
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
 	"github.com/muster/muster/proto/access"
 )
@@ -19,5 +20,6 @@ func Routes() []ui.Route {
 	return []ui.Route{
 		ui.Show("GET /networks", access.ReadNetwork, ui.Section("Networks"), Topology),
 		ui.Show("GET /networks/{name}", access.ReadNetwork, Find, Members),
+		ui.Show("GET /networks/{name}/events", "read event", Find, observe.Events),
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"embed"
 
 	"github.com/muster/muster/gateway/dashboard/internal/observe"
-	"github.com/muster/muster/gateway/dashboard/internal/service"
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
 	"github.com/muster/muster/proto/access"
 )
@@ -20,7 +19,7 @@ var Templates = ui.NewTemplates(sources)
 func Routes() []ui.Route {
 	return []ui.Route{
 		ui.Show("GET /nodes", "read node", ui.Section("Nodes"), List),
-		ui.Show("GET /nodes/{name}", "read node", Find, service.Tasks),
+		ui.Show("GET /nodes/{name}", "read node", Find, Summary),
 		ui.Show("GET /nodes/{name}/stats", access.ReadService, Find, observe.Stats),
 		ui.Show("GET /nodes/{name}/events", "read event", Find, observe.Events),
 		ui.Show("GET /nodes/{name}/why", access.ReadService, Find, observe.Why),

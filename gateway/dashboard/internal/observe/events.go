@@ -3,21 +3,30 @@ package observe
 import (
 	"cmp"
 	"context"
+	"net/url"
 	"slices"
 	"strings"
 
+	"google.golang.org/protobuf/types/known/timestamppb"
+
 	"github.com/muster/muster/client"
-	"github.com/muster/muster/convert/human"
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
+	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/proto/event"
 	eventspb "github.com/muster/muster/proto/events/v1"
 	"github.com/muster/muster/proto/id"
+	whypb "github.com/muster/muster/proto/why/v1"
 )
 
 // Events shows the most recent events of the page's subject, newest first. The parameters "q", "since" and "until"
-// correspond to --filter, --since and --until of "muster events".
+// correspond to --filter, --since and --until of "muster events". "show" is "notable" for failures and users' actions,
+// or "all". It defaults to "all" with a filter, which then matches as on the command line, and for a single task.
 var Events = ui.Content{Template: Templates.Named("events"), Load: loadEvents, Refresh: ui.RefreshSlow}
 
+// The values of the parameter "show".
+const showNotable, showAll = "notable", "all"
+
+// EventList is a list of events, newest first.
 type EventList struct {
 	Rows []EventRow
 	// Gap is set if the requested older events are no longer retained.
@@ -26,44 +35,122 @@ type EventList struct {
 	More bool
 }
 
+// EventRow is an event as the template "event-table" shows it.
 type EventRow struct {
 	*eventspb.Event
-	Object  ui.Link
+	Object ui.Link
+	Status ui.Status
+	// ByUser is set if the actor is a user, not a node or a manager.
+	ByUser  bool
 	Details []string
+	// Repeats counts the earlier, equal events that this row represents. The first of them occurred at Since.
+	Repeats int
+	Since   *timestamppb.Timestamp
+}
+
+type eventsPage struct {
+	EventList
+	Show string
 }
 
 func loadEvents(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) {
+	terms := strings.Fields(r.Param("q"))
+	data := eventsPage{Show: showNotable}
+	if len(terms) > 0 || s.Kind == whypb.Kind_KIND_TASK {
+		data.Show = showAll
+	}
+	switch show := r.Param("show"); show {
+	case "":
+	case showNotable, showAll:
+		data.Show = show
+	default:
+		return data, errtext.Invalidf("show %.64q: must be %s or %s", show, showNotable, showAll)
+	}
 	asked, err := spanOf(r)
 	if err != nil {
-		return EventList{}, err
+		return data, err
 	}
-	return ReadEvents(ctx, r, &eventspb.WatchEventsRequest{
-		Filters: slices.Concat(s.EventFilters, strings.Fields(r.Param("q"))), Since: asked.since, Until: asked.until, Tail: uint32(asked.tail),
+	read := NotableEvents
+	if data.Show == showAll {
+		read = allEvents
+	}
+	data.EventList, err = read(ctx, r, s, &eventspb.WatchEventsRequest{
+		Filters: slices.Concat(s.EventFilters, terms), Since: asked.since, Until: asked.until, Tail: uint32(asked.tail),
 	})
+	return data, err
 }
 
-// ReadEvents returns the past events that match the request. The request must set a tail.
-func ReadEvents(ctx context.Context, r *ui.Request, request *eventspb.WatchEventsRequest) (found EventList, err error) {
-	request.NoFollow = true
-	err = client.FollowEvents(ctx, eventspb.NewEventServiceClient(r.Conn), request, func(response *eventspb.WatchEventsResponse) error {
-		found.Gap = cmp.Or(response.GetGap(), found.Gap)
-		for _, e := range response.GetEvents() {
-			if r.Admin || e.GetType() != event.Audit && e.GetType() != event.User {
-				found.Rows = append(found.Rows, EventRow{e, objectOf(e), human.Pairs(e.GetAttributes())})
-			}
+// allEvents names each action as "muster events" does, which is the name that the filter "event" takes.
+func allEvents(ctx context.Context, r *ui.Request, s *ui.Subject, request *eventspb.WatchEventsRequest) (EventList, error) {
+	events, gap, err := readEvents(ctx, r, request)
+	found := EventList{Gap: gap, More: len(events) >= int(request.GetTail())}
+	for _, e := range events {
+		if mayShow(r, e) {
+			row := rowOf(e)
+			row.Status.Text = e.GetAction()
+			found.Rows = append(found.Rows, row)
 		}
-		return nil
-	}, nil)
-	slices.Reverse(found.Rows)
-	found.More = len(found.Rows) >= int(request.GetTail())
+	}
+	found.describe(r, s)
 	return found, err
 }
 
-func objectOf(e *eventspb.Event) ui.Link {
-	object := ui.Link{Text: cmp.Or(strings.TrimSuffix(e.GetName(), "."+e.GetId()), id.Short(e.GetId()))}
-	sections := map[string]string{event.Service: "/services/", event.Task: "/tasks/", event.Node: "/nodes/", event.Network: "/networks/"}
-	if section, ok := sections[e.GetType()]; ok {
-		object.Path = section + e.GetId()
+// readEvents returns the past events that match the request, newest first.
+func readEvents(ctx context.Context, r *ui.Request, request *eventspb.WatchEventsRequest) (events []*eventspb.Event, gap *eventspb.Gap, err error) {
+	request.NoFollow = true
+	err = client.FollowEvents(ctx, eventspb.NewEventServiceClient(r.Conn), request, func(response *eventspb.WatchEventsResponse) error {
+		events, gap = append(events, response.GetEvents()...), cmp.Or(response.GetGap(), gap)
+		return nil
+	}, nil)
+	slices.Reverse(events)
+	return events, gap, err
+}
+
+// mayShow hides the events that only admins may read. The cluster does not hide them from a link session.
+func mayShow(r *ui.Request, e *eventspb.Event) bool {
+	return r.Admin || e.GetType() != event.Audit && e.GetType() != event.User
+}
+
+func rowOf(e *eventspb.Event) EventRow {
+	return EventRow{Event: e, Status: statusOf(e), ByUser: isByUser(e), Since: e.GetTime()}
+}
+
+// describe adds the link and the details to each row.
+func (l EventList) describe(r *ui.Request, s *ui.Subject) {
+	type object struct{ kind, id string }
+	removed := make(map[object]bool) // by a later event, so the object has no page
+	for i, row := range l.Rows {
+		key := object{row.GetType(), row.GetId()}
+		if action := row.GetAction(); action == event.Remove || action == event.Destroy {
+			removed[key] = true
+		}
+		link := ui.Link{Text: cmp.Or(strings.TrimSuffix(row.GetName(), "."+row.GetId()), id.Short(row.GetId()))}
+		if row.GetType() == event.Node && row.GetName() == "" { // a node that joins has not reported its hostname yet
+			link.Text = s.NodeLink(row.GetId()).Text
+			row.By = strings.Replace(row.GetBy(), row.GetId(), link.Text, 1)
+		}
+		gone := removed[key] || row.GetType() == event.Task && removed[object{event.Service, row.GetServiceId()}]
+		if path := pathOf(row.Event); path != "" && !gone && r.Allows("GET", path) {
+			link.Path = path
+		}
+		l.Rows[i].Object, l.Rows[i].Details = link, detailsOf(row.Event, row.Status.Text)
 	}
-	return object
+}
+
+// pathOf returns the page of an event's object, or "" if there is none.
+func pathOf(e *eventspb.Event) string {
+	switch kind := e.GetType(); kind {
+	case event.Service, event.Task, event.Node, event.Network:
+		return "/" + kind + "s/" + url.PathEscape(e.GetId())
+	case event.Stack, event.Volume, event.Secret, event.Config, event.User:
+		return "/" + kind + "s/" + url.PathEscape(e.GetName())
+	case event.Image:
+		return "/images"
+	case event.Cluster:
+		if strings.HasPrefix(e.GetAction(), "backup") {
+			return "/backups"
+		}
+		return "/health"
+	}
+	return ""
 }

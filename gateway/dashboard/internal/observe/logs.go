@@ -12,7 +12,6 @@ import (
 
 	"github.com/muster/muster/convert/human"
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
-	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	logspb "github.com/muster/muster/proto/logs/v1"
 )
@@ -35,7 +34,7 @@ const (
 var colorEscapes = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`\x1b\[[0-9;]*m`) })
 
 type logs struct {
-	Lines    []LogLine
+	Lines    []logLine
 	Warnings []string
 	// More indicates that there may be earlier lines.
 	More bool
@@ -43,8 +42,8 @@ type logs struct {
 	Download string
 }
 
-// LogLine is a printable log line of limited length. The template "log-lines" renders a slice of them.
-type LogLine struct {
+// logLine is a printable log line of limited length.
+type logLine struct {
 	// Key lets the browser identify the lines that it already has.
 	Key             string
 	At              *timestamppb.Timestamp
@@ -80,16 +79,6 @@ func loadLogs(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) {
 	return data, err
 }
 
-// LastLines returns the last n lines of the tasks' merged logs. It omits tasks whose node is unreachable.
-func LastLines(ctx context.Context, r *ui.Request, tasks []*clusterpb.Task, n int) ([]LogLine, error) {
-	s := &ui.Subject{Tasks: tasks}
-	for _, t := range tasks {
-		s.TaskIDs = append(s.TaskIDs, t.GetId())
-	}
-	data, err := readTail(ctx, r, s, &logspb.LogOptions{Tail: int64(n)})
-	return data.Lines, err
-}
-
 func readTail(ctx context.Context, r *ui.Request, s *ui.Subject, options *logspb.LogOptions) (data logs, err error) {
 	var search *regexp.Regexp
 	if options.GetGrep() != "" {
@@ -114,7 +103,7 @@ func readTail(ctx context.Context, r *ui.Request, s *ui.Subject, options *logspb
 	for _, m := range last {
 		at := m.GetAt().AsTime().UnixNano()
 		seen[at]++
-		line := LogLine{
+		line := logLine{
 			Key: fmt.Sprintf("%x-%d", at, seen[at]), At: m.GetAt(), Container: m.GetContainer(), Task: source(m),
 			Stderr: m.GetStream() == logspb.LogMessage_STREAM_STDERR,
 		}

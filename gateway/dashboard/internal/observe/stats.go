@@ -16,6 +16,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	statspb "github.com/muster/muster/proto/stats/v1"
 	"github.com/muster/muster/proto/usage"
+	whypb "github.com/muster/muster/proto/why/v1"
 )
 
 // Stats shows the resource usage of its subject's tasks: the total over the period in the "range"
@@ -24,9 +25,13 @@ var Stats = ui.Content{Template: Templates.Named("stats"), Load: loadStats, Refr
 
 type stats struct {
 	ui.List[usageRow]
-	Range    string
-	Charts   []chart
+	Range  string
+	Charts []chart
+	// Values holds the data of the charts as a table.
+	Values   [][]string
 	Warnings []error
+	// Waiting is set if some nodes were too slow for the first paint. The first live update includes them.
+	Waiting bool
 }
 
 type usageRow struct {
@@ -47,6 +52,8 @@ func loadStats(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) {
 			hosts = append(hosts, n)
 		}
 	}
+	ctx, cancel := r.UntilFirstPaint(ctx)
+	defer cancel()
 	tasks, warnings := usage.Gather(ctx, statspb.NewStatsServiceClient(r.Conn), hosts, &statspb.ListStatsRequest{
 		ServiceIds: s.ServiceIDs, TaskIds: s.TaskIDs, Ended: true, Window: durationpb.New(window), Step: durationpb.New(window / chartSteps),
 	})
@@ -57,7 +64,16 @@ func loadStats(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) {
 			rows = append(rows, usageRowOf(s, t))
 		}
 	}
-	data.List, data.Charts, data.Warnings = ui.Paginate(r, rows), charts(totals(tasks, window, time.Now())), warnings
+	total := totals(tasks, window, time.Now())
+	if s.Kind == whypb.Kind_KIND_NODE && len(hosts) == 1 {
+		total.limitTo(hosts[0].GetDescription().GetResources())
+	}
+	data.List, data.Charts = ui.Paginate(r, rows), charts(total)
+	data.Values = total.table(data.Charts)
+	deadline, _ := ctx.Deadline() // a call may fail just before ctx reports its expiry
+	if data.Waiting = !r.Live && len(warnings) > 0 && !time.Now().Before(deadline); !data.Waiting {
+		data.Warnings = warnings
+	}
 	return data, nil
 }
 

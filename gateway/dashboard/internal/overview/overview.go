@@ -2,6 +2,9 @@ package overview
 
 import (
 	"context"
+	"sync"
+
+	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/gateway/dashboard/internal/node"
 	"github.com/muster/muster/gateway/dashboard/internal/observe"
@@ -10,6 +13,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	eventspb "github.com/muster/muster/proto/events/v1"
+	"github.com/muster/muster/proto/lifecycle"
 )
 
 // Page shows the cluster at a glance, with problems first.
@@ -19,10 +23,19 @@ var Page = ui.Content{Template: Templates.Named("overview"), Load: loadOverview,
 const overviewRows = 8
 
 type overview struct {
-	Counts   []count
-	Services []service.Row
-	Nodes    []node.Row
-	Events   []observe.EventRow
+	Counts []count
+	// Failing holds the first services that need attention, out of FailingCount. Services holds the first of the others.
+	Failing, Services []service.Row
+	FailingCount      int
+	Problems          []service.Problem
+	Warnings          node.Warnings
+	Total             node.Total
+	Nodes             []node.Row
+	Events            []observe.EventRow
+	// The page is shown even if these parts have failed to load.
+	TasksErr, EventsErr error
+	// EventsPending is set if the search for events was too slow for the first paint.
+	EventsPending bool
 }
 
 // count holds the number of objects of one kind, and how many of them are healthy.
@@ -39,21 +52,41 @@ func (c *count) add(well bool) {
 }
 
 func loadOverview(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) {
+	allNodes := node.Rows(s)
+	o := &overview{Warnings: node.WarningsOf(allNodes), Nodes: ui.First(overviewRows, allNodes)}
+	var parts sync.WaitGroup
+	defer parts.Wait()
+	parts.Go(func() {
+		// The filter omits most of the task history, and with it the tasks that are stopping.
+		o.TasksErr = node.AddLoad(ctx, r, allNodes, &controlpb.ListTasksRequest{
+			Desired: []clusterpb.TaskState{lifecycle.Pending, lifecycle.Ready, lifecycle.Running, lifecycle.Complete},
+		})
+		o.Total = node.TotalOf(r, allNodes)
+		node.AddChips(ctx, r, o.Nodes)
+	})
+	parts.Go(func() { o.addEvents(ctx, r, s) })
 	allServices, err := service.Rows(ctx, r)
 	if err != nil {
 		return nil, err
 	}
-	allNodes := node.Rows(s)
-	o := overview{Counts: counts(allServices, allNodes), Services: ui.First(overviewRows, allServices), Nodes: ui.First(overviewRows, allNodes)}
-	if err := node.AddTasks(ctx, r, s, o.Nodes); err != nil {
-		return nil, err
+	for _, row := range allServices {
+		if row.Status.Troubled() {
+			o.FailingCount++ // these rows come first
+		}
 	}
-	recent, err := observe.ReadEvents(ctx, r, &eventspb.WatchEventsRequest{Tail: overviewRows})
-	o.Events = recent.Rows
-	return o, err
+	o.Counts, o.Problems = counts(allServices, s.Nodes), service.Problems(ctx, r, allServices)
+	o.Failing, o.Services = ui.First(overviewRows, allServices[:o.FailingCount]), ui.First(overviewRows, allServices[o.FailingCount:])
+	return o, nil
 }
 
-func counts(allServices []service.Row, allNodes []node.Row) []count {
+func (o *overview) addEvents(ctx context.Context, r *ui.Request, s *ui.Subject) {
+	ctx, cancel := r.UntilFirstPaint(ctx)
+	defer cancel()
+	recent, err := observe.NotableEvents(ctx, r, s, &eventspb.WatchEventsRequest{Tail: overviewRows})
+	o.Events, o.EventsErr, o.EventsPending = recent.Rows, err, !r.Live && errdefs.IsDeadlineExceeded(err)
+}
+
+func counts(allServices []service.Row, nodes map[string]*controlpb.NodeView) []count {
 	services, tasks := count{Label: "Services healthy"}, count{Label: "Tasks running"}
 	for _, row := range allServices {
 		services.add(!row.Status.Troubled())
@@ -62,10 +95,10 @@ func counts(allServices []service.Row, allNodes []node.Row) []count {
 		tasks.Total += int(row.View.GetDesired())
 	}
 	ready, managers := count{Label: "Nodes ready"}, count{Label: "Managers reachable"}
-	for _, row := range allNodes {
-		ready.add(!row.Status.Troubled())
-		if row.View.GetNode().GetRole() == clusterpb.NodeRole_NODE_ROLE_MANAGER {
-			managers.add(row.View.GetManager() == controlpb.NodeView_REACHABILITY_REACHABLE)
+	for _, v := range nodes {
+		ready.add(lifecycle.Well(v.GetNode()))
+		if v.GetNode().GetRole() == clusterpb.NodeRole_NODE_ROLE_MANAGER {
+			managers.add(v.GetManager() == controlpb.NodeView_REACHABILITY_REACHABLE)
 		}
 	}
 	return []count{services, tasks, ready, managers}

@@ -26,6 +26,8 @@ const (
 	subjectTimeout = 8 * time.Second
 	// contentTimeout limits loading the content. It is longer than the slowest call, Why.
 	contentTimeout = 25 * time.Second
+	// firstPaintWait leaves time to render and paint a page within 200 ms.
+	firstPaintWait = 100 * time.Millisecond
 
 	// Pages also refresh on a timer, because ages, metrics and log lines change without an event.
 	RefreshFast = time.Second
@@ -65,10 +67,31 @@ type Request struct {
 	// Diagnoses is the cache of the server. If it is nil, only the Why tab shows a diagnosis.
 	Diagnoses *Diagnoses
 
+	// Live is set if the request is a stream of live updates. Its loads may wait longer, because the page is already shown.
+	Live bool
+	// Usage holds the nodes' usage from earlier loads, by node ID.
+	Usage map[string]Usage
 	// OldestLine is the timestamp of the first log line of the previous load, if that load filled the page.
 	OldestLine *timestamppb.Timestamp
 
 	restricted restriction // of the subject
+}
+
+// Usage is the resource usage of the tasks on a node that the user may read.
+type Usage struct {
+	Cores, MemoryBytes float64
+	// Known is false if the node did not respond to the request at the time At.
+	Known bool
+	At    time.Time
+}
+
+// UntilFirstPaint limits the time for a part of a live page that the first update can fill in. It does not limit the
+// updates themselves.
+func (r *Request) UntilFirstPaint(ctx context.Context) (context.Context, context.CancelFunc) {
+	if r.Live {
+		return context.WithCancel(ctx)
+	}
+	return context.WithTimeout(ctx, firstPaintWait)
 }
 
 // Param returns a parameter of the query.

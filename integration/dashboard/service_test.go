@@ -70,7 +70,7 @@ func TestDashboardShowsFailures(t *testing.T) {
 
 		viewer.Expect("GET /jobs", 200, `nightly failed why. failed run 1, .* 3s @yearly \d+.*, in `, "once completed completed run 1", "!web")
 		viewer.Expect("GET /services/nightly", 200, "nightly : failed", "exit status 3", "Logs of the failed task")
-		viewer.Expect("GET /services/nightly/runs", 200, "Next run", `1 failed manual .* 3s nightly\.1 \(failed\) .*3`, "Arguments: &lt;i&gt;")
+		viewer.Expect("GET /services/nightly/runs", 200, "Next run", `1 failed manual .* 3s nightly\.1 \(failed\) .*3`, "Arguments: &lt;i&gt;", "!1–1 of 1")
 		expectMarkup(t, viewer, "/services/once/runs", `href="/tasks/\w+/logs">once\.1 \(complete\)`)
 		viewer.Expect("GET /services/web/runs", 404, "only jobs have runs")
 

@@ -50,8 +50,8 @@ type runRow struct {
 
 type runs struct {
 	ui.List[runRow]
-	Next string
-	Job  *clusterpb.JobStatus
+	NextRun string
+	Job     *clusterpb.JobStatus
 }
 
 func loadJobs(ctx context.Context, r *ui.Request, _ *ui.Subject) (any, error) {

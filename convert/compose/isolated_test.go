@@ -98,7 +98,7 @@ func TestIsolatedUsesOnlyItsOwnInput(t *testing.T) {
 
 func TestIsolatedLimitsExpansion(t *testing.T) {
 	large := strings.Repeat("x", 100<<10)
-	for _, list := range []string{strings.Repeat("*a,", 100), strings.Repeat("$A,", 100)} {
+	for _, list := range []string{strings.Repeat("*a,", 100), strings.Repeat("$A,", 100), `{ports: ["${B:-1-65535}/udp"]}`} {
 		_, err := loadIsolated(t, "x-a: &a "+large+"\nx-b: ["+list+"]", "A="+large)
 		if err == nil || !strings.Contains(err.Error(), "expand to more than 8 MiB") {
 			t.Errorf("%.9s: got %v", list, err)

@@ -1,12 +1,15 @@
 package model
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"regexp"
+	"strconv"
 	"strings"
 
+	"github.com/compose-spec/compose-go/v2/template"
 	"github.com/compose-spec/compose-go/v2/types"
 	"gopkg.in/yaml.v3"
 
@@ -18,8 +21,10 @@ import (
 const (
 	// isolatedName is the name of an isolated file in messages.
 	isolatedName = "compose.yaml"
-	// maxExpanded limits the size of an isolated file after its aliases and variables are expanded, in bytes.
+	// maxExpanded limits the size of an isolated file after its aliases, variables and port ranges are expanded, in bytes.
 	maxExpanded = 8 << 20
+	// portSize is the approximate memory that one port of a range takes in the merged model, in bytes.
+	portSize = 512
 )
 
 // ErrIsolated is the reason why an isolated file cannot refer to another file.
@@ -60,37 +65,58 @@ func (m *Model) rejectOtherFiles(mergeErr error) {
 	})
 }
 
-var variableName = regexp.MustCompile(`\$\{?(\w+)`)
+var (
+	variableName = regexp.MustCompile(`\$\{?(\w+)`)
+	portRange    = regexp.MustCompile(`(\d{1,5})-(\d{1,5})\D*$`)
+)
 
-// checkExpandedSize rejects a small file that aliases or variables would expand to a huge one, because a server loads
-// isolated files. The file must not have alias cycles.
+// expansion computes the approximate size in bytes of YAML values after expansion, up to just over maxExpanded.
+type expansion struct {
+	variables types.Mapping
+	sizes     map[expandedNode]int
+}
+
+// expandedNode is a value, and whether it is part of a list of ports.
+type expandedNode struct {
+	*yaml.Node
+	inPorts bool
+}
+
+func (e expansion) size(n expandedNode) int {
+	n.Node = cmp.Or(n.Alias, n.Node)
+	if size, ok := e.sizes[n]; ok {
+		return size
+	}
+	size := 1 + len(n.Value)
+	for _, match := range variableName.FindAllStringSubmatch(n.Value, -1) {
+		size = min(size+len(e.variables[match[1]]), maxExpanded+1)
+	}
+	if n.inPorts && size <= maxExpanded {
+		text, _ := template.Substitute(n.Value, e.variables.Resolve) // the merge reports errors
+		if match := portRange.FindStringSubmatch(text); match != nil {
+			first, _ := strconv.Atoi(match[1])
+			last, _ := strconv.Atoi(match[2])
+			size += portSize * max(last-first, 0)
+		}
+	}
+	for i, child := range n.Content {
+		inPorts := n.inPorts || n.Kind == yaml.MappingNode && i%2 == 1 && cmp.Or(n.Content[i-1].Alias, n.Content[i-1]).Value == "ports"
+		size = min(size+e.size(expandedNode{child, inPorts}), maxExpanded+1)
+	}
+	e.sizes[n] = size
+	return size
+}
+
+// checkExpandedSize rejects a small isolated file that would expand to a huge one, because a server loads it. The file
+// must not have alias cycles.
 func (m *Model) checkExpandedSize() error {
 	if !m.options.Isolated {
 		return nil
 	}
-	sizes := make(map[*yaml.Node]int)
-	var sizeOf func(n *yaml.Node) int
-	sizeOf = func(n *yaml.Node) int {
-		if n.Alias != nil {
-			n = n.Alias
-		}
-		if size, ok := sizes[n]; ok {
-			return size
-		}
-		size := 1 + len(n.Value)
-		for _, match := range variableName.FindAllStringSubmatch(n.Value, -1) {
-			size = min(size+len(m.details.Environment[match[1]]), maxExpanded+1)
-		}
-		for _, child := range n.Content {
-			size = min(size+sizeOf(child), maxExpanded+1)
-		}
-		sizes[n] = size
-		return size
-	}
-	total := 0
+	e, total := expansion{m.details.Environment, make(map[expandedNode]int)}, 0
 	for _, doc := range m.sources.roots {
-		if total += sizeOf(doc.Node); total > maxExpanded {
-			return errtext.Invalidf("%s: its aliases and variables expand to more than %d MiB", isolatedName, maxExpanded>>20)
+		if total += e.size(expandedNode{Node: doc.Node}); total > maxExpanded {
+			return errtext.Invalidf("%s: its aliases, variables and port ranges expand to more than %d MiB", isolatedName, maxExpanded>>20)
 		}
 	}
 	return nil

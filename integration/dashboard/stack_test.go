@@ -17,6 +17,7 @@ import (
 	"github.com/muster/muster/gateway/dashboard/session"
 	"github.com/muster/muster/integration/cluster"
 	"github.com/muster/muster/integration/internal/visitor"
+	"github.com/muster/muster/internal/kubename"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	kubepb "github.com/muster/muster/proto/kube/v1"
@@ -32,6 +33,7 @@ const shopFile = `services:
     deploy: {replicas: 2}
     secrets: [pw]
     configs: [site]
+    x-muster: {routes: [{host: shop.example.org, port: 80, tls: "off"}]}
   db:
     image: postgres:1
     volumes: ["data:/data"]
@@ -151,7 +153,7 @@ func checkRejectedFiles(team *visitor.Visitor) {
 func checkDeployAndRollback(ctx context.Context, c *cluster.Cluster, team *visitor.Visitor) {
 	t := c.T()
 	c.Script("nginx:2", executortest.Behaviour{ExitAfter: time.Second, Exit: executor.Exit{Code: 3}})
-	deployFromPage(t, team, stackForm("shop", shopFile, "variables=TAG=1\r\nexport PW='hunter$2'"), "create secret shop_pw", "7 to create", "!hunter")
+	deployFromPage(t, team, stackForm("shop", shopFile, "variables=TAG=1\r\nexport PW='hunter$2'"), "create secret shop_pw", "shop_web image nginx:1; 2 replicas", "7 to create", "!hunter")
 	live := team.Follow("/stacks/shop")
 	live.Await(time.Minute, "3 of 3 tasks running Revision 1: deploy by ci.* volume shop_data data on m1 shop_db")
 	team.Expect("POST /deploy/plan?"+stackForm("shop", exportedFile(t, team, "shop"), "revision=1"), 200, "nothing to change", "!Deploy this plan")
@@ -164,6 +166,7 @@ func checkDeployAndRollback(ctx context.Context, c *cluster.Cluster, team *visit
 	deployFromPage(t, team, broken+"&drift=overwrite", `replicas \(reverts a manual change\) 3 2`)
 	live.Await(time.Minute, `of 3 tasks up to date .* Rollouts .* shop_web \d of 2`)
 	live.Await(5*time.Minute, `shop_web : .*(exit|status).* 3.* Roll back…`)
+	team.Expect("GET /stacks/shop", 200, "shop_web : .*crashing", "route shop.example.org/ port 80, TLS off shop_web", "secret shop_pw shop_web", "!s3cret")
 	team.Expect("GET /stacks", 200, `shop .* shop_web 2 ./3 2 ci`, "!other|loose")
 	team.Expect("GET /stacks/shop/diff", 200, "revision 1 to revision 2", "change service shop_web", "&lt;b&gt;s3cret-1.*s3cret-2", "!shop_db")
 
@@ -220,18 +223,25 @@ func checkStackRoles(c *cluster.Cluster, admin, team *visitor.Visitor) {
 }
 
 func checkNamespace(ctx context.Context, c *cluster.Cluster, admin *visitor.Visitor) {
-	request := &kubepb.WriteDocumentsRequest{Stack: "kube", Put: []*clusterpb.Document{{Resource: "namespaces", Name: "kube", Content: []byte("{}")}}}
-	kube := kubepb.NewKubeServiceClient(c.Control())
-	read, err := kube.AuthorizeRead(ctx, &kubepb.AuthorizeRequest{})
-	if request.Index = read.GetIndex(); err == nil {
-		_, err = kube.WriteDocuments(ctx, request)
+	write := func(objects *clusterpb.ObjectSet) {
+		kube := kubepb.NewKubeServiceClient(c.Control())
+		read, err := kube.AuthorizeRead(ctx, &kubepb.AuthorizeRequest{})
+		if err == nil {
+			_, err = kube.WriteDocuments(ctx, &kubepb.WriteDocumentsRequest{
+				Stack: "kube", Index: read.GetIndex(), Objects: objects, Put: []*clusterpb.Document{{Resource: "namespaces", Name: "kube", Content: []byte("{}")}},
+			})
+		}
+		if err != nil {
+			c.T().Fatal(err)
+		}
 	}
-	if err != nil {
-		c.T().Fatal(err)
-	}
+	write(nil)
 	admin.Expect("GET /stacks?q=kubernetes", 200, "kube Kubernetes no services", "!shop")
-	admin.Expect("GET /stacks/kube", 200, "kubectl -n kube apply", "!Edit|History")
 	admin.Expect("GET /stacks/kube/logs", 200, "!hello")
+	workload := proto.CloneOf(c.Service("loose").GetSpec())
+	workload.Name, workload.Labels = "kube_api", map[string]string{kubename.OwnerLabel: "deployments/api"}
+	write(&clusterpb.ObjectSet{Services: []*clusterpb.DeclaredService{{Spec: workload}}})
+	admin.Expect("GET /stacks/kube", 200, "Type Kubernetes namespace", "kubectl -n kube apply", "kube_api", "!Edit|History")
 	admin.Expect("GET /stacks/kube/edit", 409, "kubectl -n kube")
 	admin.Expect("POST /stacks/kube/remove", 409, "kubectl -n kube")
 	admin.Expect("POST /deploy/plan?"+stackForm("kube", "services: {a: {image: nginx}}"), 409, "is a Kubernetes namespace")

@@ -129,6 +129,7 @@ func planDeploy(ctx context.Context, r *ui.Request, form url.Values) (*controlpb
 	}
 	report.Warnings = slices.Concat(overwriteWarning(live, form.Get("revision")), loaded.Warnings, report.GetWarnings())
 	p, err := planOf(name, request, report)
+	p.describeCreated(request.GetObjects())
 	request.Plan = false
 	for _, o := range report.GetObjects() {
 		request.BasedOn = append(request.BasedOn, &controlpb.ObjectVersion{Object: o.GetObject(), Version: o.GetVersion()})

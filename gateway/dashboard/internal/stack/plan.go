@@ -15,7 +15,10 @@ import (
 	"github.com/muster/muster/client/stackplan"
 	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/proto/stack"
 )
 
@@ -80,6 +83,24 @@ func planOf(name string, request proto.Message, p *controlpb.StackPlan) (*plan, 
 	}
 	data.Removed, data.Digest = stackplan.List(removed), sum.String()
 	return data, err
+}
+
+// describeCreated adds the image and the mode to new services, for which the managers list no fields.
+func (p *plan) describeCreated(declared *clusterpb.ObjectSet) {
+	notes := make(map[string][]string)
+	for _, svc := range declared.GetServices() {
+		s := svc.GetSpec()
+		mode := spec.Mode(s)
+		if s.GetReplicated() != nil {
+			mode = count(int(spec.Replicas(s)), "replica")
+		}
+		notes[s.GetName()] = []string{"image " + pod.Main(s.GetTask()).GetImage(), mode}
+	}
+	for i, o := range p.Objects {
+		if o.GetAction() == stack.Create && o.GetObject().GetKind() == stack.Service {
+			p.Objects[i].Notes = notes[o.GetObject().GetName()]
+		}
+	}
 }
 
 // check returns a conflict unless the form was submitted from this plan.

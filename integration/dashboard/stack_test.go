@@ -166,7 +166,7 @@ func checkDeployAndRollback(ctx context.Context, c *cluster.Cluster, team *visit
 	deployFromPage(t, team, broken+"&drift=overwrite", `replicas \(reverts a manual change\) 3 2`)
 	live.Await(time.Minute, `of 3 tasks up to date .* Rollouts .* shop_web \d of 2`)
 	live.Await(5*time.Minute, `shop_web : .*(exit|status).* 3.* Roll back…`)
-	team.Expect("GET /stacks/shop", 200, "shop_web : .*crashing", "route shop.example.org/ port 80, TLS off shop_web", "secret shop_pw shop_web", "!s3cret")
+	team.Expect("GET /stacks/shop", 200, "shop_web : rollout paused", "route shop.example.org/ port 80, TLS off shop_web", "secret shop_pw shop_web", "!s3cret")
 	team.Expect("GET /stacks", 200, `shop .* shop_web 2 ./3 2 ci`, "!other|loose")
 	team.Expect("GET /stacks/shop/diff", 200, "revision 1 to revision 2", "change service shop_web", "&lt;b&gt;s3cret-1.*s3cret-2", "!shop_db")
 
@@ -178,7 +178,7 @@ func checkDeployAndRollback(ctx context.Context, c *cluster.Cluster, team *visit
 	team.Expect("POST /stacks/shop/rollback?to=1"+back, 409, "has changed")
 	team.Expect("GET /stacks/shop/rollback", 409, "select the target revision", "!--to")
 
-	renamed := stackForm("shop", strings.Replace(shopFile, "  web:", "  www:", 1), "variables=TAG=1\nPW=hunter$2")
+	renamed := stackForm("shop", strings.NewReplacer("  web:", "  www:", "host: shop", "host: www").Replace(shopFile), "variables=TAG=1\nPW=hunter$2")
 	team.Expect("POST /deploy/plan?"+renamed, 200, "shop_web is no longer in the file; the option .*Prune", "!to remove")
 	team.Expect("GET /stacks/shop/diff?from=1&to=3", 200, "same spec in both")
 	team.Expect("GET /stacks/shop/diff?from=3&to=2", 200, "task.image nginx:1 nginx:2")

@@ -9,6 +9,7 @@ import (
 	"github.com/muster/muster/gateway/dashboard/internal/node"
 	"github.com/muster/muster/gateway/dashboard/internal/observe"
 	"github.com/muster/muster/gateway/dashboard/internal/service"
+	"github.com/muster/muster/gateway/dashboard/internal/stack"
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
@@ -28,12 +29,13 @@ type overview struct {
 	Failing, Services []service.Row
 	FailingCount      int
 	Problems          []service.Problem
+	Stacks            []stack.Row
 	Warnings          node.Warnings
 	Total             node.Total
 	Nodes             []node.Row
 	Events            []observe.EventRow
 	// The page is shown even if these parts have failed to load.
-	TasksErr, EventsErr error
+	StacksErr, TasksErr, EventsErr error
 	// EventsPending is set if the search for events was too slow for the first paint.
 	EventsPending bool
 }
@@ -69,6 +71,10 @@ func loadOverview(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error
 	if err != nil {
 		return nil, err
 	}
+	parts.Go(func() {
+		allStacks, err := stack.Rows(ctx, r, allServices)
+		o.Stacks, o.StacksErr = ui.First(overviewRows, allStacks), err
+	})
 	for _, row := range allServices {
 		if row.Status.Troubled() {
 			o.FailingCount++ // these rows come first

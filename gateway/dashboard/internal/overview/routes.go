@@ -7,6 +7,7 @@ import (
 	"github.com/muster/muster/gateway/dashboard/internal/node"
 	"github.com/muster/muster/gateway/dashboard/internal/observe"
 	"github.com/muster/muster/gateway/dashboard/internal/service"
+	"github.com/muster/muster/gateway/dashboard/internal/stack"
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
 )
 
@@ -14,7 +15,7 @@ import (
 var sources embed.FS
 
 // Templates renders the pages of this package.
-var Templates = ui.NewTemplates(sources, service.Templates, node.Templates, observe.Templates)
+var Templates = ui.NewTemplates(sources, service.Templates, stack.Templates, node.Templates, observe.Templates)
 
 // Routes returns the pages and actions of this package.
 func Routes() []ui.Route {

@@ -52,7 +52,7 @@ func revisionParam(r *ui.Request, record *clusterpb.Stack, name string, fallback
 }
 
 func loadDiff(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) {
-	record, data := recordOf(s.Stack), diff{Revisions: revisions(ctx, r, s)}
+	record, data := recordOf(s.Stack), diff{Revisions: revisions(s, nil)}
 	if len(data.Revisions) == 0 {
 		return nil, fmt.Errorf("stack %s has no revisions to compare: %w", r.Name, errdefs.ErrFailedPrecondition)
 	}

@@ -29,16 +29,13 @@ type revision struct {
 	Author, Reason, Changed, RolledBack string
 }
 
-// revisions returns the history of a stack, newest first.
-func revisions(ctx context.Context, r *ui.Request, s *ui.Subject) (all []revision) {
+// revisions returns the history of a stack, newest first. by is the result of [authors], or nil.
+func revisions(s *ui.Subject, by map[revisionKey]string) (all []revision) {
 	history := recordOf(s.Stack).GetRevisions()
-	if len(history) == 0 {
-		return nil
-	}
-	by, previous := authors(ctx, r, s.EventFilters...), uint64(0)
+	var previous uint64
 	for i, rev := range history {
 		all = append(all, revision{
-			StackRevision: rev, Current: i == len(history)-1, Previous: previous, Author: by[revisionKey{r.Name, fmt.Sprint(rev.GetNumber())}],
+			StackRevision: rev, Current: i == len(history)-1, Previous: previous, Author: by[revisionKey{s.Title, fmt.Sprint(rev.GetNumber())}],
 			Reason: stackplan.Cause(rev), Changed: stackplan.List(stackplan.Changes(rev)), RolledBack: stackplan.List(stack.RolledBack(rev)),
 		})
 		previous = rev.GetNumber()
@@ -48,7 +45,7 @@ func revisions(ctx context.Context, r *ui.Request, s *ui.Subject) (all []revisio
 }
 
 func loadHistory(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) {
-	return revisions(ctx, r, s), nil
+	return revisions(s, authors(ctx, r, s.EventFilters...)), nil
 }
 
 type revisionKey struct{ stack, number string }
@@ -56,6 +53,8 @@ type revisionKey struct{ stack, number string }
 // authors returns the users who created revisions. Only events record them, so old revisions have no author. A page
 // works without authors, so errors are ignored.
 func authors(ctx context.Context, r *ui.Request, filters ...string) map[revisionKey]string {
+	ctx, cancel := r.UntilFirstPaint(ctx)
+	defer cancel()
 	by := make(map[revisionKey]string)
 	request := &eventspb.WatchEventsRequest{
 		Filters: append([]string{"type=" + event.Stack, "event=" + event.Create, "event=" + event.Update, "event=rollback"}, filters...),

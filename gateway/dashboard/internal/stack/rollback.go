@@ -22,7 +22,7 @@ type rollback struct {
 }
 
 func loadRollback(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) {
-	data := rollback{Revisions: revisions(ctx, r, s)}
+	data := rollback{Revisions: revisions(s, nil)}
 	if !r.Verified {
 		return data, nil
 	}

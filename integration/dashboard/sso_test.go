@@ -2,23 +2,16 @@ package dashboard_test
 
 import (
 	"context"
-	"encoding/json"
-	"maps"
 	"net"
 	"net/http"
-	"net/http/httptest"
 	"net/url"
-	"os"
-	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
-	"golang.org/x/oauth2"
-
 	"github.com/muster/muster/gateway/dashboard"
 	"github.com/muster/muster/integration/cluster"
+	"github.com/muster/muster/integration/internal/codeflow"
 	"github.com/muster/muster/integration/internal/visitor"
 	"github.com/muster/muster/manager/login/logintest"
 	"github.com/muster/muster/raftstore/state"
@@ -31,61 +24,20 @@ func dialFrom(n *cluster.Node) func(context.Context, string, string) (net.Conn, 
 	}
 }
 
-// codeProvider adds the authorization code flow to a test provider.
-type codeProvider struct {
-	*logintest.Provider
-	keys []byte
+type codeProvider struct{ *codeflow.Provider }
 
-	mu      sync.Mutex
-	request url.Values // the authorization request whose code is valid
-	claims  logintest.Claims
-}
-
-func startProvider(ctx context.Context, c *cluster.Cluster) *codeProvider {
-	t := c.T()
+func startProvider(ctx context.Context, c *cluster.Cluster) codeProvider {
 	port, addr, err := cluster.Listen(c.Leader(), 8443)
 	if err != nil {
-		t.Fatal(err)
+		c.T().Fatal(err)
 	}
-	p, keys := &codeProvider{Provider: logintest.New(t, port, addr)}, httptest.NewRecorder()
-	p.ServeHTTP(keys, httptest.NewRequest(http.MethodGet, "/keys", nil))
-	p.keys = keys.Body.Bytes()
-	p.Break(p.serve)
-	ca := filepath.Join(t.TempDir(), "ca.pem")
-	if err := os.WriteFile(ca, p.CA, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	runOnM1(ctx, c, "auth oidc set --ttl 1h --client-id muster --issuer "+p.Issuer+" --ca "+ca, "auth oidc grant dev deployer,stack=shop")
-	return p
-}
-
-func (p *codeProvider) serve(w http.ResponseWriter, r *http.Request) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	w.Header().Set("Content-Type", "application/json")
-	var body any
-	switch {
-	case r.URL.Path == "/keys":
-		body = json.RawMessage(p.keys)
-	case r.URL.Path != "/token":
-		body = map[string]any{
-			"issuer": p.Issuer, "jwks_uri": p.Issuer + "/keys", "token_endpoint": p.Issuer + "/token", "authorization_endpoint": p.Issuer + "/authorize",
-			"id_token_signing_alg_values_supported": []string{"ES256"},
-		}
-	case r.PostFormValue("code") != "c0de" || r.PostFormValue("redirect_uri") != p.request.Get("redirect_uri") ||
-		oauth2.S256ChallengeFromVerifier(r.PostFormValue("code_verifier")) != p.request.Get("code_challenge"):
-		w.WriteHeader(http.StatusBadRequest)
-		body = map[string]string{"error": "invalid_grant"}
-	default:
-		claims := logintest.Claims{"nonce": p.request.Get("nonce")}
-		maps.Copy(claims, p.claims)
-		body = map[string]string{"access_token": "unused", "token_type": "Bearer", "id_token": p.Token(claims)}
-	}
-	_ = json.NewEncoder(w).Encode(body)
+	p := codeflow.New(c.T(), port, addr)
+	runOnM1(ctx, c, "auth oidc set --ttl 1h --client-id muster --issuer "+p.Issuer+" --ca "+p.CAFile, "auth oidc grant dev deployer,stack=shop")
+	return codeProvider{p}
 }
 
 // authorize starts a sign-in, and returns the callback request of a browser whose user has the given claims.
-func (p *codeProvider) authorize(t *testing.T, v *visitor.Visitor, next string, claims logintest.Claims) string {
+func (p codeProvider) authorize(t *testing.T, v *visitor.Visitor, next string, claims logintest.Claims) string {
 	t.Helper()
 	time.Sleep(5 * time.Second) // the cluster accepts one ID token per user and second
 	v.Header.Del("Sec-Fetch-Site")
@@ -97,12 +49,9 @@ func (p *codeProvider) authorize(t *testing.T, v *visitor.Visitor, next string, 
 		!strings.HasSuffix(cookie, "HttpOnly; SameSite=Lax") {
 		t.Fatalf("authorization request: %v", w.Header())
 	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.request, p.claims = request, claims
 	v.Header.Set("Cookie", cookie)
 	v.Header.Set("Sec-Fetch-Site", "cross-site")
-	return "GET /login/callback?code=c0de&state=" + request.Get("state")
+	return "GET " + strings.TrimPrefix(p.Authorize(request, claims), "http://localhost")
 }
 
 func TestSingleSignOn(t *testing.T) {
@@ -118,7 +67,7 @@ func TestSingleSignOn(t *testing.T) {
 		v.Expect("GET /login/sso", 409, "no identity provider")
 		p := startProvider(ctx, c)
 		defer p.Close()
-		page := v.Expect("GET /services?q=a", 401, "Sign in with "+strings.TrimPrefix(p.Issuer, "https://"), "http://localhost/login/callback")
+		page := v.Expect("GET /services?q=a", 401, "Single sign-on with "+strings.TrimPrefix(p.Issuer, "https://"), "http://localhost/login/callback")
 		if !strings.Contains(page.Body.String(), `href="/login/sso?next=%2fservices%3fq%3da"`) {
 			t.Errorf("the sign-in page does not return to the requested page: %s", page.Body)
 		}
@@ -127,9 +76,9 @@ func TestSingleSignOn(t *testing.T) {
 		v.Expect(p.authorize(t, v, "", logintest.Claims{"groups": "sales"}), 403, "not in any group that has a role")
 		v.Expect(p.authorize(t, v, "", logintest.Claims{"nonce": nil}), 401, "issued for another sign-in")
 		v.Expect(p.authorize(t, v, "", logintest.Claims{"aud": "other"}), 401, "invalid ID token")
-		v.Expect(p.authorize(t, v, "", nil)+"&error=access_denied&error_description=<b>no</b>", 401, "access_denied: &lt;b&gt;no", "/login/callback")
+		v.Expect(p.authorize(t, v, "", nil)+"&error=access_denied&error_description=<b>no</b>", 401, "access_denied: &lt;b&gt;no")
 		v.Expect(p.authorize(t, v, "", nil)+"&iss=https://other.example", 401, "another issuer")
-		v.Expect(strings.Replace(p.authorize(t, v, "", nil), "c0de", "guess", 1), 401, "invalid_grant")
+		v.Expect(strings.Replace(p.authorize(t, v, "", nil), codeflow.Code, "guess", 1), 401, "invalid_grant .redirect URI http://localhost/login/callback")
 		callback := p.authorize(t, v, "", nil)
 		v.Expect("GET /login/sso", 403, "opened from another site")
 		time.Sleep(10 * time.Minute)
@@ -139,7 +88,7 @@ func TestSingleSignOn(t *testing.T) {
 		v.Expect(callback, 502, "identity provider .* cannot fetch the ID token: .*503")
 		v.Header.Del("Sec-Fetch-Site")
 		v.Expect("GET /login/sso", 502, "cannot fetch its configuration: 503", "Sign in with a token")
-		p.Break(p.serve)
+		p.Repair()
 		if logins() != 0 {
 			t.Errorf("%d logins after failures", logins())
 		}

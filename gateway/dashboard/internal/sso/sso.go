@@ -148,12 +148,13 @@ func (f *Flow) withClient(ctx context.Context) context.Context {
 	return gooidc.ClientContext(ctx, https.NewClient(f.ca, f.dial, requestTimeout))
 }
 
-// rejection converts an OAuth error response.
+// rejection converts an OAuth error response. Providers report a wrong redirect URI with various codes.
 func (f *Flow) rejection(code, description string) error {
-	if description != "" {
-		code += ": " + description
+	message := f.describe("it rejected the sign-in: " + strings.TrimSuffix(code+": "+description, ": "))
+	if code != "access_denied" {
+		message += " (redirect URI " + f.RedirectURI + ")"
 	}
-	return f.unauthenticated("it rejected the sign-in: " + code)
+	return errdefs.ErrUnauthenticated.WithMessage(message)
 }
 
 func (f *Flow) unavailable(problem string) error {

@@ -103,9 +103,9 @@ func TestLinkRolesKeepTheirRights(t *testing.T) {
 	for lowest, requests := range map[session.Role]string{
 		session.Viewer: `GET /|GET /events|GET /networks|GET /networks/n|GET /nodes|GET /nodes/n|GET /nodes/n/stats|GET /nodes/n/events|
 			GET /nodes/n/why|GET /services|GET /services/s|GET /services/s/tasks|GET /services/s/logs|GET /services/s/stats|
-			GET /services/s/events|GET /services/s/why|GET /tasks/t|GET /tasks/t/logs|GET /tasks/t/stats|
+			GET /services/s/events|GET /services/s/why|GET /services/s/spec|GET /tasks/t|GET /tasks/t/logs|GET /tasks/t/stats|
 			GET /tasks/t/events|GET /tasks/t/why|POST /logout`,
-		session.Operator: `GET /services/s/spec|GET /services/s/update|POST /services/s/scale|POST /services/s/pause|POST /services/s/resume|
+		session.Operator: `GET /services/s/update|POST /services/s/scale|POST /services/s/pause|POST /services/s/resume|
 			POST /services/s/promote|POST /services/s/restart|POST /services/s/rollback|POST /services/s/run|POST /nodes/n/availability`,
 		session.Admin: `POST /services/s/update|POST /services/s/remove|GET /tasks/t/shell|GET /tasks/t/exec`,
 	} {

@@ -73,6 +73,15 @@ func (s *Server) register() {
 	}
 }
 
+// Permissions returns the permission that a user needs for each route, by its pattern for [http.ServeMux].
+func (s *Server) Permissions() map[string]access.Permission {
+	all := make(map[string]access.Permission, len(s.byPattern))
+	for pattern, rt := range s.byPattern {
+		all[pattern] = rt.Permission
+	}
+	return all
+}
+
 // route returns the route of a request.
 func (s *Server) route(method, path string) (ui.Route, bool) {
 	_, pattern := s.mux.Handler(&http.Request{Method: method, URL: &url.URL{Path: path}})

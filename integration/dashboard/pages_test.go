@@ -38,7 +38,8 @@ func TestDashboardPages(t *testing.T) {
 		for path, patterns := range map[string][]string{
 			"/":                         {"Services healthy 3 of 4", "Tasks running 4 of 5", "Updated stuck down why. 0/1"},
 			"/services?q=WEB+running":   {"web running 2/2 replicated nginx:1 .*8080", "!stuck"},
-			"/services/web":             {"2 of 2 up to date", `web\.2 running`, "!Scale|Remove|Spec"},
+			"/services/web":             {"2 of 2 up to date", `web\.2 running`, "!Scale|Remove"},
+			"/services/web/spec":        {"KEY=…", "does not show"},
 			"/services/stuck":           {`stuck\.1 pending .*constraint`},
 			"/services/agent":           {"2 of 2 up to date"},
 			"/services/nightly":         {"nightly idle", "next run at"},

@@ -85,6 +85,7 @@ func TestSessionsHaveTheRolesOfTheirUser(t *testing.T) {
 		ci.Expect("GET /services/b_web/update", 403, "with a scope that covers it")
 		expectActions(t, ci, "/services/a_agent", "remove")
 		ci.Expect("GET /services/a_agent/update", 403, "needs the role admin")
+		ci.Expect("GET /tasks/"+c.Serving("a_agent")[0].GetId()+"/shell", 403, "needs the role admin")
 
 		t.Log("a link has the permissions of the context that serves it")
 		link, conn := throughContext(ctx, c, "eve")

@@ -60,7 +60,7 @@ function connect() {
   on("same", () => show("live", "good"));
   on("ping", () => {});
   on("stale", (why) => show("stale", "warn", why));
-  on("ended", () => location.reload());
+  on("ended", () => location.assign(`/login?next=${encodeURIComponent(location.pathname + location.search)}`));
 }
 
 button.addEventListener("click", () => {

@@ -22,7 +22,7 @@ func Routes() []ui.Route {
 		ui.Show("GET /nodes/{name}", "read node", Find, Summary),
 		ui.Show("GET /nodes/{name}/stats", access.ReadService, Find, observe.Stats),
 		ui.Show("GET /nodes/{name}/events", "read event", Find, observe.Events),
-		ui.Show("GET /nodes/{name}/why", access.ReadService, Find, observe.Why),
+		ui.Show("GET /nodes/{name}/why", access.ReadSystem, Find, observe.Why),
 		ui.Do("POST /nodes/{name}/availability", access.UpdateNode, setAvailability).ForOperators(),
 	}
 }

@@ -29,8 +29,8 @@ func Routes() []ui.Route {
 		ui.Show("GET /services/{name}/stats", access.ReadService, Find, observe.Stats),
 		ui.Show("GET /services/{name}/events", "read event", Find, observe.Events),
 		ui.Show("GET /services/{name}/why", access.ReadService, Find, observe.Why),
-		// A spec, its history and a plan show environment variables, which often hold passwords.
-		ui.Show("GET /services/{name}/spec", access.ReadService, Find, Spec).ForOperators(),
+		ui.Show("GET /services/{name}/spec", access.ReadService, Find, Spec),
+		// The history and a plan show environment variables, which often hold passwords.
 		ui.Show("GET /services/{name}/update", access.UpdateService, Find, Plan).ForOperators(),
 		ui.Show("GET /services/{name}/history", access.ReadService, Find, History).ForOperators(),
 		ui.Show("POST /services/{name}/plan", access.UpdateService, Find, FormPlan).ForOperators(),

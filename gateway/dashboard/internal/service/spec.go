@@ -11,6 +11,7 @@ import (
 	"github.com/muster/muster/convert/human"
 	"github.com/muster/muster/convert/text"
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
+	"github.com/muster/muster/gateway/dashboard/session"
 	"github.com/muster/muster/proto/pod"
 )
 
@@ -30,6 +31,9 @@ type specSection struct {
 
 func loadSpec(_ context.Context, r *ui.Request, s *ui.Subject) (any, error) {
 	svc := proto.CloneOf(s.Service)
+	if r.Link == session.Viewer {
+		conceal(svc.GetSpec().ProtoReflect())
+	}
 	for _, c := range svc.GetSpec().GetTask().GetContainers() {
 		for i, variable := range c.GetEnv() {
 			if !r.Verified {

@@ -1,0 +1,32 @@
+package service
+
+import "google.golang.org/protobuf/reflect/protoreflect"
+
+// conceal hides the free text in a spec that often contains passwords: commands, health check requests, and the values
+// of labels and options.
+func conceal(m protoreflect.Message) {
+	placeholder := protoreflect.ValueOfString(hidden)
+	m.Range(func(field protoreflect.FieldDescriptor, value protoreflect.Value) bool {
+		switch name := field.Name(); {
+		case field.IsMap():
+			if field.MapValue().Kind() == protoreflect.StringKind {
+				value.Map().Range(func(key protoreflect.MapKey, _ protoreflect.Value) bool {
+					value.Map().Set(key, placeholder)
+					return true
+				})
+			}
+		case field.Message() != nil && field.IsList():
+			for i := range value.List().Len() {
+				conceal(value.List().Get(i).Message())
+			}
+		case field.Message() != nil:
+			conceal(value.Message())
+		case field.IsList() && (name == "command" || name == "args" || name == "test" || name == "headers"):
+			value.List().Truncate(0)
+			value.List().Append(placeholder)
+		case field.Kind() == protoreflect.StringKind && name == "http":
+			m.Set(field, placeholder)
+		}
+		return true
+	})
+}

@@ -77,7 +77,6 @@ func (f teams) restore(team string) {
 	} {
 		m1.MusterWith(f.ctx, planted, strings.Fields(create)...) // fails if the object exists
 	}
-	f.Eventually("a task", func() bool { return len(f.Serving(team+"_web")) > 0 })
 }
 
 // target returns the request for a route, and the kind and name by which "auth can-i" refers to its object.
@@ -93,6 +92,7 @@ func (f teams) target(pattern, team string) (request, kind, name string) {
 	}
 	inPath := name
 	if kind == "task" {
+		f.Eventually("a task", func() bool { return len(f.Serving(name)) > 0 })
 		kind, inPath = "service", f.Serving(name)[0].GetId()
 	}
 	request = strings.NewReplacer("{name}", inPath, "{$}", "").Replace(pattern)
@@ -116,6 +116,9 @@ func (f teams) form(action, name, team string) url.Values {
 		"name": {name}, "labels": {"com.docker.stack.namespace=" + team}, "content": {"x"}, "compose": {"services: {web: {image: 'nginx:1'}}"},
 		"version": {fmt.Sprint(f.Service(team + "_web").GetVersion())}, "to": {"1"}, "replicas": {"1"}, "options": {"--env-add A=1"},
 		"availability": {"active"}, "ttl": {"1h"}, "role": {"viewer"}, "grant": {"viewer"}, "digest": {"sha256:" + strings.Repeat("0", 64)},
+	}
+	if strings.HasSuffix(action, "/create") {
+		form.Set("name", team+"_new")
 	}
 	if !strings.HasSuffix(action, "/remove") && !strings.HasSuffix(action, "/update") || strings.HasPrefix(action, "/services/") {
 		return form
@@ -160,7 +163,8 @@ func (f teams) check(user string, v, unguarded *visitor.Visitor, pattern, team s
 		t.Errorf("%s, %.60s: status %d, but can-i is %t: %.200q", user, request, w.Code, allowed, w.Body)
 	}
 	if strings.HasPrefix(pattern, "POST ") && !allowed {
-		if w := unguarded.Send(request); !denies(w.Code) {
+		// The cluster hides standalone containers from users who are not admins.
+		if w := unguarded.Send(request); !denies(w.Code) && (kind != "container" || w.Code != http.StatusNotFound) {
 			t.Errorf("%s, %.60s: the dashboard denies it, but the cluster does not: status %d: %.200q", user, request, w.Code, w.Body)
 		}
 	}
@@ -171,7 +175,7 @@ func (f teams) check(user string, v, unguarded *visitor.Visitor, pattern, team s
 			t.Errorf("%s, %.60s: the page offers %s, which can-i denies", user, request, action)
 		}
 	}
-	if allowed && strings.HasPrefix(pattern, "POST ") {
+	if w.Code == http.StatusOK && strings.HasPrefix(pattern, "POST ") && strings.HasSuffix(pattern, "/remove") {
 		time.Sleep(time.Second)
 		f.restore(team)
 	}

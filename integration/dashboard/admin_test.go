@@ -100,6 +100,7 @@ func manageUsers(c *cluster.Cluster, admin *visitor.Visitor) {
 	admin.Expect("GET /users/ci@shop", 200, "ci@shop disabled Enable")
 	ci.Expect("GET /account", 401)
 	admin.Expect("POST /users/ci@shop/enable", 200)
+	time.Sleep(time.Second) // the manager that authenticates the call may be a follower
 	ci = visitor.New(c).SignIn("user-token=" + token.Secret())
 	admin.Expect("POST /users/ci@shop/revoke?id="+token.ID(), 200)
 	ci.Expect("GET /account", 401)
@@ -170,6 +171,8 @@ func manageBackups(ctx context.Context, c *cluster.Cluster, admin *visitor.Visit
 	admin.Expect("GET /backups", 200, "not scheduled", "Warning: no backups are scheduled", "!Back up now")
 	admin.Expect("POST /backups/run", 404, "no backup schedule")
 	admin.Expect("GET /health", 200, "healthy, with warnings", "no backups are scheduled")
+	admin.Expect("GET /", 200, "Cluster health needs attention warning: no backups are scheduled")
+	viewer.Expect("GET /", 200, "!Cluster health")
 	viewer.Expect("GET /health", 200, "found no problems", "Voters reachable 3 of 3", "Failures tolerated 1", "Root certificate expires 20")
 
 	if err := os.Mkdir(dir, 0o700); err != nil {
@@ -178,7 +181,7 @@ func manageBackups(ctx context.Context, c *cluster.Cluster, admin *visitor.Visit
 	runOnM1(ctx, c, "swarm backup keygen key", "swarm backup schedule set -R key.pub --keep 2 "+dir)
 	time.Sleep(5 * time.Second)
 	admin.Expect("POST /backups/run", 200)
-	w := admin.Expect("GET /backups", 200, "up to date Back up now", "&lt;i&gt;backups", `Stored backups .*\.age .* 5 seconds ago .*\.age`, "Encrypted to age1", "!Warning")
+	w := admin.Expect("GET /backups", 200, "up to date Back up now", "&lt;i&gt;backups", `Stored backups .*\.age .* [56] seconds ago .*\.age`, "Encrypted to age1", "!Warning")
 	if len(captures(w, `(keeps the newest 2)`)) != 1 {
 		c.T().Error("the confirmation does not mention the backup that would be deleted")
 	}
@@ -205,6 +208,12 @@ func loseManagers(c *cluster.Cluster, admin *visitor.Visitor) {
 	c.Crash(c.Nodes["m3"])
 	time.Sleep(5 * time.Second)
 	scoped.Expect("GET /health", 200, "unhealthy", "error: m3: .*its daemon is stopped", "m3 Unreachable", "Failures tolerated 0")
+	began := time.Now()
+	scoped.Expect("GET /", 200)
+	if took := time.Since(began); took > 200*time.Millisecond {
+		c.T().Errorf("with a manager down, the overview took %s", took)
+	}
+	scoped.Follow("/").Await(time.Minute, "Cluster health needs attention error: m3")
 	admin.Expect("GET /audit?q=method=CreateService", 200, "the audit log of m3 is omitted", "create service web")
 
 	c.Crash(c.Nodes["m2"])

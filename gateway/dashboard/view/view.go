@@ -33,7 +33,7 @@ type (
 
 // The contents of pages.
 var (
-	Overview, Missing           = overview.Page, ui.Missing
+	Overview, Missing           = overview.NewPage(), ui.Missing
 	Services, Slots, Spec, Plan = service.List, service.Slots, service.Spec, service.Plan
 	Tasks, Containers, Shell    = service.Tasks, service.Containers, service.Shell
 	Nodes, Topology, Members    = node.List, network.Topology, network.Members

@@ -6,6 +6,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/gateway/dashboard/internal/admin"
 	"github.com/muster/muster/gateway/dashboard/internal/node"
 	"github.com/muster/muster/gateway/dashboard/internal/observe"
 	"github.com/muster/muster/gateway/dashboard/internal/service"
@@ -17,8 +18,16 @@ import (
 	"github.com/muster/muster/proto/lifecycle"
 )
 
-// Page shows the cluster at a glance, with problems first.
-var Page = ui.Content{Template: Templates.Named("overview"), Load: loadOverview, Refresh: ui.RefreshSlow}
+// NewPage returns the page that shows the cluster at a glance, with problems first.
+func NewPage() ui.Content {
+	health := new(admin.Monitor)
+	return ui.Content{
+		Template: Templates.Named("overview"), Refresh: ui.RefreshSlow,
+		Load: func(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) {
+			return loadOverview(ctx, r, s, health)
+		},
+	}
+}
 
 // overviewRows is the number of rows that the overview shows from each list.
 const overviewRows = 8
@@ -30,6 +39,7 @@ type overview struct {
 	FailingCount      int
 	Problems          []service.Problem
 	Stacks            []stack.Row
+	Health            []admin.Finding
 	Warnings          node.Warnings
 	Total             node.Total
 	Nodes             []node.Row
@@ -53,7 +63,7 @@ func (c *count) add(well bool) {
 	}
 }
 
-func loadOverview(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) {
+func loadOverview(ctx context.Context, r *ui.Request, s *ui.Subject, health *admin.Monitor) (any, error) {
 	allNodes := node.Rows(s)
 	o := &overview{Warnings: node.WarningsOf(allNodes), Nodes: ui.First(overviewRows, allNodes)}
 	var parts sync.WaitGroup
@@ -66,6 +76,7 @@ func loadOverview(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error
 		o.Total = node.TotalOf(r, allNodes)
 		node.AddChips(ctx, r, o.Nodes)
 	})
+	parts.Go(func() { o.Health = health.Findings(ctx, r) })
 	parts.Go(func() { o.addEvents(ctx, r, s) })
 	allServices, err := service.Rows(ctx, r)
 	if err != nil {

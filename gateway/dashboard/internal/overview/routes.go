@@ -4,6 +4,7 @@ package overview
 import (
 	"embed"
 
+	"github.com/muster/muster/gateway/dashboard/internal/admin"
 	"github.com/muster/muster/gateway/dashboard/internal/node"
 	"github.com/muster/muster/gateway/dashboard/internal/observe"
 	"github.com/muster/muster/gateway/dashboard/internal/service"
@@ -15,11 +16,11 @@ import (
 var sources embed.FS
 
 // Templates renders the pages of this package.
-var Templates = ui.NewTemplates(sources, service.Templates, stack.Templates, node.Templates, observe.Templates)
+var Templates = ui.NewTemplates(sources, admin.Templates, service.Templates, stack.Templates, node.Templates, observe.Templates)
 
 // Routes returns the pages and actions of this package.
 func Routes() []ui.Route {
 	return []ui.Route{
-		ui.Show("GET /{$}", "read node", ui.Section("Overview"), Page),
+		ui.Show("GET /{$}", "read node", ui.Section("Overview"), NewPage()),
 	}
 }

@@ -192,5 +192,5 @@ func (p resourcePages) volumes(ctx context.Context) {
 	p.viewer.Expect("GET /volumes/shop_data", 200, "being removed")
 	runOnM1(ctx, p.Cluster, "node rm --force w2")
 	time.Sleep(time.Minute)
-	p.viewer.Expect("GET /volumes/cache", 200, "cache data missing", "w2 missing")
+	p.viewer.Expect("GET /volumes/cache", 200, "cache data missing", "w2 missing", "choose --node NODE cache", "!--empty")
 }

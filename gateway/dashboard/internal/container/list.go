@@ -39,15 +39,15 @@ func findAll(ctx context.Context, r *ui.Request) (*ui.Subject, error) {
 	return s, s.LoadNodes(ctx, r)
 }
 
-// localNode returns the ID of the node whose socket the dashboard uses, or "" if it uses a remote context.
+// localNode returns the ID of the manager that the dashboard is connected to, or "" if it does not respond.
 func localNode(ctx context.Context, r *ui.Request) string {
-	status, _ := nodepb.NewLocalServiceClient(r.Conn).GetStatus(ctx, &nodepb.GetStatusRequest{}) // fails for a remote context
+	status, _ := nodepb.NewLocalServiceClient(r.Conn).GetStatus(ctx, &nodepb.GetStatusRequest{}) // without the ID, the page offers no actions
 	return status.GetNodeId()
 }
 
 type table struct {
 	ui.List[row]
-	// Local is the node whose containers can be changed. It is empty if there is none.
+	// Local is the node whose containers can be changed. It is empty if that node did not respond.
 	Local ui.Link
 	// Partial is set if the list covers only the connected manager, although no node is selected.
 	Partial  bool
@@ -69,7 +69,7 @@ func (r row) Texts() []string {
 
 func loadList(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) {
 	selected, err := s.SelectedNode(r)
-	if err != nil {
+	if err != nil && len(s.Nodes) > 0 { // without a leader, no node can be selected
 		return nil, err
 	}
 	var data table
@@ -90,7 +90,7 @@ func loadList(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) {
 	calls.Wait()
 	for i, err := range errs {
 		if err != nil {
-			data.Warnings = append(data.Warnings, cmp.Or(lifecycle.NodeName(nodes[i]), "this manager")+": "+ui.Message(err))
+			data.Warnings = append(data.Warnings, cmp.Or(lifecycle.NodeName(nodes[i]), "the connected manager")+": "+ui.Message(err))
 		}
 	}
 	var rows []row

@@ -1,6 +1,7 @@
 // Package container provides the pages and actions of standalone containers.
 //
-// A manager relays reads to every node, but only a container's own node accepts changes to it, and only on its socket.
+// A manager relays reads to every node, but not changes. Actions therefore apply only to the containers of the manager
+// that the dashboard is connected to.
 package container
 
 import (

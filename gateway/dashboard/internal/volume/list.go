@@ -19,7 +19,7 @@ import (
 var list = ui.Content{Template: templates.Named("volumes"), Load: loadList, Refresh: ui.RefreshSlow}
 
 // thisManager names the node of a volume that the cluster does not list, such as an anonymous one.
-const thisManager = "the manager that serves this page"
+const thisManager = "the connected manager"
 
 type row struct {
 	Volume          ui.Link

@@ -123,9 +123,9 @@ type details struct {
 	Services, Containers ui.Links
 	// Move describes the move in progress, or the last move if it failed.
 	Move ui.Status
-	// Missing, Down and Diverged select the advice on the page.
-	Missing, Down, Diverged bool
-	Obstacle                string
+	// Missing, HasCopy, Down and Diverged select the advice on the page.
+	Missing, HasCopy, Down, Diverged bool
+	Obstacle                         string
 }
 
 type copyRow struct {
@@ -139,7 +139,7 @@ func loadCopies(_ context.Context, r *ui.Request, s *ui.Subject) (any, error) {
 	all, down := countCopies(v)
 	data := details{
 		Name: v.Name(), Copies: ui.Paginate(r, copyRows(v)), Services: ui.ServiceLinks(v.GetServices()), Obstacle: obstacle(v),
-		Missing: len(volume.Missing(v.GetVolume())) > 0, Down: down > 0, Diverged: all > 1,
+		Missing: len(volume.Missing(v.GetVolume())) > 0, HasCopy: len(v.GetHolders()) > 0, Down: down > 0, Diverged: all > 1,
 	}
 	switch m := v.GetVolume().GetMove(); {
 	case volume.Moving(m):

@@ -5,7 +5,6 @@ package file
 import (
 	"embed"
 
-	"github.com/muster/muster/gateway/dashboard/internal/service"
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
 	"github.com/muster/muster/proto/access"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -15,7 +14,7 @@ import (
 //go:embed templates
 var sources embed.FS
 
-var templates = ui.NewTemplates(sources, service.Templates)
+var templates = ui.NewTemplates(sources)
 
 // formOverhead is the largest factor by which a form inflates content: a line feed is sent as %0D%0A.
 const formOverhead = 6

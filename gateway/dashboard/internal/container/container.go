@@ -70,7 +70,7 @@ func find(ctx context.Context, r *ui.Request) (s *ui.Subject, err error) {
 	defer cancel()
 	_ = s.LoadNodes(limited, r) // without a leader, the page shows the node's ID instead of its name
 	main := pod.Main(own.GetSpec().GetTask())
-	s.Title, s.Path, s.Tabs, s.Status = own.GetName(), pathOf(c), []string{"Overview", "Logs"}, status(c)
+	s.Title, s.Path, s.Tabs, s.Status = own.GetName(), "/containers/"+url.PathEscape(r.Name), []string{"Overview", "Logs"}, status(c)
 	s.ContainerID, s.ContainerNodeID = own.GetId(), nodeID
 	s.Facts = []ui.Fact{
 		{Name: "Node", Value: s.NodeLink(nodeID)},
@@ -81,7 +81,7 @@ func find(ctx context.Context, r *ui.Request) (s *ui.Subject, err error) {
 		ui.Plain("ID", id.Short(own.GetId())), ui.LabelsFact(main.GetLabels()),
 	}
 	if local != "" && local == nodeID {
-		s.Actions = actions(own, s.Path, s.NodeLink(nodeID).Text)
+		s.Actions = actions(own, pathOf(c), s.NodeLink(nodeID).Text)
 	}
 	return s, nil
 }

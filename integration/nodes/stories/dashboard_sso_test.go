@@ -36,6 +36,7 @@ func TestDashboardSingleSignOn(t *testing.T) {
 	b.Click("#allow")
 	b.AwaitText("h1", "Nodes")
 	b.AwaitText("header", "oidc:alice@example.com")
+	b.AwaitText("#live", "^live")
 	b.Click(`[action="/logout"] button`) // needs the CSRF token
 	b.AwaitText("main", "You are not signed in")
 	if tokens := manager.MustMuster("token", "ls"); strings.Contains(tokens, "alice") {

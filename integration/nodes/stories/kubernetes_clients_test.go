@@ -52,6 +52,9 @@ func (k *kube) streams() {
 	run.press("echo $((6*7)); exit 4\n")
 	run.expect(`42`)
 	run.exits(4)
+	if out := k.Pipe("input", "run", "filter", "-i", "--quiet", "--rm", "--restart=Never", "--image=busybox:latest", "--", "tr", "a-z", "A-Z"); !strings.Contains(out, "INPUT") {
+		k.t.Errorf("kubectl run with piped input printed %q", out)
+	}
 }
 
 func (k *kube) copyFile() {

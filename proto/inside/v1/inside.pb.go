@@ -645,7 +645,10 @@ func (x *Exec) GetId() string {
 // Attach connects to the container's main process. For a standalone container without a process, it connects to the
 // next one. A slow caller slows a standalone container down, whereas a task drops output.
 type Attach struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// stdin_once closes the standard input of a task's process when this client has closed its own. The process must not
+	// have a terminal. A standalone container has this setting in its spec instead.
+	StdinOnce     bool `protobuf:"varint,1,opt,name=stdin_once,json=stdinOnce,proto3" json:"stdin_once,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -678,6 +681,13 @@ func (x *Attach) ProtoReflect() protoreflect.Message {
 // Deprecated: Use Attach.ProtoReflect.Descriptor instead.
 func (*Attach) Descriptor() ([]byte, []int) {
 	return file_inside_v1_inside_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *Attach) GetStdinOnce() bool {
+	if x != nil {
+		return x.StdinOnce
+	}
+	return false
 }
 
 // Debug runs a container from another image in the target container's namespaces.
@@ -2268,8 +2278,10 @@ const file_inside_v1_inside_proto_rawDesc = "" +
 	"\x04Exec\x12,\n" +
 	"\acommand\x18\x01 \x01(\v2\x12.inside.v1.CommandR\acommand\x12\x1a\n" +
 	"\bdetached\x18\x02 \x01(\bR\bdetached\x12\x0e\n" +
-	"\x02id\x18\x03 \x01(\tR\x02id\"\b\n" +
-	"\x06Attach\"\x87\x01\n" +
+	"\x02id\x18\x03 \x01(\tR\x02id\"'\n" +
+	"\x06Attach\x12\x1d\n" +
+	"\n" +
+	"stdin_once\x18\x01 \x01(\bR\tstdinOnce\"\x87\x01\n" +
 	"\x05Debug\x12,\n" +
 	"\acommand\x18\x01 \x01(\v2\x12.inside.v1.CommandR\acommand\x12&\n" +
 	"\x05image\x18\x02 \x01(\v2\x10.inside.v1.ImageR\x05image\x12(\n" +

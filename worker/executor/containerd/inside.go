@@ -74,6 +74,8 @@ func (in inside) Open(ctx context.Context, sessionID string, start *insidepb.Sta
 		return in.exec(ctx, sessionID, start)
 	case start.GetDebug() != nil:
 		return in.debug(ctx, sessionID, start, progress)
+	case start.GetStdin() && start.GetAttach().GetStdinOnce():
+		return session.AttachOnce(ctx, in.ref(id, ""), in.x.cfg.RunDir, inputPipe(in.x, id))
 	case start.GetStdin():
 		return session.Attach(ctx, in.ref(id, ""), in.x.cfg.RunDir, inputPipe(in.x, id))
 	default:

@@ -94,7 +94,7 @@ func (x *Executor) createTask(ctx context.Context, t *clusterpb.Task) error {
 }
 
 // openInput creates the stdin pipe of a container whose spec keeps stdin open. The shim forwards the input
-// of attached users from this pipe. The shim holds the pipe open, so the input never reaches EOF.
+// of attached users from this pipe. The shim holds the pipe open, so a client that leaves causes no EOF.
 func openInput(x *Executor, t *clusterpb.Task) (path string, err error) {
 	if !pod.Main(t.GetSpec()).GetStdin() {
 		return "", nil

@@ -19,26 +19,44 @@ type attached struct {
 	Ref
 	input
 	tap *tasklog.Tap
+	// once is set if the process receives EOF when this client stops sending.
+	once bool
 }
 
 // Attach connects to the main process of a container. runDir is the logger's run directory. stdin
 // is the path of the process's input pipe, or "" to send no input.
-func Attach(ctx context.Context, ref Ref, runDir, stdin string) (_ executor.Process, err error) {
-	a := &attached{Ref: ref}
+func Attach(ctx context.Context, ref Ref, runDir, stdin string) (executor.Process, error) {
+	return attach(ctx, &attached{Ref: ref}, runDir, stdin)
+}
+
+// AttachOnce is like Attach, but the end of the client's input closes the process's input. The process must not have a
+// terminal, because the shim would close its output too.
+func AttachOnce(ctx context.Context, ref Ref, runDir, stdin string) (executor.Process, error) {
+	return attach(ctx, &attached{Ref: ref, once: true}, runDir, stdin)
+}
+
+func attach(ctx context.Context, a *attached, runDir, stdin string) (_ executor.Process, err error) {
 	if stdin != "" {
 		if a.pipe, err = os.OpenFile(stdin, os.O_WRONLY|unix.O_NONBLOCK, 0); err != nil {
 			return nil, fmt.Errorf("open stdin: %w", err)
 		}
 	}
-	if a.tap, err = tasklog.OpenTap(ctx, runDir, ref.Container); err != nil {
+	if a.tap, err = tasklog.OpenTap(ctx, runDir, a.Container); err != nil {
 		a.close()
 		return nil, err
 	}
 	return a, nil
 }
 
-// CloseStdin implements executor.Process. The input stays open for the next client that attaches.
-func (*attached) CloseStdin(context.Context) error { return nil }
+// CloseStdin implements executor.Process. After Attach, the input stays open for the next client.
+func (a *attached) CloseStdin(ctx context.Context) error {
+	if !a.once {
+		return nil
+	}
+	a.close()
+	_, err := a.Tasks.CloseIO(ctx, &tasks.CloseIORequest{ContainerID: a.Container, Stdin: true})
+	return errgrpc.ToNative(err)
+}
 
 // Signal implements executor.Process.
 func (a *attached) Signal(ctx context.Context, sig syscall.Signal) error {

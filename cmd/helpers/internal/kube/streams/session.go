@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
 	"k8s.io/cri-streaming/pkg/streaming/remotecommand"
 	"k8s.io/streaming/pkg/httpstream/wsstream"
 	utilexec "k8s.io/utils/exec"
@@ -74,6 +76,11 @@ func (h *Handler) serveSession(w http.ResponseWriter, r *http.Request, namespace
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	start.ContainerId, start.Stdin = containerID, options.Stdin
+	if attach := start.GetAttach(); attach != nil {
+		attach.StdinOnce = slices.ContainsFunc(slices.Concat(p.Spec.InitContainers, p.Spec.Containers), func(c corev1.Container) bool {
+			return c.Name == container && c.StdinOnce && !c.TTY
+		})
+	}
 	s := &session{api: insidepb.NewInsideServiceClient(h.conn), start: start}
 	w, r = &disconnectNotifier{w, cancel}, r.WithContext(ctx)
 	if wsstream.IsWebSocketRequestWithStreamCloseProtocol(r) {

@@ -47,9 +47,8 @@ func containers() []section {
 	return []section{
 		of[corev1.Container](
 			support("name image command args workingDir ports envFrom env resources volumeMounts lifecycle imagePullPolicy"),
-			support("livenessProbe readinessProbe startupProbe securityContext stdin tty"),
+			support("livenessProbe readinessProbe startupProbe securityContext stdin stdinOnce tty"),
 			limit("restartPolicy", "only Always, in an init container"),
-			limit("stdinOnce", "standard input never ends; to pipe data into a command, use kubectl exec -i"),
 			ignore("terminationMessagePath", "the status has no termination message").unless("/dev/termination-log"),
 			ignore("terminationMessagePolicy", "the status has no termination message").unless("File"),
 			ignore("resizePolicy", "a change of resources replaces the pod"),

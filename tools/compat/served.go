@@ -4,6 +4,7 @@ import (
 	"go/ast"
 	"go/constant"
 	"go/types"
+	"path"
 	"regexp"
 	"strings"
 
@@ -21,14 +22,14 @@ var (
 
 // addServed adds the routes, metrics and environment variables of a package.
 func addServed(s featureSet, p *packages.Package) {
-	hasMux := usesServeMux(p)
+	server := serverOf(p)
 	for _, file := range p.Syntax {
 		for n := range ast.Preorder(file) {
 			switch n := n.(type) {
 			case *ast.BasicLit:
 				text := stringOf(p, n)
-				if hasMux && httpPattern.MatchString(text) {
-					s.add(kindHTTPRoute, placeholder.ReplaceAllString(text, "{")+" of "+p.Name)
+				if server != "" && httpPattern.MatchString(text) {
+					s.add(kindHTTPRoute, placeholder.ReplaceAllString(text, "{")+" of "+server)
 				}
 				if variableName.MatchString(text) {
 					s.add(kindVariable, text)
@@ -43,6 +44,18 @@ func addServed(s featureSet, p *packages.Package) {
 			}
 		}
 	}
+}
+
+// serverOf returns the name of the package that serves the HTTP patterns in p, or "". The packages of a gateway's
+// internal directory declare routes that the gateway serves.
+func serverOf(p *packages.Package) string {
+	if usesServeMux(p) {
+		return p.Name
+	}
+	if parent, _, ok := strings.Cut(p.PkgPath, "/internal/"); ok && path.Base(path.Dir(parent)) == "gateway" {
+		return path.Base(parent)
+	}
+	return ""
 }
 
 func usesServeMux(p *packages.Package) bool {

@@ -12,9 +12,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/client/stackplan"
 	"github.com/muster/muster/convert/compose"
 	"github.com/muster/muster/convert/flags"
+	"github.com/muster/muster/internal/stackplan"
 	"github.com/muster/muster/proto/configtree"
 	controlpb "github.com/muster/muster/proto/control/v1"
 )

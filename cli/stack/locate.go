@@ -5,8 +5,8 @@ import (
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/progress"
-	"github.com/muster/muster/client/stackplan"
 	"github.com/muster/muster/convert/compose"
+	"github.com/muster/muster/internal/stackplan"
 	"github.com/muster/muster/proto/call"
 )
 

@@ -11,7 +11,8 @@ import (
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/cli/render"
-	"github.com/muster/muster/convert/health"
+	"github.com/muster/muster/convert/human"
+	"github.com/muster/muster/internal/healthreport"
 	quorumpb "github.com/muster/muster/proto/quorum/v1"
 )
 
@@ -44,7 +45,7 @@ func runHealth(ctx context.Context, env *command.Env, format string) error {
 	if err != nil {
 		return err
 	}
-	if report := health.ReportOf(h); format == "" {
+	if report := healthreport.Of(h); format == "" {
 		err = writeHealth(env.Out, report)
 	} else {
 		err = render.Inspect(env.Out, format, []any{report})
@@ -55,7 +56,7 @@ func runHealth(ctx context.Context, env *command.Env, format string) error {
 	return err
 }
 
-func writeHealth(w io.Writer, r health.Report) error {
+func writeHealth(w io.Writer, r healthreport.Report) error {
 	table := render.Table{
 		{Field: "Manager", Header: "MANAGER"},
 		{Field: "Status", Header: "STATUS"},
@@ -69,7 +70,7 @@ func writeHealth(w io.Writer, r health.Report) error {
 	if err := table.Write(w, "", noun.Each(managerRow)(r.Managers)); err != nil {
 		return err
 	}
-	fmt.Fprintf(w, "\n%s\n", health.Quorum(r))
+	fmt.Fprintf(w, "\n%s\n", healthreport.Quorum(r))
 	for _, p := range r.Problems {
 		fmt.Fprintf(w, "%s: %s\n", p.Severity, command.Printable(p.Message))
 	}
@@ -79,8 +80,8 @@ func writeHealth(w io.Writer, r health.Report) error {
 	return nil
 }
 
-func managerRow(m health.Manager) render.Row {
-	f := health.Format(m)
+func managerRow(m healthreport.Manager) render.Row {
+	f := healthreport.Format(m, human.Size)
 	return render.Row{
 		"Manager": m.Hostname, "Status": f.Status, "Version": m.Version,
 		"Lag": f.Lag, "Log": f.Log, "Disk": f.DiskLatency, "Clock": f.ClockSkew, "Certificate": f.CertificateExpiry,

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/muster/muster/internal/probation"
 	"github.com/muster/muster/manager/control/controltest"
 	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -116,7 +117,7 @@ func TestService(t *testing.T) {
 		"runs":                        {func(s *scene) { s.run(0) }, allWell},
 		"exits immediately":           {func(s *scene) { s.crash(time.Millisecond); s.create() }, "exits immediately: web.1 on b: exit status 1 after 1ms"},
 		"crashed once":                {func(s *scene) { s.crash(minute); s.run(time.Second) }, "exited: web.1 on b: exit status 1 after 1m0s"},
-		"recovered from a crash":      {func(s *scene) { s.crash(minute); s.run(minProbation) }, allWell},
+		"recovered from a crash":      {func(s *scene) { s.crash(minute); s.run(probation.Min) }, allWell},
 		"between crashes":             {func(s *scene) { s.crash(minute, minute); s.run(minute) }, "crash loop: web.1 on b: exit status 1 after 1m0s (attempt 2)"},
 		"recovered from a crash loop": {func(s *scene) { s.crash(minute, minute); s.run(2 * minute) }, allWell},
 		"rare crashes":                {func(s *scene) { s.crash(time.Hour, time.Hour); s.run(minute) }, allWell},

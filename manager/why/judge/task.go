@@ -9,6 +9,7 @@ import (
 
 	"github.com/docker/go-units"
 
+	"github.com/muster/muster/internal/probation"
 	"github.com/muster/muster/manager/orchestrator/restart"
 	"github.com/muster/muster/manager/orchestrator/slot"
 	"github.com/muster/muster/manager/scheduler"
@@ -20,14 +21,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-const (
-	// immediateExit is the lifetime below which a process counts as having exited immediately.
-	immediateExit = 1500 * time.Millisecond
-	// A restarted task counts as recovered once it has run for minProbation. After several failures, it
-	// must run twice as long as the last attempt, up to maxProbation.
-	minProbation = 10 * time.Second
-	maxProbation = 10 * time.Minute
-)
+// immediateExit is the lifetime below which a process counts as having exited immediately.
+const immediateExit = 1500 * time.Millisecond
 
 // Task opens a case about a task.
 func Task(st *state.State, t *clusterpb.Task, now time.Time) *Case {
@@ -63,7 +58,7 @@ func diagnoseTask(st *state.State, t *clusterpb.Task, now time.Time) taskDiagnos
 		f.cause, f.text = whypb.Cause_CAUSE_STARTING, name+" is "+stateOf(t, now)
 	case len(earlier) > 0 && !recovered(t, earlier, now):
 		f.finding, f.witness = diagnoseExit(st, earlier[0]), earlier[0]
-	case t.GetAttempt() > 1 && slot.Uptime(t, now) < minProbation: // the failed predecessors are no longer in the history
+	case t.GetAttempt() > 1 && slot.Uptime(t, now) < probation.Min: // the failed predecessors are no longer in the history
 		f.cause, f.text = whypb.Cause_CAUSE_CRASH_LOOP, fmt.Sprintf("%s was restarted %d times in a row%s", name, t.GetAttempt(), detail(t.GetDesiredReason()))
 	case failing(pod.Health(status, culprit(t))):
 		f.cause, f.text = whypb.Cause_CAUSE_UNHEALTHY, name+containerSuffix(t)+" fails its health check"+lastResult(pod.Health(status, culprit(t)))
@@ -114,19 +109,10 @@ func attemptsBefore(st *state.State, t *clusterpb.Task) (earlier []*clusterpb.Ta
 	return earlier
 }
 
-// recovered reports whether a restarted task has run long enough to count as stable. Without this
-// check a crash loop would look healthy between crashes.
+// recovered reports whether a restarted task has run long enough to count as stable.
 func recovered(t *clusterpb.Task, earlier []*clusterpb.Task, now time.Time) bool {
-	probation := minProbation
-	if isCrashLoop(earlier[0], len(earlier)) {
-		probation = min(max(probation, 2*lifetime(earlier[0])), maxProbation)
-	}
-	return slot.Uptime(t, now) >= probation
+	return slot.Uptime(t, now) >= probation.Period(len(earlier), lifetime(earlier[0]))
 }
-
-// isCrashLoop reports whether an exited task is part of a crash loop rather than a series of isolated
-// failures. inARow is the number of consecutive exits, including this one.
-func isCrashLoop(t *clusterpb.Task, inARow int) bool { return inARow > 1 && lifetime(t) < maxProbation }
 
 // diagnoseExit diagnoses a task that exited on its own.
 func diagnoseExit(st *state.State, t *clusterpb.Task) finding {
@@ -182,7 +168,7 @@ func causeOfEnd(t *clusterpb.Task, inARow int) whypb.Cause {
 		return whypb.Cause_CAUSE_CANNOT_START
 	case lifetime(t) < immediateExit && !ofJob && pod.At(t.GetSpec(), i).GetRole() != pod.Init:
 		return whypb.Cause_CAUSE_EXITS_AT_ONCE
-	case isCrashLoop(t, inARow):
+	case probation.IsCrashLoop(inARow, lifetime(t)):
 		return whypb.Cause_CAUSE_CRASH_LOOP
 	}
 	return whypb.Cause_CAUSE_EXITED

@@ -12,9 +12,9 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"github.com/muster/muster/client/auditmerge"
 	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
+	"github.com/muster/muster/internal/auditmerge"
 	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/proto/audit"
 	auditpb "github.com/muster/muster/proto/audit/v1"

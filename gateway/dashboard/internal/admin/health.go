@@ -10,9 +10,9 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/muster/muster/convert/health"
 	"github.com/muster/muster/convert/human"
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
+	"github.com/muster/muster/internal/healthreport"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/event"
 	quorumpb "github.com/muster/muster/proto/quorum/v1"
@@ -34,7 +34,7 @@ type Finding struct {
 }
 
 type healthView struct {
-	health.Report
+	healthreport.Report
 	HasQuorum       bool
 	Summary, Leader string
 	// Reachable counts the voters that responded.
@@ -45,7 +45,7 @@ type healthView struct {
 }
 
 type managerRow struct {
-	health.Cells
+	healthreport.Cells
 	Link              ui.Link
 	State             ui.Status
 	ID, Addr, Version string
@@ -60,7 +60,7 @@ type versionRow struct {
 
 // checkup is the result of a health check. The cluster is nil if there is no quorum.
 type checkup struct {
-	report  health.Report
+	report  healthreport.Report
 	cluster *clusterpb.Cluster
 }
 
@@ -69,8 +69,8 @@ func checkHealth(ctx context.Context, conn grpc.ClientConnInterface) (checkup, e
 	if err != nil {
 		return checkup{}, err
 	}
-	c := checkup{report: health.ReportOf(h)}
-	if health.HasQuorum(c.report) {
+	c := checkup{report: healthreport.Of(h)}
+	if healthreport.HasQuorum(c.report) {
 		c.cluster, _ = getCluster(ctx, conn, detailTimeout) // the report is useful without it
 	}
 	return c, nil
@@ -93,7 +93,7 @@ func (c checkup) findings(r *ui.Request) (all []Finding) {
 		all = append(all, f)
 	}
 	// The managers report only a schedule that is not met. A missing or rare schedule concerns only users who can fix it.
-	reported := slices.ContainsFunc(c.report.Problems, func(p health.Problem) bool { return p.Check == "backup" })
+	reported := slices.ContainsFunc(c.report.Problems, func(p healthreport.Problem) bool { return p.Check == "backup" })
 	if c.cluster != nil && !reported && r.Allows("POST", "/backups/run") {
 		if _, warning := backupStatus(c.cluster, time.Now()); warning != "" {
 			all = append(all, Finding{ui.Status{Text: "warning", Tone: ui.Warn}, warning, backups})
@@ -102,7 +102,7 @@ func (c checkup) findings(r *ui.Request) (all []Finding) {
 	return all
 }
 
-func toneOf(p health.Problem) ui.Tone {
+func toneOf(p healthreport.Problem) ui.Tone {
 	if p.Severity == "error" {
 		return ui.Bad
 	}
@@ -115,7 +115,7 @@ func loadHealth(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) 
 	if err != nil {
 		return nil, err
 	}
-	v := healthView{Report: c.report, HasQuorum: health.HasQuorum(c.report), Summary: health.Quorum(c.report), Findings: c.findings(r)}
+	v := healthView{Report: c.report, HasQuorum: healthreport.HasQuorum(c.report), Summary: healthreport.Quorum(c.report), Findings: c.findings(r)}
 	for _, m := range c.report.Managers {
 		v.Rows = append(v.Rows, c.managerRow(m))
 		if m.Leader {
@@ -142,9 +142,9 @@ func loadHealth(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) 
 	return v, nil
 }
 
-func (c checkup) managerRow(m health.Manager) managerRow {
+func (c checkup) managerRow(m healthreport.Manager) managerRow {
 	row := managerRow{
-		Cells: health.Format(m), Link: ui.Link{Text: human.Printable(m.Hostname)},
+		Cells: healthreport.Format(m, human.Size), Link: ui.Link{Text: human.Printable(m.Hostname)},
 		ID: m.ID, Addr: human.Printable(m.Addr), Version: human.Printable(m.Version), Tones: make(map[string]string),
 	}
 	if c.cluster != nil {

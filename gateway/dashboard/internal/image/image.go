@@ -9,6 +9,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/convert/human"
+	"github.com/muster/muster/gateway/dashboard/internal/node"
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
 	"github.com/muster/muster/internal/text"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -84,7 +85,7 @@ func loadDetails(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error)
 	}
 	var rows []copyRow
 	for _, n := range i.nodes {
-		rows = append(rows, copyRow{s.NodeLink(n.GetId()), ui.NodeStatus(s.Nodes[n.GetId()]), i.loaded[n.GetId()]})
+		rows = append(rows, copyRow{s.NodeLink(n.GetId()), node.StatusOf(s.Nodes[n.GetId()]), i.loaded[n.GetId()]})
 	}
 	return copies{i, ui.Paginate(r, rows)}, nil
 }

@@ -51,11 +51,25 @@ func (n Row) Texts() []string {
 	return texts
 }
 
+// StatusOf returns the status of a node.
+func StatusOf(v *controlpb.NodeView) ui.Status {
+	words := docker.NodeOf(v)
+	switch n := v.GetNode(); {
+	case lifecycle.Down(n):
+		return ui.Status{Text: string(words.Status.State), Tone: ui.Bad}
+	case !lifecycle.Well(n):
+		return ui.Status{Text: string(words.Status.State), Tone: ui.Warn}
+	case !lifecycle.Active(n):
+		return ui.Status{Text: string(words.Spec.Availability), Tone: ui.Idle}
+	}
+	return ui.Status{Text: string(words.Status.State), Tone: ui.Good}
+}
+
 func rowOf(s *ui.Subject, v *controlpb.NodeView) Row {
 	n := v.GetNode()
 	row := Row{
 		Link: s.NodeLink(n.GetId()), Role: string(docker.Role(n.GetRole())), Address: n.GetDescription().GetDataAddr(),
-		Status: ui.NodeStatus(v), Resources: capacityOf(n.GetDescription().GetResources()), View: v, conditions: conditionsOf(v),
+		Status: StatusOf(v), Resources: capacityOf(n.GetDescription().GetResources()), View: v, conditions: conditionsOf(v),
 	}
 	if len(row.conditions) > 0 && !row.Status.Troubled() {
 		row.Status = ui.Status{Text: row.Status.Text + ", with warnings", Tone: ui.Warn}
@@ -85,7 +99,7 @@ func AddChips(ctx context.Context, r *ui.Request, rows []Row) {
 	for _, row := range rows {
 		tasks = append(tasks, row.active...)
 	}
-	crashes := service.Crashes(ctx, r, tasks)
+	crashes := service.LoadCrashes(ctx, r, tasks)
 	for i, row := range rows {
 		slices.SortFunc(row.active, human.CompareTasks)
 		var all []service.TaskRow

@@ -36,7 +36,7 @@ func conditionsOf(v *controlpb.NodeView) (all []condition) {
 		return all
 	}
 	// The warnings that the node reported before it disconnected may no longer apply.
-	status := ui.NodeStatus(v)
+	status := StatusOf(v)
 	if message := n.GetStatus().GetMessage(); message != "" {
 		status.Text += ": " + message
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/muster/muster/client"
 	"github.com/muster/muster/convert/human"
+	"github.com/muster/muster/gateway/dashboard/internal/service"
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
@@ -78,7 +79,7 @@ func idleServices(ctx context.Context, r *ui.Request) map[string]ui.Status {
 		if err != nil {
 			break
 		}
-		if status := ui.ServiceStatus(v); status.Tone == ui.Idle {
+		if status := service.StatusOf(v); status.Tone == ui.Idle {
 			idle[v.GetService().GetId()] = status
 		}
 	}

@@ -85,7 +85,7 @@ func nextRun(svc *clusterpb.Service) string {
 }
 
 func runRowOf(run *clusterpb.JobRun) runRow {
-	row := runRow{JobRun: run, Status: ui.RunStatus(run), Cause: docker.RunTrigger(run), Command: printable(strings.Join(run.GetArgs(), " "))}
+	row := runRow{JobRun: run, Status: runStatus(run), Cause: docker.RunTrigger(run), Command: printable(strings.Join(run.GetArgs(), " "))}
 	if run.GetStartedAt() != nil {
 		end := time.Now()
 		if run.GetEndedAt() != nil {

@@ -42,7 +42,7 @@ type Row struct {
 
 	View *controlpb.ServiceView
 
-	crash ui.Crash
+	crash Crash
 	// failed is the newest task that has failed, if any.
 	failed *clusterpb.Task
 	// givenUp is set if that task has the current spec, belongs to the current run, and is not restarted.
@@ -62,7 +62,7 @@ func RowOf(v *controlpb.ServiceView, tasks ...*clusterpb.Task) Row {
 		Image: human.Image(pod.Image(svc.GetSpec().GetTask(), svc.GetImages()), false), Ports: text.Ports(svc.GetPorts()),
 		Stack: linkTo("/stacks/", stack.Of(svc.GetSpec())), Updated: svc.GetUpdatedAt(), View: v,
 	}
-	crashes := ui.FindCrashes(tasks, time.Now())
+	crashes := findCrashes(tasks, time.Now())
 	for _, t := range tasks {
 		if c := crashes[t.GetId()]; c.Count > row.crash.Count {
 			row.crash = c
@@ -76,7 +76,7 @@ func RowOf(v *controlpb.ServiceView, tasks ...*clusterpb.Task) Row {
 			return next.GetSlot() == t.GetSlot() && lifecycle.NewestFirst(next, t) < 0
 		})
 	}
-	row.Status = row.crash.ServiceStatus(v)
+	row.Status = row.crash.serviceStatus(v)
 	return row
 }
 
@@ -122,7 +122,7 @@ func RowsOf(ctx context.Context, r *ui.Request, views []*controlpb.ServiceView) 
 func sortedRows(ctx context.Context, r *ui.Request, views []*controlpb.ServiceView, current []*clusterpb.Task) (rows []Row, err error) {
 	failed := restarted(current)
 	for _, v := range views {
-		if ui.UpdateFailed(v.GetService()) {
+		if updateFailed(v.GetService()) {
 			failed = append(failed, v.GetService().GetId())
 		}
 	}
@@ -153,7 +153,7 @@ func groupByService(tasks []*clusterpb.Task) map[string][]*clusterpb.Task {
 func restarted(tasks []*clusterpb.Task) (serviceIDs []string) {
 	now := time.Now()
 	for _, t := range tasks {
-		if ui.InProbation(t, now) || t.GetAttempt() > 0 && t.GetDesired() <= lifecycle.Running && lifecycle.IsFailure(t.GetStatus().GetState()) {
+		if inProbation(t, now) || t.GetAttempt() > 0 && t.GetDesired() <= lifecycle.Running && lifecycle.IsFailure(t.GetStatus().GetState()) {
 			serviceIDs = append(serviceIDs, t.GetServiceId())
 		}
 	}

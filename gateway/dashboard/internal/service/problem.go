@@ -41,7 +41,7 @@ func Problems(ctx context.Context, r *ui.Request, rows []Row) (problems []Proble
 			continue
 		}
 		kind, objectID := whypb.Kind_KIND_SERVICE, svc.GetId()
-		if row.crash.Count == 0 && ui.UpdateFailed(svc) && row.failed != nil && row.View.GetRunning() >= row.View.GetDesired() {
+		if row.crash.Count == 0 && updateFailed(svc) && row.failed != nil && row.View.GetRunning() >= row.View.GetDesired() {
 			// The current tasks are healthy. The cause of the rollback is in the task that failed.
 			row.crash.Exited, kind, objectID = row.failed, whypb.Kind_KIND_TASK, row.failed.GetId()
 		} else if row.crash.Count == 0 && row.givenUp {

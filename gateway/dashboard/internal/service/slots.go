@@ -37,7 +37,7 @@ func loadSlots(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) {
 		Report: s.Report, Settled: !s.Status.Troubled() && s.Report.Running == s.Report.Desired, Serving: s.Report.Running + s.Report.Before,
 		Problems: Problems(ctx, r, []Row{subjectRow(s)}), Rollout: summarizeRollout(ctx, r, s),
 	}
-	crashes := ui.FindCrashes(s.Tasks, time.Now())
+	crashes := findCrashes(s.Tasks, time.Now())
 	var rows []slotRow
 	filling := make(map[string]*clusterpb.Task)
 	for _, slot := range data.Report.Slots {
@@ -63,7 +63,7 @@ func loadSlots(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) {
 }
 
 // crashingFirst keeps a crash loop on the first page of a large service.
-func crashingFirst(rows []slotRow, crashes ui.Crashes) []slotRow {
+func crashingFirst(rows []slotRow, crashes Crashes) []slotRow {
 	slices.SortStableFunc(rows, func(a, b slotRow) int { return min(crashes[b.TaskID].Count, 1) - min(crashes[a.TaskID].Count, 1) })
 	return rows
 }

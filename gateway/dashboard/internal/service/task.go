@@ -50,7 +50,7 @@ func (t TaskRow) Texts() []string {
 	return []string{t.ID, t.Name, t.Image, t.Error, t.Node.Text, t.Status.Text}
 }
 
-func taskRowOf(s *ui.Subject, crashes ui.Crashes, t *clusterpb.Task) TaskRow {
+func taskRowOf(s *ui.Subject, crashes Crashes, t *clusterpb.Task) TaskRow {
 	row := TaskRow{
 		ID: t.GetId(), Name: pod.ShortName(t), Image: human.Image(pod.Image(t.GetSpec(), t.GetImages()), false), Error: human.TaskError(t),
 		Node: s.NodeLink(t.GetNodeId()), Status: crashes.TaskStatus(t, s.Nodes[t.GetNodeId()].GetNode()), Since: t.GetStatus().GetAppliedAt(),
@@ -62,16 +62,16 @@ func taskRowOf(s *ui.Subject, crashes ui.Crashes, t *clusterpb.Task) TaskRow {
 	return row
 }
 
-// Crashes returns the crashes among tasks of any services. If a task was restarted recently, Crashes fetches its
+// LoadCrashes returns the crashes among tasks of any services. If a task was restarted recently, it fetches its
 // predecessors, which may be on other nodes.
-func Crashes(ctx context.Context, r *ui.Request, tasks []*clusterpb.Task) ui.Crashes {
+func LoadCrashes(ctx context.Context, r *ui.Request, tasks []*clusterpb.Task) Crashes {
 	more, _ := tasksOf(ctx, r, restarted(tasks)) // fast loops are found without them
-	return ui.FindCrashes(slices.Concat(more, tasks), time.Now())
+	return findCrashes(slices.Concat(more, tasks), time.Now())
 }
 
 func loadTasks(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) {
 	var current, ended []TaskRow
-	crashes := Crashes(ctx, r, s.Tasks)
+	crashes := LoadCrashes(ctx, r, s.Tasks)
 	for _, t := range slices.SortedFunc(slices.Values(s.Tasks), human.CompareTasks) {
 		if lifecycle.Ended(t.GetStatus().GetState()) {
 			ended = append(ended, taskRowOf(s, crashes, t))
@@ -100,7 +100,7 @@ func FindTask(ctx context.Context, r *ui.Request) (*ui.Subject, error) {
 		return s, err
 	}
 	t := found.GetTask()
-	row := taskRowOf(s, Crashes(ctx, r, []*clusterpb.Task{t}), t)
+	row := taskRowOf(s, LoadCrashes(ctx, r, []*clusterpb.Task{t}), t)
 	s.Title, s.Status = row.Name, row.Status
 	s.Tasks, s.TaskIDs, s.EventFilters = []*clusterpb.Task{t}, []string{t.GetId()}, []string{"task=" + t.GetId()}
 	s.Facts = []ui.Fact{

@@ -12,11 +12,11 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"github.com/muster/muster/client/stackplan"
 	"github.com/muster/muster/convert/compose"
 	"github.com/muster/muster/convert/human"
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
 	"github.com/muster/muster/internal/errtext"
+	"github.com/muster/muster/internal/stackplan"
 	"github.com/muster/muster/internal/textfile"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/stack"

@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"github.com/muster/muster/client"
-	"github.com/muster/muster/client/stackplan"
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
+	"github.com/muster/muster/internal/stackplan"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/event"
 	eventspb "github.com/muster/muster/proto/events/v1"

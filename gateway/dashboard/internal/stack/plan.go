@@ -12,9 +12,9 @@ import (
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/muster/muster/client/stackplan"
 	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
+	"github.com/muster/muster/internal/stackplan"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/pod"

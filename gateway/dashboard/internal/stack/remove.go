@@ -8,8 +8,8 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"github.com/muster/muster/client/stackplan"
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
+	"github.com/muster/muster/internal/stackplan"
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 

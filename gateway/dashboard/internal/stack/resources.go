@@ -10,8 +10,8 @@ import (
 	"strings"
 
 	"github.com/muster/muster/client"
-	"github.com/muster/muster/client/stackplan"
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
+	"github.com/muster/muster/internal/stackplan"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/file"
 	"github.com/muster/muster/proto/spec"

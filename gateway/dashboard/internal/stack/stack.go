@@ -10,10 +10,10 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/client"
-	"github.com/muster/muster/client/stackplan"
 	"github.com/muster/muster/gateway/dashboard/internal/service"
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
 	"github.com/muster/muster/internal/kubename"
+	"github.com/muster/muster/internal/stackplan"
 	"github.com/muster/muster/proto/access"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
@@ -57,7 +57,8 @@ func find(ctx context.Context, r *ui.Request) (s *ui.Subject, err error) {
 	}
 	s.Facts = []ui.Fact{
 		ui.Plain("Type", row.Type()), ui.Plain("Services", fmt.Sprint(row.Services)), ui.Plain("Replicas", row.Replicas),
-		{Name: "Revision", Value: ui.Link{Text: row.Revision, Path: s.Path + "/history"}}, ui.Plain("Updated", ui.Ago(row.Updated)),
+		{Name: "Revision", Value: ui.Link{Text: row.Revision, Path: s.Path + "/history"}},
+		ui.Plain("Updated", ui.Ago(row.Updated)),
 	}
 	return s, s.LoadNodes(ctx, r)
 }

@@ -1,5 +1,5 @@
-// Package health formats the result of the managers' health check, for "swarm health" and the dashboard.
-package health
+// Package healthreport formats the result of the managers' health check, for "swarm health" and the dashboard.
+package healthreport
 
 import (
 	"fmt"
@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/muster/muster/convert/human"
 	quorumpb "github.com/muster/muster/proto/quorum/v1"
 )
 
@@ -34,8 +33,8 @@ type Manager struct {
 // Problem is one finding. Severity is "error" or "warning", and Check is a lower-case name such as "quorum".
 type Problem struct{ Severity, Check, NodeID, Message string }
 
-// ReportOf converts the response of a health check.
-func ReportOf(h *quorumpb.GetHealthResponse) Report {
+// Of converts the response of a health check.
+func Of(h *quorumpb.GetHealthResponse) Report {
 	report := Report{
 		Healthy: h.GetHealthy(), Voters: h.GetVoters(), Quorum: h.GetQuorum(), FailureTolerance: h.GetFailureTolerance(),
 		Problems: []Problem{}, // an empty list is [] in JSON
@@ -83,14 +82,14 @@ func Quorum(r Report) string {
 // Cells holds the table cells of a manager. A value that the manager did not report is "-".
 type Cells struct{ Status, Lag, Log, DiskLatency, ClockSkew, CertificateExpiry string }
 
-// Format returns the table cells of a manager.
-func Format(m Manager) Cells {
+// Format returns the table cells of a manager. formatSize formats a number of bytes.
+func Format(m Manager, formatSize func(int64) string) Cells {
 	c := Cells{status(m), "-", "-", "-", "-", "-"}
 	if m.Reachable {
 		c.ClockSkew, c.CertificateExpiry = m.ClockSkew.Round(time.Millisecond).String(), m.CertificateExpiresAt.Format(time.DateOnly)
 	}
 	if m.Term > 0 {
-		c.Lag, c.Log, c.DiskLatency = strconv.FormatUint(m.Lag, 10), human.Size(int64(m.LogBytes)), m.DiskLatency.Round(10*time.Microsecond).String()
+		c.Lag, c.Log, c.DiskLatency = strconv.FormatUint(m.Lag, 10), formatSize(int64(m.LogBytes)), m.DiskLatency.Round(10*time.Microsecond).String()
 	}
 	return c
 }

@@ -1,18 +1,13 @@
-package ui
+package service
 
 import (
 	"fmt"
 	"time"
 
+	"github.com/muster/muster/gateway/dashboard/internal/ui"
+	"github.com/muster/muster/internal/probation"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
-)
-
-// As in "service why", a restarted task has recovered once it has run for minProbation. After several exits, it must run
-// twice as long as its predecessor, up to maxProbation. Otherwise a crash loop would look healthy between two crashes.
-const (
-	minProbation = 10 * time.Second
-	maxProbation = 10 * time.Minute
 )
 
 // Crash describes a slot that has not recovered from the exit of a task. The zero value means no crash.
@@ -25,22 +20,22 @@ type Crash struct {
 	Exited *clusterpb.Task
 }
 
-func (c Crash) status() Status {
+func (c Crash) status() ui.Status {
 	switch {
 	case c.Count == 1:
-		return Status{"exited, restarting", Bad}
+		return ui.Status{Text: "exited, restarting", Tone: ui.Bad}
 	case c.Truncated:
-		return Status{fmt.Sprintf("crashing, at least %d in a row", c.Count), Bad}
+		return ui.Status{Text: fmt.Sprintf("crashing, at least %d in a row", c.Count), Tone: ui.Bad}
 	}
-	return Status{fmt.Sprintf("crashing, %d in a row", c.Count), Bad}
+	return ui.Status{Text: fmt.Sprintf("crashing, %d in a row", c.Count), Tone: ui.Bad}
 }
 
 // Crashes maps the ID of the newest task of a slot to the slot's crash.
 type Crashes map[string]Crash
 
-// FindCrashes returns the crashes among tasks. The restart policy resets Task.attempt after a run of a few seconds, so a
+// findCrashes returns the crashes among tasks. The restart policy resets Task.attempt after a run of a few seconds, so a
 // slower loop is found only if tasks includes the tasks that have exited.
-func FindCrashes(tasks []*clusterpb.Task, now time.Time) Crashes {
+func findCrashes(tasks []*clusterpb.Task, now time.Time) Crashes {
 	byID, replaced := make(map[string]*clusterpb.Task, len(tasks)), make(map[string]bool)
 	for _, t := range tasks {
 		byID[t.GetId()], replaced[t.GetPredecessor()] = t, true
@@ -48,12 +43,12 @@ func FindCrashes(tasks []*clusterpb.Task, now time.Time) Crashes {
 	found := make(Crashes)
 	for _, t := range tasks {
 		switch status := t.GetStatus(); {
-		case InProbation(t, now):
-			if c := crashBefore(t, byID); uptime(t, now) < probation(t, c) {
+		case inProbation(t, now):
+			if c := crashBefore(t, byID); uptime(t, now) < probationOf(t, c) {
 				found[t.GetId()] = c
 			}
 		case lifecycle.IsFailure(status.GetState()) && t.GetDesired() <= lifecycle.Running && !replaced[t.GetId()] &&
-			now.Sub(status.GetAppliedAt().AsTime()) < minProbation: // its replacement is about to be created
+			now.Sub(status.GetAppliedAt().AsTime()) < probation.Min: // its replacement is about to be created
 			c := crashBefore(t, byID)
 			c.Count, c.Exited = c.Count+1, t
 			found[t.GetId()] = c
@@ -62,9 +57,9 @@ func FindCrashes(tasks []*clusterpb.Task, now time.Time) Crashes {
 	return found
 }
 
-// InProbation reports whether a task is a restart and is young enough to be part of a crash loop.
-func InProbation(t *clusterpb.Task, now time.Time) bool {
-	return t.GetAttempt() > 0 && lifecycle.Wanted(t) && uptime(t, now) < maxProbation
+// inProbation reports whether a task is a restart and is young enough to be part of a crash loop.
+func inProbation(t *clusterpb.Task, now time.Time) bool {
+	return t.GetAttempt() > 0 && lifecycle.Wanted(t) && uptime(t, now) < probation.Max
 }
 
 // crashBefore counts the consecutive exits that precede t.
@@ -78,7 +73,7 @@ func crashBefore(t *clusterpb.Task, byID map[string]*clusterpb.Task) (c Crash) {
 		if c.Count++; c.Exited == nil {
 			c.Exited = before
 		}
-		if before.GetSpecVersion() != t.GetSpecVersion() || lifetime(before) >= maxProbation {
+		if before.GetSpecVersion() != t.GetSpecVersion() || lifetime(before) >= probation.Max {
 			break
 		}
 		t = before
@@ -86,14 +81,12 @@ func crashBefore(t *clusterpb.Task, byID map[string]*clusterpb.Task) (c Crash) {
 	return c
 }
 
-func probation(t *clusterpb.Task, c Crash) time.Duration {
-	switch {
-	case c.Count == 1:
-		return minProbation
-	case c.Exited == nil: // the predecessor ran for less than the restart delay, or Task.attempt would be 1
-		return max(minProbation, t.GetStartAfter().AsTime().Sub(t.GetCreatedAt().AsTime()))
+// probationOf returns how long t must run to recover from c.
+func probationOf(t *clusterpb.Task, c Crash) time.Duration {
+	if c.Count > 1 && c.Exited == nil { // the predecessor ran for less than the restart delay, or Task.attempt would be 1
+		return max(probation.Min, t.GetStartAfter().AsTime().Sub(t.GetCreatedAt().AsTime()))
 	}
-	return max(minProbation, 2*lifetime(c.Exited))
+	return probation.Period(c.Count, lifetime(c.Exited))
 }
 
 // lifetime returns how long a task ran before it ended.

@@ -84,7 +84,7 @@ func (s *Server) guard(rt ui.Route) http.HandlerFunc {
 				s.audit(r, who, fmt.Sprintf("%s requires the role %s", rt.Pattern, rt.Link))
 				writeRejection(w, r, http.StatusForbidden, fmt.Sprintf("This action requires a link with --role %s; you are signed in as %s.", rt.Link, who.Role))
 			default:
-				s.admit(w, r.WithContext(ctx), rt, who, verified)
+				s.admit(ctx, w, r, rt, who, verified)
 			}
 		})
 		if signedIn {
@@ -123,8 +123,9 @@ func (s *Server) audit(r *http.Request, who *session.Session, why string) {
 	s.cfg.Refused.Refuse(r.Context(), p, audit.Dashboard, why)
 }
 
-// admit serves a request that has passed every check, unless too many requests are in progress.
-func (s *Server) admit(w http.ResponseWriter, r *http.Request, rt ui.Route, who *session.Session, verified bool) {
+// admit serves a request that has passed every check, unless too many requests are in progress. Only ctx carries
+// the session's credential, so that the sign-in page still works when that credential is no longer valid.
+func (s *Server) admit(ctx context.Context, w http.ResponseWriter, r *http.Request, rt ui.Route, who *session.Session, verified bool) {
 	// Requests are counted per role for link sessions, and per session for signed-in users, so that no one can lock out
 	// an admin by using up a shared limit.
 	open := &s.requests[who.Role]
@@ -148,20 +149,20 @@ func (s *Server) admit(w http.ResponseWriter, r *http.Request, rt ui.Route, who 
 	req := s.newRequest(r, rt, who, conn)
 	// The link role viewer has never included variable values.
 	req.Verified = verified && who.Role > session.Viewer
-	err = req.Authorize(r.Context())
+	err = req.Authorize(ctx)
 	if errdefs.IsUnauthorized(err) {
 		s.requireSignIn(w, r, ui.Message(err))
 		return
 	}
 	if !isWrite(r) && r.Header.Get("Accept") != eventStreamType {
-		req.Cluster = s.clusterName(r.Context(), req.User)
+		req.Cluster = s.clusterName(ctx, req.User)
 	}
 	if err != nil {
 		s.audit(r, who, rt.Pattern+": "+ui.Message(err))
 		writeDenied(w, r, req, err)
 		return
 	}
-	rt.Serve(w, r, req)
+	rt.Serve(w, r.WithContext(ctx), req)
 }
 
 func (s *Server) newRequest(r *http.Request, rt ui.Route, who *session.Session, conn grpc.ClientConnInterface) *ui.Request {

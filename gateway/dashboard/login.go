@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
-	"google.golang.org/grpc/metadata"
 
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
 	"github.com/muster/muster/gateway/dashboard/session"
@@ -40,9 +39,7 @@ func (s *Server) loginForm(w http.ResponseWriter, r *http.Request) {
 func (s *Server) writeSignIn(w http.ResponseWriter, r *http.Request, status int, n ui.Notice) {
 	n.AskLink, n.AskToken = true, s.cfg.Users
 	if s.cfg.Users {
-		// The request's context may belong to a session that has just ended, and carry its credential.
-		ctx := metadata.NewOutgoingContext(context.WithoutCancel(r.Context()), nil)
-		cluster, _ := s.cluster(ctx) // on error, the other methods remain
+		cluster, _ := s.cluster(r.Context()) // on error, the other methods remain
 		if issuer, err := url.Parse(cluster.GetSpec().GetOidc().GetIssuer()); err == nil {
 			n.Provider, n.RedirectURI = issuer.Host, s.redirectURI(r)
 		}

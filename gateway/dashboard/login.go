@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
-	"time"
 
 	"github.com/containerd/errdefs"
 
@@ -18,12 +17,8 @@ import (
 	"github.com/muster/muster/proto/userkey"
 )
 
-const (
-	// signInTimeout limits the verification of a credential. It is longer than a leader election.
-	signInTimeout = 8 * time.Second
-	// maxNext limits the path that is opened after sign-in, in bytes.
-	maxNext = 4 << 10
-)
+// maxNext limits the path that is opened after sign-in, in bytes.
+const maxNext = 4 << 10
 
 // loginForm serves the sign-in page, or the form that a one-time link opens. Only submitting the form consumes the
 // token, so neither a link preview nor another site can consume it.
@@ -74,7 +69,7 @@ func (s *Server) startUser(ctx context.Context, credentialID, addr string) (*ses
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, signInTimeout)
+	ctx, cancel := context.WithTimeout(ctx, ui.LeaderTimeout)
 	defer cancel()
 	r, err := accesspb.NewUserServiceClient(conn).WhoAmI(call.AsPerson(ctx, credentialID, addr), &accesspb.WhoAmIRequest{})
 	if err != nil {

@@ -96,7 +96,7 @@ func backupStatus(c *clusterpb.Cluster, now time.Time) (_ ui.Status, warning str
 }
 
 func loadBackups(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) {
-	c, err := getCluster(ctx, r.Conn, leaderTimeout)
+	c, err := getCluster(ctx, r.Conn, ui.LeaderTimeout)
 	if err != nil {
 		return nil, err
 	}

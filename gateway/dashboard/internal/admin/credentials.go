@@ -5,11 +5,9 @@ import (
 	"fmt"
 	"net/url"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/containerd/errdefs"
-	"github.com/docker/go-units"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/muster/muster/convert/flags"
@@ -57,7 +55,7 @@ func expiry(c *clusterpb.Credential) ui.Status {
 		return ui.Status{Text: "expired " + ui.Ago(c.GetExpiresAt()), Tone: ui.Idle}
 	}
 	end := c.GetExpiresAt().AsTime()
-	s := ui.Status{Text: "in " + strings.ToLower(units.HumanDuration(time.Until(end))), Tone: ui.Good}
+	s := ui.Status{Text: ui.In(c.GetExpiresAt(), time.Now()), Tone: ui.Good}
 	if time.Until(end) < min(expiryNotice, end.Sub(c.GetCreatedAt().AsTime())/4) {
 		s.Text, s.Tone = "soon, "+s.Text, ui.Warn
 	}

@@ -5,17 +5,12 @@
 package admin
 
 import (
-	"context"
 	"embed"
-	"time"
 
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
 	"github.com/muster/muster/gateway/dashboard/session"
 	"github.com/muster/muster/proto/access"
 )
-
-// leaderTimeout limits a call that needs a leader. It is longer than a leader election.
-const leaderTimeout = 8 * time.Second
 
 //go:embed templates
 var sources embed.FS
@@ -29,7 +24,7 @@ func Routes() []ui.Route {
 	revokeOwn := ui.Do("POST /account/revoke", access.RevokeSelf, revokeOwnCredential)
 	revokeOwn.Link = session.Admin
 	return []ui.Route{
-		ui.Show("GET /users", access.ManageUser, section("Users"), userList),
+		ui.Show("GET /users", access.ManageUser, ui.Topic("Users", "Users"), userList),
 		ui.Do("POST /users", access.ManageUser, createUser),
 		ui.Show("GET /users/{name}", access.ManageUser, findUser, userPage),
 		ui.Do("POST /users/{name}/grant", access.ManageUser, grantRole),
@@ -39,20 +34,13 @@ func Routes() []ui.Route {
 		ui.Do("POST /users/{name}/remove", access.ManageUser, removeUser),
 		ui.Show("POST /users/{name}/tokens", access.ManageUser, findUser, newToken),
 		ui.Do("POST /users/{name}/revoke", access.ManageUser, revokeCredential),
-		ui.Show("GET /account", "read self", section("Account"), accountPage),
+		ui.Show("GET /account", "read self", ui.Topic("Account", "Account"), accountPage),
 		revokeOwn,
 
-		ui.Show("GET /audit", "read audit", section("Audit"), auditLog),
-		ui.Show("GET /audit/record", "read audit", section("Audit"), auditRecord),
-		ui.Show("GET /backups", "read cluster", section("Backups"), backupPage),
+		ui.Show("GET /audit", "read audit", ui.Topic("Audit", "Audit"), auditLog),
+		ui.Show("GET /audit/record", "read audit", ui.Topic("Audit", "Audit"), auditRecord),
+		ui.Show("GET /backups", "read cluster", ui.Topic("Backups", "Backups"), backupPage),
 		ui.Do("POST /backups/run", "manage cluster", runBackup),
-		ui.Show("GET /health", "read cluster", section("Health"), healthPage),
-	}
-}
-
-// section is like [ui.Section], but does not list the nodes. It therefore needs neither a leader nor a role.
-func section(title string) ui.Finder {
-	return func(context.Context, *ui.Request) (*ui.Subject, error) {
-		return &ui.Subject{Section: title, Title: title}, nil
+		ui.Show("GET /health", "read cluster", ui.Topic("Health", "Health"), healthPage),
 	}
 }

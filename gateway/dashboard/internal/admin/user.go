@@ -63,14 +63,14 @@ func findUser(_ context.Context, r *ui.Request) (*ui.Subject, error) {
 }
 
 func getUser(ctx context.Context, r *ui.Request) (*clusterpb.User, error) {
-	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
+	ctx, cancel := context.WithTimeout(ctx, ui.LeaderTimeout)
 	defer cancel()
 	found, err := users(r).GetUser(ctx, &accesspb.GetUserRequest{Name: r.Name})
 	return found.GetUser(), err
 }
 
 func whoAmI(ctx context.Context, r *ui.Request) (*accesspb.WhoAmIResponse, error) {
-	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
+	ctx, cancel := context.WithTimeout(ctx, ui.LeaderTimeout)
 	defer cancel()
 	return users(r).WhoAmI(ctx, &accesspb.WhoAmIRequest{})
 }

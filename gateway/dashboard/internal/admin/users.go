@@ -75,7 +75,7 @@ func validCredentials(u *clusterpb.User) []*clusterpb.Credential {
 }
 
 func loadUsers(ctx context.Context, r *ui.Request, _ *ui.Subject) (any, error) {
-	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
+	ctx, cancel := context.WithTimeout(ctx, ui.LeaderTimeout)
 	defer cancel()
 	all, err := client.ListUsers(ctx, users(r))
 	if err != nil {

@@ -126,7 +126,7 @@ func mountOf(m *clusterpb.Mount) mountRow {
 	switch {
 	case m.GetVolume() != nil:
 		name := m.GetVolume().GetVolume().GetName()
-		row.Type, row.Source = "volume", ui.Link{Text: name, Path: "/volumes/" + url.PathEscape(name)}
+		row.Type, row.Source = "volume", ui.LinkTo("volumes", name)
 	case m.GetBind() != nil:
 		row.Type, row.Source.Text = "bind", human.Printable(m.GetBind().GetSource())
 	case m.GetImage() != nil:

@@ -98,13 +98,13 @@ func loadContent(_ context.Context, r *ui.Request, s *ui.Subject) (any, error) {
 		}
 		entries = append(entries, e)
 	}
-	page, room := ui.Paginate(r, entries), maxShown
+	page, remaining := ui.Paginate(r, entries), maxShown
 	for i := range page.Rows {
 		e := &page.Rows[i]
-		if e.Truncated = len(e.Text) > room; e.Truncated {
-			e.Text = strings.ToValidUTF8(e.Text[:room], "")
+		if e.Truncated = len(e.Text) > remaining; e.Truncated {
+			e.Text = strings.ToValidUTF8(e.Text[:remaining], "")
 		}
-		room -= len(e.Text)
+		remaining -= len(e.Text)
 	}
 	return page, nil
 }

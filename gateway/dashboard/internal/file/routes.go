@@ -31,7 +31,7 @@ func (k kind) Word() string { return file.Word(k.kind) }
 // Path returns the path of the section.
 func (k kind) Path() string { return "/" + k.Word() + "s" }
 
-// IsSecret reports whether the section is that of secrets.
+// IsSecret reports whether the section lists secrets.
 func (k kind) IsSecret() bool { return k.kind == file.Secret }
 
 // Routes returns the pages and actions of this package.

@@ -84,7 +84,7 @@ func inventory(ctx context.Context, r *ui.Request, s *ui.Subject) ([]*stored, er
 		}
 	}
 	current, earlier = current.byImage(), earlier.byImage()
-	all := reported(s)
+	all := mergeReports(s)
 	for _, i := range all {
 		var keys []string
 		i.Names, keys = namesOf(i.references)
@@ -99,30 +99,30 @@ func inventory(ctx context.Context, r *ui.Request, s *ui.Subject) ([]*stored, er
 	return all, nil
 }
 
-// reported merges the reports of all nodes by digest.
-func reported(s *ui.Subject) []*stored {
+// mergeReports merges the reports of all nodes by digest.
+func mergeReports(s *ui.Subject) []*stored {
 	byDigest := make(map[string]*stored)
 	for _, n := range s.SortedNodes() {
 		link := s.NodeLink(n.GetId())
 		if lifecycle.Down(n) {
 			link.Text += " (down)"
 		}
-		for _, held := range n.GetImages() {
-			i := byDigest[held.GetDigest()]
+		for _, reported := range n.GetImages() {
+			i := byDigest[reported.GetDigest()]
 			if i == nil {
-				i = &stored{Digest: held.GetDigest(), loaded: make(map[string]bool)}
+				i = &stored{Digest: reported.GetDigest(), loaded: make(map[string]bool)}
 				byDigest[i.Digest] = i
 			}
 			if len(i.nodes) == 0 || i.nodes[len(i.nodes)-1] != n {
 				i.nodes, i.Nodes = append(i.nodes, n), append(i.Nodes, link)
 			}
-			if !slices.Contains(i.references, held.GetName()) {
-				i.references = append(i.references, held.GetName())
+			if !slices.Contains(i.references, reported.GetName()) {
+				i.references = append(i.references, reported.GetName())
 			}
-			if held.GetLoaded() {
+			if reported.GetLoaded() {
 				i.loaded[n.GetId()] = true
 			}
-			i.bytes = max(i.bytes, held.GetSizeBytes())
+			i.bytes = max(i.bytes, reported.GetSizeBytes())
 		}
 	}
 	return slices.Collect(maps.Values(byDigest))

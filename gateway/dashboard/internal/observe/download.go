@@ -24,8 +24,8 @@ const (
 	maxDownload = 256 << 20
 	// maxJoinedLine is the size at which the fragments of a long line are no longer joined, in bytes.
 	maxJoinedLine = 1 << 20
-	// findTimeout limits the lookup of a download's subject. stallTimeout limits each write to the browser.
-	findTimeout, stallTimeout = 8 * time.Second, time.Minute
+	// stallTimeout limits each write to the browser.
+	stallTimeout = time.Minute
 )
 
 var errDownloadLimit = errors.New("it has reached the size limit; set Since or Until to download the rest")
@@ -50,7 +50,7 @@ func download(ctx context.Context, w http.ResponseWriter, r *ui.Request, find ui
 	if r.Param("tail") == "" {
 		options.Tail = -1
 	}
-	findCtx, cancel := context.WithTimeout(ctx, findTimeout)
+	findCtx, cancel := context.WithTimeout(ctx, ui.LeaderTimeout)
 	defer cancel()
 	s, err := find(findCtx, r)
 	if err != nil {

@@ -66,7 +66,7 @@ func loadEvents(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) 
 	default:
 		return data, errtext.Invalidf("show %.64q: must be %s or %s", show, showNotable, showAll)
 	}
-	asked, err := spanOf(r)
+	requested, err := spanOf(r)
 	if err != nil {
 		return data, err
 	}
@@ -75,14 +75,14 @@ func loadEvents(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) 
 		read = allEvents
 	}
 	data.EventList, err = read(ctx, r, s, &eventspb.WatchEventsRequest{
-		Filters: slices.Concat(s.EventFilters, terms), Since: asked.since, Until: asked.until, Tail: uint32(asked.tail),
+		Filters: slices.Concat(s.EventFilters, terms), Since: requested.since, Until: requested.until, Tail: uint32(requested.tail),
 	})
 	return data, err
 }
 
 // allEvents names each action as "muster events" does, which is the name that the filter "event" takes.
 func allEvents(ctx context.Context, r *ui.Request, s *ui.Subject, request *eventspb.WatchEventsRequest) (EventList, error) {
-	events, gap, err := readEvents(ctx, r, request)
+	events, gap, err := ReadEvents(ctx, r, request)
 	found := EventList{Gap: gap, More: len(events) >= int(request.GetTail())}
 	for _, e := range events {
 		if mayShow(r, e) {
@@ -95,8 +95,8 @@ func allEvents(ctx context.Context, r *ui.Request, s *ui.Subject, request *event
 	return found, err
 }
 
-// readEvents returns the past events that match the request, newest first.
-func readEvents(ctx context.Context, r *ui.Request, request *eventspb.WatchEventsRequest) (events []*eventspb.Event, gap *eventspb.Gap, err error) {
+// ReadEvents returns the past events that match the request, newest first.
+func ReadEvents(ctx context.Context, r *ui.Request, request *eventspb.WatchEventsRequest) (events []*eventspb.Event, gap *eventspb.Gap, err error) {
 	request.NoFollow = true
 	err = client.FollowEvents(ctx, eventspb.NewEventServiceClient(r.Conn), request, func(response *eventspb.WatchEventsResponse) error {
 		events, gap = append(events, response.GetEvents()...), cmp.Or(response.GetGap(), gap)

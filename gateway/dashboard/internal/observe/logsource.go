@@ -19,7 +19,7 @@ import (
 
 // logOptions reads the parameters "q", "case", "since", "until" and "tail".
 func logOptions(r *ui.Request) (*logspb.LogOptions, error) {
-	asked, err := spanOf(r)
+	requested, err := spanOf(r)
 	if err != nil {
 		return nil, err
 	}
@@ -33,7 +33,7 @@ func logOptions(r *ui.Request) (*logspb.LogOptions, error) {
 	case mode != "" && pattern != "":
 		pattern = "(?i)" + pattern
 	}
-	return &logspb.LogOptions{Tail: asked.tail, Since: asked.since, Until: asked.until, Grep: pattern}, nil
+	return &logspb.LogOptions{Tail: requested.tail, Since: requested.since, Until: requested.until, Grep: pattern}, nil
 }
 
 // readLogs passes the subject's past log messages to each, in batches and oldest first.

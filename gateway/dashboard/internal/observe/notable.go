@@ -51,7 +51,7 @@ func NotableEvents(ctx context.Context, r *ui.Request, s *ui.Subject, request *e
 	if err != nil {
 		return EventList{}, err
 	}
-	newest, _, err := readEvents(ctx, r, &eventspb.WatchEventsRequest{Tail: 1})
+	newest, _, err := ReadEvents(ctx, r, &eventspb.WatchEventsRequest{Tail: 1})
 	if err != nil || len(newest) == 0 {
 		return EventList{}, err
 	}
@@ -85,7 +85,7 @@ func readCandidates(
 	g, ctx := errgroup.WithContext(ctx)
 	for i, terms := range candidates() {
 		g.Go(func() (err error) {
-			lists[i], gaps[i], err = readEvents(ctx, r, &eventspb.WatchEventsRequest{
+			lists[i], gaps[i], err = ReadEvents(ctx, r, &eventspb.WatchEventsRequest{
 				Filters: slices.Concat(narrowing, terms), After: after, Since: request.GetSince(), Until: request.GetUntil(),
 			})
 			return err

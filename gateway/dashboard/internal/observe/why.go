@@ -16,16 +16,16 @@ type why struct {
 }
 
 func loadWhy(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) {
-	answer, err := whypb.NewWhyServiceClient(r.Conn).Why(ctx, &whypb.WhyRequest{Kind: s.Kind, Name: r.Name})
+	response, err := whypb.NewWhyServiceClient(r.Conn).Why(ctx, &whypb.WhyRequest{Kind: s.Kind, Name: r.Name})
 	if err != nil {
 		return nil, err
 	}
-	switch answer.GetVerdict() {
+	switch response.GetVerdict() {
 	case whypb.Verdict_VERDICT_OK:
-		return why{answer, ui.Good}, nil
+		return why{response, ui.Good}, nil
 	case whypb.Verdict_VERDICT_WAITING:
-		return why{answer, ui.Busy}, nil
+		return why{response, ui.Busy}, nil
 	default:
-		return why{answer, ui.Bad}, nil
+		return why{response, ui.Bad}, nil
 	}
 }

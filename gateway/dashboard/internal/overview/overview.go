@@ -52,14 +52,14 @@ type overview struct {
 
 // count holds the number of objects of one kind, and how many of them are healthy.
 type count struct {
-	Label       string
-	Well, Total int
+	Label          string
+	Healthy, Total int
 }
 
-func (c *count) add(well bool) {
+func (c *count) add(healthy bool) {
 	c.Total++
-	if well {
-		c.Well++
+	if healthy {
+		c.Healthy++
 	}
 }
 
@@ -108,7 +108,7 @@ func counts(allServices []service.Row, nodes map[string]*controlpb.NodeView) []c
 	for _, row := range allServices {
 		services.add(!row.Status.Troubled())
 		// Surplus tasks of one service must not hide missing tasks of another.
-		tasks.Well += int(min(row.View.GetRunning(), row.View.GetDesired()))
+		tasks.Healthy += int(min(row.View.GetRunning(), row.View.GetDesired()))
 		tasks.Total += int(row.View.GetDesired())
 	}
 	ready, managers := count{Label: "Nodes ready"}, count{Label: "Managers reachable"}

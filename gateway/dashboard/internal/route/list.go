@@ -9,8 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/docker/go-units"
-
 	"github.com/muster/muster/client"
 	"github.com/muster/muster/convert/human"
 	"github.com/muster/muster/gateway/dashboard/internal/service"
@@ -105,8 +103,8 @@ func rowOf(v *controlpb.RouteView, now time.Time) row {
 	}
 	if at := v.GetCertificate().GetNotAfter(); at != nil {
 		relative := human.Ago(at, now)
-		if left := at.AsTime().Sub(now); left > 0 {
-			relative = "in " + strings.ToLower(units.HumanDuration(left))
+		if at.AsTime().After(now) {
+			relative = ui.In(at, now)
 		}
 		r.Expires = at.AsTime().Format(time.DateOnly) + ", " + relative
 	}

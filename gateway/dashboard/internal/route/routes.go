@@ -5,7 +5,6 @@ import (
 	"context"
 	"embed"
 	"net/http"
-	"time"
 
 	"github.com/containerd/errdefs"
 
@@ -19,9 +18,6 @@ var sources embed.FS
 
 var templates = ui.NewTemplates(sources)
 
-// caTimeout is longer than a leader election.
-const caTimeout = 8 * time.Second
-
 // Routes returns the pages of this package.
 func Routes() []ui.Route {
 	return []ui.Route{
@@ -32,7 +28,7 @@ func Routes() []ui.Route {
 
 // downloadCA sends the root certificate of the routes with tls=internal.
 func downloadCA(w http.ResponseWriter, request *http.Request, r *ui.Request) {
-	ctx, cancel := context.WithTimeout(request.Context(), caTimeout)
+	ctx, cancel := context.WithTimeout(request.Context(), ui.LeaderTimeout)
 	defer cancel()
 	ca, err := controlpb.NewRouteServiceClient(r.Conn).GetRouteCA(ctx, &controlpb.GetRouteCARequest{})
 	switch {

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/muster/muster/client"
 	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/convert/history"
+	"github.com/muster/muster/gateway/dashboard/internal/observe"
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/event"
@@ -112,19 +112,17 @@ func authors(ctx context.Context, r *ui.Request, svc *clusterpb.Service, entries
 	by := make(map[uint64]string)
 	request := &eventspb.WatchEventsRequest{
 		Filters: []string{"type=" + event.Service, "service=" + svc.GetId(), "event=" + event.Create, "event=" + event.Update},
-		Since:   entries[0].GetCreatedAt(), Until: entries[len(entries)-1].GetCreatedAt(), NoFollow: true,
+		Since:   entries[0].GetCreatedAt(), Until: entries[len(entries)-1].GetCreatedAt(),
 	}
-	_ = client.FollowEvents(ctx, eventspb.NewEventServiceClient(r.Conn), request, func(response *eventspb.WatchEventsResponse) error {
-		for _, e := range response.GetEvents() {
-			for _, entry := range entries {
-				if by[entry.GetNumber()] == "" && created(e, entry) {
-					by[entry.GetNumber()] = e.GetBy()
-					break
-				}
+	events, _, _ := observe.ReadEvents(ctx, r, request)
+	for _, e := range slices.Backward(events) {
+		for _, entry := range entries {
+			if by[entry.GetNumber()] == "" && created(e, entry) {
+				by[entry.GetNumber()] = e.GetBy()
+				break
 			}
 		}
-		return nil
-	}, nil)
+	}
 	return by
 }
 

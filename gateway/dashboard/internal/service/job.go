@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
-	"github.com/docker/go-units"
 
 	"github.com/muster/muster/client"
 	"github.com/muster/muster/convert/docker"
@@ -80,8 +79,7 @@ func nextRun(svc *clusterpb.Service) string {
 	if next == nil || svc.GetPausedToZero() {
 		return ""
 	}
-	wait := strings.ToLower(units.HumanDuration(max(0, time.Until(next.AsTime()))))
-	return human.InZone(next, svc.GetSpec().GetJob().GetTimeZone()) + ", in " + wait
+	return human.InZone(next, svc.GetSpec().GetJob().GetTimeZone()) + ", " + ui.In(next, time.Now())
 }
 
 func runRowOf(run *clusterpb.JobRun) runRow {

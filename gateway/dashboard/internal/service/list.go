@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"maps"
-	"net/url"
 	"slices"
 	"sync"
 	"time"
@@ -60,7 +59,7 @@ func RowOf(v *controlpb.ServiceView, tasks ...*clusterpb.Task) Row {
 	row := Row{
 		Name: svc.GetSpec().GetName(), Mode: spec.Mode(svc.GetSpec()), Replicas: text.Replicas(v),
 		Image: human.Image(pod.Image(svc.GetSpec().GetTask(), svc.GetImages()), false), Ports: text.Ports(svc.GetPorts()),
-		Stack: linkTo("/stacks/", stack.Of(svc.GetSpec())), Updated: svc.GetUpdatedAt(), View: v,
+		Stack: ui.LinkTo("stacks", stack.Of(svc.GetSpec())), Updated: svc.GetUpdatedAt(), View: v,
 	}
 	crashes := findCrashes(tasks, time.Now())
 	for _, t := range tasks {
@@ -78,14 +77,6 @@ func RowOf(v *controlpb.ServiceView, tasks ...*clusterpb.Task) Row {
 	}
 	row.Status = row.crash.serviceStatus(v)
 	return row
-}
-
-// linkTo links to the named object of a section. An empty name results in no link.
-func linkTo(section, name string) ui.Link {
-	if name == "" {
-		return ui.Link{}
-	}
-	return ui.Link{Text: name, Path: section + url.PathEscape(name)}
 }
 
 // Rows returns all services. Services that need attention come first.

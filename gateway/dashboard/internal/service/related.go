@@ -62,19 +62,19 @@ func facts(row Row, volumes mounted) []ui.Fact {
 	}
 	links := make(map[string][]ui.Link)
 	for _, a := range svc.GetSpec().GetTask().GetNetworks() {
-		links["Network"] = append(links["Network"], linkTo("/networks/", a.GetNetwork()))
+		links["Network"] = append(links["Network"], ui.LinkTo("networks", a.GetNetwork()))
 	}
 	for _, route := range svc.GetSpec().GetRoutes() {
 		links["Route"] = append(links["Route"], ui.Link{Text: spec.RouteName(route), Path: "/routes?q=" + url.QueryEscape(route.GetHost())})
 	}
 	for _, name := range volumes.names {
-		links["Volume"] = append(links["Volume"], ui.Link{Text: volumes.describe(name), Path: linkTo("/volumes/", name).Path})
+		links["Volume"] = append(links["Volume"], ui.Link{Text: volumes.describe(name), Path: ui.LinkTo("volumes", name).Path})
 	}
 	for _, f := range svc.GetFiles() {
 		if f.GetKind() == file.Secret {
-			links["Secret"] = append(links["Secret"], linkTo("/secrets/", f.GetName()))
+			links["Secret"] = append(links["Secret"], ui.LinkTo("secrets", f.GetName()))
 		} else {
-			links["Config"] = append(links["Config"], linkTo("/configs/", f.GetName()))
+			links["Config"] = append(links["Config"], ui.LinkTo("configs", f.GetName()))
 		}
 	}
 	for _, kind := range []string{"Network", "Route", "Volume", "Secret", "Config"} {

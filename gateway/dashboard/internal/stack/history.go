@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/muster/muster/client"
+	"github.com/muster/muster/gateway/dashboard/internal/observe"
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
 	"github.com/muster/muster/internal/stackplan"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -58,15 +58,13 @@ func authors(ctx context.Context, r *ui.Request, filters ...string) map[revision
 	by := make(map[revisionKey]string)
 	request := &eventspb.WatchEventsRequest{
 		Filters: append([]string{"type=" + event.Stack, "event=" + event.Create, "event=" + event.Update, "event=rollback"}, filters...),
-		Tail:    maxAuthors, NoFollow: true,
+		Tail:    maxAuthors,
 	}
-	_ = client.FollowEvents(ctx, eventspb.NewEventServiceClient(r.Conn), request, func(response *eventspb.WatchEventsResponse) error {
-		for _, e := range response.GetEvents() {
-			if number := e.GetAttributes()["revision"]; number != "" || e.GetAction() == event.Create {
-				by[revisionKey{e.GetName(), cmp.Or(number, "1")}] = e.GetBy()
-			}
+	events, _, _ := observe.ReadEvents(ctx, r, request)
+	for _, e := range slices.Backward(events) {
+		if number := e.GetAttributes()["revision"]; number != "" || e.GetAction() == event.Create {
+			by[revisionKey{e.GetName(), cmp.Or(number, "1")}] = e.GetBy()
 		}
-		return nil
-	}, nil)
+	}
 	return by
 }

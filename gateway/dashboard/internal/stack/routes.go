@@ -19,7 +19,7 @@ var Templates = ui.NewTemplates(sources, service.Templates)
 // Routes returns the pages and actions of this package.
 func Routes() []ui.Route {
 	return []ui.Route{
-		ui.Show("GET /stacks", access.ReadStack, section("Stacks"), listPage),
+		ui.Show("GET /stacks", access.ReadStack, ui.Topic("Stacks", "Stacks"), listPage),
 		ui.Show("GET /stacks/{name}", access.ReadStack, find, servicesPage),
 		ui.Show("GET /stacks/{name}/resources", access.ReadStack, find, resourcesPage),
 		ui.Show("GET /stacks/{name}/logs", "logs service", find, observe.Logs),
@@ -37,13 +37,13 @@ func Routes() []ui.Route {
 		ui.Show("GET /stacks/{name}/rollback", access.DeployStack, findCompose, rollbackPage).ForOperators(),
 		ui.Do("POST /stacks/{name}/rollback", access.DeployStack, rollBack),
 		ui.Show("GET /stacks/{name}/edit", access.DeployStack, findCompose, editorPage).ForOperators(),
-		ui.Show("GET /deploy", access.DeployStack, section("Deploy a stack"), editorPage).ForOperators(),
-		withFile(ui.Show("POST /deploy/plan", access.DeployStack, section("Plan"), planPage)).ForOperators(),
+		ui.Show("GET /deploy", access.DeployStack, ui.Topic("Stacks", "Deploy a stack"), editorPage).ForOperators(),
+		withFile(ui.Show("POST /deploy/plan", access.DeployStack, ui.Topic("Stacks", "Plan"), planPage)).ForOperators(),
 		withFile(ui.Do("POST /deploy", access.DeployStack, deploy)),
 	}
 }
 
-// withFile makes room for the editor's form, in which URL encoding can triple the size of the text.
+// withFile raises the size limit for the editor's form, in which URL encoding can triple the size of the text.
 func withFile(rt ui.Route) ui.Route {
 	rt.MaxBody = 4 * (maxFile + maxVariables)
 	return rt

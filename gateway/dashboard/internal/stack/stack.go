@@ -27,14 +27,6 @@ func stacks(r *ui.Request) controlpb.StackServiceClient {
 
 func pathOf(name string) string { return "/stacks/" + url.PathEscape(name) }
 
-// section is the subject of a page that is about no single stack.
-func section(title string) ui.Finder {
-	return func(context.Context, *ui.Request) (*ui.Subject, error) {
-		return &ui.Subject{Section: "Stacks", Title: title}, nil
-	}
-}
-
-// find finds a stack.
 func find(ctx context.Context, r *ui.Request) (s *ui.Subject, err error) {
 	s = &ui.Subject{
 		Section: "Stacks", Title: r.Name, Path: pathOf(r.Name), Object: access.Stack(r.Name), EventFilters: []string{"stack=" + r.Name},

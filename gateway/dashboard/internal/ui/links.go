@@ -15,6 +15,23 @@ import (
 // linksPerCell is how many links fit into a cell of a list.
 const linksPerCell = 3
 
+// Link is text that is rendered as a hyperlink if it has a path.
+type Link struct {
+	Text, Path string
+	Current    bool
+}
+
+// LinkTo links to the named object of a section, such as "volumes". An empty name results in no link.
+func LinkTo(section, name string) Link {
+	if name == "" {
+		return Link{}
+	}
+	return Link{Text: name, Path: "/" + section + "/" + url.PathEscape(name)}
+}
+
+// ServiceLink links to a service.
+func ServiceLink(name string) Link { return LinkTo("services", name) }
+
 // Links is a list of links, which the template "links" separates with commas.
 type Links []Link
 
@@ -44,19 +61,18 @@ func (l Links) Texts() (texts []string) {
 
 // OwnerFacts returns the stack and the Kubernetes object that an object's labels name.
 func OwnerFacts(labels map[string]string) []Fact {
-	name := labels[stack.Label]
-	return []Fact{{"Stack", Link{Text: name, Path: "/stacks/" + url.PathEscape(name)}}, Plain("Kubernetes object", kubename.Owner(labels))}
+	return []Fact{{"Stack", LinkTo("stacks", labels[stack.Label])}, Plain("Kubernetes object", kubename.Owner(labels))}
 }
 
 // LabelsFact lists an object's labels, except for those that OwnerFacts covers.
 func LabelsFact(labels map[string]string) Fact {
-	const mostLabels, mostCharacters = 12, 100
+	const maxLabels, maxCharacters = 12, 100
 	labels = maps.Clone(labels)
 	delete(labels, stack.Label)
 	delete(labels, kubename.OwnerLabel)
 	pairs := human.Pairs(labels)
-	for i, pair := range First(mostLabels, pairs) {
-		pairs[i] = human.Ellipsis(human.Printable(pair), mostCharacters)
+	for i, pair := range First(maxLabels, pairs) {
+		pairs[i] = human.Ellipsis(human.Printable(pair), maxCharacters)
 	}
-	return Plain("Labels", text.List(pairs, mostLabels))
+	return Plain("Labels", text.List(pairs, maxLabels))
 }

@@ -22,8 +22,8 @@ import (
 )
 
 const (
-	// subjectTimeout limits loading the subject. It is longer than a leader election.
-	subjectTimeout = 8 * time.Second
+	// LeaderTimeout limits a call that needs a leader, such as the lookup of a subject. It is longer than a leader election.
+	LeaderTimeout = 8 * time.Second
 	// contentTimeout limits loading the content. It is longer than the slowest call, Why.
 	contentTimeout = 25 * time.Second
 	// firstPaintWait leaves time to render and paint a page within 200 ms.
@@ -145,7 +145,7 @@ type Page struct {
 // Load queries the cluster for a page's data. A page with an error still renders.
 func Load(ctx context.Context, r *Request, find Finder, content Content) *Page {
 	p := &Page{Request: r, Content: content}
-	findCtx, cancel := context.WithTimeout(ctx, subjectTimeout)
+	findCtx, cancel := context.WithTimeout(ctx, LeaderTimeout)
 	defer cancel()
 	if p.Subject, p.Err = find(findCtx, r); p.Err != nil && !content.Leaderless {
 		return p

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/docker/go-units"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/muster/muster/convert/human"
@@ -65,6 +66,11 @@ func (t *Templates) Named(name string) Template { return Template{t, name} }
 
 // Ago returns the age of a timestamp in words.
 func Ago(t *timestamppb.Timestamp) string { return human.Ago(t, time.Now()) }
+
+// In returns the time until a timestamp in words, such as "in 3 days".
+func In(t *timestamppb.Timestamp, now time.Time) string {
+	return "in " + strings.ToLower(units.HumanDuration(max(0, t.AsTime().Sub(now))))
+}
 
 // Document renders the whole page.
 func (p *Page) Document() ([]byte, error) { return p.render(layout.Named("document")) }

@@ -63,7 +63,8 @@ func Section(title string) Finder {
 	}
 }
 
-// Topic is the subject of a page in a section that needs no list of nodes. The filters select the events that concern it.
+// Topic is like [Section], but does not list the nodes, so it needs neither a leader nor a role. The filters select the
+// events that concern the page.
 func Topic(section, title string, eventFilters ...string) Finder {
 	return func(context.Context, *Request) (*Subject, error) {
 		return &Subject{Section: section, Title: title, EventFilters: eventFilters}, nil
@@ -79,15 +80,6 @@ func (s *Subject) LoadNodes(ctx context.Context, r *Request) error {
 	}
 	return err
 }
-
-// Link is text that is rendered as a hyperlink if it has a path.
-type Link struct {
-	Text, Path string
-	Current    bool
-}
-
-// ServiceLink links to a service.
-func ServiceLink(name string) Link { return Link{Text: name, Path: "/services/" + name} }
 
 // NodeLink links to a node by ID, because host names need not be unique.
 func (s *Subject) NodeLink(nodeID string) Link {

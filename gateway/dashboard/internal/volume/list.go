@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"net/url"
 	"slices"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -51,7 +50,7 @@ func loadList(ctx context.Context, r *ui.Request, _ *ui.Subject) (any, error) {
 	return ui.Search(r, rows), nil
 }
 
-func link(name string) ui.Link { return ui.Link{Text: name, Path: "/volumes/" + url.PathEscape(name)} }
+func link(name string) ui.Link { return ui.LinkTo("volumes", name) }
 
 func limit(v catalog.Volume) string {
 	if n := volume.Limit(v.GetVolume().GetSpec()); n > 0 {

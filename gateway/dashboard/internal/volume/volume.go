@@ -149,7 +149,7 @@ func loadCopies(_ context.Context, r *ui.Request, s *ui.Subject) (any, error) {
 	}
 	if r.Allows("GET", "/containers") {
 		for _, name := range v.Local.GetContainers() {
-			data.Containers = append(data.Containers, ui.Link{Text: name, Path: "/containers/" + url.PathEscape(name)})
+			data.Containers = append(data.Containers, ui.LinkTo("containers", name))
 		}
 	}
 	return data, nil

@@ -60,8 +60,8 @@ func failureOf(e *eventspb.Event) string {
 	case event.Diverged, event.Copied:
 		return "halted"
 	default:
-		if what, ok := strings.CutSuffix(action, ": failed"); ok {
-			return what + " failed"
+		if operation, ok := strings.CutSuffix(action, ": failed"); ok {
+			return operation + " failed"
 		}
 	}
 	return ""

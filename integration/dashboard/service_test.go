@@ -48,9 +48,10 @@ func TestDashboardShowsFailures(t *testing.T) {
 			"service create -d --name nightly --schedule @yearly --restart-condition none fast:1",
 			"service run -d nightly -- <i>", "service update -d --image fast:1 web")
 		time.Sleep(time.Minute)
+		expectMarkup(t, viewer, "/services?q=absent", `class="status bad">failed to start, retrying`)
 
 		for range 15 { // longer than one cycle of the slow loop
-			for _, name := range []string{"fast", "slow", "absent", "sick"} {
+			for _, name := range []string{"fast", "slow", "sick"} {
 				const red = `class="status bad">crashing, (at least )?\d+ in a row`
 				expectMarkup(t, viewer, "/services?q="+name+"+crashing", red)
 				expectMarkup(t, viewer, "/services/"+name, `(?s)`+red+`.*class="problem bad".*id="slot-1".*class="status bad"`)
@@ -81,7 +82,38 @@ func TestDashboardShowsFailures(t *testing.T) {
 		c.Script("fast:1", executortest.Behaviour{})
 		time.Sleep(8 * time.Minute) // the next task was prepared with the old behavior
 		viewer.Expect("GET /services/fast", 200, "fast running", "!crash")
+		checkMissingReplicas(ctx, c, viewer)
 	})
+}
+
+func checkMissingReplicas(ctx context.Context, c *cluster.Cluster, viewer *visitor.Visitor) {
+	expect := func(name, status string) {
+		c.T().Helper()
+		expectMarkup(c.T(), viewer, "/services?q="+name, `class="status `+status+`<`)
+		expectMarkup(c.T(), viewer, "/services/"+name, `</h1>\s*<span class="status `+status+`<`)
+	}
+	c.Script("warming:1", executortest.Behaviour{HealthyAfter: time.Minute})
+	runOnM1(ctx, c, "service create -d --name warming --health-cmd check --health-start-period 5m warming:1",
+		"service create -d --name dependent --depends-on warming:healthy nginx:1", "service create -d --name orphan --depends-on missing nginx:1",
+		"service create -d --name unplaced --constraint node.hostname==none nginx:1",
+		"service create -d --name limited --replicas 2 --restart-max-attempts 1 nginx:1")
+	expect("dependent", `busy">starting`)
+	time.Sleep(10 * time.Second)
+	expect("warming", `busy">starting`)
+	expect("dependent", `busy">starting`)
+	expect("orphan", `bad">down`)
+	expect("unplaced", `bad">down`)
+	for range 2 {
+		for _, task := range c.Serving("limited") {
+			for _, n := range c.Nodes {
+				if task.GetSlot() == 1 && n.ID == task.GetNodeId() {
+					n.Runtime.End(task.GetId(), executor.Exit{Code: 3})
+				}
+			}
+		}
+		time.Sleep(time.Minute)
+	}
+	expect("limited", `bad">degraded, 1 not restarted`)
 }
 
 func TestDashboardShowsAndMakesChanges(t *testing.T) {

@@ -21,13 +21,28 @@ type Crash struct {
 }
 
 func (c Crash) status() ui.Status {
-	switch {
+	switch failure := c.startFailure(); {
+	case failure != "":
+		return ui.Status{Text: failure + ", retrying", Tone: ui.Bad}
 	case c.Count == 1:
 		return ui.Status{Text: "exited, restarting", Tone: ui.Bad}
 	case c.Truncated:
 		return ui.Status{Text: fmt.Sprintf("crashing, at least %d in a row", c.Count), Tone: ui.Bad}
 	}
 	return ui.Status{Text: fmt.Sprintf("crashing, %d in a row", c.Count), Tone: ui.Bad}
+}
+
+// startFailure names the failure if the last task was rejected before its containers started. Otherwise it returns "".
+func (c Crash) startFailure() string {
+	if c.Exited.GetStatus().GetState() != lifecycle.Rejected {
+		return ""
+	}
+	switch c.Exited.GetStatus().GetFailure() {
+	case clusterpb.TaskStatus_FAILURE_IMAGE_NOT_FOUND, clusterpb.TaskStatus_FAILURE_REGISTRY_DENIED, clusterpb.TaskStatus_FAILURE_REGISTRY_UNAVAILABLE:
+		return "image pull failed"
+	default:
+		return "failed to start"
+	}
 }
 
 // Crashes maps the ID of the newest task of a slot to the slot's crash.
@@ -83,6 +98,9 @@ func crashBefore(t *clusterpb.Task, byID map[string]*clusterpb.Task) (c Crash) {
 
 // probationOf returns how long t must run to recover from c.
 func probationOf(t *clusterpb.Task, c Crash) time.Duration {
+	if c.startFailure() != "" && t.GetRunningAt() != nil {
+		return 0
+	}
 	if c.Count > 1 && c.Exited == nil { // the predecessor ran for less than the restart delay, or Task.attempt would be 1
 		return max(probation.Min, t.GetStartAfter().AsTime().Sub(t.GetCreatedAt().AsTime()))
 	}

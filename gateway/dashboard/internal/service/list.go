@@ -61,7 +61,8 @@ func RowOf(v *controlpb.ServiceView, tasks ...*clusterpb.Task) Row {
 		Image: human.Image(pod.Image(svc.GetSpec().GetTask(), svc.GetImages()), false), Ports: text.Ports(svc.GetPorts()),
 		Stack: ui.LinkTo("stacks", stack.Of(svc.GetSpec())), Updated: svc.GetUpdatedAt(), View: v,
 	}
-	crashes := findCrashes(tasks, time.Now())
+	now := time.Now()
+	crashes := findCrashes(tasks, now)
 	for _, t := range tasks {
 		if c := crashes[t.GetId()]; c.Count > row.crash.Count {
 			row.crash = c
@@ -75,7 +76,9 @@ func RowOf(v *controlpb.ServiceView, tasks ...*clusterpb.Task) Row {
 			return next.GetSlot() == t.GetSlot() && lifecycle.NewestFirst(next, t) < 0
 		})
 	}
-	row.Status = row.crash.serviceStatus(v)
+	if row.Status = row.crash.serviceStatus(v); row.crash.Count == 0 && isShort(v) {
+		row.Status = shortfallStatus(v, tasks, now)
+	}
 	return row
 }
 
@@ -111,17 +114,17 @@ func RowsOf(ctx context.Context, r *ui.Request, views []*controlpb.ServiceView) 
 // sortedRows returns the rows of services, given their current tasks. The task history is several times larger, so it is
 // fetched only for the services that have failed recently.
 func sortedRows(ctx context.Context, r *ui.Request, views []*controlpb.ServiceView, current []*clusterpb.Task) (rows []Row, err error) {
-	failed := restarted(current)
+	failed, byService := restarted(current), groupByService(current)
 	for _, v := range views {
-		if updateFailed(v.GetService()) {
-			failed = append(failed, v.GetService().GetId())
+		// A task that is not restarted is only in the history.
+		if svc := v.GetService(); updateFailed(svc) || isShort(v) && len(byService[svc.GetId()]) < int(v.GetDesired()) {
+			failed = append(failed, svc.GetId())
 		}
 	}
 	withHistory, err := tasksOf(ctx, r, failed)
 	if err != nil {
 		return nil, err
 	}
-	byService := groupByService(current)
 	maps.Copy(byService, groupByService(withHistory))
 	for _, v := range views {
 		rows = append(rows, RowOf(v, byService[v.GetService().GetId()]...))

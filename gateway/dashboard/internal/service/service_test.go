@@ -44,6 +44,11 @@ func restartedSlot(restarts uint32, uptime time.Duration, lifetimes ...time.Dura
 func TestStatusOfAServiceWithOneRestartedReplica(t *testing.T) {
 	const s, m = time.Second, time.Minute
 	running := ui.Status{Text: "running", Tone: ui.Good}
+	pulling, pulled := restartedSlot(2, 0, 0, 0), restartedSlot(2, s, 0, 0)
+	for _, t := range []*clusterpb.Task{pulling[1], pulled[1]} {
+		t.Status.State, t.Status.Failure = lifecycle.Rejected, clusterpb.TaskStatus_FAILURE_REGISTRY_DENIED
+	}
+	pulling[0].RunningAt, pulling[0].Status.State = nil, lifecycle.Preparing
 	for name, tt := range map[string]struct {
 		tasks []*clusterpb.Task
 		want  ui.Status
@@ -53,6 +58,8 @@ func TestStatusOfAServiceWithOneRestartedReplica(t *testing.T) {
 		"slow loop":            {restartedSlot(3, m, m, m, m), ui.Status{Text: "crashing, 3 in a row", Tone: ui.Bad}},
 		"longer than history":  {restartedSlot(9, m, m, m), ui.Status{Text: "crashing, at least 3 in a row", Tone: ui.Bad}},
 		"outlived the loop":    {restartedSlot(3, 3*m, m, m, m), running},
+		"pull failed":          {pulling, ui.Status{Text: "image pull failed, retrying", Tone: ui.Bad}},
+		"pulled at last":       {pulled, running},
 		"isolated daily exits": {restartedSlot(2, m, 1440*m, 1440*m), running},
 	} {
 		if got := RowOf(&controlpb.ServiceView{Service: replicatedService(), Running: 2, Desired: 2}, tt.tasks...).Status; got != tt.want {

@@ -1,0 +1,70 @@
+package service
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/muster/muster/gateway/dashboard/internal/ui"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/rollout"
+	"github.com/muster/muster/proto/spec"
+)
+
+// readSkew allows for the time between the read of a service and the read of its tasks, and for the creation of tasks.
+const readSkew = 2 * time.Second
+
+// isShort reports whether a service lacks running replicas for a reason other than a rollout or a pause.
+func isShort(v *controlpb.ServiceView) bool {
+	svc := v.GetService()
+	return v.GetRunning() < v.GetDesired() && !spec.IsJob(svc.GetSpec()) && !svc.GetPausedToZero() && rollout.IsOver(svc.GetUpdate().GetState())
+}
+
+// shortfallStatus refines the status of a service for which isShort is true. Replicas that start for the first time need
+// no attention. A replica that is not restarted stays down until a user acts.
+func shortfallStatus(v *controlpb.ServiceView, tasks []*clusterpb.Task, now time.Time) ui.Status {
+	svc, expected := v.GetService(), int(v.GetRunning())
+	filled, abandoned := make(map[uint32]bool), make(map[uint32]bool)
+	for _, t := range tasks {
+		if lifecycle.Wanted(t) {
+			filled[t.GetSlot()] = true
+		}
+		if isStarting(svc, t, now) {
+			expected++
+		}
+	}
+	for _, t := range tasks {
+		if lifecycle.GivenUp(t) && !filled[t.GetSlot()] {
+			abandoned[t.GetSlot()] = true
+		}
+	}
+	status, empty := StatusOf(v), max(0, int(v.GetDesired())-len(filled))
+	if n := min(len(abandoned), empty); n > 0 {
+		return ui.Status{Text: fmt.Sprintf("%s, %d not restarted", status.Text, n), Tone: ui.Bad}
+	}
+	if now.Sub(svc.GetUpdatedAt().AsTime()) < readSkew {
+		expected += empty
+	}
+	if expected >= int(v.GetDesired()) {
+		return ui.Status{Text: "starting", Tone: ui.Busy}
+	}
+	return status
+}
+
+// isStarting reports whether a task is the first of its slot, and is on its way to running within the progress deadline.
+func isStarting(svc *clusterpb.Service, t *clusterpb.Task, now time.Time) bool {
+	if !lifecycle.Wanted(t) || t.GetPredecessor() != "" || now.Sub(t.GetCreatedAt().AsTime()) > spec.ProgressDeadline(rollout.Config(svc)) {
+		return false
+	}
+	switch status := t.GetStatus(); status.GetState() {
+	case lifecycle.Running:
+		return now.Sub(t.GetRunningAt().AsTime()) < readSkew
+	case lifecycle.Pending:
+		// Only the text identifies the wait for a dependency. A colon introduces the reason why it cannot be met.
+		return strings.HasPrefix(status.GetErr(), "waiting for ") && !strings.Contains(status.GetErr(), ":") && len(svc.GetSpec().GetDependsOn()) > 0
+	default:
+		return true
+	}
+}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -83,7 +82,7 @@ func loadList(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) {
 		nodes = []*clusterpb.Node{nil}
 	}
 	found, errs := make([][]*containerspb.Container, len(nodes)), make([]error, len(nodes))
-	var calls sync.WaitGroup
+	var calls ui.Group
 	for i, n := range nodes {
 		calls.Go(func() { found[i], errs[i] = containersOn(ctx, r, n) })
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"math"
 	"strconv"
-	"sync"
 	"time"
 
 	"github.com/muster/muster/client"
@@ -92,7 +91,7 @@ func isScoped(r *ui.Request) bool {
 func AddLoad(ctx context.Context, r *ui.Request, rows []Row, request *controlpb.ListTasksRequest) error {
 	var tasks []*clusterpb.Task
 	var err error
-	var listing sync.WaitGroup
+	var listing ui.Group
 	listing.Go(func() { tasks, err = client.ListTasks(ctx, controlpb.NewTaskServiceClient(r.Conn), request) })
 	addUsage(ctx, r, rows)
 	listing.Wait()
@@ -112,7 +111,7 @@ func addUsage(ctx context.Context, r *ui.Request, rows []Row) {
 	ctx, cancel := r.UntilFirstPaint(ctx)
 	defer cancel()
 	all := make([]ui.Usage, len(rows))
-	var queries sync.WaitGroup
+	var queries ui.Group
 	for i, row := range rows {
 		n := row.View.GetNode()
 		if all[i] = r.Usage[n.GetId()]; lifecycle.Down(n) || time.Since(all[i].At) >= usage.Period {

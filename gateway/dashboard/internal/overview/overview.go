@@ -2,7 +2,6 @@ package overview
 
 import (
 	"context"
-	"sync"
 
 	"github.com/containerd/errdefs"
 
@@ -66,7 +65,7 @@ func (c *count) add(healthy bool) {
 func loadOverview(ctx context.Context, r *ui.Request, s *ui.Subject, health *admin.Monitor) (any, error) {
 	allNodes := node.Rows(s)
 	o := &overview{Warnings: node.WarningsOf(allNodes), Nodes: ui.First(overviewRows, allNodes)}
-	var parts sync.WaitGroup
+	var parts ui.Group
 	defer parts.Wait()
 	parts.Go(func() {
 		// The filter omits most of the task history, and with it the tasks that are stopping.

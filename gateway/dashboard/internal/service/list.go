@@ -5,7 +5,6 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -86,7 +85,7 @@ func RowOf(v *controlpb.ServiceView, tasks ...*clusterpb.Task) Row {
 func Rows(ctx context.Context, r *ui.Request) ([]Row, error) {
 	var current []*clusterpb.Task
 	var tasksErr error
-	var wg sync.WaitGroup
+	var wg ui.Group
 	wg.Go(func() {
 		current, tasksErr = client.ListTasks(ctx, controlpb.NewTaskServiceClient(r.Conn), &controlpb.ListTasksRequest{Desired: notStopped})
 	})

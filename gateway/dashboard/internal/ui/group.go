@@ -1,0 +1,35 @@
+package ui
+
+import (
+	"fmt"
+	"runtime/debug"
+	"sync"
+	"sync/atomic"
+)
+
+// Group loads the parts of a page concurrently. Unlike [sync.WaitGroup], it passes a panic to the goroutine of the
+// request, where it ends only that request and not the daemon. The zero value is ready to use.
+type Group struct {
+	running  sync.WaitGroup
+	panicked atomic.Pointer[string]
+}
+
+// Go calls load in a new goroutine.
+func (g *Group) Go(load func()) {
+	g.running.Go(func() {
+		defer func() {
+			if cause := recover(); cause != nil {
+				g.panicked.CompareAndSwap(nil, new(fmt.Sprintf("%v\n%s", cause, debug.Stack())))
+			}
+		}()
+		load()
+	})
+}
+
+// Wait waits for all calls. It panics if one of them has panicked.
+func (g *Group) Wait() {
+	g.running.Wait()
+	if cause := g.panicked.Load(); cause != nil {
+		panic(*cause)
+	}
+}

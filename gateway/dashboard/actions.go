@@ -5,6 +5,8 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/containerd/errdefs"
+
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
 )
 
@@ -18,9 +20,12 @@ func (s *Server) action(do ui.Change) ui.Handler {
 		defer cancel()
 		next, err := do(ctx, req, r.PostForm)
 		s.cfg.Log.InfoContext(ctx, "dashboard action", "path", r.URL.Path, "role", req.Role, "from", r.RemoteAddr, "status", statusOf(err))
-		if err != nil {
+		switch {
+		case errdefs.IsDeadlineExceeded(err):
+			writeRejection(w, r, statusOf(err), ui.Message(err)+". The change may still be applied: check before you repeat it.")
+		case err != nil:
 			writeRejection(w, r, statusOf(err), ui.Message(err))
-		} else if next != "" {
+		case next != "":
 			w.Header().Set("Location", next)
 		}
 	}

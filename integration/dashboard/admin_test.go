@@ -97,14 +97,15 @@ func manageUsers(c *cluster.Cluster, admin *visitor.Visitor) {
 	admin.Expect("POST /users/ci@shop/revoke-role?grant=deployer,stack=shop", 200)
 	ci.Expect("GET /account", 200, "!stack=shop:")
 	admin.Expect("POST /users/ci@shop/disable", 200)
-	admin.Expect("GET /users/ci@shop", 200, "ci@shop disabled Enable")
+	stale := hiddenField(c.T(), admin.Expect("GET /users/ci@shop", 200, "ci@shop disabled Enable"), "version")
 	ci.Expect("GET /account", 401)
 	admin.Expect("POST /users/ci@shop/enable", 200)
 	time.Sleep(time.Second) // the manager that authenticates the call may be a follower
 	ci = visitor.New(c).SignIn("user-token=" + token.Secret())
 	admin.Expect("POST /users/ci@shop/revoke?id="+token.ID(), 200)
 	ci.Expect("GET /account", 401)
-	admin.Expect("POST /users/ci@shop/remove", 200)
+	admin.Expect("POST /users/ci@shop/remove?"+stale, 409, "has changed")
+	admin.Expect("POST /users/ci@shop/remove?"+hiddenField(c.T(), admin.Expect("GET /users/ci@shop", 200), "version"), 200)
 	admin.Expect("GET /users/ci@shop", 404)
 }
 
@@ -154,6 +155,7 @@ func readAuditLog(ctx context.Context, c *cluster.Cluster, admin *visitor.Visito
 		want = slices.Insert(want, 0, fmt.Sprint("u", i))
 		admin.Expect("POST /users?role=viewer&name="+want[0], 200)
 	}
+	time.Sleep(time.Second) // managers write their audit logs after the response
 	for next := []string{"/audit?q=method=CreateUser"}; len(next) > 0 && len(got) <= len(want); {
 		w := admin.Expect("GET "+next[0], 200)
 		got, next = append(got, captures(w, `href="/users/(u\d+)"`)...), captures(w, `href="([^"]+)" rel="next"`)
@@ -223,4 +225,5 @@ func loseManagers(c *cluster.Cluster, admin *visitor.Visitor) {
 	}
 	admin.Expect("GET /audit?q=method=CreateService", 200, "create service web")
 	admin.Expect("GET /users", 502, "no quorum", "Check the cluster")
+	admin.Expect("POST /services/web/restart", 502, "no quorum", "may still be applied")
 }

@@ -167,7 +167,9 @@ func (p resourcePages) volumes(ctx context.Context) {
 	p.deployer.Expect("GET /volumes/cache", 403)
 	p.deployer.Expect("GET /volumes/shop_data", 200, "w1 available", "Services: shop_db", "cannot be removed", "!Remove|Size")
 	p.viewer.Expect("GET /volumes/shop_data/size", 200, `shop_data w1 2(\.\d+)?MB`, "!cache")
-	p.admin.Expect("POST /volumes/shop_data/remove?nodes=node+w1", 409, "shop_db")
+	record, _ := p.State().Volume("shop_data")
+	remove := fmt.Sprint("POST /volumes/shop_data/remove?data=", record.GetCreatedAt().AsTime().UnixNano(), "+node+")
+	p.admin.Expect(remove+"w1", 409, "shop_db")
 
 	runOnM1(ctx, p.Cluster, "service rm agent shop_db")
 	time.Sleep(time.Minute)
@@ -177,7 +179,7 @@ func (p resourcePages) volumes(ctx context.Context) {
 	p.viewer.Expect("GET /volumes?q=moving", 200, "shop_data moving w1 , moving to w2", "!cache")
 	p.admin.Expect("GET /volumes/shop_data", 200, "Moving from w1 to w2: copying", "w2 receiving a copy", "!Remove")
 	time.Sleep(3 * time.Minute)
-	p.deployer.Expect("POST /volumes/shop_data/remove?nodes=node+w1", 409, "have changed")
+	p.deployer.Expect(remove+"w1", 409, "has changed")
 
 	p.Isolate(p.Nodes["w2"])
 	p.viewer.Expect("GET /volumes/-/sizes", 200, "may be incomplete", "cache w1")
@@ -188,7 +190,7 @@ func (p resourcePages) volumes(ctx context.Context) {
 	if got := confirmation(p.deployer, "/volumes/shop_data"); got != want {
 		p.T().Errorf("the confirmation is %q, want %q", got, want)
 	}
-	p.deployer.Expect("POST /volumes/shop_data/remove?nodes=node+w2", 200)
+	p.deployer.Expect(remove+"w2", 200)
 	p.viewer.Expect("GET /volumes/shop_data", 200, "being removed")
 	runOnM1(ctx, p.Cluster, "node rm --force w2")
 	time.Sleep(time.Minute)

@@ -60,6 +60,12 @@ func submatch(t *testing.T, w *httptest.ResponseRecorder, pattern string) string
 	return html.UnescapeString(match[1])
 }
 
+// hiddenField returns a field of a form on a page, encoded for a request.
+func hiddenField(t *testing.T, w *httptest.ResponseRecorder, name string) string {
+	t.Helper()
+	return name + "=" + url.QueryEscape(submatch(t, w, `name="`+name+`" value="([^"]*)"`))
+}
+
 // approved returns the form field that applies the plan on a page.
 func approved(t *testing.T, w *httptest.ResponseRecorder) string {
 	t.Helper()
@@ -256,6 +262,14 @@ func checkStackRemoval(ctx context.Context, c *cluster.Cluster, team *visitor.Vi
 		t.Error("shop_db was not restarted")
 	}
 	team.Expect("POST /stacks/shop/remove?"+stale, 409, "has changed")
+	create := "volume create --label " + shopLabel + " shop_extra"
+	runOnM1(ctx, c, create, "service update -d --mount-add target=/scratch shop_www")
+	stale = approved(t, team.Expect("GET /stacks/shop/remove", 200, "shop_extra", "1 anonymous volume: /scratch of shop_www"))
+	staleVolume := hiddenField(t, team.Expect("GET /volumes/shop_extra", 200), "data")
+	time.Sleep(time.Second)
+	runOnM1(ctx, c, "volume rm shop_extra", create)
+	team.Expect("POST /stacks/shop/remove?volumes=delete"+stale, 409, "has changed")
+	team.Expect("POST /volumes/shop_extra/remove?"+staleVolume, 409, "has changed")
 	team.Expect("POST /stacks/shop/remove?volumes=delete"+approved(t, team.Expect("GET /stacks/shop/remove", 200)), 200)
 	team.Follow("/stacks").Await(time.Minute, "No stacks yet")
 	time.Sleep(time.Minute)

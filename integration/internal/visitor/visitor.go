@@ -85,8 +85,13 @@ func (v *Visitor) SignIn(form string) *Visitor {
 
 // KeepSession stores the cookie and the CSRF token from the response to a sign-in.
 func (v *Visitor) KeepSession(w *httptest.ResponseRecorder) *Visitor {
+	v.t.Helper()
+	csrf := regexp.MustCompile(`data-csrf="(\w+)"`).FindStringSubmatch(w.Body.String())
+	if csrf == nil {
+		v.t.Fatalf("the sign-in failed with status %d: %s", w.Code, markup.ReplaceAllString(w.Body.String(), " "))
+	}
 	v.Header.Set("Cookie", w.Header().Get("Set-Cookie"))
-	v.Header.Set("X-Csrf-Token", regexp.MustCompile(`data-csrf="(\w+)"`).FindStringSubmatch(w.Body.String())[1])
+	v.Header.Set("X-Csrf-Token", csrf[1])
 	return v
 }
 

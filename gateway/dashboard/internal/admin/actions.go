@@ -3,6 +3,7 @@ package admin
 import (
 	"context"
 	"net/url"
+	"strconv"
 	"strings"
 
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
@@ -62,7 +63,15 @@ func setDisabled(disabled bool) ui.Change {
 	}
 }
 
-func removeUser(ctx context.Context, r *ui.Request, _ url.Values) (string, error) {
-	_, err := users(r).RemoveUser(ctx, &accesspb.RemoveUserRequest{Name: r.Name})
+// removeUser removes a user that still has the roles and the credentials that the confirmation described.
+func removeUser(ctx context.Context, r *ui.Request, form url.Values) (string, error) {
+	u, err := getUser(ctx, r)
+	if err != nil {
+		return "", err
+	}
+	if form.Get("version") != strconv.FormatUint(u.GetVersion(), 10) {
+		return "", ui.Changed("user")
+	}
+	_, err = users(r).RemoveUser(ctx, &accesspb.RemoveUserRequest{Name: r.Name})
 	return "/users", err
 }

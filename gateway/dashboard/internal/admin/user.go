@@ -136,7 +136,7 @@ func userActions(r *ui.Request, u *clusterpb.User) []ui.Action {
 		toggle = ui.Action{Label: "Disable", Path: path + "/disable", Confirm: fmt.Sprintf(
 			"Disable user %s?\nIts sessions end, and its credentials are rejected until it is enabled (%s).", name, affected)}
 	}
-	remove := ui.Action{Label: "Remove", Path: path + "/remove", Destructive: true, Confirm: fmt.Sprintf(
+	remove := ui.Action{Label: "Remove", Path: path + "/remove", Field: "version", Value: fmt.Sprint(u.GetVersion()), Destructive: true, Confirm: fmt.Sprintf(
 		"Remove user %s?\nIts credentials are revoked and its roles are deleted (%s). This cannot be undone.", name, affected)}
 	if u.GetIdentity() != nil {
 		remove.Confirm += " The user can still log in through the identity provider; disable it to prevent that."

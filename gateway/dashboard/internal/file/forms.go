@@ -132,7 +132,7 @@ func (k kind) atVersion(ctx context.Context, r *ui.Request, form url.Values) (*c
 	found, err := k.get(ctx, r)
 	f := found.GetFile().GetFile()
 	if err == nil && f.GetVersion() != uint64(version) {
-		err = fmt.Errorf("the %s has changed since this page was loaded: reload it and check again: %w", k.Word(), errdefs.ErrConflict)
+		err = ui.Changed(k.Word())
 	}
 	return f, err
 }

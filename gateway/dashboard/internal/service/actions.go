@@ -2,11 +2,8 @@ package service
 
 import (
 	"context"
-	"fmt"
 	"math"
 	"net/url"
-
-	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
@@ -22,7 +19,7 @@ func serviceAtVersion(ctx context.Context, req *ui.Request, form url.Values) (*c
 	}
 	r, err := req.Services().GetService(ctx, &controlpb.GetServiceRequest{Service: req.Name})
 	if err == nil && r.GetService().GetVersion() != uint64(version) {
-		err = fmt.Errorf("the service has changed since this page was loaded: reload it and check again: %w", errdefs.ErrConflict)
+		err = ui.Changed("service")
 	}
 	return r.GetService(), err
 }

@@ -2,11 +2,14 @@ package service
 
 import (
 	"fmt"
+	"net/url"
+	"slices"
 	"strings"
 	"testing"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/pod"
 )
 
 func TestUpdateRequestReadsNoLocalFilesOrEnv(t *testing.T) {
@@ -31,5 +34,18 @@ func TestUpdateRequestKeepsRegistryAuth(t *testing.T) {
 	request, err := UpdateRequest(svc, "--image a:2")
 	if err != nil || request.GetLoginFrom() != controlpb.UpdateServiceRequest_LOGIN_FROM_SPEC {
 		t.Errorf("request = %v, %v; want the login of the current spec", request, err)
+	}
+}
+
+func TestVariablesOfTheFormAreLiteral(t *testing.T) {
+	for _, variable := range []string{"A=", "A=a,b=c", "A= a\tb ", `A='"'\n\`, "A=`id` $(id) ${B} #c", "A=--x;|&<>(", "A=é\u2028", `A=["a"]`} {
+		options, err := formOptions(url.Values{"env": {variable + "\r\n"}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		request, err := UpdateRequest(replicatedService(), options)
+		if got := pod.Main(request.GetSpec().GetTask()).GetEnv(); err != nil || !slices.Equal(got, []string{variable}) {
+			t.Errorf("%q becomes %q, %v", variable, got, err)
+		}
 	}
 }

@@ -88,6 +88,19 @@ func facts(row Row, volumes mounted) []ui.Fact {
 	return all
 }
 
+// AnonymousVolumes returns the mount points of the volumes that are deleted with a service's tasks.
+func AnonymousVolumes(svc *clusterpb.Service) []string {
+	paths := spec.AnonymousVolumes(svc)
+	for _, c := range svc.GetSpec().GetTask().GetContainers() {
+		for _, m := range c.GetMounts() {
+			if m.GetVolume() != nil && m.GetVolume().GetVolume().GetName() == "" {
+				paths = append(paths, m.GetTarget())
+			}
+		}
+	}
+	return paths
+}
+
 // removalPrompt names the data and the traffic that the removal of a service affects.
 func removalPrompt(row Row, volumes mounted) string {
 	svc := row.View.GetService()
@@ -104,15 +117,7 @@ func removalPrompt(row Row, volumes mounted) string {
 	for _, route := range svc.GetSpec().GetRoutes() {
 		routes = append(routes, spec.RouteName(route))
 	}
-	lost := spec.AnonymousVolumes(svc)
-	for _, c := range svc.GetSpec().GetTask().GetContainers() {
-		for _, m := range c.GetMounts() {
-			if m.GetVolume() != nil && m.GetVolume().GetVolume().GetName() == "" {
-				lost = append(lost, m.GetTarget())
-			}
-		}
-	}
-	add("Anonymous volumes that are deleted with their data", lost)
+	add("Anonymous volumes that are deleted with their data", AnonymousVolumes(svc))
 	add("Volumes that are kept", kept)
 	add("Routes that stop serving", routes)
 	if row.Ports != "" {

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"net/url"
 
-	"github.com/containerd/errdefs"
-
+	"github.com/muster/muster/convert/human"
+	"github.com/muster/muster/gateway/dashboard/internal/service"
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
 	"github.com/muster/muster/internal/stackplan"
 	controlpb "github.com/muster/muster/proto/control/v1"
@@ -33,28 +33,34 @@ func loadRemoval(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error)
 
 func planRemoval(ctx context.Context, r *ui.Request, s *ui.Subject) (data removal, err error) {
 	all := listResources(ctx, r, s)
-	owned := make(map[string][]string)
+	// The digest ignores the nodes and the task counts, which change without a user's action.
+	owned, hash := make(map[string][]string), newDigest()
+	fmt.Fprintln(hash, recordOf(s.Stack).GetVersion())
 	for _, v := range s.Stack.GetServices() {
-		owned["service"] = append(owned["service"], v.GetService().GetSpec().GetName())
+		svc := v.GetService()
+		fmt.Fprintln(hash, svc.GetId())
+		owned["service"] = append(owned["service"], svc.GetSpec().GetName())
+		for _, path := range service.AnonymousVolumes(svc) {
+			owned["anonymous volume"] = append(owned["anonymous volume"], human.Printable(path)+" of "+svc.GetSpec().GetName())
+		}
 	}
 	for _, o := range all.Rows {
+		if !o.Owned {
+			continue
+		}
+		fmt.Fprintln(hash, o.Kind, o.Name, o.created)
 		if o.Kind == "volume" {
 			o.Name += " (" + o.Detail + ")"
 		}
-		if o.Owned {
-			owned[o.Kind] = append(owned[o.Kind], o.Name)
-		}
+		owned[o.Kind] = append(owned[o.Kind], o.Name)
 	}
 	confirm := "Remove stack " + r.Name + "?\nThis stops " + count(int(s.Stack.GetStack().GetRunning()), "running task") + " and removes:"
-	for _, kind := range []string{"service", "route", "network", "secret", "config"} {
+	for _, kind := range []string{"service", "route", "network", "secret", "config", "anonymous volume"} {
 		if names := owned[kind]; len(names) > 0 {
 			data.Removed = append(data.Removed, count(len(names), kind)+": "+stackplan.List(names))
 			confirm += "\n" + data.Removed[len(data.Removed)-1]
 		}
 	}
-	// The digest ignores the nodes and the task counts, which change without a user's action.
-	hash := newDigest()
-	fmt.Fprintln(hash, recordOf(s.Stack).GetVersion(), owned["service"], len(owned["volume"]))
 	keep := ui.Action{Label: "Remove", Path: s.Path + "/remove", Field: "plan", Value: hash.String(), Destructive: true, Confirm: confirm}
 	data.Actions = []ui.Action{keep}
 	if volumes := owned["volume"]; len(volumes) > 0 {
@@ -75,7 +81,7 @@ func remove(ctx context.Context, r *ui.Request, form url.Values) (string, error)
 	}
 	now, err := planRemoval(ctx, r, s)
 	if err != nil || now.Actions[0].Value != form.Get("plan") {
-		return "", cmp.Or(err, fmt.Errorf("the stack has changed since this page was loaded: reload it and check again: %w", errdefs.ErrConflict))
+		return "", cmp.Or(err, ui.Changed("stack"))
 	}
 	_, err = stacks(r).RemoveStack(ctx, &controlpb.RemoveStackRequest{Stack: r.Name, Volumes: r.Param("volumes") == "delete"})
 	return "/stacks", err

@@ -26,6 +26,9 @@ type resource struct {
 	// Owned is false for an external object.
 	Owned bool
 	Users []string
+
+	// created distinguishes a volume from a later one with the same name.
+	created int64
 }
 
 // Path returns the path of the object's page.
@@ -76,7 +79,8 @@ func listResources(ctx context.Context, r *ui.Request, s *ui.Subject) resources 
 	for _, v := range volumes {
 		o := resource{
 			Kind: "volume", Name: v.GetVolume().GetSpec().GetName(), Detail: dataLocation(v), Owned: stack.Of(v.GetVolume().GetSpec()) == r.Name,
-			Users: slices.DeleteFunc(v.GetServices(), func(name string) bool { return !members[name] }),
+			Users:   slices.DeleteFunc(v.GetServices(), func(name string) bool { return !members[name] }),
+			created: v.GetVolume().GetCreatedAt().AsTime().UnixNano(),
 		}
 		if (o.Owned || len(o.Users) > 0) && !v.GetVolume().GetRemoved() {
 			all.add(o)

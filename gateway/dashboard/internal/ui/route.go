@@ -2,11 +2,13 @@ package ui
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 	"net/url"
 	"strings"
 	"time"
 
+	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/muster/muster/convert/flags"
@@ -84,6 +86,11 @@ func Field[T any](form url.Values, name string, kind flags.Kind[T]) (T, error) {
 		return value, errtext.Invalidf("%s %.64q: %w", name, form.Get(name), err)
 	}
 	return value, nil
+}
+
+// Changed returns the error for an action whose object is no longer the one that the page showed.
+func Changed(noun string) error {
+	return fmt.Errorf("the %s has changed since this page was loaded: reload it and check again: %w", noun, errdefs.ErrConflict)
 }
 
 // TimeParam parses a parameter of the query as a time or an age. It returns nil if the parameter is empty.

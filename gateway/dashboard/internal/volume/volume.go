@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/muster/muster/client/catalog"
@@ -40,7 +39,7 @@ func find(ctx context.Context, r *ui.Request) (s *ui.Subject, err error) {
 	)
 	if obstacle(v) == "" {
 		s.Actions = []ui.Action{{
-			Label: "Remove", Path: s.Path + "/remove", Field: "nodes", Value: affected(v), Confirm: confirmation(v), Destructive: true,
+			Label: "Remove", Path: s.Path + "/remove", Field: "data", Value: dataOf(v), Confirm: confirmation(v), Destructive: true,
 		}}
 	}
 	return s, nil
@@ -103,15 +102,21 @@ func confirmation(v catalog.Volume) string {
 	return prompt
 }
 
-// remove removes a volume if its data is still on the nodes that the user has confirmed.
+// dataOf identifies the data that a removal deletes. A volume has no ID, so its creation time distinguishes it from a
+// later volume with the same name.
+func dataOf(v catalog.Volume) string {
+	return fmt.Sprint(v.GetVolume().GetCreatedAt().AsTime().UnixNano(), " ", affected(v))
+}
+
+// remove removes a volume if it still has the data that the user has confirmed.
 func remove(ctx context.Context, r *ui.Request, form url.Values) (string, error) {
 	volumes := catalog.NewVolumes(r.Conn)
 	v, err := volumes.Get(ctx, r.Name)
 	if err != nil {
 		return "", err
 	}
-	if form.Get("nodes") != affected(v) {
-		return "", fmt.Errorf("the nodes of the volume have changed since this page was loaded: reload it and check again: %w", errdefs.ErrConflict)
+	if form.Get("data") != dataOf(v) {
+		return "", ui.Changed("volume")
 	}
 	_, err = volumes.Remove(ctx, r.Name)
 	return "/volumes", err

@@ -3,10 +3,13 @@ package dashboard
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"net/http"
 	"net/url"
+	"slices"
+	"unicode/utf8"
 
 	"github.com/containerd/errdefs"
 	"google.golang.org/grpc"
@@ -137,7 +140,7 @@ func (s *Server) admit(ctx context.Context, w http.ResponseWriter, r *http.Reque
 		writeRejection(w, r, http.StatusTooManyRequests, fmt.Sprintf("%d pages and shells are already open. Close some.", maxRequests))
 		return
 	}
-	if err := r.ParseForm(); err != nil {
+	if err := parseInput(r); err != nil {
 		writeRejection(w, r, http.StatusBadRequest, ui.Message(err))
 		return
 	}
@@ -163,6 +166,22 @@ func (s *Server) admit(ctx context.Context, w http.ResponseWriter, r *http.Reque
 		return
 	}
 	rt.Serve(w, r.WithContext(ctx), req)
+}
+
+// parseInput parses the query and the form. It rejects invalid UTF-8, which the API's messages cannot contain.
+func parseInput(r *http.Request) error {
+	if err := r.ParseForm(); err != nil {
+		return err
+	}
+	if !utf8.ValidString(r.URL.Path) {
+		return errors.New("the path must be text in UTF-8")
+	}
+	for name, values := range r.Form {
+		if slices.ContainsFunc(values, func(value string) bool { return !utf8.ValidString(value) }) {
+			return fmt.Errorf("the field %.64q must be text in UTF-8", name)
+		}
+	}
+	return nil
 }
 
 func (s *Server) newRequest(r *http.Request, rt ui.Route, who *session.Session, conn grpc.ClientConnInterface) *ui.Request {

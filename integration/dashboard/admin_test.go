@@ -60,6 +60,7 @@ func issueToken(c *cluster.Cluster, admin *visitor.Visitor, user, form string) u
 func manageUsers(c *cluster.Cluster, admin *visitor.Visitor) {
 	for form, cause := range map[string]string{
 		"name=<b>&role=viewer":             "user name",
+		"name=%ff&role=viewer":             "name.* UTF-8",
 		"name=root&role=viewer":            "reserved",
 		"name=x&role=boss":                 "use viewer, deployer",
 		"name=x&role=admin&stack=a":        "cannot have a scope",
@@ -87,6 +88,7 @@ func manageUsers(c *cluster.Cluster, admin *visitor.Visitor) {
 	admin.Expect("GET /users/ci@shop?can=deploy+stack/shop", 200, `Allowed\.`)
 	admin.Expect("GET /users/ci@shop?can=deploy+stack/bank", 200, "Not allowed: .*bank")
 	admin.Expect("GET /users/ci@shop?can=deploy", 400, "VERB KIND", "Credentials")
+	admin.Expect("GET /users/%ff", 400, "UTF-8")
 	admin.Expect("GET /users/%3Cb%3E", 404, "no user .*&lt;b&gt;")
 
 	for _, request := range []string{"GET /users", "GET /users/ci@shop", "GET /audit", "POST /users/ci@shop/grant?role=admin", "POST /users/ci@shop/tokens?ttl=1h"} {

@@ -104,7 +104,7 @@ func parseVariables(text string) (environ []string, err error) {
 			continue
 		}
 		match := assignment.FindStringSubmatch(line)
-		if match == nil || !utf8.ValidString(line) {
+		if match == nil {
 			return nil, errtext.Invalidf("line %d of the variables: must be NAME=VALUE", i+1)
 		}
 		environ = append(environ, match[1]+"="+match[2]+match[3]+match[4])

@@ -17,8 +17,8 @@ import (
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
 	"github.com/muster/muster/gateway/dashboard/session"
 	"github.com/muster/muster/proto/access"
-	"github.com/muster/muster/proto/audit"
 	"github.com/muster/muster/proto/call"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
 const (
@@ -45,7 +45,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case !s.isOwnHost(r.Host):
 		http.Error(w, "unknown host: use an IP address, localhost, or a name in the dashboard's certificate", http.StatusMisdirectedRequest)
 	case isWrite(r) && r.Header.Get("Origin") != s.scheme()+"://"+r.Host:
-		s.audit(r, nil, "a cross-origin write request")
+		s.auth.audit(r, nil, "a cross-origin write request")
 		http.Error(w, "this request does not come from a page of the dashboard", http.StatusForbidden)
 	default:
 		s.mux.ServeHTTP(w, r)
@@ -81,10 +81,10 @@ func (s *Server) guard(rt ui.Route) http.HandlerFunc {
 			verified := who.HasCSRF(cmp.Or(r.Header.Get("X-Csrf-Token"), r.Header.Get("Sec-WebSocket-Protocol")))
 			switch {
 			case isWrite(r) && !verified:
-				s.audit(r, who, rt.Pattern+" without the CSRF token")
+				s.auth.audit(r, who, rt.Pattern+" without the CSRF token")
 				writeRejection(w, r, http.StatusForbidden, "The CSRF token is missing or wrong. Sign in again, with JavaScript enabled.")
 			case who.Role < rt.Link:
-				s.audit(r, who, fmt.Sprintf("%s requires the role %s", rt.Pattern, rt.Link))
+				s.auth.audit(r, who, fmt.Sprintf("%s requires the role %s", rt.Pattern, rt.Link))
 				writeRejection(w, r, http.StatusForbidden, fmt.Sprintf("This action requires a link with --role %s; you are signed in as %s.", rt.Link, who.Role))
 			default:
 				s.admit(ctx, w, r, rt, who, verified)
@@ -94,9 +94,9 @@ func (s *Server) guard(rt ui.Route) http.HandlerFunc {
 			return
 		}
 		if isWrite(r) {
-			s.audit(r, nil, rt.Pattern+" without a session")
+			s.auth.audit(r, nil, rt.Pattern+" without a session")
 		}
-		s.requireSignIn(w, r, notSignedIn)
+		s.auth.requireSignIn(w, r, notSignedIn)
 	}
 }
 
@@ -112,19 +112,6 @@ func confirmCrossSite(w http.ResponseWriter, r *http.Request) bool {
 
 // linkUser returns the user name to record for the API calls of a session that was started with a one-time link.
 func linkUser(who *session.Session) string { return "dashboard:" + who.Role.String() }
-
-// audit records a rejected request. The session is nil if the request has none.
-func (s *Server) audit(r *http.Request, who *session.Session, why string) {
-	p := call.Principal{Kind: call.Anonymous, Addr: r.RemoteAddr}
-	switch {
-	case who == nil:
-	case who.User == "":
-		p.Kind, p.User = call.Local, linkUser(who)
-	default:
-		p.Kind, p.User, p.CredentialID = call.Person, who.User, who.CredentialID
-	}
-	s.cfg.Refused.Refuse(r.Context(), p, audit.Dashboard, why)
-}
 
 // admit serves a request that has passed every check, unless too many requests are in progress. Only ctx carries
 // the session's credential, so that the sign-in page still works when that credential is no longer valid.
@@ -154,14 +141,14 @@ func (s *Server) admit(ctx context.Context, w http.ResponseWriter, r *http.Reque
 	req.Verified = verified && who.Role > session.Viewer
 	err = req.Authorize(ctx)
 	if errdefs.IsUnauthorized(err) {
-		s.requireSignIn(w, r, ui.Message(err))
+		s.auth.requireSignIn(w, r, ui.Message(err))
 		return
 	}
 	if !isWrite(r) && r.Header.Get("Accept") != eventStreamType {
 		req.Cluster = s.clusterName(ctx, req.User)
 	}
 	if err != nil {
-		s.audit(r, who, rt.Pattern+": "+ui.Message(err))
+		s.auth.audit(r, who, rt.Pattern+": "+ui.Message(err))
 		writeDenied(w, r, req, err)
 		return
 	}
@@ -192,7 +179,7 @@ func (s *Server) newRequest(r *http.Request, rt ui.Route, who *session.Session, 
 		return other.Permission
 	}
 	req.Authorize = func(ctx context.Context) error {
-		if err := s.identify(ctx, req, who); err != nil {
+		if err := s.auth.identify(ctx, req, who); err != nil {
 			return err
 		}
 		return access.Check(req.User, rt.Permission)
@@ -200,13 +187,10 @@ func (s *Server) newRequest(r *http.Request, rt ui.Route, who *session.Session, 
 	return req
 }
 
-// requireSignIn rejects a request that has no valid session.
-func (s *Server) requireSignIn(w http.ResponseWriter, r *http.Request, why string) {
-	if isWrite(r) {
-		writeRejection(w, r, http.StatusUnauthorized, why)
-		return
-	}
-	s.writeSignIn(w, r, http.StatusUnauthorized, ui.Notice{Text: why, Failed: why != notSignedIn, Next: localPath(r.URL.RequestURI())})
+// allows reports whether a user may send a request for at least one object. link is the role of the session.
+func (s *Server) allows(link session.Role, user *clusterpb.User, method, path string) bool {
+	rt, ok := s.route(method, path)
+	return ok && rt.Pattern != unknownPage && link >= rt.Link && access.Check(user, rt.Permission) == nil
 }
 
 // withInlineStyles relaxes the content policy for the terminal, which writes its colors into style

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
+	"google.golang.org/grpc"
 
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
 	"github.com/muster/muster/gateway/dashboard/session"
@@ -27,14 +28,14 @@ var root = &clusterpb.User{Name: "root", Grants: []*clusterpb.Grant{{Role: acces
 // identify sets the user of a request to the cluster's current record. If the cluster does not respond, it uses the
 // previous record. That is safe, because the cluster authorizes every call again. If the credential is no longer valid,
 // identify ends the session and returns Unauthenticated.
-func (s *Server) identify(ctx context.Context, req *ui.Request, who *session.Session) error {
+func (a *authenticator) identify(ctx context.Context, req *ui.Request, who *session.Session) error {
 	// The calls of a link session use the dashboard's own connection. On a daemon's socket, they are always root's.
-	if isRoot := who.User == "" && s.cfg.Users || who.Account.Load() == root; !isRoot {
+	if isRoot := who.User == "" && a.cfg.Users || who.Account.Load() == root; !isRoot {
 		ctx, cancel := context.WithTimeout(ctx, identityTimeout)
 		defer cancel()
 		switch r, err := accesspb.NewUserServiceClient(req.Conn).WhoAmI(ctx, &accesspb.WhoAmIRequest{}); {
 		case errdefs.IsUnauthorized(err):
-			s.sessions.End(who.ID)
+			a.sessions.End(who.ID)
 			if who.OwnsCredential { // the cluster's error names a CLI command
 				return errdefs.ErrUnauthenticated.WithMessage("your login has expired or was revoked: sign in again")
 			}
@@ -52,15 +53,9 @@ func (s *Server) identify(ctx context.Context, req *ui.Request, who *session.Ses
 	return nil
 }
 
-// allows reports whether a user may send a request for at least one object. link is the role of the session.
-func (s *Server) allows(link session.Role, user *clusterpb.User, method, path string) bool {
-	rt, ok := s.route(method, path)
-	return ok && rt.Pattern != unknownPage && link >= rt.Link && access.Check(user, rt.Permission) == nil
-}
-
-// cluster returns the cluster object. It does not need a quorum.
-func (s *Server) cluster(ctx context.Context) (*clusterpb.Cluster, error) {
-	conn, err := s.cfg.Connect()
+// getCluster returns the cluster object. It does not need a quorum.
+func getCluster(ctx context.Context, connect func() (grpc.ClientConnInterface, error)) (*clusterpb.Cluster, error) {
+	conn, err := connect()
 	if err != nil {
 		return nil, err
 	}
@@ -76,7 +71,7 @@ func (s *Server) clusterName(ctx context.Context, user *clusterpb.User) string {
 	if s.cfg.Context != "" || access.Check(user, "read cluster") != nil {
 		return cmp.Or(s.cfg.Context, s.cfg.Hostname)
 	}
-	switch cluster, err := s.cluster(ctx); {
+	switch cluster, err := getCluster(ctx, s.cfg.Connect); {
 	case err != nil:
 		return s.cfg.Hostname
 	case s.cfg.Hostname == "":

@@ -22,50 +22,59 @@ const maxNext = 4 << 10
 
 // loginForm serves the sign-in page, or the form that a one-time link opens. Only submitting the form consumes the
 // token, so neither a link preview nor another site can consume it.
-func (s *Server) loginForm(w http.ResponseWriter, r *http.Request) {
+func (a *authenticator) loginForm(w http.ResponseWriter, r *http.Request) {
 	if token := r.URL.Query().Get("token"); token != "" {
 		writeNotice(w, http.StatusOK, ui.Notice{Text: `A link from "muster dashboard" signs you in once.`, Token: token})
 		return
 	}
-	s.writeSignIn(w, r, http.StatusOK, ui.Notice{Text: notSignedIn, Next: localPath(r.URL.Query().Get("next"))})
+	a.writeSignIn(w, r, http.StatusOK, ui.Notice{Text: notSignedIn, Next: localPath(r.URL.Query().Get("next"))})
+}
+
+// requireSignIn rejects a request that has no valid session.
+func (a *authenticator) requireSignIn(w http.ResponseWriter, r *http.Request, why string) {
+	if isWrite(r) {
+		writeRejection(w, r, http.StatusUnauthorized, why)
+		return
+	}
+	a.writeSignIn(w, r, http.StatusUnauthorized, ui.Notice{Text: why, Failed: why != notSignedIn, Next: localPath(r.URL.RequestURI())})
 }
 
 // writeSignIn sends a notice with all available sign-in methods.
-func (s *Server) writeSignIn(w http.ResponseWriter, r *http.Request, status int, n ui.Notice) {
-	n.AskLink, n.AskToken = true, s.cfg.Users
-	if s.cfg.Users {
-		cluster, _ := s.cluster(r.Context()) // on error, the other methods remain
+func (a *authenticator) writeSignIn(w http.ResponseWriter, r *http.Request, status int, n ui.Notice) {
+	n.AskLink, n.AskToken = true, a.cfg.Users
+	if a.cfg.Users {
+		cluster, _ := getCluster(r.Context(), a.cfg.Connect) // on error, the other methods remain
 		if issuer, err := url.Parse(cluster.GetSpec().GetOidc().GetIssuer()); err == nil {
-			n.Provider, n.RedirectURI = issuer.Host, s.redirectURI(r)
+			n.Provider, n.RedirectURI = issuer.Host, a.redirectURI(r)
 		}
 	}
 	writeNotice(w, status, n)
 }
 
 // login starts a session with a one-time link or a user's token.
-func (s *Server) login(w http.ResponseWriter, r *http.Request) {
+func (a *authenticator) login(w http.ResponseWriter, r *http.Request) {
 	next := localPath(r.PostFormValue("next"))
-	who, refusal := s.sessions.Redeem(r.PostFormValue("token")), "This link has been used or has expired."
-	if secret := r.PostFormValue("user-token"); who == nil && secret != "" && s.cfg.Users {
+	who, failure := a.sessions.Redeem(r.PostFormValue("token")), "This link has been used or has expired."
+	if secret := r.PostFormValue("user-token"); who == nil && secret != "" && a.cfg.Users {
 		token, err := userkey.ParseToken(strings.TrimSpace(secret))
 		if err == nil {
-			who, err = s.startUser(r.Context(), token.ID(), r.RemoteAddr)
+			who, err = a.startUser(r.Context(), token.ID(), r.RemoteAddr)
 		}
 		if err != nil {
-			refusal = ui.Message(err)
+			failure = ui.Message(err)
 		}
 	}
 	if who == nil {
-		s.audit(r, nil, "the link or the token is not valid")
-		s.writeSignIn(w, r, http.StatusUnauthorized, ui.Notice{Text: refusal, Failed: true, Next: next})
+		a.audit(r, nil, "the link or the token is not valid")
+		a.writeSignIn(w, r, http.StatusUnauthorized, ui.Notice{Text: failure, Failed: true, Next: next})
 		return
 	}
-	s.completeSignIn(w, r, who, next)
+	a.completeSignIn(w, r, who, next)
 }
 
 // startUser starts a session for the owner of a credential.
-func (s *Server) startUser(ctx context.Context, credentialID, addr string) (*session.Session, error) {
-	conn, err := s.cfg.Connect()
+func (a *authenticator) startUser(ctx context.Context, credentialID, addr string) (*session.Session, error) {
+	conn, err := a.cfg.Connect()
 	if err != nil {
 		return nil, err
 	}
@@ -78,36 +87,36 @@ func (s *Server) startUser(ctx context.Context, credentialID, addr string) (*ses
 	if r.GetCredential().GetId() != credentialID {
 		return nil, errors.New("this dashboard cannot act as a user")
 	}
-	who := s.sessions.StartUser(r.GetUser().GetName(), credentialID, session.Admin) // no link role limits a user
+	who := a.sessions.StartUser(r.GetUser().GetName(), credentialID, session.Admin) // no link role limits a user
 	who.Account.Store(r.GetUser())
 	return who, nil
 }
 
 // completeSignIn hands a new session to the browser. Its response is the only one that contains the CSRF token.
-func (s *Server) completeSignIn(w http.ResponseWriter, r *http.Request, who *session.Session, next string) {
-	s.sessions.End(sessionID(r))
+func (a *authenticator) completeSignIn(w http.ResponseWriter, r *http.Request, who *session.Session, next string) {
+	a.sessions.End(sessionID(r))
 	setCookie(w, r, cookieName(r), who.ID, http.SameSiteStrictMode, int(session.Lifetime.Seconds()))
-	s.cfg.Log.InfoContext(r.Context(), "dashboard session started", "role", who.Name(), "user", who.User, "from", r.RemoteAddr)
+	a.cfg.Log.InfoContext(r.Context(), "dashboard session started", "role", who.Name(), "user", who.User, "from", r.RemoteAddr)
 	writeNotice(w, http.StatusOK, ui.Notice{Text: "You are signed in.", CSRF: who.CSRF, Continue: cmp.Or(next, "/")})
 }
 
 // rejectSignIn shows why single sign-on failed.
-func (s *Server) rejectSignIn(w http.ResponseWriter, r *http.Request, next string, err error) {
-	s.audit(r, nil, "single sign-on: "+ui.Message(err))
+func (a *authenticator) rejectSignIn(w http.ResponseWriter, r *http.Request, next string, err error) {
+	a.audit(r, nil, "single sign-on: "+ui.Message(err))
 	status := statusOf(err)
 	if errdefs.IsUnauthorized(err) {
 		status = http.StatusUnauthorized
 	}
-	s.writeSignIn(w, r, status, ui.Notice{Text: ui.Message(err), Failed: true, Next: next})
+	a.writeSignIn(w, r, status, ui.Notice{Text: ui.Message(err), Failed: true, Next: next})
 }
 
-func (s *Server) logout(w http.ResponseWriter, r *http.Request, req *ui.Request) {
-	s.sessions.Use(r.Context(), sessionID(r), func(ctx context.Context, who *session.Session) {
+func (a *authenticator) logout(w http.ResponseWriter, r *http.Request, req *ui.Request) {
+	a.sessions.Use(r.Context(), sessionID(r), func(ctx context.Context, who *session.Session) {
 		if who.OwnsCredential {
-			s.revoke(ctx, req, who)
+			a.revoke(ctx, req, who)
 		}
 	})
-	s.sessions.End(sessionID(r))
+	a.sessions.End(sessionID(r))
 	setCookie(w, r, cookieName(r), "", http.SameSiteStrictMode, -1)
 	w.Header().Set("Location", "/login")
 }

@@ -43,7 +43,7 @@ func (s *Server) routes() []ui.Route {
 		admin.Routes(),
 		[]ui.Route{
 			ui.Show(unknownPage, "read self", ui.Section("Not found"), ui.Missing),
-			{Pattern: "POST /logout", Permission: "read self", Link: session.Viewer, Serve: s.logout},
+			{Pattern: "POST /logout", Permission: "read self", Link: session.Viewer, Serve: s.auth.logout},
 			ui.Serve("GET /tasks/{name}/shell", access.ExecService, withInlineStyles(page(ui.Finder(service.FindTask).Checked(access.ExecService), service.Shell))),
 			ui.Serve("GET /tasks/{name}/exec", access.ExecService, s.shell),
 		},
@@ -53,11 +53,11 @@ func (s *Server) routes() []ui.Route {
 // register adds the routes, including the ones that need no session.
 func (s *Server) register() {
 	s.mux.HandleFunc("GET /assets/{version}/{file...}", serveAsset)
-	s.mux.HandleFunc("GET /login", s.loginForm)
-	s.mux.HandleFunc("POST /login", s.login)
+	s.mux.HandleFunc("GET /login", s.auth.loginForm)
+	s.mux.HandleFunc("POST /login", s.auth.login)
 	if s.cfg.Users {
-		s.mux.HandleFunc("GET /login/sso", s.startSSO)
-		s.mux.HandleFunc("GET "+callbackPath, s.finishSSO)
+		s.mux.HandleFunc("GET /login/sso", s.auth.startSSO)
+		s.mux.HandleFunc("GET "+callbackPath, s.auth.finishSSO)
 	}
 	for _, rt := range s.routes() {
 		switch {

@@ -18,7 +18,6 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/muster/muster/gateway/dashboard/internal/sso"
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
 	"github.com/muster/muster/gateway/dashboard/session"
 	"github.com/muster/muster/internal/quota"
@@ -67,8 +66,7 @@ type Server struct {
 	cfg       Config
 	cert      *certificate // nil without TLS
 	sessions  session.Store
-	flows     sso.Flows
-	ssoStarts *quota.Failures // counts every attempt
+	auth      *authenticator
 	mux       http.ServeMux
 	byPattern map[string]ui.Route
 	requests  [session.Admin + 1]atomic.Int32
@@ -77,7 +75,7 @@ type Server struct {
 
 // New returns a dashboard. It fails if the certificate cannot be read or generated.
 func New(cfg Config) (s *Server, err error) {
-	s = &Server{cfg: cfg, byPattern: make(map[string]ui.Route), ssoStarts: quota.NewFailures(maxSSOStarts, time.Minute)}
+	s = &Server{cfg: cfg, byPattern: make(map[string]ui.Route)}
 	switch {
 	case cfg.CertFile != "":
 		s.cert, err = loadCertificate(cfg.CertFile, cfg.KeyFile)
@@ -87,6 +85,7 @@ func New(cfg Config) (s *Server, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("dashboard certificate: %w", err)
 	}
+	s.auth = newAuthenticator(cfg, s.scheme(), &s.sessions)
 	s.register()
 	return s, nil
 }

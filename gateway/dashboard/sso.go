@@ -30,29 +30,29 @@ const (
 	revokeTimeout = 5 * time.Second
 )
 
-func (s *Server) redirectURI(r *http.Request) string {
-	return s.scheme() + "://" + r.Host + callbackPath
+func (a *authenticator) redirectURI(r *http.Request) string {
+	return a.scheme + "://" + r.Host + callbackPath
 }
 
 // startSSO redirects the browser to the identity provider.
-func (s *Server) startSSO(w http.ResponseWriter, r *http.Request) {
+func (a *authenticator) startSSO(w http.ResponseWriter, r *http.Request) {
 	if confirmCrossSite(w, r) {
 		return
 	}
 	next, source := localPath(r.URL.Query().Get("next")), call.Host(r.RemoteAddr)
-	if !s.ssoStarts.Allow(source, time.Now()) {
-		s.writeSignIn(w, r, http.StatusTooManyRequests, ui.Notice{Text: "Too many sign-in attempts from this address. Try again in a minute.", Failed: true, Next: next})
+	if !a.ssoStarts.Allow(source, time.Now()) {
+		a.writeSignIn(w, r, http.StatusTooManyRequests, ui.Notice{Text: "Too many sign-in attempts from this address. Try again in a minute.", Failed: true, Next: next})
 		return
 	}
-	s.ssoStarts.Count(source, time.Now())
+	a.ssoStarts.Count(source, time.Now())
 	// All tabs of a browser share the cookie, so a second attempt must not replace it.
 	browser := cookieValue(r, ssoCookieName(r))
 	if fresh := rand.Text(); len(browser) != len(fresh) {
 		browser = fresh
 	}
-	target, err := s.authorizationURL(r.Context(), sso.Attempt{Browser: browser, RedirectURI: s.redirectURI(r), Next: next, Replaces: sessionID(r)})
+	target, err := a.authorizationURL(r.Context(), sso.Attempt{Browser: browser, RedirectURI: a.redirectURI(r), Next: next, Replaces: sessionID(r)})
 	if err != nil {
-		s.rejectSignIn(w, r, next, err)
+		a.rejectSignIn(w, r, next, err)
 		return
 	}
 	// The provider's redirect is a cross-site request, which would not include a strict cookie.
@@ -60,52 +60,52 @@ func (s *Server) startSSO(w http.ResponseWriter, r *http.Request) {
 	http.Redirect(w, r, target, http.StatusSeeOther)
 }
 
-func (s *Server) authorizationURL(ctx context.Context, a sso.Attempt) (string, error) {
-	cluster, err := s.cluster(ctx)
+func (a *authenticator) authorizationURL(ctx context.Context, attempt sso.Attempt) (string, error) {
+	cluster, err := getCluster(ctx, a.cfg.Connect)
 	if err != nil {
 		return "", err
 	}
 	if cluster.GetSpec().GetOidc() == nil {
 		return "", oidc.ErrNoProvider
 	}
-	return s.flows.Start(ctx, cluster.GetSpec().GetOidc(), s.cfg.Dial, a)
+	return a.flows.Start(ctx, cluster.GetSpec().GetOidc(), a.cfg.Dial, attempt)
 }
 
 // finishSSO handles the provider's redirect. It responds with a page, because another redirect would still count as
 // cross-site and arrive without the session cookie.
-func (s *Server) finishSSO(w http.ResponseWriter, r *http.Request) {
-	flow := s.flows.Take(r.URL.Query().Get("state"), cookieValue(r, ssoCookieName(r)))
+func (a *authenticator) finishSSO(w http.ResponseWriter, r *http.Request) {
+	flow := a.flows.Take(r.URL.Query().Get("state"), cookieValue(r, ssoCookieName(r)))
 	if flow == nil {
-		s.rejectSignIn(w, r, "", errdefs.ErrUnauthenticated.WithMessage("this sign-in has expired, was already used, or was started in another browser: sign in again"))
+		a.rejectSignIn(w, r, "", errdefs.ErrUnauthenticated.WithMessage("this sign-in has expired, was already used, or was started in another browser: sign in again"))
 		return
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), actionTimeout)
 	defer cancel()
 	idToken, err := flow.IDToken(ctx, r.URL.Query())
 	if err == nil {
-		err = s.addLogin(ctx, &oidcpb.LoginRequest{IdToken: []byte(idToken), CredentialId: flow.CredentialID})
+		err = a.addLogin(ctx, &oidcpb.LoginRequest{IdToken: []byte(idToken), CredentialId: flow.CredentialID})
 	}
 	var who *session.Session
 	if err == nil {
-		who, err = s.startUser(ctx, flow.CredentialID, r.RemoteAddr)
+		who, err = a.startUser(ctx, flow.CredentialID, r.RemoteAddr)
 	}
 	if err != nil {
-		s.rejectSignIn(w, r, flow.Next, err)
+		a.rejectSignIn(w, r, flow.Next, err)
 		return
 	}
 	who.OwnsCredential = true
-	s.sessions.End(flow.Replaces)
-	s.completeSignIn(w, r, who, flow.Next)
+	a.sessions.End(flow.Replaces)
+	a.completeSignIn(w, r, who, flow.Next)
 }
 
 // addLogin exchanges an ID token for a credential. Login is open only to clients without a credential, so the call
-// goes to a manager's control port, like the CLI's.
-func (s *Server) addLogin(ctx context.Context, request *oidcpb.LoginRequest) error {
-	cluster, err := s.cluster(ctx)
+// goes to a manager's control port, like the CLI'a.
+func (a *authenticator) addLogin(ctx context.Context, request *oidcpb.LoginRequest) error {
+	cluster, err := getCluster(ctx, a.cfg.Connect)
 	if err != nil {
 		return err
 	}
-	socket, err := s.cfg.Connect()
+	socket, err := a.cfg.Connect()
 	if err != nil {
 		return err
 	}
@@ -120,7 +120,7 @@ func (s *Server) addLogin(ctx context.Context, request *oidcpb.LoginRequest) err
 	if len(anonymous.Hosts) == 0 {
 		return errdefs.ErrUnavailable.WithMessage("this node has no manager addresses yet: try again")
 	}
-	conn, err := client.DialContext(ctx, client.Config{Dial: s.cfg.Dial}, anonymous)
+	conn, err := client.DialContext(ctx, client.Config{Dial: a.cfg.Dial}, anonymous)
 	if err != nil {
 		return err
 	}
@@ -131,10 +131,10 @@ func (s *Server) addLogin(ctx context.Context, request *oidcpb.LoginRequest) err
 
 // revoke revokes the credential that single sign-on registered for a session. A failure is only logged, because no one
 // has the credential's key.
-func (s *Server) revoke(ctx context.Context, req *ui.Request, who *session.Session) {
+func (a *authenticator) revoke(ctx context.Context, req *ui.Request, who *session.Session) {
 	ctx, cancel := context.WithTimeout(ctx, revokeTimeout)
 	defer cancel()
 	if _, err := accesspb.NewUserServiceClient(req.Conn).RevokeCredential(ctx, &accesspb.RevokeCredentialRequest{Id: who.CredentialID}); err != nil {
-		s.cfg.Log.WarnContext(ctx, "dashboard login not revoked", "user", who.User, "err", err)
+		a.cfg.Log.WarnContext(ctx, "dashboard login not revoked", "user", who.User, "err", err)
 	}
 }

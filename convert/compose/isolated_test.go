@@ -1,12 +1,15 @@
 package compose_test
 
 import (
+	"context"
 	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/containerd/errdefs"
 
@@ -93,6 +96,63 @@ func TestIsolatedUsesOnlyItsOwnInput(t *testing.T) {
 		if !strings.Contains(strings.Join(s.Warnings, "\n"), want) {
 			t.Errorf("no warning %q in %q", want, s.Warnings)
 		}
+	}
+}
+
+func TestIsolatedErrorsDoNotDependOnLocalFiles(t *testing.T) {
+	if err := os.WriteFile(filepath.Join(hostDir(t), "compose.yaml"), []byte("a: 1\rb: 2\r"), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := loadIsolated(t, "a: \x01"); err == nil || !strings.Contains(err.Error(), "control characters") {
+		t.Errorf("got %v", err)
+	}
+}
+
+// numbered repeats a format with the numbers from 1 to n and their predecessors.
+func numbered(n int, format string) string {
+	var text strings.Builder
+	for i := range n {
+		text.WriteString(strings.NewReplacer("#", strconv.Itoa(i+1), "@", strconv.Itoa(i)).Replace(format))
+	}
+	return text.String()
+}
+
+func TestIsolatedLimitsCopies(t *testing.T) {
+	const tooLarge = "expand to more than 8 MiB"
+	large := strings.Repeat("x", 100<<10)
+	base := "services:\n  s0: {image: a, command: " + large
+	for name, tt := range map[string]struct{ text, want string }{
+		"extends":             {base + "}\n" + numbered(100, "  s#: {extends: s0}\n"), tooLarge},
+		"chain":               {base + "}\n" + numbered(100, "  s#: {extends: {service: s@}}\n"), tooLarge},
+		"merged extends":      {"x-k: &k extends\nx-e: &e {*k : '${B:-s0}'}\n" + base + "}\n" + numbered(100, "  s#: {<<: *e}\n"), tooLarge},
+		"inherited ports":     {"services:\n  s0: {image: a, ports: [1-9000]}\n  s1: {extends: s0}", tooLarge},
+		"pre_start":           {base + ", pre_start: [" + numbered(100, "{command: c#},") + "]}", tooLarge},
+		"mounts":              {"volumes: {v: {labels: {a: " + large + "}}}\nservices: {s: {image: a, volumes: [" + numbered(100, "'v:/#',") + "]}}", tooLarge},
+		"names of variables":  {"configs:\n" + numbered(100, "  c#: {environment: A}\n"), tooLarge},
+		"many variables":      {"x-a: '" + numbered(2000, "${V#:-a}") + "'", tooLarge},
+		"many keys":           {"x-a: {" + numbered(20000, "k#,") + "}", tooLarge},
+		"many resets":         {"x-a: {" + numbered(300, "k#: !reset a,") + "}", tooLarge},
+		"documents":           {numbered(9, "---\nx-#: 1\n"), "more than 8 YAML documents"},
+		"binary":              {"services: {s: {image: a, ports: [!!binary MS05]}}", "cannot have !!binary"},
+		"cycle":               {"services: {a: {extends: b}, b: {extends: a}}", "Circular"},
+		"another YAML parser": {"%YAML 1.2\n---\n" + base + "}\n" + numbered(100, "  s#: {extends: s0}\n"), "incompatible YAML document"},
+	} {
+		if _, err := loadIsolated(t, tt.text, "A="+large); err == nil || !strings.Contains(err.Error(), tt.want) {
+			t.Errorf("%s: got %.200v, want %s", name, err, tt.want)
+		}
+	}
+	if _, err := loadIsolated(t, "services:\n  s0: {image: a, environment: ["+numbered(50, "V#=1,")+"]}\n"+numbered(200, "  s#: {extends: s0}\n")); err != nil {
+		t.Errorf("an ordinary use of extends: %v", err)
+	}
+}
+
+func TestIsolatedLimitsTime(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+	defer cancel()
+	text := "services: {s: {image: a, cap_add: [" + numbered(5000, "x#,") + "]}}"
+	_, err := compose.Load(ctx, compose.Options{Name: "s", Isolated: true, Stdin: strings.NewReader(text)})
+	if !errdefs.IsInvalidArgument(err) || !strings.Contains(err.Error(), "takes too long") {
+		t.Errorf("got %.200v", err)
 	}
 }
 

@@ -20,12 +20,16 @@ import (
 // explain finds the source position of a compose-go error. These errors have neither types nor positions, so
 // explain matches their text. If nothing matches, it reports the error at the first file.
 func (m *Model) explain(err error) {
-	f := finding{position{file: m.details.ConfigFiles[0].Filename}, redact(err).Error()}
+	mayRead := !m.options.Isolated // some messages are improved by reading the file that they name
+	if mayRead {
+		err = redact(err)
+	}
+	f := finding{position{file: m.details.ConfigFiles[0].Filename}, err.Error()}
 	match := func(pattern string) []string { return regexp.MustCompile(pattern).FindStringSubmatch(f.text) }
 	if found := match(`(?s)^(?:validating|failed to parse) (.+?): (.*)`); found != nil {
 		f.file, f.text = found[1], found[2]
 	}
-	if strings.HasSuffix(f.text, "control characters are not allowed") { // an included file in UTF-16 without a byte order mark
+	if mayRead && strings.HasSuffix(f.text, "control characters are not allowed") { // an included file in UTF-16 without a byte order mark
 		f.text = cmp.Or(textfile.RequirePlain(f.file), errors.New(f.text)).Error()
 	}
 	if found := match(`(?s)yaml.*\bline (\d+)(?:, column \d+)?: (.*)`); found != nil {

@@ -1,15 +1,14 @@
 package model
 
 import (
-	"cmp"
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
-	"strconv"
+	"io"
 	"strings"
+	"time"
 
-	"github.com/compose-spec/compose-go/v2/template"
 	"github.com/compose-spec/compose-go/v2/types"
 	"gopkg.in/yaml.v3"
 
@@ -21,10 +20,10 @@ import (
 const (
 	// isolatedName is the name of an isolated file in messages.
 	isolatedName = "compose.yaml"
-	// maxExpanded limits the size of an isolated file after its aliases, variables and port ranges are expanded, in bytes.
-	maxExpanded = 8 << 20
-	// portSize is the approximate memory that one port of a range takes in the merged model, in bytes.
-	portSize = 512
+	// maxDocuments limits the YAML documents of an isolated file, because each causes a validation of the whole model.
+	maxDocuments = 8
+	// maxLocateTime limits the search for the lines of an isolated file's values, which is quadratic in a long list.
+	maxLocateTime = 10 * time.Second
 )
 
 // ErrIsolated is the reason why an isolated file cannot refer to another file.
@@ -43,6 +42,41 @@ func (m *Model) readIsolated() (err error) {
 	return nil
 }
 
+// checkDocuments rejects an isolated file that has too many documents or invalid YAML. compose-go has another version
+// of the YAML parser, so it could otherwise load a document that the size limit has not covered.
+func (m *Model) checkDocuments() error {
+	decoder := yaml.NewDecoder(bytes.NewReader(m.details.ConfigFiles[0].Content))
+	for range maxDocuments + 1 {
+		if err := decoder.Decode(new(yaml.Node)); errors.Is(err, io.EOF) {
+			return nil
+		} else if err != nil {
+			m.sources.index()
+			m.explain(err)
+			return m.Err()
+		}
+	}
+	return errtext.Invalidf("%s: it has more than %d YAML documents", isolatedName, maxDocuments)
+}
+
+// locateDeadline returns the time at which the search for lines ends, or zero if the file is not isolated.
+func (m *Model) locateDeadline(ctx context.Context) time.Time {
+	if !m.options.Isolated {
+		return time.Time{}
+	}
+	ctx, cancel := context.WithTimeout(ctx, maxLocateTime)
+	defer cancel()
+	deadline, _ := ctx.Deadline()
+	return deadline
+}
+
+// Err joins the errors, ordered by file and line. Each is an invalid argument.
+func (m *Model) Err() error {
+	if m.sources.timedOut { // the model depends on the search, so it may be wrong
+		return errtext.Invalidf(`%s: it takes too long to load: deploy it with "muster stack deploy"`, isolatedName)
+	}
+	return m.joinFailures()
+}
+
 // noFiles is a resource loader of compose-go. It precedes the loader of local files and rejects every path.
 type noFiles struct{}
 
@@ -55,69 +89,9 @@ func (m *Model) rejectOtherFiles(mergeErr error) {
 	for _, include := range get("include", m.sources.find(m.Root())...) {
 		m.fail(include.position(), fmt.Sprintf("include: %v: paste the content of the included files", ErrIsolated))
 	}
-	if m.Failures() == 0 && m.Root().Has("include") { // the key is written as an alias
-		m.Root().Get("include").Errorf("%v", ErrIsolated)
-	}
 	m.sources.eachScalar(func(path string, n node) {
 		if errors.Is(mergeErr, ErrIsolated) && strings.HasSuffix(path, ".extends.file") {
 			m.fail(n.position(), fmt.Sprintf("%s: %v: extend a service of the same file", path, ErrIsolated))
 		}
 	})
-}
-
-var (
-	variableName = regexp.MustCompile(`\$\{?(\w+)`)
-	portRange    = regexp.MustCompile(`(\d{1,5})-(\d{1,5})\D*$`)
-)
-
-// expansion computes the approximate size in bytes of YAML values after expansion, up to just over maxExpanded.
-type expansion struct {
-	variables types.Mapping
-	sizes     map[expandedNode]int
-}
-
-// expandedNode is a value, and whether it is part of a list of ports.
-type expandedNode struct {
-	*yaml.Node
-	inPorts bool
-}
-
-func (e expansion) size(n expandedNode) int {
-	n.Node = cmp.Or(n.Alias, n.Node)
-	if size, ok := e.sizes[n]; ok {
-		return size
-	}
-	size := 1 + len(n.Value)
-	for _, match := range variableName.FindAllStringSubmatch(n.Value, -1) {
-		size = min(size+len(e.variables[match[1]]), maxExpanded+1)
-	}
-	if n.inPorts && size <= maxExpanded {
-		text, _ := template.Substitute(n.Value, e.variables.Resolve) // the merge reports errors
-		if match := portRange.FindStringSubmatch(text); match != nil {
-			first, _ := strconv.Atoi(match[1])
-			last, _ := strconv.Atoi(match[2])
-			size += portSize * max(last-first, 0)
-		}
-	}
-	for i, child := range n.Content {
-		inPorts := n.inPorts || n.Kind == yaml.MappingNode && i%2 == 1 && cmp.Or(n.Content[i-1].Alias, n.Content[i-1]).Value == "ports"
-		size = min(size+e.size(expandedNode{child, inPorts}), maxExpanded+1)
-	}
-	e.sizes[n] = size
-	return size
-}
-
-// checkExpandedSize rejects a small isolated file that would expand to a huge one, because a server loads it. The file
-// must not have alias cycles.
-func (m *Model) checkExpandedSize() error {
-	if !m.options.Isolated {
-		return nil
-	}
-	e, total := expansion{m.details.Environment, make(map[expandedNode]int)}, 0
-	for _, doc := range m.sources.roots {
-		if total += e.size(expandedNode{Node: doc.Node}); total > maxExpanded {
-			return errtext.Invalidf("%s: its aliases, variables and port ranges expand to more than %d MiB", isolatedName, maxExpanded>>20)
-		}
-	}
-	return nil
 }

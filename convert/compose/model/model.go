@@ -67,6 +67,11 @@ func Load(ctx context.Context, o Options) (*Model, error) {
 	}
 	m.options.Name = cmp.Or(o.Name, m.details.Environment[consts.ComposeProjectName])
 	m.sources = &sources{details: m.details, isolated: o.Isolated}
+	if o.Isolated {
+		if err = m.checkDocuments(); err != nil {
+			return nil, err
+		}
+	}
 	m.refuseAliasCycles()
 	for _, at := range m.sources.notUTF8 {
 		m.fail(at, textfile.ErrEncoding.Error())
@@ -82,7 +87,7 @@ func Load(ctx context.Context, o Options) (*Model, error) {
 		// Schema validation reports only one error. Skip it so that the caller can find all of them.
 		m.root, _ = m.merge(ctx, variables, loader.WithSkipValidation)
 	}
-	m.sources = &sources{details: m.details, variables: variables, isolated: o.Isolated}
+	m.sources = &sources{details: m.details, variables: variables, isolated: o.Isolated, deadline: m.locateDeadline(ctx)}
 	if o.Isolated {
 		m.rejectOtherFiles(err)
 	}

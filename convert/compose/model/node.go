@@ -19,9 +19,11 @@ func (n node) position() position { return position{n.file, n.line} }
 
 // at returns another node of the same file, with an alias resolved.
 func (n node) at(value *yaml.Node, line int) node {
-	n.Node, n.line = cmp.Or(value.Alias, value), line
+	n.Node, n.line = resolve(value), line
 	return n
 }
+
+func resolve(n *yaml.Node) *yaml.Node { return cmp.Or(n.Alias, n) }
 
 // items returns the items of a sequence, or else n itself.
 func (n node) items() (items []node) {
@@ -59,7 +61,7 @@ func (n node) lookup(key string, seen map[*yaml.Node]bool) (found []node) {
 	}
 	var merged []node
 	for i := 0; i+1 < len(n.Content); i += 2 {
-		switch value := n.at(n.Content[i+1], n.Content[i].Line); n.Content[i].Value {
+		switch value := n.at(n.Content[i+1], n.Content[i].Line); resolve(n.Content[i]).Value {
 		case key:
 			found = append(found, value)
 		case "<<":

@@ -49,8 +49,7 @@ func (r *report) warn(at position, text string) { r.warnings = append(r.warnings
 // Failures counts the errors that have been reported so far.
 func (r *report) Failures() int { return len(r.failures) }
 
-// Err joins the errors, ordered by file and line. Each is an invalid argument.
-func (r *report) Err() error {
+func (r *report) joinFailures() error {
 	findings := r.failures
 	if len(findings) == 0 {
 		findings = r.fallback

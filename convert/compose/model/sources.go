@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/compose-spec/compose-go/v2/types"
 	"gopkg.in/yaml.v3"
@@ -21,6 +22,9 @@ type sources struct {
 	variables substitutions
 	// isolated keeps the files that include and extends name from being opened.
 	isolated bool
+	// deadline, unless it is zero, is the time after which find has no results. timedOut is set once that has happened.
+	deadline time.Time
+	timedOut bool
 	// roots are the merged documents. An overriding document comes before the document that it
 	// overrides.
 	roots []node
@@ -135,6 +139,9 @@ func (s *sources) locate(v Value) position {
 // find returns the nodes that were merged into v, highest precedence first.
 func (s *sources) find(v Value) []node {
 	switch {
+	case !s.deadline.IsZero() && time.Now().After(s.deadline):
+		s.timedOut = true
+		return nil
 	case v.parent == nil:
 		s.index()
 		return s.roots

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/containerd/errdefs"
+	"golang.org/x/sync/semaphore"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/convert/compose"
@@ -63,8 +65,17 @@ func export(name string, objects *clusterpb.ObjectSet) (string, error) {
 	return string(text), err
 }
 
+// maxLoads limits the compose files that a process loads concurrently, because a load can take seconds of CPU time.
+const maxLoads = 2
+
+var loads = semaphore.NewWeighted(maxLoads)
+
 // translate loads a compose file without access to the files and the environment of this host.
 func translate(ctx context.Context, name, text string, environ []string) (*compose.Stack, error) {
+	if loads.Acquire(ctx, 1) != nil {
+		return nil, errdefs.ErrUnavailable.WithMessage("the dashboard is busy with other compose files: try again")
+	}
+	defer loads.Release(1)
 	return compose.Load(ctx, compose.Options{Name: name, Dir: "/", Isolated: true, Stdin: strings.NewReader(text), Environ: environ})
 }
 

@@ -211,7 +211,7 @@ func loseManagers(c *cluster.Cluster, admin *visitor.Visitor) {
 	scoped := visitor.AsUser(c, "ci-b", "deployer,stack=b")
 	c.Crash(c.Nodes["m3"])
 	time.Sleep(5 * time.Second)
-	scoped.Expect("GET /health", 200, "unhealthy", "error: m3: .*its daemon is stopped", "m3 Unreachable", "Failures tolerated 0")
+	scoped.Expect("GET /health", 200, "unhealthy", "error: m3: .*its daemon is stopped", "m3 Unreachable", "Failures tolerated 0", "!Diagnose")
 	began := time.Now()
 	scoped.Expect("GET /", 200)
 	if took := time.Since(began); took > 200*time.Millisecond {

@@ -59,7 +59,7 @@ func checkUsageAndWarnings(t *testing.T, viewer, scoped *visitor.Visitor) {
 		"/events":                   "node w1 warning",
 	} {
 		// The raw page includes attributes, such as the titles of the task chips.
-		if leak := regexp.MustCompile(`billing|ledger|198\.51|Drain`).FindString(scoped.Expect("GET "+path, 200, want).Body.String()); leak != "" {
+		if leak := regexp.MustCompile(`billing|ledger|198\.51|Drain|nodes/\w+/why`).FindString(scoped.Expect("GET "+path, 200, want).Body.String()); leak != "" {
 			t.Errorf("%s shows %q to a scoped user", path, leak)
 		}
 	}

@@ -91,9 +91,11 @@ func TestSessionsHaveTheRolesOfTheirUser(t *testing.T) {
 		link, conn := throughContext(ctx, c, "eve")
 		defer conn.Close()
 		link.Expect("GET /login", 200, "muster dashboard", "!token")
+		link.OpenLink(session.Viewer).Expect("GET /account", 200, "limits this session", "!Credentials|has no user")
 		link.OpenLink(session.Admin).Expect("GET /services/a_web", 200, "prod", "eve", "!admin")
 		expectActions(t, link, "/services/a_web", "")
 		link.Expect("POST /services/a_web/restart", 403, "needs the role deployer")
+		link.Expect("GET /account", 200, "Credentials")
 
 		t.Log("a live page follows changes of the user's roles")
 		live := eve.Follow("/services/a_web")

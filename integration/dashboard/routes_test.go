@@ -1,6 +1,7 @@
 package dashboard_test
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"html"
@@ -106,6 +107,7 @@ func (f teams) target(pattern, team string) (request, kind, name string) {
 
 var (
 	formElement = regexp.MustCompile(`(?s)<form [^>]*action="([^"]+)".*?</form>`)
+	otherTeam   = regexp.MustCompile(`\bb_(web|data)|/stacks/b\b`)
 	hiddenInput = regexp.MustCompile(`type="hidden" name="([^"]+)" value="([^"]*)"`)
 )
 
@@ -161,6 +163,11 @@ func (f teams) check(user string, v, unguarded *visitor.Visitor, pattern, team s
 	w := v.Send(request)
 	if denies(w.Code) == allowed {
 		t.Errorf("%s, %.60s: status %d, but can-i is %t: %.200q", user, request, w.Code, allowed, w.Body)
+	}
+	// A response may repeat the name in the request.
+	leak := otherTeam.FindString(strings.ReplaceAll(w.Body.String(), cmp.Or(name, "a_"), ""))
+	if leak != "" && !f.canI(user, access.ReadService, "service", "b_web") {
+		t.Errorf("%s, %.60s: the response names %s", user, request, leak)
 	}
 	if strings.HasPrefix(pattern, "POST ") && !allowed {
 		// The cluster hides standalone containers from users who are not admins.

@@ -71,7 +71,8 @@ func TestDashboardShowsFailures(t *testing.T) {
 
 		viewer.Expect("GET /jobs", 200, `nightly failed why. failed run 1, .* 3s @yearly \d+.*, in `, "once completed completed run 1", "!web")
 		viewer.Expect("GET /services/nightly", 200, "nightly : failed", "exit status 3", "Logs of the failed task")
-		viewer.Expect("GET /services/nightly/runs", 200, "Next run", `1 failed manual .* 3s nightly\.1 \(failed\) .*3`, "Arguments: &lt;i&gt;", "!1–1 of 1")
+		viewer.Expect("GET /services/nightly/runs", 200, "Next run", `1 failed manual .* 3s nightly\.1 \(failed\) .*3`, "Arguments: .hidden.", "!1–1 of 1|&lt;i")
+		admin.Expect("GET /services/nightly/runs", 200, "Arguments: &lt;i&gt;")
 		expectMarkup(t, viewer, "/services/once/runs", `href="/tasks/\w+/logs">once\.1 \(complete\)`)
 		viewer.Expect("GET /services/web/runs", 404, "only jobs have runs")
 
@@ -161,7 +162,11 @@ func TestDashboardShowsAndMakesChanges(t *testing.T) {
 		deployer.Expect("GET "+web+"/history?to=9", 404, "no spec number 9")
 		deployer.Expect("POST "+web+"/rollback?to=x"+version(), 400, `to "x"`)
 		deployer.Expect("POST "+web+"/rollback?to=1&version=1", 409, "has changed")
+		operator := visitor.WithLink(c, session.Operator)
+		operator.Expect("GET "+web+"/history?to=1", 200, "Roll back to revision 1")
 		deployer.Expect("POST "+web+"/rollback?to=1"+version(), 200)
+		operator.Expect("GET "+web+"/history?to=2", 200, "Compare 2", "!Roll back to|Plan a rollback")
+		operator.Expect("POST "+web+"/rollback?to=2"+version(), 403, "--role admin")
 		time.Sleep(time.Minute)
 		link.Expect("GET "+web, 200, "shop_web running", "Revision 3", "4 of 4 up to date", "! old ")
 

@@ -220,6 +220,8 @@ func checkStackRoles(c *cluster.Cluster, admin, team *visitor.Visitor) {
 	operator := visitor.WithLink(c, session.Operator)
 	operator.Expect("GET /stacks/shop/rollback?to=1", 200, "cannot apply this plan")
 	operator.Expect("POST /deploy", 403)
+	operator.Expect("POST /deploy/plan?"+stackForm("shop", exportedFile(c.T(), operator, "shop")), 200, "nothing to change")
+	operator.Expect("POST /deploy/plan?"+stackForm("shop", shopFile, "variables=TAG=1\nPW=guess"), 403, "content of a secret")
 	team.Expect("GET /stacks/shop/logs", 200, `shop_db\.1 hello`, "!other|loose")
 	team.Expect("GET /stacks/shop/events", 200, "shop", "!other|loose")
 	team.Expect("GET /stacks/shop/stats", 200, "!other|loose")

@@ -90,6 +90,9 @@ func (c checkup) findings(r *ui.Request) (all []Finding) {
 		case p.Check == "worker":
 			f.Details = ui.Link{Text: "Nodes", Path: "/nodes"}
 		}
+		if f.Details.Path != "" && !r.Allows("GET", f.Details.Path) {
+			f.Details = ui.Link{}
+		}
 		all = append(all, f)
 	}
 	// The managers report only a schedule that is not met. A missing or rare schedule concerns only users who can fix it.

@@ -94,16 +94,15 @@ func loadAccount(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error)
 		return nil, err
 	}
 	u := self.GetUser()
+	if r.Link < session.Admin { // the account belongs to the link's creator
+		return profile{Root: u == nil, Limit: r.Link.String()}, nil
+	}
 	p := profile{Root: true}
 	if u != nil {
 		describeUser(r, s, u)
 		s.Facts = append([]ui.Fact{ui.Plain("User", u.GetName())}, s.Facts...)
 		p = profileOf(r, u)
 		p.Credentials = credentialsOf(ctx, r, u, "/account/revoke")
-	}
-	if r.Link < session.Admin {
-		p.Limit = r.Link.String()
-		return p, nil
 	}
 	p.Permissions = permissionsOf(r.User)
 	p.Verdict, err = checkAccess(ctx, r, "")

@@ -30,6 +30,8 @@ type Row struct {
 	Link          ui.Link
 	Role, Address string
 	Status        ui.Status
+	// Diagnosable is set if the session may open the node's Why tab.
+	Diagnosable bool
 	Resources
 	// Tasks holds the tasks that most need attention; More counts the rest.
 	Tasks []service.TaskRow
@@ -93,7 +95,7 @@ func Rows(s *ui.Subject) (rows []Row) {
 	return rows
 }
 
-// AddChips selects the tasks that each row draws. [AddLoad] must have been called.
+// AddChips selects the tasks and links that each row draws. [AddLoad] must have been called.
 func AddChips(ctx context.Context, r *ui.Request, rows []Row) {
 	var tasks []*clusterpb.Task
 	for _, row := range rows {
@@ -107,6 +109,7 @@ func AddChips(ctx context.Context, r *ui.Request, rows []Row) {
 			all = append(all, service.TaskRow{ID: t.GetId(), Name: pod.ShortName(t), Status: crashes.TaskStatus(t, row.View.GetNode())})
 		}
 		slices.SortStableFunc(all, func(a, b service.TaskRow) int { return cmp.Compare(a.Status.Tone, b.Status.Tone) })
+		rows[i].Diagnosable = r.Allows("GET", row.Link.Path+"/why")
 		shown := ui.First(min(maxTasksPerNode, maxTasksPerPage/len(rows)), all)
 		rows[i].Tasks, rows[i].More, rows[i].Named = shown, len(all)-len(shown), len(all) <= maxNamedTasks
 	}

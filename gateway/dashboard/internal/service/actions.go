@@ -2,13 +2,18 @@ package service
 
 import (
 	"context"
+	"fmt"
 	"math"
 	"net/url"
 
+	"github.com/containerd/errdefs"
+
 	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
+	"github.com/muster/muster/gateway/dashboard/session"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/rollout"
 )
 
 // serviceAtVersion returns the service if it is still at the version that the user saw.
@@ -49,11 +54,21 @@ func rollback(ctx context.Context, req *ui.Request, form url.Values) (string, er
 	if err != nil {
 		return "", err
 	}
+	if !mayRollBack(req, svc, to) {
+		return "", errdefs.ErrPermissionDenied.WithMessage(fmt.Sprintf("a rollback to revision %d requires a link with --role admin", to))
+	}
 	_, err = req.Services().RollbackService(ctx, &controlpb.RollbackServiceRequest{Service: svc.GetId(), Version: svc.GetVersion(), To: to})
 	if to == 0 {
 		return "", err
 	}
 	return ui.ServiceLink(svc.GetSpec().GetName()).Path, err
+}
+
+// mayRollBack reports whether the session's link permits a rollback to a revision. An operator's link can only undo the
+// last update, because any other revision would run code that has been retired or has failed.
+func mayRollBack(r *ui.Request, svc *clusterpb.Service, to uint64) bool {
+	previous, _ := rollout.Earlier(svc, 0) // nil if there is no update to undo
+	return r.Link == session.Admin || to == 0 || to == previous.GetNumber()
 }
 
 func restartTask(ctx context.Context, req *ui.Request, _ url.Values) (string, error) {

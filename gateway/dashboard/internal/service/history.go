@@ -39,6 +39,8 @@ type revision struct {
 	Author, Image string
 	Status        ui.Status
 	Current       bool
+	// Restorable is false if the session's link does not permit a rollback to the revision.
+	Restorable bool
 	// Base is the number of the revision that Changes start from. It is 0 for the oldest revision.
 	Base    uint64
 	Changes []change
@@ -48,6 +50,7 @@ type rollbackPlan struct {
 	To            uint64
 	Changes       []change
 	ReplacesTasks bool
+	Restorable    bool
 }
 
 func loadHistory(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) {
@@ -56,6 +59,7 @@ func loadHistory(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error)
 	by := authors(ctx, r, svc, entries)
 	for i, e := range slices.Backward(entries) {
 		row := revision{Entry: e, Author: by[e.GetNumber()], Image: imageOf(e.SpecRecord), Status: outcomeOf(e), Current: i == len(entries)-1}
+		row.Restorable = mayRollBack(r, svc, e.GetNumber())
 		if i > 0 {
 			row.Base, row.Changes = entries[i-1].GetNumber(), diff(entries[i-1].SpecRecord, e.SpecRecord, specDetail(r))
 		}
@@ -73,7 +77,7 @@ func loadHistory(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error)
 		return data, err
 	}
 	data.Rollback = &rollbackPlan{
-		To: number, Changes: diff(rollout.Present(svc), to, specDetail(r)),
+		To: number, Changes: diff(rollout.Present(svc), to, specDetail(r)), Restorable: mayRollBack(r, svc, number),
 		ReplacesTasks: !isCurrent(svc, &clusterpb.Task{
 			Spec: to.GetSpec().GetTask(), Images: to.GetImages(), Restarts: to.GetRestarts(), Files: to.GetFiles(), Ports: rollout.Ports(to),
 		}),

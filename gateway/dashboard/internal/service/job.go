@@ -15,6 +15,7 @@ import (
 	"github.com/muster/muster/convert/docker"
 	"github.com/muster/muster/convert/human"
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
+	"github.com/muster/muster/gateway/dashboard/session"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/job"
@@ -108,6 +109,9 @@ func loadRuns(_ context.Context, r *ui.Request, s *ui.Subject) (any, error) {
 	var rows []runRow
 	for _, run := range slices.Backward(job.All(svc.GetJob())) {
 		row, tasks := runRowOf(run), byRun[run.GetNumber()]
+		if r.Link == session.Viewer && row.Command != "" { // like the command in the spec
+			row.Command = hidden
+		}
 		for _, t := range ui.First(maxNamed, tasks) {
 			task := taskRowOf(s, nil, t)
 			row.Logs = append(row.Logs, ui.Link{Text: task.Name + " (" + task.Status.Text + ")", Path: "/tasks/" + task.ID + "/logs"})

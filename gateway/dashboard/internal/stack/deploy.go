@@ -15,10 +15,13 @@ import (
 	"github.com/muster/muster/convert/compose"
 	"github.com/muster/muster/convert/human"
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
+	"github.com/muster/muster/gateway/dashboard/session"
 	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/stackplan"
 	"github.com/muster/muster/internal/textfile"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/file"
 	"github.com/muster/muster/proto/stack"
 )
 
@@ -110,6 +113,10 @@ func planDeploy(ctx context.Context, r *ui.Request, form url.Values) (*controlpb
 	if err != nil {
 		return nil, nil, err
 	}
+	// A plan shows whether a secret changes, so it would confirm a guess of the current content.
+	if r.Link < session.Admin && slices.ContainsFunc(loaded.Objects.GetFiles(), hasSecretContent) {
+		return nil, nil, errdefs.ErrPermissionDenied.WithMessage(`a plan that sets the content of a secret requires a link with --role admin: use "external: true" instead`)
+	}
 	request, err := applyRequest(ctx, r, name, form, loaded)
 	if err != nil {
 		return nil, nil, err
@@ -135,6 +142,10 @@ func planDeploy(ctx context.Context, r *ui.Request, form url.Values) (*controlpb
 		request.BasedOn = append(request.BasedOn, &controlpb.ObjectVersion{Object: o.GetObject(), Version: o.GetVersion()})
 	}
 	return request, p, err
+}
+
+func hasSecretContent(f *clusterpb.DeclaredFile) bool {
+	return f.GetSpec().GetKind() == file.Secret && len(f.GetContent()) > 0
 }
 
 // overwriteWarning warns if the deploy replaces a revision that the user has not seen. exported is the revision that

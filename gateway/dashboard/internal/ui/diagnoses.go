@@ -30,9 +30,9 @@ type Diagnoses struct {
 	running int
 }
 
-// diagnosisKey includes the user, because the cluster omits details that are outside the caller's scope.
+// diagnosisKey includes the user and its grants, because the cluster omits details that are outside the caller's scope.
 type diagnosisKey struct {
-	session, user, objectID string
+	session, user, grants, objectID string
 }
 
 type diagnosisEntry struct {
@@ -58,7 +58,7 @@ func (r *Request) Diagnose(ctx context.Context, kind whypb.Kind, objectID string
 		return func(context.Context) Diagnosis { return Diagnosis{} }
 	}
 	api := whypb.NewWhyServiceClient(r.Conn)
-	e, first := d.refresh(ctx, diagnosisKey{r.Role, r.User.GetName(), objectID}, func(ctx context.Context) (*whypb.WhyResponse, error) {
+	e, first := d.refresh(ctx, diagnosisKey{r.Role, r.User.GetName(), r.Grants(), objectID}, func(ctx context.Context) (*whypb.WhyResponse, error) {
 		return api.Why(ctx, &whypb.WhyRequest{Kind: kind, Name: objectID})
 	})
 	return func(ctx context.Context) Diagnosis {

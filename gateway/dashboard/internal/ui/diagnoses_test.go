@@ -58,6 +58,9 @@ func TestDiagnosesRunInTheBackgroundAtALimitedRate(t *testing.T) {
 		if got := diagnose(&Request{Conn: conn, Role: "b", Diagnoses: r.Diagnoses}, "web"); got != "" {
 			t.Errorf("another user received %q", got)
 		}
+		if got := diagnose(&Request{Conn: conn, Role: "a", User: viewer, Diagnoses: r.Diagnoses}, "web"); got != "" {
+			t.Errorf("the user received %q after a change of its roles", got)
+		}
 		time.Sleep(time.Minute)
 		if got := diagnose(r, "web"); got != "" {
 			t.Errorf("an expired diagnosis was shown: %q", got)

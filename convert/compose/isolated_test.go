@@ -19,6 +19,7 @@ import (
 
 // hostDir returns a directory with valid files of each kind, and makes it the working directory and the home directory.
 func hostDir(t *testing.T) string {
+	t.Helper()
 	dir := t.TempDir()
 	for name, content := range map[string]string{
 		".env": "FROM_FILE=leaked\n", "app.env": "KEY=leaked\n", "profile.json": `{"defaultAction": "leaked"}`,
@@ -35,6 +36,7 @@ func hostDir(t *testing.T) string {
 }
 
 func loadIsolated(t *testing.T, text string, environ ...string) (*compose.Stack, error) {
+	t.Helper()
 	return compose.Load(t.Context(), compose.Options{Name: "s", Isolated: true, Stdin: strings.NewReader(text), Environ: environ})
 }
 

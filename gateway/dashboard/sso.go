@@ -99,7 +99,7 @@ func (a *authenticator) finishSSO(w http.ResponseWriter, r *http.Request) {
 }
 
 // addLogin exchanges an ID token for a credential. Login is open only to clients without a credential, so the call
-// goes to a manager's control port, like the CLI'a.
+// goes to a manager's control port, like the CLI's.
 func (a *authenticator) addLogin(ctx context.Context, request *oidcpb.LoginRequest) error {
 	cluster, err := getCluster(ctx, a.cfg.Connect)
 	if err != nil {

@@ -33,11 +33,22 @@ type (
 
 // The contents of pages.
 var (
-	Overview, Missing           = overview.NewPage(), ui.Missing
-	Services, Slots, Spec, Plan = service.List, service.Slots, service.Spec, service.Plan
-	Tasks, Containers, Shell    = service.Tasks, service.Containers, service.Shell
-	Nodes, Topology, Members    = node.List, network.Topology, network.Members
-	Logs, Stats, Events, Why    = observe.Logs, observe.Stats, observe.Events, observe.Why
+	Overview   = overview.NewPage()
+	Missing    = ui.Missing
+	Services   = service.List
+	Slots      = service.Slots
+	Spec       = service.Spec
+	Plan       = service.Plan
+	Tasks      = service.Tasks
+	Containers = service.Containers
+	Shell      = service.Shell
+	Nodes      = node.List
+	Topology   = network.Topology
+	Members    = network.Members
+	Logs       = observe.Logs
+	Stats      = observe.Stats
+	Events     = observe.Events
+	Why        = observe.Why
 )
 
 // Load queries the cluster for a page's data. A page with an error still renders.

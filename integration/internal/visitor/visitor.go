@@ -29,6 +29,7 @@ type Visitor struct {
 	Header http.Header
 }
 
+// WithLink returns a visitor that has signed in with a one-time link.
 func WithLink(c *cluster.Cluster, role session.Role) *Visitor { return New(c).OpenLink(role) }
 
 // OpenLink signs in with a one-time link.
@@ -79,6 +80,7 @@ func Configured(c *cluster.Cluster, change func(*dashboard.Config)) *Visitor {
 	return &Visitor{c.T(), server, http.Header{"Origin": {"http://localhost"}, "Content-Type": {"application/x-www-form-urlencoded"}}}
 }
 
+// SignIn posts the URL-encoded fields of the sign-in form, and keeps the session.
 func (v *Visitor) SignIn(form string) *Visitor {
 	return v.KeepSession(v.Expect("POST /login?"+form, 200))
 }
@@ -143,6 +145,7 @@ type LivePage struct {
 	events chan string
 }
 
+// Follow opens the stream of a page's live updates.
 func (v *Visitor) Follow(path string) LivePage {
 	p, r := LivePage{httptest.NewRecorder(), v.t, make(chan string, 1000)}, v.request("GET "+path)
 	r.Header.Set("Accept", "text/event-stream")
@@ -153,13 +156,16 @@ func (v *Visitor) Follow(path string) LivePage {
 	return p
 }
 
+// SetWriteDeadline lets [http.ResponseController] succeed. Writes to a recorder never block.
 func (LivePage) SetWriteDeadline(time.Time) error { return nil }
 
+// Flush passes the text of the written events to Await.
 func (p LivePage) Flush() {
 	p.events <- markup.ReplaceAllString(p.Body.String(), " ")
 	p.Body.Reset()
 }
 
+// Await fails the test unless an event matches the regular expression within the limit.
 func (p LivePage) Await(limit time.Duration, pattern string) {
 	p.t.Helper()
 	var seen []string

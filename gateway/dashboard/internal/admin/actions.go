@@ -15,19 +15,19 @@ import (
 // grantOf reads a grant from the fields "role", "stack", "pattern" and "labels". It does not trim them, because a
 // blank scope must not become the whole cluster.
 func grantOf(form url.Values) (*clusterpb.Grant, error) {
-	grant := form.Get("role")
+	parts := []string{form.Get("role")}
 	if stack := form.Get("stack"); stack != "" {
-		grant += ",stack=" + stack
+		parts = append(parts, "stack="+stack)
 	}
 	if pattern := form.Get("pattern"); pattern != "" {
-		grant += ",name=" + pattern
+		parts = append(parts, "name="+pattern)
 	}
 	if labels := form.Get("labels"); labels != "" {
 		for label := range strings.SplitSeq(labels, ",") {
-			grant += ",label=" + strings.TrimSpace(label)
+			parts = append(parts, "label="+strings.TrimSpace(label))
 		}
 	}
-	return access.ParseGrant(grant)
+	return access.ParseGrant(strings.Join(parts, ","))
 }
 
 func createUser(ctx context.Context, r *ui.Request, form url.Values) (string, error) {

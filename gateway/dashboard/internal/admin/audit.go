@@ -59,7 +59,7 @@ func readAudit(ctx context.Context, r *ui.Request, request *auditpb.ReadAuditReq
 	return records, warnings, err
 }
 
-// auditQuery reads the filter parameters. "q" holds further KEY=VALUE filters.
+// auditQuery reads the filter parameters. "q" contains additional KEY=VALUE filters.
 func auditQuery(r *ui.Request) (q *auditpb.ReadAuditRequest, err error) {
 	q = &auditpb.ReadAuditRequest{Filters: strings.Fields(r.Param("q"))}
 	for _, key := range []string{"user", "object", "result"} {

@@ -54,7 +54,7 @@ type grantRow struct{ Grant, Role, Scope, Description string }
 type permissionRow struct {
 	Kind       string
 	Everywhere []string
-	// Scoped lists further verbs by scope, such as "stack=shop: create, update".
+	// Scoped lists additional verbs by scope, such as "stack=shop: create, update".
 	Scoped []string
 }
 

@@ -81,7 +81,7 @@ func warningOf(e *eventspb.Event) string {
 	case e.GetType() != event.Node || action != event.Update:
 		return map[string]string{
 			"blocked": "rollout blocked", "readiness: unready": "not ready", "run: skipped": "run skipped", event.Drop: "events dropped",
-			"autoscale: limited": "at maximum replicas", "autoscale: unmeasured": "autoscaling lacks metrics",
+			"autoscale: limited": "at maximum replicas", "autoscale: unmeasured": "autoscaling metrics missing",
 		}[action]
 	case state == "unwell", state == "disconnected":
 		return state
@@ -97,7 +97,7 @@ func actionOf(e *eventspb.Event) string {
 	if verb == event.Update {
 		return updateOf(e)
 	}
-	return cmp.Or(map[string]string{
+	return cmp.Or(map[string]string{ //nolint:gosec // the names of actions on credentials are not credentials
 		event.Create: "created", event.Remove: "removed", event.Destroy: "removed", event.Pause: "paused", event.Unpause: "resumed",
 		event.ExecStart: "command run", event.Attach: "attached", event.Debug: "debugged", event.Kill: "signaled", event.PortForward: "port forwarded",
 		event.ArchivePath: "files copied out", event.ExtractToDir: "files copied in",

@@ -85,8 +85,11 @@ func TestLogFileJoinsFragmentsAndStopsAtItsLimit(t *testing.T) {
 	var out strings.Builder
 	f := &logFile{out: &out, limit: 100, source: func(m *logspb.LogMessage) ui.Link { return ui.Link{Text: m.GetTaskId()} }}
 	err := f.add(&controlpb.SubscribeLogsResponse{Messages: []*logspb.LogMessage{
-		{TaskId: "a", Data: []byte("caf\xc3")}, {TaskId: "a", Data: []byte("\xa9\t\x1b[2J\n")},
-		{TaskId: "a", Data: []byte("no newline")}, {TaskId: "b", Container: "side", Data: []byte("third\n")}, {TaskId: "b", Data: []byte("fourth\n")},
+		{TaskId: "a", Data: []byte("caf\xc3")},
+		{TaskId: "a", Data: []byte("\xa9\t\x1b[2J\n")},
+		{TaskId: "a", Data: []byte("no newline")},
+		{TaskId: "b", Container: "side", Data: []byte("third\n")},
+		{TaskId: "b", Data: []byte("fourth\n")},
 	}})
 	f.finish(err)
 	const at = "1970-01-01T00:00:00.000000000Z "

@@ -84,7 +84,7 @@ func loadDiff(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) {
 }
 
 // changesBetween returns the net effect of going from one revision to another, in either direction. complete is false
-// if the history lacks a revision between them.
+// if a revision between them is missing from the history.
 func changesBetween(record *clusterpb.Stack, from, to uint64) (objects []*controlpb.PlannedObject, complete bool) {
 	type span struct {
 		ref           *clusterpb.ObjectRef

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"net/url"
+	"strings"
 
 	"github.com/muster/muster/convert/human"
 	"github.com/muster/muster/gateway/dashboard/internal/service"
@@ -54,13 +55,13 @@ func planRemoval(ctx context.Context, r *ui.Request, s *ui.Subject) (data remova
 		}
 		owned[o.Kind] = append(owned[o.Kind], o.Name)
 	}
-	confirm := "Remove stack " + r.Name + "?\nThis stops " + count(int(s.Stack.GetStack().GetRunning()), "running task") + " and removes:"
 	for _, kind := range []string{"service", "route", "network", "secret", "config", "anonymous volume"} {
 		if names := owned[kind]; len(names) > 0 {
 			data.Removed = append(data.Removed, count(len(names), kind)+": "+stackplan.List(names))
-			confirm += "\n" + data.Removed[len(data.Removed)-1]
 		}
 	}
+	confirm := fmt.Sprintf("Remove stack %s?\nThis stops %s and removes:\n%s",
+		r.Name, count(int(s.Stack.GetStack().GetRunning()), "running task"), strings.Join(data.Removed, "\n"))
 	keep := ui.Action{Label: "Remove", Path: s.Path + "/remove", Field: "plan", Value: hash.String(), Destructive: true, Confirm: confirm}
 	data.Actions = []ui.Action{keep}
 	if volumes := owned["volume"]; len(volumes) > 0 {

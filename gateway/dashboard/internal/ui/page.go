@@ -28,8 +28,10 @@ const (
 	contentTimeout = 25 * time.Second
 	// firstPaintWait leaves time to render and paint a page within 200 ms.
 	firstPaintWait = 100 * time.Millisecond
+)
 
-	// Pages also refresh on a timer, because ages, metrics and log lines change without an event.
+// Pages also refresh on a timer, because ages, metrics and log lines change without an event.
+const (
 	RefreshFast = time.Second
 	RefreshSlow = 5 * time.Second
 )

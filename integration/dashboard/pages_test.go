@@ -64,6 +64,7 @@ func TestDashboardPages(t *testing.T) {
 		}
 		admin.Expect("GET /services/web/spec", 200, "KEY=&lt;s3cret&gt;", "Scale Restart Remove")
 		admin.Expect("GET "+ofTask+"/shell", 200, "Connect")
+		checkViewPackage(ctx, c)
 		for _, path := range []string{"/nothing", "/services/nothing", "/tasks/nothing/logs", "/nodes/nothing/why", "/networks/nothing"} {
 			viewer.Expect("GET "+path, 404, "no .*nothing")
 		}

@@ -99,6 +99,7 @@ func TestStackPages(t *testing.T) {
 		checkStackRoles(c, admin, team)
 		checkNamespace(ctx, c, admin)
 		checkStackRemoval(ctx, c, team)
+		checkEditChangesOnlyTheEditedFields(ctx, c, admin)
 	})
 }
 
@@ -135,6 +136,39 @@ configs: {blob: {file: blob}}`} {
 		t.Errorf("scaling changed the task to %v", after)
 	}
 	admin.Expect("GET /stacks/other/resources", 200, "secret other_unused unused", "config other_blob other_app", "config other_site.conf")
+}
+
+// variedFile has a pod, a job, a route, an autoscale policy, and values that need quoting.
+const variedFile = `services:
+  web:
+    image: nginx:1
+    command: ["a b", "c,d", "$$X", "", "'\""]
+    environment: {A: "l1\nl2\r\n", B: "$$B, \"q\" ", C: "", D: "007", E: "\t<x>&amp;\u0085\u2028\ufeff"}
+    deploy: {replicas: 2, resources: {reservations: {cpus: "0.1"}}}
+    secrets: [pw]
+    configs: [site]
+    ports: ["80"]
+    volumes: ["data:/d"]
+    pre_start: [{image: "busybox:1", command: [x], per_replica: true}]
+    x-muster: {routes: [{host: r.example.org, port: 80, tls: "off"}], autoscale: {min: 2, max: 5, cpu_percent: 50}}
+  plain: {image: "nginx:1", depends_on: [web]}
+  job: {image: "nginx:1", deploy: {mode: replicated-job}, x-muster: {job: {schedule: "@yearly"}}}
+volumes: {data: {}}
+secrets: {pw: {environment: PW}}
+configs: {site: {content: "\n a\n\nb \n\n"}}
+`
+
+func checkEditChangesOnlyTheEditedFields(ctx context.Context, c *cluster.Cluster, admin *visitor.Visitor) {
+	t := c.T()
+	deployFromPage(t, admin, stackForm("varied", variedFile, "variables=PW=x"))
+	runOnM1(ctx, c, "service scale -d varied_plain=3")
+	file := strings.ReplaceAll(exportedFile(t, admin, "varied"), "\n", "\r\n") // as a form encodes it
+	plan := admin.Expect("POST /deploy/plan?"+stackForm("varied", strings.ReplaceAll(file, "nginx:1", "nginx:3"), "revision=1", "prune=on"), 200, `: 3 to change\.`)
+	for _, field := range captures(plan, `<tr><td>([^<\n]+)`) {
+		if !strings.HasSuffix(field, "image") && !strings.HasSuffix(field, "image]") {
+			t.Errorf("an edit of the images also changes %s: %s", field, plan.Body)
+		}
+	}
 }
 
 func checkRejectedFiles(team *visitor.Visitor) {

@@ -29,17 +29,17 @@ var (
 
 // checkExpandedSize rejects a small isolated file that would expand to a huge one, because a server loads it. The file
 // must not have alias cycles.
-func (m *Model) checkExpandedSize() error {
-	if !m.options.Isolated {
+func (s *sources) checkExpandedSize() error {
+	if !s.isolated {
 		return nil
 	}
-	e := expansion{variables: m.details.Environment, sizes: make(map[expandedNode]int)}
+	e := expansion{variables: s.details.Environment, sizes: make(map[expandedNode]int)}
 	var total int
-	for _, doc := range m.sources.roots {
+	for _, doc := range s.roots {
 		total += e.size(expandedNode{Node: doc.Node})
 	}
 	if total <= maxExpanded { // the remaining steps follow aliases without a cache
-		total += e.copies(m.sources.roots)
+		total += e.copies(s.roots)
 	}
 	switch {
 	case e.hasBinary:

@@ -30,16 +30,16 @@ const (
 var ErrIsolated = errors.New("a pasted compose file cannot refer to local files")
 
 // readIsolated is the counterpart of readInput. It reads neither .env nor the files that variables name.
-func (m *Model) readIsolated() (err error) {
-	m.details.Environment, m.details.WorkingDir = types.NewMapping(m.options.Environ), m.options.Dir
-	if m.details.ConfigFiles, err = readFiles(m.options, []string{"-"}); err != nil {
-		return errtext.Invalidf("compose file: %w", err)
+func readIsolated(o Options) (d types.ConfigDetails, err error) {
+	d.Environment, d.WorkingDir = types.NewMapping(o.Environ), o.Dir
+	if d.ConfigFiles, err = readFiles(o, []string{"-"}); err != nil {
+		return d, errtext.Invalidf("compose file: %w", err)
 	}
-	f := &m.details.ConfigFiles[0]
+	f := &d.ConfigFiles[0]
 	if f.Filename = isolatedName; len(f.Content) == 0 { // compose-go opens a file that has no content
-		return errtext.Invalidf("the compose file is empty")
+		return d, errtext.Invalidf("the compose file is empty")
 	}
-	return nil
+	return d, nil
 }
 
 // checkDocuments rejects an isolated file that has too many documents or invalid YAML. compose-go has another version
@@ -59,8 +59,8 @@ func (m *Model) checkDocuments() error {
 }
 
 // locateDeadline returns the time at which the search for lines ends, or zero if the file is not isolated.
-func (m *Model) locateDeadline(ctx context.Context) time.Time {
-	if !m.options.Isolated {
+func locateDeadline(ctx context.Context, o Options) time.Time {
+	if !o.Isolated {
 		return time.Time{}
 	}
 	ctx, cancel := context.WithTimeout(ctx, maxLocateTime)

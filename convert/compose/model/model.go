@@ -58,11 +58,12 @@ func Load(ctx context.Context, o Options) (*Model, error) {
 		return nil, err
 	}
 	m := &Model{options: o, report: report{dir: o.Dir}}
-	read := m.readInput
 	if o.Isolated {
-		read = m.readIsolated
+		m.details, err = readIsolated(o)
+	} else {
+		err = m.readInput()
 	}
-	if err = read(); err != nil {
+	if err != nil {
 		return nil, err
 	}
 	m.options.Name = cmp.Or(o.Name, m.details.Environment[consts.ComposeProjectName])
@@ -79,7 +80,7 @@ func Load(ctx context.Context, o Options) (*Model, error) {
 	if m.Failures() > 0 {
 		return nil, m.Err()
 	}
-	if err = cmp.Or(m.checkObjectCount(), m.checkExpandedSize()); err != nil {
+	if err = cmp.Or(m.checkObjectCount(), m.sources.checkExpandedSize()); err != nil {
 		return nil, err
 	}
 	variables := make(substitutions)
@@ -87,7 +88,7 @@ func Load(ctx context.Context, o Options) (*Model, error) {
 		// Schema validation reports only one error. Skip it so that the caller can find all of them.
 		m.root, _ = m.merge(ctx, variables, loader.WithSkipValidation)
 	}
-	m.sources = &sources{details: m.details, variables: variables, isolated: o.Isolated, deadline: m.locateDeadline(ctx)}
+	m.sources = &sources{details: m.details, variables: variables, isolated: o.Isolated, deadline: locateDeadline(ctx, o)}
 	if o.Isolated {
 		m.rejectOtherFiles(err)
 	}

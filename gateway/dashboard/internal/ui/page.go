@@ -149,7 +149,7 @@ func Load(ctx context.Context, r *Request, find Finder, content Content) *Page {
 	p := &Page{Request: r, Content: content}
 	findCtx, cancel := context.WithTimeout(ctx, LeaderTimeout)
 	defer cancel()
-	if p.Subject, p.Err = find(findCtx, r); p.Err != nil && !content.Leaderless {
+	if p.Subject, p.Err = find(findCtx, r); p.Err != nil && (!content.Leaderless || errdefs.IsPermissionDenied(p.Err)) {
 		return p
 	}
 	ctx, cancel = context.WithTimeout(ctx, contentTimeout)

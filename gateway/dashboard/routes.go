@@ -50,6 +50,14 @@ func (s *Server) routes() []ui.Route {
 	)
 }
 
+// Patterns returns the [http.ServeMux] patterns of the pages and actions that need a session.
+func Patterns() (patterns []string) {
+	for _, rt := range new(Server).routes() {
+		patterns = append(patterns, rt.Pattern)
+	}
+	return patterns
+}
+
 // register adds the routes, including the ones that need no session.
 func (s *Server) register() {
 	s.mux.HandleFunc("GET /assets/{version}/{file...}", serveAsset)

@@ -2,99 +2,189 @@ package bench
 
 import (
 	"fmt"
-	"os"
+	"log/slog"
+	"net/netip"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
-	"github.com/muster/muster/cli/command"
+	"google.golang.org/grpc"
+
+	"github.com/muster/muster/gateway/dashboard"
+	"github.com/muster/muster/gateway/dashboard/session"
 	"github.com/muster/muster/integration/browser"
+	"github.com/muster/muster/integration/cluster"
 	"github.com/muster/muster/integration/needs"
 	"github.com/muster/muster/integration/nodes"
-	"github.com/muster/muster/integration/nodes/fleet"
-	"github.com/muster/muster/integration/pack"
-	clusterpb "github.com/muster/muster/proto/cluster/v1"
-	controlpb "github.com/muster/muster/proto/control/v1"
-	"github.com/muster/muster/proto/id"
+	nodepb "github.com/muster/muster/proto/node/v1"
+	"github.com/muster/muster/worker/executor"
+	"github.com/muster/muster/worker/executor/executortest"
 )
 
-// BenchmarkDashboard measures Chromium's time to first contentful paint and the bytes that it fetches for a page. The
-// browser cache is empty, and the cluster has 500 services. Three of the services run; a tenth of the others wait for a
-// node, and the rest have no replicas.
+const (
+	paintTarget    = 200 * time.Millisecond
+	transferTarget = 100_000 // bytes
+)
+
+// BenchmarkDashboard measures every page in Chromium with an empty cache: the time to the first contentful paint, and
+// the transferred bytes. The cluster has 500 services in 100 stacks, with 900 tasks on 100 nodes. The nodes run the
+// daemon's code in this process, with a simulated container runtime and network.
 func BenchmarkDashboard(b *testing.B) {
 	needs.Programs(b, "chromium")
-	c := fleet.Start(b, 3, 1, "--dashboard-addr", ":2378")
-	manager := c.Nodes[0]
-	c.Load(pack.Busybox("busybox:latest"))
-	link := strings.TrimSpace(manager.MustMuster("dashboard"))
+	host := &nodes.New(b, 1).Clients[0].Namespace
+	c := cluster.Start(b, cluster.Config{Managers: 3, Idle: 97, Mixed: true, KeepStats: true})
+	link := serveDashboard(b, c, host)
 	home, _, _ := strings.Cut(link, "/login")
-	tab := browser.Start(b, &c.Clients[0].Namespace)
+	tab := browser.Start(b, host)
 	tab.Open(link)
 	tab.Click("button")
 	tab.AwaitText("h1", "Overview")
-	tab.Screenshots("0-overview")
-
-	for _, name := range []string{"front", "back"} {
-		manager.MustMuster("network", "create", name)
+	if browser.ScreenshotDir() != "" {
+		for _, p := range tab.Crawl(home+"/", 1).Largest() {
+			tab.Open(p.URL)
+			tab.AwaitContent()
+			tab.Screenshots("empty-" + p.Name())
+		}
 	}
-	for _, options := range []string{"web --network front -p 8080:80/udp", "api --network front --network back", "db --network back"} {
-		manager.MustMuster(strings.Fields("service create -d --replicas 2 --name " + options + " busybox:latest sleep 1d")...)
-	}
-	tab.AwaitText(".counts", "Tasks running 6 of 6")
-	tab.Screenshots("3-overview")
-	tab.Open(home + "/networks")
-	tab.Screenshots("3-networks")
+	tab.Open(home + "/account") // it is not live
+	fillCluster(b, c)
 
-	tab.Open("about:blank")
-	copyService(b, manager, "db", 497)
+	site := tab.Crawl(home+"/", 3)
 	tab.DisableCache()
-	for name, path := range map[string]string{"overview": "/", "services": "/services", "networks": "/networks"} {
-		const paint = `performance.getEntriesByName("first-contentful-paint")[0]?.startTime`
-		const answer = `performance.getEntriesByType("navigation").map(e => e.responseStart - e.requestStart)[0]`
-		measure := func(script string) time.Duration {
-			return time.Duration(tab.Eval(script).(float64) * float64(time.Millisecond))
+	var slowest time.Duration
+	var largest float64
+	for _, p := range site.Largest() {
+		paint, response, size := measurePage(tab, p.URL)
+		slowest, largest = max(slowest, paint), max(largest, size)
+		note := ""
+		if paint > paintTarget || size > transferTarget {
+			note = "  above the target"
 		}
-		var painted, answered []time.Duration
-		for range 5 {
-			tab.Open(home + path)
-			tab.Await(paint)
-			tab.AwaitText("#live", "live")
-			painted, answered = append(painted, measure(paint)), append(answered, measure(answer))
-		}
-		report(b, name+"-paint-s", painted)
-		report(b, name+"-answer-s", answered)
-		// The open event stream has no performance entry, so its size cannot be read. The stream starts by
-		// resending the page, so count the page twice instead.
-		const fetched = `performance.getEntries().reduce((sum, e) => sum + (e.transferSize ?? 0) * (e.entryType == "navigation" ? 2 : 1), 0)`
-		b.ReportMetric(tab.Eval(fetched).(float64)/1000, name+"-KB")
-		tab.Screenshots("500-" + name)
+		// The log of a benchmark is cut off after ten lines.
+		fmt.Printf("%-32s paint %4d ms  response %4d ms  %5.1f KB%s\n", p.Route, paint.Milliseconds(), response.Milliseconds(), size/1000, note)
+		tab.Screenshots("500-" + p.Name())
 	}
+	b.ReportMetric(slowest.Seconds(), "max-paint-s")
+	b.ReportMetric(largest/1000, "max-KB")
 }
 
-// copyService creates the copies through the API, because running one client process per copy would take a minute.
-func copyService(b *testing.B, manager *nodes.Node, name string, copies int) {
+// serveDashboard returns a sign-in link.
+func serveDashboard(b *testing.B, c *cluster.Cluster, host *nodes.Namespace) string {
 	b.Helper()
-	env, closeConn := command.NewEnv(nil, os.Stdout, os.Stderr, "")
-	defer func() { _ = closeConn() }()
-	env.Host = "unix://" + manager.Socket()
-	services, err := command.Client(env, controlpb.NewServiceServiceClient)()
+	addr := netip.MustParseAddrPort("0.0.0.0:2378")
+	server, err := dashboard.New(dashboard.Config{
+		Addr: addr, StateDir: b.TempDir(), Hostname: "localhost", Users: true, Log: slog.New(slog.DiscardHandler),
+		Connect: func() (grpc.ClientConnInterface, error) { return c.On(c.Nodes["m1"]), nil },
+	})
 	if err != nil {
 		b.Fatal(err)
 	}
-	original, err := services.GetService(b.Context(), &controlpb.GetServiceRequest{Service: name})
+	l, err := host.Listen(b.Context(), addr.String())
 	if err != nil {
 		b.Fatal(err)
 	}
-	s := original.GetService().GetSpec()
-	s.Task.Placement = &clusterpb.Placement{Constraints: []string{"node.labels.zone==none"}}
-	for i := range copies {
-		if i%50 == 0 {
-			s.Task.Networks[0].Network = fmt.Sprint("team", i/50)
-			manager.MustMuster("network", "create", s.Task.Networks[0].Network)
+	var serving sync.WaitGroup
+	serving.Go(func() {
+		if err := server.Serve(b.Context(), l); err != nil {
+			b.Error(err)
 		}
-		s.Name, s.GetReplicated().Replicas = fmt.Sprintf("team%d-%s", i/50, id.Short(id.New())), uint32(i%10/9)
-		if _, err := services.CreateService(b.Context(), &controlpb.CreateServiceRequest{Spec: s}); err != nil {
-			b.Fatal(err)
+	})
+	b.Cleanup(serving.Wait)
+	return server.Link(session.Admin, "127.0.0.1").GetUrl()
+}
+
+// measurePage returns the median times of several loads, and the bytes of the last one.
+func measurePage(tab *browser.Browser, url string) (paint, response time.Duration, size float64) {
+	const paintScript = `performance.getEntriesByName("first-contentful-paint")[0]?.startTime`
+	const responseScript = `performance.getEntriesByType("navigation").map(e => e.responseStart - e.requestStart)[0]`
+	// The open event stream has no performance entry. It starts by sending the page again, so a live page counts twice.
+	const sizeScript = `performance.getEntries().reduce((sum, e) =>
+		sum + (e.transferSize ?? 0) * (e.entryType == "navigation" && $("#live") ? 2 : 1), 0)`
+	measure := func(script string) time.Duration {
+		return time.Duration(tab.Eval(script).(float64) * float64(time.Millisecond))
+	}
+	var paints, responses []time.Duration
+	for range rounds {
+		tab.Open(url)
+		tab.Await(paintScript)
+		tab.AwaitContent()
+		paints, responses = append(paints, measure(paintScript)), append(responses, measure(responseScript))
+	}
+	return median(paints), median(responses), tab.Eval(sizeScript).(float64)
+}
+
+// teamStack takes the stack's name and the image tag of its service api.
+const teamStack = `x-resources: &resources
+  reservations: {cpus: "2", memory: 2G}
+  limits: {cpus: "4", memory: 4G}
+services:
+  web:
+    image: nginx:1.29
+    configs: [nginx]
+    deploy: {replicas: 3, resources: *resources}
+    x-muster: {routes: [{host: %[1]s.example.org, port: 80, tls: internal}]}
+  api:
+    image: registry.example.org/%[1]s/api:%[2]s
+    environment: {DATABASE_URL: "postgres://db/%[1]s"}
+    secrets: [password]
+    deploy: {replicas: 3, resources: *resources, update_config: {delay: 10m}}
+  worker:
+    image: registry.example.org/%[1]s/worker:1.4
+    deploy: {replicas: 2, resources: *resources}
+  db:
+    image: postgres:17
+    secrets: [password]
+    volumes: [data:/var/lib/postgresql/data]
+    deploy: {resources: *resources}
+  migrate:
+    image: migrate:4
+    deploy: {mode: replicated-job}
+volumes: {data: {}}
+secrets: {password: {file: content}}
+configs: {nginx: {file: content}}
+`
+
+// fillCluster joins the idle nodes and deploys the stacks. One stack is left in a rollout, and one in a crash loop.
+func fillCluster(b *testing.B, c *cluster.Cluster) {
+	b.Helper()
+	for _, n := range c.Nodes {
+		if n.ID == "" {
+			if err := n.Join(b.Context(), &nodepb.JoinClusterRequest{Token: c.Tokens.Worker}); err != nil {
+				b.Fatal(err)
+			}
 		}
+	}
+	mustMuster(b, c, "swarm", "update", "--task-history-limit", "100") // events link to the tasks of the crash loop
+	c.WorkDir = b.TempDir()
+	writeFiles(b, c.WorkDir, map[string]string{"content": "worker_processes 2;\n"})
+	c.Script("migrate:4", executortest.Behaviour{ExitAtOnce: true})
+	c.Script("registry.example.org/shop/api:2.0", executortest.Behaviour{ExitAfter: time.Second, Exit: executor.Exit{Code: 1}})
+	teams := []string{"shop", "billing", "search", "accounts", "blog", "mail", "media", "reports", "support", "wiki"}
+	for _, environment := range []string{"", "-staging", "-dev", "-eu", "-us", "-asia", "-qa", "-demo", "-next", "-test"} {
+		for _, team := range teams {
+			deployTeam(b, c, team+environment, "1.4")
+			mustMuster(b, c, "user", "create", "--role", "deployer,stack="+team+environment, team+environment+"-ci")
+		}
+	}
+	c.Eventually("the last stack", func() bool { return len(c.Serving("wiki-test_api")) == 3 })
+	for i, team := range teams {
+		cluster.SetUsage(c, team+"_api", cluster.Usage{Cores: 0.3 * float64(i+2), MemoryBytes: 3 << 29, Received: 9e5, Sent: 4e6})
+	}
+	deployTeam(b, c, "billing", "1.5")
+	deployTeam(b, c, "shop", "2.0")
+	c.Eventually("the crash loop", func() bool { return len(c.Tasks("shop_api")) > 6 })
+}
+
+func deployTeam(b *testing.B, c *cluster.Cluster, stack, tag string) {
+	b.Helper()
+	writeFiles(b, c.WorkDir, map[string]string{"compose.yaml": fmt.Sprintf(teamStack, stack, tag)})
+	mustMuster(b, c, "stack", "deploy", "--detach", stack)
+}
+
+func mustMuster(b *testing.B, c *cluster.Cluster, args ...string) {
+	b.Helper()
+	if out := c.Nodes["m1"].Muster(b.Context(), args...); out.Status != 0 {
+		b.Fatalf("%s: %+v", args, out)
 	}
 }

@@ -7,8 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -22,14 +22,21 @@ import (
 // cores with several clusters.
 const waitTimeout = 90 * time.Second
 
+// The sizes of the window in pixels.
+const narrow, wide, height = 400, 1280, 800
+
 type params = map[string]any
 
-// Browser is a Chromium with one tab. It accepts every certificate and every dialog. Console
-// errors, including content policy violations, fail the test.
+// Browser is a Chromium with one tab. It accepts every certificate. Console errors, including content policy
+// violations, and native dialogs such as alert() fail the test.
 type Browser struct {
 	t      testing.TB
+	in     *nodes.Namespace
 	client *cdp.Client
 	tab    string // the id of the DevTools session
+	axe    string // the source of axe-core; empty if it is not loaded
+	// httpErrors is the number of expected responses with an error status that have not arrived yet.
+	httpErrors atomic.Int32
 }
 
 // Start runs a browser in a network namespace until the test ends.
@@ -48,11 +55,12 @@ func Start(t testing.TB, in *nodes.Namespace) *Browser {
 	// Chromium runs in a PID namespace, so that its children exit with it.
 	cmd := in.Command(ctx, "chromium", "--headless", "--no-sandbox", "--remote-debugging-pipe", "--user-data-dir="+home,
 		"--ignore-certificate-errors", "--no-proxy-server", "--no-first-run", "--disable-gpu", "--disable-extensions",
-		"--disable-background-networking", "--disable-component-update", "--disable-dev-shm-usage", "--no-startup-window")
+		"--disable-background-networking", "--disable-component-update", "--disable-dev-shm-usage", "--no-startup-window",
+		"--disable-smooth-scrolling")
 	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWPID}
 	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + home, "TMPDIR=."} // "." keeps socket paths short
 	cmd.Dir = home
-	b := &Browser{t: t}
+	b := &Browser{t: t, in: in}
 	t.Cleanup(kill)
 	conn, err := startPiped(cmd)
 	b.must(err)
@@ -73,7 +81,7 @@ func Start(t testing.TB, in *nodes.Namespace) *Browser {
 		b.do(domain+".enable", params{})
 	}
 	b.do("Emulation.setFocusEmulationEnabled", params{"enabled": true})
-	b.Screen(1280, 800, "light")
+	b.Screen(wide, height, "light")
 	return b
 }
 
@@ -81,21 +89,22 @@ func (b *Browser) listen() {
 	for e := range b.client.Event() {
 		var message struct {
 			Type  string
-			Entry struct{ Level string }
+			Entry struct{ Level, Source string }
 		}
 		_ = json.Unmarshal(e.Params, &message) // other events have other shapes
 		switch {
 		case e.Method == "Page.javascriptDialogOpening":
-			// Accept the dialog in a goroutine, because this loop must stay free to deliver the response. If accepting
-			// fails, the dialog stays open and the next call fails.
-			go func() {
-				_, _ = b.client.Call(b.t.Context(), e.SessionID, "Page.handleJavaScriptDialog", params{"accept": true})
-			}()
+			b.t.Errorf("the page opened a native dialog: %s", e.Params)
+		case message.Entry.Level == "error" && message.Entry.Source == "network" && b.httpErrors.Load() > 0:
+			b.httpErrors.Add(-1)
 		case e.Method == "Runtime.exceptionThrown", message.Type == "error", message.Entry.Level == "error":
 			b.t.Errorf("error in the browser console: %s", e.Params)
 		}
 	}
 }
+
+// ExpectHTTPError permits one response with an error status, which Chromium logs as a console error.
+func (b *Browser) ExpectHTTPError() { b.httpErrors.Add(1) }
 
 func (b *Browser) must(err error) {
 	b.t.Helper()
@@ -126,7 +135,7 @@ func (b *Browser) eval(script string) (any, error) {
 	}
 	err := b.call("Runtime.evaluate", params{"expression": script, "returnByValue": true, "awaitPromise": true, "includeCommandLineAPI": true}, &answer)
 	if answer.ExceptionDetails != nil {
-		err = fmt.Errorf("%s: %s", script, answer.ExceptionDetails)
+		err = fmt.Errorf("%.300s: %s", script, answer.ExceptionDetails)
 	}
 	return answer.Result.Value, err
 }
@@ -143,7 +152,7 @@ func (b *Browser) Eval(script string) any {
 func (b *Browser) Await(condition string) {
 	b.t.Helper()
 	nodes.Eventually(b.t, condition, waitTimeout, func() error {
-		page, err := b.eval(`document.readyState === "complete" && (` + condition + `) ? null : location + "\n" + document.body.innerText`)
+		page, err := b.eval(`document.readyState === "complete" && (` + condition + `) ? null : location + "\n" + ($("main") ?? document.body).innerText + "\n" + ($("#toast")?.textContent ?? "")`)
 		if page != nil {
 			return fmt.Errorf("current page: %s", page)
 		}
@@ -158,6 +167,12 @@ func (b *Browser) AwaitText(selector, pattern string) {
 	b.Await(fmt.Sprintf(`$$(%q).some(e => RegExp(%q).test(e.innerText.replace(/\s+/g, " ")))`, selector, pattern))
 }
 
+// AwaitContent waits until a page has replaced its placeholders, and a live page has received its first update.
+func (b *Browser) AwaitContent() {
+	b.t.Helper()
+	b.Await(`!$("main script[src$='/verify.js']") && ($("#live")?.textContent ?? "live") == "live"`)
+}
+
 // Open loads a URL as if it was typed.
 func (b *Browser) Open(address string) {
 	b.t.Helper()
@@ -170,20 +185,32 @@ func (b *Browser) Open(address string) {
 func (b *Browser) Click(selector string) {
 	b.t.Helper()
 	b.Await(fmt.Sprintf("$(%q)?.checkVisibility()", selector))
-	b.Eval(fmt.Sprintf("$(%q).click()", selector))
+	b.Eval(fmt.Sprintf("$(%[1]q).focus(); $(%[1]q).click()", selector))
 }
 
-// Type presses keys; "\r" is Enter.
+// Fill replaces the text of a field, as pasting would.
+func (b *Browser) Fill(selector, text string) {
+	b.t.Helper()
+	b.Await(fmt.Sprintf("$(%q)?.checkVisibility()", selector))
+	b.Eval(fmt.Sprintf("$(%[1]q).focus(); $(%[1]q).select()", selector))
+	b.do("Input.insertText", params{"text": text})
+}
+
+var keyNames = map[rune]string{'\r': "Enter", '\t': "Tab", '\x1b': "Escape"}
+
+// Type presses keys; "\r" is Enter, "\t" is Tab and "\x1b" is Escape.
 func (b *Browser) Type(keys string) {
 	b.t.Helper()
 	for _, key := range keys {
 		press := params{"type": "keyDown", "key": string(key), "text": string(key)}
-		if key == '\r' {
-			press["key"], press["windowsVirtualKeyCode"] = "Enter", key
+		if name, ok := keyNames[key]; ok {
+			press["key"], press["windowsVirtualKeyCode"] = name, key
 		}
 		b.do("Input.dispatchKeyEvent", press)
-		press["type"] = "keyUp"
-		b.do("Input.dispatchKeyEvent", press)
+		if key != '\t' { // CheckPage presses Tab thousands of times, and its release has no effect
+			press["type"] = "keyUp"
+			b.do("Input.dispatchKeyEvent", press)
+		}
 	}
 }
 
@@ -198,22 +225,4 @@ func (b *Browser) Screen(width, height int, colours string) {
 func (b *Browser) DisableCache() {
 	b.t.Helper()
 	b.do("Network.setCacheDisabled", params{"cacheDisabled": true})
-}
-
-// Screenshots saves the page at three widths, light and dark, if the environment variable MUSTER_SCREENSHOTS
-// names an output directory.
-func (b *Browser) Screenshots(name string) {
-	b.t.Helper()
-	dir := os.Getenv("MUSTER_SCREENSHOTS")
-	if dir == "" {
-		return
-	}
-	for _, size := range [][2]int{{400, 800}, {2560, 1440}, {1280, 800}} {
-		for _, colours := range []string{"dark", "light"} {
-			b.Screen(size[0], size[1], colours)
-			var png struct{ Data []byte }
-			b.must(b.call("Page.captureScreenshot", params{"optimizeForSpeed": true}, &png))
-			b.must(os.WriteFile(filepath.Join(dir, fmt.Sprintf("%s-%d-%s.png", name, size[0], colours)), png.Data, 0o644))
-		}
-	}
 }

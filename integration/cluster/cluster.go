@@ -63,7 +63,8 @@ type Cluster struct {
 	Nodes map[string]*Node
 	// Tokens are the join tokens.
 	Tokens  Tokens
-	t       *testing.T
+	t       testing.TB
+	test    *testing.T // nil in a benchmark
 	cfg     Config
 	log     *slog.Logger
 	network *network
@@ -85,15 +86,26 @@ func Run(t *testing.T, cfg Config, f func(ctx context.Context, c *Cluster)) {
 	dir := stateDir(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, cfg, dir)
+		c.test = t
 		defer c.end()
 		c.begin()
 		f(t.Context(), c)
 	})
 }
 
+// Start returns a cluster like that of [Run], but on the real clock, so that it can serve another process. The cluster
+// stops when the benchmark ends. Its history is not checked.
+func Start(b *testing.B, cfg Config) *Cluster {
+	b.Helper()
+	c := newCluster(b, cfg, stateDir(b))
+	b.Cleanup(c.stop)
+	c.begin()
+	return c
+}
+
 // stateDir returns the directory for the workers' databases. It is in memory if possible, because
 // thousands of them are synced to disk.
-func stateDir(t *testing.T) string {
+func stateDir(t testing.TB) string {
 	t.Helper()
 	dir, err := os.MkdirTemp("/dev/shm", "muster-cluster-") //nolint:usetesting // t.TempDir is on disk
 	if err != nil {
@@ -103,7 +115,7 @@ func stateDir(t *testing.T) string {
 	return dir
 }
 
-func newCluster(t *testing.T, cfg Config, dir string) *Cluster {
+func newCluster(t testing.TB, cfg Config, dir string) *Cluster {
 	t.Helper()
 	c := &Cluster{
 		Nodes: make(map[string]*Node), t: t, cfg: cfg, log: logger(t), network: newNetwork(), Registry: newRegistry(),
@@ -128,7 +140,7 @@ const manager, worker, idle = "m", "w", "i"
 func nameOf(prefix string, i int) string { return fmt.Sprint(prefix, i+1) }
 
 // logger writes to the test's log when MUSTER_TEST_LOG names a level.
-func logger(t *testing.T) *slog.Logger {
+func logger(t testing.TB) *slog.Logger {
 	t.Helper()
 	var level slog.Level
 	if level.UnmarshalText([]byte(os.Getenv("MUSTER_TEST_LOG"))) != nil {
@@ -187,6 +199,13 @@ func (c *Cluster) end() {
 	c.Heal()
 	c.Leader()
 	history := c.referenceLog()
+	c.stop()
+	// Let orphaned work, such as container timers, finish too.
+	time.Sleep(time.Hour)
+	c.check(history)
+}
+
+func (c *Cluster) stop() {
 	var all sync.WaitGroup
 	for _, n := range c.Nodes {
 		all.Go(func() { c.StopGracefully(n) })
@@ -197,9 +216,6 @@ func (c *Cluster) end() {
 			<-n.ended
 		}
 	}
-	// Let orphaned work, such as container timers, finish too.
-	time.Sleep(time.Hour)
-	c.check(history)
 }
 
 // OnSignal registers f to be called before each stop signal to a task.

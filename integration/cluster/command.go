@@ -52,5 +52,5 @@ func (n *Node) MusterWith(ctx context.Context, input string, args ...string) Out
 	return Output{stdout.String(), stderr.String(), status}
 }
 
-// T is the test that the cluster runs in.
-func (c *Cluster) T() *testing.T { return c.t }
+// T is the test that the cluster runs in, or nil in a benchmark.
+func (c *Cluster) T() *testing.T { return c.test }

@@ -50,14 +50,6 @@ func (s *Server) routes() []ui.Route {
 	)
 }
 
-// Patterns returns the [http.ServeMux] patterns of the pages and actions that need a session.
-func Patterns() (patterns []string) {
-	for _, rt := range new(Server).routes() {
-		patterns = append(patterns, rt.Pattern)
-	}
-	return patterns
-}
-
 // register adds the routes, including the ones that need no session.
 func (s *Server) register() {
 	s.mux.HandleFunc("GET /assets/{version}/{file...}", serveAsset)
@@ -82,10 +74,10 @@ func (s *Server) register() {
 }
 
 // Permissions returns the permission that a user needs for each route, by its pattern for [http.ServeMux].
-func (s *Server) Permissions() map[string]access.Permission {
-	all := make(map[string]access.Permission, len(s.byPattern))
-	for pattern, rt := range s.byPattern {
-		all[pattern] = rt.Permission
+func Permissions() map[string]access.Permission {
+	all := make(map[string]access.Permission)
+	for _, rt := range new(Server).routes() {
+		all[rt.Pattern] = rt.Permission
 	}
 	return all
 }

@@ -83,9 +83,9 @@ func (b *Browser) newSite() *Site {
 	b.t.Helper()
 	s := &Site{b: b, Pages: make(map[string][]Page), header: make(http.Header), client: &http.Client{
 		Timeout:   waitTimeout,
-		Transport: &http.Transport{DialContext: b.in.Dial, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}, //nolint:gosec // it is self-signed
+		Transport: &http.Transport{DialContext: b.in.Dial, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}, // it is self-signed
 	}}
-	for _, pattern := range dashboard.Patterns() {
+	for pattern := range dashboard.Permissions() {
 		if route, ok := strings.CutPrefix(pattern, "GET "); ok {
 			s.Pages[route] = nil
 			s.routes.Handle(route, http.NotFoundHandler())

@@ -98,7 +98,7 @@ func Run(t *testing.T, cfg Config, f func(ctx context.Context, c *Cluster)) {
 func Start(b *testing.B, cfg Config) *Cluster {
 	b.Helper()
 	c := newCluster(b, cfg, stateDir(b))
-	b.Cleanup(c.stop)
+	b.Cleanup(func() { stopNodes(c) })
 	c.begin()
 	return c
 }
@@ -199,13 +199,14 @@ func (c *Cluster) end() {
 	c.Heal()
 	c.Leader()
 	history := c.referenceLog()
-	c.stop()
+	stopNodes(c)
 	// Let orphaned work, such as container timers, finish too.
 	time.Sleep(time.Hour)
 	c.check(history)
 }
 
-func (c *Cluster) stop() {
+// stopNodes stops all nodes and waits until they have exited.
+func stopNodes(c *Cluster) {
 	var all sync.WaitGroup
 	for _, n := range c.Nodes {
 		all.Go(func() { c.StopGracefully(n) })

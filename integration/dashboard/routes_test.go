@@ -192,7 +192,7 @@ func TestEveryRouteAgreesWithTheCluster(t *testing.T) {
 	t.Parallel()
 	cluster.Run(t, cluster.Config{Managers: 1, Mixed: true}, func(ctx context.Context, c *cluster.Cluster) {
 		link := visitor.WithLink(c, session.Viewer)
-		f := teams{c, ctx, link.Permissions(), http.NewServeMux(), visitor.WithLink(c, session.Admin)}
+		f := teams{c, ctx, dashboard.Permissions(), http.NewServeMux(), visitor.WithLink(c, session.Admin)}
 		delete(f.permissions, "POST /logout")
 		patterns := slices.Sorted(maps.Keys(f.permissions))
 		f.restore("a")

@@ -17,7 +17,6 @@ import (
 	"github.com/muster/muster/gateway/dashboard"
 	"github.com/muster/muster/gateway/dashboard/session"
 	"github.com/muster/muster/integration/cluster"
-	"github.com/muster/muster/proto/access"
 	"github.com/muster/muster/proto/userkey"
 )
 
@@ -107,9 +106,6 @@ func (v *Visitor) request(line string) *http.Request {
 }
 
 var markup = regexp.MustCompile(`(<[^>]*>|\s|\\n)+`)
-
-// Permissions returns the permission of each route, by its pattern.
-func (v *Visitor) Permissions() map[string]access.Permission { return v.server.Permissions() }
 
 // Send returns the response to "METHOD PATH?FORM".
 func (v *Visitor) Send(line string) *httptest.ResponseRecorder {

@@ -64,7 +64,8 @@ helpers: ## Build only the helper programs for containers, builds and Compose.
 RUNTIME_MODULE := tools/runtime/go.mod tools/runtime/go.sum
 CONTAINERD := github.com/containerd/containerd/v2/cmd
 # Unused parts of containerd are omitted, because containerd accounts for much of an idle node's memory.
-CONTAINERD_TAGS := no_cri no_btrfs no_zfs no_devmapper no_tracing no_rdt urfave_cli_no_docs osusergo netgo static_build
+# A tag that changes the standard library, such as netgo, would compile the libraries that muster also uses again.
+CONTAINERD_TAGS := no_cri no_btrfs no_zfs no_devmapper no_tracing no_rdt urfave_cli_no_docs static_build
 
 $(BIN)/containerd: $(RUNTIME_MODULE)
 	cd tools/runtime && go build -tags '$(CONTAINERD_TAGS)' -ldflags '-s -w' \

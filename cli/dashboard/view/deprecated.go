@@ -44,7 +44,7 @@ func Message(err error) string {
 var Missing = _view.Missing
 
 // Deprecated: use [github.com/muster/muster/gateway/dashboard/view.Network].
-func Network(ctx _context.Context, r *_view.Request) (s *_view.Subject, err error) {
+func Network(ctx _context.Context, r *_view.Request) (*_view.Subject, error) {
 	return _view.Network(ctx, r)
 }
 

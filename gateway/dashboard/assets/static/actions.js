@@ -18,16 +18,15 @@ const setting = (form, button, name) => button?.getAttribute(name) ?? form.getAt
 const targetOf = (form, button) => document.getElementById(setting(form, button, "data-target"));
 
 // The dialog opens with the focus on Cancel, so that a repeated Enter does not confirm.
-function confirmed(text, label, destructive) {
+function confirmThen(text, label, destructive, proceed) {
   const [question, ...details] = text.split("\n");
   const yes = document.getElementById("confirm-yes");
   document.getElementById("confirm-title").textContent = question;
   document.getElementById("confirm-text").textContent = details.join("\n").trim();
   yes.textContent = label;
   yes.className = destructive ? "danger" : "primary";
-  dialog.returnValue = "";
+  yes.onclick = proceed;
   dialog.showModal();
-  return new Promise((resolve) => dialog.addEventListener("close", () => resolve(dialog.returnValue === "yes"), { once: true }));
 }
 
 function showResult(target, html) {
@@ -39,12 +38,8 @@ function showResult(target, html) {
   dispatchEvent(new Event("rendered"));
 }
 
-async function post(form, button, label) {
-  // The request is built before the dialog opens, so it has the version that the user saw.
+async function post(form, button, label, body) {
   const address = button?.getAttribute("formaction") ?? form.getAttribute("action") ?? location.href;
-  const body = new URLSearchParams(new FormData(form, button));
-  const question = setting(form, button, "data-confirm");
-  if (question && !(await confirmed(question, label, button?.matches(".danger")))) return;
   notify(`${label}…`, "busy");
   const response = await fetch(address, { method: "POST", headers: { "X-Csrf-Token": localStorage.csrf ?? "" }, body });
   const target = targetOf(form, button);
@@ -64,10 +59,17 @@ addEventListener("submit", (event) => {
   event.preventDefault();
   if (pending.has(form)) return;
   const label = button?.firstChild.textContent.trim() ?? "Submit";
-  pending.add(form);
-  post(form, button, label)
-    .catch((error) => notify(`${label}: ${error.message}`, "bad"))
-    .finally(() => pending.delete(form));
+  // The form is read before the dialog opens, so the request has the version that the user saw.
+  const body = new URLSearchParams(new FormData(form, button));
+  const send = () => {
+    pending.add(form);
+    post(form, button, label, body)
+      .catch((error) => notify(`${label}: ${error.message}`, "bad"))
+      .finally(() => pending.delete(form));
+  };
+  const question = setting(form, button, "data-confirm");
+  if (question) confirmThen(question, label, button?.matches(".danger"), send);
+  else send();
 });
 
 // Live updates skip an edited form. A plan for the previous input can no longer be applied.

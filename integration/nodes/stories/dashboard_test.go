@@ -27,7 +27,7 @@ func TestDashboardInABrowser(t *testing.T) {
 	b.LoadAxe(t)
 	home := signInWithLink(b, manager)
 	b.AwaitText("main", "No (stacks|services) yet")
-	b.CheckPage("body")
+	checkFrame(b)
 
 	t.Log("an admin deploys a stack, breaks it, finds the cause and rolls it back")
 	breakAndRollBack(b, "shop")
@@ -45,6 +45,25 @@ func TestDashboardInABrowser(t *testing.T) {
 
 	signInWithLink(b, manager)
 	loseNodeAndSession(t, c, b, home)
+}
+
+// checkFrame checks the header, the list of shortcuts, and the menu of a narrow screen.
+func checkFrame(b *browser.Browser) {
+	b.CheckPage("body")
+	b.Type("?")
+	b.AwaitText("#keys:popover-open", "Stacks")
+	b.Screenshots("keys")
+	b.CheckPage("#keys")
+	b.Type("\x1b")
+	b.Screen(400, 800, "light")
+	b.Await(`!$("#sections").checkVisibility()`)
+	b.Click("#menu")
+	b.Screenshots("menu")
+	b.Type("\t\t\r")
+	b.AwaitText("h1", "Stacks")
+	b.Screen(1280, 800, "light")
+	b.Type("go")
+	b.AwaitText("h1", "Overview")
 }
 
 // signInWithLink returns the dashboard's address.
@@ -133,7 +152,8 @@ func breakAndRollBack(b *browser.Browser, stack string) {
 	b.Await(`!$("#confirm").open && document.activeElement.id == "roll-back" && !$("#toast").textContent`)
 	b.Type("\r")
 	b.Await(`$("#confirm").open`)
-	b.Type("\t\r")
+	b.CheckPage("#confirm") // it tabs to the last button
+	b.Type("\r")
 	b.AwaitText("#service-"+stack+"_api", "running 1/1")
 	b.Await(`!$(".problem")`)
 }

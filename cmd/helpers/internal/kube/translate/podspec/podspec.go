@@ -23,9 +23,9 @@ import (
 	"github.com/muster/muster/cmd/helpers/internal/kube/translate/verdict"
 	"github.com/muster/muster/internal/kubename"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
-	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/proto/network"
 	"github.com/muster/muster/proto/port"
+	"github.com/muster/muster/proto/spec"
 )
 
 // Workload describes the pods of one workload.

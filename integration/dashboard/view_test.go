@@ -28,6 +28,9 @@ func checkViewPackage(ctx context.Context, c *cluster.Cluster) {
 			t.Errorf("page %s does not contain %q: %v, %v\n%s", page.Subject.Title, want, page.Err, err, html)
 		}
 	}
+	if first := load(view.Section("Overview"), "", view.Overview).Sections()[0]; first.Path != "/" || !first.Current {
+		t.Errorf("the first section of the overview is %+v", first)
+	}
 	if err := load(view.Service, "nothing", view.Slots).Err; err == nil || !strings.Contains(view.Message(err), "nothing") {
 		t.Errorf("the page of an unknown service has the error %v", err)
 	}

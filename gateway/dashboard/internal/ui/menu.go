@@ -43,3 +43,13 @@ func (p *Page) Menu() (groups []MenuGroup) {
 	}
 	return groups
 }
+
+// Sections returns the items of Menu without their groups.
+func (p *Page) Sections() (all []Link) {
+	for _, g := range p.Menu() {
+		for _, it := range g.Items {
+			all = append(all, it.Link)
+		}
+	}
+	return all
+}

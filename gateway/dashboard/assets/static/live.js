@@ -68,4 +68,4 @@ button.addEventListener("click", () => {
   connect();
 });
 document.addEventListener("visibilitychange", connect);
-connect();
+timer = setTimeout(connect, 100); // the stream starts by loading the page again, which would compete with the first paint

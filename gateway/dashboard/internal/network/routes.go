@@ -18,7 +18,7 @@ var Templates = ui.NewTemplates(sources)
 // Routes returns the pages and actions of this package.
 func Routes() []ui.Route {
 	return []ui.Route{
-		ui.Show("GET /networks", access.ReadNetwork, ui.Section("Networks"), Topology),
+		ui.Show("GET /networks", access.ReadNetwork, ui.SectionWithoutNodes("Networks"), Topology),
 		ui.Show("GET /networks/{name}", access.ReadNetwork, Find, Members),
 		ui.Show("GET /networks/{name}/events", "read event", Find, observe.Events),
 	}

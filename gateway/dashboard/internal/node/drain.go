@@ -11,6 +11,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/page"
 	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/proto/volume"
 )
@@ -18,17 +19,30 @@ import (
 // maxNamedVolumes is the number of volumes that each list of a drain's confirmation names.
 const maxNamedVolumes = 20
 
+// maxServiceFilter is the number of IDs above which a request for services has no filter.
+const maxServiceFilter = 200
+
 // drainPrompt returns the confirmation of a drain. It names the local volumes of the node's tasks.
 func drainPrompt(ctx context.Context, r *ui.Request, n *clusterpb.Node, tasks []*clusterpb.Task) string {
 	tasks = slices.DeleteFunc(slices.Clone(tasks), func(t *clusterpb.Task) bool { return !lifecycle.Wanted(t) })
 	name := lifecycle.NodeName(n)
 	prompt := fmt.Sprintf("Drain %s?\nIts tasks (%d) stop, and are replaced on other nodes where possible.", name, len(tasks))
-	if !slices.ContainsFunc(tasks, func(t *clusterpb.Task) bool { return len(spec.VolumesOf(t, n)) > 0 }) {
+	var serviceIDs []string
+	for _, t := range tasks {
+		if len(spec.VolumesOf(t, n)) > 0 {
+			serviceIDs = append(serviceIDs, t.GetServiceId())
+		}
+	}
+	if len(serviceIDs) == 0 {
 		return prompt
 	}
 	// Without these lists, every volume counts as one that ties its task to the node. That is the safe assumption.
 	services, volumes := make(map[string]*clusterpb.Service), make(map[string]*clusterpb.Volume)
-	serviceViews, _ := client.ListServices(ctx, r.Services())
+	request := &controlpb.ListServicesRequest{}
+	if len(serviceIDs) <= maxServiceFilter {
+		request.IdPrefixes = serviceIDs
+	}
+	serviceViews, _ := page.Collect(client.EachService(ctx, r.Services(), request))
 	for _, v := range serviceViews {
 		services[v.GetService().GetId()] = v.GetService()
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/muster/muster/client"
 	"github.com/muster/muster/convert/docker"
 	"github.com/muster/muster/convert/human"
 	"github.com/muster/muster/gateway/dashboard/internal/service"
@@ -144,7 +145,9 @@ func loadNodes(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) {
 	for _, row := range data.Rows {
 		request.NodeIds = append(request.NodeIds, row.View.GetNode().GetId())
 	}
-	err := AddLoad(ctx, r, data.Rows, request)
+	err := AddLoad(ctx, r, data.Rows, func() ([]*clusterpb.Task, error) {
+		return client.ListTasks(ctx, controlpb.NewTaskServiceClient(r.Conn), request)
+	})
 	AddChips(ctx, r, data.Rows)
 	return data, err
 }

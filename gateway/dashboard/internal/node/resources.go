@@ -6,12 +6,10 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/muster/muster/client"
 	"github.com/muster/muster/convert/human"
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
 	"github.com/muster/muster/proto/access"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
-	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	statspb "github.com/muster/muster/proto/stats/v1"
 	"github.com/muster/muster/proto/usage"
@@ -20,14 +18,17 @@ import (
 // usageTimeout is how long a slow node may delay a live update.
 const usageTimeout = time.Second
 
+// firstPaintNodes is the number of nodes above which a page leaves their usage to its first live update.
+const firstPaintNodes = 16
+
 // Resources holds the CPU and memory of one or more nodes.
 type Resources struct{ CPU, Memory Resource }
 
 // Resource holds the amounts of one resource, in cores or bytes. The template "gauges" renders it.
 type Resource struct {
 	Used, Reserved, Capacity float64
-	// Measured is false if Used is unknown.
-	Measured bool
+	// Measured is false if Used is unknown. Pending is set if it has not been requested yet.
+	Measured, Pending bool
 
 	format func(float64) string
 }
@@ -45,7 +46,7 @@ func (r Resource) Percent(amount float64) int {
 
 func (r *Resource) add(other Resource) {
 	r.Used, r.Reserved, r.Capacity = r.Used+other.Used, r.Reserved+other.Reserved, r.Capacity+other.Capacity
-	r.Measured = r.Measured || other.Measured
+	r.Measured, r.Pending = r.Measured || other.Measured, r.Pending || other.Pending
 }
 
 func capacityOf(has *clusterpb.Resources) Resources {
@@ -86,13 +87,13 @@ func isScoped(r *ui.Request) bool {
 	return r.User != nil && !access.AllowsAll(r.User, access.ReadService)
 }
 
-// AddLoad adds the nodes' usage to their rows, and the reservations of the tasks that the request selects. The cluster
+// AddLoad adds the nodes' usage to their rows, and the reservations of the tasks that listTasks returns. The cluster
 // omits the tasks that the user may not read from both.
-func AddLoad(ctx context.Context, r *ui.Request, rows []Row, request *controlpb.ListTasksRequest) error {
+func AddLoad(ctx context.Context, r *ui.Request, rows []Row, listTasks func() ([]*clusterpb.Task, error)) error {
 	var tasks []*clusterpb.Task
 	var err error
 	var listing ui.Group
-	listing.Go(func() { tasks, err = client.ListTasks(ctx, controlpb.NewTaskServiceClient(r.Conn), request) })
+	listing.Go(func() { tasks, err = listTasks() })
 	addUsage(ctx, r, rows)
 	listing.Wait()
 	byNode := make(map[string][]*clusterpb.Task)
@@ -108,6 +109,13 @@ func AddLoad(ctx context.Context, r *ui.Request, rows []Row, request *controlpb.
 // addUsage adds the usage of the nodes that respond in time. A live page queries each node once per sampling period,
 // however often events reload the page.
 func addUsage(ctx context.Context, r *ui.Request, rows []Row) {
+	if !r.Live && len(rows) > firstPaintNodes {
+		for i, row := range rows {
+			pending := !lifecycle.Down(row.View.GetNode())
+			rows[i].CPU.Pending, rows[i].Memory.Pending = pending, pending
+		}
+		return
+	}
 	ctx, cancel := r.UntilFirstPaint(ctx)
 	defer cancel()
 	all := make([]ui.Usage, len(rows))

@@ -26,6 +26,9 @@ var Events = ui.Content{Template: Templates.Named("events"), Load: loadEvents, R
 // The values of the parameter "show".
 const showNotable, showAll = "notable", "all"
 
+// firstPaintEntries is the number of raft log entries whose events the first response of a live page searches.
+const firstPaintEntries = 256
+
 // EventList is a list of events, newest first.
 type EventList struct {
 	Rows []EventRow
@@ -51,6 +54,8 @@ type EventRow struct {
 type eventsPage struct {
 	EventList
 	Show string
+	// Partial is set if the search has left older events to the first live update.
+	Partial bool
 }
 
 func loadEvents(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) {
@@ -74,17 +79,23 @@ func loadEvents(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) 
 	if data.Show == showAll {
 		read = allEvents
 	}
+	start := SearchStart(ctx, r)
 	data.EventList, err = read(ctx, r, s, &eventspb.WatchEventsRequest{
-		Filters: slices.Concat(s.EventFilters, terms), Since: requested.since, Until: requested.until, Tail: uint32(requested.tail),
+		Filters: slices.Concat(s.EventFilters, terms), After: start, Since: requested.since, Until: requested.until, Tail: uint32(requested.tail),
 	})
+	data.Partial = start != nil && !data.More && data.Gap == nil
 	return data, err
 }
 
 // allEvents names each action as "muster events" does, which is the name that the filter "event" takes.
 func allEvents(ctx context.Context, r *ui.Request, s *ui.Subject, request *eventspb.WatchEventsRequest) (EventList, error) {
+	limit := int(request.GetTail())
+	if request.GetAfter() != nil {
+		request.Tail = 0 // the leader's search for a tail does not stop at that position
+	}
 	events, gap, err := ReadEvents(ctx, r, request)
-	found := EventList{Gap: gap, More: len(events) >= int(request.GetTail())}
-	for _, e := range events {
+	found := EventList{Gap: gap, More: len(events) >= limit}
+	for _, e := range ui.First(limit, events) {
 		if mayShow(r, e) {
 			row := rowOf(e)
 			row.Status.Text = e.GetAction()
@@ -104,6 +115,31 @@ func ReadEvents(ctx context.Context, r *ui.Request, request *eventspb.WatchEvent
 	}, nil)
 	slices.Reverse(events)
 	return events, gap, err
+}
+
+// SearchStart returns the position at which a live page starts to search for events, or nil for the oldest event. The
+// leader decompresses every event that it examines, so the first response covers only the most recent log entries. A URL
+// with parameters is searched completely, because it may filter by the result, or come from a browser without JavaScript.
+func SearchStart(ctx context.Context, r *ui.Request) *eventspb.Position {
+	if r.Live || r.URL.RawQuery != "" {
+		return nil
+	}
+	ctx, cancel := r.UntilFirstPaint(ctx)
+	defer cancel()
+	last, _ := lastIndex(ctx, r) // if the error persists, the search returns it
+	if last <= firstPaintEntries {
+		return nil
+	}
+	return &eventspb.Position{Index: last - firstPaintEntries}
+}
+
+// lastIndex returns the log index of the newest event that the user may read, or 0 if there is none.
+func lastIndex(ctx context.Context, r *ui.Request) (uint64, error) {
+	newest, _, err := ReadEvents(ctx, r, &eventspb.WatchEventsRequest{Tail: 1})
+	if err != nil || len(newest) == 0 {
+		return 0, err
+	}
+	return newest[0].GetPosition().GetIndex(), nil
 }
 
 // mayShow hides the events that only admins may read. The cluster does not hide them from a link session.

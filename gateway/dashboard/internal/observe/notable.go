@@ -51,20 +51,20 @@ func NotableEvents(ctx context.Context, r *ui.Request, s *ui.Subject, request *e
 	if err != nil {
 		return EventList{}, err
 	}
-	newest, _, err := ReadEvents(ctx, r, &eventspb.WatchEventsRequest{Tail: 1})
-	if err != nil || len(newest) == 0 {
+	last, err := lastIndex(ctx, r)
+	if err != nil || last == 0 {
 		return EventList{}, err
 	}
 	// The leader decompresses every event that it examines, so the search starts with the most recent log entries.
-	last, limit := newest[0].GetPosition().GetIndex(), int(request.GetTail())
+	oldest, limit := request.GetAfter().GetIndex(), int(request.GetTail())
 	for entries := uint64(firstSearch); ; entries *= searchGrowth {
-		from := last - min(last, entries)
+		from := max(oldest, last-min(last, entries))
 		events, gap, err := readCandidates(ctx, r, request, &eventspb.Position{Index: from})
 		if err != nil {
 			return EventList{}, err
 		}
 		rows := notableRows(slices.DeleteFunc(events, func(e *eventspb.Event) bool { return !mayShow(r, e) || !filter.Match(e) }))
-		if len(rows) >= limit || from == 0 || gap != nil {
+		if len(rows) >= limit || from == oldest || gap != nil {
 			found := EventList{Rows: ui.First(limit, rows), Gap: gap, More: len(rows) >= limit}
 			found.describe(r, s)
 			return found, nil

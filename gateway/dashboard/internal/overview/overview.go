@@ -5,6 +5,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/client"
 	"github.com/muster/muster/gateway/dashboard/internal/admin"
 	"github.com/muster/muster/gateway/dashboard/internal/node"
 	"github.com/muster/muster/gateway/dashboard/internal/observe"
@@ -44,7 +45,7 @@ type overview struct {
 	Nodes             []node.Row
 	Events            []observe.EventRow
 	// The page is shown even if these parts have failed to load.
-	StacksErr, TasksErr, EventsErr error
+	StacksErr, EventsErr error
 	// EventsPending is set if the search for events was too slow for the first paint.
 	EventsPending bool
 }
@@ -65,19 +66,29 @@ func (c *count) add(healthy bool) {
 func loadOverview(ctx context.Context, r *ui.Request, s *ui.Subject, health *admin.Monitor) (any, error) {
 	allNodes := node.Rows(s)
 	o := &overview{Warnings: node.WarningsOf(allNodes), Nodes: ui.First(overviewRows, allNodes)}
+	var tasks []*clusterpb.Task
+	var tasksErr error
+	var listing ui.Group
+	listing.Go(func() {
+		// The filter omits most of the task history, and with it the tasks that are stopping.
+		tasks, tasksErr = client.ListTasks(ctx, controlpb.NewTaskServiceClient(r.Conn), &controlpb.ListTasksRequest{
+			Desired: []clusterpb.TaskState{lifecycle.Pending, lifecycle.Ready, lifecycle.Running, lifecycle.Complete},
+		})
+	})
+	listTasks := func() ([]*clusterpb.Task, error) {
+		listing.Wait()
+		return tasks, tasksErr
+	}
 	var parts ui.Group
 	defer parts.Wait()
 	parts.Go(func() {
-		// The filter omits most of the task history, and with it the tasks that are stopping.
-		o.TasksErr = node.AddLoad(ctx, r, allNodes, &controlpb.ListTasksRequest{
-			Desired: []clusterpb.TaskState{lifecycle.Pending, lifecycle.Ready, lifecycle.Running, lifecycle.Complete},
-		})
+		_ = node.AddLoad(ctx, r, allNodes, listTasks) // RowsWith returns the same error
 		o.Total = node.TotalOf(r, allNodes)
 		node.AddChips(ctx, r, o.Nodes)
 	})
 	parts.Go(func() { o.Health = health.Findings(ctx, r) })
 	parts.Go(func() { o.addEvents(ctx, r, s) })
-	allServices, err := service.Rows(ctx, r)
+	allServices, err := service.RowsWith(ctx, r, listTasks)
 	if err != nil {
 		return nil, err
 	}

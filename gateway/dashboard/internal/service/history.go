@@ -56,7 +56,7 @@ type rollbackPlan struct {
 func loadHistory(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) {
 	svc, entries := s.Service, history.Entries(s.Service)
 	data := revisions{Kubectl: kubectl(svc, "rollout undo")}
-	by := authors(ctx, r, svc, entries)
+	by := authors(ctx, r, svc, entries, nil)
 	for i, e := range slices.Backward(entries) {
 		row := revision{Entry: e, Author: by[e.GetNumber()], Image: imageOf(e.SpecRecord), Status: outcomeOf(e), Current: i == len(entries)-1}
 		row.Restorable = mayRollBack(r, svc, e.GetNumber())
@@ -109,14 +109,14 @@ func outcomeOf(e history.Entry) ui.Status {
 }
 
 // authors returns the authors of consecutive revisions by number. Only the event log records them, so an author is
-// missing if the event has expired or cannot be read.
-func authors(ctx context.Context, r *ui.Request, svc *clusterpb.Service, entries []history.Entry) map[uint64]string {
+// missing if the event has expired or cannot be read. If after is not nil, the search starts there.
+func authors(ctx context.Context, r *ui.Request, svc *clusterpb.Service, entries []history.Entry, after *eventspb.Position) map[uint64]string {
 	ctx, cancel := context.WithTimeout(ctx, authorTimeout)
 	defer cancel()
 	by := make(map[uint64]string)
 	request := &eventspb.WatchEventsRequest{
 		Filters: []string{"type=" + event.Service, "service=" + svc.GetId(), "event=" + event.Create, "event=" + event.Update},
-		Since:   entries[0].GetCreatedAt(), Until: entries[len(entries)-1].GetCreatedAt(),
+		Since:   entries[0].GetCreatedAt(), Until: entries[len(entries)-1].GetCreatedAt(), After: after,
 	}
 	events, _, _ := observe.ReadEvents(ctx, r, request)
 	for _, e := range slices.Backward(events) {

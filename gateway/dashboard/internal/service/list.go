@@ -33,10 +33,10 @@ var notStopped = []clusterpb.TaskState{lifecycle.Pending, lifecycle.Ready, lifec
 
 // Row is a service in a list.
 type Row struct {
-	Name, Mode, Replicas, Image, Ports string
-	Stack                              ui.Link
-	Status                             ui.Status
-	Updated                            *timestamppb.Timestamp
+	Name, Mode, Replicas, Ports string
+	Stack                       ui.Link
+	Status                      ui.Status
+	Updated                     *timestamppb.Timestamp
 
 	View *controlpb.ServiceView
 
@@ -47,17 +47,22 @@ type Row struct {
 	givenUp bool
 }
 
+// Image returns the image of the service. It parses the reference, which is too slow to do for every row of a list.
+func (s Row) Image() string {
+	svc := s.View.GetService()
+	return human.Image(pod.Image(svc.GetSpec().GetTask(), svc.GetImages()), false)
+}
+
 // Texts returns the texts that a search matches.
 func (s Row) Texts() []string {
-	return []string{s.Name, s.Mode, s.Image, s.Ports, s.Stack.Text, s.Status.Text}
+	return []string{s.Name, s.Mode, s.Image(), s.Ports, s.Stack.Text, s.Status.Text}
 }
 
 // RowOf returns the row of a service. It needs the service's tasks to detect a crash loop.
 func RowOf(v *controlpb.ServiceView, tasks ...*clusterpb.Task) Row {
 	svc := v.GetService()
 	row := Row{
-		Name: svc.GetSpec().GetName(), Mode: spec.Mode(svc.GetSpec()), Replicas: text.Replicas(v),
-		Image: human.Image(pod.Image(svc.GetSpec().GetTask(), svc.GetImages()), false), Ports: text.Ports(svc.GetPorts()),
+		Name: svc.GetSpec().GetName(), Mode: spec.Mode(svc.GetSpec()), Replicas: text.Replicas(v), Ports: text.Ports(svc.GetPorts()),
 		Stack: ui.LinkTo("stacks", stack.Of(svc.GetSpec())), Updated: svc.GetUpdatedAt(), View: v,
 	}
 	now := time.Now()
@@ -83,17 +88,24 @@ func RowOf(v *controlpb.ServiceView, tasks ...*clusterpb.Task) Row {
 
 // Rows returns all services. Services that need attention come first.
 func Rows(ctx context.Context, r *ui.Request) ([]Row, error) {
-	var current []*clusterpb.Task
+	return RowsWith(ctx, r, func() ([]*clusterpb.Task, error) {
+		return client.ListTasks(ctx, controlpb.NewTaskServiceClient(r.Conn), &controlpb.ListTasksRequest{Desired: notStopped})
+	})
+}
+
+// RowsWith is like [Rows] for a page that lists tasks anyway. listTasks must return at least the tasks that should run
+// now or later. Its result is not modified.
+func RowsWith(ctx context.Context, r *ui.Request, listTasks func() ([]*clusterpb.Task, error)) ([]Row, error) {
+	var tasks []*clusterpb.Task
 	var tasksErr error
 	var wg ui.Group
-	wg.Go(func() {
-		current, tasksErr = client.ListTasks(ctx, controlpb.NewTaskServiceClient(r.Conn), &controlpb.ListTasksRequest{Desired: notStopped})
-	})
+	wg.Go(func() { tasks, tasksErr = listTasks() })
 	all, err := client.ListServices(ctx, r.Services())
 	wg.Wait()
 	if err := cmp.Or(err, tasksErr); err != nil {
 		return nil, err
 	}
+	current := slices.DeleteFunc(slices.Clone(tasks), func(t *clusterpb.Task) bool { return !slices.Contains(notStopped, t.GetDesired()) })
 	return sortedRows(ctx, r, all, current)
 }
 

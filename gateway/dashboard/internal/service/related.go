@@ -55,7 +55,7 @@ func facts(row Row, volumes mounted) []ui.Fact {
 	svc := row.View.GetService()
 	all := []ui.Fact{
 		{Name: "Stack", Value: row.Stack},
-		ui.Plain("Image", row.Image), ui.Plain("Replicas", row.Replicas), ui.Plain("Mode", row.Mode),
+		ui.Plain("Image", row.Image()), ui.Plain("Replicas", row.Replicas), ui.Plain("Mode", row.Mode),
 		ui.Plain("Schedule", svc.GetSpec().GetJob().GetSchedule()), ui.Plain("Ports", row.Ports),
 		ui.Plain("Revision", fmt.Sprint(rollout.Present(svc).GetNumber())), ui.Plain("Updated", ui.Ago(row.Updated)),
 		ui.Plain("Managed by Kubernetes", kubectl(svc, "edit")),

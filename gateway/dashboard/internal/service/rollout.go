@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/muster/muster/convert/history"
+	"github.com/muster/muster/gateway/dashboard/internal/observe"
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
 	"github.com/muster/muster/gateway/dashboard/session"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -37,7 +38,7 @@ func summarizeRollout(ctx context.Context, r *ui.Request, s *ui.Subject) *rollou
 	present := rollout.Present(svc)
 	summary := &rolloutSummary{
 		To: present.GetNumber(), Rollback: rollout.IsRollback(u.GetState()), Started: u.GetStartedAt(), Next: nextStep(svc, time.Now()),
-		Author: authors(ctx, r, svc, entries[first:first+1])[entries[first].GetNumber()],
+		Author: authors(ctx, r, svc, entries[first:first+1], observe.SearchStart(ctx, r))[entries[first].GetNumber()],
 	}
 	if first > 0 {
 		// Every link role may open this page, and its updates carry no CSRF token. It therefore never shows variables.

@@ -19,8 +19,8 @@ var Templates = ui.NewTemplates(sources)
 // Routes returns the pages and actions of this package.
 func Routes() []ui.Route {
 	return []ui.Route{
-		ui.Show("GET /services", access.ReadService, ui.Section("Services"), List),
-		ui.Show("GET /jobs", access.ReadService, ui.Section("Jobs"), Jobs),
+		ui.Show("GET /services", access.ReadService, ui.SectionWithoutNodes("Services"), List),
+		ui.Show("GET /jobs", access.ReadService, ui.SectionWithoutNodes("Jobs"), Jobs),
 		ui.Show("GET /services/{name}", access.ReadService, Find, Slots),
 		ui.Show("GET /services/{name}/runs", access.ReadService, Find, Runs),
 		ui.Show("GET /services/{name}/tasks", access.ReadService, Find, Tasks),

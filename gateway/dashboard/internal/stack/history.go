@@ -17,9 +17,6 @@ import (
 
 var historyPage = ui.Content{Template: Templates.Named("stack-history"), Load: loadHistory, Refresh: ui.RefreshSlow}
 
-// maxAuthors is the number of recent events in which authors are looked up.
-const maxAuthors = 1000
-
 type revision struct {
 	*clusterpb.StackRevision
 	Current bool
@@ -45,20 +42,20 @@ func revisions(s *ui.Subject, by map[revisionKey]string) (all []revision) {
 }
 
 func loadHistory(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) {
-	return revisions(s, authors(ctx, r, s.EventFilters...)), nil
+	return revisions(s, authors(ctx, r, nil, s.EventFilters...)), nil
 }
 
 type revisionKey struct{ stack, number string }
 
 // authors returns the users who created revisions. Only events record them, so old revisions have no author. A page
-// works without authors, so errors are ignored.
-func authors(ctx context.Context, r *ui.Request, filters ...string) map[revisionKey]string {
+// works without authors, so errors are ignored. If after is not nil, the search starts there.
+func authors(ctx context.Context, r *ui.Request, after *eventspb.Position, filters ...string) map[revisionKey]string {
 	ctx, cancel := r.UntilFirstPaint(ctx)
 	defer cancel()
 	by := make(map[revisionKey]string)
 	request := &eventspb.WatchEventsRequest{
 		Filters: append([]string{"type=" + event.Stack, "event=" + event.Create, "event=" + event.Update, "event=rollback"}, filters...),
-		Tail:    maxAuthors,
+		After:   after, // with a tail, the leader would scan the events twice
 	}
 	events, _, _ := observe.ReadEvents(ctx, r, request)
 	for _, e := range slices.Backward(events) {

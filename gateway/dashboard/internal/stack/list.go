@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/muster/muster/client"
+	"github.com/muster/muster/gateway/dashboard/internal/observe"
 	"github.com/muster/muster/gateway/dashboard/internal/service"
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
 	controlpb "github.com/muster/muster/proto/control/v1"
@@ -79,7 +80,7 @@ func Rows(ctx context.Context, r *ui.Request, services []service.Row) (rows []Ro
 	for _, svc := range services {
 		members[svc.Stack.Text] = append(members[svc.Stack.Text], svc)
 	}
-	by := authors(ctx, r)
+	by := authors(ctx, r, observe.SearchStart(ctx, r))
 	for _, v := range all {
 		row := rowOf(v, members[v.GetStack().GetId()])
 		row.Author = by[revisionKey{row.Name, row.Revision}]

@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/muster/muster/gateway/dashboard/internal/observe"
 	"github.com/muster/muster/gateway/dashboard/internal/service"
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -42,7 +43,7 @@ func loadServices(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error
 		Namespace: isNamespace(record, s.Stack.GetServices()), Problems: service.Problems(ctx, r, rows),
 		CanUndo: len(record.GetRevisions()) > 1, Resources: listResources(ctx, r, s),
 	}
-	if history := revisions(s, authors(ctx, r, s.EventFilters...)); len(history) > 0 {
+	if history := revisions(s, authors(ctx, r, observe.SearchStart(ctx, r), s.EventFilters...)); len(history) > 0 {
 		data.Revision = &history[0]
 	}
 	tasks := tasksByService(s)

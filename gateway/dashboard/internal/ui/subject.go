@@ -63,6 +63,15 @@ func Section(title string) Finder {
 	}
 }
 
+// SectionWithoutNodes is like [Section], but leaves Nodes empty. It requests one node, so that a page without a leader
+// still fails after [LeaderTimeout].
+func SectionWithoutNodes(title string) Finder {
+	return func(ctx context.Context, r *Request) (*Subject, error) {
+		_, err := r.Nodes().ListNodes(ctx, &controlpb.ListNodesRequest{PageSize: 1})
+		return &Subject{Section: title, Title: title}, err
+	}
+}
+
 // Topic is like [Section], but does not list the nodes, so it needs neither a leader nor a role. The filters select the
 // events that concern the page.
 func Topic(section, title string, eventFilters ...string) Finder {

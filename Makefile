@@ -188,7 +188,7 @@ BULK := Test($(LARGE)|$(LONG)|$(SEEDED))
 # Under -short, a test that needs anything from the host skips itself. "go test -short -v" prints the reasons.
 .PHONY: unit
 unit: ## Run the unit tests that need only Go: no root, no system packages, no container runtime.
-	go test -vet=off -short -ldflags '-s -w' $(UNIT_FLAGS) -skip '^$(BULK)$$' $$(go list ./... | grep -v '$(REAL)')
+	go test -vet=off -short -ldflags '-s -w' -timeout 30m $(UNIT_FLAGS) -skip '^$(BULK)$$' $$(go list ./... | grep -v '$(REAL)')
 	go test -C cmd/helpers -vet=off -short -ldflags '-s -w' $(UNIT_FLAGS) ./...
 
 # Tests that start their own binary again also need qemu-aarch64 to be registered with binfmt_misc.

@@ -63,11 +63,11 @@ func Section(title string) Finder {
 	}
 }
 
-// SectionWithoutNodes is like [Section], but leaves Nodes empty. It requests one node, so that a page without a leader
-// still fails after [LeaderTimeout].
+// SectionWithoutNodes is like [Section], but leaves Nodes empty. It reads the cluster object, so that a page without a
+// leader still fails after [LeaderTimeout].
 func SectionWithoutNodes(title string) Finder {
 	return func(ctx context.Context, r *Request) (*Subject, error) {
-		_, err := r.Nodes().ListNodes(ctx, &controlpb.ListNodesRequest{PageSize: 1})
+		_, err := controlpb.NewClusterServiceClient(r.Conn).GetCluster(ctx, &controlpb.GetClusterRequest{})
 		return &Subject{Section: title, Title: title}, err
 	}
 }

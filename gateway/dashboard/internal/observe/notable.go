@@ -7,8 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
 	"github.com/muster/muster/proto/event"
 	eventspb "github.com/muster/muster/proto/events/v1"
@@ -82,22 +80,22 @@ func readCandidates(
 	})
 	var lists [2][]*eventspb.Event
 	var gaps [2]*eventspb.Gap
-	g, ctx := errgroup.WithContext(ctx)
+	var errs [2]error
+	var g ui.Group
 	for i, terms := range candidates() {
-		g.Go(func() (err error) {
-			lists[i], gaps[i], err = ReadEvents(ctx, r, &eventspb.WatchEventsRequest{
+		g.Go(func() {
+			lists[i], gaps[i], errs[i] = ReadEvents(ctx, r, &eventspb.WatchEventsRequest{
 				Filters: slices.Concat(narrowing, terms), After: after, Since: request.GetSince(), Until: request.GetUntil(),
 			})
-			return err
 		})
 	}
-	err := g.Wait()
+	g.Wait()
 	events := slices.Concat(lists[:]...)
 	slices.SortFunc(events, func(a, b *eventspb.Event) int {
 		p, q := a.GetPosition(), b.GetPosition()
 		return cmp.Or(cmp.Compare(q.GetIndex(), p.GetIndex()), cmp.Compare(q.GetNumber(), p.GetNumber()))
 	})
-	return events, cmp.Or(gaps[:]...), err
+	return events, cmp.Or(gaps[:]...), cmp.Or(errs[:]...)
 }
 
 // notableRows selects the notable events, which must be ordered newest first. A failed task gets one row, without the

@@ -105,8 +105,11 @@ func Items(ctx context.Context, env *Env, request *systempb.ListItemsRequest) ([
 		return nil, err
 	}
 	items, warnings, err := client.ListItems(ctx, api, request, env.Err)
+	if err != nil {
+		return nil, err
+	}
 	for _, w := range warnings {
 		env.Warn("incomplete results: " + w)
 	}
-	return items, err
+	return items, nil
 }

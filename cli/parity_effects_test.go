@@ -28,8 +28,8 @@ func readEffects(t *testing.T) effects {
 	return e
 }
 
-// check requires effects.tsv to list a test for the flag's effect. The requirement applies only if the used argument,
-// which is the first test file that uses the flag, is in convert/edit.
+// check requires effects.tsv to list a test for the flag's effect. The parameter "used" is the first test file that
+// uses the flag. The requirement applies only if that file is in convert/edit.
 func (e effects) check(t *testing.T, command, flag, used string) {
 	t.Helper()
 	if command != "service create" && command != "service update" {

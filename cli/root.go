@@ -69,8 +69,8 @@ func Root(env *command.Env, more ...*cobra.Command) *cobra.Command {
 	}
 	root.SetFlagErrorFunc(command.BadFlag)
 	fs := root.PersistentFlags()
-	// These flags default to empty, so that an omitted flag can be detected. An environment variable then
-	// takes precedence over the built-in default.
+	// These flags default to empty, so that an omitted flag can be detected. If a flag is omitted, its environment
+	// variable takes precedence over the built-in default.
 	fs.StringVarP(&env.Host, "host", "H", env.Host, "daemon to connect to: unix:///PATH, tcp://HOST[:PORT] or ssh://[USER@]HOST [$MUSTER_HOST]")
 	flags.Default(fs.Lookup("host"), client.DefaultHost)
 	fs.StringVar(&env.Context, "context", env.Context, "context to use instead of the current one [$MUSTER_CONTEXT]")

@@ -84,9 +84,9 @@ func (cfg Config) Override() string {
 	return ""
 }
 
-// Selected returns the context that cfg selects. If the context does not come from the store, its name is the selecting
-// flag or variable, in parentheses. An invalid selection is an error, because falling back to the next source would
-// send calls to another cluster.
+// Selected returns the context that cfg selects. If the context does not come from the store, it is named after the
+// flag or variable that selected it, in parentheses. An invalid selection is an error, because falling back to the next
+// source would send calls to another cluster.
 func (cfg Config) Selected() (contexts.Context, error) {
 	switch source := cfg.Override(); source {
 	case "--host":

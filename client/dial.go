@@ -34,10 +34,10 @@ func timeoutOf(to endpoint.Endpoint) time.Duration {
 	return dialTimeout
 }
 
-// DialContext connects to one of the daemons listed in the muster context c, whichever context cfg selects. It dials
-// immediately and returns the cause of a failure; gRPC alone would dial lazily and report only "unavailable". Unlike
-// [Connect], it accepts a context without a credential, so that a user can connect in order to log in. Most programs
-// should use [Connect].
+// DialContext connects to one of the daemons listed in the muster context c. It ignores the context that cfg selects.
+// It dials immediately and returns the cause of a failure; gRPC alone would dial lazily and report only "unavailable".
+// Unlike [Connect], it accepts a context without a credential, so that a user can connect in order to log in. Most
+// programs should use [Connect].
 func DialContext(ctx context.Context, cfg Config, c contexts.Context) (*grpc.ClientConn, error) {
 	conn, err := connect(ctx, cfg, c)
 	if err != nil && errors.Is(ctx.Err(), context.Canceled) {

@@ -52,9 +52,9 @@ func stateOf(hosts ...[]endpoint.Endpoint) (s resolver.State) {
 	return s
 }
 
-// observe updates the address list after a call fails as unavailable. The from address is the host that
-// responded, or nil if no host was reached. A host that had no leader is left out of the list until a call
-// to another host fails. Calls already in flight to the omitted host continue.
+// observe updates the address list after a call fails as unavailable. The parameter "from" is the address of the host
+// that responded, or nil if no host was reached. A host that had no leader is left out of the list until a call to
+// another host fails. Calls already in flight to the omitted host continue.
 func (f failover) observe(method string, from net.Addr, err error) {
 	if !errdefs.IsUnavailable(err) || len(f.hosts) == 1 {
 		return
@@ -68,9 +68,9 @@ func (f failover) observe(method string, from net.Addr, err error) {
 	}
 }
 
-// explain returns the error to report for a call. The from address is as in observe. When a manager reports that there
-// is no leader, the client tries the other hosts, which are then usually down. Their dial errors would hide the real
-// cause, so explain returns the "no leader" error instead.
+// explain returns the error to report for a call. The parameter "from" is as in observe. When a manager reports that
+// there is no leader, the client tries the other hosts. A cluster without a leader has usually lost those hosts. Their
+// dial errors would hide the real cause, so explain returns the "no leader" error instead.
 func (f failover) explain(method string, from net.Addr, err error) error {
 	switch rule, _ := call.Lookup(method); {
 	case !rule.Leader:
@@ -80,7 +80,8 @@ func (f failover) explain(method string, from net.Addr, err error) error {
 		f.noLeader.Store(nil)
 	case errdefs.IsUnavailable(err):
 		if at := f.noLeader.Load(); at != nil && time.Since(*at) < retryLimit {
-			return call.ErrNoLeader() // the call reached no host, so it had no effect either
+			// Like a call that found no leader, a call that reached no host has had no effect.
+			return call.ErrNoLeader()
 		}
 	}
 	return err

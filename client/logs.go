@@ -45,7 +45,7 @@ func FollowLogs(
 	ctx context.Context, api controlpb.LogServiceClient, request *controlpb.SubscribeLogsRequest, lookup TaskLookup,
 	each func(*controlpb.SubscribeLogsResponse) error, interrupted func(error),
 ) error {
-	var eachErr error // ends the call, even if its kind is Unavailable
+	var eachErr error // the callback's error; it ends FollowLogs even if it is Unavailable
 	r := &logReader{api: api, request: proto.CloneOf(request), lookup: lookup, each: func(response *controlpb.SubscribeLogsResponse) error {
 		eachErr = each(response)
 		return eachErr

@@ -52,7 +52,7 @@ type waiter struct {
 	progress func(*controlpb.FollowServiceResponse, converge.Report) error
 
 	report      converge.Report
-	progressErr error // ends the wait, even if its kind is Unavailable
+	progressErr error // the callback's error; it ends the wait even if it is Unavailable
 }
 
 // follow reads one stream until there is a verdict (a nil error) or the stream breaks. It reports

@@ -136,7 +136,7 @@ func TestMissingFileFailsOnlyIfSpecified(t *testing.T) {
 	}
 }
 
-// Every option can be set in the environment, and so can the file.
+// Every option can be set in the environment, including the path of the configuration file.
 func TestConfigFlagOverridesEnvironment(t *testing.T) {
 	other := write(t, "name: other\n")
 	c, err := parse(t, nil, map[string]string{"MUSTER_CONFIG": other}, "")

@@ -52,8 +52,9 @@ func (s shutdown) drain(ctx context.Context) {
 	defer containers.Wait()
 	switch {
 	case err != nil:
-		// This may be only a restart of the daemon. Moving the tasks is harmless in that case, but stopping the
-		// standalone containers is not. If the host does shut down, systemd stops them anyway.
+		// The host's state is unknown, so this may be only a restart of the daemon. Moving the tasks is harmless in
+		// that case, but stopping the standalone containers is not. If the host does shut down, systemd stops them
+		// anyway.
 		s.log.WarnContext(ctx, "cannot determine whether the host is shutting down: moving tasks to other nodes", "err", err)
 	case down:
 		s.log.InfoContext(ctx, "the host is shutting down: moving tasks to other nodes", "limit", evacuationLimit)

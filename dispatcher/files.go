@@ -16,9 +16,9 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// FetchFile returns the content of a revision of a secret or config. The calling node must have a
-// task that uses it, directly or through a volume. All other requests get PermissionDenied, even if
-// the secret or config does not exist.
+// FetchFile returns the content of a revision of a secret or config. The calling node must have a task that uses that
+// revision, directly or through a volume. All other requests get PermissionDenied, even if the secret or config does
+// not exist.
 func (i *Inventory) FetchFile(ctx context.Context, r *dispatchpb.FetchFileRequest) (*dispatchpb.FetchFileResponse, error) {
 	nodeID, err := call.Node(ctx)
 	if err != nil {
@@ -43,7 +43,7 @@ func (i *Inventory) FetchFile(ctx context.Context, r *dispatchpb.FetchFileReques
 	return nil, fmt.Errorf("revision %d of secret or config %.64q: no task on node %s uses it: %w", r.GetRevision(), r.GetFileId(), nodeID, errdefs.ErrPermissionDenied)
 }
 
-// revisionFor returns the revision that a task entitles its node to, or 0 for none.
+// revisionFor returns the revision that a node may fetch on behalf of task t, or 0 if there is none.
 func revisionFor(st *state.State, t *clusterpb.Task, r *dispatchpb.FetchFileRequest) uint64 {
 	if file.Has(t.GetFiles(), r.GetFileId(), r.GetRevision()) {
 		return r.GetRevision()

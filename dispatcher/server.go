@@ -45,9 +45,9 @@ type Server struct {
 // New returns a Server that redirects until Lead is called.
 func New(cfg Config) *Server { return &Server{cfg: cfg} }
 
-// Lead serves node sessions until ctx is done, which signals the loss of leadership. Call it after
-// the raft barrier: State must contain everything that earlier leaders committed. After
-// cancellation it returns nil once all sessions have closed.
+// Lead serves node sessions until ctx is done, which signals the loss of leadership. Call it after the raft barrier:
+// State must contain everything that earlier leaders committed. After ctx is canceled, Lead waits for all sessions to
+// close and returns nil.
 func (s *Server) Lead(ctx context.Context) error {
 	changes := s.cfg.Store.Subscribe() // subscribe before the term reads its first state
 	defer changes.Close()

@@ -7,7 +7,7 @@ import (
 )
 
 // Resyncs may use resyncBurst of CPU time in a burst. After that, they are limited to 1/resyncShare of a CPU. The burst
-// lets a repair start immediately after another, as when a host restarts several network services.
+// lets a repair start immediately after another, for example when a host restarts several network services.
 const (
 	resyncShare = 10
 	resyncBurst = 3 * time.Second

@@ -45,7 +45,7 @@ type (
 // The names and numbers that the data plane reserves in the kernel. Nothing else on the node may
 // use them; DESIGN.md lists them for administrators.
 const (
-	// Overlay is the name of the VXLAN device that carries published ports to other nodes.
+	// Overlay is the name of the VXLAN device that carries the traffic of published ports to other nodes.
 	// EncryptedOverlay is the device for encrypted networks when only some networks are encrypted.
 	Overlay          = reserved.Overlay
 	EncryptedOverlay = reserved.EncryptedOverlay
@@ -59,6 +59,6 @@ const (
 	DefaultPort = reserved.DefaultPort
 )
 
-// TunnelPrefixes returns the prefixes of the addresses from which a node's own processes reach the tasks of other
+// TunnelPrefixes returns the prefixes of the source addresses that a node's own processes use to reach tasks on other
 // nodes.
 func TunnelPrefixes() []netip.Prefix { return reserved.TunnelRanges() }

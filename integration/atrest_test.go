@@ -53,7 +53,8 @@ func TestAutolock(t *testing.T) {
 		o.runWithInput("w1", "", "swarm unlock-key", 1, "is a worker")
 		o.restartAndExpectState("w1", "active")
 
-		// A manager that joined is locked, and rejects every command with a one-line error.
+		// After a restart, a manager that joined the cluster is locked too. It rejects every command with a one-line
+		// error.
 		o.restartAndExpectState("m3", "locked")
 		for _, line := range []string{"node ls", "image ls", "swarm init", "swarm init --force-new-cluster", "swarm leave", "swarm unlock-key"} {
 			o.runWithInput("m3", "", line, 1, `^muster: .*this manager is locked: run "muster swarm unlock".*\n$`)

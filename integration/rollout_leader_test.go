@@ -71,7 +71,7 @@ func TestUpdateSurvivesKillingTheLeader(t *testing.T) {
 	}
 }
 
-// TestRollbackSurvivesKillingTheLeader: the update fails in its third slot.
+// TestRollbackSurvivesKillingTheLeader: the update fails in its sixth slot.
 func TestRollbackSurvivesKillingTheLeader(t *testing.T) {
 	for _, seed := range seeds(t, 3) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {

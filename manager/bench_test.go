@@ -91,7 +91,8 @@ func hollowCluster(b *testing.B, nodes int) (store *raftstore.Store, stop func()
 type hollowNode struct {
 	*dispatchertest.Worker
 
-	// reports contains the tasks that each report marked as running, indexed by sequence minus one.
+	// reports has one entry per report, which lists the tasks that the report marked as running. The index is the
+	// report's sequence number minus one.
 	reports  [][]string
 	recorded uint64
 }

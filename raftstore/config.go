@@ -42,7 +42,7 @@ type Config struct {
 	Audit func([]*auditpb.Record)
 
 	// HeartbeatTimeout is how long a follower waits for its leader before it starts an election; 500
-	// ms when 0. It is also the election timeout.
+	// ms when 0. It is also the election timeout. Both this and LeaderLease grow with the number of nodes.
 	HeartbeatTimeout time.Duration
 	// LeaderLease is how long a leader remains leader without contact with a quorum; 250 ms when 0.
 	// It must be less than HeartbeatTimeout.
@@ -82,7 +82,7 @@ type Transport interface {
 	raft.WithClose
 }
 
-// raftConfig returns raft's configuration; leadership changes go to notify.
+// raftConfig returns raft's configuration; raft sends leadership changes to the notify channel.
 func (c *Config) raftConfig(notify chan<- bool) (*raft.Config, error) {
 	if c.ID == "" {
 		return nil, errors.New("the store requires a member id")

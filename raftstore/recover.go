@@ -161,8 +161,8 @@ func (d *disk) dropRecoveredLog() error {
 }
 
 // Recorded returns the state on a member's disk, including entries not known to be committed. It is a fallback for a
-// manager that cannot reach any other manager. [Store.State] is out of date on such a manager, because it includes
-// entries only once a quorum confirms them. Do not base cluster decisions on the result of Recorded.
+// manager that cannot reach any other manager. [Store.State] is out of date on such a manager, because it includes an
+// entry only after a quorum has confirmed the entry. Do not base cluster decisions on the result of Recorded.
 func Recorded(s *Store) (*state.State, error) {
 	fsm, _, err := s.disk.replay(nil)
 	if err != nil {
@@ -215,8 +215,8 @@ func LastEntry(s *Store) (index, term uint64) {
 	return s.raft.LastIndex(), term
 }
 
-// replay applies everything on disk and returns the index of the last entry. audit is as in
-// [Config] and may be nil.
+// replay applies everything on disk and returns the index of the last entry. The audit callback is as in [Config] and
+// may be nil.
 func (d *disk) replay(audit func([]*auditpb.Record)) (fsm *FSM, index uint64, err error) {
 	fsm = NewFSM()
 	fsm.audit = audit

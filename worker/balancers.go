@@ -52,11 +52,11 @@ func withBalancers(balancers sharded.Map[*service], changed map[string]*service)
 	return balancers.With(put)
 }
 
-// balancedPorts are the ports of one task to which balancers lead.
+// balancedPorts are the ports of one task that balancers send traffic to.
 type balancedPorts struct {
-	// virtual are the TCP targets of VIPs.
+	// virtual are the TCP target ports of VIPs.
 	virtual []uint16
-	// published are the targets of published ports.
+	// published are the target ports of published ports.
 	published []ingress.Listener
 }
 

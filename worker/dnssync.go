@@ -20,10 +20,10 @@ type Names interface {
 }
 
 const (
-	// lagLimit is how long the worker waits for the resolver before it acknowledges an index to the
-	// managers. It equals the time that a stopping task waits for a node (leaveTimeout in worker/task).
-	// Once the resolver lags by more than this, each index is acknowledged as soon as the kernel has
-	// applied it, until the resolver catches up.
+	// lagLimit is how long the worker waits for the resolver before it acknowledges an index to the managers. It equals
+	// the time that a stopping task waits for the nodes' acknowledgments (leaveTimeout in worker/task). Once the
+	// resolver lags by more than this, each index is acknowledged as soon as the kernel has applied it, until the
+	// resolver catches up.
 	lagLimit = 5 * time.Second
 	// resolverTimeout limits how long a task's start waits for the resolver.
 	resolverTimeout = 5 * time.Second

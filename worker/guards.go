@@ -53,8 +53,8 @@ func guardsOf(h *desiredState, t *clusterpb.Task) (list []ingress.Guard) {
 	if !isolated {
 		return list
 	}
-	// Published ports lead to the task's ingress addresses, and keep the client's address. The HTTP proxy
-	// of another node connects from that node's tunnel address.
+	// Connections to published ports arrive at the task's ingress addresses, with the client's source address. The HTTP
+	// proxy of another node connects from that node's tunnel address.
 	for _, to := range h.routed[t.GetId()] {
 		outside = append(outside, ingress.Caller{From: ingress.TunnelPrefixes(), To: to})
 	}

@@ -14,7 +14,7 @@ import (
 )
 
 // chooseHostPorts returns t's host-mode ports with their published numbers filled in. It avoids the ports
-// of the node's other tasks, of the routing mesh, and of the node itself (the own parameter). It returns
+// of the node's other tasks, of the routing mesh, and of the node itself (listed in "own"). It returns
 // AlreadyExists if another task or the node uses a port that t requests.
 func chooseHostPorts(
 	t *clusterpb.Task, tasks map[string]task.Snapshot, mesh map[port.Key]*dispatchpb.MeshPort, own []port.Key,

@@ -24,8 +24,8 @@ type Proxy interface {
 	Changed() <-chan struct{}
 }
 
-// applyHosts sets the hosts, and the ports on which local tasks serve them. h.tasks and h.balancers must be
-// complete. earlier is the previous desired state.
+// applyHosts updates the host names of HTTP routes, and the ports on which local tasks serve those routes. h.tasks and
+// h.balancers must be complete. earlier is the previous desired state.
 func (h *desiredState) applyHosts(earlier *desiredState, changed []*dispatchpb.MeshHost, gone []string) {
 	put := make(map[string]*dispatchpb.MeshHost, len(changed))
 	for _, host := range changed {

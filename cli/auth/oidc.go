@@ -73,8 +73,8 @@ func set(o, given *clusterpb.OIDC, fs *pflag.FlagSet) (*clusterpb.OIDC, error) {
 		return nil, command.Misusef("the cluster has no identity provider yet: --issuer and --client-id are required")
 	}
 	o = cmp.Or(o, new(clusterpb.OIDC))
-	// Clear the fields that the flags replace. Otherwise proto.Merge would combine the new values with the
-	// old ones, or keep an old value if the new one is empty.
+	// Clear the fields that the flags replace. Otherwise proto.Merge would combine old and new values, or keep an old
+	// value when the new value is empty.
 	if fs.Changed("ca") {
 		o.Ca = nil
 	}

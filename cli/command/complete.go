@@ -19,10 +19,9 @@ import (
 // completeTimeout limits how long a shell waits for completions.
 const completeTimeout = time.Second
 
-// Complete returns a function that completes a command's arguments with the names from list. The
-// most parameter limits the number of completed arguments; 0 means no limit. No name is offered
-// twice. A shell cannot show errors, so nothing is offered if list fails or takes more than a
-// second.
+// Complete returns a function that completes a command's arguments with the names that the list function returns. The
+// parameter "most" limits the number of completed arguments; 0 means no limit. No name is offered twice. A shell cannot
+// show errors, so nothing is offered if list fails or takes more than a second.
 func Complete(env *Env, most int, list func(context.Context, *Env) ([]string, error)) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, toComplete string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		if most > 0 && len(args) >= most {

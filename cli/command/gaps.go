@@ -44,8 +44,8 @@ var unimplementedFlags = map[string][]string{
 // unimplementedShorthands lists the one-letter forms of unimplemented Docker flags.
 var unimplementedShorthands = map[string]string{"": "cDl", "restart": "st"}
 
-// flagReasons holds an additional explanation for each unimplemented flag for which users are likely to need an
-// alternative. It is keyed by command and flag.
+// flagReasons holds additional explanations for the unimplemented flags that users are likely to need an alternative
+// to. It is keyed by command and flag.
 var flagReasons = map[string]string{
 	" -c":                           "use --context",
 	"network connect --driver-opt":  "no driver has per-task options",
@@ -93,8 +93,8 @@ func unimplementedFlagMessage(path string, err error) (text string, known bool) 
 	return notImplementedMessage(flagReasons[trimBinaryName(path)+" "+dashes+name]), known
 }
 
-// dockerRunFlags maps "docker run" flags to the equivalent "service create" flags. Docker's "service
-// create" uses the same names.
+// dockerRunFlags maps "docker run" flags to the equivalent "service create" flags. muster's "service create" has the
+// same flag names as Docker's.
 var dockerRunFlags = map[string]string{
 	"add-host": "host", "cpus": "limit-cpu", "group-add": "group", "memory": "limit-memory", "memory-reservation": "reserve-memory",
 	"net": "network", "pids-limit": "limit-pids", "restart": "restart-condition", "stop-timeout": "stop-grace-period",

@@ -73,8 +73,8 @@ func row(v *controlpb.FileView, now time.Time) render.Row {
 	}
 }
 
-// users lists the services that use the secret or config. A service on an earlier revision is shown
-// with the revision number.
+// users lists the services that use the secret or config. If a service uses an earlier revision, its name is followed
+// by the number of that revision.
 func users(v *controlpb.FileView) string {
 	var names []string
 	for _, u := range v.GetUsers() {

@@ -91,7 +91,8 @@ func inspect(ctx context.Context, node controlpb.ImageServiceClient, name string
 	case errdefs.IsUnavailable(err), ctx.Err() != nil:
 		return details{}, err
 	}
-	// An older daemon, or a role that may only list images, provides no configuration.
+	// d may have no image configuration: an older daemon does not provide it, and a role that may only list images
+	// cannot read it.
 	return d, nil
 }
 

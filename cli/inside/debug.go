@@ -48,7 +48,8 @@ func newDebugCommand(env *command.Env) *cobra.Command {
 
 func runDebug(ctx context.Context, env *command.Env, name string, c *insidepb.Command, opts debugOptions) error {
 	t, err := find(ctx, env, name, anyTask)
-	if errdefs.IsPermissionDenied(err) { // err names only the role that the lookup needs
+	// Add the required role, because err names only the role that is needed to look up the task.
+	if errdefs.IsPermissionDenied(err) {
 		return fmt.Errorf("a debug container needs the role admin: %w", err)
 	}
 	if err != nil {

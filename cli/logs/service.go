@@ -25,8 +25,8 @@ func NewServiceCommand(env *command.Env) *cobra.Command {
 	return serviceCommand(env, cmd, func(ctx context.Context, args []string) (*selection, error) { return find(ctx, env, args[0]) })
 }
 
-// ServicesCommand makes cmd behave like "service logs". The which function returns the services to show, at
-// least one. cmd must already have its names and help text, and require at least one argument.
+// ServicesCommand makes cmd behave like "service logs". The function "which" returns the services to show, and must
+// return at least one. cmd must already have its names and help text, and require at least one argument.
 func ServicesCommand(env *command.Env, cmd *cobra.Command, which func(ctx context.Context, args []string) ([]*clusterpb.Service, error)) *cobra.Command {
 	return serviceCommand(env, cmd, func(ctx context.Context, args []string) (*selection, error) {
 		services, err := which(ctx, args)

@@ -80,7 +80,8 @@ func runCreate(ctx context.Context, env *command.Env, s *clusterpb.NetworkSpec, 
 	if !s.GetLocal() && !requested.anyDriver {
 		requested.scope = docker.ScopeSwarm
 	}
-	if err := spec.ValidateNetwork(s); err != nil && !s.GetLocal() { // these rules do not apply to a bridge
+	// ValidateNetwork's rules do not apply to a bridge network.
+	if err := spec.ValidateNetwork(s); err != nil && !s.GetLocal() {
 		return err
 	}
 	conn, err := env.Control()

@@ -55,7 +55,8 @@ func (o *changeOptions) reportAndWait(ctx context.Context, env *command.Env, nam
 	if err := await(ctx, env, name, targets(plan, services, o.rollback), o.Wait); err != nil {
 		return err
 	}
-	// Check the revision again: the services may have converged on another user's later deploy.
+	// Check the revision again. Another user may have deployed in the meantime, and the services may have converged to
+	// that later revision.
 	_, err = servicesAt(ctx, env, name, plan.GetRevision())
 	return err
 }

@@ -153,8 +153,8 @@ func escapingLinks(f *clusterpb.DeclaredFile) (links []string) {
 	return links
 }
 
-// explainBuild adds a hint to err that the image must be built. It does so only if err is about the
-// image of a service with a build section. The built parameter maps those services to their images.
+// explainBuild extends err with a hint that the image must be built. It does so only if err is about the image of a
+// service with a build section. The parameter "built" maps those services to their images.
 func explainBuild(err error, built map[string]string) error {
 	if call.ReasonOf(err) == call.ReasonImageUnresolved && slices.Contains(slices.Collect(maps.Values(built)), call.SubjectOf(err)) {
 		return fmt.Errorf(`stack deploy does not build images without --build: %w`, err)

@@ -71,9 +71,9 @@ func (q *query) locateServices(ctx context.Context) error {
 	return nil
 }
 
-// mayHaveTasks reports whether a node may have selected tasks, and so must be queried even if the user did not name it.
-// A query that includes a service's exited tasks goes to every node, because nodes retain exited tasks that the
-// managers have already deleted.
+// mayHaveTasks reports whether a node may have selected tasks. Such a node must be queried even if the user did not
+// name it. If the query includes a service's exited tasks, it goes to every node, because a node retains exited tasks
+// even after the managers have deleted them.
 func (q *query) mayHaveTasks(nodeID string) bool {
 	return len(q.nodeIDs)+len(q.serviceIDs)+len(q.taskIDs) == 0 || q.ended && len(q.serviceIDs) > 0 ||
 		slices.Contains(q.serviceHosts, nodeID) || slices.Contains(q.taskHosts, nodeID)

@@ -41,7 +41,8 @@ func runUnlockKey(ctx context.Context, env *command.Env, opts unlockKeyOptions) 
 			return err
 		}
 	}
-	// A script that only reads the key does not wait for managers that are down.
+	// With --quiet and without --rotate, skip the managers' confirmation, so that a script that only reads the key does
+	// not wait for managers that are down.
 	r, err := cluster.GetUnlockKey(ctx, &controlpb.GetUnlockKeyRequest{Confirm: opts.rotate || !opts.quiet})
 	switch {
 	case err != nil && opts.rotate:

@@ -87,8 +87,8 @@ type taskResult struct{ code, reason string }
 
 var errResultReceived = errors.New("task result received")
 
-// await waits for a task to exit. It reads the result from the events that follow the given version of the
-// task, because the task object may be deleted as soon as the task has exited.
+// await waits for a task to exit. It reads the result from the events that occurred after t's version, because the task
+// object may be deleted as soon as the task has exited.
 func await(ctx context.Context, env *command.Env, conn grpc.ClientConnInterface, t *clusterpb.Task) (*taskResult, error) {
 	end := resultOf(t)
 	if end != nil {

@@ -74,7 +74,8 @@ func restore(ctx context.Context, env *command.Env, r *controlpb.RestoreVolumeRe
 	return err
 }
 
-// upload opens a stream, sends first and then the content of in, and waits for the response.
+// upload opens a stream, sends the request "first" followed by the data from the reader "in", and waits for the
+// response.
 func upload[Request, Response any](
 	ctx context.Context, open func(context.Context, ...grpc.CallOption) (grpc.ClientStreamingClient[Request, Response], error),
 	first *Request, in io.Reader, wrap func(data []byte) *Request,

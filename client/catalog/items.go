@@ -69,8 +69,8 @@ func complete(i *systempb.Item, containers []*containerspb.Container, volumes []
 	}
 }
 
-// networkItem converts a network to an item. A network of a stopped container counts as used, because the container
-// could not start again without it.
+// networkItem converts a network to an item. A network counts as used even if only a stopped container is in it,
+// because that container could not start again without the network.
 func networkItem(n Network, containers []*containerspb.Container) *systempb.Item {
 	needed := slices.ContainsFunc(containers, func(c *containerspb.Container) bool {
 		return slices.ContainsFunc(c.GetStandalone().GetSpec().GetEndpoints(), func(e *standalonepb.EndpointSpec) bool {

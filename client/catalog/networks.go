@@ -29,7 +29,7 @@ type Network struct {
 
 	// Bridge is set for a bridge of the node. The view is then derived from it.
 	Bridge *standalonepb.Bridge
-	// Users are the services in a network of the cluster. Only Get sets them.
+	// Users are the services that are attached to a cluster network. Only Get sets this field.
 	Users []*controlpb.NetworkUser
 	// Members are the node's standalone containers in the network. For a network of the cluster, only Get sets them.
 	Members []*standalonepb.Member

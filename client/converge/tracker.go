@@ -38,8 +38,8 @@ func After(svc *clusterpb.Service) Goal {
 	return Goal{Version: svc.GetVersion(), Rollout: svc.GetUpdate().GetVersion(), Run: job.Current(svc.GetJob()).GetNumber()}
 }
 
-// RouteLimit is how long to wait for the nodes to route to the current tasks. A stopping task waits
-// the same time for the nodes to update their routes.
+// RouteLimit is how long to wait for the nodes to route to the current tasks. It equals the time for which a stopping
+// task waits for the nodes to update their routes.
 const RouteLimit = 5 * time.Second
 
 // Tracker evaluates successive views of a service.

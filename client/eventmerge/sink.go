@@ -11,7 +11,8 @@ import (
 	eventspb "github.com/muster/muster/proto/events/v1"
 )
 
-// echoDelay limits the time between a change on the node and the journal's event for the same change.
+// echoDelay is the longest time by which a journal event can follow the node's own event for the same change and still
+// count as its duplicate.
 const echoDelay = time.Minute
 
 // sink passes the events of both sources to a handler.

@@ -26,7 +26,8 @@ func setEnvironment(p *project, c *clusterpb.ContainerSpec, v value) {
 		}
 	}
 	env := types.NewMapping(c.GetEnv())
-	maps.Copy(env, written) // env files may refer to these variables
+	// Add the variables of the "environment" key now, because env files may refer to them.
+	maps.Copy(env, written)
 	for _, item := range v.Get("env_file").Items() {
 		if p.isolated && !get(item.Get("required"), flags.Bool) {
 			item.Warnf("ignored: %v", model.ErrIsolated)

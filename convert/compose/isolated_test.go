@@ -110,7 +110,7 @@ func TestIsolatedErrorsDoNotDependOnLocalFiles(t *testing.T) {
 	}
 }
 
-// numbered repeats a format with the numbers from 1 to n and their predecessors.
+// numbered repeats a format n times. In repetition i, counted from 1, it replaces "#" with i and "@" with i-1.
 func numbered(n int, format string) string {
 	var text strings.Builder
 	for i := range n {

@@ -115,7 +115,7 @@ func readDevice(v value) *clusterpb.Device {
 	return d
 }
 
-// addRequest adds the devices that are requested by driver and by count or name.
+// addRequest adds the devices of a request that specifies a driver, and either a count or device names.
 func addRequest(c *clusterpb.ContainerSpec, v value) {
 	request := flags.GPURequest{Devices: v.Get("device_ids").Texts()}
 	if driver := cmp.Or(v.Get("driver").Text(), "nvidia"); driver != "cdi" {

@@ -19,7 +19,7 @@ var (
 	})
 )
 
-// jobs defines when a job runs, how long a run may take, and how long it is kept.
+// jobs defines the flags that control when a job runs, how long a run may take, and how long it is kept.
 func jobs(e *Edits) {
 	// "service create" rejects an empty schedule. Otherwise an unset variable in a script would create a
 	// job that starts immediately.

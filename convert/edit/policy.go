@@ -41,7 +41,7 @@ func (e *Edits) restart() {
 		func(s *Spec, d *durationpb.Duration) { restartOf(s).Window = d })
 }
 
-// placement defines where tasks may run.
+// placement defines the flags that control where tasks may run.
 func (e *Edits) placement() {
 	listFlag(e, list{
 		"constraint", "", "run tasks only on matching nodes: KEY==VALUE or KEY!=VALUE",
@@ -101,7 +101,7 @@ func sameCondition(v string) func(string) bool {
 	return func(other string) bool { return constraint.Condition(other) == constraint.Condition(v) }
 }
 
-// updates defines how an update is rolled out.
+// updates defines the flags that control how an update is rolled out.
 func (e *Edits) updates() {
 	e.rollout("update", updateOf, rolloutTexts{
 		parallelism:      "maximum number of slots updated simultaneously; 0 updates all",
@@ -115,7 +115,7 @@ func (e *Edits) updates() {
 	e.canary()
 }
 
-// rollbacks defines how a rollback is rolled out. A failed rollback is not itself rolled back.
+// rollbacks defines the flags that control how a rollback is rolled out. A failed rollback is not itself rolled back.
 func (e *Edits) rollbacks() {
 	e.rollout("rollback", rollbackOf, rolloutTexts{
 		parallelism:      "maximum number of slots rolled back simultaneously; 0 rolls back all",

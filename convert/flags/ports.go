@@ -145,8 +145,9 @@ func parsePublished(protocol clusterpb.Port_Protocol, published, target string, 
 	return ports(protocol, first, last-first+1, low, high-low+1), nil
 }
 
-// ports pairs a range of target ports with a range of n published ports. If there are several targets, n must
-// be 0 or the number of targets. If there is a single target, n may be any number.
+// ports pairs a range of target ports with a range of published ports. The first range starts at "target" and has
+// "targets" ports. The second starts at "published" and has n ports. If there are several target ports, n must be 0 or
+// equal to their number. If there is a single target port, n may be any number.
 func ports(protocol clusterpb.Port_Protocol, target, targets, published, n uint32) []*clusterpb.Port {
 	list := make([]*clusterpb.Port, max(targets, n))
 	for i := range list {

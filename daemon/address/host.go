@@ -31,7 +31,8 @@ func ThisHost() (Host, error) {
 		return h, fmt.Errorf("list network interfaces: %w", err)
 	}
 	for _, i := range ifs {
-		if ingress.IsBridge(i.Name) { // it exists only while it has containers
+		// Skip the bridges of standalone containers, because each exists only while it has containers.
+		if ingress.IsBridge(i.Name) {
 			continue
 		}
 		addrs, err := i.Addrs()
@@ -162,8 +163,8 @@ func (h Host) has(a netip.Addr) bool {
 	return false
 }
 
-// Lost reports whether the node advertises a host address that the host no longer has. This cannot
-// be detected for a node behind a router or with a separate data path address.
+// Lost reports whether the node advertises a host address that the host no longer has. It cannot detect this if the
+// node is behind a router or has a separate data path address.
 func (h Host) Lost(s Settings) bool { return s.Advertise.Addr() == s.DataPath && !h.has(s.DataPath) }
 
 // Successor returns the address that has replaced a lost address: the host's only address in the same network.

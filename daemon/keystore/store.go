@@ -105,7 +105,9 @@ func (s *Store) Load(unlockKey string) (*mtls.Credentials, error) {
 func (s *Store) loadKeys(lock *seal.Key) error {
 	data, err := os.ReadFile(s.path())
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil // normal in state format 1; in later formats, opening the sealed files fails
+		// State format 1 has no key file. In later formats, the missing key causes an error when the sealed files are
+		// opened.
+		return nil
 	}
 	if err != nil {
 		return fmt.Errorf("read the data key: %w", err)

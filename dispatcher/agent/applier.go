@@ -61,7 +61,7 @@ type backlog struct {
 	applier *applier
 	queue   []*dispatchpb.Assignments
 	overrun bool       // the queue overflowed and was discarded
-	failed  chan error // has room for every error that the applier may still send
+	failed  chan error // buffered, so that the applier never blocks on an error
 	over    chan struct{}
 }
 

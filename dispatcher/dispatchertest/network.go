@@ -38,8 +38,7 @@ func NewNetwork() *Network {
 	return &Network{listeners: make(map[string]*bufconn.Listener), links: make(map[linkKey]*link)}
 }
 
-// Serve runs a manager's gRPC server at addr until ctx is done. Register adds
-// its services.
+// Serve runs a manager's gRPC server at addr until ctx is done. The register callback adds the server's services.
 func (n *Network) Serve(ctx context.Context, addr string, register func(*grpc.Server)) error {
 	lis := bufconn.Listen(buffer)
 	n.mu.Lock()

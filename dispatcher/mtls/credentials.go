@@ -140,8 +140,8 @@ func (c *Credentials) verifyPeer(chain []*x509.Certificate, usage x509.ExtKeyUsa
 	return id, nil
 }
 
-// issuedAt returns a time at which a certificate and its issuers were all valid: a minute after it was issued, or
-// somewhat later if an external CA backdated the certificate by less than [Backdate].
+// issuedAt returns a time at which a certificate and its issuers were all valid. That time is normally a minute after
+// the certificate was issued. It is somewhat later if an external CA backdated the certificate by less than [Backdate].
 func issuedAt(cert *x509.Certificate) time.Time {
 	return cert.NotBefore.Add(min(Backdate+time.Minute, cert.NotAfter.Sub(cert.NotBefore)))
 }

@@ -20,8 +20,8 @@ const (
 	// a Prometheus job, uses it to verify all nodes.
 	anyNode = "muster-node"
 
-	// Backdate is how long before its issue time a certificate becomes valid, so that a node with a
-	// slow clock accepts it.
+	// Backdate is how far the start of a certificate's validity precedes its issue time, so that a node with a slow
+	// clock accepts the certificate.
 	Backdate = time.Hour
 )
 

@@ -31,7 +31,7 @@ func (g Gate) authenticate(ctx context.Context, p call.Principal) (call.Principa
 	return g.Users.Authenticate(ctx, p)
 }
 
-// authorizes reports whether an admitted call goes through g.Users. A forwarded call does not, because either the
+// authorizes reports whether g.Users must authorize an admitted call. A forwarded call is exempt, because either the
 // forwarding manager has authorized it or the leader's inner gate will authorize it.
 func (g Gate) authorizes(ctx context.Context) bool {
 	return g.Users != nil && call.From(ctx).Kind == call.Person && !call.IsForwarded(ctx)

@@ -101,7 +101,7 @@ func (b hostsBuilder) route(r *clusterpb.HostRoute, old *dispatchpb.MeshRoute) *
 }
 
 // certificate returns the chain and key that nodes serve for a host. After a change between tls=auto and tls=internal,
-// that is the previous certificate until the next one is issued.
+// nodes keep serving the previous certificate until the next one is issued.
 func (b hostsBuilder) certificate(h *clusterpb.Host) []byte {
 	source := state.Secured(h)
 	name := source.GetSecret()
@@ -116,8 +116,8 @@ func (b hostsBuilder) certificate(h *clusterpb.Host) []byte {
 	return b.secrets[name]
 }
 
-// RouteEndpoints returns the tasks that receive the requests of a route, ordered by ID. They are the tasks that a
-// published port of the same owner would have.
+// RouteEndpoints returns the tasks that receive the requests of a route, ordered by ID. A published port of the route's
+// service or balancer would have the same tasks as its endpoints.
 func RouteEndpoints(st *state.State, r *clusterpb.HostRoute) (endpoints []*dispatchpb.MeshEndpoint) {
 	b, _ := state.Balancer(st, r.GetOwnerId())
 	for _, p := range b.GetPorts() {

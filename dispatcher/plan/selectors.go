@@ -11,9 +11,9 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// markSelecting marks the balancers and network policies that select a task of a dirty service, in the earlier state
-// or in the later one. A policy depends only on the addresses and labels of tasks, so it is marked only for the
-// services in d.clients.
+// markSelecting marks the balancers and network policies whose selectors match a task of a dirty service. It checks
+// both the earlier and the later state. A policy depends only on the addresses and labels of tasks, so for policies it
+// checks only the services in d.clients.
 func (d *dirty) markSelecting(before, now View) {
 	changed := slices.Collect(maps.Keys(d.services))
 	for _, v := range []View{before, now} {

@@ -29,7 +29,7 @@ type View interface {
 }
 
 // stateOf returns the state behind a view. View is a stable interface, so it has no methods for the kinds of objects
-// that were added later. Another implementation has no such objects.
+// that were added later. For a View that is not a *state.State, stateOf returns an empty state.
 func stateOf(v View) *state.State {
 	if s, ok := v.(*state.State); ok {
 		return s

@@ -39,8 +39,8 @@ func (h hello) check() error {
 	return nil
 }
 
-// status is the status that a resolver sends after each update and whenever another field changes.
-// The daemon sends only names.Update.
+// status is the status that a resolver sends after each update and whenever another field changes. In the other
+// direction, the daemon sends only names.Update.
 type status struct {
 	Index uint64 `json:"index"`
 	// Updates counts the applied updates on this connection. A multi-part update counts as one.

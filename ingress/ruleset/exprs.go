@@ -151,7 +151,7 @@ func in(set string, not bool) expr.Any {
 	return &expr.Lookup{SourceRegister: reg(0), SetName: set, Invert: not}
 }
 
-// hasEndpoint matches if the key that port() loaded has an endpoint. Every unrestricted port with
+// hasEndpoint matches if the protocol and port that port() loaded have an endpoint. Every unrestricted port with
 // endpoints has a slot 0.
 func hasEndpoint() []expr.Any {
 	return append([]expr.Any{&expr.Immediate{Register: reg(2), Data: native(0)}}, inMap(Endpoints)...)

@@ -19,9 +19,10 @@ var ErrNoZones = errors.New("the kernel has no conntrack zones")
 // original direction is zoned, because a task's reply does not identify the ingress node. If two
 // reply tuples would collide, the kernel's NAT chooses another source port.
 //
-// The zone is the last two bytes of the frame's source MAC, which are the node's index, so the table never changes. It
-// is separate from the mesh table, because the mesh table is sometimes replaced. During a replacement, a packet could
-// get no zone and would then start a new connection.
+// The zone is the last two bytes of the frame's source MAC, which are the node's index, so this table never changes. It
+// is separate from the mesh table, because the mesh table is sometimes replaced. If the rule were in the mesh table, a
+// packet could get no zone during a replacement and would then start a new connection. Even a new comment on the rule
+// would cause a replacement.
 func NewZones(fam nftables.TableFamily, n Names) *Table {
 	index := &expr.Payload{DestRegister: reg(0), Base: expr.PayloadBaseLLHeader, Offset: 10, Len: 2}
 	host := &expr.Byteorder{SourceRegister: reg(0), DestRegister: reg(0), Op: expr.ByteorderNtoh, Len: 2, Size: 2}

@@ -15,7 +15,8 @@ import (
 )
 
 const (
-	// The arguments of these manifests are the name, and for the Deployment the replicas and the image.
+	// These manifests are format strings that take the object's name. The Deployment also takes a replica count and an
+	// image.
 	kubeDeployment = `{"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": %[1]q}, "spec": {"replicas": %[2]d,
 "selector": {"matchLabels": {"app": %[1]q}}, "template": {"metadata": {"labels": {"app": %[1]q}},
 "spec": {"containers": [{"name": "app", "image": %[3]q, "ports": [{"containerPort": 80}]}]}}}}`
@@ -102,8 +103,8 @@ func BenchmarkKubeAPI(b *testing.B) {
 	compare("list-json", func(k *kubectl.Client, _ int) { k.Must("get", "--raw", "/api/v1/namespaces/many/pods") })
 }
 
-// BenchmarkKubeReady measures the time until three replicas are ready, from the start of "kubectl apply" until a
-// watch reports them, against "muster service create" as the reference.
+// BenchmarkKubeReady measures the time until three replicas are ready, from the start of "kubectl apply" until a watch
+// reports them. The reference is "muster service create".
 func BenchmarkKubeReady(b *testing.B) {
 	c := fleet.Start(b, 3, 1, kubectl.Flag)
 	c.Load(pack.Nginx("nginx:1"))

@@ -21,8 +21,9 @@ func (b *Browser) LoadAxe(t *testing.T) {
 	})
 }
 
-// CheckPage fails the test if the current page overflows a narrow screen. It also fails if, inside the element scope,
-// Tab misses a control or axe-core reports a violation. It expands details elements and pauses live updates.
+// CheckPage fails the test if the current page overflows a narrow screen. It also fails if the Tab key skips a control
+// or axe-core reports a violation. These two checks cover only the element that scope selects. CheckPage expands
+// details elements and pauses live updates.
 func (b *Browser) CheckPage(scope string) {
 	b.t.Helper()
 	b.Eval(`$$("details").forEach(e => e.open = true); if ($("#live")?.textContent != "paused") $("#live")?.click()`)

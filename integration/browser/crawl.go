@@ -65,7 +65,8 @@ func (b *Browser) Crawl(start string, perRoute int) *Site {
 		}
 		s.Pages[p.Route] = append(s.Pages[p.Route], p)
 		for _, link := range links(queue[0], p.Document) {
-			// URLs with other parameters have their own limit, so that filters do not displace objects.
+			// Each combination of route and parameter names has its own limit, so that the filtered variants of a page
+			// do not use up the limit for other objects' pages.
 			kind := s.route(link) + strings.Join(slices.Sorted(maps.Keys(link.Query())), "&")
 			if _, seen := linkedFrom[link.String()]; !seen && queued[kind] < perRoute {
 				linkedFrom[link.String()] = p.URL

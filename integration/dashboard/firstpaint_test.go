@@ -11,7 +11,8 @@ import (
 	"github.com/muster/muster/integration/internal/visitor"
 )
 
-// In a cluster with many nodes and a long log, the first response leaves usage and old events to the first live update.
+// In a cluster with many nodes and a long log, the first response omits usage and old events. The first live update
+// adds them.
 func TestFirstResponseDefersSlowParts(t *testing.T) {
 	t.Parallel()
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 16, KeepStats: true}, func(ctx context.Context, c *cluster.Cluster) {

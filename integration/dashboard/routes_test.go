@@ -40,7 +40,8 @@ const teamCompose = `services:
     healthcheck: {test: [CMD, check, ` + planted + `]}
 `
 
-// adminConn reports every caller as an admin. The dashboard then admits every request, and only the cluster decides.
+// adminConn reports every caller as an admin. The dashboard then admits every request, so only the cluster's own
+// authorization applies.
 type adminConn struct{ grpc.ClientConnInterface }
 
 func (c adminConn) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {

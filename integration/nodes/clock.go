@@ -54,8 +54,8 @@ func WriteSkewed(path, original string, by time.Duration) error {
 	return writeProgram(path, program)
 }
 
-// writeProgram blocks forks by parallel tests while it writes. A child that inherited the open file
-// would make its execution fail with "text file busy".
+// writeProgram blocks forks by parallel tests while it writes. If a child inherited the open file, running the binary
+// would fail with "text file busy".
 func writeProgram(path string, program []byte) error {
 	syscall.ForkLock.RLock()
 	defer syscall.ForkLock.RUnlock()

@@ -7,9 +7,9 @@
 //	             ├─ n2  ═ eth0: mn7-n2  10.77.7.2   fd77:0:0:7::2
 //	             └─ c1  ═ eth0: mn7-c1  10.77.7.101 fd77:0:0:7::65
 //
-// No part of a rack is in the host's network namespace. The number in its names and addresses is
-// reserved while the rack exists, so the racks of different processes do not collide. If a process
-// dies, the next process to claim its number cleans up its rack.
+// No part of a rack is in the host's network namespace. The number in its names and addresses is reserved while the
+// rack exists, so the racks of different processes do not collide. If a process dies, its rack is cleaned up by the
+// next process that claims the same number.
 //
 // Processes enter a namespace with nsenter --net, never with `ip netns exec`, which remounts /sys
 // and so hides the cgroups from containerd.

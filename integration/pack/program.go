@@ -13,10 +13,9 @@ import (
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 )
 
-// Program packs the main package goPackage, such as
-// "github.com/muster/muster/integration/bench/load", as an image that contains only that static
-// binary, at /NAME, as its entry point. The go command runs every time, so the archive is never
-// older than the source.
+// Program packs the main package goPackage, such as "./integration/slowserver", as an image that contains only that
+// static binary, at /NAME, as its entry point. The go command runs every time, so the archive is never older than the
+// source.
 func Program(ctx context.Context, cacheDir, ref, goPackage string) (string, error) {
 	if err := os.MkdirAll(cacheDir, 0o755); err != nil {
 		return "", err

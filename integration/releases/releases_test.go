@@ -28,7 +28,7 @@ func TestEveryReleaseHasGoldenFiles(t *testing.T) {
 			t.Errorf(`release %s has no golden files; run "make golden": %v`, r.Name(), err)
 		}
 	}
-	// TestGolden starts nodes from these files.
+	// Only check that the files exist. TestGolden starts nodes from them.
 	for _, r := range releases.Numbered(t) {
 		for _, name := range []string{"node1.tar.gz", "node2.tar.gz", "contents.json", "contexts/current"} {
 			read(t, r, name)

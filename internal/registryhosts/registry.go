@@ -99,11 +99,14 @@ func (r *Registry) Resolve(ctx context.Context, ref string) (string, ocispec.Des
 			return name, desc, err
 		case !r.isOrigin(h.Host):
 			errMirror = cmp.Or(errMirror, err)
-		case errOrigin == nil, isUnreachable(errOrigin): // hosts.toml may list the registry again, with HTTP
+		case errOrigin == nil, isUnreachable(errOrigin):
+			// hosts.toml may list the registry a second time, with HTTP. Keep the first entry's error, unless that
+			// entry was unreachable.
 			errOrigin = err
 		}
 	}
-	if isUnreachable(errOrigin) { // the mirror may be the only way out of this network
+	// Prefer a mirror's error, because this network may be able to reach only the mirror.
+	if isUnreachable(errOrigin) {
 		errOrigin = cmp.Or(errMirror, errOrigin)
 	}
 	return "", ocispec.Descriptor{}, cmp.Or(errOrigin, errMirror, fmt.Errorf("no host in hosts.toml has the capabilities needed to resolve the image: %w", errdefs.ErrNotFound))
@@ -151,7 +154,8 @@ func (r *Registry) Pusher(ctx context.Context, ref string) (remotes.Pusher, erro
 
 // Refusal describes an error of an operation on the registry for users.
 func (r *Registry) Refusal(err error) *image.Refusal {
-	// containerd's fetcher returns the first host's error, so a mirror without the image would hide the rate limit.
+	// Check for a rate limit first. containerd's fetcher returns the first host's error, so the error of a mirror that
+	// does not have the image would hide the registry's rate limit.
 	throttled, _ := errors.AsType[*throttledError](err)
 	if throttled = cmp.Or(r.throttled.Load(), throttled); throttled != nil {
 		return &image.Refusal{Registry: r.name, Err: throttled, StatusCode: throttled.status, RetryAfter: throttled.retryAfter}

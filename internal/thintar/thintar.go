@@ -65,7 +65,8 @@ func shrinkEntry(out *tar.Writer, h *tar.Header, file io.Reader, has func(digest
 		return writeEntry(out, h, file)
 	}
 	d := digest.Digest(strings.Replace(strings.TrimPrefix(path.Clean(h.Name), "blobs/"), "/", ":", 1))
-	if d.Validate() != nil { // only an OCI layout names its files by digest
+	// Only an OCI layout names its files by digest. For other formats, compute the digest.
+	if d.Validate() != nil {
 		spool, err := os.CreateTemp("", "muster-layer-")
 		if err != nil {
 			return err

@@ -22,7 +22,8 @@ func routeOwner(st *state.State, r *clusterpb.HostRoute) access.Object {
 	return access.Stack(r.GetStack())
 }
 
-// host checks the routes that a change adds to a host. Their owners are checked as objects of their own.
+// host checks the routes that a change adds to a host. The services and balancers that own the routes are checked
+// separately.
 func (d diff) host(name string) error {
 	byOwner := func(st *state.State) map[string][]*clusterpb.Route {
 		h, _ := st.Host(name)
@@ -41,8 +42,9 @@ func (d diff) host(name string) error {
 	return nil
 }
 
-// checkRoutes checks that the user may change the routes of an owner from was to next. It does not check a path or a
-// secret that the owner has already, so an admin can share a host or a certificate with a team.
+// checkRoutes checks that the user may change the routes of a service or balancer from the list "was" to the list
+// "next". It does not check a path or a secret that the old routes already use, so an admin can share a host or a
+// certificate with a team.
 func checkRoutes(s *Scope, ownerID string, was, next []*clusterpb.Route) error {
 	paths, secrets := make(map[string]bool), make(map[[2]string]bool)
 	for _, r := range was {
@@ -60,8 +62,8 @@ func checkRoutes(s *Scope, ownerID string, was, next []*clusterpb.Route) error {
 	})
 }
 
-// claimHost checks that the user may update every other owner whose requests a new route of the host could receive.
-// The error does not name that owner.
+// claimHost checks a new route on a host. The route could receive requests that are meant for other services or
+// balancers, so the user must be allowed to update each of them. The error does not name the other service or balancer.
 func claimHost(s *Scope, ownerID, host string) error {
 	isForeign := func(r *clusterpb.HostRoute) bool {
 		return r.GetOwnerId() != ownerID && !access.Allows(s.user, access.UpdateService, routeOwner(s.st, r))

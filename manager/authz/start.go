@@ -36,8 +36,8 @@ func (s *Scope) checkStart(svc *clusterpb.Service) error {
 	)
 }
 
-// fallbackReferences checks the objects that the spec would refer to after an automatic rollback. Their
-// names may now resolve to different objects than when that spec was current.
+// fallbackReferences checks the objects that the service would refer to after an automatic rollback. The names in the
+// restored spec may now resolve to different objects than when that spec was current.
 func (s *Scope) fallbackReferences(old, next *clusterpb.Service) error {
 	name := next.GetSpec().GetName()
 	kept := slices.Concat(claims.References(name, old.GetSpec().GetTask()), claims.References(name, claims.Fallback(old)))

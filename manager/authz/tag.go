@@ -21,9 +21,9 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// WithTagCheck wraps a function that decides a change. The wrapped function returns
-// FailedPrecondition if the change makes a service run an image that a deployer tagged, unless that
-// deployer could have created the service. This applies to every caller, including root.
+// WithTagCheck wraps a function that decides a change. The wrapped function checks whether the change makes a service
+// run an image that a deployer tagged. If so, it returns FailedPrecondition, unless that deployer could have created
+// the service. This applies to every caller, including root.
 func WithTagCheck(ctx context.Context, decide func(*state.State) (*raftpb.Change, error)) func(*state.State) (*raftpb.Change, error) {
 	return func(st *state.State) (*raftpb.Change, error) {
 		change, err := decide(st)

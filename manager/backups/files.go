@@ -68,10 +68,10 @@ func retentionCount(c *clusterpb.Cluster) uint32 {
 	return b.GetSpec().GetKeep()
 }
 
-// expired returns the files to delete after the backup named latest is stored, including temporary files
-// left by a crash. The parameter keep is the number of backups to retain, including the latest; 0
-// retains all. A file can expire only if it is older than the latest backup and does not have a higher index. Comparing
-// times is not enough, because managers from before a recovery may still take backups of an older state.
+// expired returns the files to delete after the latest backup is stored, including temporary files left by a crash. The
+// "keep" argument is the number of backups to retain, including the latest; 0 retains all. A file can expire only if it
+// is older than the latest backup and does not have a higher index. Comparing times is not enough, because managers
+// from before a recovery may still take backups of an older state.
 func expired(files []file, clusterID, latest string, keep uint32) (names []string) {
 	newest, _ := parse(clusterID, latest)
 	var older []parsedName

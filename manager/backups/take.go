@@ -12,9 +12,9 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// take ensures that the destination has a backup for the current due time, and then deletes old
-// backups. If always is set, it stores a new backup even if one exists. If only the cleanup fails,
-// take returns both the file and the error.
+// take ensures that the destination has a backup for the current due time, and then deletes old backups. If the
+// "always" argument is true, it stores a new backup even if one exists. If only the cleanup fails, take returns both
+// the file and the error.
 func (s *Scheduler) take(ctx context.Context, st *state.State, always bool) (file, error) {
 	clusterID, b, now := st.Cluster().GetId(), st.Cluster().GetBackups(), time.Now()
 	defer s.web.CloseIdleConnections()

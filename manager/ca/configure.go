@@ -73,7 +73,8 @@ func assignRoots(s *clusterpb.ClusterSpec, roots ...[]byte) error {
 }
 
 // withSpec returns a copy of c with the settings s. If a rotation is in progress and s lists no external CAs for the
-// outgoing root, withSpec copies those CAs from the current settings into s. A second rotation would need them.
+// outgoing root, withSpec copies those CAs from the current settings into s. A second rotation would need those CAs to
+// cross-sign its root.
 func withSpec(c *clusterpb.Cluster, s *clusterpb.ClusterSpec) *clusterpb.Cluster {
 	if outgoing := c.GetRootCa(); !bytes.Equal(outgoing, rootca.Signing(c)) && len(rootca.ExternalCAs(s, outgoing)) == 0 {
 		s.ExternalCas = append(s.ExternalCas, rootca.ExternalCAs(c.GetSpec(), outgoing)...)

@@ -50,8 +50,8 @@ func (w *Watcher) Warnings() []string {
 	return nil
 }
 
-// Run compares digests until a majority of the managers has a different state from this one, and
-// returns a description of the difference. It returns "" when ctx is done.
+// Run compares digests until this manager's state differs from the state of a majority of the managers. It then returns
+// a description of the difference. It returns "" when ctx is done.
 func (w *Watcher) Run(ctx context.Context) (finding string) {
 	tick := time.NewTicker(digest.Period / 2)
 	defer tick.Stop()

@@ -112,8 +112,8 @@ func (v view) cleanUp(dead *clusterpb.Node) *step {
 		return nil
 	}
 	if spare := v.spare(); spare != nil {
-		// The dead manager and the spare swap places, so the number of managers stays the same even if
-		// the dead one returns.
+		// The dead manager and the spare worker swap roles, so the number of managers stays the same even if the dead
+		// one returns.
 		demoted := put(dead, dead.GetRole(), role.Worker)
 		proto.Merge(demoted.GetSpec(), &clusterpb.NodeSpec{Labels: map[string]string{role.SpareLabel: role.SpareValue}})
 		return write(dead, "a dead manager is replaced by a spare", demoted, put(spare, role.Worker, role.Manager))

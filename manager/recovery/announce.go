@@ -71,9 +71,9 @@ func (a Announcer) round(ctx context.Context, first bool) error {
 	return a.Store.Propose(ctx, state.SetRecovery(next))
 }
 
-// nodesToNotify returns the pending nodes that still need a call, with their current addresses. Removed
-// managers are included, because they would otherwise keep acting as managers. A removed manager is
-// skipped once another node is connected at its address.
+// nodesToNotify returns the pending nodes that still have to be called, with their current addresses. Removed managers
+// are included, because they would otherwise keep acting as managers. A removed manager is skipped once another node is
+// connected at its address.
 func nodesToNotify(st *state.State) (nodes []*clusterpb.FormerNode) {
 	taken := make(map[string]bool)
 	for n := range st.Nodes() {

@@ -27,8 +27,8 @@ var (
 	currentDigest = digest.FromString("current").String()
 )
 
-// deployment is the service and stack APIs with a real resolver. The registry resolves every tag to
-// currentDigest, and a manager stores staleDigest under the name in the image field.
+// deployment is a fixture with the service API, the stack API and a real resolver. Its registry resolves every tag to
+// currentDigest. A manager stores a copy of d.image whose digest is staleDigest.
 type deployment struct {
 	t        *testing.T
 	store    *apitest.Store
@@ -109,8 +109,8 @@ func (d *deployment) deploy(s *clusterpb.ServiceSpec, plan, _ bool) (warnings []
 	return r.GetPlan().GetWarnings(), err
 }
 
-// expect checks the digest that tasks run for d.image, and part of the error or of the only
-// warning.
+// expect checks which digest the tasks run for d.image. It also checks that the error, or the only warning, contains
+// the expected text.
 func (d *deployment) expect(warnings []string, err error, wantDigest, wantWarning, wantErr string) {
 	d.t.Helper()
 	svc, _ := d.store.State().ServiceByName("web")

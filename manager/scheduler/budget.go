@@ -58,7 +58,8 @@ func budgetLeft(s *state.State, service string) int {
 	return max(0, left)
 }
 
-// affordable returns as many of each service's tasks as its budget allows, in order.
+// affordable filters the tasks in order. For each service, it keeps only as many tasks as the service's preemption
+// budget allows.
 func (p *preemption) affordable(tasks []*clusterpb.Task) (within []*clusterpb.Task) {
 	spent := make(map[string]int)
 	for _, t := range tasks {
@@ -83,8 +84,8 @@ func (p *preemption) describeBudgetLimit(g *group, h *host) string {
 	return ""
 }
 
-// restoresBudget reports whether the task is serving and may therefore allow another task of its
-// service to be preempted.
+// restoresBudget reports whether the task is serving and its service has a preemption budget above 0. Such a task
+// counts as an available replica, which may allow another task of the service to be preempted.
 func restoresBudget(s *state.State, t *clusterpb.Task) bool {
 	if !lifecycle.Serving(t) {
 		return false

@@ -9,10 +9,10 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// unstoppedWriter returns the reason why a task with writable storage cannot be placed on a node yet, or
-// "". The task must wait while the node runs a writer task whose service has been removed, until that writer is
-// requested to stop. The worker cannot handle this case itself, because it delays a new writer only for tasks that are
-// already being stopped.
+// unstoppedWriter returns the reason why a task with writable storage cannot be placed on a node yet, or "". If the
+// node still runs a writer task of a removed service, the new task must wait until that writer is requested to stop.
+// The worker cannot handle this case itself, because it delays a new writer only for tasks that are already being
+// stopped.
 func (c *cluster) unstoppedWriter(t *clusterpb.Task, h *host) string {
 	if !writesStorage(t) {
 		return ""

@@ -4,7 +4,7 @@ import (
 	"testing"
 )
 
-// FuzzPrincipal: a forwarded caller that is accepted can be forwarded again.
+// FuzzPrincipal checks that an accepted forwarded caller can be forwarded again.
 func FuzzPrincipal(f *testing.F) {
 	f.Add("\x08\x04")
 	f.Add("\x08\x02\x12\x01n")

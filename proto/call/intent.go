@@ -19,8 +19,8 @@ func Intend(ctx context.Context, method string) context.Context {
 }
 
 // Intent returns the method that the caller passed to [Intend], and the permission that this method requires. The
-// lookup argument is the rule of the current call, which ctx serves. Both results are empty unless the current call is
-// view-only and concerns the same kind of object as the intended method. A caller therefore cannot use an intent to
+// "lookup" argument is the rule of the current call, which ctx serves. Both results are empty unless the current call
+// is view-only and concerns the same kind of object as the intended method. A caller therefore cannot use an intent to
 // disguise a write as another call.
 func Intent(ctx context.Context, lookup Rule) (method, permission string) {
 	named := metadata.ValueFromIncomingContext(ctx, intentKey)

@@ -24,8 +24,8 @@ type Principal struct {
 	Addr string
 	// Expires is the expiry of a node's certificate. It is zero for other callers.
 	Expires time.Time
-	// User is the name of a Person whom a manager has authenticated, or the user that a Local caller acts for
-	// ([AsUser]). It is empty for root itself.
+	// User is a user name. For a Person, it is set once a manager has authenticated the user. For a Local caller, it is
+	// the user on whose behalf the caller acts ([AsUser]). It is empty for root itself.
 	User string
 	// CredentialID is the credential that a Person presented.
 	CredentialID string

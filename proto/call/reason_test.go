@@ -13,7 +13,7 @@ import (
 	"github.com/muster/muster/proto/call"
 )
 
-// TestPredicates also pins the texts by which older clients recognize the errors.
+// TestPredicates also pins the error texts, because older clients recognize the errors by their text.
 func TestPredicates(t *testing.T) {
 	for _, tt := range []struct {
 		err  error

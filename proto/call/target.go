@@ -15,7 +15,7 @@ func To(ctx context.Context, nodeID string) context.Context {
 	return metadata.AppendToOutgoingContext(ctx, targetKey, nodeID)
 }
 
-// Target returns the node that the caller named last with [To], or "".
+// Target returns the node ID from the caller's last use of [To], or "".
 func Target(ctx context.Context) (nodeID string) {
 	if named := metadata.ValueFromIncomingContext(ctx, targetKey); len(named) > 0 {
 		return named[len(named)-1]

@@ -15,8 +15,8 @@ import (
 type Access struct {
 	// UID and GID own every entry. -1 means the ID of the current process.
 	UID, GID int
-	// Mode has the permissions of regular files. Directories and executables also get an execute bit
-	// for each read bit.
+	// Mode specifies the permissions of regular files. Directories and executables also get an execute bit for each
+	// read bit.
 	Mode fs.FileMode
 	// GroupReadable adds read permission for the owner and the group to every entry.
 	GroupReadable bool

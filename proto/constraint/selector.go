@@ -34,8 +34,8 @@ func Lookup(n *clusterpb.Node, key string) (value string, ok bool) {
 	return value, value != ""
 }
 
-// Selects reports whether a node matches a selector whose keys are those of constraints. Values are case-sensitive,
-// and the node's hostname is converted to lower case, as in Kubernetes.
+// Selects reports whether a node matches a selector. The selector uses the same keys as constraints do. Values are
+// case-sensitive, and the node's hostname is converted to lower case, as in Kubernetes.
 func Selects(s *clusterpb.Selector, n *clusterpb.Node) bool {
 	return selector.MatchesFunc(s, func(key string) (string, bool) {
 		value, ok := Lookup(n, key)
@@ -46,7 +46,8 @@ func Selects(s *clusterpb.Selector, n *clusterpb.Node) bool {
 	})
 }
 
-// Selected reports whether a node matches one of the placement's node selectors, or the placement has none.
+// Selected reports whether a node matches one of the placement's node selectors. It also returns true if the placement
+// has no selectors.
 func Selected(p *clusterpb.Placement, n *clusterpb.Node) bool {
 	list := p.GetNodeSelectors()
 	return len(list) == 0 || slices.ContainsFunc(list, func(s *clusterpb.Selector) bool { return Selects(s, n) })

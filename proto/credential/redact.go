@@ -104,8 +104,8 @@ func messageOf(f protoreflect.FieldDescriptor) protoreflect.MessageDescriptor {
 	return f.Message()
 }
 
-// Keep copies registry credentials from old to next. The API redacts them, so a spec that a client has read and
-// written back has none. A credential is copied only to a container with the same image, because another image
+// Keep copies registry credentials from the old spec to the next one. The API redacts them, so a spec that a client has
+// read and written back has none. A credential is copied only to a container with the same image, because another image
 // may belong to another registry.
 func Keep(next, old *clusterpb.ServiceSpec) {
 	auth := make(map[string]string) // by image

@@ -7,8 +7,8 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// Cycle returns the names along a dependency chain from s back to s, both ends included, or nil if
-// there is none. byName looks up the other services.
+// Cycle looks for a dependency chain that leads from s back to s. It returns the service names along the chain, with s
+// at both ends, or nil if there is no such chain. byName looks up the other services.
 func Cycle(s *clusterpb.ServiceSpec, byName func(string) (*clusterpb.Service, bool)) []string {
 	seen := make(map[string]bool)
 	var back func(from *clusterpb.ServiceSpec) []string

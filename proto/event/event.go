@@ -43,7 +43,7 @@ const (
 	// Launch reports that a task's main process has started, but the task is not Running yet. A "start" event follows
 	// when the task is Running.
 	Launch = "launch"
-	// Drop reports how many events of a node were not recorded.
+	// Drop reports how many of a node's events were not recorded.
 	Drop = "drop"
 	// Diverged reports a manager that halts because its state differs from that of the other
 	// managers.

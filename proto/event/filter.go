@@ -127,13 +127,14 @@ func matches(e *eventspb.Event, key, want string) bool {
 	return false
 }
 
-// Names reports whether want is an object's name, its ID, or a prefix of the ID. A volume's ID is
-// its name, and names never match by prefix.
+// Names reports whether the "want" argument is an object's name, its ID, or a prefix of the ID. A volume's ID is its
+// name, and names never match by prefix.
 func Names(want, objectID, name string) bool {
 	return want == name || want == objectID || objectID != name && len(want) >= minPrefix && strings.HasPrefix(objectID, want)
 }
 
-// hasSegmentPrefix reports whether s is want, or want followed by one of the separators.
+// hasSegmentPrefix reports whether s equals the wanted text, or starts with that text followed by one of the
+// separators.
 func hasSegmentPrefix(s, want, separators string) bool {
 	rest, ok := strings.CutPrefix(s, want)
 	return ok && (rest == "" || strings.IndexByte(separators, rest[0]) >= 0)

@@ -24,7 +24,7 @@ func FuzzPosition(f *testing.F) {
 	})
 }
 
-// FuzzFilter: a filter that is accepted can be applied.
+// FuzzFilter checks that any accepted filter can be applied.
 func FuzzFilter(f *testing.F) {
 	f.Add("type=service label=a=b event=create")
 	f.Fuzz(func(_ *testing.T, s string) {

@@ -22,8 +22,8 @@ func isStruct(f protoreflect.FieldDescriptor) bool {
 // entries are the elements of a map, or of a list whose elements have names.
 type entries = diff.Entries[protoreflect.Value]
 
-// entriesOf returns the elements of field f in each of the messages; nil if the field
-// counts as one value.
+// entriesOf returns the elements of field f in each of the messages. It returns nil if the field is compared as a
+// single value.
 func entriesOf(f protoreflect.FieldDescriptor, messages ...protoreflect.Message) (all []entries) {
 	if !f.IsMap() && !f.IsList() {
 		return nil

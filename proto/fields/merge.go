@@ -7,8 +7,8 @@ import (
 	"github.com/muster/muster/internal/diff"
 )
 
-// Merge is a three-way merge. The messages live and want are both derived from base. The result is a copy
-// of want, overridden by every value that changed from base to live.
+// Merge is a three-way merge. The messages "live" and "want" are both derived from "base". The result is a copy of
+// "want", except that every value that changed from "base" to "live" is taken from "live".
 func Merge[M proto.Message](base, live, want M) M {
 	merged := proto.CloneOf(want)
 	merge(base.ProtoReflect(), proto.Clone(live).ProtoReflect(), merged.ProtoReflect())

@@ -23,8 +23,8 @@ const (
 // Of returns the state format of a cluster; First for nil.
 func Of(c *clusterpb.Cluster) uint32 { return max(c.GetFormat(), First) }
 
-// Require returns an error of kind FailedPrecondition if the cluster's format is older
-// than needed. feature is the subject of the message, such as "autolock".
+// Require returns an error of kind FailedPrecondition if the cluster's format is older than the needed format. The
+// "feature" argument is the subject of the message, such as "autolock".
 func Require(c *clusterpb.Cluster, needed uint32, feature string) error {
 	if Of(c) >= needed {
 		return nil

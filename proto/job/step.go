@@ -63,8 +63,9 @@ func SetState(r *clusterpb.JobRun, to clusterpb.JobRun_State, now time.Time) {
 	}
 }
 
-// RestartTimeout restarts the timeout of a run that is resumed after a pause or is reopened. It records the time only
-// if the job has a run timeout. Any other job may be in a cluster whose state format is too old to store that time.
+// RestartTimeout restarts the timeout of a run that is resumed after a pause or is reopened. It records the restart
+// time only if the job has a run timeout. Run timeouts and this time were added in the same state format, so a job
+// without a timeout may be in a cluster that cannot store the time.
 func RestartTimeout(p *clusterpb.JobPolicy, r *clusterpb.JobRun, now time.Time) {
 	if p.GetRunTimeout().AsDuration() > 0 && r.GetState() == Running {
 		r.ResumedAt = timestamppb.New(now)

@@ -36,9 +36,9 @@ func EndedByItself(s clusterpb.TaskState) bool { return s == Complete || IsFailu
 // IsFailure reports whether a task in the observed state s ended in failure.
 func IsFailure(s clusterpb.TaskState) bool { return s == Failed || s == Rejected }
 
-// Advances reports whether a task's observed state may change from current to next. The observed state
-// never moves backward. A non-terminal state may be repeated, so that details such as the message, health
-// and container can change.
+// Advances reports whether a task's observed state may change from the current state to the next one. The observed
+// state never moves backward. A non-terminal state may be repeated, so that details such as the message, health and
+// container can change.
 func Advances(current, next clusterpb.TaskState) bool {
 	if next == clusterpb.TaskState_TASK_STATE_UNSPECIFIED || next == Remove {
 		return false
@@ -58,7 +58,7 @@ func Reportable(s clusterpb.TaskState) bool {
 	return known && s >= Assigned && s != Remove && s != Orphaned
 }
 
-// Raises reports whether a task's desired state may change from current to next.
+// Raises reports whether a task's desired state may change from the current state to the next one.
 func Raises(current, next clusterpb.TaskState) bool { return next > current }
 
 // Name returns the display name of a state: "running".

@@ -6,7 +6,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// FuzzParse: no input causes a panic.
+// FuzzParse checks that no input causes a panic.
 func FuzzParse(f *testing.F) {
 	f.Add("syslog", "syslog-address", "tcp+tls://[::1]:514")
 	f.Add("fluentd", "fluentd-address", "unix:///run/f")

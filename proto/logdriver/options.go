@@ -94,8 +94,8 @@ func fixedOption(only string) option {
 	}
 }
 
-// checkBufferSize validates Docker's option that limits the memory for buffered lines in non-blocking mode. Every valid
-// size is accepted, because muster buffers lines on disk and so never exceeds the limit.
+// checkBufferSize validates Docker's max-buffer-size option, which limits the memory for buffered lines in non-blocking
+// mode. Every valid size is accepted, because muster buffers lines on disk and so never exceeds the limit.
 func checkBufferSize(s string) error {
 	if _, err := units.RAMInBytes(s); err != nil {
 		return errors.New("use a size such as 4m")

@@ -21,7 +21,8 @@ const (
 	// long the cluster must record that a token was used. It must exceed 5 minutes, because Microsoft Entra ID
 	// backdates its tokens by that much.
 	maxAge = 15 * time.Minute
-	// secondFormatMaxAge replaces maxAge in state format 2, which can record that a token was used for only this long.
+	// secondFormatMaxAge replaces maxAge in state format 2. That format cannot record the use of a token for any
+	// longer.
 	secondFormatMaxAge = 5 * time.Minute
 	// maxSkew is how far the provider's clock may be ahead.
 	maxSkew = time.Minute

@@ -21,9 +21,9 @@ const (
 	maxLogins = 16
 )
 
-// Login returns the user to store after a login with the given credential. The claimed user is the result
-// of [Claims.User], and users yields all users of the cluster. Errors are Unauthenticated,
-// InvalidArgument for an invalid credential ID, or FailedPrecondition if the token is too old for the state format.
+// Login returns the user to store after a login with the given credential. The "claimed" argument is the result of
+// [Claims.User], and the "users" argument yields all users of the cluster. Errors are Unauthenticated, InvalidArgument
+// for an invalid credential ID, or FailedPrecondition if the token is too old for the state format.
 func Login(c *clusterpb.Cluster, users iter.Seq[*clusterpb.User], claimed *clusterpb.User, credentialID string, now time.Time) (*clusterpb.User, error) {
 	identity, err := withStaleAt(c, claimed.GetIdentity(), now)
 	if err != nil {

@@ -77,9 +77,9 @@ func TaskID(containerID string) string {
 	return task
 }
 
-// Narrow returns a copy of the task with only container i, that container's resources, and its
-// [ContainerID] as the ID. Code for single-container tasks can thus handle each container of a pod.
-// A single-container task is returned unchanged.
+// Narrow returns a copy of the task that has only container i and that container's resources. The copy's ID is the
+// container's [ContainerID]. Code for single-container tasks can thus handle each container of a pod. A
+// single-container task is returned unchanged.
 func Narrow(t *clusterpb.Task, i int) *clusterpb.Task {
 	if !Several(t.GetSpec()) {
 		return t

@@ -39,7 +39,8 @@ func TestOf(t *testing.T) {
 	}
 }
 
-// TestKeyIgnoresTargetAndMode: two ports with one key cannot both be published.
+// TestKeyIgnoresTargetAndMode checks that ports that differ only in target or mode have the same key, so they cannot
+// both be published.
 func TestKeyIgnoresTargetAndMode(t *testing.T) {
 	a := &clusterpb.Port{Protocol: tcp, Published: 80, Target: 80, Mode: clusterpb.Port_MODE_INGRESS}
 	b := &clusterpb.Port{Published: 80, Target: 8080, Mode: clusterpb.Port_MODE_HOST}

@@ -8,9 +8,9 @@ import (
 
 // Stock tracks a node's free generic resources by kind.
 //
-// A node's offer may have changed since resources were allocated to its tasks. If a task holds a named
-// instance that the node no longer offers, that instance is not counted. If a task holds an amount of a kind
-// that the node now offers as named instances, the task counts as using that many instances.
+// A node's offer may have changed since resources were allocated to its tasks. If a task holds a named instance that
+// the node no longer offers, that instance is not counted. A task may also hold an unnamed amount although the node now
+// offers that kind as named instances. The task then counts as using that many instances.
 type Stock map[string]*kindInventory
 
 // kindInventory is the inventory of one kind.
@@ -49,7 +49,7 @@ func (s *kindInventory) free() int64 {
 	return int64(len(s.names)-s.taken) + s.amount
 }
 
-// Lacks returns the requests that exceed the free amount.
+// Lacks returns the requested resources whose amount exceeds the free amount.
 func (s Stock) Lacks(want []*clusterpb.GenericResource) (list []*clusterpb.GenericResource) {
 	for _, r := range want {
 		if r.GetAmount() > s.Free(r.GetKind()) {
@@ -59,8 +59,8 @@ func (s Stock) Lacks(want []*clusterpb.GenericResource) (list []*clusterpb.Gener
 	return list
 }
 
-// Pick selects the resources for a task's requests, by name for named kinds. It does not reserve
-// them.
+// Pick selects the resources for a task's requests. For a kind with named instances, it selects the names. It does not
+// reserve the resources.
 func (s Stock) Pick(want []*clusterpb.GenericResource) (got []*clusterpb.GenericResource) {
 	for _, r := range want {
 		on := s[r.GetKind()]

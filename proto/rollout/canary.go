@@ -12,8 +12,8 @@ func IsOnTrial(svc *clusterpb.Service, t *clusterpb.Task) bool {
 	return t.GetCanary() && (t.GetSpecVersion() != svc.GetSpecVersion() || IsBlueGreen(svc))
 }
 
-// TakeOver returns the effect of canary promotion on the service's tasks. The promoted tasks stop being
-// canaries and take over their slots. The replaced tasks are stopped. Both happen in one step, so that
+// TakeOver returns the effect of canary promotion on the service's tasks. The tasks in the "promoted" result stop being
+// canaries and take over their slots. The tasks in the "replaced" result are stopped. Both happen in one step, so that
 // traffic never goes to both sets at once.
 //
 // If a canary is not serving right now, its old task keeps running, and the updater handles that slot later. In

@@ -36,8 +36,8 @@ func IsUnderWay(s State) bool { return TakesSlots(s) || AwaitsPromotion(s) }
 // user can resume it.
 func IsPaused(s State) bool { return s == paused || s == rollbackPaused }
 
-// IsOver reports whether the rollout has finished, meaning that every slot is up to date or was given up on.
-// It is also true if there was never a rollout.
+// IsOver reports whether the rollout has finished, meaning that every slot is up to date or will not be retried. It is
+// also true if there was never a rollout.
 func IsOver(s State) bool { return s == never || s == completed || s == rollbackCompleted }
 
 // IsRollback reports whether the rollout is a rollback, in progress or completed.

@@ -11,7 +11,8 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// maxCrossSigned is the maximum number of CA rotations that a client with an old root may have missed.
+// maxCrossSigned is the maximum number of CA rotations that a client can miss and still verify the cluster with its old
+// root.
 const maxCrossSigned = 4
 
 // Trusted returns the PEM roots that nodes should trust: the cluster's current root, followed by the new root

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// FuzzParse: the next run of an accepted schedule is in the future.
+// FuzzParse checks that the next run of an accepted schedule is in the future.
 func FuzzParse(f *testing.F) {
 	f.Add("*/5 1-3 * jan mon", "Europe/Berlin")
 	f.Add("@every 90s", "")

@@ -28,7 +28,7 @@ const Manual = "@manual"
 
 // Schedule is a parsed cron expression with its time zone.
 type Schedule struct {
-	// At most one of the fields every and fields is set. Manual has neither.
+	// At most one of "every" and "fields" is set. A Manual schedule has neither.
 	every  time.Duration
 	fields *cron.SpecSchedule
 	zone   *time.Location

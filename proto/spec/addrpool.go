@@ -21,9 +21,9 @@ const (
 	SubnetBits6       = 64
 )
 
-// NewAddrPools returns the address pools for a new cluster. bits is the prefix length of each IPv4
-// subnet, or 0 for [DefaultSubnetBits]. The result always includes an IPv4 pool. It returns an
-// error unless all prefixes are usable.
+// NewAddrPools returns the address pools for a new cluster. The "bits" argument is the prefix length of each IPv4
+// subnet, or 0 for [DefaultSubnetBits]. The result always includes an IPv4 pool. It returns an error unless all
+// prefixes are usable.
 func NewAddrPools(prefixes []string, bits uint32) (pools []*clusterpb.AddrPool, err error) {
 	if bits == 0 {
 		bits = DefaultSubnetBits

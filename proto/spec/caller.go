@@ -65,8 +65,8 @@ func prefixOf(s string) (netip.Prefix, bool) {
 	return p, err == nil
 }
 
-// CallerText is the inverse of ParseCaller. Selectors and port ranges have a text for display only, such as
-// tasks(shop/app=web):8000-8010/tcp.
+// CallerText is the inverse of ParseCaller. Selectors and port ranges cannot be parsed, so their text is for display
+// only, such as tasks(shop/app=web):8000-8010/tcp.
 func CallerText(c *clusterpb.Caller) string {
 	from := c.GetFrom()
 	switch {
@@ -107,7 +107,8 @@ func Admits(s *clusterpb.ServiceSpec, n *clusterpb.NetworkSpec, by string, addrs
 	})
 }
 
-// AdmitsTask reports whether an entry of the allow list of s selects task t of the client service by label, for a port.
+// AdmitsTask reports whether the allow list of service s admits task t, which belongs to the client service, to a port.
+// It considers only the entries that select tasks by label.
 func AdmitsTask(s, client *clusterpb.ServiceSpec, t *clusterpb.Task, to port.Key) bool {
 	return slices.ContainsFunc(s.GetAllowFrom(), func(c *clusterpb.Caller) bool { return allowsPort(c, to) && Selects(c.GetTasks(), client, t) })
 }

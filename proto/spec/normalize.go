@@ -66,7 +66,7 @@ func normalize(t *clusterpb.TaskSpec, images []*clusterpb.ResolvedImage) *cluste
 		c.DrainTimeout = durationpb.New(DrainTimeout(c))
 		c.Readiness = Readiness(c)
 		c.Init = new(c.GetInit())
-		if c.GetExpand() { // a Kubernetes container gets its login from a Secret, whose rotation must not replace tasks
+		if c.GetExpand() { // a Kubernetes container's login comes from a Secret, and rotating it must not replace tasks
 			c.RegistryAuth = ""
 		}
 		if s, err := Signal(c.GetStopSignal()); err == nil {

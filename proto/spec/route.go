@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// AnyHost is the host of the routes that serve every host without a route of its own.
+	// AnyHost is the host of a catch-all route. Such a route serves every host that has no route of its own.
 	AnyHost = "*"
 	// MaxRoutes limits the routes of a service or balancer, and the routes of a host.
 	MaxRoutes = 1000

@@ -73,9 +73,9 @@ func Hostname(t *clusterpb.Task, n *clusterpb.Node) string {
 	return name
 }
 
-// TaskLabels returns the labels by which selectors match a task of service s on node n: the labels in the task's spec,
-// with their templates expanded, and the service's task labels, which take precedence. s and n may be nil. A label whose
-// template fails is omitted. The result must not be modified.
+// TaskLabels returns the labels by which selectors match a task of service s on node n. They are the labels in the
+// task's spec, with their templates expanded, plus the service's task labels. The service's task labels take
+// precedence. s and n may be nil. A label whose template fails is omitted. The result must not be modified.
 func TaskLabels(s *clusterpb.ServiceSpec, t *clusterpb.Task, n *clusterpb.Node) map[string]string {
 	own := t.GetSpec().GetLabels()
 	if len(own) == 0 {

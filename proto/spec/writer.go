@@ -10,8 +10,8 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// SingleWriterStorage describes the writable volumes and bind mounts that only one task uses at a time. The
-// task's replacement reuses this storage, but other replicas do not share it. Examples are "volume data" and
+// SingleWriterStorage describes the writable volumes and bind mounts that only one task uses at a time. The task's
+// replacement reuses this storage, but other replicas do not share it. Examples of descriptions are "volume data" and
 // "bind mount /srv/data". Templates are not expanded.
 func SingleWriterStorage(s *clusterpb.ServiceSpec) (names []string) {
 	for _, m := range pod.Mounts(s.GetTask()) {

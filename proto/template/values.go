@@ -46,7 +46,7 @@ type Task struct {
 	IP string
 }
 
-// Container has the fields of Docker's log tags. Hostname is the node's.
+// Container has the fields of Docker's log tags. Hostname is the node's hostname.
 type Container struct {
 	ID, FullID, Name                string
 	ImageID, ImageFullID, ImageName string

@@ -21,7 +21,7 @@ const (
 	taskBytes, sampleBytes = 800, 170
 )
 
-// Selects reports whether the ids of a request select a task.
+// Selects reports whether the IDs in a request select a task.
 func Selects(r *statspb.ListStatsRequest, t *statspb.TaskStats) bool {
 	return len(r.GetServiceIds())+len(r.GetTaskIds()) == 0 ||
 		slices.Contains(r.GetServiceIds(), t.GetServiceId()) || slices.Contains(r.GetTaskIds(), t.GetTaskId())

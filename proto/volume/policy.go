@@ -61,8 +61,9 @@ func Accessible(v *clusterpb.Volume, n *clusterpb.Node) bool {
 	return len(required) == 0 || rank(required, n) > 0
 }
 
-// Preference scores a node for a volume. The score is 0 if the node is in no preferred topology. Otherwise the score
-// depends on the first preferred topology that the node is in: an earlier one in the list scores higher.
+// Preference scores a node for a volume. The score is 0 if the node is in no preferred topology. Otherwise the first
+// preferred topology that contains the node determines the score. The earlier that topology is in the list, the higher
+// the score.
 func Preference(v *clusterpb.Volume, n *clusterpb.Node) int {
 	return rank(v.GetPolicy().GetPreferred(), n)
 }

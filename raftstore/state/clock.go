@@ -29,8 +29,8 @@ func SetClock() *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_SetClock{SetClock: &raftpb.SetClock{}}}
 }
 
-// setTime sets the time of tx, the command that follows s and was proposed at now. It sets the
-// clock back if necessary.
+// setTime stamps tx, the command that follows state s, with its proposal time (now). It sets the clock back if
+// necessary.
 func setTime(tx *tx, s *State, now time.Time) {
 	switch {
 	case s.IsAhead(now):

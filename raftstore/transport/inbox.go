@@ -16,8 +16,8 @@ type Inbox struct {
 	closed   <-chan struct{}
 }
 
-// NewInbox returns an inbox that forwards the transport's requests that pass filter, until it is
-// closed.
+// NewInbox returns an inbox that forwards the transport's requests until it is closed. It forwards only the requests
+// that the filter accepts.
 func NewInbox(from <-chan raft.RPC, filter func(raft.RPC) (raft.RPC, bool)) *Inbox {
 	closed := make(chan struct{})
 	in := &Inbox{Close: sync.OnceFunc(func() { close(closed) }), requests: make(chan raft.RPC), closed: closed}

@@ -30,9 +30,9 @@ type Layer struct {
 
 var _ raft.StreamLayer = (*Layer)(nil)
 
-// New returns a layer that accepts connections from listener and opens them with dial. Before dial
-// returns, it must authenticate the peer as the manager with that ID. advertise is the HOST:PORT at
-// which peers reach the listener. The layer closes the listener.
+// New returns a layer that accepts connections from listener and opens outgoing connections with the dial function.
+// Before dial returns, it must authenticate the peer as the manager with the given ID. The "advertise" argument is the
+// HOST:PORT at which peers reach the listener. The layer closes the listener.
 func New(listener net.Listener, advertise string, dial func(ctx context.Context, id, addr string) (net.Conn, error)) *Layer {
 	return &Layer{listener: listener, advertise: address(advertise), dial: dial, conns: make(map[*conn]struct{})}
 }

@@ -48,8 +48,8 @@ func addOutput(s featureSet, pkgs []*packages.Package, probe probeReport) {
 	}
 }
 
-// isServer reports whether a command serves an API. Such a command references the responses of all
-// routes, but prints none of them.
+// isServer reports whether a command serves an API. The code of such a command refers to the response types of all
+// routes, but the command prints none of them.
 func isServer(path string) bool { return path == "muster daemon" || path == "muster dashboard" }
 
 // servesHelpers reports whether a package serves the Engine API to the helper programs; see isServer.

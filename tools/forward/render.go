@@ -22,7 +22,7 @@ import (
 // constraint does not match, because an empty line follows it.
 var packageComment = regexp.MustCompile(`(?m)^(//.*\n)package main$`)
 
-// copyProgram adds a copy of the main package in newDir as dir.
+// copyProgram copies the main package from newDir to dir, and adds the copies to files.
 func copyProgram(files map[string][]byte, root, dir, newDir string) error {
 	for _, name := range sourceFiles(filepath.Join(root, newDir)) {
 		source, err := os.ReadFile(name)

@@ -81,9 +81,9 @@ func (t *Tracker) starting(at time.Time) bool {
 // Wait returns the delay from now until the next check: the start interval during the start period,
 // and the regular interval otherwise.
 //
-// A check with an initial delay, even of 0, first runs as soon as that delay is over. Until it passes, the delays grow
-// from minWait to the start interval, so a task that comes up quickly is ready quickly. A check that assumes health
-// can only fail a task, so it is never brought forward.
+// If a check has an initial delay, even one of 0, it first runs as soon as that delay is over. Until the check passes,
+// the delays grow from minWait to the start interval, so a task that starts quickly becomes ready quickly. These
+// shorter delays do not apply to a check with AssumeHealthy, because such a check can only make a task fail.
 func (t *Tracker) Wait(now time.Time) time.Duration {
 	interval, elapsed := t.check.GetInterval().AsDuration(), now.Sub(t.start)
 	switch {
@@ -102,7 +102,7 @@ func (t *Tracker) Wait(now time.Time) time.Duration {
 	return interval
 }
 
-// Status returns the state as it is reported.
+// Status returns the health status to report to the managers.
 func (t *Tracker) Status() *clusterpb.HealthStatus {
 	s := &clusterpb.HealthStatus{State: t.state, FailingStreak: t.streak}
 	for _, r := range t.log {

@@ -100,9 +100,9 @@ func hasRepository(name string) bool {
 	return false
 }
 
-// setChildLabels sets containerd's child labels, so that an image record retains all of the image's content.
-// It skips content that the archive omits, as tools do for other platforms. Unpacking later
-// verifies that this node's platform is complete.
+// setChildLabels sets containerd's child labels, so that an image record retains all of the image's content. It skips
+// content that is missing from the archive, because tools often omit the content for other platforms. The later unpack
+// step verifies that the content for this node's platform is complete.
 func setChildLabels(ctx context.Context, cs content.Store, target ocispec.Descriptor) error {
 	var children images.HandlerFunc = func(ctx context.Context, desc ocispec.Descriptor) ([]ocispec.Descriptor, error) {
 		list, err := images.Children(ctx, cs, desc)

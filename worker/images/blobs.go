@@ -18,8 +18,8 @@ import (
 	"github.com/muster/muster/proto/id"
 )
 
-// FindBlobs returns the subset of the digests that a thin archive may omit: the blobs of the images that the caller
-// may read.
+// FindBlobs returns those of the given digests that the client may omit from a thin archive: the blobs that the node
+// already has, in images that the caller may read.
 func FindBlobs(ctx context.Context, s *Store, digests []string) ([]string, error) {
 	if err := id.Few("digests", digests); err != nil {
 		return nil, err
@@ -118,8 +118,8 @@ func (w receivingWriter) Commit(ctx context.Context, size int64, expected digest
 	return w.Writer.Commit(ctx, size, expected, opts...)
 }
 
-// confine returns the part of an image that refers only to received blobs: the image itself, or the manifest for
-// this node if the archive omits other platforms. The error is NotFound if there is no such part.
+// confine returns the part of an image whose blobs all came from the archive. That part is the entire image or, if the
+// archive omits other platforms, the manifest for this node's platform. The error is NotFound if there is no such part.
 func (c *receivedContent) confine(ctx context.Context, a archiveEntry) (ocispec.Descriptor, error) {
 	err := c.check(ctx, a.target)
 	if err == nil || !c.blobs[a.target.Digest] || !images.IsIndexType(a.target.MediaType) || a.ref.IsPinned() {

@@ -25,7 +25,7 @@ func (s *Store) Load(ctx context.Context, r io.Reader, progress func(Progress)) 
 	return LoadPlatforms(ctx, s, r, nil, progress)
 }
 
-// LoadPlatforms is like [Store.Load], for the images that have one of the platforms instead of the node's.
+// LoadPlatforms is like [Store.Load], but loads the images for the wanted platforms instead of the node's platform.
 func LoadPlatforms(ctx context.Context, s *Store, r io.Reader, wanted []string, progress func(Progress)) ([]*clusterpb.NodeImage, error) {
 	if _, err := parsePlatforms(wanted); err != nil {
 		return nil, err

@@ -85,7 +85,8 @@ func savedTarget(ctx context.Context, cs content.Store, record images.Image, wan
 	for i := 0; err == nil && i < len(wanted); i++ {
 		v, err = exportedVariant(ctx, cs, record, wanted[i])
 	}
-	// The Docker part of an archive lists only one manifest of an index, and the node must have that manifest.
+	// The tar is also a docker-archive. That format can list only one manifest of an index, and the node must have that
+	// manifest.
 	if len(wanted) == 1 || len(wanted) == 0 && !platforms.Default().Match(v.platform) {
 		return v.desc, err
 	}

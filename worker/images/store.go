@@ -29,8 +29,8 @@ const loadedLabel = "io.muster.loaded"
 // authorLabel holds [Image.Author]. muster-builder reads it too.
 const authorLabel = "io.muster.author"
 
-// peerAuthor is the author of a tag that came with a copy from another node. Such a tag is untrusted, because a
-// service's spec may combine any name with the digest of any image in the cluster.
+// peerAuthor is the author of a tag that came with a copy from another node. Such a tag is untrusted, because its name
+// comes from a service's spec, which may combine any name with the digest of any image in the cluster.
 const peerAuthor = "another node"
 
 // defaultStall is how long a node may send no data.

@@ -19,8 +19,8 @@ import (
 	"github.com/muster/muster/worker/tasklog"
 )
 
-// The undelivered log of a removed container is kept for the duration keepRemoved. If there are too many
-// such logs, or the node leaves its cluster, the shorter duration lastChance applies.
+// The undelivered log of a removed container is kept for keepRemoved. The shorter duration lastChance applies if there
+// are too many such logs, or if the node leaves its cluster.
 const (
 	keepRemoved     = time.Hour
 	lastChance      = 5 * time.Second

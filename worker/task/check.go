@@ -29,8 +29,8 @@ const (
 var errNoExec = errors.New("this runtime cannot run health checks inside containers")
 
 // startChecks runs the liveness and readiness checks of container i. A main container with neither check counts as
-// running once it listens on its ports. Any other container without a liveness check counts as running immediately. A
-// liveness check that assumes health does not count for these rules.
+// running once it listens on its ports. Any other container without a liveness check counts as running immediately.
+// These rules treat a liveness check with AssumeHealthy as if there were no liveness check.
 func (w *watcher) startChecks(ctx context.Context, i int) {
 	liveness, err := w.livenessCheck(ctx, pod.Narrow(w.of, i))
 	if err != nil {

@@ -47,7 +47,7 @@ type Config struct {
 	Changed func()
 	// HostPorts chooses the node's ports for the task's ports in host mode.
 	HostPorts func(t *clusterpb.Task) ([]*clusterpb.Port, error)
-	// Targets returns the TCP ports of the task to which the VIPs of balancers lead. It may be nil.
+	// Targets returns the TCP ports of the task that the VIPs of balancers send traffic to. It may be nil.
 	Targets func(t *clusterpb.Task) []uint16
 	// Admit blocks until the task may start its first container, or ctx is done. If the delay is noticeable, it passes
 	// the reason to the waiting callback. If Admit is nil, every task is admitted.

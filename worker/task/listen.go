@@ -25,10 +25,10 @@ const (
 	maxListenPoll = 250 * time.Millisecond
 )
 
-// awaitListeners waits until the task listens, because earlier connections would be refused. The
-// task must listen on all its published TCP ports. If it has none, it must listen on one of the ports
-// that balancers lead to or, if it is reached only by name, on one of its image's exposed ports. The
-// result is a status message for a task that does not listen, or "".
+// awaitListeners waits until the task listens, because earlier connections would be refused. The task must listen on
+// all its published TCP ports. If it has none, it must listen on one of the ports that balancers send traffic to or, if
+// it is reached only by name, on one of its image's exposed ports. The result is a status message for a task that does
+// not listen, or "".
 func awaitListeners(ctx context.Context, cfg Config, t *clusterpb.Task) string {
 	var ports []uint16
 	for _, p := range t.GetPorts() {

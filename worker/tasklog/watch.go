@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// watch is an inotify instance that reports directory changes. Its descriptor is nonblocking: the
-// logger polls it with its own epoll, and the notifier with Go's poller.
+// watch is an inotify instance that reports directory changes. Its descriptor is nonblocking: the logger polls it with
+// its own epoll instance, and the notifier polls it with Go's poller.
 type watch struct {
 	fd   int
 	file *os.File

@@ -67,8 +67,8 @@ func shareContent(ctx context.Context, parent *os.Root, name string, gid int) er
 	return context.Cause(ctx)
 }
 
-// sharedMode returns the mode that a file or directory has once it is shared. A file loses its setgid bit, which would
-// now grant another group.
+// sharedMode returns the mode that a file or directory has once it is shared. A file loses its setgid bit, because that
+// bit would now grant the permissions of a different group.
 func sharedMode(mode fs.FileMode) fs.FileMode {
 	if mode.IsDir() {
 		return mode | fs.ModeSetgid | 0o770

@@ -151,7 +151,8 @@ func (a *buildAPI) solve(ctx context.Context, request *controlapi.SolveRequest, 
 	}()
 	resp, err := a.control.Solve(ctx, request)
 	if err != nil {
-		defer time.AfterFunc(statusTimeout, stop).Stop() // a rejected build has no status
+		// A rejected build reports no status, so limit the wait for it.
+		defer time.AfterFunc(statusTimeout, stop).Stop()
 	}
 	<-reported
 	if err != nil && ctx.Err() != nil {

@@ -25,7 +25,8 @@ const (
 	maxDescription = 256
 )
 
-// gcPolicy removes old records, and then removes the least recently used records until the cache is within limit.
+// gcPolicy removes old records, and then removes the least recently used records until the cache's size is within the
+// given limit.
 func gcPolicy(limit int64) []client.PruneInfo {
 	return []client.PruneInfo{{All: true, KeepDuration: maxCacheAge}, {MaxUsedSpace: limit}, {All: true, MaxUsedSpace: limit}}
 }

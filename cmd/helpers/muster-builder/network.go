@@ -81,7 +81,8 @@ func (b *bridgeNetwork) New(ctx context.Context, _ string, _ network.NamespaceOp
 	name, _ := ctx.Value(networkKey{}).(string)
 	spare := b.spare
 	if name != "" {
-		spare = nil // an idle namespace would keep the network from being removed
+		// Do not keep spare namespaces in a named network, because they would prevent its removal.
+		spare = nil
 	}
 	select {
 	case ns := <-spare:

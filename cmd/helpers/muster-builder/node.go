@@ -90,8 +90,9 @@ func (v imageView) Get(ctx context.Context, name string) (images.Image, error) {
 	return record, nil
 }
 
-// Update implements images.Store, and discards the record. BuildKit's exporter writes it before the image is complete,
-// and omits the labels that the cluster needs to resolve a name. The exporter calls Create only if Update fails.
+// Update implements images.Store, and discards the record. BuildKit's exporter writes the record before the image is
+// complete, and omits the labels that the cluster needs to resolve a name. The exporter calls Create only if Update
+// fails.
 func (imageView) Update(_ context.Context, record images.Image, _ ...string) (images.Image, error) {
 	return record, nil
 }

@@ -81,7 +81,8 @@ func buildx(docker *command.DockerCli, names ...string) []*cobra.Command {
 		// Compose and scripts pass --builder.
 		cmd.Flags().String("builder", "", "")
 		cmd.Flags().Lookup("builder").Hidden = true
-		cmd.Flags().BoolP("debug", "D", false, "Show the details of warnings") // the summary of warnings suggests it
+		// Buildx's summary of warnings suggests this flag.
+		cmd.Flags().BoolP("debug", "D", false, "Show the details of warnings")
 		cmd.PersistentPreRunE = applyBuildxFlags
 	}
 	return named

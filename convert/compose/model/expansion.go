@@ -38,7 +38,8 @@ func (s *sources) checkExpandedSize() error {
 	for _, doc := range s.roots {
 		total += e.size(expandedNode{Node: doc.Node})
 	}
-	if total <= maxExpanded { // the remaining steps follow aliases without a cache
+	// Count the copies only if the size is within the limit so far, because that step follows aliases without a cache.
+	if total <= maxExpanded {
 		total += e.copies(s.roots)
 	}
 	switch {
@@ -71,7 +72,7 @@ func (e *expansion) text(n *yaml.Node) string {
 	return text
 }
 
-// size covers aliases, variables and port ranges.
+// size returns the expanded size of n, including the expansion of aliases, variables and port ranges.
 func (e *expansion) size(n expandedNode) int {
 	n.Node = resolve(n.Node)
 	if size, ok := e.sizes[n]; ok {
@@ -84,7 +85,8 @@ func (e *expansion) size(n expandedNode) int {
 	}
 	if size <= maxExpanded {
 		text := e.text(n.Node)
-		size += len(e.variables[text]) // "environment" accepts a variable's name
+		// In "environment", a bare name expands to the value of that variable.
+		size += len(e.variables[text])
 		if match := portRange.FindStringSubmatch(text); n.inPorts && match != nil {
 			first, _ := strconv.Atoi(match[1])
 			last, _ := strconv.Atoi(match[2])
@@ -114,7 +116,8 @@ func quadraticCost(n *yaml.Node) (size int) {
 // workload is a service or job, including the ones that it extends.
 type workload struct{ size, steps, mounts int }
 
-// copies covers the bases of "extends", the settings that pre_start steps inherit, and the volume in each mount.
+// copies returns the size of the values that loading copies: the base services of "extends", the settings that
+// pre_start steps inherit, and the volume's definition in each mount.
 func (e *expansion) copies(docs []node) (total int) {
 	var largestVolume int
 	for _, volumes := range entries(get("volumes", docs...)) {

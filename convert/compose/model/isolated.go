@@ -71,7 +71,8 @@ func locateDeadline(ctx context.Context, o Options) time.Time {
 
 // Err joins the errors, ordered by file and line. Each is an invalid argument.
 func (m *Model) Err() error {
-	if m.sources.timedOut { // the model depends on the search, so it may be wrong
+	// Parts of the model depend on the search for source lines, so the model may be wrong if that search timed out.
+	if m.sources.timedOut {
 		return errtext.Invalidf(`%s: it takes too long to load: deploy it with "muster stack deploy"`, isolatedName)
 	}
 	return m.joinFailures()

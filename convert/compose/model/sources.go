@@ -20,7 +20,7 @@ import (
 type sources struct {
 	details   types.ConfigDetails
 	variables substitutions
-	// isolated keeps the files that include and extends name from being opened.
+	// isolated prevents opening the files that the keys "include" and "extends" refer to.
 	isolated bool
 	// deadline, unless it is zero, is the time after which find has no results. timedOut is set once that has happened.
 	deadline time.Time
@@ -153,7 +153,7 @@ func (s *sources) find(v Value) []node {
 	return get(v.key, s.find(*v.parent)...)
 }
 
-// withBases appends each service to the list, followed by the services that it extends.
+// withBases appends each service to the list "all", followed by the services that it extends.
 func (s *sources) withBases(all, services []node) []node {
 	for _, service := range services {
 		if slices.Contains(all, service) {

@@ -34,7 +34,8 @@ func (m *Model) reportInvisibleCharacters(cause finding) {
 		}
 	}
 	if m.Failures() > before && m.root != nil && !isSyntax {
-		m.fail(cause.position, cause.text) // the character may be part of a valid value
+		// Report the original error too, because the character may be part of a valid value.
+		m.fail(cause.position, cause.text)
 	}
 }
 

@@ -25,7 +25,7 @@ func lostFields[T any](sent, shown T) map[string][]byte {
 
 func compareField(out map[string][]byte, path string, sent, shown reflect.Value) {
 	switch {
-	case sent.IsZero(): // the default is shown
+	case sent.IsZero(): // the client did not set the field, so it reads the default
 	case sent.Kind() == reflect.Struct:
 		for field, value := range sent.Fields() {
 			compareField(out, strings.TrimPrefix(path+"."+field.Name, "."), value, shown.FieldByIndex(field.Index))

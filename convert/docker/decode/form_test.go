@@ -170,7 +170,8 @@ func TestRandomServicesReadBack(t *testing.T) {
 		got := read(t, svc, false)
 		if c := sent.TaskTemplate.ContainerSpec; slices.ContainsFunc(c.Secrets, func(r *swarm.SecretReference) bool { return orZero(r).SecretName == "" }) ||
 			slices.ContainsFunc(c.Configs, func(r *swarm.ConfigReference) bool { return orZero(r).ConfigName == "" }) {
-			continue // the handler looks up a missing name
+			// The Engine API handler, not this package, fills in a missing name.
+			continue
 		}
 		wantAsSent(t, "", reflect.ValueOf(sent), reflect.ValueOf(got))
 		for _, again := range []ServiceSpec{sent, got} {

@@ -30,7 +30,7 @@ func UpdateService(old *clusterpb.Service, s ServiceSpec, minor int) (*controlpb
 	if sent.GetName() == "" {
 		sent.Name = read.GetName()
 	}
-	// A changed ForceUpdate counter requests a restart. 0 does not, because a client that has not read the
+	// A changed ForceUpdate counter requests a restart. The value 0 never does, because a client that has not read the
 	// counter sends 0.
 	counter, restarts := s.TaskTemplate.ForceUpdate, old.GetRestarts()
 	force := counter != 0 && counter != shown.TaskTemplate.ForceUpdate
@@ -103,7 +103,7 @@ func dropNewerFields(t *swarm.TaskSpec, minor int) {
 }
 
 // mergeSpec applies a client's changes to old and returns the result. The changes are the difference between the spec
-// that the client read and the spec that it sent. The caller must not use the read and sent arguments afterwards.
+// that the client read and the spec that it sent. The caller must not use the arguments "read" and "sent" afterwards.
 func mergeSpec(old, read, sent *clusterpb.ServiceSpec) *clusterpb.ServiceSpec {
 	out := proto.CloneOf(old)
 	main := pod.Main(out.GetTask())
@@ -127,7 +127,8 @@ func mergeSpec(old, read, sent *clusterpb.ServiceSpec) *clusterpb.ServiceSpec {
 // restrictions, and its edit must not open the target to everyone.
 func keepPortAccess(next, old []*clusterpb.Port) {
 	if slices.ContainsFunc(next, isRestricted) {
-		return // a client cannot set restrictions, so next is the unchanged old list
+		// A client cannot set restrictions, so a list that has any is the old list, unchanged.
+		return
 	}
 	for _, p := range next {
 		i := indexOfPort(old, p)

@@ -54,7 +54,8 @@ func createBridge(n *network) error {
 	}
 	err := errors.Join(
 		configureIPv6(n.device, n.hasIPv6()), enableForwarding(n),
-		// Replies to a local process that connected to 127.0.0.1 arrive on the bridge.
+		// Enable route_localnet. If a local process connects to a published port at 127.0.0.1, the replies arrive on
+		// the bridge.
 		sysctl.Write("net/ipv4/conf/"+n.device+"/route_localnet", "1"))
 	for _, s := range n.subnets {
 		err = errors.Join(err, netlink.AddrReplace(link, staticAddr(netip.PrefixFrom(s.gateway, s.prefix.Bits()))))

@@ -109,7 +109,8 @@ func (b *binding) listen(ctx context.Context, target func() netip.Addr) error {
 			b.socket = l
 			go proxy(context.WithoutCancel(ctx), l, func() netip.AddrPort { return netip.AddrPortFrom(target(), b.target) })
 		}
-	case "udp": // not dual-stack, so that a client of localhost is refused at ::1 and tries 127.0.0.1
+	case "udp":
+		// The socket is not dual-stack, so a client that sends to localhost is refused at ::1 and then tries 127.0.0.1.
 		b.socket, err = lc.ListenPacket(ctx, "udp"+family, addr)
 	}
 	if errno, ok := errors.AsType[unix.Errno](err); ok {

@@ -15,7 +15,8 @@ import (
 // Changed must be called when the result of Config.Cluster changes. It does not block.
 func (c *Connector) Changed() { c.changed.Notify() }
 
-// run keeps the endpoints that the cluster stores equal to the endpoints of the containers, until ctx is done.
+// run calls reconcile after every change until ctx is done, so that the cluster stores exactly the endpoints that this
+// node's containers have.
 func (c *Connector) run(ctx context.Context) {
 	if c.m.awaitRestore(ctx) != nil {
 		return
@@ -39,9 +40,9 @@ func (c *Connector) run(ctx context.Context) {
 	}
 }
 
-// reconcile releases the cluster's endpoints that belong to no container, and repairs the containers' endpoints that
-// are missing from the cluster. It also repairs the endpoints in unverified, because an interrupted change may have
-// deleted their devices. It removes each repaired endpoint from unverified.
+// reconcile releases each endpoint that the cluster stores but no container has. It repairs each endpoint that a
+// container has but the cluster does not store. It also repairs the endpoints in the map "unverified", because an
+// interrupted change may have deleted their devices. It removes each repaired endpoint from that map.
 func (c *Connector) reconcile(ctx context.Context, unverified map[string]*endpoint) (err error) {
 	// A new endpoint appears first in c.m.pending, then in the cluster's state, and then in c.m.sandboxes. Read all
 	// three with c.m.mu held, so that a new endpoint is never mistaken for a stray or a missing one.

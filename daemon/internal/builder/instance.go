@@ -64,7 +64,8 @@ func (b *instance) release() {
 	timer = time.AfterFunc(b.idle, func() {
 		b.mu.Lock()
 		defer b.mu.Unlock()
-		if b.timer == timer { // otherwise a client arrived while this function waited for the mutex
+		// If the timers differ, a client arrived while this function waited for the mutex.
+		if b.timer == timer {
 			b.stop()
 		}
 	})

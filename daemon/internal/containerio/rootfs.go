@@ -13,7 +13,8 @@ import (
 	"github.com/muster/muster/worker/images"
 )
 
-// changesPerMessage keeps a message with paths of the maximum length below the size limit.
+// changesPerMessage is small enough that a message stays below the size limit, even if all of its paths have the
+// maximum length.
 const changesPerMessage = 256
 
 // RootFS implements RootFSService.

@@ -65,7 +65,8 @@ func isAnonymousProbe(r *http.Request) bool {
 		slices.Contains([]string{"/healthz", "/livez", "/readyz", "/version"}, r.URL.EscapedPath())
 }
 
-// authenticate identifies the caller by a user's certificate or else by a token. It also returns a rejected caller.
+// authenticate identifies the caller by a user's certificate or else by a token. If it rejects the caller, it returns
+// the caller's identity together with the error.
 func (s Server) authenticate(r *http.Request) (call.Principal, error) {
 	credentialID, ok := mtls.UserKey(*r.TLS)
 	if !ok {

@@ -59,7 +59,8 @@ func (s Server) Run(ctx context.Context) error {
 	if err := errors.Join(os.RemoveAll(s.RunDir), os.Mkdir(s.RunDir, 0o700)); err != nil {
 		return fmt.Errorf("create the directory for the socket of muster-kube: %w", err)
 	}
-	// The name is unique, because the helper of a killed daemon may still remove its own socket.
+	// The socket's name is unique to this daemon, because the helper of a killed daemon may still be about to remove
+	// its own socket.
 	h := helper{Server: s, socket: filepath.Join(s.RunDir, fmt.Sprintf("%d.sock", os.Getpid())), needed: wait.NewSignal()}
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error {

@@ -78,7 +78,7 @@ func withNewSpec(r *replica, old, next *clusterpb.Service) (*clusterpb.Service, 
 	return svc, nil
 }
 
-// publishPorts allocates the published ports that the new spec does not specify, and rejects conflicts. During a
+// publishPorts allocates a published port wherever the new spec does not specify one, and rejects conflicts. During a
 // rollback, the error's text is stored in the rollout's status.
 func publishPorts(r *replica, old, next *clusterpb.Service) (ports []*clusterpb.Port, err error) {
 	if len(next.GetSpec().GetPorts()) == 0 {

@@ -15,13 +15,13 @@ import (
 )
 
 const (
-	// dialTimeout limits a connection attempt to a task. It covers one retransmission of the SYN.
+	// dialTimeout limits a connection attempt to a task. It is long enough for one retransmission of the SYN.
 	dialTimeout = 1500 * time.Millisecond
 	// suspectPeriod is how long a backend is avoided after a failed connection attempt. The managers remove the tasks
 	// of a failed node within about that time.
 	suspectPeriod = 3 * time.Second
-	// backendIdleTimeout closes idle connections before Node.js and Apache do, at 5 s. A request that races with the
-	// server's close cannot be retried unless it is idempotent.
+	// backendIdleTimeout makes the proxy close an idle connection before the server does; Node.js and Apache close
+	// theirs after 5 s. If a request races with the server's close, it can be retried only if it is idempotent.
 	backendIdleTimeout = 4 * time.Second
 	maxIdlePerBackend  = 256
 )

@@ -28,7 +28,7 @@ func (b binder) do(f func() error) error {
 }
 
 // dropPrivileges makes the process run as nobody, without capabilities. Only the returned thread keeps
-// CAP_NET_BIND_SERVICE, because a port that is in use can only be bound later.
+// CAP_NET_BIND_SERVICE, so that it can bind a port later if that port is still in use.
 func dropPrivileges() (binder, error) {
 	b, dropped := make(binder), make(chan error)
 	go func() {
@@ -47,7 +47,8 @@ func dropPrivileges() (binder, error) {
 
 // becomeNobody changes the user of all threads. The calling thread keeps one capability.
 func becomeNobody() error {
-	// A binary with cgo cannot make a system call on all threads. The proxy executes no programs, so it can do without.
+	// Ignore the error. A binary with cgo cannot make a system call on all threads, but the proxy executes no programs,
+	// so it does not depend on no_new_privs.
 	_, _, _ = syscall.AllThreadsSyscall6(unix.SYS_PRCTL, unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0, 0)
 	const keep = 1 << unix.CAP_NET_BIND_SERVICE
 	sets := [2]unix.CapUserData{{Effective: keep, Permitted: keep}}

@@ -23,8 +23,8 @@ import (
 )
 
 const (
-	// lagLimit is how long the node withholds its acknowledgment of an index for the proxy. It equals the time that a
-	// stopping task waits for the nodes.
+	// lagLimit is how long the node waits for the proxy to apply an index. After that time, the node acknowledges the
+	// index anyway. lagLimit equals the time for which a stopping task waits for the nodes' acknowledgments.
 	lagLimit = 5 * time.Second
 	// callTimeout limits an update or a query.
 	callTimeout = 10 * time.Second
@@ -43,8 +43,8 @@ type FeedConfig struct {
 	Log  *slog.Logger
 }
 
-// Feed keeps the proxy's table equal to the node's desired state. It sends only the hosts that have changed, and all
-// hosts to a new process.
+// Feed keeps the proxy's table in sync with the node's desired state. It sends a new proxy process all hosts, and
+// afterwards only the hosts that have changed.
 type Feed struct {
 	cfg     FeedConfig
 	client  *http.Client
@@ -56,10 +56,10 @@ type Feed struct {
 	// have is the proxy's table, and haveID its ID. The ID is empty if the table is unknown.
 	have   snapshot
 	haveID string
-	// behind is when want began to differ from have. It is zero while they are equal.
+	// behind is the time at which the fields "want" and "have" began to differ. It is zero while they are equal.
 	behind time.Time
 	pid    int   // the process that last accepted an update and listened on all ports
-	err    error // the reason why the proxy does not serve want
+	err    error // why the proxy does not serve the desired table
 }
 
 // snapshot is the desired table at an index of the cluster's state.
@@ -110,8 +110,8 @@ func (f *Feed) fallBehind() {
 	}
 }
 
-// Applied returns the index up to which the proxy is current, given that the rest of the node is current up to index.
-// It returns index itself once the proxy has been behind for too long.
+// Applied returns the index up to which the proxy is current. The argument is the index up to which the rest of the
+// node is current. Once the proxy has been behind for lagLimit, Applied returns the argument unchanged.
 func (f *Feed) Applied(index uint64) uint64 {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -191,7 +191,8 @@ func (f *Feed) send(ctx context.Context) (accepted bool, err error) {
 		return false, f.err
 	}
 	f.have, f.haveID, f.behind, f.err = *want, u.ID, time.Time{}, nil
-	if !f.want.sameTable(*want) { // Set has signaled the next update
+	// The desired table has changed in the meantime. Set has already signaled the next update.
+	if !f.want.sameTable(*want) {
 		f.fallBehind()
 	}
 	if s.ListenError != "" {
@@ -202,7 +203,8 @@ func (f *Feed) send(ctx context.Context) (accepted bool, err error) {
 	return true, f.err
 }
 
-// newUpdate returns the update from have to want. If base is empty, the update is complete.
+// newUpdate returns the update that turns the table "have" into the table "want". If base is empty, the update contains
+// all hosts.
 func newUpdate(have, want snapshot, base string) (*update, error) {
 	if base == "" {
 		have = snapshot{}
@@ -273,7 +275,8 @@ func (f *Feed) Succeed(ctx context.Context, pid int) error {
 func (f *Feed) Stats() []RouteStats {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
-	stats, _ := call[[]RouteStats](ctx, f.client, pathStats, nil) // Trouble reports a proxy that should be running
+	// Ignore the error. If the proxy should be running but is not, Trouble reports that.
+	stats, _ := call[[]RouteStats](ctx, f.client, pathStats, nil)
 	return stats
 }
 

@@ -33,7 +33,8 @@ func (x *exchange) rewrite(p *httputil.ProxyRequest) {
 		}
 	}
 	if strings.Contains(strings.ToLower(strings.Join(p.Out.Header["Upgrade"], ",")), "h2c") {
-		// After this upgrade the client could send any request to the task, regardless of routes and allow lists.
+		// Do not forward an upgrade to h2c. After such an upgrade, the client could send any request to the task,
+		// regardless of routes and allow lists.
 		for _, name := range []string{"Upgrade", "Connection", "Http2-Settings"} {
 			p.Out.Header.Del(name)
 		}
@@ -87,7 +88,8 @@ func (x *exchange) RoundTrip(r *http.Request) (*http.Response, error) {
 	return nil, failure
 }
 
-// pick returns a backend that has not been tried. It reads the newest table, and waits for a service at zero.
+// pick returns a backend that has not been tried. It reads the newest table, and waits for a replica if the service is
+// scaled to zero.
 func (x *exchange) pick(tried []*backend) (*backend, error) {
 	var timeout <-chan time.Time
 	for {

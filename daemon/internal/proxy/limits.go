@@ -15,8 +15,8 @@ const (
 	maxResponseHeader                  = 1 << 20
 	// headerTimeout limits the TLS handshake and the transfer of a request's header.
 	headerTimeout = 10 * time.Second
-	// stallTimeout limits how long a client may neither send the next part of a request body nor accept the next part
-	// of a response. The total duration is not limited.
+	// stallTimeout limits the wait for a client to send the next part of a request body, or to accept the next part of
+	// a response. The total duration is not limited.
 	stallTimeout = time.Minute
 	// idleTimeout exceeds the 60 s after which common load balancers close an idle connection themselves.
 	idleTimeout = 75 * time.Second
@@ -49,8 +49,8 @@ func (b *requestBody) Read(p []byte) (int, error) {
 	b.reading.Lock()
 	defer b.reading.Unlock()
 	if b.complete() {
-		// The transport reads once more after the last byte. If the response has started, net/http has closed the body by
-		// then, and the error would abort the response.
+		// The transport reads once more after the last byte. If the response has already started, net/http has closed
+		// the body by then. Return EOF, because the error from the closed body would abort the response.
 		return 0, io.EOF
 	}
 	b.step(nil, time.Now().Add(stallTimeout))
@@ -121,7 +121,7 @@ func (x *exchange) uploading() bool {
 	return x.in.ProtoMajor == 1 && x.in.ContentLength != 0 && !x.body.complete()
 }
 
-// closeIfUploading makes a response that precedes the end of a forwarded body the last one of its connection. Otherwise
+// closeIfUploading closes the connection after the response, if the request body is still being forwarded. Otherwise
 // net/http would delay the response and discard the rest of the body, while the task may still be reading it.
 func (x *exchange) closeIfUploading() {
 	if x.body != nil && x.uploading() {
@@ -137,7 +137,8 @@ func (x *exchange) endUpload() {
 	}
 	control := http.NewResponseController(x.out.ResponseWriter)
 	if x.body != nil {
-		// Interrupt the transport's read. If net/http did that, it would also clear the deadline.
+		// Interrupt the transport's pending read here. If net/http interrupted it, net/http would also clear the
+		// deadline that is set below.
 		_ = control.SetReadDeadline(time.Now()) // fails only if the connection is closed
 		x.body.reading.Lock()
 		defer x.body.reading.Unlock()

@@ -121,7 +121,7 @@ func (p *port) serve(l net.Listener) {
 	}
 }
 
-// delayedWriter combines the lines of up to flushDelay into one write. An idle writer has no timer.
+// delayedWriter buffers lines for up to flushDelay, and then writes them all at once. An idle writer has no timer.
 type delayedWriter struct {
 	out io.Writer
 

@@ -23,8 +23,8 @@ type table struct {
 type host struct {
 	routes     []*route
 	challenges map[string]string
-	// certificate is nil if the host has none. It parses the PEM on first use, because most of thousands of hosts are
-	// idle on any one node.
+	// certificate is nil if the host has none. It parses the PEM on first use, because a cluster can have thousands of
+	// hosts, and most of them get no requests on a given node.
 	certificate func() (*tls.Certificate, error)
 }
 

@@ -72,7 +72,7 @@ func rename(ctx context.Context, c *container, name string) (err error) {
 	return nil
 }
 
-// relink updates the legacy links after a rename. Each link to the name old is changed to the container's new name, and
+// relink updates the legacy links after a rename. Each link to the container's old name is changed to its new name, and
 // keeps its alias. The caller must not hold any container's lock, because two containers may link to each other.
 func relink(ctx context.Context, e *Engine, old, targetID string) {
 	isStale := func(link string) bool {

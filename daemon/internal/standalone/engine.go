@@ -155,7 +155,8 @@ func (e *Engine) NextExit(id string) (wait func(context.Context) (code int32, er
 	now := c.version.Load()
 	return func(ctx context.Context) (int32, error) {
 		from := now
-		now = nil // a reference would keep all later versions in memory, one per health check
+		// Drop the reference. It would keep all later versions in memory, and each health check adds a version.
+		now = nil
 		end, err := from.await(ctx, func(v *version) bool { return v.exit || v.failed })
 		if err != nil {
 			return 0, err

@@ -25,7 +25,7 @@ const (
 	stableAfter = 10 * time.Second
 )
 
-// maxRetryDelay limits the delay between the attempts of one restart.
+// maxRetryDelay limits the delay before a restart that failed for a temporary reason is retried.
 const maxRetryDelay = 10 * time.Second
 
 // monitor runs a container's health checks and handles its exit, in the background. The caller holds busy.
@@ -80,7 +80,8 @@ func (c *container) finish(ctx context.Context, exit containerd.Exit) (delay tim
 	if autoRemove {
 		s.State = removing // not saved, because the next daemon would remove the container anyway
 	} else {
-		c.record(ctx, s) // before deleting the shim, which has the only other copy of the status
+		// Save the exit status before deleting the shim, which has the only other copy of it.
+		c.record(ctx, s)
 	}
 	// Deleting the process is slow. "run --rm" waits for it only if the container has a volume, which must be free when
 	// the command returns.

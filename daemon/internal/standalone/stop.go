@@ -49,8 +49,8 @@ func stopSignal(c *container) syscall.Signal {
 }
 
 // signal sends a signal, and returns the container's version from before the signal, so that the caller can wait for
-// the next exit. It returns nil if the container is not active. If stop is set, the restart policy is suspended, and a
-// paused container is resumed to handle the signal.
+// the next exit. It returns nil if the container is not active. If the parameter "stop" is true, the restart policy is
+// suspended, and a paused container is resumed to handle the signal.
 func (c *container) signal(ctx context.Context, sig syscall.Signal, stop bool) (*version, error) {
 	unlock, err := c.lock(ctx, c.busy)
 	if err != nil {
@@ -71,7 +71,8 @@ func (c *container) signal(ctx context.Context, sig syscall.Signal, stop bool) (
 	}
 	if s.GetStoppedByUser() != before.state.GetStoppedByUser() {
 		if s.GetSpec().GetRestart().GetCondition() != standalonepb.RestartPolicy_CONDITION_UNSPECIFIED {
-			c.record(ctx, s) // otherwise the next daemon would restart the container after a crash
+			// Save the stop. Otherwise, after a daemon crash, the next daemon would restart the container.
+			c.record(ctx, s)
 		}
 		c.publish(version{state: s})
 	}

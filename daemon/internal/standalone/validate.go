@@ -93,7 +93,8 @@ func asService(s *standalonepb.Spec) *clusterpb.ServiceSpec {
 	}
 	t.Hosts = replaceHostGateway(t.GetHosts(), netip.IPv4Unspecified())
 	if t.GetLimits().GetMemoryBytes() == 0 && t.GetLimits().GetOomKillDisable() {
-		t.Limits.OomKillDisable = false // Docker only warns
+		// Docker accepts this setting without a memory limit, and only warns.
+		t.Limits.OomKillDisable = false
 	}
 	return &clusterpb.ServiceSpec{Name: "container", Task: t, Mode: &clusterpb.ServiceSpec_Replicated{Replicated: &clusterpb.ReplicatedMode{}}}
 }

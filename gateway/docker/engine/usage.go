@@ -55,8 +55,8 @@ func (h handlers) diskUsage(ctx context.Context, c *rest.Call) (err error) {
 		}
 	}
 	for i := range usage.Images {
-		// Report no shared size, so that each image counts in full. With -1 ("unknown"), docker would
-		// report images in use as reclaimable.
+		// Report a shared size of 0, so that each image counts in full. With -1 ("unknown"), docker would report images
+		// in use as reclaimable.
 		usage.Images[i].SharedSize = 0
 		usage.LayersSize += usage.Images[i].Size
 	}

@@ -12,7 +12,7 @@ import (
 )
 
 // answerDomain answers a question about a name in the Kubernetes domain. The name must be normalized. If the name does
-// not exist, only a pod gets a negative response.
+// not exist, a pod gets a negative response, and the query of any other client is forwarded.
 func (t *Table) answerDomain(c *Client, q dns.Question, name string) Answer {
 	if dashed, ok := strings.CutSuffix(name, ".pod."+kubename.Domain); ok && c.Pod && strings.Count(dashed, ".") == 1 {
 		if addr, ok := parseDashed(dashed[:strings.Index(dashed, ".")]); ok {
@@ -126,7 +126,8 @@ func (e Endpoint) label(addr netip.Addr) string {
 	return cmp.Or(e.Hostname, strings.NewReplacer(".", "-", ":", "-").Replace(addr.String()))
 }
 
-// labeled returns the addresses to which the label of the endpoint's first address resolves.
+// labeled returns the addresses that share a label with the endpoint's first address: all addresses if the endpoint has
+// a hostname, and otherwise only the first.
 func (e Endpoint) labeled() addrList {
 	if e.Hostname == "" {
 		return addrList{e.Addrs[:1], ttlEndpoint}

@@ -58,7 +58,7 @@ func TestKubernetesNames(t *testing.T) {
 		{"pod", "peers.blog.svc.$ SRV", "SRV 0 1 0 wp.peers.blog.svc.$/0"},
 		{"pod", "254.0.1.10.in-addr.arpa. PTR", "PTR web.shop.svc.$/1"},
 		{"pod", "11.0.1.10.in-addr.arpa. PTR", "PTR db-0.db.shop.svc.$/1"},
-		// The names that the search list produces for an external name are never forwarded.
+		// A pod's search list appends cluster suffixes to an external name. The resulting names are never forwarded.
 		{"pod", "example.com.shop.svc.$ A", "nxdomain"},
 		{"pod", "a.b.c.web.shop.svc.$ A", "nxdomain"},
 		{"pod", "example.com.$ A", "nxdomain"},

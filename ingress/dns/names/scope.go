@@ -57,7 +57,7 @@ func serviceOf(name string) string {
 }
 
 // visible removes the services of other stacks from matches if the client is a pod. All pods share one network, and a
-// name that a pod's search list did not resolve must not reach another namespace.
+// name that was not found through a pod's search list must not resolve to a service in another namespace.
 func (c *Client) visible(matches []*Service) []*Service {
 	return slices.DeleteFunc(matches, func(s *Service) bool { return c.Pod && s.Stack != "" && !c.owns(s) })
 }

@@ -106,7 +106,7 @@ type Client struct {
 	// Networks are the IDs of its networks. It cannot resolve names in other networks.
 	Networks []string `json:"networks,omitempty"`
 	// Stack is the name of the stack that owns the client's service, if any. The aliases of that stack's services hide
-	// the same aliases of all other services.
+	// identical aliases of all other services.
 	Stack string `json:"stack,omitempty"`
 	// Removed is set if the client's service was removed, possibly with the whole stack. The aliases of other stacks
 	// then stay hidden until the task has stopped.

@@ -71,7 +71,7 @@ func (c Chain) Sees(v6 bool) bool {
 	return c.Family == nftables.TableFamilyINet || v6 == (c.Family == nftables.TableFamilyIPv6)
 }
 
-// String names the chain, and its manager if that is a firewall front end.
+// String returns the chain's name. It includes the manager if that is a firewall front end.
 func (c Chain) String() string {
 	name := fmt.Sprintf("nftables chain %s of table %s %s", c.Name, c.familyName(), c.Table)
 	if c.Legacy {
@@ -96,7 +96,7 @@ func managerOf(c Chain, has func(chain string) bool) Manager {
 	// iptables-nft creates its built-in chains under their iptables names.
 	case c.Family == nftables.TableFamilyINet || !slices.Contains([]string{"filter", "mangle", "raw", "security"}, c.Table) || c.Name != strings.ToUpper(c.Name):
 		return Nft
-	// Check for the user chains, because ufw's other chains remain after it is disabled. ufw is preferred over Docker,
+	// Check for the user chains, because ufw's other chains remain after ufw is disabled. ufw is preferred over Docker,
 	// because ufw's rules survive a reboot.
 	case has("ufw-user-forward") || has("ufw6-user-forward"):
 		return UFW

@@ -50,7 +50,7 @@ func isForeignFilter(c *nftables.Chain) bool {
 	return !isOurs && c.Hooknum != nil && c.Priority != nil && c.Type == nftables.ChainTypeFilter && slices.Contains(families, c.Table.Family)
 }
 
-// markDroppers sets Drops. Each query lists all chains, so it makes only one query per hook.
+// markDroppers sets Drops. Each query lists all chains, so markDroppers makes only one query per hook.
 func markDroppers(chains []Chain) (err error) {
 	droppers := make(map[Hook][]ruleset.Dropper)
 	for i, c := range chains {

@@ -50,7 +50,8 @@ func (r rig) addr(offset byte, v6 bool) netip.Addr {
 	return addr
 }
 
-// innerMAC and outerMAC differ, so that each end ignores the ICMP errors that the node sends through the other.
+// innerMAC and outerMAC differ, so that an end of the veth pair ignores the ICMP errors that the node sends out through
+// the other end.
 func innerMAC() reserved.MAC { return reserved.HostMAC() }
 func outerMAC() reserved.MAC { return reserved.MAC{0x02, 'm', 'u', 1, 0, 2} }
 

@@ -18,7 +18,7 @@ import (
 // The names and numbers that the data plane reserves in the kernel. Nothing else on the node may
 // use them; DESIGN.md lists them for administrators.
 const (
-	// Overlay is the name of the VXLAN device that carries published ports to other nodes.
+	// Overlay is the name of the VXLAN device that carries the traffic of published ports to other nodes.
 	// EncryptedOverlay is the device for encrypted networks when only some networks are encrypted.
 	Overlay          = "mu0"
 	EncryptedOverlay = "mu1"

@@ -15,8 +15,8 @@ import (
 	"github.com/muster/muster/internal/sysctl"
 )
 
-// Inspect reports which tasks have an intact veth, with routes to exactly their
-// addresses. extra lists the other routed addresses, which a task had in networks that it has left.
+// Inspect reports which tasks have an intact veth, with routes to exactly their addresses. extra lists any other
+// addresses that are still routed to a task: its former addresses in networks that it has left.
 func Inspect(k *kernel.Handle, tasks []desired.Task) (attached map[string]bool, extra map[string][]netip.Addr, err error) {
 	links, err := k.TaskLinks()
 	if err != nil {

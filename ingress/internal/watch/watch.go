@@ -185,7 +185,7 @@ func (w *Watcher) Notice() {
 
 // isRelevantRoute reports whether a notification may mean that one of our entries was deleted or modified. For a
 // deleted route or task device, it records a Deletion and returns false. The plane first finishes its current change,
-// which may itself have deleted the entry, and then checks whether the entry should exist. Our own changes therefore
+// which may be the cause of the deletion, and then checks whether the entry should exist. Our own changes therefore
 // never cause a full resync.
 func (w *Watcher) isRelevantRoute(m netlink.Message) bool {
 	switch uint16(m.Header.Type) {

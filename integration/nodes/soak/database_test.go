@@ -19,7 +19,7 @@ const (
 	databasePort   = 5432
 )
 
-// databaseFile is the stack's compose file. It takes the service's name and a version.
+// databaseFile is the stack's compose file. It is a format string for the service's name and a version.
 const databaseFile = `
 services:
   %s:

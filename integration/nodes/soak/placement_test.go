@@ -40,8 +40,8 @@ func rebalance(s *soak, n *nodes.Node) {
 	for _, t := range s.Running(by, "web") {
 		copies[t.Node]++
 	}
-	// The plan may still move a task between nodes whose task counts differ by one. The scheduler chooses between such
-	// nodes by the tasks of other services, and those tasks keep changing.
+	// The plan need not be empty: it may still move a task between two nodes whose counts of web tasks differ by one.
+	// Which of those nodes the scheduler prefers depends on the tasks of other services, and those tasks keep changing.
 	left := by.MustMuster("service", "rebalance", "--plan", "web")
 	for line := range strings.Lines(left) {
 		if move := strings.Fields(line); copies[move[2]] > copies[move[3]]+1 {

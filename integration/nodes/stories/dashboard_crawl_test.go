@@ -16,8 +16,8 @@ import (
 	"github.com/muster/muster/integration/nodes/fleet"
 )
 
-// injected creates an element with the ID "injected" wherever a page does not escape it: in text, in an attribute or in
-// a textarea.
+// injected is markup that creates an element with the ID "injected" if a page fails to escape it, whether it appears in
+// text, in an attribute or in a textarea.
 const injected = `"'></textarea><img id=injected>`
 
 const payrollStack = `services:
@@ -42,7 +42,7 @@ secrets: {key: {file: content, labels: {note: *markup}}}
 configs: {settings: {file: content}}
 `
 
-// createObjectsWithMarkup creates an object of every kind for the team payroll, with HTML in each free text. The
+// createObjectsWithMarkup creates an object of every kind for the team payroll, with HTML in each free-text field. The
 // cluster rejects HTML in names and node labels.
 func createObjectsWithMarkup(t *testing.T, c *fleet.Fleet) {
 	t.Helper()
@@ -68,7 +68,8 @@ func createObjectsWithMarkup(t *testing.T, c *fleet.Fleet) {
 	c.AwaitRunning("payroll_db", 1)
 }
 
-// unlinkedRoutes are the page for unknown paths, which checkEveryPage opens, and the WebSocket that useShell opens.
+// unlinkedRoutes are the two routes that no page links to. checkEveryPage opens the page for unknown paths, and
+// useShell opens the WebSocket.
 var unlinkedRoutes = []string{"/", "/tasks/{name}/exec"}
 
 // checkEveryPage crawls the dashboard as an admin, and checks the largest page of each route in the browser.

@@ -201,7 +201,7 @@ func useShell(t *testing.T, c *fleet.Fleet, b *browser.Browser, home string) {
 	manager.MustMuster("service", "create", "-d", "--name", "far", "--constraint", "node.role==worker", "--hostname", "far-away", "busybox:latest", "sleep", "1d")
 	c.AwaitRunning("far", 1)
 	openShell(b, home, c.Running(manager, "far")[0])
-	b.Type("seq 200000; echo $(hostname) $((6*7))\r") // more output than may be in flight
+	b.Type("seq 200000; echo $(hostname) $((6*7))\r") // exceeds the shell's output window
 	b.AwaitText("#terminal", "far-away 42")
 	b.Screenshots("shell")
 	b.Type(`s=$(stty size); echo $((1+1))go; while [ "$s" = "$(stty size)" ]; do sleep 0.1; done; exit 3` + "\r")

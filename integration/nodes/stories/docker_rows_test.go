@@ -70,8 +70,8 @@ func fileRows(kind string) []dockerRow {
 	}
 }
 
-// serviceRows end with the service web running a task on each node. docker waits for services to converge, so
-// later commands do not have to wait.
+// serviceRows are the rows for service commands. They leave the service web running, with a task on each node. docker
+// waits for services to converge, so later commands do not have to wait.
 var serviceRows = []dockerRow{
 	{command: "network create", script: `
 		docker network create -d overlay --subnet 10.200.0.0/24 --label tier=web front

@@ -98,8 +98,8 @@ func (s *Server) WakeServices(ctx context.Context, r *autoscalepb.WakeServicesRe
 		if !autoscale.Asleep(svc) {
 			continue
 		}
-		// No request ID is needed, because a retry finds the service awake. A conflict is harmless:
-		// either another node has already woken the service, or the calling node retries.
+		// No request ID is needed, because a retry finds the service awake. A conflict is harmless: either another node
+		// has already woken the service, or the calling node will retry.
 		_, err := s.Store.ProposeRequest(ctx, state.Request{}, state.AutoscaleService(svc, autoscale.Policy(svc), 1, reason))
 		if err != nil && !errdefs.IsConflict(err) && !errdefs.IsNotFound(err) {
 			return nil, err

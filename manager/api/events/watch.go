@@ -131,9 +131,8 @@ func (w *watch) match(e *eventspb.Event) bool {
 	return !w.tooEarly(e.GetTime()) && (until == nil || !e.GetTime().AsTime().After(until.AsTime())) && w.filter.Match(e)
 }
 
-// maxSkipped is the number of nonmatching events after which the client is sent a response with only a
-// new cursor. Without these responses, the client's cursor would grow old, and resuming from it would
-// report a gap.
+// maxSkipped is the number of nonmatching events after which the client gets a response that contains only a new
+// cursor. Without these responses, the client's cursor would grow old, and resuming from it would report a gap.
 const maxSkipped = 1000
 
 // catchUp sends the events that are currently available. It takes a new journal view for each

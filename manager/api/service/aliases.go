@@ -51,8 +51,8 @@ func isAmbiguous(st *state.State, svc *clusterpb.Service, networkName, alias str
 	return false
 }
 
-// ExposedAliases warns about the aliases of a removed service. It returns a warning for each alias that now resolves to
-// another owner's service when the stack's remaining services look it up.
+// ExposedAliases warns about the aliases of a removed service. The stack's remaining services may still look up such an
+// alias. There is a warning for each alias that would now resolve to another owner's service.
 func ExposedAliases(st *state.State, removed *clusterpb.Service) (warnings []string) {
 	owner := stack.Of(removed.GetSpec())
 	if owner == "" {

@@ -12,8 +12,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// checkFiles rejects secrets and configs that do not exist, or whose templates cannot be expanded
-// for the service. The have argument lists the revisions that the service already uses.
+// checkFiles rejects secrets and configs that do not exist, or whose templates cannot be expanded for the service. The
+// "have" argument lists the revisions that the service already uses.
 //
 // Only full names match. Otherwise a mistyped name could match the ID prefix of another secret or config and expose
 // that object to a container.
@@ -40,8 +40,9 @@ func checkFiles(st *state.State, have []*clusterpb.ResolvedFile, next *clusterpb
 	})
 }
 
-// checkMountsInside rejects mounts inside a secret or config that is not a tree. Before state format 3 it also rejects
-// mounts inside a tree, because the cluster may have older nodes that do not create mount points in trees.
+// checkMountsInside rejects mounts inside a secret or config that is a single file and not a directory tree. Before
+// state format 3 it also rejects mounts inside a tree, because the cluster may have older nodes that do not create
+// mount points in trees.
 func checkMountsInside(st *state.State, f *clusterpb.File, ref *clusterpb.FileReference, inside []string) error {
 	switch {
 	case len(inside) == 0:

@@ -28,8 +28,8 @@ type imageOptions interface {
 	GetKeepImageVolumes() bool
 }
 
-// imagesFor resolves the images of next according to o. old is nil for a new service. Warnings
-// about failed lookups are stored in the unresolved argument.
+// imagesFor resolves the images of the spec in next, according to o. old is nil for a new service. Warnings about
+// failed lookups are stored in the argument named unresolved.
 func (s *Server) imagesFor(
 	ctx context.Context, st *state.State, old *clusterpb.Service, next *clusterpb.ServiceSpec, o imageOptions, unresolved *[]string,
 ) ([]*clusterpb.ResolvedImage, error) {

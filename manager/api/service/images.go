@@ -17,9 +17,9 @@ type Images interface {
 	Resolve(ctx context.Context, s *state.State, ref, auth string) (*clusterpb.ResolvedImage, error)
 }
 
-// Resolve resolves the images of next to digests, so that every replica runs the same image no
-// matter when it starts. old is the current service, or nil for a new one. Images that are not
-// looked up keep their resolution from old. A reference with a digest needs no lookup.
+// Resolve resolves the images of the new spec, next, to digests, so that every replica runs the same image no matter
+// when it starts. old is the current service, or nil for a new one. Images that are not looked up keep their resolution
+// from old. A reference with a digest needs no lookup.
 func Resolve(
 	ctx context.Context, images Images, st *state.State, old *clusterpb.Service, next *clusterpb.ServiceSpec, which controlpb.ResolveImages,
 ) (resolved []*clusterpb.ResolvedImage, err error) {

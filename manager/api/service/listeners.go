@@ -35,7 +35,7 @@ type NewPort struct {
 	constraints []constraint.Constraint
 }
 
-// NewPorts returns the ports that svc newly publishes. The before argument is the service's previous version, and may
+// NewPorts returns the ports that svc newly publishes. The "before" argument is the service's previous version, and may
 // be nil.
 func NewPorts(before, svc *clusterpb.Service) (ports []NewPort) {
 	for _, p := range svc.GetPorts() {

@@ -9,9 +9,9 @@ import (
 	"github.com/muster/muster/proto/rollout"
 )
 
-// TakeLogin fills in missing registry logins in next. It copies each container's login from the matching container of
-// svc. The from argument selects the current or the previous spec of svc as the source. A login is never reused for a
-// different registry.
+// TakeLogin fills in the registry logins that are missing in the new spec, next. It copies each container's login from
+// the matching container of svc. The "from" argument selects the current or the previous spec of svc as the source. A
+// login is never reused for a different registry.
 func TakeLogin(next *clusterpb.ServiceSpec, svc *clusterpb.Service, from controlpb.UpdateServiceRequest_LoginFrom) {
 	var source *clusterpb.TaskSpec
 	switch from {

@@ -48,7 +48,8 @@ func hasSingleWriter(st *state.State, name string) bool {
 	return false
 }
 
-// readOnlyVolumes returns the local volumes that a service only reads, regardless of the nodes on which it runs.
+// readOnlyVolumes returns the local volumes that a service only reads and that do not determine where its tasks run. It
+// returns nil if a constraint pins the service to a node.
 func readOnlyVolumes(st *state.State, svc *clusterpb.Service) []string {
 	if slices.ContainsFunc(svc.GetSpec().GetTask().GetPlacement().GetConstraints(), pinsToNode) {
 		return nil
@@ -66,8 +67,7 @@ func pinsToNode(constraint string) bool {
 	return equal && slices.Contains([]string{"node.hostname", "node.id"}, strings.TrimSpace(key))
 }
 
-// localVolumes returns the node-local volumes of a service's first task for which matches returns
-// true.
+// localVolumes returns the node-local volumes that a service's first task mounts, filtered by the matches function.
 func localVolumes(st *state.State, svc *clusterpb.Service, matches func(writes, follows bool) bool) []string {
 	t := &clusterpb.Task{ServiceId: svc.GetId(), ServiceName: svc.GetSpec().GetName(), ServiceLabels: svc.GetSpec().GetLabels(), Spec: svc.GetSpec().GetTask(), Slot: 1}
 	return slices.DeleteFunc(spec.VolumesOf(t, nil), func(name string) bool {

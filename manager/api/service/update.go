@@ -62,7 +62,7 @@ func (s *Server) plan(ctx context.Context, ref string, decide func(*state.State)
 	return credential.Redact(next), s.Preview(st, svc, next), nil
 }
 
-// next returns the current service and the update that replaces it.
+// next returns the current service, and the change that replaces its spec.
 func (s *Server) next(
 	ctx context.Context, st *state.State, r *controlpb.UpdateServiceRequest, unresolved *[]string,
 ) (svc *clusterpb.Service, put *raftpb.PutService, err error) {
@@ -112,14 +112,15 @@ func Settle(st *state.State, svc *clusterpb.Service, want *clusterpb.ServiceSpec
 	return spec.ValidateChange(svc.GetSpec(), want)
 }
 
-// KeepCredentials fills in the credentials that next omits. It copies them from old, provided that the images or the
-// log destination are still the same.
+// KeepCredentials fills in the credentials that the new spec, next, omits. It copies them from old, provided that the
+// images or the log destination are still the same.
 func KeepCredentials(next, old *clusterpb.ServiceSpec) {
 	credential.Keep(next, old)
 	logdriver.KeepCredentials(next.GetTask().GetLog(), old.GetTask().GetLog())
 }
 
-// find looks up a service and checks that its version equals seen. If seen is 0, any version matches.
+// find looks up a service and checks that it has the version that the caller has seen. If the "seen" argument is 0, any
+// version matches.
 func find(st *state.State, ref string, seen uint64) (*clusterpb.Service, error) {
 	svc, err := lookup.Service(st, ref)
 	if err != nil {
@@ -143,8 +144,8 @@ func (s *Server) ScaleService(ctx context.Context, r *controlpb.ScaleServiceRequ
 	return &controlpb.ScaleServiceResponse{Service: svc}, nil
 }
 
-// RollbackService restores an earlier spec. By default, it restores the latest spec that was fully rolled out and whose
-// tasks differ from the current tasks.
+// RollbackService restores an earlier spec. By default, it restores the latest fully rolled out spec whose tasks would
+// differ from the current tasks.
 func (s *Server) RollbackService(ctx context.Context, r *controlpb.RollbackServiceRequest) (*controlpb.RollbackServiceResponse, error) {
 	var to uint64
 	svc, err := s.edit(ctx, r.GetService(), r.GetVersion(), func(svc *clusterpb.Service, next *raftpb.PutService) error {
@@ -163,8 +164,8 @@ func (s *Server) RollbackService(ctx context.Context, r *controlpb.RollbackServi
 	return &controlpb.RollbackServiceResponse{Service: svc, To: to}, nil
 }
 
-// edit changes a service if its version equals seen, or if seen is 0. The change callback receives
-// a copy of the spec in next.
+// edit changes a service if it has the version that the caller has seen. If the "seen" argument is 0, any version
+// matches. The change callback receives a copy of the spec in its "next" argument.
 func (s *Server) edit(
 	ctx context.Context, ref string, seen uint64, change func(svc *clusterpb.Service, next *raftpb.PutService) error,
 ) (*clusterpb.Service, error) {

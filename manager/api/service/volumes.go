@@ -14,8 +14,8 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// keepImageVolumes adds a per-slot named volume to a spec for each image volume that would
-// otherwise be deleted with its task.
+// keepImageVolumes preserves the image volumes that would otherwise be deleted with their task. For each of them, it
+// adds a per-slot named volume to the spec.
 func keepImageVolumes(want *clusterpb.ServiceSpec, images []*clusterpb.ResolvedImage) error {
 	declared := false
 	for _, c := range want.GetTask().GetContainers() {

@@ -11,8 +11,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Warnings returns the warnings for a service that was written to st. before is its previous
-// version, or nil if it is new.
+// Warnings returns the warnings for a service that was written to st. The "before" argument is the service's previous
+// version, or nil if the service is new.
 func Warnings(st *state.State, before, svc *clusterpb.Service) []string {
 	return slices.Concat(warnings(svc.GetSpec()), volumeWarnings(before, svc), emptyCopyWarnings(st, before, svc), dependencyWarnings(st, svc.GetSpec()), aliasWarnings(st, before, svc))
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// secondWriterWarnings warns about rollout settings that run the old and the new task concurrently
-// on storage that otherwise has a single writer.
+// secondWriterWarnings warns if a rollout would run the old and the new task concurrently, so that both write to
+// storage that otherwise has a single writer.
 func secondWriterWarnings(s *clusterpb.ServiceSpec) (warnings []string) {
 	storage := strings.Join(spec.SingleWriterStorage(s), " and ")
 	if storage == "" {

@@ -96,8 +96,8 @@ func find(st *state.State, name string) (*clusterpb.Stack, error) {
 	return &clusterpb.Stack{Id: name, CreatedAt: first.GetCreatedAt(), UpdatedAt: last.GetUpdatedAt()}, nil
 }
 
-// view returns a stack for display with the given number of its newest revisions. It copies only selected fields of
-// each revision, because a revision's declared objects contain credentials.
+// view returns a stack for display, including the given number of its newest revisions. It copies only selected fields
+// of each revision, because a revision's declared objects contain credentials.
 func view(record *clusterpb.Stack, revisions int, services []*controlpb.ServiceView) *controlpb.StackView {
 	v := &controlpb.StackView{Services: uint32(len(services)), Stack: &clusterpb.Stack{
 		Id: record.GetId(), Version: record.GetVersion(), CreatedAt: record.GetCreatedAt(), UpdatedAt: record.GetUpdatedAt(),

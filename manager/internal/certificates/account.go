@@ -18,7 +18,7 @@ import (
 
 const (
 	requestTimeout = 30 * time.Second
-	// maxRetries limits the repetitions of a request after a rejected nonce or a server error.
+	// maxRetries limits how often a request is retried after a rejected nonce or a server error.
 	maxRetries = 4
 	// accountLifetime is how long a registration is reused. A private CA may lose its accounts.
 	accountLifetime = 10 * time.Second
@@ -69,8 +69,8 @@ func (a *accounts) client(ctx context.Context, st *state.State) (*acme.Client, e
 	return client, nil
 }
 
-// retryDelay returns the delay before repetition n of a request, or 0 to give up. A rate limit ends the attempt,
-// because it can last for days.
+// retryDelay returns the delay before the nth retry of a request, or 0 to give up. A rate limit ends the attempt,
+// because the limit can last for days.
 func retryDelay(n int, _ *http.Request, r *http.Response) time.Duration {
 	if n > maxRetries || r.StatusCode == http.StatusTooManyRequests {
 		return 0

@@ -18,9 +18,10 @@ import (
 )
 
 const (
-	// spreadTimeout limits the wait for all nodes to have the challenge. The CA may not connect to a node that lags.
+	// spreadTimeout limits the wait for all nodes to have the challenge. Validation can still succeed after the
+	// timeout, because the CA might not connect to the lagging node.
 	spreadTimeout = 30 * time.Second
-	// maxField limits the URL of an order and the token of a challenge, which are stored, in bytes.
+	// maxField is the maximum length in bytes of an order's URL and a challenge's token. Both are stored.
 	maxField = 2048
 )
 
@@ -53,7 +54,8 @@ func (a *attempt) obtain(ctx context.Context, client *acme.Client, stored *clust
 }
 
 // open returns the order of an interrupted attempt if the CA still has it. Otherwise it creates an order, and stores
-// its URL together with a new key. A later leader can thus fetch the certificate even if this one has finalized it.
+// its URL together with a new key. A later leader can thus fetch the certificate even if this leader has already
+// finalized the order.
 func (a *attempt) open(ctx context.Context, client *acme.Client, stored *clusterpb.CertificateOrder) (*acme.Order, *clusterpb.CertificateOrder, error) {
 	if stored.GetUrl() != "" {
 		if order, err := client.GetOrder(ctx, stored.GetUrl()); err == nil && order.Status != acme.StatusInvalid {
@@ -97,8 +99,8 @@ func (a *attempt) authorize(ctx context.Context, client *acme.Client, order *acm
 	return nil
 }
 
-// choose selects HTTP-01 first, and TLS-ALPN-01 after every other failure. A failed challenge invalidates its order, so
-// one attempt cannot try both.
+// choose selects HTTP-01 first, and then alternates between TLS-ALPN-01 and HTTP-01 after each failure. A failed
+// challenge invalidates its order, so one attempt cannot try both.
 func choose(offered []*acme.Challenge, failures uint32) *acme.Challenge {
 	types := []string{"http-01", "tls-alpn-01"}
 	if failures%2 == 1 {
@@ -149,8 +151,8 @@ func (a *attempt) awaitNodes(ctx context.Context) {
 	}
 }
 
-// accept checks a certificate from the CA. It rejects one that is due for renewal already, which would otherwise be
-// ordered in a loop.
+// accept checks a certificate from the CA. It rejects a certificate that is already due for renewal. Otherwise the
+// controller would order new certificates in a loop.
 func accept(host, directory string, pair []byte, now time.Time) (*clusterpb.Certificate, error) {
 	leaf, err := spec.ParseKeyPair(pair)
 	if err == nil {

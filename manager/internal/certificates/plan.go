@@ -1,6 +1,6 @@
 // Package certificates obtains and renews the certificates of routes. It runs on the leader. A controller decides when
-// a host needs a certificate, and issues those of the cluster's own CA. A pool of workers carries out the ACME orders
-// that the controller records in the state. See DESIGN.md.
+// a host needs a certificate, and issues the certificate itself if it comes from the cluster's own CA. A pool of
+// workers carries out the ACME orders that the controller records in the state. See DESIGN.md.
 package certificates
 
 import (
@@ -63,7 +63,7 @@ func plan(s *state.State, name string, now time.Time) ([]*raftpb.Change, time.Du
 		return []*raftpb.Change{state.CreateRouteKeys(newKeys(s.Cluster().GetId(), now))}, keysDelay
 	}
 	directory, c := routes.Directory(s, h), h.GetCertificate()
-	// A certificate of the cluster's CA is in the future if the previous leader's clock was ahead.
+	// A certificate from the cluster's CA may not be valid yet if the previous leader's clock was ahead.
 	isCurrent := c != nil && c.GetDirectory() == directory && (directory != "" || !now.Before(c.GetNotBefore().AsTime()))
 	switch left := untilRenewal(c, now); {
 	case isCurrent && left > 0 && h.GetOrder() != nil:
@@ -76,8 +76,9 @@ func plan(s *state.State, name string, now time.Time) ([]*raftpb.Change, time.Du
 	return planOrder(h, digest(s.Cluster().GetSpec()), now)
 }
 
-// planUnused keeps an ACME certificate that no route uses until it is due for renewal. A route that returns before then
-// needs no order, which would count toward the CA's rate limits.
+// planUnused handles a host whose ACME certificate is not used by any route. It keeps the certificate until renewal is
+// due. If a route for the host is added again before then, it needs no new order, which would count toward the CA's
+// rate limits.
 func planUnused(h *clusterpb.Host, now time.Time) ([]*raftpb.Change, time.Duration) {
 	c := h.GetCertificate()
 	switch left := untilRenewal(c, now); {

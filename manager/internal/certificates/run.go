@@ -79,7 +79,7 @@ func runOrders(ctx context.Context, cfg Config) {
 			if len(running) == maxOrders {
 				break
 			}
-			// The controller is about to replace an order that has other settings.
+			// The controller is about to replace an order that was started with different ACME settings.
 			if settings := h.GetOrder().GetSettings(); running[h.GetId()] == nil && settings == digest(st.Cluster().GetSpec()) {
 				own, cancel := context.WithCancel(ctx)
 				a := &attempt{Config: cfg, host: h.GetId(), settings: settings, cancel: cancel}
@@ -110,7 +110,7 @@ type attempt struct {
 	cancel         context.CancelFunc
 }
 
-// current returns the host, or nil if its order is no longer the one that the attempt was started for.
+// current returns the host, or nil if the order of this attempt is no longer the host's current order.
 func (a *attempt) current(st *state.State) *clusterpb.Host {
 	if h, _ := st.Host(a.host); state.IsOrdering(h) && h.GetOrder().GetSettings() == a.settings {
 		return h
@@ -118,7 +118,7 @@ func (a *attempt) current(st *state.State) *clusterpb.Host {
 	return nil
 }
 
-// record stores a new certificate, or else the progress of the order.
+// record stores the new certificate c. If there is none, it stores the progress of the order.
 func (a *attempt) record(ctx context.Context, c *clusterpb.Certificate, order *clusterpb.CertificateOrder) error {
 	h := a.current(a.Store.State())
 	if h == nil {
@@ -154,7 +154,7 @@ func (a *attempt) run(ctx context.Context, accounts *accounts, st *state.State) 
 	}
 }
 
-// failed returns an order after a failed attempt.
+// failed returns the updated order after a failed attempt.
 func failed(before *clusterpb.CertificateOrder, err error, now time.Time) *clusterpb.CertificateOrder {
 	delay := wait.Delay(firstDelay, maxDelay, 2*before.GetFailures()+1)
 	if problem, ok := errors.AsType[*acme.Error](err); ok {

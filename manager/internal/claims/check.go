@@ -80,8 +80,8 @@ func (l lookup) created(set *raftpb.ChangeStack) (all []access.Object) {
 	return all
 }
 
-// collision looks for a new object that is outside the scope of the deployers of svc, but that the service's tasks
-// could access anyway.
+// collision looks for a new object that the tasks of svc could access, although the object is outside the scope of the
+// service's deployers.
 func (l lookup) collision(svc *clusterpb.Service, created []access.Object) (access.Object, bool) {
 	own := svc.GetSpec()
 	current := References(own.GetName(), own.GetTask())

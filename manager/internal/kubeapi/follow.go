@@ -45,7 +45,7 @@ func Follow(ctx context.Context, store *raftstore.Store, send func(*kubepb.Follo
 	}
 }
 
-// distinct returns one Ref per object. A task has a second Ref once it is assigned.
+// distinct returns one Ref per object. The input may contain two Refs for a task that has been assigned to a node.
 func distinct(changed map[state.Ref]struct{}) []state.Ref {
 	unique := make(map[state.Ref]struct{}, len(changed))
 	for ref := range changed {
@@ -59,7 +59,7 @@ type follower struct {
 	send func(*kubepb.FollowDocumentsResponse) error
 	// sent is the state of the previous batch.
 	sent *state.State
-	// tasks are the IDs of the tasks that the client has.
+	// tasks holds the IDs of the tasks that have been sent to the client.
 	tasks map[string]bool
 	size  page.Size
 }
@@ -106,7 +106,8 @@ func (f *follower) add(m *kubepb.FollowDocumentsResponse, st *state.State, ref s
 	}
 }
 
-// add lists an object as changed or as gone. get returns false for an object that is missing or not followed.
+// add lists an object as changed or as gone. The get callback returns false if the object is missing or the stream does
+// not include it.
 func add[M proto.Message](f *follower, st *state.State, id string, get func(*state.State, string) (M, bool), trim func(M) M, changed *[]M, gone *[]string) {
 	if now, exists := get(st, id); exists {
 		now = trim(now)

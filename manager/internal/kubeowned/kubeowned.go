@@ -136,7 +136,7 @@ func checkVolume(st *state.State, u *raftpb.UpdateVolume) error {
 	return nil
 }
 
-// checkVolumeRemoval also protects a volume without a stack that a claim uses as it is, such as a restored volume.
+// checkVolumeRemoval also protects a volume that a claim uses but that belongs to no stack, such as a restored volume.
 func checkVolumeRemoval(st *state.State, name string) error {
 	spec := volumeSpec(st, name)
 	if namespace, claim, _ := strings.Cut(name, "_"); stack.Of(spec) == "" && state.HasDocument(st, namespace, "persistentvolumeclaims/"+claim) {
@@ -162,7 +162,7 @@ func checkLabels(spec labeled) error {
 	return nil
 }
 
-// checkRemoval allows the removal of a leftover, such as a volume that "stack rm" kept.
+// checkRemoval rejects the removal of an owned object, unless it is a leftover, such as a volume that "stack rm" kept.
 func checkRemoval(st *state.State, name string, spec labeled) error {
 	if !state.HasDocument(st, stack.Of(spec), kubename.Owner(spec.GetLabels())) {
 		return nil

@@ -23,7 +23,7 @@ import (
 // privateDomains are the top-level domains that are reserved, or withheld from delegation because intranets use them.
 const privateDomains = "alt arpa corp example home internal intranet invalid lan local localdomain localhost private test"
 
-// Check rejects a change that gives a route a source that cannot provide its certificate. These rules are not part of
+// Check rejects a change if a route's certificate source cannot provide the certificate. These rules are not part of
 // the state machine, because the parser of certificates and the list of domains may change between versions.
 func Check(st *state.State, change *raftpb.Change) error {
 	routes := writtenRoutes(st, change)
@@ -44,7 +44,8 @@ func Check(st *state.State, change *raftpb.Change) error {
 	return nil
 }
 
-// writtenRoutes returns the routes whose host gets another source of its certificate, or whose secret is written.
+// writtenRoutes returns the routes that a change affects: either the certificate source of the route's host changes, or
+// the route's secret is written.
 func writtenRoutes(st *state.State, change *raftpb.Change) (routes []*clusterpb.HostRoute) {
 	add := func(declared []*clusterpb.Route, balancer bool) {
 		for _, r := range declared {
@@ -69,7 +70,7 @@ func writtenRoutes(st *state.State, change *raftpb.Change) (routes []*clusterpb.
 }
 
 // checkSource checks the source of a host's certificate. As in Kubernetes, the secret of a balancer's route may be for
-// another host. leaves caches the certificates of secrets by name.
+// another host. The "leaves" argument caches each secret's leaf certificate, by secret name.
 func checkSource(st *state.State, h *clusterpb.Host, balancer bool, leaves map[string]*x509.Certificate) (err error) {
 	source := state.Secured(h)
 	name := source.GetSecret()
@@ -112,7 +113,8 @@ func parseSecret(st *state.State, name string) (*x509.Certificate, error) {
 	return leaf, nil
 }
 
-// covers reports whether a certificate is valid for a host. For a wildcard, one of the hosts that it matches is enough.
+// covers reports whether a certificate is valid for a host. For a wildcard host, it is enough that the certificate is
+// valid for one of the hosts that the wildcard matches.
 func covers(leaf *x509.Certificate, host string) bool {
 	return host == spec.AnyHost || slices.ContainsFunc(leaf.DNSNames, func(name string) bool {
 		name = strings.ToLower(name)
@@ -127,5 +129,5 @@ func namesOf(leaf *x509.Certificate) string {
 	return text.Clean(text.List(leaf.DNSNames, 3), maxNames)
 }
 
-// maxNames limits the names of a certificate in a message, in bytes.
+// maxNames limits the length of a certificate's list of names in an error message, in bytes.
 const maxNames = 512

@@ -12,9 +12,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// run returns the changes that advance the current run of a job. It starts as many slots as may run
-// concurrently. The restart policy then retries each slot until it finishes. Tasks left from an earlier
-// run are stopped first.
+// run returns the changes that advance the current run of a job. It starts slots up to the job's concurrency limit. The
+// restart policy then retries each slot until it finishes. Tasks left from an earlier run are stopped first.
 func (p planner) run(tasks []*clusterpb.Task, slots []slot.Slot, missing []slot.New) (changes []*raftpb.Change) {
 	open := job.IsOpen(p.svc)
 	var waiting []slot.Slot

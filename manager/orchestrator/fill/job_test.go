@@ -33,7 +33,7 @@ type runner struct {
 	t *testing.T
 	// end returns a task's final state. If end is nil, tasks complete.
 	end func(*clusterpb.Task) clusterpb.TaskState
-	// most is the peak number of concurrent tasks; runs counts the finished tasks by slot.
+	// most is the peak number of concurrent tasks. The "runs" field counts the finished tasks by slot.
 	most int
 	runs map[uint32]int
 }

@@ -64,7 +64,7 @@ func (p planner) withoutStandby(placed []*clusterpb.Task) (rest []*clusterpb.Tas
 	return rest, changes
 }
 
-// graceLeft returns the remainder of returnGrace for the node of a task, or 0 if the node is down.
+// graceLeft returns how much of returnGrace is left for the node of a task, or 0 if the node is down.
 func (p planner) graceLeft(t *clusterpb.Task) time.Duration {
 	n, ok := p.nodes.Node(t.GetNodeId())
 	if !ok || lifecycle.Down(n) {

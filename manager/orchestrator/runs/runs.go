@@ -51,8 +51,8 @@ func plan(s *state.State, key string, now time.Time) ([]*raftpb.Change, time.Dur
 	return []*raftpb.Change{state.SetJobStatus(key, p.status)}, p.again
 }
 
-// updateCurrentRun records the state of the current run and reports whether it is active. A run that only
-// waits for down nodes is not active: a dead node must not block the next run on all the other nodes.
+// updateCurrentRun records the state of the current run and reports whether it is active. A run is not active if it is
+// waiting only for nodes that are down. Otherwise a dead node would block the next run on all the other nodes.
 func (p *planner) updateCurrentRun(s *state.State) (busy bool) {
 	if !job.IsOpen(p.svc) {
 		return false

@@ -10,8 +10,8 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// Blocked returns the reason why the service's block keeps an unassigned task from being scheduled, or "". A
-// replacement with an earlier, complete spec is not blocked.
+// Blocked returns the reason why an unassigned task cannot be scheduled while its service is blocked, or "". A
+// replacement that has an earlier, complete spec is not blocked.
 func Blocked(svc *clusterpb.Service, t *clusterpb.Task) string {
 	switch {
 	case Obsolete(svc, t):
@@ -29,10 +29,10 @@ func Obsolete(svc *clusterpb.Service, t *clusterpb.Task) bool {
 		(t.GetSpecVersion() != svc.GetSpecVersion() || !file.Same(t.GetFiles(), svc.GetFiles()))
 }
 
-// Exclusion returns a function that returns why an unassigned task has to wait for other tasks of its service to stop,
-// or "". In an ordered service, a task waits for the other tasks of its slot. In a service that is being recreated, an
-// up-to-date task waits for all outdated tasks. The scheduler applies these rules, so that they cover the tasks of every
-// orchestrator.
+// Exclusion returns a function that checks whether an unassigned task has to wait for other tasks of its service to
+// stop. That function returns the reason, or "". In an ordered service, a task waits for the other tasks of its slot.
+// In a service that is being recreated, an up-to-date task waits for all outdated tasks. The scheduler applies these
+// rules, so that they cover the tasks of every orchestrator.
 func Exclusion(svc *clusterpb.Service, tasks iter.Seq[*clusterpb.Task], nodes Nodes) func(*clusterpb.Task) string {
 	ordered, recreates := spec.IsOrdered(svc.GetSpec()), isRecreated(svc)
 	if !ordered && !recreates {
@@ -50,7 +50,7 @@ func Exclusion(svc *clusterpb.Service, tasks iter.Seq[*clusterpb.Task], nodes No
 			return "waiting for the tasks of the previous spec to stop"
 		}
 		for _, other := range running[t.GetSlot()] {
-			if ordered && (!t.GetHold() || other != t.GetPredecessor()) { // a held task waits for its predecessor on its node
+			if ordered && (!t.GetHold() || other != t.GetPredecessor()) { // a held task waits on its node instead
 				return fmt.Sprintf("waiting for the previous task of slot %d to stop", t.GetSlot())
 			}
 		}

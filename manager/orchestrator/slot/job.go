@@ -39,8 +39,8 @@ func Room(svc *clusterpb.Service, slots []Slot) int {
 	return max(0, limit)
 }
 
-// surplusOfJob picks the slots of a job to remove so that keep slots remain. It removes unfinished
-// slots before completed ones, and higher numbers first.
+// surplusOfJob picks the slots of a job to remove. The "keep" argument is the number of slots that remain. It removes
+// unfinished slots before completed ones, and higher numbers first.
 func surplusOfJob(svc *clusterpb.Service, slots []Slot, keep uint32) []Slot {
 	var completed, unfinished []Slot
 	for _, s := range slots {

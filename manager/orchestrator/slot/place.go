@@ -94,15 +94,15 @@ func evictingTaints(n *clusterpb.Node, p *clusterpb.Placement) []constraint.Tain
 // never overlap, because the same work must not run twice concurrently. See also [HandsOver].
 func Overlaps(svc *clusterpb.Service) bool { return allowsOverlap(svc) && !HandsOver(svc) }
 
-// HandsOver reports whether the service's storage or slot order is the only reason why tasks must not overlap. That is
-// the case if the service is ordered or has a single writer, and did not request start-first. A task that has to leave
-// its node then runs until its replacement is assigned, and stops before the replacement starts.
+// HandsOver reports whether an old and a new task must not overlap solely because of the service's storage or slot
+// order. That is the case if the service is ordered or has a single writer, and did not request start-first. A task
+// that has to leave its node then runs until its replacement is assigned, and stops before the replacement starts.
 func HandsOver(svc *clusterpb.Service) bool {
 	requested := svc.GetSpec().GetUpdate().GetOrder() == clusterpb.UpdateConfig_ORDER_START_FIRST
 	return allowsOverlap(svc) && !requested && (spec.IsOrdered(svc.GetSpec()) || len(spec.SingleWriterStorage(svc.GetSpec())) > 0)
 }
 
-// StandsBy reports whether t is a held replacement of old, and old has not been requested to stop.
+// StandsBy reports whether t is a held replacement of the task old, which has not been requested to stop yet.
 func StandsBy(t, old *clusterpb.Task) bool {
 	return t.GetHold() && t.GetPredecessor() == old.GetId() && lifecycle.Wanted(t) && lifecycle.Wanted(old) && old.GetNodeId() != ""
 }
@@ -130,9 +130,9 @@ func Stopped(t *clusterpb.Task, nodes Nodes) bool {
 	return lifecycle.Ended(t.GetStatus().GetState()) || t.GetNodeId() == "" || Lost(t, nodes) != ""
 }
 
-// MayFollow reports whether t may start, given that it waits for its predecessor old. If both tasks are
-// on the same node, old must have exited. It is not enough that the node is down, because the node may
-// return with its containers still running.
+// MayFollow reports whether t, which waits for its predecessor (the "old" argument), may start. If both tasks are on
+// the same node, the predecessor must have exited. It is not enough that the node is down, because the node may return
+// with its containers still running.
 func MayFollow(t, old *clusterpb.Task, nodes Nodes) bool {
 	if StandsBy(t, old) {
 		return false

@@ -7,10 +7,10 @@ import (
 	"github.com/muster/muster/proto/lifecycle"
 )
 
-// Restarted returns the restart count that a replacement of the task old inherits. It counts the restarts with this
-// spec since the last successful restart. As in Docker, a restart is successful once the task has stayed up for the
-// restart policy's window. Unsuccessful restarts are counted regardless of the delays between them. The current time is
-// used only if the old task still runs.
+// Restarted returns the restart count that the old task's replacement inherits. It counts the restarts with this spec
+// since the last successful restart. As in Docker, a restart is successful once the task has stayed up for the restart
+// policy's window. Unsuccessful restarts are counted regardless of the delays between them. The current time is used
+// only if the old task still runs.
 func (t Template) Restarted(old *clusterpb.Task, now time.Time) uint32 {
 	window := t.Spec.GetRestart().GetWindow().AsDuration()
 	if old.GetSpecVersion() != t.SpecVersion || window > 0 && Uptime(old, now) >= window {

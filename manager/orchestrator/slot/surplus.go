@@ -5,9 +5,9 @@ import (
 	"slices"
 )
 
-// surplus picks the slots to remove so that keep slots remain. It uses Swarm's order: first the slots that are not
-// serving or are waiting for a replacement, then the slots on the node that has the most serving slots of the service,
-// then the slots with the highest numbers.
+// surplus picks the slots to remove. The "keep" argument is the number of slots that remain. The function uses Swarm's
+// order: first the slots that are not serving or are waiting for a replacement, then the slots on the node that has the
+// most serving slots of the service, then the slots with the highest numbers.
 func surplus(slots []Slot, keep uint32) (gone []Slot) {
 	excess := len(slots) - int(keep)
 	if excess <= 0 {

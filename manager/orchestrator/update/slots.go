@@ -49,10 +49,10 @@ func (p *planner) givenUp(s slot.Slot) bool {
 	return len(s.Tasks) > 0 && lifecycle.EndedByItself(s.Newest().GetStatus().GetState()) && !restart.Decide(slot.TemplateFor(p.svc, s), s).Again
 }
 
-// unproven reports whether the slot got the new spec outside of the rollout and is not serving. This
-// happens in two cases. The first is a new slot of a service that had no slots. The second is a slot
-// whose failure the user accepted, whether or not the restart policy restarts its task. The rollout
-// monitors an unproven slot like the slots that it started itself.
+// unproven reports whether the slot got the new spec outside of the rollout and is not serving. This happens in two
+// cases. The first is a new slot of a service that had no slots. The second is a slot whose failure the user accepted.
+// It does not matter whether the restart policy restarts that slot's task. The rollout monitors an unproven slot like
+// the slots that it started itself.
 func (p *planner) unproven(s slot.Slot) bool {
 	t := p.upToDateTask(s)
 	if own := s.WithoutCanaries(); t == nil && len(s.Wanted()) == 0 && p.givenUp(s) {

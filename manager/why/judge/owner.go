@@ -13,7 +13,8 @@ import (
 // changesSpec matches the commands that are rejected for a service that belongs to a Kubernetes object.
 var changesSpec = regexp.MustCompile(`muster service (update|rollback|autoscale|rm)\b`)
 
-// forOwner replaces the remedies that change a service's spec if the service belongs to a Kubernetes object.
+// forOwner adapts the remedies for a service that belongs to a Kubernetes object. It replaces each remedy that would
+// change the service's spec.
 func forOwner(remedies []string, svc *clusterpb.Service) []string {
 	owner := kubename.Owner(svc.GetSpec().GetLabels())
 	if owner == "" || !slices.ContainsFunc(remedies, changesSpec.MatchString) {

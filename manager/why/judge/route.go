@@ -7,7 +7,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// diagnoseRoutes reports the hosts of the case's service whose certificate is missing, invalid or not renewed.
+// diagnoseRoutes checks the hosts in the service's routes, and reports each host whose certificate is missing, invalid
+// or not renewed.
 func diagnoseRoutes(c *Case) (found []finding) {
 	for h := range state.HostsOf(c.state, c.service.GetId()) {
 		cause, s := whypb.Cause_CAUSE_ROUTE_CERTIFICATE_INVALID, routes.Status(c.state, h, c.now)

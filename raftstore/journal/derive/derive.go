@@ -62,7 +62,7 @@ func (d *diff) compare(o object) {
 	case state.KindFile:
 		compareBy(d, o.id, (*state.State).File, fileEvents)
 	case state.KindFileContent: // reported as a revision of its secret or config
-	case state.KindDocument: // reported by the objects that it translates to
+	case state.KindDocument: // reported through the objects that the document translates to
 	case state.KindBalancer: // only the audit log records it
 	case state.KindHost:
 		compareBy(d, o.id, (*state.State).Host, hostEvents)

@@ -10,8 +10,9 @@ import (
 	"github.com/muster/muster/proto/stack"
 )
 
-// hostEvents adds an event for a new certificate or a failed order to each owner of the host's routes. The stack of a
-// balancer gets that balancer's event. Changes of routes are reported as changes of their owners.
+// hostEvents reports a new certificate or a failed order. It adds one event for each service that has a route on the
+// host. For a balancer's route, the event belongs to the balancer's stack. Changes to the routes themselves are
+// reported as changes to the service or balancer.
 func hostEvents(d *diff, old, now *clusterpb.Host) {
 	action, reason, a := "", "", attributes{"host": now.GetId()}
 	switch c := now.GetCertificate(); {

@@ -32,10 +32,9 @@ func seccompProfile(s *specs.Spec, c *clusterpb.ContainerSpec, m Machine) (*spec
 	}
 }
 
-// defaultFilter returns moby's default profile for the capabilities in s, without the x32 ABI of
-// x86-64. Distribution kernels do not support x32 either. A process that makes an x32 call is
-// killed. runc compiles the profile on every container start, and x32 would account for a third of
-// the start's CPU time.
+// defaultFilter returns moby's default profile for the capabilities in s, without the x32 ABI of x86-64. runc compiles
+// the profile on every container start, and x32 would account for a third of the start's CPU time. A process that makes
+// an x32 call is killed, but distribution kernels do not support x32 anyway.
 func defaultFilter(s *specs.Spec) (*specs.LinuxSeccomp, error) {
 	profile, err := seccomp.GetDefaultProfile(s)
 	if err != nil {

@@ -34,8 +34,8 @@ func currentParent(x *Executor, id string) cgroup.Parent {
 // cgroup is the task's cgroup, relative to the mount of the hierarchy.
 func (x *Executor) cgroup(taskID string) string { return currentParent(x, taskID).Path(taskID) }
 
-// cgroupTreeOf returns the tree around a container's cgroup. If the container's owner chose a cgroup parent, the tree
-// excludes that parent, because muster must not change it.
+// cgroupTreeOf returns the cgroup tree that contains a container's cgroup. If the container's owner chose a cgroup
+// parent, the tree excludes that parent, because muster must not change it.
 func cgroupTreeOf(x *Executor, id string) cgroup.Tree {
 	parent := cgroup.Parent(x.cfg.CgroupParent)
 	return cgroup.NewTree(x.host.cgroups, parent.Locate(x.host.cgroups, id))
@@ -67,12 +67,12 @@ func (h host) containers(parent cgroup.Parent) (ids []string, err error) {
 }
 
 // RemoveCgroups removes the parent cgroup that tasks were put under, in every hierarchy, once no task is left. It does
-// nothing while the parent contains a build step or containers of the other kind of executor (see Config.Standalone).
-// It never removes a slice, because systemd manages slices.
+// nothing while the parent contains a build step, or a container that belongs to the node's other executor (see
+// Config.Standalone). It never removes a slice, because systemd manages slices.
 func (x *Executor) RemoveCgroups() error {
 	parent := cgroup.Parent(x.cfg.CgroupParent)
 	if parent == cgroup.DefaultSlice {
-		parent = cgroup.DefaultPath // of an earlier release
+		parent = cgroup.DefaultPath // earlier releases used this path instead of the slice
 	}
 	if parent.IsSlice() {
 		return nil

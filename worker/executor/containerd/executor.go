@@ -197,8 +197,8 @@ func owned(x *Executor, ids []string) []string {
 }
 
 // rootKey returns the snapshot key of a container's root file system. For a standalone container, the key differs from
-// the container's ID. Otherwise a downgrade would lose the container's files: a release that predates standalone
-// containers removes the snapshot of every ID that is unknown to the managers.
+// the container's ID. Otherwise a downgrade would lose the container's files: a muster release that predates standalone
+// containers removes every snapshot whose key is not the ID of a known task.
 func rootKey(containerID string) string {
 	if id.IsStandalone(containerID) {
 		return containerID + "_root"

@@ -83,9 +83,9 @@ func (x *Executor) networkIDs(context.Context) ([]string, error) {
 	return ids, nil
 }
 
-// fileIDs lists the tasks that have files, secrets, mounts, pipes or logs. These files also stand in for the task's
-// snapshot, which is not listed separately. The files are created right after the snapshot, so a snapshot without files
-// is very rare. Such a snapshot is reused if the container is created again.
+// fileIDs lists the tasks that have files, secrets, mounts, pipes or logs. Snapshots are not listed separately: a task
+// that has a snapshot is found through its files. The files are created right after the snapshot, so a snapshot without
+// files is very rare. Such a snapshot is reused if the container is created again.
 func (x *Executor) fileIDs(context.Context) ([]string, error) {
 	ids, err := tasklog.Tasks(x.cfg.StateDir)
 	if err != nil {

@@ -51,12 +51,12 @@ func (m resolvedMount) isReadOnlyBind() bool {
 }
 
 // createMountPoint creates the mount point for m below dir, unless it exists. The mount point is a file or a directory.
-// It does not follow symlinks out of dir. runc resolves such symlinks in the container, and reports any other problem
-// with the path.
+// createMountPoint does not follow symlinks out of dir, and ignores a path that it cannot inspect: runc resolves such
+// symlinks in the container, and reports any other problem with the path.
 func createMountPoint(dir, name string, m specs.Mount, mayCreate bool) error {
 	root, err := os.OpenRoot(dir)
 	if err != nil {
-		return nil // see above
+		return nil // runc reports the problem
 	}
 	defer root.Close()
 	if _, err := root.Lstat(name); !errors.Is(err, fs.ErrNotExist) {

@@ -13,8 +13,8 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// fetchFile returns the template "ID of SERVICE" as the content of each secret or config, except for the file with the
-// ID "script", which is a shell script, and those of podFile.
+// fetchFile returns the template "ID of SERVICE" as the content of a secret or config. There are two exceptions: the
+// file with the ID "script" is a shell script, and podFile provides the content of its own secrets.
 func fetchFile(_ context.Context, r *dispatchpb.FetchFileRequest) (*dispatchpb.FetchFileResponse, error) {
 	if id := r.GetFileId(); id == "env" || id == "tree" {
 		content, err := podFile(id)

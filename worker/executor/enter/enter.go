@@ -42,13 +42,13 @@ func (c *Container) namespace(name string) string {
 	return fmt.Sprintf("/proc/%d/fd/%d/ns/%s", os.Getpid(), c.proc.Fd(), name)
 }
 
-// Namespaces returns the namespaces for a second container that joins this container. It shares every namespace except
-// the mount and cgroup namespaces. The returned paths are valid until Close.
+// Namespaces returns the namespaces for a second container that joins this container. The second container shares every
+// namespace except the mount and cgroup namespaces. The returned paths are valid until Close.
 func (c *Container) Namespaces() (shared []specs.LinuxNamespace) {
 	for _, n := range c.Spec.Linux.Namespaces {
 		switch n.Type {
 		case specs.MountNamespace, specs.CgroupNamespace:
-		case specs.UserNamespace: // keep its path: runc treats a path in /proc/PID as that process's own namespace
+		case specs.UserNamespace: // keep the spec's path: runc treats a /proc/PID path as that process's own namespace
 		case specs.NetworkNamespace:
 			n.Path = c.namespace("net")
 		default:

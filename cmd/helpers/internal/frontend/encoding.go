@@ -33,7 +33,8 @@ func initialize(docker *command.DockerCli, options *flags.ClientOptions) error {
 		return err
 	}
 	file := docker.ConfigFile()
-	file.CredentialsStore = "" // Initialize detected a store for an empty config
+	// Reset the credential store. Initialize ignored the file, so it chose a default store as if the config were empty.
+	file.CredentialsStore = ""
 	if err := file.LoadFromReader(bytes.NewReader(decoded)); err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}

@@ -63,7 +63,7 @@ func setDisabled(disabled bool) ui.Change {
 	}
 }
 
-// removeUser removes a user that still has the roles and the credentials that the confirmation described.
+// removeUser removes a user, provided that its roles and credentials still match those shown in the confirmation.
 func removeUser(ctx context.Context, r *ui.Request, form url.Values) (string, error) {
 	u, err := getUser(ctx, r)
 	if err != nil {

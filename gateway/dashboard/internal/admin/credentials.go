@@ -48,8 +48,8 @@ type credentialRow struct {
 	Current bool
 }
 
-// expiry returns the remaining lifetime of a credential. It is a warning only in the last quarter of the lifetime,
-// because logins and short-lived tokens always expire soon.
+// expiry returns the remaining lifetime of a credential. The status becomes a warning no earlier than the last quarter
+// of the lifetime. Otherwise logins and short-lived tokens would always have a warning.
 func expiry(c *clusterpb.Credential) ui.Status {
 	if access.Expired(c, time.Now()) {
 		return ui.Status{Text: "expired " + ui.Ago(c.GetExpiresAt()), Tone: ui.Idle}
@@ -132,8 +132,8 @@ func revokeOwnCredential(ctx context.Context, r *ui.Request, form url.Values) (s
 	return "", revokeFrom(ctx, r, self.GetUser(), form.Get("id"))
 }
 
-// revokeFrom checks the owner first, because the API accepts any user's ID, or a prefix of it, from an admin. The
-// error does not quote the ID, which may be a pasted token.
+// revokeFrom first checks that the credential belongs to owner, because the API lets an admin revoke any user's
+// credential by its ID or an ID prefix. The error does not quote the ID, which may be a pasted token.
 func revokeFrom(ctx context.Context, r *ui.Request, owner *clusterpb.User, id string) error {
 	if access.Credential(owner, id) == nil {
 		return fmt.Errorf("the user has no credential with this ID; it may already be revoked: %w", errdefs.ErrNotFound)

@@ -16,7 +16,7 @@ import (
 	"github.com/muster/muster/proto/id"
 )
 
-// A row of the list has at most linesPerRecord lines of lineWidth characters. The record's own page has all of them.
+// A row of the list has at most linesPerRecord lines of lineWidth characters. The record's own page shows all lines.
 const linesPerRecord, lineWidth = 5, 160
 
 type auditRow struct {

@@ -28,12 +28,12 @@ var (
 // profile is the page of a user.
 type profile struct {
 	Name string
-	// Path is the prefix of the admin's actions. It is empty unless the session may change the user's roles and create
-	// its tokens. The identity provider controls both for its users.
+	// Path is the path prefix of the admin actions. It is empty unless the session may change the user's roles and
+	// create its tokens. For a user of an identity provider, the provider controls both.
 	Path string
 	// External is set for a user of an identity provider.
 	External bool
-	// Root is set if the session has no user. Limit is the role of a sign-in link that limits the session.
+	// Root is set if the session has no user. Limit is the role of the sign-in link, if that role limits the session.
 	Root  bool
 	Limit string
 
@@ -189,7 +189,8 @@ func permissionsOf(u *clusterpb.User) (rows []permissionRow) {
 }
 
 // appliesInScope reports whether a grant has a permission for some object of a kind. Not every scope can cover a stack
-// or an image, so it tests one that is named after the scope. A pattern matches itself.
+// or an image, so for those kinds it checks an object whose name is taken from the scope. This works for a name pattern
+// too, because a pattern matches itself.
 func appliesInScope(g *clusterpb.Grant, p access.Permission, kind string) bool {
 	u := &clusterpb.User{Grants: []*clusterpb.Grant{g}}
 	switch kind {
@@ -201,7 +202,8 @@ func appliesInScope(g *clusterpb.Grant, p access.Permission, kind string) bool {
 	return access.Check(u, p) == nil
 }
 
-// checkAccess evaluates the parameter "can", which has the arguments of "auth can-i". An empty user is the caller.
+// checkAccess evaluates the parameter "can", which has the arguments of "auth can-i". If user is empty, it checks the
+// caller.
 func checkAccess(ctx context.Context, r *ui.Request, user string) (ui.Status, error) {
 	words := strings.Fields(r.Param("can"))
 	if len(words) == 0 {

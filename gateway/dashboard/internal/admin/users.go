@@ -32,7 +32,7 @@ type userRow struct {
 	Link   ui.Link
 	Status ui.Status
 	Grants []string
-	// Valid counts the credentials that have not expired. NextExpiry belongs to the first of them to expire.
+	// Valid counts the credentials that have not expired. NextExpiry is the earliest expiry among them.
 	Valid      int
 	NextExpiry ui.Status
 	CreatedAt  *timestamppb.Timestamp

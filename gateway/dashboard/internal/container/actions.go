@@ -12,7 +12,7 @@ import (
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
 
-// namedVolumes is how many volumes a confirmation names.
+// namedVolumes is the maximum number of volumes that a confirmation lists by name.
 const namedVolumes = 10
 
 // actions returns the buttons for a container on the local node. A running container must be stopped before its removal.

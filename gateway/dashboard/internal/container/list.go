@@ -48,7 +48,7 @@ type table struct {
 	ui.List[row]
 	// Local is the node whose containers can be changed. It is empty if that node did not respond.
 	Local ui.Link
-	// Partial is set if the list covers only the connected manager, although no node is selected.
+	// Partial is set if the list covers only the connected manager, even though the user has not selected a node.
 	Partial  bool
 	Warnings []string
 }

@@ -25,7 +25,7 @@ import (
 	"github.com/muster/muster/proto/stack"
 )
 
-// namedServices is how many services a confirmation names.
+// namedServices is the maximum number of services that a confirmation lists by name.
 const namedServices = 20
 
 // editor is the data of the forms that create and update a secret or config.
@@ -71,7 +71,8 @@ func (k kind) loadUpdateForm(ctx context.Context, r *ui.Request, s *ui.Subject) 
 	if r.Verified {
 		e.Text, e.Format = encode(s.File.GetContent())
 	}
-	// The users in the file's view include services that no longer refer to it but still have a task that does.
+	// Do not rely on the file view's list of users. It also includes services that no longer refer to the file but
+	// still have a task that does.
 	for v, err := range client.EachService(ctx, r.Services(), &controlpb.ListServicesRequest{ShortHistory: true}) {
 		if err != nil {
 			return nil, err

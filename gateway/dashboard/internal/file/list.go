@@ -59,7 +59,7 @@ func (k kind) loadList(ctx context.Context, r *ui.Request, _ *ui.Subject) (any, 
 	return table{k, ui.Search(r, rows)}, nil
 }
 
-// routesBySecret returns the HTTP routes that serve a certificate from each secret.
+// routesBySecret returns, for each secret, the HTTP routes whose certificate is stored in that secret.
 func (k kind) routesBySecret(ctx context.Context, r *ui.Request) map[string]ui.Links {
 	if !k.IsSecret() {
 		return nil
@@ -75,7 +75,8 @@ func (k kind) routesBySecret(ctx context.Context, r *ui.Request) map[string]ui.L
 	return routes
 }
 
-// services links to each service that uses a secret or config, with its oldest revision unless that is the current one.
+// services returns a link to each service that uses a secret or config. If a service still uses an outdated revision of
+// the content, the link text includes the oldest such revision.
 func services(v *controlpb.FileView) (links ui.Links) {
 	users := slices.CompactFunc(slices.Clone(v.GetUsers()), func(a, b *controlpb.FileUser) bool { return a.GetName() == b.GetName() })
 	for _, u := range users {

@@ -21,7 +21,7 @@ var (
 	details = ui.Content{Template: templates.Named("image"), Load: loadDetails, Refresh: ui.RefreshSlow}
 )
 
-// namedNodes is how many nodes a confirmation names.
+// namedNodes is the maximum number of nodes that a confirmation lists by name.
 const namedNodes = 20
 
 func findAll(ctx context.Context, r *ui.Request) (*ui.Subject, error) {

@@ -15,8 +15,8 @@ var templates = ui.NewTemplates(sources)
 
 const prune access.Permission = "prune system"
 
-// Routes returns the pages and actions of this package. The cluster hides the images of nodes from a user with a scope,
-// so the pages need the permission of "system df".
+// Routes returns the pages and actions of this package. The cluster does not show the nodes' images to scoped users, so
+// the pages need the permission of "system df".
 func Routes() []ui.Route {
 	return []ui.Route{
 		ui.Show("GET /images", access.ReadSystem, findAll, list),

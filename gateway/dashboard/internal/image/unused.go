@@ -16,8 +16,8 @@ import (
 	systempb "github.com/muster/muster/proto/system/v1"
 )
 
-// unused lists the images that "image prune --all" would remove. It queries the nodes, because only they have a record
-// of the images of standalone containers.
+// unused lists the images that "image prune --all" would remove. It queries the nodes, because only a node records
+// which images its standalone containers use.
 var unused = ui.Content{Template: templates.Named("unused"), Load: loadUnused}
 
 type candidates struct {

@@ -16,10 +16,10 @@ import (
 	"github.com/muster/muster/proto/volume"
 )
 
-// maxNamedVolumes is the number of volumes that each list of a drain's confirmation names.
+// maxNamedVolumes is the maximum number of volumes named in each list of the drain confirmation.
 const maxNamedVolumes = 20
 
-// maxServiceFilter is the number of IDs above which a request for services has no filter.
+// maxServiceFilter is the maximum number of IDs in a filter. With more IDs, the request lists all services.
 const maxServiceFilter = 200
 
 // drainPrompt returns the confirmation of a drain. It names the local volumes of the node's tasks.
@@ -36,7 +36,8 @@ func drainPrompt(ctx context.Context, r *ui.Request, n *clusterpb.Node, tasks []
 	if len(serviceIDs) == 0 {
 		return prompt
 	}
-	// Without these lists, every volume counts as one that ties its task to the node. That is the safe assumption.
+	// If these lists cannot be loaded, every volume is assumed to tie its task to the node. That is the safe
+	// assumption.
 	services, volumes := make(map[string]*clusterpb.Service), make(map[string]*clusterpb.Volume)
 	request := &controlpb.ListServicesRequest{}
 	if len(serviceIDs) <= maxServiceFilter {

@@ -18,7 +18,8 @@ import (
 // usageTimeout is how long a slow node may delay a live update.
 const usageTimeout = time.Second
 
-// firstPaintNodes is the number of nodes above which a page leaves their usage to its first live update.
+// firstPaintNodes is the maximum number of nodes whose usage a page loads before it is first shown. With more nodes,
+// the first live update loads the usage.
 const firstPaintNodes = 16
 
 // Resources holds the CPU and memory of one or more nodes.
@@ -61,7 +62,7 @@ func capacityOf(has *clusterpb.Resources) Resources {
 // Total is the sum of the resources of the nodes that are not down. The template "capacity" renders it.
 type Total struct {
 	Resources
-	// Nodes counts those nodes, and Measured the ones that have reported their usage.
+	// Nodes counts those nodes, and Measured counts the ones that have reported their usage.
 	Nodes, Measured int
 	// Scoped is set if usage and reservations cover only the services that the user may read.
 	Scoped bool
@@ -87,8 +88,8 @@ func isScoped(r *ui.Request) bool {
 	return r.User != nil && !access.AllowsAll(r.User, access.ReadService)
 }
 
-// AddLoad adds the nodes' usage to their rows, and the reservations of the tasks that listTasks returns. The cluster
-// omits the tasks that the user may not read from both.
+// AddLoad adds the nodes' usage to their rows, and the reservations of the tasks that listTasks returns. Both figures
+// cover only the tasks that the user may read, because the cluster omits the others.
 func AddLoad(ctx context.Context, r *ui.Request, rows []Row, listTasks func() ([]*clusterpb.Task, error)) error {
 	var tasks []*clusterpb.Task
 	var err error
@@ -106,8 +107,8 @@ func AddLoad(ctx context.Context, r *ui.Request, rows []Row, listTasks func() ([
 	return err
 }
 
-// addUsage adds the usage of the nodes that respond in time. A live page queries each node once per sampling period,
-// however often events reload the page.
+// addUsage adds the usage of the nodes that respond in time. A live page queries each node once per sampling period, no
+// matter how often events reload the page.
 func addUsage(ctx context.Context, r *ui.Request, rows []Row) {
 	if !r.Live && len(rows) > firstPaintNodes {
 		for i, row := range rows {

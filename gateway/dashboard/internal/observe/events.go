@@ -26,7 +26,7 @@ var Events = ui.Content{Template: Templates.Named("events"), Load: loadEvents, R
 // The values of the parameter "show".
 const showNotable, showAll = "notable", "all"
 
-// firstPaintEntries is the number of raft log entries whose events the first response of a live page searches.
+// firstPaintEntries is the number of recent raft log entries that are searched for events when a live page first loads.
 const firstPaintEntries = 256
 
 // EventList is a list of events, newest first.
@@ -54,7 +54,7 @@ type EventRow struct {
 type eventsPage struct {
 	EventList
 	Show string
-	// Partial is set if the search has left older events to the first live update.
+	// Partial is set if older events were not searched. The first live update searches them.
 	Partial bool
 }
 
@@ -87,11 +87,11 @@ func loadEvents(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) 
 	return data, err
 }
 
-// allEvents names each action as "muster events" does, which is the name that the filter "event" takes.
+// allEvents labels each action with the name that "muster events" prints. The filter "event" takes the same names.
 func allEvents(ctx context.Context, r *ui.Request, s *ui.Subject, request *eventspb.WatchEventsRequest) (EventList, error) {
 	limit := int(request.GetTail())
 	if request.GetAfter() != nil {
-		request.Tail = 0 // the leader's search for a tail does not stop at that position
+		request.Tail = 0 // with a tail, the leader would search further back than After
 	}
 	events, gap, err := ReadEvents(ctx, r, request)
 	found := EventList{Gap: gap, More: len(events) >= limit}
@@ -118,8 +118,9 @@ func ReadEvents(ctx context.Context, r *ui.Request, request *eventspb.WatchEvent
 }
 
 // SearchStart returns the position at which a live page starts to search for events, or nil for the oldest event. The
-// leader decompresses every event that it examines, so the first response covers only the most recent log entries. A URL
-// with parameters is searched completely, because it may filter by the result, or come from a browser without JavaScript.
+// leader decompresses every event that it examines, so the first response covers only the most recent log entries. A
+// URL with parameters is searched completely, because the parameters may filter the events, or the request may come
+// from a browser without JavaScript.
 func SearchStart(ctx context.Context, r *ui.Request) *eventspb.Position {
 	if r.Live || r.URL.RawQuery != "" {
 		return nil
@@ -154,7 +155,7 @@ func rowOf(e *eventspb.Event) EventRow {
 // describe adds the link and the details to each row.
 func (l EventList) describe(r *ui.Request, s *ui.Subject) {
 	type object struct{ kind, id string }
-	removed := make(map[object]bool) // by a later event, so the object has no page
+	removed := make(map[object]bool) // objects that a later event removed, and that have no page
 	for i, row := range l.Rows {
 		key := object{row.GetType(), row.GetId()}
 		if action := row.GetAction(); action == event.Remove || action == event.Destroy {

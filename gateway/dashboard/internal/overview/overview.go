@@ -34,7 +34,8 @@ const overviewRows = 8
 
 type overview struct {
 	Counts []count
-	// Failing holds the first services that need attention, out of FailingCount. Services holds the first of the others.
+	// Failing holds the first few of the FailingCount services that need attention. Services holds the first few of the
+	// other services.
 	Failing, Services []service.Row
 	FailingCount      int
 	Problems          []service.Problem

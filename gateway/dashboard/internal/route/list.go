@@ -20,7 +20,8 @@ import (
 
 var list = ui.Content{Template: templates.Named("routes"), Load: loadList, Refresh: ui.RefreshSlow}
 
-// expiryWarning is how long before its expiry a certificate from a secret is highlighted. The cluster renews the others.
+// expiryWarning is how long before expiry the page highlights a certificate that comes from a secret. The cluster
+// renews all other certificates itself.
 const expiryWarning = 14 * 24 * time.Hour
 
 type table struct {
@@ -69,8 +70,8 @@ func loadList(ctx context.Context, r *ui.Request, _ *ui.Subject) (any, error) {
 	return data, nil
 }
 
-// idleServices returns the status of each service that has no tasks on purpose, by ID. On an error it returns those
-// that it has received, and the other routes without backends count as failures.
+// idleServices returns the status of each service that has no tasks on purpose, by ID. After an error it returns the
+// statuses received so far. A route without backends then counts as a failure unless its service is among them.
 func idleServices(ctx context.Context, r *ui.Request) map[string]ui.Status {
 	idle := make(map[string]ui.Status)
 	for v, err := range client.EachService(ctx, r.Services(), &controlpb.ListServicesRequest{ShortHistory: true}) {

@@ -14,7 +14,7 @@ import (
 type Crash struct {
 	// Count is the number of consecutive exits.
 	Count int
-	// Truncated is set if the task history ends before the first of these exits, so that Count is a lower limit.
+	// Truncated is set if the task history ends before the first of these exits, so that Count is a lower bound.
 	Truncated bool
 	// Exited is the last task that exited. It is nil if it is no longer in the task history.
 	Exited *clusterpb.Task
@@ -48,8 +48,8 @@ func (c Crash) startFailure() string {
 // Crashes maps the ID of the newest task of a slot to the slot's crash.
 type Crashes map[string]Crash
 
-// findCrashes returns the crashes among tasks. The restart policy resets Task.attempt after a run of a few seconds, so a
-// slower loop is found only if tasks includes the tasks that have exited.
+// findCrashes returns the crashes among tasks. The restart policy resets Task.attempt after a run of a few seconds, so
+// a slower crash loop is found only if the list includes the exited tasks.
 func findCrashes(tasks []*clusterpb.Task, now time.Time) Crashes {
 	byID, replaced := make(map[string]*clusterpb.Task, len(tasks)), make(map[string]bool)
 	for _, t := range tasks {
@@ -72,7 +72,7 @@ func findCrashes(tasks []*clusterpb.Task, now time.Time) Crashes {
 	return found
 }
 
-// inProbation reports whether a task is a restart and is young enough to be part of a crash loop.
+// inProbation reports whether a task was created by a restart and is young enough to be part of a crash loop.
 func inProbation(t *clusterpb.Task, now time.Time) bool {
 	return t.GetAttempt() > 0 && lifecycle.Wanted(t) && uptime(t, now) < probation.Max
 }

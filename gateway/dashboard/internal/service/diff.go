@@ -26,14 +26,15 @@ const (
 type detail int
 
 const (
-	// showNames shows only the values that the list of services has too.
+	// showNames shows only the values that also appear in the list of services.
 	showNames detail = iota
 	// showSpec shows all values except those of environment variables.
 	showSpec
 	showVariables
 )
 
-// specDetail returns the detail for a route that link sessions need the role operator for.
+// specDetail returns the level of detail for a request. It is meant for routes that require at least the link role
+// operator.
 func specDetail(r *ui.Request) detail {
 	if r.Verified {
 		return showVariables

@@ -41,7 +41,7 @@ type revision struct {
 	Current       bool
 	// Restorable is false if the session's link does not permit a rollback to the revision.
 	Restorable bool
-	// Base is the number of the revision that Changes start from. It is 0 for the oldest revision.
+	// Base is the number of the revision that Changes is relative to. It is 0 for the oldest revision.
 	Base    uint64
 	Changes []change
 }

@@ -91,7 +91,7 @@ func loadFormPlan(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error
 	if err != nil {
 		return nil, err
 	}
-	// The result appears on the Update tab, so the pager's links select the same plan there.
+	// The result appears on the Update tab, so the pager's links must select the same plan on that tab.
 	asQuery := *r
 	asQuery.URL = &url.URL{RawQuery: url.Values{"options": {options}}.Encode()}
 	return loadPlan(ctx, &asQuery, s)

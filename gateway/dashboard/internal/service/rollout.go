@@ -41,7 +41,8 @@ func summarizeRollout(ctx context.Context, r *ui.Request, s *ui.Subject) *rollou
 		Author: authors(ctx, r, svc, entries[first:first+1], observe.SearchStart(ctx, r))[entries[first].GetNumber()],
 	}
 	if first > 0 {
-		// Every link role may open this page, and its updates carry no CSRF token. It therefore never shows variables.
+		// Every link role may open this page, and its live updates carry no CSRF token. The page therefore never shows
+		// variables.
 		show := showNames
 		if r.Link >= session.Operator {
 			show = showSpec

@@ -27,7 +27,8 @@ func Find(ctx context.Context, r *ui.Request) (*ui.Subject, error) {
 		Section: "Services", Title: r.Name, Path: "/services/" + url.PathEscape(r.Name), Kind: whypb.Kind_KIND_SERVICE,
 		Tabs: []string{"Slots", "Tasks", "Logs", "Stats", "Events", "Why", "Spec", "Update", "History"},
 	}
-	// Call GetService first: unlike the snapshot below, it returns the service's history and waits for a leader.
+	// Call GetService first: unlike the snapshot below, GetService returns the service's history and waits for a
+	// leader.
 	found, err := r.Services().GetService(ctx, &controlpb.GetServiceRequest{Service: r.Name})
 	if err != nil {
 		return s, err

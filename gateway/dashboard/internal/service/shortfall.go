@@ -22,8 +22,8 @@ func isShort(v *controlpb.ServiceView) bool {
 	return v.GetRunning() < v.GetDesired() && !spec.IsJob(svc.GetSpec()) && !svc.GetPausedToZero() && rollout.IsOver(svc.GetUpdate().GetState())
 }
 
-// shortfallStatus refines the status of a service for which isShort is true. Replicas that start for the first time need
-// no attention. A replica that is not restarted stays down until a user acts.
+// shortfallStatus refines the status of a service for which isShort is true. Replicas that are starting for the first
+// time need no attention. A replica that is not restarted stays down until a user acts.
 func shortfallStatus(v *controlpb.ServiceView, tasks []*clusterpb.Task, now time.Time) ui.Status {
 	svc, expected := v.GetService(), int(v.GetRunning())
 	filled, abandoned := make(map[uint32]bool), make(map[uint32]bool)
@@ -62,7 +62,8 @@ func isStarting(svc *clusterpb.Service, t *clusterpb.Task, now time.Time) bool {
 	case lifecycle.Running:
 		return now.Sub(t.GetRunningAt().AsTime()) < readSkew
 	case lifecycle.Pending:
-		// Only the text identifies the wait for a dependency. A colon introduces the reason why it cannot be met.
+		// Only the error text shows that a task is waiting for a dependency. If the dependency cannot be met, the text
+		// also has a colon and the reason.
 		return strings.HasPrefix(status.GetErr(), "waiting for ") && !strings.Contains(status.GetErr(), ":") && len(svc.GetSpec().GetDependsOn()) > 0
 	default:
 		return true

@@ -62,10 +62,10 @@ func taskRowOf(s *ui.Subject, crashes Crashes, t *clusterpb.Task) TaskRow {
 	return row
 }
 
-// LoadCrashes returns the crashes among tasks of any services. If a task was restarted recently, it fetches its
-// predecessors, which may be on other nodes.
+// LoadCrashes returns the crashes among the tasks, which may belong to different services. If a task was restarted
+// recently, LoadCrashes fetches the task's predecessors, which may be on other nodes.
 func LoadCrashes(ctx context.Context, r *ui.Request, tasks []*clusterpb.Task) Crashes {
-	more, _ := tasksOf(ctx, r, restarted(tasks)) // fast loops are found without them
+	more, _ := tasksOf(ctx, r, restarted(tasks)) // fast crash loops are found even if this fails
 	return findCrashes(slices.Concat(more, tasks), time.Now())
 }
 

@@ -130,7 +130,7 @@ func specAt(svc *clusterpb.Service, rev *clusterpb.StackRevision) *clusterpb.Spe
 	}
 	at := rev.GetCreatedAt().AsTime()
 	if rev.GetCause() == clusterpb.StackRevision_CAUSE_TAKEOVER {
-		at = at.Add(-time.Nanosecond) // it has the time of the deploy that follows it
+		at = at.Add(-time.Nanosecond) // a takeover has the same time as the deploy after it
 	}
 	records := append(slices.Clip(svc.GetHistory()), rollout.Present(svc))
 	for i, record := range slices.Backward(records) {
@@ -138,7 +138,7 @@ func specAt(svc *clusterpb.Service, rev *clusterpb.StackRevision) *clusterpb.Spe
 			continue
 		}
 		if i+1 < len(records) && records[i+1].GetNumber() != record.GetNumber()+1 && !record.GetCreatedAt().AsTime().Equal(at) {
-			break // a dropped record may have replaced this one earlier
+			break // a record that is no longer retained may have been current then
 		}
 		return record
 	}

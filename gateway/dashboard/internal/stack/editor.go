@@ -79,8 +79,9 @@ func translate(ctx context.Context, name, text string, environ []string) (*compo
 	return compose.Load(ctx, compose.Options{Name: name, Dir: "/", Isolated: true, Stdin: strings.NewReader(text), Environ: environ})
 }
 
-// keepUnedited replaces each declared service that equals its export with the live service. A translation adds labels
-// and defaults, so it would otherwise change a service that was created or updated without a compose file.
+// keepUnedited substitutes the live service for each declared service that the user has not edited, that is, one that
+// still equals its export. Translating a compose file adds labels and defaults, which would otherwise change a service
+// that was created or updated without a compose file.
 func keepUnedited(ctx context.Context, name string, declared, live *clusterpb.ObjectSet) {
 	text, err := export(name, live)
 	if err != nil {

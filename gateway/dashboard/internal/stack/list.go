@@ -90,12 +90,12 @@ func Rows(ctx context.Context, r *ui.Request, services []service.Row) (rows []Ro
 	return rows, err
 }
 
-// maxPreview is the number of rows that a page shows of a secondary list.
+// maxPreview is the maximum number of rows that a page shows for a secondary list.
 const maxPreview = 10
 
 type list struct {
 	ui.List[Row]
-	// Loose holds the first of the LooseTotal services that belong to no stack.
+	// Loose holds the first few of the LooseTotal services that belong to no stack.
 	Loose      []service.Row
 	LooseTotal int
 }

@@ -71,7 +71,8 @@ func planOf(name string, request proto.Message, p *controlpb.StackPlan) (*plan, 
 	sum := newDigest()
 	fmt.Fprintln(sum, hex.EncodeToString(wire), p.GetRevision())
 	var removed []string
-	// The digest omits slots and the versions of unchanged objects, which also change through scheduling and autoscaling.
+	// The digest omits slots, and the versions of unchanged objects. Scheduling and autoscaling can change both without
+	// a user's action.
 	for _, o := range data.Objects {
 		fmt.Fprintln(sum, o.Verb, o.Name, o.GetVersion())
 		for _, f := range o.Fields {

@@ -24,7 +24,7 @@ type services struct {
 	// Revision is the current revision, or nil. CanUndo is set if there is an earlier one.
 	Revision *revision
 	CanUndo  bool
-	// Total covers all services that are not jobs. Rollouts holds the first of the unfinished rollouts.
+	// Total covers all services that are not jobs. Rollouts holds the first few of the unfinished rollouts.
 	Total     progress
 	Rollouts  []progress
 	Resources resources

@@ -64,7 +64,7 @@ func OwnerFacts(labels map[string]string) []Fact {
 	return []Fact{{"Stack", LinkTo("stacks", labels[stack.Label])}, Plain("Kubernetes object", kubename.Owner(labels))}
 }
 
-// LabelsFact lists an object's labels, except for those that OwnerFacts covers.
+// LabelsFact lists an object's labels, except for those that OwnerFacts shows.
 func LabelsFact(labels map[string]string) Fact {
 	const maxLabels, maxCharacters = 12, 100
 	labels = maps.Clone(labels)

@@ -45,7 +45,8 @@ type Change func(ctx context.Context, r *Request, form url.Values) (next string,
 var viewer = &clusterpb.User{Grants: []*clusterpb.Grant{{Role: access.Viewer}}}
 
 func newRoute(pattern string, p access.Permission) Route {
-	// A link can make its calls as root, for whom even "revoke self" applies to all users.
+	// Permissions alone cannot limit a link session. Its calls may be made as root, and root can affect every user even
+	// with "revoke self".
 	if strings.HasPrefix(pattern, "GET ") && access.AllowsAll(viewer, p) {
 		return Route{Pattern: pattern, Permission: p, Link: session.Viewer}
 	}

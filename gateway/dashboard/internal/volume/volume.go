@@ -21,7 +21,7 @@ import (
 
 var copies = ui.Content{Template: templates.Named("volume"), Load: loadCopies, Refresh: ui.RefreshSlow}
 
-// namedNodes is how many nodes a confirmation names.
+// namedNodes is the maximum number of nodes that a confirmation lists by name.
 const namedNodes = 20
 
 func find(ctx context.Context, r *ui.Request) (s *ui.Subject, err error) {

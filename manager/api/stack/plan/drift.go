@@ -13,8 +13,8 @@ import (
 	"github.com/muster/muster/proto/fields"
 )
 
-// reconcile returns the desired state of an object. base is the last declaration, live the current
-// object, and want the new declaration. A manual change that matches want is not drift.
+// reconcile returns the desired state of an object. Its arguments are the last declaration (base), the current object
+// (live) and the new declaration (want). A manual change that matches the new declaration is not drift.
 func reconcile[M proto.Message](p *planner, o *controlpb.PlannedObject, base, live, want M) M {
 	merged := fields.Merge(base, live, want)
 	o.Drift = fields.Diff(merged, want)

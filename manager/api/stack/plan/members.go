@@ -68,7 +68,7 @@ func (m Members) Declaration() *clusterpb.ObjectSet {
 	return set
 }
 
-// mounted returns the volumes as the mounts of the services describe them, by name.
+// mounted returns the volumes that the services mount, by name. Each volume is described by the options of its mount.
 func (m Members) mounted() map[string]*clusterpb.VolumeSpec {
 	specs := make(map[string]*clusterpb.VolumeSpec)
 	for _, svc := range m.services {

@@ -134,7 +134,7 @@ func try(st *state.State, change *raftpb.Change) (*state.State, error) {
 	return after, outcome.Err
 }
 
-// list adds an object to the plan. live is a nil pointer if the object does not exist yet.
+// list adds an object to the plan. The "live" argument is a nil pointer if the object does not exist yet.
 func (p *planner) list(k key, live object, action clusterpb.ObjectChange_Action) *controlpb.PlannedObject {
 	p.objects[k] = &controlpb.PlannedObject{Object: k.ref(live), Version: live.GetVersion(), Action: action}
 	return p.objects[k]

@@ -20,7 +20,7 @@ import (
 // Cache is safe for concurrent use.
 type Cache struct {
 	log *slog.Logger
-	// burst is signaled by a batch that needs much memory for a short time.
+	// burst is signaled after a batch that needed a lot of temporary memory. See releaseMemory.
 	burst wait.Signal
 
 	mu    sync.RWMutex
@@ -117,7 +117,7 @@ func (c *Cache) List(q Query, at Version) ([]*Entry, Version, error) {
 	return list, at, nil
 }
 
-// checkRange returns an error unless the cache has reached v and has every change after the index since.
+// checkRange returns an error unless the cache has reached v and has every change whose index is greater than since.
 func (c *Cache) checkRange(v Version, since uint64) error {
 	switch {
 	case v.Index() > c.index:

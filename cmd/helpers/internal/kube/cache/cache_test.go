@@ -25,7 +25,8 @@ import (
 // write is a raft entry that stores a ConfigMap, or deletes it if color is empty.
 type write struct{ name, color, data string }
 
-// manager is a cache that receives a log in batches of its own choice. The log's first entry has index 2.
+// manager is a cache that receives a log. Each manager can split the log into different batches. The log's first entry
+// has index 2.
 type manager struct {
 	*Cache
 	stream *follower

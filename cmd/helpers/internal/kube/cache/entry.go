@@ -25,8 +25,8 @@ type Entry struct {
 	labels labels.Set
 	// fields are the values of the resource's selectable fields.
 	fields []string
-	// body is the JSON that follows the opening brace of metadata, without the resourceVersion. Its first
-	// metadataLength bytes complete the metadata.
+	// body is the object's JSON, starting after the opening brace of "metadata" and without the resourceVersion. The
+	// metadata ends after the first metadataLength bytes of body.
 	body           []byte
 	metadataLength int
 }

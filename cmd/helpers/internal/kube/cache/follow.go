@@ -120,8 +120,8 @@ func (f *follower) apply(parts []*kubepb.FollowDocumentsResponse) {
 	c.changed = make(chan struct{})
 }
 
-// hasTransient reports whether the part removes a document or a task that no earlier batch contained. Another manager
-// may have shown that object.
+// hasTransient reports whether the part removes a document or a task that no earlier batch contained. Such an object
+// appeared and vanished within this batch, but another manager may have shown it to a client.
 func (f *follower) hasTransient(part *kubepb.FollowDocumentsResponse) (found bool) {
 	for _, t := range part.GetTasks() {
 		_, known := f.tasks[t.GetId()]
@@ -141,7 +141,7 @@ func (f *follower) hasTransient(part *kubepb.FollowDocumentsResponse) (found boo
 	})
 }
 
-// missingFrom returns a removal for each entry that is not among all.
+// missingFrom returns a removal for each entry whose object is not in the list all.
 func (c *Cache) missingFrom(all []view.Change) (removals []view.Change) {
 	present := make(map[view.Key]bool, len(all))
 	for _, ch := range all {
@@ -180,7 +180,8 @@ func (c *Cache) update(b *batch, changes []view.Change) {
 		}
 		b.changes = append(b.changes, change{resource: ch.Key.Resource, before: before, after: after, version: partial})
 	}
-	// A watch covers one resource, so it is complete after that resource's last event.
+	// Give the last event of each resource the version of the complete batch. A watch covers only one resource, so it
+	// has received all of its changes after that event.
 	for _, i := range last {
 		ch := &b.changes[i]
 		if ch.version = VersionAt(b.index); ch.after != nil {
@@ -189,7 +190,8 @@ func (c *Cache) update(b *batch, changes []view.Change) {
 	}
 }
 
-// encode returns the entry for a change. It returns before if neither the object nor its document has changed.
+// encode returns the entry for a change. If neither the object nor its document has changed, the result is the existing
+// entry, before.
 func (c *Cache) encode(ch view.Change, before *Entry, version Version) *Entry {
 	if ch.Object == nil {
 		return nil

@@ -17,7 +17,7 @@ const (
 )
 
 // change is the transition of one object in a batch. before and after are nil if the object is absent. They are the
-// same entry if the object was touched but ended as it began.
+// same entry if the object was touched but has no net change.
 type change struct {
 	resource      string
 	before, after *Entry
@@ -35,7 +35,8 @@ type batch struct {
 	bytes int
 }
 
-// splits reports whether index lies strictly inside the batch. Only another manager reports a state at such an index.
+// splits reports whether index lies strictly inside the batch. This cache never had the state at such an index, so a
+// client can only have received that state from another manager.
 func (b *batch) splits(index uint64) bool { return b.previous < index && index < b.index }
 
 // history is the one buffer that all watches read. It contains every change after the index start.
@@ -78,7 +79,8 @@ func (h *history) after(index uint64) []*batch {
 	return h.batches[sort.Search(len(h.batches), func(i int) bool { return h.batches[i].index > index }):]
 }
 
-// replaced returns, by key, the state at index of each object that has changed since. It is nil for a new object.
+// replaced finds the objects that have changed after index, and returns the entries that they had at index, by key. The
+// entry is nil for an object that did not exist yet.
 func (h *history) replaced(resource string, index uint64) map[string]*Entry {
 	earlier := make(map[string]*Entry)
 	for _, b := range slices.Backward(h.after(index)) {

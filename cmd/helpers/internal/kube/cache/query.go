@@ -53,7 +53,7 @@ func NewQuery(r kinds.Resource, namespace string, byLabel labels.Selector, byFie
 // Filtered reports whether the query has a selector.
 func (q Query) Filtered() bool { return len(q.fields) > 0 || q.labels != nil && !q.labels.Empty() }
 
-// covers reports whether the query selects e in any of its versions, judging by the name alone.
+// covers reports whether e's namespace and name match the query. If not, no version of the object can match.
 func (q Query) covers(e *Entry) bool {
 	namespace, name := e.Name()
 	return (q.namespace == "" || q.namespace == namespace) && !slices.ContainsFunc(q.fields, func(f fields.Requirement) bool {

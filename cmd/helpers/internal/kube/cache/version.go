@@ -7,14 +7,14 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 )
 
-// Version is a resourceVersion. Its last three digits are a distance and the others are a raft index: a watcher that
-// has received this version has every change up to the index minus the distance, and no change after the index.
-// The distance is stored as its complement, so that versions increase.
+// Version is a resourceVersion. Its leading digits are a raft index, and its last three digits encode a distance back
+// from that index. A watcher at this version has received every change up to index - distance, and no change after
+// index. The last three digits are 999 - distance, so that later versions are greater. See ../DESIGN.md.
 type Version uint64
 
 const (
 	versionBase = 1000
-	// maxDistance stands in for every greater distance too, so a watch cannot resume from a version that has it.
+	// maxDistance also represents all greater distances, so a watch cannot resume from a version with this distance.
 	maxDistance = versionBase - 1
 )
 

@@ -83,7 +83,8 @@ func (w *Watch) replay(b *batch) (events []Event, err error) {
 			continue
 		}
 		if split || b.index < w.from.Index() {
-			ch.version = unresumable(b.index) // the client has a mix of two managers' states
+			// The client may now have a mix of two managers' states, so it cannot resume from this event.
+			ch.version = unresumable(b.index)
 		}
 		if event, ok := w.event(ch, split); ok {
 			events = append(events, event)
@@ -93,7 +94,7 @@ func (w *Watch) replay(b *batch) (events []Event, err error) {
 }
 
 // event returns the event for a change, if there is one. If split is set, the client may have a state of the object
-// that this cache has never seen. It then gets an event for every object that the batch touched.
+// that this cache has never seen. The client then gets an event for every object that the batch touched.
 func (w *Watch) event(c change, split bool) (Event, bool) {
 	was, is := w.query.matches(c.before), w.query.matches(c.after)
 	switch {

@@ -54,7 +54,8 @@ func autoscalerToV2(in *autoscalingv1.HorizontalPodAutoscaler) *autoscalingv2.Ho
 			Behavior:       newer.Behavior,
 		},
 	}
-	if in.Spec.MinReplicas != nil { // an empty object, against which new fields are compared, stays empty
+	// Do not add defaults to an empty object. It is the baseline against which the fields of a new object are compared.
+	if in.Spec.MinReplicas != nil {
 		Default(out)
 	}
 	return out

@@ -105,8 +105,8 @@ func unmarshalProtobuf(data []byte, into runtime.Object) error {
 	return message.Unmarshal(envelope.Raw)
 }
 
-// DecodeManifest parses one JSON or YAML document of any served kind. For another kind, the error is the sentence of
-// Unserved.
+// DecodeManifest parses one JSON or YAML document of any served kind. For any other kind, the error's message comes
+// from Unserved.
 func DecodeManifest(data []byte, fieldValidation string) (obj Object, warnings []string, err error) {
 	var header metav1.TypeMeta
 	if err := utilyaml.Unmarshal(data, &header); err != nil {

@@ -19,12 +19,14 @@ var (
 )
 
 // CheckExponents rejects a quantity such as "1e999999999" in the JSON of an object of obj's type. Parsing or comparing
-// that quantity would compute all of its digits. The same text is valid in other fields, for example as a commit ID.
+// that quantity would compute all of its digits. The same text is accepted in fields that are not quantities, where it
+// may be a commit ID, for example.
 func CheckExponents(data []byte, obj runtime.Object) error {
 	if !hugeExponent.Match(data) {
 		return nil
 	}
-	// The replacement is valid in a JSON string and in a JSON number. In a quantity, it overflows the exponent.
+	// Find out whether the text is in a quantity by decoding a copy with an even larger exponent. The replacement is
+	// still valid in a JSON string and in a JSON number, but a quantity fails to parse because the exponent overflows.
 	scratch := reflect.New(reflect.TypeOf(obj).Elem()).Interface()
 	err := json.UnmarshalCaseSensitivePreserveInts(hugeExponent.ReplaceAllLiteral(data, []byte("e9999999999999999999")), scratch)
 	if errors.Is(err, resource.ErrSuffix) {

@@ -44,7 +44,7 @@ func ByPlural(plural string) (Resource, bool) {
 	return find(func(r *Resource) bool { return r.Plural == plural })
 }
 
-// ByKind returns the resource that a manifest's apiVersion and kind name.
+// ByKind returns the resource for a manifest's apiVersion and kind.
 func ByKind(kind schema.GroupVersionKind) (Resource, bool) {
 	return find(func(r *Resource) bool { return r.GroupVersionKind == kind })
 }

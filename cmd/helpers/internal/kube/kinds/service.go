@@ -24,8 +24,9 @@ func prepareAddresses(spec *corev1.ServiceSpec) {
 	}
 }
 
-// prepareServiceUpdate keeps the allocated values that the update omits. It clears the unchanged values that do not
-// apply to a new type, so that a patch of the type alone is valid.
+// prepareServiceUpdate keeps the allocated values that the update omits. If the Service's type changes, it clears the
+// values that do not apply to the new type, unless the update has changed them. A patch that changes only the type is
+// therefore valid.
 func prepareServiceUpdate(spec, old *corev1.ServiceSpec) {
 	switch {
 	case old.Type == corev1.ServiceTypeExternalName:

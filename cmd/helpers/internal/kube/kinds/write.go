@@ -36,8 +36,8 @@ func Validate(obj, old Object) field.ErrorList {
 //
 // On creation, Prepare generates the name from generateName, and sets the UID, the creation time, the generation, a
 // Job's selector and a Namespace's finalizer. On an update, it copies those and a Service's allocated addresses and
-// ports from old, and increments the generation if the spec changed. It replaces the status by that of old, or by the
-// initial one. It does not change resourceVersion.
+// ports from old, and increments the generation if the spec changed. It copies the status from old, or sets the initial
+// status. It does not change resourceVersion.
 func Prepare(obj, old Object) {
 	if !Of(obj).Namespaced {
 		obj.SetNamespace("")

@@ -17,7 +17,8 @@ import (
 	kubepb "github.com/muster/muster/proto/kube/v1"
 )
 
-// scope contains the names of the objects that the caller may see in a list of namespaces. nil hides nothing.
+// scope contains the names of the namespaces that the caller may see when it lists namespaces. A nil scope hides
+// nothing.
 type scope map[string]bool
 
 func (s scope) hides(e *cache.Entry) bool {

@@ -27,7 +27,8 @@ import (
 	"github.com/muster/muster/proto/lifecycle"
 )
 
-// fakeDaemon stores documents and services, and runs no tasks by itself. A credential's ID is its user's only grant.
+// fakeDaemon stores documents and services, and runs no tasks by itself. It treats the ID of a credential as a grant,
+// which is the only grant of that user.
 type fakeDaemon struct {
 	mu       sync.Mutex
 	index    uint64
@@ -195,7 +196,8 @@ func (c apiClient) with(header, value string) apiClient {
 	return c
 }
 
-// send sends "METHOD PATH", and returns once the server has responded or waits. A watch's response keeps growing.
+// send sends "METHOD PATH", and returns once the server has responded or is blocked. The response to a watch keeps
+// growing after send has returned.
 func (c apiClient) send(line, body string) *httptest.ResponseRecorder {
 	method, target, _ := strings.Cut(line, " ")
 	r, w := httptest.NewRequestWithContext(c.t.Context(), method, target, strings.NewReader(body)), httptest.NewRecorder()

@@ -98,7 +98,8 @@ func (s *Server) deleteCollection(ctx context.Context, r *request) error {
 // execute deletes the object and then handles its dependents. On success, d.entry is the object's last state.
 func (d *deletion) execute(ctx context.Context) error {
 	err := d.run(ctx, func() error { return d.attempt(ctx) })
-	// Dependents are orphaned immediately, but deleted only after their owner.
+	// If the object still waits for its finalizers, orphan its dependents now, but do not delete them before the object
+	// itself is gone.
 	if err != nil || d.dryRun || d.finalizing && d.policy() != metav1.DeletePropagationOrphan {
 		return err
 	}
@@ -173,7 +174,7 @@ func (d *deletion) checkPreconditions() error {
 	return nil
 }
 
-// checkNamespaceContent rejects the deletion of a namespace that cannot vanish in one write.
+// checkNamespaceContent rejects the deletion of a namespace whose objects cannot all be deleted in one write.
 func (t *transaction) checkNamespaceContent() (err error) {
 	if t.key.Name == metav1.NamespaceDefault {
 		return apierrors.NewForbidden(t.resource.GroupResource(), t.key.Name, errors.New("this namespace may not be deleted"))
@@ -200,8 +201,8 @@ func (d *deletion) policy() metav1.DeletionPropagation {
 	return metav1.DeletePropagationBackground
 }
 
-// pendingFinalizers returns the finalizers that a client must remove. Those of Kubernetes' own controllers, which
-// exported manifests contain, stand for cleanup that muster performs in any case.
+// pendingFinalizers returns the finalizers that a client must remove. It omits the finalizers of Kubernetes' own
+// controllers, which appear in exported manifests, because muster performs their cleanup anyway.
 func pendingFinalizers(obj metav1.Object) []string {
 	builtIn := []string{
 		metav1.FinalizerOrphanDependents, metav1.FinalizerDeleteDependents,
@@ -210,8 +211,8 @@ func pendingFinalizers(obj metav1.Object) []string {
 	return slices.DeleteFunc(slices.Clone(obj.GetFinalizers()), func(name string) bool { return slices.Contains(builtIn, name) })
 }
 
-// releaseDependents handles the stored objects of the namespace that name the deleted object as an owner. It deletes
-// those without another owner, unless they are to be orphaned, and removes the reference from the others.
+// releaseDependents handles the stored objects of the namespace that name the deleted object as an owner. An object
+// without another owner is deleted, unless the request orphans it. All other objects only lose the owner reference.
 func (t *transaction) releaseDependents(ctx context.Context, policy metav1.DeletionPropagation) error {
 	owner := t.live.GetUID()
 	var keys []view.Key

@@ -89,7 +89,7 @@ func (e *encoder) addOne(entry *cache.Entry) error {
 	return e.addObject(entry, e.as == asMetadata, e.objectStart)
 }
 
-// addObject appends the object, which begins with start, or only its metadata.
+// addObject appends the object, or only its metadata. The parameter "start" is the JSON that opens a complete object.
 func (e *encoder) addObject(entry *cache.Entry, metadataOnly bool, start string) error {
 	switch {
 	case metadataOnly:

@@ -24,8 +24,8 @@ const janitorInterval = 2 * time.Second
 // janitor makes the writes that no request triggers.
 type janitor struct{ *Server }
 
-// run performs the writes that no user requests, as root. Every manager that serves the API does so. Each write
-// is conditional on the state that it was planned from, which makes that safe.
+// run performs the writes that no user requests, as root. It runs on every manager that serves the API. That is safe,
+// because a write fails if the state that it was planned from has changed.
 func (s janitor) run(ctx context.Context) {
 	report := func(action string, key view.Key, err error) {
 		if err != nil && !apierrors.IsNotFound(err) && statusOf(err).Code != http.StatusConflict && !isUnavailable(err) && ctx.Err() == nil {

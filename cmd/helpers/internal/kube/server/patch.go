@@ -105,7 +105,8 @@ func scaleOf(obj kinds.Object) *autoscalingv1.Scale {
 	}
 }
 
-// scaled returns a copy of a workload with the replica count and the preconditions of the request's Scale.
+// scaled returns a copy of a workload. The copy takes its replica count and its preconditions from the Scale in the
+// request.
 func (e *edit) scaled(live kinds.Object) (kinds.Object, error) {
 	var scale autoscalingv1.Scale
 	kind := e.resource.kindOf(e.subresource)

@@ -77,8 +77,9 @@ func (r *request) isCreation() bool {
 }
 
 // put serves create, update and patch. A creation is first tried without [Server.authorize]: the leader authorizes the
-// write and detects an outdated cache, and the response contains only the caller's own object. A rejection by this
-// server may stem from an outdated cache or reveal other objects, so the creation is then repeated after authorization.
+// write and detects an outdated cache, and the response contains only the caller's own object. If this server itself
+// rejects that attempt, the error may be due to an outdated cache, or may reveal other objects. In that case, put calls
+// authorize and repeats the creation.
 func (s *Server) put(ctx context.Context, r *request) error {
 	e, err := parseEdit(r)
 	if err != nil {

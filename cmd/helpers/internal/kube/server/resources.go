@@ -16,10 +16,10 @@ const (
 	metricsGroup        = "metrics.k8s.io"
 )
 
-// apiResource is a resource in discovery. Only those of package kinds have objects, and a Go type for New.
+// apiResource is a resource in discovery. Only the resources that package kinds lists have objects and support New.
 type apiResource struct {
 	kinds.Resource
-	// only are the verbs of a resource that package kinds does not list.
+	// only lists the supported verbs, for a resource that is not in package kinds.
 	only []string
 	// rejected marks a resource that is listed only so that a write reaches the server and gets an explanation.
 	// Otherwise, kubectl would advise the user to install a CustomResourceDefinition.

@@ -145,7 +145,8 @@ func (s *Server) admit(ctx context.Context, r *request) error {
 	if class != s.longRunning {
 		ctx, cancel = context.WithTimeout(ctx, requestTimeout)
 		defer cancel()
-		// The deadlines release the capacity of a client that stalls. The later one leaves time to report a timeout.
+		// The deadlines keep a stalled client from occupying a request slot. The write deadline is later, so that a
+		// timeout can still be reported.
 		conn := http.NewResponseController(r.w)
 		_ = conn.SetReadDeadline(time.Now().Add(requestTimeout))
 		_ = conn.SetWriteDeadline(time.Now().Add(requestTimeout + queueTimeout))
@@ -185,7 +186,8 @@ func (s *Server) dispatch(ctx context.Context, r *request) error {
 	default:
 		err = s.put(ctx, r)
 	}
-	// A write that failed early has not reached the leader's check. A missing permission takes precedence.
+	// A write that failed early has not reached the leader's permission check. Check the permission here, because a
+	// missing permission takes precedence over other errors.
 	if err != nil && !isDenied(err) && statusOf(err).Code < http.StatusInternalServerError {
 		if denied := s.checkWrite(ctx, r.resource, r.stack()); isDenied(denied) {
 			return denied

@@ -81,7 +81,7 @@ func isRejection(err error) bool {
 		errdefs.IsAlreadyExists(err) || errdefs.IsNotFound(err))
 }
 
-// explain words a missing permission as kube-apiserver does, followed by muster's reason.
+// explain reports a missing permission with kube-apiserver's message, followed by muster's reason.
 func (r *request) explain(err error) error {
 	if !errdefs.IsPermissionDenied(err) {
 		return err
@@ -99,8 +99,8 @@ func (r *request) explain(err error) error {
 
 var portInMessage = regexp.MustCompile(`\bport (\d+)`)
 
-// invalidTranslation returns the status for an object whose translation the leader has rejected. The leader does not
-// know the object's fields, so the path is exact only for a published port.
+// invalidTranslation returns the status for an object whose translation the leader has rejected. The leader's error
+// does not name the object's fields, so the field path is exact only for a published port.
 func invalidTranslation(obj kinds.Object, err error) error {
 	message := errtext.Line(err)
 	cause := field.Forbidden(field.NewPath("spec"), message)

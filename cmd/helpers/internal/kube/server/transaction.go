@@ -34,13 +34,13 @@ type transaction struct {
 	warn     func(...string)
 
 	index uint64
-	// entry and live are the object as users read it. live is a private copy of the stored version. Both are nil if
-	// the object does not exist.
+	// entry and live are the object as users read it. live is a private copy, in the API version that documents store.
+	// Both are nil if the object does not exist.
 	entry *cache.Entry
 	live  kinds.Object
 	// stored is the shared content of the object's document. It is nil for an object that muster computes.
 	stored kinds.Object
-	// written is the raft index of the last change that conflicts with an earlier resourceVersion.
+	// written is the raft index of the object's last write. An update with an earlier resourceVersion is a conflict.
 	written uint64
 	// node is set if the object is a Node.
 	node *clusterpb.Node

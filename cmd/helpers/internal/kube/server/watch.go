@@ -28,7 +28,7 @@ type watcher struct {
 	bookmarks bool
 
 	visible scope
-	// userChanges is the cache's counter from before the last authorization.
+	// userChanges is the value that Cache.UserChanges had before the last authorization.
 	userChanges uint64
 }
 
@@ -117,7 +117,8 @@ func (w *watcher) follow(ctx context.Context, position *cache.Watch) error {
 		case <-ctx.Done():
 			return w.bookmark(update.Version, nil)
 		case <-ticker.C:
-			// Without a leader, the check has no result, and the state does not change either.
+			// Only a denial ends the watch. The check also fails without a leader, but then there are no changes to
+			// send.
 			if _, err := w.server.whoAmI(ctx); isDenied(err) {
 				return apierrors.NewUnauthorized(err.Error())
 			}
@@ -136,7 +137,8 @@ func (w *watcher) reauthorize(ctx context.Context, update cache.Update) error {
 	}
 	visible, err := w.server.authorize(ctx, w.request)
 	for _, event := range update.Events {
-		// The leader no longer lists a deleted namespace, but the client has seen it.
+		// Keep a deleted namespace visible, so that the client gets its event. The leader no longer lists the
+		// namespace, but the client has already seen it.
 		if _, name := event.Entry.Name(); visible != nil && w.visible[name] {
 			visible[name] = true
 		}

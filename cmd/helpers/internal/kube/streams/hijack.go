@@ -46,7 +46,7 @@ func (c *notifyingConn) Close() error {
 	return c.Conn.Close()
 }
 
-// tunnel is a ResponseWriter that passes a SPDY server a connection that is already upgraded.
+// tunnel is a ResponseWriter that hands an already upgraded connection to a SPDY server.
 type tunnel struct {
 	conn   net.Conn
 	header http.Header

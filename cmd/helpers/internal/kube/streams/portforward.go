@@ -45,7 +45,7 @@ func (h *Handler) PortForward(w http.ResponseWriter, r *http.Request, namespace,
 		}}.ServeHTTP(w, r)
 		return nil
 	}
-	// The API's parameter is "ports", and the library reads the kubelet's.
+	// The API's parameter is "ports", but the library expects the name that the kubelet uses.
 	query := r.URL.Query()
 	query[portforward.PortHeader] = query["ports"]
 	r = r.Clone(ctx)

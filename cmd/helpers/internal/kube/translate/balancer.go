@@ -26,7 +26,8 @@ func (p *planner) routingBefore(obj kinds.Object) *network.Routing {
 	return nil
 }
 
-// updateBalancers declares the written Service, and the balancers and certificates that differ from before.
+// updateBalancers adds the changed balancers and certificates to the request. It compares the namespace's routing with
+// the routing from before the write. If the written object is a Service, its balancer is always added.
 func (p *planner) updateBalancers(before *network.Routing, written kinds.Object) {
 	if before == nil {
 		return

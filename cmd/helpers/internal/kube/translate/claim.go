@@ -51,7 +51,8 @@ func (p *planner) declareVolume(claim *corev1.PersistentVolumeClaim) {
 	p.declared().Volumes = append(p.declared().Volumes, &clusterpb.DeclaredVolume{Spec: podspec.ClaimVolume(claim.Namespace, claim.Name), Policy: policy})
 }
 
-// updateClaims creates the missing claims of a StatefulSet's first pods, and applies the retention policy to the rest.
+// updateClaims creates a StatefulSet's missing claims for the given number of pods. It applies the retention policy to
+// the claims with higher ordinals.
 func (p *planner) updateClaims(set *appsv1.StatefulSet, pods uint32, r *verdict.Report) {
 	if n := int(pods) * len(set.Spec.VolumeClaimTemplates); n > maxClaims {
 		r.Reject(field.NewPath("spec", "replicas"), "%d pods need %d claims: at most %d are allowed", pods, n, maxClaims)

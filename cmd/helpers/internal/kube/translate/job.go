@@ -13,7 +13,8 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// Kubernetes' defaults, which it applies to the template of a CronJob only when it creates a Job.
+// Kubernetes' defaults for a Job. Kubernetes does not store them in a CronJob's template, but applies them when it
+// creates each Job.
 const (
 	defaultBackoffLimit = 6
 	// The delay between the attempts of a Job doubles from retrySeconds to maxRetrySeconds.

@@ -62,7 +62,7 @@ func generate[T kinds.Object](p *planner, obj T, owner kinds.Object, name string
 }
 
 // revise makes the revision with that name the newest one of its owner, and deletes the revisions beyond the history
-// limit. It returns the revision to store, which create builds if it does not exist, and its number.
+// limit. It returns the revision to store and its number. If the revision does not exist, it calls create.
 func revise[T kinds.Object](p *planner, w workload, name string, limit *int32, create func() T) (revision T, number int64) {
 	old := owned[T](p.objects, w.object)
 	number = 1

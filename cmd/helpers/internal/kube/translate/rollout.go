@@ -59,8 +59,8 @@ func setDeployment(s *clusterpb.ServiceSpec, d *appsv1.Deployment) {
 	if rolling == nil {
 		return
 	}
-	// A rollout has one order for all slots. Starting first never exceeds maxUnavailable, but makes no progress if
-	// there is no room for an additional pod.
+	// A muster rollout uses one order, start-first or stop-first, for all slots. Start-first never exceeds
+	// maxUnavailable, but makes no progress if there is no room for an additional pod.
 	surge, unavailable := scale(rolling.MaxSurge, max(replicas, 1), true), scale(rolling.MaxUnavailable, replicas, false)
 	if surge > 0 && (unavailable == 0 || !isExclusive(s)) {
 		s.Update.Order, s.Update.Parallelism = clusterpb.UpdateConfig_ORDER_START_FIRST, &surge
@@ -90,7 +90,7 @@ func setStatefulSet(s *clusterpb.ServiceSpec, set *appsv1.StatefulSet) {
 func setDaemonSet(s *clusterpb.ServiceSpec, set *appsv1.DaemonSet) {
 	s.Mode = &clusterpb.ServiceSpec_Global{Global: &clusterpb.GlobalMode{}}
 	rolling := cmp.Or(set.Spec.UpdateStrategy.RollingUpdate, &appsv1.RollingUpdateDaemonSet{})
-	// The number of nodes changes without a write, so a percentage is resolved for the smallest cluster.
+	// The number of nodes changes without a write, so a percentage is resolved as if the cluster had one node.
 	limit, order := rolling.MaxUnavailable, clusterpb.UpdateConfig_ORDER_STOP_FIRST
 	if scale(rolling.MaxSurge, 1, true) > 0 {
 		limit, order = rolling.MaxSurge, clusterpb.UpdateConfig_ORDER_START_FIRST

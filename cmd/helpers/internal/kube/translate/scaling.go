@@ -44,7 +44,8 @@ func (p *planner) checkAutoscaler(h *autoscaler) {
 }
 
 // autoscalePolicy returns the policy of a workload's HorizontalPodAutoscaler, or nil. As in Kubernetes, a workload with
-// zero replicas is not scaled. Its warnings are relevant to a write of either object.
+// zero replicas is not scaled. The function reports its warnings whether the workload or the autoscaler is being
+// written.
 func (p *planner) autoscalePolicy(w workload, s *clusterpb.ServiceSpec) *clusterpb.AutoscalePolicy {
 	list := objects.Select(p.objects, func(h *autoscaler) bool { return scales(h, w.object) })
 	if len(list) == 0 || spec.Replicas(s) == 0 {
@@ -60,7 +61,7 @@ func (p *planner) autoscalePolicy(w workload, s *clusterpb.ServiceSpec) *cluster
 		if metric.Resource.Name == corev1.ResourceMemory {
 			target = &policy.MemoryPercent
 		}
-		// Of two targets for one resource, the lower needs more replicas.
+		// If a resource has two targets, the lower one applies, because it needs more replicas.
 		if percent := targetPercent(metric.Resource, s.GetTask(), w, &p.report); percent > 0 {
 			*target = min(cmp.Or(*target, percent), percent)
 		}
@@ -107,7 +108,8 @@ func targetPercent(m *autoscalingv2.ResourceMetricSource, t *clusterpb.TaskSpec,
 }
 
 // step returns the number of pods by which the rules may scale in one interval, or 0 for muster's default, which is
-// also Kubernetes' default. A percentage applies to the minimum replica count, so that it is never exceeded.
+// also Kubernetes' default. A percentage is applied to the minimum replica count, so that a step never exceeds that
+// percentage of the current count.
 func step(rules *autoscalingv2.HPAScalingRules, minReplicas uint32) uint32 {
 	interval := autoscale.DefaultInterval.Seconds()
 	fastest := valueOr(rules.SelectPolicy, autoscalingv2.MaxChangePolicySelect) == autoscalingv2.MaxChangePolicySelect

@@ -40,8 +40,9 @@ func (p *planner) putWorkload(w workload) {
 	p.declareService(w, true, &p.report)
 }
 
-// declareService adds a workload's service and files to the request. Unless the workload itself is written, the
-// service keeps its replica count and stays paused, because the autoscaler and muster's commands change both.
+// declareService adds a workload's service and files to the request. Unless the workload itself is written, the service
+// keeps its replica count and stays paused, because the autoscaler and muster's commands change these two settings
+// without writing the workload.
 func (p *planner) declareService(w workload, written bool, r *verdict.Report) {
 	live := p.services[w.service()]
 	pod := podspec.Translate(w.Workload, p.objects, r)

@@ -151,7 +151,8 @@ func (p *planner) delete(obj kinds.Object) {
 	}
 	routing := p.routingBefore(obj)
 	old := p.objects.Stored(obj)
-	if old == nil { // a volume of a StatefulSet can exist without its claim
+	// Continue even if the object is not stored, because a StatefulSet's volume can exist without its claim.
+	if old == nil {
 		old = obj
 	}
 	p.discard(old)

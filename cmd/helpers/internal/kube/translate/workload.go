@@ -59,7 +59,8 @@ func (p *planner) resolve(w workload) workload {
 	added := make(map[string]string)
 	switch obj := w.object.(type) {
 	case *appsv1.Deployment:
-		if sets := owned[*appsv1.ReplicaSet](p.objects, obj); len(sets) > 0 { // the newest is not the spec's while paused
+		// Use the newest ReplicaSet's template. While the Deployment is paused, its spec may have a newer template.
+		if sets := owned[*appsv1.ReplicaSet](p.objects, obj); len(sets) > 0 {
 			w.Template = &sets[len(sets)-1].Spec.Template
 		}
 	case *appsv1.StatefulSet:
@@ -96,7 +97,7 @@ func merge(list ...map[string]string) map[string]string {
 	return out
 }
 
-// updateDependents translates the workloads that depend on an object again. Either old or next may be nil.
+// updateDependents repeats the translation of the workloads that depend on an object. Either old or next may be nil.
 func (p *planner) updateDependents(old, next kinds.Object) {
 	before, after := dependency(p.objects, old, next), dependency(p.objects, next, old)
 	if before == nil && after == nil {
@@ -118,8 +119,8 @@ func (p *planner) updateDependents(old, next kinds.Object) {
 	}
 }
 
-// dependency returns the test of whether a workload's translation reads obj. It returns nil if none does, or if the
-// change between obj and its other version cannot matter.
+// dependency returns a predicate that reports whether a workload's translation reads obj. It returns nil if no
+// translation can read obj, or if the change between obj and its other version cannot matter.
 func dependency(set *objects.Set, obj, other kinds.Object) func(workload) bool {
 	switch obj := obj.(type) {
 	case *corev1.ConfigMap, *corev1.Secret, *corev1.PersistentVolumeClaim, *corev1.ServiceAccount:

@@ -90,7 +90,8 @@ type portGroup struct {
 	pods  []*pod
 }
 
-// groupByPorts adds the pods that svc selects to groups, until those contain limit pods.
+// groupByPorts adds each candidate that is an endpoint of svc to the group with the same port numbers, and creates
+// missing groups. It stops once the total number of pods in all groups reaches the limit.
 func groupByPorts(groups []portGroup, svc *corev1.Service, candidates iter.Seq[*pod], limit int) []portGroup {
 	for _, g := range groups {
 		limit -= len(g.pods)
@@ -157,7 +158,8 @@ func (p *pod) hostnameIn(svc *corev1.Service) string {
 	return ""
 }
 
-// renderSlices returns a Service's EndpointSlices for the slots of w from first on.
+// renderSlices returns a Service's EndpointSlices for one range of w's slots. The range has sliceSlots slots, and the
+// parameter "first" is the number of its first slot.
 func (s *State) renderSlices(key Key, w *workload, first uint32) (list []kinds.Object) {
 	svc, ok := s.stored(key).(*corev1.Service)
 	if !ok || !hasEndpoints(svc) {

@@ -21,8 +21,8 @@ import (
 // jobRenderer computes the status of Jobs and CronJobs, and the Jobs of a CronJob.
 type jobRenderer struct{ *workload }
 
-// deletedPodsAnnotation lists the last part of the name of each finished pod of a Job that a user has deleted. The
-// task of such a pod remains, because its slot would otherwise run again.
+// deletedPodsAnnotation lists a Job's finished pods that users have deleted, by the last part of their names. The task
+// of such a pod remains, because its slot would otherwise run again.
 const deletedPodsAnnotation = "muster/deleted-pods"
 
 // DeletePod edits a Job so that one of its finished pods is no longer shown. The pod still counts in the Job's status.

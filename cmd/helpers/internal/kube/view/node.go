@@ -44,8 +44,9 @@ func (ns *nodes) oldestFirst() []*clusterpb.Node {
 	})
 }
 
-// assignNames names each node after its host, and returns the IDs of the nodes whose name has changed. Of the nodes
-// with one hostname, the newest gets that name, because it usually replaces the others. They get a suffix.
+// assignNames names each node after its host, and returns the IDs of the nodes whose name has changed. If several nodes
+// have the same hostname, the newest gets that name, because it usually replaces the others. The older nodes get a
+// suffix.
 func (ns *nodes) assignNames() (renamed []string) {
 	assigned, taken := make(map[string]string, len(ns.byID)), make(map[string]bool, len(ns.byID))
 	for _, n := range slices.Backward(ns.oldestFirst()) {
@@ -75,8 +76,8 @@ func (ns *nodes) collectAddresses() bool {
 	return changed
 }
 
-// eligible returns the IDs of the nodes on which a global service with the placement gets a task. A DaemonSet is
-// therefore not reported as rolled out before the orchestrator has created its tasks.
+// eligible returns the IDs of the nodes on which a global service with placement p gets a task. A DaemonSet expects a
+// pod on each of these nodes, so it is not reported as rolled out before the orchestrator has created its tasks.
 func (ns *nodes) eligible(p *clusterpb.Placement) map[string]bool {
 	constraints, _ := constraint.ParseAll(p.GetConstraints()) // validated when they were written
 	found := make(map[string]bool)
@@ -141,8 +142,8 @@ func nodeReady(n *clusterpb.Node) corev1.NodeCondition {
 	return c
 }
 
-// NodeSpec returns the spec that makes a node appear as edited. Only labels, taints and spec.unschedulable can change.
-// A cordoned node is paused.
+// NodeSpec converts an edited Node object to the node's new spec. Only labels, taints and spec.unschedulable can
+// change. A cordoned node is paused.
 func NodeSpec(n *clusterpb.Node, edited *corev1.Node) (*clusterpb.NodeSpec, field.ErrorList) {
 	spec := proto.CloneOf(cmp.Or(n.GetSpec(), new(clusterpb.NodeSpec)))
 	var errs field.ErrorList

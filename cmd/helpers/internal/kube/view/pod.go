@@ -51,7 +51,7 @@ func (p Pod) ContainerState(name string) corev1.ContainerState {
 	return p.containerState(p.ContainerIndex(name))
 }
 
-// pod is a Pod with the results that the status of other objects is computed from. It is immutable.
+// pod is a Pod with precomputed values, from which other objects derive their status. It is immutable.
 type pod struct {
 	Pod
 

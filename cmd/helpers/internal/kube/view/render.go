@@ -102,7 +102,8 @@ func (s *State) render(u unit) []kinds.Object {
 func (s *State) renderDocument(key Key) []kinds.Object {
 	stored, w := s.stored(key), s.workloads.of(key)
 	if stored == nil || key.Resource == kinds.Pods && w != nil {
-		return nil // a bare Pod is rendered by its slot, where it outlives its document
+		// A bare Pod is rendered with its slot instead, because the pod remains after its document is deleted.
+		return nil
 	}
 	list := []kinds.Object{s.Preview(stored, nil)}
 	switch obj := stored.(type) {

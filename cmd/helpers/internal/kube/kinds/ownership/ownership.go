@@ -138,7 +138,8 @@ func typed(in runtime.Object) (kinds.Object, error) {
 	return obj, err
 }
 
-// resource returns an error that makes the field manager drop the owners that used an unknown version.
+// resource returns the resource of a kind. For an unknown version, it returns an error that makes the field manager
+// drop the field owners that used that version.
 func resource(kind schema.GroupVersionKind) (kinds.Resource, error) {
 	r, ok := kinds.ByKind(kind)
 	if !ok {

@@ -27,7 +27,7 @@ func (r *report) add(errs ...*field.Error) {
 	r.errs = append(r.errs, errs[:min(len(errs), maxErrors-len(r.errs))]...)
 }
 
-// require reports a missing value unless present is set, and returns present.
+// require reports a missing value unless the argument "present" is true. It returns that argument.
 func (r *report) require(present bool, path *field.Path, detail string) bool {
 	if !present {
 		r.add(field.Required(path, detail))
@@ -45,7 +45,7 @@ func (r *report) labelSelector(selector *metav1.LabelSelector, path *field.Path)
 	r.add(metavalidation.ValidateLabelSelector(selector, metavalidation.LabelSelectorValidationOptions{}, path)...)
 }
 
-// invalid reports each message.
+// invalid records an Invalid error for each message.
 func invalid[T any](r *report, path *field.Path, value T, messages ...string) {
 	for _, message := range messages {
 		r.add(field.Invalid(path, value, message))
@@ -90,7 +90,7 @@ func nonNegative[T int32 | int64](r *report, path *field.Path, value *T) {
 	}
 }
 
-// unique reports a value that is in seen, and adds it.
+// unique records an error if value is already in the set "seen", and adds value to that set.
 func unique[T comparable](r *report, seen sets.Set[T], path *field.Path, value T) {
 	if seen.Has(value) {
 		r.add(field.Duplicate(path, value))

@@ -15,7 +15,7 @@ import (
 
 const (
 	maxAffinitySeconds = 86400
-	// This is the default range of kube-apiserver. A LoadBalancer Service publishes any other port.
+	// This is the default range of kube-apiserver. To publish a port outside it, use a LoadBalancer Service.
 	firstNodePort, lastNodePort = 30000, 32767
 )
 

@@ -53,7 +53,7 @@ func changes(r *report, obj, old metav1.Object) {
 	}
 }
 
-// like returns old with the type of the first argument.
+// like converts old to the type of the first argument.
 func like[T metav1.Object](_ T, old metav1.Object) T {
 	typed, _ := old.(T)
 	return typed
@@ -93,7 +93,7 @@ func claimChanges(r *report, path *field.Path, spec corev1.PersistentVolumeClaim
 	shrinks := spec.Resources.Requests.Storage().Cmp(*old.Resources.Requests.Storage()) < 0
 	r.forbidIf(shrinks, path.Child("resources", "requests", "storage"), "field can not be less than previous value")
 	spec.Resources.Requests = old.Resources.Requests
-	// The server fills in these two, so a manifest that is applied again may omit them.
+	// The server fills in volumeName and storageClassName, so a manifest that is applied again may omit them.
 	if spec.VolumeName == "" || old.VolumeName == "" {
 		spec.VolumeName = old.VolumeName
 	}

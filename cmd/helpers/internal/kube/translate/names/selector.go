@@ -10,8 +10,8 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// namespacePrefix starts the task labels that are copies of the namespace's labels. A Kubernetes label cannot contain
-// a colon, so a pod cannot claim such a label.
+// namespacePrefix is the prefix of the task labels that are copied from the namespace's labels. A Kubernetes label
+// cannot contain a colon, so a pod cannot forge such a label.
 const namespacePrefix = "namespace:"
 
 // NamespaceLabels returns the task labels through which selectors match a namespace with these labels.

@@ -20,7 +20,8 @@ import (
 
 // CheckService applies the rules that involve several fields. old is nil on creation.
 func CheckService(svc, old *corev1.Service, r *verdict.Report) {
-	// In an update, the address is the one that the cluster allocated.
+	// Check clusterIP only if the Service has no address yet. Otherwise clusterIP is the address that the cluster
+	// allocated.
 	allocates := old == nil || old.Spec.Type == corev1.ServiceTypeExternalName
 	if ip := svc.Spec.ClusterIP; allocates && ip != "" && ip != corev1.ClusterIPNone {
 		r.Reject(field.NewPath("spec", "clusterIP"), "an address cannot be chosen: remove clusterIP and clusterIPs, and use the Service's DNS name")

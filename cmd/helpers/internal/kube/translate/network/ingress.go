@@ -79,7 +79,8 @@ func CheckIngress(ingress *networkingv1.Ingress, set *objects.Set, r *verdict.Re
 	}
 	for _, own := range rules(ingress, r) {
 		route, name := own.route, spec.RouteName(own.route)
-		route.Tls, route.Port = clusterpb.Route_TLS_OFF, 1 // both depend on other objects
+		// Use placeholders for validation, because the real TLS mode and port depend on other objects.
+		route.Tls, route.Port = clusterpb.Route_TLS_OFF, 1
 		r.Check(own.path, spec.ValidateRoutes([]*clusterpb.Route{route}))
 		if svc := objects.Get[*corev1.Service](set, own.backend.Name); svc != nil && servicePort(svc, own.backend.Port) == nil {
 			r.Warn(own.path, "is not served: the Service %s has no such TCP port, or has type ExternalName", svc.Name)
@@ -168,7 +169,7 @@ type certificateSource struct {
 // certificate returns the source that an Ingress specifies for the host of a route.
 func certificate(ingress *networkingv1.Ingress, route *clusterpb.Route, set *objects.Set) certificateSource {
 	host, mode := route.GetHost(), route.GetTls()
-	// An entry for the host itself takes precedence over a wildcard, and that over an entry without hosts.
+	// The order of precedence is: an entry for the host itself, a wildcard, an entry without hosts.
 	i := -1
 	for _, match := range []string{host, spec.Wildcard(host), ""} {
 		if i < 0 {

@@ -71,8 +71,8 @@ func Policy(set *objects.Set, labels map[string]string, named []*clusterpb.Named
 	return isolated, callers
 }
 
-// maxCallers bounds the product of a rule's clients and ports. It exceeds the limit of a service, so validation
-// rejects a list that was cut off.
+// maxCallers limits the combinations of a rule's clients and ports. It is higher than the limit of a service's allow
+// list, so validation rejects any list that was truncated at maxCallers.
 const maxCallers = 1 << 12
 
 // portRanges returns callers that have only their port fields set.

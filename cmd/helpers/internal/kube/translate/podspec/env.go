@@ -13,8 +13,8 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// environment is a container's environment file. It contains all values that can change while the pod template does
-// not, which includes the labels and annotations of a bare Pod.
+// environment is a container's environment file. It contains all values that can change without a change of the pod
+// template. These include the labels and annotations of a bare Pod.
 type environment struct {
 	material
 	used    bool

@@ -35,8 +35,8 @@ type Workload struct {
 	Template       *corev1.PodTemplateSpec
 	// Path is the path of the pod spec in the workload.
 	Path *field.Path
-	// Labels are the pods' labels: those of Template, and those that the controller adds. Only the latter contain
-	// templates.
+	// Labels are the pods' labels: those of Template, and those that the controller adds. Only the values that the
+	// controller adds can contain muster's per-task templates.
 	Labels map[string]string
 	// Claims are the names of a StatefulSet's claim templates.
 	Claims []string
@@ -52,7 +52,8 @@ type Pod struct {
 	Task *clusterpb.TaskSpec
 	// Ports are the host ports.
 	Ports []*clusterpb.Port
-	// Files omits the existing secrets and configs whose source is missing, so that they keep their content.
+	// Files are the pod's secrets and configs. An existing secret or config is omitted if its source is missing, so
+	// that it keeps its content.
 	Files []*clusterpb.DeclaredFile
 	// NoRoll names the files whose new content must reach only new tasks.
 	NoRoll []string
@@ -87,8 +88,8 @@ func Translate(w Workload, set *objects.Set, r *verdict.Report) Pod {
 	return b.out
 }
 
-// addContainers adds the first container as the main one. It starts last, so the other regular containers are
-// concurrent sidecars.
+// addContainers adds the pod's containers, with the first regular container as the main container. A main container
+// starts last, so the other regular containers become concurrent sidecars.
 func (b *builder) addContainers(t *clusterpb.TaskSpec) {
 	var rest []*clusterpb.ContainerSpec
 	for i := range b.spec.InitContainers {

@@ -115,7 +115,8 @@ func (t *tree) addMountPoint(target string, isFile bool) {
 	}
 	maps.DeleteFunc(t.files, func(other string, _ treeFile) bool { return strings.HasPrefix(other+"/", name+"/") })
 	if !isFile {
-		name += "/.mountpoint" // the mount hides this file
+		// A placeholder file creates the directory. The other mount hides this file.
+		name += "/.mountpoint"
 	}
 	t.files[name] = treeFile{mode: 0o444}
 }

@@ -88,9 +88,9 @@ func poll(ctx context.Context, config *oauth2.Config, code *oauth2.DeviceAuthRes
 		token, err := config.DeviceAccessToken(ctx, code, oauth2.VerifierOption(verifier))
 		_, temporary := errors.AsType[*url.Error](err)
 		var delay time.Duration
-		if refusal, ok := errors.AsType[*oauth2.RetrieveError](err); ok {
-			status := refusal.Response.StatusCode
-			temporary, delay = status >= http.StatusInternalServerError || status == http.StatusTooManyRequests, retryafter.Of(refusal.Response.Header)
+		if oauthErr, ok := errors.AsType[*oauth2.RetrieveError](err); ok {
+			status := oauthErr.Response.StatusCode
+			temporary, delay = status >= http.StatusInternalServerError || status == http.StatusTooManyRequests, retryafter.Of(oauthErr.Response.Header)
 		}
 		if !temporary || ctx.Err() != nil || !time.Now().Before(code.Expiry) {
 			return token, err
@@ -107,8 +107,8 @@ func providerError(ctx context.Context, p *oidcpb.GetProviderResponse, err error
 		return ctx.Err()
 	}
 	message := err.Error()
-	if refusal, ok := errors.AsType[*oauth2.RetrieveError](err); ok {
-		switch refusal.ErrorCode {
+	if oauthErr, ok := errors.AsType[*oauth2.RetrieveError](err); ok {
+		switch oauthErr.ErrorCode {
 		case "expired_token":
 			return errNotConfirmed
 		case "access_denied":

@@ -62,8 +62,8 @@ func (c commandRunner) run(ctx context.Context, line string) (string, error) {
 // from its end function. Later calls get a complete archive.
 type truncatingServer struct {
 	backuppb.UnimplementedBackupServiceServer
-	end   func(context.Context) error
-	asked atomic.Bool
+	end       func(context.Context) error
+	requested atomic.Bool
 }
 
 func (b *truncatingServer) CreateBackup(_ *backuppb.CreateBackupRequest, out backuppb.BackupService_CreateBackupServer) error {
@@ -71,7 +71,7 @@ func (b *truncatingServer) CreateBackup(_ *backuppb.CreateBackupRequest, out bac
 	if err := archive.Write(&data, archive.Manifest{ClusterID: "c1"}, func(io.Writer) error { return nil }); err != nil {
 		return err
 	}
-	if b.asked.Swap(true) {
+	if b.requested.Swap(true) {
 		return out.Send(&backuppb.Chunk{Data: data.Bytes()})
 	}
 	_ = out.Send(&backuppb.Chunk{Data: data.Bytes()[:data.Len()/2]})

@@ -67,13 +67,13 @@ func (s source) encrypted(ctx context.Context, recipients []age.Recipient, notic
 // fetch returns a verified archive. The archive is buffered in memory, compressed, so that the
 // request can be retried after a leader change and nothing is written until it is complete.
 func (s source) fetch(ctx context.Context, notices io.Writer) (archive []byte, m backup.Manifest, err error) {
-	ask := func() (err error) {
+	request := func() (err error) {
 		archive, m, err = s.receive(ctx)
 		return err
 	}
 	if s.stale {
-		err = ask()
-	} else if err = client.AwaitLeader(ctx, notices, ask); errdefs.IsUnavailable(err) {
+		err = request()
+	} else if err = client.AwaitLeader(ctx, notices, request); errdefs.IsUnavailable(err) {
 		err = fmt.Errorf("no backup was taken (--stale on a manager needs no quorum): %w", err)
 	}
 	return archive, m, err

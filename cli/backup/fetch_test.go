@@ -30,10 +30,10 @@ func (slowRecipientAndConn) NewStream(context.Context, *grpc.StreamDesc, string,
 
 func TestKeyIsDerivedDuringTheTransfer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		began := time.Now()
+		start := time.Now()
 		_, _, err := source{conn: slowRecipientAndConn{}}.encrypted(t.Context(), []age.Recipient{slowRecipientAndConn{}}, io.Discard)
-		if !errors.Is(err, errSlow) || time.Since(began) != time.Second {
-			t.Errorf("%v after %s", err, time.Since(began))
+		if !errors.Is(err, errSlow) || time.Since(start) != time.Second {
+			t.Errorf("%v after %s", err, time.Since(start))
 		}
 	})
 }

@@ -105,15 +105,15 @@ func writeSchedule(w io.Writer, c *clusterpb.Cluster, now time.Time) {
 	for _, key := range s.GetRecipients() {
 		field("Recipient", human.Ellipsis(key, 70)) // a post-quantum key would fill the screen
 	}
-	when := func(a *clusterpb.BackupAttempt) string {
+	formatAttempt := func(a *clusterpb.BackupAttempt) string {
 		return human.Ago(a.GetAt(), now) + " on " + command.Printable(a.GetHostname())
 	}
 	if a := b.GetLastSuccess(); a != nil {
-		field("Last success", fmt.Sprintf("%s: %s (%s)", when(a), a.GetName(), human.Size(a.GetSizeBytes())))
+		field("Last success", fmt.Sprintf("%s: %s (%s)", formatAttempt(a), a.GetName(), human.Size(a.GetSizeBytes())))
 	}
 	field("Warning", backup.Outdated(c))
 	if a := b.GetLastFailure(); a != nil {
-		field("Last failure", when(a)+": "+command.Printable(a.GetErr()))
+		field("Last failure", formatAttempt(a)+": "+command.Printable(a.GetErr()))
 	}
 	if b.GetFailures() > 0 {
 		field("Failures", fmt.Sprintf("%d in a row", b.GetFailures()))

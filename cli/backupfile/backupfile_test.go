@@ -64,7 +64,7 @@ func TestOpen(t *testing.T) {
 		"costly": strings.Replace(worded, " 2\n", " 22\n", 1),
 		"key":    "# a comment\n" + key.String() + "\n", "other": other.String(), "words": "open sesame\r\n", "empty": "",
 	})
-	for _, c := range []struct{ line, stdin, refusal string }{
+	for _, c := range []struct{ line, stdin, wantErr string }{
 		{"keyed -i other -i key", "", ""},
 		{"keyed -i -", key.String(), ""},
 		{"- -i key", keyed, ""},
@@ -100,8 +100,8 @@ func TestOpen(t *testing.T) {
 			got, err = io.ReadAll(r)
 			r.Close()
 		}
-		if c.refusal == "" && (err != nil || string(got) != archive) || c.refusal != "" && (err == nil || !strings.Contains(err.Error(), c.refusal)) {
-			t.Errorf("%s: got %q, %v; want %q", c.line, got, err, c.refusal)
+		if c.wantErr == "" && (err != nil || string(got) != archive) || c.wantErr != "" && (err == nil || !strings.Contains(err.Error(), c.wantErr)) {
+			t.Errorf("%s: got %q, %v; want %q", c.line, got, err, c.wantErr)
 		}
 	}
 }
@@ -113,7 +113,7 @@ func TestEncryption(t *testing.T) {
 	for _, c := range []struct {
 		line       string
 		recipients int
-		refusal    string
+		wantErr    string
 	}{
 		{"-R keys -r " + public, 2, ""},
 		{"--passphrase-file -", 1, ""},
@@ -125,8 +125,8 @@ func TestEncryption(t *testing.T) {
 		var e backupfile.Encryption
 		parse(e.AddFlags, c.line)
 		got, err := e.Recipients(t.Context(), &command.Env{In: strings.NewReader("open sesame\n")})
-		if len(got) != c.recipients || err != nil && !strings.Contains(err.Error(), c.refusal) {
-			t.Errorf("%q: %d recipients, %v; want %d, %q", c.line, len(got), err, c.recipients, c.refusal)
+		if len(got) != c.recipients || err != nil && !strings.Contains(err.Error(), c.wantErr) {
+			t.Errorf("%q: %d recipients, %v; want %d, %q", c.line, len(got), err, c.recipients, c.wantErr)
 		}
 	}
 }

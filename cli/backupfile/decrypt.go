@@ -73,26 +73,26 @@ func (d *Decryption) Decrypt(ctx context.Context, env *command.Env, content io.R
 	case err != nil && !errors.Is(err, io.EOF):
 		return nil, err
 	case plain && (len(d.identityFiles) > 0 || d.passphraseFile != ""):
-		// Reject the unencrypted file: a user who provides a passphrase relies on decryption to
-		// authenticate the backup.
+		// Reject an unencrypted file if the user provided a passphrase. That user relies on decryption to authenticate
+		// the backup.
 		return nil, command.Misusef("the backup is not encrypted: if you decrypted it yourself, omit the key and passphrase")
 	case plain:
 		return file, nil
 	case string(start) != ageMagic:
 		return nil, command.Misusef("this is not a backup of a muster cluster: it is not in age's binary format")
 	}
-	var refusal error
+	var rejection error
 	archive, err := age.Decrypt(file, identityFunc(func(stanzas []*age.Stanza) (fileKey []byte, _ error) {
 		if len(stanzas) > 0 && stanzas[0].Type == "scrypt" {
-			fileKey, refusal = d.unwrapWithPassphrase(ctx, env, stanzas)
+			fileKey, rejection = d.unwrapWithPassphrase(ctx, env, stanzas)
 		} else {
-			fileKey, refusal = d.unwrapWithKeys(env, stanzas)
+			fileKey, rejection = d.unwrapWithKeys(env, stanzas)
 		}
-		return fileKey, refusal
+		return fileKey, rejection
 	}))
 	switch {
-	case refusal != nil:
-		return nil, refusal
+	case rejection != nil:
+		return nil, rejection
 	case err != nil:
 		return nil, wrapCorrupt(err)
 	}

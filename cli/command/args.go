@@ -40,9 +40,8 @@ func flagHint(cmd *cobra.Command, arg string) (hint string) {
 	return hint
 }
 
-// FileOrCommand requires one file argument for a command that also has subcommands. An argument is
-// not treated as a file name if it resembles a subcommand or is listed in guessed. guessed holds
-// verbs that users are likely to try.
+// FileOrCommand requires one file argument for a command that also has subcommands. An argument is not treated as a
+// file name if it resembles a subcommand or is in the "guessed" list, which holds verbs that users are likely to try.
 func FileOrCommand(guessed ...string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if len(args) == 0 || strings.ContainsAny(args[0], "./") {
@@ -122,8 +121,8 @@ func IsGroup(cmd *cobra.Command) bool { return helptext.IsGroup(cmd) }
 
 func unknown(cmd *cobra.Command, name string) error {
 	hint := ""
-	if near := suggestions(cmd, name); len(near) > 0 {
-		hint = fmt.Sprintf(`, did you mean "%s"?`, strings.Join(near, `" or "`))
+	if similar := suggestions(cmd, name); len(similar) > 0 {
+		hint = fmt.Sprintf(`, did you mean "%s"?`, strings.Join(similar, `" or "`))
 	} else if missing, ok := unimplementedCommandMessage(cmd, name); ok {
 		hint = ": " + missing
 	}
@@ -137,17 +136,17 @@ func suggestions(cmd *cobra.Command, name string) []string {
 		return nil
 	}
 	// Get the suggestions first, because findInSubcommands calls cmd.Commands, which sorts the commands.
-	near := cmd.SuggestionsFor(name)
+	similar := cmd.SuggestionsFor(name)
 	if same := findInSubcommands(cmd, name); len(same) > 0 {
 		return same
 	}
 	// If name is a command with its last letter missing, suggest only that command: "imag" means "image", not "images"
 	// or "tag".
-	if i := slices.IndexFunc(near, func(c string) bool { return c[:len(c)-1] == name }); i >= 0 && len(name) > maxEditDistance {
-		return near[i : i+1]
+	if i := slices.IndexFunc(similar, func(c string) bool { return c[:len(c)-1] == name }); i >= 0 && len(name) > maxEditDistance {
+		return similar[i : i+1]
 	}
 	// All two-letter words are within maxEditDistance of each other, but "ls" is not a typo for "rm".
-	return slices.DeleteFunc(near, func(c string) bool {
+	return slices.DeleteFunc(similar, func(c string) bool {
 		return len(c) <= maxEditDistance && !strings.ContainsAny(c, strings.ToLower(name))
 	})
 }
@@ -170,8 +169,8 @@ func BadFlag(cmd *cobra.Command, err error) error {
 	if words := cmd.Flags().Args(); IsGroup(cmd) && len(words) > 0 {
 		return unknown(cmd, words[0])
 	}
-	if meant := matchMisspelledFlag(cmd, err); meant != "" {
-		err = fmt.Errorf("%w (did you mean --%s?)", err, meant)
+	if suggestion := matchMisspelledFlag(cmd, err); suggestion != "" {
+		err = fmt.Errorf("%w (did you mean --%s?)", err, suggestion)
 	}
 	return FlagError(cmd.CommandPath(), err)
 }

@@ -99,9 +99,9 @@ func TestCompletion(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			cmd := &cobra.Command{}
 			cmd.SetContext(t.Context())
-			got, how := Complete(&Env{}, tt.most, tt.list)(cmd, tt.args, tt.toComplete)
-			if !slices.Equal(got, tt.want) || how != cobra.ShellCompDirectiveNoFileComp {
-				t.Errorf("offered %q (%d), want %q and no files", got, how, tt.want)
+			got, directive := Complete(&Env{}, tt.most, tt.list)(cmd, tt.args, tt.toComplete)
+			if !slices.Equal(got, tt.want) || directive != cobra.ShellCompDirectiveNoFileComp {
+				t.Errorf("offered %q (%d), want %q and no files", got, directive, tt.want)
 			}
 		})
 	}

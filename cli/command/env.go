@@ -80,8 +80,8 @@ func (e *Env) AtTerminal() bool {
 
 // Agreed lists the objects that a command affects and prompts for confirmation. It reports whether
 // the user answered yes.
-func (e *Env) Agreed(ctx context.Context, what string, names []string, question string) bool {
-	fmt.Fprintln(e.Err, what)
+func (e *Env) Agreed(ctx context.Context, action string, names []string, question string) bool {
+	fmt.Fprintln(e.Err, action)
 	for _, name := range names {
 		fmt.Fprintf(e.Err, "  %s\n", Printable(name))
 	}

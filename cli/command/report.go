@@ -51,8 +51,8 @@ func Printable(s string) string { return text.Printable(s) }
 // FlagError converts a flag parser error to a usage error that names the flag, the value and the
 // allowed values.
 func FlagError(path string, err error) error {
-	if why, ok := unimplementedFlagMessage(path, err); ok {
-		return Misusef("%w: %s; see %q", err, why, path+" --help")
+	if reason, ok := unimplementedFlagMessage(path, err); ok {
+		return Misusef("%w: %s; see %q", err, reason, path+" --help")
 	}
 	return flags.Error(path, err)
 }

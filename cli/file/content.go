@@ -32,10 +32,10 @@ func (g group) read(path string) ([]byte, error) {
 
 // completeContent completes the arguments NAME and FILE. Only FILE is completed as a file name.
 func completeContent(names cobra.CompletionFunc) cobra.CompletionFunc {
-	return func(cmd *cobra.Command, args []string, begun string) ([]cobra.Completion, cobra.ShellCompDirective) {
+	return func(cmd *cobra.Command, args []string, toComplete string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		if len(args) == 1 {
 			return nil, cobra.ShellCompDirectiveDefault
 		}
-		return names(cmd, args, begun)
+		return names(cmd, args, toComplete)
 	}
 }

@@ -25,9 +25,9 @@ import (
 // node is a fake of a node's image service.
 type node struct {
 	controlpb.UnimplementedImageServiceServer
-	images []*controlpb.LocalImage
-	loaded bytes.Buffer
-	refuse error // returned immediately by LoadImage
+	images  []*controlpb.LocalImage
+	loaded  bytes.Buffer
+	loadErr error // returned immediately by LoadImage
 }
 
 func serve(t *testing.T, n *node) clitest.Daemon {
@@ -37,7 +37,7 @@ func serve(t *testing.T, n *node) clitest.Daemon {
 
 // LoadImage stores the data that it receives.
 func (n *node) LoadImage(stream grpc.BidiStreamingServer[controlpb.LoadImageRequest, controlpb.LoadImageResponse]) error {
-	for n.refuse == nil {
+	for n.loadErr == nil {
 		r, err := stream.Recv()
 		if errors.Is(err, io.EOF) {
 			images := []*clusterpb.NodeImage{{Name: "docker.io/library/nginx:1.29"}}
@@ -51,7 +51,7 @@ func (n *node) LoadImage(stream grpc.BidiStreamingServer[controlpb.LoadImageRequ
 			return err
 		}
 	}
-	return n.refuse
+	return n.loadErr
 }
 
 // PullImage completes immediately.
@@ -109,14 +109,14 @@ func TestLoad(t *testing.T) {
 }
 
 func TestLoadRejectedByNode(t *testing.T) {
-	n := &node{refuse: errdefs.ErrInvalidArgument.WithMessage("not an image archive")}
+	n := &node{loadErr: errdefs.ErrInvalidArgument.WithMessage("not an image archive")}
 	c := serve(t, n)
 	// The input exceeds the stream's window, so the sender blocks on the node.
 	r := c.RunWith(t, strings.Repeat("x", 4<<20), "image", "load")
 	if r.Status != command.ExitMisuse || r.Err != "muster: load image: not an image archive\n" {
 		t.Errorf("%+v", r)
 	}
-	n.refuse = nil
+	n.loadErr = nil
 	if r := c.Run(t, "image", "load", "/no/such/file"); r.Status != command.ExitMisuse || !strings.Contains(r.Err, "/no/such/file: no such file") {
 		t.Errorf("%+v", r)
 	}

@@ -95,12 +95,12 @@ func runCopy(ctx context.Context, env *command.Env, src, dst location, opts copy
 		go func() { _ = w.CloseWithError(from.pack(ctx, w, src.path, at.name, opts.follow)) }()
 		in.Reader = r
 	}
-	how := archive.UnpackOptions{KeepOwners: opts.keepOwners}
+	unpackOpts := archive.UnpackOptions{KeepOwners: opts.keepOwners}
 	// Confine the extraction, because neither a container nor its node is trusted.
 	if src.target != "" {
-		how.Confine = at.name
+		unpackOpts.Confine = at.name
 	}
-	err = to.unpack(ctx, in, at.dir, how)
+	err = to.unpack(ctx, in, at.dir, unpackOpts)
 	return in.n, err
 }
 
@@ -119,16 +119,16 @@ func locate(ctx context.Context, from, to tree, src, dst string, follow bool) (d
 	}
 	// Do not follow a symlink at a local destination: an earlier copy from a container may have created it.
 	_, isLocal := to.(localTree)
-	there, err := to.stat(ctx, dst, !isLocal)
+	mode, err := to.stat(ctx, dst, !isLocal)
 	missing := errdefs.IsNotFound(err) || errors.Is(err, fs.ErrNotExist)
 	switch {
 	case err != nil && (!missing || !source.IsDir() && strings.HasSuffix(dst, "/")):
 		return destination{}, err
-	case there&fs.ModeSymlink != 0:
+	case mode&fs.ModeSymlink != 0:
 		return destination{}, fmt.Errorf("%q is a symbolic link: remove it, or use %q to copy into the directory that it points to", dst, dst+"/")
-	case there.IsDir():
+	case mode.IsDir():
 		return destination{dst, nameOf(src)}, nil
-	case !there.IsRegular():
+	case !mode.IsRegular():
 		return destination{}, fmt.Errorf("%q is neither a regular file nor a directory: use - for standard output", dst)
 	case source.IsDir() && !missing:
 		return destination{}, fmt.Errorf("cannot copy the directory %q to the file %q", src, dst)

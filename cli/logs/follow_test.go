@@ -19,8 +19,8 @@ import (
 	logspb "github.com/muster/muster/proto/logs/v1"
 )
 
-// silentLogs is a fake that accepts every call and then hangs, like a stopped daemon. On the first
-// call only, it first sends one line for each delay in its after field.
+// silentLogs is a fake that accepts every call and then hangs, like a stopped daemon. Before the first call hangs, it
+// sends one line for each delay in the field "after".
 type silentLogs struct {
 	after []time.Duration
 	calls int
@@ -67,10 +67,10 @@ func TestIdleLogStreamTimesOut(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var out, warned bytes.Buffer
 				p := &logprint.Printer{Out: &out, Err: &warned, Options: logprint.Options{Raw: true}}
-				began := time.Now()
+				start := time.Now()
 				err := Copy(t.Context(), &silentLogs{after: tt.after}, p, &controlpb.SubscribeLogsRequest{Options: &logspb.LogOptions{Follow: tt.follow}})
-				if !errdefs.IsUnavailable(err) || !strings.Contains(err.Error(), "no data received from the managers for 10s") || time.Since(began) > tt.took {
-					t.Errorf("Copy returned after %v with %v", time.Since(began), err)
+				if !errdefs.IsUnavailable(err) || !strings.Contains(err.Error(), "no data received from the managers for 10s") || time.Since(start) > tt.took {
+					t.Errorf("Copy returned after %v with %v", time.Since(start), err)
 				}
 				if tt.follow && !strings.Contains(warned.String(), "warning: no data received from the managers for 10s, retrying\n") {
 					t.Errorf("warned %q", warned.String())

@@ -78,9 +78,9 @@ func (s *selection) resolve(ctx context.Context) (err error) {
 	return err
 }
 
-// checkContainer rejects a container name that no selected service or task has. The what parameter
+// checkContainer rejects a container name that no selected service or task has. The subject parameter
 // names the flag or argument for the error message.
-func (s *selection) checkContainer(what, name string) error {
+func (s *selection) checkContainer(subject, name string) error {
 	names := make(map[string]bool)
 	add := func(spec *clusterpb.TaskSpec) {
 		for _, c := range spec.GetContainers() {
@@ -94,7 +94,7 @@ func (s *selection) checkContainer(what, name string) error {
 		add(t.GetSpec())
 	}
 	if name != "" && !names[name] {
-		return command.Misusef("%s %q: must be one of %s", what, name, strings.Join(slices.Sorted(maps.Keys(names)), ", "))
+		return command.Misusef("%s %q: must be one of %s", subject, name, strings.Join(slices.Sorted(maps.Keys(names)), ", "))
 	}
 	return nil
 }

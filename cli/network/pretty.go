@@ -59,8 +59,8 @@ func pretty(w io.Writer, v view, now time.Time) {
 	for _, u := range v.Users {
 		line(" "+u.GetName(), cmp.Or(strings.Join(u.GetVirtual(), " "), without))
 		for _, t := range u.GetTasks() {
-			where := cmp.Or(v.nodes.names[t.GetNodeId()], id.Short(t.GetNodeId()))
-			line("  "+t.GetName(), strings.Join(t.GetAddresses(), " ")+" on "+where)
+			nodeName := cmp.Or(v.nodes.names[t.GetNodeId()], id.Short(t.GetNodeId()))
+			line("  "+t.GetName(), strings.Join(t.GetAddresses(), " ")+" on "+nodeName)
 		}
 	}
 }

@@ -30,14 +30,14 @@ func waitEmpty(
 ) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, errDrainTimeout)
 	defer cancel()
-	told, waits := "", ""
-	for look := 1; ; look++ {
+	lastPrinted, waits := "", ""
+	for polls := 1; ; polls++ {
 		left, err := tasksLeft(ctx, tasks, node)
 		if err == nil && len(left) == 0 {
 			fmt.Fprintln(env.Out, "drained: no task is left")
 			return nil
 		}
-		if err == nil && look%reasonPollCount == 0 {
+		if err == nil && polls%reasonPollCount == 0 {
 			waits, err = pendingReason(ctx, tasks, names, left)
 		}
 		// A timeout is not a listing error. The manager may report DeadlineExceeded just before ctx expires
@@ -45,9 +45,9 @@ func waitEmpty(
 		if err != nil && ctx.Err() == nil && !errors.Is(err, context.DeadlineExceeded) {
 			return fmt.Errorf("list the remaining tasks: %w", err)
 		}
-		if text := progressOf(len(left), waits); err == nil && text != told {
+		if text := progressOf(len(left), waits); err == nil && text != lastPrinted {
 			fmt.Fprintln(env.Err, command.Printable(text))
-			told = text
+			lastPrinted = text
 		}
 		if !wait.Sleep(ctx, drainPoll) {
 			return drainError(context.Cause(ctx), limit, waits)

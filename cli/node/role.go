@@ -131,18 +131,18 @@ func (c roleChange) change(ctx context.Context, n *clusterpb.Node) error {
 
 // wait waits until the node has the role. If that takes long, it reports the pending step.
 func (c roleChange) wait(ctx context.Context, id, name string) error {
-	began, told := time.Now(), ""
+	start, lastPrinted := time.Now(), ""
 	for ctx.Err() == nil {
 		pending, err := c.pending(ctx, id)
-		switch waited := time.Since(began); {
+		switch waited := time.Since(start); {
 		case ctx.Err() != nil:
 		case err != nil || pending == "":
 			return err
 		case waited >= c.timeout:
 			return &command.StatusError{Status: command.ExitTimeout, Err: fmt.Errorf(
 				`node %s is not a %s after %s: %s; the change continues in the background, see "muster swarm health"`, name, docker.Role(c.to), c.timeout, pending)}
-		case waited >= roleProgressDelay && pending != told:
-			told = pending
+		case waited >= roleProgressDelay && pending != lastPrinted:
+			lastPrinted = pending
 			fmt.Fprintln(c.env.Err, command.Printable("muster: waiting for "+name+": "+pending))
 		}
 		wait.Sleep(ctx, rolePoll)

@@ -25,18 +25,18 @@ type Object struct {
 
 // Kind returns the kind for "muster inspect". identify returns an object's ID and name.
 func (i Inspect[C, T]) Kind(kind string, identify func(T) (id, name string)) Kind {
-	return Kind{Name: kind, Find: func(ctx context.Context, asked string) (Object, error) {
+	return Kind{Name: kind, Find: func(ctx context.Context, ref string) (Object, error) {
 		client, err := i.Connect()
 		if err != nil {
 			return Object{}, err
 		}
-		t, err := i.Get(ctx, client, asked)
+		t, err := i.Get(ctx, client, ref)
 		if err != nil {
 			return Object{}, err
 		}
 		id, name := identify(t)
 		return Object{
-			ByPrefix: asked != name && asked != id && strings.HasPrefix(id, asked),
+			ByPrefix: ref != name && ref != id && strings.HasPrefix(id, ref),
 			Shape:    i.Shape(t),
 			Pretty:   func(w io.Writer, now time.Time) { i.Pretty(w, t, now) },
 		}, nil

@@ -94,13 +94,13 @@ func TestList(t *testing.T) {
 
 func TestListValidatesFlagsBeforeQuery(t *testing.T) {
 	for _, args := range [][]string{{"-f", "colour=blue"}, {"-f", "taste=sweet"}, {"--format", "{{.Taste}}"}} {
-		env, asked := new(command.Env), false
+		env, queried := new(command.Env), false
 		out, err := run(t, listFruit(env, func(context.Context, orchard, []string, filter.Values) ([]fruit, error) {
-			asked = true
+			queried = true
 			return nil, nil
 		}), env, args...)
-		if err == nil || asked || out != "" {
-			t.Errorf("%q: %v, %q, asked %v", args, err, out, asked)
+		if err == nil || queried || out != "" {
+			t.Errorf("%q: %v, %q, asked %v", args, err, out, queried)
 		}
 	}
 }

@@ -68,15 +68,15 @@ func newExplainCommand(env *command.Env) *cobra.Command {
 // explainRows returns a row for each waiting task and for each node.
 func explainRows(response *controlpb.ExplainServiceResponse) (rows []render.Row) {
 	for _, t := range response.GetWaiting() {
-		why := "waiting"
+		reason := "waiting"
 		if t.GetWhy() != "" {
-			why += ": " + t.GetWhy()
+			reason += ": " + t.GetWhy()
 		}
 		tasks := t.GetTask()
 		if t.GetOthers() > 0 {
 			tasks += fmt.Sprintf(" and %d more", t.GetOthers())
 		}
-		rows = append(rows, render.Row{"Node": "", "NodeID": "", "Tasks": tasks, "Place": "", "Why": why})
+		rows = append(rows, render.Row{"Node": "", "NodeID": "", "Tasks": tasks, "Place": "", "Why": reason})
 	}
 	for _, n := range response.GetNodes() {
 		place := ""

@@ -61,7 +61,7 @@ func runsTable() render.Table {
 }
 
 func runRow(r *clusterpb.JobRun, now time.Time) render.Row {
-	when := func(t *timestamppb.Timestamp) render.Cell {
+	timeCell := func(t *timestamppb.Timestamp) render.Cell {
 		if t == nil {
 			return render.Cell{}
 		}
@@ -75,9 +75,9 @@ func runRow(r *clusterpb.JobRun, now time.Time) render.Row {
 		"Run":         strconv.FormatUint(r.GetNumber(), 10),
 		"Trigger":     docker.RunTrigger(r),
 		"State":       render.Cell{Value: docker.RunState(r), Shown: docker.RunOutcome(r)},
-		"StartedAt":   when(r.GetStartedAt()),
+		"StartedAt":   timeCell(r.GetStartedAt()),
 		"Duration":    duration,
 		"Args":        command.Printable(strings.Join(r.GetArgs(), " ")),
-		"ScheduledAt": when(r.GetScheduledAt()),
+		"ScheduledAt": timeCell(r.GetScheduledAt()),
 	}
 }

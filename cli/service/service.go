@@ -62,8 +62,8 @@ func runToAwait(before, svc *clusterpb.Service) uint64 {
 		return 0
 	}
 	run := job.Current(svc.GetJob())
-	begun := before != nil && run.GetNumber() > before.GetJob().GetLastNumber() && run.GetTrigger() == clusterpb.JobRun_TRIGGER_UPDATE
-	if begun || job.IsOpen(svc) && !job.IsScheduled(svc.GetSpec()) {
+	started := before != nil && run.GetNumber() > before.GetJob().GetLastNumber() && run.GetTrigger() == clusterpb.JobRun_TRIGGER_UPDATE
+	if started || job.IsOpen(svc) && !job.IsScheduled(svc.GetSpec()) {
 		return run.GetNumber()
 	}
 	return 0

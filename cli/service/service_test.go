@@ -18,14 +18,14 @@ import (
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
-// manager is a fake with one service. It fails writes with the errors in its refuse field.
+// manager is a fake with one service. It fails writes with the errors in its writeErrs field.
 type manager struct {
 	controlpb.UnimplementedServiceServiceServer
 
-	service *clusterpb.Service
-	refuse  []error // errors for the next writes, in order
-	names   []string
-	updates []*controlpb.UpdateServiceRequest
+	service   *clusterpb.Service
+	writeErrs []error // errors for the next writes, in order
+	names     []string
+	updates   []*controlpb.UpdateServiceRequest
 }
 
 func serve(t *testing.T, m *manager) clitest.Daemon {
@@ -34,12 +34,12 @@ func serve(t *testing.T, m *manager) clitest.Daemon {
 	return clitest.Serve(t, func(r grpc.ServiceRegistrar) { controlpb.RegisterServiceServiceServer(r, m) })
 }
 
-func (m *manager) refusal() error {
-	if len(m.refuse) == 0 {
+func (m *manager) nextError() error {
+	if len(m.writeErrs) == 0 {
 		return nil
 	}
-	err := m.refuse[0]
-	m.refuse = m.refuse[1:]
+	err := m.writeErrs[0]
+	m.writeErrs = m.writeErrs[1:]
 	return err
 }
 
@@ -51,13 +51,13 @@ func (m *manager) GetService(context.Context, *controlpb.GetServiceRequest) (*co
 // CreateService records the name.
 func (m *manager) CreateService(_ context.Context, r *controlpb.CreateServiceRequest) (*controlpb.CreateServiceResponse, error) {
 	m.names = append(m.names, r.GetSpec().GetName())
-	return &controlpb.CreateServiceResponse{Service: m.service, Warnings: []string{"the image has no digest"}}, m.refusal()
+	return &controlpb.CreateServiceResponse{Service: m.service, Warnings: []string{"the image has no digest"}}, m.nextError()
 }
 
 // UpdateService records the request. A rejection simulates a concurrent change.
 func (m *manager) UpdateService(_ context.Context, r *controlpb.UpdateServiceRequest) (*controlpb.UpdateServiceResponse, error) {
 	m.updates = append(m.updates, r)
-	if err := m.refusal(); err != nil {
+	if err := m.nextError(); err != nil {
 		m.service.Version++
 		return nil, err
 	}
@@ -89,12 +89,12 @@ func TestWarningsAreShown(t *testing.T) {
 }
 
 func TestRandomNameCollisionIsRetried(t *testing.T) {
-	m := &manager{refuse: []error{errdefs.ErrAlreadyExists, errdefs.ErrAlreadyExists}}
+	m := &manager{writeErrs: []error{errdefs.ErrAlreadyExists, errdefs.ErrAlreadyExists}}
 	d := serve(t, m)
 	if r := d.Run(t, "service", "create", "-d", "nginx"); r.Status != command.ExitOK || len(m.names) != 3 {
 		t.Errorf("%+v after trying %q, want the third name", r, m.names)
 	}
-	m.refuse = []error{errdefs.ErrAlreadyExists}
+	m.writeErrs = []error{errdefs.ErrAlreadyExists}
 	if r := d.Run(t, "service", "create", "-d", "--name", "web", "nginx"); r.Status != command.ExitFailure {
 		t.Errorf("explicit name already in use: %+v, want a failure", r)
 	}
@@ -107,15 +107,15 @@ func TestUpdateResolvesOnlyNewImages(t *testing.T) {
 	d.Run(t, "service", "update", "-d", "--image", "nginx:1.30", "web")
 	d.Run(t, "service", "update", "-d", "--env-add", "A=1", "web")
 	d.Run(t, "service", "update", "-d", "--image", "nginx:1.30", "--no-resolve-image", "web")
-	var asked []controlpb.ResolveImages
+	var requested []controlpb.ResolveImages
 	for _, u := range m.updates {
-		asked = append(asked, u.GetResolve())
+		requested = append(requested, u.GetResolve())
 	}
 	want := []controlpb.ResolveImages{
 		controlpb.ResolveImages_RESOLVE_IMAGES_ALWAYS, controlpb.ResolveImages_RESOLVE_IMAGES_CHANGED, controlpb.ResolveImages_RESOLVE_IMAGES_NEVER,
 	}
-	if !slices.Equal(asked, want) {
-		t.Errorf("asked about %v, want %v", asked, want)
+	if !slices.Equal(requested, want) {
+		t.Errorf("asked about %v, want %v", requested, want)
 	}
 }
 
@@ -134,12 +134,12 @@ func TestForcedUpdateDoesNotChangeSpec(t *testing.T) {
 }
 
 func TestUpdateRetriesOnConflict(t *testing.T) {
-	m := &manager{refuse: []error{errdefs.ErrConflict}}
+	m := &manager{writeErrs: []error{errdefs.ErrConflict}}
 	d := serve(t, m)
 	if r := d.Run(t, "service", "update", "-d", "--env-add", "A=1", "web"); r.Status != command.ExitOK || len(m.updates) != 2 || m.updates[1].GetVersion() != m.service.GetVersion() {
 		t.Errorf("%+v after %v, want the update retried on the newer spec", r, m.updates)
 	}
-	m.refuse = []error{errdefs.ErrConflict}
+	m.writeErrs = []error{errdefs.ErrConflict}
 	version := fmt.Sprint(m.service.GetVersion())
 	if r := d.Run(t, "service", "update", "-d", "--if-version", version, "--env-add", "A=1", "web"); r.Status != command.ExitFailure || len(m.updates) != 3 {
 		t.Errorf("with --if-version: %+v after %d writes", r, len(m.updates))
@@ -147,7 +147,7 @@ func TestUpdateRetriesOnConflict(t *testing.T) {
 }
 
 func TestManagerErrorIsPrinted(t *testing.T) {
-	m := &manager{refuse: []error{fmt.Errorf("port 8111/tcp is taken by service db: %w", errdefs.ErrFailedPrecondition)}}
+	m := &manager{writeErrs: []error{fmt.Errorf("port 8111/tcp is taken by service db: %w", errdefs.ErrFailedPrecondition)}}
 	r := serve(t, m).Run(t, strings.Fields("service create -d --name web -p 8111:80 nginx")...)
 	if r.Status != command.ExitFailure || r.Err != "muster: port 8111/tcp is taken by service db\n" || r.Out != "" {
 		t.Errorf("%+v", r)

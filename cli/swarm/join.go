@@ -48,14 +48,14 @@ func runJoin(ctx context.Context, env *command.Env, r *nodepb.JoinClusterRequest
 	if err != nil {
 		return err
 	}
-	answer, err := local.JoinCluster(ctx, r)
+	resp, err := local.JoinCluster(ctx, r)
 	if err != nil {
 		return err
 	}
 	role := "worker"
-	if answer.GetRole() == clusterpb.NodeRole_NODE_ROLE_MANAGER {
+	if resp.GetRole() == clusterpb.NodeRole_NODE_ROLE_MANAGER {
 		role = "manager"
 	}
-	fmt.Fprintf(env.Out, "This node joined the cluster as a %s: %s\n", role, answer.GetNodeId())
+	fmt.Fprintf(env.Out, "This node joined the cluster as a %s: %s\n", role, resp.GetNodeId())
 	return nil
 }

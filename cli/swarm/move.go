@@ -40,10 +40,10 @@ func runMove(ctx context.Context, env *command.Env, r *nodepb.MoveNodeRequest) e
 	if err != nil {
 		return err
 	}
-	answer, err := local.MoveNode(ctx, r)
+	resp, err := local.MoveNode(ctx, r)
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(env.Out, "This node is now at %s.\n", answer.GetAddr())
+	fmt.Fprintf(env.Out, "This node is now at %s.\n", resp.GetAddr())
 	return nil
 }

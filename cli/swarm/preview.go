@@ -41,13 +41,13 @@ func writePreview(w io.Writer, p *recoverypb.Preview) error {
 			fmt.Fprintln(w, "  "+command.Printable(warning))
 		}
 	}
-	var doubted []string
+	var unconfirmed []string
 	for _, r := range p.GetNodes() {
 		if r.GetDoubt() != "" {
-			doubted = append(doubted, nameOf(r))
+			unconfirmed = append(unconfirmed, nameOf(r))
 		}
 	}
-	writeList(w, `Too few nodes confirm the removal of these nodes, so they stay as workers until "muster node rm --force" or "muster node promote"`, doubted)
+	writeList(w, `Too few nodes confirm the removal of these nodes, so they stay as workers until "muster node rm --force" or "muster node promote"`, unconfirmed)
 	if p.GetRaisesFormat() {
 		fmt.Fprintln(w, `The state format is upgraded, as with "muster swarm upgrade --finalize".`)
 	}
@@ -55,9 +55,9 @@ func writePreview(w io.Writer, p *recoverypb.Preview) error {
 	return nil
 }
 
-func writeList(w io.Writer, what string, items []string) {
+func writeList(w io.Writer, heading string, items []string) {
 	if len(items) > 0 {
-		fmt.Fprintf(w, "%s: %s.\n", what, command.Printable(strings.Join(items, ", ")))
+		fmt.Fprintf(w, "%s: %s.\n", heading, command.Printable(strings.Join(items, ", ")))
 	}
 }
 
@@ -116,7 +116,7 @@ func nodeStatus(r *recoverypb.NodeReport) string {
 		status = "reachable, has seen later writes"
 	}
 	if r.GetDoubt() != "" {
-		status += "; " + r.GetDoubt() + " reports that it was removed"
+		status += "; " + r.GetDoubt() + " reports this node as removed"
 	}
 	if r.GetAdded() {
 		return "joined later, is added as a worker; " + status

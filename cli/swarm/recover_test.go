@@ -42,24 +42,24 @@ func terminal(t *testing.T, line string) *os.File {
 func TestRecoveryPromptsOnTerminal(t *testing.T) {
 	for name, c := range map[string]struct {
 		opts           recoveryOptions
-		typed, refusal string
+		typed, wantErr string
 		dryRuns        []bool // one per call
-		asks, fails    bool
+		prompts, fails bool
 	}{
-		"yes":                   {typed: "y", dryRuns: []bool{true, false}, asks: true},
-		"no":                    {typed: "", dryRuns: []bool{true}, asks: true, fails: true},
+		"yes":                   {typed: "y", dryRuns: []bool{true, false}, prompts: true},
+		"no":                    {typed: "", dryRuns: []bool{true}, prompts: true, fails: true},
 		"--yes":                 {opts: recoveryOptions{yes: true}, dryRuns: []bool{false}},
 		"--dry-run":             {opts: recoveryOptions{dryRun: true, yes: true}, typed: "y", dryRuns: []bool{true}},
-		"refused":               {typed: "y", refusal: "a quorum", dryRuns: []bool{true}, fails: true},
-		"--force still prompts": {opts: recoveryOptions{force: true}, typed: "y", refusal: "a quorum", dryRuns: []bool{true, false}, asks: true},
+		"refused":               {typed: "y", wantErr: "a quorum", dryRuns: []bool{true}, fails: true},
+		"--force still prompts": {opts: recoveryOptions{force: true}, typed: "y", wantErr: "a quorum", dryRuns: []bool{true, false}, prompts: true},
 	} {
 		var out, questions strings.Builder
 		var dryRuns []bool
 		done, err := c.opts.run(t.Context(), &command.Env{In: terminal(t, c.typed), Out: &out, Err: &questions}, "Go on?", func(dryRun bool) (*recoverypb.Preview, error) {
 			dryRuns = append(dryRuns, dryRun)
-			return &recoverypb.Preview{ClusterId: "c1", Refusal: c.refusal}, nil
+			return &recoverypb.Preview{ClusterId: "c1", Refusal: c.wantErr}, nil
 		})
-		if !slices.Equal(dryRuns, c.dryRuns) || done != slices.Contains(dryRuns, false) || (err != nil) != c.fails || (questions.Len() > 0) != c.asks {
+		if !slices.Equal(dryRuns, c.dryRuns) || done != slices.Contains(dryRuns, false) || (err != nil) != c.fails || (questions.Len() > 0) != c.prompts {
 			t.Errorf("%s: dry runs %v, done %v, %v, prompt %q", name, dryRuns, done, err, &questions)
 		}
 		if strings.Count(out.String(), "Cluster c1") != 1 {
@@ -84,7 +84,7 @@ func TestRecoveryReportsDifferencesFromPreview(t *testing.T) {
 	done, err := new(recoveryOptions).run(t.Context(), env, "Go on?", func(dryRun bool) (*recoverypb.Preview, error) {
 		report := new(recoverypb.NodeReport)
 		if !dryRun {
-			report.Removal = "m2 reports that it was removed"
+			report.Removal = "m2 reports this node as removed"
 		}
 		return &recoverypb.Preview{Nodes: []*recoverypb.NodeReport{report}}, nil
 	})

@@ -61,8 +61,8 @@ func checkReady(n *clusterpb.Node) error {
 		return nil
 	}
 	text := "it is " + strings.ToLower(strings.TrimPrefix(n.GetStatus().GetState().String(), "STATE_"))
-	if why := n.GetStatus().GetMessage(); why != "" {
-		text += " (" + why + ")"
+	if reason := n.GetStatus().GetMessage(); reason != "" {
+		text += " (" + reason + ")"
 	}
 	return errors.New(text)
 }

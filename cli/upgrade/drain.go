@@ -53,9 +53,9 @@ func (c *cluster) liveTasks(ctx context.Context, nodeID string) ([]*clusterpb.Ta
 	return slices.DeleteFunc(all, func(t *clusterpb.Task) bool { return lifecycle.Ended(t.GetStatus().GetState()) }), err
 }
 
-// whyNoDrain explains why a drain would cause an outage that the restart alone would not. It
-// returns "" if the node should be drained.
-func (c *cluster) whyNoDrain(ctx context.Context, n *clusterpb.Node) (string, error) {
+// reasonNotToDrain returns the reason not to drain a node, or "" if the node should be drained. A typical reason is that the
+// drain would cause an outage, while only restarting the daemon would not.
+func (c *cluster) reasonNotToDrain(ctx context.Context, n *clusterpb.Node) (string, error) {
 	if !lifecycle.Active(n) {
 		return "it is not active", nil
 	}
@@ -102,8 +102,8 @@ func hasLocalVolume(t *clusterpb.Task) bool {
 	})
 }
 
-// checkRecovered returns an error if a service's number of running tasks is below both its earlier number and its
-// desired number. A service that was already short of tasks does not block an upgrade.
+// checkRecovered returns an error if a service's number of running tasks is below both its desired number and the
+// number that it ran before. A service that was already short of tasks therefore does not block an upgrade.
 func checkRecovered(before, now []*controlpb.ServiceView) error {
 	ran := make(map[string]uint32)
 	for _, v := range before {

@@ -143,21 +143,21 @@ func (u *upgrader) checkUpgraded(ctx context.Context, id string) (instance strin
 func (u *upgrader) await(ctx context.Context, n *clusterpb.Node, check func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, u.timeout)
 	defer cancel()
-	why, reported, reportedAt := "no response", "", time.Now()
+	reason, reported, reportedAt := "no response", "", time.Now()
 	for {
 		err := check(ctx)
 		if err == nil {
 			return nil
 		}
 		if ctx.Err() == nil && !errors.Is(err, context.DeadlineExceeded) {
-			why = command.Text(err)
+			reason = command.Text(err)
 		}
-		if why != reported && time.Since(reportedAt) >= progressDelay {
-			u.printStatus(n, "waiting: "+why)
-			reported, reportedAt = why, time.Now()
+		if reason != reported && time.Since(reportedAt) >= progressDelay {
+			u.printStatus(n, "waiting: "+reason)
+			reported, reportedAt = reason, time.Now()
 		}
 		if !wait.Sleep(ctx, pollInterval) {
-			return &command.StatusError{Status: command.ExitTimeout, Err: fmt.Errorf("after %s, %s", u.timeout, why)}
+			return &command.StatusError{Status: command.ExitTimeout, Err: fmt.Errorf("after %s, %s", u.timeout, reason)}
 		}
 	}
 }

@@ -86,7 +86,7 @@ func (u *upgrader) plan(ctx context.Context, n *clusterpb.Node) (step, error) {
 		s.drain = !u.noDrain
 		return s, nil
 	}
-	s.noDrain, err = u.whyNoDrain(ctx, n)
+	s.noDrain, err = u.reasonNotToDrain(ctx, n)
 	s.drain = s.noDrain == ""
 	return s, err
 }

@@ -116,12 +116,12 @@ func (u *upgrader) upgradeAll(ctx context.Context) error {
 		}
 		n := views[i].GetNode()
 		if err := u.upgradeNode(ctx, n); err != nil {
-			status, why := command.ExitStatus(err), command.Text(err)
+			status, reason := command.ExitStatus(err), command.Text(err)
 			if ctx.Err() != nil {
-				status, why = command.ExitInterrupted, "interrupted"
+				status, reason = command.ExitInterrupted, "interrupted"
 			}
 			return &command.StatusError{Status: status, Err: fmt.Errorf(
-				"the upgrade stopped at %s, which may still be drained: %s; run the command again to continue", lifecycle.NodeName(n), why)}
+				"the upgrade stopped at %s, which may still be drained: %s; run the command again to continue", lifecycle.NodeName(n), reason)}
 		}
 	}
 }

@@ -58,14 +58,14 @@ func newMoveCommand(env *command.Env) *cobra.Command {
 }
 
 func move(ctx context.Context, env *command.Env, volumes controlpb.VolumeServiceClient, r *controlpb.MoveVolumesRequest, detach, quiet bool) error {
-	begun, err := volumes.MoveVolumes(ctx, r)
+	resp, err := volumes.MoveVolumes(ctx, r)
 	if err != nil || detach {
 		return err
 	}
 	shown := ""
 	err = watch(ctx, volumes, r.GetNames()[0], func(v *controlpb.VolumeView) (bool, error) {
 		switch m := v.GetVolume().GetMove(); {
-		case m.GetId() != begun.GetMoveId():
+		case m.GetId() != resp.GetMoveId():
 			return true, fmt.Errorf("volume %s was moved again or removed in the meantime", name(v))
 		case m.GetPhase() == volume.Failed:
 			return true, fmt.Errorf("volume %s was not moved to node %s: %s", name(v), v.GetMoveTarget(), m.GetErr())

@@ -42,15 +42,15 @@ func (p Program) find() (string, error) {
 	if target, err := filepath.EvalSymlinks(self); err == nil { // only Linux returns a path with symlinks resolved
 		self = target
 	}
-	beside := filepath.Dir(self)
-	lib := filepath.Join(beside, "..", "lib", "muster")
-	for _, candidate := range []string{filepath.Join(beside, string(p)), filepath.Join(lib, string(p)), string(p)} {
+	exeDir := filepath.Dir(self)
+	lib := filepath.Join(exeDir, "..", "lib", "muster")
+	for _, candidate := range []string{filepath.Join(exeDir, string(p)), filepath.Join(lib, string(p)), string(p)} {
 		if path, err := exec.LookPath(candidate); err == nil {
 			return path, nil
 		}
 	}
 	return "", errdefs.ErrNotFound.WithMessage(fmt.Sprintf(
-		`this command needs the helper program %s, which is not in %s, %s or PATH: install muster's package, or run "make build"`, p, beside, lib))
+		`this command needs the helper program %s, which is not in %s, %s or PATH: install muster's package, or run "make build"`, p, exeDir, lib))
 }
 
 // Streams are the standard streams of a helper. A nil stream is the null device.
@@ -115,7 +115,8 @@ func daemonSocket(ctx context.Context, env *command.Env) string {
 	if err != nil || env.Dial != nil || selected.Hosts[0].Scheme != endpoint.Unix {
 		return ""
 	}
-	// If the selected socket is not named muster.sock, a docker.sock in the same directory may belong to Docker.
+	// Use docker.sock only if the selected socket is named muster.sock. Next to any other socket, docker.sock may
+	// belong to Docker.
 	dir, name := filepath.Split(selected.Hosts[0].Addr)
 	if name != filepath.Base(endpoint.DefaultSocket) {
 		return ""

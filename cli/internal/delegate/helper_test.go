@@ -128,7 +128,7 @@ func (n node) GetStatus(context.Context, *nodepb.GetStatusRequest) (*nodepb.GetS
 
 func TestSharedCommands(t *testing.T) {
 	installHelpers(t, `echo "$*"`)
-	member, alone := node{state: nodepb.GetStatusResponse_STATE_ACTIVE}.serve(t), node{state: nodepb.GetStatusResponse_STATE_INACTIVE}.serve(t)
+	member, standalone := node{state: nodepb.GetStatusResponse_STATE_ACTIVE}.serve(t), node{state: nodepb.GetStatusResponse_STATE_INACTIVE}.serve(t)
 	for _, tt := range []struct {
 		daemon clitest.Daemon
 		line   string
@@ -143,8 +143,8 @@ func TestSharedCommands(t *testing.T) {
 		{member, "inspect --type container -f {{.Id}} box", "inspect --format={{.Id}} -- box"},
 		{member, "kill box missing", "kill -- box missing"},
 		{clitest.Nobody(), "wait box -H " + member.Host(), "wait -- box"},
-		{alone, "stats --no-stream", "stats --no-stream=true --"},
-		{alone, "logs missing", "logs -- missing"},
+		{standalone, "stats --no-stream", "stats --no-stream=true --"},
+		{standalone, "logs missing", "logs -- missing"},
 
 		{member, "exec web ls box", ""},
 		{member, "logs both", ""},
@@ -153,7 +153,7 @@ func TestSharedCommands(t *testing.T) {
 		{member, "inspect --type volume box", ""},
 		{member, "service logs box", ""},
 		{member, "stats --no-stream", ""},
-		{alone, "stats self", ""},
+		{standalone, "stats self", ""},
 	} {
 		r := tt.daemon.Run(t, strings.Fields(tt.line)...)
 		// The fake daemon cannot serve muster's own commands, so they fail.

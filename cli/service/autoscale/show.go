@@ -47,14 +47,14 @@ func writePolicy(w io.Writer, p *policy) {
 		fmt.Fprintf(w, "Metric:\t%s at %s\n", m.GetQuery(), m.GetServer())
 	}
 	pace := func(window time.Duration, step uint32) string {
-		when := "immediately"
+		timing := "immediately"
 		if window > 0 {
-			when = "after " + window.String()
+			timing = "after " + window.String()
 		}
 		if step > 0 {
-			return fmt.Sprintf("%s, by at most %d", when, step)
+			return fmt.Sprintf("%s, by at most %d", timing, step)
 		}
-		return when
+		return timing
 	}
 	fmt.Fprintf(w, "Interval:\t%s\n", autoscale.Interval(p))
 	fmt.Fprintf(w, "Up:\t%s\n", pace(p.GetUpWindow().AsDuration(), p.GetUpStep()))

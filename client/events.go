@@ -32,21 +32,21 @@ func FollowEvents(
 ) error {
 	f := &eventReader{api: api, request: proto.CloneOf(request), each: each}
 	delays := wait.Jittered(100*time.Millisecond, 2*time.Second)
-	brokenAt, told, endless := time.Now(), false, false
+	brokenAt, notified, endless := time.Now(), false, false
 	for {
-		answered, broken, err := f.read(ctx)
+		responded, broken, err := f.read(ctx)
 		if !broken {
 			return err
 		}
-		if answered {
-			brokenAt, told, endless = time.Now(), false, request.GetUntil() == nil && !request.GetNoFollow()
+		if responded {
+			brokenAt, notified, endless = time.Now(), false, request.GetUntil() == nil && !request.GetNoFollow()
 			delays.Reset()
 		}
 		if !endless && time.Since(brokenAt) >= eventsRetryLimit {
 			return fmt.Errorf("no manager was available within %s: %w", eventsRetryLimit, err)
 		}
-		if !told && interrupted != nil && time.Since(brokenAt) >= eventsNoticeDelay {
-			told = true
+		if !notified && interrupted != nil && time.Since(brokenAt) >= eventsNoticeDelay {
+			notified = true
 			interrupted(err)
 		}
 		if !wait.Sleep(ctx, delays.Next()) {
@@ -57,12 +57,12 @@ func FollowEvents(
 
 type eventReader struct {
 	api     eventspb.EventServiceClient
-	request *eventspb.WatchEventsRequest // requests the events not yet received
+	request *eventspb.WatchEventsRequest // selects the events that have not been received yet
 	each    func(*eventspb.WatchEventsResponse) error
 }
 
 // read reads one stream to its end. If broken is true, the stream broke and can be resumed.
-func (f *eventReader) read(ctx context.Context) (answered, broken bool, err error) {
+func (f *eventReader) read(ctx context.Context) (responded, broken bool, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	stream, err := f.api.WatchEvents(ctx, proto.CloneOf(f.request))
@@ -71,16 +71,16 @@ func (f *eventReader) read(ctx context.Context) (answered, broken bool, err erro
 		if r, err = stream.Recv(); err != nil {
 			break
 		}
-		answered, f.request.After, f.request.Tail = true, r.GetCursor(), 0
+		responded, f.request.After, f.request.Tail = true, r.GetCursor(), 0
 		if err := f.each(r); err != nil {
 			return true, false, err
 		}
 	}
 	switch {
 	case errors.Is(err, io.EOF):
-		return answered, false, nil
+		return responded, false, nil
 	case ctx.Err() != nil:
-		return answered, false, ctx.Err()
+		return responded, false, ctx.Err()
 	}
-	return answered, errdefs.IsUnavailable(err) || errdefs.IsCanceled(err), err
+	return responded, errdefs.IsUnavailable(err) || errdefs.IsCanceled(err), err
 }

@@ -28,17 +28,17 @@ const fallbackDelay = 250 * time.Millisecond
 func firstResponder(ctx context.Context, cfg Config, hosts []endpoint.Endpoint, creds credentials.TransportCredentials) (int, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	errs, ended := make([]error, len(hosts)), make(chan int, len(hosts))
+	errs, done := make([]error, len(hosts)), make(chan int, len(hosts))
 	for next, failed := 0, 0; failed < len(hosts); next++ {
 		if next < len(hosts) {
 			go func() {
 				errs[next] = probe(ctx, cfg, hosts[next], creds)
-				ended <- next
+				done <- next
 			}()
 		}
 		select {
 		case <-time.After(fallbackDelay):
-		case i := <-ended:
+		case i := <-done:
 			if errs[i] == nil {
 				return i, nil
 			}

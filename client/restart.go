@@ -20,12 +20,12 @@ const restartPoll = 250 * time.Millisecond
 // RestartTask replaces a task and waits for the result. name identifies the task in errors. No timeout
 // is needed, because managers apply the service's progress deadline to the new task.
 func RestartTask(ctx context.Context, conn grpc.ClientConnInterface, taskID, name string) error {
-	begun, err := controlpb.NewTaskServiceClient(conn).RestartTask(ctx, &controlpb.RestartTaskRequest{Task: taskID})
+	resp, err := controlpb.NewTaskServiceClient(conn).RestartTask(ctx, &controlpb.RestartTaskRequest{Task: taskID})
 	if err != nil {
 		return err
 	}
 	for {
-		r, err := controlpb.NewServiceServiceClient(conn).GetService(ctx, &controlpb.GetServiceRequest{Service: begun.GetServiceId()})
+		r, err := controlpb.NewServiceServiceClient(conn).GetService(ctx, &controlpb.GetServiceRequest{Service: resp.GetServiceId()})
 		if err != nil {
 			return err
 		}
@@ -43,7 +43,8 @@ func RestartTask(ctx context.Context, conn grpc.ClientConnInterface, taskID, nam
 	}
 }
 
-// checkReplaced determines the result of a restart after a later restart has overwritten its status.
+// checkReplaced determines the result of a restart from the old task's state. It is needed if a later restart has
+// overwritten the status of this restart.
 func checkReplaced(ctx context.Context, conn grpc.ClientConnInterface, taskID, name string) error {
 	r, err := controlpb.NewTaskServiceClient(conn).GetTask(ctx, &controlpb.GetTaskRequest{Task: taskID})
 	switch {

@@ -37,26 +37,26 @@ func assignRequestIDs() grpc.UnaryClientInterceptor {
 // a leader change. It writes a waiting notice to w.
 func retryUnavailable(w io.Writer) grpc.UnaryClientInterceptor {
 	return func(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
-		ask := func() error { return invoke(ctx, method, req, reply, cc, opts...) }
+		attempt := func() error { return invoke(ctx, method, req, reply, cc, opts...) }
 		switch rule, _ := call.Lookup(method); {
 		case !rule.Leader:
-			return ask()
+			return attempt()
 		case !rule.Write:
-			return AwaitLeader(ctx, w, ask)
+			return AwaitLeader(ctx, w, attempt)
 		}
 		var write outcome
-		return write.explain(ctx, AwaitLeader(ctx, w, func() error { return write.note(ask()) }))
+		return write.explain(ctx, AwaitLeader(ctx, w, func() error { return write.note(attempt()) }))
 	}
 }
 
 // AwaitLeader retries the given function while it returns Unavailable, for up to 30 s, and writes a
 // waiting notice to w, which may be nil. Only streams need it: the connection retries other calls automatically.
-func AwaitLeader(ctx context.Context, w io.Writer, ask func() error) error {
+func AwaitLeader(ctx context.Context, w io.Writer, attempt func() error) error {
 	// The backoff is short because the receiving manager also waits for a leader.
 	delays := wait.Jittered(100*time.Millisecond, 500*time.Millisecond).WithFactor(1.2)
-	start, told := time.Now(), false
+	start, notified := time.Now(), false
 	for {
-		err := ask()
+		err := attempt()
 		waited := time.Since(start)
 		if !errdefs.IsUnavailable(err) || waited >= retryLimit {
 			if errdefs.IsUnavailable(err) {
@@ -64,8 +64,8 @@ func AwaitLeader(ctx context.Context, w io.Writer, ask func() error) error {
 			}
 			return err
 		}
-		if !told && w != nil && waited >= retryNoticeDelay {
-			told = true
+		if !notified && w != nil && waited >= retryNoticeDelay {
+			notified = true
 			fmt.Fprintf(w, "muster: waiting up to %s for a leader (%s)\n", retryLimit, errtext.Line(err))
 		}
 		if !wait.Sleep(ctx, delays.Next()) {

@@ -20,7 +20,7 @@ const createMethod = "/control.v1.ServiceService/CreateService"
 
 // attempts calls a method that fails the given number of times before it succeeds. It returns the
 // request ID of each attempt and the total time.
-func attempts(ctx context.Context, method string, failures int, err error, told *strings.Builder) (ids []string, took time.Duration, last error) {
+func attempts(ctx context.Context, method string, failures int, err error, notices *strings.Builder) (ids []string, took time.Duration, last error) {
 	start := time.Now()
 	invoke := func(ctx context.Context, _ string, _, _ any, _ *grpc.ClientConn, _ ...grpc.CallOption) error {
 		md, _ := metadata.FromOutgoingContext(ctx)
@@ -31,15 +31,15 @@ func attempts(ctx context.Context, method string, failures int, err error, told 
 		return nil
 	}
 	last = assignRequestIDs()(ctx, method, nil, nil, nil, func(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, opts ...grpc.CallOption) error {
-		return retryUnavailable(told)(ctx, method, req, reply, cc, invoke, opts...)
+		return retryUnavailable(notices)(ctx, method, req, reply, cc, invoke, opts...)
 	})
 	return ids, time.Since(start), last
 }
 
 func TestWriteIsRetriedWithSameRequestID(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var told strings.Builder
-		ids, took, err := attempts(t.Context(), createMethod, 3, errdefs.ErrUnavailable, &told)
+		var notices strings.Builder
+		ids, took, err := attempts(t.Context(), createMethod, 3, errdefs.ErrUnavailable, &notices)
 		if err != nil || len(ids) != 4 {
 			t.Fatalf("%d calls: %v, want success on the fourth", len(ids), err)
 		}
@@ -48,8 +48,8 @@ func TestWriteIsRetriedWithSameRequestID(t *testing.T) {
 				t.Errorf("request ids %q, want the same valid id on every attempt", ids)
 			}
 		}
-		if took > 2*time.Second || told.Len() > 0 {
-			t.Errorf("took %s and printed %q, want at most 2s and no output", took, told.String())
+		if took > 2*time.Second || notices.Len() > 0 {
+			t.Errorf("took %s and printed %q, want at most 2s and no output", took, notices.String())
 		}
 	})
 }
@@ -63,13 +63,13 @@ func TestReadHasNoRequestID(t *testing.T) {
 
 func TestRetryTimesOutAndPrintsNotice(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var told strings.Builder
-		_, took, err := attempts(t.Context(), createMethod, 1<<30, errdefs.ErrUnavailable.WithMessage("no leader"), &told)
+		var notices strings.Builder
+		_, took, err := attempts(t.Context(), createMethod, 1<<30, errdefs.ErrUnavailable.WithMessage("no leader"), &notices)
 		if !errdefs.IsUnavailable(err) || took < retryLimit || took > retryLimit+5*time.Second {
 			t.Errorf("after %s: %v, want unavailable after %s", took, err, retryLimit)
 		}
-		if told.String() != "muster: waiting up to 30s for a leader (no leader)\n" {
-			t.Errorf("printed %q, want one line", told.String())
+		if notices.String() != "muster: waiting up to 30s for a leader (no leader)\n" {
+			t.Errorf("printed %q, want one line", notices.String())
 		}
 	})
 }
@@ -105,9 +105,9 @@ func TestNonRetryableCalls(t *testing.T) {
 }
 
 func TestErrorReportsWriteOutcome(t *testing.T) {
-	for want, answer := range map[string]error{"changed nothing": call.ErrNoLeader(), "it is unknown whether": errdefs.ErrUnavailable} {
+	for want, resp := range map[string]error{"changed nothing": call.ErrNoLeader(), "it is unknown whether": errdefs.ErrUnavailable} {
 		synctest.Test(t, func(t *testing.T) {
-			_, _, err := attempts(t.Context(), createMethod, 1<<30, answer, new(strings.Builder))
+			_, _, err := attempts(t.Context(), createMethod, 1<<30, resp, new(strings.Builder))
 			if !errdefs.IsUnavailable(err) || !strings.Contains(err.Error(), want) {
 				t.Errorf("got %v, want %q", err, want)
 			}

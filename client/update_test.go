@@ -10,7 +10,7 @@ import (
 )
 
 func TestUpdate(t *testing.T) {
-	lasting := errors.New("lasting")
+	permanent := errors.New("lasting")
 	tests := map[string]struct {
 		outcomes []error // write results; the last one repeats
 		writes   int
@@ -19,7 +19,7 @@ func TestUpdate(t *testing.T) {
 		"first attempt succeeds":      {[]error{nil}, 1, nil},
 		"after a conflict":            {[]error{errdefs.ErrConflict, nil}, 2, nil},
 		"never":                       {[]error{errdefs.ErrConflict}, maxConflicts, errdefs.ErrConflict},
-		"error other than a conflict": {[]error{lasting}, 1, lasting},
+		"error other than a conflict": {[]error{permanent}, 1, permanent},
 		"after many conflicts":        {append(slices.Repeat([]error{errdefs.ErrConflict}, 12), nil), 13, nil},
 	}
 	for name, tt := range tests {
@@ -39,7 +39,7 @@ func TestUpdate(t *testing.T) {
 			})
 		})
 	}
-	if err := Update(t.Context(), func() (int, error) { return 0, lasting }, func(int) error { t.Error("written"); return nil }); !errors.Is(err, lasting) {
+	if err := Update(t.Context(), func() (int, error) { return 0, permanent }, func(int) error { t.Error("written"); return nil }); !errors.Is(err, permanent) {
 		t.Errorf("Update with a failing read = %v, want the read error", err)
 	}
 }

@@ -46,8 +46,8 @@ func requestID(ctx context.Context) string {
 	return id.New()
 }
 
-// isUnanswered reports whether a call ended without a result from the leader.
-func isUnanswered(err error) bool {
+// isNoResponse reports whether a call ended without a result from the leader.
+func isNoResponse(err error) bool {
 	return errdefs.IsUnavailable(err) || errdefs.IsDeadlineExceeded(err) || errdefs.IsCanceled(err)
 }
 
@@ -59,7 +59,7 @@ type outcome struct {
 
 // note records the result of an attempt and returns it.
 func (o *outcome) note(err error) error {
-	o.unknown = o.unknown || isUnanswered(err) && !call.IsNoLeader(err)
+	o.unknown = o.unknown || isNoResponse(err) && !call.IsNoLeader(err)
 	return err
 }
 
@@ -74,7 +74,7 @@ func (o *outcome) explain(ctx context.Context, err error) error {
 	case o.unknown && (errdefs.IsPermissionDenied(err) || call.IsOnWorker(err)):
 		// The retry may have been rejected because an earlier attempt succeeded and removed the caller's permissions or
 		// the node's manager role. So report the outcome as unknown.
-	case !isUnanswered(err):
+	case !isNoResponse(err):
 		return err
 	case !o.unknown:
 		return fmt.Errorf("this attempt changed nothing: %w", err)

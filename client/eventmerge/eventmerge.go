@@ -46,11 +46,11 @@ func Follow(ctx context.Context, conn grpc.ClientConnInterface, request *eventsp
 	}
 	f := &follower{conn: conn, request: proto.CloneOf(request), interrupted: interrupted, sink: sink{each: each, filter: filter}}
 	if namesNode(request) {
-		machine, err := nodepb.NewLocalServiceClient(conn).DescribeMachine(ctx, &nodepb.DescribeMachineRequest{})
+		hostInfo, err := nodepb.NewLocalServiceClient(conn).DescribeMachine(ctx, &nodepb.DescribeMachineRequest{})
 		if err != nil && !inaccessible(err) {
 			return err
 		}
-		f.sink.nodeName = machine.GetDescription().GetHostname()
+		f.sink.nodeName = hostInfo.GetDescription().GetHostname()
 	}
 	var nodeSince *timestamppb.Timestamp
 	if cmp.Or(request.GetSince(), request.GetUntil()) != nil || request.GetTail() > 0 || request.GetNoFollow() {
@@ -86,7 +86,7 @@ func namesNode(request *eventspb.WatchEventsRequest) bool {
 
 type follower struct {
 	conn        grpc.ClientConnInterface
-	request     *eventspb.WatchEventsRequest // requests the journal's events that were not yet received
+	request     *eventspb.WatchEventsRequest // selects the journal events that have not been received yet
 	interrupted func(error)
 	sink        sink
 	// reached is set once the daemon has responded. From then on, an open-ended stream waits for an unavailable daemon

@@ -47,14 +47,14 @@ func queryHelper(ctx context.Context, helper, key string) (types.AuthConfig, err
 		}
 		return types.AuthConfig{}, &helperError{helper, key, reason}
 	}
-	var answer struct{ Username, Secret string }
-	if err := json.Unmarshal([]byte(out), &answer); err != nil {
+	var resp struct{ Username, Secret string }
+	if err := json.Unmarshal([]byte(out), &resp); err != nil {
 		return types.AuthConfig{}, &helperError{helper, key, "its output is not valid JSON"} // out may contain a secret
 	}
-	if answer.Username == "<token>" {
-		return types.AuthConfig{IdentityToken: answer.Secret}, nil
+	if resp.Username == "<token>" {
+		return types.AuthConfig{IdentityToken: resp.Secret}, nil
 	}
-	return types.AuthConfig{Username: answer.Username, Password: answer.Secret}, nil
+	return types.AuthConfig{Username: resp.Username, Password: resp.Secret}, nil
 }
 
 // run returns a helper's output. It waits at most helperTimeout for the helper, or for a child

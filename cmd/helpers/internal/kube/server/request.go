@@ -116,7 +116,7 @@ func (r *request) verbOf(watch bool) string {
 }
 
 func (r *request) checkVerb() error {
-	why := "the server does not allow this method on the requested resource"
+	reason := "the server does not allow this method on the requested resource"
 	switch {
 	case r.resource.rejected && slices.Contains([]string{verbCreate, verbUpdate, verbPatch}, r.verb):
 		return apierrors.NewBadRequest(kinds.Unserved(r.resource.GroupVersion(), r.resource.Kind))
@@ -126,13 +126,13 @@ func (r *request) checkVerb() error {
 		return nil
 	case r.verb == "":
 	case r.subresource == "status":
-		why = "the status is read-only: muster computes it"
+		reason = "the status is read-only: muster computes it"
 	case r.resource.Plural == kinds.Nodes:
-		why = `nodes are added with "muster swarm join" and removed with "muster node rm"`
+		reason = `nodes are added with "muster swarm join" and removed with "muster node rm"`
 	case r.resource.ReadOnly:
-		why = r.resource.GroupResource().String() + " are read-only: muster computes them"
+		reason = r.resource.GroupResource().String() + " are read-only: muster computes them"
 	}
-	return newStatus(http.StatusMethodNotAllowed, metav1.StatusReasonMethodNotAllowed, why)
+	return newStatus(http.StatusMethodNotAllowed, metav1.StatusReasonMethodNotAllowed, reason)
 }
 
 func (r *request) isStream() bool {
@@ -162,7 +162,7 @@ func invalidOptions(kind string, errs field.ErrorList) error {
 	return apierrors.NewInvalid(schema.GroupKind{Group: metav1.GroupName, Kind: kind}, "", errs)
 }
 
-// body reads the body, which must have one of the media types. Without a Content-Type, it has the first.
+// body reads the body, which must have one of the media types. Without a Content-Type, the first type is assumed.
 func (r *request) body(accepted ...string) (data []byte, mediaType string, err error) {
 	mediaType = accepted[0]
 	if header := r.Header.Get("Content-Type"); header != "" {

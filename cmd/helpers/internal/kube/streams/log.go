@@ -51,7 +51,7 @@ func (h *Handler) Log(w http.ResponseWriter, r *http.Request, namespace, name st
 	err = client.FollowLogs(r.Context(), controlpb.NewLogServiceClient(h.conn), request, nil, out.write, nil)
 	switch {
 	case errors.Is(err, errLimitReached), r.Context().Err() != nil:
-	case err != nil && out.begun:
+	case err != nil && out.started:
 		panic(http.ErrAbortHandler) // the client must not take a truncated log for a complete one
 	case err != nil:
 		return err
@@ -117,13 +117,13 @@ type logWriter struct {
 	timestamps bool
 	// left is the number of bytes that may still be written.
 	left int64
-	// begun is set once the response has started, and midLine while the last line is incomplete.
-	begun, midLine bool
+	// started is set once the response has started, and midLine while the last line is incomplete.
+	started, midLine bool
 }
 
 func (l *logWriter) begin() {
-	if !l.begun {
-		l.begun = true
+	if !l.started {
+		l.started = true
 		l.w.Header().Set("Content-Type", "text/plain")
 		l.w.Header().Set("X-Content-Type-Options", "nosniff")
 		l.w.WriteHeader(http.StatusOK)
@@ -131,7 +131,7 @@ func (l *logWriter) begin() {
 }
 
 func (l *logWriter) write(response *controlpb.SubscribeLogsResponse) error {
-	if warning := response.GetWarning(); warning != "" && !l.begun {
+	if warning := response.GetWarning(); warning != "" && !l.started {
 		return apierrors.NewServiceUnavailable(warning)
 	}
 	var text []byte

@@ -161,10 +161,10 @@ func content(t *testing.T, r *kubepb.WriteDocumentsRequest, ref *clusterpb.FileR
 	return "(not written)"
 }
 
-func equal[T comparable](t *testing.T, what string, got, want T) {
+func equal[T comparable](t *testing.T, desc string, got, want T) {
 	t.Helper()
 	if got != want {
-		t.Errorf("%s:\n got %v\nwant %v", what, got, want)
+		t.Errorf("%s:\n got %v\nwant %v", desc, got, want)
 	}
 }
 

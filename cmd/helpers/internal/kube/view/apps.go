@@ -19,7 +19,7 @@ import (
 // appsRenderer computes the status of Deployments, ReplicaSets, StatefulSets and DaemonSets.
 type appsRenderer struct{ *workload }
 
-// counts summarizes pods. Only terminating counts the pods that are being stopped.
+// counts summarizes pods. A pod that is being stopped is counted only in the field terminating.
 type counts struct {
 	replicas, updated, ready, available, terminating int32
 	// changedAt is the last change of any pod, and progressAt is when an updated pod last became ready.
@@ -68,8 +68,8 @@ func (w *workload) hash() string { return hashOf(w.service.GetSpec().GetTask()) 
 
 func (w *workload) rolling() bool { return !rollout.IsOver(w.service.GetUpdate().GetState()) }
 
-// liveReplicas returns the service's replica count, which the autoscaler can change. A preview of a write keeps the
-// count that the user submitted.
+// liveReplicas returns the service's replica count, which the autoscaler can change. For the preview of a write, it
+// returns the count that the user submitted instead.
 func (w appsRenderer) liveReplicas(declared *int32, generation int64) int32 {
 	if w.owner == nil || w.owner.GetGeneration() != generation || w.service.GetSpec().GetReplicated() == nil {
 		return ptr.Deref(declared, 1)
@@ -77,7 +77,8 @@ func (w appsRenderer) liveReplicas(declared *int32, generation int64) int32 {
 	return int32(w.service.GetSpec().GetReplicated().GetReplicas())
 }
 
-// observedGeneration returns the generation that the service implements. Both are written in one log entry.
+// observedGeneration returns the generation that the service implements. It equals the workload's generation, because
+// the workload and its service are written in one log entry.
 func (w appsRenderer) observedGeneration() int64 {
 	if w.owner == nil || w.service == nil {
 		return 0
@@ -130,9 +131,9 @@ func scaled(v *intstr.IntOrString, total int, roundUp bool) int32 {
 }
 
 func (w appsRenderer) progressing(d *appsv1.Deployment, c counts) appsv1.DeploymentCondition {
-	began := timeOf(w.service.GetUpdate().GetStartedAt(), w.service.GetCreatedAt())
+	startedAt := timeOf(w.service.GetUpdate().GetStartedAt(), w.service.GetCreatedAt())
 	condition := appsv1.DeploymentCondition{
-		Type: appsv1.DeploymentProgressing, Status: corev1.ConditionTrue, LastTransitionTime: began, LastUpdateTime: later(began, c.progressAt),
+		Type: appsv1.DeploymentProgressing, Status: corev1.ConditionTrue, LastTransitionTime: startedAt, LastUpdateTime: later(startedAt, c.progressAt),
 	}
 	name, want := d.Name+"-"+w.hash(), *d.Spec.Replicas
 	switch {
@@ -149,8 +150,9 @@ func (w appsRenderer) progressing(d *appsv1.Deployment, c counts) appsv1.Deploym
 	return condition
 }
 
-// pastDeadline reports whether a rollout has made no progress within its deadline. The times in the state take the
-// place of a clock: the updater records a slot that misses the deadline, and a failing pod keeps getting new tasks.
+// pastDeadline reports whether a rollout has made no progress within its deadline. It must not read a clock, so it
+// relies on two facts in the state: the updater records each slot that misses the deadline, and a failing pod keeps
+// getting new tasks, whose timestamps show that time has passed.
 func (w appsRenderer) pastDeadline(d *appsv1.Deployment, c counts, progressAt metav1.Time) bool {
 	if d.Spec.ProgressDeadlineSeconds == nil || !w.rolling() && c.everRan {
 		return false
@@ -202,7 +204,8 @@ func (w appsRenderer) completeDaemonSet(d *appsv1.DaemonSet, all *nodes) {
 	if w.service == nil {
 		return
 	}
-	// The counts are of nodes. A node with an old and a new pod counts once, and as updated when the old pod is stopped.
+	// These fields count nodes. A node with an old and a new pod counts once. The node counts as updated once its old
+	// pod is stopped.
 	expected := all.eligible(w.service.GetSpec().GetTask().GetPlacement())
 	for number, s := range w.slots {
 		c := (&workload{service: w.service, slots: w.slots[number : number+1]}).count("", d.Spec.MinReadySeconds)

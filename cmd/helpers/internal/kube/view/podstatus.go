@@ -31,7 +31,9 @@ const (
 
 func (p *pod) status() corev1.PodStatus {
 	s := corev1.PodStatus{QOSClass: qosClass(p.Spec), HostIP: p.hostIP}
-	if p.node != "" || p.blocked != "" || p.Previous != nil { // the retry of a failed pull has no node during its delay
+	// A restarted pod has container statuses even without a node. For example, the task that retries a failed pull has
+	// no node during its restart delay.
+	if p.node != "" || p.blocked != "" || p.Previous != nil {
 		s.InitContainerStatuses, s.ContainerStatuses = p.containerStatuses(p.Spec.InitContainers), p.containerStatuses(p.Spec.Containers)
 	}
 	if p.node != "" {
@@ -207,8 +209,8 @@ func failedToStart(t *clusterpb.Task, i int) bool {
 	if t.GetStatus().GetFailure() != clusterpb.TaskStatus_FAILURE_COMMAND {
 		return false
 	}
-	culprit := slices.IndexFunc(t.GetStatus().GetContainers(), func(c *clusterpb.ContainerStatus) bool { return c.GetErr() != "" })
-	return i == max(culprit, 0)
+	failedIndex := slices.IndexFunc(t.GetStatus().GetContainers(), func(c *clusterpb.ContainerStatus) bool { return c.GetErr() != "" })
+	return i == max(failedIndex, 0)
 }
 
 // backingOff reports whether the task waits for its restart delay.

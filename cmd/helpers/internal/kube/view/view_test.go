@@ -257,12 +257,12 @@ func TestIncrementalEqualsFresh(t *testing.T) {
 	}
 }
 
-func expectSameObjects(t *testing.T, when string, got, want map[Key]kinds.Object) {
+func expectSameObjects(t *testing.T, stage string, got, want map[Key]kinds.Object) {
 	t.Helper()
 	for _, key := range slices.Concat(slices.Collect(maps.Keys(got)), slices.Collect(maps.Keys(want))) {
 		a, _ := json.Marshal(got[key])
 		if b, _ := json.Marshal(want[key]); string(a) != string(b) {
-			t.Fatalf("%s: %v is\n%s\nwant\n%s", when, key, a, b)
+			t.Fatalf("%s: %v is\n%s\nwant\n%s", stage, key, a, b)
 		}
 	}
 }

@@ -30,15 +30,15 @@ func (b probeBuilder) addProbes(out *clusterpb.ContainerSpec, c *corev1.Containe
 	if p := c.StartupProbe; p != nil {
 		out.Startup = b.probe(p, c, path.Child("startupProbe"))
 	}
-	life := cmp.Or(c.Lifecycle, &corev1.Lifecycle{})
-	if life.PostStart != nil {
-		out.PostStart = b.hook(life.PostStart, c, path.Child("lifecycle", "postStart"))
+	hooks := cmp.Or(c.Lifecycle, &corev1.Lifecycle{})
+	if hooks.PostStart != nil {
+		out.PostStart = b.hook(hooks.PostStart, c, path.Child("lifecycle", "postStart"))
 	}
-	if life.PreStop != nil {
-		out.PreStop = b.hook(life.PreStop, c, path.Child("lifecycle", "preStop"))
+	if hooks.PreStop != nil {
+		out.PreStop = b.hook(hooks.PreStop, c, path.Child("lifecycle", "preStop"))
 	}
-	if life.StopSignal != nil {
-		out.StopSignal = string(*life.StopSignal)
+	if hooks.StopSignal != nil {
+		out.StopSignal = string(*hooks.StopSignal)
 	}
 }
 

@@ -74,7 +74,8 @@ func NetworkOf(n *clusterpb.Network) Network {
 		},
 		Containers: map[string]network.EndpointResource{},
 	}}
-	if n.GetEncrypted() && !ournetwork.IsEncrypted(n.GetSpec()) { // encrypted cluster-wide
+	// The network is encrypted because of the cluster-wide setting, not because of its own spec.
+	if n.GetEncrypted() && !ournetwork.IsEncrypted(n.GetSpec()) {
 		out.Options = maps.Clone(out.Options)
 		out.Options[ournetwork.Encrypted] = ""
 	}
@@ -91,9 +92,9 @@ func NetworkOf(n *clusterpb.Network) Network {
 }
 
 // ipamConfig returns a subnet with its requested range and reserved addresses.
-func ipamConfig(subnet string, asked []*clusterpb.SubnetSpec) network.IPAMConfig {
+func ipamConfig(subnet string, requested []*clusterpb.SubnetSpec) network.IPAMConfig {
 	out := network.IPAMConfig{Subnet: prefix(subnet)}
-	for _, s := range asked {
+	for _, s := range requested {
 		if s.GetSubnet() != subnet {
 			continue
 		}

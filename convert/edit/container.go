@@ -126,8 +126,8 @@ func (e *Edits) environment() {
 // network defines the flags for network attachments and name resolution.
 func (e *Edits) network() {
 	e.networks()
-	resolver := func(name, what string, kind flags.Kind[string], of func(*Spec) *[]string) {
-		listFlag(e, list{name, "", what, "add a " + what, "remove a " + what}, kind,
+	resolver := func(name, usage string, kind flags.Kind[string], of func(*Spec) *[]string) {
+		listFlag(e, list{name, "", usage, "add a " + usage, "remove a " + usage}, kind,
 			func(s *Spec, v string) { include(of(s), v) },
 			func(s *Spec, v string) { exclude(of(s), v) })
 	}

@@ -8,7 +8,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// dependencies defines the services that tasks wait for.
+// dependencies defines the flags for the services that tasks wait for.
 func dependencies(e *Edits) {
 	remove := func(s *Spec, d *clusterpb.Dependency) {
 		s.DependsOn = slices.DeleteFunc(s.DependsOn, func(old *clusterpb.Dependency) bool { return strings.EqualFold(old.GetService(), d.GetService()) })
@@ -17,6 +17,6 @@ func dependencies(e *Edits) {
 		remove(s, d)
 		s.DependsOn = append(s.DependsOn, d)
 	}
-	const what = "service that tasks wait for before they start: NAME[:started], NAME:healthy or NAME:completed"
-	listFlagWithKey(e, list{"depends-on", "", what, "add or replace a " + what, "remove a dependency by its name"}, flags.Dependency, add, flags.Dependency, remove)
+	const usage = "service that tasks wait for before they start: NAME[:started], NAME:healthy or NAME:completed"
+	listFlagWithKey(e, list{"depends-on", "", usage, "add or replace a " + usage, "remove a dependency by its name"}, flags.Dependency, add, flags.Dependency, remove)
 }

@@ -371,19 +371,19 @@ func TestValuesWithSpaces(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	made := base()
-	e.Apply(made)
+	created := base()
+	e.Apply(created)
 	want := []string{`ContainerSpec.DeviceCgroupRules:  -> ["c 13:* r" "b 8:1 r"]`, "ContainerSpec.SecurityOpt:  -> [seccomp=profile 1e91071efd3c]"}
-	if diff := cmp.Diff(want, changes(base(), made)); diff != "" {
+	if diff := cmp.Diff(want, changes(base(), created)); diff != "" {
 		t.Errorf("create (-want +got):\n%s", diff)
 	}
 	if e, err = flagsOf(t, true, "--device-cgroup-rule-rm", "c 13:* r", "--device-cgroup-rule-add", "a *:* m"); err != nil {
 		t.Fatal(err)
 	}
-	updated := proto.CloneOf(made)
+	updated := proto.CloneOf(created)
 	e.Apply(updated)
 	want = []string{`ContainerSpec.DeviceCgroupRules: ["c 13:* r" "b 8:1 r"] -> ["b 8:1 r" "a *:* m"]`}
-	if diff := cmp.Diff(want, changes(made, updated)); diff != "" {
+	if diff := cmp.Diff(want, changes(created, updated)); diff != "" {
 		t.Errorf("update (-want +got):\n%s", diff)
 	}
 	if err := os.WriteFile(profile, []byte("allow: all"), 0o600); err != nil {

@@ -17,8 +17,8 @@ import (
 // checkFlags rejects conflicting flags of a health or readiness check. The off parameter names the
 // flag that disables the check.
 func checkFlags(fs *pflag.FlagSet, check, off string) error {
-	given := func(endings ...string) []string {
-		return slices.DeleteFunc(endings, func(ending string) bool { return !fs.Changed(check + "-" + ending) })
+	given := func(suffixes ...string) []string {
+		return slices.DeleteFunc(suffixes, func(suffix string) bool { return !fs.Changed(check + "-" + suffix) })
 	}
 	all := given("cmd", "http", "tcp", "interval", "timeout", "retries", "start-period", "start-interval")
 	if len(all) > 0 && fs.Changed(off) && fs.Lookup(off).Value.String() != "false" {

@@ -18,8 +18,8 @@ var Attachment = Kind[*clusterpb.AttachmentSpec]{"network", parseAttachment}
 var Caller = Kind[*clusterpb.Caller]{"caller", func(s string) (*clusterpb.Caller, error) {
 	c, err := spec.ParseCaller(s)
 	if err != nil {
-		_, why, _ := strings.Cut(reason(err), ": use ")
-		return nil, errorf("must be %s", why)
+		_, cause, _ := strings.Cut(reason(err), ": use ")
+		return nil, errorf("must be %s", cause)
 	}
 	return c, nil
 }}

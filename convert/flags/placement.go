@@ -36,26 +36,26 @@ func parseSpread(s string) (string, error) {
 
 // trimErrorPrefix wraps a parser whose errors start by quoting the value. It strips that prefix, because a
 // flag error already quotes the value.
-func trimErrorPrefix[T any](what string, parse func(string) (T, error)) func(string) (T, error) {
+func trimErrorPrefix[T any](kind string, parse func(string) (T, error)) func(string) (T, error) {
 	return func(s string) (T, error) {
 		t, err := parse(s)
 		if err != nil {
-			return t, errors.New(strings.TrimPrefix(reason(err), fmt.Sprintf("%s %q: ", what, s)))
+			return t, errors.New(strings.TrimPrefix(reason(err), fmt.Sprintf("%s %q: ", kind, s)))
 		}
 		return t, nil
 	}
 }
 
 // asWritten validates a value and returns it unchanged.
-func asWritten[T any](what string, parse func(string) (T, error)) func(string) (string, error) {
+func asWritten[T any](kind string, parse func(string) (T, error)) func(string) (string, error) {
 	return func(s string) (string, error) {
-		_, err := trimErrorPrefix(what, parse)(s)
+		_, err := trimErrorPrefix(kind, parse)(s)
 		return s, err
 	}
 }
 
-// GenericResource is KIND=AMOUNT. The returned kind accepts each resource kind only once. Docker
-// also rejects duplicates.
+// GenericResource returns the flag kind for KIND=AMOUNT, where KIND names a resource. As in Docker, each resource may
+// be given only once.
 func GenericResource() Kind[*clusterpb.GenericResource] {
 	given := make(map[string]bool)
 	return Kind[*clusterpb.GenericResource]{"kind=amount", func(s string) (*clusterpb.GenericResource, error) {

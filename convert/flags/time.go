@@ -32,8 +32,8 @@ func ParseTime(s string, now time.Time) (time.Time, error) {
 
 // parseUnix reads SECONDS[.FRACTION] since 1970.
 func parseUnix(s string) (time.Time, bool) {
-	whole, fraction, _ := strings.Cut(s, ".")
-	seconds, err := strconv.ParseInt(whole, 10, 64)
+	integer, fraction, _ := strings.Cut(s, ".")
+	seconds, err := strconv.ParseInt(integer, 10, 64)
 	if err != nil || seconds < 0 || len(fraction) > 9 {
 		return time.Time{}, false
 	}

@@ -15,8 +15,8 @@ func VolumeMove(v *controlpb.VolumeView) string {
 		return ""
 	}
 	status := fmt.Sprintf("%s to %s: %s", v.GetMoveSource(), v.GetMoveTarget(), volume.Word(m.GetPhase()))
-	if why := cmp.Or(m.GetErr(), v.GetTransfer().GetErr()); why != "" {
-		return status + ": " + why
+	if reason := cmp.Or(m.GetErr(), v.GetTransfer().GetErr()); reason != "" {
+		return status + ": " + reason
 	}
 	if t := v.GetTransfer(); t.GetReceivedBytes() > 0 && t.GetFinished() == 0 {
 		return status + ", " + Memory(t.GetReceivedBytes())

@@ -85,8 +85,8 @@ func (p layout) eachShare(r *docker.ResourceRequirements) {
 	p.line(1, "Memory nodes", l.CpusetMems)
 	number(p, "Block I/O weight", l.BlkioWeight)
 	for _, rate := range []struct {
-		what string
-		list []blkiodev.ThrottleDevice
+		label string
+		list  []blkiodev.ThrottleDevice
 	}{
 		{"Read bytes/s", l.BlkioDeviceReadBps},
 		{"Write bytes/s", l.BlkioDeviceWriteBps},
@@ -94,7 +94,7 @@ func (p layout) eachShare(r *docker.ResourceRequirements) {
 		{"Writes/s", l.BlkioDeviceWriteIOps},
 	} {
 		for _, d := range rate.list {
-			p.line(1, rate.what, rateText(d))
+			p.line(1, rate.label, rateText(d))
 		}
 	}
 }

@@ -73,7 +73,7 @@ func Load(ctx context.Context, o Options) (*Model, error) {
 			return nil, err
 		}
 	}
-	m.refuseAliasCycles()
+	m.rejectAliasCycles()
 	for _, at := range m.sources.notUTF8 {
 		m.fail(at, textfile.ErrEncoding.Error())
 	}

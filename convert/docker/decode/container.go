@@ -38,7 +38,7 @@ func containerSpec(r *reader, c swarm.ContainerSpec) *clusterpb.ContainerSpec {
 		OomScoreAdj:     int32(c.OomScoreAdj),
 	}
 	if int64(out.GetOomScoreAdj()) != c.OomScoreAdj {
-		r.refuse("ContainerSpec.OomScoreAdj", "%d is out of range", c.OomScoreAdj)
+		r.reject("ContainerSpec.OomScoreAdj", "%d is out of range", c.OomScoreAdj)
 	}
 	for _, m := range c.Mounts {
 		out.Mounts = append(out.Mounts, mountSpec(r, m))
@@ -83,7 +83,7 @@ func setPrivileges(r *reader, c *clusterpb.ContainerSpec, p swarm.Privileges) {
 	seccomp := orZero(p.Seccomp)
 	oneOf(r, "Privileges.Seccomp.Mode", seccomp.Mode, "default", "unconfined", "custom")
 	if (seccomp.Mode == swarm.SeccompModeCustom) != (len(seccomp.Profile) > 0) {
-		r.refuse("Privileges.Seccomp.Profile", "required in mode custom, and not allowed in other modes")
+		r.reject("Privileges.Seccomp.Profile", "required in mode custom, and not allowed in other modes")
 	}
 	c.Seccomp = string(seccomp.Profile)
 	if seccomp.Mode == swarm.SeccompModeUnconfined {
@@ -113,7 +113,7 @@ func hosts(r *reader, lines []string) (out []string) {
 	for _, line := range lines {
 		words := strings.Fields(line)
 		if len(words) < 2 {
-			r.refuse("ContainerSpec.Hosts", "%s: use an IP address, a space and a name", text.Quote(line))
+			r.reject("ContainerSpec.Hosts", "%s: use an IP address, a space and a name", text.Quote(line))
 			continue
 		}
 		for _, name := range words[1:] {
@@ -156,7 +156,7 @@ func fileReference(r *reader, kind clusterpb.FileKind, name string, at *swarm.Se
 func owner(r *reader, field, id string) uint32 {
 	n, err := strconv.ParseUint(cmp.Or(id, "0"), 10, 32)
 	if err != nil {
-		r.refuse(field, "%s is not a numeric id", text.Quote(id))
+		r.reject(field, "%s is not a numeric id", text.Quote(id))
 	}
 	return uint32(n)
 }

@@ -38,7 +38,7 @@ func TestEveryFieldIsHandled(t *testing.T) {
 		probe(t, "service", func(s ServiceSpec) (*controlpb.CreateServiceRequest, []string, error) {
 			typeMounts(orZero(s.TaskTemplate.ContainerSpec).Mounts)
 			r, warnings, err := CreateService(s)
-			r.DockerForm = nil // any field changes it
+			r.DockerForm = nil // ignored, because setting any field changes it
 			return r, warnings, err
 		}),
 		probe(t, "secret", withoutWarnings(func(s swarm.SecretSpec) (*controlpb.CreateFileRequest, error) { return CreateFile(file.Secret, s) })),
@@ -90,21 +90,21 @@ func probe[T any, M proto.Message](t *testing.T, name string, convert func(T) (M
 		before = proto.CloneOf(before)
 		fill(field)
 		after, warnings, err := convert(request)
-		said := strings.Join(warnings, "")
+		output := strings.Join(warnings, "")
 		if err != nil {
-			said = strings.TrimSuffix(err.Error(), ": "+errdefs.ErrInvalidArgument.Error())
+			output = strings.TrimSuffix(err.Error(), ": "+errdefs.ErrInvalidArgument.Error())
 		}
-		subject, _, _ := strings.Cut(said, ":")
+		subject, _, _ := strings.Cut(output, ":")
 		switch {
-		case said != "" && strings.Contains(path, subject):
-			report = append(report, fmt.Sprintf("%s\n\t%s\n", path, said))
+		case output != "" && strings.Contains(path, subject):
+			report = append(report, fmt.Sprintf("%s\n\t%s\n", path, output))
 		case proto.Equal(before, after):
 			for suffix := range noEffect {
 				if strings.HasSuffix(path, suffix) {
 					return
 				}
 			}
-			t.Errorf("%s is ignored (%s)", path, said)
+			t.Errorf("%s is ignored (%s)", path, output)
 		}
 	})
 	return report

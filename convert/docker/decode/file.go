@@ -20,10 +20,10 @@ func CreateFile(kind clusterpb.FileKind, s swarm.SecretSpec) (*controlpb.CreateF
 func UpdateFile(old *clusterpb.File, s swarm.SecretSpec) (*controlpb.UpdateFileRequest, error) {
 	r, was := new(reader), old.GetSpec()
 	is := fileSpec(r, was.GetKind(), s)
-	const why = "only Labels and Data can be updated"
-	r.unsupported(is.GetName() != "" && is.GetName() != was.GetName(), "Name", why)
-	r.unsupported(s.Driver != nil && is.GetDriver() != was.GetDriver(), "Driver", why)
-	r.unsupported(s.Templating != nil && is.GetTemplate() != was.GetTemplate(), "Templating", why)
+	const reason = "only Labels and Data can be updated"
+	r.unsupported(is.GetName() != "" && is.GetName() != was.GetName(), "Name", reason)
+	r.unsupported(s.Driver != nil && is.GetDriver() != was.GetDriver(), "Driver", reason)
+	r.unsupported(s.Templating != nil && is.GetTemplate() != was.GetTemplate(), "Templating", reason)
 	return &controlpb.UpdateFileRequest{Kind: was.GetKind(), File: old.GetId(), Content: s.Data, SetLabels: true, Labels: s.Labels}, r.err
 }
 

@@ -29,12 +29,12 @@ func mountSpec(r *reader, m mount.Mount) *clusterpb.Mount {
 	default:
 		oneOf(r, "Mounts.Type", kind, "bind", "volume", "cluster", "tmpfs", "image")
 	}
-	why := "the mount at " + text.Quote(m.Target) + " is of type " + string(kind)
-	r.unsupported(m.BindOptions != nil && out.GetBind() == nil, "Mounts.BindOptions", why)
-	r.unsupported(m.VolumeOptions != nil && out.GetVolume() == nil, "Mounts.VolumeOptions", why)
-	r.unsupported(m.TmpfsOptions != nil && out.GetTmpfs() == nil, "Mounts.TmpfsOptions", why)
-	r.unsupported(m.ImageOptions != nil && out.GetImage() == nil, "Mounts.ImageOptions", why)
-	r.unsupported(m.ClusterOptions != nil && kind != mount.TypeCluster, "Mounts.ClusterOptions", why)
+	reason := "the mount at " + text.Quote(m.Target) + " is of type " + string(kind)
+	r.unsupported(m.BindOptions != nil && out.GetBind() == nil, "Mounts.BindOptions", reason)
+	r.unsupported(m.VolumeOptions != nil && out.GetVolume() == nil, "Mounts.VolumeOptions", reason)
+	r.unsupported(m.TmpfsOptions != nil && out.GetTmpfs() == nil, "Mounts.TmpfsOptions", reason)
+	r.unsupported(m.ImageOptions != nil && out.GetImage() == nil, "Mounts.ImageOptions", reason)
+	r.unsupported(m.ClusterOptions != nil && kind != mount.TypeCluster, "Mounts.ClusterOptions", reason)
 	return out
 }
 
@@ -46,7 +46,7 @@ func bindMount(r *reader, source string, o mount.BindOptions) *clusterpb.BindMou
 	}
 	switch {
 	case o.ReadOnlyForceRecursive && (o.NonRecursive || o.ReadOnlyNonRecursive):
-		r.refuse("Mounts.BindOptions.ReadOnlyForceRecursive", "it contradicts NonRecursive and ReadOnlyNonRecursive")
+		r.reject("Mounts.BindOptions.ReadOnlyForceRecursive", "it contradicts NonRecursive and ReadOnlyNonRecursive")
 	case o.NonRecursive:
 		out.Recursion = clusterpb.BindMount_RECURSION_DISABLED
 	case o.ReadOnlyNonRecursive:

@@ -105,7 +105,7 @@ func ipv4First(a, b mobynetwork.IPAMConfig) int { return a.Subnet.Addr().Compare
 
 func subnetSpec(r *reader, c mobynetwork.IPAMConfig) *clusterpb.SubnetSpec {
 	if !c.Subnet.IsValid() {
-		r.refuse("IPAM.Config.Subnet", "each entry requires a subnet, such as 10.1.0.0/24")
+		r.reject("IPAM.Config.Subnet", "each entry requires a subnet, such as 10.1.0.0/24")
 	}
 	out := &clusterpb.SubnetSpec{Subnet: c.Subnet.String(), Reserved: make(map[string]string)}
 	if c.IPRange.IsValid() {
@@ -116,14 +116,15 @@ func subnetSpec(r *reader, c mobynetwork.IPAMConfig) *clusterpb.SubnetSpec {
 	}
 	for name, addr := range c.AuxAddress {
 		if _, taken := out.GetReserved()[addr.String()]; taken {
-			r.refuse("IPAM.Config.AuxiliaryAddresses", "%s is reserved twice", addr)
+			r.reject("IPAM.Config.AuxiliaryAddresses", "%s is reserved twice", addr)
 		}
 		out.Reserved[addr.String()] = name
 	}
 	return out
 }
 
-// ConnectTask returns the request that connects a task's container, without the network.
+// ConnectTask returns the request that connects a task's container to a network. The caller must set the network in the
+// request.
 func ConnectTask(c mobynetwork.ConnectRequest) (*controlpb.ConnectTaskRequest, error) {
 	r, endpoint := new(reader), orZero(c.EndpointConfig)
 	ipam := orZero(endpoint.IPAMConfig)
@@ -133,12 +134,12 @@ func ConnectTask(c mobynetwork.ConnectRequest) (*controlpb.ConnectTaskRequest, e
 			out.Addresses = append(out.Addresses, addr.String())
 		}
 	}
-	const why = "only Aliases, IPv4Address and IPv6Address can be set for a task"
-	r.unsupported(len(ipam.LinkLocalIPs) > 0, "EndpointConfig.IPAMConfig.LinkLocalIPs", why)
+	const reason = "only Aliases, IPv4Address and IPv6Address can be set for a task"
+	r.unsupported(len(ipam.LinkLocalIPs) > 0, "EndpointConfig.IPAMConfig.LinkLocalIPs", reason)
 	endpoint.Aliases, endpoint.IPAMConfig = nil, nil
 	for field, v := range reflect.ValueOf(endpoint).Fields() {
 		empty := v.IsZero() || (v.Kind() == reflect.Slice || v.Kind() == reflect.Map) && v.Len() == 0
-		r.unsupported(!empty, "EndpointConfig."+field.Name, why)
+		r.unsupported(!empty, "EndpointConfig."+field.Name, reason)
 	}
 	return out, r.err
 }

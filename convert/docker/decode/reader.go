@@ -22,17 +22,17 @@ type reader struct {
 	warnings []string
 }
 
-// refuse records an error for a field, which is named as in Docker's JSON.
-func (r *reader) refuse(field, format string, args ...any) {
+// reject records an error for a field, which is named as in Docker's JSON.
+func (r *reader) reject(field, format string, args ...any) {
 	if r.err == nil {
 		r.err = fmt.Errorf("%s: %s: %w", field, fmt.Sprintf(format, args...), errdefs.ErrInvalidArgument)
 	}
 }
 
 // unsupported rejects a field if it is set.
-func (r *reader) unsupported(isSet bool, field, why string) {
+func (r *reader) unsupported(isSet bool, field, reason string) {
 	if isSet {
-		r.refuse(field, "not supported: %s", why)
+		r.reject(field, "not supported: %s", reason)
 	}
 }
 
@@ -43,7 +43,7 @@ func (r *reader) warn(field, format string, args ...any) {
 // oneOf rejects a value that is neither empty nor allowed.
 func oneOf[S ~string](r *reader, field string, value S, allowed ...string) {
 	if value != "" && !slices.Contains(allowed, string(value)) {
-		r.refuse(field, "%s is not supported: use %s", text.Quote(string(value)), strings.Join(allowed, ", "))
+		r.reject(field, "%s is not supported: use %s", text.Quote(string(value)), strings.Join(allowed, ", "))
 	}
 }
 
@@ -70,7 +70,7 @@ func enum[E interface {
 // count converts one of Docker's 64-bit numbers to uint32.
 func count[N int | int64 | uint64](r *reader, field string, n N) uint32 {
 	if n < 0 || uint64(n) > math.MaxUint32 {
-		r.refuse(field, "%d is negative or too large", n)
+		r.reject(field, "%d is negative or too large", n)
 	}
 	return uint32(n)
 }

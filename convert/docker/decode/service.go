@@ -96,7 +96,7 @@ func setMode(r *reader, out *clusterpb.ServiceSpec, m swarm.ServiceMode) {
 	case swarm.ServiceMode{GlobalJob: m.GlobalJob}:
 		out.Mode = &clusterpb.ServiceSpec_GlobalJob{GlobalJob: &clusterpb.GlobalJobMode{}}
 	default:
-		r.refuse("Mode", "set only one of Replicated, Global, ReplicatedJob and GlobalJob")
+		r.reject("Mode", "set only one of Replicated, Global, ReplicatedJob and GlobalJob")
 	}
 }
 
@@ -173,9 +173,9 @@ func limits(r *reader, all swarm.ResourceRequirements) *clusterpb.Resources {
 	return orNil(out)
 }
 
-func reservations(r *reader, asked swarm.Resources) *clusterpb.Resources {
-	out := &clusterpb.Resources{NanoCpus: asked.NanoCPUs, MemoryBytes: asked.MemoryBytes}
-	for _, g := range asked.GenericResources {
+func reservations(r *reader, requested swarm.Resources) *clusterpb.Resources {
+	out := &clusterpb.Resources{NanoCpus: requested.NanoCPUs, MemoryBytes: requested.MemoryBytes}
+	for _, g := range requested.GenericResources {
 		unit := orZero(g.DiscreteResourceSpec)
 		if named := g.NamedResourceSpec; named != nil {
 			r.warn("GenericResources.NamedResourceSpec", "reserves any one unit of %s, not necessarily %s", text.Quote(named.Kind), text.Quote(named.Value))

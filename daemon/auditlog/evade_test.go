@@ -28,7 +28,7 @@ func asMallory(t *testing.T) context.Context {
 }
 
 func TestUserFloodDoesNotEvictEarlierRecords(t *testing.T) {
-	for _, name := range []string{changes, calls, copies, refusals} {
+	for _, name := range []string{changes, calls, copies, rejectionsSeries} {
 		synctest.Test(t, func(t *testing.T) {
 			const size, each = 1 << 20, 4 << 10
 			l := newLog(t.TempDir(), size)
@@ -69,7 +69,7 @@ func TestCanceledCallIsRecordedDespiteRateLimit(t *testing.T) {
 	leader := new(reportCounter)
 	r := NewRecorder(newLog(t.TempDir(), 0), leader)
 	defer r.Start(t.Context())()
-	for range r.limits[refusals].each {
+	for range r.limits[rejectionsSeries].each {
 		_ = r.Unary(asMallory(t), kill, nil, func() error { return errdefs.ErrNotFound })
 	}
 	_ = r.Unary(asMallory(t), kill, nil, func() error { return context.Canceled })

@@ -84,7 +84,7 @@ func (f files) fill(lines [][]byte) (written int, err error) {
 
 // open returns the newest file if that file has space for the given number of bytes. Otherwise it
 // creates a new file.
-func (f files) open(room int) (file *os.File, size int64, err error) {
+func (f files) open(needed int) (file *os.File, size int64, err error) {
 	numbers, err := f.list()
 	if err != nil {
 		return nil, 0, err
@@ -92,12 +92,12 @@ func (f files) open(room int) (file *os.File, size int64, err error) {
 	number := uint64(1)
 	if len(numbers) > 0 {
 		number = numbers[len(numbers)-1]
-		if size = f.size(number); size > 0 && size+int64(room) > f.each() {
+		if size = f.size(number); size > 0 && size+int64(needed) > f.each() {
 			number, size = number+1, 0
 		}
 	}
 	if size == 0 {
-		if err := errors.Join(os.MkdirAll(f.dir, 0o700), f.trim(numbers, max(f.each(), int64(room)))); err != nil {
+		if err := errors.Join(os.MkdirAll(f.dir, 0o700), f.trim(numbers, max(f.each(), int64(needed)))); err != nil {
 			return nil, 0, err
 		}
 	}

@@ -30,19 +30,19 @@ type count struct {
 	over time.Time // when the limit was exceeded
 }
 
-func (l *limit) allow(who caller) bool {
+func (l *limit) allow(key caller) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.counts == nil {
 		l.counts = make(map[caller]*count)
 	}
-	if l.counts[who] == nil && len(l.counts) >= l.callers {
-		who = caller{}
+	if l.counts[key] == nil && len(l.counts) >= l.callers {
+		key = caller{}
 	}
-	if l.counts[who] == nil {
-		l.counts[who] = new(count)
+	if l.counts[key] == nil {
+		l.counts[key] = new(count)
 	}
-	c := l.counts[who]
+	c := l.counts[key]
 	if c.n++; c.n == l.each+1 {
 		c.over = time.Now()
 	}
@@ -53,13 +53,13 @@ func (l *limit) allow(who caller) bool {
 func (l *limit) reset(log *Log) (gaps []*auditpb.Record) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for who, c := range l.counts {
+	for key, c := range l.counts {
 		if c.n <= l.each {
 			continue
 		}
 		gap := log.gap(c.over, uint64(c.n-l.each), fmt.Sprintf("more than %d callers in a minute", l.callers))
-		if who != (caller{}) {
-			gap.Call, gap.Error = &callpb.Attribution{User: who.user, Source: who.source}, fmt.Sprintf("more than %d such calls in a minute", l.each)
+		if key != (caller{}) {
+			gap.Call, gap.Error = &callpb.Attribution{User: key.user, Source: key.source}, fmt.Sprintf("more than %d such calls in a minute", l.each)
 		}
 		gaps = append(gaps, gap)
 	}

@@ -39,13 +39,13 @@ const (
 // The series of a log. Each has its own files, queue and share of the size limit, so that records
 // of one kind never evict records of another.
 const (
-	changes   = "changes"   // committed changes
-	calls     = "calls"     // other successful calls by users
-	copies    = "copies"    // copies of other nodes' calls and denials
-	refusals  = "refusals"  // denied or failed calls by users
-	workers   = "workers"   // calls by workers
-	strangers = "strangers" // rejected calls by unauthenticated clients
-	excess    = "excess"    // records over their caller's quota in another series
+	changes               = "changes"   // committed changes
+	calls                 = "calls"     // other successful calls by users
+	copies                = "copies"    // copies of other nodes' calls and denials
+	rejectionsSeries      = "refusals"  // denied or failed calls by users
+	workers               = "workers"   // calls by workers
+	unauthenticatedSeries = "strangers" // rejected calls by unauthenticated clients
+	excess                = "excess"    // records over their caller's quota in another series
 )
 
 var errSlow = errors.New("the disk is not responding")
@@ -84,10 +84,10 @@ func New(dir, node string, size int64, log *slog.Logger) *Log {
 	for _, s := range []struct {
 		name       string
 		sixteenths int64
-	}{{changes, 4}, {calls, 3}, {copies, 2}, {refusals, 2}, {excess, 3}, {workers, 1}, {strangers, 1}} {
+	}{{changes, 4}, {calls, 3}, {copies, 2}, {rejectionsSeries, 2}, {excess, 3}, {workers, 1}, {unauthenticatedSeries, 1}} {
 		l.series = append(l.series, &series{files: files{dir: dir, name: s.name, limit: cmp.Or(size, DefaultSize) / 16 * s.sixteenths}})
 	}
-	for _, name := range []string{changes, calls, copies, refusals} {
+	for _, name := range []string{changes, calls, copies, rejectionsSeries} {
 		s := l.named(name)
 		s.allowed.each = s.files.limit / quotaParts
 	}
@@ -108,8 +108,8 @@ func (l *Log) Applying(ctx context.Context) func([]*auditpb.Record) {
 			l.log.WarnContext(ctx, "the audit log may contain duplicate records", "err", err)
 		}
 		l.mu.Lock()
-		// Ignore the last record if its timestamp is in the future. Otherwise all entries of the next cluster
-		// would look older than that record and be skipped.
+		// Ignore the last record if its timestamp is in the future. Otherwise, after the node joins another cluster,
+		// all entries of that cluster would look older than that record and be skipped.
 		if s.applied = cmp.Or(s.applied, last); commitTime(s.applied).After(time.Now()) {
 			s.applied = nil
 		}
@@ -169,8 +169,8 @@ func (l *Log) enqueue(s *series, line []byte) {
 }
 
 // gap returns a gap record for the records that were lost since the given time.
-func (l *Log) gap(from time.Time, lost uint64, why string) *auditpb.Record {
-	return &auditpb.Record{Time: timestamppb.New(from), Id: id.New(), Node: l.node, Result: audit.Gap, Lost: lost, Error: why}
+func (l *Log) gap(from time.Time, lost uint64, reason string) *auditpb.Record {
+	return &auditpb.Record{Time: timestamppb.New(from), Id: id.New(), Node: l.node, Result: audit.Gap, Lost: lost, Error: reason}
 }
 
 // run writes records until ctx is done. It then flushes the remaining records, unless the disk
@@ -242,8 +242,8 @@ func (l *Log) writeGap(ctx context.Context, s *series) (ok bool) {
 	l.mu.Lock()
 	lost := s.lost
 	if lost > 0 {
-		why := fmt.Sprintf("the disk was full or too slow for %s until %s", s.files.name, time.Now().UTC().Format(time.RFC3339))
-		line, _ := encode(l.gap(s.lostAt, lost, why)) // cannot fail: the record contains no external input
+		reason := fmt.Sprintf("the disk was full or too slow for %s until %s", s.files.name, time.Now().UTC().Format(time.RFC3339))
+		line, _ := encode(l.gap(s.lostAt, lost, reason)) // cannot fail: the record contains no external input
 		l.enqueue(s, line)
 		s.lost = 0
 	}

@@ -69,7 +69,7 @@ func ids(records []*auditpb.Record) string {
 
 func TestReplayAddsOnlyMissingRecords(t *testing.T) {
 	dir := t.TempDir()
-	life := func(entries ...[2]int) *Log {
+	runOnce := func(entries ...[2]int) *Log {
 		l := newLog(dir, 0)
 		defer start(t, l)()
 		apply := l.Applying(t.Context())
@@ -78,15 +78,15 @@ func TestReplayAddsOnlyMissingRecords(t *testing.T) {
 		}
 		return l
 	}
-	newest := life([2]int{1, 1}, [2]int{2, 2}, [2]int{3, 3}).named(changes).files
+	newest := runOnce([2]int{1, 1}, [2]int{2, 2}, [2]int{3, 3}).named(changes).files
 	if err := os.Truncate(newest.path(1), newest.size(1)-10); err != nil {
 		t.Fatal(err)
 	}
 	if got, warnings := readAll(t, newLog(dir, 0), new(auditpb.ReadAuditRequest)); ids(got) != "1 2" || warnings != "" {
 		t.Errorf("with a torn line: %s, %q", ids(got), warnings)
 	}
-	life([2]int{1, 1}, [2]int{2, 2}, [2]int{3, 3}, [2]int{4, 4})
-	restored := life([2]int{2, 5})
+	runOnce([2]int{1, 1}, [2]int{2, 2}, [2]int{3, 3}, [2]int{4, 4})
+	restored := runOnce([2]int{2, 5})
 	if got, warnings := readAll(t, restored, new(auditpb.ReadAuditRequest)); ids(got) != "1 2 3 4 5" || !strings.Contains(warnings, "damaged line") {
 		t.Errorf("got %s, %q", ids(got), warnings)
 	}
@@ -105,7 +105,7 @@ func TestPagesMergeTheSeries(t *testing.T) {
 	if got, _ := readAll(t, l, request); len(got) != n || !slices.IsSortedFunc(got, audit.Compare) {
 		t.Errorf("got %s", ids(got))
 	}
-	l.add(strangers, change(0, n)[0])
+	l.add(unauthenticatedSeries, change(0, n)[0])
 	request.Wait = true
 	if got, _ := readAll(t, l, request); ids(got) != "60" {
 		t.Errorf("after the cursor: %s", ids(got))
@@ -135,13 +135,13 @@ func TestFullOrHungDisk(t *testing.T) {
 			}
 			defer start(t, l)()
 			const n = 50
-			apply, began := l.Applying(t.Context()), time.Now()
+			apply, started := l.Applying(t.Context()), time.Now()
 			for i := 1; i <= n; i++ {
 				records := change(i, i)
 				records[0].Error = strings.Repeat("x", 100<<10)
 				apply(records)
 			}
-			if time.Since(began) > 0 {
+			if time.Since(started) > 0 {
 				t.Errorf("%s: raft waited", fault)
 			}
 			if _, got := readAll(t, l, new(auditpb.ReadAuditRequest)); !strings.Contains(got, "50 of the newest") || !strings.Contains(got, warning) {
@@ -163,9 +163,9 @@ func TestStopDoesNotWaitForHungDisk(t *testing.T) {
 		defer close(mended)
 		l.write = func(_ files, lines [][]byte) (int, error) { <-mended; return len(lines), nil }
 		l.add(calls, change(0, 1)[0])
-		began := time.Now()
-		if start(t, l)(); time.Since(began) != flushTimeout {
-			t.Errorf("stopping took %s", time.Since(began))
+		started := time.Now()
+		if start(t, l)(); time.Since(started) != flushTimeout {
+			t.Errorf("stopping took %s", time.Since(started))
 		}
 	})
 }
@@ -176,13 +176,13 @@ func TestUnauthenticatedFloodEvictsOnlyItsOwnRecords(t *testing.T) {
 		dir, leader := t.TempDir(), new(reportCounter)
 		r := NewRecorder(newLog(dir, size), leader)
 		defer r.Start(t.Context())()
-		refuse := func(p call.Principal) {
+		reject := func(p call.Principal) {
 			_ = r.Unary(call.NewContext(t.Context(), p), "/x.Y/Z", nil, func() error { return errdefs.ErrPermissionDenied })
 		}
-		refuse(call.Principal{Kind: call.Person, User: "alice"})
+		reject(call.Principal{Kind: call.Person, User: "alice"})
 		for range minutes {
 			for i := range each {
-				refuse(call.Principal{Kind: call.Anonymous, Addr: fmt.Sprintf("10.0.0.%d:%d", i%200, i)})
+				reject(call.Principal{Kind: call.Anonymous, Addr: fmt.Sprintf("10.0.0.%d:%d", i%200, i)})
 			}
 			time.Sleep(limitPeriod + time.Second)
 		}
@@ -198,7 +198,7 @@ func TestUnauthenticatedFloodEvictsOnlyItsOwnRecords(t *testing.T) {
 		if counted != each || len(last) > 1200 {
 			t.Errorf("%d records account for %d rejections in the last minute", len(last), counted)
 		}
-		f, total := r.Log.named(strangers).files, int64(0)
+		f, total := r.Log.named(unauthenticatedSeries).files, int64(0)
 		numbers, _ := f.list()
 		for _, n := range numbers {
 			total += f.size(n)
@@ -206,7 +206,7 @@ func TestUnauthenticatedFloodEvictsOnlyItsOwnRecords(t *testing.T) {
 		if total > size/16 || total < size/32 || numbers[0] == 1 {
 			t.Errorf("the files %v take %d bytes", numbers, total)
 		}
-		if _, got := readAll(t, r.Log, &auditpb.ReadAuditRequest{Cursor: map[string]*auditpb.Position{strangers: {File: 1}}}); !strings.Contains(got, "was removed") {
+		if _, got := readAll(t, r.Log, &auditpb.ReadAuditRequest{Cursor: map[string]*auditpb.Position{unauthenticatedSeries: {File: 1}}}); !strings.Contains(got, "was removed") {
 			t.Errorf("warnings for a reader that fell behind = %q", got)
 		}
 	})

@@ -21,18 +21,19 @@ type callerQuota struct {
 // take charges size bytes to the record's caller and reports whether the caller is within its
 // quota.
 func (a *callerQuota) take(r *auditpb.Record, size int) bool {
-	who := r.GetCall().GetUser()
+	user := r.GetCall().GetUser()
 	switch {
 	case a.each == 0:
 		return true
 	case r.GetCopiedAt() != nil:
-		who = r.GetNode() // charge a copied record to its node, which could claim any user
-	case who == "", who == audit.Root: // root could delete the files anyway
+		// Charge a copied record to the node that sent it, because that node could claim to act for any user.
+		user = r.GetNode()
+	case user == "", user == audit.Root: // root could delete the files anyway
 		return true
 	}
 	if time.Since(a.since) >= quotaPeriod {
 		a.since, a.spent = time.Now(), make(map[string]int64)
 	}
-	a.spent[who] += int64(size)
-	return a.spent[who] <= a.each
+	a.spent[user] += int64(size)
+	return a.spent[user] <= a.each
 }

@@ -52,12 +52,12 @@ func (l *Log) read(ctx context.Context, q query, cursor map[string]*auditpb.Posi
 		}
 		scanners = append(scanners, sc)
 	}
-	for room := pageBytes; ; {
+	for remaining := pageBytes; ; {
 		first := earliest(scanners)
-		if page.More = first != nil; first == nil || room <= 0 {
+		if page.More = first != nil; first == nil || remaining <= 0 {
 			break
 		}
-		if room -= first.length; q.match(first.head) {
+		if remaining -= first.length; q.match(first.head) {
 			page.Records = append(page.Records, first.head)
 		}
 		if err := first.advance(); err != nil {

@@ -49,9 +49,9 @@ var _ mtls.Auditor = (*Recorder)(nil)
 // NewRecorder returns a recorder that writes nothing until it is started.
 func NewRecorder(log *Log, cluster Cluster) *Recorder {
 	return &Recorder{Log: log, cluster: cluster, limits: map[string]*limit{
-		refusals:  {each: 120, callers: 1000},
-		workers:   {each: 10, callers: 10_000},
-		strangers: {each: 10, callers: 100},
+		rejectionsSeries:      {each: 120, callers: 1000},
+		workers:               {each: 10, callers: 10_000},
+		unauthenticatedSeries: {each: 10, callers: 100},
 	}}
 }
 
@@ -97,9 +97,9 @@ func (r *Recorder) Unary(ctx context.Context, method string, request any, serve 
 }
 
 // Refuse is an [audit.Refuser].
-func (r *Recorder) Refuse(ctx context.Context, who call.Principal, server, why string) {
-	r.record(call.NewContext(ctx, who), outcome{
-		method: server, request: func() proto.Message { return nil }, err: errdefs.ErrPermissionDenied.WithMessage(why),
+func (r *Recorder) Refuse(ctx context.Context, principal call.Principal, server, reason string) {
+	r.record(call.NewContext(ctx, principal), outcome{
+		method: server, request: func() proto.Message { return nil }, err: errdefs.ErrPermissionDenied.WithMessage(reason),
 	})
 }
 
@@ -127,43 +127,44 @@ func (r *Recorder) record(ctx context.Context, o outcome) {
 	if o.running {
 		result = audit.Started
 	}
-	p, who := call.From(ctx), audit.Attribute(ctx, o.method)
-	name, key := seriesOf(p, result, o.stream != ""), caller{user: who.GetUser()}
-	if who.GetUser() == audit.Anonymous {
-		key.source = who.GetSource()
+	p, attribution := call.From(ctx), audit.Attribute(ctx, o.method)
+	name, key := seriesOf(p, result, o.stream != ""), caller{user: attribution.GetUser()}
+	if attribution.GetUser() == audit.Anonymous {
+		key.source = attribution.GetSource()
 	}
 	// Deduplicate retries: clients repeat a write while there is no leader, and a leaving node polls Drain.
-	repeated := errdefs.IsUnavailable(err) && o.stream == "" && (name == refusals || name == calls) && who.GetRequestId() != ""
+	repeated := errdefs.IsUnavailable(err) && o.stream == "" && (name == rejectionsSeries || name == calls) && attribution.GetRequestId() != ""
 	if repeated || err == nil && o.method == memberpb.MemberService_Drain_FullMethodName {
-		if _, due := r.retries.Pass(who.GetUser() + " " + o.method + " " + result + " " + who.GetRequestId()); !due {
+		if _, due := r.retries.Pass(attribution.GetUser() + " " + o.method + " " + result + " " + attribution.GetRequestId()); !due {
 			return
 		}
 	}
 	if l := r.limits[name]; l != nil && !l.allow(key) {
 		return
 	}
-	rec := r.newRecord(who, o, result, err)
-	// Record a denied lookup as the action that it was made for. A stream, such as logs, is itself the action.
+	rec := r.newRecord(attribution, o, result, err)
+	// If a lookup was denied, record the method that the client intended to call next. Do not do this for a stream,
+	// such as logs, because the stream is itself the intended action.
 	if intent != "" && result == audit.Denied && !rule.Stream {
 		rec.Call.Method = path.Base(intent)
 	}
 	r.Log.add(name, rec)
-	// Each report causes a write on the managers. So do not report calls by unauthenticated clients or by nodes, or
-	// failures other than denials, such as a user's typo.
+	// Each report causes a write on the managers. So do not report calls by unauthenticated clients or workers, or the
+	// managers' internal calls. Also do not report failures other than denials, such as a user's typo.
 	byHand := p.Kind == call.Local || p.Kind == call.Person || rule.Permission != "" && result != audit.Denied
-	if byHand && (name == calls || name == refusals && result == audit.Denied) {
+	if byHand && (name == calls || name == rejectionsSeries && result == audit.Denied) {
 		r.cluster.Report(audit.ToNote(rec))
 	}
 }
 
 // newRecord returns the record of a call that has passed the rate limit.
-func (r *Recorder) newRecord(who *callpb.Attribution, o outcome, result string, err error) *auditpb.Record {
-	who.RequestId = cmp.Or(who.GetRequestId(), o.stream)
+func (r *Recorder) newRecord(attribution *callpb.Attribution, o outcome, result string, err error) *auditpb.Record {
+	attribution.RequestId = cmp.Or(attribution.GetRequestId(), o.stream)
 	// Name the former owner of a revoked credential. The series and the rate limit remain those of an anonymous caller.
-	if who.GetUser() == audit.Anonymous && who.GetCredential() != "" && r.FormerOwner != nil {
-		who.User = cmp.Or(r.FormerOwner(who.GetCredential()), audit.Anonymous)
+	if attribution.GetUser() == audit.Anonymous && attribution.GetCredential() != "" && r.FormerOwner != nil {
+		attribution.User = cmp.Or(r.FormerOwner(attribution.GetCredential()), audit.Anonymous)
 	}
-	rec := &auditpb.Record{Time: timestamppb.Now(), Id: id.New(), Call: who, Node: r.Log.node, Result: result, ExitCode: o.exitCode}
+	rec := &auditpb.Record{Time: timestamppb.Now(), Id: id.New(), Call: attribution, Node: r.Log.node, Result: result, ExitCode: o.exitCode}
 	request := o.request()
 	if request != nil {
 		rec.Request = audit.Request(request)
@@ -188,17 +189,17 @@ func isUserWithoutRole(ctx context.Context, err error) bool {
 func seriesOf(p call.Principal, result string, started bool) string {
 	switch known := isKnown(p); {
 	case !known && result != audit.OK:
-		return strangers
+		return unauthenticatedSeries
 	case !known, p.Kind == call.Worker: // an unauthenticated caller can succeed only by joining with a token
 		return workers
 	case result == audit.OK, started:
 		return calls
 	case result == audit.Unknown && p.Kind != call.Manager:
-		// Do not use the refusals series, which is rate-limited. A caller could use up its limit and then disconnect
-		// early from a call, so that the call would never be recorded.
+		// Do not use the refusals series, which is rate-limited. Otherwise a caller could hide a call by using up its
+		// limit first and then disconnecting before the call's result is known.
 		return calls
 	}
-	return refusals
+	return rejectionsSeries
 }
 
 // isKnown reports whether a caller has authenticated as root, a node or a user.

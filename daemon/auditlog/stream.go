@@ -43,7 +43,9 @@ func (r *Recorder) Stream(in grpc.ServerStream, method string, serve func(grpc.S
 		s.startsOnSend, s.startsOnRecv = d.IsStreamingServer(), d.IsStreamingClient() && !rule.Leader && !s.isSession()
 	}
 	err := serve(s)
-	inLog := rule.Leader && s.Recorded() // ignore the trailer on other calls: a worker may have set it
+	// A gRPC trailer shows whether the raft log has recorded the call. Trust it only on calls for the leader, because
+	// on other calls a worker may have set it.
+	inLog := rule.Leader && s.Recorded()
 	if o := s.end(err); err != nil || !inLog || o.stream != "" {
 		r.record(ctx, o)
 	}
@@ -59,12 +61,12 @@ type stream struct {
 	// it is the handler's first send. With startsOnRecv it is the handler's second receive.
 	startsOnSend, startsOnRecv bool
 
-	mu    sync.Mutex
-	id    string // set by start
-	asked bool   // RecvMsg was called
-	ended bool
-	first []byte // the request; nil until received
-	last  []byte // the latest response of a session, if it may contain the exit code
+	mu         sync.Mutex
+	id         string // set by start
+	recvCalled bool   // RecvMsg was called
+	ended      bool
+	first      []byte // the request; nil until received
+	last       []byte // the latest response of a session, if it may contain the exit code
 }
 
 func (s *stream) isSession() bool {
@@ -74,8 +76,8 @@ func (s *stream) isSession() bool {
 // RecvMsg implements grpc.ServerStream.
 func (s *stream) RecvMsg(m any) error {
 	s.mu.Lock()
-	again, ended := s.asked, s.ended
-	s.asked = true
+	again, ended := s.recvCalled, s.ended
+	s.recvCalled = true
 	s.mu.Unlock()
 	if ended {
 		return io.EOF
@@ -131,7 +133,7 @@ func (s *stream) end(err error) outcome {
 // request returns a function that decodes the request. Like exitCode, it requires s.mu to be held;
 // the returned function does not.
 func (s *stream) request() func() proto.Message {
-	first, unread := s.first, !s.asked && s.ended && isKnown(call.From(s.Context()))
+	first, unread := s.first, !s.recvCalled && s.ended && isKnown(call.From(s.Context()))
 	return func() proto.Message {
 		m := newRequest(s.method)
 		if m != nil && unread {

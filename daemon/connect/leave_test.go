@@ -22,16 +22,16 @@ type scriptedManager struct {
 
 	mu           sync.Mutex
 	drain, leave []func(context.Context) error
-	asked        []string
+	requested    []string
 }
 
-func (l *scriptedManager) next(ctx context.Context, name string, answers *[]func(context.Context) error) error {
+func (l *scriptedManager) next(ctx context.Context, name string, responses *[]func(context.Context) error) error {
 	l.mu.Lock()
-	l.asked = append(l.asked, name)
-	answer := (*answers)[0]
-	*answers = (*answers)[1:]
+	l.requested = append(l.requested, name)
+	resp := (*responses)[0]
+	*responses = (*responses)[1:]
 	l.mu.Unlock()
-	return answer(ctx)
+	return resp(ctx)
 }
 
 func (l *scriptedManager) Drain(ctx context.Context, _ *memberpb.DrainRequest) (*memberpb.DrainResponse, error) {
@@ -43,22 +43,22 @@ func (l *scriptedManager) Leave(ctx context.Context, _ *memberpb.LeaveRequest) (
 }
 
 func TestLeaveHandlesManagerResponses(t *testing.T) {
-	type answers = []func(context.Context) error
+	type responses = []func(context.Context) error
 	done := func(context.Context) error { return nil }
 	lost := func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() }
 	removed := func(context.Context) error { return call.ErrRemoved("n1") }
 	quorum := func(context.Context) error { return errdefs.ErrFailedPrecondition.WithMessage("no quorum") }
 	tests := map[string]struct {
-		drain, leave answers
-		asked        []string
+		drain, leave responses
+		requested    []string
 		kind         func(error) bool // nil: the node has left
 		drained      bool             // the error reports that the node stays drained
 	}{
-		"success":                       {drain: answers{done}, leave: answers{done}, asked: []string{"drain", "leave"}},
-		"leave response is lost":        {drain: answers{done}, leave: answers{lost, removed}, asked: []string{"drain", "leave", "leave"}},
-		"drain rejected to keep quorum": {drain: answers{quorum}, asked: []string{"drain"}, kind: errdefs.IsFailedPrecondition},
-		"leave rejected after drain":    {drain: answers{done}, leave: answers{quorum}, asked: []string{"drain", "leave"}, kind: errdefs.IsFailedPrecondition, drained: true},
-		"node already removed":          {drain: answers{removed}, asked: []string{"drain"}, kind: errdefs.IsPermissionDenied},
+		"success":                       {drain: responses{done}, leave: responses{done}, requested: []string{"drain", "leave"}},
+		"leave response is lost":        {drain: responses{done}, leave: responses{lost, removed}, requested: []string{"drain", "leave", "leave"}},
+		"drain rejected to keep quorum": {drain: responses{quorum}, requested: []string{"drain"}, kind: errdefs.IsFailedPrecondition},
+		"leave rejected after drain":    {drain: responses{done}, leave: responses{quorum}, requested: []string{"drain", "leave"}, kind: errdefs.IsFailedPrecondition, drained: true},
+		"node already removed":          {drain: responses{removed}, requested: []string{"drain"}, kind: errdefs.IsPermissionDenied},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -72,8 +72,8 @@ func TestLeaveHandlesManagerResponses(t *testing.T) {
 				if err != nil && strings.Contains(err.Error(), staysDrained) != tt.drained {
 					t.Errorf("error = %v; want a mention that the node stays drained: %v", err, tt.drained)
 				}
-				if !slices.Equal(manager.asked, tt.asked) {
-					t.Errorf("asked %q, want %q", manager.asked, tt.asked)
+				if !slices.Equal(manager.requested, tt.requested) {
+					t.Errorf("asked %q, want %q", manager.requested, tt.requested)
 				}
 				time.Sleep(time.Minute) // let lost calls finish
 			})

@@ -19,8 +19,8 @@ type Policy struct {
 	UnlockKey string
 	// Version is the version of the cluster secrets that contain UnlockKey. A policy with a lower version than the
 	// previous policy is ignored, because a manager sees all past keys again while it replays its log. On a worker,
-	// Version is 0, which resets the stored version. The reset is needed because the cluster's version goes down after
-	// a restore from a backup. If the worker were promoted later, it would otherwise ignore the policy.
+	// Version is 0, which resets the stored version. The reset is needed because a restore from a backup lowers the
+	// cluster's version. Without the reset, a worker that is promoted after the restore would ignore the policy.
 	Version uint64
 }
 
@@ -68,8 +68,8 @@ func (s *Store) Apply(p Policy, files ...Resealer) error {
 func (f keyFile) begin(lock *seal.Key, version uint64) keyFile {
 	f.version = version
 	unchanged := f.current != nil && f.lock.Equal(lock)
-	underWay := lock == nil && len(f.earlier) > 0
-	if unchanged || underWay {
+	inProgress := lock == nil && len(f.earlier) > 0
+	if unchanged || inProgress {
 		return f
 	}
 	return keyFile{

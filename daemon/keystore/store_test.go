@@ -124,35 +124,35 @@ func TestPromotionAfterARestoreLocks(t *testing.T) {
 
 func TestDamagedKeyFiles(t *testing.T) {
 	s := newStoreWithPolicy(t, Policy{true, keyA, 1})
-	refused := func(want string) {
+	expectRejected := func(want string) {
 		t.Helper()
 		if _, err := New(s.dir).Load(keyA); !errdefs.IsDataLoss(err) || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), "join again") {
 			t.Errorf("%v, want %s", err, want)
 		}
 	}
 	for _, path := range []string{s.path(), filepath.Join(s.dir, "node.pem")} {
-		whole, err := os.ReadFile(path)
+		intact, err := os.ReadFile(path)
 		must(t, err)
-		for _, i := range []int{0, 30, 60, len(whole) - 1} {
-			flipped := slices.Clone(whole)
+		for _, i := range []int{0, 30, 60, len(intact) - 1} {
+			flipped := slices.Clone(intact)
 			flipped[i] ^= 1
-			for _, damaged := range [][]byte{flipped, whole[:i]} {
+			for _, damaged := range [][]byte{flipped, intact[:i]} {
 				must(t, os.WriteFile(path, damaged, 0o600))
-				refused("is damaged")
+				expectRejected("is damaged")
 			}
 		}
-		must(t, os.WriteFile(path, whole, 0o600))
+		must(t, os.WriteFile(path, intact, 0o600))
 	}
 	must(t, os.Remove(s.path()))
-	refused("data.key is missing")
+	expectRejected("data.key is missing")
 }
 
 func TestKeeperRetriesOnFullDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var room atomic.Bool
+		var hasSpace atomic.Bool
 		k := &Keeper{Store: newStoreWithPolicy(t, Policy{}), OnLock: func() {}, Log: slog.New(slog.DiscardHandler)}
 		k.Files = []Resealer{resealer(func() error {
-			if !room.Load() {
+			if !hasSpace.Load() {
 				return syscall.ENOSPC
 			}
 			return nil
@@ -162,7 +162,7 @@ func TestKeeperRetriesOnFullDisk(t *testing.T) {
 		if applied, _ := k.progress(); applied != 0 || len(k.Warnings()) != 1 {
 			t.Errorf("on a full disk: version %d, warnings %q", applied, k.Warnings())
 		}
-		room.Store(true)
+		hasSpace.Store(true)
 		if _, err := k.AwaitLock(t.Context(), &replicapb.AwaitLockRequest{Version: 1}); err != nil || k.Warnings() != nil || canDecrypt(k.Store, nil) {
 			t.Errorf("with free disk space: %v, warnings %q", err, k.Warnings())
 		}

@@ -35,9 +35,9 @@ func BenchmarkScrape500Tasks(b *testing.B) {
 		before := processorTime()
 		for range scrapes {
 			time.Sleep(time.Second) // otherwise the last measurements are reused
-			began := time.Now()
+			started := time.Now()
 			body, err := e.scrape(token, nil)
-			took += time.Since(began)
+			took += time.Since(started)
 			if n := strings.Count(body, "\nmuster_task_pids"); err != nil || n != manyTasks {
 				b.Fatalf("%d tasks, %v", n, err)
 			}

@@ -51,10 +51,10 @@ func start(t testing.TB, cfg Config, tasks func() []*statspb.TaskStats) endpoint
 		Credentials: mtlstest.Holding(e.cluster.Issue("n1", mtlstest.Worker)).Current,
 		Figures:     func() Figures { return Figures{Tasks: tasks()} },
 	})
-	ctx, ended := t.Context(), make(chan error)
-	go func() { ended <- e.serve(ctx, l) }()
+	ctx, done := t.Context(), make(chan error)
+	go func() { done <- e.serve(ctx, l) }()
 	t.Cleanup(func() {
-		if err := <-ended; err != nil {
+		if err := <-done; err != nil {
 			t.Error(err)
 		}
 	})
@@ -92,10 +92,10 @@ func TestScrapeAuthentication(t *testing.T) {
 	monitoring, none := mtlstest.New(t, "monitoring"), func() []*statspb.TaskStats { return nil }
 	cfg := Config{TokenFile: write(t, token+"\n"), ClientCA: write(t, string(monitoring.RootPEM))}
 	both, byToken, byCertificate := start(t, cfg, none), start(t, Config{TokenFile: cfg.TokenFile}, none), start(t, Config{ClientCA: cfg.ClientCA}, none)
-	check := func(what string, e endpoint, bearer string, issuer *mtlstest.CA, want bool) {
+	check := func(desc string, e endpoint, bearer string, issuer *mtlstest.CA, want bool) {
 		t.Helper()
 		if body, err := e.scrape(bearer, issuer); (err == nil) != want || strings.Contains(body, "muster_node_info") != want {
-			t.Errorf("%s: want admitted %v; error %v", what, want, err)
+			t.Errorf("%s: want admitted %v; error %v", desc, want, err)
 		}
 	}
 	check("the token", both, token, nil, true)

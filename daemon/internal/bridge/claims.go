@@ -9,8 +9,8 @@ import (
 	"github.com/muster/muster/ingress"
 )
 
-// widestRoute is the shortest prefix that counts as a network. Routes with a shorter prefix are ignored, because VPNs
-// use routes such as 128.0.0.0/1 in place of the default route.
+// widestRoute is the shortest prefix length for which a route counts as a network. Routes with a shorter prefix are
+// ignored, because VPNs use routes such as 128.0.0.0/1 in place of the default route.
 const widestRoute = 8
 
 // claim is an address range that is in use.
@@ -23,8 +23,8 @@ type claim struct {
 
 // hostClaims returns the networks of the host's addresses and routes, which include Docker's bridges.
 func hostClaims() (claims []claim, err error) {
-	near, err := ingress.NearbyNetworks()
-	for _, n := range near {
+	hostNets, err := ingress.NearbyNetworks()
+	for _, n := range hostNets {
 		if n.Prefix.Bits() >= widestRoute {
 			claims = append(claims, claim{prefix: n.Prefix, owner: "the host's device " + n.Device, routed: !n.Own})
 		}
@@ -32,8 +32,8 @@ func hostClaims() (claims []claim, err error) {
 	return claims, err
 }
 
-// foreignClaims returns the networks of the cluster and of the host. cluster may be nil. It omits the cluster's network
-// with the ID self, because that network is being converted to a bridge network of this node.
+// foreignClaims returns the networks of the cluster and of the host. cluster may be nil. It omits the cluster network
+// whose ID is the argument "self", because that network is being converted to a bridge network of this node.
 func foreignClaims(cluster *ingress.Want, self string) ([]claim, error) {
 	claims, err := hostClaims()
 	if cluster != nil {

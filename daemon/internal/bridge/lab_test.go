@@ -50,7 +50,7 @@ type lab struct {
 	feed    *dnsfeed.Feed
 	m       *Manager
 	api     *Service
-	stop    func() // stops the daemon's part
+	stop    func() // stops the components that belong to the daemon
 }
 
 // inLab runs a test in a process with its own network and mount namespaces.
@@ -123,7 +123,8 @@ func (l *lab) startDaemon(inherited ...names.Source) {
 	l.stop = func() {
 		stopFeed()
 		stopManager()
-		for _, s := range m.sandboxes { // as the end of the process would
+		// Free the ports, as the exit of a real daemon would.
+		for _, s := range m.sandboxes {
 			m.ports.release(s.ports, nil)
 		}
 	}
@@ -218,8 +219,8 @@ func dial(netns, protocol, addr string, timeout time.Duration) (conn net.Conn, e
 	return conn, err
 }
 
-// ask returns a server's line, or "" after an error.
-func ask(conn net.Conn, timeout time.Duration) string {
+// sendRequest returns a server's line, or "" after an error.
+func sendRequest(conn net.Conn, timeout time.Duration) string {
 	_ = conn.SetDeadline(time.Now().Add(timeout))
 	if _, isUDP := conn.(*net.UDPConn); isUDP {
 		_, _ = conn.Write([]byte("?"))
@@ -229,7 +230,7 @@ func ask(conn net.Conn, timeout time.Duration) string {
 }
 
 // call is a connection and the expected line of the server. An empty line means that the connection fails.
-type call struct{ why, from, protocol, to, want string }
+type call struct{ reason, from, protocol, to, want string }
 
 func (l *lab) expect(calls ...call) {
 	l.Helper()
@@ -243,10 +244,10 @@ func (l *lab) expect(calls ...call) {
 			conn, err := dial(c.from, c.protocol, c.to, timeout)
 			if err == nil {
 				defer conn.Close()
-				got = ask(conn, timeout)
+				got = sendRequest(conn, timeout)
 			}
 			if got != c.want {
-				l.Errorf("%s: %s to %s: got %q (%v), want %q", c.why, c.protocol, c.to, got, err, c.want)
+				l.Errorf("%s: %s to %s: got %q (%v), want %q", c.reason, c.protocol, c.to, got, err, c.want)
 			}
 		})
 	}
@@ -274,13 +275,13 @@ func (l *lab) resolves(netns, name string, want ...string) {
 	}
 }
 
-func (l *lab) eventually(what string, cond func() bool) {
+func (l *lab) eventually(desc string, cond func() bool) {
 	l.Helper()
 	poll := time.NewTicker(10 * time.Millisecond)
 	defer poll.Stop()
 	for deadline := time.Now().Add(20 * time.Second); !cond(); <-poll.C {
 		if time.Now().After(deadline) {
-			l.Fatalf("timed out waiting for %s", what)
+			l.Fatalf("timed out waiting for %s", desc)
 		}
 	}
 }

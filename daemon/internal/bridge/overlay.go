@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	// gatewayNetwork provides external access to a container if none of the container's other bridges does.
+	// gatewayNetwork gives a container external access if none of the container's other bridge networks provides it.
 	gatewayNetwork = "muster_gwbridge"
 	// assignmentTimeout limits the wait for the worker to receive a new endpoint.
 	assignmentTimeout = 10 * time.Second
@@ -141,11 +141,11 @@ func (c *Connector) register(ctx context.Context, from, next *sandbox) error {
 // put stores an endpoint in the cluster, and returns its address in each subnet.
 func (c *Connector) put(ctx context.Context, s *sandbox, e *endpoint) (addrs []netip.Prefix, err error) {
 	record := &clusterpb.NodeEndpoint{Id: e.id, ContainerId: s.id, NetworkId: e.network.id, Names: s.dnsNames(e)}
-	asked := e.hostAddrs()
-	if len(asked) == 0 {
-		asked = e.static
+	requested := e.hostAddrs()
+	if len(requested) == 0 {
+		requested = e.static
 	}
-	for _, a := range asked {
+	for _, a := range requested {
 		record.Addresses = append(record.Addresses, a.String())
 	}
 	given, err := c.cluster.Put(ctx, record)

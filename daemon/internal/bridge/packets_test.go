@@ -180,10 +180,10 @@ func TestUDPFlowFollowsItsPort(t *testing.T) {
 		conn, err := dial(l.peer, "udp", hostAddr+":53", time.Second)
 		l.must(err)
 		defer conn.Close()
-		ask(conn, time.Second) // starts a flow to the host itself
+		sendRequest(conn, time.Second) // starts a flow to the host itself
 		for _, name := range []string{"first", "second"} {
 			c := l.start(container(name, ports{{Protocol: "udp", Target: 80, Published: 53}}, "bridge"))
-			if got := ask(conn, 10*time.Second); got != name+" "+peerAddr {
+			if got := sendRequest(conn, 10*time.Second); got != name+" "+peerAddr {
 				l.Errorf("got %q from %s", got, name)
 			}
 			l.must(l.m.Detach(l.Context(), c.GetId()))
@@ -290,8 +290,8 @@ func TestDaemonRestart(t *testing.T) {
 		}
 		taskClient := names.Client{ID: "task", Netns: task, Hosts: []names.Host{{Name: "node", Addrs: []netip.Addr{netip.MustParseAddr(hostAddr)}}}}
 		sendCluster(taskClient)
-		works := func(when string) {
-			l.expect(call{when, onHost, "tcp", "127.0.0.1:8080", "web 172.18.0.1"}, call{when, l.peer, "tcp", hostAddr + ":8080", "web " + peerAddr})
+		works := func(stage string) {
+			l.expect(call{stage, onHost, "tcp", "127.0.0.1:8080", "web 172.18.0.1"}, call{stage, l.peer, "tcp", hostAddr + ":8080", "web " + peerAddr})
 			l.resolves(netnsOf(web), "web", addrOf(web))
 			l.resolves(task, "node", hostAddr)
 		}

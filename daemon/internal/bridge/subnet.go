@@ -57,22 +57,22 @@ func parseSubnet(given *standalonepb.Subnet) (s subnet, err error) {
 	return s, err
 }
 
-func parsePrefix(what, text string) (netip.Prefix, error) {
+func parsePrefix(field, text string) (netip.Prefix, error) {
 	p, err := netip.ParsePrefix(text)
 	switch {
 	case err != nil || p.Addr().Is4In6():
-		return p, invalid("invalid %s %q: use CIDR notation, such as 172.28.0.0/16", what, text)
+		return p, invalid("invalid %s %q: use CIDR notation, such as 172.28.0.0/16", field, text)
 	case p != p.Masked():
-		return p, invalid("invalid %s %s: it should be %s", what, p, p.Masked())
+		return p, invalid("invalid %s %s: it should be %s", field, p, p.Masked())
 	}
 	return p, nil
 }
 
 // parseHost parses an address that a host in the subnet can have.
-func (s subnet) parseHost(what, text string) (netip.Addr, error) {
+func (s subnet) parseHost(field, text string) (netip.Addr, error) {
 	a, err := netip.ParseAddr(text)
 	if err != nil || !s.isHost(a) {
-		return a, invalid("invalid %s %q: it is not a host address in subnet %s", what, text, s.prefix)
+		return a, invalid("invalid %s %q: it is not a host address in subnet %s", field, text, s.prefix)
 	}
 	return a, nil
 }

@@ -95,10 +95,10 @@ func TestIndexIsWithheldForALimitedTime(t *testing.T) {
 		if got := f.Applied(3); got != 2 {
 			t.Errorf("without a proxy, index %d is applied", got)
 		}
-		began := time.Now()
+		start := time.Now()
 		<-f.Changed()
-		if got := f.Applied(3); got != 3 || time.Since(began) != lagLimit {
-			t.Errorf("after %s, index %d is applied", time.Since(began), got)
+		if got := f.Applied(3); got != 3 || time.Since(start) != lagLimit {
+			t.Errorf("after %s, index %d is applied", time.Since(start), got)
 		}
 		f.Set(none, nil, 4)
 		if !slices.Equal(demands, []bool{false, true, false}) {

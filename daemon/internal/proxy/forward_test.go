@@ -24,8 +24,8 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// answers sends requests with a body, and counts the responses.
-func answers(t *testing.T, c *http.Client, requests int) map[string]int {
+// countResponses sends requests with a body, and counts the responses.
+func countResponses(t *testing.T, c *http.Client, requests int) map[string]int {
 	t.Helper()
 	count := make(map[string]int)
 	for range requests {
@@ -39,11 +39,11 @@ func TestBalancingSkipsDeadAndExcludedTasks(t *testing.T) {
 	n, a, b, c := newNode(t), echo(t, "a"), echo(t, "b"), echo(t, "c")
 	c.server.Close()
 	n.put(site(t, a, b, c))
-	if got := answers(t, n.client(), 20); got["a /body"] != 10 || got["b /body"] != 10 {
+	if got := countResponses(t, n.client(), 20); got["a /body"] != 10 || got["b /body"] != 10 {
 		t.Errorf("with a dead task: %v", got)
 	}
 	n.exclude(a.GetTaskId())
-	if got := answers(t, n.client(), 5); got["b /body"] != 5 {
+	if got := countResponses(t, n.client(), 5); got["b /body"] != 5 {
 		t.Errorf("with an excluded task: %v", got)
 	}
 	n.put(site(t, c))
@@ -100,13 +100,13 @@ func TestStickyCookie(t *testing.T) {
 	c := n.client()
 	c.Jar, _ = cookiejar.New(nil)
 	first := send(t.Context(), c, "http://shop.test/", "body").body
-	if got := answers(t, c, 6); got[first] != 6 {
+	if got := countResponses(t, c, 6); got[first] != 6 {
 		t.Fatalf("pinned to %q: %v", first, got)
 	}
 	n.exclude(tasks[first].GetTaskId())
 	second := send(t.Context(), c, "http://shop.test/", "body").body
 	n.exclude()
-	if got := answers(t, c, 6); second == first || got[second] != 6 {
+	if got := countResponses(t, c, 6); second == first || got[second] != 6 {
 		t.Errorf("moved from %q to %q: %v", first, second, got)
 	}
 }
@@ -218,15 +218,15 @@ func TestRequestWakesAServiceAtZero(t *testing.T) {
 	n, asleep, awake := newNode(t), site(t), site(t, echo(t, "web"))
 	asleep.Routes[0].OnDemand = true
 	n.put(asleep)
-	answered, c := make(chan reply), n.client()
-	go func() { answered <- send(t.Context(), c, "http://shop.test/", "body") }()
+	responded, c := make(chan reply), n.client()
+	go func() { responded <- send(t.Context(), c, "http://shop.test/", "body") }()
 	for range 2 { // the second report is a reminder
 		if got := <-n.woken; !slices.Equal(got, []string{"service-id"}) {
 			t.Errorf("woke %v", got)
 		}
 	}
 	n.put(awake)
-	if r := <-answered; r.body != "web /body" {
+	if r := <-responded; r.body != "web /body" {
 		t.Errorf("got %+v", r)
 	}
 }

@@ -35,7 +35,7 @@ func newHandler(access, log *slog.Logger) *handler {
 // ServeHTTP implements http.Handler.
 func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	peer, _ := netip.ParseAddrPort(r.RemoteAddr)
-	x := &exchange{handler: h, in: r, name: hostName(r.Host), client: peer.Addr().Unmap().WithZone(""), began: time.Now()}
+	x := &exchange{handler: h, in: r, name: hostName(r.Host), client: peer.Addr().Unmap().WithZone(""), startedAt: time.Now()}
 	x.out = recorder{ResponseWriter: w, multiplexed: r.ProtoMajor > 1}
 	// ReverseProxy panics to abort a response that the task has broken off.
 	defer x.finish(r.Context())
@@ -45,11 +45,11 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // exchange is one request and its response.
 type exchange struct {
 	*handler
-	in     *http.Request
-	out    recorder
-	name   string
-	client netip.Addr
-	began  time.Time
+	in        *http.Request
+	out       recorder
+	name      string
+	client    netip.Addr
+	startedAt time.Time
 
 	route   *route   // nil if no route matches
 	backend *backend // the last backend that was tried
@@ -69,7 +69,8 @@ func (x *exchange) serve() {
 	case r.Method == http.MethodConnect:
 		x.reject(http.StatusMethodNotAllowed, "CONNECT is not supported")
 	case r.URL.Opaque != "":
-		// The target "a:http://host/admin" has no path here, but a task would receive "http://host/admin".
+		// For the request target "a:http://host/admin", Go reports no path, but a task would receive
+		// "http://host/admin".
 		x.reject(http.StatusBadRequest, "the request target is malformed")
 	case x.isAmbiguous(t):
 		x.reject(http.StatusBadRequest, "the path is ambiguous: servers could resolve it to another route")
@@ -104,7 +105,7 @@ func (x *exchange) path() string {
 // that route's allow list.
 func (x *exchange) isAmbiguous(t *table) bool {
 	p := x.path()
-	// The segment that ".." removes depends on which of these a server treats as a separator.
+	// Servers disagree on whether ";", "\" and "%2f" are separators, and so on which segment ".." removes.
 	unclear := strings.ContainsAny(p, `;\`) || strings.Contains(strings.ToLower(x.in.URL.RawPath), "%2f")
 	if unclear && (strings.Contains(p, "/..") || strings.Contains(p, `\..`)) {
 		return true
@@ -144,7 +145,7 @@ func (x *exchange) finish(ctx context.Context) {
 	var service, task string
 	if x.route != nil {
 		service = x.route.service
-		x.route.record(x.out.code, x.out.bytes, x.began)
+		x.route.record(x.out.code, x.out.bytes, x.startedAt)
 	}
 	if x.backend != nil {
 		task = x.backend.task
@@ -154,11 +155,11 @@ func (x *exchange) finish(ctx context.Context) {
 		return
 	}
 	// The query is omitted, because it often contains tokens.
-	entry := slog.NewRecord(x.began, slog.LevelInfo, "request", 0)
+	entry := slog.NewRecord(x.startedAt, slog.LevelInfo, "request", 0)
 	entry.AddAttrs(
 		slog.String("client", x.client.String()), slog.String("method", truncate(x.in.Method)), slog.String("host", truncate(x.name)),
 		slog.String("path", truncate(x.path())), slog.String("proto", x.in.Proto), slog.Bool("tls", x.in.TLS != nil),
-		slog.Int("status", x.out.code), slog.Uint64("bytes", x.out.bytes), slog.Int64("duration_us", time.Since(x.began).Microseconds()),
+		slog.Int("status", x.out.code), slog.Uint64("bytes", x.out.bytes), slog.Int64("duration_us", time.Since(x.startedAt).Microseconds()),
 		slog.String("service", service), slog.String("task", task))
 	if x.err != nil {
 		entry.AddAttrs(slog.String("err", truncate(x.err.Error())))
@@ -171,7 +172,7 @@ const maxLogField = 1024
 
 func truncate(s string) string { return s[:min(len(s), maxLogField)] }
 
-// copyBufferSize is the largest TLS record. Larger reads would not save writes.
+// copyBufferSize is the size of the largest TLS record. A larger buffer would not reduce the number of writes.
 const copyBufferSize = 16 << 10
 
 // bufferPool implements httputil.BufferPool.

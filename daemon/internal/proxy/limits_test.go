@@ -38,13 +38,13 @@ func connect(t *testing.T, h http.HandlerFunc) net.Conn {
 
 func TestSlowHeaderIsCutOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, began := connect(t, http.NotFound), time.Now()
+		c, start := connect(t, http.NotFound), time.Now()
 		_, err := io.WriteString(c, "GET /a/long/path HTTP/1.1\r\nHost: shop.test\r\n")
 		go func() { _, _ = io.Copy(io.Discard, c) }()
 		for ; err == nil; _, err = io.WriteString(c, "A: b\r\n") {
 			time.Sleep(3 * time.Second)
 		}
-		if took := time.Since(began); took < headerTimeout || took > headerTimeout+3*time.Second {
+		if took := time.Since(start); took < headerTimeout || took > headerTimeout+3*time.Second {
 			t.Errorf("the connection was closed after %s", took)
 		}
 	})
@@ -90,10 +90,10 @@ func TestOnlyAStalledBodyIsCutOff(t *testing.T) {
 
 func TestStalledBodyOfARejectedRequestIsCutOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, began := connect(t, newHandler(nil, nil).ServeHTTP), time.Now()
+		c, start := connect(t, newHandler(nil, nil).ServeHTTP), time.Now()
 		_, _ = io.WriteString(c, "POST / HTTP/1.1\r\nHost: shop.test\r\nContent-Length: 10\r\n\r\n")
-		if got, _ := io.ReadAll(c); !strings.Contains(string(got), " 404 ") || time.Since(began) > stallTimeout {
-			t.Errorf("got %q after %s", got, time.Since(began))
+		if got, _ := io.ReadAll(c); !strings.Contains(string(got), " 404 ") || time.Since(start) > stallTimeout {
+			t.Errorf("got %q after %s", got, time.Since(start))
 		}
 		time.Sleep(time.Second) // net/http lingers before it closes the connection
 	})

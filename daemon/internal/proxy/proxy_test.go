@@ -91,11 +91,11 @@ func newNode(t *testing.T) *node {
 // start starts a proxy, alongside any that is running.
 func (n *node) start() {
 	ctx, cancel := context.WithCancel(n.t.Context())
-	ended := make(chan error, 1)
-	go func() { ended <- Run(ctx, n.cfg) }()
+	done := make(chan error, 1)
+	go func() { done <- Run(ctx, n.cfg) }()
 	n.stop = sync.OnceFunc(func() {
 		cancel()
-		if err := <-ended; err != nil {
+		if err := <-done; err != nil {
 			n.t.Error(err)
 		}
 	})
@@ -120,11 +120,11 @@ func (n *node) exclude(tasks ...string) {
 	eventually(n.t, "the proxy applies the update", func() bool { return n.feed.Applied(n.index) == n.index })
 }
 
-func eventually(t *testing.T, what string, holds func() bool) {
+func eventually(t *testing.T, desc string, cond func() bool) {
 	t.Helper()
-	for until := time.Now().Add(30 * time.Second); !holds(); time.Sleep(time.Millisecond) {
+	for until := time.Now().Add(30 * time.Second); !cond(); time.Sleep(time.Millisecond) {
 		if time.Now().After(until) {
-			t.Fatalf("timed out waiting until %s", what)
+			t.Fatalf("timed out waiting until %s", desc)
 		}
 	}
 }

@@ -102,13 +102,13 @@ func (r *route) pick(pinned string, excluded map[string]bool, tried []*backend) 
 			return r.backends[i]
 		}
 	}
-	// Each skipped backend takes a turn, so that its successor does not get a double share.
+	// Advance the round robin for each skipped backend too, so that the backend after it does not get a double share.
 	for range r.backends {
 		if b := r.backends[uint(r.turn.Add(1))%uint(len(r.backends))]; usable(b) && !b.suspect() {
 			return b
 		}
 	}
-	// Concurrent requests also take turns, so the loop above may have missed a backend.
+	// Concurrent requests also advance the round robin, so the loop above may have missed a backend.
 	for _, b := range r.backends {
 		if usable(b) && (fallback == nil || fallback.suspect() && !b.suspect()) {
 			fallback = b
@@ -118,10 +118,10 @@ func (r *route) pick(pinned string, excluded map[string]bool, tried []*backend) 
 }
 
 // record counts a finished request. code is 0 if the client canceled it before the response.
-func (c *counters) record(code int, bytes uint64, began time.Time) {
+func (c *counters) record(code int, bytes uint64, start time.Time) {
 	c.responses[min(code/100, len(c.responses)-1)].Add(1)
 	c.bytes.Add(bytes)
-	c.duration.Since(began)
+	c.duration.Since(start)
 }
 
 // stats returns the statistics of the routes that have had a request.

@@ -86,15 +86,15 @@ func resolve(ctx context.Context, e *Engine, s *standalonepb.Spec) (record, erro
 
 // checkAuthor rejects host privileges for a container whose image tag was set by a user who is not an admin.
 func checkAuthor(s *standalonepb.Spec, author string) error {
-	what := access.TaskPrivilege(s.GetTask())
+	required := access.TaskPrivilege(s.GetTask())
 	if s.GetNetworkMode() == hostNetwork {
-		what = "the host's network"
+		required = "the host's network"
 	}
-	if what == "" || author == "" {
+	if required == "" || author == "" {
 		return nil
 	}
 	return invalid(`%s needs an image that an admin chose, but %s is from %s: pull it, or accept it with "muster image tag %[2]s %[2]s"`,
-		what, pod.Main(s.GetTask()).GetImage(), author)
+		required, pod.Main(s.GetTask()).GetImage(), author)
 }
 
 // asInvalid converts NotFound to InvalidArgument. NotFound is reserved for a missing image, because clients pull the

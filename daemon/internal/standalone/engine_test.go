@@ -46,13 +46,13 @@ func (r *rig) expectNothingLeft() {
 
 func TestStopKillsAfterTheGracePeriodAndKeepsTheFileSystem(t *testing.T) {
 	run(t, func(r *rig) {
-		id, began := r.started("web", policy(always, 0)), time.Now()
+		id, start := r.started("web", policy(always, 0)), time.Now()
 		if _, err := r.RemoveContainer(r.Context(), &standalonepb.RemoveContainerRequest{ContainerId: id}); !errdefs.IsFailedPrecondition(err) {
 			r.Errorf("removal of a running container: %v", err)
 		}
 		r.stop(id)
-		if c := r.expect(id, exited, 137); time.Since(began) != 10*time.Second || c.GetNetwork() != nil {
-			r.Errorf("stopped after %v with sandbox %v", time.Since(began), c.GetNetwork())
+		if c := r.expect(id, exited, 137); time.Since(start) != 10*time.Second || c.GetNetwork() != nil {
+			r.Errorf("stopped after %v with sandbox %v", time.Since(start), c.GetNetwork())
 		}
 		if !r.resources["rootfs "+id] || r.resources["shim "+id] || r.resources["netns "+id] || r.demands > 0 {
 			r.Errorf("a stopped container has %v and %d demands", r.resources, r.demands)

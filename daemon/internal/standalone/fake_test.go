@@ -40,7 +40,7 @@ type host struct {
 type process struct {
 	state containerd.Process
 	exit  containerd.Exit
-	ended chan struct{}
+	done  chan struct{}
 }
 
 // set creates or deletes a resource, unless the method is set to fail.
@@ -71,7 +71,7 @@ func (h *host) exit(id string, code int32) {
 	h.with(func() {
 		if p := h.processes[id]; p != nil && p.state != containerd.ProcessExited {
 			p.state, p.exit = containerd.ProcessExited, containerd.Exit{Exit: executor.Exit{Code: code}, At: time.Now()}
-			close(p.ended)
+			close(p.done)
 		}
 	})
 }
@@ -99,7 +99,7 @@ func (r fakeRuntime) Load(_ context.Context, c containerd.Container) (uint32, er
 		return 0, err
 	}
 	r.with(func() {
-		r.processes[id], r.runs[id] = &process{state: containerd.ProcessLoaded, ended: make(chan struct{})}, c
+		r.processes[id], r.runs[id] = &process{state: containerd.ProcessLoaded, done: make(chan struct{})}, c
 	})
 	return 7, nil
 }
@@ -127,7 +127,7 @@ func (r fakeRuntime) Wait(ctx context.Context, id string) (containerd.Exit, erro
 	if r.with(func() { p = r.processes[id] }); p == nil {
 		return containerd.Exit{}, errdefs.ErrNotFound
 	}
-	if err := await(ctx, p.ended); err != nil {
+	if err := await(ctx, p.done); err != nil {
 		return containerd.Exit{}, err
 	}
 	return p.exit, nil

@@ -27,29 +27,29 @@ const (
 // AskAny tries a call on each currently known manager in turn, and keeps retrying while none is
 // available. When ctx is done it returns the last error. managers must return at least one address.
 func (c Connector) AskAny(ctx context.Context, managers func() []string, call func(context.Context, *grpc.ClientConn) error) error {
-	var why error
+	var lastErr error
 	for i := 0; ; i++ {
 		addrs := managers()
 		i %= len(addrs)
-		err := c.ask(ctx, append(slices.Clone(addrs[i:]), addrs[:i]...), call)
+		err := c.callFirstReachable(ctx, append(slices.Clone(addrs[i:]), addrs[:i]...), call)
 		switch {
 		case err == nil:
 			return nil
-		case ctx.Err() != nil && why != nil:
-			return why
+		case ctx.Err() != nil && lastErr != nil:
+			return lastErr
 		case !errdefs.IsUnavailable(err):
 			return err
 		}
-		if why = err; !wait.Sleep(ctx, retryDelay) {
-			return why
+		if lastErr = err; !wait.Sleep(ctx, retryDelay) {
+			return lastErr
 		}
 	}
 }
 
-// ask sends a call to the first manager that it reaches. It returns Unavailable if no manager was
+// callFirstReachable sends a call to the first manager that it reaches. It returns Unavailable if no manager was
 // reached, if the manager had no leader, or if the call took so long that another manager should be
 // tried.
-func (c Connector) ask(ctx context.Context, managers []string, call func(context.Context, *grpc.ClientConn) error) error {
+func (c Connector) callFirstReachable(ctx context.Context, managers []string, call func(context.Context, *grpc.ClientConn) error) error {
 	conn, addr, err := c.Reach(ctx, managers)
 	if err != nil {
 		return err

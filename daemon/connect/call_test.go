@@ -25,13 +25,13 @@ import (
 // fakeNetwork is a network in which only some managers respond. The others hang: a frozen manager
 // accepts connections, and a missing host does not reject them.
 type fakeNetwork struct {
-	answer map[string]*bufconn.Listener
-	dialed *sync.Map // the addresses
+	listeners map[string]*bufconn.Listener
+	dialed    *sync.Map // the addresses
 }
 
 func (n fakeNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	n.dialed.Store(addr, true)
-	if l := n.answer[addr]; l != nil {
+	if l := n.listeners[addr]; l != nil {
 		return l.DialContext(ctx)
 	}
 	<-ctx.Done()
@@ -39,32 +39,32 @@ func (n fakeNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
 }
 
 // newConnector returns a Connector and a network in which only the given managers respond.
-func newConnector(t *testing.T, answer ...string) (Connector, fakeNetwork) {
+func newConnector(t *testing.T, reachable ...string) (Connector, fakeNetwork) {
 	t.Helper()
-	return newConnectorWithServices(t, func(grpc.ServiceRegistrar) {}, answer...)
+	return newConnectorWithServices(t, func(grpc.ServiceRegistrar) {}, reachable...)
 }
 
 // newConnectorWithServices is like newConnector, but the managers serve the services that
 // register adds.
-func newConnectorWithServices(t *testing.T, register func(grpc.ServiceRegistrar), answer ...string) (Connector, fakeNetwork) {
+func newConnectorWithServices(t *testing.T, register func(grpc.ServiceRegistrar), reachable ...string) (Connector, fakeNetwork) {
 	t.Helper()
 	ca := mtlstest.New(t, "c1")
-	n := fakeNetwork{answer: make(map[string]*bufconn.Listener), dialed: new(sync.Map)}
-	for _, addr := range answer {
+	n := fakeNetwork{listeners: make(map[string]*bufconn.Listener), dialed: new(sync.Map)}
+	for _, addr := range reachable {
 		own := mtlstest.Holding(ca.Issue("m"+addr, mtlstest.Manager))
 		l := bufconn.Listen(1 << 16)
 		port := mtls.Server{Credentials: own.Current, Protocols: map[string]call.Callers{"h2": call.AnyNode}}
 		s := grpc.NewServer(append(rpcerror.ServerOptions(), grpc.Creds(credentials.NewTLS(port.TLS())))...)
 		register(s)
-		ended := make(chan error, 1)
-		go func() { ended <- s.Serve(l) }()
+		done := make(chan error, 1)
+		go func() { done <- s.Serve(l) }()
 		t.Cleanup(func() {
 			s.Stop()
-			if err := <-ended; err != nil && !errors.Is(err, grpc.ErrServerStopped) {
+			if err := <-done; err != nil && !errors.Is(err, grpc.ErrServerStopped) {
 				t.Error(err)
 			}
 		})
-		n.answer[addr] = l
+		n.listeners[addr] = l
 	}
 	own := ca.Issue("n1", mtlstest.Worker)
 	return Connector{Dial: n.Dial, Credentials: func() *mtls.Credentials { return own }}, n
@@ -101,19 +101,19 @@ func TestAskErrorNamesUnresponsiveManager(t *testing.T) {
 func TestAskSkipsUnresponsiveManagers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, _ := newConnector(t, third)
-		began := time.Now()
+		start := time.Now()
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
-		var asked []string
+		var requested []string
 		err := c.AskAny(ctx, func() []string { return []string{first, second, third} }, func(_ context.Context, conn *grpc.ClientConn) error {
-			asked = append(asked, target(conn))
+			requested = append(requested, target(conn))
 			if s := conn.GetState(); s != connectivity.Ready {
 				t.Errorf("called while the connection is %v", s)
 			}
 			return nil
 		})
-		if took := time.Since(began); err != nil || !slices.Equal(asked, []string{third}) || took > time.Second {
-			t.Errorf("after %v, called %q: %v; want %q within a second", took, asked, err, third)
+		if took := time.Since(start); err != nil || !slices.Equal(requested, []string{third}) || took > time.Second {
+			t.Errorf("after %v, called %q: %v; want %q within a second", took, requested, err, third)
 		}
 	})
 }
@@ -125,16 +125,16 @@ func TestAskTriesNextManagerAfterTimeout(t *testing.T) {
 		c, _ := newConnector(t, first, second)
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
-		var asked []string
+		var requested []string
 		err := c.AskAny(ctx, func() []string { return []string{first, second} }, func(ctx context.Context, conn *grpc.ClientConn) error {
-			if asked = append(asked, target(conn)); len(asked) == 1 {
+			if requested = append(requested, target(conn)); len(requested) == 1 {
 				<-ctx.Done()
 				return ctx.Err()
 			}
 			return nil
 		})
-		if err != nil || !slices.Equal(asked, []string{first, second}) {
-			t.Errorf("called %q: %v; want %q and then %q", asked, err, first, second)
+		if err != nil || !slices.Equal(requested, []string{first, second}) {
+			t.Errorf("called %q: %v; want %q and then %q", requested, err, first, second)
 		}
 	})
 }

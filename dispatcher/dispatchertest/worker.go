@@ -21,7 +21,7 @@ type Worker struct {
 	due    wait.Signal
 
 	mu       sync.Mutex
-	say      []*dispatchpb.SessionRequest
+	outgoing []*dispatchpb.SessionRequest
 	hold     bool
 	index    uint64
 	lowWater uint64
@@ -64,9 +64,9 @@ func (w *Worker) Connected(context.Context, grpc.ClientConnInterface) {
 func (w *Worker) Outgoing() []*dispatchpb.SessionRequest {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	say := w.say
-	w.say = nil
-	return say
+	outgoing := w.outgoing
+	w.outgoing = nil
+	return outgoing
 }
 
 // Due implements agent.Handler.
@@ -75,7 +75,7 @@ func (w *Worker) Due() <-chan struct{} { return w.due }
 // Say sends a message.
 func (w *Worker) Say(msg *dispatchpb.SessionRequest) {
 	w.mu.Lock()
-	w.say = append(w.say, msg)
+	w.outgoing = append(w.outgoing, msg)
 	w.mu.Unlock()
 	w.due.Notify()
 }

@@ -17,7 +17,7 @@ const (
 	// termLeases is how many lease durations a new leader waits for nodes that have not connected yet. The nodes
 	// need the extra time to detect that the old leader is gone.
 	termLeases = 2
-	// suspectedLease is how much time a node's lease has left once its stream has broken and gossip also
+	// suspectedLease is the time that remains on a node's lease once the node's stream has broken and gossip also
 	// suspects the node.
 	suspectedLease = time.Second
 )
@@ -90,10 +90,10 @@ func (l *Table) Heard(id string, now time.Time) {
 	if n == nil || !n.connected {
 		return
 	}
-	n.until, l.leader.heardAny = now.Add(l.Silence()), now
+	n.until, l.leader.lastAnyContact = now.Add(l.Silence()), now
 	switch {
 	case id == l.leader.id:
-		n.until, l.leader.heardSelf, l.leader.rejected = later(n.until, now.Add(leaderNodeLease)), now, false
+		n.until, l.leader.lastSelfContact, l.leader.rejected = later(n.until, now.Add(leaderNodeLease)), now, false
 	case l.leader.recovers(now): // after a stall, the message may be old and its session already closed
 		n.until = later(n.until, l.leader.recovered)
 	default:

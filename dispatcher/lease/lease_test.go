@@ -16,8 +16,8 @@ import (
 func TestLeases(t *testing.T) {
 	start := time.Unix(1_000_000, 0)
 	tests := map[string]struct {
-		story string // one event per second, then silence
-		want  float64
+		events string // one event per second, then silence
+		want   float64
 	}{
 		"one heartbeat":                              {"h", 3},
 		"many heartbeats":                            {"hhhhh", 7},
@@ -35,7 +35,7 @@ func TestLeases(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			l := &Table{period: time.Second, nodes: map[string]*lease{}}
 			l.Connect("n", start)
-			for i, c := range tt.story {
+			for i, c := range tt.events {
 				now := start.Add(time.Duration(i) * time.Second)
 				switch c {
 				case 'h':
@@ -184,7 +184,7 @@ func TestAcknowledged(t *testing.T) {
 func TestOwes(t *testing.T) {
 	tests := map[string]struct {
 		awaited    []uint64
-		told, mark uint64
+		sent, mark uint64
 		want       bool
 	}{
 		"nothing is awaited":           {nil, 1, 100, false},
@@ -197,7 +197,7 @@ func TestOwes(t *testing.T) {
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
-			if got := Owes(tt.awaited, tt.told, tt.mark); got != tt.want {
+			if got := Owes(tt.awaited, tt.sent, tt.mark); got != tt.want {
 				t.Errorf("owes %v, want %v", got, tt.want)
 			}
 		})
@@ -209,9 +209,9 @@ func TestOwes(t *testing.T) {
 func TestLowWaterMark(t *testing.T) {
 	now := time.Unix(1_000_000, 0)
 	tests := map[string]struct {
-		nodes []lease
-		held  []uint64 // per-session index of each connected node
-		want  uint64
+		nodes   []lease
+		indexes []uint64 // per-session index of each connected node
+		want    uint64
 	}{
 		"nobody":                                  {nil, nil, 100},
 		"slowest node sets the mark":              {[]lease{{connected: true}, {connected: true}}, []uint64{90, 70}, 70},
@@ -230,8 +230,8 @@ func TestLowWaterMark(t *testing.T) {
 			got := l.LowWaterMark(100, now, func(id string) (uint64, bool) {
 				var i int
 				_, _ = fmt.Sscan(id, &i)
-				if i < len(tt.held) && l.nodes[id].connected {
-					return tt.held[i], true
+				if i < len(tt.indexes) && l.nodes[id].connected {
+					return tt.indexes[i], true
 				}
 				return 0, false
 			})

@@ -10,13 +10,13 @@ import (
 const lowWaterGracePeriod = 10 * time.Second
 
 // LowWaterMark returns the highest index that every live node has applied to its kernel. If there are no live nodes, it
-// returns the index argument. The held callback returns the index that a connected node is known to have applied. A
-// node without a session still counts as live until its lease expires, because its kernel continues to forward packets.
-// A killed node therefore holds the mark back only until its lease expires.
-func (l *Table) LowWaterMark(index uint64, now time.Time, held func(id string) (uint64, bool)) uint64 {
+// returns the index argument. For a connected node, the sessionIndex callback returns the index that the node is known to
+// have applied. A node without a session still counts as live until its lease expires, because its kernel continues to
+// forward packets. A killed node therefore holds the mark back only until its lease expires.
+func (l *Table) LowWaterMark(index uint64, now time.Time, sessionIndex func(id string) (uint64, bool)) uint64 {
 	mark := index
 	for id, n := range l.nodes {
-		at, ok := held(id)
+		at, ok := sessionIndex(id)
 		switch {
 		case ok:
 		case !n.left.IsZero() && now.Sub(n.left) > lowWaterGracePeriod:
@@ -29,8 +29,8 @@ func (l *Table) LowWaterMark(index uint64, now time.Time, held func(id string) (
 	return mark
 }
 
-// Owes reports whether a node must be sent the current low-water mark. told is the last mark sent to
-// the node. The result is true if an awaited index is greater than told and at most mark.
-func Owes(awaited []uint64, told, mark uint64) bool {
-	return slices.ContainsFunc(awaited, func(index uint64) bool { return told < index && index <= mark })
+// Owes reports whether a node must be sent the current low-water mark. The sent argument is the last mark that was sent
+// to the node. The result is true if any index in awaited satisfies sent < index <= mark.
+func Owes(awaited []uint64, sent, mark uint64) bool {
+	return slices.ContainsFunc(awaited, func(index uint64) bool { return sent < index && index <= mark })
 }

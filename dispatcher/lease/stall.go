@@ -15,8 +15,8 @@ type leader struct {
 	id string // the leader's node ID
 	// ticked is the time of the last Tick.
 	ticked time.Time
-	// heardSelf and heardAny are the times of the last message from the leader's own worker, and from any worker.
-	heardSelf, heardAny time.Time
+	// lastSelfContact and lastAnyContact are the times of the last message from the leader's own worker, and from any worker.
+	lastSelfContact, lastAnyContact time.Time
 	// rejected is set when the registration of the leader's own worker is rejected, and cleared by that worker's next
 	// message.
 	rejected bool
@@ -30,7 +30,7 @@ func (s *leader) recovers(now time.Time) bool { return now.Before(s.recovered) }
 // longer, and its expiry does not mean that the node is down.
 func (l *Table) SetLeader(id string, now time.Time) {
 	// The leader's own worker needs as long as any other worker to find the new leader.
-	l.leader = leader{id: id, ticked: now, heardSelf: now.Add(l.Silence())}
+	l.leader = leader{id: id, ticked: now, lastSelfContact: now.Add(l.Silence())}
 	if n := l.nodes[id]; n != nil {
 		n.until = later(n.until, now.Add(leaderNodeLease))
 	}
@@ -40,8 +40,8 @@ func (l *Table) SetLeader(id string, now time.Time) {
 func (l *Table) Leader() string { return l.leader.id }
 
 // Reject records that a node's registration was rejected. If that node is the leader's own, the silence of its worker
-// does not indicate a stall. The worker may be silent only because it cannot register until another node is marked
-// down.
+// does not indicate a stall. The reason for the silence may be that the worker cannot register until another node is
+// marked down.
 func (l *Table) Reject(id string) { l.leader.rejected = l.leader.rejected || id == l.leader.id }
 
 // Tick checks whether the leader has stalled, and returns for how long, or 0. Call it before
@@ -74,8 +74,8 @@ func (l *Table) Tick(now time.Time) (stall time.Duration) {
 // this, because they take the same code path as those of other workers but do not cross the network.
 func (l *Table) receiveStall(now time.Time) time.Duration {
 	overdue := l.period * 3 / 2
-	silent := now.Sub(l.leader.heardSelf)
-	brokenProbe := l.leader.rejected || silent > leaderNodeLease && now.Sub(l.leader.heardAny) <= overdue
+	silent := now.Sub(l.leader.lastSelfContact)
+	brokenProbe := l.leader.rejected || silent > leaderNodeLease && now.Sub(l.leader.lastAnyContact) <= overdue
 	if l.leader.id == "" || silent <= overdue || brokenProbe {
 		return 0
 	}

@@ -83,15 +83,15 @@ func (ca *CA) IssueUntil(nodeID string, role clusterpb.NodeRole, notAfter time.T
 func (ca *CA) Sign(public any, nodeID string, role clusterpb.NodeRole, notAfter time.Time) []byte {
 	ca.t.Helper()
 	id := mtls.Identity{NodeID: nodeID, ClusterID: ca.ClusterID, Role: role}
-	made := time.Now()
-	if notAfter.Before(made) {
-		made = notAfter.Add(-time.Hour)
+	issuedAt := time.Now()
+	if notAfter.Before(issuedAt) {
+		issuedAt = notAfter.Add(-time.Hour)
 	}
 	der, err := x509.CreateCertificate(rand.Reader, &x509.Certificate{
 		SerialNumber: big.NewInt(time.Now().UnixNano()),
 		Subject:      id.Subject(),
 		DNSNames:     id.DNSNames(),
-		NotBefore:    made.Add(-mtls.Backdate),
+		NotBefore:    issuedAt.Add(-mtls.Backdate),
 		NotAfter:     notAfter,
 		KeyUsage:     x509.KeyUsageDigitalSignature,
 		ExtKeyUsage:  []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth, x509.ExtKeyUsageServerAuth},

@@ -62,7 +62,7 @@ type Session struct {
 	Requests atomic.Int32
 
 	expires time.Time
-	ended   chan struct{}
+	done    chan struct{}
 	// Guarded by Store.mu.
 	requests int
 	lastUsed time.Time
@@ -119,7 +119,7 @@ func (st *Store) StartUser(name, credentialID string, role Role) *Session {
 func (st *Store) start(s *Session) *Session {
 	now := time.Now()
 	s.ID, s.CSRF = rand.Text(), rand.Text()
-	s.expires, s.lastUsed, s.ended = now.Add(Lifetime), now, make(chan struct{})
+	s.expires, s.lastUsed, s.done = now.Add(Lifetime), now, make(chan struct{})
 	st.sessions = append(slices.DeleteFunc(st.sessions, (*Session).expired), s)
 	if len(st.sessions) > limit {
 		st.end(0)
@@ -140,7 +140,7 @@ func (st *Store) Use(ctx context.Context, id string, serve func(context.Context,
 	go func() {
 		select {
 		case <-ctx.Done():
-		case <-s.ended:
+		case <-s.done:
 		case <-time.After(time.Until(s.expires)):
 		}
 		cancel(ErrEnded)
@@ -181,7 +181,7 @@ func (st *Store) index(id string) int {
 }
 
 func (st *Store) end(i int) {
-	close(st.sessions[i].ended)
+	close(st.sessions[i].done)
 	st.sessions = slices.Delete(st.sessions, i, i+1)
 }
 

@@ -26,7 +26,7 @@ func (a api) attach(ctx context.Context, c *rest.Call, v view) error {
 	if err != nil {
 		return err
 	}
-	// A standalone container that is not running may be started later.
+	// Attach to a standalone container even if it is not running, because it may be started later.
 	live := c.Bool("stream") && (v.running() || !c.Bool("logs") || v.GetStandalone() != nil)
 	var s session
 	if live { // attach before reading the log, so that no output is lost
@@ -48,12 +48,12 @@ func (a api) attach(ctx context.Context, c *rest.Call, v view) error {
 	if err != nil || !live {
 		return err
 	}
-	ended := make(chan error, 1)
+	done := make(chan error, 1)
 	go func() {
 		_, err := s.copyOutput(client)
-		ended <- err
+		done <- err
 	}()
-	return s.serve(ctx, client, ended)
+	return s.serve(ctx, client, done)
 }
 
 // isWebSocket reports whether the call is the WebSocket attach operation, as opposed to the hijacked one.

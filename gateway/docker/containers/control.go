@@ -83,7 +83,7 @@ func gracePeriod(c *rest.Call, v view) (time.Duration, error) {
 
 // terminate sends a signal and waits for the container to exit. It returns DeadlineExceeded if the
 // container keeps running.
-func (a api) terminate(ctx context.Context, v view, signal string, patience time.Duration) error {
+func (a api) terminate(ctx context.Context, v view, signal string, timeout time.Duration) error {
 	_, err := a.inside.KillContainer(ctx, &insidepb.KillContainerRequest{ContainerId: v.id(), Signal: signal})
 	if err == nil && v.state() == container.StatePaused {
 		// Unpause the task, because a frozen process does not handle signals. The error is ignored: the
@@ -91,7 +91,7 @@ func (a api) terminate(ctx context.Context, v view, signal string, patience time
 		_, _ = a.inside.PauseTask(ctx, &insidepb.PauseTaskRequest{TaskId: pod.TaskID(v.id()), Paused: false})
 	}
 	if err == nil || errdefs.IsFailedPrecondition(err) { // the container may already be exiting
-		ctx, cancel := context.WithTimeout(ctx, patience)
+		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
 		_, err = a.containers.WaitContainer(ctx, &containerspb.WaitContainerRequest{ContainerId: v.id()})
 	}

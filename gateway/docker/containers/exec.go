@@ -105,12 +105,12 @@ func (a api) startExec(ctx context.Context, c *rest.Call) error {
 		wanted = e.streams
 	}
 	// The session may outlive the call, so that the exit status can be queried later.
-	life, hangUp := context.WithCancel(call.To(context.WithoutCancel(ctx), e.nodeID))
+	sessionCtx, hangUp := context.WithCancel(call.To(context.WithoutCancel(ctx), e.nodeID))
 	var eventID string
 	if id.IsStandalone(e.containerID) { // a task's node may run an older release that has no Exec.Id
 		eventID = e.id
 	}
-	s, err := openSession(life, a.inside, &insidepb.Start{
+	s, err := openSession(sessionCtx, a.inside, &insidepb.Start{
 		ContainerId: e.containerID, Size: cmp.Or(size, e.size), Kind: &insidepb.Start_Exec{Exec: &insidepb.Exec{Command: e.command, Id: eventID}},
 	}, wanted)
 	if err != nil {
@@ -121,17 +121,17 @@ func (a api) startExec(ctx context.Context, c *rest.Call) error {
 	e.sessionID, e.hangUp = s.id, hangUp
 	e.pid.Store(int64(s.pid))
 	close(e.opened)
-	ended := make(chan error, 1)
+	done := make(chan error, 1)
 	go func() {
 		defer hangUp()
 		code, err := s.copyOutput(wanted.only(client))
 		e.finish(code, err)
-		ended <- err
+		done <- err
 	}()
 	if r.Detach {
 		return nil
 	}
-	err = s.serve(ctx, client, ended)
+	err = s.serve(ctx, client, done)
 	a.clientLeft(e, c, err)
 	return err
 }

@@ -66,7 +66,7 @@ func conflictOf(err error) error {
 	return err
 }
 
-func refuse(reason string) handler {
+func rejectWith(reason string) handler {
 	return func(_ context.Context, _ *rest.Call, v view) error {
 		return rest.Unsupportedf("container %s belongs to a task: %s", v.name()[1:], reason)
 	}

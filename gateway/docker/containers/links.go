@@ -34,7 +34,7 @@ func splitLink(link string) (target, alias string) {
 // instead.
 func (l lifecycleAPI) removeContainerOrLink(ctx context.Context, c *rest.Call) error {
 	if !c.Bool("link") {
-		return l.either(l.remove, refuse(removedByService))(ctx, c)
+		return l.either(l.remove, rejectWith(removedByService))(ctx, c)
 	}
 	name, alias, _ := strings.Cut(strings.TrimPrefix(c.Name, "/"), "/")
 	v, err := find(ctx, l.shared.containers, name, false)

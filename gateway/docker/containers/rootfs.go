@@ -23,7 +23,7 @@ type rootFS struct {
 func rootFSRoutes(l lifecycleAPI) []rest.Route {
 	f := rootFS{standalonepb.NewRootFSServiceClient(l.shared.conn)}
 	on := func(h standaloneHandler) func(context.Context, *rest.Call) error {
-		return l.either(h, refuse("muster does not snapshot its files; copy them with docker cp"))
+		return l.either(h, rejectWith("muster does not snapshot its files; copy them with docker cp"))
 	}
 	return []rest.Route{
 		{Pattern: "GET /containers/{id}/changes", Handle: on(f.changes), Stream: true},

@@ -38,8 +38,8 @@ func Routes(conn grpc.ClientConnInterface) []rest.Route {
 		{Pattern: "POST /containers/create", Handle: l.create, Stream: true}, // may unpack the image and fill volumes
 		{Pattern: "POST /containers/prune", Handle: l.prune, Stream: true},
 		{Pattern: "DELETE /containers/{id}", Handle: l.removeContainerOrLink, Stream: true},
-		{Pattern: "POST /containers/{id}/rename", Handle: l.either(l.rename, refuse(definedByService))},
-		{Pattern: "POST /containers/{id}/update", Handle: l.either(l.update, refuse(definedByService))},
+		{Pattern: "POST /containers/{id}/rename", Handle: l.either(l.rename, rejectWith(definedByService))},
+		{Pattern: "POST /containers/{id}/update", Handle: l.either(l.update, rejectWith(definedByService))},
 		{Pattern: "GET /containers/json", Handle: a.list},
 		{Pattern: "GET /containers/{id}/json", Handle: a.on(a.inspect)},
 		{Pattern: "GET /containers/{id}/top", Handle: a.on(a.top)},
@@ -82,7 +82,7 @@ func (a api) on(h handler) func(context.Context, *rest.Call) error {
 func find(ctx context.Context, node containerspb.ContainerServiceClient, name string, size bool) (view, error) {
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
-	if id.IsStandalone(name) { // skip LocateContainer, unless this lookup fails: the name may match another kind
+	if id.IsStandalone(name) { // skip LocateContainer; on failure, the name may still match another kind of container
 		if r, err := node.GetContainer(ctx, &containerspb.GetContainerRequest{ContainerId: name, Size: size}); err == nil {
 			return view{r.GetContainer()}, nil
 		}

@@ -121,9 +121,9 @@ func (s session) copyInput(in io.Reader) error {
 	return cmp.Or(err, s.call.CloseSend()) // a broken connection ends the input too
 }
 
-// serve forwards the client's input until the client detaches or the ended channel yields a result. It
+// serve forwards the client's input until the client detaches or the done channel yields a result. It
 // returns that result, nil after a detach, or an error if the client has disconnected.
-func (s session) serve(ctx context.Context, client rest.Stdio, ended <-chan error) error {
+func (s session) serve(ctx context.Context, client rest.Stdio, done <-chan error) error {
 	input := make(chan error, 1)
 	if s.stdin {
 		go func() { input <- s.copyInput(client.In) }()
@@ -131,7 +131,7 @@ func (s session) serve(ctx context.Context, client rest.Stdio, ended <-chan erro
 	var err error
 	for err == nil {
 		select {
-		case err := <-ended:
+		case err := <-done:
 			return err
 		case err = <-input:
 		case <-time.After(probePeriod):

@@ -38,11 +38,11 @@ func (h handlers) info(ctx context.Context, c *rest.Call) error {
 	if err != nil {
 		return err
 	}
-	machine, err := h.local.DescribeMachine(ctx, &nodepb.DescribeMachineRequest{})
+	hostInfo, err := h.local.DescribeMachine(ctx, &nodepb.DescribeMachineRequest{})
 	if err != nil {
 		return err
 	}
-	info := machineInfo(machine)
+	info := machineInfo(hostInfo)
 	info.ID, info.Swarm = cmp.Or(status.GetNodeId(), info.Name), docker.SwarmOf(status).Info
 	if info.Swarm.ControlAvailable {
 		info.Swarm.Cluster = &swarm.ClusterInfo{ID: status.GetClusterId()}
@@ -56,26 +56,26 @@ func (h handlers) info(ctx context.Context, c *rest.Call) error {
 	return c.JSON(http.StatusOK, info)
 }
 
-func machineInfo(machine *nodepb.DescribeMachineResponse) system.Info {
-	d := docker.NodeOf(&controlpb.NodeView{Node: &clusterpb.Node{Description: machine.GetDescription()}}).Description
+func machineInfo(hostInfo *nodepb.DescribeMachineResponse) system.Info {
+	d := docker.NodeOf(&controlpb.NodeView{Node: &clusterpb.Node{Description: hostInfo.GetDescription()}}).Description
 	labels := []string{}
 	for key, value := range d.Engine.Labels {
 		labels = append(labels, key+"="+value)
 	}
 	slices.Sort(labels)
 	driver, security := "cgroupfs", []string{"name=seccomp,profile=builtin", "name=cgroupns"}
-	if machine.GetSystemdCgroups() {
+	if hostInfo.GetSystemdCgroups() {
 		driver = "systemd"
 	}
-	if machine.GetApparmorProfile() != "" {
+	if hostInfo.GetApparmorProfile() != "" {
 		security = slices.Insert(security, 0, "name=apparmor")
 	}
 	return system.Info{
-		Name: d.Hostname, Labels: labels, ServerVersion: docker.EngineVersion, DockerRootDir: machine.GetStateDir(),
-		OperatingSystem: machine.GetOperatingSystem(), OSType: d.Platform.OS, Architecture: d.Platform.Architecture, KernelVersion: d.Kernel,
+		Name: d.Hostname, Labels: labels, ServerVersion: docker.EngineVersion, DockerRootDir: hostInfo.GetStateDir(),
+		OperatingSystem: hostInfo.GetOperatingSystem(), OSType: d.Platform.OS, Architecture: d.Platform.Architecture, KernelVersion: d.Kernel,
 		NCPU: int(d.Resources.NanoCPUs / 1e9), MemTotal: d.Resources.MemoryBytes, GenericResources: d.Resources.GenericResources,
 		SecurityOptions: security,
-		CgroupDriver:    driver, CgroupVersion: fmt.Sprint(machine.GetCgroupVersion()), OomKillDisable: machine.GetCgroupVersion() == 1,
+		CgroupDriver:    driver, CgroupVersion: fmt.Sprint(hostInfo.GetCgroupVersion()), OomKillDisable: hostInfo.GetCgroupVersion() == 1,
 		ContainerdCommit: system.Commit{ID: d.Engine.ContainerdVersion},
 		SystemTime:       time.Now().Format(time.RFC3339Nano), NGoroutines: runtime.NumGoroutine(),
 
@@ -116,7 +116,7 @@ func (h handlers) addCluster(ctx context.Context, info *swarm.Info) error {
 func (h handlers) addCounts(ctx context.Context, info *system.Info) error {
 	ctx, cancel := context.WithTimeout(ctx, infoQueryTimeout)
 	defer cancel()
-	held, err := images.List(ctx, h.conn)
+	list, err := images.List(ctx, h.conn)
 	if err != nil && !errdefs.IsPermissionDenied(err) { // a scoped user sees no images
 		return err
 	}
@@ -124,7 +124,7 @@ func (h handlers) addCounts(ctx context.Context, info *system.Info) error {
 	if err != nil {
 		return err
 	}
-	info.Images, info.Containers = len(held), len(all)
+	info.Images, info.Containers = len(list), len(all)
 	for _, c := range all {
 		switch c.State {
 		case container.StateRunning:

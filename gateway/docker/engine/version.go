@@ -30,11 +30,11 @@ func (h handlers) ping(ctx context.Context, c *rest.Call) error {
 }
 
 func (h handlers) version(ctx context.Context, c *rest.Call) error {
-	machine, err := h.local.DescribeMachine(ctx, &nodepb.DescribeMachineRequest{})
+	hostInfo, err := h.local.DescribeMachine(ctx, &nodepb.DescribeMachineRequest{})
 	if err != nil {
 		return err
 	}
-	d := machine.GetDescription()
+	d := hostInfo.GetDescription()
 	v := system.VersionResponse{
 		Platform: system.PlatformInfo{Name: "muster"}, Version: docker.EngineVersion,
 		APIVersion: rest.MaxVersion.String(), MinAPIVersion: rest.MinVersion.String(), GoVersion: runtime.Version(),

@@ -49,13 +49,13 @@ func checkFailure(t *testing.T, path string, err error, status int, prefix strin
 
 func TestPullOfMissingImageUsesDockerMessages(t *testing.T) {
 	const path = "/images/create?fromImage=app&tag=1"
-	refused := func(r *image.Refusal) error {
+	rejectedPull := func(r *image.Refusal) error {
 		r.Registry = "docker.io"
 		return call.WithSubject(r, call.ReasonImageUnresolved, "app:1")
 	}
-	checkFailure(t, path, refused(&image.Refusal{Err: errdefs.ErrNotFound}),
+	checkFailure(t, path, rejectedPull(&image.Refusal{Err: errdefs.ErrNotFound}),
 		http.StatusNotFound, `{"message":"No such image: app:1: registry docker.io does not have it;`)
-	checkFailure(t, path, refused(&image.Refusal{Err: errors.New("denied"), Unauthorized: true}),
+	checkFailure(t, path, rejectedPull(&image.Refusal{Err: errors.New("denied"), Unauthorized: true}),
 		http.StatusNotFound, `{"message":"pull access denied for app:1, repository does not exist or may require 'docker login': registry docker.io`)
 	checkFailure(t, path, errdefs.ErrPermissionDenied.WithMessage("viewers cannot pull"), http.StatusForbidden, `{"message":"viewers cannot pull"`)
 }

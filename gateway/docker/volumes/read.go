@@ -20,19 +20,19 @@ func (a api) list(ctx context.Context, c *rest.Call) error {
 	if err != nil {
 		return err
 	}
-	answer := volume.ListResponse{Volumes: []volume.Volume{}}
+	resp := volume.ListResponse{Volumes: []volume.Volume{}}
 	all, err := a.volumes.List(ctx)
 	if rest.IsNoManager(err) {
-		answer.Warnings = []string{"this node is not a manager, and only managers list volumes"}
+		resp.Warnings = []string{"this node is not a manager, and only managers list volumes"}
 	} else if err != nil {
 		return err
 	}
 	for _, v := range all {
 		if !v.GetVolume().GetRemoved() && filter.Selected(known, f, v) {
-			answer.Volumes = append(answer.Volumes, v.Docker())
+			resp.Volumes = append(resp.Volumes, v.Docker())
 		}
 	}
-	return c.JSON(http.StatusOK, answer)
+	return c.JSON(http.StatusOK, resp)
 }
 
 func (a api) inspect(ctx context.Context, c *rest.Call) error {

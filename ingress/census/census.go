@@ -28,19 +28,19 @@ type List[T any] func([]netip.Addr) (n map[netip.Addr]T, cost time.Duration, err
 type Census[T any] struct {
 	list List[T]
 	// counting serializes counts and guards the fields below.
-	counting *semaphore.Weighted
-	began    time.Time // start of the last count
-	next     time.Time // earliest time of the next count
-	found    map[netip.Addr]T
-	err      error
+	counting  *semaphore.Weighted
+	startedAt time.Time // start of the last count
+	next      time.Time // earliest time of the next count
+	found     map[netip.Addr]T
+	err       error
 
-	mu    sync.Mutex
-	asked map[netip.Addr]int // number of callers waiting for each address
+	mu      sync.Mutex
+	waiters map[netip.Addr]int // number of callers waiting for each address
 }
 
 // New returns a census that has not counted yet.
 func New[T any](list List[T]) *Census[T] {
-	return &Census[T]{list: list, counting: semaphore.NewWeighted(1), asked: make(map[netip.Addr]int)}
+	return &Census[T]{list: list, counting: semaphore.NewWeighted(1), waiters: make(map[netip.Addr]int)}
 }
 
 // Count returns the result for each address, from a count that started after the call. It stops
@@ -53,7 +53,7 @@ func (c *Census[T]) Count(ctx context.Context, addrs []netip.Addr) (map[netip.Ad
 		return nil, fmt.Errorf("wait for a connection count: %w", err)
 	}
 	defer c.counting.Release(1)
-	if c.began.Before(called) {
+	if c.startedAt.Before(called) {
 		if err := c.runCount(ctx); err != nil {
 			return nil, err
 		}
@@ -73,8 +73,8 @@ func (c *Census[T]) addWaiters(addrs []netip.Addr, more int) {
 	defer c.mu.Unlock()
 	for _, a := range addrs {
 		a = a.Unmap()
-		if c.asked[a] += more; c.asked[a] == 0 {
-			delete(c.asked, a)
+		if c.waiters[a] += more; c.waiters[a] == 0 {
+			delete(c.waiters, a)
 		}
 	}
 }
@@ -83,7 +83,7 @@ func (c *Census[T]) addWaiters(addrs []netip.Addr, more int) {
 func (c *Census[T]) wanted() []netip.Addr {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return slices.AppendSeq(make([]netip.Addr, 0, len(c.asked)), maps.Keys(c.asked))
+	return slices.AppendSeq(make([]netip.Addr, 0, len(c.waiters)), maps.Keys(c.waiters))
 }
 
 // runCount waits until the next count is due and runs it. It returns an error only if ctx is done
@@ -94,7 +94,7 @@ func (c *Census[T]) runCount(ctx context.Context) error {
 			return fmt.Errorf("wait for a connection count: %w", context.Cause(ctx))
 		}
 	}
-	c.began = time.Now()
+	c.startedAt = time.Now()
 	var cost time.Duration
 	c.found, cost, c.err = c.list(c.wanted())
 	c.next = time.Now().Add((cpuShareDivisor - 1) * cost)

@@ -36,10 +36,10 @@ func TestCensus(t *testing.T) {
 		for range tasks {
 			wg.Go(func() {
 				for ctx.Err() == nil {
-					asked := time.Now()
+					requestedAt := time.Now()
 					counts, err := c.Count(ctx, []netip.Addr{a, netip.MustParseAddr("fd00::1")})
-					if n := counts[a]; err == nil && (n != 0 && n != 3 || n != 0 && asked.After(ended)) {
-						t.Errorf("counted %d connections in a request made %v after they closed", n, asked.Sub(ended))
+					if n := counts[a]; err == nil && (n != 0 && n != 3 || n != 0 && requestedAt.After(ended)) {
+						t.Errorf("counted %d connections in a request made %v after they closed", n, requestedAt.Sub(ended))
 					}
 					select {
 					case <-ctx.Done():
@@ -60,13 +60,13 @@ func TestCensus(t *testing.T) {
 func TestIntervalDependsOnCPUTime(t *testing.T) {
 	const cost = 10 * time.Millisecond
 	synctest.Test(t, func(t *testing.T) {
-		var asked [][]netip.Addr
+		var requested [][]netip.Addr
 		c := New(func(addrs []netip.Addr) (map[netip.Addr]int, time.Duration, error) {
 			time.Sleep(time.Second) // advances the fake clock
-			asked = append(asked, addrs)
-			return map[netip.Addr]int{netip.MustParseAddr("10.128.0.1"): len(asked)}, cost, nil
+			requested = append(requested, addrs)
+			return map[netip.Addr]int{netip.MustParseAddr("10.128.0.1"): len(requested)}, cost, nil
 		})
-		ask := func(addrs ...string) (n int) {
+		query := func(addrs ...string) (n int) {
 			t.Helper()
 			var list []netip.Addr
 			for _, a := range addrs {
@@ -79,19 +79,19 @@ func TestIntervalDependsOnCPUTime(t *testing.T) {
 			return counts[list[0]]
 		}
 		start := time.Now()
-		if n := ask("::ffff:10.128.0.1"); n != 1 {
+		if n := query("::ffff:10.128.0.1"); n != 1 {
 			t.Errorf("%d connections, want 1", n)
 		}
 		time.Sleep(time.Millisecond)
 		var others sync.WaitGroup
 		for range 3 {
-			others.Go(func() { ask("10.128.0.1", "10.128.0.2") })
+			others.Go(func() { query("10.128.0.1", "10.128.0.2") })
 		}
 		others.Wait()
 		if took, want := time.Since(start), 2*time.Second+(cpuShareDivisor-1)*cost; took != want {
 			t.Errorf("two counts took %v, want %v", took, want)
 		}
-		if diff := cmp.Diff([]int{1, 2}, []int{len(asked[0]), len(asked[1])}); diff != "" {
+		if diff := cmp.Diff([]int{1, 2}, []int{len(requested[0]), len(requested[1])}); diff != "" {
 			t.Errorf("addresses counted (-want +got):\n%s", diff)
 		}
 		if left := c.wanted(); len(left) > 0 {

@@ -105,8 +105,8 @@ func (n *node) load(netns, form string, clients int, d time.Duration) (took []ti
 				q := new(dns.Msg)
 				q.SetQuestion(fmt.Sprintf(form, (i*7+k*1000)%10_000), dns.TypeA)
 				raw, _ := q.Pack()
-				began := time.Now()
-				_ = conn.SetReadDeadline(began.Add(time.Second))
+				start := time.Now()
+				_ = conn.SetReadDeadline(start.Add(time.Second))
 				if _, err := conn.Conn.Write(raw); err != nil {
 					n.Error(err)
 					return
@@ -115,7 +115,7 @@ func (n *node) load(netns, form string, clients int, d time.Duration) (took []ti
 					n.Error(err)
 					return
 				}
-				mine = append(mine, time.Since(began))
+				mine = append(mine, time.Since(start))
 			}
 			mu.Lock()
 			defer mu.Unlock()
@@ -138,9 +138,9 @@ func BenchmarkChange(b *testing.B) {
 		for i := range 1000 {
 			s := u.Services[i]
 			s.Endpoints = s.Endpoints[:i%3]
-			began := time.Now()
+			start := time.Now()
 			n.change(names.Update{Index: n.index + 1, Services: []names.Service{s}})
-			took = append(took, time.Since(began))
+			took = append(took, time.Since(start))
 		}
 		slices.Sort(took)
 		b.ReportMetric(float64(took[len(took)/2].Microseconds()), "p50-µs")
@@ -158,7 +158,7 @@ func BenchmarkDaemonRestarts(b *testing.B) {
 	for b.Loop() {
 		a := n.startQueryLoad(task, "udp", "svc1.", "NOERROR 10.0.0.6", 8, 5*time.Second)
 		restarts := 0
-		for ; a.answered.Load() < 100_000; restarts++ {
+		for ; a.responded.Load() < 100_000; restarts++ {
 			n.daemon()
 			u.Index++
 			n.change(*u)
@@ -188,14 +188,14 @@ func BenchmarkRestart(b *testing.B) {
 			last := clients[tasks-1].Netns
 			n.in(last, "ip", "link", "set", "lo", "up")
 			c, _ := n.startSupervised()
-			began := time.Now()
+			start := time.Now()
 			if err := n.feed.Change(cluster(10_000, clients...)); err != nil {
 				b.Fatal(err)
 			}
 			n.waitForReport("the first table", func(index uint64, _ map[string]string) bool { return index == 1 })
-			first := time.Since(began)
+			first := time.Since(start)
 			for b.Loop() {
-				began := time.Now()
+				start := time.Now()
 				p, err := os.FindProcess(c.Pid())
 				if err != nil {
 					b.Fatal(err)
@@ -209,7 +209,7 @@ func BenchmarkRestart(b *testing.B) {
 						break
 					}
 				}
-				b.ReportMetric(float64(time.Since(began).Milliseconds()), "down-ms")
+				b.ReportMetric(float64(time.Since(start).Milliseconds()), "down-ms")
 			}
 			b.ReportMetric(float64(first.Milliseconds()), "first-ms")
 			b.ReportMetric(float64(rss(b, c.Pid()))/(1<<20), "rss-MiB")

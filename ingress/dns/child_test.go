@@ -52,18 +52,18 @@ type node struct {
 	home string // the network namespace of the node
 	feed *Feed
 
-	mu      sync.Mutex
-	index   uint64
-	trouble map[string]string
-	told    chan struct{} // closed when the resolver reports
-	stop    func()
+	mu       sync.Mutex
+	index    uint64
+	problems map[string]string
+	reported chan struct{} // closed when the resolver reports
+	stop     func()
 }
 
 func newNode(t testing.TB) *node {
 	t.Helper()
 	needs.Root(t, "network namespaces")
 	needs.Programs(t, "ip", "nsenter")
-	n := &node{TB: t, dir: t.TempDir(), told: make(chan struct{})}
+	n := &node{TB: t, dir: t.TempDir(), reported: make(chan struct{})}
 	n.home = n.netns("node")
 	if err := os.WriteFile(filepath.Join(n.dir, "resolv.conf"), []byte("nameserver 127.0.0.1\n"), 0o644); err != nil {
 		t.Fatal(err)
@@ -82,12 +82,12 @@ func (n *node) daemon() {
 	}
 	n.feed = NewFeed(FeedConfig{
 		Socket: n.socket(), Log: slog.New(slog.NewTextHandler(n.Output(), nil)),
-		Applied: func(index uint64, trouble map[string]string) {
+		Applied: func(index uint64, problems map[string]string) {
 			n.mu.Lock()
 			defer n.mu.Unlock()
-			n.index, n.trouble = index, trouble
-			close(n.told)
-			n.told = make(chan struct{})
+			n.index, n.problems = index, problems
+			close(n.reported)
+			n.reported = make(chan struct{})
 		},
 	})
 	ctx, cancel := context.WithCancel(context.Background())
@@ -102,33 +102,33 @@ func (n *node) daemon() {
 }
 
 // waitForReport waits until the resolver's report satisfies cond.
-func (n *node) waitForReport(what string, cond func(index uint64, trouble map[string]string) bool) {
+func (n *node) waitForReport(desc string, cond func(index uint64, problems map[string]string) bool) {
 	n.Helper()
 	timeout := time.After(time.Minute)
 	for {
 		n.mu.Lock()
-		ok, told := cond(n.index, n.trouble), n.told
+		ok, reported := cond(n.index, n.problems), n.reported
 		n.mu.Unlock()
 		if ok {
 			return
 		}
 		select {
-		case <-told:
+		case <-reported:
 		case <-timeout:
-			n.Fatalf("waited a minute for %s; at index %d, conditions %v", what, n.index, n.trouble)
+			n.Fatalf("waited a minute for %s; at index %d, conditions %v", desc, n.index, n.problems)
 		}
 	}
 }
 
 // eventually polls until cond is true, for at most twenty seconds.
-func eventually(t testing.TB, what string, cond func() bool) {
+func eventually(t testing.TB, desc string, cond func() bool) {
 	t.Helper()
 	deadline := time.Now().Add(20 * time.Second)
-	look := time.NewTicker(time.Millisecond)
-	defer look.Stop()
-	for ; !cond(); <-look.C {
+	ticker := time.NewTicker(time.Millisecond)
+	defer ticker.Stop()
+	for ; !cond(); <-ticker.C {
 		if time.Now().After(deadline) {
-			t.Fatalf("waited twenty seconds for %s", what)
+			t.Fatalf("waited twenty seconds for %s", desc)
 		}
 	}
 }
@@ -237,8 +237,8 @@ func (n *node) connect(netns, network string) *dns.Conn {
 	return &dns.Conn{Conn: conn}
 }
 
-// ask queries a name and returns the response code and addresses.
-func (n *node) ask(conn *dns.Conn, name string) string {
+// query queries a name and returns the response code and addresses.
+func (n *node) query(conn *dns.Conn, name string) string {
 	n.Helper()
 	q := new(dns.Msg)
 	q.SetQuestion(name, dns.TypeA)
@@ -262,7 +262,7 @@ func (n *node) ask(conn *dns.Conn, name string) string {
 	return text
 }
 
-// server responds to every query with addr, over UDP and TCP in a namespace, until the test ends.
+// server runs a DNS server in a namespace until the test ends. It answers every UDP and TCP query with addr.
 func (n *node) server(netns, at, addr string) { n.slowServer(netns, at, addr, 0) }
 
 // slowServer is like server, but delays each response.

@@ -83,8 +83,8 @@ func (r *resolver) serve(ctx context.Context, l net.Listener) {
 		}
 	})
 	var current *daemonConn
-	look := time.NewTicker(reconcileInterval)
-	defer look.Stop()
+	ticker := time.NewTicker(reconcileInterval)
+	defer ticker.Stop()
 	for {
 		select {
 		case <-ctx.Done():
@@ -100,7 +100,7 @@ func (r *resolver) serve(ctx context.Context, l net.Listener) {
 			current = r.handshake(conn)
 		case u := <-current.updates():
 			r.apply(current, u)
-		case <-look.C:
+		case <-ticker.C:
 			if r.hasTable {
 				current.report(r.listeners.reconcile(r.table.Load()), r.others.Silent(), r.count.stats())
 			}
@@ -130,7 +130,7 @@ func (r *resolver) apply(from *daemonConn, u *names.Update) {
 		return
 	}
 	r.table.Store(t)
-	trouble := r.listeners.update(t, &from.parts)
+	problems := r.listeners.update(t, &from.parts)
 	from.draft = nil
 	if !r.hasTable {
 		r.hasTable = true
@@ -138,7 +138,7 @@ func (r *resolver) apply(from *daemonConn, u *names.Update) {
 	}
 	from.lastStatus.Updates++
 	from.lastStatus.Index = t.Index()
-	from.sendStatus(trouble, r.others.Silent(), r.count.stats())
+	from.sendStatus(problems, r.others.Silent(), r.count.stats())
 }
 
 // daemonConn is the connection to a daemon. nil means no connection.
@@ -187,16 +187,16 @@ func (t *daemonConn) updates() <-chan *names.Update {
 
 // report sends the client errors, the unresponsive servers and the counters to the daemon, if any
 // of them changed.
-func (t *daemonConn) report(trouble map[string]string, silent []netip.AddrPort, stats Stats) {
-	if t != nil && t.lastStatus.Updates > 0 && (!maps.Equal(t.lastStatus.Trouble, trouble) || !slices.Equal(t.lastStatus.Silent, silent) || t.lastStatus.Stats != stats) {
-		t.sendStatus(trouble, silent, stats)
+func (t *daemonConn) report(problems map[string]string, silent []netip.AddrPort, stats Stats) {
+	if t != nil && t.lastStatus.Updates > 0 && (!maps.Equal(t.lastStatus.Trouble, problems) || !slices.Equal(t.lastStatus.Silent, silent) || t.lastStatus.Stats != stats) {
+		t.sendStatus(problems, silent, stats)
 	}
 }
 
 // sendStatus sends the current status to the daemon. If the daemon does not read the status in time, sendStatus closes
 // the connection.
-func (t *daemonConn) sendStatus(trouble map[string]string, silent []netip.AddrPort, stats Stats) {
-	t.lastStatus.Trouble, t.lastStatus.Silent, t.lastStatus.Stats = trouble, silent, stats
+func (t *daemonConn) sendStatus(problems map[string]string, silent []netip.AddrPort, stats Stats) {
+	t.lastStatus.Trouble, t.lastStatus.Silent, t.lastStatus.Stats = problems, silent, stats
 	_ = t.conn.SetWriteDeadline(time.Now().Add(time.Second))
 	if err := write(t.conn, t.lastStatus); err != nil {
 		_ = t.conn.Close()

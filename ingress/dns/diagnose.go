@@ -48,31 +48,31 @@ func (f *Feed) Probe(ctx context.Context) []string {
 	return lines
 }
 
-// diagnose lists the problems that keep tasks from looking up names, and sends test queries from some tasks. The asked
+// diagnose lists the problems that keep tasks from looking up names, and sends test queries from some tasks. The probes
 // argument is the maximum number of those tasks.
-func (f *Feed) diagnose(ctx context.Context, asked int) (lines []string) {
+func (f *Feed) diagnose(ctx context.Context, probes int) (lines []string) {
 	f.mu.Lock()
-	table, told, connected, reason, trouble := f.table, f.told, f.conn != nil, f.reason, f.lastStatus.Trouble
+	table, hasTable, connected, reason, problems := f.table, f.hasTable, f.conn != nil, f.reason, f.lastStatus.Trouble
 	f.mu.Unlock()
-	if !told {
+	if !hasTable {
 		return nil // the resolver is not needed yet
 	}
 	if !connected {
 		return []string{fmt.Sprintf("the DNS resolver for tasks is not running or not accepting updates: %v", reason)}
 	}
-	for _, id := range slices.Sorted(maps.Keys(trouble)) {
+	for _, id := range slices.Sorted(maps.Keys(problems)) {
 		if c := table.Client(id); c != nil && c.Source == names.Cluster && netnsExists(c.Netns) {
-			lines = append(lines, fmt.Sprintf("task %s cannot resolve names: %s", id, trouble[id]))
+			lines = append(lines, fmt.Sprintf("task %s cannot resolve names: %s", id, problems[id]))
 		}
 	}
 	for c := range table.Clients() {
-		if asked == 0 {
+		if probes == 0 {
 			break
 		}
-		if c.Source != names.Cluster || len(c.Hosts) == 0 || trouble[c.ID] != "" || !netnsExists(c.Netns) {
+		if c.Source != names.Cluster || len(c.Hosts) == 0 || problems[c.ID] != "" || !netnsExists(c.Netns) {
 			continue
 		}
-		asked--
+		probes--
 		if err := queryOwnName(ctx, c); err != nil && netnsExists(c.Netns) {
 			lines = append(lines, fmt.Sprintf("the resolver does not respond in task %s: %v", c.ID, err))
 		}

@@ -32,7 +32,7 @@ type FeedConfig struct {
 	Socket string
 	// Applied is called with the index of the active table and the errors of clients that cannot
 	// query, whenever either changes. Calls do not overlap. It may be nil.
-	Applied func(index uint64, trouble map[string]string)
+	Applied func(index uint64, problems map[string]string)
 	// Inherited lists the sources that may have entries in the resolver from the previous daemon. The
 	// resolver keeps those entries until a Whole update replaces them.
 	Inherited []names.Source
@@ -46,7 +46,7 @@ type Feed struct {
 
 	mu         sync.Mutex
 	table      *names.Table
-	told       bool            // Change was called at least once
+	hasTable   bool            // Change was called at least once
 	inherited  []names.Source  // sources whose entries only the resolver has
 	behind     []*names.Update // updates not yet sent
 	sent       uint64          // number of updates sent on this connection
@@ -76,26 +76,26 @@ func (f *Feed) Change(u *names.Update) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	table, err := f.table.Apply(u)
-	f.table, f.told, f.ready = table, true, 0
+	f.table, f.hasTable, f.ready = table, true, 0
 	if u.Whole {
 		f.inherited = slices.DeleteFunc(f.inherited, func(s names.Source) bool { return !slices.Contains(u.Keep, s) })
 	}
 	f.behind = append(f.behind, u)
 	if len(f.behind) > maxQueuedUpdates {
-		f.behind = []*names.Update{f.whole()}
+		f.behind = []*names.Update{f.fullUpdate()}
 	}
 	f.wake()
 	return err
 }
 
-// whole returns the update that gives a resolver the complete table. f.mu must be held.
-func (f *Feed) whole() *names.Update {
+// fullUpdate returns the update that gives a resolver the complete table. f.mu must be held.
+func (f *Feed) fullUpdate() *names.Update {
 	u := f.table.Whole()
 	u.Keep = slices.Clone(f.inherited)
 	return u
 }
 
-// Succeed waits until the resolver with the given PID has the entries of all sources and serves all
+// Succeed waits until the resolver with the given PID has received the entries of all sources and is serving all
 // queries, so that the previous resolver can exit.
 func (f *Feed) Succeed(ctx context.Context, pid int) error {
 	f.mu.Lock()
@@ -141,10 +141,10 @@ func (f *Feed) Run(ctx context.Context) error {
 	delays := wait.Exact(minRetryDelay, maxRetryDelay)
 	reason, started := "", time.Now()
 	for ctx.Err() == nil {
-		began := time.Now()
+		start := time.Now()
 		err := f.stream(ctx)
 		f.end(err)
-		if time.Since(began) > maxRetryDelay {
+		if time.Since(start) > maxRetryDelay {
 			delays.Reset()
 			reason = ""
 		}
@@ -162,9 +162,9 @@ func (f *Feed) Run(ctx context.Context) error {
 func (f *Feed) awaitFirst(ctx context.Context) bool {
 	for {
 		f.mu.Lock()
-		told, woken := f.told, f.woken
+		hasTable, woken := f.hasTable, f.woken
 		f.mu.Unlock()
-		if told {
+		if hasTable {
 			return true
 		}
 		select {
@@ -202,13 +202,13 @@ func (f *Feed) stream(ctx context.Context) error {
 	if err := h.check(); err != nil {
 		return err
 	}
-	whole, err := f.begin(conn, h.Pid)
+	full, err := f.begin(conn, h.Pid)
 	if err != nil {
 		return err
 	}
 	broken := make(chan error, 1)
 	go func() { broken <- f.listen(in, h.Pid) }()
-	updates, woken := []*names.Update{whole}, (<-chan struct{})(nil)
+	updates, woken := []*names.Update{full}, (<-chan struct{})(nil)
 	for {
 		for _, u := range updates {
 			for _, part := range splitUpdate(u) {
@@ -230,14 +230,14 @@ func (f *Feed) stream(ctx context.Context) error {
 
 // begin makes conn the connection that receives updates, and returns the complete table to send
 // first.
-func (f *Feed) begin(conn net.Conn, pid int) (whole *names.Update, err error) {
+func (f *Feed) begin(conn net.Conn, pid int) (full *names.Update, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.wanted != 0 && f.wanted != pid {
 		return nil, fmt.Errorf("expected resolver process %d, but connected to process %d", f.wanted, pid)
 	}
 	f.conn, f.behind, f.sent, f.ready = conn, nil, 1, 0
-	return f.whole(), nil
+	return f.fullUpdate(), nil
 }
 
 func (f *Feed) end(reason error) {

@@ -66,11 +66,11 @@ func TestFlood(t *testing.T) {
 	for _, network := range []string{"udp", "tcp"} {
 		conn := n.connect(quiet, network)
 		for range 20 {
-			if got, want := n.ask(conn, "web."), "NOERROR 10.1.0.2"; got != want {
+			if got, want := n.query(conn, "web."), "NOERROR 10.1.0.2"; got != want {
 				t.Fatalf("another task got %s over %s, want %s", got, network, want)
 			}
 		}
-		if got, want := n.ask(conn, "example.org."), "NOERROR 192.0.2.9"; got != want {
+		if got, want := n.query(conn, "example.org."), "NOERROR 192.0.2.9"; got != want {
 			t.Errorf("another task got %s over %s, want %s", got, network, want)
 		}
 	}

@@ -103,7 +103,7 @@ func (l *loop) servePackets(d *listener, n int) bool {
 		if from == nil {
 			return false
 		}
-		l.resolver.answer(d.client, packet, false, func(raw []byte) { d.send(raw, from) })
+		l.resolver.handleQuery(d.client, packet, false, func(raw []byte) { d.send(raw, from) })
 	}
 	return true
 }

@@ -19,10 +19,10 @@ const (
 	maxAliases = 8
 )
 
-// answer calls reply exactly once with the response to a client's packet, or with nil if the sender
+// handleQuery calls reply exactly once with the response to a client's packet, or with nil if the sender
 // is not a DNS client. The call happens immediately, or later from another goroutine. If stream is
 // set, only the DNS format limits the response size.
-func (r *resolver) answer(client string, packet []byte, stream bool, reply func([]byte)) {
+func (r *resolver) handleQuery(client string, packet []byte, stream bool, reply func([]byte)) {
 	q := new(dns.Msg)
 	err := q.Unpack(packet)
 	if len(packet) < headerLen || q.Response {

@@ -46,7 +46,7 @@ func newOfflineResolver(t testing.TB, endpoints int) *resolver {
 func (r *resolver) respond(t testing.TB, packet []byte, stream bool) *dns.Msg {
 	t.Helper()
 	got := make(chan []byte, 1)
-	r.answer("c", packet, stream, func(raw []byte) { got <- raw })
+	r.handleQuery("c", packet, stream, func(raw []byte) { got <- raw })
 	raw := <-got
 	if raw == nil {
 		return nil
@@ -117,7 +117,7 @@ func TestResponseSize(t *testing.T) {
 	for name, tt := range map[string]struct {
 		size, max uint16
 		stream    bool
-		whole     bool
+		full      bool
 	}{
 		"plain":             {0, 512, false, false},
 		"tiny":              {100, 512, false, false},
@@ -132,7 +132,7 @@ func TestResponseSize(t *testing.T) {
 		})
 		m := r.respond(t, q, tt.stream)
 		m.Compress = true
-		if m.Len() > int(tt.max) || m.Truncated == tt.whole || tt.whole != (len(m.Answer) == 500) || len(m.Answer) < 20 {
+		if m.Len() > int(tt.max) || m.Truncated == tt.full || tt.full != (len(m.Answer) == 500) || len(m.Answer) < 20 {
 			t.Errorf("%s: %d records in %d bytes, truncated: %t", name, len(m.Answer), m.Len(), m.Truncated)
 		}
 		if opt := m.IsEdns0(); (opt != nil) != (tt.size > 0) || opt != nil && !opt.Do() {

@@ -29,8 +29,8 @@ const loopback = 1
 // redirect creates the table in the network namespace of the calling thread, if it is missing. The
 // table remains after the resolver exits.
 func redirect() error {
-	there, err := hasRedirectTable()
-	if there || err != nil {
+	exists, err := hasRedirectTable()
+	if exists || err != nil {
 		return err
 	}
 	// Newer kernels do not let rules modify packets in a network namespace owned by a user namespace.
@@ -57,12 +57,12 @@ const sourceOffset, destinationOffset = 12, 16
 
 // redirectByNAT redirects as Docker does, at the cost of tracking the task's connections.
 func redirectByNAT(c *nftables.Conn, t *nftables.Table) {
-	asked := c.AddChain(&nftables.Chain{
+	queries := c.AddChain(&nftables.Chain{
 		Table: t, Name: "asked", Type: nftables.ChainTypeNAT,
 		Hooknum: nftables.ChainHookOutput, Priority: nftables.ChainPriorityNATDest,
 	})
 	for _, protocol := range []byte{unix.IPPROTO_UDP, unix.IPPROTO_TCP} {
-		c.AddRule(&nftables.Rule{Table: t, Chain: asked, Exprs: append(matchPort(protocol, destinationOffset, 2, queryPort),
+		c.AddRule(&nftables.Rule{Table: t, Chain: queries, Exprs: append(matchPort(protocol, destinationOffset, 2, queryPort),
 			&expr.Immediate{Register: 1, Data: binary.BigEndian.AppendUint16(nil, listenPort)},
 			&expr.NAT{Type: expr.NATTypeDestNAT, Family: unix.NFPROTO_IPV4, RegProtoMin: 1},
 		)})
@@ -74,11 +74,11 @@ func redirectByRewriting(c *nftables.Conn, t *nftables.Table) {
 	// If the task uses connection tracking, conntrack sees port 53 in both directions. A query is tracked on
 	// output, before it is rewritten, and is not tracked again on input. A response is rewritten before
 	// conntrack sees it.
-	asked := c.AddChain(&nftables.Chain{
+	queries := c.AddChain(&nftables.Chain{
 		Table: t, Name: "asked", Type: nftables.ChainTypeFilter,
 		Hooknum: nftables.ChainHookPrerouting, Priority: nftables.ChainPriorityRaw,
 	})
-	answered := c.AddChain(&nftables.Chain{
+	replies := c.AddChain(&nftables.Chain{
 		Table: t, Name: "answered", Type: nftables.ChainTypeFilter,
 		Hooknum: nftables.ChainHookOutput, Priority: nftables.ChainPriorityRaw,
 	})
@@ -87,8 +87,8 @@ func redirectByRewriting(c *nftables.Conn, t *nftables.Table) {
 			&expr.Meta{Key: expr.MetaKeyIIF, Register: 1},
 			&expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: binaryutil.NativeEndian.PutUint32(loopback)},
 		}
-		c.AddRule(&nftables.Rule{Table: t, Chain: asked, Exprs: append(onLoopback, rewrite(protocol, destinationOffset, 2, queryPort, listenPort)...)})
-		c.AddRule(&nftables.Rule{Table: t, Chain: answered, Exprs: rewrite(protocol, sourceOffset, 0, listenPort, queryPort)})
+		c.AddRule(&nftables.Rule{Table: t, Chain: queries, Exprs: append(onLoopback, rewrite(protocol, destinationOffset, 2, queryPort, listenPort)...)})
+		c.AddRule(&nftables.Rule{Table: t, Chain: replies, Exprs: rewrite(protocol, sourceOffset, 0, listenPort, queryPort)})
 	}
 }
 
@@ -107,12 +107,12 @@ func hasRedirectTable() (bool, error) {
 	if err != nil {
 		return fail(err)
 	}
-	ask := netlink.Message{
+	request := netlink.Message{
 		Header: netlink.Header{Type: unix.NFNL_SUBSYS_NFTABLES<<8 | unix.NFT_MSG_GETTABLE, Flags: netlink.Request},
 		Data:   append([]byte{unix.AF_INET, unix.NFNETLINK_V0, 0, 0}, name...),
 	}
-	ask.Header.Length = uint32(unix.SizeofNlMsghdr + len(ask.Data))
-	raw, err := ask.MarshalBinary()
+	request.Header.Length = uint32(unix.SizeofNlMsghdr + len(request.Data))
+	raw, err := request.MarshalBinary()
 	if err != nil {
 		return fail(err)
 	}

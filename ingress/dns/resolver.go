@@ -58,18 +58,18 @@ func Run(ctx context.Context, cfg Config) error {
 			looped <- nil
 		}
 	}()
-	told := make(chan struct{})
+	done := make(chan struct{})
 	go func() {
-		defer close(told)
+		defer close(done)
 		r.serve(serving, control)
 	}()
 	<-serving.Done()
 	_ = control.Close()
-	<-told
+	<-done
 	// Answer the queries that were already received.
 	l.stop()
 	err = <-looped
-	l.streams.ending.Store(true)
+	l.streams.closing.Store(true)
 	r.listeners.drain() //nolint:contextcheck // as above
 	l.streams.serving.Wait()
 	r.others.Wait()

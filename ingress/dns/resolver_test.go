@@ -46,17 +46,17 @@ func TestNames(t *testing.T) {
 			{back, "web.", "REFUSED"},
 			{back, "example.com.", "REFUSED"},
 		} {
-			if got := n.ask(n.connect(tt.netns, network), tt.name); got != tt.want {
+			if got := n.query(n.connect(tt.netns, network), tt.name); got != tt.want {
 				t.Errorf("%s over %s: %s, want %s", tt.name, network, got, tt.want)
 			}
 		}
 	}
 	web, db := n.connect(front, "udp"), n.connect(back, "tcp")
 	n.change(names.Update{Index: 2, Services: []names.Service{service("f", "web", "10.1.0.3")}, GoneServices: []names.Key{{Network: "b", Name: "db"}}})
-	if got, want := n.ask(web, "web."), "NOERROR 10.1.0.3"; got != want {
+	if got, want := n.query(web, "web."), "NOERROR 10.1.0.3"; got != want {
 		t.Errorf("after the change: %s, want %s", got, want)
 	}
-	if got, want := n.ask(db, "db."), "REFUSED"; got != want {
+	if got, want := n.query(db, "db."), "REFUSED"; got != want {
 		t.Errorf("after db was removed: %s, want %s", got, want)
 	}
 }
@@ -79,10 +79,10 @@ func TestTaskRunsOwnDNSServer(t *testing.T) {
 	for netns, own := range map[string]string{early: "NOERROR 192.0.2.1", late: "NOERROR 192.0.2.2"} {
 		for _, network := range []string{"udp", "tcp"} {
 			conn := n.connect(netns, network)
-			if got, want := n.ask(conn, "web."), "NOERROR 10.1.0.2"; got != want {
+			if got, want := n.query(conn, "web."), "NOERROR 10.1.0.2"; got != want {
 				t.Errorf("web over %s: %s, want %s", network, got, want)
 			}
-			if got := n.ask(conn, "example.com."); got != own {
+			if got := n.query(conn, "example.com."); got != own {
 				t.Errorf("the task's own server over %s: %s, want %s", network, got, own)
 			}
 		}
@@ -98,7 +98,7 @@ func TestDeletedNamespaceIsReleased(t *testing.T) {
 			n.resolver()
 			front, back := addTwoTasks(n)
 			tcp := n.connect(back, "tcp")
-			n.ask(tcp, "db.")
+			n.query(tcp, "db.")
 			n.link(front, back)
 			if daemon {
 				n.change(names.Update{Index: 2, GoneClients: []string{"back"}})
@@ -115,7 +115,7 @@ func TestDeletedNamespaceIsReleased(t *testing.T) {
 			}
 			n.netns("back")
 			n.change(names.Update{Index: 3, Clients: []names.Client{{ID: "back", Netns: back, Networks: []string{"b"}}}})
-			if got, want := n.ask(n.connect(back, "udp"), "db."), "NOERROR 10.2.0.2"; got != want {
+			if got, want := n.query(n.connect(back, "udp"), "db."), "NOERROR 10.2.0.2"; got != want {
 				t.Errorf("in the new namespace: %s, want %s", got, want)
 			}
 		})
@@ -131,10 +131,10 @@ func TestNamespaceIsReplaced(t *testing.T) {
 	if err := namespace.Delete(front); err != nil {
 		t.Fatal(err)
 	}
-	n.waitForReport("an error condition", func(_ uint64, trouble map[string]string) bool { return trouble["front"] != "" })
+	n.waitForReport("an error condition", func(_ uint64, problems map[string]string) bool { return problems["front"] != "" })
 	n.netns("front")
-	n.waitForReport("the condition to clear", func(_ uint64, trouble map[string]string) bool { return len(trouble) == 0 })
-	if got, want := n.ask(n.connect(front, "udp"), "web."), "NOERROR 10.1.0.2"; got != want {
+	n.waitForReport("the condition to clear", func(_ uint64, problems map[string]string) bool { return len(problems) == 0 })
+	if got, want := n.query(n.connect(front, "udp"), "web."), "NOERROR 10.1.0.2"; got != want {
 		t.Errorf("in the new namespace: %s, want %s", got, want)
 	}
 }
@@ -154,7 +154,7 @@ func TestChangesReachNextResolver(t *testing.T) {
 	}
 	n.resolver()
 	n.waitForReport("the newest index", func(index uint64, _ map[string]string) bool { return index == 2*maxQueuedUpdates+1 })
-	if got, want := n.ask(n.connect(front, "udp"), "web."), "NOERROR 10.1.0.3"; got != want {
+	if got, want := n.query(n.connect(front, "udp"), "web."), "NOERROR 10.1.0.3"; got != want {
 		t.Errorf("after the restart: %s, want %s", got, want)
 	}
 }
@@ -167,7 +167,7 @@ func TestDaemonRestarts(t *testing.T) {
 	front, _ := addTwoTasks(n)
 	n.stop()
 	conn := n.connect(front, "udp")
-	if got, want := n.ask(conn, "web."), "NOERROR 10.1.0.2"; got != want {
+	if got, want := n.query(conn, "web."), "NOERROR 10.1.0.2"; got != want {
 		t.Errorf("without a daemon: %s, want %s", got, want)
 	}
 	n.index = 0
@@ -176,9 +176,9 @@ func TestDaemonRestarts(t *testing.T) {
 		Whole: true, Index: 1, Networks: []names.Network{{ID: "f"}}, Services: []names.Service{service("f", "web", "10.1.0.4")},
 		Clients: []names.Client{{ID: "front", Netns: front, Networks: []string{"f"}}},
 	})
-	began := time.Now()
-	if got, want := n.ask(conn, "web."), "NOERROR 10.1.0.4"; got != want || time.Since(began) > time.Second {
-		t.Errorf("with the next daemon: %s after %s, want %s", got, time.Since(began), want)
+	start := time.Now()
+	if got, want := n.query(conn, "web."), "NOERROR 10.1.0.4"; got != want || time.Since(start) > time.Second {
+		t.Errorf("with the next daemon: %s after %s, want %s", got, time.Since(start), want)
 	}
 }
 
@@ -224,28 +224,28 @@ func TestNewDaemonKeepsResolverTable(t *testing.T) {
 func TestProbe(t *testing.T) {
 	n := newNode(t)
 	task := n.netns("task")
-	says := func(when, want string) {
+	expect := func(stage, want string) {
 		t.Helper()
-		eventually(t, when+": the probe to report: "+want, func() bool {
+		eventually(t, stage+": the probe to report: "+want, func() bool {
 			lines := strings.Join(n.feed.Probe(t.Context()), "\n")
 			return want == "" && lines == "" || want != "" && strings.Contains(lines, want)
 		})
 	}
-	says("nothing to look up", "")
+	expect("nothing to look up", "")
 	host := names.Host{Name: "host.muster.internal", Addrs: []netip.Addr{netip.MustParseAddr("192.0.2.1")}}
 	if err := n.feed.Change(&names.Update{Whole: true, Index: 1, Clients: []names.Client{{ID: "task", Netns: task, Hosts: []names.Host{host}}}}); err != nil {
 		t.Fatal(err)
 	}
-	says("no resolver", "is not running")
+	expect("no resolver", "is not running")
 	cmd := n.resolver()
-	says("all well", "")
+	expect("all well", "")
 	if err := n.feed.Trouble(t.Context()); err != nil {
 		t.Errorf("Trouble = %v, want nil", err)
 	}
-	if got := n.ask(n.connect(task, "udp"), "example.com."); got != "SERVFAIL" {
+	if got := n.query(n.connect(task, "udp"), "example.com."); got != "SERVFAIL" {
 		t.Errorf("without a server: %s", got)
 	}
-	says("a dead server", "name server 127.0.0.1:53 of this node did not respond")
+	expect("a dead server", "name server 127.0.0.1:53 of this node did not respond")
 	if err := n.feed.Trouble(t.Context()); err != nil {
 		t.Errorf("a dead upstream server was reported as a node condition: %v", err)
 	}
@@ -274,8 +274,8 @@ func TestQueriesWaitForFirstTable(t *testing.T) {
 	if err := read(daemon, &h); err != nil || h.Format != Format {
 		t.Fatalf("greeted with %v, %v", h, err)
 	}
-	whole := cluster(partSize+1, names.Client{ID: "task", Netns: task})
-	all := splitUpdate(whole)
+	full := cluster(partSize+1, names.Client{ID: "task", Netns: task})
+	all := splitUpdate(full)
 	if len(all) != 3 || !all[0].More || !all[1].More || all[2].More {
 		t.Fatalf("%d parts", len(all))
 	}

@@ -39,9 +39,9 @@ type counters struct {
 
 // forwarding wraps send to record the result and latency of a query that is forwarded now.
 func (c *counters) forwarding(send func(*dns.Msg)) func(*dns.Msg) {
-	began := time.Now()
+	start := time.Now()
 	return func(m *dns.Msg) {
-		c.upstream.Since(began)
+		c.upstream.Since(start)
 		if m.Rcode == dns.RcodeSuccess || m.Rcode == dns.RcodeNameError {
 			c.forwarded.Add(1)
 		} else {

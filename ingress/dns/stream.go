@@ -20,7 +20,7 @@ const (
 // streams serves DNS over TCP.
 type streams struct {
 	resolver *resolver
-	ending   atomic.Bool
+	closing  atomic.Bool
 	open     atomic.Int64
 	serving  sync.WaitGroup
 }
@@ -36,7 +36,7 @@ func (s *streams) serve(d *listener, conn net.Conn) {
 	s.serving.Go(func() {
 		defer s.open.Add(-1)
 		defer d.closeConn(conn)
-		for s.serveQuery(d.client, conn) && !s.ending.Load() {
+		for s.serveQuery(d.client, conn) && !s.closing.Load() {
 		}
 	})
 }
@@ -47,9 +47,9 @@ func (s *streams) serveQuery(client string, conn net.Conn) bool {
 	if err != nil {
 		return false
 	}
-	answered := make(chan []byte, 1)
-	s.resolver.answer(client, packet, true, func(raw []byte) { answered <- raw })
-	raw := <-answered
+	replyCh := make(chan []byte, 1)
+	s.resolver.handleQuery(client, packet, true, func(raw []byte) { replyCh <- raw })
+	raw := <-replyCh
 	if raw == nil {
 		return false
 	}
@@ -59,7 +59,7 @@ func (s *streams) serveQuery(client string, conn net.Conn) bool {
 }
 
 func (s *streams) idleTimeout() time.Duration {
-	if s.ending.Load() {
+	if s.closing.Load() {
 		return drainTimeout
 	}
 	return streamIdleTimeout

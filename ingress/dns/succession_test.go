@@ -49,9 +49,9 @@ func (n *node) startSupervised(option ...string) (c *supervise.Child, stop func(
 
 // queryLoad is a set of clients that query continuously, one query at a time each.
 type queryLoad struct {
-	answered, failed atomic.Int64
-	longest          atomic.Int64 // longest wait of any client, in nanoseconds
-	stop             func()
+	responded, failed atomic.Int64
+	longest           atomic.Int64 // longest wait of any client, in nanoseconds
+	stop              func()
 }
 
 // startQueryLoad starts clients that query a name in a namespace and retry after the timeout. Every
@@ -70,7 +70,7 @@ func (n *node) startQueryLoad(netns, network, name, want string, clients int, ti
 		running.Go(func() {
 			var conn *dns.Conn
 			for ctx.Err() == nil {
-				began := time.Now()
+				start := time.Now()
 				got := ""
 				for tries := 0; tries < 3 && got != want; tries++ {
 					if conn == nil {
@@ -92,11 +92,11 @@ func (n *node) startQueryLoad(netns, network, name, want string, clients int, ti
 				if ctx.Err() != nil {
 					break
 				}
-				if took := int64(time.Since(began)); took > a.longest.Load() {
+				if took := int64(time.Since(start)); took > a.longest.Load() {
 					a.longest.Store(took)
 				}
-				if a.answered.Add(1); got != want && a.failed.Add(1) < 5 {
-					n.Errorf("%s over %s: %s after %s, want %s", name, network, got, time.Since(began), want)
+				if a.responded.Add(1); got != want && a.failed.Add(1) < 5 {
+					n.Errorf("%s over %s: %s after %s, want %s", name, network, got, time.Since(start), want)
 				}
 			}
 			if conn != nil {
@@ -136,8 +136,8 @@ func exchange(conn *dns.Conn, name string, timeout time.Duration) string {
 // after waits until the clients have received n more responses.
 func (a *queryLoad) after(t testing.TB, n int64) {
 	t.Helper()
-	goal := a.answered.Load() + n
-	eventually(t, "answers", func() bool { return a.answered.Load() >= goal })
+	goal := a.responded.Load() + n
+	eventually(t, "answers", func() bool { return a.responded.Load() >= goal })
 }
 
 // TestResolverUpgradeLosesNoQueries checks that a resolver of another version takes over without a failed
@@ -166,7 +166,7 @@ func TestResolverUpgradeLosesNoQueries(t *testing.T) {
 	tcp.after(t, 20)
 	for _, a := range []*queryLoad{udp, slow, tcp} {
 		a.stop()
-		t.Logf("%d responses, the slowest took %s", a.answered.Load(), time.Duration(a.longest.Load()))
+		t.Logf("%d responses, the slowest took %s", a.responded.Load(), time.Duration(a.longest.Load()))
 	}
 }
 
@@ -196,7 +196,7 @@ func TestLookupsSurviveResolverKill(t *testing.T) {
 	}
 	udp.after(t, 200)
 	udp.stop()
-	t.Logf("%d responses, the slowest took %s", udp.answered.Load(), time.Duration(udp.longest.Load()))
+	t.Logf("%d responses, the slowest took %s", udp.responded.Load(), time.Duration(udp.longest.Load()))
 }
 
 // TestExitingResolverAnswersQueuedQueries checks that an exiting resolver answers its queued queries, and
@@ -232,24 +232,24 @@ func TestExitingResolverAnswersQueuedQueries(t *testing.T) {
 		t.Fatal(err)
 	}
 	for range 20 {
-		if got, want := n.ask(n.connect(front, "udp"), "web."), "NOERROR 10.1.0.2"; got != want {
+		if got, want := n.query(n.connect(front, "udp"), "web."), "NOERROR 10.1.0.2"; got != want {
 			t.Errorf("the new resolver returned %s, want %s", got, want)
 		}
-		if got, want := n.ask(n.connect(front, "tcp"), "web."), "NOERROR 10.1.0.2"; got != want {
+		if got, want := n.query(n.connect(front, "tcp"), "web."), "NOERROR 10.1.0.2"; got != want {
 			t.Errorf("the new resolver returned %s, want %s", got, want)
 		}
 	}
 	if err := errors.Join(old.Process.Signal(syscall.SIGTERM), old.Process.Signal(syscall.SIGCONT)); err != nil {
 		t.Fatal(err)
 	}
-	answered := make(map[uint16]bool)
+	responded := make(map[uint16]bool)
 	_ = conn.SetReadDeadline(time.Now().Add(5 * time.Second))
-	for len(answered) < waiting {
+	for len(responded) < waiting {
 		m, err := conn.ReadMsg()
 		if err != nil {
-			t.Fatalf("%d of %d are answered: %v", len(answered), waiting, err)
+			t.Fatalf("%d of %d are answered: %v", len(responded), waiting, err)
 		}
-		answered[m.Id] = true
+		responded[m.Id] = true
 	}
 	if err := old.Wait(); err != nil {
 		t.Errorf("the resolver exited with %v", err)
@@ -273,13 +273,13 @@ func TestStalledClientDoesNotBlockExit(t *testing.T) {
 	_ = deaf.SetWriteDeadline(time.Now().Add(300 * time.Millisecond))
 	for deaf.WriteMsg(q) == nil {
 	}
-	ended := make(chan error, 1)
+	done := make(chan error, 1)
 	if err := cmd.Process.Signal(syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
-	go func() { ended <- cmd.Wait() }()
+	go func() { done <- cmd.Wait() }()
 	select {
-	case err := <-ended:
+	case err := <-done:
 		if err != nil {
 			t.Error(err)
 		}

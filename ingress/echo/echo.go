@@ -154,16 +154,16 @@ func (f family) collect(conn net.PacketConn, id int, got []bool) error {
 		if err != nil {
 			return fmt.Errorf("read ICMP: %w", err)
 		}
-		if i, ok := f.answer(buf[:n], id); ok && i < len(got) {
+		if i, ok := f.parseReply(buf[:n], id); ok && i < len(got) {
 			got[i] = true
 		}
 	}
 	return nil
 }
 
-// answer returns the sequence number of the echo request that a message responds to, if the request
+// parseReply returns the sequence number of the echo request that a message responds to, if the request
 // has the given id.
-func (f family) answer(b []byte, id int) (seq int, ok bool) {
+func (f family) parseReply(b []byte, id int) (seq int, ok bool) {
 	msg, err := icmp.ParseMessage(f.protocol, b)
 	if err != nil {
 		return 0, false

@@ -32,16 +32,16 @@ type limitedTransport struct {
 	open    *quota.Quota
 	streams chan net.Conn
 
-	over  chan struct{} // closed when memberlist stops accepting connections
-	ended chan struct{} // closed when no more connections can arrive
-	pump  sync.WaitGroup
-	shut  func() error
+	over chan struct{} // closed when memberlist stops accepting connections
+	done chan struct{} // closed when no more connections can arrive
+	pump sync.WaitGroup
+	shut func() error
 }
 
 func limitTransport(inner memberlist.Transport, nodes func() int) *limitedTransport {
 	b := &limitedTransport{
 		Transport: inner, nodes: nodes, open: quota.New(maxStreams, maxStreamsPerAddr), streams: make(chan net.Conn),
-		over: make(chan struct{}), ended: make(chan struct{}),
+		over: make(chan struct{}), done: make(chan struct{}),
 	}
 	b.shut = sync.OnceValue(b.shutdown)
 	b.pump.Go(b.accept)
@@ -73,13 +73,13 @@ func (b *limitedTransport) shutdown() error {
 		for {
 			select {
 			case <-b.PacketCh():
-			case <-b.ended:
+			case <-b.done:
 				return
 			}
 		}
 	})
 	err := b.Transport.Shutdown()
-	close(b.ended)
+	close(b.done)
 	packets.Wait()
 	b.pump.Wait()
 	return err //nolint:wrapcheck // the caller adds the context
@@ -90,7 +90,7 @@ func (b *limitedTransport) accept() {
 		select {
 		case conn := <-b.Transport.StreamCh():
 			b.deliver(conn)
-		case <-b.ended:
+		case <-b.done:
 			return
 		}
 	}

@@ -37,19 +37,19 @@ func TestUnauthenticatedClientsUseLimitedMemory(t *testing.T) {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
-	ended := make(chan error, 1)
-	go func() { ended <- g.Run(ctx) }()
+	done := make(chan error, 1)
+	go func() { done <- g.Run(ctx) }()
 	select {
 	case <-g.Changed(): // listening, and alive in its own view
-	case err := <-ended:
+	case err := <-done:
 		t.Fatal(err)
 	}
 
-	const size, strangers = 16 << 20, 32
+	const size, clients = 16 << 20, 32
 	before := liveHeap()
 	data := make([]byte, 1<<20)
 	var sent sync.WaitGroup
-	for i := range strangers {
+	for i := range clients {
 		d := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, byte(2+i))}}
 		conn, err := d.DialContext(ctx, "tcp", l.Addr().String())
 		if err != nil {
@@ -68,10 +68,10 @@ func TestUnauthenticatedClientsUseLimitedMemory(t *testing.T) {
 	}
 	sent.Wait()
 	if got := liveHeap() - before; got > 100<<20 {
-		t.Errorf("%d strangers take %d MiB", strangers, got>>20)
+		t.Errorf("%d strangers take %d MiB", clients, got>>20)
 	}
 	cancel()
-	if err := <-ended; err != nil {
+	if err := <-done; err != nil {
 		t.Error(err)
 	}
 }
@@ -100,8 +100,8 @@ func TestStreamsAreLimited(t *testing.T) {
 		b := limitTransport(w, func() int { return 1 })
 		var far []net.Conn
 		come := func(last byte) (taken net.Conn) {
-			here, there := net.Pipe()
-			far = append(far, there)
+			here, remote := net.Pipe()
+			far = append(far, remote)
 			w.streams <- from{here, &net.TCPAddr{IP: net.IPv4(192, 0, 2, last), Port: 5000 + len(far)}}
 			synctest.Wait()
 			select {
@@ -150,10 +150,10 @@ func TestReadLimitGrowsWithCluster(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			w := new(wires).add()
 			b := limitTransport(w, func() int { return nodes })
-			here, there := net.Pipe()
+			here, remote := net.Pipe()
 			conn := b.limit(here, func() {})
 			go func() {
-				_, _ = there.Write(make([]byte, 1<<20))
+				_, _ = remote.Write(make([]byte, 1<<20))
 			}()
 			got, buf := 0, make([]byte, 1000)
 			for {
@@ -165,7 +165,7 @@ func TestReadLimitGrowsWithCluster(t *testing.T) {
 			if want := maxMessage + nodes*maxMessagePerNode; got != want {
 				t.Errorf("read %d bytes in a cluster of %d nodes, want %d", got, nodes, want)
 			}
-			_, _ = conn.Close(), there.Close()
+			_, _ = conn.Close(), remote.Close()
 			if err := b.Shutdown(); err != nil {
 				t.Error(err)
 			}

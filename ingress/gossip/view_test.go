@@ -19,8 +19,8 @@ func reportedNode(id string, state byte) *memberlist.Node {
 }
 
 // applyEvents applies events to node b, one word per event.
-func applyEvents(v *view, story string) {
-	for word := range strings.FieldsSeq(story) {
+func applyEvents(v *view, events string) {
+	for word := range strings.FieldsSeq(events) {
 		switch word {
 		case "joins":
 			v.NotifyJoin(reportedNode("b", staying))
@@ -63,10 +63,10 @@ func TestLivenessTransitions(t *testing.T) {
 		"joins silent gone joins":    "alive",
 		"joins answers answers gone": "dead",
 	}
-	for story, want := range tests {
-		t.Run(story, func(t *testing.T) {
+	for events, want := range tests {
+		t.Run(events, func(t *testing.T) {
 			v := newView()
-			applyEvents(v, story)
+			applyEvents(v, events)
 			got := ""
 			if m, ok := v.members()["b"]; ok {
 				got = m.Liveness.String()
@@ -83,8 +83,8 @@ func TestSinceIsTimeOfLastTransition(t *testing.T) {
 		v, start := newView(), time.Now()
 		since := func() time.Duration { return v.members()["b"].Since.Sub(start) }
 		for _, step := range []struct {
-			story string
-			want  time.Duration
+			events string
+			want   time.Duration
 		}{
 			{"joins", 0},
 			{"answers", 0},
@@ -94,9 +94,9 @@ func TestSinceIsTimeOfLastTransition(t *testing.T) {
 			{"leaving", 4 * time.Second},
 			{"left", 6 * time.Second},
 		} {
-			applyEvents(v, step.story)
+			applyEvents(v, step.events)
 			if got := since(); got != step.want {
-				t.Errorf("after step %s at %s: Since = %s, want %s", step.story, time.Since(start), got, step.want)
+				t.Errorf("after step %s at %s: Since = %s, want %s", step.events, time.Since(start), got, step.want)
 			}
 			time.Sleep(time.Second)
 		}
@@ -115,8 +115,8 @@ func TestChangesAreSignaled(t *testing.T) {
 		}
 	}
 	for _, step := range []struct {
-		story string
-		want  bool
+		events string
+		want   bool
 	}{
 		{"joins", true},
 		{"answers", false},
@@ -125,12 +125,12 @@ func TestChangesAreSignaled(t *testing.T) {
 		{"answers silent answers", true},
 		{"leaving", true},
 	} {
-		applyEvents(v, step.story)
+		applyEvents(v, step.events)
 		if got := changed(); got != step.want {
-			t.Errorf("%s: told %t, want %t", step.story, got, step.want)
+			t.Errorf("%s: told %t, want %t", step.events, got, step.want)
 		}
 		if changed() {
-			t.Errorf("%s: told twice", step.story)
+			t.Errorf("%s: told twice", step.events)
 		}
 	}
 }
@@ -149,10 +149,10 @@ func TestViewIsACopy(t *testing.T) {
 // A seed is contacted only if no live node has its address, even in a different notation.
 func TestSeedsToContact(t *testing.T) {
 	tests := map[string]struct {
-		story string
-		seeds []string
-		want  string
-		alone bool
+		events string
+		seeds  []string
+		want   string
+		alone  bool
 	}{
 		"no known peers":       {"", []string{"192.0.2.98", "192.0.2.1:8000"}, "192.0.2.98:7946 192.0.2.1:8000", true},
 		"b is alive":           {"joins", []string{"192.0.2.98", "192.0.2.1:8000"}, "192.0.2.1:8000", false},
@@ -171,7 +171,7 @@ func TestSeedsToContact(t *testing.T) {
 				t.Fatal(err)
 			}
 			g.view.NotifyJoin(reportedNode("a", staying))
-			applyEvents(g.view, tt.story)
+			applyEvents(g.view, tt.events)
 			if got := strings.Join(g.seedsToContact(), " "); got != tt.want {
 				t.Errorf("asked are %q, want %q", got, tt.want)
 			}

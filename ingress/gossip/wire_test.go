@@ -82,9 +82,9 @@ func (w *wire) DialTimeout(addr string, _ time.Duration) (net.Conn, error) {
 	if p == nil || p.noTCP.Load() {
 		return nil, errCut
 	}
-	here, there := net.Pipe()
+	here, remote := net.Pipe()
 	select {
-	case p.streams <- there:
+	case p.streams <- remote:
 		return here, nil
 	default:
 		return nil, errCut

@@ -17,17 +17,17 @@ import (
 
 // recorder fakes the packet queue and the managers, and counts the calls to them.
 type recorder struct {
-	mu      sync.Mutex
-	told    map[string]int
-	opened  int
-	packets chan<- packet
+	mu       sync.Mutex
+	reported map[string]int
+	opened   int
+	packets  chan<- packet
 }
 
-func (r *recorder) note(what ...string) {
+func (r *recorder) note(events ...string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, w := range what {
-		r.told[w]++
+	for _, w := range events {
+		r.reported[w]++
 	}
 }
 
@@ -50,23 +50,23 @@ func (r *recorder) open(_ context.Context, _ string, packets chan<- packet, _ fu
 
 func TestHolder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := &recorder{told: make(map[string]int)}
+		r := &recorder{reported: make(map[string]int)}
 		h := New(Config{Log: slog.New(slog.DiscardHandler), Wake: func(_ context.Context, ids []string) error {
 			r.note(ids...)
 			return errors.New("no leader")
 		}})
 		h.open = r.open
 		go h.Run(t.Context())
-		expect := func(what string, within time.Duration, want map[string]int) {
+		expect := func(desc string, within time.Duration, want map[string]int) {
 			t.Helper()
 			time.Sleep(within)
 			synctest.Wait()
 			r.mu.Lock()
 			defer r.mu.Unlock()
-			if !maps.Equal(r.told, want) {
-				t.Fatalf("%s: %v, want %v", what, r.told, want)
+			if !maps.Equal(r.reported, want) {
+				t.Fatalf("%s: %v, want %v", desc, r.reported, want)
 			}
-			clear(r.told)
+			clear(r.reported)
 		}
 		web, db := Destination{Protocol: unix.IPPROTO_TCP, Port: 80}, Destination{Protocol: unix.IPPROTO_TCP, Port: 5432}
 

@@ -31,9 +31,9 @@ type Traffic struct {
 type Meter struct {
 	census    *census.Census[Traffic]
 	taskLinks string
-	// madeAt is when this process last created a table. The table has no data from before that time. Only counts use
-	// this field, and the census runs one count at a time.
-	madeAt time.Time
+	// createdAt is when this process last created a table. The table has no data from before that time. The field needs no
+	// lock: it is used only during a count, and the census runs one count at a time.
+	createdAt time.Time
 }
 
 // NewMeter returns a meter for the tasks whose device names start with the prefix.
@@ -43,8 +43,8 @@ func NewMeter(taskLinkPrefix string) *Meter {
 	return m
 }
 
-// Measure returns the traffic to each address. Calls share their counts, and are delayed if
-// counting is expensive; see package census.
+// Measure returns the traffic to each address. Concurrent calls share one count, and are delayed if counting is
+// expensive; see package census.
 func (m *Meter) Measure(ctx context.Context, addrs []netip.Addr) (map[netip.Addr]Traffic, error) {
 	return m.census.Count(ctx, addrs)
 }
@@ -52,12 +52,12 @@ func (m *Meter) Measure(ctx context.Context, addrs []netip.Addr) (map[netip.Addr
 func (m *Meter) list(addrs []netip.Addr) (map[netip.Addr]Traffic, time.Duration, error) {
 	runtime.LockOSThread() // thread time is measured
 	defer runtime.UnlockOSThread()
-	began := census.ThreadTime()
+	start := census.ThreadTime()
 	found, err := m.idle(addrs)
 	if err == nil {
 		err = addOpen(found, addrs)
 	}
-	return found, census.ThreadTime() - began, err
+	return found, census.ThreadTime() - start, err
 }
 
 // idle returns the time since the last flow to each address started.
@@ -76,7 +76,7 @@ func (m *Meter) idle(addrs []netip.Addr) (found map[netip.Addr]Traffic, err erro
 		}
 		ago, called := calls[family][a]
 		if !called {
-			ago = time.Since(m.madeAt)
+			ago = time.Since(m.createdAt)
 		}
 		found[a] = Traffic{Idle: ago}
 	}
@@ -90,7 +90,7 @@ func (m *Meter) lastCalls(family nftables.TableFamily) (map[netip.Addr]time.Dura
 		if err := ruleset.Apply(ruleset.Changes{Rebuild: "it is missing or differs"}, t); err != nil {
 			return nil, err
 		}
-		m.madeAt = time.Now()
+		m.createdAt = time.Now()
 	}
 	return ruleset.LastCalls(family)
 }

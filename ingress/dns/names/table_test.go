@@ -11,14 +11,14 @@ import (
 
 // TestUpdate changes one thing at a time. The previous table must stay unchanged.
 func TestUpdate(t *testing.T) {
-	ask := func(tab *Table, client, name string) string {
+	query := func(tab *Table, client, name string) string {
 		return formatAnswer(tab.Answer(tab.Client(client), dns.Question{Name: name, Qtype: dns.TypeA, Qclass: dns.ClassINET}))
 	}
 	before := table(t, exampleUpdate())
 	for name, tt := range map[string]struct {
-		update       Update
-		client, asks string
-		want         string
+		update        Update
+		client, query string
+		want          string
 	}{
 		"endpoint removed": {
 			Update{Services: []Service{{Key: Key{"front", "cache"}, Endpoints: []Endpoint{{Slot: "1", Addrs: addrs("10.1.0.21")}}}}},
@@ -41,16 +41,16 @@ func TestUpdate(t *testing.T) {
 		"full update replaces the table":           {Update{Whole: true, Networks: exampleUpdate().Networks, Clients: exampleUpdate().Clients}, "f", "web.", "others"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			was := ask(before, tt.client, tt.asks)
+			was := query(before, tt.client, tt.query)
 			after, err := before.Apply(&tt.update)
 			if err != nil {
 				t.Fatal(err)
 			}
-			if got := ask(after, tt.client, tt.asks); got != tt.want {
-				t.Errorf("%s is %s, want %s", tt.asks, got, tt.want)
+			if got := query(after, tt.client, tt.query); got != tt.want {
+				t.Errorf("%s is %s, want %s", tt.query, got, tt.want)
 			}
-			if got := ask(before, tt.client, tt.asks); got != was {
-				t.Errorf("the previous table was modified: %s is %s, was %s", tt.asks, got, was)
+			if got := query(before, tt.client, tt.query); got != was {
+				t.Errorf("the previous table was modified: %s is %s, was %s", tt.query, got, was)
 			}
 		})
 	}

@@ -28,14 +28,14 @@ func TestCacheLifetime(t *testing.T) {
 		"SERVFAIL is not cached":      {dns.RcodeServerFailure, nil, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := &servers{says: map[string]func(string, *dns.Msg) []*dns.Msg{first: always(tt.rcode, tt.records...)}}
+			s := &servers{handlers: map[string]func(string, *dns.Msg) []*dns.Msg{first: always(tt.rcode, tt.records...)}}
 			bubble(t, s, Config{}, func(fw *Forwarder) {
-				ask(t, fw, twoServerClient, query("example.com.", dns.TypeA))
+				send(t, fw, twoServerClient, query("example.com.", dns.TypeA))
 				if s.takeQueried(); tt.keep > 0 {
 					time.Sleep(tt.keep - time.Second)
-					m, took := ask(t, fw, twoServerClient, query("EXAMPLE.com.", dns.TypeA))
-					if asked := s.takeQueried(); len(asked) > 0 || took > 0 {
-						t.Errorf("queried %q again after %s, want a cache hit", asked, tt.keep-time.Second)
+					m, took := send(t, fw, twoServerClient, query("EXAMPLE.com.", dns.TypeA))
+					if queried := s.takeQueried(); len(queried) > 0 || took > 0 {
+						t.Errorf("queried %q again after %s, want a cache hit", queried, tt.keep-time.Second)
 					}
 					for _, rr := range append(m.Answer, m.Ns...) {
 						if tt.keep != maxNegativeTTL && tt.keep != maxTTL && rr.Header().Ttl > 60-uint32((tt.keep-time.Second)/time.Second) {
@@ -44,8 +44,8 @@ func TestCacheLifetime(t *testing.T) {
 					}
 					time.Sleep(time.Second)
 				}
-				ask(t, fw, twoServerClient, query("example.com.", dns.TypeA))
-				if asked := s.takeQueried(); len(asked) == 0 {
+				send(t, fw, twoServerClient, query("example.com.", dns.TypeA))
+				if queried := s.takeQueried(); len(queried) == 0 {
 					t.Errorf("no new upstream query after %s", tt.keep)
 				}
 			})
@@ -55,7 +55,7 @@ func TestCacheLifetime(t *testing.T) {
 
 // TestCacheKeysAreDistinct checks that different queries do not share a cache entry.
 func TestCacheKeysAreDistinct(t *testing.T) {
-	s := &servers{says: map[string]func(string, *dns.Msg) []*dns.Msg{
+	s := &servers{handlers: map[string]func(string, *dns.Msg) []*dns.Msg{
 		first: always(dns.RcodeSuccess, "example.com. 60 A 192.0.2.9"), second: always(dns.RcodeSuccess, "example.com. 60 A 192.0.2.8"),
 	}}
 	bubble(t, s, Config{}, func(fw *Forwarder) {
@@ -77,7 +77,7 @@ func TestCacheKeysAreDistinct(t *testing.T) {
 			"another namespace": {elsewhere, query("example.com.", dns.TypeA)},
 			"other servers":     {others, query("example.com.", dns.TypeA)},
 		} {
-			if ask(t, fw, a.from, a.query); len(s.takeQueried()) == 0 {
+			if send(t, fw, a.from, a.query); len(s.takeQueried()) == 0 {
 				t.Errorf("%s was served from another query's cache entry", name)
 			}
 		}
@@ -86,18 +86,18 @@ func TestCacheKeysAreDistinct(t *testing.T) {
 
 // TestCacheIsBounded checks that queries for random names evict only entries that were never hit.
 func TestCacheIsBounded(t *testing.T) {
-	s := &servers{says: map[string]func(string, *dns.Msg) []*dns.Msg{first: func(_ string, q *dns.Msg) []*dns.Msg {
+	s := &servers{handlers: map[string]func(string, *dns.Msg) []*dns.Msg{first: func(_ string, q *dns.Msg) []*dns.Msg {
 		return []*dns.Msg{answer(q, 0, q.Question[0].Name+" 3600 A 192.0.2.9")}
 	}}}
 	const size = 64 << 10
 	bubble(t, s, Config{CacheSize: size}, func(fw *Forwarder) {
 		for range 2 {
 			for i := range 50 {
-				ask(t, fw, twoServerClient, query(fmt.Sprintf("wanted%d.example.com.", i), dns.TypeA))
+				send(t, fw, twoServerClient, query(fmt.Sprintf("wanted%d.example.com.", i), dns.TypeA))
 			}
 		}
 		for i := range 2000 {
-			ask(t, fw, twoServerClient, query(fmt.Sprintf("random%d.example.com.", i), dns.TypeA))
+			send(t, fw, twoServerClient, query(fmt.Sprintf("random%d.example.com.", i), dns.TypeA))
 		}
 		if got := fw.cache.fresh.bytes + fw.cache.wanted.bytes; got > size || got < size/2 {
 			t.Errorf("the cache has %d bytes, the limit is %d", got, size)
@@ -107,20 +107,20 @@ func TestCacheIsBounded(t *testing.T) {
 		}
 		s.takeQueried()
 		for i := range 50 {
-			ask(t, fw, twoServerClient, query(fmt.Sprintf("wanted%d.example.com.", i), dns.TypeA))
+			send(t, fw, twoServerClient, query(fmt.Sprintf("wanted%d.example.com.", i), dns.TypeA))
 		}
-		if asked := s.takeQueried(); len(asked) > 0 {
-			t.Errorf("%d reused entries were evicted", len(asked))
+		if queried := s.takeQueried(); len(queried) > 0 {
+			t.Errorf("%d reused entries were evicted", len(queried))
 		}
 		for i := range 2000 {
-			ask(t, fw, twoServerClient, query(fmt.Sprintf("often%d.example.com.", i/2), dns.TypeA))
+			send(t, fw, twoServerClient, query(fmt.Sprintf("often%d.example.com.", i/2), dns.TypeA))
 		}
 		if got := fw.cache.fresh.bytes + fw.cache.wanted.bytes; got > size {
 			t.Errorf("the cache has %d bytes, the limit is %d", got, size)
 		}
-		ask(t, fw, twoServerClient, query("new.example.com.", dns.TypeA))
+		send(t, fw, twoServerClient, query("new.example.com.", dns.TypeA))
 		s.takeQueried()
-		if ask(t, fw, twoServerClient, query("new.example.com.", dns.TypeA)); len(s.takeQueried()) > 0 {
+		if send(t, fw, twoServerClient, query("new.example.com.", dns.TypeA)); len(s.takeQueried()) > 0 {
 			t.Error("reused entries keep a new entry out of the cache")
 		}
 	})

@@ -52,7 +52,7 @@ func isStub(s server) bool {
 // definitive answer it returns the last error response, or nil if no server responded.
 func (f *Forwarder) query(ctx context.Context, query *dns.Msg, servers []server) (errResponse *dns.Msg) {
 	for range rounds {
-		answered := false
+		responded := false
 		for _, try := range f.health.order(servers, time.Now()) {
 			if ctx.Err() != nil {
 				break
@@ -71,9 +71,9 @@ func (f *Forwarder) query(ctx context.Context, query *dns.Msg, servers []server)
 				// instead, so that the client does not treat a missing service as a temporary error.
 				m.Rcode = dns.RcodeNameError
 			}
-			errResponse, answered = m, true
+			errResponse, responded = m, true
 		}
-		if answered {
+		if responded {
 			break // a retry would not help
 		}
 	}
@@ -84,7 +84,7 @@ func (f *Forwarder) query(ctx context.Context, query *dns.Msg, servers []server)
 func (f *Forwarder) try(ctx context.Context, query *dns.Msg, t attempt) (*dns.Msg, error) {
 	ctx, cancel := context.WithTimeout(ctx, t.timeout)
 	defer cancel()
-	began := time.Now()
+	start := time.Now()
 	m, err := f.exchange(ctx, query, t.server)
 	if err == nil && (m.Rcode == dns.RcodeFormatError || m.Rcode == dns.RcodeNotImplemented) {
 		plain := query.Copy()
@@ -92,7 +92,7 @@ func (f *Forwarder) try(ctx context.Context, query *dns.Msg, t attempt) (*dns.Ms
 		m, err = f.exchange(ctx, plain, t.server)
 	}
 	if err != nil {
-		wait.Sleep(ctx, minAttemptDuration-time.Since(began))
+		wait.Sleep(ctx, minAttemptDuration-time.Since(start))
 		return nil, err
 	}
 	m.Extra = withoutOPT(m.Extra)
@@ -113,11 +113,11 @@ func (f *Forwarder) exchange(ctx context.Context, query *dns.Msg, s server) (*dn
 	if err == nil && !m.Truncated || err != nil && !errors.Is(err, errForged) {
 		return m, err
 	}
-	whole, tcpErr := f.roundTrip(ctx, "tcp", query, raw, s)
+	full, tcpErr := f.roundTrip(ctx, "tcp", query, raw, s)
 	if tcpErr != nil && m != nil {
 		return m, nil // a truncated response is better than none
 	}
-	return whole, tcpErr
+	return full, tcpErr
 }
 
 var errForged = errors.New("too many responses that do not match the query")

@@ -45,7 +45,7 @@ type Forwarder struct {
 	cfg    Config
 	node   resolvConf
 	health health
-	asking sync.WaitGroup
+	wg     sync.WaitGroup
 
 	mu      sync.Mutex
 	cache   *cache
@@ -87,8 +87,8 @@ func New(cfg Config) *Forwarder {
 // cached or the query is rejected, it calls reply before it returns. Otherwise another goroutine
 // calls reply within five seconds. reply may modify the response.
 //
-// Identical concurrent queries share one upstream query. If a server forwards a query back to us, that copy
-// only waits for the original query and does not start a loop.
+// Identical concurrent queries share one upstream query. If a server forwards a query back to this resolver, the
+// forwarded copy only waits for the original query and does not start a loop.
 func (f *Forwarder) Answer(from Source, query *dns.Msg, reply func(*dns.Msg)) {
 	servers, ours := f.serversOf(from)
 	if len(servers) == 0 {
@@ -118,11 +118,11 @@ func (f *Forwarder) Answer(from Source, query *dns.Msg, reply func(*dns.Msg)) {
 	}
 	f.flights[k] = &flight{waiting: []waiter{w}}
 	f.mu.Unlock()
-	f.asking.Go(func() { f.runFlight(k, query, servers) })
+	f.wg.Go(func() { f.runFlight(k, query, servers) })
 }
 
 // Wait returns when no query is in progress.
-func (f *Forwarder) Wait() { f.asking.Wait() }
+func (f *Forwarder) Wait() { f.wg.Wait() }
 
 // Silent returns the node's servers that did not respond to their last query.
 func (f *Forwarder) Silent() (silent []netip.AddrPort) {

@@ -14,11 +14,11 @@ import (
 
 // TestForwardedQueryAndResponse checks the query sent upstream and the response returned to the client.
 func TestForwardedQueryAndResponse(t *testing.T) {
-	s := &servers{says: map[string]func(string, *dns.Msg) []*dns.Msg{first: always(dns.RcodeSuccess, "example.com. 60 A 192.0.2.9")}}
+	s := &servers{handlers: map[string]func(string, *dns.Msg) []*dns.Msg{first: always(dns.RcodeSuccess, "example.com. 60 A 192.0.2.9")}}
 	bubble(t, s, Config{}, func(fw *Forwarder) {
 		q := query("Example.COM.", dns.TypeA)
 		q.SetEdns0(4096, true)
-		m, _ := ask(t, fw, twoServerClient, q)
+		m, _ := send(t, fw, twoServerClient, q)
 		if len(m.Answer) != 1 || m.Answer[0].Header().Name != "Example.COM." || !m.RecursionAvailable {
 			t.Errorf("answer %v", m)
 		}
@@ -60,13 +60,13 @@ func TestFailOver(t *testing.T) {
 		"neither is listening":   {nil, nil, dns.RcodeServerFailure, 6 * minAttemptDuration, 6 * minAttemptDuration},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := &servers{says: map[string]func(string, *dns.Msg) []*dns.Msg{first: tt.first, second: tt.second}}
+			s := &servers{handlers: map[string]func(string, *dns.Msg) []*dns.Msg{first: tt.first, second: tt.second}}
 			bubble(t, s, Config{}, func(fw *Forwarder) {
-				m, took := ask(t, fw, twoServerClient, query("example.com.", dns.TypeA))
+				m, took := send(t, fw, twoServerClient, query("example.com.", dns.TypeA))
 				if m.Rcode != tt.rcode || took != tt.took {
 					t.Errorf("answered %s after %s, want %s after %s", dns.RcodeToString[m.Rcode], took, dns.RcodeToString[tt.rcode], tt.took)
 				}
-				if _, took := ask(t, fw, twoServerClient, query("example.com.", dns.TypeA)); took != tt.then {
+				if _, took := send(t, fw, twoServerClient, query("example.com.", dns.TypeA)); took != tt.then {
 					t.Errorf("the next query took %s, want %s", took, tt.then)
 				}
 			})
@@ -77,18 +77,18 @@ func TestFailOver(t *testing.T) {
 // TestBackOff checks that an unresponsive server is tried first again after a growing backoff, with
 // a shorter timeout. A server that responds again is treated normally.
 func TestBackOff(t *testing.T) {
-	s := &servers{says: map[string]func(string, *dns.Msg) []*dns.Msg{
+	s := &servers{handlers: map[string]func(string, *dns.Msg) []*dns.Msg{
 		first:  silent,
 		second: always(dns.RcodeSuccess, "example.com. 0 A 192.0.2.9"),
 	}}
 	bubble(t, s, Config{}, func(fw *Forwarder) {
 		took := func() time.Duration {
-			_, d := ask(t, fw, twoServerClient, query("example.com.", dns.TypeA))
+			_, d := send(t, fw, twoServerClient, query("example.com.", dns.TypeA))
 			return d
 		}
 		var slow []time.Duration
-		began := time.Now()
-		for time.Since(began) < time.Minute {
+		start := time.Now()
+		for time.Since(start) < time.Minute {
 			if d := took(); d > 0 {
 				slow = append(slow, d)
 			}
@@ -121,9 +121,9 @@ func TestTruncated(t *testing.T) {
 		}
 		return []*dns.Msg{m}
 	}
-	s := &servers{says: map[string]func(string, *dns.Msg) []*dns.Msg{first: long}}
+	s := &servers{handlers: map[string]func(string, *dns.Msg) []*dns.Msg{first: long}}
 	bubble(t, s, Config{}, func(fw *Forwarder) {
-		if m, _ := ask(t, fw, twoServerClient, query("example.com.", dns.TypeA)); len(m.Answer) != 100 || m.Truncated {
+		if m, _ := send(t, fw, twoServerClient, query("example.com.", dns.TypeA)); len(m.Answer) != 100 || m.Truncated {
 			t.Errorf("%d records, truncated: %t", len(m.Answer), m.Truncated)
 		}
 		s.now(first, func(network string, q *dns.Msg) []*dns.Msg {
@@ -132,7 +132,7 @@ func TestTruncated(t *testing.T) {
 			}
 			return long(network, q)
 		})
-		if m, _ := ask(t, fw, twoServerClient, query("example.com.", dns.TypeA)); len(m.Answer) != 3 || !m.Truncated {
+		if m, _ := send(t, fw, twoServerClient, query("example.com.", dns.TypeA)); len(m.Answer) != 3 || !m.Truncated {
 			t.Errorf("without TCP: %d records, truncated: %t", len(m.Answer), m.Truncated)
 		}
 	})
@@ -140,7 +140,7 @@ func TestTruncated(t *testing.T) {
 
 // TestWithoutEDNS checks that the query is retried without EDNS0 if the server does not support it.
 func TestWithoutEDNS(t *testing.T) {
-	s := &servers{says: map[string]func(string, *dns.Msg) []*dns.Msg{first: func(_ string, q *dns.Msg) []*dns.Msg {
+	s := &servers{handlers: map[string]func(string, *dns.Msg) []*dns.Msg{first: func(_ string, q *dns.Msg) []*dns.Msg {
 		if q.IsEdns0() != nil {
 			m := answer(q, dns.RcodeFormatError)
 			m.Question, m.Extra = nil, nil
@@ -149,7 +149,7 @@ func TestWithoutEDNS(t *testing.T) {
 		return []*dns.Msg{answer(q, dns.RcodeSuccess, "example.com. 0 A 192.0.2.9")}
 	}}}
 	bubble(t, s, Config{}, func(fw *Forwarder) {
-		if m, took := ask(t, fw, twoServerClient, query("example.com.", dns.TypeA)); len(m.Answer) != 1 || took != 0 {
+		if m, took := send(t, fw, twoServerClient, query("example.com.", dns.TypeA)); len(m.Answer) != 1 || took != 0 {
 			t.Errorf("answer after %s: %v", took, m)
 		}
 	})
@@ -169,7 +169,7 @@ func TestSpoofedResponsesAreIgnored(t *testing.T) {
 	for name, spoil := range forge {
 		for _, n := range []int{1, 100} {
 			t.Run(fmt.Sprint(name, n), func(t *testing.T) {
-				s := &servers{says: map[string]func(string, *dns.Msg) []*dns.Msg{first: func(network string, q *dns.Msg) (all []*dns.Msg) {
+				s := &servers{handlers: map[string]func(string, *dns.Msg) []*dns.Msg{first: func(network string, q *dns.Msg) (all []*dns.Msg) {
 					for range n {
 						if network == "udp" {
 							m := answer(q, dns.RcodeSuccess, "example.com. 60 A 198.51.100.66")
@@ -181,7 +181,7 @@ func TestSpoofedResponsesAreIgnored(t *testing.T) {
 					return append(all, answer(q, dns.RcodeSuccess, "example.com. 60 A 192.0.2.9"))
 				}}}
 				bubble(t, s, Config{}, func(fw *Forwarder) {
-					m, _ := ask(t, fw, twoServerClient, query("example.com.", dns.TypeA))
+					m, _ := send(t, fw, twoServerClient, query("example.com.", dns.TypeA))
 					if len(m.Answer) != 1 || !strings.HasSuffix(m.Answer[0].String(), "192.0.2.9") {
 						t.Errorf("the answer is %v", m.Answer)
 					}
@@ -196,15 +196,15 @@ func TestSpoofedResponsesAreIgnored(t *testing.T) {
 
 // TestResolverDoesNotQueryItself checks that there is no loop if a task lists this resolver as its upstream server.
 func TestResolverDoesNotQueryItself(t *testing.T) {
-	s := &servers{says: map[string]func(string, *dns.Msg) []*dns.Msg{first: always(dns.RcodeSuccess, "example.com. 60 A 192.0.2.9")}}
+	s := &servers{handlers: map[string]func(string, *dns.Msg) []*dns.Msg{first: always(dns.RcodeSuccess, "example.com. 60 A 192.0.2.9")}}
 	bubble(t, s, Config{}, func(fw *Forwarder) {
 		loop := twoServerClient
 		loop.Servers = []netip.AddrPort{netip.MustParseAddrPort("127.0.0.11:53"), netip.MustParseAddrPort("[::ffff:127.0.0.11]:53")}
-		if m, _ := ask(t, fw, loop, query("example.com.", dns.TypeA)); m.Rcode != dns.RcodeRefused {
+		if m, _ := send(t, fw, loop, query("example.com.", dns.TypeA)); m.Rcode != dns.RcodeRefused {
 			t.Errorf("answered %s", dns.RcodeToString[m.Rcode])
 		}
 		loop.Servers = append(loop.Servers, twoServerClient.Servers...)
-		if m, _ := ask(t, fw, loop, query("example.com.", dns.TypeA)); m.Rcode != dns.RcodeSuccess {
+		if m, _ := send(t, fw, loop, query("example.com.", dns.TypeA)); m.Rcode != dns.RcodeSuccess {
 			t.Errorf("answered %s", dns.RcodeToString[m.Rcode])
 		}
 		if got, want := s.takeQueried(), []string{"ns " + first + " udp"}; !slices.Equal(got, want) {
@@ -217,8 +217,8 @@ func TestResolverDoesNotQueryItself(t *testing.T) {
 // original query instead of causing a query storm.
 func TestForwardingLoop(t *testing.T) {
 	var fw *Forwarder
-	s := &servers{says: make(map[string]func(string, *dns.Msg) []*dns.Msg)}
-	s.says[first] = func(_ string, q *dns.Msg) []*dns.Msg {
+	s := &servers{handlers: make(map[string]func(string, *dns.Msg) []*dns.Msg)}
+	s.handlers[first] = func(_ string, q *dns.Msg) []*dns.Msg {
 		got := make(chan *dns.Msg, 1)
 		fw.Answer(Source{Client: "the server", Netns: twoServerClient.Netns, Servers: twoServerClient.Servers[:1]}, q, func(m *dns.Msg) { got <- m })
 		return []*dns.Msg{<-got}
@@ -227,11 +227,11 @@ func TestForwardingLoop(t *testing.T) {
 		fw = f
 		one := twoServerClient
 		one.Servers = one.Servers[:1]
-		if m, took := ask(t, fw, one, query("example.com.", dns.TypeA)); m.Rcode != dns.RcodeServerFailure || took > queryTimeout {
+		if m, took := send(t, fw, one, query("example.com.", dns.TypeA)); m.Rcode != dns.RcodeServerFailure || took > queryTimeout {
 			t.Errorf("answered %s after %s", dns.RcodeToString[m.Rcode], took)
 		}
-		if asked := s.takeQueried(); len(asked) > rounds {
-			t.Errorf("asked %d times", len(asked))
+		if queried := s.takeQueried(); len(queried) > rounds {
+			t.Errorf("asked %d times", len(queried))
 		}
 	})
 }
@@ -239,16 +239,16 @@ func TestForwardingLoop(t *testing.T) {
 // TestLimits checks that a client over its query limit is rejected without affecting others, and
 // that the global in-flight limit is enforced.
 func TestLimits(t *testing.T) {
-	s := &servers{says: map[string]func(string, *dns.Msg) []*dns.Msg{first: silent}}
+	s := &servers{handlers: map[string]func(string, *dns.Msg) []*dns.Msg{first: silent}}
 	bubble(t, s, Config{MaxOfClient: 5, MaxQueries: 12}, func(fw *Forwarder) {
 		refused := make(map[string]int)
-		began := time.Now()
+		start := time.Now()
 		for _, client := range []string{"a", "b", "c"} {
 			for i := range 7 {
 				from := twoServerClient
 				from.Client = client
 				fw.Answer(from, query(fmt.Sprintf("n%d.example.com.", i), dns.TypeA), func(m *dns.Msg) {
-					if time.Since(began) == 0 && m.Rcode == dns.RcodeServerFailure {
+					if time.Since(start) == 0 && m.Rcode == dns.RcodeServerFailure {
 						refused[client]++
 					}
 				})
@@ -258,12 +258,12 @@ func TestLimits(t *testing.T) {
 			t.Errorf("refused %s, want %s", got, want)
 		}
 		synctest.Wait()
-		if asked := s.takeQueried(); len(asked) != 5 {
-			t.Errorf("%d upstream queries, want 5", len(asked))
+		if queried := s.takeQueried(); len(queried) != 5 {
+			t.Errorf("%d upstream queries, want 5", len(queried))
 		}
 		time.Sleep(2 * queryTimeout)
 		s.now(first, always(dns.RcodeSuccess, "example.com. 60 A 192.0.2.9"))
-		if m, _ := ask(t, fw, twoServerClient, query("example.com.", dns.TypeA)); m.Rcode != dns.RcodeSuccess {
+		if m, _ := send(t, fw, twoServerClient, query("example.com.", dns.TypeA)); m.Rcode != dns.RcodeSuccess {
 			t.Errorf("afterwards: %s", dns.RcodeToString[m.Rcode])
 		}
 	})

@@ -59,10 +59,10 @@ func (h *health) isSilent(s server) bool {
 }
 
 // record records whether a server responded.
-func (h *health) record(s server, answered bool, now time.Time) {
+func (h *health) record(s server, responded bool, now time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if answered {
+	if responded {
 		delete(h.of, s)
 		return
 	}

@@ -16,10 +16,10 @@ const recheckInterval = time.Second
 type resolvConf struct {
 	path, resolved string
 
-	mu     sync.Mutex
-	looked time.Time
-	stamps [2]stamp
-	known  []netip.AddrPort
+	mu        sync.Mutex
+	checkedAt time.Time
+	stamps    [2]stamp
+	known     []netip.AddrPort
 }
 
 // stamp identifies a version of a file.
@@ -33,10 +33,10 @@ type stamp struct {
 func (r *resolvConf) servers(now time.Time) []netip.AddrPort {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.known != nil && now.Sub(r.looked) < recheckInterval {
+	if r.known != nil && now.Sub(r.checkedAt) < recheckInterval {
 		return r.known
 	}
-	r.looked = now
+	r.checkedAt = now
 	stamps := [2]stamp{stampOf(r.path), stampOf(r.resolved)}
 	if r.known == nil || stamps != r.stamps {
 		r.stamps = stamps

@@ -54,15 +54,15 @@ func TestNodeServersAreDefault(t *testing.T) {
 		time.Sleep(recheckInterval)
 		expect(second)
 	})
-	s := &servers{says: map[string]func(string, *dns.Msg) []*dns.Msg{second: always(dns.RcodeSuccess, "example.com. 60 A 192.0.2.9")}}
+	s := &servers{handlers: map[string]func(string, *dns.Msg) []*dns.Msg{second: always(dns.RcodeSuccess, "example.com. 60 A 192.0.2.9")}}
 	bubble(t, s, Config{Resolv: path}, func(fw *Forwarder) {
 		for _, client := range []string{"a", "b"} {
-			if m, _ := ask(t, fw, Source{Client: client, Netns: client}, query("example.com.", dns.TypeA)); len(m.Answer) != 1 {
+			if m, _ := send(t, fw, Source{Client: client, Netns: client}, query("example.com.", dns.TypeA)); len(m.Answer) != 1 {
 				t.Errorf("answer %v", m)
 			}
 		}
-		if asked := s.takeQueried(); len(asked) != 1 || asked[0] != " "+second+" udp" {
-			t.Errorf("queried %q, want one query to the second server from the node's namespace", asked)
+		if queried := s.takeQueried(); len(queried) != 1 || queried[0] != " "+second+" udp" {
+			t.Errorf("queried %q, want one query to the second server from the node's namespace", queried)
 		}
 	})
 }
@@ -72,10 +72,10 @@ func TestStubFailureForShortNameIsNXDOMAIN(t *testing.T) {
 	if err := os.WriteFile(path, []byte("nameserver 127.0.0.53"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	s := &servers{says: map[string]func(string, *dns.Msg) []*dns.Msg{"127.0.0.53:53": always(dns.RcodeServerFailure)}}
+	s := &servers{handlers: map[string]func(string, *dns.Msg) []*dns.Msg{"127.0.0.53:53": always(dns.RcodeServerFailure)}}
 	bubble(t, s, Config{Resolv: path}, func(fw *Forwarder) {
 		for name, want := range map[string]int{"db.": dns.RcodeNameError, "example.com.": dns.RcodeServerFailure} {
-			if m, _ := ask(t, fw, Source{Client: "a"}, query(name, dns.TypeA)); m.Rcode != want {
+			if m, _ := send(t, fw, Source{Client: "a"}, query(name, dns.TypeA)); m.Rcode != want {
 				t.Errorf("%s: %s, want %s", name, dns.RcodeToString[m.Rcode], dns.RcodeToString[want])
 			}
 		}

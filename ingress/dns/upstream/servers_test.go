@@ -18,26 +18,26 @@ import (
 // servers holds fake upstream servers, as a response function per address. A function that returns
 // nothing is a silent server. A missing address refuses connections.
 type servers struct {
-	mu    sync.Mutex
-	says  map[string]func(network string, q *dns.Msg) []*dns.Msg
-	asked []string // "NETNS ADDRESS NETWORK", in order
-	query *dns.Msg // the last query
+	mu       sync.Mutex
+	handlers map[string]func(network string, q *dns.Msg) []*dns.Msg
+	queried  []string // "NETNS ADDRESS NETWORK", in order
+	query    *dns.Msg // the last query
 }
 
 func (s *servers) dial(_ context.Context, netns, network, addr string) (net.Conn, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.asked = append(s.asked, netns+" "+addr+" "+network)
-	say := s.says[addr]
-	if say == nil {
+	s.queried = append(s.queried, netns+" "+addr+" "+network)
+	handler := s.handlers[addr]
+	if handler == nil {
 		return nil, errors.New("connection refused")
 	}
 	ours, theirs := net.Pipe()
-	go s.serve(theirs, network, say)
+	go s.serve(theirs, network, handler)
 	return ours, nil
 }
 
-func (s *servers) serve(conn net.Conn, network string, say func(string, *dns.Msg) []*dns.Msg) {
+func (s *servers) serve(conn net.Conn, network string, handler func(string, *dns.Msg) []*dns.Msg) {
 	defer conn.Close()
 	packet, err := receive(conn, network)
 	q := new(dns.Msg)
@@ -47,7 +47,7 @@ func (s *servers) serve(conn net.Conn, network string, say func(string, *dns.Msg
 	s.mu.Lock()
 	s.query = q
 	s.mu.Unlock()
-	for _, m := range say(network, q.Copy()) {
+	for _, m := range handler(network, q.Copy()) {
 		raw, err := m.Pack()
 		if err != nil {
 			return
@@ -63,10 +63,10 @@ func (s *servers) serve(conn net.Conn, network string, say func(string, *dns.Msg
 }
 
 // now replaces a server's response function.
-func (s *servers) now(addr string, say func(string, *dns.Msg) []*dns.Msg) {
+func (s *servers) now(addr string, handler func(string, *dns.Msg) []*dns.Msg) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.says[addr] = say
+	s.handlers[addr] = handler
 }
 
 // lastQuery is the last query.
@@ -80,8 +80,8 @@ func (s *servers) lastQuery() *dns.Msg {
 func (s *servers) takeQueried() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	defer func() { s.asked = nil }()
-	return slices.Clone(s.asked)
+	defer func() { s.queried = nil }()
+	return slices.Clone(s.queried)
 }
 
 // answer returns a response with records given in zone file format.
@@ -134,15 +134,15 @@ func query(name string, qtype uint16) *dns.Msg {
 	return m
 }
 
-// ask sends a query and returns the response and its latency.
-func ask(t *testing.T, fw *Forwarder, from Source, q *dns.Msg) (*dns.Msg, time.Duration) {
+// send sends a query and returns the response and its latency.
+func send(t *testing.T, fw *Forwarder, from Source, q *dns.Msg) (*dns.Msg, time.Duration) {
 	t.Helper()
-	began := time.Now()
+	start := time.Now()
 	got := make(chan *dns.Msg, 1)
 	fw.Answer(from, q, func(m *dns.Msg) { got <- m })
 	m := <-got
 	if m.Id != q.Id || !m.Response || len(m.Question) != 1 || m.Question[0] != q.Question[0] {
 		t.Errorf("the response does not match the query: %v", m)
 	}
-	return m, time.Since(began)
+	return m, time.Since(start)
 }

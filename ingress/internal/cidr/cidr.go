@@ -31,22 +31,22 @@ func OfFamily(addrs []netip.Addr, v6 bool) []netip.Addr {
 }
 
 // Outermost returns the prefixes, all of one family, that are not contained in others.
-func Outermost(list []netip.Prefix) (apart []netip.Prefix) {
+func Outermost(list []netip.Prefix) (disjoint []netip.Prefix) {
 	// After sorting, each outermost prefix is directly followed by all the prefixes that it contains.
 	slices.SortFunc(list, func(a, b netip.Prefix) int { return cmp.Or(a.Addr().Compare(b.Addr()), a.Bits()-b.Bits()) })
 	for _, p := range list {
-		if len(apart) == 0 || !apart[len(apart)-1].Overlaps(p) {
-			apart = append(apart, p)
+		if len(disjoint) == 0 || !disjoint[len(disjoint)-1].Overlaps(p) {
+			disjoint = append(disjoint, p)
 		}
 	}
-	return apart
+	return disjoint
 }
 
 // Contains reports whether an address is in one of the prefixes, which must be in the form that
 // Outermost returns.
 func Contains(subnets []netip.Prefix, a netip.Addr) bool {
-	i, begins := slices.BinarySearchFunc(subnets, a, func(p netip.Prefix, a netip.Addr) int { return p.Addr().Compare(a) })
-	return begins || i > 0 && subnets[i-1].Contains(a)
+	i, found := slices.BinarySearchFunc(subnets, a, func(p netip.Prefix, a netip.Addr) int { return p.Addr().Compare(a) })
+	return found || i > 0 && subnets[i-1].Contains(a)
 }
 
 // FromIPNet converts a network to a prefix, and keeps its host bits.

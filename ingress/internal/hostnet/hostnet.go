@@ -84,9 +84,9 @@ func filterExternal(list []Network) (kept []Network) {
 // Overlaps compares task networks with host networks. The first error lists the overlaps that make hosts unreachable.
 // The second error lists the routed networks that contain a task network. They are reported separately, because this
 // node cannot determine whether any host uses the overlapping range.
-func Overlaps(tasks []netip.Prefix, near []Network) (conflicts, wider error) {
+func Overlaps(tasks []netip.Prefix, hostNets []Network) (conflicts, wider error) {
 	var both [2][]error
-	for _, n := range near {
+	for _, n := range hostNets {
 		for _, t := range tasks {
 			switch {
 			case !n.Prefix.Overlaps(t):
@@ -124,7 +124,7 @@ func (n Network) describe() string {
 
 // Excluded returns the networks that a host must not program, with the reasons. A network is excluded if it overlaps a
 // host network and none of the given tasks is attached to it.
-func Excluded(w *desired.Want, tasks []desired.Task, near []Network) map[string]error {
+func Excluded(w *desired.Want, tasks []desired.Task, hostNets []Network) map[string]error {
 	used := make(set.Set[string])
 	for _, t := range tasks {
 		for _, a := range t.Attachments {
@@ -137,10 +137,10 @@ func Excluded(w *desired.Want, tasks []desired.Task, near []Network) map[string]
 			continue
 		}
 		for _, subnet := range network.Subnets {
-			if i := slices.IndexFunc(near, func(n Network) bool { return n.conflictsWith(subnet) }); i >= 0 {
+			if i := slices.IndexFunc(hostNets, func(n Network) bool { return n.conflictsWith(subnet) }); i >= 0 {
 				out[network.ID] = fmt.Errorf("this host's %s overlaps with %s of network %s: tasks on that network cannot run here; "+
 					"move the host to other addresses, or recreate the network with another --subnet",
-					near[i].describe(), subnet, cmp.Or(network.Name, network.ID))
+					hostNets[i].describe(), subnet, cmp.Or(network.Name, network.ID))
 			}
 		}
 	}

@@ -27,8 +27,8 @@ func TestOverlaps(t *testing.T) {
 		"second cloud metadata address": {"169.254.170.2/32", false, false, false},
 	}
 	for name, tt := range tests {
-		near := []Network{{Prefix: netip.MustParsePrefix(tt.prefix), Device: "eth0", Own: tt.own}}
-		conflicts, wider := Overlaps(tasks, near)
+		hostNets := []Network{{Prefix: netip.MustParsePrefix(tt.prefix), Device: "eth0", Own: tt.own}}
+		conflicts, wider := Overlaps(tasks, hostNets)
 		if (conflicts != nil) != tt.conflicts || (wider != nil) != tt.wider {
 			t.Errorf("%s: %v, %v", name, conflicts, wider)
 		}

@@ -48,20 +48,20 @@ func Differences(have, want *State, tables TableChanges) []string {
 	return lines
 }
 
-func describe[T comparable](what string, have, want set.Set[T]) []string {
+func describe[T comparable](kind string, have, want set.Set[T]) []string {
 	var lines []string
 	for _, v := range want.Minus(have) {
-		lines = append(lines, fmt.Sprintf("%s is missing: %v", what, v))
+		lines = append(lines, fmt.Sprintf("%s is missing: %v", kind, v))
 	}
 	for _, v := range have.Minus(want) {
-		lines = append(lines, fmt.Sprintf("%s is left over: %v", what, v))
+		lines = append(lines, fmt.Sprintf("%s is left over: %v", kind, v))
 	}
 	return lines
 }
 
-// Patch updates s, the plan of a complete Want, to the plan of the next Want. Its arguments are the plans of the two
-// partial Wants from desired.ChangeOf. It returns the differences between the tables of those two plans, except for
-// additions and deletions of balancers that other ports or services also use.
+// Patch updates s from the plan of one complete Want to the plan of the next. Its arguments are the plans of the two
+// partial Wants from desired.ChangeOf. It returns the differences between the tables of those two partial plans. The
+// result omits the addition or deletion of a balancer if other ports or services also use that balancer.
 func (s *State) Patch(before, after *State) TableChanges {
 	s.Addrs.Patch(before.Addrs, after.Addrs)
 	s.Neighbors.Patch(before.Neighbors, after.Neighbors)

@@ -65,20 +65,20 @@ func Survey(ctx context.Context, netns string, w *desired.Want, nodes []desired.
 		if err != nil {
 			return err
 		}
-		answering := filter(nodes, small)
-		full, err := ping(ctx, w, answering, mtu)
+		reachable := filter(nodes, small)
+		full, err := ping(ctx, w, reachable, mtu)
 		if err != nil {
 			return err
 		}
-		s = Result{Silent: filter(nodes, invert(small)), Narrow: filter(answering, invert(full)), Wide: filter(answering, full)}
+		s = Result{Silent: filter(nodes, invert(small)), Narrow: filter(reachable, invert(full)), Wide: filter(reachable, full)}
 		s.MTUs, err = findLargestPacket(ctx, s.Narrow, mtu)
 		return err
 	})
 	return s, err
 }
 
-// Update merges the survey into the previous path MTUs, and returns the reduced path MTUs of all
-// nodes. A node that did not respond keeps its previous value.
+// Update merges the survey's results into the previous path MTUs, and returns the reduced path MTUs of all nodes. A
+// node that did not respond keeps its previous value.
 func (s Result) Update(before map[netip.Addr]int, all []desired.Node) map[netip.Addr]int {
 	mtus := make(map[netip.Addr]int)
 	for _, n := range all {

@@ -70,21 +70,21 @@ func (r rig) trace(k *kernel.Handle, paths []path, chains []hostfw.Chain) (losse
 				}
 			}
 		}
-		seeing := slices.DeleteFunc(slices.Clone(chains), func(c hostfw.Chain) bool { return !c.Sees(v6) })
-		if len(packets) == 0 || len(seeing) == 0 {
+		applicable := slices.DeleteFunc(slices.Clone(chains), func(c hostfw.Chain) bool { return !c.Sees(v6) })
+		if len(packets) == 0 || len(applicable) == 0 {
 			continue
 		}
-		passed, err := r.observe(v6, packets, seeing)
+		passed, err := r.observe(v6, packets, applicable)
 		if err != nil {
 			return nil, err
 		}
-		losses = append(losses, attribute(packets, seeing, passed)...)
+		losses = append(losses, attribute(packets, applicable, passed)...)
 	}
 	return losses, nil
 }
 
-// attribute returns the packets that passed the checkpoint before a chain, but not the one after it. Among chains with
-// the same priority, it prefers those that drop by default.
+// attribute assigns lost packets to chains. A chain is suspected if a packet passed the checkpoint before the chain,
+// but not the checkpoint after it. Among chains with the same priority, it prefers those that drop by default.
 func attribute(packets []testPacket, chains []hostfw.Chain, passed map[checkpoint][]uint16) (losses []loss) {
 	for _, p := range packets {
 		suspects := slices.DeleteFunc(slices.Clone(chains), func(c hostfw.Chain) bool {

@@ -67,8 +67,8 @@ func (r *Registry) Add(t desired.Task) (before desired.Task, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, a := range t.Attachments {
-		if why := r.excluded[a.Network]; why != nil {
-			return desired.Task{}, fmt.Errorf("attach task %s: %w: %w", t.ID, why, errdefs.ErrFailedPrecondition)
+		if excludeErr := r.excluded[a.Network]; excludeErr != nil {
+			return desired.Task{}, fmt.Errorf("attach task %s: %w: %w", t.ID, excludeErr, errdefs.ErrFailedPrecondition)
 		}
 	}
 	before = r.attached[t.ID]
@@ -147,9 +147,8 @@ func (r *Registry) SetExcluded(networks map[string]error) {
 	r.excluded = networks
 }
 
-// IgnoreConfined removes from the observed state the entries that Confine added for tasks that
-// are not in the Want yet. They are not stale: without them, those tasks would have external access
-// until the next Want.
+// IgnoreConfined hides some entries from the observed state: those that Confine added for tasks that are not in the
+// Want yet. These entries are not stale: without them, those tasks would have external access until the next Want.
 func (r *Registry) IgnoreConfined(have *netstate.State, w *desired.Want) {
 	named := make(map[string]bool)
 	for _, t := range w.Tasks {

@@ -40,8 +40,8 @@ func TestMakeDemo(t *testing.T) {
 // join token.
 func runSuggestedCommands(t *testing.T, out string) {
 	t.Helper()
-	_, told, _ := strings.Cut(out, "Explore it as root:\n")
-	lines, _, found := strings.Cut(told, "Stop it with:")
+	_, suggested, _ := strings.Cut(out, "Explore it as root:\n")
+	lines, _, found := strings.Cut(suggested, "Stop it with:")
 	if !found {
 		t.Fatalf("the demo did not print the next steps:\n%s", out)
 	}

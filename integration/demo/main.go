@@ -142,11 +142,11 @@ func (t *runner) sendRequests(rack *nodes.Rack, through []*nodes.Node) {
 	for _, n := range through {
 		for range 3 {
 			url := fmt.Sprintf("http://%s:8111/whoami", n.Addr)
-			answer, err := client.Get(url)
+			resp, err := client.Get(url)
 			if err != nil {
 				t.Fatalf("%s: %v", url, err)
 			}
-			replica, saw, _ := strings.Cut(answer, " ")
+			replica, saw, _ := strings.Cut(resp, " ")
 			fmt.Printf("  curl %-32s → replica %s saw %s\n", url, replica, saw)
 			seen[replica] = true
 			if saw != client.Addr.String() {
@@ -165,7 +165,7 @@ func (t *runner) killLastNode(rack *nodes.Rack) {
 	last := rack.Nodes[len(rack.Nodes)-1]
 	rest := rack.Nodes[:len(rack.Nodes)-1]
 	t.printHeading("Powering off " + last.Name + ".")
-	began := time.Now()
+	start := time.Now()
 	last.Kill()
 	rack.Eventually("three replicas on the other nodes", replaceTimeout, func() error {
 		out := rest[0].MustMuster("service", "ps", "--filter", "desired-state=running", "--format", "{{.Node}} {{.CurrentState}}", "web-server")
@@ -178,7 +178,7 @@ func (t *runner) killLastNode(rack *nodes.Rack) {
 		}
 		return nil
 	})
-	fmt.Printf("  Three replicas are running again after %.1f s.\n", time.Since(began).Seconds())
+	fmt.Printf("  Three replicas are running again after %.1f s.\n", time.Since(start).Seconds())
 	t.run(rest[0], "node", "ls")
 	t.run(rest[0], "service", "ps", "web-server")
 	t.sendRequests(rack, rest)

@@ -61,7 +61,7 @@ func (t *runner) finish(err *error) {
 }
 
 // printHeading prints a heading for the next step.
-func (t *runner) printHeading(what string) { fmt.Printf("\n# %s\n", what) }
+func (t *runner) printHeading(heading string) { fmt.Printf("\n# %s\n", heading) }
 
 // run runs a client command on a node and prints the command and its output.
 func (t *runner) run(n *nodes.Node, args ...string) {

@@ -132,10 +132,10 @@ func (cs *clients) write(ctx context.Context, r *rand.Rand, op operation) error 
 		}
 		return err
 	})
-	switch op.refused = errdefs.IsConflict(err); {
-	case op.refused && op.verb != swap:
+	switch op.rejected = errdefs.IsConflict(err); {
+	case op.rejected && op.verb != swap:
 		return nil // too many conflicts; the write must have no effect, so omit it from the history
-	case err != nil && !op.refused:
+	case err != nil && !op.rejected:
 		return err
 	}
 	end(op)
@@ -144,13 +144,13 @@ func (cs *clients) write(ctx context.Context, r *rand.Rand, op operation) error 
 }
 
 // retry calls random managers with the same request ID until one responds.
-func (cs *clients) retry(ctx context.Context, r *rand.Rand, ask func(context.Context, *cluster.Node) error) error {
+func (cs *clients) retry(ctx context.Context, r *rand.Rand, query func(context.Context, *cluster.Node) error) error {
 	ctx = call.WithRequestID(ctx, id.New())
-	for began := time.Now(); ; time.Sleep(retryPause) {
+	for start := time.Now(); ; time.Sleep(retryPause) {
 		attempt, cancel := context.WithTimeout(ctx, attemptTimeout)
-		err := ask(attempt, pickWhere(r, cs.nodes, func(n *cluster.Node) bool { return cs.cluster.StateOn(n) != nil }))
+		err := query(attempt, pickWhere(r, cs.nodes, func(n *cluster.Node) bool { return cs.cluster.StateOn(n) != nil }))
 		cancel()
-		if !transient(err) || time.Since(began) > callTimeout {
+		if !transient(err) || time.Since(start) > callTimeout {
 			return err
 		}
 	}

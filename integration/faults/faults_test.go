@@ -119,9 +119,9 @@ func changeMembership(s step) {
 }
 
 // request makes an operator's call in the background. The cluster may reject it as unsafe.
-func (s step) request(ask func(context.Context, *grpc.ClientConn) error) {
+func (s step) request(query func(context.Context, *grpc.ClientConn) error) {
 	s.clients.calls.Go(func() {
-		err := s.clients.retry(s.ctx, s.rand, func(ctx context.Context, n *cluster.Node) error { return ask(ctx, s.clients.conns[n]) })
+		err := s.clients.retry(s.ctx, s.rand, func(ctx context.Context, n *cluster.Node) error { return query(ctx, s.clients.conns[n]) })
 		if err != nil && !errdefs.IsFailedPrecondition(err) {
 			s.T().Errorf("operator request failed: %v", err)
 		}

@@ -27,11 +27,11 @@ const (
 
 // operation is a call and its result.
 type operation struct {
-	object  string
-	verb    verb
-	value   uint64 // the value read or written
-	old     uint64 // the value that a swap expects
-	refused bool   // a swap found a different value
+	object   string
+	verb     verb
+	value    uint64 // the value read or written
+	old      uint64 // the value that a swap expects
+	rejected bool   // a swap found a different value
 }
 
 // step is the sequential specification. It reports whether op is possible on a number, and returns
@@ -44,7 +44,7 @@ func (op operation) step(now uint64) (possible bool, next uint64) {
 		return true, now + 1
 	case op.verb == write:
 		return true, op.value
-	case op.refused:
+	case op.rejected:
 		return op.old != now, now
 	}
 	return op.old == now, op.value

@@ -60,12 +60,12 @@ func deposedLeaderServesNoStaleReads(tr *trial) {
 
 func callMovesToTheNewLeader(tr *trial) {
 	old := tr.Leader()
-	asked := tr.Others(old)[0]
-	if err := tr.restartCounter(asked); err != nil { // connects the follower to the leader
+	follower := tr.Others(old)[0]
+	if err := tr.restartCounter(follower); err != nil { // connects the follower to the leader
 		tr.T().Fatal(err)
 	}
 	tr.Isolate(old)
-	if err := tr.restartCounter(asked); err != nil {
+	if err := tr.restartCounter(follower); err != nil {
 		tr.T().Errorf("a call forwarded to the lost leader failed: %v", err)
 	}
 }
@@ -78,10 +78,10 @@ func (tr *trial) muster(n *cluster.Node, line string) cluster.Output {
 }
 
 func staleReadsNeedNoQuorum(tr *trial) {
-	alone := tr.Others(tr.Leader())[0]
-	tr.Isolate(alone)
+	survivor := tr.Others(tr.Leader())[0]
+	tr.Isolate(survivor)
 	time.Sleep(time.Second) // until the node detects the loss of the leader
-	if got := tr.muster(alone, "service ls"); got.Status == 0 || !strings.Contains(got.Err, "--stale") {
+	if got := tr.muster(survivor, "service ls"); got.Status == 0 || !strings.Contains(got.Err, "--stale") {
 		tr.T().Errorf("service ls: %+v", got)
 	}
 	for line, want := range map[string]string{
@@ -89,12 +89,12 @@ func staleReadsNeedNoQuorum(tr *trial) {
 		"service ls": "counter", "service inspect counter": "counter", "service ps counter": "NAME", "service history counter": "v1",
 		"network ls": "ingress", "network inspect ingress": "ingress", "secret ls": "NAME", "stack ls": "NAME", "volume ls": "NAME",
 	} {
-		if got := tr.muster(alone, line+" --stale"); got.Status != 0 || !strings.Contains(got.Out, want) {
+		if got := tr.muster(survivor, line+" --stale"); got.Status != 0 || !strings.Contains(got.Out, want) {
 			tr.T().Errorf("%s --stale: %+v", line, got)
 		}
 	}
 	token := &controlpb.GetJoinTokenRequest{Role: clusterpb.NodeRole_NODE_ROLE_WORKER}
-	if _, err := controlpb.NewClusterServiceClient(tr.On(alone)).GetJoinToken(call.AcceptStale(tr.ctx), token); !call.IsNoLeader(err) {
+	if _, err := controlpb.NewClusterServiceClient(tr.On(survivor)).GetJoinToken(call.AcceptStale(tr.ctx), token); !call.IsNoLeader(err) {
 		tr.T().Errorf("stale read of a join token: %v, want a no-leader error", err)
 	}
 }

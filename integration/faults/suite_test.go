@@ -96,10 +96,10 @@ func setting(t *testing.T, name string, otherwise uint64) uint64 {
 func TestSuiteCanFail(t *testing.T) {
 	withTrial(t, cluster.Config{Managers: 3}, func(tr *trial) {
 		t, r := tr.T(), rand.New(rand.NewPCG(1, 0))
-		caught := func(what string) {
+		caught := func(desc string) {
 			tr.repair(tr.nodes...)
 			if err := tr.clients.check(tr.ctx, r); !errors.Is(err, errNotLinearizable) {
-				t.Errorf("%s was not detected: %v", what, err)
+				t.Errorf("%s was not detected: %v", desc, err)
 			}
 		}
 

@@ -18,8 +18,8 @@ import (
 // terms that it ended.
 func shortTerms(s step) (ended int) {
 	const terms, limit = 8, 200 * time.Millisecond
-	leads := func(n *cluster.Node) bool { return n.Faults.Leads() }
-	for began := time.Now(); !slices.ContainsFunc(s.nodes, leads) && time.Since(began) < 2*time.Second; {
+	isLeader := func(n *cluster.Node) bool { return n.Faults.Leads() }
+	for start := time.Now(); !slices.ContainsFunc(s.nodes, isLeader) && time.Since(start) < 2*time.Second; {
 		time.Sleep(10 * time.Millisecond) // the previous fault may have caused an election
 	}
 	ctx, cancel := context.WithTimeout(s.ctx, limit)
@@ -35,7 +35,7 @@ func shortTerms(s step) (ended int) {
 		}
 	}
 	for ; ended < terms && ctx.Err() == nil; time.Sleep(100 * time.Microsecond) {
-		if i := slices.IndexFunc(s.nodes, leads); i >= 0 {
+		if i := slices.IndexFunc(s.nodes, isLeader); i >= 0 {
 			time.Sleep(upTo(s.rand, 8*time.Millisecond))
 			if s.nodes[i].Faults.HandOver(ctx) {
 				ended++
@@ -77,11 +77,11 @@ func TestShortTerms(t *testing.T) {
 		t, r := tr.T(), rand.New(rand.NewPCG(1, 0))
 		tr.CreateService(workload, 4)
 		tr.Eventually("four tasks", func() bool { return len(tr.Serving(workload)) == 4 })
-		began, ended := time.Now(), 0
+		start, ended := time.Now(), 0
 		for range 3 {
 			ended += shortTerms(step{trial: tr, rand: r})
 		}
-		if took := time.Since(began); ended < 16 || took > time.Duration(ended)*20*time.Millisecond {
+		if took := time.Since(start); ended < 16 || took > time.Duration(ended)*20*time.Millisecond {
 			t.Errorf("%d terms in %v, want at least 16, averaging at most 20ms", ended, took)
 		}
 		time.Sleep(10 * time.Second)

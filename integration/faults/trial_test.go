@@ -112,9 +112,9 @@ func (tr *trial) repair(nodes ...*cluster.Node) {
 
 // await polls the given function until it returns nil or recoveryTimeout expires. It returns the
 // function's last result.
-func (tr *trial) await(lacks func() error) error {
-	for began := time.Now(); ; time.Sleep(50 * time.Millisecond) {
-		if err := lacks(); err == nil || time.Since(began) > recoveryTimeout {
+func (tr *trial) await(check func() error) error {
+	for start := time.Now(); ; time.Sleep(50 * time.Millisecond) {
+		if err := check(); err == nil || time.Since(start) > recoveryTimeout {
 			return err
 		}
 	}
@@ -135,13 +135,13 @@ func (tr *trial) replicated() error {
 // running.
 func (tr *trial) converged() error {
 	for n := range tr.State().Nodes() {
-		machine, asked := tr.Node(n.GetId()), n.GetSpec().GetRole()
+		machine, desiredRole := tr.Node(n.GetId()), n.GetSpec().GetRole()
 		manages := tr.StateOn(machine) != nil
 		switch {
 		case n.GetStatus().GetState() != clusterpb.NodeStatus_STATE_READY:
 			return fmt.Errorf("%s is still %s", machine.Name, n.GetStatus().GetState())
-		case asked != clusterpb.NodeRole_NODE_ROLE_UNSPECIFIED && manages != (asked == clusterpb.NodeRole_NODE_ROLE_MANAGER):
-			return fmt.Errorf("%s did not become a %s", machine.Name, asked)
+		case desiredRole != clusterpb.NodeRole_NODE_ROLE_UNSPECIFIED && manages != (desiredRole == clusterpb.NodeRole_NODE_ROLE_MANAGER):
+			return fmt.Errorf("%s did not become a %s", machine.Name, desiredRole)
 		}
 	}
 	if got, want := len(tr.Serving(workload)), tr.Service(workload).GetSpec().GetReplicated().GetReplicas(); got != int(want) {

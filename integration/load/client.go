@@ -25,7 +25,7 @@ type client struct {
 // conn is a connection with its read buffer.
 type conn struct {
 	net.Conn
-	answers *bufio.Reader
+	responses *bufio.Reader
 }
 
 // get requests address. It retries once if the server had closed the kept-alive connection.
@@ -45,11 +45,11 @@ func (c *client) get(address string) error {
 	}
 	ctx, cancel := context.WithDeadline(context.Background(), deadline)
 	defer cancel()
-	made, err := c.cfg.Dial(ctx, "tcp", u.Host)
+	dialed, err := c.cfg.Dial(ctx, "tcp", u.Host)
 	if err != nil {
 		return err
 	}
-	return c.roundTrip(&conn{made, bufio.NewReader(made)}, u, deadline)
+	return c.roundTrip(&conn{dialed, bufio.NewReader(dialed)}, u, deadline)
 }
 
 // errNoResponse wraps an error that ended a connection before the first byte of a response.
@@ -83,19 +83,19 @@ func (c *client) roundTrip(over *conn, u *url.URL, deadline time.Time) error {
 	if _, err := io.Copy(over, strings.NewReader(request)); err != nil {
 		return fmt.Errorf("%w: %w", errNoResponse, err)
 	}
-	if _, err := over.answers.Peek(1); err != nil {
+	if _, err := over.responses.Peek(1); err != nil {
 		return fmt.Errorf("%w: %w", errNoResponse, err)
 	}
-	answer, err := http.ReadResponse(over.answers, nil)
+	resp, err := http.ReadResponse(over.responses, nil)
 	if err != nil {
 		return err
 	}
-	defer answer.Body.Close()
-	_, err = io.Copy(io.Discard, answer.Body)
-	if err == nil && (answer.StatusCode >= http.StatusInternalServerError || c.cfg.Status != 0 && answer.StatusCode != c.cfg.Status) {
-		err = fmt.Errorf("%s: %s", u, answer.Status)
+	defer resp.Body.Close()
+	_, err = io.Copy(io.Discard, resp.Body)
+	if err == nil && (resp.StatusCode >= http.StatusInternalServerError || c.cfg.Status != 0 && resp.StatusCode != c.cfg.Status) {
+		err = fmt.Errorf("%s: %s", u, resp.Status)
 	}
-	keep = err == nil && c.cfg.KeepAlive && !answer.Close
+	keep = err == nil && c.cfg.KeepAlive && !resp.Close
 	return err
 }
 

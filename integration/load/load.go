@@ -71,8 +71,8 @@ type Generator struct {
 	closed   atomic.Uint64
 	slowest  atomic.Int64
 
-	mu   sync.Mutex
-	said []string
+	mu       sync.Mutex
+	messages []string
 }
 
 // Start sends requests until Stop is called.
@@ -109,7 +109,7 @@ func (g *Generator) SoFar() Result {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return Result{
-		Requests: g.requests.Load(), Failures: g.failures.Load(), Closed: g.closed.Load(), Examples: slices.Clone(g.said),
+		Requests: g.requests.Load(), Failures: g.failures.Load(), Closed: g.closed.Load(), Examples: slices.Clone(g.messages),
 		Slowest: time.Duration(g.slowest.Load()), Elapsed: time.Since(g.start),
 	}
 }
@@ -119,14 +119,14 @@ func (g *Generator) client(ctx context.Context, offset int) {
 	c := client{cfg: g.cfg, closed: &g.closed, kept: make(map[string]*conn)}
 	defer c.close()
 	for i := offset; ctx.Err() == nil; i++ {
-		began := time.Now()
+		start := time.Now()
 		err := c.get(g.cfg.URLs[i%len(g.cfg.URLs)])
-		took := time.Since(began)
+		took := time.Since(start)
 		g.requests.Add(1)
 		for was := g.slowest.Load(); int64(took) > was && !g.slowest.CompareAndSwap(was, int64(took)); was = g.slowest.Load() {
 		}
 		if err != nil {
-			g.fail(fmt.Sprintf("at %s after %s: %v", began.Sub(g.start).Round(time.Millisecond), took.Round(time.Millisecond), err))
+			g.fail(fmt.Sprintf("at %s after %s: %v", start.Sub(g.start).Round(time.Millisecond), took.Round(time.Millisecond), err))
 		}
 		if g.cfg.Pause > 0 {
 			wait.Sleep(ctx, g.cfg.Pause)
@@ -134,11 +134,11 @@ func (g *Generator) client(ctx context.Context, offset int) {
 	}
 }
 
-func (g *Generator) fail(what string) {
+func (g *Generator) fail(desc string) {
 	g.failures.Add(1)
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if len(g.said) < maxExamples {
-		g.said = append(g.said, what)
+	if len(g.messages) < maxExamples {
+		g.messages = append(g.messages, desc)
 	}
 }

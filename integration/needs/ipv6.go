@@ -19,7 +19,7 @@ const withoutIPv6 = "MUSTER_TEST_WITHOUT_IPV6"
 func WithoutIPv6(t *testing.T) bool {
 	t.Helper()
 	if os.Getenv(withoutIPv6) == t.Name() {
-		refuseIPv6(t)
+		disableIPv6(t)
 		return true
 	}
 	cmd := exec.Command(os.Args[0], "-test.run", "^"+t.Name()+"$", "-test.v")
@@ -30,8 +30,8 @@ func WithoutIPv6(t *testing.T) bool {
 	return false
 }
 
-// refuseIPv6 makes socket(AF_INET6, …) fail in all threads from now on.
-func refuseIPv6(t *testing.T) {
+// disableIPv6 makes socket(AF_INET6, …) fail in all threads from now on.
+func disableIPv6(t *testing.T) {
 	t.Helper()
 	const number, firstArgument = 0, 16 // offsets in struct seccomp_data
 	load := func(offset uint32) unix.SockFilter {

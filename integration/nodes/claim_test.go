@@ -54,8 +54,8 @@ func idleConfig(number int, keep bool) Config {
 }
 
 func TestRackLeavesNothing(t *testing.T) {
-	if why := missingPrerequisite(); why != "" {
-		t.Skip(why)
+	if reason := missingPrerequisite(); reason != "" {
+		t.Skip(reason)
 	}
 	p := &fakeT{name: t.Name()}
 	r := Build(p, Config{Nodes: 1, Command: idleConfig(0, false).Command, Ready: idleConfig(0, false).Ready})
@@ -73,8 +73,8 @@ func TestRackLeavesNothing(t *testing.T) {
 // TestKeptRack builds a rack that outlives its process, as the demo does, and then attaches to it,
 // as the demo's teardown does.
 func TestKeptRack(t *testing.T) {
-	if why := missingPrerequisite(); why != "" {
-		t.Skip(why)
+	if reason := missingPrerequisite(); reason != "" {
+		t.Skip(reason)
 	}
 	const number = 251 // never taken by default
 	r := Build(&fakeT{name: t.Name()}, idleConfig(number, true))
@@ -126,8 +126,8 @@ func startInChildCgroup(t *testing.T, r *Rack) {
 }
 
 func TestAbandonedRackIsCleanedUp(t *testing.T) {
-	if why := missingPrerequisite(); why != "" {
-		t.Skip(why)
+	if reason := missingPrerequisite(); reason != "" {
+		t.Skip(reason)
 	}
 	const number = 252
 	dead := Build(&fakeT{name: t.Name()}, idleConfig(number, false))

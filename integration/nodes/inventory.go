@@ -140,7 +140,7 @@ func (n *Node) inventory() (Inventory, error) {
 // network lists links, addresses, routes, rules and nftables objects.
 func (n *Node) network(ctx context.Context) (Inventory, error) {
 	var inv Inventory
-	for _, q := range []struct{ what, args string }{
+	for _, q := range []struct{ kind, args string }{
 		{"link", "-o link show"},
 		{"address", "-o addr show"},
 		{"route", "-4 route show table all"},
@@ -153,8 +153,8 @@ func (n *Node) network(ctx context.Context) (Inventory, error) {
 			return nil, err
 		}
 		for line := range strings.Lines(out) {
-			if text := stripVolatile(q.what, line); text != "" {
-				inv = append(inv, q.what+" "+text)
+			if text := stripVolatile(q.kind, line); text != "" {
+				inv = append(inv, q.kind+" "+text)
 			}
 		}
 	}
@@ -170,22 +170,22 @@ func (n *Node) network(ctx context.Context) (Inventory, error) {
 // carrier state. It returns "" for entries that the kernel adds automatically shortly after a link
 // comes up or while forwarding is enabled: multicast and anycast routes, and the uplink's
 // link-local address.
-func stripVolatile(what, line string) string {
+func stripVolatile(kind, line string) string {
 	fields := strings.Fields(strings.ReplaceAll(line, `\`, " "))
 	switch {
 	case len(fields) < 2 || slices.Contains(fields, "multicast") || slices.Contains(fields, "anycast"):
 		return ""
 	case slices.Contains(fields, uplink) && slices.ContainsFunc(fields, func(f string) bool { return strings.HasPrefix(f, "fe80::") }):
 		return ""
-	case what == "link":
+	case kind == "link":
 		name, _, _ := strings.Cut(strings.TrimSuffix(fields[1], ":"), "@")
 		return name
-	case what == "address":
+	case kind == "address":
 		if len(fields) < 4 {
 			return ""
 		}
 		return fields[1] + " " + fields[3]
-	case what == "route":
+	case kind == "route":
 		fields = slices.DeleteFunc(fields, func(f string) bool { return f == "linkdown" || f == "dead" })
 	}
 	return strings.Join(fields, " ")

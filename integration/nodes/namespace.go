@@ -80,11 +80,11 @@ func (n *Namespace) Do(f func() error) error {
 // enter locks the goroutine to its thread and moves the thread into the namespace, until the returned
 // function is first called.
 func (n *Namespace) enter() (leave func() error, err error) {
-	there, err := os.Open(n.Path())
+	target, err := os.Open(n.Path())
 	if err != nil {
 		return nil, err
 	}
-	defer there.Close()
+	defer target.Close()
 	runtime.LockOSThread()
 	home, err := os.Open("/proc/thread-self/ns/net")
 	if err != nil {
@@ -100,7 +100,7 @@ func (n *Namespace) enter() (leave func() error, err error) {
 		runtime.UnlockOSThread()
 		return nil
 	})
-	if err := unix.Setns(int(there.Fd()), unix.CLONE_NEWNET); err != nil {
+	if err := unix.Setns(int(target.Fd()), unix.CLONE_NEWNET); err != nil {
 		return nil, errors.Join(fmt.Errorf("enter namespace %s: %w", n.Name, err), leave())
 	}
 	return leave, nil

@@ -154,13 +154,13 @@ func (n *Node) start() error {
 	if err := cmd.Start(); err != nil {
 		return fmt.Errorf("start %s: %w", n.Name, err)
 	}
-	ended := make(chan error, 1)
-	go func() { ended <- cmd.Wait() }() // returns when the process exits, at the latest when destroy kills it
+	done := make(chan error, 1)
+	go func() { done <- cmd.Wait() }() // returns when the process exits, at the latest when destroy kills it
 
 	return poll(n.Name+" to be up", startTimeout, func() error {
 		select {
-		case err := <-ended:
-			ended <- err
+		case err := <-done:
+			done <- err
 			return fmt.Errorf("the daemon exited: %w; log tail:\n%s", cmp.Or(err, errExit0), n.LogTail(30))
 		default:
 			return n.rack.config.Ready(n)

@@ -113,8 +113,8 @@ func inCgroup(pid int, cgroup string) bool {
 }
 
 // killAll kills processes until list returns none.
-func killAll(what string, list func() ([]Process, error)) error {
-	return poll(what+" to exit", 10*time.Second, func() error {
+func killAll(desc string, list func() ([]Process, error)) error {
+	return poll(desc+" to exit", 10*time.Second, func() error {
 		left, err := killOnce(list)
 		if err == nil && len(left) > 0 {
 			err = fmt.Errorf("%d processes are left, first %d: %s", len(left), left[0].PID, left[0])

@@ -17,9 +17,9 @@ import (
 
 // Config describes a rack. A zero field selects its default.
 type Config struct {
-	// Nodes is the number of nodes, 1 to 99; default 3.
+	// Nodes is the number of nodes, 1 to 100; default 3.
 	Nodes int
-	// Spare is the number of additional hosts. Nodes plus Spare must not exceed 99.
+	// Spare is the number of additional hosts. Nodes plus Spare must not exceed 100.
 	Spare int
 	// Clients is the number of hosts outside the cluster, 1 to 99; default 1.
 	Clients int
@@ -72,11 +72,11 @@ func New(t T, n int) *Rack {
 // Build is like New with a full configuration.
 func Build(t T, config Config) *Rack {
 	t.Helper()
-	if why := missingPrerequisite(); why != "" {
+	if reason := missingPrerequisite(); reason != "" {
 		if s, ok := t.(skipper); ok {
-			s.Skipf("cannot build a rack on this host: %s", why)
+			s.Skipf("cannot build a rack on this host: %s", reason)
 		}
-		t.Fatalf("cannot build a rack on this host: %s", why)
+		t.Fatalf("cannot build a rack on this host: %s", reason)
 	}
 	r, err := build(t, config)
 	if err != nil {
@@ -203,7 +203,7 @@ func (r *Rack) assemble() error {
 	if err := r.wire.build(); err != nil {
 		return err
 	}
-	for _, n := range r.machines() {
+	for _, n := range r.hosts() {
 		if err := n.boot(); err != nil {
 			return err
 		}
@@ -216,8 +216,8 @@ func (r *Rack) assemble() error {
 	return nil
 }
 
-// machines returns the nodes and the spare hosts.
-func (r *Rack) machines() []*Node { return slices.Concat(r.Nodes, r.Spare) }
+// hosts returns the nodes and the spare hosts.
+func (r *Rack) hosts() []*Node { return slices.Concat(r.Nodes, r.Spare) }
 
 // Start starts all nodes concurrently and waits until they are up.
 func (r *Rack) Start() {
@@ -234,9 +234,9 @@ func (r *Rack) Start() {
 }
 
 // Eventually is [Eventually] for the rack's test.
-func (r *Rack) Eventually(what string, timeout time.Duration, f func() error) {
+func (r *Rack) Eventually(desc string, timeout time.Duration, f func() error) {
 	r.t.Helper()
-	Eventually(r.t, what, timeout, f)
+	Eventually(r.t, desc, timeout, f)
 }
 
 // Close tears the rack down completely.
@@ -257,7 +257,7 @@ func (r *Rack) end() {
 // clear tears down everything except the claim on the number.
 func (r *Rack) clear() error {
 	var errs []error
-	for _, n := range r.machines() {
+	for _, n := range r.hosts() {
 		errs = append(errs, n.destroy())
 	}
 	for _, c := range r.Clients {

@@ -39,7 +39,7 @@ func pollInterval(t T, waited time.Duration) time.Duration {
 
 // Eventually calls f until it returns nil. After the timeout, it fails the test with the given
 // description and f's last error.
-func Eventually(t T, what string, timeout time.Duration, f func() error) {
+func Eventually(t T, desc string, timeout time.Duration, f func() error) {
 	t.Helper()
 	start := time.Now()
 	for {
@@ -48,14 +48,14 @@ func Eventually(t T, what string, timeout time.Duration, f func() error) {
 			return
 		}
 		if time.Since(start) > timeout {
-			t.Fatalf("waited %s for %s: %v", timeout, what, err)
+			t.Fatalf("waited %s for %s: %v", timeout, desc, err)
 		}
 		time.Sleep(pollInterval(t, time.Since(start)))
 	}
 }
 
 // poll is like Eventually, but returns an error instead of failing a test.
-func poll(what string, timeout time.Duration, f func() error) error {
+func poll(desc string, timeout time.Duration, f func() error) error {
 	deadline := time.Now().Add(timeout)
 	for {
 		err := f()
@@ -63,7 +63,7 @@ func poll(what string, timeout time.Duration, f func() error) error {
 			return nil
 		}
 		if time.Now().After(deadline) {
-			return fmt.Errorf("waited %s for %s: %w", timeout, what, err)
+			return fmt.Errorf("waited %s for %s: %w", timeout, desc, err)
 		}
 		time.Sleep(minPollInterval)
 	}

@@ -107,17 +107,17 @@ func cached(cacheDir string, image Image, key any, layers func(work string) ([]v
 		return "", err
 	}
 	defer os.RemoveAll(work)
-	made, err := layers(work)
+	created, err := layers(work)
 	if err != nil {
 		return "", fmt.Errorf("pack %s: %w", image.Name, err)
 	}
-	whole := filepath.Join(work, "image.tar")
-	if err := write(whole, image, made); err != nil {
+	full := filepath.Join(work, "image.tar")
+	if err := write(full, image, created); err != nil {
 		return "", fmt.Errorf("pack %s: %w", image.Name, err)
 	}
 	// Rename only a complete archive, so that a concurrent build of the same image never sees a
 	// partial one.
-	return path, os.Rename(whole, path)
+	return path, os.Rename(full, path)
 }
 
 // archivePath returns the path of an image's archive, derived from all of its inputs.
@@ -159,10 +159,10 @@ func write(path string, image Image, layers []v1.Layer) error {
 func epoch() time.Time { return time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC) }
 
 // layer writes members as a layer's tar in the directory work.
-func layer(work, what string, members []entry) (v1.Layer, error) {
-	path := filepath.Join(work, what+".tar")
+func layer(work, desc string, members []entry) (v1.Layer, error) {
+	path := filepath.Join(work, desc+".tar")
 	if err := writeTar(path, members); err != nil {
-		return nil, fmt.Errorf("layer of %s: %w", what, err)
+		return nil, fmt.Errorf("layer of %s: %w", desc, err)
 	}
 	return tarball.LayerFromFile(path, tarball.WithCompressionLevel(gzip.BestSpeed), tarball.WithCompressedCaching)
 }

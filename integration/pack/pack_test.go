@@ -72,8 +72,8 @@ func TestDebian(t *testing.T) {
 			"/usr/bin/dash\n/usr/bin/ls\n/usr/bin/busybox",
 		},
 	}
-	for what, tt := range tests {
-		t.Run(what, func(t *testing.T) {
+	for desc, tt := range tests {
+		t.Run(desc, func(t *testing.T) {
 			path, err := Debian(t.Context(), DefaultCache(), tt.image)
 			if err != nil {
 				t.Fatal(err)

@@ -26,9 +26,9 @@ type exchange struct {
 	header               http.Header
 	body                 string
 
-	status   int
-	answered http.Header
-	answer   []byte
+	status         int
+	responseHeader http.Header
+	resp           []byte
 }
 
 func (s scenario) api(ts *testscript.TestScript, _ bool, args []string) { s.exchange(ts, args) }
@@ -62,9 +62,9 @@ func (s scenario) exchange(ts *testscript.TestScript, args []string) *exchange {
 		ts.Fatalf("usage: api %s", apiUsage)
 	}
 	s.send(ts, e)
-	_, err = io.WriteString(ts.Stdout(), readable(e.answered, e.answer, nil))
+	_, err = io.WriteString(ts.Stdout(), readable(e.responseHeader, e.resp, nil))
 	ts.Check(err)
-	_, err = io.WriteString(ts.Stderr(), headerLines(e.answered, nil))
+	_, err = io.WriteString(ts.Stderr(), headerLines(e.responseHeader, nil))
 	ts.Check(err)
 	if e.status != want {
 		ts.Fatalf("status %d, want %d", e.status, want)
@@ -85,7 +85,7 @@ func (s scenario) send(ts *testscript.TestScript, e *exchange) {
 	if request.Header = e.header.Clone(); body != "" && e.header.Get("Content-Type") == "" {
 		request.Header.Set("Content-Type", "application/json")
 	}
-	conn, err := cluster.DialDocker(s.ctx, s.machine(ts, e.node))
+	conn, err := cluster.DialDocker(s.ctx, s.host(ts, e.node))
 	ts.Check(err)
 	defer conn.Close()
 	ts.Check(conn.SetDeadline(time.Now().Add(3 * time.Minute)))
@@ -94,14 +94,14 @@ func (s scenario) send(ts *testscript.TestScript, e *exchange) {
 	response, err := http.ReadResponse(wire, request)
 	ts.Check(err)
 	defer response.Body.Close()
-	var answer io.Reader = response.Body
+	var resp io.Reader = response.Body
 	if response.StatusCode == http.StatusSwitchingProtocols {
-		answer = wire
+		resp = wire
 		_, _ = io.WriteString(conn, input) // the process may have exited
 		ts.Check(conn.(interface{ CloseWrite() error }).CloseWrite())
 	}
-	e.status, e.answered = response.StatusCode, response.Header
-	e.answer, err = io.ReadAll(answer)
+	e.status, e.responseHeader = response.StatusCode, response.Header
+	e.resp, err = io.ReadAll(resp)
 	ts.Check(err)
 }
 

@@ -210,22 +210,22 @@ func TestDaemonOptions(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	told := make(map[string]bool)
+	documented := make(map[string]bool)
 	for line := range strings.Lines(string(text)) {
 		if cells := strings.Split(line, "|"); len(cells) > 2 {
 			for _, option := range regexp.MustCompile("`--([a-z-]+)`").FindAllStringSubmatch(cells[1], -1) {
-				told[option[1]] = true
+				documented[option[1]] = true
 			}
 		}
 	}
-	told["config"] = strings.Contains(string(text), "`--config FILE`")
+	documented["config"] = strings.Contains(string(text), "`--config FILE`")
 	flags := daemon.NewCommand("test").Flags()
 	flags.VisitAll(func(f *pflag.Flag) {
-		if !told[f.Name] {
+		if !documented[f.Name] {
 			t.Errorf("docs/reference/daemon.md does not document --%s", f.Name)
 		}
 	})
-	for name := range told {
+	for name := range documented {
 		if flags.Lookup(name) == nil {
 			t.Errorf("docs/reference/daemon.md documents --%s, which does not exist", name)
 		}

@@ -104,8 +104,8 @@ func (s scenario) commands() map[string]func(*testscript.TestScript, bool, []str
 	return commands
 }
 
-// machine returns the host with the given name.
-func (s scenario) machine(ts *testscript.TestScript, name string) *cluster.Node {
+// host returns the host with the given name.
+func (s scenario) host(ts *testscript.TestScript, name string) *cluster.Node {
 	n := s.cluster.Nodes[name]
 	if n == nil {
 		ts.Fatalf("unknown node %s", name)
@@ -114,9 +114,9 @@ func (s scenario) machine(ts *testscript.TestScript, name string) *cluster.Node 
 }
 
 func (s scenario) muster(ts *testscript.TestScript, _ bool, args []string) {
-	on := s.machine(ts, "m1")
+	on := s.host(ts, "m1")
 	if name, ok := strings.CutPrefix(args[0], "@"); ok {
-		on, args = s.machine(ts, name), args[1:]
+		on, args = s.host(ts, name), args[1:]
 	}
 	want, err := strconv.Atoi(args[0])
 	ts.Check(err)
@@ -147,7 +147,7 @@ func (s scenario) join(ts *testscript.TestScript, fails bool, args []string) {
 	if fails {
 		want = 1
 	}
-	s.run(ts, s.machine(ts, args[0]), want, "", "swarm", "join",
+	s.run(ts, s.host(ts, args[0]), want, "", "swarm", "join",
 		"--token", strings.TrimSpace(ts.ReadFile(args[1])), s.cluster.Nodes["m1"].ControlAddr())
 }
 
@@ -197,9 +197,9 @@ func (s scenario) pass(ts *testscript.TestScript, _ bool, args []string) {
 
 // crash powers a host off.
 func (s scenario) crash(ts *testscript.TestScript, _ bool, args []string) {
-	s.cluster.PowerOff(s.machine(ts, args[0]))
+	s.cluster.PowerOff(s.host(ts, args[0]))
 }
 
 func (s scenario) boot(ts *testscript.TestScript, _ bool, args []string) {
-	s.cluster.Restart(s.machine(ts, args[0]))
+	s.cluster.Restart(s.host(ts, args[0]))
 }

@@ -19,7 +19,7 @@ func (e *exchange) transcript() string {
 	everywhere := map[string]bool{"Api-Version": true, "Content-Length": true, "Date": true, "Docker-Experimental": true, "Ostype": true, "Server": true}
 	return masked(fmt.Sprintf("> %s %s @%s\n%s%s< %d\n%s%s\n",
 		e.method, e.target, e.node, headerLines(e.header, nil), readable(e.header, []byte(e.body), sortObjectLists),
-		e.status, headerLines(e.answered, everywhere), readable(e.answered, e.answer, sortObjectLists)))
+		e.status, headerLines(e.responseHeader, everywhere), readable(e.responseHeader, e.resp, sortObjectLists)))
 }
 
 // masks hide values that differ between runs. The masks do not match an empty ID or a zero time, so those stay visible.

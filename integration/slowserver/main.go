@@ -36,7 +36,7 @@ func run() error {
 	defer stop()
 	wait.Sleep(ctx, delay("START_DELAY", time.Second))
 	healthy := time.Now().Add(delay("HEALTH_DELAY", time.Second))
-	answer := delay("ANSWER_DELAY", 20*time.Millisecond)
+	responseDelay := delay("ANSWER_DELAY", 20*time.Millisecond)
 	mux := http.NewServeMux()
 	mux.HandleFunc("/health", func(w http.ResponseWriter, _ *http.Request) {
 		if os.Getenv("FAIL") == "1" || time.Now().Before(healthy) {
@@ -46,14 +46,14 @@ func run() error {
 	mux.HandleFunc("/echo", echo)
 	mux.HandleFunc("/version", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, os.Getenv("VERSION")) })
 	mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) {
-		time.Sleep(answer)
+		time.Sleep(responseDelay)
 		name, _ := os.Hostname()
 		fmt.Fprintln(w, name, os.Getenv("VERSION"))
 	})
 	server := &http.Server{Addr: ":8080", Handler: mux, ReadHeaderTimeout: 10 * time.Second}
 	failed := make(chan error, 2)
 	go func() { failed <- server.ListenAndServe() }()
-	go func() { failed <- answerUDP(ctx, ":8080") }()
+	go func() { failed <- serveUDP(ctx, ":8080") }()
 	fmt.Println("serving", os.Getenv("VERSION"))
 	select {
 	case err := <-failed:
@@ -78,8 +78,8 @@ func echo(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// answerUDP responds to every datagram with the hostname, indefinitely.
-func answerUDP(ctx context.Context, addr string) error {
+// serveUDP responds to every datagram with the hostname, indefinitely.
+func serveUDP(ctx context.Context, addr string) error {
 	var lc net.ListenConfig
 	conn, err := lc.ListenPacket(context.WithoutCancel(ctx), "udp", addr)
 	if err != nil {

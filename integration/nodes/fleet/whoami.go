@@ -11,25 +11,25 @@ import (
 type Asked struct{ Replica, Client string }
 
 // Ask requests /whoami n times from one host and returns the responses.
-func Ask(from *nodes.Namespace, url string, n int) (answers []Asked, err error) {
+func Ask(from *nodes.Namespace, url string, n int) (responses []Asked, err error) {
 	for range n {
 		body, err := from.Get(url)
 		if err != nil {
-			return answers, err
+			return responses, err
 		}
 		replica, client, ok := strings.Cut(strings.TrimSpace(body), " ")
 		if !ok {
-			return answers, fmt.Errorf("%s returned %q, want a replica and a client address", url, body)
+			return responses, fmt.Errorf("%s returned %q, want a replica and a client address", url, body)
 		}
-		answers = append(answers, Asked{replica, client})
+		responses = append(responses, Asked{replica, client})
 	}
-	return answers, nil
+	return responses, nil
 }
 
 // Replicas counts the distinct replicas in the responses.
-func Replicas(answers []Asked) int {
+func Replicas(responses []Asked) int {
 	seen := make(map[string]bool)
-	for _, a := range answers {
+	for _, a := range responses {
 		seen[a.Replica] = true
 	}
 	return len(seen)

@@ -19,13 +19,13 @@ const churnChanges = 150
 // Afterward DNS and the kernels must match the state. Leaks are detected at the end of the soak.
 func churn(s *soak, n *nodes.Node) {
 	by := s.manager(n)
-	for made := range churnChanges {
+	for changes := range churnChanges {
 		for tries := 1; !changeAnything(s, by, n); tries++ {
 			if tries == churnChanges {
 				s.t.Fatalf("%s rejected %d changes in a row", by.Name, tries)
 			}
 		}
-		if made == churnChanges/2 {
+		if changes == churnChanges/2 {
 			leader := s.leader()
 			leader.KillDaemon()
 			leader.Start()

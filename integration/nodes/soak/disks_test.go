@@ -82,11 +82,11 @@ func (s *soak) leader() *nodes.Node { return s.pickManager(true) }
 // follower returns a random follower.
 func (s *soak) follower() *nodes.Node { return s.pickManager(false) }
 
-// pickManager returns the leader if leads is true, else a random follower.
-func (s *soak) pickManager(leads bool) *nodes.Node {
+// pickManager returns the leader if isLeader is true, else a random follower.
+func (s *soak) pickManager(isLeader bool) *nodes.Node {
 	s.t.Helper()
 	name := strings.TrimSpace(s.Nodes[0].MustMuster("node", "ls", "--format", `{{if eq .ManagerStatus "Leader"}}{{.Hostname}}{{end}}`))
-	of := slices.DeleteFunc(slices.Clone(s.Nodes[:managers]), func(n *nodes.Node) bool { return (n.Name == name) != leads })
+	of := slices.DeleteFunc(slices.Clone(s.Nodes[:managers]), func(n *nodes.Node) bool { return (n.Name == name) != isLeader })
 	return of[s.rand.IntN(len(of))]
 }
 

@@ -14,7 +14,7 @@ import (
 // awaitRecovery waits until the cluster has fully recovered.
 func (s *soak) awaitRecovery() {
 	s.t.Helper()
-	for what, holds := range map[string]func() error{
+	for name, check := range map[string]func() error{
 		"every node to be ready":                   s.checkNodesReady,
 		"the replicas to answer through all nodes": s.checkReplicasRespond,
 		"the global service to be on each node":    jobs{s}.checkGlobalService,
@@ -24,7 +24,7 @@ func (s *soak) awaitRecovery() {
 		"exactly one database server to run":       s.db.checkSingleServer,
 		"node doctor to pass on every node":        s.checkDoctor,
 	} {
-		s.Eventually(what, recoveryTimeout, holds)
+		s.Eventually(name, recoveryTimeout, check)
 	}
 	s.Eventually("every node to be ready", recoveryTimeout, s.checkNodesReady)
 }
@@ -43,11 +43,11 @@ func (s *soak) checkNodesReady() error {
 // checkReplicasRespond returns nil if exactly the expected replicas respond through every node.
 func (s *soak) checkReplicasRespond() error {
 	for _, n := range s.Nodes {
-		answers, err := fleet.Ask(&s.Clients[0].Namespace, fmt.Sprintf("http://%s:%d/whoami", n.Addr, port), 3*s.replicas)
+		responses, err := fleet.Ask(&s.Clients[0].Namespace, fmt.Sprintf("http://%s:%d/whoami", n.Addr, port), 3*s.replicas)
 		if err != nil {
 			return fmt.Errorf("through %s: %w", n.Name, err)
 		}
-		if have := fleet.Replicas(answers); have != s.replicas {
+		if have := fleet.Replicas(responses); have != s.replicas {
 			return fmt.Errorf("%d replicas respond through %s, want %d", have, n.Name, s.replicas)
 		}
 	}
@@ -66,9 +66,9 @@ func (s *soak) checkServiceDiscovery() error {
 		if err != nil || len(virtual) != 1 {
 			return fmt.Errorf("web resolves to %v, want one address: %s, %w", virtual, rcode, err)
 		}
-		answers, err := fleet.Ask(from, fmt.Sprintf("http://%s/whoami", virtual[0]), 3*s.replicas)
-		if err == nil && fleet.Replicas(answers) != s.replicas {
-			err = fmt.Errorf("%d replicas respond at %s, want %d", fleet.Replicas(answers), virtual[0], s.replicas)
+		responses, err := fleet.Ask(from, fmt.Sprintf("http://%s/whoami", virtual[0]), 3*s.replicas)
+		if err == nil && fleet.Replicas(responses) != s.replicas {
+			err = fmt.Errorf("%d replicas respond at %s, want %d", fleet.Replicas(responses), virtual[0], s.replicas)
 		}
 		return err
 	})

@@ -38,15 +38,15 @@ func (s jobs) checkScheduledRuns() error {
 	r := s.Nodes[0].Muster("service", "runs", "--format", "{{.ScheduledAt}} {{.State}}", "tick")
 	seen, lately := make(map[string]bool), false
 	for line := range strings.Lines(r.Stdout) {
-		when, outcome, _ := strings.Cut(strings.TrimSpace(line), " ")
-		at, err := time.Parse(time.RFC3339, when)
+		scheduled, outcome, _ := strings.Cut(strings.TrimSpace(line), " ")
+		at, err := time.Parse(time.RFC3339, scheduled)
 		if err != nil {
 			return err
 		}
-		if seen[when] {
-			return fmt.Errorf("two runs for %s:\n%s", when, r.Stdout)
+		if seen[scheduled] {
+			return fmt.Errorf("two runs for %s:\n%s", scheduled, r.Stdout)
 		}
-		seen[when], lately = true, lately || outcome == "completed" && time.Since(at) < 2*tickPeriod
+		seen[scheduled], lately = true, lately || outcome == "completed" && time.Since(at) < 2*tickPeriod
 	}
 	if !lately {
 		return fmt.Errorf("no run has completed recently:\n%s%s", r.Stdout, r.Stderr)

@@ -123,7 +123,7 @@ func (s *soak) try(a action) {
 	if a.on != nil {
 		n = a.on(s)
 	}
-	began := time.Now()
+	started := time.Now()
 	stop, stopCommits := s.write(n), s.db.write()
 	defer stopCommits()
 	committed := s.db.commits.count()
@@ -133,7 +133,7 @@ func (s *soak) try(a action) {
 		traffic = s.Request(s.Nodes, fmt.Sprintf(":%d/quiet", port), gently, gently)
 	}
 	a.do(s, n)
-	did := time.Since(began)
+	did := time.Since(started)
 	s.awaitRecovery()
 	stop()
 	if traffic != nil {
@@ -149,7 +149,7 @@ func (s *soak) try(a action) {
 	stopCommits()
 	s.db.verify()
 	s.t.Logf("%s %s: %s, recovered after %s; %s; %d rows committed", a.name, n.Name, did.Round(10*time.Millisecond),
-		time.Since(began).Round(10*time.Millisecond), s.writeSummary(), s.db.commits.count())
+		time.Since(started).Round(10*time.Millisecond), s.writeSummary(), s.db.commits.count())
 	s.memory.sample(s.t, s.Nodes)
 }
 

@@ -120,9 +120,9 @@ func (g *guest) await(script, want string) {
 }
 
 // eventually polls until get returns want. It polls slowly, because each attempt takes CPU time from the guest.
-func (g *guest) eventually(what, want string, get func() (string, error)) {
+func (g *guest) eventually(desc, want string, get func() (string, error)) {
 	g.t.Helper()
-	nodes.Eventually(g.t, what, timeout, func() error {
+	nodes.Eventually(g.t, desc, timeout, func() error {
 		got, err := get()
 		if err == nil && got != want {
 			err = fmt.Errorf("got %q, want %q", got, want)

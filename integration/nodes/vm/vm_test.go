@@ -155,7 +155,7 @@ func (s *scenario) awaitHealthy() {
 func (s *scenario) checkLimits() {
 	const task = "pid=$(pgrep -nxf 'sh /serve'); cd /sys/fs/cgroup$(cut -d: -f3 /proc/$pid/cgroup)\n"
 	s.expect(task+"cat memory.max memory.low cpu.max pids.max", "67108864\n33554432\n50000 100000\n50")
-	// A cgroup's protection is limited by that of its ancestors.
+	// A cgroup's memory protection (memory.low) is capped by the protection of its ancestors.
 	s.expect(task+`while cd ..; [ $PWD != /sys/fs/cgroup ]; do
 		low=$(<memory.low); [ $low = max ] || [ $low -ge 33554432 ] || echo $PWD $low; done`, "")
 }
@@ -243,9 +243,9 @@ func (s *scenario) checkBothNodes() {
 		s.t.Fatalf("the global service has the tasks %v, want two", tasks)
 	}
 	// Each path below is load-balanced over both tasks, so repeated requests return both hostnames.
-	reachesBoth := func(what string, get func() (string, error)) {
+	reachesBoth := func(desc string, get func() (string, error)) {
 		seen := make(map[string]bool)
-		s.eventually(what+" to reach both tasks", "2", func() (string, error) {
+		s.eventually(desc+" to reach both tasks", "2", func() (string, error) {
 			hostname, err := get()
 			if err == nil {
 				seen[hostname] = true
@@ -315,7 +315,8 @@ func (s *scenario) failToStart() {
 	s.await("systemctl is-active muster", "active")
 }
 
-// removePackage checks that firewalld can still load its rules, one of which names muster's service.
+// removePackage checks that firewalld can still load its rules after the package is removed. One of those rules names
+// muster's firewalld service.
 func (s *scenario) removePackage() {
 	s.must("dpkg --remove muster")
 	s.await("firewall-cmd --quiet --reload; firewall-cmd --list-rich-rules | grep -c muster", "1")

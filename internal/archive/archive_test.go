@@ -175,10 +175,10 @@ func TestHugeSparseEntryCanBeCanceled(t *testing.T) {
 func TestTruncatedArchivesAreRejected(t *testing.T) {
 	from := t.TempDir()
 	must(t, put(from, "a", "1"), put(from, "b", strings.Repeat("2", 1024)))
-	whole := writeArchive(t, Write, from, time.Time{}).Bytes()
-	for n := 0; n < len(whole); n += 256 {
-		if Extract(t.Context(), bytes.NewReader(whole[:n]), t.TempDir(), "") == nil {
-			t.Errorf("an archive truncated to %d of %d bytes was accepted", n, len(whole))
+	intact := writeArchive(t, Write, from, time.Time{}).Bytes()
+	for n := 0; n < len(intact); n += 256 {
+		if Extract(t.Context(), bytes.NewReader(intact[:n]), t.TempDir(), "") == nil {
+			t.Errorf("an archive truncated to %d of %d bytes was accepted", n, len(intact))
 		}
 	}
 }

@@ -82,7 +82,7 @@ func (x *extractor) add(ctx context.Context, h *tar.Header, content io.Reader) e
 }
 
 func (x *extractor) mkdirAll(name string) error {
-	if _, made := x.dirs[name]; made {
+	if _, created := x.dirs[name]; created {
 		return nil
 	}
 	if err := x.mkdirAll(path.Dir(name)); err != nil {
@@ -114,7 +114,7 @@ func (x *extractor) recordDir(name string, h *tar.Header) error {
 }
 
 func (x *extractor) link(first, at string) error {
-	if _, made := x.dirs[path.Dir(first)]; !made || !filepath.IsLocal(first) {
+	if _, created := x.dirs[path.Dir(first)]; !created || !filepath.IsLocal(first) {
 		return fmt.Errorf("it is a hard link to %s, which is not in the archive", text.Quote(first))
 	}
 	return unix.Link(filepath.Join(x.root, first), at) // does not follow a symbolic link

@@ -131,9 +131,9 @@ func TestConcurrentRenamesCannotEscapeRoot(t *testing.T) {
 	outside := t.TempDir()
 	must(t, put(outside, "file", "the node's secret"))
 	before := listing(t, outside)
-	for _, way := range []string{outside, "../" + filepath.Base(outside)} {
+	for _, target := range []string{outside, "../" + filepath.Base(outside)} {
 		dir := t.TempDir()
-		must(t, put(dir, "a/file", "harmless"), os.Symlink(way, dir+"/b"))
+		must(t, put(dir, "a/file", "harmless"), os.Symlink(target, dir+"/b"))
 		var (
 			wg   sync.WaitGroup
 			done atomic.Bool
@@ -155,7 +155,7 @@ func TestConcurrentRenamesCannotEscapeRoot(t *testing.T) {
 		done.Store(true)
 		wg.Wait()
 		if got := read.String(); strings.Contains(got, "secret") || !strings.Contains(got, "harmless") {
-			t.Errorf("the wrong file was read via %s", way)
+			t.Errorf("the wrong file was read via %s", target)
 		}
 		assertUnchanged(t, outside, before)
 	}

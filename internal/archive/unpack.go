@@ -80,11 +80,11 @@ func (u *unpacker) add(ctx context.Context, h *tar.Header, content io.Reader) er
 }
 
 func (u *unpacker) addDir(name string, h *tar.Header) error {
-	fd, made, err := u.ensureDir(name, 0o700)
+	fd, created, err := u.ensureDir(name, 0o700)
 	if err != nil {
 		return err
 	}
-	if !made {
+	if !created {
 		return unix.Close(fd)
 	}
 	u.pendingDirs = append(u.pendingDirs, newDir{fd, name, &tar.Header{Mode: h.Mode, Uid: h.Uid, Gid: h.Gid, ModTime: h.ModTime}})
@@ -103,7 +103,7 @@ func (u *unpacker) openDir(name string) (fd int, err error) {
 }
 
 // ensureDir opens a directory, creating it and its parents if necessary.
-func (u *unpacker) ensureDir(name string, mode uint32) (fd int, made bool, err error) {
+func (u *unpacker) ensureDir(name string, mode uint32) (fd int, created bool, err error) {
 	if fd, err = u.openDir(name); !errors.Is(err, unix.ENOENT) || name == "." {
 		return fd, false, err
 	}

@@ -99,7 +99,7 @@ func (m *Merger) relist(ctx context.Context, stops map[string]context.CancelFunc
 func (s *source) follow(ctx context.Context, client auditpb.AuditServiceClient, to chan<- batch) {
 	delays := wait.Jittered(500*time.Millisecond, 5*time.Second)
 	for s.request.Wait = true; ; {
-		told, failed := s.warnings(), s.err != nil
+		previous, failed := s.warnings(), s.err != nil
 		if s.fetch(ctx, client); ctx.Err() != nil {
 			return
 		}
@@ -108,7 +108,7 @@ func (s *source) follow(ctx context.Context, client auditpb.AuditServiceClient, 
 		case audit.ResultOf(s.err) == audit.Denied:
 			n.denied = s.err
 		case s.err == nil || !failed:
-			n.warnings = slices.DeleteFunc(s.warnings(), func(w string) bool { return slices.Contains(told, w) })
+			n.warnings = slices.DeleteFunc(s.warnings(), func(w string) bool { return slices.Contains(previous, w) })
 		}
 		pause := time.Duration(0)
 		if s.err == nil {

@@ -34,8 +34,8 @@ func Line(err error) string {
 	} {
 		s = strings.TrimSuffix(strings.TrimPrefix(s, kind.Error()+": "), ": "+kind.Error())
 	}
-	if doing, ok := strings.CutSuffix(s, ": "+context.Canceled.Error()); ok {
-		return doing + ": interrupted"
+	if action, ok := strings.CutSuffix(s, ": "+context.Canceled.Error()); ok {
+		return action + ": interrupted"
 	}
 	if notFoundPattern.MatchString(s) {
 		s = strings.TrimSuffix(s, ": "+errdefs.ErrNotFound.Error())

@@ -29,8 +29,8 @@ type Histogram struct {
 }
 
 // Since records the time elapsed since the given start time.
-func (h *Histogram) Since(began time.Time) {
-	took := time.Since(began)
+func (h *Histogram) Since(start time.Time) {
+	took := time.Since(start)
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.counts.Count++

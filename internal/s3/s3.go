@@ -76,7 +76,7 @@ func (b Bucket) Delete(ctx context.Context, key string) error {
 func (b Bucket) List(ctx context.Context, prefix string) (objects []Object, err error) {
 	query := url.Values{"list-type": {"2"}, "prefix": {prefix}}
 	for pages := 0; pages < maxPages && len(objects) < maxObjects; pages++ {
-		answer, err := b.do(ctx, http.MethodGet, "", query, nil)
+		resp, err := b.do(ctx, http.MethodGet, "", query, nil)
 		if err != nil {
 			return nil, err
 		}
@@ -86,7 +86,7 @@ func (b Bucket) List(ctx context.Context, prefix string) (objects []Object, err 
 			IsTruncated           bool
 			NextContinuationToken string
 		}
-		if xml.Unmarshal(answer, &page) != nil || page.IsTruncated && page.NextContinuationToken == "" {
+		if xml.Unmarshal(resp, &page) != nil || page.IsTruncated && page.NextContinuationToken == "" {
 			return nil, errors.New("the response is not an S3 listing (ListObjectsV2)")
 		}
 		if objects = append(objects, page.Contents...); !page.IsTruncated {
@@ -133,17 +133,17 @@ func (b Bucket) do(ctx context.Context, method, key string, query url.Values, bo
 	if method == http.MethodGet && key != "" && response.StatusCode == http.StatusOK {
 		limit = maxObjectBytes
 	}
-	answer, err := io.ReadAll(http.MaxBytesReader(nil, response.Body, limit))
+	data, err := io.ReadAll(http.MaxBytesReader(nil, response.Body, limit))
 	if response.StatusCode/100 != 2 {
 		r := &responseError{host: request.URL.Host, status: response.StatusCode}
 		// A proxy's error response may not be XML. The status code is then sufficient.
-		_ = xml.Unmarshal(answer, r)
+		_ = xml.Unmarshal(data, r)
 		return nil, r
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read the response from %s: %w", request.URL.Host, err)
 	}
-	return answer, nil
+	return data, nil
 }
 
 func (b Bucket) sign(request *http.Request, body []byte) error {

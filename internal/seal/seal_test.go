@@ -68,9 +68,9 @@ func TestOpenRejectsModifiedOrMovedData(t *testing.T) {
 			for i := 0; i < len(tt.sealed); i += tt.step {
 				flipped := slices.Clone(tt.sealed)
 				flipped[i] ^= 1
-				for how, damaged := range map[string][]byte{"flipped": flipped, "cut off": tt.sealed[:i]} {
+				for desc, damaged := range map[string][]byte{"flipped": flipped, "cut off": tt.sealed[:i]} {
 					if _, _, err := tt.open(keys, "here", damaged); !errdefs.IsDataLoss(err) {
-						t.Errorf("%s at %d: %v", how, i, err)
+						t.Errorf("%s at %d: %v", desc, i, err)
 					}
 				}
 			}

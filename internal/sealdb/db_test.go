@@ -122,18 +122,18 @@ func FuzzFlippedByte(f *testing.F) {
 	keys, page := seal.NewKeyring(seal.NewKey()), os.Getpagesize()
 	db := newFilledDB(f, keys)
 	must(f, db.Close())
-	whole, err := os.ReadFile(db.path)
+	intact, err := os.ReadFile(db.path)
 	must(f, err)
 	want, err := content(db.path, keys)
 	must(f, err)
-	used := len(bytes.TrimRight(whole, "\x00")) - 2*page
+	used := len(bytes.TrimRight(intact, "\x00")) - 2*page
 	for start := 0; start < used; start += page {
 		for _, offset := range []int{0, 8, 10, 15, 16, 23, 24, 31, 64, 100} { // header, first element, keys
 			f.Add(uint(start+offset), byte(3))
 		}
 	}
 	f.Fuzz(func(t *testing.T, at uint, bits byte) {
-		damaged := slices.Clone(whole)
+		damaged := slices.Clone(intact)
 		damaged[2*page+int(at%uint(used))] ^= bits
 		must(t, os.WriteFile(db.path, damaged, 0o600))
 		if got, err := content(db.path, keys); !errdefs.IsDataLoss(err) && !maps.Equal(got, want) {

@@ -55,7 +55,7 @@ type Autoscaler struct {
 	loops map[string]*loop // by service
 }
 
-// loop scales one service for as long as its measurements remain valid.
+// loop scales one service. It is replaced when its measurements are no longer valid for the service.
 type loop struct {
 	started *clusterpb.Service // the service when the loop started
 	stop    context.CancelFunc
@@ -101,7 +101,7 @@ func (a *Autoscaler) Lead(term context.Context) error {
 	term = event.ByComponent(term, "autoscale")
 	sub := a.cfg.Store.SubscribeTo(func(r state.Ref) bool { return r.Kind == state.KindService || r.Kind == state.KindNode })
 	defer sub.Close()
-	defer a.forget()
+	defer a.reset()
 	for svc := range a.cfg.Store.State().Services() {
 		a.syncLoop(term, svc.GetId())
 	}
@@ -121,7 +121,7 @@ func (a *Autoscaler) Lead(term context.Context) error {
 	}
 }
 
-func (a *Autoscaler) forget() {
+func (a *Autoscaler) reset() {
 	a.running.Wait()
 	a.nodes.drop(func(string) bool { return true })
 	a.mu.Lock()
@@ -152,7 +152,7 @@ func (a *Autoscaler) syncLoop(ctx context.Context, id string) {
 func (a *Autoscaler) run(ctx context.Context, l *loop) {
 	m := &meter{nodes: a.nodes, web: a.web}
 	var h history
-	var lasting alarm
+	var sustained alarm
 	for {
 		st := a.cfg.Store.State()
 		if svc, _ := st.Service(l.started.GetId()); l.applies(svc) {
@@ -161,7 +161,7 @@ func (a *Autoscaler) run(ctx context.Context, l *loop) {
 			status := &autoscalepb.Status{MeasuredAt: timestamppb.Now(), Measurements: measured, Message: c.reason}
 			text.CleanMessage(status)
 			l.status.Store(status)
-			if is, reason := conditionOf(svc, measured); lasting.observe(is) {
+			if is, reason := conditionOf(svc, measured); sustained.observe(is) {
 				a.report(ctx, svc, is, reason)
 			}
 			if c.replicas != spec.Replicas(svc.GetSpec()) && ctx.Err() == nil {

@@ -47,7 +47,7 @@ type report struct {
 func (m *meter) measure(ctx context.Context, st *state.State, svc *clusterpb.Service) load {
 	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
 	defer cancel()
-	began, l := time.Now(), load{samples: make(map[string][]float64)}
+	start, l := time.Now(), load{samples: make(map[string][]float64)}
 	reports := make(map[*clusterpb.Node]*report)
 	for t := range st.TasksOf(svc.GetId()) {
 		switch n, _ := st.Node(t.GetNodeId()); {
@@ -62,14 +62,14 @@ func (m *meter) measure(ctx context.Context, st *state.State, svc *clusterpb.Ser
 			reports[n].tasks = append(reports[n].tasks, t)
 		}
 	}
-	var asking sync.WaitGroup
+	var wg sync.WaitGroup
 	for n, r := range reports {
-		asking.Go(func() { r.err = m.nodes.call(n, func(conn *grpc.ClientConn) error { return r.fill(ctx, conn, svc) }) })
+		wg.Go(func() { r.err = m.nodes.call(n, func(conn *grpc.ClientConn) error { return r.fill(ctx, conn, svc) }) })
 	}
 	if metric := autoscale.Policy(svc).GetMetric(); metric != nil {
 		l.external, l.externalErr = query(ctx, m.web, metric)
 	}
-	asking.Wait()
+	wg.Wait()
 
 	latest := make(map[string]*statspb.Sample, l.ready)
 	for n, r := range reports {
@@ -82,7 +82,7 @@ func (m *meter) measure(ctx context.Context, st *state.State, svc *clusterpb.Ser
 			l.addTraffic(t, r.traffic, time.Since(m.lastAt))
 		}
 	}
-	m.last, m.lastAt = latest, began
+	m.last, m.lastAt = latest, start
 	return l
 }
 
@@ -123,13 +123,13 @@ func (l *load) addUsage(t *clusterpb.Task, before, now *statspb.Sample) {
 
 // addTraffic adds a task's connection count, if its node reported one, and records whether the task
 // was idle for the period.
-func (l *load) addTraffic(t *clusterpb.Task, told *autoscalepb.MeasureTrafficResponse, period time.Duration) {
-	if told == nil {
+func (l *load) addTraffic(t *clusterpb.Task, resp *autoscalepb.MeasureTrafficResponse, period time.Duration) {
+	if resp == nil {
 		return
 	}
 	open, idle := 0.0, true
 	for _, addr := range network.Addresses(t.GetAttachments()) {
-		if traffic, ok := told.GetTraffic()[addr]; ok {
+		if traffic, ok := resp.GetTraffic()[addr]; ok {
 			open += float64(traffic.GetConnections())
 			idle = idle && traffic.GetIdle().AsDuration() > period
 		}

@@ -36,20 +36,20 @@ func query(ctx context.Context, client *http.Client, m *clusterpb.ExternalMetric
 		return 0, fmt.Errorf("ask %s: %w", u.Host, errors.Unwrap(err))
 	}
 	defer response.Body.Close()
-	var answer struct {
+	var resp struct {
 		Status, Error string
 		Data          result
 	}
-	err = json.NewDecoder(io.LimitReader(response.Body, maxResponseSize)).Decode(&answer)
+	err = json.NewDecoder(io.LimitReader(response.Body, maxResponseSize)).Decode(&resp)
 	switch {
-	case answer.Error != "":
-		return 0, fmt.Errorf("%s rejected the query: %q", u.Host, text.Clean(answer.Error, 200))
+	case resp.Error != "":
+		return 0, fmt.Errorf("%s rejected the query: %q", u.Host, text.Clean(resp.Error, 200))
 	case response.StatusCode != http.StatusOK:
 		return 0, fmt.Errorf("%s returned HTTP status %d", u.Host, response.StatusCode)
-	case err != nil || answer.Status != "success":
+	case err != nil || resp.Status != "success":
 		return 0, fmt.Errorf("the response from %s is not a Prometheus result of at most 1 MiB", u.Host)
 	}
-	return answer.Data.sum()
+	return resp.Data.sum()
 }
 
 // result is the result of a query.

@@ -142,11 +142,11 @@ func TestDecide(t *testing.T) {
 
 func TestConnectionBetweenRoundsCountsAsActivity(t *testing.T) {
 	task := &clusterpb.Task{Attachments: []*clusterpb.Attachment{{Addresses: []string{"10.0.0.2", "fd00::2"}}}}
-	for began, want := range map[time.Duration]int{0: 0, 14 * time.Second: 0, 16 * time.Second: 1} {
+	for start, want := range map[time.Duration]int{0: 0, 14 * time.Second: 0, 16 * time.Second: 1} {
 		l := load{samples: make(map[string][]float64)}
-		told := map[string]*autoscalepb.Traffic{"fd00::2": {Idle: durationpb.New(began)}}
-		if l.addTraffic(task, &autoscalepb.MeasureTrafficResponse{Traffic: told}, 15*time.Second); l.idle != want {
-			t.Errorf("the last connection started %v ago: %d idle, want %d", began, l.idle, want)
+		traffic := map[string]*autoscalepb.Traffic{"fd00::2": {Idle: durationpb.New(start)}}
+		if l.addTraffic(task, &autoscalepb.MeasureTrafficResponse{Traffic: traffic}, 15*time.Second); l.idle != want {
+			t.Errorf("the last connection started %v ago: %d idle, want %d", start, l.idle, want)
 		}
 	}
 }

@@ -28,11 +28,11 @@ type destination interface {
 	remove(ctx context.Context, name string) error
 }
 
-// withTimeout returns a context with the timeout for a request that sends size bytes. The "who" argument names the peer
+// withTimeout returns a context with the timeout for a request that sends size bytes. The "target" argument names the peer
 // in the timeout error.
-func withTimeout(ctx context.Context, who string, size int) (context.Context, context.CancelFunc) {
+func withTimeout(ctx context.Context, target string, size int) (context.Context, context.CancelFunc) {
 	limit := requestTimeout + time.Duration(size/slowestRate)*time.Second
-	return context.WithTimeoutCause(ctx, limit, fmt.Errorf("%s did not respond within %s", who, limit))
+	return context.WithTimeoutCause(ctx, limit, fmt.Errorf("%s did not respond within %s", target, limit))
 }
 
 func (s *Scheduler) destinationOf(st *state.State) (destination, error) {

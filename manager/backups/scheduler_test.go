@@ -64,14 +64,14 @@ func inScene(t *testing.T, f func(*scene)) {
 			Content: []byte("AWS_ACCESS_KEY_ID=id\nAWS_SECRET_ACCESS_KEY=key"),
 		}))
 		s.pass(time.Until(time.Now().Truncate(time.Minute).Add(time.Minute + time.Second)))
-		s.lead()
+		s.startTerm()
 		defer func() { s.resign() }()
 		f(s)
 	})
 }
 
-// lead starts a new scheduler, which inherits nothing but the replicated state.
-func (s *scene) lead() {
+// startTerm starts a new scheduler, which inherits nothing but the replicated state.
+func (s *scene) startTerm() {
 	scheduler := New(Config{Store: s.store, Hostname: "m1", Log: slog.New(slog.DiscardHandler)})
 	s.scheduler = scheduler
 	scheduler.web.RegisterProtocol("fake", s)
@@ -122,10 +122,10 @@ func (s *scene) serve(w http.ResponseWriter, r *http.Request) fault {
 	return s.faults[r.Method]
 }
 
-func (s *scene) fail(method string, how fault) {
+func (s *scene) fail(method string, kind fault) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.faults = map[string]fault{method: how}
+	s.faults = map[string]fault{method: kind}
 }
 
 func (s *scene) clearFault() { s.fail("", 0) }
@@ -155,13 +155,13 @@ func (s *scene) outcome() *clusterpb.BackupSchedule { return s.store.State().Clu
 
 // expect checks the number of files ever stored, the number of files present, the number of
 // consecutive failures and part of the last failure's message.
-func (s *scene) expect(puts, files int, failures uint32, why string) {
+func (s *scene) expect(puts, files int, failures uint32, reason string) {
 	s.Helper()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	b := s.outcome()
-	if s.puts != puts || len(s.objects) != files || b.GetFailures() != failures || !strings.Contains(b.GetLastFailure().GetErr(), why) {
-		s.Fatalf("got %d uploads, files %q, status %v\nwant %d uploads, %d files, %d failures with %q", s.puts, slices.Sorted(maps.Keys(s.objects)), b, puts, files, failures, why)
+	if s.puts != puts || len(s.objects) != files || b.GetFailures() != failures || !strings.Contains(b.GetLastFailure().GetErr(), reason) {
+		s.Fatalf("got %d uploads, files %q, status %v\nwant %d uploads, %d files, %d failures with %q", s.puts, slices.Sorted(maps.Keys(s.objects)), b, puts, files, failures, reason)
 	}
 	if last := b.GetLastSuccess(); last != nil && failures == 0 {
 		data := s.objects["prod/"+last.GetName()]
@@ -184,7 +184,7 @@ func TestScheduleAndRetention(t *testing.T) {
 
 		s.resign()
 		s.pass(15 * time.Minute)
-		s.lead()
+		s.startTerm()
 		s.pass(time.Second)
 		s.expect(5, 2, 0, "") // three missed due times produce one backup
 
@@ -216,7 +216,7 @@ func TestNewLeaderAdoptsAnUnrecordedFile(t *testing.T) {
 		s.fail(http.MethodPut, hangs)
 		s.schedule(0)
 		s.resign()
-		s.lead()
+		s.startTerm()
 		s.pass(time.Second)
 		if s.expect(1, 1, 0, ""); s.outcome().GetLastSuccess() == nil {
 			s.Fatal("the file was not recorded")
@@ -227,7 +227,7 @@ func TestNewLeaderAdoptsAnUnrecordedFile(t *testing.T) {
 		s.resign()
 		s.pass(5 * time.Minute)
 		s.clearFault()
-		s.lead()
+		s.startTerm()
 		s.pass(time.Second)
 		s.expect(3, 3, 0, "")
 	})
@@ -249,14 +249,14 @@ func TestHangingServer(t *testing.T) {
 // TestRetentionFails checks that backups continue when retention fails, and that the retries create
 // no additional files.
 func TestRetentionFails(t *testing.T) {
-	for method, why := range map[string]string{http.MethodGet: "cannot be listed", http.MethodDelete: "cannot be deleted"} {
+	for method, reason := range map[string]string{http.MethodGet: "cannot be listed", http.MethodDelete: "cannot be deleted"} {
 		inScene(t, func(s *scene) {
 			s.fail(method, denies)
 			s.schedule(0)
 			s.expect(1, 1, 0, "") // without retention, a write-only key is sufficient
 			s.schedule(1)
 			s.pass(30 * time.Second)
-			s.expect(2, 2, 3, why)
+			s.expect(2, 2, 3, reason)
 			s.clearFault()
 			s.pass(40 * time.Second)
 			s.expect(2, 1, 0, "")
@@ -271,7 +271,7 @@ func TestRecoveryTriggersABackup(t *testing.T) {
 		s.schedule(1)
 		s.resign()
 		s.propose(state.SetRecovery(&clusterpb.Recovery{Epoch: s.store.State().Index + 1}))
-		s.lead()
+		s.startTerm()
 		s.pass(time.Second)
 		s.expect(2, 2, 0, "")
 		s.pass(time.Minute)

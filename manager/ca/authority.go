@@ -47,17 +47,17 @@ func (a Authority) Sign(ctx context.Context, csrPEM []byte, nodeID string, role 
 	if err != nil {
 		return nil, fmt.Errorf("use the cluster's root: %w", err)
 	}
-	now, who := time.Now(), mtls.Identity{NodeID: nodeID, ClusterID: a.cluster.GetId(), Role: role}
+	now, identity := time.Now(), mtls.Identity{NodeID: nodeID, ClusterID: a.cluster.GetId(), Role: role}
 	template := &x509.Certificate{
 		PublicKey:             public,
-		Subject:               who.Subject(),
+		Subject:               identity.Subject(),
 		NotBefore:             now.Add(-mtls.Backdate),
 		NotAfter:              now.Add(max(spec.CertExpiry(a.cluster.GetSpec()), minExpiry)),
 		KeyUsage:              x509.KeyUsageDigitalSignature,
 		ExtKeyUsage:           []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth, x509.ExtKeyUsageServerAuth},
 		BasicConstraintsValid: true,
 	}
-	for _, name := range who.Names(a.cluster.GetSpec().GetTlsSans()) {
+	for _, name := range identity.Names(a.cluster.GetSpec().GetTlsSans()) {
 		if ip := net.ParseIP(name); ip != nil {
 			template.IPAddresses = append(template.IPAddresses, ip)
 		} else {

@@ -51,8 +51,8 @@ func TestRoot(t *testing.T) {
 	if s.cert.Subject.Organization[0] != "c1" || !s.cert.IsCA || s.cert.CheckSignatureFrom(s.cert) != nil {
 		t.Errorf("root %v is not a self-signed CA of c1", s.cert.Subject)
 	}
-	if life := time.Until(s.cert.NotAfter); life < 19*365*24*time.Hour {
-		t.Errorf("root lives %v", life)
+	if lifetime := time.Until(s.cert.NotAfter); lifetime < 19*365*24*time.Hour {
+		t.Errorf("root lives %v", lifetime)
 	}
 }
 
@@ -67,7 +67,7 @@ func TestSign(t *testing.T) {
 		"default":   {worker, 0, 2160 * time.Hour, []string{"n1", "muster-worker", "muster-node"}},
 		"given":     {manager, 48 * time.Hour, 48 * time.Hour, []string{"n1", "muster-manager", "muster-node"}},
 		"too short": {worker, time.Second, time.Hour, []string{"n1", "muster-worker", "muster-node"}},
-		"too long":  {worker, 100 * 365 * 24 * time.Hour, rootLife, []string{"n1", "muster-worker", "muster-node"}},
+		"too long":  {worker, 100 * 365 * 24 * time.Hour, rootLifetime, []string{"n1", "muster-worker", "muster-node"}},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

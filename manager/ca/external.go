@@ -119,19 +119,19 @@ func (c Client) post(ctx context.Context, url string, r root, request signReques
 
 // readResponse returns the certificate in a cfssl response.
 func readResponse(status int, body io.Reader) (*x509.Certificate, error) {
-	var answer struct {
+	var resp struct {
 		Success bool
 		Result  struct{ Certificate string }
 		Errors  []struct{ Message string }
 	}
-	err := json.NewDecoder(io.LimitReader(body, maxResponseSize)).Decode(&answer)
+	err := json.NewDecoder(io.LimitReader(body, maxResponseSize)).Decode(&resp)
 	switch {
-	case len(answer.Errors) > 0:
-		return nil, fmt.Errorf("request rejected: %s", text.Quote(answer.Errors[0].Message))
-	case err != nil || !answer.Success:
+	case len(resp.Errors) > 0:
+		return nil, fmt.Errorf("request rejected: %s", text.Quote(resp.Errors[0].Message))
+	case err != nil || !resp.Success:
 		return nil, fmt.Errorf("the response (status %d) is not a cfssl response; the URL usually ends in /api/v1/cfssl/sign", status)
 	}
-	certs, err := mtls.ParseCertificates([]byte(answer.Result.Certificate))
+	certs, err := mtls.ParseCertificates([]byte(resp.Result.Certificate))
 	if err != nil {
 		return nil, fmt.Errorf("the certificate in the response: %w", err)
 	}

@@ -80,7 +80,7 @@ func TestRootWithoutItsKey(t *testing.T) {
 	cert, key := newRoot(t)
 	s := rotated(t, newClusterState(t), signedBy(fakeCFSSL(t, must(parseRoot(cert, key)), unchanged)), cert, nil)
 	a := authorityIn(s)
-	life := time.Until(must(a.Issue(t.Context(), "n1", worker)).NotAfter())
+	lifetime := time.Until(must(a.Issue(t.Context(), "n1", worker)).NotAfter())
 	if len(s.Secrets().GetRootCaKey()) > 0 {
 		t.Error("the managers still have a key")
 	}
@@ -95,8 +95,8 @@ func TestRootWithoutItsKey(t *testing.T) {
 	if !bytes.Equal(s.Secrets().GetRootCaKey(), key) || len(s.Cluster().GetSpec().GetExternalCas()) > 0 {
 		t.Error("the managers did not switch from the external CA to the root key")
 	}
-	if revoked := spec.LongestCertExpiry(s.Cluster()); revoked < life {
-		t.Errorf("a node is revoked for %s, less than its certificate lifetime of %s", revoked, life)
+	if revoked := spec.LongestCertExpiry(s.Cluster()); revoked < lifetime {
+		t.Errorf("a node is revoked for %s, less than its certificate lifetime of %s", revoked, lifetime)
 	}
 }
 

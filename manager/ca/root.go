@@ -22,10 +22,10 @@ import (
 )
 
 const (
-	// rootLife is the lifetime of a generated root. minRootLife is the minimum remaining lifetime of
+	// rootLifetime is the lifetime of a generated root. minRootLifetime is the minimum remaining lifetime of
 	// a user-supplied root. Both match Docker Swarm.
-	rootLife    = 20 * minRootLife
-	minRootLife = 365 * 24 * time.Hour
+	rootLifetime    = 20 * minRootLifetime
+	minRootLifetime = 365 * 24 * time.Hour
 	// maxRootSize limits the DER size of a root in bytes, because every node reports the roots that
 	// it trusts.
 	maxRootSize = 4 << 10
@@ -53,7 +53,7 @@ func NewRoot(clusterID string) (certPEM, keyPEM []byte, err error) {
 		Subject:               pkix.Name{CommonName: "muster-ca-" + id.New(), Organization: []string{clusterID}},
 		SubjectKeyId:          keyID[:],
 		NotBefore:             now.Add(-mtls.Backdate),
-		NotAfter:              now.Add(rootLife),
+		NotAfter:              now.Add(rootLifetime),
 		KeyUsage:              x509.KeyUsageCertSign | x509.KeyUsageCRLSign,
 		BasicConstraintsValid: true,
 		IsCA:                  true,
@@ -115,7 +115,7 @@ func (r root) check(now time.Time) error {
 		problem = "has a path length of 0, so it could never cross-sign its successor: allow at least 1"
 	case now.Before(c.NotBefore):
 		problem = "is not valid before " + c.NotBefore.UTC().Format(time.RFC3339)
-	case c.NotAfter.Before(now.Add(minRootLife)):
+	case c.NotAfter.Before(now.Add(minRootLifetime)):
 		problem = fmt.Sprintf("expires on %s: it must be valid for at least another year", c.NotAfter.UTC().Format(time.DateOnly))
 	default:
 		return nil

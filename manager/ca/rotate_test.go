@@ -63,7 +63,7 @@ func rotated(t *testing.T, s *state.State, settings *clusterpb.ClusterSpec, cert
 
 func TestInvalidRootsAreRejected(t *testing.T) {
 	a := newAuthority(t)
-	refused := func(want string, cert, key []byte) {
+	expectRejected := func(want string, cert, key []byte) {
 		t.Helper()
 		if _, err := a.Rotate(t.Context(), nil, cert, key); !errdefs.IsInvalidArgument(err) || !strings.Contains(err.Error(), want) {
 			t.Errorf("Rotate = %v, want %q", err, want)
@@ -79,14 +79,14 @@ func TestInvalidRootsAreRejected(t *testing.T) {
 		"the limit is 4096": func(c *x509.Certificate) { c.OCSPServer = []string{strings.Repeat("x", maxRootSize)} },
 	} {
 		cert, key := foreignRoot(keyOf(1), edit)
-		refused(want, cert, key)
+		expectRejected(want, cert, key)
 	}
 	cert, key := foreignRoot(must(rsa.GenerateKey(rand.Reader, 1024)), unchanged)
-	refused("1024 bits", cert, key)
+	expectRejected("1024 bits", cert, key)
 	cert, key = newRoot(t)
-	refused("only the root", slices.Concat(cert, cert), key)
-	refused("no key for the root", cert, nil)
-	refused("needs the root certificate", nil, key)
+	expectRejected("only the root", slices.Concat(cert, cert), key)
+	expectRejected("no key for the root", cert, nil)
+	expectRejected("needs the root certificate", nil, key)
 }
 
 func TestRotationToGivenRoots(t *testing.T) {

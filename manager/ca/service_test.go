@@ -121,14 +121,14 @@ func serve(t *testing.T) (*state, string) {
 	capb.RegisterCAServiceServer(srv, ca.NewService(s, ca.Client{}, log))
 
 	ctx, cancel := context.WithCancel(t.Context())
-	ended := make(chan error, 2)
-	go func() { ended <- l.Run(ctx) }()
-	go func() { ended <- srv.Serve(forGRPC) }()
+	done := make(chan error, 2)
+	go func() { done <- l.Run(ctx) }()
+	go func() { done <- srv.Serve(forGRPC) }()
 	t.Cleanup(func() {
 		srv.Stop()
 		cancel()
-		for range cap(ended) {
-			if err := <-ended; err != nil && !errors.Is(err, net.ErrClosed) && !errors.Is(err, grpc.ErrServerStopped) {
+		for range cap(done) {
+			if err := <-done; err != nil && !errors.Is(err, net.ErrClosed) && !errors.Is(err, grpc.ErrServerStopped) {
 				t.Errorf("ended: %v", err)
 			}
 		}

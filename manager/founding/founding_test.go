@@ -67,7 +67,7 @@ func TestBootstrapAvoidsHostNetworks(t *testing.T) {
 	}
 	for name, tt := range tests {
 		f, err := New(t.Context(), Request{InUse: tt.inUse, Routed: tt.routed})
-		if refused := errdefs.IsResourceExhausted(err); refused != (tt.want == "") || err != nil && !refused {
+		if rejected := errdefs.IsResourceExhausted(err); rejected != (tt.want == "") || err != nil && !rejected {
 			t.Errorf("%s: %v", name, err)
 		}
 		if err == nil && f.Network.GetSubnets()[0] != tt.want {

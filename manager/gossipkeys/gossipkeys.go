@@ -61,11 +61,11 @@ func plan(secrets *clusterpb.ClusterSecrets, now time.Time, newKey func() []byte
 	if len(keys) == 0 {
 		return nil, 0 // no cluster yet
 	}
-	life := period
+	interval := period
 	if secrets.GetGossipRotationsDue() > 0 {
-		life = urgentPeriod
+		interval = urgentPeriod
 	}
-	if left := secrets.GetGossipKeysAt().AsTime().Add(life).Sub(now); left > 0 {
+	if left := secrets.GetGossipKeysAt().AsTime().Add(interval).Sub(now); left > 0 {
 		return nil, left
 	}
 	var next [][]byte
@@ -74,5 +74,5 @@ func plan(secrets *clusterpb.ClusterSecrets, now time.Time, newKey func() []byte
 	} else {
 		next = [][]byte{keys[1], newKey(), keys[0]}
 	}
-	return []*raftpb.Change{state.RotateGossipKeys(secrets.GetVersion(), next)}, life
+	return []*raftpb.Change{state.RotateGossipKeys(secrets.GetVersion(), next)}, interval
 }

@@ -17,8 +17,8 @@ func (a *assessment) checkBackups() {
 	if at := b.GetLastSuccess().GetAt(); at != nil {
 		last = "the last success was at " + at.AsTime().Format(time.RFC3339)
 	}
-	if why := backup.Outdated(a.state.Cluster()); why != "" {
-		a.warnf(check, "", "%s: nodes would reject a cluster restored from it, so a new backup is due", why)
+	if reason := backup.Outdated(a.state.Cluster()); reason != "" {
+		a.warnf(check, "", "%s: nodes would reject a cluster restored from it, so a new backup is due", reason)
 	}
 	switch {
 	case b.GetFailures() > 0:

@@ -16,7 +16,8 @@ import (
 )
 
 const (
-	// The remaining lifetimes at which the root certificate causes a warning and a failure.
+	// The root certificate causes a warning when its remaining lifetime is below rootWarning, and a failure when it is
+	// below rootFailure.
 	rootWarning, rootFailure = 180 * day, 30 * day
 	// maxNamed is the maximum number of nodes or versions that one message lists.
 	maxNamed = 5
@@ -74,14 +75,14 @@ func (a *assessment) checkRoot() {
 
 // checkNodes checks all nodes using only the state, because there may be thousands.
 func (a *assessment) checkNodes() {
-	var unwell []string
+	var unhealthy []string
 	versions, spare := make(map[string]bool), false
 	for n := range a.state.Nodes() {
 		if v := n.GetDescription().GetVersion(); v != "" {
 			versions[v] = true
 		}
 		if _, examined := a.evidence.Reports[n.GetId()]; !examined && !lifecycle.Well(n) {
-			unwell = append(unwell, a.name(n.GetId()))
+			unhealthy = append(unhealthy, a.name(n.GetId()))
 		}
 		spare = spare || role.Spare(n)
 	}
@@ -90,9 +91,9 @@ func (a *assessment) checkNodes() {
 	} else if c := a.state.Cluster(); c != nil && format.Of(c) < format.Newest {
 		a.warnf(quorumpb.Problem_CHECK_VERSION, "", `the last upgrade is not finalized: run "muster swarm upgrade --finalize"`)
 	}
-	if len(unwell) > 0 {
-		slices.Sort(unwell)
-		a.warnf(quorumpb.Problem_CHECK_WORKER, "", `workers are not ready: %s; see "muster node why"`, text.List(unwell, maxNamed))
+	if len(unhealthy) > 0 {
+		slices.Sort(unhealthy)
+		a.warnf(quorumpb.Problem_CHECK_WORKER, "", `workers are not ready: %s; see "muster node why"`, text.List(unhealthy, maxNamed))
 	}
 	if a.state.Cluster().GetSpec().GetAutoPromote() && !spare {
 		a.warnf(quorumpb.Problem_CHECK_QUORUM, "", "auto-promote is on, but no ready worker has the label %s=%s", role.SpareLabel, role.SpareValue)

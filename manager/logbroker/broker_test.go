@@ -47,10 +47,10 @@ type scene struct {
 	network *dispatchertest.Network
 	wg      sync.WaitGroup
 
-	mu    sync.Mutex
-	away  map[string]bool
-	asked []string // NODE:TASKS, or NODE:close
-	subs  map[string]*dispatchpb.LogSubscription
+	mu        sync.Mutex
+	away      map[string]bool
+	requested []string // NODE:TASKS, or NODE:close
+	subs      map[string]*dispatchpb.LogSubscription
 }
 
 func (s *scene) SubscribeLogs(nodeID string, sub *dispatchpb.LogSubscription) error {
@@ -59,13 +59,13 @@ func (s *scene) SubscribeLogs(nodeID string, sub *dispatchpb.LogSubscription) er
 	if s.away[nodeID] {
 		return errdefs.ErrUnavailable
 	}
-	what := strings.Join(sub.GetTaskIds(), "+")
+	tasks := strings.Join(sub.GetTaskIds(), "+")
 	if sub.GetClose() {
-		what = "close"
+		tasks = "close"
 	} else {
 		s.subs[nodeID] = sub
 	}
-	s.asked = append(s.asked, nodeID+":"+what)
+	s.requested = append(s.requested, nodeID+":"+tasks)
 	return nil
 }
 
@@ -85,7 +85,7 @@ func (s *scene) sub(nodeID string) *dispatchpb.LogSubscription {
 func (s *scene) sentRequests() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return strings.Join(s.asked, " ")
+	return strings.Join(s.requested, " ")
 }
 
 // withBroker calls f with service web: tasks a on n1, b on n2.

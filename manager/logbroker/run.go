@@ -154,7 +154,7 @@ func isActive(st *state.State, id string) bool {
 func (s *subscription) finished(now, since time.Time) bool {
 	s.mu.Lock()
 	left := 0
-	for _, a := range s.asks {
+	for _, a := range s.requests {
 		left += len(a.first) + len(a.later)
 	}
 	s.mu.Unlock()

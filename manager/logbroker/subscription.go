@@ -48,11 +48,11 @@ type subscription struct {
 	done     chan struct{} // closed when the client is gone
 	end      func()
 
-	mu   sync.Mutex
-	asks map[string]*nodeRequests // by node
-	// These maps are keyed by task ID. tasks holds the task's node and service. last holds the time of
-	// its latest line. known is set when a stream breaks: lines up to that time have already been delivered, so they
-	// are dropped as duplicates when the stream resumes.
+	mu       sync.Mutex
+	requests map[string]*nodeRequests // by node
+	// These maps are keyed by task ID. tasks holds the task's node and service. last holds the time of its latest line.
+	// known gets a task's time when its stream breaks. Lines up to that time have already been delivered, so they are
+	// dropped as duplicates when the stream resumes.
 	tasks       map[string]origin
 	last, known map[string]time.Time
 	// noLogsWarned has an entry for each service whose tasks store no logs, by service name. The value is
@@ -72,7 +72,7 @@ func newSubscription(id string, req *controlpb.SubscribeLogsRequest, nodes Nodes
 	return &subscription{
 		id: id, req: req, nodes: nodes, merge: merge, warnings: make(chan string, 1),
 		done: done, end: sync.OnceFunc(func() { close(done); merge.Stop() }),
-		asks: make(map[string]*nodeRequests), tasks: make(map[string]origin), last: make(map[string]time.Time), known: make(map[string]time.Time),
+		requests: make(map[string]*nodeRequests), tasks: make(map[string]origin), last: make(map[string]time.Time), known: make(map[string]time.Time),
 		noLogsWarned: make(map[string]bool),
 	}
 }
@@ -82,7 +82,7 @@ func newSubscription(id string, req *controlpb.SubscribeLogsRequest, nodes Nodes
 func (s *subscription) open(nodeID string) (a *nodeResponse, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	of := s.asks[nodeID]
+	of := s.requests[nodeID]
 	if of == nil || len(of.pending) == 0 {
 		return nil, false
 	}
@@ -92,20 +92,20 @@ func (s *subscription) open(nodeID string) (a *nodeResponse, ok bool) {
 }
 
 // closed records that a stream ended. In follow mode, a broken stream is requested again.
-func (s *subscription) closed(nodeID string, a *nodeResponse, whole bool) {
+func (s *subscription) closed(nodeID string, a *nodeResponse, complete bool) {
 	follow := s.req.GetOptions().GetFollow()
 	s.mu.Lock()
-	of := s.asks[nodeID]
+	of := s.requests[nodeID]
 	known := slices.Contains(of.open, a) // false if the response has timed out
 	of.open = slices.DeleteFunc(of.open, func(o *nodeResponse) bool { return o == a })
-	if known && !whole && follow {
+	if known && !complete && follow {
 		of.later, of.warned = append(of.later, a.tasks...), false
 		for _, id := range a.tasks {
 			s.known[id] = s.last[id]
 		}
 	}
 	s.mu.Unlock()
-	if known && !whole && !follow {
+	if known && !complete && !follow {
 		// Warn before closing the source, because the reader may exit afterward.
 		s.warn(of.node + " was lost while it sent logs: they may be incomplete")
 	}
@@ -126,7 +126,7 @@ func (s *subscription) put(ctx context.Context, nodeID string, a *nodeResponse, 
 	if req.GetErr() != "" {
 		s.warn(req.GetErr())
 	}
-	if req.GetSearching() && s.req.GetOptions().GetGrep() != "" && time.Since(a.asked) < searchTimeout {
+	if req.GetSearching() && s.req.GetOptions().GetGrep() != "" && time.Since(a.requestedAt) < searchTimeout {
 		a.lines.Searching()
 	}
 	err := a.lines.Put(ctx, s.newLines(nodeID, req.GetMessages())...)
@@ -143,8 +143,8 @@ func (s *subscription) newLines(nodeID string, messages []*logspb.LogMessage) (l
 	defer s.mu.Unlock()
 	for _, m := range messages {
 		id, at := m.GetTaskId(), m.GetAt().AsTime()
-		of, asked := s.tasks[id]
-		if !asked || of.nodeID != nodeID {
+		of, subscribed := s.tasks[id]
+		if !subscribed || of.nodeID != nodeID {
 			continue
 		}
 		if until, again := s.known[id]; again && !at.After(until) {
@@ -177,10 +177,10 @@ func (s *subscription) add(st *state.State, following bool) {
 			return // the node may not have the task's list of containers yet
 		}
 		s.tasks[t.GetId()] = origin{t.GetNodeId(), t.GetServiceId()}
-		a := s.asks[t.GetNodeId()]
+		a := s.requests[t.GetNodeId()]
 		if a == nil {
 			a = &nodeRequests{node: nodeDisplayName(st, t.GetNodeId())}
-			s.asks[t.GetNodeId()] = a
+			s.requests[t.GetNodeId()] = a
 		}
 		if following {
 			a.later = append(a.later, t.GetId())

@@ -86,9 +86,9 @@ func (l *leader) login(c claims) (credentialID string) {
 	return credentialID
 }
 
-// refuses checks that a token is rejected, that the reason is logged and that the state is
+// expectRejected checks that a token is rejected, that the reason is logged and that the state is
 // unchanged.
-func (l *leader) refuses(idToken, reason string) {
+func (l *leader) expectRejected(idToken, reason string) {
 	l.t.Helper()
 	l.log.Reset()
 	before := l.store.State()
@@ -155,14 +155,14 @@ func TestBadTokensAreRejectedAndLogged(t *testing.T) {
 			{claims{"groups": []string{}}, "lists none"},
 			{claims{"groups": nil, "_claim_names": claims{"groups": "src1"}, "_claim_sources": claims{"src1": claims{"endpoint": "https://example.org"}}}, "list fewer groups"},
 		} {
-			l.refuses(l.Token(tt.claims), tt.reason)
+			l.expectRejected(l.Token(tt.claims), tt.reason)
 		}
 		good, other := strings.Split(l.Token(nil), "."), strings.Split(l.Token(claims{"sub": "2"}), ".")
 		payload, _ := base64.RawURLEncoding.DecodeString(good[1])
-		l.refuses(good[0]+"."+other[1]+"."+good[2], "failed to verify signature")
-		l.refuses(base64.RawURLEncoding.EncodeToString([]byte(`{"alg":"none"}`))+"."+good[1]+".", "unexpected signature algorithm")
-		l.refuses(oidctest.SignIDToken(l.CA, "key", "HS256", string(payload)), "unexpected signature algorithm")
-		l.refuses("not.a.token", "malformed")
+		l.expectRejected(good[0]+"."+other[1]+"."+good[2], "failed to verify signature")
+		l.expectRejected(base64.RawURLEncoding.EncodeToString([]byte(`{"alg":"none"}`))+"."+good[1]+".", "unexpected signature algorithm")
+		l.expectRejected(oidctest.SignIDToken(l.CA, "key", "HS256", string(payload)), "unexpected signature algorithm")
+		l.expectRejected("not.a.token", "malformed")
 
 		l.has(l.login(claims{"groups": "dev", "email_verified": "true", "nonce": "the provider's own"}), "[deployer]")
 		if !strings.Contains(l.log.String(), `msg="user logged in" addr=192.0.2.9:1 user=`+alice) {
@@ -177,13 +177,13 @@ func TestIDTokenIsSingleUse(t *testing.T) {
 		if _, err := l.loginFrom("192.0.2.9", token); err != nil {
 			l.t.Fatal(err)
 		}
-		l.refuses(token, "already been used")
+		l.expectRejected(token, "already been used")
 		loggedOut := proto.CloneOf(l.user())
 		loggedOut.Credentials = nil
 		l.store.Commit(state.PutUser(loggedOut))
-		l.refuses(token, "already been used")
+		l.expectRejected(token, "already been used")
 		l.store.Commit(state.DeleteUser(alice))
-		l.refuses(token, "already been used")
+		l.expectRejected(token, "already been used")
 		l.has(l.login(nil), "[deployer]")
 	})
 }
@@ -209,14 +209,14 @@ func TestBackdatedToken(t *testing.T) {
 			if l.store.Commit(state.PutUser(loggedOut)); deleted {
 				l.store.Commit(state.DeleteUser(alice))
 			}
-			l.refuses(token, "already been used")
+			l.expectRejected(token, "already been used")
 			time.Sleep(time.Minute)
-			l.refuses(token, "correct the clocks")
+			l.expectRejected(token, "correct the clocks")
 		})
 	}
 	runWithFormat(t, format.Second, func(l *leader) {
 		l.store.Commit(l.settings(useUsername))
-		l.refuses(l.Token(entra()), "needs state format 3")
+		l.expectRejected(l.Token(entra()), "needs state format 3")
 		l.has(l.login(claims{"preferred_username": "alice@example.com", "nbf": time.Now().Add(time.Minute).Unix()}), "[deployer]")
 		if err := format.Check(l.store.State().Cluster(), l.user()); err != nil {
 			l.t.Error(err)
@@ -229,13 +229,13 @@ func TestLoginCannotTakeAnotherUsersName(t *testing.T) {
 		l.store.Commit(state.PutUser(&clusterpb.User{Name: "alice@example.com", Grants: []*clusterpb.Grant{{Role: access.Admin}}}))
 		l.has(l.login(nil), "[deployer]")
 		time.Sleep(time.Second)
-		l.refuses(l.Token(claims{"sub": "2"}), "another account")
+		l.expectRejected(l.Token(claims{"sub": "2"}), "another account")
 
 		disabled := proto.CloneOf(l.user())
 		disabled.Disabled = true
 		l.store.Commit(state.PutUser(disabled))
-		l.refuses(l.Token(nil), "is disabled")
-		l.refuses(l.Token(claims{"email": "new@example.com"}), "is already bound to user "+alice)
+		l.expectRejected(l.Token(nil), "is disabled")
+		l.expectRejected(l.Token(claims{"email": "new@example.com"}), "is already bound to user "+alice)
 	})
 }
 
@@ -329,7 +329,7 @@ func TestAnonymousCallersCannotFloodProvider(t *testing.T) {
 		withdrawn = l.Token(claims{"sub": "2", "email": "bob@example.com"})
 		l.RotateKey()
 		time.Sleep(refetchAfter)
-		l.refuses(withdrawn, "failed to verify signature")
+		l.expectRejected(withdrawn, "failed to verify signature")
 		l.login(nil)
 	})
 }
@@ -359,13 +359,13 @@ func TestBrokenProviderDoesNotBlockCallers(t *testing.T) {
 		} {
 			l.Break(fault)
 			time.Sleep(refetchAfter)
-			l.refuses(l.Token(nil), reason)
+			l.expectRejected(l.Token(nil), reason)
 		}
 		l.Break(nil)
 		time.Sleep(refetchAfter)
 		l.login(nil)
 
 		l.store.Commit(l.settings(func(s *clusterpb.ClusterSpec) { s.Oidc.Ca = nil }))
-		l.refuses(l.Token(nil), "unknown authority")
+		l.expectRejected(l.Token(nil), "unknown authority")
 	})
 }

@@ -67,12 +67,12 @@ func (s *fakeStore) node() *clusterpb.Node {
 // are reachable unless Dial is overridden.
 type member struct {
 	*Server
-	store  *fakeStore
-	dialed []string
-	open   int // connections to new managers
-	forgot []string
-	asked  []string // request IDs of the removals
-	stays  error    // error for every removal, or nil
+	store     *fakeStore
+	dialed    []string
+	open      int // connections to new managers
+	forgot    []string
+	requested []string // request IDs of the removals
+	stays     error    // error for every removal, or nil
 }
 
 // Forget implements Nodes.
@@ -80,7 +80,7 @@ func (m *member) Forget(ctx context.Context, requestID string, n *clusterpb.Node
 	if m.stays != nil {
 		return m.stays
 	}
-	m.forgot, m.asked = append(m.forgot, n.GetId()), append(m.asked, requestID)
+	m.forgot, m.requested = append(m.forgot, n.GetId()), append(m.requested, requestID)
 	return m.store.Propose(ctx, state.DeleteNode(n.GetId(), nil))
 }
 
@@ -320,8 +320,8 @@ func TestLeaveIsIdempotent(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if len(m.forgot) != 1 || m.forgot[0] != "n1" || m.asked[0] == "" {
-		t.Errorf("removed nodes %v with request IDs %v, want only n1, with an ID", m.forgot, m.asked)
+	if len(m.forgot) != 1 || m.forgot[0] != "n1" || m.requested[0] == "" {
+		t.Errorf("removed nodes %v with request IDs %v, want only n1, with an ID", m.forgot, m.requested)
 	}
 	if _, known := m.store.state.Node("n2"); !known {
 		t.Error("another node was removed too")
@@ -342,7 +342,7 @@ func TestDrainFailsIfLeaveWouldFail(t *testing.T) {
 	tests := map[string]struct {
 		role      clusterpb.NodeRole
 		removable error
-		refused   bool
+		rejected  bool
 	}{
 		"manager that cannot be removed": {manager, stays, true},
 		"removable manager":              {manager, nil, false},
@@ -353,12 +353,12 @@ func TestDrainFailsIfLeaveWouldFail(t *testing.T) {
 			m := serverFor(t, tt.role)
 			m.store.removable = tt.removable
 			_, err := m.Drain(callerContext(t, "n1"), &memberpb.DrainRequest{})
-			if errdefs.IsFailedPrecondition(err) != tt.refused || !tt.refused && err != nil {
+			if errdefs.IsFailedPrecondition(err) != tt.rejected || !tt.rejected && err != nil {
 				t.Errorf("error %v", err)
 			}
 			drained := m.store.node().GetSpec().GetAvailability() == clusterpb.NodeSpec_AVAILABILITY_DRAIN
-			if drained == tt.refused {
-				t.Errorf("drained = %v, want rejected = %v", drained, tt.refused)
+			if drained == tt.rejected {
+				t.Errorf("drained = %v, want rejected = %v", drained, tt.rejected)
 			}
 		})
 	}

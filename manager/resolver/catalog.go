@@ -71,7 +71,7 @@ func tagsAt(ctx context.Context, host docker.RegistryHost, ref image.Ref, timeou
 			return nil, err
 		}
 		if tags = append(tags, page.Tags...); next == "" || len(page.Tags) == 0 {
-			return slices.DeleteFunc(tags, func(tag string) bool { // a tag must not select another repository
+			return slices.DeleteFunc(tags, func(tag string) bool { // an invalid tag could select another repository
 				tagged, err := image.Parse(ref.Repository + ":" + tag)
 				return err != nil || tagged.Tag != tag
 			}), nil
@@ -123,7 +123,7 @@ func getJSON(ctx context.Context, host docker.RegistryHost, timeout time.Duratio
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	response, err := get(ctx, host, path)
-	if refused, ok := errors.AsType[remoteerrors.ErrUnexpectedStatus](err); ok && refused.StatusCode == http.StatusNotFound {
+	if statusErr, ok := errors.AsType[remoteerrors.ErrUnexpectedStatus](err); ok && statusErr.StatusCode == http.StatusNotFound {
 		return "", errdefs.ErrNotFound
 	}
 	if err != nil {

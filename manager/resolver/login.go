@@ -39,11 +39,11 @@ func (r *Resolver) CheckLogin(ctx context.Context, auth string) error {
 	if err = logIn(ctx, origin); err == nil {
 		return nil
 	}
-	refusal := registry.Refusal(err)
-	if errdefs.IsPermissionDenied(refusal) {
+	rejection := registry.Refusal(err)
+	if errdefs.IsPermissionDenied(rejection) {
 		return errdefs.ErrUnauthenticated.WithMessage(fmt.Sprintf("login to %s failed: unauthorized: incorrect username or password", ref.Registry()))
 	}
-	return refusal
+	return rejection
 }
 
 // logIn requests the root of a registry's API.

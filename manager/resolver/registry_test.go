@@ -103,12 +103,12 @@ func TestEveryQueryReportsARateLimit(t *testing.T) {
 // fetched from a worker. The replica must not resolve the name until the image is tagged on that manager.
 func TestReplicaOnAManager(t *testing.T) {
 	const name = "127.0.0.1:1/db:1"
-	held := &clusterpb.NodeImage{Name: name, Digest: staleDigest, Loaded: true, Platforms: []*clusterpb.Platform{{Os: "linux", Architecture: "arm64"}}}
+	nodeImage := &clusterpb.NodeImage{Name: name, Digest: staleDigest, Loaded: true, Platforms: []*clusterpb.Platform{{Os: "linux", Architecture: "arm64"}}}
 	resolve := func(onWorker int64) (*clusterpb.ResolvedImage, error) {
 		s := storetest.Apply(t, stateWithImageOn(t, clusterpb.NodeRole_NODE_ROLE_WORKER, name, v1.Hash{}, true),
 			state.ObserveNode(&raftpb.ObserveNode{Id: "n", Images: &raftpb.NodeImages{Images: []*clusterpb.NodeImage{{Name: name, Digest: staleDigest, Loaded: true, TaggedAt: onWorker}}}}),
 			state.PutNode(&raftpb.PutNode{Id: "m", Spec: &clusterpb.NodeSpec{}, Role: clusterpb.NodeRole_NODE_ROLE_MANAGER}),
-			state.ObserveNode(&raftpb.ObserveNode{Id: "m", Description: &clusterpb.NodeDescription{Hostname: "beta"}, Images: &raftpb.NodeImages{Images: []*clusterpb.NodeImage{held}}}))
+			state.ObserveNode(&raftpb.ObserveNode{Id: "m", Description: &clusterpb.NodeDescription{Hostname: "beta"}, Images: &raftpb.NodeImages{Images: []*clusterpb.NodeImage{nodeImage}}}))
 		return (&Resolver{HostsDir: t.TempDir()}).Resolve(t.Context(), s, name, "")
 	}
 	if _, err := resolve(0); !strings.Contains(fmt.Sprint(err), "manager beta has only a copy") || !strings.Contains(err.Error(), "muster image tag "+name+" "+name) {
@@ -117,7 +117,7 @@ func TestReplicaOnAManager(t *testing.T) {
 	if _, err := resolve(1); !strings.Contains(fmt.Sprint(err), "only worker alpha has the original, and the copy on manager beta") {
 		t.Errorf("got %v, want the worker on which the image was loaded", err)
 	}
-	held.TaggedAt = 1
+	nodeImage.TaggedAt = 1
 	if got, err := resolve(0); err != nil || len(got.GetPlatforms()) != 1 {
 		t.Errorf("after image tag: %v, %v; want the image with its platform", got, err)
 	}

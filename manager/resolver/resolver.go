@@ -34,7 +34,7 @@ type Resolver struct {
 	HostsDir string
 	// Timeout limits the wait for each mirror and for the registry. 0 means 30 s.
 	Timeout time.Duration
-	// Log receives a warning when an image name that a worker reports is ignored. It may be nil.
+	// Log receives a warning whenever the resolver ignores an image name that a worker reports. It may be nil.
 	Log *slog.Logger
 
 	claims     repeat.Filter
@@ -75,16 +75,16 @@ func Stored(s *state.State, name string) (*clusterpb.ResolvedImage, bool) {
 	if err != nil || ref.IsPinned() {
 		return nil, false
 	}
-	held := findHolders(s, ref.Name())
-	found := heldContent(held.loaded)
-	if held.loaded == nil && len(held.copies) > 0 && held.replica+held.worker != "" { // the manager with the original may be gone
-		found = inUse(s, ref.Name(), held.copies)
+	stored := findHolders(s, ref.Name())
+	found := storedContent(stored.loaded)
+	if stored.loaded == nil && len(stored.copies) > 0 && stored.replica+stored.worker != "" { // the manager with the original may be gone
+		found = inUse(s, ref.Name(), stored.copies)
 	}
 	resolved, err := pin(name, ref, found)
 	return resolved, err == nil
 }
 
-// logClaims logs the workers that report a different manually loaded image under the name.
+// logClaims logs each worker that reports a manually loaded image with the given name but a different digest.
 func (r *Resolver) logClaims(ctx context.Context, s *state.State, name, pinned string) {
 	for n := range s.Nodes() {
 		for _, i := range n.GetImages() {
@@ -100,39 +100,39 @@ func (r *Resolver) logClaims(ctx context.Context, s *state.State, name, pinned s
 }
 
 func (r *Resolver) resolve(ctx context.Context, s *state.State, name string, ref image.Ref, auth string) (content, error) {
-	held := findHolders(s, ref.Name())
-	if held.loaded != nil {
-		return heldContent(held.loaded), nil
+	stored := findHolders(s, ref.Name())
+	if stored.loaded != nil {
+		return storedContent(stored.loaded), nil
 	}
-	found, refusal := r.queryRegistry(ctx, ref, auth)
-	if refusal == nil {
+	found, rejection := r.queryRegistry(ctx, ref, auth)
+	if rejection == nil {
 		return found, nil
 	}
 	switch {
-	case held.pulled == nil:
-		found = inUse(s, ref.Name(), held.copies)
-	case errdefs.IsUnavailable(refusal):
-		found = heldContent(held.pulled)
+	case stored.pulled == nil:
+		found = inUse(s, ref.Name(), stored.copies)
+	case errdefs.IsUnavailable(rejection):
+		found = storedContent(stored.pulled)
 	default: // the registry rejected the login or the name; a fallback copy would never be refreshed
 		return content{}, fmt.Errorf("image %q: %s, or use the copy that a manager pulled earlier: run \"muster image tag %[3]s %[3]s\" there: %[4]w",
-			name, refusal.Error(), ref.Familiar(), kindOf(refusal))
+			name, rejection.Error(), ref.Familiar(), kindOf(rejection))
 	}
 	switch {
 	case found.digest != "":
-		found.registryErr = refusal
+		found.registryErr = rejection
 		return found, nil
-	case held.replica != "" && held.original != "":
+	case stored.replica != "" && stored.original != "":
 		return content{}, fmt.Errorf("image %q: only worker %s has the original, and the copy on manager %s does not resolve the name: "+
-			"run \"muster image load\" on a manager (%s): %w", name, held.original, held.replica, refusal.Error(), errdefs.ErrFailedPrecondition)
-	case held.replica != "":
+			"run \"muster image load\" on a manager (%s): %w", name, stored.original, stored.replica, rejection.Error(), errdefs.ErrFailedPrecondition)
+	case stored.replica != "":
 		return content{}, fmt.Errorf("image %q: manager %s has only a copy from another node, which does not resolve the name: "+
 			"if you trust that copy, run \"muster image tag %[3]s %[3]s\" there (%[4]s): %[5]w",
-			name, held.replica, ref.Familiar(), refusal.Error(), errdefs.ErrFailedPrecondition)
-	case held.worker != "":
+			name, stored.replica, ref.Familiar(), rejection.Error(), errdefs.ErrFailedPrecondition)
+	case stored.worker != "":
 		return content{}, fmt.Errorf("image %q: only worker %s has an image of that name, and only managers resolve image names: run \"muster image load\" on a manager (%s): %w",
-			name, held.worker, refusal.Error(), errdefs.ErrFailedPrecondition)
+			name, stored.worker, rejection.Error(), errdefs.ErrFailedPrecondition)
 	}
-	return content{}, fmt.Errorf("image %q: no node has it and %s, %s: %w", name, refusal.Error(), image.LoadRemedy, kindOf(refusal))
+	return content{}, fmt.Errorf("image %q: no node has it and %s, %s: %w", name, rejection.Error(), image.LoadRemedy, kindOf(rejection))
 }
 
 // content describes the image that a name resolves to.
@@ -144,7 +144,7 @@ type content struct {
 	registryErr error
 }
 
-func heldContent(i *clusterpb.NodeImage) content {
+func storedContent(i *clusterpb.NodeImage) content {
 	return content{digest: i.GetDigest(), platforms: i.GetPlatforms(), volumes: i.GetVolumes()}
 }
 
@@ -152,8 +152,9 @@ func heldContent(i *clusterpb.NodeImage) content {
 // name.
 type holders struct {
 	loaded, pulled *clusterpb.NodeImage
-	// These fields are host names. replica is a manager with a copy of an image that was loaded elsewhere.
-	// worker is a worker with any image under the name. original is a worker on which the image was loaded.
+	// These fields are host names. The replica field names a manager with a copy of an image that was loaded elsewhere.
+	// The worker field names a worker with any image under the name. The original field names a worker on which the
+	// image was loaded.
 	replica, worker, original string
 	// copies holds the digests of all images that were loaded from an archive, on any node.
 	copies map[string]bool
@@ -178,7 +179,7 @@ func findHolders(s *state.State, name string) (h holders) {
 				}
 			case image.Given(i):
 				h.loaded = later(h.loaded, i) // an image loaded on a manager counts even if the manager is down
-			case i.GetLoaded(): // a replica does not resolve the name: the original may come from a worker
+			case i.GetLoaded(): // ignore a replica when resolving: its original may come from a worker
 				h.replica = n.GetDescription().GetHostname()
 			case !lifecycle.Down(n):
 				h.pulled = later(h.pulled, i)
@@ -194,7 +195,7 @@ func findHolders(s *state.State, name string) (h holders) {
 func inUse(s *state.State, name string, copies map[string]bool) (used content) {
 	for svc := range s.Services() {
 		for _, i := range svc.GetImages() {
-			if asked, err := image.Parse(i.GetImage()); err != nil || asked.Name() != name || asked.IsPinned() {
+			if parsed, err := image.Parse(i.GetImage()); err != nil || parsed.Name() != name || parsed.IsPinned() {
 				continue // a TAG@DIGEST reference does not prove that the tag had that digest
 			}
 			_, pinned, _ := strings.Cut(i.GetPinned(), "@")
@@ -224,8 +225,8 @@ func pin(name string, ref image.Ref, c content) (*clusterpb.ResolvedImage, error
 
 // kindOf returns the error kind of a failed lookup. It is never Unavailable, because clients would
 // mistake that for a missing leader and retry.
-func kindOf(refusal *image.Refusal) error {
-	if errdefs.IsNotFound(refusal) {
+func kindOf(rejection *image.Refusal) error {
+	if errdefs.IsNotFound(rejection) {
 		return errdefs.ErrNotFound
 	}
 	return errdefs.ErrFailedPrecondition

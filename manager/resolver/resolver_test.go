@@ -145,8 +145,8 @@ func TestResolve(t *testing.T) {
 		"malformed login":         {nothing, image, "?", "registry credential", errdefs.IsFailedPrecondition},
 		"invalid image name":      {nothing, "UPPER", "", "UPPER", errdefs.IsInvalidArgument},
 	}
-	for what, tt := range tests {
-		t.Run(what, func(t *testing.T) {
+	for desc, tt := range tests {
+		t.Run(desc, func(t *testing.T) {
 			got, err := (&Resolver{HostsDir: t.TempDir()}).Resolve(t.Context(), tt.state, tt.image, tt.auth)
 			if tt.kind == nil {
 				if want := fmt.Sprintf("%s@%s", image, tt.want); err != nil || got.GetPinned() != want || got.GetImage() != tt.image {
@@ -181,12 +181,12 @@ func TestPlatformOfASingleImage(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		said := ""
+		summary := ""
 		for _, p := range got.GetPlatforms() {
-			said += p.GetOs() + "/" + p.GetArchitecture()
+			summary += p.GetOs() + "/" + p.GetArchitecture()
 		}
-		if said != want {
-			t.Errorf("%q is for %q, want %q", architecture, said, want)
+		if summary != want {
+			t.Errorf("%q is for %q, want %q", architecture, summary, want)
 		}
 	}
 }

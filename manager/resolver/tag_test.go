@@ -22,10 +22,10 @@ func TestDeployersTagRunsOnlyWithinTheirRights(t *testing.T) {
 	addDeployer := func(name, pattern string) {
 		d.store.Commit(state.PutUser(&clusterpb.User{Name: name, Grants: []*clusterpb.Grant{{Role: access.Deployer, NamePattern: pattern}}}))
 	}
-	expect := func(what, want string, err error) {
+	expect := func(desc, want string, err error) {
 		t.Helper()
 		if (err != nil) != (want != "") || err != nil && !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: error = %v, want %q", what, err, want)
+			t.Errorf("%s: error = %v, want %q", desc, err, want)
 		}
 	}
 	write := func(c *clusterpb.ContainerSpec) error {

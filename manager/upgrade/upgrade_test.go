@@ -25,15 +25,15 @@ func TestFinalizeNeedsEveryManager(t *testing.T) {
 		running, installed *upgradepb.Program // of m2
 		err                error
 		dryRun             bool
-		refusal            string
+		wantErr            string
 	}{
 		"all managers upgraded":      {running: current, installed: current},
 		"dry run":                    {running: current, installed: current, dryRun: true},
-		"old version running":        {running: old, installed: current, refusal: "runs an older version"},
-		"too old for the query":      {err: rpcerror.FromWire(status.Error(codes.PermissionDenied, "it is for nobody")), refusal: "runs an older version"},
-		"old version installed":      {running: current, installed: old, refusal: "has version 1 installed"},
-		"installed binary is broken": {running: current, refusal: "could not restart"},
-		"manager is down":            {err: errdefs.ErrUnavailable, refusal: "does not respond"},
+		"old version running":        {running: old, installed: current, wantErr: "runs an older version"},
+		"too old for the query":      {err: rpcerror.FromWire(status.Error(codes.PermissionDenied, "it is for nobody")), wantErr: "runs an older version"},
+		"old version installed":      {running: current, installed: old, wantErr: "has version 1 installed"},
+		"installed binary is broken": {running: current, wantErr: "could not restart"},
+		"manager is down":            {err: errdefs.ErrUnavailable, wantErr: "does not respond"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			store := storetest.New(t)
@@ -44,17 +44,17 @@ func TestFinalizeNeedsEveryManager(t *testing.T) {
 			); err != nil {
 				t.Fatal(err)
 			}
-			answers := map[string]*upgradepb.GetProgramResponse{
+			responses := map[string]*upgradepb.GetProgramResponse{
 				"m1": {Running: current, Installed: current}, "m2": {Running: tt.running, Installed: tt.installed},
 			}
 			s := &Server{Store: store, Ask: func(_ context.Context, n *clusterpb.Node) (*upgradepb.GetProgramResponse, error) {
-				return answers[n.GetId()], map[string]error{"m2": tt.err}[n.GetId()]
+				return responses[n.GetId()], map[string]error{"m2": tt.err}[n.GetId()]
 			}}
 			_, err := s.FinalizeUpgrade(t.Context(), &upgradepb.FinalizeUpgradeRequest{DryRun: tt.dryRun})
-			if refused := errdefs.IsFailedPrecondition(err) && strings.Contains(err.Error(), "(m2) "+tt.refusal); refused != (tt.refusal != "") {
-				t.Errorf("%s: %v, want %q", name, err, tt.refusal)
+			if rejected := errdefs.IsFailedPrecondition(err) && strings.Contains(err.Error(), "(m2) "+tt.wantErr); rejected != (tt.wantErr != "") {
+				t.Errorf("%s: %v, want %q", name, err, tt.wantErr)
 			}
-			if raised := format.Of(store.State().Cluster()) == format.Newest; raised != (tt.refusal == "" && !tt.dryRun) {
+			if raised := format.Of(store.State().Cluster()) == format.Newest; raised != (tt.wantErr == "" && !tt.dryRun) {
 				t.Errorf("%s: raised = %t, %v", name, raised, err)
 			}
 		})

@@ -48,8 +48,8 @@ func plan(s *state.State, _ string, now time.Time) (changes []*raftpb.Change, ag
 	tasks := sync.OnceValue(func() map[string][]*clusterpb.Task { return state.VolumeTasks(s) })
 	moves := make(map[string][]*clusterpb.Volume)
 	for v := range s.Volumes() {
-		if why := volume.Evicts(v); why != "" {
-			changes = append(changes, stop(tasks()[v.GetId()], fmt.Sprintf("its volume %s %s", v.GetId(), why))...)
+		if reason := volume.Evicts(v); reason != "" {
+			changes = append(changes, stop(tasks()[v.GetId()], fmt.Sprintf("its volume %s %s", v.GetId(), reason))...)
 		}
 		if len(v.GetCopies()) > 0 && volume.Evicts(v) == "" {
 			changes = append(changes, stop(onSupersededCopy(s, v), "another copy of its volume "+v.GetId()+" was chosen")...)
@@ -60,8 +60,8 @@ func plan(s *state.State, _ string, now time.Time) (changes []*raftpb.Change, ag
 	}
 	for _, moveID := range slices.Sorted(maps.Keys(moves)) {
 		m := newMove(s, moves[moveID], tasks)
-		if why := m.failure(now); why != "" {
-			changes = append(changes, state.AdvanceVolumeMove(m.VolumeMove, volume.Failed, why))
+		if reason := m.failure(now); reason != "" {
+			changes = append(changes, state.AdvanceVolumeMove(m.VolumeMove, volume.Failed, reason))
 		} else if !slices.ContainsFunc(m.volumes, m.waitsFor) {
 			changes = append(changes, state.AdvanceVolumeMove(m.VolumeMove, m.GetPhase()+1, ""))
 		} else if left, bounded := m.downtimeLeft(now); bounded {
@@ -71,8 +71,8 @@ func plan(s *state.State, _ string, now time.Time) (changes []*raftpb.Change, ag
 	return changes, again
 }
 
-// onSupersededCopy returns the tasks that must run where the volume's current data is, but are on a node with a
-// superseded copy.
+// onSupersededCopy returns the tasks that are on a node with a superseded copy of the volume, although they must run on
+// the node that has its current data.
 func onSupersededCopy(s *state.State, v *clusterpb.Volume) (tasks []*clusterpb.Task) {
 	for _, c := range v.GetCopies() {
 		if c.GetMissing() {

@@ -47,11 +47,11 @@ func (n Nodes) query(ctx context.Context, nodeID, addr string, question *whypb.E
 		}
 	}
 	sent := time.Now()
-	answer, err := n.examine(ctx, nodeID, addr, question)
+	resp, err := n.examine(ctx, nodeID, addr, question)
 	if err != nil {
 		return judge.Report{Failure: findingf(whypb.Cause_CAUSE_NODE_UNREACHABLE, "%s accepts connections, but does not respond: %v", addr, err)}
 	}
-	return judge.Report{Answer: answer, Sent: sent, Received: time.Now()}
+	return judge.Report{Answer: resp, Sent: sent, Received: time.Now()}
 }
 
 func (n Nodes) examine(ctx context.Context, nodeID, addr string, question *whypb.ExamineRequest) (*whypb.ExamineResponse, error) {

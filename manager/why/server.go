@@ -94,18 +94,18 @@ func (m *Manager) begin(ctx context.Context) (*state.State, judge.Evidence, erro
 func (m *Manager) queryAll(ctx context.Context, st *state.State, questions map[string]*whypb.ExamineRequest) map[string]judge.Report {
 	reports := make(map[string]judge.Report)
 	var (
-		mu     sync.Mutex
-		asking sync.WaitGroup
+		mu sync.Mutex
+		wg sync.WaitGroup
 	)
 	for id, question := range questions {
-		asking.Go(func() {
+		wg.Go(func() {
 			report := m.Nodes.query(ctx, id, m.addrOf(st, id), question)
 			mu.Lock()
 			defer mu.Unlock()
 			reports[id] = report
 		})
 	}
-	asking.Wait()
+	wg.Wait()
 	return reports
 }
 

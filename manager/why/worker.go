@@ -36,12 +36,12 @@ func (w *Worker) Why(ctx context.Context, r *whypb.WhyRequest) (*whypb.WhyRespon
 			strings.Join(addrs, ", "), errdefs.ErrFailedPrecondition), call.ReasonOnWorker)
 	}
 	var (
-		mu     sync.Mutex
-		asking sync.WaitGroup
+		mu sync.Mutex
+		wg sync.WaitGroup
 	)
 	managers := make(map[string]*whypb.Finding)
 	for _, addr := range addrs {
-		asking.Go(func() {
+		wg.Go(func() {
 			failure := w.Nodes.reach(ctx, mtls.AnyManager(), addr)
 			mu.Lock()
 			defer mu.Unlock()
@@ -49,7 +49,7 @@ func (w *Worker) Why(ctx context.Context, r *whypb.WhyRequest) (*whypb.WhyRespon
 		})
 	}
 	own, err := w.Nodes.Local.Examine(ctx, &whypb.ExamineRequest{Probe: true})
-	asking.Wait()
+	wg.Wait()
 	if err != nil {
 		return nil, err
 	}

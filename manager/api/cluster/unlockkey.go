@@ -48,8 +48,8 @@ func (s *Server) RotateUnlockKey(ctx context.Context, _ *controlpb.RotateUnlockK
 	}.Do(ctx, s.Store)
 }
 
-// putSpec returns the change that replaces the cluster spec with next. The change includes a new
-// unlock key if next turns autolock on.
+// putSpec returns the change that replaces the cluster spec with the spec in next. The change includes a new unlock key
+// if the new spec turns autolock on.
 func putSpec(st *state.State, version uint64, next *clusterpb.ClusterSpec) *raftpb.Change {
 	if next.GetAutolock() && !st.Cluster().GetSpec().GetAutolock() {
 		return state.PutLockedClusterSpec(version, next, unlockkey.New())
@@ -61,13 +61,13 @@ func putSpec(st *state.State, version uint64, next *clusterpb.ClusterSpec) *raft
 func (s *Server) unconfirmed(ctx context.Context, st *state.State) (names []string) {
 	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
 	defer cancel()
-	var asking sync.WaitGroup
+	var wg sync.WaitGroup
 	var mu sync.Mutex
 	for n := range st.Nodes() {
 		if n.GetRole() != clusterpb.NodeRole_NODE_ROLE_MANAGER {
 			continue
 		}
-		asking.Go(func() {
+		wg.Go(func() {
 			if s.awaitLock(ctx, n, st.Secrets().GetVersion()) != nil {
 				mu.Lock()
 				defer mu.Unlock()
@@ -75,7 +75,7 @@ func (s *Server) unconfirmed(ctx context.Context, st *state.State) (names []stri
 			}
 		})
 	}
-	asking.Wait()
+	wg.Wait()
 	slices.Sort(names)
 	return names
 }

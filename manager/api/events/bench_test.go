@@ -41,20 +41,20 @@ func BenchmarkFollowers(b *testing.B) {
 	go func() { _ = server.Serve(listener) }()
 	for b.Loop() {
 		g, ctx := errgroup.WithContext(b.Context())
-		after, began := store.Events.View().Last(), time.Now()
+		after, start := store.Events.View().Last(), time.Now()
 		for range followers {
 			g.Go(func() error { return readAll(ctx, listener.Addr().String(), after, total) })
 		}
 		for sent := 0; sent < total; {
 			for _, changes := range taskLifecycles(batch) {
 				sent += batch
-				time.Sleep(time.Until(began.Add(time.Duration(sent) * time.Second / perSecond)))
+				time.Sleep(time.Until(start.Add(time.Duration(sent) * time.Second / perSecond)))
 				must(b, store.Propose(b.Context(), changes...))
 			}
 		}
 		written := time.Now()
 		must(b, g.Wait())
-		b.ReportMetric(total/time.Since(began).Seconds(), "changes/s")
+		b.ReportMetric(total/time.Since(start).Seconds(), "changes/s")
 		b.ReportMetric(time.Since(written).Seconds()*1000, "ms-behind")
 		b.ReportMetric(float64(proto.Size(store.Events.View().Saved()))/(1<<20), "MiB-kept")
 	}
@@ -103,9 +103,9 @@ func startLeader(b *testing.B) *raftstore.Store {
 	_, link := raft.NewInmemTransport("m1")
 	s, err := raftstore.Open(b.Context(), raftstore.Config{ID: "m1", Dir: b.TempDir(), Transport: link})
 	must(b, err)
-	ended := make(chan error, 1)
-	go func() { ended <- s.Run(b.Context()) }()
-	b.Cleanup(func() { must(b, <-ended) })
+	done := make(chan error, 1)
+	go func() { done <- s.Run(b.Context()) }()
+	b.Cleanup(func() { must(b, <-done) })
 	must(b, s.Bootstrap(b.Context()))
 	must(b, s.AwaitLeadership(b.Context()))
 	return s

@@ -41,10 +41,10 @@ func TestSlowWatcherDoesNotBlockAndGetsGap(t *testing.T) {
 			<-r.responses
 			return r.responses
 		}
-		expect := func(who string, r *eventspb.WatchEventsResponse, gap, index uint64) {
+		expect := func(name string, r *eventspb.WatchEventsResponse, gap, index uint64) {
 			t.Helper()
 			if r.GetGap().GetThrough().GetIndex() != gap || len(r.GetEvents()) != 1 || r.GetCursor().GetIndex() != index {
-				t.Errorf("the %s follower got %v, want a gap through %d and event %d", who, r, gap, index)
+				t.Errorf("the %s follower got %v, want a gap through %d and event %d", name, r, gap, index)
 			}
 		}
 		slow, fast, at := follow(nil), follow(nil), time.Now().Add(-events.MaxAge)

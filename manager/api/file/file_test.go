@@ -38,7 +38,7 @@ func TestOnlyConfigContentIsReturned(t *testing.T) {
 			t.Errorf("%s: %q, %v, want %q", kind, r.GetContent(), err, want)
 		}
 	}
-	made, err := server.CreateFile(apitest.Request(t, "r1"), &controlpb.CreateFileRequest{
+	created, err := server.CreateFile(apitest.Request(t, "r1"), &controlpb.CreateFileRequest{
 		Spec: &clusterpb.FileSpec{Kind: secret, Name: "new"}, Content: []byte("s3cret"),
 	})
 	changed, failed := server.UpdateFile(apitest.Request(t, "r2"), &controlpb.UpdateFileRequest{Kind: secret, File: "f1", Content: []byte("s3cret 2")})
@@ -46,9 +46,9 @@ func TestOnlyConfigContentIsReturned(t *testing.T) {
 	if err != nil || failed != nil || unlisted != nil || len(list.GetFiles()) != 2 {
 		t.Fatal(err, failed, unlisted, list)
 	}
-	for _, answer := range []interface{ String() string }{made, changed, list} {
-		if strings.Contains(answer.String(), "s3cret") {
-			t.Errorf("%T contains a secret", answer)
+	for _, resp := range []interface{ String() string }{created, changed, list} {
+		if strings.Contains(resp.String(), "s3cret") {
+			t.Errorf("%T contains a secret", resp)
 		}
 	}
 }

@@ -74,13 +74,13 @@ func checkMTU(st *state.State, n *clusterpb.NetworkSpec) error {
 	encrypted := network.IsEncrypted(n) || ports.GetEncrypted() && !n.GetIngress()
 	for node := range st.Nodes() {
 		d := node.GetDescription()
-		most, how := d.GetMtu(), ""
+		most, qualifier := d.GetMtu(), ""
 		if encrypted {
-			most, how = d.GetEncryptedMtu(), " with encryption"
+			most, qualifier = d.GetEncryptedMtu(), " with encryption"
 		}
 		if most != 0 && mtu > most {
 			return fmt.Errorf("network %s: MTU of %d bytes is too large: node %s supports at most %d%s: %w",
-				n.GetName(), mtu, d.GetHostname(), most, how, errdefs.ErrInvalidArgument)
+				n.GetName(), mtu, d.GetHostname(), most, qualifier, errdefs.ErrInvalidArgument)
 		}
 	}
 	return nil
@@ -89,15 +89,15 @@ func checkMTU(st *state.State, n *clusterpb.NetworkSpec) error {
 // checkIngressCapacity rejects an ingress network that is too small for the existing tasks. Each
 // task's replacement needs an address in the new network.
 func checkIngressCapacity(st *state.State, n *clusterpb.Network) error {
-	tasks, room := 0, network.HostsOf(n).Len()
+	tasks, capacity := 0, network.HostsOf(n).Len()
 	if n.GetId() == network.Ingress {
 		for range st.TasksIn(network.Ingress) {
 			tasks++
 		}
 	}
-	if tasks > room {
+	if tasks > capacity {
 		return fmt.Errorf("network %s: there is room for %d tasks in %s, but there are %d, and every task needs an address in the ingress network: %w",
-			n.GetSpec().GetName(), room, strings.Join(n.GetSubnets(), " and "), tasks, errdefs.ErrInvalidArgument)
+			n.GetSpec().GetName(), capacity, strings.Join(n.GetSubnets(), " and "), tasks, errdefs.ErrInvalidArgument)
 	}
 	return nil
 }
@@ -165,7 +165,8 @@ func usesOf(st *state.State, exceptID string) (u uses) {
 	return u
 }
 
-// describeLeftoverUse explains why a subnet is still in use although no listed network has it.
+// describeLeftoverUse explains why a subnet is still in use although it does not belong to any network that users can
+// list.
 func describeLeftoverUse(n *clusterpb.Network, subnet string) string {
 	switch {
 	case !slices.Contains(n.GetSubnets(), subnet):

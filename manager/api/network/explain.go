@@ -22,7 +22,7 @@ type traceResult struct {
 	networks             []string
 	internal, hostAccess bool
 	to                   port.Destination
-	// lookupFailure is the reason the DNS lookup failed. If the name did not resolve, known is the
+	// lookupFailure is the reason the DNS lookup failed. If the name did not resolve, the field named known holds the
 	// service that has this name, or nil.
 	lookupFailure string
 	known         *unresolvedService
@@ -52,40 +52,40 @@ func newTraceResult(st *state.State, from *clusterpb.Task, to port.Destination) 
 
 // steps returns the trace results in route order.
 func (t *traceResult) steps() (lines []string) {
-	say := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
+	addLine := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
 	switch {
 	case t.lookupFailure != "":
-		say("%s on %s looks up %s and gets no response", t.task, t.node, t.to.Host)
+		addLine("%s on %s looks up %s and gets no response", t.task, t.node, t.to.Host)
 	case len(t.dials) == 0:
-		say("%s on %s cannot resolve %s", t.task, t.node, t.to.Host)
+		addLine("%s on %s cannot resolve %s", t.task, t.node, t.to.Host)
 	case t.dials[0].addr.String() == t.to.Host:
-		say("%s on %s connects to %s", t.task, t.node, t.to)
+		addLine("%s on %s connects to %s", t.task, t.node, t.to)
 	default:
 		var found []string
 		for _, s := range t.dials {
 			found = append(found, s.addr.String())
 		}
-		say("%s on %s resolves %s to %s", t.task, t.node, t.to.Host, strings.Join(found, " and "))
+		addLine("%s on %s resolves %s to %s", t.task, t.node, t.to.Host, strings.Join(found, " and "))
 	}
 	for _, s := range t.dials {
-		say("%s is %s", s.addr, s.place)
+		addLine("%s is %s", s.addr, s.place)
 		for _, e := range s.backends {
-			say("%s on %s %s", e.task, e.node, e.condition(t.to.Port))
+			addLine("%s on %s %s", e.task, e.node, e.condition(t.to.Port))
 		}
 		lines = append(lines, s.idle...)
 	}
 	if lines = append(lines, t.findings...); len(t.remoteNodes) > 0 && len(t.findings) == 0 {
-		say("full-size packets get through from %s to %s", t.node, strings.Join(t.remoteNodes, " and "))
+		addLine("full-size packets get through from %s to %s", t.node, strings.Join(t.remoteNodes, " and "))
 	}
 	for _, s := range t.dials {
 		at := port.Destination{Host: s.addr.String(), Port: t.to.Port}
 		switch {
 		case s.failure != "":
-			say("%s: %s", at, s.failure)
+			addLine("%s: %s", at, s.failure)
 		case t.to.Port == port.UDP(t.to.Port.Number):
-			say("%s: a packet was sent, and was not rejected", at)
+			addLine("%s: a packet was sent, and was not rejected", at)
 		default:
-			say("%s: connected", at)
+			addLine("%s: connected", at)
 		}
 	}
 	return lines
@@ -149,8 +149,8 @@ func (t *traceResult) fault() string {
 		if s.failure == "" {
 			continue
 		}
-		if why := t.explainBlocked(s); why != "" {
-			return why
+		if reason := t.explainBlocked(s); reason != "" {
+			return reason
 		}
 	}
 	for _, s := range t.dials {
@@ -160,11 +160,11 @@ func (t *traceResult) fault() string {
 			if s.failure == "" && len(s.backends) == 1 || e.listensExternally() || s.kind == sourceItself && len(e.listens) > 0 {
 				continue
 			}
-			why := fmt.Sprintf("%s on %s %s", e.task, e.node, e.condition(t.to.Port))
+			reason := fmt.Sprintf("%s on %s %s", e.task, e.node, e.condition(t.to.Port))
 			if len(e.listens) > 0 {
-				why += ": its process must listen on 0.0.0.0"
+				reason += ": its process must listen on 0.0.0.0"
 			}
-			return why
+			return reason
 		}
 	}
 	if len(t.findings) > 0 {

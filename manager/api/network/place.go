@@ -42,14 +42,14 @@ type place struct {
 	// attached to that network.
 	network string
 	shared  bool
-	// own is set if the source task runs on this node.
+	// own is set if the address belongs to the node on which the source task runs.
 	own bool
 	// publisher is the service that publishes the port.
 	publisher string
 	// denial explains the rejection if a service's allow list excludes the source task. Otherwise it is empty.
 	denial string
-	// backends lists the tasks that may receive the connection. idle explains why the service's
-	// remaining tasks accept no connections.
+	// backends lists the tasks that may receive the connection. The idle field explains why the service's remaining
+	// tasks accept no connections.
 	backends []backend
 	idle     []string
 }
@@ -196,8 +196,8 @@ func explainIdle(t *clusterpb.Task, n *clusterpb.Node) string {
 		return pod.ShortName(t) + " is running, but is not a backend for this destination"
 	}
 	line := pod.ShortName(t) + " is " + lifecycle.Name(s.GetState())
-	if why := cmp.Or(s.GetErr(), s.GetMessage()); why != "" {
-		line += ": " + why
+	if reason := cmp.Or(s.GetErr(), s.GetMessage()); reason != "" {
+		line += ": " + reason
 	}
 	return line
 }
@@ -237,12 +237,12 @@ func unresolvedServiceOf(st *state.State, name string) *unresolvedService {
 	}
 	for svc := range st.Services() {
 		a := &unresolvedService{name: svc.GetSpec().GetName()}
-		meant := strings.EqualFold(a.name, base)
+		nameMatches := strings.EqualFold(a.name, base)
 		for _, n := range svc.GetSpec().GetTask().GetNetworks() {
 			a.networks = append(a.networks, n.GetNetwork())
-			meant = meant || slices.ContainsFunc(n.GetAliases(), func(alias string) bool { return strings.EqualFold(alias, base) })
+			nameMatches = nameMatches || slices.ContainsFunc(n.GetAliases(), func(alias string) bool { return strings.EqualFold(alias, base) })
 		}
-		if meant {
+		if nameMatches {
 			a.addBackends(st, svc, func(*clusterpb.Task) uint32 { return 1 })
 			return a
 		}

@@ -129,11 +129,11 @@ func TestNetworkPolicyDenial(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	refused := `service db does not allow web to connect to port 80/tcp: allow it with "muster service update --allow-from-add web db"`
+	denied := `service db does not allow web to connect to port 80/tcp: allow it with "muster service update --allow-from-add web db"`
 	for text, want := range map[string]string{
 		"10.129.0.3:6379": "",
-		"10.129.0.3:80":   refused,
-		db.GetVirtual()[0].GetAddresses()[0] + ":80": refused,
+		"10.129.0.3:80":   denied,
+		db.GetVirtual()[0].GetAddresses()[0] + ":80": denied,
 		"192.0.2.1:8111": "service db publishes port 8111/tcp only for 192.0.2.0/24",
 	} {
 		to, err := port.ParseDestination(text)

@@ -142,28 +142,28 @@ func runTrace(ctx context.Context, st *state.State, nodes *nodeClients, from *cl
 		t.known = unresolvedServiceOf(st, to.Host)
 		return t, nil
 	}
-	var asking sync.WaitGroup
+	var wg sync.WaitGroup
 	var remoteNodes []string // the other nodes on the route
 	for i := range t.dials {
 		s := &t.dials[i]
-		asking.Go(func() {
+		wg.Go(func() {
 			s.failure = tryDial(ctx, source, from, netip.AddrPortFrom(s.addr, uint16(to.Port.Number)), to.Port.Protocol)
 		})
 		for j := range s.backends {
 			e := &s.backends[j]
-			asking.Go(func() { e.queryListeners(ctx, nodes, to.Port.Protocol) })
+			wg.Go(func() { e.queryListeners(ctx, nodes, to.Port.Protocol) })
 			if e.nodeID != from.GetNodeId() && !slices.Contains(remoteNodes, e.nodeID) {
 				remoteNodes = append(remoteNodes, e.nodeID)
 			}
 		}
 	}
 	findings := make([][]string, 1+len(remoteNodes))
-	asking.Go(func() { findings[0] = checkRoutes(ctx, nodes, from.GetNodeId(), remoteNodes) })
+	wg.Go(func() { findings[0] = checkRoutes(ctx, nodes, from.GetNodeId(), remoteNodes) })
 	for i, id := range remoteNodes {
 		t.remoteNodes = append(t.remoteNodes, hostOf(st, id))
-		asking.Go(func() { findings[1+i] = checkRoutes(ctx, nodes, id, nil) })
+		wg.Go(func() { findings[1+i] = checkRoutes(ctx, nodes, id, nil) })
 	}
-	asking.Wait()
+	wg.Wait()
 	for i, id := range append([]string{from.GetNodeId()}, remoteNodes...) {
 		for _, line := range findings[i] {
 			t.findings = append(t.findings, hostOf(st, id)+": "+line)

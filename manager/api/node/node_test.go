@@ -35,7 +35,7 @@ const (
 type members struct {
 	removed []string
 	checked []string
-	refuse  error
+	err     error
 }
 
 func (m *members) Leader() (string, string)   { return "m1", "192.0.2.1:2377" }
@@ -43,12 +43,12 @@ func (m *members) Reachable() map[string]bool { return map[string]bool{"m1": tru
 
 func (m *members) Removable(_ context.Context, ids ...string) error {
 	m.checked = ids
-	return m.refuse
+	return m.err
 }
 
 func (m *members) RemoveMember(_ context.Context, id string) error {
-	if m.refuse != nil {
-		return m.refuse
+	if m.err != nil {
+		return m.err
 	}
 	if slices.Contains(m.removed, id) {
 		return fmt.Errorf("no member %s: %w", id, errdefs.ErrNotFound)
@@ -182,39 +182,39 @@ func TestUpdateNode(t *testing.T) {
 
 func TestRemoveNode(t *testing.T) {
 	tests := map[string]struct {
-		ref     string
-		force   bool
-		refuse  error  // error from the raft membership
-		refused string // "" when removed
-		vote    bool   // the node was a voter
+		ref       string
+		force     bool
+		removeErr error  // error from the raft membership
+		wantErr   string // "" when removed
+		vote      bool   // the node was a voter
 	}{
 		"down worker":              {ref: "host-w2"},
-		"ready worker":             {ref: "w1", refused: `node host-w1 is connected: run "muster swarm leave" on it, or remove it with --force`},
+		"ready worker":             {ref: "w1", wantErr: `node host-w1 is connected: run "muster swarm leave" on it, or remove it with --force`},
 		"ready worker, forced":     {ref: "w1", force: true},
-		"down manager":             {ref: "m2", refused: "node host-m2 is a manager: demote it first, or remove it with --force"},
+		"down manager":             {ref: "m2", wantErr: "node host-m2 is a manager: demote it first, or remove it with --force"},
 		"down manager, forced":     {ref: "m2", force: true, vote: true},
-		"the quorum would be lost": {ref: "m2", force: true, refuse: errors.New("the quorum"), refused: "the quorum"},
-		"the leader":               {ref: "m1", force: true, refused: "node host-m1 is the leader"},
-		"unknown":                  {ref: "nope", refused: `no node "nope"`},
-		"ambiguous":                {ref: "m", force: true, refused: "ambiguous"},
+		"the quorum would be lost": {ref: "m2", force: true, removeErr: errors.New("the quorum"), wantErr: "the quorum"},
+		"the leader":               {ref: "m1", force: true, wantErr: "node host-m1 is the leader"},
+		"unknown":                  {ref: "nope", wantErr: `no node "nope"`},
+		"ambiguous":                {ref: "m", force: true, wantErr: "ambiguous"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
 			store, m, server := serve(t)
-			m.refuse = tt.refuse
+			m.err = tt.removeErr
 			ctx, r := apitest.Request(t, "r1"), &controlpb.RemoveNodeRequest{Node: tt.ref, Force: tt.force}
 			resp, err := server.RemoveNode(ctx, r)
-			if tt.refused != "" {
-				if err == nil || !strings.Contains(err.Error(), tt.refused) || store.Proposals != 0 || len(m.removed) != 0 {
-					t.Errorf("got %v after %d writes, want no writes and an error containing %s", err, store.Proposals, tt.refused)
+			if tt.wantErr != "" {
+				if err == nil || !strings.Contains(err.Error(), tt.wantErr) || store.Proposals != 0 || len(m.removed) != 0 {
+					t.Errorf("got %v after %d writes, want no writes and an error containing %s", err, store.Proposals, tt.wantErr)
 				}
 				return
 			}
 			if err != nil {
 				t.Fatal(err)
 			}
-			if _, there := store.State().Node(resp.GetId()); there || tt.vote != slices.Contains(m.removed, resp.GetId()) {
-				t.Errorf("node %s: still exists %v, removed voters %v", resp.GetId(), there, m.removed)
+			if _, exists := store.State().Node(resp.GetId()); exists || tt.vote != slices.Contains(m.removed, resp.GetId()) {
+				t.Errorf("node %s: still exists %v, removed voters %v", resp.GetId(), exists, m.removed)
 			}
 			checkRevoked(t, store.State(), resp.GetId())
 			again, err := server.RemoveNode(ctx, r)
@@ -247,7 +247,7 @@ func TestRemoveNodeAlreadyRemovedFromRaft(t *testing.T) {
 	if _, err := server.RemoveNode(t.Context(), &controlpb.RemoveNodeRequest{Node: "m2", Force: true}); err != nil {
 		t.Fatal(err)
 	}
-	if _, there := store.State().Node("m2"); there {
+	if _, exists := store.State().Node("m2"); exists {
 		t.Error("the removed node still exists")
 	}
 }
@@ -259,7 +259,7 @@ func TestForget(t *testing.T) {
 		t.Fatalf("%v, votes taken %v", err, m.removed)
 	}
 	checkRevoked(t, store.State(), "m2")
-	m.refuse = errdefs.ErrFailedPrecondition
+	m.err = errdefs.ErrFailedPrecondition
 	n, _ = store.State().Node("m1")
 	if err := server.Forget(t.Context(), "r2", n); !errdefs.IsFailedPrecondition(err) {
 		t.Errorf("without a quorum: %v", err)
@@ -291,7 +291,7 @@ func TestUpdateRole(t *testing.T) {
 	if n, err := update("m2", worker); err != nil || n.GetRole() != manager || n.GetSpec().GetRole() != worker {
 		t.Errorf("demoted: %v, %v", n, err)
 	}
-	voters.refuse = errdefs.ErrFailedPrecondition
+	voters.err = errdefs.ErrFailedPrecondition
 	if n, err := update("m2", clusterpb.NodeRole_NODE_ROLE_UNSPECIFIED); err != nil || n.GetSpec().GetRole() != worker {
 		t.Errorf("a spec without a role: %v, %v", n, err)
 	}

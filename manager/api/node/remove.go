@@ -43,10 +43,10 @@ func (s *Server) RemoveNode(ctx context.Context, r *controlpb.RemoveNodeRequest)
 }
 
 // checkRemovable rejects the removal of a node that the cluster still relies on.
-func checkRemovable(n *clusterpb.Node, leads, force bool) error {
+func checkRemovable(n *clusterpb.Node, isLeader, force bool) error {
 	name := n.GetDescription().GetHostname()
 	switch {
-	case leads:
+	case isLeader:
 		return fmt.Errorf("node %s is the leader: demote it first, or run \"muster swarm leave\" on it: %w", name, errdefs.ErrFailedPrecondition)
 	case lifecycle.Connected(n) && !force:
 		return fmt.Errorf("node %s is connected: run \"muster swarm leave\" on it, or remove it with --force: %w", name, errdefs.ErrFailedPrecondition)

@@ -18,16 +18,16 @@ import (
 
 // withRole returns the spec to store for the requested spec. An unset or unchanged role leaves the
 // stored role as it is.
-func withRole(c *clusterpb.Cluster, n *clusterpb.Node, asked *clusterpb.NodeSpec) (*clusterpb.NodeSpec, error) {
-	if want := role.Desired(n); cmp.Or(asked.GetRole(), want) == want {
-		next := cmp.Or(proto.CloneOf(asked), &clusterpb.NodeSpec{})
+func withRole(c *clusterpb.Cluster, n *clusterpb.Node, requested *clusterpb.NodeSpec) (*clusterpb.NodeSpec, error) {
+	if want := role.Desired(n); cmp.Or(requested.GetRole(), want) == want {
+		next := cmp.Or(proto.CloneOf(requested), &clusterpb.NodeSpec{})
 		next.Role = n.GetSpec().GetRole()
 		return next, nil
 	}
-	if asked.GetRole() == role.Manager && n.GetRole() == role.Worker && lifecycle.Down(n) {
+	if requested.GetRole() == role.Manager && n.GetRole() == role.Worker && lifecycle.Down(n) {
 		return nil, fmt.Errorf("node %s is down: promote it when it is back, or choose another: %w", n.GetDescription().GetHostname(), errdefs.ErrFailedPrecondition)
 	}
-	return asked, format.Require(c, format.Second, "changing the role of a node")
+	return requested, format.Require(c, format.Second, "changing the role of a node")
 }
 
 // checkDemotion rejects a demotion that would lose the quorum, taking into account the demotions already in progress.

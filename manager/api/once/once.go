@@ -36,8 +36,8 @@ type Write[T any] struct {
 	// Decide computes the change for a state. An error from Decide is returned to the caller but not stored, so a
 	// repeated request runs Decide again. If the change is nil, nothing is written and Answer gets an empty ID.
 	Decide func(*state.State) (*raftpb.Change, error)
-	// Before, if not nil, performs side effects outside of the state that must precede the change. It runs again for
-	// each attempt and for each repeated request, until the change is applied. Its error is returned to the caller.
+	// Before, if not nil, performs side effects outside of the state that must precede the change. Until the change is
+	// applied, Before runs again for each attempt and for each repeated request. Its error is returned to the caller.
 	Before func(ctx context.Context, s *state.State, change *raftpb.Change) error
 	// Answer builds the result from the state, given the ID of the object that the write's first change affected.
 	// Answer is also called for a repeated request, possibly much later.
@@ -49,9 +49,9 @@ type Write[T any] struct {
 // unknown. If a request ID is reused with a different method, caller or content, the call is rejected with
 // InvalidArgument, because the stored result does not apply to this call.
 //
-// Each attempt has its own ID, derived from the request ID. If a request is repeated after a lost response, Do
-// therefore skips the attempts that lost a race and finds the stored result of the last attempt.
-func (w Write[T]) Do(ctx context.Context, store Store) (answer T, err error) {
+// Each attempt has its own ID, derived from the request ID. If a request is repeated after a lost response, Do derives
+// the same IDs again. It skips the attempts that lost a race, and finds the stored result of the last attempt.
+func (w Write[T]) Do(ctx context.Context, store Store) (result T, err error) {
 	request := state.Request{ID: call.RequestID(ctx), Of: call.RequestOf(ctx)}
 	for n := 0; ; n++ {
 		objectID, conflict, err := w.attempt(ctx, store, attemptOf(request, n))
@@ -59,7 +59,7 @@ func (w Write[T]) Do(ctx context.Context, store Store) (answer T, err error) {
 		case err == nil:
 			return w.Answer(store.State(), objectID)
 		case !conflict || w.Pinned || n == maxConflicts:
-			return answer, err
+			return result, err
 		}
 	}
 }
@@ -96,8 +96,7 @@ func (w Write[T]) attempt(ctx context.Context, store Store, r state.Request) (ob
 }
 
 // markReused attaches call.ReasonRequestIDReused to err if r reuses the ID of a different request
-// recorded in s. No other reason code has to be attached to a stored error, because the state machine's own errors do
-// not carry reason codes.
+// recorded in s.
 func markReused(s *state.State, r state.Request, err error) error {
 	if done, ok := s.Applied(r.ID); ok && done.GetOf() != r.Of && errdefs.IsInvalidArgument(err) {
 		return call.WithReason(err, call.ReasonRequestIDReused)
@@ -144,11 +143,12 @@ func WithCheck(ctx context.Context, check Check) context.Context {
 // ID is an Answer function that returns the ID of the affected object. Removals use it.
 func ID(_ *state.State, objectID string) (string, error) { return objectID, nil }
 
-// CheckVersion rejects a write that is not based on the current version of an object. If seen is 0,
-// any version matches. The what argument is the object's display name, such as "service web".
-func CheckVersion(what string, current, seen uint64) error {
+// CheckVersion rejects a write that is not based on the current version of an object. The "seen" argument is the
+// version that the caller read; 0 matches any version. The "object" argument is the object's display name, such as
+// "service web".
+func CheckVersion(object string, current, seen uint64) error {
 	if seen == 0 || seen == current {
 		return nil
 	}
-	return fmt.Errorf("%s is at version %d, not %d: it has changed since; inspect it again: %w", what, current, seen, errdefs.ErrConflict)
+	return fmt.Errorf("%s is at version %d, not %d: it has changed since; inspect it again: %w", object, current, seen, errdefs.ErrConflict)
 }

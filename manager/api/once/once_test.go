@@ -173,9 +173,9 @@ func TestRetryOfRejectedRequest(t *testing.T) {
 // TestHandlerErrorIsNotStored checks that nothing is proposed or stored when the handler rejects a
 // request.
 func TestHandlerErrorIsNotStored(t *testing.T) {
-	s, why := newStore(t, 0), errors.New("no")
-	w := once.Write[string]{Decide: func(*state.State) (*raftpb.Change, error) { return nil, why }, Answer: once.ID}
-	if _, err := w.Do(apitest.Request(t, "r1"), s); !errors.Is(err, why) || s.Proposals != 0 {
+	s, handlerErr := newStore(t, 0), errors.New("no")
+	w := once.Write[string]{Decide: func(*state.State) (*raftpb.Change, error) { return nil, handlerErr }, Answer: once.ID}
+	if _, err := w.Do(apitest.Request(t, "r1"), s); !errors.Is(err, handlerErr) || s.Proposals != 0 {
 		t.Errorf("got %v after %d proposals", err, s.Proposals)
 	}
 	// A conflict that the handler itself returns is not a lost race. It is not retried, because a retry would return

@@ -52,18 +52,18 @@ func waitingTasks(st *state.State, serviceID string) (list []*controlpb.WaitingT
 		}
 	}
 	slices.SortFunc(tasks, func(a, b *clusterpb.Task) int { return cmp.Compare(a.GetSlot(), b.GetSlot()) })
-	byWhy := make(map[string]*controlpb.WaitingTask)
+	byReason := make(map[string]*controlpb.WaitingTask)
 	for _, t := range tasks {
-		why := t.GetStatus().GetErr()
+		reason := t.GetStatus().GetErr()
 		if old, _ := st.Task(t.GetPredecessor()); old.GetPreemptedBy() != "" {
-			why = strings.TrimSuffix(old.GetDesiredReason()+"; "+why, "; ")
+			reason = strings.TrimSuffix(old.GetDesiredReason()+"; "+reason, "; ")
 		}
-		if first := byWhy[why]; first != nil {
+		if first := byReason[reason]; first != nil {
 			first.Others++
 			continue
 		}
-		byWhy[why] = &controlpb.WaitingTask{Task: pod.ShortName(t), Why: why}
-		list = append(list, byWhy[why])
+		byReason[reason] = &controlpb.WaitingTask{Task: pod.ShortName(t), Why: reason}
+		list = append(list, byReason[reason])
 	}
 	return list
 }

@@ -58,8 +58,8 @@ func TestFollowService(t *testing.T) {
 	commit(state.PutService(&raftpb.PutService{Id: "s1", Spec: specWithCredential()}))
 	commit(state.PutService(&raftpb.PutService{Id: "s2", Spec: specNamed("other")}))
 	f := &follower{ctx: t.Context(), sent: make(chan *controlpb.FollowServiceResponse)}
-	ended := make(chan error, 1)
-	go func() { ended <- serve(store).FollowService(&controlpb.FollowServiceRequest{Service: "web"}, f) }()
+	done := make(chan error, 1)
+	go func() { done <- serve(store).FollowService(&controlpb.FollowServiceRequest{Service: "web"}, f) }()
 
 	first := <-f.sent
 	if first.GetService().GetId() != "s1" || len(first.GetTasks()) != 0 {
@@ -76,7 +76,7 @@ func TestFollowService(t *testing.T) {
 	if last.GetService() != nil {
 		t.Errorf("at last %v", last)
 	}
-	if err := <-ended; err != nil {
+	if err := <-done; err != nil {
 		t.Errorf("ended: %v", err)
 	}
 	checkRedacted(t, first, second, last)
@@ -113,21 +113,21 @@ func TestFollowServiceReportsRouted(t *testing.T) {
 		}
 		return store.State().Index
 	}
-	made := commit(state.PutService(&raftpb.PutService{Id: "s1", Spec: web()}))
-	nodes := &fakeLowWaterMark{mark: made - 1, risen: make(chan struct{})}
+	created := commit(state.PutService(&raftpb.PutService{Id: "s1", Spec: web()}))
+	nodes := &fakeLowWaterMark{mark: created - 1, risen: make(chan struct{})}
 	api := serve(store)
 	api.LowWaterMark = nodes.lowWaterMark
 	f := &follower{ctx: t.Context(), sent: make(chan *controlpb.FollowServiceResponse)}
-	ended := make(chan error, 1)
-	go func() { ended <- api.FollowService(&controlpb.FollowServiceRequest{Service: "web"}, f) }()
-	expect := func(what string, tasks int, routed bool) {
+	done := make(chan error, 1)
+	go func() { done <- api.FollowService(&controlpb.FollowServiceRequest{Service: "web"}, f) }()
+	expect := func(desc string, tasks int, routed bool) {
 		t.Helper()
 		if got := <-f.sent; len(got.GetTasks()) != tasks || got.GetRouted() != routed {
-			t.Errorf("%s: %d tasks, routed %t, want %d and %t", what, len(got.GetTasks()), got.GetRouted(), tasks, routed)
+			t.Errorf("%s: %d tasks, routed %t, want %d and %t", desc, len(got.GetTasks()), got.GetRouted(), tasks, routed)
 		}
 	}
 	expect("at first", 0, false)
-	nodes.rise(made)
+	nodes.rise(created)
 	expect("after nodes applied the service", 0, true)
 	started := commit(state.CreateTask(&clusterpb.Task{Id: "t1", ServiceId: "s1", Slot: 1, Desired: lifecycle.Running, Spec: web().GetTask()}))
 	expect("with a task", 1, false)
@@ -136,7 +136,7 @@ func TestFollowServiceReportsRouted(t *testing.T) {
 	expect("after nodes applied the task", 0, true) // the task is unchanged
 	commit(state.DeleteService("s1"))
 	<-f.sent
-	if err := <-ended; err != nil {
+	if err := <-done; err != nil {
 		t.Error(err)
 	}
 }
@@ -164,8 +164,8 @@ func TestFollowManyTasks(t *testing.T) {
 		commit(part...)
 	}
 	f := &follower{ctx: t.Context(), sent: make(chan *controlpb.FollowServiceResponse)}
-	ended := make(chan error, 1)
-	go func() { ended <- serve(store).FollowService(&controlpb.FollowServiceRequest{Service: "web"}, f) }()
+	done := make(chan error, 1)
+	go func() { done <- serve(store).FollowService(&controlpb.FollowServiceRequest{Service: "web"}, f) }()
 	for tasks := 0; tasks < most; {
 		r := <-f.sent
 		tasks += len(r.GetTasks())
@@ -181,7 +181,7 @@ func TestFollowManyTasks(t *testing.T) {
 	if r := <-f.sent; r.GetService() != nil || r.GetMore() {
 		t.Errorf("at last %v", r)
 	}
-	if err := <-ended; err != nil {
+	if err := <-done; err != nil {
 		t.Error(err)
 	}
 }
@@ -200,10 +200,10 @@ func TestFollowRolloutOfManySlots(t *testing.T) {
 	long := web()
 	long.Task.Containers[0].Env = []string{"LONG=" + strings.Repeat("x", 100<<10)}
 	commit(state.PutService(&raftpb.PutService{Id: "s1", Spec: long}))
-	made, _ := store.State().Service("s1")
+	created, _ := store.State().Service("s1")
 	next := web()
 	next.Task.Containers[0].Image = "nginx:2"
-	commit(state.PutService(&raftpb.PutService{Id: "s1", Version: made.GetVersion(), Spec: next}))
+	commit(state.PutService(&raftpb.PutService{Id: "s1", Version: created.GetVersion(), Spec: next}))
 	// step merges the progress of these slots into the stored progress.
 	step := func(slots ...*clusterpb.SlotUpdate) {
 		t.Helper()
@@ -220,8 +220,8 @@ func TestFollowRolloutOfManySlots(t *testing.T) {
 		step(part...)
 	}
 	f := &follower{ctx: t.Context(), sent: make(chan *controlpb.FollowServiceResponse)}
-	ended := make(chan error, 1)
-	go func() { ended <- serve(store).FollowService(&controlpb.FollowServiceRequest{Service: "web"}, f) }()
+	done := make(chan error, 1)
+	go func() { done <- serve(store).FollowService(&controlpb.FollowServiceRequest{Service: "web"}, f) }()
 	for slots := 0; slots < most; {
 		r := <-f.sent
 		slots += len(r.GetProgress())
@@ -246,7 +246,7 @@ func TestFollowRolloutOfManySlots(t *testing.T) {
 	if r := <-f.sent; r.GetService() != nil {
 		t.Errorf("at last %v", r)
 	}
-	if err := <-ended; err != nil {
+	if err := <-done; err != nil {
 		t.Error(err)
 	}
 }

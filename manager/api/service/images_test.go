@@ -49,7 +49,7 @@ func TestResolveImages(t *testing.T) {
 			registry := &tags{push: "first"}
 			api := serve(s)
 			api.Images = registry
-			made, err := api.CreateService(t.Context(), &controlpb.CreateServiceRequest{Spec: web(), Resolve: tt.create})
+			created, err := api.CreateService(t.Context(), &controlpb.CreateServiceRequest{Spec: web(), Resolve: tt.create})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -57,23 +57,23 @@ func TestResolveImages(t *testing.T) {
 			next := web()
 			pod.Main(next.Task).Image = tt.image
 			planned, err := api.UpdateService(t.Context(), &controlpb.UpdateServiceRequest{
-				Service: "web", Version: made.GetService().GetVersion(), Spec: next, Resolve: tt.update, Plan: true,
+				Service: "web", Version: created.GetService().GetVersion(), Spec: next, Resolve: tt.update, Plan: true,
 			})
 			if err != nil {
 				t.Fatal(err)
 			}
 			updated, err := api.UpdateService(t.Context(), &controlpb.UpdateServiceRequest{
-				Service: "web", Version: made.GetService().GetVersion(), Spec: next, Resolve: tt.update,
+				Service: "web", Version: created.GetService().GetVersion(), Spec: next, Resolve: tt.update,
 			})
 			if err != nil {
 				t.Fatal(err)
 			}
-			for what, svc := range map[string]*clusterpb.Service{"planned": planned.GetService(), "updated": updated.GetService()} {
+			for desc, svc := range map[string]*clusterpb.Service{"planned": planned.GetService(), "updated": updated.GetService()} {
 				if got := pod.Image(svc.GetSpec().GetTask(), svc.GetImages()); got != tt.want {
-					t.Errorf("%s: nodes fetch %s, want %s", what, got, tt.want)
+					t.Errorf("%s: nodes fetch %s, want %s", desc, got, tt.want)
 				}
 				if got := pod.Main(svc.GetSpec().GetTask()).GetImage(); got != tt.image {
-					t.Errorf("%s: spec image = %s, want %s as written", what, got, tt.image)
+					t.Errorf("%s: spec image = %s, want %s as written", desc, got, tt.image)
 				}
 			}
 		})

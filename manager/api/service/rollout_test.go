@@ -102,24 +102,24 @@ func TestControlRollout(t *testing.T) {
 		canary      uint32
 		action      controlpb.ControlRolloutRequest_Action
 		want        clusterpb.UpdateStatus_State
-		refused     string
+		wantErr     string
 	}{
 		"pause":                         {state: updating, action: pauseRollout, want: paused},
 		"pause a rollback":              {state: rollbackStarted, action: pauseRollout, want: rollbackPaused},
 		"pause canaries":                {state: canariesWait, canary: 1, action: pauseRollout, want: paused},
-		"pause twice":                   {state: paused, action: pauseRollout, refused: "already paused"},
-		"pause without a rollout":       {state: completed, action: pauseRollout, refused: "no rollout is in progress"},
+		"pause twice":                   {state: paused, action: pauseRollout, wantErr: "already paused"},
+		"pause without a rollout":       {state: completed, action: pauseRollout, wantErr: "no rollout is in progress"},
 		"resume":                        {state: paused, from: updating, action: resumeRollout, want: updating},
 		"resume canaries":               {state: paused, from: canariesWait, canary: 1, action: resumeRollout, want: canariesWait},
 		"resume a rollback":             {state: rollbackPaused, from: rollbackStarted, action: resumeRollout, want: rollbackStarted},
 		"resume without previous state": {state: paused, action: resumeRollout, want: updating},
 		"resume a rollback without previous state": {state: rollbackPaused, action: resumeRollout, want: rollbackStarted},
-		"resume when not paused":                   {state: updating, action: resumeRollout, refused: "no rollout is paused"},
+		"resume when not paused":                   {state: updating, action: resumeRollout, wantErr: "no rollout is paused"},
 		"promote":                                  {state: canariesWait, canary: 1, action: promoteRollout, want: canariesWait},
-		"promote too early":                        {state: updating, canary: 1, action: promoteRollout, refused: "canaries have not all run for long enough yet"},
-		"promote without canaries":                 {state: updating, action: promoteRollout, refused: "no canary is awaiting promotion"},
+		"promote too early":                        {state: updating, canary: 1, action: promoteRollout, wantErr: "canaries have not all run for long enough yet"},
+		"promote without canaries":                 {state: updating, action: promoteRollout, wantErr: "no canary is awaiting promotion"},
 		"restart":                                  {state: completed, action: restartByRollout, want: updating},
-		"no action":                                {state: updating, refused: "rollout action"},
+		"no action":                                {state: updating, wantErr: "rollout action"},
 	}
 	for name, tt := range tests {
 		// The result is the same however often the updater races with the request, up to a limit.
@@ -138,9 +138,9 @@ func TestControlRollout(t *testing.T) {
 				}
 				server := serve(s)
 				r, err := server.ControlRollout(t.Context(), &controlpb.ControlRolloutRequest{Service: "web", Action: tt.action})
-				if tt.refused != "" {
-					if err == nil || !strings.Contains(err.Error(), tt.refused) || errdefs.IsConflict(err) {
-						t.Errorf("got %v, want an error containing %s", err, tt.refused)
+				if tt.wantErr != "" {
+					if err == nil || !strings.Contains(err.Error(), tt.wantErr) || errdefs.IsConflict(err) {
+						t.Errorf("got %v, want an error containing %s", err, tt.wantErr)
 					}
 					return
 				}
@@ -220,13 +220,13 @@ func TestRollbackTarget(t *testing.T) {
 		updated bool // there was an update
 		to      uint64
 		image   string
-		refused string
+		wantErr string
 	}{
 		"previous spec":                {updated: true, image: "nginx:1"},
 		"by number":                    {updated: true, to: 1, image: "nginx:1"},
-		"no earlier spec":              {refused: "no earlier spec to roll back to"},
-		"number not in history":        {updated: true, to: 7, refused: "no spec number 7: its history contains 1 to 1"},
-		"after automatic rollback":     {updated: true, auto: true, refused: "was just rolled back: specify the target spec with --to N, where N is from 1 to 2"},
+		"no earlier spec":              {wantErr: "no earlier spec to roll back to"},
+		"number not in history":        {updated: true, to: 7, wantErr: "no spec number 7: its history contains 1 to 1"},
+		"after automatic rollback":     {updated: true, auto: true, wantErr: "was just rolled back: specify the target spec with --to N, where N is from 1 to 2"},
 		"to the failed spec by number": {updated: true, auto: true, to: 2, image: "nginx:2"},
 	}
 	for name, tt := range tests {
@@ -243,9 +243,9 @@ func TestRollbackTarget(t *testing.T) {
 			r := &controlpb.RollbackServiceRequest{Service: "web", To: tt.to}
 			_, err := serve(s).RollbackService(t.Context(), r)
 			switch {
-			case tt.refused != "":
-				if err == nil || !strings.Contains(err.Error(), tt.refused) {
-					t.Errorf("got %v, want an error containing %s", err, tt.refused)
+			case tt.wantErr != "":
+				if err == nil || !strings.Contains(err.Error(), tt.wantErr) {
+					t.Errorf("got %v, want an error containing %s", err, tt.wantErr)
 				}
 			case err != nil:
 				t.Error(err)

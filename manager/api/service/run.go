@@ -48,8 +48,8 @@ func submit(svc *clusterpb.Service, run *clusterpb.JobRun, now time.Time) (*raft
 		return nil, fmt.Errorf("job %s is paused: resume it first: %w", name, errdefs.ErrFailedPrecondition)
 	}
 	busy := job.Current(status).GetState() == job.Running
-	if why := job.Submit(status, run, svc.GetSpec().GetJob().GetOverlap(), busy, now); why != "" {
-		return nil, fmt.Errorf("job %s: %s; wait, or change its --overlap policy: %w", name, why, errdefs.ErrFailedPrecondition)
+	if reason := job.Submit(status, run, svc.GetSpec().GetJob().GetOverlap(), busy, now); reason != "" {
+		return nil, fmt.Errorf("job %s: %s; wait, or change its --overlap policy: %w", name, reason, errdefs.ErrFailedPrecondition)
 	}
 	return state.SetJobStatus(svc.GetId(), status), nil
 }

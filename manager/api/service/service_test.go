@@ -47,9 +47,9 @@ func checkRejected(t *testing.T, err, again error, kind func(error) bool, want s
 }
 
 // checkRedacted fails if a response contains the credential.
-func checkRedacted(t *testing.T, answers ...proto.Message) {
+func checkRedacted(t *testing.T, responses ...proto.Message) {
 	t.Helper()
-	for _, a := range answers {
+	for _, a := range responses {
 		if strings.Contains(fmt.Sprint(a), secret) {
 			t.Errorf("%T shows a credential", a)
 		}
@@ -302,8 +302,8 @@ func createWithoutResolving(spec *clusterpb.ServiceSpec) *controlpb.CreateServic
 
 var _ service.Store = (*apitest.Store)(nil)
 
-// TestPlanIncludesAllocatedPorts checks that a plan includes the ports that the update would
-// allocate, and is rejected whenever the update would be.
+// TestPlanIncludesAllocatedPorts checks that a plan includes the ports that the update would allocate, and that the
+// plan is rejected whenever the update would be.
 func TestPlanIncludesAllocatedPorts(t *testing.T) {
 	s := newStore(t, web())
 	other := web()

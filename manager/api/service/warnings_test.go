@@ -46,19 +46,19 @@ func TestMonitorWarnings(t *testing.T) {
 			s, db := newStore(t, web()), web()
 			db.Name, db.Update, db.Rollback = "db", tt.update, tt.rollback
 			pod.Main(db.GetTask()).Health = tt.health
-			made, err := serve(s).CreateService(t.Context(), &controlpb.CreateServiceRequest{Spec: db, Resolve: controlpb.ResolveImages_RESOLVE_IMAGES_NEVER})
+			created, err := serve(s).CreateService(t.Context(), &controlpb.CreateServiceRequest{Spec: db, Resolve: controlpb.ResolveImages_RESOLVE_IMAGES_NEVER})
 			if err != nil {
 				t.Fatal(err)
 			}
 			changed, err := serve(s).UpdateService(t.Context(), &controlpb.UpdateServiceRequest{
 				Service: "db", Spec: db, Resolve: controlpb.ResolveImages_RESOLVE_IMAGES_NEVER,
 			})
-			if err != nil || !slices.Equal(made.GetWarnings(), changed.GetWarnings()) || len(made.GetWarnings()) != len(tt.want) {
-				t.Fatalf("created %q, updated %q, %v", made.GetWarnings(), changed.GetWarnings(), err)
+			if err != nil || !slices.Equal(created.GetWarnings(), changed.GetWarnings()) || len(created.GetWarnings()) != len(tt.want) {
+				t.Fatalf("created %q, updated %q, %v", created.GetWarnings(), changed.GetWarnings(), err)
 			}
 			for i, want := range tt.want {
-				if !strings.Contains(made.GetWarnings()[i], want) {
-					t.Errorf("warning %q, want %q", made.GetWarnings()[i], want)
+				if !strings.Contains(created.GetWarnings()[i], want) {
+					t.Errorf("warning %q, want %q", created.GetWarnings()[i], want)
 				}
 			}
 		})

@@ -100,10 +100,10 @@ func (l *listing) measure(n *clusterpb.Node) func(context.Context, systempb.Disk
 }
 
 func (l *listing) relay(ctx context.Context, disk systempb.DiskServiceClient, n *clusterpb.Node, kind systempb.Kind) error {
-	answers, err := disk.MeasureItems(ctx, &systempb.MeasureItemsRequest{Kind: kind})
+	stream, err := disk.MeasureItems(ctx, &systempb.MeasureItemsRequest{Kind: kind})
 	for count := 0; err == nil; {
 		var r *systempb.MeasureItemsResponse
-		if r, err = answers.Recv(); err != nil {
+		if r, err = stream.Recv(); err != nil {
 			break
 		}
 		if count += len(r.GetItems()); count > maxItemsOfNode {

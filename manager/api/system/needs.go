@@ -38,8 +38,8 @@ func neededItemsOf(st *state.State, namedImages map[string]bool) *neededItems {
 	}
 	for node := range st.Nodes() {
 		for _, i := range node.GetImages() {
-			// The image was loaded on a node that is now disconnected, so the original cannot be
-			// removed. Keep the copies on other nodes too: they exist for exactly this case.
+			// The image was loaded on a node that is now disconnected, so that node's original copy cannot be removed.
+			// Keep the copies on other nodes too: they exist for exactly this case.
 			if image.Given(i) && !lifecycle.Connected(node) {
 				n.images[i.GetDigest()] = true
 			}
@@ -112,9 +112,9 @@ func (n *neededItems) complete(item *systempb.Item, node *clusterpb.Node) {
 		return
 	case kind == systempb.Kind_KIND_VOLUME:
 		recorded, _ := n.state.Volume(item.GetId())
-		held := volume.On(node, item.GetId())
-		item.Names, item.Labels = []string{item.GetId()}, cmp.Or(recorded.GetSpec(), held.GetSpec()).GetLabels()
-		item.CreatedAt = cmp.Or(recorded.GetCreatedAt(), held.GetCreatedAt())
+		nodeVolume := volume.On(node, item.GetId())
+		item.Names, item.Labels = []string{item.GetId()}, cmp.Or(recorded.GetSpec(), nodeVolume.GetSpec()).GetLabels()
+		item.CreatedAt = cmp.Or(recorded.GetCreatedAt(), nodeVolume.GetCreatedAt())
 		onNode := func(t *clusterpb.Task) bool { return t.GetNodeId() == node.GetId() }
 		item.Active = item.GetActive() || slices.ContainsFunc(n.mounted[item.GetId()], onNode)
 	case kind == systempb.Kind_KIND_NETWORK:

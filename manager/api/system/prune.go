@@ -92,10 +92,10 @@ func (s *Server) pruneImage(ctx context.Context, r *systempb.PruneItemRequest) e
 func holders(st *state.State, digest string) []*clusterpb.Node {
 	var originals, copies []*clusterpb.Node
 	for n := range st.Nodes() {
-		held := slices.DeleteFunc(slices.Clone(n.GetImages()), func(i *clusterpb.NodeImage) bool { return i.GetDigest() != digest })
+		matching := slices.DeleteFunc(slices.Clone(n.GetImages()), func(i *clusterpb.NodeImage) bool { return i.GetDigest() != digest })
 		switch {
-		case len(held) == 0 || !lifecycle.Connected(n):
-		case slices.ContainsFunc(held, image.Given):
+		case len(matching) == 0 || !lifecycle.Connected(n):
+		case slices.ContainsFunc(matching, image.Given):
 			originals = append(originals, n)
 		default:
 			copies = append(copies, n)

@@ -40,7 +40,7 @@ func (s *Server) ListTasks(_ context.Context, r *controlpb.ListTasksRequest) (*c
 		return nil, err
 	}
 	st, resp := s.Store.State(), &controlpb.ListTasksResponse{}
-	tasks := where(s.filter(st, r), tasksOf(st, r, p.After))
+	tasks := filterTasks(s.filter(st, r), tasksOf(st, r, p.After))
 	resp.Tasks, resp.NextPageToken = page.Cut(p, tasks, (*clusterpb.Task).GetId, credential.Redact[*clusterpb.Task])
 	return resp, nil
 }
@@ -96,13 +96,13 @@ func distinct(ids []string) []string {
 
 // onNodes yields the tasks that are on one of the nodes.
 func onNodes(nodes []string, tasks iter.Seq[*clusterpb.Task]) iter.Seq[*clusterpb.Task] {
-	return where(func(t *clusterpb.Task) bool {
+	return filterTasks(func(t *clusterpb.Task) bool {
 		_, ok := slices.BinarySearch(nodes, t.GetNodeId())
 		return ok
 	}, tasks)
 }
 
-func where(keep func(*clusterpb.Task) bool, tasks iter.Seq[*clusterpb.Task]) iter.Seq[*clusterpb.Task] {
+func filterTasks(keep func(*clusterpb.Task) bool, tasks iter.Seq[*clusterpb.Task]) iter.Seq[*clusterpb.Task] {
 	return func(yield func(*clusterpb.Task) bool) {
 		for t := range tasks {
 			if keep(t) && !yield(t) {

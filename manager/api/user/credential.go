@@ -49,11 +49,11 @@ func (s *Server) AddCredential(ctx context.Context, r *accesspb.AddCredentialReq
 // RevokeCredential removes a credential. Only admins can find other users' credentials.
 func (s *Server) RevokeCredential(ctx context.Context, r *accesspb.RevokeCredentialRequest) (*accesspb.RevokeCredentialResponse, error) {
 	return &accesspb.RevokeCredentialResponse{}, s.write(ctx, func(st *state.State) (*raftpb.Change, error) {
-		among := state.UsersOf(st).All()
+		users := state.UsersOf(st).All()
 		if self := caller(ctx, st); !access.AllowsAll(self, access.ManageUser) {
-			among = slices.Values([]*clusterpb.User{self})
+			users = slices.Values([]*clusterpb.User{self})
 		}
-		u, revoked, err := findCredential(among, r.GetId())
+		u, revoked, err := findCredential(users, r.GetId())
 		if err != nil {
 			return nil, err
 		}
@@ -61,8 +61,8 @@ func (s *Server) RevokeCredential(ctx context.Context, r *accesspb.RevokeCredent
 	})
 }
 
-func findCredential(among iter.Seq[*clusterpb.User], prefix string) (owner *clusterpb.User, found *clusterpb.Credential, err error) {
-	for u := range among {
+func findCredential(candidates iter.Seq[*clusterpb.User], prefix string) (owner *clusterpb.User, found *clusterpb.Credential, err error) {
+	for u := range candidates {
 		for _, c := range u.GetCredentials() {
 			if !strings.HasPrefix(c.GetId(), prefix) {
 				continue

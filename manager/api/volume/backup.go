@@ -25,7 +25,7 @@ func (s *Server) BackupVolume(r *controlpb.BackupVolumeRequest, out controlpb.Vo
 		return err
 	}
 	if len(v.GetHolders()) == 0 {
-		return cmp.Or(checkCopyable(v), refuse("no node has created volume %s yet: there is nothing to back up", r.GetName()))
+		return cmp.Or(checkCopyable(v), precondition("no node has created volume %s yet: there is nothing to back up", r.GetName()))
 	}
 	n, err := nodeOf(st, v, r.GetNode())
 	if err != nil {
@@ -59,9 +59,9 @@ func nodeOf(st *state.State, v *controlpb.VolumeView, ref string) (*clusterpb.No
 	case sole != nil:
 		ref = sole.GetId()
 	case len(holders) == 0:
-		return nil, refuse("no node has a volume %s yet: choose one with --node", name)
+		return nil, precondition("no node has a volume %s yet: choose one with --node", name)
 	case len(holders) > 1:
-		return nil, refuse("nodes %s each have a volume %s: choose one with --node", holderNames(v), name)
+		return nil, precondition("nodes %s each have a volume %s: choose one with --node", holderNames(v), name)
 	default:
 		ref = holders[0].GetNodeId()
 	}
@@ -71,9 +71,9 @@ func nodeOf(st *state.State, v *controlpb.VolumeView, ref string) (*clusterpb.No
 		return nil, err
 	case volume.On(n, name) == nil && slices.ContainsFunc(holders, func(h *controlpb.VolumeHolder) bool { return isCurrent(v, h) }),
 		!volume.Allows(v.GetVolume().GetMove(), n.GetId()):
-		return nil, refuse("volume %s is on node %s, not on %s", name, holderNames(v), state.NodeName(st, n.GetId()))
+		return nil, precondition("volume %s is on node %s, not on %s", name, holderNames(v), state.NodeName(st, n.GetId()))
 	case lifecycle.Down(n):
-		return nil, refuse("volume %s: node %s is down", name, state.NodeName(st, n.GetId()))
+		return nil, precondition("volume %s: node %s is down", name, state.NodeName(st, n.GetId()))
 	}
 	return n, nil
 }
@@ -83,13 +83,13 @@ func isCurrent(v *controlpb.VolumeView, h *controlpb.VolumeHolder) bool {
 }
 
 // checkIdle rejects a volume that a task uses on node n. If n does not have the volume yet, it also rejects a volume
-// that a task on any other node mounts for writing. The text in the parameter named alternative is appended to the
-// advice in the error message.
+// that a task on any other node mounts for writing. The "alternative" argument is appended to the advice in the error
+// message.
 func checkIdle(st *state.State, name string, n *clusterpb.Node, alternative string) error {
 	for _, t := range state.VolumeTasks(st)[name] {
 		on, _ := st.Node(t.GetNodeId())
 		if on == n || volume.On(n, name) == nil && slices.Contains(spec.WritableVolumes(t, on), name) {
-			return refuse(`volume %s is in use by task %s: stop it with "muster volume update --availability drain %s"%s`, name, pod.ShortName(t), name, alternative)
+			return precondition(`volume %s is in use by task %s: stop it with "muster volume update --availability drain %s"%s`, name, pod.ShortName(t), name, alternative)
 		}
 	}
 	return nil

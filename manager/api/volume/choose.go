@@ -32,7 +32,7 @@ func (s *Server) ChooseVolumeCopy(ctx context.Context, r *controlpb.ChooseVolume
 				return nil, err
 			}
 			if volume.IsExternal(v.GetVolume().GetSpec()) {
-				return nil, refuse("volume %s is not stored on a node's disk, so it has no copies", r.GetName())
+				return nil, precondition("volume %s is not stored on a node's disk, so it has no copies", r.GetName())
 			}
 			if r.GetEmpty() {
 				return state.ChooseVolumeCopy(r.GetName(), ""), checkUnused(st, r.GetName())
@@ -49,13 +49,13 @@ func (s *Server) ChooseVolumeCopy(ctx context.Context, r *controlpb.ChooseVolume
 
 func chooseNode(st *state.State, name, ref string) (*raftpb.Change, error) {
 	n, err := lookup.Node(st, ref)
-	switch held := volume.On(n, name); {
+	switch nodeVolume := volume.On(n, name); {
 	case err != nil:
 		return nil, err
-	case held == nil:
-		return nil, refuse(`node %s has no copy of volume %s: "muster volume inspect --pretty %[2]s" lists the copies`, lifecycle.NodeName(n), name)
-	case !volume.HasData(held):
-		return nil, refuse("no task has written to the copy of volume %s on node %s: use --empty to start without data", name, lifecycle.NodeName(n))
+	case nodeVolume == nil:
+		return nil, precondition(`node %s has no copy of volume %s: "muster volume inspect --pretty %[2]s" lists the copies`, lifecycle.NodeName(n), name)
+	case !volume.HasData(nodeVolume):
+		return nil, precondition("no task has written to the copy of volume %s on node %s: use --empty to start without data", name, lifecycle.NodeName(n))
 	}
 	return state.ChooseVolumeCopy(name, n.GetId()), nil
 }
@@ -67,7 +67,7 @@ func checkUnused(st *state.State, name string) error {
 	for _, t := range state.VolumeTasks(st)[name] {
 		n, _ := st.Node(t.GetNodeId())
 		if lifecycle.Wanted(t) && !lifecycle.Down(n) && volume.HasData(volume.On(n, name)) && !volume.Superseded(v, n.GetId()) {
-			return refuse("volume %s is in use by task %s on node %s: keep that copy with --node, or stop the service first", name, pod.ShortName(t), lifecycle.NodeName(n))
+			return precondition("volume %s is in use by task %s on node %s: keep that copy with --node, or stop the service first", name, pod.ShortName(t), lifecycle.NodeName(n))
 		}
 	}
 	return nil

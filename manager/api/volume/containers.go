@@ -42,12 +42,12 @@ func CheckContainers(ctx context.Context, st *state.State, dial func(id, addr st
 			r, _ := standalonepb.NewStorageServiceClient(conn).GetLocalVolume(ctx, &standalonepb.GetLocalVolumeRequest{Name: name})
 			if names := r.GetVolume().GetContainers(); len(names) > 0 {
 				if !admin {
-					return refuse("volume %s is in use by a standalone container on node %s", name, lifecycle.NodeName(n))
+					return precondition("volume %s is in use by a standalone container on node %s", name, lifecycle.NodeName(n))
 				}
-				return refuse("volume %s is in use by container %s on node %s", name, text.Clean(strings.Join(names, ", "), text.MaxObserved), lifecycle.NodeName(n))
+				return precondition("volume %s is in use by container %s on node %s", name, text.Clean(strings.Join(names, ", "), text.MaxObserved), lifecycle.NodeName(n))
 			}
 			if r.GetVolume().GetStandalone() {
-				return refuse("volume %s belongs to node %s, not to the cluster: only \"muster volume rm\" on that node removes it", name, lifecycle.NodeName(n))
+				return precondition("volume %s belongs to node %s, not to the cluster: only \"muster volume rm\" on that node removes it", name, lifecycle.NodeName(n))
 			}
 			return nil
 		})

@@ -28,14 +28,14 @@ func TestOnlyAdminsSeeContainerNames(t *testing.T) {
 		}
 		store.Commit(change)
 	}
-	answer := func(_ context.Context, _ string, _, reply any, _ *grpc.ClientConn, _ grpc.UnaryInvoker, _ ...grpc.CallOption) error {
+	invoker := func(_ context.Context, _ string, _, reply any, _ *grpc.ClientConn, _ grpc.UnaryInvoker, _ ...grpc.CallOption) error {
 		if r, ok := reply.(*standalonepb.GetLocalVolumeResponse); ok {
 			r.Volume = &standalonepb.LocalVolume{Containers: []string{"payroll"}}
 		}
 		return nil
 	}
 	dial := func(id, _ string) (*grpc.ClientConn, error) {
-		return grpc.NewClient("passthrough:///"+id, grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithUnaryInterceptor(answer))
+		return grpc.NewClient("passthrough:///"+id, grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithUnaryInterceptor(invoker))
 	}
 	for credential, named := range map[string]bool{"": true, "admin": true, "deployer": false} {
 		err := CheckContainers(call.NewContext(t.Context(), call.Principal{CredentialID: credential}), store.State(), dial, "data")

@@ -85,7 +85,7 @@ func newMove(st *state.State, names []string, to string) (*move, error) {
 		m.source = state.SoleVolumeHolder(st, name)
 	}
 	if !lifecycle.TakesTasks(target) {
-		return nil, refuse("node %s does not accept tasks: move to one that is ready and active", state.NodeName(st, target.GetId()))
+		return nil, precondition("node %s does not accept tasks: move to one that is ready and active", state.NodeName(st, target.GetId()))
 	}
 	return m, nil
 }
@@ -94,21 +94,21 @@ func (m *move) checkHolder(v *controlpb.VolumeView) error {
 	name := v.GetVolume().GetId()
 	switch source := state.SoleVolumeHolder(m.state, name); {
 	case volume.Moving(v.GetVolume().GetMove()):
-		return refuse("node %s has yet to remove its old copy of volume %s: wait for it, or remove that node", v.GetMoveSource(), name)
+		return precondition("node %s has yet to remove its old copy of volume %s: wait for it, or remove that node", v.GetMoveSource(), name)
 	case len(volume.Missing(v.GetVolume())) > 0:
-		return refuse(`the copy of volume %s on node %s is missing: restore it, or discard it with "muster volume choose"`, name, volume.Missing(v.GetVolume())[0].GetHostname())
+		return precondition(`the copy of volume %s on node %s is missing: restore it, or discard it with "muster volume choose"`, name, volume.Missing(v.GetVolume())[0].GetHostname())
 	case source == nil && len(v.GetHolders()) > 1:
-		return refuse(`nodes %s each have a volume %s of their own: copy one with backup and restore, or select one with "muster volume choose"`, holderNames(v), name)
+		return precondition(`nodes %s each have a volume %s of their own: copy one with backup and restore, or select one with "muster volume choose"`, holderNames(v), name)
 	case source == nil:
-		return refuse("no node has created volume %s yet: there is nothing to move", name)
+		return precondition("no node has created volume %s yet: there is nothing to move", name)
 	case source.GetId() == m.target.GetId():
-		return refuse("volume %s is already on node %s", name, lifecycle.NodeName(source))
+		return precondition("volume %s is already on node %s", name, lifecycle.NodeName(source))
 	case volume.On(m.target, name) != nil:
-		return refuse("node %s has another copy of volume %s: delete its directory there and restart the daemon first", lifecycle.NodeName(m.target), name)
+		return precondition("node %s has another copy of volume %s: delete its directory there and restart the daemon first", lifecycle.NodeName(m.target), name)
 	case lifecycle.Down(source):
-		return refuse("volume %s is on node %s, which is down", name, lifecycle.NodeName(source))
+		return precondition("volume %s is on node %s, which is down", name, lifecycle.NodeName(source))
 	case m.source != nil && source.GetId() != m.source.GetId():
-		return refuse("volumes %s and %s are on different nodes: move them one after the other", m.names[0], name)
+		return precondition("volumes %s and %s are on different nodes: move them one after the other", m.names[0], name)
 	}
 	return nil
 }
@@ -129,8 +129,8 @@ func (s *Server) checkServices(m *move) error {
 		if !concerned {
 			continue
 		}
-		if why := s.Objections(m.state, svc, m.target, time.Now()); len(why) > 0 {
-			return refuse("service %s could not run on node %s: %s", svc.GetSpec().GetName(), state.NodeName(m.state, m.target.GetId()), strings.Join(why, "; "))
+		if objections := s.Objections(m.state, svc, m.target, time.Now()); len(objections) > 0 {
+			return precondition("service %s could not run on node %s: %s", svc.GetSpec().GetName(), state.NodeName(m.state, m.target.GetId()), strings.Join(objections, "; "))
 		}
 	}
 	return nil
@@ -144,12 +144,12 @@ func (m *move) checkRestarts() error {
 			continue
 		}
 		svc, _ := m.state.Service(t.GetServiceId())
-		if why := dependency.Unmet(svc.GetSpec(), m.state); why != "" {
-			return refuse("task %s could not start again after the move: it would be %s", pod.ShortName(t), why)
+		if reason := dependency.Unmet(svc.GetSpec(), m.state); reason != "" {
+			return precondition("task %s could not start again after the move: it would be %s", pod.ShortName(t), reason)
 		}
 		for _, name := range names {
 			if v, _ := m.state.Volume(name); volume.Availability(v) == volume.Pause {
-				return refuse("task %s could not start again after the move: its volume %s is paused", pod.ShortName(t), name)
+				return precondition("task %s could not start again after the move: its volume %s is paused", pod.ShortName(t), name)
 			}
 		}
 	}
@@ -164,11 +164,11 @@ func (m *move) checkTask(svc *clusterpb.Service, t *clusterpb.Task) error {
 	for _, name := range spec.VolumesOf(t, m.source) {
 		v, _ := m.state.Volume(name)
 		binds := !spec.IsGlobal(svc.GetSpec()) && spec.FollowsVolume(svc, t, name, v)
-		switch held := volume.On(m.source, name); {
+		switch nodeVolume := volume.On(m.source, name); {
 		case m.has(name) && !binds:
-			return refuse("service %s uses a separate volume %s on each node, and would not follow this one", t.GetServiceName(), name)
-		case !m.has(name) && binds && held != nil && !volume.IsExternal(held.GetSpec()):
-			return refuse("service %s needs volume %s on the same node: specify it too", t.GetServiceName(), name)
+			return precondition("service %s uses a separate volume %s on each node, and would not follow this one", t.GetServiceName(), name)
+		case !m.has(name) && binds && nodeVolume != nil && !volume.IsExternal(nodeVolume.GetSpec()):
+			return precondition("service %s needs volume %s on the same node: specify it too", t.GetServiceName(), name)
 		}
 		if err := checkTopology(v, m.target); err != nil {
 			return err
@@ -187,9 +187,9 @@ func (s *Server) CancelVolumeMove(ctx context.Context, r *controlpb.CancelVolume
 			case err != nil:
 				return nil, err
 			case !volume.Moving(m):
-				return nil, refuse("volume %s is not being moved", r.GetName())
+				return nil, precondition("volume %s is not being moved", r.GetName())
 			case !volume.Reversible(m):
-				return nil, refuse("volume %s has been handed over to node %s: move it back afterwards, or remove that node if it is lost", r.GetName(), v.GetMoveTarget())
+				return nil, precondition("volume %s has been handed over to node %s: move it back afterwards, or remove that node if it is lost", r.GetName(), v.GetMoveTarget())
 			}
 			return state.AdvanceVolumeMove(m, volume.Failed, "it was cancelled"), nil
 		},

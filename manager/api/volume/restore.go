@@ -96,7 +96,7 @@ func restoreTarget(st *state.State, r *controlpb.RestoreVolumeRequest) (*cluster
 		return nil, nil, err
 	}
 	if volume.On(n, name) != nil && !r.GetReplace() {
-		return nil, nil, refuse("volume %s exists on node %s: --force replaces all of its contents", name, state.NodeName(st, n.GetId()))
+		return nil, nil, precondition("volume %s exists on node %s: --force replaces all of its contents", name, state.NodeName(st, n.GetId()))
 	}
 	return v.GetVolume(), n, cmp.Or(checkIdle(st, name, n, ""), checkTopology(v.GetVolume(), n))
 }
@@ -111,7 +111,7 @@ func (s *Server) awaitReport(ctx context.Context, nodeID, name string) error {
 			return nil
 		}
 		if !wait.Sleep(ctx, reportPeriod) {
-			return refuse(`volume %s was restored, but its node has not reported it: use it once "muster volume ls" shows the node`, name)
+			return precondition(`volume %s was restored, but its node has not reported it: use it once "muster volume ls" shows the node`, name)
 		}
 	}
 }

@@ -131,11 +131,11 @@ func holderNames(v *controlpb.VolumeView) string {
 func checkCopyable(v *controlpb.VolumeView) error {
 	switch s := v.GetVolume().GetSpec(); {
 	case v.GetVolume().GetRemoved():
-		return refuse("volume %s is being removed", s.GetName())
+		return precondition("volume %s is being removed", s.GetName())
 	case volume.Transferring(v.GetVolume().GetMove()):
-		return refuse("volume %s is being moved to node %s", s.GetName(), v.GetMoveTarget())
+		return precondition("volume %s is being moved to node %s", s.GetName(), v.GetMoveTarget())
 	case volume.IsExternal(s):
-		return refuse("volume %s only mounts %s: copy the data there", s.GetName(), s.GetOptions()["device"])
+		return precondition("volume %s only mounts %s: copy the data there", s.GetName(), s.GetOptions()["device"])
 	}
 	return nil
 }
@@ -143,11 +143,11 @@ func checkCopyable(v *controlpb.VolumeView) error {
 // checkTopology rejects a node on which no task could use the volume.
 func checkTopology(v *clusterpb.Volume, n *clusterpb.Node) error {
 	if !volume.Accessible(v, n) {
-		return refuse("node %s is not in the topology that volume %s requires", n.GetDescription().GetHostname(), v.GetId())
+		return precondition("node %s is not in the topology that volume %s requires", n.GetDescription().GetHostname(), v.GetId())
 	}
 	return nil
 }
 
-func refuse(format string, args ...any) error {
+func precondition(format string, args ...any) error {
 	return fmt.Errorf("%s: %w", fmt.Sprintf(format, args...), errdefs.ErrFailedPrecondition)
 }

@@ -56,8 +56,8 @@ func (r *rig) mark() uint64 {
 	return r.store.State().Index
 }
 
-// lead starts a term, which ends with the test at the latest.
-func (r *rig) lead() (stop func()) {
+// startTerm starts a term, which ends with the test at the latest.
+func (r *rig) startTerm() (stop func()) {
 	term, cancel := context.WithCancel(r.t.Context())
 	var running sync.WaitGroup
 	running.Go(func() {
@@ -118,7 +118,7 @@ func (r *rig) expectOrders(want ...time.Duration) {
 
 func TestOrderRenewAndDelete(t *testing.T) {
 	withRig(t, func(r *rig) {
-		r.lead()
+		r.startTerm()
 		r.applied.Store(1)
 		r.route(0, shop)
 		r.applied.Store(0)
@@ -141,7 +141,7 @@ func TestOrderRenewAndDelete(t *testing.T) {
 
 func TestInternalCertificates(t *testing.T) {
 	withRig(t, func(r *rig) {
-		r.lead()
+		r.startTerm()
 		r.route(0, shop)
 		r.route(clusterpb.Route_TLS_INTERNAL, shop, "*.apps.test")
 		root := r.store.State().Secrets().GetRouteKeys().GetCa()
@@ -168,11 +168,11 @@ func TestNewLeaderResumes(t *testing.T) {
 				}
 				return 0
 			}
-			stop := r.lead()
+			stop := r.startTerm()
 			r.route(0, shop)
 			stop()
 			time.Sleep(20 * time.Second)
-			r.lead()
+			r.startTerm()
 			time.Sleep(time.Second)
 			r.verify(shop, r.ca.keys.GetCa())
 			if orders := r.ca.created(r.start); !reached.Load() || len(orders) != 1 {
@@ -189,7 +189,7 @@ func TestFailuresBackOffAcrossTerms(t *testing.T) {
 			kinds = append(kinds, kind)
 			return "connection refused"
 		}
-		stop := r.lead()
+		stop := r.startTerm()
 		r.route(0, shop)
 		if order := r.host(shop).GetOrder(); order.GetErr() != "http-01 challenge: connection refused" || order.GetKey() != nil || order.GetChallenges() != nil {
 			t.Errorf("the order is %v", order)
@@ -197,7 +197,7 @@ func TestFailuresBackOffAcrossTerms(t *testing.T) {
 		for range 20 {
 			time.Sleep(10 * time.Minute)
 			stop()
-			stop = r.lead()
+			stop = r.startTerm()
 		}
 		const s = time.Second
 		r.expectOrders(0, 15*s, 75*s, 315*s, 1275*s, 5115*s)
@@ -223,7 +223,7 @@ func TestRateLimitIsHonored(t *testing.T) {
 			}
 			return 0
 		}
-		r.lead()
+		r.startTerm()
 		r.route(0, shop)
 		time.Sleep(25 * time.Hour)
 		r.expectOrders(24 * time.Hour)
@@ -242,7 +242,7 @@ func TestConcurrentOrdersAreLimited(t *testing.T) {
 		for i := range maxOrders + 2 {
 			hosts = append(hosts, fmt.Sprintf("h%d.example.org", i))
 		}
-		r.lead()
+		r.startTerm()
 		r.route(0, hosts...)
 		if n := len(r.ca.created(r.start)); n != maxOrders {
 			t.Errorf("%d orders are in progress", n)

@@ -64,13 +64,13 @@ func newLookup(st *state.State) lookup {
 func (l lookup) volume(name string) *clusterpb.Volume {
 	v, known := l.volumes[name]
 	if !known {
-		var held *clusterpb.Volume
+		var claimed *clusterpb.Volume
 		if holders := state.VolumeHolders(l.st, name); len(holders) > 0 {
 			on := volume.On(holders[0], name)
-			held = &clusterpb.Volume{Spec: on.GetSpec(), CreatedAt: on.GetCreatedAt()}
+			claimed = &clusterpb.Volume{Spec: on.GetSpec(), CreatedAt: on.GetCreatedAt()}
 		}
 		recorded, _ := l.st.Volume(name)
-		v = cmp.Or(recorded, held)
+		v = cmp.Or(recorded, claimed)
 		l.volumes[name] = v
 	}
 	return v

@@ -29,7 +29,7 @@ func (s *Server) WriteDocuments(ctx context.Context, r *kubepb.WriteDocumentsReq
 		change, resp.Warnings, err = plan.Documents(st, resolver.Stored, r)
 		return change, err
 	})
-	answer := func(st *state.State, index string) (_ *kubepb.WriteDocumentsResponse, err error) {
+	respond := func(st *state.State, index string) (_ *kubepb.WriteDocumentsResponse, err error) {
 		for _, want := range r.GetBalancers() {
 			if b, ok := state.BalancerByName(st, r.GetStack(), want.GetName()); ok {
 				resp.Balancers = append(resp.Balancers, b)
@@ -39,13 +39,13 @@ func (s *Server) WriteDocuments(ctx context.Context, r *kubepb.WriteDocumentsReq
 		return resp, err
 	}
 	if !r.GetDryRun() {
-		return once.Write[*kubepb.WriteDocumentsResponse]{Decide: decide, Answer: answer}.Do(ctx, s.Store)
+		return once.Write[*kubepb.WriteDocumentsResponse]{Decide: decide, Answer: respond}.Do(ctx, s.Store)
 	}
 	after, err := once.DryRun(ctx, s.Store.State(), decide)
 	if err != nil {
 		return nil, err
 	}
-	return answer(after, "0")
+	return respond(after, "0")
 }
 
 // AuthorizeRead returns the leader's index. Package authz has checked the request, and filters the response.

@@ -39,16 +39,16 @@ type Provider struct {
 	t      testing.TB
 	server *http.Server
 
-	mu       sync.Mutex
-	key      *ecdsa.PrivateKey
-	requests int
-	fault    http.HandlerFunc
-	claims   Claims
-	refusal  string
-	asked    url.Values // parameters of the last device flow request
-	polls    int
-	secret   string
-	lost     []http.HandlerFunc
+	mu        sync.Mutex
+	key       *ecdsa.PrivateKey
+	requests  int
+	fault     http.HandlerFunc
+	claims    Claims
+	errorCode string
+	params    url.Values // parameters of the last device flow request
+	polls     int
+	secret    string
+	lost      []http.HandlerFunc
 }
 
 // New serves a provider on l, which clients reach at addr, an IP address with a port.
@@ -101,11 +101,11 @@ func (p *Provider) Break(fault http.HandlerFunc) {
 }
 
 // Answer sets the result that future device flows return on their second poll. The result is a token
-// with the given claims or, if refusal is not empty, that error code.
-func (p *Provider) Answer(claims Claims, refusal string) {
+// with the given claims or, if errorCode is not empty, that error code.
+func (p *Provider) Answer(claims Claims, errorCode string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.claims, p.refusal = claims, refusal
+	p.claims, p.errorCode = claims, errorCode
 }
 
 // RequireSecret makes polls fail without the client secret, as at Google.
@@ -115,7 +115,7 @@ func (p *Provider) RequireSecret(secret string) {
 	p.secret = secret
 }
 
-// LosePolls routes each of the next polls to one of the handlers.
+// LosePolls routes the next polls to the given handlers, one poll per handler.
 func (p *Provider) LosePolls(faults ...http.HandlerFunc) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -165,12 +165,12 @@ func (p *Provider) handlerLocked(r *http.Request) http.HandlerFunc {
 		return keys.ServeHTTP
 	case "/device":
 		if r.PostFormValue("client_id") != ClientID {
-			return p.refuse("invalid_client")
+			return p.reject("invalid_client")
 		}
 		if r.PostFormValue("code_challenge_method") != "S256" { // as Keycloak does if the client must use PKCE
-			return p.refuse("invalid_request")
+			return p.reject("invalid_request")
 		}
-		p.asked, p.polls = r.PostForm, 0
+		p.params, p.polls = r.PostForm, 0
 		return p.reply(http.StatusOK, map[string]any{"device_code": "secret", "user_code": "WDJB-MJHT", "verification_uri": p.Issuer + "/activate", "expires_in": 30, "interval": 1})
 	case "/token":
 		if len(p.lost) > 0 {
@@ -180,22 +180,22 @@ func (p *Provider) handlerLocked(r *http.Request) http.HandlerFunc {
 		}
 		switch p.polls++; {
 		case r.PostFormValue("client_secret") != p.secret:
-			return p.refuse("invalid_client")
-		case oauth2.S256ChallengeFromVerifier(r.PostFormValue("code_verifier")) != p.asked.Get("code_challenge"):
-			return p.refuse("invalid_grant")
+			return p.reject("invalid_client")
+		case oauth2.S256ChallengeFromVerifier(r.PostFormValue("code_verifier")) != p.params.Get("code_challenge"):
+			return p.reject("invalid_grant")
 		case r.PostFormValue("device_code") != "secret" || r.PostFormValue("client_id") != ClientID:
-			return p.refuse("invalid_grant")
+			return p.reject("invalid_grant")
 		case p.polls == 1:
-			return p.refuse("authorization_pending")
-		case p.refusal != "":
-			return p.refuse(p.refusal)
+			return p.reject("authorization_pending")
+		case p.errorCode != "":
+			return p.reject(p.errorCode)
 		}
-		return p.reply(http.StatusOK, map[string]any{"access_token": "unused", "token_type": "Bearer", "id_token": p.tokenLocked(p.claims, p.asked.Get("nonce"))})
+		return p.reply(http.StatusOK, map[string]any{"access_token": "unused", "token_type": "Bearer", "id_token": p.tokenLocked(p.claims, p.params.Get("nonce"))})
 	}
 	return http.NotFound
 }
 
-func (p *Provider) refuse(code string) http.HandlerFunc {
+func (p *Provider) reject(code string) http.HandlerFunc {
 	return p.reply(http.StatusBadRequest, map[string]any{"error": code})
 }
 

@@ -42,8 +42,8 @@ func (p planner) next() []*raftpb.Change {
 	if !rollout.IsOver(p.svc.GetUpdate().GetState()) {
 		return p.end(reasonServiceUpdated)
 	}
-	if why := dependency.Unmet(p.svc.GetSpec(), p.state); why != "" && !p.isRestart() {
-		return p.end("a new task would be " + why)
+	if reason := dependency.Unmet(p.svc.GetSpec(), p.state); reason != "" && !p.isRestart() {
+		return p.end("a new task would be " + reason)
 	}
 	if p.isRestart() {
 		old, ok := p.state.Task(p.status.GetRestart())
@@ -81,8 +81,8 @@ func (p planner) replace(old *clusterpb.Task, nodeID string) []*raftpb.Change {
 
 // mayShareNode reports whether a task and its replacement may run on one node. They must not share a node if they write
 // to persistent storage or use the host network: two databases must not write the same files, and two servers cannot
-// bind the same host port. A service with start-first updates is exempt, because it has declared that it tolerates the
-// overlap.
+// bind the same host port. A service with start-first updates is exempt, because that update order declares that the
+// service tolerates the overlap.
 func mayShareNode(svc *clusterpb.Service) bool {
 	t := svc.GetSpec().GetTask()
 	writes := slices.ContainsFunc(pod.Mounts(t), func(m *clusterpb.Mount) bool {
@@ -94,11 +94,11 @@ func mayShareNode(svc *clusterpb.Service) bool {
 // watch completes or aborts the move whose new task is t.
 func (p planner) watch(t *clusterpb.Task) (changes []*raftpb.Change, again time.Duration) {
 	old, ok := p.state.Task(t.GetPredecessor())
-	beside := ok && lifecycle.Wanted(old) // if false, t is the slot's only wanted task
+	hasOld := ok && lifecycle.Wanted(old) // if false, t is the slot's only wanted task
 	wait, failure := p.checkNewTask(t)
 	switch {
 	case failure != "":
-		if beside {
+		if hasOld {
 			// Remove the failed task instead of keeping it as history. Otherwise the restart policy
 			// would treat it as the slot's last attempt.
 			changes = append(changes, slot.Desire(t, lifecycle.Remove, "its move was abandoned"))
@@ -109,7 +109,7 @@ func (p planner) watch(t *clusterpb.Task) (changes []*raftpb.Change, again time.
 		return append(changes, p.end(failure)...), 0
 	case wait > 0:
 		return nil, wait
-	case beside:
+	case hasOld:
 		changes = append(changes, p.stop(old))
 	}
 	p.status.Moved++

@@ -31,8 +31,8 @@ type Decision struct {
 	Reason string
 }
 
-// Decide applies a restart policy to a slot whose newest task exited on its own. The policy comes from
-// next, which is the template of the replacement.
+// Decide applies a restart policy to a slot whose newest task exited on its own. The policy comes from the "next"
+// argument, which is the template of the replacement.
 //
 // The result depends on when the task exited and not on the current time. A decision not to restart a
 // slot therefore never changes later.
@@ -91,16 +91,16 @@ func backoff(policy *clusterpb.RestartPolicy, attempt uint32) time.Duration {
 // because listings truncate the text. The text contains no countdown, so it stays true over time.
 // Clients compute the remaining delay from StartAfter.
 func describe(delay time.Duration, attempt uint32, last *clusterpb.Task) string {
-	what := "restarts immediately"
+	summary := "restarts immediately"
 	if delay > 0 {
-		what = "restarts after " + delay.Round(time.Millisecond).String()
+		summary = "restarts after " + delay.Round(time.Millisecond).String()
 	}
 	if attempt > 1 {
 		ends := "failures"
 		if last.GetStatus().GetState() == lifecycle.Complete {
 			ends = "exits"
 		}
-		what += fmt.Sprintf(", %d %s in a row", attempt, ends)
+		summary += fmt.Sprintf(", %d %s in a row", attempt, ends)
 	}
-	return fmt.Sprintf("%s (%s)", slot.Cause(last), what)
+	return fmt.Sprintf("%s (%s)", slot.Cause(last), summary)
 }

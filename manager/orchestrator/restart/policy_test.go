@@ -58,9 +58,9 @@ func parse(t *testing.T, text string) slot.Slot {
 // count fills in the restart count that each task of a slot inherited at creation.
 func count(next slot.Template, s slot.Slot) {
 	for i := len(s.Tasks) - 2; i >= 0; i-- {
-		made := next
-		made.SpecVersion = s.Tasks[i].GetSpecVersion()
-		s.Tasks[i].Restarted = made.Restarted(s.Tasks[i+1], epoch)
+		counted := next
+		counted.SpecVersion = s.Tasks[i].GetSpecVersion()
+		s.Tasks[i].Restarted = counted.Restarted(s.Tasks[i+1], epoch)
 		if s.Tasks[i].GetAttempt() > 0 {
 			s.Tasks[i].Restarted++
 		}

@@ -15,15 +15,16 @@ const (
 	grace = time.Minute
 	// recheck is the maximum duration of one wait, because timers ignore jumps of the wall clock.
 	recheck = grace / 2
-	// maxSetback is the largest backward clock jump after which scheduled times that already fired do not fire again.
-	// As in cron(8), a larger jump counts as a clock correction, and the schedule then follows the new time.
-	maxSetback = 3 * time.Hour
+	// maxBackwardJump is the limit for backward clock jumps. After a jump of up to maxBackwardJump, scheduled times that have
+	// already fired do not fire again. As in cron(8), a larger jump counts as a clock correction, and the schedule then
+	// follows the new time.
+	maxBackwardJump = 3 * time.Hour
 )
 
 // followSchedule submits a run if one is due, and waits for the next scheduled time. busy is set if
 // the current run is active.
 func (p *planner) followSchedule(busy bool) {
-	if p.status.GetCheckedAt().AsTime().Sub(p.now) > maxSetback {
+	if p.status.GetCheckedAt().AsTime().Sub(p.now) > maxBackwardJump {
 		job.Reschedule(p.status, p.now)
 	}
 	if !p.status.GetNextAt().AsTime().After(p.now) {

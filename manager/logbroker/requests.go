@@ -36,9 +36,9 @@ type nodeRequests struct {
 
 // nodeResponse is a node's expected or ongoing response for some of its tasks.
 type nodeResponse struct {
-	tasks []string
-	lines *logmerge.Source
-	asked time.Time
+	tasks       []string
+	lines       *logmerge.Source
+	requestedAt time.Time
 }
 
 // expireRequests drops the requests that a node does not respond to in time, and returns warnings for them.
@@ -82,8 +82,8 @@ func (s *subscription) sendRequests(now time.Time) (warnings []string) {
 			warnings = append(warnings, "no logs are kept for tasks of "+service+": their log driver is none")
 		}
 	}
-	for _, nodeID := range slices.Sorted(maps.Keys(s.asks)) {
-		a := s.asks[nodeID]
+	for _, nodeID := range slices.Sorted(maps.Keys(s.requests)) {
+		a := s.requests[nodeID]
 		warnings = append(warnings, s.expireRequests(a, now)...)
 		missing := append(s.send(nodeID, a, &a.first, false, now), s.send(nodeID, a, &a.later, true, now)...)
 		if len(missing) > 0 && !a.warned {
@@ -108,7 +108,7 @@ func (s *subscription) send(nodeID string, a *nodeRequests, list *[]string, late
 		return tasks
 	}
 	*list, a.at, a.warned = nil, now, false
-	a.pending = append(a.pending, &nodeResponse{tasks: tasks, lines: s.merge.Join(), asked: now})
+	a.pending = append(a.pending, &nodeResponse{tasks: tasks, lines: s.merge.Join(), requestedAt: now})
 	return nil
 }
 
@@ -163,7 +163,7 @@ func (s *subscription) close() {
 	s.end()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, nodeID := range slices.Sorted(maps.Keys(s.asks)) {
+	for _, nodeID := range slices.Sorted(maps.Keys(s.requests)) {
 		// A node that is gone has nothing to close.
 		_ = s.nodes.SubscribeLogs(nodeID, &dispatchpb.LogSubscription{Id: s.id, Close: true})
 	}

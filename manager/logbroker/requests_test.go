@@ -22,8 +22,8 @@ import (
 // nodes records the subscription requests sent to nodes. Requests fail for the nodes listed in the away
 // field.
 type nodes struct {
-	away  map[string]bool
-	asked []string // NODE:TASKS, with the requested tail and since
+	away      map[string]bool
+	requested []string // NODE:TASKS, with the requested tail and since
 }
 
 func (n *nodes) SubscribeLogs(nodeID string, sub *dispatchpb.LogSubscription) error {
@@ -39,14 +39,14 @@ func (n *nodes) SubscribeLogs(nodeID string, sub *dispatchpb.LogSubscription) er
 			text += fmt.Sprint(" since ", since.AsTime().Unix())
 		}
 	}
-	n.asked = append(n.asked, text)
+	n.requested = append(n.requested, text)
 	return nil
 }
 
 // takeRequests returns the requests since its last call.
 func (n *nodes) takeRequests() string {
-	text := strings.Join(n.asked, ", ")
-	n.asked = nil
+	text := strings.Join(n.requested, ", ")
+	n.requested = nil
 	return text
 }
 
@@ -89,17 +89,17 @@ func (k *subscriptionFixture) isFinished() bool { return k.finished(k.now, k.now
 
 func TestOneRequestPerNode(t *testing.T) {
 	k := newSubscriptionFixture(t, true)
-	if w, asked := k.later(0), k.takeRequests(); w != "" || asked != "n1:a+b tail 5, n2:c tail 5" {
-		t.Errorf("warnings %q, requests %q", w, asked)
+	if w, requested := k.later(0), k.takeRequests(); w != "" || requested != "n1:a+b tail 5, n2:c tail 5" {
+		t.Errorf("warnings %q, requests %q", w, requested)
 	}
-	if w, asked := k.later(time.Second), k.takeRequests(); w != "" || asked != "" {
-		t.Errorf("second poll: warnings %q, requests %q; want none", w, asked)
+	if w, requested := k.later(time.Second), k.takeRequests(); w != "" || requested != "" {
+		t.Errorf("second poll: warnings %q, requests %q; want none", w, requested)
 	}
 	// Task d is assigned to a node later. All logs of a new task are requested.
 	k.st = storetest.Apply(t, k.st, state.AssignTask("d", "n2", nil))
 	k.add(k.st, true)
-	if w, asked := k.later(time.Second), k.takeRequests(); w != "" || asked != "n2:d tail -1" {
-		t.Errorf("new task: warnings %q, requests %q", w, asked)
+	if w, requested := k.later(time.Second), k.takeRequests(); w != "" || requested != "n2:d tail -1" {
+		t.Errorf("new task: warnings %q, requests %q", w, requested)
 	}
 }
 
@@ -111,8 +111,8 @@ func TestPodLogsAreRequestedAfterNodeReportsIt(t *testing.T) {
 		t.Helper()
 		k.st = storetest.Apply(t, k.st, change)
 		k.add(k.st, true)
-		if w, asked := k.later(time.Second), k.takeRequests(); w != "" || asked != want {
-			t.Errorf("warnings %q; requests %q, want %q", w, asked, want)
+		if w, requested := k.later(time.Second), k.takeRequests(); w != "" || requested != want {
+			t.Errorf("warnings %q; requests %q, want %q", w, requested, want)
 		}
 	}
 	two := &clusterpb.TaskSpec{Containers: []*clusterpb.ContainerSpec{{}, {Name: "proxy"}}}
@@ -132,8 +132,8 @@ func TestLogDriverNoneIsSkippedWithWarning(t *testing.T) {
 		}))
 		k.add(k.st, true)
 		want := map[string]string{"e": "no logs are kept for tasks of web: their log driver is none"}[id]
-		if w, asked := k.later(time.Second), k.takeRequests(); w != want || asked != "" {
-			t.Errorf("task %s: warnings %q, want %q; requests %q", id, w, want, asked)
+		if w, requested := k.later(time.Second), k.takeRequests(); w != want || requested != "" {
+			t.Errorf("task %s: warnings %q, want %q; requests %q", id, w, want, requested)
 		}
 	}
 }
@@ -153,8 +153,8 @@ func TestDisconnectedNodeCausesOneWarning(t *testing.T) {
 			k.away = nil
 			want := map[bool]string{true: "n2:c tail 5", false: ""}[follow]
 			k.later(time.Second)
-			if asked := k.takeRequests(); asked != want {
-				t.Errorf("requests after the node reconnected = %q, want %q", asked, want)
+			if requested := k.takeRequests(); requested != want {
+				t.Errorf("requests after the node reconnected = %q, want %q", requested, want)
 			}
 		})
 	}
@@ -195,8 +195,8 @@ func TestUnresponsiveNode(t *testing.T) {
 	if w := k.later(time.Millisecond); w != warning {
 		t.Errorf("warned %q, want %q", w, warning)
 	}
-	if asked := k.takeRequests(); asked != "n1:a+b tail -1, n2:c tail -1" {
-		t.Errorf("repeated requests = %q, want all missing logs", asked)
+	if requested := k.takeRequests(); requested != "n1:a+b tail -1, n2:c tail -1" {
+		t.Errorf("repeated requests = %q, want all missing logs", requested)
 	}
 	k = newSubscriptionFixture(t, false)
 	k.later(0)
@@ -233,8 +233,8 @@ func TestBrokenStreamIsResumed(t *testing.T) {
 			}
 			k.closed("n1", stream, false)
 			k.takeRequests()
-			if w, asked := k.later(time.Second), k.takeRequests(); w != "" || asked != tt.want {
-				t.Errorf("warnings %q, requests %q, want %q", w, asked, tt.want)
+			if w, requested := k.later(time.Second), k.takeRequests(); w != "" || requested != tt.want {
+				t.Errorf("warnings %q, requests %q, want %q", w, requested, tt.want)
 			}
 		})
 	}
@@ -254,8 +254,8 @@ func TestResumeRespectsSinceOption(t *testing.T) {
 	k.closed("n1", stream, false)
 	k.takeRequests()
 	k.later(time.Second)
-	if asked := k.takeRequests(); asked != "n1:a+b tail -1 since 50" {
-		t.Errorf("unexpected requests %q", asked)
+	if requested := k.takeRequests(); requested != "n1:a+b tail -1 since 50" {
+		t.Errorf("unexpected requests %q", requested)
 	}
 }
 
@@ -347,7 +347,7 @@ func TestEndlessSearchTimesOut(t *testing.T) {
 	withBroker(t, func(s *scene) {
 		r := s.subscribe(&controlpb.SubscribeLogsRequest{TaskIds: []string{"a"}, Options: &logspb.LogOptions{Tail: -1, Grep: "a"}})
 		stream := s.publish("n1")
-		for began := time.Now(); time.Since(began) < searchTimeout+2*responseTimeout; time.Sleep(responseTimeout / 2) {
+		for start := time.Now(); time.Since(start) < searchTimeout+2*responseTimeout; time.Sleep(responseTimeout / 2) {
 			_ = stream.Send(&logspb.PublishLogsRequest{Searching: true})
 		}
 		if _, warnings, ended, _ := r.view(); warnings == "" || !ended {

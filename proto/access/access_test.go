@@ -161,7 +161,7 @@ func TestDefaultAppArmorProfileIsNotAPrivilege(t *testing.T) {
 
 // A new spec field must be reviewed, so that deployers are not allowed to set it by accident.
 func TestSpecFieldsAreReviewedForPrivilege(t *testing.T) {
-	for m, judged := range map[proto.Message]string{
+	for m, reviewed := range map[proto.Message]string{
 		&clusterpb.ServiceSpec{}: `name labels task replicated global replicated_job global_job update rollback ports priority
 			preemption_budget endpoint_mode allow_from job depends_on routes task_labels isolated blocked slot_order`,
 		&clusterpb.TaskSpec{}: `containers limits reservations restart placement hostname hosts dns sysctls networks log pid ipc uts
@@ -177,7 +177,7 @@ func TestSpecFieldsAreReviewedForPrivilege(t *testing.T) {
 	} {
 		fields := m.ProtoReflect().Descriptor().Fields()
 		for i := range fields.Len() {
-			if f := fields.Get(i); !slices.Contains(strings.Fields(judged), string(f.Name())) {
+			if f := fields.Get(i); !slices.Contains(strings.Fields(reviewed), string(f.Name())) {
 				t.Errorf("%s: if it reaches beyond a container, name it in privilege.go; then list it here", f.FullName())
 			}
 		}

@@ -21,8 +21,8 @@ type Object struct {
 	Kind   string
 	Name   string
 	Labels map[string]string
-	// Unclaimed marks a volume that does not exist yet. Services refer to a volume only by name, so a grant that is
-	// scoped to a stack covers an unclaimed volume only if the volume's name has the stack's prefix.
+	// Unclaimed marks a volume that does not exist yet. Services refer to a volume only by name, so a stack-scoped
+	// grant covers an unclaimed volume only if the volume's name has the stack's prefix.
 	Unclaimed bool
 }
 
@@ -100,7 +100,8 @@ func CheckNew(u *clusterpb.User, p Permission, o Object) error {
 	return err
 }
 
-// missingLabels returns the --label options that add o to the scope of g, or "" if labels are not enough.
+// missingLabels returns the --label options that would put object o into the scope of grant g, or "" if labels are not
+// enough.
 func missingLabels(g *clusterpb.Grant, o Object) (options string) {
 	labels := map[string]string{}
 	if g.GetStack() != "" {
@@ -121,11 +122,11 @@ func missingLabels(g *clusterpb.Grant, o Object) (options string) {
 
 // CheckAdmin rejects an admin-only setting unless the user is an admin. The second argument describes the
 // setting, such as "a bind mount". If the description is empty, CheckAdmin returns nil.
-func CheckAdmin(u *clusterpb.User, what string) error {
-	if what == "" || IsAdmin(u) {
+func CheckAdmin(u *clusterpb.User, action string) error {
+	if action == "" || IsAdmin(u) {
 		return nil
 	}
-	return deny(u, what+" needs the role admin")
+	return deny(u, action+" needs the role admin")
 }
 
 // CheckUnscoped returns PermissionDenied unless the user has a permission for every object. The last argument
@@ -137,8 +138,8 @@ func CheckUnscoped(u *clusterpb.User, p Permission, action string) error {
 	return deny(u, fmt.Sprintf("%s needs the role %s without a scope", action, RoleName(p.Role())))
 }
 
-func deny(u *clusterpb.User, why string) error {
-	return errdefs.ErrPermissionDenied.WithMessage(fmt.Sprintf("permission denied: %s; user %s has %s", why, u.GetName(), cmp.Or(FormatGrants(u), "no role")))
+func deny(u *clusterpb.User, reason string) error {
+	return errdefs.ErrPermissionDenied.WithMessage(fmt.Sprintf("permission denied: %s; user %s has %s", reason, u.GetName(), cmp.Or(FormatGrants(u), "no role")))
 }
 
 func allows(u *clusterpb.User, p Permission, inScope func(*clusterpb.Grant) bool) bool {

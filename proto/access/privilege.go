@@ -27,11 +27,11 @@ func TaskPrivilege(t *clusterpb.TaskSpec) string {
 	if shared := spec.HostNamespaces(t); len(shared) > 0 {
 		return "the node's " + shared[0] + " namespace"
 	}
-	what := limitsPrivilege(t.GetLimits())
+	required := limitsPrivilege(t.GetLimits())
 	for _, c := range t.GetContainers() {
-		what = cmp.Or(what, containerPrivilege(c), limitsPrivilege(c.GetLimits()))
+		required = cmp.Or(required, containerPrivilege(c), limitsPrivilege(c.GetLimits()))
 	}
-	return what
+	return required
 }
 
 func containerPrivilege(c *clusterpb.ContainerSpec) string {
@@ -126,9 +126,9 @@ func NodeSetting(old, next *clusterpb.Node) string {
 	return ""
 }
 
-// ServiceSetting names an admin-only setting that an update from old to next introduces. old may be nil.
-// These settings give a service's code no privileges, so a user who is not an admin may update a service that
-// already has them.
+// ServiceSetting names an admin-only setting that the next version of a service has and the old version does not. The
+// old version may be nil. These settings give a service's code no privileges, so a user who is not an admin may update
+// a service that already has them.
 func ServiceSetting(old, next *clusterpb.Service) string {
 	for _, p := range next.GetSpec().GetPorts() {
 		kept := slices.ContainsFunc(old.GetSpec().GetPorts(), func(was *clusterpb.Port) bool { return proto.Equal(was, p) })

@@ -108,18 +108,18 @@ func Expired(c *clusterpb.Credential, now time.Time) bool {
 // CheckCredential returns Unauthenticated if the credential is not valid at the given time. u is the credential's
 // owner, or nil if no user owns the credential.
 func CheckCredential(u *clusterpb.User, id string, now time.Time) error {
-	var why string
+	var reason string
 	switch c := Credential(u, id); {
 	case c == nil:
-		why = fmt.Sprintf("credential %.12s is unknown to this cluster or was revoked; get a new one", id)
+		reason = fmt.Sprintf("credential %.12s is unknown to this cluster or was revoked; get a new one", id)
 	case Expired(c, now) && u.GetIdentity() != nil:
-		why = fmt.Sprintf(`the login of user %s expired on %s: run "muster auth login"`, u.GetName(), c.GetExpiresAt().AsTime().Format(time.RFC3339))
+		reason = fmt.Sprintf(`the login of user %s expired on %s: run "muster auth login"`, u.GetName(), c.GetExpiresAt().AsTime().Format(time.RFC3339))
 	case Expired(c, now):
-		why = fmt.Sprintf("%s %.12s of user %s expired on %s; get a new one", CredentialKind(c), id, u.GetName(), c.GetExpiresAt().AsTime().Format(time.RFC3339))
+		reason = fmt.Sprintf("%s %.12s of user %s expired on %s; get a new one", CredentialKind(c), id, u.GetName(), c.GetExpiresAt().AsTime().Format(time.RFC3339))
 	case u.GetDisabled():
-		why = fmt.Sprintf("user %s is disabled", u.GetName())
+		reason = fmt.Sprintf("user %s is disabled", u.GetName())
 	default:
 		return nil
 	}
-	return errdefs.ErrUnauthenticated.WithMessage(why)
+	return errdefs.ErrUnauthenticated.WithMessage(reason)
 }

@@ -49,8 +49,8 @@ func ResultOf(err error) string {
 	return Failed
 }
 
-// Compare orders records by time, then by raft log index. A node's own record has no index, so it comes before the copy
-// of that record that was committed to the raft log.
+// Compare orders records by time, then by raft log index. A record in a node's local log has no index, so it sorts
+// before its committed copy from the raft log.
 func Compare(a, b *auditpb.Record) int {
 	return cmp.Or(a.GetTime().AsTime().Compare(b.GetTime().AsTime()), cmp.Compare(a.GetIndex(), b.GetIndex()))
 }
@@ -59,7 +59,7 @@ func Compare(a, b *auditpb.Record) int {
 const (
 	// Anonymous is an unauthenticated caller.
 	Anonymous = "anonymous"
-	// Root is a caller on a node's socket that does not act for another user.
+	// Root is a caller on a node's socket, unless that caller acts on behalf of another user.
 	Root = "root"
 )
 
@@ -81,8 +81,8 @@ func Attribute(ctx context.Context, method string) *callpb.Attribution {
 	return a
 }
 
-// Proposer returns the attribution for a raft command that is proposed in ctx. It returns nil unless ctx
-// belongs to an audited call that the leader serves and the cluster's state format supports attributions.
+// Proposer returns the attribution for a raft command that is proposed in ctx. It returns nil unless two conditions
+// hold: ctx belongs to an audited call that the leader serves, and the cluster's state format supports attributions.
 func Proposer(ctx context.Context, c *clusterpb.Cluster) *callpb.Attribution {
 	method, _ := grpc.Method(ctx)
 	if rule, _ := call.Lookup(method); !rule.Audited || !rule.Leader || format.Of(c) < format.Second {
@@ -109,11 +109,11 @@ const (
 
 // Refuser records that one of the daemon's HTTP servers denied a request before making any gRPC call. The
 // reason must not contain caller input. A Refuser never blocks.
-type Refuser func(ctx context.Context, who call.Principal, server, why string)
+type Refuser func(ctx context.Context, principal call.Principal, server, reason string)
 
 // Refuse calls f unless it is nil, which means that there is no audit log.
-func (f Refuser) Refuse(ctx context.Context, who call.Principal, server, why string) {
+func (f Refuser) Refuse(ctx context.Context, principal call.Principal, server, reason string) {
 	if f != nil {
-		f(ctx, who, server, why)
+		f(ctx, principal, server, reason)
 	}
 }

@@ -46,7 +46,7 @@ func TestStackLabelIsShown(t *testing.T) {
 	if got := fmt.Sprint(Request(spec)); strings.Count(got, "shop") != 2 || strings.Contains(got, "hunter2") {
 		t.Errorf("the record has %s", got)
 	}
-	if why := "user ci has deployer,stack=shop"; Reason(errdefs.ErrPermissionDenied.WithMessage(why), spec) != why {
+	if reason := "user ci has deployer,stack=shop"; Reason(errdefs.ErrPermissionDenied.WithMessage(reason), spec) != reason {
 		t.Error("a denial that names the stack is redacted")
 	}
 }

@@ -23,8 +23,8 @@ const (
 	overhead = 48
 )
 
-// credentialPattern matches credentials that were typed where a name belongs: the cluster's tokens
-// and keys, and the login in a URL or an image reference.
+// credentialPattern matches credentials that a user typed in place of a name: the cluster's tokens and keys, and the
+// login in a URL or an image reference.
 var credentialPattern = regexp.MustCompile(`(MSTR|MSTRUSR|SWMTKN|SWMKEY)-1-[^\s"]+|AGE-SECRET-KEY-[^\s"]+|[^\s/"]+@[^\s/@]+/`)
 
 // login matches the credentials in a URL, even if the URL has no path or the password contains a slash.
@@ -50,18 +50,18 @@ func Bound(r *auditpb.Record) {
 	r.Request, omitted = boundMap(r.GetRequest(), maxRequest)
 	r.Omitted += uint32(omitted)
 
-	room := maxObjects
+	remaining := maxObjects
 	drops := func(texts ...*string) bool {
 		for _, s := range texts {
-			if room >= 0 {
+			if remaining >= 0 {
 				*s = line(*s)
-				room -= len(*s)
+				remaining -= len(*s)
 			}
 		}
-		if room -= overhead; room < 0 {
+		if remaining -= overhead; remaining < 0 {
 			r.Omitted++
 		}
-		return room < 0
+		return remaining < 0
 	}
 	r.Objects = slices.DeleteFunc(r.GetObjects(), func(o *auditpb.Object) bool { return drops(&o.Type, &o.Id, &o.Name, &o.Action) })
 	for _, o := range r.GetObjects() {
@@ -77,13 +77,13 @@ func boundCall(a *callpb.Attribution) {
 
 // boundMap keeps the entries that fit. The shortest paths come first, because they identify the
 // subject of a request.
-func boundMap(m map[string]string, room int) (kept map[string]string, omitted int) {
+func boundMap(m map[string]string, remaining int) (kept map[string]string, omitted int) {
 	kept = make(map[string]string)
 	keys := slices.Sorted(maps.Keys(m))
 	slices.SortStableFunc(keys, func(a, b string) int { return strings.Count(a, ".") - strings.Count(b, ".") })
 	for i, key := range keys {
 		k, v := line(key), line(m[key])
-		if room -= len(k) + len(v) + len(requestPrefix); room < 0 {
+		if remaining -= len(k) + len(v) + len(requestPrefix); remaining < 0 {
 			return kept, len(keys) - i
 		}
 		kept[k] = v

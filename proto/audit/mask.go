@@ -48,8 +48,8 @@ func Shown(f protoreflect.FieldDescriptor) bool {
 		(slices.Contains(shownFields, name) || slices.Contains(shownFields, string(f.Parent().Name())+"."+name))
 }
 
-// Changes returns the fields that differ between two stored messages of the same type. For a string field
-// that is neither [Shown] nor in storedFields, it hides the value and reports only whether the field is set.
+// Changes returns the fields that differ between two stored messages of the same type. If a string field is neither
+// [Shown] nor in storedFields, Changes hides its value and reports only whether the field is set.
 func Changes(from, to proto.Message) (changes []*auditpb.Change) {
 	shown := func(f protoreflect.FieldDescriptor) bool {
 		return Shown(f) || slices.Contains(storedFields, f.FullName())
@@ -100,11 +100,11 @@ func withoutLists(m protoreflect.Message) protoreflect.Message {
 // normally returns only the error kind. The message of a denial is kept if it contains no redacted part of the request.
 // The request may be nil.
 func Reason(err error, request proto.Message) string {
-	switch why := line(err.Error()); {
+	switch reason := line(err.Error()); {
 	case call.IsNoLeader(err):
 		return "no leader"
-	case ResultOf(err) == Denied && (request == nil || !leaksRedacted(why, request)):
-		return why
+	case ResultOf(err) == Denied && (request == nil || !leaksRedacted(reason, request)):
+		return reason
 	}
 	return errdefs.Resolve(err).Error()
 }

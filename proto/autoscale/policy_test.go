@@ -10,15 +10,15 @@ import (
 
 func TestFullCPU(t *testing.T) {
 	cpus := func(n int64) *clusterpb.Resources { return &clusterpb.Resources{NanoCpus: n} }
-	alone := []*clusterpb.ContainerSpec{{}}
+	single := []*clusterpb.ContainerSpec{{}}
 	several := []*clusterpb.ContainerSpec{
 		{},
 		{Role: clusterpb.ContainerSpec_ROLE_INIT, Limits: cpus(100)},
 		{Role: clusterpb.ContainerSpec_ROLE_SIDECAR, Reservations: cpus(10)},
 	}
 	for want, task := range map[int64]*clusterpb.TaskSpec{
-		2:   {Containers: alone, Limits: cpus(2), Reservations: cpus(1)},
-		1:   {Containers: alone, Reservations: cpus(1)},
+		2:   {Containers: single, Limits: cpus(2), Reservations: cpus(1)},
+		1:   {Containers: single, Reservations: cpus(1)},
 		12:  {Containers: several, Limits: cpus(2)},
 		1e9: {Containers: several},
 	} {

@@ -78,9 +78,9 @@ func validateBounds(p *clusterpb.AutoscalePolicy) error {
 	return nil
 }
 
-func validateDuration(what string, d *durationpb.Duration, least time.Duration) error {
+func validateDuration(field string, d *durationpb.Duration, least time.Duration) error {
 	if d != nil && (d.AsDuration() < least || d.AsDuration() > maxDuration) {
-		return invalid("autoscale %s %s: must be from %s to %s", what, d.AsDuration(), least, maxDuration)
+		return invalid("autoscale %s %s: must be from %s to %s", field, d.AsDuration(), least, maxDuration)
 	}
 	return nil
 }

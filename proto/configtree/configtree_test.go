@@ -126,8 +126,8 @@ func FuzzParse(f *testing.F) {
 		}
 		dir := t.TempDir()
 		must(t, Unpack(archive, dir+"/tree", own))
-		if made, _ := os.ReadDir(dir); len(made) != 1 {
-			t.Errorf("wrote %v", made)
+		if entries, _ := os.ReadDir(dir); len(entries) != 1 {
+			t.Errorf("wrote %v", entries)
 		}
 	})
 }

@@ -40,7 +40,7 @@ type Entry struct {
 func Parse(archive []byte) ([]Entry, error) {
 	var entries []Entry
 	types := make(map[string]fs.FileMode)
-	room := int64(len(archive))
+	remaining := int64(len(archive))
 	r := tar.NewReader(bytes.NewReader(archive))
 	for {
 		header, err := r.Next()
@@ -50,7 +50,7 @@ func Parse(archive []byte) ([]Entry, error) {
 		case err != nil:
 			return nil, fmt.Errorf("not a tar archive of a directory or file: %w", err)
 		}
-		e, err := readEntry(r, header, room)
+		e, err := readEntry(r, header, remaining)
 		if err == nil {
 			err = checkPath(e, types)
 		}
@@ -58,11 +58,11 @@ func Parse(archive []byte) ([]Entry, error) {
 			return nil, fmt.Errorf("entry %s: %w", text.Quote(header.Name), err)
 		}
 		entries, types[e.Path] = append(entries, e), e.Type
-		room -= int64(len(e.Content))
+		remaining -= int64(len(e.Content))
 	}
 }
 
-func readEntry(r io.Reader, header *tar.Header, room int64) (Entry, error) {
+func readEntry(r io.Reader, header *tar.Header, remaining int64) (Entry, error) {
 	e := Entry{Path: header.Name}
 	if header.Mode&ownMode != 0 {
 		e.Mode = new(fs.FileMode(header.Mode).Perm())
@@ -78,7 +78,7 @@ func readEntry(r io.Reader, header *tar.Header, room int64) (Entry, error) {
 		e.Type, e.Content = fs.ModeSymlink, []byte(header.Linkname)
 		return e, nil
 	case tar.TypeReg:
-		if header.Size > room { // a sparse file can claim any size
+		if header.Size > remaining { // a sparse file can claim any size
 			return e, errors.New("it is larger than the archive")
 		}
 		e.Executable, e.Content = header.Mode&0o100 != 0, make([]byte, header.Size)

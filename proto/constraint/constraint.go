@@ -53,30 +53,30 @@ func (c Constraint) String() string {
 // Parse reads one constraint. An error is errdefs.ErrInvalidArgument and names the constraint and the allowed
 // values.
 func Parse(s string) (Constraint, error) {
-	refuse := func(why string) (Constraint, error) {
-		return Constraint{}, fmt.Errorf("constraint %q: %s: %w", s, why, errdefs.ErrInvalidArgument)
+	fail := func(reason string) (Constraint, error) {
+		return Constraint{}, fmt.Errorf("constraint %q: %s: %w", s, reason, errdefs.ErrInvalidArgument)
 	}
 	key, value, not, ok := split(s)
 	if !ok {
-		return refuse(expectedShape)
+		return fail(expectedShape)
 	}
 	c := Constraint{Key: key, Not: not, Value: value}
 	if !knownKey(c.Key) {
-		return refuse(fmt.Sprintf("unknown key %q: valid keys are %s", c.Key, knownKeys))
+		return fail(fmt.Sprintf("unknown key %q: valid keys are %s", c.Key, knownKeys))
 	}
 	if !values.MatchString(c.Value) {
-		return refuse(fmt.Sprintf("bad value %q: %s", c.Value, expectedShape))
+		return fail(fmt.Sprintf("bad value %q: %s", c.Value, expectedShape))
 	}
 	switch c.Key {
 	case keyIP:
 		prefix, err := parsePrefix(c.Value)
 		if err != nil {
-			return refuse(fmt.Sprintf("bad value %q: want an IP address or prefix such as 192.0.2.0/24", c.Value))
+			return fail(fmt.Sprintf("bad value %q: want an IP address or prefix such as 192.0.2.0/24", c.Value))
 		}
 		c.prefix = prefix
 	case keyRole:
 		if r := strings.ToLower(c.Value); r != "manager" && r != "worker" {
-			return refuse(fmt.Sprintf("bad value %q: want manager or worker", c.Value))
+			return fail(fmt.Sprintf("bad value %q: want manager or worker", c.Value))
 		}
 	}
 	return c, nil
@@ -137,7 +137,7 @@ func parsePrefix(s string) (netip.Prefix, error) {
 }
 
 // Match reports whether n meets the constraint.
-func (c Constraint) Match(n *clusterpb.Node) bool { return c.holds(n) != c.Not }
+func (c Constraint) Match(n *clusterpb.Node) bool { return c.matchesValue(n) != c.Not }
 
 // MatchAll reports whether n meets every constraint of the list.
 func MatchAll(list []Constraint, n *clusterpb.Node) bool {
@@ -149,8 +149,8 @@ func MatchAll(list []Constraint, n *clusterpb.Node) bool {
 	return true
 }
 
-// holds evaluates the constraint as if its operator were ==.
-func (c Constraint) holds(n *clusterpb.Node) bool {
+// matchesValue evaluates the constraint as if its operator were ==.
+func (c Constraint) matchesValue(n *clusterpb.Node) bool {
 	switch c.Key {
 	case keyIP:
 		return c.containsAddr(n.GetStatus().GetAddr())

@@ -2,12 +2,12 @@ package constraint
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/lazyregexp"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
@@ -28,7 +28,7 @@ const (
 // maxKey is the maximum length of a taint key, the same as for a node label.
 const maxKey = 128
 
-var taintValue = regexp.MustCompile(`^[A-Za-z0-9._/-]{0,128}$`)
+var taintValue = lazyregexp.New(`^[A-Za-z0-9._/-]{0,128}$`)
 
 // Taint marks a node so that only tasks that tolerate it are scheduled there.
 type Taint struct {

@@ -88,17 +88,17 @@ func TestTaints(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			taints := Taints(&clusterpb.Node{Spec: &clusterpb.NodeSpec{Taints: strings.Fields(tt.node)}})
 			tolerated := Tolerations(&clusterpb.Placement{Tolerations: strings.Fields(tt.service)})
-			told := func(list []Taint) string {
+			format := func(list []Taint) string {
 				var texts []string
 				for _, taint := range list {
 					texts = append(texts, taint.String())
 				}
 				return strings.Join(texts, " ")
 			}
-			if got := told(Repelling(taints, tolerated)); got != tt.repels {
+			if got := format(Repelling(taints, tolerated)); got != tt.repels {
 				t.Errorf("taints that block new tasks = %q, want %q", got, tt.repels)
 			}
-			if got := told(Expelling(taints, tolerated)); got != tt.expels {
+			if got := format(Expelling(taints, tolerated)); got != tt.expels {
 				t.Errorf("taints that evict tasks = %q, want %q", got, tt.expels)
 			}
 		})

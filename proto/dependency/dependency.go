@@ -44,11 +44,11 @@ func Unmet(s *clusterpb.ServiceSpec, c Cluster) string { return firstUnmet(s.Get
 func firstUnmet(list []*clusterpb.Dependency, c Cluster) string {
 	for _, d := range list {
 		if svc, ok := c.ServiceByName(d.GetService()); !ok || !isMet(d, svc, c) {
-			why := fmt.Sprintf("waiting for %s to be %s", d.GetService(), condition(d))
-			if o := whyUnmeetable(d, svc, c); o != "" {
-				why += ": " + o
+			reason := fmt.Sprintf("waiting for %s to be %s", d.GetService(), condition(d))
+			if o := unmeetableReason(d, svc, c); o != "" {
+				reason += ": " + o
 			}
-			return why
+			return reason
 		}
 	}
 	return ""
@@ -90,9 +90,9 @@ func hasNoReplicas(svc *clusterpb.Service) bool {
 	return mode != nil && mode.GetReplicas() == 0
 }
 
-// whyUnmeetable returns the reason why a dependency on svc cannot be met by waiting, or "". svc is nil
+// unmeetableReason returns the reason why a dependency on svc cannot be met by waiting, or "". svc is nil
 // if the service does not exist.
-func whyUnmeetable(d *clusterpb.Dependency, svc *clusterpb.Service, c Cluster) string {
+func unmeetableReason(d *clusterpb.Dependency, svc *clusterpb.Service, c Cluster) string {
 	switch run := job.Current(svc.GetJob()); {
 	case svc == nil:
 		return "there is no such service"
@@ -113,18 +113,18 @@ func allGivenUp(svc *clusterpb.Service, c Cluster) bool {
 	return slices.ContainsFunc(tasks, lifecycle.GivenUp) && !slices.ContainsFunc(tasks, lifecycle.Wanted)
 }
 
-// Warnings returns a warning for each dependency that waiting cannot meet, and for each dependency that is
-// skipped because its service has 0 replicas. It ignores dependencies on services that do not exist.
+// Warnings returns a warning for each dependency that cannot be met by waiting, and for each dependency that is skipped
+// because its service has 0 replicas. It ignores dependencies on services that do not exist.
 func Warnings(s *clusterpb.ServiceSpec, c Cluster) (warnings []string) {
 	for _, d := range s.GetDependsOn() {
 		svc, ok := c.ServiceByName(d.GetService())
 		if !ok {
 			continue
 		}
-		switch why := whyUnmeetable(d, svc, c); {
-		case why != "" && !isMet(d, svc, c):
+		switch reason := unmeetableReason(d, svc, c); {
+		case reason != "" && !isMet(d, svc, c):
 			warnings = append(warnings, fmt.Sprintf("service %s depends on %s, which cannot be met: %s; new replicas and updates wait until that changes",
-				s.GetName(), Text(d), why))
+				s.GetName(), Text(d), reason))
 		case hasNoReplicas(svc) && !autoscale.Asleep(svc):
 			warnings = append(warnings, fmt.Sprintf("service %s depends on %s, which has 0 replicas and is not waited for", s.GetName(), d.GetService()))
 		}

@@ -47,7 +47,7 @@ func Reserved(t *clusterpb.Task) (names []string) {
 	return names
 }
 
-// Missing returns the devices that a task names and the node is known not to have.
+// Missing returns the devices that a task lists by name but that are known to be absent from the node.
 func Missing(t *clusterpb.TaskSpec, n *clusterpb.Node) []string {
 	return slices.DeleteFunc(Named(t), func(name string) bool { return mayHave(n.GetDescription().GetDevices(), name) })
 }
@@ -56,8 +56,8 @@ func Missing(t *clusterpb.TaskSpec, n *clusterpb.Node) []string {
 // returns true if that list is inconclusive. The node then checks for the device when it prepares the task.
 func mayHave(listed []string, name string) bool {
 	return len(listed) == 0 || slices.ContainsFunc(listed, func(have string) bool {
-		rest, begins := strings.CutPrefix(have, name)
-		found := begins && (rest == "" || strings.HasPrefix(rest, "/")) // the device, or a directory of devices
+		rest, hasPrefix := strings.CutPrefix(have, name)
+		found := hasPrefix && (rest == "" || strings.HasPrefix(rest, "/")) // the device, or a directory of devices
 		return found || strings.HasSuffix(have, "/") && strings.HasPrefix(name, have)
 	})
 }

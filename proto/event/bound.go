@@ -47,11 +47,11 @@ func boundMap(m map[string]string) map[string]string {
 	if len(m) == 0 {
 		return nil
 	}
-	bounded, room := make(map[string]string), maxMap
+	bounded, remaining := make(map[string]string), maxMap
 	for _, key := range slices.Sorted(maps.Keys(m)) {
-		if k, v := line(key), line(m[key]); len(k)+len(v) <= room {
+		if k, v := line(key), line(m[key]); len(k)+len(v) <= remaining {
 			bounded[k] = v
-			room -= len(k) + len(v)
+			remaining -= len(k) + len(v)
 		}
 	}
 	return bounded

@@ -34,9 +34,9 @@ func Valid(s string) bool { return len(s) == Length && strings.Trim(s, digits) =
 
 // Few returns InvalidArgument if there are more than [Most] IDs. The first argument names the kind of
 // object in the error message.
-func Few(what string, ids []string) error {
+func Few(kind string, ids []string) error {
 	if len(ids) > Most {
-		return fmt.Errorf("%d %s in a request: specify at most %d: %w", len(ids), what, Most, errdefs.ErrInvalidArgument)
+		return fmt.Errorf("%d %s in a request: specify at most %d: %w", len(ids), kind, Most, errdefs.ErrInvalidArgument)
 	}
 	return nil
 }

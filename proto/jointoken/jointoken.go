@@ -90,16 +90,16 @@ func Equal(a, b string) bool {
 // quoting the secret.
 func Parse(s string) (Token, error) {
 	s = strings.TrimSpace(s)
-	const where = `"muster swarm join-token" on a manager prints one`
+	const hint = `"muster swarm join-token" on a manager prints one`
 	switch {
 	case s == "":
-		return Token{}, errdefs.ErrInvalidArgument.WithMessage("join token is empty; " + where)
+		return Token{}, errdefs.ErrInvalidArgument.WithMessage("join token is empty; " + hint)
 	case strings.HasPrefix(s, dockerPrefix):
 		return Token{}, errdefs.ErrInvalidArgument.WithMessage(
-			"join token is for Docker Swarm (" + dockerPrefix + "…), not for a muster cluster; " + where)
+			"join token is for Docker Swarm (" + dockerPrefix + "…), not for a muster cluster; " + hint)
 	case !strings.HasPrefix(s, prefix):
 		return Token{}, errdefs.ErrInvalidArgument.WithMessage(
-			fmt.Sprintf("join token starts with %.7q, it must start with %q; %s", s, prefix, where))
+			fmt.Sprintf("join token starts with %.7q, it must start with %q; %s", s, prefix, hint))
 	}
 	digest, secret, _ := strings.Cut(strings.TrimPrefix(s, prefix), "-")
 	if err := checkPart("digest", digest, digestLength); err != nil {

@@ -33,19 +33,19 @@ func root(t testing.TB) []byte {
 
 func TestMakeThenParse(t *testing.T) {
 	ours, others, secret := root(t), root(t), jointoken.NewSecret()
-	made, err := jointoken.Make(ours, secret)
+	token, err := jointoken.Make(ours, secret)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if want := len("MSTR-1-") + 50 + 1 + 25; len(made) != want {
-		t.Errorf("token %q has %d characters, want %d", made, len(made), want)
+	if want := len("MSTR-1-") + 50 + 1 + 25; len(token) != want {
+		t.Errorf("token %q has %d characters, want %d", token, len(token), want)
 	}
-	got, err := jointoken.Parse(" " + made + "\n")
+	got, err := jointoken.Parse(" " + token + "\n")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got.String() != made || got.Secret != secret {
-		t.Errorf("Parse(%q) = %+v", made, got)
+	if got.String() != token || got.Secret != secret {
+		t.Errorf("Parse(%q) = %+v", token, got)
 	}
 	if !got.Pins(ours) || got.Pins(others) || got.Pins(nil) {
 		t.Errorf("Pins: own root %v, other root %v, no root %v", got.Pins(ours), got.Pins(others), got.Pins(nil))

@@ -58,8 +58,8 @@ type Source struct {
 type line struct {
 	*logspb.LogMessage
 	at int64 // the message's time in Unix nanoseconds, which are cheap to compare
-	// from is the start of the window for which the line may be held back. It is the line's timestamp, or the line's
-	// arrival time if the clock of its node is ahead.
+	// from is the start of the time window during which the line may be held back. It is normally the line's timestamp.
+	// If the clock of the line's node is ahead, it is the line's arrival time instead.
 	from time.Time
 }
 
@@ -192,7 +192,7 @@ func (m *Merge) Take(now time.Time) (lines []*logspb.LogMessage, delay time.Dura
 		if first == nil {
 			return lines, forever
 		}
-		if delay = m.hold(first.lines[0], now); delay > 0 {
+		if delay = m.holdDelay(first.lines[0], now); delay > 0 {
 			return lines, delay
 		}
 		lines = append(lines, first.pop(now))
@@ -215,9 +215,9 @@ func (m *Merge) first() (first *Source) {
 	return first
 }
 
-// hold returns how long to hold back the earliest line, because an empty source may still deliver
+// holdDelay returns how long to hold back the earliest line, because an empty source may still deliver
 // an earlier one.
-func (m *Merge) hold(l line, now time.Time) (delay time.Duration) {
+func (m *Merge) holdDelay(l line, now time.Time) (delay time.Duration) {
 	for _, s := range m.sources {
 		switch {
 		case len(s.lines) > 0:

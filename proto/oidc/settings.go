@@ -124,11 +124,11 @@ func validateGroups(groups []*clusterpb.GroupGrant) error {
 	return nil
 }
 
-func checkText(what, s string) error {
+func checkText(field, s string) error {
 	if s == "" || len(s) > maxText {
-		return invalid("%s %s: use 1 to %d bytes", what, text.Quote(s), maxText)
+		return invalid("%s %s: use 1 to %d bytes", field, text.Quote(s), maxText)
 	}
-	return text.CheckLine(what, s)
+	return text.CheckLine(field, s)
 }
 
 func invalid(format string, args ...any) error {

@@ -42,8 +42,8 @@ type Page struct {
 	Most int
 }
 
-// Of parses a page request. list is the name of the list and must not contain a line break. Errors
-// are InvalidArgument.
+// Of parses a page request. The "list" argument is the name of the list and must not contain a line break. Errors are
+// InvalidArgument.
 func Of(list string, r Request) (Page, error) {
 	p := Page{list: list, Most: Most}
 	if size := r.GetPageSize(); size < 0 {
@@ -114,8 +114,8 @@ func (s *Size) Add(m proto.Message) {
 func (s *Size) Full() bool { return s.objects >= Most || s.bytes >= MostBytes }
 
 // All requests every page in turn and returns the complete list.
-func All[T any](ask func(token string) (part []T, next string, err error)) ([]T, error) {
-	return Collect(Each(ask))
+func All[T any](fetch func(token string) (part []T, next string, err error)) ([]T, error) {
+	return Collect(Each(fetch))
 }
 
 // Collect returns all objects of a list, or its error.
@@ -131,10 +131,10 @@ func Collect[T any](list iter.Seq2[T, error]) (all []T, err error) {
 
 // Each yields the objects of a list and keeps one page in memory at a time. It stops after yielding an
 // error.
-func Each[T any](ask func(token string) (part []T, next string, err error)) iter.Seq2[T, error] {
+func Each[T any](fetch func(token string) (part []T, next string, err error)) iter.Seq2[T, error] {
 	return func(yield func(T, error) bool) {
 		for token := ""; ; {
-			part, next, err := ask(token)
+			part, next, err := fetch(token)
 			if err == nil && next != "" && next == token {
 				err = fmt.Errorf("pagination does not advance: page token %.64q was returned again: %w", token, errdefs.ErrInternal)
 			}

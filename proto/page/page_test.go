@@ -32,7 +32,7 @@ func cut(t *testing.T, all []*clusterpb.Task, r *controlpb.ListTasksRequest) ([]
 	return page.Cut(p, slices.Values(all), (*clusterpb.Task).GetId, func(t *clusterpb.Task) *clusterpb.Task { return t })
 }
 
-// TestPages: every object is on one page, and no page is too large.
+// TestPages checks that every object is on exactly one page, and that no page is too large.
 func TestPages(t *testing.T) {
 	tests := map[string]struct {
 		objects, bytes int
@@ -86,10 +86,10 @@ func TestChangesBetweenPages(t *testing.T) {
 func TestInvalidPageRequests(t *testing.T) {
 	_, token := cut(t, tasks(2, 0), &controlpb.ListTasksRequest{PageSize: 1})
 	tests := map[string]struct {
-		list  string
-		size  int32
-		token string
-		says  string
+		list    string
+		size    int32
+		token   string
+		wantErr string
 	}{
 		"negative page size":    {"tasks", -1, "", "page size -1: want 1 to 1000"},
 		"invalid base64":        {"tasks", 0, "\x1b[31m", `page token "\x1b[31m": want the next_page_token`},
@@ -102,8 +102,8 @@ func TestInvalidPageRequests(t *testing.T) {
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
 			_, err := page.Of(tt.list, &controlpb.ListTasksRequest{PageSize: tt.size, PageToken: tt.token})
-			if !errdefs.IsInvalidArgument(err) || !strings.Contains(err.Error(), tt.says) || len(err.Error()) > 300 {
-				t.Errorf("got %v, want %q", err, tt.says)
+			if !errdefs.IsInvalidArgument(err) || !strings.Contains(err.Error(), tt.wantErr) || len(err.Error()) > 300 {
+				t.Errorf("got %v, want %q", err, tt.wantErr)
 			}
 		})
 	}

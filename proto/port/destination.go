@@ -3,12 +3,12 @@ package port
 import (
 	"fmt"
 	"net/netip"
-	"regexp"
 	"strconv"
 	"strings"
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/lazyregexp"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
@@ -30,14 +30,14 @@ func (d Destination) String() string {
 }
 
 // hostName matches a resolvable name. DNS allows at most 253 characters.
-var hostName = regexp.MustCompile(`^[A-Za-z0-9_]([A-Za-z0-9_.-]{0,252})$`)
+var hostName = lazyregexp.New(`^[A-Za-z0-9_]([A-Za-z0-9_.-]{0,252})$`)
 
 // ParseDestination reads ADDRESS:PORT[/PROTOCOL] or NAME:PORT[/PROTOCOL]. An IPv6
 // address is in brackets. Without a protocol it is TCP. Errors are
 // InvalidArgument.
 func ParseDestination(s string) (Destination, error) {
-	wrong := func(why string) (Destination, error) {
-		return Destination{}, fmt.Errorf("destination %q: %s: want NAME:PORT or ADDRESS:PORT, such as db:5432, [fd00::1]:80 or 10.0.0.2:53/udp: %w", s, why, errdefs.ErrInvalidArgument)
+	wrong := func(reason string) (Destination, error) {
+		return Destination{}, fmt.Errorf("destination %q: %s: want NAME:PORT or ADDRESS:PORT, such as db:5432, [fd00::1]:80 or 10.0.0.2:53/udp: %w", s, reason, errdefs.ErrInvalidArgument)
 	}
 	rest, protocol, given := strings.Cut(s, "/")
 	if !given {

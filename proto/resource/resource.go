@@ -2,13 +2,13 @@ package resource
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/lazyregexp"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
@@ -20,8 +20,8 @@ const (
 )
 
 var (
-	kindForm = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._/-]{0,63}$`)
-	nameForm = regexp.MustCompile(`^[A-Za-z0-9/][A-Za-z0-9._:/@+-]{0,127}$`)
+	kindForm = lazyregexp.New(`^[A-Za-z0-9][A-Za-z0-9._/-]{0,63}$`)
+	nameForm = lazyregexp.New(`^[A-Za-z0-9/][A-Za-z0-9._:/@+-]{0,127}$`)
 )
 
 const (

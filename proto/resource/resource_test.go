@@ -148,10 +148,10 @@ func TestEnv(t *testing.T) {
 // node's current offer, which may differ from the original one.
 func TestStock(t *testing.T) {
 	for name, tt := range map[string]struct {
-		before, now string
-		takes       string // the tasks' requests, in order
-		got         string
-		then, lacks string // one more request, and its unmet part
+		before, now   string
+		takes         string // the tasks' requests, in order
+		got           string
+		then, missing string // one more request, and its unmet part
 	}{
 		"amount exceeded":                   {"gpu=4", "gpu=4", "gpu=2 gpu=1", "gpu=2 gpu=1", "gpu=2", "gpu=2"},
 		"amount used up exactly":            {"gpu=4", "gpu=4", "gpu=3", "gpu=3", "gpu=1", ""},
@@ -168,20 +168,20 @@ func TestStock(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			before, now := NewStock(offer(t, tt.before)), NewStock(offer(t, tt.now))
-			var held []*clusterpb.GenericResource
+			var reserved []*clusterpb.GenericResource
 			for _, r := range want(t, tt.takes) {
 				got := before.Pick([]*clusterpb.GenericResource{r})
 				before.Take(got)
-				held = append(held, got...)
+				reserved = append(reserved, got...)
 			}
-			if format(held) != tt.got {
-				t.Fatalf("they got %s, want %s", format(held), tt.got)
+			if format(reserved) != tt.got {
+				t.Fatalf("they got %s, want %s", format(reserved), tt.got)
 			}
-			now.Take(held)
-			if got := format(now.Lacks(want(t, tt.then))); got != tt.lacks {
-				t.Errorf("missing for another task: %q, want %q", got, tt.lacks)
+			now.Take(reserved)
+			if got := format(now.Lacks(want(t, tt.then))); got != tt.missing {
+				t.Errorf("missing for another task: %q, want %q", got, tt.missing)
 			}
-			now.Return(held)
+			now.Return(reserved)
 			for _, r := range offer(t, tt.now) {
 				if free, all := now.Free(r.GetKind()), r.GetAmount()+int64(len(r.GetNames())); free != all {
 					t.Errorf("%d of %s are free again, want %d", free, r.GetKind(), all)

@@ -71,6 +71,6 @@ func Promote(svc *clusterpb.Service) (*clusterpb.UpdateStatus, error) {
 	return next, nil
 }
 
-func errPrecondition(why string) error {
-	return fmt.Errorf("%s: %w", why, errdefs.ErrFailedPrecondition)
+func errPrecondition(reason string) error {
+	return fmt.Errorf("%s: %w", reason, errdefs.ErrFailedPrecondition)
 }

@@ -13,13 +13,13 @@ import (
 // MaxHistory is how many earlier specs a service keeps.
 const MaxHistory = 10
 
-// Outcome is the result of a past rollout, which is recorded when another spec replaces the rollout's spec.
+// Outcome is the result of a past rollout. It is recorded when another spec replaces the rollout's spec.
 type Outcome = clusterpb.SpecRecord_Outcome
 
 const (
 	noOutcome      = clusterpb.SpecRecord_OUTCOME_UNSPECIFIED
-	wentThrough    = clusterpb.SpecRecord_OUTCOME_COMPLETED
-	wentBack       = clusterpb.SpecRecord_OUTCOME_ROLLBACK_COMPLETED
+	rolledOut      = clusterpb.SpecRecord_OUTCOME_COMPLETED
+	rolledBack     = clusterpb.SpecRecord_OUTCOME_ROLLBACK_COMPLETED
 	wasInterrupted = clusterpb.SpecRecord_OUTCOME_INTERRUPTED
 	wasRolledBack  = clusterpb.SpecRecord_OUTCOME_ROLLED_BACK
 	hasFailed      = clusterpb.SpecRecord_OUTCOME_FAILED
@@ -71,9 +71,9 @@ func Ports(r *clusterpb.SpecRecord) []*clusterpb.Port {
 	return r.GetSpec().GetPorts()
 }
 
-// Record returns the new history for a service that changes to specVersion. It appends the service's
-// current spec to a copy of the history. If the spec version changes, the current rollout ends, and its
-// outcome is set in all records with the old spec version. rollback is set if the change is a rollback.
+// Record returns the new history for a service that changes to specVersion. It appends the service's current spec to a
+// copy of the history. If the spec version changes, the current rollout ends, and its outcome is stored in all records
+// with the old spec version. The "rollback" argument is true if the change is a rollback.
 func Record(old *clusterpb.Service, specVersion uint64, rollback bool) []*clusterpb.SpecRecord {
 	history := append(slices.Clone(old.GetHistory()), Present(old))
 	if specVersion != old.GetSpecVersion() {
@@ -87,8 +87,8 @@ func Record(old *clusterpb.Service, specVersion uint64, rollback bool) []*cluste
 	return trim(history, specVersion)
 }
 
-// outcome returns the result of the service's current rollout when another spec replaces it. rollback is
-// set if the new spec is a rollback.
+// outcome returns the result to record for the service's current rollout when another spec replaces it. The "rollback"
+// argument is true if the new spec is a rollback.
 func outcome(svc *clusterpb.Service, rollback bool) Outcome {
 	u := svc.GetUpdate()
 	switch {
@@ -101,15 +101,15 @@ func outcome(svc *clusterpb.Service, rollback bool) Outcome {
 	case float64(Failed(u)) > Config(svc).GetMaxFailureRatio()*float64(max(u.GetSlots(), 1)):
 		return hasFailed
 	case IsRollback(u.GetState()):
-		return wentBack
+		return rolledBack
 	}
-	return wentThrough
+	return rolledOut
 }
 
 // isFullyRolledOut reports whether a record's spec was rolled out to all slots.
 func isFullyRolledOut(r *clusterpb.SpecRecord) bool {
 	is := r.GetOutcome()
-	return is == noOutcome || is == wentThrough || is == wentBack
+	return is == noOutcome || is == rolledOut || is == rolledBack
 }
 
 // FellShort reports whether the rollout to specVersion is paused, or ended without reaching all
@@ -121,9 +121,9 @@ func FellShort(svc *clusterpb.Service, specVersion uint64) bool {
 	return slices.ContainsFunc(svc.GetHistory(), func(r *clusterpb.SpecRecord) bool { return r.GetSpecVersion() == specVersion && !isFullyRolledOut(r) })
 }
 
-// trim drops the oldest record if there are too many, but never the rollback target of specVersion.
-// A user who scales a service ten times during an update, or tries ten failing specs, must still be
-// able to roll back to the last working spec.
+// trim drops the oldest record if there are too many, but never the record that a rollback from specVersion would
+// restore. A user who scales a service ten times during an update, or tries ten failing specs, must still be able to
+// roll back to the last working spec.
 func trim(history []*clusterpb.SpecRecord, specVersion uint64) []*clusterpb.SpecRecord {
 	if len(history) <= MaxHistory {
 		return history
@@ -135,9 +135,9 @@ func trim(history []*clusterpb.SpecRecord, specVersion uint64) []*clusterpb.Spec
 	return slices.Delete(slices.Clone(history), drop, drop+1)
 }
 
-// rollbackTarget returns the record to roll back to from specVersion. It considers only records with a different spec
-// version, and prefers the newest that was completely rolled out. If none of them was completely rolled out, it returns
-// the newest of them. It returns nil if no record has a different spec version.
+// rollbackTarget returns the record that a rollback from specVersion restores. It considers only records with a
+// different spec version, and prefers the newest that was completely rolled out. If none of them was completely rolled
+// out, it returns the newest of them. It returns nil if no record has a different spec version.
 func rollbackTarget(history []*clusterpb.SpecRecord, specVersion uint64) (found *clusterpb.SpecRecord) {
 	for _, r := range slices.Backward(history) {
 		switch {

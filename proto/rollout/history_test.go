@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	wentThrough = clusterpb.SpecRecord_OUTCOME_COMPLETED
+	rolledOut   = clusterpb.SpecRecord_OUTCOME_COMPLETED
 	interrupted = clusterpb.SpecRecord_OUTCOME_INTERRUPTED
 	rolledBack  = clusterpb.SpecRecord_OUTCOME_ROLLED_BACK
 )
@@ -65,7 +65,7 @@ func TestOutcomes(t *testing.T) {
 		want     rollout.Outcome
 	}{
 		"never updated":              {nil, false, 0},
-		"completed":                  {&clusterpb.UpdateStatus{State: completed}, false, wentThrough},
+		"completed":                  {&clusterpb.UpdateStatus{State: completed}, false, rolledOut},
 		"completed rollback":         {&clusterpb.UpdateStatus{State: rollbackCompleted}, false, clusterpb.SpecRecord_OUTCOME_ROLLBACK_COMPLETED},
 		"superseded":                 {&clusterpb.UpdateStatus{State: updating}, false, interrupted},
 		"superseded while paused":    {&clusterpb.UpdateStatus{State: paused}, false, interrupted},
@@ -76,10 +76,10 @@ func TestOutcomes(t *testing.T) {
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
 			svc := service(never, func(svc *clusterpb.Service) { svc.Spec, svc.SpecVersion, svc.Update = spec("b", 1), 2, tt.status })
-			svc.History = []*clusterpb.SpecRecord{record(1, 1, wentThrough, spec("a", 1))}
+			svc.History = []*clusterpb.SpecRecord{record(1, 1, rolledOut, spec("a", 1))}
 			svc.History = rollout.Record(svc, 2, false) // scaled
 			scaled := rollout.Record(svc, 3, tt.rollback)
-			for i, want := range []rollout.Outcome{wentThrough, tt.want, tt.want} {
+			for i, want := range []rollout.Outcome{rolledOut, tt.want, tt.want} {
 				if r := scaled[i]; r.GetOutcome() != want || r.GetRolled() != (i == 1) {
 					t.Errorf("number %d: %s, rolled %v, want %s", r.GetNumber(), r.GetOutcome(), r.GetRolled(), want)
 				}
@@ -119,7 +119,7 @@ func TestNextRestart(t *testing.T) {
 func TestRecordKeepsRollbackTarget(t *testing.T) {
 	svc := service(updating, func(svc *clusterpb.Service) {
 		svc.Spec, svc.SpecVersion = spec("new", 1), 2
-		svc.History = []*clusterpb.SpecRecord{record(1, 1, wentThrough, spec("old", 1))}
+		svc.History = []*clusterpb.SpecRecord{record(1, 1, rolledOut, spec("old", 1))}
 	})
 	for range 3 * rollout.MaxHistory {
 		svc.History = rollout.Record(svc, 2, false)
@@ -174,7 +174,7 @@ func TestRecordKeepsAllocatedPorts(t *testing.T) {
 }
 
 func TestEarlier(t *testing.T) {
-	history := []*clusterpb.SpecRecord{record(3, 1, wentThrough, spec("a", 1)), record(4, 2, rolledBack, spec("b", 1))}
+	history := []*clusterpb.SpecRecord{record(3, 1, rolledOut, spec("a", 1)), record(4, 2, rolledBack, spec("b", 1))}
 	more := append(slices.Clone(history), record(5, 9, 0, spec("scaled", 1)))
 	tests := map[string]struct {
 		state   rollout.State
@@ -215,7 +215,7 @@ func TestEarlier(t *testing.T) {
 }
 
 func TestRetreat(t *testing.T) {
-	whole := record(1, 1, wentThrough, spec("whole", 3))
+	full := record(1, 1, rolledOut, spec("whole", 3))
 	first := record(1, 1, 0, spec("first", 3))
 	broken := record(2, 2, rolledBack, spec("broken", 3))
 	tests := map[string]struct {
@@ -226,13 +226,13 @@ func TestRetreat(t *testing.T) {
 	}{
 		"empty history":                    {nil, spec("now", 3), "", 0},
 		"only records of this rollout":     {[]*clusterpb.SpecRecord{record(1, 9, 0, spec("began", 3))}, spec("now", 3), "", 0},
-		"previous spec":                    {[]*clusterpb.SpecRecord{whole}, spec("now", 3), "whole", 3},
+		"previous spec":                    {[]*clusterpb.SpecRecord{full}, spec("now", 3), "whole", 3},
 		"initial spec":                     {[]*clusterpb.SpecRecord{first}, spec("now", 3), "first", 3},
-		"skips a failed spec":              {[]*clusterpb.SpecRecord{whole, broken}, spec("now", 3), "whole", 3},
+		"skips a failed spec":              {[]*clusterpb.SpecRecord{full, broken}, spec("now", 3), "whole", 3},
 		"no complete rollout":              {[]*clusterpb.SpecRecord{broken}, spec("now", 3), "broken", 3},
-		"scaled with the update":           {[]*clusterpb.SpecRecord{whole}, spec("now", 5), "whole", 3},
-		"scaled after the update":          {[]*clusterpb.SpecRecord{whole, record(2, 9, 0, spec("began", 3))}, spec("now", 5), "whole", 5},
-		"scaled with and after the update": {[]*clusterpb.SpecRecord{whole, record(2, 9, 0, spec("began", 4))}, spec("now", 5), "whole", 5},
+		"scaled with the update":           {[]*clusterpb.SpecRecord{full}, spec("now", 5), "whole", 3},
+		"scaled after the update":          {[]*clusterpb.SpecRecord{full, record(2, 9, 0, spec("began", 3))}, spec("now", 5), "whole", 5},
+		"scaled with and after the update": {[]*clusterpb.SpecRecord{full, record(2, 9, 0, spec("began", 4))}, spec("now", 5), "whole", 5},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

@@ -31,8 +31,8 @@ func Sort(u *clusterpb.UpdateStatus) { slices.SortStableFunc(u.GetProgress(), by
 
 func bySlot(a, b *clusterpb.SlotUpdate) int { return cmp.Compare(a.GetSlot(), b.GetSlot()) }
 
-// Changes returns the difference in progress from old to next: the slots that are new or changed,
-// and those that were removed.
+// Changes returns the difference in progress between the old status and the next one: the slots that are new or
+// changed, and those that were removed.
 func Changes(old, next *clusterpb.UpdateStatus) (changed []*clusterpb.SlotUpdate, dropped []uint32) {
 	for _, p := range next.GetProgress() {
 		if was := Progress(old, p.GetSlot()); was == nil || !proto.Equal(was, p) {
@@ -68,11 +68,11 @@ func Merge(old, changed []*clusterpb.SlotUpdate, dropped []uint32) []*clusterpb.
 	return merged
 }
 
-// Portion splits a large status change into smaller writes. The argument named most is the size limit in bytes. If the
-// progress of the changed slots fits in that limit, Portion returns next. Otherwise Portion returns a copy of old that
-// includes as many of the changed slots as fit, but at least one. That copy keeps the old rollout state. The updater
-// decides the next state again once all changed slots are stored.
-func Portion(old, next *clusterpb.UpdateStatus, most int) (part *clusterpb.UpdateStatus, whole bool) {
+// Portion splits a large status change into smaller writes. The "most" argument is the size limit in bytes. If the
+// progress of the changed slots fits in that limit, Portion returns the next status. Otherwise Portion returns a copy
+// of the old status that includes as many of the changed slots as fit, but at least one. That copy keeps the old
+// rollout state. The updater decides the next state again once all changed slots are stored.
+func Portion(old, next *clusterpb.UpdateStatus, most int) (part *clusterpb.UpdateStatus, complete bool) {
 	changed, dropped := Changes(old, next)
 	size := 0
 	for i, p := range changed {

@@ -33,10 +33,10 @@ func TestProgressChangesRoundTrip(t *testing.T) {
 			t.Fatalf("merged (-want +got):\n%s", diff)
 		}
 		steps := 0
-		for at, whole := old, false; !whole; steps++ {
-			at, whole = rollout.Portion(at, next, 10)
-			if whole != proto.Equal(at, next) || at.GetSlots() != next.GetSlots() || !whole && at.GetState() != old.GetState() {
-				t.Fatalf("batch %d: %v of %v, complete: %t", steps, at, next, whole)
+		for at, done := old, false; !done; steps++ {
+			at, done = rollout.Portion(at, next, 10)
+			if done != proto.Equal(at, next) || at.GetSlots() != next.GetSlots() || !done && at.GetState() != old.GetState() {
+				t.Fatalf("batch %d: %v of %v, complete: %t", steps, at, next, done)
 			}
 		}
 		if want := max(1, (len(changed)+1)/2); steps > want+1 {

@@ -18,29 +18,29 @@ func IsRebalancing(svc *clusterpb.Service) bool {
 // CheckRebalance returns errdefs.ErrFailedPrecondition if a rebalance of the service cannot start
 // now.
 func CheckRebalance(svc *clusterpb.Service) error {
-	why := activeOperation(svc)
+	reason := activeOperation(svc)
 	if svc.GetSpec().GetReplicated() == nil {
-		why = "only tasks of a replicated service can move, not those of a global service or a job"
+		reason = "only tasks of a replicated service can move, not those of a global service or a job"
 	}
-	if why == "" {
+	if reason == "" {
 		return nil
 	}
-	return fmt.Errorf("cannot rebalance service %s: %s: %w", svc.GetSpec().GetName(), why, errdefs.ErrFailedPrecondition)
+	return fmt.Errorf("cannot rebalance service %s: %s: %w", svc.GetSpec().GetName(), reason, errdefs.ErrFailedPrecondition)
 }
 
 // CheckRestart returns errdefs.ErrFailedPrecondition if a task cannot be restarted now. svc is its
 // service, or nil.
 func CheckRestart(svc *clusterpb.Service, t *clusterpb.Task) error {
-	why := activeOperation(svc)
+	reason := activeOperation(svc)
 	switch {
 	case svc == nil || !lifecycle.Wanted(t):
-		why = "it has exited or is stopping"
+		reason = "it has exited or is stopping"
 	case t.GetRun() > 0:
-		why = `it belongs to a job; rerun the job with "muster service run"`
-	case why == "":
+		reason = `it belongs to a job; rerun the job with "muster service run"`
+	case reason == "":
 		return nil
 	}
-	return fmt.Errorf("cannot restart task %s: %s: %w", pod.ShortName(t), why, errdefs.ErrFailedPrecondition)
+	return fmt.Errorf("cannot restart task %s: %s: %w", pod.ShortName(t), reason, errdefs.ErrFailedPrecondition)
 }
 
 // activeOperation describes the operation that is already replacing tasks of the service, or returns "".

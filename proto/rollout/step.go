@@ -50,7 +50,7 @@ func Reconsider(u *clusterpb.UpdateStatus) *clusterpb.UpdateStatus {
 
 // Respecified returns the service's rollout status after a spec change that starts no new rollout. If the new spec
 // changes the canary count or the replica count, the rollout stops awaiting approval and returns to creating canaries.
-// If it kept waiting, a promotion could approve canaries that never ran.
+// Otherwise a promotion could approve canaries that never ran.
 func Respecified(old *clusterpb.Service, next *clusterpb.ServiceSpec) *clusterpb.UpdateStatus {
 	u, was := old.GetUpdate(), old.GetSpec()
 	switch {
@@ -76,12 +76,12 @@ func Approve(u *clusterpb.UpdateStatus) *clusterpb.UpdateStatus {
 }
 
 // GiveUp pauses a rollout that has too many failures.
-func GiveUp(u *clusterpb.UpdateStatus, why string) *clusterpb.UpdateStatus {
-	what := "update"
+func GiveUp(u *clusterpb.UpdateStatus, reason string) *clusterpb.UpdateStatus {
+	operation := "update"
 	if IsRollback(u.GetState()) {
-		what = "rollback"
+		operation = "rollback"
 	}
-	return pause(u, what+" paused: "+why)
+	return pause(u, operation+" paused: "+reason)
 }
 
 // The status message of an automatic rollback contains the failure that caused it. Initially the message is
@@ -95,34 +95,34 @@ const (
 // rollbackCause returns the suffix that carries the cause of an automatic rollback over to its next
 // status message. It returns "" for any other rollout.
 func rollbackCause(u *clusterpb.UpdateStatus) string {
-	why, found := strings.CutPrefix(u.GetMessage(), rollbackPrefix)
+	reason, found := strings.CutPrefix(u.GetMessage(), rollbackPrefix)
 	if !found {
-		_, why, found = strings.Cut(u.GetMessage(), causeSeparator)
+		_, reason, found = strings.Cut(u.GetMessage(), causeSeparator)
 	}
 	if !found || !IsRollback(u.GetState()) {
 		return ""
 	}
-	return causeSeparator + why
+	return causeSeparator + reason
 }
 
 // TurnBack returns the status of a rollback that replaces the failed rollout u. The status carries the
 // version of u, so that it is stored only if u has not changed meanwhile.
-func TurnBack(u *clusterpb.UpdateStatus, why string, now time.Time) *clusterpb.UpdateStatus {
+func TurnBack(u *clusterpb.UpdateStatus, reason string, now time.Time) *clusterpb.UpdateStatus {
 	return &clusterpb.UpdateStatus{
-		State: rollbackStarted, StartedAt: timestamppb.New(now), Message: rollbackPrefix + why, Version: u.GetVersion(),
+		State: rollbackStarted, StartedAt: timestamppb.New(now), Message: rollbackPrefix + reason, Version: u.GetVersion(),
 	}
 }
 
 // Strand pauses a rollout that cannot be rolled back because the earlier spec is no longer usable.
 // u is the result of TurnBack.
-func Strand(u *clusterpb.UpdateStatus, why error) *clusterpb.UpdateStatus {
+func Strand(u *clusterpb.UpdateStatus, cause error) *clusterpb.UpdateStatus {
 	next := proto.CloneOf(u)
 	next.State, next.PausedFrom = paused, updating // the service still has the new spec, so only the update can resume
-	next.Message = "cannot roll back: " + why.Error()
+	next.Message = "cannot roll back: " + cause.Error()
 	return next
 }
 
-// Complete ends a rollout whose slots are all done or given up.
+// Complete ends a rollout in which every slot is done or will not be retried.
 func Complete(u *clusterpb.UpdateStatus, now time.Time) *clusterpb.UpdateStatus {
 	next := proto.CloneOf(u)
 	next.State, next.Message = completed, "update completed"

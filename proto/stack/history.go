@@ -24,8 +24,8 @@ func Present(s *clusterpb.Stack) *clusterpb.StackRevision {
 // RolledBack returns the sorted names of the services that were automatically rolled back because their
 // rollout to the revision failed.
 func RolledBack(r *clusterpb.StackRevision) (names []string) {
-	for name, begun := range r.GetRollouts() {
-		if begun.GetFallback() != 0 {
+	for name, started := range r.GetRollouts() {
+		if started.GetFallback() != 0 {
 			names = append(names, name)
 		}
 	}
@@ -38,16 +38,16 @@ type ServiceByName func(name string) (*clusterpb.Service, bool)
 
 // hasFailed reports whether a rollout to the revision was rolled back, paused or interrupted.
 func hasFailed(r *clusterpb.StackRevision, byName ServiceByName) bool {
-	for name, begun := range r.GetRollouts() {
-		if svc, _ := byName(name); begun.GetFallback() != 0 || rollout.FellShort(svc, begun.GetSpecVersion()) {
+	for name, started := range r.GetRollouts() {
+		if svc, _ := byName(name); started.GetFallback() != 0 || rollout.FellShort(svc, started.GetSpecVersion()) {
 			return true
 		}
 	}
 	return false
 }
 
-// Append returns a copy of history with next added. If the history is full, the oldest revision is dropped. If
-// that revision is the last successful one, the second oldest is dropped instead.
+// Append returns a copy of history with the next revision added. If the history is full, the oldest revision is
+// dropped. If that revision is the last successful one, the second oldest is dropped instead.
 func Append(history []*clusterpb.StackRevision, next *clusterpb.StackRevision, byName ServiceByName) []*clusterpb.StackRevision {
 	kept := slices.Clone(history)
 	switch {

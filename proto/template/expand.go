@@ -128,10 +128,10 @@ var errorPosition = regexp.MustCompile(`^template: :\d+(:\d+)?: (executing "" at
 
 // invalidTemplateError converts err to a short InvalidArgument error without the text/template prefix.
 func invalidTemplateError(err error) error {
-	why := errorPosition.ReplaceAllString(err.Error(), "")
+	reason := errorPosition.ReplaceAllString(err.Error(), "")
 	if errors.Is(err, errOutputTooLong) {
-		why = errOutputTooLong.Error()
+		reason = errOutputTooLong.Error()
 	}
 	const most = 300
-	return fmt.Errorf("%s; write two literal braces as {{\"{{\"}}: %w", text.Clean(why, most), errdefs.ErrInvalidArgument)
+	return fmt.Errorf("%s; write two literal braces as {{\"{{\"}}: %w", text.Clean(reason, most), errdefs.ErrInvalidArgument)
 }

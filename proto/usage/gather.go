@@ -29,12 +29,12 @@ const (
 func Gather(
 	ctx context.Context, client statspb.StatsServiceClient, nodes []*clusterpb.Node, request *statspb.ListStatsRequest,
 ) (tasks []*statspb.TaskStats, warnings []error) {
-	answers, errs := make([][]*statspb.TaskStats, len(nodes)), make([]error, len(nodes))
+	responses, errs := make([][]*statspb.TaskStats, len(nodes)), make([]error, len(nodes))
 	var g errgroup.Group
 	g.SetLimit(parallel)
 	for i, n := range nodes {
 		g.Go(func() error {
-			answers[i], errs[i] = queryNode(ctx, client, n, request)
+			responses[i], errs[i] = queryNode(ctx, client, n, request)
 			return nil
 		})
 	}
@@ -45,7 +45,7 @@ func Gather(
 			warnings = append(warnings, fmt.Errorf("the tasks of node %s are omitted: %w", name, errs[i]))
 		}
 	}
-	return slices.Concat(answers...), warnings
+	return slices.Concat(responses...), warnings
 }
 
 func queryNode(ctx context.Context, client statspb.StatsServiceClient, n *clusterpb.Node, request *statspb.ListStatsRequest) ([]*statspb.TaskStats, error) {

@@ -65,15 +65,15 @@ func (fakeStatsClient) ListStats(ctx context.Context, r *statspb.ListStatsReques
 func TestGatherOmitsUnresponsiveNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		down := &clusterpb.Node{Id: "off", Status: &clusterpb.NodeStatus{State: clusterpb.NodeStatus_STATE_DOWN}}
-		began := time.Now()
+		start := time.Now()
 		tasks, warnings := Gather(t.Context(), fakeStatsClient{},
 			[]*clusterpb.Node{{Id: "hangs"}, {Id: "a"}, down, {Id: "fails"}, {Id: "b"}, {Id: "hangs"}}, &statspb.ListStatsRequest{})
 		var ids []string
 		for _, task := range tasks {
 			ids = append(ids, task.GetTaskId())
 		}
-		if fmt.Sprint(ids) != "[a1 a2 b1 b2]" || time.Since(began) != nodeTimeout {
-			t.Errorf("tasks %v after %s", ids, time.Since(began))
+		if fmt.Sprint(ids) != "[a1 a2 b1 b2]" || time.Since(start) != nodeTimeout {
+			t.Errorf("tasks %v after %s", ids, time.Since(start))
 		}
 		const want = `the tasks of node hangs are omitted: it did not respond in time
 the tasks of node off are omitted: it is down

@@ -15,26 +15,26 @@ import (
 func NeverWritten() time.Time { return time.Unix(0, 0) }
 
 // Unwritten reports whether a copy has only been mounted read-only.
-func Unwritten(held *clusterpb.NodeVolume) bool {
-	return held.GetUsedAt() != nil && held.GetUsedAt().AsTime().Equal(NeverWritten())
+func Unwritten(nodeVolume *clusterpb.NodeVolume) bool {
+	return nodeVolume.GetUsedAt() != nil && nodeVolume.GetUsedAt().AsTime().Equal(NeverWritten())
 }
 
 // HasData reports whether a copy is on its node's disk and may have been written to.
 // It is false for nil.
-func HasData(held *clusterpb.NodeVolume) bool {
-	return held != nil && held.GetTransfer() == nil && !IsExternal(held.GetSpec()) && !Unwritten(held)
+func HasData(nodeVolume *clusterpb.NodeVolume) bool {
+	return nodeVolume != nil && nodeVolume.GetTransfer() == nil && !IsExternal(nodeVolume.GetSpec()) && !Unwritten(nodeVolume)
 }
 
 // CopyOn describes the copy of a volume that a node reports.
 func CopyOn(n *clusterpb.Node, name string) *clusterpb.VolumeCopy {
-	held := On(n, name)
-	return &clusterpb.VolumeCopy{NodeId: n.GetId(), Hostname: n.GetDescription().GetHostname(), CreatedAt: held.GetCreatedAt(), UsedAt: held.GetUsedAt()}
+	nodeVolume := On(n, name)
+	return &clusterpb.VolumeCopy{NodeId: n.GetId(), Hostname: n.GetDescription().GetHostname(), CreatedAt: nodeVolume.GetCreatedAt(), UsedAt: nodeVolume.GetUsedAt()}
 }
 
 // IsCopy reports whether a node's volume is the directory that c describes, and is not an older snapshot of that
 // directory. It ignores node IDs and hostnames, because both change when a host rejoins the cluster.
-func IsCopy(held *clusterpb.NodeVolume, c *clusterpb.VolumeCopy) bool {
-	return c.GetCreatedAt() != nil && proto.Equal(held.GetCreatedAt(), c.GetCreatedAt()) && !held.GetUsedAt().AsTime().Before(c.GetUsedAt().AsTime())
+func IsCopy(nodeVolume *clusterpb.NodeVolume, c *clusterpb.VolumeCopy) bool {
+	return c.GetCreatedAt() != nil && proto.Equal(nodeVolume.GetCreatedAt(), c.GetCreatedAt()) && !nodeVolume.GetUsedAt().AsTime().Before(c.GetUsedAt().AsTime())
 }
 
 // Superseded reports whether the copy on a node has been superseded.
@@ -83,7 +83,7 @@ func LeftBehind(node string, names []string, users map[string][]string) (warning
 	return warnings
 }
 
-// RemovalAdvice explains the effect of a node's removal on the services that need its volumes. The recorded argument
+// RemovalAdvice explains the effect of a node's removal on the services that need its volumes. The "recorded" argument
 // specifies whether the cluster's state format can record a missing copy.
 func RemovalAdvice(recorded bool) string {
 	if recorded {

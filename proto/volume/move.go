@@ -46,8 +46,8 @@ func Allows(m *clusterpb.VolumeMove, nodeID string) bool {
 
 // Transfer returns the transfer status reported by the target of a volume's move, or nil.
 func Transfer(v *clusterpb.Volume, target *clusterpb.Node) *clusterpb.VolumeTransfer {
-	for _, held := range target.GetVolumes() {
-		if t := held.GetTransfer(); t != nil && held.GetSpec().GetName() == v.GetId() && t.GetMoveId() == v.GetMove().GetId() {
+	for _, nodeVolume := range target.GetVolumes() {
+		if t := nodeVolume.GetTransfer(); t != nil && nodeVolume.GetSpec().GetName() == v.GetId() && t.GetMoveId() == v.GetMove().GetId() {
 			return t
 		}
 	}

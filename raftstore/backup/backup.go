@@ -91,6 +91,6 @@ func check(s *state.State, m archive.Manifest) error {
 	return nil
 }
 
-func unusable(why string) error {
-	return errdefs.ErrInvalidArgument.WithMessage("the state in the backup cannot be used: " + why)
+func unusable(reason string) error {
+	return errdefs.ErrInvalidArgument.WithMessage("the state in the backup cannot be used: " + reason)
 }

@@ -153,26 +153,26 @@ func (s *Snapshots) reap() error {
 	return err
 }
 
-// Reseal seals each snapshot with the current key. It removes unreadable snapshots that are not
-// needed. It fails while a snapshot is being written, and the caller should retry.
+// Reseal seals each snapshot with the current key. It removes unreadable snapshots other than the
+// newest. It fails while a snapshot is being written, and the caller should retry.
 func (s *Snapshots) Reseal() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.writing > 0 {
 		return errors.New("a snapshot is being written")
 	}
-	metas, useless, err := s.scan()
+	metas, obsolete, err := s.scan()
 	if err != nil {
 		return err
 	}
 	for i, m := range metas {
 		if i > 0 && s.verify(m) != nil {
-			useless = append(useless, m.ID)
+			obsolete = append(obsolete, m.ID)
 		} else if err := s.reseal(m); err != nil {
 			return fmt.Errorf("reseal snapshot %s: %w", m.ID, err)
 		}
 	}
-	for _, name := range useless {
+	for _, name := range obsolete {
 		err = errors.Join(err, os.RemoveAll(filepath.Join(s.dir, name)))
 	}
 	return err

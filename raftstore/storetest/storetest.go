@@ -26,11 +26,11 @@ func New(t testing.TB) *raftstore.Store {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	ended := make(chan error, 1)
-	go func() { ended <- s.Run(ctx) }()
+	exited := make(chan error, 1)
+	go func() { exited <- s.Run(ctx) }()
 	t.Cleanup(func() {
 		cancel()
-		if err := <-ended; err != nil {
+		if err := <-exited; err != nil {
 			t.Errorf("store: %v", err)
 		}
 	})

@@ -29,11 +29,11 @@ func TestStalledSnapshotTimesOut(t *testing.T) {
 		b := transport.ByID{NetworkTransport: raft.NewNetworkTransport(n.layer("b:2377"), 1, time.Hour, io.Discard)}
 		defer b.Close()
 		header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte("b")}
-		ask := func() error {
+		query := func() error {
 			return b.RequestPreVote("a", "a:2377", &raft.RequestPreVoteRequest{RPCHeader: header}, &raft.RequestPreVoteResponse{})
 		}
 		for range 2 {
-			if err := ask(); err != nil {
+			if err := query(); err != nil {
 				t.Fatal(err)
 			}
 			time.Sleep(time.Minute)
@@ -48,9 +48,9 @@ func TestStalledSnapshotTimesOut(t *testing.T) {
 			_ = b.InstallSnapshot("a", "a:2377", request, &raft.InstallSnapshotResponse{}, body)
 		}()
 		synctest.Wait()
-		began := time.Now()
-		if err := ask(); err != nil || time.Since(began) > 6*time.Second {
-			t.Errorf("the vote request returned after %s: %v", time.Since(began), err)
+		start := time.Now()
+		if err := query(); err != nil || time.Since(start) > 6*time.Second {
+			t.Errorf("the vote request returned after %s: %v", time.Since(start), err)
 		}
 	})
 }

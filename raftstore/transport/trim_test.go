@@ -26,12 +26,12 @@ func TestTrimSnapshot(t *testing.T) {
 		term, applied uint64
 		forRaft       bool
 	}{{2, 4, true}, {2, 5, false}, {2, 6, false}, {3, 6, true}} {
-		answers, data := make(chan raft.RPCResponse, 1), strings.NewReader("state")
-		rpc := raft.RPC{Command: &raft.InstallSnapshotRequest{Term: 2, LastLogIndex: 5}, Reader: data, RespChan: answers}
+		responses, data := make(chan raft.RPCResponse, 1), strings.NewReader("state")
+		rpc := raft.RPC{Command: &raft.InstallSnapshotRequest{Term: 2, LastLogIndex: 5}, Reader: data, RespChan: responses}
 		if _, got := transport.Trim(rpc, tt.term, tt.applied); got != tt.forRaft {
 			t.Fatalf("%+v: got %t", tt, got)
 		}
-		if !tt.forRaft && (!(<-answers).Response.(*raft.InstallSnapshotResponse).Success || data.Len() > 0) {
+		if !tt.forRaft && (!(<-responses).Response.(*raft.InstallSnapshotResponse).Success || data.Len() > 0) {
 			t.Errorf("%+v: the snapshot was not read and accepted", tt)
 		}
 	}

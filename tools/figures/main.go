@@ -54,8 +54,8 @@ func total(w io.Writer, pkgs []source.Package) {
 	fmt.Fprintf(w, "lines\t%d\t%d\t%d\t%.2f\t\n", l.Code, l.Tests, l.Generated, l.Ratio())
 }
 
-func summary(w io.Writer, what string, sizes []source.Size) {
-	fmt.Fprintf(w, "%s\t%d\t%d\t%d\t\n", what, len(sizes), source.Median(sizes), sizes[0].N)
+func summary(w io.Writer, title string, sizes []source.Size) {
+	fmt.Fprintf(w, "%s\t%d\t%d\t%d\t\n", title, len(sizes), source.Median(sizes), sizes[0].N)
 }
 
 func list(out io.Writer, title string, sizes []source.Size) {

@@ -59,9 +59,9 @@ func PackageFiles(pkgs []Package) []Size {
 	})
 }
 
-func sizes(pkgs []Package, each func(p Package, add func(what string, n int))) (all []Size) {
+func sizes(pkgs []Package, each func(p Package, add func(name string, n int))) (all []Size) {
 	for _, p := range pkgs {
-		each(p, func(what string, n int) { all = append(all, Size{what, n}) })
+		each(p, func(name string, n int) { all = append(all, Size{name, n}) })
 	}
 	slices.SortFunc(all, func(a, b Size) int {
 		return cmp.Or(cmp.Compare(b.N, a.N), cmp.Compare(a.What, b.What))

@@ -86,9 +86,9 @@ func TestLoad(t *testing.T) {
 	if diff := cmp.Diff([]string{"door", "door/doortest", "wall"}, dirs); diff != "" {
 		t.Fatalf("packages (-want +got):\n%s", diff)
 	}
-	door := pkgs[0]
-	if got := len(door.Written(false)); got != 1 || door.Name != "door" || door.Generated() || door.ForTests() || !pkgs[1].ForTests() {
-		t.Errorf("door: %+v", door)
+	pkg := pkgs[0]
+	if got := len(pkg.Written(false)); got != 1 || pkg.Name != "door" || pkg.Generated() || pkg.ForTests() || !pkgs[1].ForTests() {
+		t.Errorf("door: %+v", pkg)
 	}
 	want := source.File{
 		Path: "door/door.go", Lines: 18, Doc: "Package door opens.\n", Imports: []string{"fmt", "wall"},
@@ -98,7 +98,7 @@ func TestLoad(t *testing.T) {
 			{Name: "New", File: "door/door.go", Line: 18, Lines: 1},
 		},
 	}
-	if diff := cmp.Diff(want, door.Files[0]); diff != "" {
+	if diff := cmp.Diff(want, pkg.Files[0]); diff != "" {
 		t.Errorf("door.go (-want +got):\n%s", diff)
 	}
 }

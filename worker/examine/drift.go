@@ -14,14 +14,14 @@ const recheckDelay = time.Second
 // persistentDifferences checks for differences twice, with a delay, and returns those found both times. A difference
 // found only once was transient, for example while tasks started or stopped, or has been repaired. Such a difference is
 // irrelevant to a diagnosis.
-func persistentDifferences(ctx context.Context, look func(context.Context) ([]string, error)) ([]string, error) {
-	first, err := look(ctx)
+func persistentDifferences(ctx context.Context, diff func(context.Context) ([]string, error)) ([]string, error) {
+	first, err := diff(ctx)
 	if err != nil || len(first) == 0 {
 		return nil, err
 	}
 	if !wait.Sleep(ctx, recheckDelay) {
 		return nil, context.Cause(ctx)
 	}
-	again, err := look(ctx)
+	again, err := diff(ctx)
 	return slices.DeleteFunc(again, func(line string) bool { return !slices.Contains(first, line) }), err
 }

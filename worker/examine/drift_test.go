@@ -13,16 +13,16 @@ import (
 func TestOnlyPersistentDifferencesAreReported(t *testing.T) {
 	broken := errors.New("broken")
 	tests := map[string]struct {
-		looks [][]string // result of each check; nil makes the check fail
-		want  []string
-		err   error
+		results [][]string // result of each check; nil makes the check fail
+		want    []string
+		err     error
 	}{
-		"no differences":                      {looks: [][]string{{}}},
-		"transient difference":                {looks: [][]string{{"route"}, {}}},
-		"persistent difference":               {looks: [][]string{{"route", "set"}, {"set"}}, want: []string{"set"}},
-		"two different transient differences": {looks: [][]string{{"route"}, {"set"}}},
-		"first check fails":                   {looks: [][]string{nil}, err: broken},
-		"second check fails":                  {looks: [][]string{{"route"}, nil}, err: broken},
+		"no differences":                      {results: [][]string{{}}},
+		"transient difference":                {results: [][]string{{"route"}, {}}},
+		"persistent difference":               {results: [][]string{{"route", "set"}, {"set"}}, want: []string{"set"}},
+		"two different transient differences": {results: [][]string{{"route"}, {"set"}}},
+		"first check fails":                   {results: [][]string{nil}, err: broken},
+		"second check fails":                  {results: [][]string{{"route"}, nil}, err: broken},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -30,13 +30,13 @@ func TestOnlyPersistentDifferencesAreReported(t *testing.T) {
 				n := 0
 				got, err := persistentDifferences(t.Context(), func(context.Context) ([]string, error) {
 					n++
-					if tt.looks[n-1] == nil {
+					if tt.results[n-1] == nil {
 						return nil, broken
 					}
-					return tt.looks[n-1], nil
+					return tt.results[n-1], nil
 				})
-				if !slices.Equal(got, tt.want) || !errors.Is(err, tt.err) || n != len(tt.looks) {
-					t.Errorf("%q, %v after %d checks, want %q, %v after %d", got, err, n, tt.want, tt.err, len(tt.looks))
+				if !slices.Equal(got, tt.want) || !errors.Is(err, tt.err) || n != len(tt.results) {
+					t.Errorf("%q, %v after %d checks, want %q, %v after %d", got, err, n, tt.want, tt.err, len(tt.results))
 				}
 			})
 		})

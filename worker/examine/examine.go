@@ -91,7 +91,7 @@ func (s *Server) Examine(ctx context.Context, r *whypb.ExamineRequest) (*whypb.E
 	} {
 		proto.Merge(resp, wait())
 	}
-	resp.Findings = withTroubles(s.Failures(), resp.GetFindings())
+	resp.Findings = withFailures(s.Failures(), resp.GetFindings())
 	resp.AnsweredAt = timestamppb.Now()
 	text.CleanMessage(resp)
 	return resp, nil

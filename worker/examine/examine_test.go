@@ -59,7 +59,7 @@ func TestBadRequests(t *testing.T) {
 
 func TestWithTroubles(t *testing.T) {
 	var got []string
-	for _, f := range withTroubles([]trouble.Failure{
+	for _, f := range withFailures([]trouble.Failure{
 		{Check: trouble.Check{Name: "containerd", Cause: whypb.Cause_CAUSE_CONTAINERD_HUNG}, Err: errors.New("silent")},
 		{Check: trouble.Check{Name: "state"}, Err: fmt.Errorf("write: %w", syscall.ENOSPC)},
 		{Check: trouble.Check{Name: "names"}, Err: errors.New("no resolver")},

@@ -19,7 +19,7 @@ func (s *Server) Diagnose(ctx context.Context) (differences []string, findings [
 	if differences, err = persistentDifferences(ctx, s.Plane.Diff); err != nil {
 		return nil, nil, err
 	}
-	return differences, withTroubles(s.Failures(), s.network(ctx)), nil
+	return differences, withFailures(s.Failures(), s.network(ctx)), nil
 }
 
 // network probes the data plane and the resolver.
@@ -35,8 +35,8 @@ func (s *Server) network(ctx context.Context) (findings []*whypb.Finding) {
 	return findings
 }
 
-// withTroubles lists the node's failing checks before the probe findings, without duplicates.
-func withTroubles(failures []trouble.Failure, probed []*whypb.Finding) (all []*whypb.Finding) {
+// withFailures lists the node's failing checks before the probe findings, without duplicates.
+func withFailures(failures []trouble.Failure, probed []*whypb.Finding) (all []*whypb.Finding) {
 	for _, f := range failures {
 		// If a probe covers the same fault, prefer the probe's result. The check's result may be a minute old.
 		if _, covered := errors.AsType[*ingress.Finding](f.Err); !covered {

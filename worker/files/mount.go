@@ -14,7 +14,7 @@ func (s *Store) mount() error {
 	if err := os.MkdirAll(s.dir, 0o700); err != nil {
 		return fmt.Errorf("create secrets directory: %w", err)
 	}
-	if there, err := s.mounted(); there || err != nil {
+	if mounted, err := s.mounted(); mounted || err != nil {
 		return err
 	}
 	// Do not set noexec: in a user namespace, the bind mount of a script would inherit it.

@@ -79,17 +79,17 @@ func (s *Store) acquire(ctx context.Context, taskID string, r *clusterpb.Resolve
 	}
 	// The shared fetch ignores cancellation, because the first caller may cancel while other callers still need the
 	// response.
-	asked := s.flights.DoChan(name, func() (any, error) {
+	flight := s.flights.DoChan(name, func() (any, error) {
 		return s.fetch(context.WithoutCancel(ctx), request)
 	})
 	select {
 	case <-ctx.Done():
 		return context.Cause(ctx)
-	case answer := <-asked:
-		if answer.Err != nil {
-			return answer.Err
+	case result := <-flight:
+		if result.Err != nil {
+			return result.Err
 		}
-		got, _ := answer.Val.(*dispatchpb.FetchFileResponse)
+		got, _ := result.Val.(*dispatchpb.FetchFileResponse)
 		return s.linkContent(name, at, got)
 	}
 }

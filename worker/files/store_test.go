@@ -26,10 +26,10 @@ import (
 )
 
 // managers serves the content of f1 and of the template f2, and counts requests.
-type managers struct{ asked atomic.Int32 }
+type managers struct{ requests atomic.Int32 }
 
 func (m *managers) fetch(_ context.Context, r *dispatchpb.FetchFileRequest) (*dispatchpb.FetchFileResponse, error) {
-	m.asked.Add(1)
+	m.requests.Add(1)
 	switch r.GetFileId() {
 	case "f1":
 		return &dispatchpb.FetchFileResponse{Content: []byte(fmt.Sprint("s3cret ", r.GetRevision()))}, nil
@@ -141,10 +141,10 @@ func TestContentIsFetchedOncePerNode(t *testing.T) {
 	s := files.New(dir, m.fetch) // the daemon was restarted
 	provideFiles(t, s, taskWithFiles("t0", 1, key()))
 	provideFiles(t, s, taskWithFiles("next", 2, key()))
-	if n := m.asked.Load(); n != 2 {
+	if n := m.requests.Load(); n != 2 {
 		t.Errorf("%d requests to managers for two revisions, want 2", n)
 	}
-	held := func() int {
+	countStored := func() int {
 		left, err := os.ReadDir(filepath.Join(dir, "contents"))
 		if err != nil && !errors.Is(err, os.ErrNotExist) {
 			t.Fatal(err)
@@ -154,15 +154,15 @@ func TestContentIsFetchedOncePerNode(t *testing.T) {
 	if ids, err := s.Tasks(); err != nil || len(ids) != 51 {
 		t.Errorf("%d tasks have files, %v", len(ids), err)
 	}
-	if err := s.Release("next"); err != nil || held() != 1 {
-		t.Errorf("%d payloads remain, %v, want only the payload of the 50 tasks", held(), err)
+	if err := s.Release("next"); err != nil || countStored() != 1 {
+		t.Errorf("%d payloads remain, %v, want only the payload of the 50 tasks", countStored(), err)
 	}
 	for i := range 50 {
 		if err := s.Release(fmt.Sprint("t", i)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if held() != 0 {
+	if countStored() != 0 {
 		t.Error("a payload that no task uses was not removed")
 	}
 	if err := s.Release("t0"); err != nil { // idempotent, even with nothing stored

@@ -30,11 +30,11 @@ func unpack(archive []byte, at string, access configtree.Access) error {
 }
 
 // AddMountPoints creates the mount points that other mounts need inside trees. The runtime cannot create them,
-// because trees are mounted read-only. made is the result of [Store.Make], and the parameter others lists the
+// because trees are mounted read-only. trees is the result of [Store.Make], and the parameter others lists the
 // container's remaining mounts.
-func AddMountPoints(made, others []specs.Mount) error {
-	for _, tree := range made {
-		for _, m := range slices.Concat(made, others) {
+func AddMountPoints(trees, others []specs.Mount) error {
+	for _, tree := range trees {
+		for _, m := range slices.Concat(trees, others) {
 			if name, inside := strings.CutPrefix(m.Destination, tree.Destination+"/"); inside {
 				if err := addMountPoint(tree.Source, name, m); err != nil {
 					return fmt.Errorf("create the mount point %s: %w", m.Destination, err)

@@ -64,8 +64,8 @@ func TestAddMountPoints(t *testing.T) {
 	if err := errors.Join(os.WriteFile(key, nil, 0o600), os.WriteFile(tree+"/kept", []byte("x"), 0o600), os.Symlink(outside, tree+"/out")); err != nil {
 		t.Fatal(err)
 	}
-	made := []specs.Mount{{Type: "bind", Source: tree, Destination: "/app"}, {Type: "bind", Source: key, Destination: "/app/tls/key"}}
-	err := files.AddMountPoints(made, []specs.Mount{
+	created := []specs.Mount{{Type: "bind", Source: tree, Destination: "/app"}, {Type: "bind", Source: key, Destination: "/app/tls/key"}}
+	err := files.AddMountPoints(created, []specs.Mount{
 		{Type: "bind", Source: outside, Destination: "/app/node_modules"},
 		{Type: "tmpfs", Source: "tmpfs", Destination: "/app/var/cache"},
 		{Type: "bind", Source: key, Destination: "/app/kept"},
@@ -83,7 +83,7 @@ func TestAddMountPoints(t *testing.T) {
 		t.Errorf("the tree has %v, %v; want %s", got, err, want)
 	}
 
-	err = files.AddMountPoints(made, []specs.Mount{{Type: "tmpfs", Destination: "/app/out/new"}})
+	err = files.AddMountPoints(created, []specs.Mount{{Type: "tmpfs", Destination: "/app/out/new"}})
 	if _, missing := os.Stat(outside + "/new"); err == nil || missing == nil {
 		t.Errorf("a mount point behind a link that leaves the tree: %v, and outside the tree: %v", err, missing)
 	}

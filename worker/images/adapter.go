@@ -27,7 +27,7 @@ func (s storeAdapter) copy(ctx context.Context, name string, source Source) erro
 	if err != nil {
 		return err
 	}
-	if r.Digest != source.Digest || !source.holds(r) || s.cfg.Fetcher == nil {
+	if r.Digest != source.Digest || !source.hasImage(r) || s.cfg.Fetcher == nil {
 		return fmt.Errorf("image %q: the managers listed no node to fetch it from: %w", name, errdefs.ErrInvalidArgument)
 	}
 	if _, err := s.records().find(ctx, r); !errdefs.IsNotFound(err) {

@@ -57,9 +57,9 @@ func multiPlatformIndex(t *testing.T, built map[string]v1.Image) v1.ImageIndex {
 
 // ociLayout returns an OCI layout as build tools write it. The images in the parameter left are listed without their
 // content.
-func ociLayout(t *testing.T, name string, what mutate.Appendable, left ...v1.Image) []byte {
+func ociLayout(t *testing.T, name string, content mutate.Appendable, left ...v1.Image) []byte {
 	t.Helper()
-	return packedIndex(t, mutate.AppendManifests(empty.Index, mutate.IndexAddendum{Add: what, Descriptor: v1.Descriptor{
+	return packedIndex(t, mutate.AppendManifests(empty.Index, mutate.IndexAddendum{Add: content, Descriptor: v1.Descriptor{
 		Annotations: map[string]string{"org.opencontainers.image.ref.name": name},
 	}}), left...)
 }
@@ -113,14 +113,14 @@ func TestLoadWhatToolsWrite(t *testing.T) {
 		"nothing":                             {nil, "it is empty: check whether the command that wrote it failed"},
 		"truncated xz":                        {xzipped(t, archive(t, "web:1", amd))[:1<<20], "is truncated"},
 	}
-	for what, tt := range tests {
-		t.Run(what, func(t *testing.T) {
+	for name, tt := range tests {
+		t.Run(name, func(t *testing.T) {
 			loaded, err := s.Load(t.Context(), bytes.NewReader(tt.archive), quiet)
 			if tt.wantErr != "" {
 				if !errdefs.IsInvalidArgument(err) || !strings.Contains(err.Error(), tt.wantErr) {
 					t.Errorf("Load = %v, %v, want %q", loaded, err, tt.wantErr)
 				}
-				wantHeld(t, s)
+				wantStored(t, s)
 				return
 			}
 			if err != nil || len(loaded) != 1 || loaded[0].GetName() != "docker.io/library/web:1" {
@@ -141,8 +141,8 @@ func TestLoadSkipsImagesOfOtherPlatforms(t *testing.T) {
 		"an index":                           multiPlatformIndex(t, map[string]v1.Image{"arm64": arm}),
 		"an index saved on another platform": multiPlatformIndex(t, map[string]v1.Image{"amd64": imageForArch(t, "amd64"), "arm64": arm}),
 	}
-	for what, other := range tests {
-		t.Run(what, func(t *testing.T) {
+	for desc, other := range tests {
+		t.Run(desc, func(t *testing.T) {
 			index := v1.ImageIndex(empty.Index)
 			for name, add := range map[string]mutate.Appendable{"web:1": amd, "db:1": other} {
 				index = mutate.AppendManifests(index, mutate.IndexAddendum{Add: add, Descriptor: v1.Descriptor{
@@ -171,7 +171,7 @@ func TestLoadSkipsImagesOfOtherPlatforms(t *testing.T) {
 			if _, err := s.Remove(t.Context(), "web:1", false, noUsers); err != nil {
 				t.Error(err)
 			}
-			wantHeld(t, s)
+			wantStored(t, s)
 		})
 	}
 }

@@ -37,7 +37,7 @@ func (s *Store) Ensure(ctx context.Context, name string, source Source, auth str
 	}
 	return s.flights.do(ctx, flightKey{key, auth}, progress, func(ctx context.Context, progress func(Progress)) (*Image, error) {
 		record, err := s.records().find(ctx, r)
-		stored := err == nil || source.holds(r) // otherwise fetch uses the registry anyway
+		stored := err == nil || source.hasImage(r) // if not stored, fetch uses the registry anyway
 		if stored && source.Pull == clusterpb.ContainerSpec_PULL_ALWAYS && !r.IsPinned() && !source.Loaded && record.Labels[loadedLabel] == "" {
 			if fresh, ok := refresh(ctx, s, r, auth, progress); ok {
 				return s.prepare(ctx, fresh)
@@ -140,7 +140,7 @@ func (s *Store) cachedImage(r image.Ref) *Image {
 // fetch tries other nodes and then the registry.
 func (s *Store) fetch(ctx context.Context, r image.Ref, source Source, auth string, progress func(Progress)) (images.Image, error) {
 	var errPeers error
-	if source.holds(r) && s.cfg.Fetcher != nil {
+	if source.hasImage(r) && s.cfg.Fetcher != nil {
 		record, err := s.fromPeers(ctx, r, source, progress)
 		if err == nil {
 			record, err = s.records().adopt(WithAuthor(ctx, peerAuthor), r, record.Target, source.Loaded)
@@ -175,7 +175,7 @@ func (s *Store) fetch(ctx context.Context, r image.Ref, source Source, auth stri
 	return images.Image{}, fmt.Errorf("%w, %s (%w)", err, image.LoadRemedy, errPeers)
 }
 
-// holds reports whether the source's nodes have the image that r refers to.
-func (s Source) holds(r image.Ref) bool {
+// hasImage reports whether the source's nodes have the image that r refers to.
+func (s Source) hasImage(r image.Ref) bool {
 	return len(s.Addrs) > 0 && (!r.IsPinned() || s.Digest == r.Digest)
 }

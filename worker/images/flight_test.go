@@ -11,17 +11,17 @@ import (
 
 // run is a unit of work that the test drives step by step.
 type run struct {
-	begun int
-	tell  func(Progress)
-	end   chan error
-	ctx   context.Context // the context passed to work
+	started int
+	notify  func(Progress)
+	end     chan error
+	ctx     context.Context // the context passed to work
 }
 
 func newRun() *run { return &run{end: make(chan error)} }
 
-func (r *run) work(ctx context.Context, tell func(Progress)) (*Image, error) {
-	r.begun++
-	r.ctx, r.tell = ctx, tell
+func (r *run) work(ctx context.Context, notify func(Progress)) (*Image, error) {
+	r.started++
+	r.ctx, r.notify = ctx, notify
 	select {
 	case err := <-r.end:
 		return &Image{Name: "web"}, err
@@ -32,11 +32,11 @@ func (r *run) work(ctx context.Context, tell func(Progress)) (*Image, error) {
 
 // caller is a client that requests an image.
 type caller struct {
-	heard  []string
-	cancel context.CancelFunc
-	done   bool
-	image  *Image
-	err    error
+	received []string
+	cancel   context.CancelFunc
+	done     bool
+	image    *Image
+	err      error
 }
 
 // call starts a caller and returns once it is blocked.
@@ -45,7 +45,7 @@ func call(t *testing.T, wg *sync.WaitGroup, f *flights, key string, r *run) *cal
 	ctx, cancel := context.WithCancel(t.Context())
 	c := &caller{cancel: cancel}
 	wg.Go(func() {
-		c.image, c.err = f.do(ctx, flightKey{image: key}, func(p Progress) { c.heard = append(c.heard, p.Stage) }, r.work)
+		c.image, c.err = f.do(ctx, flightKey{image: key}, func(p Progress) { c.received = append(c.received, p.Stage) }, r.work)
 		c.done = true
 	})
 	synctest.Wait()
@@ -72,22 +72,22 @@ func TestCallersForOneImageShareTheWork(t *testing.T) {
 				r, other := newRun(), newRun()
 				callers := []*caller{call("web", r), call("web", r), call("web", r)}
 				call("db", other)
-				r.tell(Progress{Stage: "fetching"})
+				r.notify(Progress{Stage: "fetching"})
 				r.end <- failure
 				other.end <- nil
 				synctest.Wait()
-				if r.begun != 1 || other.begun != 1 {
-					t.Errorf("the operation started %d times, the other operation %d times, want once each", r.begun, other.begun)
+				if r.started != 1 || other.started != 1 {
+					t.Errorf("the operation started %d times, the other operation %d times, want once each", r.started, other.started)
 				}
 				for i, c := range callers {
-					if !c.done || !errors.Is(c.err, failure) || len(c.heard) != 1 {
-						t.Errorf("caller %d: done %t with %v, progress %v", i, c.done, c.err, c.heard)
+					if !c.done || !errors.Is(c.err, failure) || len(c.received) != 1 {
+						t.Errorf("caller %d: done %t with %v, progress %v", i, c.done, c.err, c.received)
 					}
 				}
 				next := newRun() // earlier results are not cached
 				call("web", next)
 				next.end <- nil
-				if next.begun != 1 {
+				if next.started != 1 {
 					t.Error("a later caller got an earlier caller's result")
 				}
 			})
@@ -118,14 +118,14 @@ func TestLateCallerReceivesCurrentProgress(t *testing.T) {
 	withFlights(t, func(call func(string, *run) *caller) {
 		r := newRun()
 		first := call("web", r)
-		r.tell(Progress{Stage: "resolving"})
+		r.notify(Progress{Stage: "resolving"})
 		second := call("web", r)
-		r.tell(Progress{Stage: "fetching"})
+		r.notify(Progress{Stage: "fetching"})
 		r.end <- nil
 		synctest.Wait()
 		for i, c := range []*caller{first, second} {
-			if !slices.Equal(c.heard, []string{"resolving", "fetching"}) {
-				t.Errorf("caller %d heard %v", i, c.heard)
+			if !slices.Equal(c.received, []string{"resolving", "fetching"}) {
+				t.Errorf("caller %d heard %v", i, c.received)
 			}
 		}
 	})
@@ -136,14 +136,14 @@ func TestCanceledCallerReceivesNoProgress(t *testing.T) {
 	withFlights(t, func(call func(string, *run) *caller) {
 		r := newRun()
 		first, second := call("web", r), call("web", r)
-		r.tell(Progress{Stage: "resolving"})
+		r.notify(Progress{Stage: "resolving"})
 		first.cancel()
 		synctest.Wait()
-		r.tell(Progress{Stage: "fetching"})
+		r.notify(Progress{Stage: "fetching"})
 		r.end <- nil
 		synctest.Wait()
-		if len(first.heard) != 1 || len(second.heard) != 2 {
-			t.Errorf("the canceled caller received %v, the waiting caller %v", first.heard, second.heard)
+		if len(first.received) != 1 || len(second.received) != 2 {
+			t.Errorf("the canceled caller received %v, the waiting caller %v", first.received, second.received)
 		}
 	})
 }
@@ -162,8 +162,8 @@ func TestWorkIsCanceledWithLastCaller(t *testing.T) {
 		c := call("web", next)
 		next.end <- nil
 		synctest.Wait()
-		if next.begun != 1 || c.err != nil {
-			t.Errorf("begun %d times, %v", next.begun, c.err)
+		if next.started != 1 || c.err != nil {
+			t.Errorf("begun %d times, %v", next.started, c.err)
 		}
 	})
 }
@@ -203,9 +203,9 @@ func TestConcurrentTransfersAreLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := make(transferSlots, maxTransfers)
 		var stages []string
-		told := func(p Progress) { stages = append(stages, p.Stage) }
+		onProgress := func(p Progress) { stages = append(stages, p.Stage) }
 		for range maxTransfers {
-			if err := s.take(t.Context(), told); err != nil {
+			if err := s.take(t.Context(), onProgress); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -214,7 +214,7 @@ func TestConcurrentTransfersAreLimited(t *testing.T) {
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		waits := make(chan error, 1)
-		go func() { waits <- s.take(ctx, told) }()
+		go func() { waits <- s.take(ctx, onProgress) }()
 		synctest.Wait()
 		if len(waits) > 0 || len(stages) != 1 || stages[0] != "waiting" {
 			t.Errorf("stages = %v, want a caller over the limit to wait", stages)
@@ -224,7 +224,7 @@ func TestConcurrentTransfersAreLimited(t *testing.T) {
 			t.Errorf("take = %v", err)
 		}
 		<-s
-		if err := s.take(t.Context(), told); err != nil {
+		if err := s.take(t.Context(), onProgress); err != nil {
 			t.Errorf("take = %v after a slot was freed", err)
 		}
 	})

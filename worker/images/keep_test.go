@@ -42,7 +42,7 @@ func TestMovedTagKeepsContentWithoutDigestRecord(t *testing.T) {
 		t.Fatal(err)
 	}
 	load(t, s, "web:1", sample(t))
-	wantHeld(t, s, "web:1", "web@"+first)
+	wantStored(t, s, "web:1", "web@"+first)
 }
 
 // TestMovedTagKeepsContent checks that a tag's previous content is kept, because a service may roll
@@ -63,13 +63,13 @@ func TestMovedTagKeepsContent(t *testing.T) {
 	if img, err := restarted.Ensure(t.Context(), "web:1", images.Source{}, "", quiet); err != nil || img.Digest.String() != second {
 		t.Errorf("web:1 is %+v, %v, want the last one", img, err)
 	}
-	wantHeld(t, s, "web:1", "web@"+first)
+	wantStored(t, s, "web:1", "web@"+first)
 
 	t.Run("remove the tag's previous content", func(t *testing.T) {
 		if removed, err := s.Remove(t.Context(), "web@"+first, false, noUsers); err != nil || len(removed.GetUntagged()) != 1 {
 			t.Errorf("Remove = %v, %v", removed, err)
 		}
-		wantHeld(t, s, "web:1")
+		wantStored(t, s, "web:1")
 	})
 	t.Run("content is removed with its last tag", func(t *testing.T) {
 		if _, err := s.Remove(t.Context(), "web@"+second, false, noUsers); !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "it is tagged as web:1") {
@@ -78,7 +78,7 @@ func TestMovedTagKeepsContent(t *testing.T) {
 		if removed, err := s.Remove(t.Context(), "web:1", false, noUsers); err != nil || len(removed.GetUntagged()) != 1 {
 			t.Errorf("Remove = %v, %v", removed, err)
 		}
-		wantHeld(t, s)
+		wantStored(t, s)
 	})
 }
 
@@ -92,9 +92,9 @@ func noUsers(context.Context, *dispatchpb.FindImageUsersRequest) (*dispatchpb.Fi
 func TestRemoveRejectsImageNeededByCluster(t *testing.T) {
 	const forced = "; --force removes it from this node anyway"
 	tests := map[string]struct {
-		answer *dispatchpb.FindImageUsersResponse
-		err    error
-		want   string
+		resp *dispatchpb.FindImageUsersResponse
+		err  error
+		want string
 	}{
 		"one service":               {&dispatchpb.FindImageUsersResponse{Services: []string{"a"}}, nil, `conflict: image "web:1" is used by service a` + forced},
 		"services":                  {&dispatchpb.FindImageUsersResponse{Services: []string{"a", "b"}, More: 3}, nil, `conflict: image "web:1" is used by services a, b (and 3 more)` + forced},
@@ -105,24 +105,24 @@ func TestRemoveRejectsImageNeededByCluster(t *testing.T) {
 	dgst := load(t, s, "web:1", sample(t))
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
-			asked := func(_ context.Context, r *dispatchpb.FindImageUsersRequest) (*dispatchpb.FindImageUsersResponse, error) {
+			findUsers := func(_ context.Context, r *dispatchpb.FindImageUsersRequest) (*dispatchpb.FindImageUsersResponse, error) {
 				if !slices.Equal(r.GetNames(), []string{"docker.io/library/web:1"}) || r.GetDigest() != dgst {
 					t.Errorf("unexpected image users request %v", r)
 				}
-				return tt.answer, tt.err
+				return tt.resp, tt.err
 			}
-			if _, err := s.Remove(t.Context(), "web:1", false, asked); err == nil || !strings.HasPrefix(err.Error(), tt.want) || errdefs.IsUnavailable(err) != (tt.err != nil) {
+			if _, err := s.Remove(t.Context(), "web:1", false, findUsers); err == nil || !strings.HasPrefix(err.Error(), tt.want) || errdefs.IsUnavailable(err) != (tt.err != nil) {
 				t.Errorf("Remove = %v, want %s", err, tt.want)
 			}
-			wantHeld(t, s, "web:1")
+			wantStored(t, s, "web:1")
 		})
 	}
 	t.Run("force skips the manager query", func(t *testing.T) {
-		went, err := s.Remove(t.Context(), "web:1", true, nil)
-		if err != nil || !slices.Equal(went.GetDeleted(), []string{dgst}) {
-			t.Errorf("Remove = %v, %v", went, err)
+		resp, err := s.Remove(t.Context(), "web:1", true, nil)
+		if err != nil || !slices.Equal(resp.GetDeleted(), []string{dgst}) {
+			t.Errorf("Remove = %v, %v", resp, err)
 		}
-		wantHeld(t, s)
+		wantStored(t, s)
 	})
 }
 
@@ -144,24 +144,24 @@ func TestRemoveOneOfTwoTags(t *testing.T) {
 	if _, err := s.Remove(t.Context(), "web:1", false, named); !errdefs.IsFailedPrecondition(err) {
 		t.Errorf("Remove of the tag that a spec names = %v", err)
 	}
-	if went, err := s.Remove(t.Context(), "web:2", false, named); err != nil || len(went.GetUntagged()) != 1 || len(went.GetDeleted()) != 0 {
-		t.Errorf("Remove of the other tag = %v, %v", went, err)
+	if resp, err := s.Remove(t.Context(), "web:2", false, named); err != nil || len(resp.GetUntagged()) != 1 || len(resp.GetDeleted()) != 0 {
+		t.Errorf("Remove of the other tag = %v, %v", resp, err)
 	}
-	wantHeld(t, s, "web:1")
-	if went, err := s.Remove(t.Context(), "web:1", false, noUsers); err != nil || !slices.Equal(went.GetDeleted(), []string{dgst}) {
-		t.Errorf("Remove of the last tag = %v, %v", went, err)
+	wantStored(t, s, "web:1")
+	if resp, err := s.Remove(t.Context(), "web:1", false, noUsers); err != nil || !slices.Equal(resp.GetDeleted(), []string{dgst}) {
+		t.Errorf("Remove of the last tag = %v, %v", resp, err)
 	}
 }
 
-// wantHeld checks the node's images by their short names.
-func wantHeld(t *testing.T, s *images.Store, want ...string) {
+// wantStored checks the node's images by their short names.
+func wantStored(t *testing.T, s *images.Store, want ...string) {
 	t.Helper()
-	held, err := s.Held(t.Context())
+	stored, err := s.Held(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
 	var got []string
-	for _, i := range held {
+	for _, i := range stored {
 		got = append(got, strings.TrimPrefix(i.GetName(), "docker.io/library/"))
 	}
 	slices.Sort(got)
@@ -183,11 +183,11 @@ func TestCopyOfALoadedImage(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	held, err := s.Held(t.Context())
-	if err != nil || len(held) != 2 {
-		t.Fatalf("Held = %v, %v", held, err)
+	stored, err := s.Held(t.Context())
+	if err != nil || len(stored) != 2 {
+		t.Fatalf("Held = %v, %v", stored, err)
 	}
-	for _, i := range held {
+	for _, i := range stored {
 		if !i.GetLoaded() || i.GetTaggedAt() != 0 {
 			t.Errorf("%v, want a copy of the loaded image", i)
 		}
@@ -207,7 +207,7 @@ func TestFetchCopiesAndDropUnneededImages(t *testing.T) {
 	if err := imageStore.Copy(t.Context(), "web:1@"+dgst, source); err != nil {
 		t.Fatal(err)
 	}
-	wantHeld(t, s, "ours:1", "web:1")
+	wantStored(t, s, "ours:1", "web:1")
 	spare, err := imageStore.Spare(t.Context())
 	if err != nil || len(spare) != 1 || spare[0].String() != dgst {
 		t.Errorf("Spare = %v, %v, want the copy", spare, err)
@@ -218,7 +218,7 @@ func TestFetchCopiesAndDropUnneededImages(t *testing.T) {
 	if err := imageStore.Discard(t.Context(), digestOf(dgst)); err != nil {
 		t.Error(err)
 	}
-	wantHeld(t, s, "ours:1")
+	wantStored(t, s, "ours:1")
 	if err := imageStore.Copy(t.Context(), "web:1", source); !errdefs.IsInvalidArgument(err) {
 		t.Errorf("Copy without a digest = %v", err)
 	}

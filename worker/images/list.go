@@ -32,15 +32,15 @@ func (s *Store) Held(ctx context.Context) ([]*clusterpb.NodeImage, error) {
 		return nil, fmt.Errorf("list images: %w", err)
 	}
 	records = withoutDuplicates(records)
-	held := make([]*clusterpb.NodeImage, 0, len(records))
+	nodeImages := make([]*clusterpb.NodeImage, 0, len(records))
 	for _, record := range records {
 		reported := s.nodeImage(ctx, record)
 		if author := record.Labels[authorLabel]; author != "" && author != peerAuthor && isTag(record) {
 			reported.Name += "@" + reported.GetDigest()
 		}
-		held = append(held, reported)
+		nodeImages = append(nodeImages, reported)
 	}
-	return held, nil
+	return nodeImages, nil
 }
 
 // List returns the node's image records, sorted by name, and a function that describes a record for

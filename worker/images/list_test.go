@@ -104,9 +104,9 @@ func TestHeldMarksTheTagsOfDeployers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	held, err := New(Config{Client: c}).Held(t.Context())
+	stored, err := New(Config{Client: c}).Held(t.Context())
 	var got []string
-	for _, i := range held {
+	for _, i := range stored {
 		got = append(got, i.GetName())
 	}
 	want := []string{"docker.io/library/web:0", "docker.io/library/web:1", "docker.io/library/web:2@" + digest.FromString("user ann").String()}

@@ -156,7 +156,7 @@ func TestRestrictedCallerCannotReachOtherImages(t *testing.T) {
 	load(t, s, "billing/api:1", secret)
 	must(0, thintar.Shrink(&thin, bytes.NewReader(saved.Bytes()), func(digest.Digest) bool { return true }))
 	errorOf := func(_ any, err error) error { return err }
-	for what, tt := range map[string]struct{ got, want error }{
+	for desc, tt := range map[string]struct{ got, want error }{
 		"load another name":   {errorOf(s.Load(ctx, bytes.NewReader(archive(t, "billing/api:2", own)), quiet)), errdefs.ErrPermissionDenied},
 		"load without a blob": {errorOf(s.Load(ctx, without(saved.Bytes(), firstLayer(secret).Hex), quiet)), errdefs.ErrInvalidArgument},
 		"load a thin archive": {errorOf(s.Load(ctx, &thin, quiet)), errdefs.ErrInvalidArgument},
@@ -167,15 +167,15 @@ func TestRestrictedCallerCannotReachOtherImages(t *testing.T) {
 		"push":                {errorOf(images.Push(ctx, s, &controlpb.PushImageRequest{Image: "billing/api", AllTags: true}, quiet)), errdefs.ErrNotFound},
 	} {
 		if !errors.Is(tt.got, tt.want) {
-			t.Errorf("%s: %v, want %v", what, tt.got, tt.want)
+			t.Errorf("%s: %v, want %v", desc, tt.got, tt.want)
 		}
 	}
 	if records, _, err := s.List(ctx); err != nil || len(records) != 1 {
 		t.Errorf("listed %v, %v", records, err)
 	}
-	asked := []string{firstLayer(own).String(), firstLayer(secret).String()}
-	if found := must(images.FindBlobs(ctx, s, asked)); !slices.Equal(found, asked[:1]) {
-		t.Errorf("found the blobs %v, want %v", found, asked[:1])
+	requested := []string{firstLayer(own).String(), firstLayer(secret).String()}
+	if found := must(images.FindBlobs(ctx, s, requested)); !slices.Equal(found, requested[:1]) {
+		t.Errorf("found the blobs %v, want %v", found, requested[:1])
 	}
 	thin.Reset()
 	must(0, thintar.Shrink(&thin, bytes.NewReader(archive(t, "shop/web:2", own)), func(digest.Digest) bool { return true }))
@@ -255,5 +255,5 @@ func TestRemovedTagLeavesNoRepository(t *testing.T) {
 	load(t, s, "web:1", sample(t))
 	must(0, images.Tag(t.Context(), s, "web:1", "copy:1"))
 	must(s.Remove(t.Context(), "copy:1", false, noUsers))
-	wantHeld(t, s, "web:1")
+	wantStored(t, s, "web:1")
 }

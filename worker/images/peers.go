@@ -156,12 +156,12 @@ type peerBody struct {
 	digest digest.Digest
 	want   int64 // expected size; 0 if unknown
 
-	offset int64
-	size   int64
-	left   []string  // the nodes to try next
-	asked  bool      // true once the left field is initialized
-	from   *peerRead // current node, or nil
-	failed error
+	offset      int64
+	size        int64
+	left        []string  // the nodes to try next
+	initialized bool      // true once the left field is initialized
+	from        *peerRead // current node, or nil
+	failed      error
 }
 
 // peerRead is a read of a blob from one node.
@@ -180,9 +180,9 @@ func (b *peerBody) Read(p []byte) (int, error) {
 			}
 		}
 		from := b.from
-		heard := b.startTimeout(from)
+		finish := b.startTimeout(from)
 		n, err := from.body.Read(p)
-		err = heard(err)
+		err = finish(err)
 		b.offset += int64(n)
 		switch {
 		case err == nil:
@@ -201,8 +201,8 @@ func (b *peerBody) Read(p []byte) (int, error) {
 
 // open requests the blob from the next node.
 func (b *peerBody) open() error {
-	if !b.asked {
-		b.left, b.asked = b.peers.order(), true
+	if !b.initialized {
+		b.left, b.initialized = b.peers.order(), true
 	}
 	for len(b.left) > 0 {
 		addr := b.left[0]
@@ -226,9 +226,9 @@ func (b *peerBody) open() error {
 func (b *peerBody) openAt(addr string) error {
 	ctx, cancel := context.WithCancelCause(b.ctx)
 	next := &peerRead{addr: addr, cancel: cancel}
-	heard := b.startTimeout(next)
+	finish := b.startTimeout(next)
 	body, size, err := b.peers.fetcher.FetchBlob(ctx, addr, b.digest.String(), b.offset)
-	if err = heard(err); err == nil && b.want > 0 && size != b.want {
+	if err = finish(err); err == nil && b.want > 0 && size != b.want {
 		err = fmt.Errorf("its copy of the blob has %d bytes, expected %d", size, b.want)
 	}
 	if err != nil {
@@ -246,7 +246,7 @@ func (b *peerBody) openAt(addr string) error {
 // startTimeout starts a timer that cancels the read from a node if the node sends nothing for too long.
 // Call the returned function with the result of the read. It stops the timer and annotates the error if
 // the timeout caused it.
-func (b *peerBody) startTimeout(to *peerRead) (heard func(error) error) {
+func (b *peerBody) startTimeout(to *peerRead) (finish func(error) error) {
 	timer := time.AfterFunc(b.peers.stallTimeout, func() { to.cancel(errPeerTimeout) })
 	return func(err error) error {
 		if timer.Stop() || err == nil {
@@ -264,7 +264,7 @@ func (b *peerBody) Seek(offset int64, whence int) (int64, error) {
 	}
 	if offset != b.offset || b.from == nil {
 		_ = b.Close()
-		b.offset, b.asked = offset, false
+		b.offset, b.initialized = offset, false
 	}
 	return offset, nil
 }

@@ -21,14 +21,14 @@ import (
 // "hangs", "falls silent" (hangs halfway), "lacks it", "weak" (fails halfway), "short" (returns EOF
 // halfway), "cut" (reports half the blob as its full size) or "forged" (returns other content).
 type cluster struct {
-	blob  []byte
-	nodes map[string]string
-	asked []string // ADDR@OFFSET
-	open  int
+	blob      []byte
+	nodes     map[string]string
+	requested []string // ADDR@OFFSET
+	open      int
 }
 
 func (c *cluster) FetchBlob(ctx context.Context, addr, _ string, offset int64) (io.ReadCloser, int64, error) {
-	c.asked = append(c.asked, fmt.Sprint(addr, "@", offset))
+	c.requested = append(c.requested, fmt.Sprint(addr, "@", offset))
 	content := c.blob
 	switch c.nodes[addr] {
 	case "away":
@@ -76,9 +76,9 @@ func (c *closer) Close() error { c.closed(); return nil }
 func newPeerCluster(blob string, nodes ...string) (*cluster, *peers) {
 	c := &cluster{blob: []byte(blob), nodes: make(map[string]string)}
 	p := &peers{fetcher: c, name: "docker.io/library/web:1", digest: digest.FromString(blob), stallTimeout: time.Second}
-	for i, how := range nodes {
+	for i, behavior := range nodes {
 		addr := fmt.Sprint("n", i)
-		c.nodes[addr], p.addrs = how, append(p.addrs, addr)
+		c.nodes[addr], p.addrs = behavior, append(p.addrs, addr)
 	}
 	return c, p
 }
@@ -86,9 +86,9 @@ func newPeerCluster(blob string, nodes ...string) (*cluster, *peers) {
 // A blob transfer resumes on the next node at the offset where the previous node stopped.
 func TestBlobReadFailsOverToNextNode(t *testing.T) {
 	tests := map[string]struct {
-		nodes []string
-		asked string
-		err   string // a substring, or "" if the blob is complete
+		nodes     []string
+		requested string
+		err       string // a substring, or "" if the blob is complete
 	}{
 		"first node succeeds":             {[]string{"ok", "ok"}, "n0@0", ""},
 		"first node unreachable":          {[]string{"away", "ok"}, "n0@0 n1@0", ""},
@@ -119,8 +119,8 @@ func TestBlobReadFailsOverToNextNode(t *testing.T) {
 			if tt.err != "" && (err == nil || !strings.Contains(err.Error(), tt.err)) {
 				t.Errorf("error %v, want one with %q", err, tt.err)
 			}
-			if asked := strings.Join(c.asked, " "); asked != tt.asked {
-				t.Errorf("asked %q, want %q", asked, tt.asked)
+			if requested := strings.Join(c.requested, " "); requested != tt.requested {
+				t.Errorf("asked %q, want %q", requested, tt.requested)
 			}
 			if err := body.Close(); err != nil || c.open != 0 {
 				t.Errorf("%d streams are left open, %v", c.open, err)
@@ -131,19 +131,19 @@ func TestBlobReadFailsOverToNextNode(t *testing.T) {
 
 // A node that hangs costs one timeout per transfer.
 func TestHungNodeCostsOneTimeout(t *testing.T) {
-	for _, how := range []string{"hangs", "falls silent"} {
+	for _, behavior := range []string{"hangs", "falls silent"} {
 		synctest.Test(t, func(t *testing.T) {
-			c, p := newPeerCluster("01234567", how, how, "ok")
+			c, p := newPeerCluster("01234567", behavior, behavior, "ok")
 			start := time.Now()
 			for range 3 {
 				body := &peerBody{ctx: t.Context(), peers: p, digest: p.digest}
 				if got, err := io.ReadAll(body); err != nil || string(got) != "01234567" {
-					t.Errorf("%s: read %q, %v", how, got, err)
+					t.Errorf("%s: read %q, %v", behavior, got, err)
 				}
 				_ = body.Close()
 			}
 			if took := time.Since(start); took != 2*time.Second || c.open != 0 {
-				t.Errorf("%s: three blobs took %s, want a second for each node that hangs; %d streams are open", how, took, c.open)
+				t.Errorf("%s: three blobs took %s, want a second for each node that hangs; %d streams are open", behavior, took, c.open)
 			}
 		})
 	}
@@ -165,8 +165,8 @@ func TestBlobTransferResumes(t *testing.T) {
 	if got, err := io.ReadAll(body); string(got) != "234567" || err != nil {
 		t.Errorf("read %q, %v", got, err)
 	}
-	if asked := strings.Join(c.asked, " "); asked != "n0@6 n0@2 n1@6" {
-		t.Errorf("asked %q", asked)
+	if requested := strings.Join(c.requested, " "); requested != "n0@6 n0@2 n1@6" {
+		t.Errorf("asked %q", requested)
 	}
 	if _, err := body.Seek(0, io.SeekEnd); !errors.Is(err, errors.ErrUnsupported) {
 		t.Errorf("Seek from the end = %v, want unsupported", err)
@@ -180,8 +180,8 @@ func TestBlobReadStopsOnCancel(t *testing.T) {
 	if _, err := io.ReadAll(&peerBody{ctx: ctx, peers: p, digest: p.digest}); !errors.Is(err, errStalled) {
 		t.Errorf("error %v, want the reason", err)
 	}
-	if len(c.asked) != 1 {
-		t.Errorf("requested %v after the caller canceled", c.asked)
+	if len(c.requested) != 1 {
+		t.Errorf("requested %v after the caller canceled", c.requested)
 	}
 }
 
@@ -233,8 +233,8 @@ func TestInvalidDigestFromNode(t *testing.T) {
 	for _, named := range []digest.Digest{"", "web", "sha256:", "sha256:00", "md5:d41d8cd98f00b204e9800998ecf8427e"} {
 		c, p := newPeerCluster(`{"config":{}}`, "ok")
 		p.digest = named
-		if _, _, err := p.Resolve(t.Context(), ""); !errdefs.IsInvalidArgument(err) || len(c.asked) > 0 {
-			t.Errorf("%q: %v, asked %v", named, err, c.asked)
+		if _, _, err := p.Resolve(t.Context(), ""); !errdefs.IsInvalidArgument(err) || len(c.requested) > 0 {
+			t.Errorf("%q: %v, asked %v", named, err, c.requested)
 		}
 	}
 }

@@ -37,8 +37,8 @@ func singleLayerImage(architecture string, layer v1.Layer) v1.Image {
 	return must(mutate.AppendLayers(must(mutate.ConfigFile(empty.Image, config)), layer))
 }
 
-// TestTagSavePush covers the hard case: an image for two platforms whose layer the node has already
-// unpacked from another blob.
+// TestTagSavePush covers the hard case: an image for two platforms, with a layer that the node has already unpacked
+// from a different blob.
 func TestTagSavePush(t *testing.T) {
 	ctx, s, emptyTar := t.Context(), store(t, nil), make([]byte, 1024)
 	opener := func(data []byte) tarball.Opener {
@@ -93,8 +93,8 @@ func TestTagSavePush(t *testing.T) {
 			t.Fatalf("Push = %v, %v; %d still count as loaded", pushed, err, given())
 		}
 		for _, p := range pushed {
-			there := must(remote.Image(must(name.NewTag(p.GetName())), asAnn))
-			if err := validate.Image(there); err != nil || must(there.Digest()).String() != p.GetDigest() {
+			remoteImage := must(remote.Image(must(name.NewTag(p.GetName())), asAnn))
+			if err := validate.Image(remoteImage); err != nil || must(remoteImage.Digest()).String() != p.GetDigest() {
 				t.Errorf("%v in the registry: %v", p, err)
 			}
 		}
@@ -104,8 +104,8 @@ func TestTagSavePush(t *testing.T) {
 			t.Fatal(err)
 		}
 		must(images.Push(ctx, s, &controlpb.PushImageRequest{Image: source + "/both:2", RegistryAuth: auth}, quiet))
-		if there := must(remote.Head(must(name.NewTag(source+"/both:2")), asAnn)); there.Digest.String() != id {
-			t.Errorf("the registry has %s, want the index %s", there.Digest, id)
+		if remoteImage := must(remote.Head(must(name.NewTag(source+"/both:2")), asAnn)); remoteImage.Digest.String() != id {
+			t.Errorf("the registry has %s, want the index %s", remoteImage.Digest, id)
 		}
 	})
 	t.Run("save", func(t *testing.T) {

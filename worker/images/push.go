@@ -130,12 +130,12 @@ func push(ctx context.Context, s *Store, record images.Image, platform string, l
 // upload pushes a tag and returns the descriptor that the tag now resolves to. If the repository already has the
 // image's complete index, the tag points to that index and keeps its other platforms. Otherwise the tag points to the
 // part of the image that the node stores completely (the parameter own).
-func upload(ctx context.Context, registry *registryhosts.Registry, source content.Provider, tag image.Ref, whole, own ocispec.Descriptor) (ocispec.Descriptor, error) {
+func upload(ctx context.Context, registry *registryhosts.Registry, source content.Provider, tag image.Ref, index, own ocispec.Descriptor) (ocispec.Descriptor, error) {
 	tagOnly := false
-	if whole.Digest != own.Digest {
-		_, _, err := registry.Resolve(ctx, tag.Pin(whole.Digest).Exact())
+	if index.Digest != own.Digest {
+		_, _, err := registry.Resolve(ctx, tag.Pin(index.Digest).Exact())
 		if err == nil {
-			own, tagOnly = whole, true
+			own, tagOnly = index, true
 			// A repository that does not exist yet may return NotFound or PermissionDenied.
 		} else if !errdefs.IsNotFound(err) && !errdefs.IsPermissionDenied(registry.Refusal(err)) {
 			return own, err

@@ -177,8 +177,8 @@ func TestLoadListRemove(t *testing.T) {
 			t.Errorf("Remove(%s) = %v, %v", id, removed, err)
 		}
 	}
-	if held, err := s.Held(t.Context()); err != nil || len(held) != 0 {
-		t.Errorf("Held = %v, %v", held, err)
+	if stored, err := s.Held(t.Context()); err != nil || len(stored) != 0 {
+		t.Errorf("Held = %v, %v", stored, err)
 	}
 }
 
@@ -281,9 +281,9 @@ func TestFetchFromOtherNodes(t *testing.T) {
 	if most.Load() < 3<<20 {
 		t.Errorf("progress reported a total of at most %d bytes", most.Load())
 	}
-	held, err := s.Held(t.Context())
-	if err != nil || len(held) != 1 || held[0].GetName() != "docker.io/library/web:1" || held[0].GetTaggedAt() != 0 {
-		t.Errorf("Held = %v, %v, want an untagged copy", held, err)
+	stored, err := s.Held(t.Context())
+	if err != nil || len(stored) != 1 || stored[0].GetName() != "docker.io/library/web:1" || stored[0].GetTaggedAt() != 0 {
+		t.Errorf("Held = %v, %v, want an untagged copy", stored, err)
 	}
 }
 
@@ -352,9 +352,9 @@ func testPullPolicy(t *testing.T, s *images.Store) {
 		}
 		return must(img.Digest()).String()
 	}
-	expect := func(when string, pull clusterpb.ContainerSpec_Pull, want string) {
+	expect := func(stage string, pull clusterpb.ContainerSpec_Pull, want string) {
 		if img, err := s.Ensure(t.Context(), tag, images.Source{Pull: pull}, "", quiet); err != nil || img.Digest.String() != want {
-			t.Errorf("%s, %s: got %v, %v, want %s", when, pull, img, err, want)
+			t.Errorf("%s, %s: got %v, %v, want %s", stage, pull, img, err, want)
 		}
 	}
 	first := push()
@@ -453,12 +453,12 @@ func TestUnresponsiveRegistry(t *testing.T) {
 	}
 	t.Cleanup(func() { _ = l.Close() })
 	s := store(t, nil)
-	began := time.Now()
+	start := time.Now()
 	_, err = s.Ensure(t.Context(), l.Addr().String()+"/web:1", images.Source{}, "", quiet)
 	if err == nil || !strings.Contains(err.Error(), "nothing received for 2s") {
 		t.Errorf("Ensure = %v", err)
 	}
-	if took := time.Since(began); took > 10*time.Second {
+	if took := time.Since(start); took > 10*time.Second {
 		t.Errorf("took %v", took)
 	}
 }

@@ -58,7 +58,7 @@ func removeRecords(ctx context.Context, s *Store, records []images.Image, name s
 	if err != nil {
 		return nil, fmt.Errorf("list images: %w", err)
 	}
-	went := &controlpb.RemoveImageResponse{}
+	resp := &controlpb.RemoveImageResponse{}
 	var errs []error
 	for _, r := range removals(records, all) {
 		r.users = used[r.content]
@@ -72,23 +72,23 @@ func removeRecords(ctx context.Context, s *Store, records []images.Image, name s
 			err = r.checkRemovable(ctx, users)
 		}
 		if err == nil {
-			err = s.remove(ctx, r, went)
+			err = s.remove(ctx, r, resp)
 		}
 		errs = append(errs, err)
 	}
-	if len(went.GetUntagged())+len(went.GetDeleted()) > 0 {
+	if len(resp.GetUntagged())+len(resp.GetDeleted()) > 0 {
 		s.changed.Notify()
 	}
-	return went, errors.Join(errs...)
+	return resp, errors.Join(errs...)
 }
 
 // removal describes the records to remove for one digest.
 type removal struct {
 	content digest.Digest
-	// asked are the tags to remove, or the digest records if no tag was requested. rest are the other
+	// selected are the tags to remove, or the digest records if no tag was requested. rest are the other
 	// digest records, which are also removed if no tag is left.
-	asked, rest []images.Image
-	// emptied are the digest records of the repositories that lose their last tag for the content. It is set only if a
+	selected, rest []images.Image
+	// emptied are the digest records of the repositories in which the content loses its last tag. It is set only if a
 	// tag in another repository (see left) keeps the content.
 	emptied []images.Image
 	// left is a tag that is not being removed, or "" if there is none.
@@ -102,27 +102,27 @@ type removal struct {
 }
 
 // removals groups the requested records by content.
-func removals(asked, all []images.Image) (list []removal) {
-	for _, record := range asked {
+func removals(selected, all []images.Image) (list []removal) {
+	for _, record := range selected {
 		content := record.Target.Digest
 		if slices.ContainsFunc(list, func(r removal) bool { return r.content == content }) {
 			continue
 		}
 		r := removal{content: content}
 		for _, other := range all {
-			going := slices.ContainsFunc(asked, func(i images.Image) bool { return i.Name == other.Name })
+			isSelected := slices.ContainsFunc(selected, func(i images.Image) bool { return i.Name == other.Name })
 			switch tag := isTag(other); {
 			case other.Target.Digest != content:
-			case tag && going:
-				r.asked = append(r.asked, other)
+			case tag && isSelected:
+				r.selected = append(r.selected, other)
 			case tag:
 				r.left = other.Name
 			default:
 				r.rest = append(r.rest, other)
 			}
 		}
-		if len(r.asked) == 0 { // untagged content was requested by digest
-			r.asked, r.rest = r.rest, nil
+		if len(r.selected) == 0 { // untagged content was requested by digest
+			r.selected, r.rest = r.rest, nil
 		} else if r.left != "" {
 			r.emptied = emptiedRecords(r, all)
 		}
@@ -138,21 +138,21 @@ func emptiedRecords(r removal, all []images.Image) []images.Image {
 		count := func(list []images.Image) int {
 			return len(slices.DeleteFunc(slices.Clone(list), func(tag images.Image) bool { return !isTag(tag) || digestName(tag) != record.Name }))
 		}
-		return record.Labels[taggedAtLabel] != "" || count(r.asked) == 0 || count(r.asked) < count(all)
+		return record.Labels[taggedAtLabel] != "" || count(r.selected) == 0 || count(r.selected) < count(all)
 	})
 }
 
 // tagged reports whether the removal is for tags rather than untagged content.
-func (r removal) tagged() bool { return isTag(r.asked[0]) }
+func (r removal) tagged() bool { return isTag(r.selected[0]) }
 
 // authorize checks that the caller may remove the records. If the caller may not write one of the other digest records,
 // that record remains and keeps the content.
 func (r *removal) authorize(ctx context.Context) error {
 	// A dangling record is removed along with the named records, so it is checked only if no named record was
 	// requested.
-	named := slices.DeleteFunc(slices.Clone(r.asked), isDangling)
+	named := slices.DeleteFunc(slices.Clone(r.selected), isDangling)
 	if len(named) == 0 {
-		named = r.asked
+		named = r.selected
 	}
 	for _, record := range named {
 		if err := checkWrite(ctx, record); err != nil {
@@ -177,7 +177,7 @@ func (r removal) checkStandalone(force bool) error {
 		switch state := u.standalone.GetState(); {
 		case u.standalone == nil:
 		case !r.byID && r.tagged():
-			soft = conflict(displayName(r.asked[0]), "must be forced", fmt.Sprintf("container %.12s is using its referenced image %s", u.id, imageID))
+			soft = conflict(displayName(r.selected[0]), "must be forced", fmt.Sprintf("container %.12s is using its referenced image %s", u.id, imageID))
 		case state == standalonepb.State_STATE_RUNNING || state == standalonepb.State_STATE_PAUSED || state == standalonepb.State_STATE_RESTARTING:
 			return conflict(imageID, "cannot be forced", fmt.Sprintf("image is being used by running container %.12s", u.id))
 		default:
@@ -192,7 +192,7 @@ func (r removal) checkStandalone(force bool) error {
 
 // check rejects the removal of an image that this node needs.
 func (r removal) check(force bool) error {
-	name := displayName(r.asked[0])
+	name := displayName(r.selected[0])
 	switch {
 	case !r.tagged() && r.left != "":
 		return fmt.Errorf("image %q: it is tagged as %s: remove that tag: %w", name, image.Familiar(r.left), errdefs.ErrFailedPrecondition)
@@ -208,21 +208,21 @@ func (r removal) check(force bool) error {
 // checkRemovable rejects the removal if the cluster needs the image or cannot be queried.
 func (r removal) checkRemovable(ctx context.Context, users Users) error {
 	question := &dispatchpb.FindImageUsersRequest{}
-	for _, record := range r.asked {
+	for _, record := range r.selected {
 		question.Names = append(question.Names, record.Name)
 	}
 	if r.left == "" {
 		question.Digest = r.content.String()
 	}
-	name := displayName(r.asked[0])
-	answer, err := users(ctx, question)
+	name := displayName(r.selected[0])
+	resp, err := users(ctx, question)
 	switch {
 	case err != nil:
 		return fmt.Errorf("image %q: cannot check with a manager whether a service needs it; --force removes it from this node anyway: %w", name, err)
-	case len(answer.GetServices()) > 0:
+	case len(resp.GetServices()) > 0:
 		return fmt.Errorf("conflict: image %q is used by %s; --force removes it from this node anyway: %w",
-			name, formatServices(answer), errdefs.ErrFailedPrecondition)
-	case answer.GetElsewhere():
+			name, formatServices(resp), errdefs.ErrFailedPrecondition)
+	case resp.GetElsewhere():
 		return fmt.Errorf("conflict: image %q is a replica of an image loaded on another node, kept in case that node is lost; "+
 			"--force removes it from this node anyway: %w", name, errdefs.ErrFailedPrecondition)
 	}
@@ -242,24 +242,24 @@ func formatServices(a *dispatchpb.FindImageUsersResponse) string {
 }
 
 // remove performs a removal and adds the result to the response.
-func (s *Store) remove(ctx context.Context, r removal, went *controlpb.RemoveImageResponse) error {
+func (s *Store) remove(ctx context.Context, r removal, resp *controlpb.RemoveImageResponse) error {
 	defer s.Forget(&Image{Digest: r.content})
-	list := slices.Concat(r.asked, r.emptied)
+	list := slices.Concat(r.selected, r.emptied)
 	kept := r.left != "" || r.shared || len(r.users) > 0
 	if !kept {
 		list = append(list, r.rest...)
 	}
 	err := s.records().drop(ctx, func(record images.Image) {
-		asked := slices.ContainsFunc(r.asked, func(other images.Image) bool { return other.Name == record.Name })
-		if asked && !slices.ContainsFunc(r.asked, isDangling) { // a dangling image has no visible name to report
-			went.Untagged = append(went.Untagged, record.Name)
+		isSelected := slices.ContainsFunc(r.selected, func(other images.Image) bool { return other.Name == record.Name })
+		if isSelected && !slices.ContainsFunc(r.selected, isDangling) { // a dangling image has no visible name to report
+			resp.Untagged = append(resp.Untagged, record.Name)
 			emit(s, "untag", record)
 		}
 	}, list...)
 	if err != nil || kept {
 		return err
 	}
-	went.Deleted = append(went.Deleted, r.content.String())
-	emit(s, "delete", archiveEntry{target: r.asked[0].Target}.record())
+	resp.Deleted = append(resp.Deleted, r.content.String())
+	emit(s, "delete", archiveEntry{target: r.selected[0].Target}.record())
 	return nil
 }

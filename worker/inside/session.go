@@ -80,8 +80,8 @@ func (s *Server) OpenSession(stream insidepb.InsideService_OpenSessionServer) er
 // open starts the process. The returned channel receives a value once all output and the exit
 // status have been sent.
 func (s *session) open(ctx context.Context) (_ <-chan error, err error) {
-	var life context.Context
-	life, s.hangUp = context.WithCancel(context.WithoutCancel(ctx))
+	var sessionCtx context.Context
+	sessionCtx, s.hangUp = context.WithCancel(context.WithoutCancel(ctx))
 	if err := s.server.sessions.add(s); err != nil {
 		return nil, err
 	}
@@ -104,15 +104,15 @@ func (s *session) open(ctx context.Context) (_ <-chan error, err error) {
 		opened.Pid = command.Pid()
 	}
 	s.out.send(opened)
-	ended := make(chan error, 1)
+	done := make(chan error, 1)
 	go func() {
 		defer s.server.sessions.remove(s)
-		ended <- s.wait(life)
-		if err := s.process.Close(context.WithoutCancel(life)); err != nil && !errdefs.IsNotFound(err) {
-			s.server.Log.WarnContext(life, "cannot clean up a session's process", "container", s.in.id, "err", err)
+		done <- s.wait(sessionCtx)
+		if err := s.process.Close(context.WithoutCancel(sessionCtx)); err != nil && !errdefs.IsNotFound(err) {
+			s.server.Log.WarnContext(sessionCtx, "cannot clean up a session's process", "container", s.in.id, "err", err)
 		}
 	}()
-	return ended, nil
+	return done, nil
 }
 
 func (s *session) attaches() bool { return s.start.GetAttach() != nil }
@@ -154,7 +154,8 @@ func (s *session) wait(ctx context.Context) error {
 	code, err := s.process.Wait(ctx, &s.out)
 	switch {
 	case s.attaches() && (s.in.standalone == nil || err != nil):
-		// The condition excludes the exit of a standalone container, because Docker does not report that as a detach.
+		// The end of an attach is a detach, unless a standalone container has exited: Docker reports no detach in that
+		// case.
 		s.server.record(ctx, s.in, event.Detach)
 	case !s.attaches() && err == nil:
 		s.server.record(ctx, s.in, event.ExecDie, "execID", s.execID(), event.ExitCode, strconv.Itoa(int(code)))
@@ -166,7 +167,7 @@ func (s *session) wait(ctx context.Context) error {
 }
 
 // serveClient serves the client until the process exits or the client disconnects.
-func (s *session) serveClient(stream insidepb.InsideService_OpenSessionServer, ended <-chan error) (err error) {
+func (s *session) serveClient(stream insidepb.InsideService_OpenSessionServer, done <-chan error) (err error) {
 	left := make(chan error, 1)
 	go func() {
 		if err := s.feed(stream); errors.Is(err, io.EOF) {
@@ -176,7 +177,7 @@ func (s *session) serveClient(stream insidepb.InsideService_OpenSessionServer, e
 		}
 	}()
 	select {
-	case err = <-ended:
+	case err = <-done:
 		return err
 	case err = <-left:
 	case <-stream.Context().Done(): // feed may be blocked writing to the process

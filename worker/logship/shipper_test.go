@@ -29,9 +29,9 @@ type node struct {
 	stop     func()
 	waiting  int64 // bytes of other removed containers
 
-	mu     sync.Mutex
-	answer func([]driver.Line) error // nil accepts all
-	got    []driver.Line
+	mu      sync.Mutex
+	respond func([]driver.Line) error // nil accepts all
+	got     []driver.Line
 }
 
 func refuse([]driver.Line) error { return errors.New("connection refused") }
@@ -41,8 +41,8 @@ func (n *node) Close() {}
 func (n *node) Send(_ context.Context, lines []driver.Line) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.answer != nil {
-		if err := n.answer(lines); err != nil {
+	if n.respond != nil {
+		if err := n.respond(lines); err != nil {
 			return err
 		}
 	}
@@ -50,10 +50,10 @@ func (n *node) Send(_ context.Context, lines []driver.Line) error {
 	return nil
 }
 
-func (n *node) answerWith(answer func([]driver.Line) error) {
+func (n *node) respondWith(respond func([]driver.Line) error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.answer = answer
+	n.respond = respond
 }
 
 func must(t *testing.T, err error) {
@@ -89,9 +89,9 @@ func (n *node) write(first, last int, flag string) {
 
 // start starts a new daemon, which finds that t1 was removed. The daemon therefore never waits for
 // inotify, and the fake clock can advance.
-func (n *node) start(answer func([]driver.Line) error) {
+func (n *node) start(respond func([]driver.Line) error) {
 	n.open()
-	n.answerWith(answer)
+	n.respondWith(respond)
 	n.forwarders["t1"].driver = n
 	if n.waiting > 0 {
 		n.forwarders["other"] = &forwarder{deadline: time.Now(), size: n.waiting}
@@ -131,12 +131,12 @@ func TestEachLineArrivesOnceAcrossOutageAndRestart(t *testing.T) {
 		n := newNode(t, "fluentd")
 		n.write(1, 700, "P")
 		n.write(701, 702, "F")
-		n.start(func([]driver.Line) error { n.answer = refuse; return nil })
+		n.start(func([]driver.Line) error { n.respond = refuse; return nil })
 		n.after(time.Minute, true, refused)
 		n.stop()
 		n.start(refuse)
 		n.after(time.Minute, true, refused)
-		n.answerWith(nil)
+		n.respondWith(nil)
 		n.after(2*maxRetryWait, false, "")
 		if len(n.got) != 702 || n.got[701].Piece != nil {
 			t.Fatalf("%d lines arrived, want 701 pieces and a complete line", len(n.got))
@@ -168,7 +168,7 @@ func TestRejectedLinesDoNotBlockOthers(t *testing.T) {
 		n := newNode(t, "otlp")
 		n.write(1, 501, "F")
 		n.start(func(lines []driver.Line) error {
-			n.answer = nil
+			n.respond = nil
 			return &driver.RejectedError{Lines: len(lines), Reason: "too old"}
 		})
 		n.after(time.Minute, false, "service web: 100 or more lines dropped: "+rejected)
@@ -258,7 +258,7 @@ func TestRetryAfterDelaysTheNextAttempt(t *testing.T) {
 			n := newNode(t, "otlp")
 			n.write(1, 1, "F")
 			n.start(func([]driver.Line) error {
-				n.answer = nil
+				n.respond = nil
 				return &driver.StatusError{Reason: "HTTP 429", RetryAfter: requested}
 			})
 			n.after(want, true, "service web: otlp at http://127.0.0.1:4318/v1/logs: the receiver returned HTTP 429")

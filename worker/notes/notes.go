@@ -39,9 +39,9 @@ type Recorder struct {
 }
 
 // New returns a recorder that reports nothing until it is run.
-func New(ask Ask, log *slog.Logger) *Recorder {
+func New(send Ask, log *slog.Logger) *Recorder {
 	report := func(ctx context.Context, r *eventspb.ReportEventsRequest) error {
-		return ask(ctx, func(ctx context.Context, conn *grpc.ClientConn) error {
+		return send(ctx, func(ctx context.Context, conn *grpc.ClientConn) error {
 			_, err := eventspb.NewEventServiceClient(conn).ReportEvents(ctx, r)
 			return err
 		})

@@ -70,11 +70,11 @@ func (m *machine) start(id, service string) *clusterpb.Task {
 
 func (m *machine) list(r *statspb.ListStatsRequest) []*statspb.TaskStats {
 	m.t.Helper()
-	answer, err := m.ListStats(m.t.Context(), r)
+	resp, err := m.ListStats(m.t.Context(), r)
 	if err != nil {
 		m.t.Fatal(err)
 	}
-	return answer.GetTasks()
+	return resp.GetTasks()
 }
 
 // want compares a response with a string of each task's ID and the ages of its samples.

@@ -22,10 +22,10 @@ type series struct {
 func newSeries(p point) *series { return &series{history: newRing(p), previous: p, latest: p} }
 
 // due reports whether the given time is at least minInterval after the latest point.
-func (s *series) due(at time.Duration) bool { return at-s.latest.at >= minInterval || s.lacks(at) }
+func (s *series) due(at time.Duration) bool { return at-s.latest.at >= minInterval || s.needsPoint(at) }
 
-// lacks reports whether the history has no point yet for the period that contains the given time.
-func (s *series) lacks(at time.Duration) bool {
+// needsPoint reports whether the history has no point yet for the period that contains the given time.
+func (s *series) needsPoint(at time.Duration) bool {
 	return at/usage.Period > s.history.last.at/usage.Period
 }
 
@@ -37,7 +37,7 @@ func (s *series) add(p point) {
 		s.previous = p
 	}
 	s.latest = p
-	if s.lacks(p.at) {
+	if s.needsPoint(p.at) {
 		s.history.add(p)
 	}
 }

@@ -32,7 +32,7 @@ func TestHostFeatures(t *testing.T) {
 	tests := map[string]struct {
 		machine Machine
 		change  func(*clusterpb.TaskSpec)
-		look    func(*specs.Spec) any
+		get     func(*specs.Spec) any
 		want    any // expected value, or a substring of the error
 	}{
 		"reserved memory": {
@@ -80,7 +80,7 @@ func TestHostFeatures(t *testing.T) {
 				}
 				return
 			}
-			if got := tt.look(s); got != tt.want {
+			if got := tt.get(s); got != tt.want {
 				t.Errorf("got %v, want %v", got, tt.want)
 			}
 		})

@@ -84,12 +84,12 @@ func cpu(l *clusterpb.Resources, m Machine) (*specs.LinuxCPU, error) {
 	if n := l.GetCpuShares(); n > 0 {
 		out.Shares = new(uint64(n))
 	}
-	for _, set := range []struct{ what, want, have string }{{"CPUs", out.Cpus, m.CPUs}, {"memory nodes", out.Mems, m.Mems}} {
+	for _, set := range []struct{ label, want, have string }{{"CPUs", out.Cpus, m.CPUs}, {"memory nodes", out.Mems, m.Mems}} {
 		want, _ := spec.Numbers(set.want)
 		have, ok := spec.Numbers(set.have)
 		for n := range want {
 			if ok && set.have != "" && !have[n] {
-				return nil, errUnsupported("the service is pinned to %s %s, but this node has %s", set.what, set.want, set.have)
+				return nil, errUnsupported("the service is pinned to %s %s, but this node has %s", set.label, set.want, set.have)
 			}
 		}
 	}

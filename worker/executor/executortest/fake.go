@@ -52,7 +52,7 @@ type process struct {
 	pid       uint32                    // 0 before Start
 	startedAt time.Time
 	exit      executor.Exit
-	ended     chan struct{} // closed once exit is set
+	done      chan struct{} // closed once exit is set
 	released  bool          // only logs are left
 	frozen    atomic.Bool
 }
@@ -166,7 +166,7 @@ func (f *Fake) Prepare(ctx context.Context, r executor.Request, progress func(st
 	if p, ok := f.tasks[t.GetId()]; ok && !p.released {
 		return nil
 	}
-	f.tasks[t.GetId()] = &process{behaviour: b, sources: r.Sources, ended: make(chan struct{})}
+	f.tasks[t.GetId()] = &process{behaviour: b, sources: r.Sources, done: make(chan struct{})}
 	return nil
 }
 
@@ -230,7 +230,7 @@ func (f *Fake) Wait(ctx context.Context, taskID string) (executor.Exit, error) {
 	select {
 	case <-ctx.Done():
 		return executor.Exit{}, context.Cause(ctx)
-	case <-p.ended:
+	case <-p.done:
 		return p.exit, nil
 	}
 }
@@ -332,7 +332,7 @@ func (p *process) running() bool {
 		return false
 	}
 	select {
-	case <-p.ended:
+	case <-p.done:
 		return false
 	default:
 		return true
@@ -345,7 +345,7 @@ func (p *process) end(exit executor.Exit) bool {
 		return false
 	}
 	p.exit = exit
-	close(p.ended)
+	close(p.done)
 	return true
 }
 

@@ -69,7 +69,7 @@ func TestExit(t *testing.T) {
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				f, began := executortest.New(), time.Now()
+				f, started := executortest.New(), time.Now()
 				f.Script("app", tt.behaviour)
 				app := task("app")
 				start(t, f, app)
@@ -80,7 +80,7 @@ func TestExit(t *testing.T) {
 				if err != nil || got != tt.exit {
 					t.Errorf("Wait = %+v, %v, want %+v", got, err, tt.exit)
 				}
-				if took := time.Since(began); took != tt.after {
+				if took := time.Since(started); took != tt.after {
 					t.Errorf("ended after %v, want %v", took, tt.after)
 				}
 			})

@@ -139,13 +139,13 @@ func (s *shell) Signal(_ context.Context, sig syscall.Signal) error {
 
 func (s *shell) Wait(ctx context.Context, out executor.Output) (int32, error) {
 	defer context.AfterFunc(ctx, func() { _ = s.Signal(ctx, syscall.SIGHUP) })()
-	say, echo := func(text string) { out.Stdout([]byte(text)) }, func(string) {}
+	write, echo := func(text string) { out.Stdout([]byte(text)) }, func(string) {}
 	if s.tty {
-		say = func(text string) { out.Stdout([]byte(strings.ReplaceAll(text, "\n", "\r\n"))) }
-		echo = say
+		write = func(text string) { out.Stdout([]byte(strings.ReplaceAll(text, "\n", "\r\n"))) }
+		echo = write
 	}
 	if s.line != "" {
-		s.execute(s.line, say)
+		s.execute(s.line, write)
 		return s.code.Load(), nil
 	}
 	echo("# ")
@@ -159,7 +159,7 @@ func (s *shell) Wait(ctx context.Context, out executor.Output) (int32, error) {
 			echo(string(key))
 			continue
 		}
-		if echo("\n"); s.execute(s.line, say) {
+		if echo("\n"); s.execute(s.line, write) {
 			return s.code.Load(), nil
 		}
 		s.line = ""
@@ -167,24 +167,24 @@ func (s *shell) Wait(ctx context.Context, out executor.Output) (int32, error) {
 	}
 }
 
-func (s *shell) execute(line string, say func(string)) (exit bool) {
+func (s *shell) execute(line string, write func(string)) (exit bool) {
 	switch program, rest, _ := strings.Cut(line, " "); program {
 	case "":
 	case "echo":
-		say(rest + "\n")
+		write(rest + "\n")
 	case "hostname":
-		say(s.host + "\n")
+		write(s.host + "\n")
 	case "stty":
-		say(fmt.Sprintln(s.size.Load().GetRows(), s.size.Load().GetColumns()))
+		write(fmt.Sprintln(s.size.Load().GetRows(), s.size.Load().GetColumns()))
 	case "cat":
 		all, _ := io.ReadAll(s.in)
-		say(string(all))
+		write(string(all))
 	case "exit":
 		code, _ := strconv.Atoi(rest)
 		s.code.Store(int32(code))
 		return true
 	default:
-		say("sh: " + program + ": not found\n")
+		write("sh: " + program + ": not found\n")
 	}
 	return false
 }

@@ -53,7 +53,7 @@ func (o *otlp) Send(ctx context.Context, lines []Line) error {
 	if err != nil {
 		return err
 	}
-	status, header, answer, err := o.post(ctx, body)
+	status, header, respBody, err := o.post(ctx, body)
 	if err != nil {
 		o.Close() // the next attempt reads the certificates again
 		return err
@@ -67,7 +67,7 @@ func (o *otlp) Send(ctx context.Context, lines []Line) error {
 		return &StatusError{Reason: reason, RetryAfter: retryafter.Of(header)}
 	}
 	var response collector.ExportLogsServiceResponse
-	_ = proto.Unmarshal(answer, &response) // on error, rely on the successful HTTP status
+	_ = proto.Unmarshal(respBody, &response) // on error, rely on the successful HTTP status
 	if p := response.GetPartialSuccess(); p.GetRejectedLogRecords() > 0 {
 		return &RejectedError{Lines: int(min(p.GetRejectedLogRecords(), int64(len(lines)))), Reason: p.GetErrorMessage()}
 	}
@@ -100,7 +100,7 @@ func stringValue(s string) *common.AnyValue {
 	return &common.AnyValue{Value: &common.AnyValue_StringValue{StringValue: strings.ToValidUTF8(s, "\uFFFD")}}
 }
 
-func (o *otlp) post(ctx context.Context, body []byte) (status int, header http.Header, answer []byte, err error) {
+func (o *otlp) post(ctx context.Context, body []byte) (status int, header http.Header, respBody []byte, err error) {
 	if o.transport == nil {
 		config, err := tlsConfig(o.cfg.TLS)
 		if err != nil {
@@ -128,8 +128,8 @@ func (o *otlp) post(ctx context.Context, body []byte) (status int, header http.H
 		return 0, nil, nil, err
 	}
 	defer resp.Body.Close()
-	answer, err = io.ReadAll(io.LimitReader(resp.Body, maxResponse))
-	return resp.StatusCode, resp.Header, answer, err
+	respBody, err = io.ReadAll(io.LimitReader(resp.Body, maxResponse))
+	return resp.StatusCode, resp.Header, respBody, err
 }
 
 // Close implements Driver.

@@ -17,10 +17,10 @@ import (
 )
 
 const (
-	// refusalWait is how long a new TCP connection is watched before it is used. A proxy without a
+	// rejectionWait is how long a new TCP connection is watched before it is used. A proxy without a
 	// backend accepts the connection and then closes it, and TLS 1.3 rejects a client certificate
 	// only after the handshake.
-	refusalWait = 200 * time.Millisecond
+	rejectionWait = 200 * time.Millisecond
 	// After every udpBurst datagrams, the sender sleeps for udpPause. That lets the receiver drain its
 	// buffer, or lets its host report a closed port.
 	udpBurst = 100
@@ -84,12 +84,12 @@ func (s *socket) dial(ctx context.Context) (err error) {
 		}
 		s.conn = secure
 	}
-	return s.awaitRefusal(refusalWait)
+	return s.awaitRejection(rejectionWait)
 }
 
-// awaitRefusal watches the connection for d to detect a rejection. It returns nil if the receiver sends
+// awaitRejection watches the connection for d to detect a rejection. It returns nil if the receiver sends
 // nothing, which is the expected behavior.
-func (s *socket) awaitRefusal(d time.Duration) error {
+func (s *socket) awaitRejection(d time.Duration) error {
 	if err := s.conn.SetReadDeadline(time.Now().Add(d)); err != nil {
 		return err
 	}
@@ -130,7 +130,7 @@ func (s *socket) writeDatagrams(messages [][]byte) error {
 			}
 		}
 		if s.cfg.Address.Network == "udp" {
-			if err := s.awaitRefusal(udpPause); err != nil {
+			if err := s.awaitRejection(udpPause); err != nil {
 				return err
 			}
 		}

@@ -1,0 +1,53 @@
+// Package clustersize derives the control plane's intervals from the number of nodes, so that the leader's message rate
+// grows more slowly than the cluster.
+package clustersize
+
+import (
+	"math"
+	"time"
+)
+
+const (
+	// smallCluster is the highest number of nodes with a heartbeat period of one second.
+	smallCluster = 128
+	// UpdateBurst is the number of nodes that are updated without a delay.
+	UpdateBurst = 64
+	// updateCost is the delay for each additional node.
+	updateCost = time.Millisecond
+	// maxUpdateWindow is short enough that two rounds of updates fit into 5 s. That is how long a stopping task waits
+	// until all nodes have removed it.
+	maxUpdateWindow = 2 * time.Second
+	// promptCluster is the highest number of nodes without a leader delay. Each additional node adds leaderCost.
+	promptCluster, leaderCost = 16, time.Millisecond
+	// maxLeaderDelay keeps a failover within 2 s.
+	maxLeaderDelay = 500 * time.Millisecond
+)
+
+// HeartbeatPeriod returns the configured period, unless that is the default of one second. The default grows with the
+// square root of the number of nodes. It grows in steps of one second, so a node that still uses the previous period
+// keeps its lease.
+func HeartbeatPeriod(configured time.Duration, nodes int) time.Duration {
+	if configured != time.Second {
+		return configured
+	}
+	return time.Duration(max(1, math.Ceil(math.Sqrt(float64(nodes)/smallCluster)))) * time.Second
+}
+
+// UpdateWindow returns the time over which the leader spreads a round of updates to that many nodes.
+func UpdateWindow(nodes int) time.Duration {
+	return min(time.Duration(max(0, nodes-UpdateBurst))*updateCost, maxUpdateWindow)
+}
+
+// ReconnectWindow returns the time over which nodes spread their reconnects after losing a session. The window is
+// shorter than two heartbeat periods, which is the time that remains of a node's lease. A long configured period does
+// not extend the window.
+func ReconnectWindow(configured time.Duration, nodes int) time.Duration {
+	period := min(HeartbeatPeriod(configured, nodes), HeartbeatPeriod(time.Second, nodes))
+	return max(0, period-time.Second) * 3 / 2
+}
+
+// LeaderDelay returns how much longer than in a small cluster a healthy leader's raft heartbeats may take. They share
+// its CPUs with the messages of all nodes.
+func LeaderDelay(nodes int) time.Duration {
+	return min(time.Duration(max(0, nodes-promptCluster))*leaderCost, maxLeaderDelay)
+}

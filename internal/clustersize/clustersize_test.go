@@ -1,0 +1,21 @@
+package clustersize
+
+import (
+	"testing"
+	"time"
+)
+
+func TestIntervals(t *testing.T) {
+	for nodes, want := range map[int]time.Duration{0: time.Second, 128: time.Second, 129: 2 * time.Second, 5000: 7 * time.Second} {
+		period, window := HeartbeatPeriod(time.Second, nodes), ReconnectWindow(time.Second, nodes)
+		if period != want || window >= 2*period {
+			t.Errorf("%d nodes: period %v and reconnect window %v, want %v and less than twice that", nodes, period, window, want)
+		}
+	}
+	if got := HeartbeatPeriod(2*time.Second, 5000); got != 2*time.Second {
+		t.Errorf("a configured period became %v", got)
+	}
+	if UpdateWindow(UpdateBurst) != 0 || ReconnectWindow(time.Second, 128) != 0 || ReconnectWindow(time.Minute, 128) != 0 || LeaderDelay(16) != 0 {
+		t.Error("a small cluster is delayed")
+	}
+}

@@ -33,8 +33,8 @@ func TestSecondSignalExits(t *testing.T) {
 			if err := client.Start(); err != nil {
 				t.Fatal(err)
 			}
-			ended := make(chan error, 1)
-			go func() { ended <- client.Wait() }()
+			done := make(chan error, 1)
+			go func() { done <- client.Wait() }()
 			// This returns once the client has opened the pipe too.
 			writer, err := os.OpenFile(pipe, os.O_WRONLY, 0)
 			if err != nil {
@@ -46,12 +46,12 @@ func TestSecondSignalExits(t *testing.T) {
 					t.Fatal(err)
 				}
 				select {
-				case err = <-ended:
+				case err = <-done:
 				case <-time.After(time.Second): // the first signal only cancels the context
 				}
 			}
 			if err == nil {
-				err = <-ended
+				err = <-done
 			}
 			var status *exec.ExitError
 			if !errors.As(err, &status) || status.Sys().(syscall.WaitStatus).Signal() != signal {

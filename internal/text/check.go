@@ -38,25 +38,25 @@ func Check(m proto.Message) error {
 }
 
 func checkString(p place, s string) error {
-	why := ""
+	reason := ""
 	switch {
 	case !utf8.ValidString(s):
-		why = "is not valid UTF-8"
+		reason = "is not valid UTF-8"
 	case strings.Contains(s, "\x00"):
-		why = "has a NUL character"
+		reason = "has a NUL character"
 	case len(s) > MaxAsked:
-		why = fmt.Sprintf("has %d bytes, at most %d are allowed", len(s), MaxAsked)
+		reason = fmt.Sprintf("has %d bytes, at most %d are allowed", len(s), MaxAsked)
 	default:
 		return nil
 	}
-	return fmt.Errorf("%s %s: %s: %w", displayName(p.field), Quote(s), why, errdefs.ErrInvalidArgument)
+	return fmt.Errorf("%s %s: %s: %w", displayName(p.field), Quote(s), reason, errdefs.ErrInvalidArgument)
 }
 
 // CheckLine rejects s unless it is a single line of printable characters. The first argument is the
 // value's name in the error message.
-func CheckLine(what, s string) error {
+func CheckLine(field, s string) error {
 	if !utf8.ValidString(s) || strings.ContainsFunc(s, func(r rune) bool { return r == '\n' || r == '\t' || isControl(r) }) {
-		return fmt.Errorf("%s %s: use one line without control characters: %w", what, Quote(s), errdefs.ErrInvalidArgument)
+		return fmt.Errorf("%s %s: use one line without control characters: %w", field, Quote(s), errdefs.ErrInvalidArgument)
 	}
 	return nil
 }

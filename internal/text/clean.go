@@ -45,7 +45,12 @@ func Clean(s string, limit int) string {
 	return s
 }
 
-func isClean(s string) bool { return utf8.ValidString(s) && !strings.ContainsFunc(s, isControl) }
+func isClean(s string) bool {
+	for len(s) > 0 && ' ' <= s[0] && s[0] <= '~' {
+		s = s[1:]
+	}
+	return utf8.ValidString(s) && !strings.ContainsFunc(s, isControl)
+}
 
 // isControl reports whether a terminal interprets r instead of displaying it: control characters, and
 // characters that change the text direction (Unicode Standard Annex 9, section 2).

@@ -37,7 +37,7 @@ const (
 // version.
 type Manifest struct {
 	ClusterID string
-	// CreatedAt is when the backup was taken, by the clock of the manager that Hostname names.
+	// CreatedAt is when the backup was taken, according to the clock of the manager in Hostname.
 	CreatedAt time.Time
 	Hostname  string
 	// MusterVersion is the manager's version.
@@ -109,7 +109,7 @@ func read(from io.Reader, limit int64, readState func(Manifest, io.Reader) error
 	}
 	defer z.Close()
 	snapshot := &io.LimitedReader{R: z, N: limit + 1}
-	refusal := readState(m, snapshot)
+	rejection := readState(m, snapshot)
 	// Read to the end even if readState failed, because a corrupt archive is the more useful error.
 	_, err = io.Copy(io.Discard, snapshot)
 	switch {
@@ -119,8 +119,8 @@ func read(from io.Reader, limit int64, readState func(Manifest, io.Reader) error
 		return Manifest{}, invalid("the state in the backup exceeds the limit of %d bytes", limit)
 	case err != nil || !in.intact():
 		return Manifest{}, errCorrupt()
-	case refusal != nil:
-		return Manifest{}, refusal
+	case rejection != nil:
+		return Manifest{}, rejection
 	}
 	return m, nil
 }

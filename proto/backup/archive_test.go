@@ -51,9 +51,9 @@ func TestCorruptionIsDetected(t *testing.T) {
 	for i := range archive {
 		flipped := slices.Clone(archive)
 		flipped[i] ^= 1
-		for what, bad := range map[string][]byte{"flipped": flipped, "cut": archive[:i], "appended": slices.Concat(archive, archive[i:])} {
+		for name, bad := range map[string][]byte{"flipped": flipped, "cut": archive[:i], "appended": slices.Concat(archive, archive[i:])} {
 			if _, err := Verify(bytes.NewReader(bad)); !errdefs.IsInvalidArgument(err) {
-				t.Errorf("%s at byte %d: %v", what, i, err)
+				t.Errorf("%s at byte %d: %v", name, i, err)
 			}
 		}
 	}
@@ -84,17 +84,17 @@ func TestStateSizeLimit(t *testing.T) {
 // errors.
 func TestErrorPrecedence(t *testing.T) {
 	archive := archiveOf(t, "the state")
-	lost, refused := errors.New("connection lost"), errors.New("refused")
-	refuse := func(Manifest, io.Reader) error { return refused }
+	lost, rejected := errors.New("connection lost"), errors.New("refused")
+	reject := func(Manifest, io.Reader) error { return rejected }
 	for i := range len(archive) + 1 {
-		if _, err := Read(io.MultiReader(bytes.NewReader(archive[:i]), iotest.ErrReader(lost)), refuse); !errors.Is(err, lost) {
+		if _, err := Read(io.MultiReader(bytes.NewReader(archive[:i]), iotest.ErrReader(lost)), reject); !errors.Is(err, lost) {
 			t.Errorf("the source fails at byte %d: %v", i, err)
 		}
 	}
-	if _, err := Read(bytes.NewReader(archive[:len(archive)-1]), refuse); !errdefs.IsInvalidArgument(err) {
+	if _, err := Read(bytes.NewReader(archive[:len(archive)-1]), reject); !errdefs.IsInvalidArgument(err) {
 		t.Errorf("a damaged archive: %v", err)
 	}
-	if _, err := Read(bytes.NewReader(archive), refuse); !errors.Is(err, refused) {
+	if _, err := Read(bytes.NewReader(archive), reject); !errors.Is(err, rejected) {
 		t.Errorf("an intact archive: %v", err)
 	}
 }

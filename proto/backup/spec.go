@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/muster/muster/internal/lazyregexp"
 	"github.com/muster/muster/internal/text"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/schedule"
@@ -18,11 +19,11 @@ import (
 const maxLocation = 900
 
 var (
-	bucketName = regexp.MustCompile(`^[a-zA-Z0-9][\w.-]{1,253}[a-zA-Z0-9]$`)
+	bucketName = lazyregexp.New(`^[a-zA-Z0-9][\w.-]{1,253}[a-zA-Z0-9]$`)
 	// keyPrefix matches a valid S3 key prefix. It excludes the characters that servers and proxies escape
 	// inconsistently.
 	keyPrefix  = regexp.MustCompile(`^([\w-][\w.-]*/)*$`)
-	regionName = regexp.MustCompile(`^[\w-]{0,63}$`)
+	regionName = lazyregexp.New(`^[\w-]{0,63}$`)
 )
 
 // S3Location splits a destination of the form s3://BUCKET[/PREFIX]; ok is false for any other form. prefix is

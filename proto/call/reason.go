@@ -26,7 +26,15 @@ const (
 	// ReasonImageUnresolved means that neither the registry nor the cluster provides an image. The
 	// subject is the image, as written in the spec.
 	ReasonImageUnresolved Reason = "IMAGE_UNRESOLVED"
+	// ReasonNameTaken means that another object has the name. The subject is that object, such as "service web".
+	ReasonNameTaken Reason = "NAME_TAKEN"
 )
+
+// reasoned is an error with a reason. The state machine, which may not import this package, implements it too.
+type reasoned interface {
+	error
+	Reason() (reason, subject string)
+}
 
 // reasonError attaches a reason to an error.
 type reasonError struct {
@@ -34,6 +42,9 @@ type reasonError struct {
 	reason  Reason
 	subject string
 }
+
+// Reason implements reasoned.
+func (e reasonError) Reason() (reason, subject string) { return string(e.reason), e.subject }
 
 // Unwrap returns the error without the reason.
 func (e reasonError) Unwrap() error { return e.error }
@@ -52,12 +63,52 @@ func WithSubject(err error, reason Reason, subject string) error {
 
 // ReasonOf returns the outermost reason in err's tree, or "".
 func ReasonOf(err error) Reason {
-	e, _ := errors.AsType[reasonError](err)
-	return e.reason
+	reason, _ := outermostReason(err)
+	return Reason(reason)
 }
 
 // SubjectOf returns the name of the object that [ReasonOf] refers to, or "".
 func SubjectOf(err error) string {
-	e, _ := errors.AsType[reasonError](err)
-	return e.subject
+	_, subject := outermostReason(err)
+	return subject
+}
+
+func outermostReason(err error) (reason, subject string) {
+	if e, ok := errors.AsType[reasoned](err); ok {
+		return e.Reason()
+	}
+	return "", ""
+}
+
+// Part is the error of one service, in an error that joins those of several services.
+type Part struct {
+	Service string
+	Reason  Reason
+	// Message is a section of the joined error's message.
+	Message string
+}
+
+type joinedError struct {
+	error
+	parts []Part
+}
+
+// Unwrap returns the error without the parts.
+func (e joinedError) Unwrap() error { return e.error }
+
+// WithParts records that the message of err consists of those of the parts, joined by "; ". The parts travel with the
+// error over gRPC. It returns err unchanged if there are fewer than two.
+func WithParts(err error, parts []Part) error {
+	if len(parts) < 2 {
+		return err
+	}
+	return joinedError{err, parts}
+}
+
+// PartsOf returns the parts of a non-nil error. An error without parts is its own only part, and has no Service.
+func PartsOf(err error) []Part {
+	if e, ok := errors.AsType[joinedError](err); ok {
+		return e.parts
+	}
+	return []Part{{Reason: ReasonOf(err), Message: err.Error()}}
 }

@@ -21,13 +21,13 @@ func CheckRequired(request proto.Message) error {
 		if !isRequired(fd) {
 			continue
 		}
-		what := strings.ReplaceAll(string(fd.Name()), "_", " ")
+		field := strings.ReplaceAll(string(fd.Name()), "_", " ")
 		method := strings.TrimSuffix(string(r.Descriptor().Name()), "Request")
 		switch {
 		case !fd.IsList() && !r.Has(fd):
-			return fmt.Errorf("%s: %s is required: %w", method, what, errdefs.ErrInvalidArgument)
+			return fmt.Errorf("%s: %s is required: %w", method, field, errdefs.ErrInvalidArgument)
 		case fd.IsList() && hasEmpty(r.Get(fd).List()):
-			return fmt.Errorf("%s: one of the %s is empty: %w", method, what, errdefs.ErrInvalidArgument)
+			return fmt.Errorf("%s: one of the %s is empty: %w", method, field, errdefs.ErrInvalidArgument)
 		}
 	}
 	return nil

@@ -69,14 +69,14 @@ func Describe(fullMethod string) protoreflect.MethodDescriptor {
 func ruleOf(method protoreflect.MethodDescriptor) (r Rule, ok bool) {
 	options := method.Options()
 	effect, _ := proto.GetExtension(options, callpb.E_Effect).(callpb.Effect)
-	answer, _ := proto.GetExtension(options, callpb.E_Answer).(callpb.Answer)
+	kind, _ := proto.GetExtension(options, callpb.E_Answer).(callpb.Answer)
 	callers, _ := proto.GetExtension(options, callpb.E_Callers).([]callpb.Caller)
 	for _, c := range callers {
 		r.Callers |= callersFromProto(c)
 	}
 	r.Permission, _ = proto.GetExtension(options, callpb.E_Permission).(string)
 	r.Write = effect == callpb.Effect_EFFECT_WRITE
-	r.Leader, r.Target = answer == callpb.Answer_ANSWER_LEADER, answer == callpb.Answer_ANSWER_TARGET
+	r.Leader, r.Target = kind == callpb.Answer_ANSWER_LEADER, kind == callpb.Answer_ANSWER_TARGET
 	r.Stale, _ = proto.GetExtension(options, callpb.E_Stale).(bool)
 	r.Stream = method.IsStreamingClient() || method.IsStreamingServer()
 	r.Audited = r.Write || (r.Callers&Local != 0 || r.Permission != "") && !isViewOnly(r.Permission)
@@ -84,7 +84,7 @@ func ruleOf(method protoreflect.MethodDescriptor) (r Rule, ok bool) {
 		r.Audited, _ = proto.GetExtension(options, callpb.E_Audited).(bool)
 	}
 	r.Probe, _ = proto.GetExtension(options, callpb.E_Probe).(bool)
-	known := effect != callpb.Effect_EFFECT_UNSPECIFIED && answer != callpb.Answer_ANSWER_UNSPECIFIED && r.Callers != 0
+	known := effect != callpb.Effect_EFFECT_UNSPECIFIED && kind != callpb.Answer_ANSWER_UNSPECIFIED && r.Callers != 0
 	return r, known
 }
 

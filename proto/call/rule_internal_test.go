@@ -15,7 +15,7 @@ func TestIncompleteRuleIsRejected(t *testing.T) {
 	read, node, local := callpb.Effect_EFFECT_READ, callpb.Answer_ANSWER_NODE, []callpb.Caller{callpb.Caller_CALLER_LOCAL}
 	tests := map[string]struct {
 		effect  callpb.Effect
-		answer  callpb.Answer
+		kind    callpb.Answer
 		callers []callpb.Caller
 		ok      bool
 	}{
@@ -32,8 +32,8 @@ func TestIncompleteRuleIsRejected(t *testing.T) {
 			if tt.effect != 0 {
 				proto.SetExtension(options, callpb.E_Effect, tt.effect)
 			}
-			if tt.answer != 0 {
-				proto.SetExtension(options, callpb.E_Answer, tt.answer)
+			if tt.kind != 0 {
+				proto.SetExtension(options, callpb.E_Answer, tt.kind)
 			}
 			if len(tt.callers) > 0 {
 				proto.SetExtension(options, callpb.E_Callers, tt.callers)

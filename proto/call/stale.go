@@ -16,10 +16,10 @@ func AcceptStale(ctx context.Context) context.Context {
 	return metadata.AppendToOutgoingContext(ctx, staleKey, "true")
 }
 
-// MayBeStale reports whether both the caller and the method of the call that ctx serves allow a
-// stale response.
+// MayBeStale reports whether the call that ctx serves may get a stale response. Both the caller and the method must
+// allow that.
 func MayBeStale(ctx context.Context) bool {
-	if asked := metadata.ValueFromIncomingContext(ctx, staleKey); len(asked) == 0 || asked[0] != "true" {
+	if values := metadata.ValueFromIncomingContext(ctx, staleKey); len(values) == 0 || values[0] != "true" {
 		return false
 	}
 	method, _ := grpc.Method(ctx)

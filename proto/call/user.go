@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc/metadata"
 )
 
-// The metadata keys for the name and address of the user that a caller on the local socket acts for.
+// These metadata keys carry a user's name and address when a caller on the local socket acts on behalf of that user.
 const userKey, userAddrKey = "muster-user", "muster-user-addr"
 
 var userName = regexp.MustCompile(`^[[:print:]]+$`)
@@ -49,21 +49,28 @@ func User(ctx context.Context) (string, error) {
 	return names[0], nil
 }
 
-// personKey is the metadata key of the credential that a caller on the local socket acts with.
-const personKey = "muster-person"
+// credentialKey is the metadata key that names a credential. A caller on the local socket sets it to use that credential's
+// permissions.
+const credentialKey = "muster-person"
 
 // AsPerson returns a context whose calls over the local socket use the permissions of a credential instead of
 // root's. The caller must have verified that the client at addr holds the credential. AsPerson has no effect
 // on calls over other connections.
 func AsPerson(ctx context.Context, credentialID, addr string) context.Context {
-	return metadata.AppendToOutgoingContext(ctx, personKey, credentialID+" "+addr)
+	return metadata.AppendToOutgoingContext(ctx, credentialKey, credentialID+" "+addr)
+}
+
+// ActsAsPerson reports whether ctx comes from [AsPerson].
+func ActsAsPerson(ctx context.Context) bool {
+	md, _ := metadata.FromOutgoingContext(ctx)
+	return len(md.Get(credentialKey)) > 0
 }
 
 // ActingCredential returns the credential ID that [AsPerson] set in ctx. It returns "" if the calls made
 // with ctx have root's permissions.
 func ActingCredential(ctx context.Context) string {
 	md, _ := metadata.FromOutgoingContext(ctx)
-	values := md.Get(personKey)
+	values := md.Get(credentialKey)
 	if len(values) == 0 {
 		return ""
 	}
@@ -74,7 +81,7 @@ func ActingCredential(ctx context.Context) string {
 // PersonOf returns the principal that the caller set with [AsPerson]. Trust it only from a Local
 // caller.
 func PersonOf(ctx context.Context) (p Principal, named bool) {
-	values := metadata.ValueFromIncomingContext(ctx, personKey)
+	values := metadata.ValueFromIncomingContext(ctx, credentialKey)
 	if len(values) == 0 {
 		return Principal{}, false
 	}

@@ -62,13 +62,13 @@ func TestParse(t *testing.T) {
 			full: "localhost:5000/team/web", familiar: "localhost:5000/team/web", brief: "localhost:5000/team/web", short: "localhost:5000/team/web",
 		},
 	}
-	for what, tt := range tests {
-		t.Run(what, func(t *testing.T) {
+	for name, tt := range tests {
+		t.Run(name, func(t *testing.T) {
 			r, err := image.Parse(tt.written)
 			if err != nil {
 				t.Fatal(err)
 			}
-			for what, is := range map[string][2]string{
+			for name, is := range map[string][2]string{
 				"registry":          {r.Registry(), tt.registry},
 				"name":              {r.Name(), tt.name},
 				"exact":             {r.Exact(), tt.exact},
@@ -79,7 +79,7 @@ func TestParse(t *testing.T) {
 				"brief":             {image.Brief(tt.written), tt.brief},
 			} {
 				if is[0] != is[1] {
-					t.Errorf("%s: %q, want %q", what, is[0], is[1])
+					t.Errorf("%s: %q, want %q", name, is[0], is[1])
 				}
 			}
 			if r.IsPinned() != tt.pinned {
@@ -111,8 +111,8 @@ func TestPin(t *testing.T) {
 		"already pinned":       {"nginx:1.29@" + other, "nginx:1.29@" + content},
 		"digest without a tag": {"nginx@" + other, "nginx@" + content},
 	}
-	for what, tt := range tests {
-		t.Run(what, func(t *testing.T) {
+	for name, tt := range tests {
+		t.Run(name, func(t *testing.T) {
 			r, err := image.Parse(tt.written)
 			if err != nil {
 				t.Fatal(err)

@@ -1,17 +1,16 @@
 package image
 
 import (
-	"regexp"
-
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
+	"github.com/muster/muster/internal/lazyregexp"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
 // maxPlatforms limits the platforms of an image in the cluster state.
 const maxPlatforms = 256
 
-var validPlatform = regexp.MustCompile(`^[\w.-]{1,31}/[\w.-]{1,32}$`)
+var validPlatform = lazyregexp.New(`^[\w.-]{1,31}/[\w.-]{1,32}$`)
 
 // RecordedPlatforms returns an image's platforms for storing in the cluster state. It omits duplicates, invalid
 // names and the entries of attestations. If there are too many, it returns nil, which means that they are unknown.

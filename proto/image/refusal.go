@@ -46,8 +46,8 @@ const connectivityRemedy = "check the name and the nodes' connectivity (DNS, fir
 
 // Error returns a line such as "registry docker.io does not have it; check the name".
 func (r *Refusal) Error() string {
-	what, remedy, _ := r.diagnose()
-	return fmt.Sprintf("registry %s %s; %s", r.Registry, what, remedy)
+	problem, remedy, _ := r.diagnose()
+	return fmt.Sprintf("registry %s %s; %s", r.Registry, problem, remedy)
 }
 
 // Unwrap returns the kind.
@@ -56,7 +56,7 @@ func (r *Refusal) Unwrap() error {
 	return kind
 }
 
-func (r *Refusal) diagnose() (what, remedy string, kind error) {
+func (r *Refusal) diagnose() (problem, remedy string, kind error) {
 	request, unreached := errors.AsType[*url.Error](r.Err)
 	_, silent := errors.AsType[NoAnswer](r.Err)
 	switch {

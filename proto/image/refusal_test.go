@@ -15,9 +15,9 @@ import (
 func TestRefusal(t *testing.T) {
 	status := errors.New("unexpected status from HEAD request to https://r.example.com/v2/a: 403 Forbidden")
 	tests := map[string]struct {
-		refusal image.Refusal
-		want    string
-		kind    func(error) bool
+		rejection image.Refusal
+		want      string
+		kind      func(error) bool
 	}{
 		"not found": {
 			image.Refusal{Err: fmt.Errorf("r.example.com/a: %w", errdefs.ErrNotFound)},
@@ -70,11 +70,11 @@ func TestRefusal(t *testing.T) {
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
-			tt.refusal.Registry = "r.example.com"
-			if got, want := tt.refusal.Error(), "registry r.example.com "+tt.want; got != want {
+			tt.rejection.Registry = "r.example.com"
+			if got, want := tt.rejection.Error(), "registry r.example.com "+tt.want; got != want {
 				t.Errorf("%q, want %q", got, want)
 			}
-			if err := error(&tt.refusal); !tt.kind(err) {
+			if err := error(&tt.rejection); !tt.kind(err) {
 				t.Errorf("%v has the wrong error kind", errors.Unwrap(err))
 			}
 		})

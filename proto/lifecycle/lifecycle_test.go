@@ -101,10 +101,10 @@ func TestEndedByItself(t *testing.T) {
 // TestNewestFirst checks that tasks with equal creation times have an arbitrary but deterministic
 // order.
 func TestNewestFirst(t *testing.T) {
-	made := func(id string, second int64) *clusterpb.Task {
+	newTask := func(id string, second int64) *clusterpb.Task {
 		return &clusterpb.Task{Id: id, CreatedAt: &timestamppb.Timestamp{Seconds: second}}
 	}
-	tasks := []*clusterpb.Task{made("a", 1), made("d", 2), made("b", 2), made("c", 3)}
+	tasks := []*clusterpb.Task{newTask("a", 1), newTask("d", 2), newTask("b", 2), newTask("c", 3)}
 	slices.SortFunc(tasks, NewestFirst)
 	var order string
 	for _, task := range tasks {

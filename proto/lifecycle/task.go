@@ -2,6 +2,7 @@ package lifecycle
 
 import (
 	"cmp"
+	"strings"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
@@ -58,4 +59,17 @@ func NewestFirst(a, b *clusterpb.Task) int {
 		b.GetCreatedAt().AsTime().Compare(a.GetCreatedAt().AsTime()),
 		cmp.Compare(a.GetId(), b.GetId()),
 	)
+}
+
+// ReasonOf returns the reason code of a status. A status has none before state format 3, so ReasonOf then infers it
+// from the texts of release 08fe4ff7.
+func ReasonOf(s *clusterpb.TaskStatus) clusterpb.TaskStatus_Reason {
+	switch {
+	case s.GetReason() != clusterpb.TaskStatus_REASON_UNSPECIFIED:
+	case s.GetState() == Pending && strings.HasPrefix(s.GetErr(), "no suitable node"):
+		return clusterpb.TaskStatus_REASON_NO_SUITABLE_NODE
+	case s.GetFailure() == clusterpb.TaskStatus_FAILURE_REGISTRY_UNAVAILABLE && strings.Contains(s.GetErr(), "429 Too Many Requests"):
+		return clusterpb.TaskStatus_REASON_RATE_LIMITED
+	}
+	return s.GetReason()
 }

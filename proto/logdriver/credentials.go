@@ -30,8 +30,9 @@ func Set(d *clusterpb.LogDriver, key, value string) {
 	(*to)[key] = value
 }
 
-// KeepCredentials copies the credentials of old to next if next has none. The API redacts them, so they are
-// missing from a spec that a client has read and written back. They are not copied if the log receiver changes.
+// KeepCredentials copies the old log driver's credentials to the new driver (next), if the new driver has none. The API
+// redacts credentials, so they are missing from a spec that a client has read and written back. They are not copied if
+// the log receiver changes.
 func KeepCredentials(next, old *clusterpb.LogDriver) {
 	same := Name(next) == Name(old) && next.GetOptions()[endpointOption] == old.GetOptions()[endpointOption]
 	if next != nil && same && len(next.GetCredentials()) == 0 {
@@ -48,7 +49,7 @@ func allOptions(d *clusterpb.LogDriver) (map[string]string, error) {
 	}
 	for key, value := range d.GetCredentials() {
 		if key != headersOption {
-			return nil, fmt.Errorf("log credential %s: use %s", text.Quote(key), headersOption)
+			return nil, fmt.Errorf("unknown log credential %s: use %s", text.Quote(key), headersOption)
 		}
 		all[key] = value
 	}

@@ -115,7 +115,7 @@ func (c *Config) parse(d *clusterpb.LogDriver) error {
 	for _, key := range slices.Sorted(maps.Keys(given)) {
 		set, ok := known[key]
 		if !ok {
-			return fmt.Errorf("log option %s: %s", text.Quote(key), c.whyUnknown(key))
+			return fmt.Errorf("log option %s: %s", text.Quote(key), c.explainUnknown(key))
 		}
 		if err := set(given[key]); err != nil {
 			return fmt.Errorf("log option %s: %w", quoteOption(key, given[key]), err)
@@ -130,8 +130,8 @@ func (c *Config) parse(d *clusterpb.LogDriver) error {
 	return nil
 }
 
-// whyUnknown explains an option that the driver does not support.
-func (c *Config) whyUnknown(key string) string {
+// explainUnknown explains an option that the driver does not support.
+func (c *Config) explainUnknown(key string) string {
 	if c.Name == None {
 		return "the log driver none stores no logs"
 	}

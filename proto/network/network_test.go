@@ -11,8 +11,8 @@ func TestAddresses(t *testing.T) {
 	ingress := &clusterpb.Attachment{NetworkId: Ingress, Addresses: []string{"10.0.0.2", "fd00::2"}}
 	other := &clusterpb.Attachment{NetworkId: "x1", Addresses: []string{"10.1.0.2"}}
 	tests := map[string]struct {
-		attachments           []*clusterpb.Attachment
-		all, answering, known string
+		attachments         []*clusterpb.Attachment
+		all, serving, known string
 	}{
 		"no networks":               {nil, "", "", ""},
 		"ingress network only":      {[]*clusterpb.Attachment{ingress}, "10.0.0.2 fd00::2", "10.0.0.2 fd00::2", "10.0.0.2 fd00::2"},
@@ -24,8 +24,8 @@ func TestAddresses(t *testing.T) {
 			if got := strings.Join(Addresses(tt.attachments), " "); got != tt.all {
 				t.Errorf("has %q, want %q", got, tt.all)
 			}
-			if got := strings.Join(Answering(tt.attachments), " "); got != tt.answering {
-				t.Errorf("addresses that serve published ports = %q, want %q", got, tt.answering)
+			if got := strings.Join(Answering(tt.attachments), " "); got != tt.serving {
+				t.Errorf("addresses that serve published ports = %q, want %q", got, tt.serving)
 			}
 			if got := strings.Join(Known(tt.attachments), " "); got != tt.known {
 				t.Errorf("Known = %q, want %q", got, tt.known)

@@ -14,7 +14,7 @@ type Option struct {
 	Name string
 	// Short is an alias for Name, or "".
 	Short string
-	// Does describes the option in the help text. It completes the sentence "the network …".
+	// Does is the option's description in the help text. It completes the sentence "the network …".
 	Does string
 	// Values describes the allowed values, such as "a number from 1280 to 9000". Valid reports
 	// whether a value is allowed. "--opt NAME" alone has the value "".
@@ -80,9 +80,9 @@ func isBoolValue(value string) bool {
 }
 
 func isOn(options map[string]string, name string) bool {
-	value, asked := options[name]
+	value, isSet := options[name]
 	is, _ := on(value)
-	return asked && is
+	return isSet && is
 }
 
 // on parses a boolean option. An option without a value is true.

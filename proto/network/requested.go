@@ -13,8 +13,8 @@ import (
 func Unfit(n *clusterpb.Network, a netip.Addr) string {
 	name := n.GetSpec().GetName()
 	for _, s := range n.GetSpec().GetSubnets() {
-		if what, reserved := s.GetReserved()[a.String()]; reserved {
-			return "is kept free in network " + name + " for " + what
+		if purpose, reserved := s.GetReserved()[a.String()]; reserved {
+			return "is kept free in network " + name + " for " + purpose
 		}
 	}
 	for _, text := range n.GetSubnets() {

@@ -2,8 +2,8 @@ package spec
 
 import (
 	"fmt"
-	"regexp"
 
+	"github.com/muster/muster/internal/lazyregexp"
 	"github.com/muster/muster/internal/selector"
 	"github.com/muster/muster/internal/text"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -16,8 +16,8 @@ import (
 const maxBalancerPorts = 256
 
 var (
-	dnsLabel = regexp.MustCompile(`^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$`)
-	dnsName  = regexp.MustCompile(`^[-_a-zA-Z0-9]{1,63}(\.[-_a-zA-Z0-9]{1,63})*\.?$`)
+	dnsLabel = lazyregexp.New(`^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$`)
+	dnsName  = lazyregexp.New(`^[-_a-zA-Z0-9]{1,63}(\.[-_a-zA-Z0-9]{1,63})*\.?$`)
 )
 
 // ValidateBalancer returns InvalidArgument for a balancer that could never work.
@@ -46,8 +46,8 @@ func BalancerHasVirtual(b *clusterpb.BalancerSpec) bool {
 	return !b.GetHeadless() && b.GetExternalName() == ""
 }
 
-func validateDNSLabel(what, name string) error {
-	return validatePattern(what, dnsLabel, maxName, "1 to 63 lower-case letters, digits and hyphens, starting and ending with a letter or digit", name)
+func validateDNSLabel(field, name string) error {
+	return validatePattern(field, dnsLabel(), maxName, "1 to 63 lower-case letters, digits and hyphens, starting and ending with a letter or digit", name)
 }
 
 func validateBalancerKind(b *clusterpb.BalancerSpec) error {
@@ -59,7 +59,7 @@ func validateBalancerKind(b *clusterpb.BalancerSpec) error {
 	case b.GetHeadless():
 		return invalid("a balancer with an external name cannot be headless")
 	}
-	return validatePattern("external name", dnsName, maxDomain, "a DNS name such as db.example.com", b.GetExternalName())
+	return validatePattern("external name", dnsName(), maxDomain, "a DNS name such as db.example.com", b.GetExternalName())
 }
 
 func validateBalancerPorts(b *clusterpb.BalancerSpec) error {

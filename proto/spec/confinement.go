@@ -13,6 +13,7 @@ import (
 	"github.com/moby/profiles/seccomp"
 	"github.com/opencontainers/runtime-spec/specs-go"
 
+	"github.com/muster/muster/internal/lazyregexp"
 	"github.com/muster/muster/internal/text"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/device"
@@ -36,7 +37,7 @@ const (
 var (
 	deviceRule  = regexp.MustCompile(`^[abc] ([0-9]{1,7}|\*):([0-9]{1,7}|\*) [rwm]{1,3}$`)
 	permissions = regexp.MustCompile(`^[rwm]{0,3}$`)
-	profileName = regexp.MustCompile(`^[^\s]{1,253}$`)
+	profileName = lazyregexp.New(`^[^\s]{1,253}$`)
 )
 
 // validateConfinement rejects invalid isolation and privilege settings.

@@ -19,10 +19,10 @@ type namedDuration struct {
 }
 
 // validateDurations rejects durations that are negative or exceed the given maximum.
-func validateDurations(what string, most time.Duration, list ...namedDuration) error {
+func validateDurations(field string, most time.Duration, list ...namedDuration) error {
 	for _, t := range list {
 		if d := t.AsDuration(); d < 0 || d > most {
-			return invalid("%s%s %s: use 0s to %gh", what, t.name, d, most.Hours())
+			return invalid("%s%s %s: use 0s to %gh", field, t.name, d, most.Hours())
 		}
 	}
 	return nil

@@ -20,7 +20,7 @@ func TestEscapeSequencesAreRejected(t *testing.T) {
 		fields := m.Descriptor().Fields()
 		for i := range fields.Len() {
 			fd, at := fields.Get(i), path+"."+string(fields.Get(i).Name())
-			whole := valid()
+			full := valid()
 			switch {
 			case fd.Kind() == protoreflect.MessageKind && !fd.IsMap() && strings.HasPrefix(string(fd.Message().FullName()), "cluster."):
 				fill(newMessageFor(fd), at)
@@ -34,8 +34,8 @@ func TestEscapeSequencesAreRejected(t *testing.T) {
 			default:
 				continue
 			}
-			err := validateStrings(embedInSpec(whole, m))
-			if refused := err != nil; refused == (isFreeText(fd) && !fd.IsMap()) {
+			err := validateStrings(embedInSpec(full, m))
+			if rejected := err != nil; rejected == (isFreeText(fd) && !fd.IsMap()) {
 				t.Errorf("%s with %q: %v", at, escape, err)
 			}
 			m.Clear(fd)

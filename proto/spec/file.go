@@ -23,8 +23,8 @@ const (
 	maxPath     = 4095 // Linux limit, without the NUL
 )
 
-// maxGeneratedFile limits a secret or config of the Kubernetes API. It fits the 1 MiB of data that Kubernetes allows,
-// with the headers of an archive.
+// maxGeneratedFile limits the size of a secret or config that the Kubernetes API generates. It leaves room for the 1
+// MiB of data that Kubernetes allows, plus the headers of an archive.
 const maxGeneratedFile = 1280 << 10
 
 // fileName matches valid names of secrets and configs.
@@ -145,17 +145,17 @@ func validateFiles(list []*clusterpb.FileReference) error {
 			return invalid("%s: owner %d:%d: use numbers up to %d", name, ref.GetUid(), ref.GetGid(), uint32(math.MaxUint32-1))
 		}
 		for _, other := range list[:i] {
-			if there := file.Path(other); conceals(other, at) {
-				return invalid("%s and %s: %s and %s overlap: neither may be at or inside the other", file.Name(other), name, there, at)
+			if otherPath := file.Path(other); conceals(other, at) {
+				return invalid("%s and %s: %s and %s overlap: neither may be at or inside the other", file.Name(other), name, otherPath, at)
 			}
 		}
 	}
 	return nil
 }
 
-// conceals reports whether the target of a secret or config blocks any other mount at the given path. A path below the
-// target is allowed here, because the content may be a tree that contains the mount point. The spec does not show
-// whether it is a tree, so the managers check such paths with [MountsInside].
+// conceals reports whether the target of a secret or config makes it impossible to mount anything else at the given
+// path. A path below the target is allowed here, because the content may be a tree that contains the mount point. The
+// spec does not show whether it is a tree, so the managers check such paths with [MountsInside].
 func conceals(ref *clusterpb.FileReference, at string) bool {
 	return !ref.GetEnv() && at == file.Path(ref)
 }
@@ -186,9 +186,9 @@ func isFilePath(path string) bool {
 // within reports whether the first path is equal to or inside the second.
 func within(path, other string) bool { return path == other || strings.HasPrefix(path, other+"/") }
 
-// ValidateFileTemplates expands the templates in a service's secrets and configs for an example
-// task, so that errors are reported before any task exists. read returns the content of a secret or
-// config and whether it is a template.
+// ValidateFileTemplates expands the templates in a service's secrets and configs for an example task, so that errors
+// are reported before any task exists. The read callback returns the content of a secret or config and whether it is a
+// template.
 func ValidateFileTemplates(s *clusterpb.ServiceSpec, read func(*clusterpb.FileReference) (content []byte, isTemplate bool)) error {
 	for i := range s.GetTask().GetContainers() {
 		if err := validateFileTemplates(narrow(s, i), read); err != nil {

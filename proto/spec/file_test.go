@@ -73,7 +73,7 @@ func TestTemplatesInFiles(t *testing.T) {
 		"label not in the service":         {`{{.Service.Labels.x}}`, "", "the service has no label x"},
 		"repeated calls":                   {strings.Repeat(`{{if eq (secret "key") "x"}}{{end}}`, 10), "", ""},
 	}
-	tells := func(err error) bool { return err != nil && strings.Contains(err.Error(), "s3cret") }
+	leaks := func(err error) bool { return err != nil && strings.Contains(err.Error(), "s3cret") }
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
 			contents["filled"] = tt.in
@@ -84,7 +84,7 @@ func TestTemplatesInFiles(t *testing.T) {
 				t.Errorf("a template that may be valid for another service was rejected: %v", err)
 			}
 			err := ValidateFileTemplates(s, read)
-			if (err == nil) != (tt.wrong == "") || err != nil && !strings.Contains(err.Error(), "service web: config filled: ") || tells(err) {
+			if (err == nil) != (tt.wrong == "") || err != nil && !strings.Contains(err.Error(), "service web: config filled: ") || leaks(err) {
 				t.Errorf("checked: %v, want %q", err, tt.wrong)
 			}
 			of, node := example(s)
@@ -94,7 +94,7 @@ func TestTemplatesInFiles(t *testing.T) {
 			for n, kind := range []clusterpb.FileKind{file.Config, file.Secret} {
 				got, err := FillFile(of, node, n, func(n int) ([]byte, error) { c, _ := read(pod.Main(of.GetSpec()).GetFiles()[n]); return c, nil })
 				switch {
-				case tells(err):
+				case leaks(err):
 					t.Errorf("%s: the error leaks a secret: %v", kind, err)
 				case tt.wrong == "" && (err != nil || string(got) != tt.want):
 					t.Errorf("%s: %q, %v, want %q", kind, got, err, tt.want)

@@ -32,9 +32,9 @@ func Readiness(c *clusterpb.ContainerSpec) *clusterpb.HealthCheck {
 	return withDefaults(h, DefaultReadinessStartPeriod)
 }
 
-// Startup returns the startup check of a container with its defaults filled in, or nil if it has none. The defaults
-// are those of a readiness check, without a start period. The result expresses the retries as a start period of that
-// many intervals. The check can then run more often than once per interval, and still fails no earlier.
+// Startup returns the startup check of a container with its defaults filled in, or nil if it has none. The defaults are
+// those of a readiness check, without a start period. In the result, N retries are converted to a start period of N
+// intervals and a single retry. The check can then run more often than once per interval without failing any earlier.
 func Startup(c *clusterpb.ContainerSpec) *clusterpb.HealthCheck {
 	if c.GetStartup() == nil {
 		return nil
@@ -74,22 +74,22 @@ func validateChecks(c *clusterpb.ContainerSpec) error {
 }
 
 // validateOwnCheck validates a check that inherits nothing from the image.
-func validateOwnCheck(what string, h *clusterpb.HealthCheck) error {
+func validateOwnCheck(field string, h *clusterpb.HealthCheck) error {
 	if h != nil && !Checks(h) {
-		return invalid("the %s check has nothing to check: specify a command, http or tcp", what)
+		return invalid("the %s check has nothing to check: specify a command, http or tcp", field)
 	}
-	return validateCheck(what, h)
+	return validateCheck(field, h)
 }
 
-func validateHook(what string, h *clusterpb.Hook) error {
+func validateHook(field string, h *clusterpb.Hook) error {
 	if h != nil && (h.GetAction() == nil) == (h.GetSleep() == nil) {
-		return invalid("the %s hook needs either an action or a time to sleep", what)
+		return invalid("the %s hook needs either an action or a time to sleep", field)
 	}
-	return cmp.Or(validateOwnCheck(what, h.GetAction()), validateDurations(what+" ", longest, namedDuration{"sleep", h.GetSleep()}))
+	return cmp.Or(validateOwnCheck(field, h.GetAction()), validateDurations(field+" ", longest, namedDuration{"sleep", h.GetSleep()}))
 }
 
 // validateCheck validates a health or readiness check. The first argument names the check in errors.
-func validateCheck(what string, h *clusterpb.HealthCheck) error {
+func validateCheck(field string, h *clusterpb.HealthCheck) error {
 	if h == nil {
 		return nil
 	}
@@ -101,7 +101,7 @@ func validateCheck(what string, h *clusterpb.HealthCheck) error {
 		{"initial delay", h.GetInitialDelay()},
 	} {
 		if d := t.AsDuration(); d != 0 && (d < MinHealthTime || d > longest) {
-			return invalid("%s %s %s: use 0s, or 1ms to %gh", what, t.name, d, longest.Hours())
+			return invalid("%s %s %s: use 0s, or 1ms to %gh", field, t.name, d, longest.Hours())
 		}
 	}
 	kinds := 0
@@ -111,10 +111,10 @@ func validateCheck(what string, h *clusterpb.HealthCheck) error {
 		}
 	}
 	if kinds > 1 {
-		return invalid("a service can have only one %s check: a command, http or tcp", what)
+		return invalid("a service can have only one %s check: a command, http or tcp", field)
 	}
 	if h.GetTcp() > port.Max {
-		return invalid("%s tcp port %d: use 1 to 65535", what, h.GetTcp())
+		return invalid("%s tcp port %d: use 1 to 65535", field, h.GetTcp())
 	}
 	if target := h.GetHttp(); target != "" {
 		if _, err := HTTPCheckURL(target, ""); err != nil {
@@ -124,36 +124,36 @@ func validateCheck(what string, h *clusterpb.HealthCheck) error {
 	if target := h.GetGrpc(); target != "" {
 		number, _, _ := strings.Cut(target, "/")
 		if n, err := strconv.ParseUint(number, 10, 16); err != nil || n == 0 {
-			return invalid("%s grpc %s: use PORT[/SERVICE] such as 9000/shop.Cart", what, text.Quote(target))
+			return invalid("%s grpc %s: use PORT[/SERVICE] such as 9000/shop.Cart", field, text.Quote(target))
 		}
 	}
-	return cmp.Or(validateRequest(what, h), validateTest(what, h.GetTest()))
+	return cmp.Or(validateRequest(field, h), validateTest(field, h.GetTest()))
 }
 
 // headerLine matches an HTTP header whose name is a token (RFC 9110, 5.6.2).
 var headerLine = regexp.MustCompile("^[-!#$%&'*+.^_`|~0-9A-Za-z]+:")
 
 // validateRequest validates the options of an HTTP check.
-func validateRequest(what string, h *clusterpb.HealthCheck) error {
+func validateRequest(field string, h *clusterpb.HealthCheck) error {
 	if h.GetHttp() == "" && (h.GetHttps() || len(h.GetHeaders()) > 0) {
-		return invalid("the %s check has https or headers, but is not an http check", what)
+		return invalid("the %s check has https or headers, but is not an http check", field)
 	}
 	for i, line := range h.GetHeaders() {
 		if !headerLine.MatchString(line) {
-			return invalid("%s header %d: use NAME: VALUE", what, i+1)
+			return invalid("%s header %d: use NAME: VALUE", field, i+1)
 		}
 	}
 	return nil
 }
 
-func validateTest(what string, test []string) error {
+func validateTest(field string, test []string) error {
 	switch {
 	case len(test) == 0 || test[0] == "NONE":
 		return nil
 	case test[0] != "CMD" && test[0] != "CMD-SHELL":
-		return invalid("%s test %s: must start with NONE, CMD or CMD-SHELL", what, text.Quote(test[0]))
+		return invalid("%s test %s: must start with NONE, CMD or CMD-SHELL", field, text.Quote(test[0]))
 	case len(test) == 1 || test[1] == "":
-		return invalid("%s test %s: must be followed by a command", what, test[0])
+		return invalid("%s test %s: must be followed by a command", field, test[0])
 	}
 	return nil
 }

@@ -81,8 +81,8 @@ func ValidateNetwork(n *clusterpb.NetworkSpec) error {
 }
 
 // validateNetworkName also accepts dots, because a network's name is not a DNS label.
-func validateNetworkName(what, name string) error {
-	return validatePattern(what, hostname, maxName, "1 to 63 letters, digits, hyphens, underscores and dots, starting and ending with a letter or digit", name)
+func validateNetworkName(field, name string) error {
+	return validatePattern(field, hostname, maxName, "1 to 63 letters, digits, hyphens, underscores and dots, starting and ending with a letter or digit", name)
 }
 
 // validateIngress reserves the ingress network's name and rejects settings that the ingress network
@@ -95,8 +95,8 @@ func validateIngress(n *clusterpb.NetworkSpec) error {
 		return nil
 	}
 	for _, not := range []struct {
-		is        bool
-		what, why string
+		is              bool
+		feature, reason string
 	}{
 		{n.GetInternal(), "internal", "clients come from outside"},
 		{n.GetLocal(), "a bridge network", "each node routes to the tasks on all other nodes"},
@@ -105,7 +105,7 @@ func validateIngress(n *clusterpb.NetworkSpec) error {
 		{network.Denies(n), "a network with a policy", "to restrict a published port, use its allow= option"},
 	} {
 		if not.is {
-			return invalid("network %s is the ingress network, so it cannot be %s: %s", n.GetName(), not.what, not.why)
+			return invalid("network %s is the ingress network, so it cannot be %s: %s", n.GetName(), not.feature, not.reason)
 		}
 	}
 	return nil
@@ -135,7 +135,7 @@ func validateOptions(options map[string]string) error {
 // validateSubnets validates the requested subnets and checks that they have enough addresses.
 func validateSubnets(n *clusterpb.NetworkSpec) error {
 	families := make(map[bool]string)
-	asked := &clusterpb.Network{Spec: n}
+	candidate := &clusterpb.Network{Spec: n}
 	for _, s := range n.GetSubnets() {
 		subnet, err := prefix("subnet", s.GetSubnet())
 		if err != nil {
@@ -151,10 +151,10 @@ func validateSubnets(n *clusterpb.NetworkSpec) error {
 		if err := validateSubnetSpec(subnet, s); err != nil {
 			return err
 		}
-		asked.Subnets = append(asked.Subnets, s.GetSubnet())
+		candidate.Subnets = append(candidate.Subnets, s.GetSubnet())
 	}
-	if room := network.HostsOf(asked).Len(); len(asked.GetSubnets()) > 0 && room < minHosts {
-		return invalid("subnet %s has room for %d tasks and services, at least %d are needed", strings.Join(asked.GetSubnets(), " and "), room, minHosts)
+	if capacity := network.HostsOf(candidate).Len(); len(candidate.GetSubnets()) > 0 && capacity < minHosts {
+		return invalid("subnet %s has room for %d tasks and services, at least %d are needed", strings.Join(candidate.GetSubnets(), " and "), capacity, minHosts)
 	}
 	return nil
 }
@@ -186,20 +186,20 @@ func validateSubnetSpec(subnet netip.Prefix, s *clusterpb.SubnetSpec) error {
 }
 
 // prefix parses a prefix that must be in canonical form.
-func prefix(what, s string) (netip.Prefix, error) {
+func prefix(field, s string) (netip.Prefix, error) {
 	p, err := netip.ParsePrefix(s)
 	if err != nil || p.Addr().Is4In6() {
-		return p, invalid("%s %s: use a prefix such as 10.1.0.0/24 or fd00:1::/64", what, text.Quote(s))
+		return p, invalid("%s %s: use a prefix such as 10.1.0.0/24 or fd00:1::/64", field, text.Quote(s))
 	}
 	if p.Masked().String() != s {
-		return p, invalid("%s %s: use %s", what, s, p.Masked())
+		return p, invalid("%s %s: use %s", field, s, p.Masked())
 	}
 	return p, nil
 }
 
 // checkUsable rejects a prefix that overlaps a reserved range or is too large.
-func checkUsable(what string, p netip.Prefix) error {
-	for _, u := range []struct{ prefix, why string }{
+func checkUsable(field string, p netip.Prefix) error {
+	for _, u := range []struct{ prefix, reason string }{
 		{"0.0.0.0/8", "is the unspecified network"},
 		{"127.0.0.0/8", "is for loopback"},
 		{"169.254.0.0/16", "is used by muster's data path and by cloud providers"},
@@ -210,7 +210,7 @@ func checkUsable(what string, p netip.Prefix) error {
 		{"fd6d:7573:7465:7200::/62", "is used by muster's data path"},
 	} {
 		if netip.MustParsePrefix(u.prefix).Overlaps(p) {
-			return invalid("%s %s overlaps %s, which %s", what, p, u.prefix, u.why)
+			return invalid("%s %s overlaps %s, which %s", field, p, u.prefix, u.reason)
 		}
 	}
 	least := minBits4
@@ -218,7 +218,7 @@ func checkUsable(what string, p netip.Prefix) error {
 		least = minBits6
 	}
 	if p.Bits() < least {
-		return invalid("%s %s is too large: use a /%d or smaller, because nodes cannot reach other hosts in this range", what, p, least)
+		return invalid("%s %s is too large: use a /%d or smaller, because nodes cannot reach other hosts in this range", field, p, least)
 	}
 	return nil
 }

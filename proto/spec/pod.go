@@ -80,8 +80,8 @@ func validateAuxContainers(s *clusterpb.ServiceSpec) error {
 }
 
 // validatePodName checks the name of a container or of a pod volume.
-func validatePodName(what, name string) error {
-	return validatePattern(what, containerName, maxContainerName, "1 to 40 lower-case letters and digits, with single hyphens between them", name)
+func validatePodName(field, name string) error {
+	return validatePattern(field, containerName, maxContainerName, "1 to 40 lower-case letters and digits, with single hyphens between them", name)
 }
 
 // narrow returns the service spec reduced to container i of its task.

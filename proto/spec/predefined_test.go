@@ -15,7 +15,7 @@ func TestValidatePredefinedNetworks(t *testing.T) {
 	sysctl := func(s *clusterpb.ServiceSpec) { s.Task.Sysctls = map[string]string{"net.core.somaxconn": "9"} }
 	alias := func(s *clusterpb.ServiceSpec) { s.Task.Networks[0].Aliases = []string{"db"} }
 	allow := func(s *clusterpb.ServiceSpec) { s.AllowFrom = []*clusterpb.Caller{{From: "app"}} }
-	beside := func(s *clusterpb.ServiceSpec) {
+	withOther := func(s *clusterpb.ServiceSpec) {
 		s.Task.Networks = append(s.Task.Networks, &clusterpb.AttachmentSpec{Network: "back"})
 	}
 	tests := []struct {
@@ -27,7 +27,7 @@ func TestValidatePredefinedNetworks(t *testing.T) {
 		{"none", func(*clusterpb.ServiceSpec) {}, ""},
 		{"host", http, ""},
 		{"none", sysctl, ""},
-		{"host", beside, "network host cannot be combined with other networks"},
+		{"host", withOther, "network host cannot be combined with other networks"},
 		{"none", alias, "network none: a service cannot have an alias or an address on this network"},
 		{"host", allow, "callers cannot be allowed for a service with network host"},
 		{"host", publish, "ports cannot be published with network host"},

@@ -84,8 +84,8 @@ func ValidateService(s *clusterpb.ServiceSpec) error {
 	return nil
 }
 
-func validateName(what, name string) error {
-	return validatePattern(what, objectName, maxName, "1 to 63 letters, digits, hyphens and underscores, starting and ending with a letter or digit", name)
+func validateName(field, name string) error {
+	return validatePattern(field, objectName, maxName, "1 to 63 letters, digits, hyphens and underscores, starting and ending with a letter or digit", name)
 }
 
 func validateContainer(c *clusterpb.ContainerSpec) error {
@@ -119,18 +119,18 @@ func validateContainer(c *clusterpb.ContainerSpec) error {
 	return nil
 }
 
-func validateResources(what string, r *clusterpb.Resources) error {
+func validateResources(field string, r *clusterpb.Resources) error {
 	switch {
 	case r.GetNanoCpus() != 0 && r.GetNanoCpus() < minNanoCPUs:
-		return invalid("cpu %s %g: at least 0.001", what, float64(r.GetNanoCpus())/1e9)
+		return invalid("cpu %s %g: at least 0.001", field, float64(r.GetNanoCpus())/1e9)
 	case r.GetNanoCpus() > maxNanoCPUs:
-		return invalid("cpu %s %g: at most 10000", what, float64(r.GetNanoCpus())/1e9)
+		return invalid("cpu %s %g: at most 10000", field, float64(r.GetNanoCpus())/1e9)
 	case r.GetMemoryBytes() > maxMemory:
-		return invalid("memory %s %d bytes: at most 1 PiB", what, r.GetMemoryBytes())
+		return invalid("memory %s %d bytes: at most 1 PiB", field, r.GetMemoryBytes())
 	case r.GetMemoryBytes() != 0 && r.GetMemoryBytes() < minMemory:
-		return invalid("memory %s %d bytes: at least 4 MiB", what, r.GetMemoryBytes())
+		return invalid("memory %s %d bytes: at least 4 MiB", field, r.GetMemoryBytes())
 	case r.GetPids() < 0 || r.GetPids() > maxPids:
-		return invalid("pids %s %d: use 0 for no limit, or 1 to %d", what, r.GetPids(), maxPids)
+		return invalid("pids %s %d: use 0 for no limit, or 1 to %d", field, r.GetPids(), maxPids)
 	}
 	return nil
 }
@@ -186,14 +186,14 @@ func validatePriority(n int32) error {
 	return nil
 }
 
-func validateUpdate(what string, u *clusterpb.UpdateConfig) error {
+func validateUpdate(field string, u *clusterpb.UpdateConfig) error {
 	if r := u.GetMaxFailureRatio(); !(r >= 0 && r <= 1) { // written this way to also reject NaN
-		return invalid("%s max failure ratio %g: use 0 to 1", what, r)
+		return invalid("%s max failure ratio %g: use 0 to 1", field, r)
 	}
 	if d := u.GetProgressDeadline(); d != nil && d.AsDuration() == 0 {
-		return invalid("%s progress deadline 0s: use more than 0s, up to %gh", what, longest.Hours())
+		return invalid("%s progress deadline 0s: use more than 0s, up to %gh", field, longest.Hours())
 	}
-	return validateDurations(what+" ", longest,
+	return validateDurations(field+" ", longest,
 		namedDuration{"delay", u.GetDelay()}, namedDuration{"monitor", u.GetMonitor()}, namedDuration{"progress deadline", u.GetProgressDeadline()})
 }
 

@@ -65,17 +65,17 @@ func validateStrings(s proto.Message) error {
 }
 
 // validatePattern rejects values that are too long or do not match the pattern.
-func validatePattern(what string, form *regexp.Regexp, longest int, allowed string, values ...string) error {
+func validatePattern(field string, form *regexp.Regexp, longest int, allowed string, values ...string) error {
 	for _, v := range values {
 		if len(v) > longest || !form.MatchString(v) {
-			return invalid("%s %s: use %s", what, text.Quote(v), allowed)
+			return invalid("%s %s: use %s", field, text.Quote(v), allowed)
 		}
 	}
 	return nil
 }
 
-func validateLabels(what string, labels map[string]string) error {
-	return validatePattern(what+" label", labelKey, maxLabelKey, "1 to 128 bytes without spaces and \"=\" for its name", slices.Sorted(maps.Keys(labels))...)
+func validateLabels(field string, labels map[string]string) error {
+	return validatePattern(field+" label", labelKey, maxLabelKey, "1 to 128 bytes without spaces and \"=\" for its name", slices.Sorted(maps.Keys(labels))...)
 }
 
 // ValidateNodeLabels rejects node or daemon labels that no constraint could match.

@@ -96,8 +96,8 @@ func ValidateVolumePolicy(v *clusterpb.VolumeSpec, p *clusterpb.VolumePolicy) er
 	)
 }
 
-func validateVolumeWords(what string, words ...string) error {
-	return validatePattern(what, volumeName, maxVolumeName, "1 to 255 letters, digits, hyphens, underscores and dots, starting with a letter or digit", words...)
+func validateVolumeWords(field string, words ...string) error {
+	return validatePattern(field, volumeName, maxVolumeName, "1 to 255 letters, digits, hyphens, underscores and dots, starting with a letter or digit", words...)
 }
 
 func validateTopologies(list []*clusterpb.Topology) error {
@@ -115,9 +115,9 @@ func validateTopologies(list []*clusterpb.Topology) error {
 	return nil
 }
 
-// NextTasks yields placeholders for a service's future tasks, with only the fields that volume names depend on.
-// It yields a placeholder for each slot, even an empty slot, and another for the replacement of each existing
-// task.
+// NextTasks yields placeholders for a service's future tasks, with only the fields that volume names depend on. If the
+// spec has templates, it yields a placeholder for each slot, even an empty slot, and another for the replacement of
+// each existing task. Otherwise it yields only a placeholder for the first slot.
 func NextTasks(svc *clusterpb.Service, tasks iter.Seq[*clusterpb.Task], nodes iter.Seq[*clusterpb.Node]) iter.Seq[*clusterpb.Task] {
 	after := func(t *clusterpb.Task) *clusterpb.Task {
 		return &clusterpb.Task{
@@ -153,8 +153,8 @@ func additionalSlots(svc *clusterpb.Service, nodes iter.Seq[*clusterpb.Node]) (s
 	return slots
 }
 
-// Covers reports whether the target of one of the mounts is the clean path at, or a parent directory of it.
-// If the image declares a volume at a covered path, that volume is not created.
+// Covers reports whether one of the mounts has the given path, or one of its parent directories, as its target. The
+// path must be clean. If the image declares a volume at a covered path, that volume is not created.
 func Covers(mounts []*clusterpb.Mount, at string) bool {
 	return slices.ContainsFunc(mounts, func(m *clusterpb.Mount) bool { return within(at, MountPath(m)) })
 }

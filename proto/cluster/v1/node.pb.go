@@ -561,7 +561,9 @@ type NodeDescription struct {
 	// Node.role after a role change.
 	RunsManager bool `protobuf:"varint,80,opt,name=runs_manager,json=runsManager,proto3" json:"runs_manager,omitempty"`
 	// kube_addr is the listen address of the Kubernetes API, IP:PORT. It is empty if the API is disabled.
-	KubeAddr      string `protobuf:"bytes,95,opt,name=kube_addr,json=kubeAddr,proto3" json:"kube_addr,omitempty"`
+	KubeAddr string `protobuf:"bytes,95,opt,name=kube_addr,json=kubeAddr,proto3" json:"kube_addr,omitempty"`
+	// routes_blocks is true if the daemon routes the address blocks of its peers. Older versions ignore them.
+	RoutesBlocks  bool `protobuf:"varint,96,opt,name=routes_blocks,json=routesBlocks,proto3" json:"routes_blocks,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -755,6 +757,13 @@ func (x *NodeDescription) GetKubeAddr() string {
 		return x.KubeAddr
 	}
 	return ""
+}
+
+func (x *NodeDescription) GetRoutesBlocks() bool {
+	if x != nil {
+		return x.RoutesBlocks
+	}
+	return false
 }
 
 // NodeStatus is the state of a node as observed by the managers.
@@ -982,7 +991,7 @@ const file_cluster_v1_node_proto_rawDesc = "" +
 	"\x18AVAILABILITY_UNSPECIFIED\x10\x00\x12\x17\n" +
 	"\x13AVAILABILITY_ACTIVE\x10\x01\x12\x16\n" +
 	"\x12AVAILABILITY_PAUSE\x10\x02\x12\x16\n" +
-	"\x12AVAILABILITY_DRAIN\x10\x03\"\xec\x06\n" +
+	"\x12AVAILABILITY_DRAIN\x10\x03\"\x97\a\n" +
 	"\x0fNodeDescription\x12\x1a\n" +
 	"\bhostname\x18\x01 \x01(\tR\bhostname\x120\n" +
 	"\bplatform\x18\x02 \x01(\v2\x14.cluster.v1.PlatformR\bplatform\x123\n" +
@@ -1009,7 +1018,8 @@ const file_cluster_v1_node_proto_rawDesc = "" +
 	"\n" +
 	"http_ports\x18F \x03(\rR\thttpPorts\x12'\n" +
 	"\fruns_manager\x18P \x01(\bB\x04\xe0\xf9\x18\x02R\vrunsManager\x12!\n" +
-	"\tkube_addr\x18_ \x01(\tB\x04\xe0\xf9\x18\x03R\bkubeAddr\x1a9\n" +
+	"\tkube_addr\x18_ \x01(\tB\x04\xe0\xf9\x18\x03R\bkubeAddr\x12)\n" +
+	"\rroutes_blocks\x18` \x01(\bB\x04\xe0\xf9\x18\x03R\froutesBlocks\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xba\x02\n" +
@@ -1078,7 +1088,6 @@ var (
 		(*Resources)(nil),             // 14: cluster.v1.Resources
 	}
 )
-
 var file_cluster_v1_node_proto_depIdxs = []int32{
 	11, // 0: cluster.v1.Node.created_at:type_name -> google.protobuf.Timestamp
 	11, // 1: cluster.v1.Node.updated_at:type_name -> google.protobuf.Timestamp

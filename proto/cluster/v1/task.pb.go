@@ -187,6 +187,58 @@ func (TaskStatus_Failure) EnumDescriptor() ([]byte, []int) {
 	return file_cluster_v1_task_proto_rawDescGZIP(), []int{1, 0}
 }
 
+// Reason identifies some values of err more precisely than failure does.
+type TaskStatus_Reason int32
+
+const (
+	TaskStatus_REASON_UNSPECIFIED TaskStatus_Reason = 0
+	// NO_SUITABLE_NODE: the task is PENDING because the scheduler has rejected every node.
+	TaskStatus_REASON_NO_SUITABLE_NODE TaskStatus_Reason = 1
+	// RATE_LIMITED: the registry responded with status 429.
+	TaskStatus_REASON_RATE_LIMITED TaskStatus_Reason = 2
+)
+
+// Enum value maps for TaskStatus_Reason.
+var (
+	TaskStatus_Reason_name = map[int32]string{
+		0: "REASON_UNSPECIFIED",
+		1: "REASON_NO_SUITABLE_NODE",
+		2: "REASON_RATE_LIMITED",
+	}
+	TaskStatus_Reason_value = map[string]int32{
+		"REASON_UNSPECIFIED":      0,
+		"REASON_NO_SUITABLE_NODE": 1,
+		"REASON_RATE_LIMITED":     2,
+	}
+)
+
+func (x TaskStatus_Reason) Enum() *TaskStatus_Reason {
+	p := new(TaskStatus_Reason)
+	*p = x
+	return p
+}
+
+func (x TaskStatus_Reason) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (TaskStatus_Reason) Descriptor() protoreflect.EnumDescriptor {
+	return file_cluster_v1_task_proto_enumTypes[2].Descriptor()
+}
+
+func (TaskStatus_Reason) Type() protoreflect.EnumType {
+	return &file_cluster_v1_task_proto_enumTypes[2]
+}
+
+func (x TaskStatus_Reason) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use TaskStatus_Reason.Descriptor instead.
+func (TaskStatus_Reason) EnumDescriptor() ([]byte, []int) {
+	return file_cluster_v1_task_proto_rawDescGZIP(), []int{1, 1}
+}
+
 type ContainerStatus_State int32
 
 const (
@@ -229,11 +281,11 @@ func (x ContainerStatus_State) String() string {
 }
 
 func (ContainerStatus_State) Descriptor() protoreflect.EnumDescriptor {
-	return file_cluster_v1_task_proto_enumTypes[2].Descriptor()
+	return file_cluster_v1_task_proto_enumTypes[3].Descriptor()
 }
 
 func (ContainerStatus_State) Type() protoreflect.EnumType {
-	return &file_cluster_v1_task_proto_enumTypes[2]
+	return &file_cluster_v1_task_proto_enumTypes[3]
 }
 
 func (x ContainerStatus_State) Number() protoreflect.EnumNumber {
@@ -281,11 +333,11 @@ func (x HealthStatus_State) String() string {
 }
 
 func (HealthStatus_State) Descriptor() protoreflect.EnumDescriptor {
-	return file_cluster_v1_task_proto_enumTypes[3].Descriptor()
+	return file_cluster_v1_task_proto_enumTypes[4].Descriptor()
 }
 
 func (HealthStatus_State) Type() protoreflect.EnumType {
-	return &file_cluster_v1_task_proto_enumTypes[3]
+	return &file_cluster_v1_task_proto_enumTypes[4]
 }
 
 func (x HealthStatus_State) Number() protoreflect.EnumNumber {
@@ -668,6 +720,7 @@ type TaskStatus struct {
 	Paused bool `protobuf:"varint,31,opt,name=paused,proto3" json:"paused,omitempty"`
 	// failure is the machine-readable classification of err.
 	Failure       TaskStatus_Failure `protobuf:"varint,30,opt,name=failure,proto3,enum=cluster.v1.TaskStatus_Failure" json:"failure,omitempty"`
+	Reason        TaskStatus_Reason  `protobuf:"varint,70,opt,name=reason,proto3,enum=cluster.v1.TaskStatus_Reason" json:"reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -777,6 +830,13 @@ func (x *TaskStatus) GetFailure() TaskStatus_Failure {
 		return x.Failure
 	}
 	return TaskStatus_FAILURE_UNSPECIFIED
+}
+
+func (x *TaskStatus) GetReason() TaskStatus_Reason {
+	if x != nil {
+		return x.Reason
+	}
+	return TaskStatus_REASON_UNSPECIFIED
 }
 
 // ContainerStatus describes one container of a task and its process.
@@ -1086,7 +1146,7 @@ const file_cluster_v1_task_proto_rawDesc = "" +
 	"\ablocked\x18F \x01(\bB\x04\xe0\xf9\x18\x03R\ablocked\x1a@\n" +
 	"\x12ServiceLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x84\x05\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x99\x06\n" +
 	"\n" +
 	"TaskStatus\x12+\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x15.cluster.v1.TaskStateR\x05state\x12*\n" +
@@ -1103,14 +1163,19 @@ const file_cluster_v1_task_proto_rawDesc = "" +
 	"\x06health\x18\b \x01(\v2\x18.cluster.v1.HealthStatusR\x06health\x12\x18\n" +
 	"\aunready\x18\x14 \x01(\bR\aunready\x12\x16\n" +
 	"\x06paused\x18\x1f \x01(\bR\x06paused\x128\n" +
-	"\afailure\x18\x1e \x01(\x0e2\x1e.cluster.v1.TaskStatus.FailureR\afailure\"\xa9\x01\n" +
+	"\afailure\x18\x1e \x01(\x0e2\x1e.cluster.v1.TaskStatus.FailureR\afailure\x12;\n" +
+	"\x06reason\x18F \x01(\x0e2\x1d.cluster.v1.TaskStatus.ReasonB\x04\xe0\xf9\x18\x03R\x06reason\"\xa9\x01\n" +
 	"\aFailure\x12\x17\n" +
 	"\x13FAILURE_UNSPECIFIED\x10\x00\x12\x1b\n" +
 	"\x17FAILURE_IMAGE_NOT_FOUND\x10\x01\x12\x1b\n" +
 	"\x17FAILURE_REGISTRY_DENIED\x10\x02\x12 \n" +
 	"\x1cFAILURE_REGISTRY_UNAVAILABLE\x10\x03\x12\x13\n" +
 	"\x0fFAILURE_COMMAND\x10\x04\x12\x14\n" +
-	"\x10FAILURE_NO_SPACE\x10\x05\"\x88\x04\n" +
+	"\x10FAILURE_NO_SPACE\x10\x05\"V\n" +
+	"\x06Reason\x12\x16\n" +
+	"\x12REASON_UNSPECIFIED\x10\x00\x12\x1b\n" +
+	"\x17REASON_NO_SUITABLE_NODE\x10\x01\x12\x17\n" +
+	"\x13REASON_RATE_LIMITED\x10\x02\"\x88\x04\n" +
 	"\x0fContainerStatus\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x10\n" +
 	"\x03pid\x18\x02 \x01(\rR\x03pid\x12\x1b\n" +
@@ -1180,64 +1245,66 @@ func file_cluster_v1_task_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_cluster_v1_task_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
+	file_cluster_v1_task_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
 	file_cluster_v1_task_proto_msgTypes  = make([]protoimpl.MessageInfo, 6)
 	file_cluster_v1_task_proto_goTypes   = []any{
 		TaskState(0),                  // 0: cluster.v1.TaskState
 		TaskStatus_Failure(0),         // 1: cluster.v1.TaskStatus.Failure
-		ContainerStatus_State(0),      // 2: cluster.v1.ContainerStatus.State
-		HealthStatus_State(0),         // 3: cluster.v1.HealthStatus.State
-		(*Task)(nil),                  // 4: cluster.v1.Task
-		(*TaskStatus)(nil),            // 5: cluster.v1.TaskStatus
-		(*ContainerStatus)(nil),       // 6: cluster.v1.ContainerStatus
-		(*HealthStatus)(nil),          // 7: cluster.v1.HealthStatus
-		(*HealthResult)(nil),          // 8: cluster.v1.HealthResult
-		nil,                           // 9: cluster.v1.Task.ServiceLabelsEntry
-		(*timestamppb.Timestamp)(nil), // 10: google.protobuf.Timestamp
-		(*TaskSpec)(nil),              // 11: cluster.v1.TaskSpec
-		(*ResolvedImage)(nil),         // 12: cluster.v1.ResolvedImage
-		(*ResolvedFile)(nil),          // 13: cluster.v1.ResolvedFile
-		(*Port)(nil),                  // 14: cluster.v1.Port
-		(*Attachment)(nil),            // 15: cluster.v1.Attachment
-		(*GenericResource)(nil),       // 16: cluster.v1.GenericResource
+		TaskStatus_Reason(0),          // 2: cluster.v1.TaskStatus.Reason
+		ContainerStatus_State(0),      // 3: cluster.v1.ContainerStatus.State
+		HealthStatus_State(0),         // 4: cluster.v1.HealthStatus.State
+		(*Task)(nil),                  // 5: cluster.v1.Task
+		(*TaskStatus)(nil),            // 6: cluster.v1.TaskStatus
+		(*ContainerStatus)(nil),       // 7: cluster.v1.ContainerStatus
+		(*HealthStatus)(nil),          // 8: cluster.v1.HealthStatus
+		(*HealthResult)(nil),          // 9: cluster.v1.HealthResult
+		nil,                           // 10: cluster.v1.Task.ServiceLabelsEntry
+		(*timestamppb.Timestamp)(nil), // 11: google.protobuf.Timestamp
+		(*TaskSpec)(nil),              // 12: cluster.v1.TaskSpec
+		(*ResolvedImage)(nil),         // 13: cluster.v1.ResolvedImage
+		(*ResolvedFile)(nil),          // 14: cluster.v1.ResolvedFile
+		(*Port)(nil),                  // 15: cluster.v1.Port
+		(*Attachment)(nil),            // 16: cluster.v1.Attachment
+		(*GenericResource)(nil),       // 17: cluster.v1.GenericResource
 	}
 )
 
 var file_cluster_v1_task_proto_depIdxs = []int32{
-	10, // 0: cluster.v1.Task.created_at:type_name -> google.protobuf.Timestamp
-	9,  // 1: cluster.v1.Task.service_labels:type_name -> cluster.v1.Task.ServiceLabelsEntry
-	11, // 2: cluster.v1.Task.spec:type_name -> cluster.v1.TaskSpec
-	12, // 3: cluster.v1.Task.images:type_name -> cluster.v1.ResolvedImage
-	13, // 4: cluster.v1.Task.files:type_name -> cluster.v1.ResolvedFile
-	14, // 5: cluster.v1.Task.ports:type_name -> cluster.v1.Port
-	15, // 6: cluster.v1.Task.attachments:type_name -> cluster.v1.Attachment
-	16, // 7: cluster.v1.Task.generic:type_name -> cluster.v1.GenericResource
+	11, // 0: cluster.v1.Task.created_at:type_name -> google.protobuf.Timestamp
+	10, // 1: cluster.v1.Task.service_labels:type_name -> cluster.v1.Task.ServiceLabelsEntry
+	12, // 2: cluster.v1.Task.spec:type_name -> cluster.v1.TaskSpec
+	13, // 3: cluster.v1.Task.images:type_name -> cluster.v1.ResolvedImage
+	14, // 4: cluster.v1.Task.files:type_name -> cluster.v1.ResolvedFile
+	15, // 5: cluster.v1.Task.ports:type_name -> cluster.v1.Port
+	16, // 6: cluster.v1.Task.attachments:type_name -> cluster.v1.Attachment
+	17, // 7: cluster.v1.Task.generic:type_name -> cluster.v1.GenericResource
 	0,  // 8: cluster.v1.Task.desired:type_name -> cluster.v1.TaskState
-	10, // 9: cluster.v1.Task.desired_at:type_name -> google.protobuf.Timestamp
-	10, // 10: cluster.v1.Task.start_after:type_name -> google.protobuf.Timestamp
-	5,  // 11: cluster.v1.Task.status:type_name -> cluster.v1.TaskStatus
-	10, // 12: cluster.v1.Task.running_at:type_name -> google.protobuf.Timestamp
+	11, // 9: cluster.v1.Task.desired_at:type_name -> google.protobuf.Timestamp
+	11, // 10: cluster.v1.Task.start_after:type_name -> google.protobuf.Timestamp
+	6,  // 11: cluster.v1.Task.status:type_name -> cluster.v1.TaskStatus
+	11, // 12: cluster.v1.Task.running_at:type_name -> google.protobuf.Timestamp
 	0,  // 13: cluster.v1.TaskStatus.state:type_name -> cluster.v1.TaskState
-	10, // 14: cluster.v1.TaskStatus.at:type_name -> google.protobuf.Timestamp
-	10, // 15: cluster.v1.TaskStatus.applied_at:type_name -> google.protobuf.Timestamp
-	6,  // 16: cluster.v1.TaskStatus.containers:type_name -> cluster.v1.ContainerStatus
-	14, // 17: cluster.v1.TaskStatus.host_ports:type_name -> cluster.v1.Port
-	7,  // 18: cluster.v1.TaskStatus.health:type_name -> cluster.v1.HealthStatus
+	11, // 14: cluster.v1.TaskStatus.at:type_name -> google.protobuf.Timestamp
+	11, // 15: cluster.v1.TaskStatus.applied_at:type_name -> google.protobuf.Timestamp
+	7,  // 16: cluster.v1.TaskStatus.containers:type_name -> cluster.v1.ContainerStatus
+	15, // 17: cluster.v1.TaskStatus.host_ports:type_name -> cluster.v1.Port
+	8,  // 18: cluster.v1.TaskStatus.health:type_name -> cluster.v1.HealthStatus
 	1,  // 19: cluster.v1.TaskStatus.failure:type_name -> cluster.v1.TaskStatus.Failure
-	2,  // 20: cluster.v1.ContainerStatus.state:type_name -> cluster.v1.ContainerStatus.State
-	10, // 21: cluster.v1.ContainerStatus.started_at:type_name -> google.protobuf.Timestamp
-	10, // 22: cluster.v1.ContainerStatus.finished_at:type_name -> google.protobuf.Timestamp
-	7,  // 23: cluster.v1.ContainerStatus.health:type_name -> cluster.v1.HealthStatus
-	7,  // 24: cluster.v1.ContainerStatus.readiness:type_name -> cluster.v1.HealthStatus
-	3,  // 25: cluster.v1.HealthStatus.state:type_name -> cluster.v1.HealthStatus.State
-	8,  // 26: cluster.v1.HealthStatus.log:type_name -> cluster.v1.HealthResult
-	10, // 27: cluster.v1.HealthResult.start:type_name -> google.protobuf.Timestamp
-	10, // 28: cluster.v1.HealthResult.end:type_name -> google.protobuf.Timestamp
-	29, // [29:29] is the sub-list for method output_type
-	29, // [29:29] is the sub-list for method input_type
-	29, // [29:29] is the sub-list for extension type_name
-	29, // [29:29] is the sub-list for extension extendee
-	0,  // [0:29] is the sub-list for field type_name
+	2,  // 20: cluster.v1.TaskStatus.reason:type_name -> cluster.v1.TaskStatus.Reason
+	3,  // 21: cluster.v1.ContainerStatus.state:type_name -> cluster.v1.ContainerStatus.State
+	11, // 22: cluster.v1.ContainerStatus.started_at:type_name -> google.protobuf.Timestamp
+	11, // 23: cluster.v1.ContainerStatus.finished_at:type_name -> google.protobuf.Timestamp
+	8,  // 24: cluster.v1.ContainerStatus.health:type_name -> cluster.v1.HealthStatus
+	8,  // 25: cluster.v1.ContainerStatus.readiness:type_name -> cluster.v1.HealthStatus
+	4,  // 26: cluster.v1.HealthStatus.state:type_name -> cluster.v1.HealthStatus.State
+	9,  // 27: cluster.v1.HealthStatus.log:type_name -> cluster.v1.HealthResult
+	11, // 28: cluster.v1.HealthResult.start:type_name -> google.protobuf.Timestamp
+	11, // 29: cluster.v1.HealthResult.end:type_name -> google.protobuf.Timestamp
+	30, // [30:30] is the sub-list for method output_type
+	30, // [30:30] is the sub-list for method input_type
+	30, // [30:30] is the sub-list for extension type_name
+	30, // [30:30] is the sub-list for extension extendee
+	0,  // [0:30] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_task_proto_init() }
@@ -1253,7 +1320,7 @@ func file_cluster_v1_task_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_task_proto_rawDesc), len(file_cluster_v1_task_proto_rawDesc)),
-			NumEnums:      4,
+			NumEnums:      5,
 			NumMessages:   6,
 			NumExtensions: 0,
 			NumServices:   0,

@@ -592,7 +592,9 @@ type Register struct {
 	Volumes  []*v1.NodeVolume `protobuf:"bytes,4,rep,name=volumes,proto3" json:"volumes,omitempty"`
 	// epoch is the epoch of the last recovery that the node has recorded. A manager with an earlier epoch
 	// rejects the session.
-	Epoch         uint64 `protobuf:"varint,5,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	Epoch uint64 `protobuf:"varint,5,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	// mesh_digest is copied from the last assignments that this daemon process has applied, if any.
+	MeshDigest    []byte `protobuf:"bytes,6,opt,name=mesh_digest,json=meshDigest,proto3" json:"mesh_digest,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -660,6 +662,13 @@ func (x *Register) GetEpoch() uint64 {
 		return x.Epoch
 	}
 	return 0
+}
+
+func (x *Register) GetMeshDigest() []byte {
+	if x != nil {
+		return x.MeshDigest
+	}
+	return nil
 }
 
 // Registered accepts the session.
@@ -1155,8 +1164,13 @@ type Assignments struct {
 	// gone_services are the removed entries. Only service_id and network_id are set.
 	GoneServices []*MeshService `protobuf:"bytes,14,rep,name=gone_services,json=goneServices,proto3" json:"gone_services,omitempty"`
 	// hosts are the HTTP hosts of the cluster, and gone_hosts are the names of the removed hosts.
-	Hosts         []*MeshHost `protobuf:"bytes,20,rep,name=hosts,proto3" json:"hosts,omitempty"`
-	GoneHosts     []string    `protobuf:"bytes,21,rep,name=gone_hosts,json=goneHosts,proto3" json:"gone_hosts,omitempty"`
+	Hosts     []*MeshHost `protobuf:"bytes,20,rep,name=hosts,proto3" json:"hosts,omitempty"`
+	GoneHosts []string    `protobuf:"bytes,21,rep,name=gone_hosts,json=goneHosts,proto3" json:"gone_hosts,omitempty"`
+	// mesh_digest identifies the mesh (peers, ports, services and hosts) that results from this message.
+	MeshDigest []byte `protobuf:"bytes,22,opt,name=mesh_digest,json=meshDigest,proto3" json:"mesh_digest,omitempty"`
+	// mesh_base is set only in a full set, to Register.mesh_digest. The message then replaces only the tasks, and is an
+	// incremental update to that mesh.
+	MeshBase      []byte `protobuf:"bytes,23,opt,name=mesh_base,json=meshBase,proto3" json:"mesh_base,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1299,6 +1313,20 @@ func (x *Assignments) GetHosts() []*MeshHost {
 func (x *Assignments) GetGoneHosts() []string {
 	if x != nil {
 		return x.GoneHosts
+	}
+	return nil
+}
+
+func (x *Assignments) GetMeshDigest() []byte {
+	if x != nil {
+		return x.MeshDigest
+	}
+	return nil
+}
+
+func (x *Assignments) GetMeshBase() []byte {
+	if x != nil {
+		return x.MeshBase
 	}
 	return nil
 }
@@ -1586,7 +1614,10 @@ type Peer struct {
 	WireguardKey []byte `protobuf:"bytes,9,opt,name=wireguard_key,json=wireguardKey,proto3" json:"wireguard_key,omitempty"`
 	// found are the verified addresses: the subset of data_addr and addresses at which managers
 	// reached the peer.
-	Found         []string `protobuf:"bytes,10,rep,name=found,proto3" json:"found,omitempty"`
+	Found []string `protobuf:"bytes,10,rep,name=found,proto3" json:"found,omitempty"`
+	// blocks are the peer's own prefixes of the ingress network: an IPv4 /24 and an IPv6 /120. No other node has a task
+	// in them. attachments may omit their addresses, except those that serve a published port or a route.
+	Blocks        []string `protobuf:"bytes,11,rep,name=blocks,proto3" json:"blocks,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1687,6 +1718,13 @@ func (x *Peer) GetWireguardKey() []byte {
 func (x *Peer) GetFound() []string {
 	if x != nil {
 		return x.Found
+	}
+	return nil
+}
+
+func (x *Peer) GetBlocks() []string {
+	if x != nil {
+		return x.Blocks
 	}
 	return nil
 }
@@ -2529,6 +2567,8 @@ type Settings struct {
 	RootsDigest     []byte               `protobuf:"bytes,25,opt,name=roots_digest,json=rootsDigest,proto3" json:"roots_digest,omitempty"`
 	TlsSans         []string             `protobuf:"bytes,26,rep,name=tls_sans,json=tlsSans,proto3" json:"tls_sans,omitempty"`
 	HeartbeatPeriod *durationpb.Duration `protobuf:"bytes,7,opt,name=heartbeat_period,json=heartbeatPeriod,proto3" json:"heartbeat_period,omitempty"`
+	// reconnect_window is the time over which nodes spread their reconnects. It is unset in a small cluster.
+	ReconnectWindow *durationpb.Duration `protobuf:"bytes,10,opt,name=reconnect_window,json=reconnectWindow,proto3" json:"reconnect_window,omitempty"`
 	// format is the cluster's state format; 0 means 1.
 	Format uint32 `protobuf:"varint,30,opt,name=format,proto3" json:"format,omitempty"`
 	// removed_nodes are the IDs of removed nodes whose certificates may still be valid, limited to the 1,000
@@ -2637,6 +2677,13 @@ func (x *Settings) GetTlsSans() []string {
 func (x *Settings) GetHeartbeatPeriod() *durationpb.Duration {
 	if x != nil {
 		return x.HeartbeatPeriod
+	}
+	return nil
+}
+
+func (x *Settings) GetReconnectWindow() *durationpb.Duration {
+	if x != nil {
+		return x.ReconnectWindow
 	}
 	return nil
 }
@@ -2871,13 +2918,15 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"\brecorded\x18\x04 \x01(\v2\x1d.dispatch.v1.StatusesRecordedH\x00R\brecorded\x126\n" +
 	"\theartbeat\x18\x05 \x01(\v2\x16.dispatch.v1.HeartbeatH\x00R\theartbeat\x122\n" +
 	"\x04logs\x18\x06 \x01(\v2\x1c.dispatch.v1.LogSubscriptionH\x00R\x04logsB\x06\n" +
-	"\x04kind\"\xe2\x01\n" +
+	"\x04kind\"\x83\x02\n" +
 	"\bRegister\x12C\n" +
 	"\vdescription\x18\x01 \x01(\v2\x1b.cluster.v1.NodeDescriptionB\x04\xe0\xf3\x18\x01R\vdescription\x12-\n" +
 	"\x06images\x18\x02 \x03(\v2\x15.cluster.v1.NodeImageR\x06images\x12\x1a\n" +
 	"\binstance\x18\x03 \x01(\tR\binstance\x120\n" +
 	"\avolumes\x18\x04 \x03(\v2\x16.cluster.v1.NodeVolumeR\avolumes\x12\x14\n" +
-	"\x05epoch\x18\x05 \x01(\x04R\x05epoch\"q\n" +
+	"\x05epoch\x18\x05 \x01(\x04R\x05epoch\x12\x1f\n" +
+	"\vmesh_digest\x18\x06 \x01(\fR\n" +
+	"meshDigest\"q\n" +
 	"\n" +
 	"Registered\x12\x1d\n" +
 	"\n" +
@@ -2902,7 +2951,7 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"\fReportImages\x12-\n" +
 	"\x06images\x18\x01 \x03(\v2\x15.cluster.v1.NodeImageR\x06images\"A\n" +
 	"\rReportVolumes\x120\n" +
-	"\avolumes\x18\x01 \x03(\v2\x16.cluster.v1.NodeVolumeR\avolumes\"\x9f\x05\n" +
+	"\avolumes\x18\x01 \x03(\v2\x16.cluster.v1.NodeVolumeR\avolumes\"\xdd\x05\n" +
 	"\vAssignments\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04full\x18\x02 \x01(\bR\x04full\x12\x12\n" +
@@ -2924,7 +2973,10 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"\rgone_services\x18\x0e \x03(\v2\x18.dispatch.v1.MeshServiceR\fgoneServices\x12+\n" +
 	"\x05hosts\x18\x14 \x03(\v2\x15.dispatch.v1.MeshHostR\x05hosts\x12\x1d\n" +
 	"\n" +
-	"gone_hosts\x18\x15 \x03(\tR\tgoneHosts\"\xfb\x01\n" +
+	"gone_hosts\x18\x15 \x03(\tR\tgoneHosts\x12\x1f\n" +
+	"\vmesh_digest\x18\x16 \x01(\fR\n" +
+	"meshDigest\x12\x1b\n" +
+	"\tmesh_base\x18\x17 \x01(\fR\bmeshBase\"\xfb\x01\n" +
 	"\bMeshHost\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12.\n" +
 	"\x06routes\x18\x02 \x03(\v2\x16.dispatch.v1.MeshRouteR\x06routes\x12%\n" +
@@ -2947,7 +2999,7 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"\x04keep\x18\x02 \x03(\tR\x04keep\"j\n" +
 	"\x0eTaskAssignment\x12$\n" +
 	"\x04task\x18\x01 \x01(\v2\x10.cluster.v1.TaskR\x04task\x122\n" +
-	"\asources\x18\x02 \x03(\v2\x18.dispatch.v1.ImageSourceR\asources\"\xbc\x02\n" +
+	"\asources\x18\x02 \x03(\v2\x18.dispatch.v1.ImageSourceR\asources\"\xd4\x02\n" +
 	"\x04Peer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\rR\x05index\x12\x1b\n" +
@@ -2960,7 +3012,8 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"\taddresses\x18\b \x03(\tR\taddresses\x12#\n" +
 	"\rwireguard_key\x18\t \x01(\fR\fwireguardKey\x12\x14\n" +
 	"\x05found\x18\n" +
-	" \x03(\tR\x05found\"\x9b\x02\n" +
+	" \x03(\tR\x05found\x12\x16\n" +
+	"\x06blocks\x18\v \x03(\tR\x06blocks\"\x9b\x02\n" +
 	"\bMeshPort\x125\n" +
 	"\bprotocol\x18\x01 \x01(\x0e2\x19.cluster.v1.Port.ProtocolR\bprotocol\x12\x1c\n" +
 	"\tpublished\x18\x02 \x01(\rR\tpublished\x127\n" +
@@ -3033,7 +3086,7 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"\tencrypted\x18\a \x01(\bR\tencrypted\x1a:\n" +
 	"\fOptionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd8\x04\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x9e\x05\n" +
 	"\bSettings\x12\x1d\n" +
 	"\n" +
 	"self_index\x18\x01 \x01(\rR\tselfIndex\x120\n" +
@@ -3046,7 +3099,9 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"cluster_id\x18\x06 \x01(\tR\tclusterId\x12!\n" +
 	"\froots_digest\x18\x19 \x01(\fR\vrootsDigest\x12\x19\n" +
 	"\btls_sans\x18\x1a \x03(\tR\atlsSans\x12D\n" +
-	"\x10heartbeat_period\x18\a \x01(\v2\x19.google.protobuf.DurationR\x0fheartbeatPeriod\x12\x16\n" +
+	"\x10heartbeat_period\x18\a \x01(\v2\x19.google.protobuf.DurationR\x0fheartbeatPeriod\x12D\n" +
+	"\x10reconnect_window\x18\n" +
+	" \x01(\v2\x19.google.protobuf.DurationR\x0freconnectWindow\x12\x16\n" +
 	"\x06format\x18\x1e \x01(\rR\x06format\x12#\n" +
 	"\rremoved_nodes\x18\b \x03(\tR\fremovedNodes\x12,\n" +
 	"\avolumes\x18\t \x03(\v2\x12.cluster.v1.VolumeR\avolumes\x12\x1f\n" +
@@ -3193,20 +3248,21 @@ var file_dispatch_v1_dispatch_proto_depIdxs = []int32{
 	36, // 50: dispatch.v1.Network.options:type_name -> dispatch.v1.Network.OptionsEntry
 	31, // 51: dispatch.v1.Settings.networks:type_name -> dispatch.v1.Network
 	40, // 52: dispatch.v1.Settings.heartbeat_period:type_name -> google.protobuf.Duration
-	46, // 53: dispatch.v1.Settings.volumes:type_name -> cluster.v1.Volume
-	47, // 54: dispatch.v1.Settings.endpoints:type_name -> cluster.v1.NodeEndpoint
-	48, // 55: dispatch.v1.LogSubscription.options:type_name -> logs.v1.LogOptions
-	4,  // 56: dispatch.v1.DispatcherService.Session:input_type -> dispatch.v1.SessionRequest
-	2,  // 57: dispatch.v1.InventoryService.FindImageUsers:input_type -> dispatch.v1.FindImageUsersRequest
-	0,  // 58: dispatch.v1.InventoryService.FetchFile:input_type -> dispatch.v1.FetchFileRequest
-	5,  // 59: dispatch.v1.DispatcherService.Session:output_type -> dispatch.v1.SessionResponse
-	3,  // 60: dispatch.v1.InventoryService.FindImageUsers:output_type -> dispatch.v1.FindImageUsersResponse
-	1,  // 61: dispatch.v1.InventoryService.FetchFile:output_type -> dispatch.v1.FetchFileResponse
-	59, // [59:62] is the sub-list for method output_type
-	56, // [56:59] is the sub-list for method input_type
-	56, // [56:56] is the sub-list for extension type_name
-	56, // [56:56] is the sub-list for extension extendee
-	0,  // [0:56] is the sub-list for field type_name
+	40, // 53: dispatch.v1.Settings.reconnect_window:type_name -> google.protobuf.Duration
+	46, // 54: dispatch.v1.Settings.volumes:type_name -> cluster.v1.Volume
+	47, // 55: dispatch.v1.Settings.endpoints:type_name -> cluster.v1.NodeEndpoint
+	48, // 56: dispatch.v1.LogSubscription.options:type_name -> logs.v1.LogOptions
+	4,  // 57: dispatch.v1.DispatcherService.Session:input_type -> dispatch.v1.SessionRequest
+	2,  // 58: dispatch.v1.InventoryService.FindImageUsers:input_type -> dispatch.v1.FindImageUsersRequest
+	0,  // 59: dispatch.v1.InventoryService.FetchFile:input_type -> dispatch.v1.FetchFileRequest
+	5,  // 60: dispatch.v1.DispatcherService.Session:output_type -> dispatch.v1.SessionResponse
+	3,  // 61: dispatch.v1.InventoryService.FindImageUsers:output_type -> dispatch.v1.FindImageUsersResponse
+	1,  // 62: dispatch.v1.InventoryService.FetchFile:output_type -> dispatch.v1.FetchFileResponse
+	60, // [60:63] is the sub-list for method output_type
+	57, // [57:60] is the sub-list for method input_type
+	57, // [57:57] is the sub-list for extension type_name
+	57, // [57:57] is the sub-list for extension extendee
+	0,  // [0:57] is the sub-list for field type_name
 }
 
 func init() { file_dispatch_v1_dispatch_proto_init() }

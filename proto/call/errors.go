@@ -75,6 +75,11 @@ func IsHalted(err error) bool {
 	return errdefs.IsFailedPrecondition(err) && ReasonOf(err) == ReasonHalted
 }
 
+// ErrNameTaken returns the error for a name that another object has. kind is a word such as "volume".
+func ErrNameTaken(kind, name string) error {
+	return WithSubject(fmt.Errorf("a %s named %q exists already: %w", kind, name, errdefs.ErrAlreadyExists), ReasonNameTaken, kind+" "+name)
+}
+
 // IsUnknownMethod reports whether a call was rejected by a daemon that predates the method. Such a
 // daemon returns [ErrUnknownMethod] or, up to release 08fe4ff7, denies the method to all callers.
 func IsUnknownMethod(err error) bool {

@@ -157,7 +157,7 @@ func TestTornLogIsRejected(t *testing.T) {
 		}
 		m.stop()
 		path := filepath.Join(m.config.Dir, "raft.db")
-		whole, err := os.ReadFile(path)
+		intact, err := os.ReadFile(path)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -168,23 +168,23 @@ func TestTornLogIsRejected(t *testing.T) {
 			}
 		}
 		for _, size := range []int{1, 100, 4096, 8192, 3 * 4096, 5000} {
-			write(whole[:size])
+			write(intact[:size])
 			checkOpenFails(t, m, "raft.db", "delete it", "join again")
 		}
 		for _, page := range []int{0, 1} { // meta pages: if one is torn, the other is used
-			torn := append([]byte(nil), whole...)
+			torn := append([]byte(nil), intact...)
 			clear(torn[page*4096 : (page+1)*4096])
 			write(torn)
 			m.start()
 			m.stop()
 		}
-		garbled := append([]byte(nil), whole...)
+		garbled := append([]byte(nil), intact...)
 		for i := 2 * 4096; i < len(garbled); i++ {
 			garbled[i] ^= 0x5a
 		}
 		write(garbled)
 		checkOpenFails(t, m, "raft.db")
-		write(whole)
+		write(intact)
 		m.start()
 		if err := m.AwaitLeadership(t.Context()); err != nil || !has(m, "n299") {
 			t.Errorf("with the intact log file: %v", err)
@@ -233,7 +233,7 @@ func TestDamagedSnapshotOnDiskIsRejected(t *testing.T) {
 		t, ms := b.T, b.members
 		m := ms[0]
 		file, meta := withSnapshot(t, m)
-		whole, err := os.ReadFile(file)
+		intact, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -244,9 +244,9 @@ func TestDamagedSnapshotOnDiskIsRejected(t *testing.T) {
 			}
 		}
 		id := filepath.Base(filepath.Dir(file))
-		damage(file, whole[:len(whole)-1])
+		damage(file, intact[:len(intact)-1])
 		checkOpenFails(t, m, "snapshot "+id, "CRC mismatch")
-		damage(file, whole)
+		damage(file, intact)
 		m.start()
 		if err := m.AwaitLeadership(t.Context()); err != nil || !has(m, "n49") {
 			t.Fatalf("with the intact snapshot: %v", err)

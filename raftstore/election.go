@@ -27,6 +27,7 @@ func (e electionTimer) run(ctx context.Context) {
 			return
 		case <-timer.C:
 		}
+		e.adapt(ctx)
 		wait := e.remaining()
 		if wait <= 0 {
 			wait = e.timeout
@@ -36,6 +37,30 @@ func (e electionTimer) run(ctx context.Context) {
 		}
 		timer.Reset(wait)
 	}
+}
+
+// current returns the heartbeat timeout for the cluster's size. A leader keeps the shortest one, because raft derives
+// the interval between heartbeats from it.
+func (e electionTimer) current() time.Duration {
+	if e.store.raft.State() == raft.Leader {
+		return e.timeout
+	}
+	return e.timeout + e.store.fsm.leaderDelay()
+}
+
+// adapt passes the current heartbeat timeout to raft.
+func (e electionTimer) adapt(ctx context.Context) {
+	if err := e.set(0); err != nil {
+		e.store.log.WarnContext(ctx, "failed to change the election timeout", "err", err)
+	}
+}
+
+// set sets raft's timeouts to the current heartbeat timeout plus offset.
+func (e electionTimer) set(offset time.Duration) error {
+	return e.tuning.change(func(c *raft.ReloadableConfig) {
+		c.ElectionTimeout = e.current()
+		c.HeartbeatTimeout = c.ElectionTimeout + offset
+	})
 }
 
 // remaining returns how much longer the leader may be silent. The followers' timeouts are staggered in ID order, more
@@ -51,14 +76,9 @@ func (e electionTimer) remaining() time.Duration {
 			wait += e.timeout * 3 / 10
 		}
 	}
-	return wait - time.Since(s.raft.LastContact())
+	return wait + s.fsm.leaderDelay() - time.Since(s.raft.LastContact())
 }
 
 // expire makes raft check its last contact with the leader immediately. Raft has no API for this, but it runs
 // the check whenever its heartbeat timeout is lowered.
-func (e electionTimer) expire() error {
-	return errors.Join(
-		e.tuning.change(func(c *raft.ReloadableConfig) { c.HeartbeatTimeout = e.timeout - time.Nanosecond }),
-		e.tuning.change(func(c *raft.ReloadableConfig) { c.HeartbeatTimeout = e.timeout }),
-	)
-}
+func (e electionTimer) expire() error { return errors.Join(e.set(-time.Nanosecond), e.set(0)) }

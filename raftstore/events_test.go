@@ -20,18 +20,18 @@ func TestEventsSurviveASnapshot(t *testing.T) {
 	for i := range uint64(800) {
 		log = append(log, entry(t, i+1, state.CreateTask(&clusterpb.Task{Id: fmt.Sprint("t", i)})))
 	}
-	whole, restored := raftstore.NewFSM(), raftstore.NewFSM()
-	whole.ApplyBatch(log[:600])
-	if err := restored.Restore(io.NopCloser(bytes.NewReader(persist(t, whole)))); err != nil {
+	full, restored := raftstore.NewFSM(), raftstore.NewFSM()
+	full.ApplyBatch(log[:600])
+	if err := restored.Restore(io.NopCloser(bytes.NewReader(persist(t, full)))); err != nil {
 		t.Fatal(err)
 	}
-	whole.ApplyBatch(log[600:])
+	full.ApplyBatch(log[600:])
 	for _, l := range log[600:] {
 		restored.Apply(l)
 	}
 	got := persist(t, restored)
 	_, events, err := state.ReadSnapshotWithEvents(bytes.NewReader(got))
-	if err != nil || len(events.GetBlocks()) != 2 || !bytes.Equal(got, persist(t, whole)) {
+	if err != nil || len(events.GetBlocks()) != 2 || !bytes.Equal(got, persist(t, full)) {
 		t.Errorf("the snapshots differ, or contain %d event blocks instead of 2 (%v)", len(events.GetBlocks()), err)
 	}
 }

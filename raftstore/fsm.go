@@ -56,7 +56,7 @@ func (f *FSM) Apply(l *raft.Log) any { return f.ApplyBatch([]*raft.Log{l})[0] }
 // ApplyBatch applies entries that were committed together. It publishes one State for the batch and
 // wakes subscribers once.
 func (f *FSM) ApplyBatch(logs []*raft.Log) []any {
-	answers := make([]any, len(logs))
+	results := make([]any, len(logs))
 	next := f.State()
 	var touched []state.Ref
 	var events []*eventspb.Event
@@ -88,11 +88,11 @@ func (f *FSM) ApplyBatch(logs []*raft.Log) []any {
 		}
 		events = append(events, derive.WithRecords(derive.Events(next, after, cmd, out), after, records)...)
 		f.digests.Applied(next, after)
-		next, answers[i] = after, out
+		next, results[i] = after, out
 		touched = append(touched, out.Touched...)
 	}
 	f.state.Store(next)
 	f.publish(touched)
 	f.events.Append(events...) // after the state, so that watchers can read the reported change
-	return answers
+	return results
 }

@@ -32,17 +32,17 @@ func TestBatchNotifiesSubscribersOnce(t *testing.T) {
 	f := raftstore.NewFSM()
 	sub := f.Subscribe()
 	defer sub.Close()
-	answers := f.ApplyBatch([]*raft.Log{
+	results := f.ApplyBatch([]*raft.Log{
 		entry(t, 3, node("n1"), task("t1", "s1")),
 		{Index: 4, Type: raft.LogConfiguration},
 		entry(t, 5, node("n1")), // rejected
 		entry(t, 6, state.AssignTask("t1", "n1", nil)),
 	})
-	if len(answers) != 4 || answers[1] != nil {
-		t.Fatalf("unexpected results %v", answers)
+	if len(results) != 4 || results[1] != nil {
+		t.Fatalf("unexpected results %v", results)
 	}
-	if err := answers[2].(state.Outcome).Err; err == nil || answers[3].(state.Outcome).Err != nil {
-		t.Errorf("unexpected results %v", answers)
+	if err := results[2].(state.Outcome).Err; err == nil || results[3].(state.Outcome).Err != nil {
+		t.Errorf("unexpected results %v", results)
 	}
 	if got := f.State().Index; got != 6 {
 		t.Errorf("index %d, want 6", got)

@@ -71,12 +71,12 @@ func (m *member) start() {
 	}
 	m.Store = s
 	ctx, cancel := context.WithCancel(context.Background())
-	ended := make(chan error, 1)
-	go func() { ended <- s.Run(ctx) }()
+	done := make(chan error, 1)
+	go func() { done <- s.Run(ctx) }()
 	m.stop = func() {
 		m.stop = func() {}
 		cancel()
-		if err := <-ended; (err != nil) != (m.failure != "") || !strings.Contains(fmt.Sprint(err), m.failure) {
+		if err := <-done; (err != nil) != (m.failure != "") || !strings.Contains(fmt.Sprint(err), m.failure) {
 			m.t.Errorf("%s ended with %v, want %q", m.config.ID, err, m.failure)
 		}
 	}
@@ -117,11 +117,11 @@ func leader(t testing.TB, ms []*member) (l *member) {
 }
 
 // eventually fails the test unless ok becomes true within a (fake) minute.
-func eventually(t testing.TB, what string, ok func() bool) {
+func eventually(t testing.TB, desc string, ok func() bool) {
 	t.Helper()
 	for start := time.Now(); !ok(); time.Sleep(10 * time.Millisecond) {
 		if time.Since(start) > time.Minute {
-			t.Fatalf("timed out after a minute waiting for: %s", what)
+			t.Fatalf("timed out after a minute waiting for: %s", desc)
 		}
 	}
 }

@@ -44,19 +44,19 @@ func (l *leadership) get() (term uint64, changed <-chan struct{}) {
 // done when the term ends. When it is received, State contains everything that earlier leaders
 // committed. The channel is closed when Run returns. A term that ended before it was received may
 // be skipped.
-func (s *Store) Leadership() <-chan context.Context { return s.lead.terms }
+func (s *Store) Leadership() <-chan context.Context { return s.leadership.terms }
 
 // IsLeader reports whether this member is the leader and its State contains everything that earlier
 // leaders committed.
 func (s *Store) IsLeader() bool {
-	term, _ := s.lead.get()
+	term, _ := s.leadership.get()
 	return term != 0 && !s.stall.mustStepDown()
 }
 
 // AwaitLeadership waits until this member is the leader.
 func (s *Store) AwaitLeadership(ctx context.Context) error {
 	for {
-		term, changed := s.lead.get()
+		term, changed := s.leadership.get()
 		if term != 0 {
 			return nil
 		}
@@ -72,7 +72,7 @@ func (s *Store) AwaitLeadership(ctx context.Context) error {
 // hangs, so that the member can still forward calls.
 func (s *Store) Leader() (id, addr string) {
 	if id, addr, ok := s.observedTransport.leaderAfter(s.raft.CurrentTerm()); ok {
-		return id, addr // from a term that raft has not yet written to disk, and so does not report
+		return id, addr // this leader is from a term that raft has not written to disk yet, so raft does not report it
 	}
 	a, i := s.raft.LeaderWithID()
 	if s.stall.mustStepDown() && string(i) == s.id {
@@ -83,10 +83,10 @@ func (s *Store) Leader() (id, addr string) {
 
 // watchLeadership starts and ends leadership terms until ctx is done or raft becomes unusable.
 func (s *Store) watchLeadership(ctx context.Context) (err error) {
-	defer close(s.lead.terms)
+	defer close(s.leadership.terms)
 	end := func() {}
 	resign := func() {
-		s.lead.set(0)
+		s.leadership.set(0)
 		end()
 		end = func() {}
 	}
@@ -95,7 +95,8 @@ func (s *Store) watchLeadership(ctx context.Context) (err error) {
 		case <-ctx.Done():
 			resign()
 			return nil
-		case leading := <-s.lead.notify:
+		case leading := <-s.leadership.notify:
+			s.elect.adapt(ctx)
 			// Always end the current term first, even if leadership was regained, so that the leader's loops restart.
 			if resign(); leading {
 				end, err = s.begin(ctx)
@@ -115,7 +116,7 @@ func (s *Store) watchLeadership(ctx context.Context) (err error) {
 // begin waits until this member has applied all earlier entries, starts a term, and returns a
 // function that ends it. A leader that acted on stale state would repeat completed work.
 func (s *Store) begin(ctx context.Context) (end func(), err error) {
-	raftTerm := s.raft.CurrentTerm() // read first, so that the barrier is not from an earlier term
+	raftTerm := s.raft.CurrentTerm() // read the term first, so that the barrier cannot be from an earlier term
 	switch err := s.catchUp(ctx); {
 	case errors.Is(err, raft.ErrLeadershipTransferInProgress):
 		return nil, fmt.Errorf("raft accepts no entries because a leadership transfer has not finished in %s: restart the daemon", maxTransferTime)
@@ -127,11 +128,11 @@ func (s *Store) begin(ctx context.Context) (end func(), err error) {
 	s.log.InfoContext(ctx, "this manager is now the leader", "node", s.id)
 	term, cancel := context.WithCancel(ctx)
 	select {
-	case <-s.lead.terms: // discard an ended term that was never received
+	case <-s.leadership.terms: // discard an ended term that was never received
 	default:
 	}
-	s.lead.set(raftTerm)
-	s.lead.terms <- term
+	s.leadership.set(raftTerm)
+	s.leadership.terms <- term
 	return func() {
 		cancel()
 		s.log.InfoContext(ctx, "this manager is no longer the leader", "node", s.id)
@@ -154,7 +155,7 @@ func (s *Store) catchUp(ctx context.Context) error {
 		s.log.WarnContext(ctx, `this manager is elected and waits for its first entry to be committed: see "muster swarm health"`, "for", callTimeout)
 	})
 	defer slow.Stop()
-	for began := time.Now(); s.calls.enter(); {
+	for start := time.Now(); s.calls.enter(); {
 		passed := make(chan error, 1)
 		go func() {
 			defer s.calls.leave()
@@ -164,7 +165,7 @@ func (s *Store) catchUp(ctx context.Context) error {
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		case err := <-passed:
-			if !errors.Is(err, raft.ErrLeadershipTransferInProgress) || time.Since(began) > maxTransferTime {
+			if !errors.Is(err, raft.ErrLeadershipTransferInProgress) || time.Since(start) > maxTransferTime {
 				return err
 			}
 		}

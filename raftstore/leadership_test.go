@@ -47,11 +47,11 @@ func TestShutdownWhileLeaderCannotCommit(t *testing.T) {
 			t.Fatalf("%q is elected; m1 acts as the leader: %t", id, ms[0].IsLeader())
 		}
 
-		room := time.AfterFunc(time.Minute, func() { full.Store(false) }) // otherwise a failing test would hang
-		defer room.Stop()
-		began := time.Now()
+		freeSpace := time.AfterFunc(time.Minute, func() { full.Store(false) }) // otherwise a failing test would hang
+		defer freeSpace.Stop()
+		start := time.Now()
 		ms[0].stop()
-		if took := time.Since(began); took > 10*time.Second {
+		if took := time.Since(start); took > 10*time.Second {
 			t.Errorf("the stop took %s", took)
 		}
 	})
@@ -70,11 +70,11 @@ func (l slowTransferTransport) TimeoutNow(id raft.ServerID, to raft.ServerAddres
 
 // transferAndBack transfers leadership from m1 to m2 and back. It delays the response of m2 by the
 // given duration.
-func transferAndBack(b *bubble, answer time.Duration) {
+func transferAndBack(b *bubble, latency time.Duration) {
 	b.Helper()
 	ms := b.members
 	ms[0].stop()
-	ms[0].config.WrapTransport = func(tr raftstore.Transport) raftstore.Transport { return slowTransferTransport{tr, answer} }
+	ms[0].config.WrapTransport = func(tr raftstore.Transport) raftstore.Transport { return slowTransferTransport{tr, latency} }
 	ms[0].start()
 	heal(ms)
 	b.transferTo(ms[0])
@@ -176,9 +176,9 @@ func TestStopDoesNotWaitForBlockedPeer(t *testing.T) {
 		if err := l.Propose(b.Context(), node("a")); !errdefs.IsUnavailable(err) {
 			b.Fatalf("a write without a quorum: %v, want unavailable", err)
 		}
-		began := time.Now()
+		start := time.Now()
 		l.stop()
-		if took := time.Since(began); took > 10*time.Second {
+		if took := time.Since(start); took > 10*time.Second {
 			b.Errorf("the stop took %s", took)
 		}
 	})

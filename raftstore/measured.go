@@ -73,10 +73,10 @@ func (l *measuredLog) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*ra
 
 // StoreLogs implements raft.LogStore.
 func (l *measuredLog) StoreLogs(entries []*raft.Log) error {
-	began := time.Now()
+	start := time.Now()
 	err := l.LogStore.StoreLogs(entries)
-	l.writes.Since(began)
-	l.latest.record(time.Since(began), err)
+	l.writes.Since(start)
+	l.latest.record(time.Since(start), err)
 	if err != nil {
 		return err
 	}
@@ -113,8 +113,8 @@ func (l *measuredLog) bytes() int {
 	return l.total
 }
 
-// newest returns the number of newest entries that fit in limit bytes, capped at atMost. It returns
-// atMost if the entire log fits.
+// newest returns how many of the newest entries fit in the given byte limit, capped at atMost. It returns atMost if the
+// entire log fits.
 func (l *measuredLog) newest(limit int, atMost uint64) (n uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

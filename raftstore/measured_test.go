@@ -31,14 +31,14 @@ func TestMeasuredLog(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	expect := func(when string, total int, newest map[int]uint64) {
+	expect := func(stage string, total int, newest map[int]uint64) {
 		t.Helper()
 		if got := l.bytes(); got != total {
-			t.Errorf("%s: %d bytes, want %d", when, got, total)
+			t.Errorf("%s: %d bytes, want %d", stage, got, total)
 		}
 		for limit, want := range newest {
 			if got := l.newest(limit, 100); got != want {
-				t.Errorf("%s: the newest %d fit %d bytes, want %d", when, got, limit, want)
+				t.Errorf("%s: the newest %d fit %d bytes, want %d", stage, got, limit, want)
 			}
 		}
 	}

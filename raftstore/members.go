@@ -134,7 +134,7 @@ func (g *Group) AddVoter(ctx context.Context, id, addr string) error {
 // stage adds a member as a non-voter and waits until it has the log. If that fails, stage removes
 // the member.
 func (g *Group) stage(ctx context.Context, id, addr string) error {
-	g.store.observedTransport.forget(id)
+	g.store.observedTransport.deleteContact(id)
 	err := g.store.call(ctx, "add manager "+id, func(ctx context.Context) error {
 		return g.store.raft.AddNonvoter(raft.ServerID(id), raft.ServerAddress(addr), 0, timeLeft(ctx)).Error()
 	})

@@ -31,16 +31,18 @@ const maxAppend = 4 << 20
 // a hung disk keeps raft from reporting it.
 type observedTransport struct {
 	Transport
-	inbox     *transport.Inbox
-	raft      atomic.Pointer[raft.Raft] // nil until it has started
-	acks      acks
-	handOvers gate
+	inbox *transport.Inbox
+	raft  atomic.Pointer[raft.Raft] // nil until it has started
+	acks  acks
+	// background counts the calls that raft does not wait for when it shuts down.
+	background gate
+	lease      leaseExtension
 	// stall suppresses a leader's messages while its disk hangs, so that the others elect a new leader.
 	stall *stall
 
-	mu     sync.Mutex
-	heard  map[raft.ServerID]contact
-	leader leader
+	mu       sync.Mutex
+	contacts map[raft.ServerID]contact
+	leader   leader
 }
 
 // contact records a member's last response.
@@ -57,7 +59,7 @@ type leader struct {
 }
 
 func newObservedTransport(c Config, rc *raft.Config) *observedTransport {
-	l := &observedTransport{Transport: c.Transport, heard: make(map[raft.ServerID]contact)}
+	l := &observedTransport{Transport: c.Transport, contacts: make(map[raft.ServerID]contact)}
 	if l.Transport == nil {
 		l.Transport = transport.ByID{NetworkTransport: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 			Stream:  c.Stream,
@@ -120,18 +122,27 @@ func (l *observedTransport) AppendEntries(id raft.ServerID, target raft.ServerAd
 		// After the call, raft treats args.Entries as sent, and sends the remaining entries next.
 		args.Entries = fit
 	}
-	sent := ack{args.Term, l.acks.reads.Load()}
-	err := l.Transport.AppendEntries(id, target, args, resp)
-	if heartbeat := args.PrevLogEntry == 0 && len(args.Entries) == 0; err != nil && !heartbeat {
+	if heartbeat := args.PrevLogEntry == 0 && len(args.Entries) == 0; heartbeat {
+		return l.heartbeat(id, target, args, resp)
+	}
+	err := l.send(id, target, args, resp)
+	if err != nil {
 		l.awaitReconnect(id, args.Term)
 	}
+	return err
+}
+
+// send sends entries or a heartbeat, and records the response.
+func (l *observedTransport) send(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	sent := ack{args.Term, l.acks.reads.Load()}
+	err := l.Transport.AppendEntries(id, target, args, resp)
 	if err == nil {
 		if resp.Success {
 			l.acks.record(string(id), sent)
 		}
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		l.heard[id] = contact{at: time.Now(), lastLog: resp.LastLog}
+		l.contacts[id] = contact{at: time.Now(), lastLog: resp.LastLog}
 	}
 	return err
 }
@@ -160,10 +171,10 @@ func prefixWithin(entries []*raft.Log, limit int) []*raft.Log {
 	return entries
 }
 
-// SetHeartbeatHandler implements raft.Transport. Most heartbeats go directly to handle, which runs outside raft's main
-// loop. A heartbeat that changes this member's term or role goes through the request queue instead, so that the main
-// loop makes the change. If the change were made outside the main loop, a deposed leader would keep writing entries
-// under its successor's term, and would later apply its own entries in place of the successor's entries.
+// SetHeartbeatHandler implements raft.Transport. Most heartbeats go directly to the handle callback, which runs outside
+// raft's main loop. A heartbeat that changes this member's term or role goes through the request queue instead, so that
+// the main loop makes the change. If the change were made outside the main loop, a deposed leader would keep writing
+// entries under its successor's term, and would later apply its own entries in place of the successor's entries.
 func (l *observedTransport) SetHeartbeatHandler(handle func(raft.RPC)) {
 	l.Transport.SetHeartbeatHandler(func(rpc raft.RPC) {
 		if a, ok := rpc.Command.(*raft.AppendEntriesRequest); ok {
@@ -201,21 +212,21 @@ func (*observedTransport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddres
 // TimeoutNow implements raft.Transport. It requests that a member take over leadership. On shutdown, raft does
 // not wait for this call to return, so the store waits for it instead.
 func (l *observedTransport) TimeoutNow(id raft.ServerID, target raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
-	if !l.handOvers.enter() {
+	if !l.background.enter() {
 		return errors.New("the store is closed")
 	}
-	defer l.handOvers.leave()
+	defer l.background.leave()
 	return l.Transport.TimeoutNow(id, target, args, resp)
 }
 
 func (l *observedTransport) contact(id string) contact {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.heard[raft.ServerID(id)]
+	return l.contacts[raft.ServerID(id)]
 }
 
-func (l *observedTransport) forget(id string) {
+func (l *observedTransport) deleteContact(id string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	delete(l.heard, raft.ServerID(id))
+	delete(l.contacts, raft.ServerID(id))
 }

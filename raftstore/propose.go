@@ -64,10 +64,10 @@ func (s *Store) ProposeRequest(ctx context.Context, request state.Request, chang
 	defer s.proposals.begin()()
 	var out state.Outcome
 	err = s.call(ctx, "propose", func(ctx context.Context) error {
-		if s.room.Acquire(ctx, int64(len(data))) != nil {
+		if s.inFlightBytes.Acquire(ctx, int64(len(data))) != nil {
 			return context.Cause(ctx)
 		}
-		defer s.room.Release(int64(len(data)))
+		defer s.inFlightBytes.Release(int64(len(data)))
 		f := s.raft.Apply(data, timeLeft(ctx))
 		if err := f.Error(); err != nil {
 			return err
@@ -128,9 +128,9 @@ func timeLeft(ctx context.Context) time.Duration {
 // call runs f, which waits for raft. It returns when f returns or ctx is done. f receives a context
 // with a deadline, and continues in the background if that context ends first. Raft errors are
 // returned as Unavailable.
-func (s *Store) call(ctx context.Context, what string, f func(ctx context.Context) error) error {
+func (s *Store) call(ctx context.Context, op string, f func(ctx context.Context) error) error {
 	if !s.calls.enter() {
-		return fmt.Errorf("%s: the store is closed: %w", what, errdefs.ErrUnavailable)
+		return fmt.Errorf("%s: the store is closed: %w", op, errdefs.ErrUnavailable)
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, callTimeout,
 		fmt.Errorf("no response from raft within %s: %w", callTimeout, errdefs.ErrUnavailable))
@@ -139,7 +139,7 @@ func (s *Store) call(ctx context.Context, what string, f func(ctx context.Contex
 	switch {
 	case errors.Is(hangs, errStalled):
 		s.calls.leave()
-		return fmt.Errorf("%s: %w: %w", what, hangs, errdefs.ErrUnavailable)
+		return fmt.Errorf("%s: %w: %w", op, hangs, errdefs.ErrUnavailable)
 	case hangs != nil: // this is the only voter, so no other manager can take over: wait up to maxWrite for the disk
 		ctx, cancel = context.WithTimeoutCause(ctx, maxWrite, hangs)
 		defer cancel()
@@ -152,29 +152,29 @@ func (s *Store) call(ctx context.Context, what string, f func(ctx context.Contex
 	}()
 	select {
 	case err := <-done:
-		return s.raftError(what, err)
+		return s.raftError(op, err)
 	case <-stalled:
-		return fmt.Errorf("%s: %w: %w", what, errOverdue, errdefs.ErrUnavailable)
+		return fmt.Errorf("%s: %w: %w", op, errOverdue, errdefs.ErrUnavailable)
 	case <-ctx.Done():
 		// An entry that was already submitted may still be committed.
 		if cause := context.Cause(ctx); !errdefs.IsUnavailable(cause) {
-			return fmt.Errorf("%s: %w: %w", what, cause, errdefs.ErrUnavailable)
+			return fmt.Errorf("%s: %w: %w", op, cause, errdefs.ErrUnavailable)
 		}
-		return fmt.Errorf("%s: %w", what, context.Cause(ctx))
+		return fmt.Errorf("%s: %w", op, context.Cause(ctx))
 	}
 }
 
 // raftError converts a raft error to an Unavailable error with a helpful message.
-func (s *Store) raftError(what string, err error) error {
+func (s *Store) raftError(op string, err error) error {
 	switch {
 	case err == nil:
 		return nil
 	case errors.Is(err, raft.ErrNotLeader):
 		if id, addr := s.Leader(); id != "" {
-			return fmt.Errorf("%s: manager %s at %s is the leader: %w", what, id, addr, errdefs.ErrUnavailable)
+			return fmt.Errorf("%s: manager %s at %s is the leader: %w", op, id, addr, errdefs.ErrUnavailable)
 		}
-		return fmt.Errorf("%s: the managers have no leader now: %w", what, errdefs.ErrUnavailable)
+		return fmt.Errorf("%s: the managers have no leader now: %w", op, errdefs.ErrUnavailable)
 	default:
-		return fmt.Errorf("%s: %w: %w", what, err, errdefs.ErrUnavailable)
+		return fmt.Errorf("%s: %w: %w", op, err, errdefs.ErrUnavailable)
 	}
 }

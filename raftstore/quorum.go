@@ -41,13 +41,17 @@ func (g *Group) RemoveMember(ctx context.Context, id string) error {
 // unless a majority of the remaining voters responds now. It waits one second for responses before it returns
 // that error.
 func (g *Group) Removable(ctx context.Context, ids ...string) error {
-	return g.probe(ctx, "check the quorum", func(answered map[string]bool) error {
-		return checkRemoval(g.Members(), answered, ids, g.name)
+	// Raft's own check in probe also accepts the heartbeats of a lease extension.
+	if err := g.store.VerifyLeader(ctx); err != nil {
+		return err
+	}
+	return g.probe(ctx, "check the quorum", func(responded map[string]bool) error {
+		return checkRemoval(g.Members(), responded, ids, g.name)
 	})
 }
 
 // checkRemoval returns an error if the members with the given IDs cannot be removed.
-func checkRemoval(members []Member, answered map[string]bool, ids []string, name func(id string) string) error {
+func checkRemoval(members []Member, responded map[string]bool, ids []string, name func(id string) string) error {
 	var leaving, silent []string
 	remain := 0
 	for _, m := range members {
@@ -56,20 +60,20 @@ func checkRemoval(members []Member, answered map[string]bool, ids []string, name
 		case slices.Contains(ids, m.ID):
 			leaving = append(leaving, name(m.ID))
 		default:
-			if remain++; !answered[m.ID] {
+			if remain++; !responded[m.ID] {
 				silent = append(silent, name(m.ID))
 			}
 		}
 	}
 	slices.Sort(leaving)
 	slices.Sort(silent)
-	switch without, answer := strings.Join(leaving, ", "), remain-len(silent); {
+	switch without, responsive := strings.Join(leaving, ", "), remain-len(silent); {
 	case len(leaving) == 0:
 	case remain == 0:
 		return fmt.Errorf(`without %s the cluster has no manager: add one first with "muster node promote": %w`, without, errdefs.ErrFailedPrecondition)
-	case answer < Quorum(remain):
+	case responsive < Quorum(remain):
 		return fmt.Errorf(`without %s only %d of %d managers can be reached, which is not a quorum: first bring back %s, or run "muster node demote %s": %w`,
-			without, answer, remain, strings.Join(silent, ", "), strings.Join(silent, " "), errdefs.ErrFailedPrecondition)
+			without, responsive, remain, strings.Join(silent, ", "), strings.Join(silent, " "), errdefs.ErrFailedPrecondition)
 	}
 	return nil
 }
@@ -81,19 +85,19 @@ func Quorum(voters int) int { return voters/2 + 1 }
 // If no candidates are given, every other voter is a candidate. It returns once this member has stepped down.
 // It returns FailedPrecondition if no candidate can take over. In that case no write was delayed.
 func (g *Group) TransferLeadership(ctx context.Context, candidates ...string) error {
-	const what = "transfer leadership"
+	const op = "transfer leadership"
 	others := slices.DeleteFunc(g.Members(), func(m Member) bool {
 		return !m.Voter || m.ID == g.store.id || len(candidates) > 0 && !slices.Contains(candidates, m.ID)
 	})
 	if len(others) == 0 {
-		return fmt.Errorf("%s: there is no other voting manager: %w", what, errdefs.ErrFailedPrecondition)
+		return fmt.Errorf("%s: there is no other voting manager: %w", op, errdefs.ErrFailedPrecondition)
 	}
 	// Raft would pick the member with the longest log, but in an idle cluster a dead member's log is just as long.
 	var next Member
-	err := g.probe(ctx, what, func(answered map[string]bool) error {
+	err := g.probe(ctx, op, func(responded map[string]bool) error {
 		var names []string
 		for _, next = range others {
-			if answered[next.ID] {
+			if responded[next.ID] {
 				return nil
 			}
 			names = append(names, g.name(next.ID))
@@ -103,38 +107,38 @@ func (g *Group) TransferLeadership(ctx context.Context, candidates ...string) er
 	if err != nil {
 		return err
 	}
-	return g.store.call(ctx, what, func(context.Context) error {
+	return g.store.call(ctx, op, func(context.Context) error {
 		return g.store.raft.LeadershipTransferToServer(raft.ServerID(next.ID), raft.ServerAddress(next.Addr)).Error()
 	})
 }
 
-// probe sends heartbeats and waits until check accepts the set of members that responded with an
-// up-to-date log. After one second it returns check's error.
+// probe sends heartbeats and waits until the check callback accepts the set of members that responded with an
+// up-to-date log. After one second it returns the callback's error.
 //
 // Reachable is not a sufficient test: it includes members that just died or whose disk hangs. Comparing a
 // member's log with the commit index is not sufficient either. If the quorum needs a member whose disk hangs,
 // the commit index stops advancing, so that member appears up to date.
-func (g *Group) probe(ctx context.Context, what string, check func(answered map[string]bool) error) error {
+func (g *Group) probe(ctx context.Context, op string, check func(responded map[string]bool) error) error {
 	s := g.store
-	began, last := time.Now(), s.raft.LastIndex()
-	if err := s.call(ctx, what, func(context.Context) error { return s.raft.VerifyLeader().Error() }); err != nil {
+	start, last := time.Now(), s.raft.LastIndex()
+	if err := s.call(ctx, op, func(context.Context) error { return s.raft.VerifyLeader().Error() }); err != nil {
 		return err
 	}
 	delays := wait.Exact(responsePollInterval, catchUpPoll)
 	for s.raft.State() == raft.Leader {
-		answered := make(map[string]bool)
+		responded := make(map[string]bool)
 		for _, m := range g.Members() {
 			c := s.observedTransport.contact(m.ID)
-			answered[m.ID] = m.ID == s.id || !c.at.Before(began) && c.lastLog >= last
+			responded[m.ID] = m.ID == s.id || !c.at.Before(start) && c.lastLog >= last
 		}
-		if err := check(answered); err == nil || time.Since(began) >= reachableWindow {
+		if err := check(responded); err == nil || time.Since(start) >= reachableWindow {
 			return err
 		}
 		if !wait.Sleep(ctx, delays.Next()) {
-			return s.raftError(what, context.Cause(ctx))
+			return s.raftError(op, context.Cause(ctx))
 		}
 	}
-	return s.raftError(what, raft.ErrNotLeader)
+	return s.raftError(op, raft.ErrNotLeader)
 }
 
 // name returns the display name of a member.

@@ -15,7 +15,7 @@ import (
 // This is the read index algorithm from section 6.4 of Ongaro's dissertation. Unlike that algorithm, it does
 // not wait for entries to be applied, because a write is acknowledged only after it is applied.
 func (s *Store) VerifyLeader(ctx context.Context) error {
-	term, _ := s.lead.get()
+	term, _ := s.leadership.get()
 	read := s.observedTransport.acks.reads.Add(1)
 	if s.raft.State() == raft.Leader && s.raft.CurrentTerm() == term && s.observedTransport.acks.quorum(s.Members(), s.id, ack{term, read}) {
 		return nil // the only voter needs neither a round trip nor its disk
@@ -39,7 +39,7 @@ func (s *Store) VerifyLeader(ctx context.Context) error {
 }
 
 // ack records that a member accepted a message from the leader of the given term. Reads are numbered in sequence, and
-// the read field is the number of the last read that started before the message was sent.
+// the field named read is the number of the last read that started before the message was sent.
 type ack struct{ term, read uint64 }
 
 // acks keeps the latest ack of each member.

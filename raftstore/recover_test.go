@@ -70,9 +70,9 @@ func TestRecover(t *testing.T) {
 		}
 		m.stop()
 
-		for why, r := range map[string]raftstore.Recovery{"an index in use": recoveryAt(m, last, "x"), "a refused change": recoveryAt(m, epoch, "")} {
+		for name, r := range map[string]raftstore.Recovery{"an index in use": recoveryAt(m, last, "x"), "a refused change": recoveryAt(m, epoch, "")} {
 			if _, err := raftstore.Recover(t.Context(), m.config, r); !errdefs.IsInvalidArgument(err) {
-				t.Errorf("%s: %v", why, err)
+				t.Errorf("%s: %v", name, err)
 			}
 		}
 		if _, err := raftstore.Recover(t.Context(), raftstore.Config{ID: "m9", Dir: t.TempDir()}, recoveryAt(m, epoch, "x")); !errdefs.IsFailedPrecondition(err) {
@@ -103,12 +103,12 @@ func TestRecoverFromAState(t *testing.T) {
 		given, _ := m.State().Node("a")
 		m.stop()
 		m.start()
-		if held, _ := m.State().Node("a"); held == nil || held != given {
+		if stored, _ := m.State().Node("a"); stored == nil || stored != given {
 			t.Error("the snapshot was read again")
 		}
-		began := time.Now()
-		if err := errors.Join(raftstore.Campaign(m.Store), m.AwaitLeadership(t.Context())); err != nil || time.Since(began) > 0 {
-			t.Errorf("leads after %s: %v", time.Since(began), err)
+		start := time.Now()
+		if err := errors.Join(raftstore.Campaign(m.Store), m.AwaitLeadership(t.Context())); err != nil || time.Since(start) > 0 {
+			t.Errorf("leads after %s: %v", time.Since(start), err)
 		}
 		m.stop()
 		checkRecovered(t, m, b.members[1], "a", "b")

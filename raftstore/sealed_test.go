@@ -39,8 +39,8 @@ func addNodes(t *testing.T, m *member, prefix string, n int) []string {
 
 // newest returns the last of the snapshots' files. Their directories are named TERM-INDEX-TIME.
 func newest(files []string) string {
-	made := func(file string) string { return file[strings.LastIndex(file, "-"):] }
-	return slices.MaxFunc(files, func(a, b string) int { return strings.Compare(made(a), made(b)) })
+	suffix := func(file string) string { return file[strings.LastIndex(file, "-"):] }
+	return slices.MaxFunc(files, func(a, b string) int { return strings.Compare(suffix(a), suffix(b)) })
 }
 
 func sealDisk(t *testing.T, m *member) {

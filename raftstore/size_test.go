@@ -157,14 +157,14 @@ func TestAbandonedProposalIsDropped(t *testing.T) {
 			t.Fatal(err)
 		}
 		d.hang()
-		refused := make(chan error, 60)
+		rejected := make(chan error, 60)
 		for i := range 60 {
-			go func() { refused <- m.Propose(t.Context(), largeChange(i)) }()
+			go func() { rejected <- m.Propose(t.Context(), largeChange(i)) }()
 		}
-		began := time.Now()
+		start := time.Now()
 		for range 60 {
-			if err := <-refused; err == nil || time.Since(began) > 2*time.Second {
-				t.Errorf("a proposal to a disk that hangs: %v after %v", err, time.Since(began))
+			if err := <-rejected; err == nil || time.Since(start) > 2*time.Second {
+				t.Errorf("a proposal to a disk that hangs: %v after %v", err, time.Since(start))
 			}
 		}
 		before := m.State().Index

@@ -15,8 +15,8 @@ import (
 )
 
 func TestRejectedSnapshotLeavesStateUnchanged(t *testing.T) {
-	whole := storetest.Snapshot(t, storetest.State(t, node("new")))
-	for name, snapshot := range map[string][]byte{"none": []byte("\x02\xff\xff"), "torn": whole[:len(whole)-1]} {
+	intact := storetest.Snapshot(t, storetest.State(t, node("new")))
+	for name, snapshot := range map[string][]byte{"none": []byte("\x02\xff\xff"), "torn": intact[:len(intact)-1]} {
 		t.Run(name, func(t *testing.T) {
 			f := raftstore.NewFSM()
 			f.Apply(entry(t, 1, node("n9")))

@@ -44,28 +44,28 @@ type stall struct {
 
 	mu      sync.Mutex
 	err     error         // nil, errStalled, or errOverdue for the only voter
-	began   chan struct{} // closed while err is set
+	started chan struct{} // closed while err is set
 	changed wait.Signal   // signaled when err changes to or from errStalled
 }
 
 func newStall(onlyVoter func() bool) *stall {
-	return &stall{onlyVoter: onlyVoter, began: make(chan struct{}), changed: wait.NewSignal()}
+	return &stall{onlyVoter: onlyVoter, started: make(chan struct{}), changed: wait.NewSignal()}
 }
 
 // watch is called before a write. Call the returned function after the write.
 func (s *stall) watch() (done func()) {
-	told := make(chan struct{})
+	fired := make(chan struct{})
 	timer := time.AfterFunc(maxWrite, func() {
 		if s.onlyVoter() {
 			s.set(errOverdue)
 		} else {
 			s.set(errStalled)
 		}
-		close(told)
+		close(fired)
 	})
 	return func() {
 		if !timer.Stop() {
-			<-told // wait for the timer's function; otherwise it could set the error after it is cleared
+			<-fired // wait for the timer's function, which could otherwise set the error after it is cleared
 			s.set(nil)
 		}
 	}
@@ -78,9 +78,9 @@ func (s *stall) set(err error) {
 	s.err = err
 	switch {
 	case old == nil && err != nil:
-		close(s.began)
+		close(s.started)
 	case old != nil && err == nil:
-		s.began = make(chan struct{})
+		s.started = make(chan struct{})
 	}
 	if errors.Is(old, errStalled) != errors.Is(err, errStalled) {
 		s.changed.Notify()
@@ -89,10 +89,10 @@ func (s *stall) set(err error) {
 
 // now returns a channel that is closed when a write starts to hang. It also returns an error if a write is
 // hanging at the moment.
-func (s *stall) now() (began <-chan struct{}, err error) {
+func (s *stall) now() (started <-chan struct{}, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.began, s.err
+	return s.started, s.err
 }
 
 // mustStepDown reports whether this member must give up leadership because a write hangs.

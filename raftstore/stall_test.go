@@ -95,17 +95,17 @@ func TestLeaderWithHungDisk(t *testing.T) {
 		}
 		propose(t, ms[0], node("before"))
 		disk.hang()
-		began := time.Now()
+		start := time.Now()
 		err := ms[0].Propose(t.Context(), node("during"))
-		if !errdefs.IsUnavailable(err) || !strings.Contains(err.Error(), "has not completed a write") || time.Since(began) > 2*time.Second {
-			t.Errorf("after %s a write returned %v", time.Since(began), err)
+		if !errdefs.IsUnavailable(err) || !strings.Contains(err.Error(), "has not completed a write") || time.Since(start) > 2*time.Second {
+			t.Errorf("after %s a write returned %v", time.Since(start), err)
 		}
 		if ms[0].IsLeader() {
 			t.Error("the member with the hung disk still acts as the leader")
 		}
 		next := leader(t, ms[1:])
 		propose(t, next, node("after"))
-		if took := time.Since(began); took > 3*time.Second {
+		if took := time.Since(start); took > 3*time.Second {
 			t.Errorf("the next write took %s", took)
 		}
 		time.Sleep(time.Minute)

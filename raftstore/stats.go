@@ -54,11 +54,11 @@ type proposals struct {
 
 // begin is called before a proposal. Call the returned function after the proposal.
 func (p *proposals) begin() (done func()) {
-	began := time.Now()
+	start := time.Now()
 	p.pending.Add(1)
 	return func() {
 		p.pending.Add(-1)
-		p.took.Since(began)
+		p.took.Since(start)
 	}
 }
 

@@ -42,14 +42,14 @@ type Store struct {
 	observedTransport *observedTransport
 	disk              *disk
 	log               *slog.Logger
-	lead              leadership
+	leadership        leadership
 	stall             *stall
 	calls             gate
 	compact           compactor
 	elect             electionTimer
 	now               func() time.Time
-	// room limits the total bytes of in-flight proposals.
-	room *semaphore.Weighted
+	// inFlightBytes limits the total bytes of in-flight proposals.
+	inFlightBytes *semaphore.Weighted
 
 	proposals proposals
 
@@ -79,10 +79,11 @@ func Open(ctx context.Context, c Config) (*Store, error) {
 		observedTransport: newObservedTransport(c, rc),
 		disk:              d,
 		log:               c.log(),
-		lead:              newLeadership(notify),
+		leadership:        newLeadership(notify),
 		now:               c.clock(),
-		room:              semaphore.NewWeighted(maxInFlightBytes),
+		inFlightBytes:     semaphore.NewWeighted(maxInFlightBytes),
 	}
+	s.observedTransport.lease.delay = s.fsm.leaderDelay
 	s.stall = newStall(s.observedTransport.onlyVoter)
 	s.fsm.audit, s.beforeSubscribe = c.Audit, c.BeforeSubscribe
 	s.Events, s.Digests, s.Files = &s.fsm.events, &s.fsm.digests, d.files
@@ -132,8 +133,8 @@ func (s *Store) State() *state.State { return s.fsm.State() }
 // first State, and Close when done.
 func (s *Store) Subscribe() *Subscription { return s.SubscribeTo(func(state.Ref) bool { return true }) }
 
-// SubscribeTo is like Subscribe, but collects only the changes for which match returns true. The
-// state machine waits for match, so it must be fast and must not block.
+// SubscribeTo is like Subscribe, but collects only the changes for which the match callback returns true. The state
+// machine waits for the callback, so it must be fast and must not block.
 func (s *Store) SubscribeTo(match func(state.Ref) bool) *Subscription {
 	if s.beforeSubscribe != nil {
 		s.beforeSubscribe()
@@ -171,8 +172,8 @@ func (s *Store) close(ctx context.Context) error {
 	hangUp := time.AfterFunc(sendTimeout, func() { _ = s.observedTransport.Close() })
 	defer hangUp.Stop()
 	err := s.raft.Shutdown().Error()
-	if !s.observedTransport.handOvers.close(rpcTimeout) {
-		s.log.Warn("stopping with a leadership transfer pending", "in", rpcTimeout)
+	if !s.observedTransport.background.close(rpcTimeout) {
+		s.log.Warn("stopping with a leadership transfer or heartbeat pending", "in", rpcTimeout)
 	}
 	return err
 }

@@ -13,10 +13,10 @@ func TestDiskIsFullWhileTheLogIsReplaced(t *testing.T) {
 	run(t, 3, func(b *bubble) {
 		t, ms := b.T, b.members
 		m1 := ms[0]
-		var full, refused atomic.Bool
+		var full, rejected atomic.Bool
 		m1.stop()
 		m1.config.WrapLog = func(l raft.LogStore) raft.LogStore {
-			return refusingLog{fullLog{l, &full}, &refused}
+			return refusingLog{fullLog{l, &full}, &rejected}
 		}
 		m1.start()
 		heal(ms)
@@ -33,7 +33,7 @@ func TestDiskIsFullWhileTheLogIsReplaced(t *testing.T) {
 		propose(t, leader(t, ms[1:]), node("during"))
 		full.Store(true)
 		heal(ms)
-		eventually(t, "a failed write on m1", refused.Load)
+		eventually(t, "a failed write on m1", rejected.Load)
 		full.Store(false)
 		propose(t, leader(t, ms), node("after"))
 		eventually(t, "m1 to follow", func() bool { return has(m1, "after") && has(m1, "during") && !has(m1, "alone") })
@@ -49,10 +49,10 @@ func TestDiskIsFullWhileTheLogIsReplaced(t *testing.T) {
 // replacement.
 type refusingLog struct {
 	fullLog
-	refused *atomic.Bool
+	rejected *atomic.Bool
 }
 
 func (l refusingLog) DeleteRange(from, to uint64) error {
-	l.refused.Store(l.full.Load())
+	l.rejected.Store(l.full.Load())
 	return l.fullLog.DeleteRange(from, to)
 }

@@ -20,8 +20,10 @@ type Subscription struct {
 
 	mu    sync.Mutex
 	dirty map[state.Ref]struct{}
-	// state is the state that dirty leads to. It is nil unless the subscription was created by Follow.
+	// state is the state that includes all changes in the dirty set, and no later ones.
 	state *state.State
+	// follows is set by Follow.
+	follows bool
 }
 
 // Subscribe implements [Store.Subscribe].
@@ -35,7 +37,7 @@ func (f *FSM) SubscribeTo(match func(state.Ref) bool) *Subscription {
 	s := &Subscription{C: c, c: c, fsm: f, match: match, dirty: make(map[state.Ref]struct{})}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.subs[s] = struct{}{}
+	f.subs[s], s.state = struct{}{}, f.State()
 	return s
 }
 
@@ -43,11 +45,9 @@ func (f *FSM) SubscribeTo(match func(state.Ref) bool) *Subscription {
 // index. Read it with [Subscription.TakeState].
 func Follow(store *Store) *Subscription {
 	s := store.Subscribe()
-	s.fsm.mu.Lock()
-	defer s.fsm.mu.Unlock()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.state = s.fsm.State()
+	s.follows = true
 	return s
 }
 
@@ -57,8 +57,8 @@ func (s *Subscription) Take() map[state.Ref]struct{} {
 	return dirty
 }
 
-// TakeState is Take for a subscription from [Follow]. The returned state differs from the previously returned one only
-// in the returned Refs, whereas the store's own state may be ahead of them.
+// TakeState is like Take, but also returns a state. The returned Refs are the only objects in which that state differs
+// from the previously returned state. The store's own state may already contain later changes.
 func (s *Subscription) TakeState() (*state.State, map[state.Ref]struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -90,10 +90,7 @@ func (s *Subscription) add(refs []state.Ref) {
 			s.dirty[r] = struct{}{}
 		}
 	}
-	if s.state != nil {
-		s.state = s.fsm.State()
-	} else if len(refs) == 0 || len(s.dirty) == 0 {
-		return
+	if s.state = s.fsm.State(); s.follows || len(refs) > 0 && len(s.dirty) > 0 {
+		s.c.Notify()
 	}
-	s.c.Notify()
 }

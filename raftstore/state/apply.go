@@ -36,12 +36,12 @@ func (s *State) Apply(index uint64, cmd *raftpb.Command) (*State, Outcome) {
 	err := tx.applyAll(cmd.GetChanges())
 	if err == nil && cmd.GetRequestId() != "" && !tx.changed {
 		// Controllers retry on their own if a change had no effect, but a user must get an error.
-		err = refuse(conflict, "another change came first, and left nothing of this one to be made")
+		err = reject(conflict, "another change came first, and left nothing of this one to be made")
 	}
 	if err != nil {
 		tx = begin(s, index, now) // discard the earlier changes
 	}
-	out := Outcome{ObjectID: tx.answer, Err: err, Touched: tx.touched}
+	out := Outcome{ObjectID: tx.resultID, Err: err, Touched: tx.touched}
 	if cmd.GetRequestId() != "" {
 		tx.recordRequest(Request{cmd.GetRequestId(), cmd.GetRequestOf()}, out)
 	}

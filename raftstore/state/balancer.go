@@ -64,19 +64,19 @@ func balancerKeys(ports []*clusterpb.BalancerPort) (keys []port.Key) {
 }
 
 // Balancer returns the balancer with that ID.
-func Balancer(s *State, id string) (*clusterpb.Balancer, bool) { return s.balancers.get(id) }
+func Balancer(s *State, id string) (*clusterpb.Balancer, bool) { return objectsOf(s).balancers.get(id) }
 
 // BalancerByName returns the balancer of a stack that has the name.
 func BalancerByName(s *State, stackName, name string) (*clusterpb.Balancer, bool) {
-	return balancerWith(&s.objects, balancerByName, stackName+"/"+name)
+	return balancerWith(objectsOf(s), balancerByName, stackName+"/"+name)
 }
 
 // Balancers yields all balancers, ordered by ID.
-func Balancers(s *State) iter.Seq[*clusterpb.Balancer] { return s.balancers.all() }
+func Balancers(s *State) iter.Seq[*clusterpb.Balancer] { return objectsOf(s).balancers.all() }
 
 // StackBalancers yields the balancers of a stack, ordered by ID.
 func StackBalancers(s *State, stackName string) iter.Seq[*clusterpb.Balancer] {
-	return s.balancers.with(balancerByStack, stackName)
+	return objectsOf(s).balancers.with(balancerByStack, stackName)
 }
 
 // balancerWith returns the first balancer that has the index value.
@@ -104,8 +104,8 @@ func removeBalancers(tx *tx, c *raftpb.ChangeStack) {
 func putBalancers(tx *tx, c *raftpb.ChangeStack) error {
 	for _, p := range c.GetBalancers() {
 		if err := putBalancer(tx, c.GetName(), p); err != nil {
-			why, message := split(err)
-			return refuse(why, "balancer %s: %s", balancerName(p.GetSpec()), message)
+			errCause, message := split(err)
+			return reject(errCause, "balancer %s: %s", balancerName(p.GetSpec()), message)
 		}
 	}
 	return nil
@@ -116,11 +116,11 @@ func putBalancer(tx *tx, stackName string, p *raftpb.PutBalancer) error {
 	other, taken := balancerWith(&tx.objects, balancerByName, balancerName(p.GetSpec()))
 	switch {
 	case p.GetId() == "" || p.GetSpec().GetName() == "":
-		return refuse(invalid, "it needs an id and a name")
+		return reject(invalid, "it needs an id and a name")
 	case p.GetSpec().GetStack() != stackName || exists && old.GetSpec().GetStack() != stackName:
-		return refuse(invalid, "it does not belong to stack %s", stackName)
+		return reject(invalid, "it does not belong to stack %s", stackName)
 	case taken && other != old:
-		return refuse(alreadyExists, "it exists already")
+		return reject(alreadyExists, "it exists already")
 	}
 	b := &clusterpb.Balancer{Id: p.GetId(), Version: old.GetVersion(), CreatedAt: old.GetCreatedAt(), Spec: p.GetSpec()}
 	if !exists {
@@ -140,14 +140,14 @@ func putBalancer(tx *tx, stackName string, p *raftpb.PutBalancer) error {
 	return nil
 }
 
-// balancerVirtual returns the VIPs of a balancer whose spec becomes next.
+// balancerVirtual returns the VIPs that a balancer gets with its next spec.
 func balancerVirtual(tx *tx, old *clusterpb.Balancer, next *clusterpb.BalancerSpec) (*clusterpb.Attachment, error) {
 	n, ok := tx.NetworkByName(next.GetNetwork())
 	switch {
 	case !ok:
-		return nil, refuse(notFound, "there is no network %q", next.GetNetwork())
+		return nil, reject(notFound, "there is no network %q", next.GetNetwork())
 	case n.GetId() == network.Ingress || network.IsPredefined(n.GetId()) || n.GetSpec().GetLocal():
-		return nil, refuse(invalid, "network %s does not connect the tasks of different nodes", next.GetNetwork())
+		return nil, reject(invalid, "network %s does not connect the tasks of different nodes", next.GetNetwork())
 	case !spec.BalancerHasVirtual(next):
 		return nil, nil //nolint:nilnil // the balancer has no VIP
 	case old.GetVirtual().GetNetworkId() == n.GetId():
@@ -164,14 +164,14 @@ type nodePorts struct {
 	taken map[port.Key]bool   // the ports that the next spec names, and those allocated so far
 }
 
-// publishBalancer returns the ports of a spec with a number for each published port. It omits an optional port that is
-// in use, and rejects any other.
+// publishBalancer returns the ports of a balancer's spec, with a number for each published port. If a port is already
+// in use, publishBalancer omits it if it is optional, and otherwise returns an error.
 func publishBalancer(o *objects, old *clusterpb.Balancer, next *clusterpb.BalancerSpec) (ports []*clusterpb.BalancerPort, err error) {
 	if !slices.ContainsFunc(next.GetPorts(), func(p *clusterpb.BalancerPort) bool { return len(p.GetPublished()) > 0 }) {
 		return next.GetPorts(), nil
 	}
 	if n, _ := o.networks.get(network.Ingress); n.GetRemoved() {
-		return nil, refuse(precondition, "no port can be published without an ingress network: create one with network create --ingress")
+		return nil, reject(precondition, "no port can be published without an ingress network: create one with network create --ingress")
 	}
 	c := nodePorts{objects: o, old: old, own: o.ownPorts(nil, nil), taken: make(map[port.Key]bool)}
 	for _, key := range balancerKeys(old.GetPorts()) {
@@ -179,7 +179,7 @@ func publishBalancer(o *objects, old *clusterpb.Balancer, next *clusterpb.Balanc
 	}
 	for _, key := range balancerKeys(next.GetPorts()) {
 		if c.taken[key] {
-			return nil, refuse(invalid, "port %s is published twice", key)
+			return nil, reject(invalid, "port %s is published twice", key)
 		}
 		c.taken[key] = true
 	}
@@ -198,7 +198,7 @@ func (c nodePorts) publish(p *clusterpb.BalancerPort) (published []*clusterpb.Pu
 		if pub.GetPort() == 0 {
 			pub = shallow(pub)
 			if pub.Port = c.choose(p); pub.GetPort() == 0 {
-				return nil, refuse(exhausted, "no port of %s is free for %s", port.IngressRange(), port.ProtocolName(p.GetProtocol()))
+				return nil, reject(exhausted, "no port of %s is free for %s", port.IngressRange(), port.ProtocolName(p.GetProtocol()))
 			}
 		}
 		if err := c.check(port.Key{Protocol: port.Protocol(p), Number: pub.GetPort()}); err == nil {
@@ -210,8 +210,9 @@ func (c nodePorts) publish(p *clusterpb.BalancerPort) (published []*clusterpb.Pu
 	return published, nil
 }
 
-// choose returns a node port for p, or 0 if none is free. It keeps the number of the old port with the same name or
-// number. New numbers are allocated downward, because manifests tend to name ports at the bottom of the range.
+// choose returns a node port for p, or 0 if none is free. If the balancer already had a port with the same name or port
+// number, p keeps that port's node port. New node ports are allocated downward, because manifests tend to request ports
+// at the bottom of the range.
 func (c nodePorts) choose(p *clusterpb.BalancerPort) uint32 {
 	free, had := port.IngressRange(), balancerKeys(c.old.GetPorts())
 	take := func(n uint32) bool {
@@ -230,7 +231,7 @@ func (c nodePorts) choose(p *clusterpb.BalancerPort) uint32 {
 		}
 	}
 	for n := free.Last; n >= free.First; n-- {
-		// An old number may still be kept by a later port.
+		// Skip the balancer's old node ports, because a later port in the spec may still keep one of them.
 		if !slices.Contains(had, port.Key{Protocol: port.Protocol(p), Number: n}) && take(n) {
 			return n
 		}
@@ -250,22 +251,22 @@ func previousPort(old []*clusterpb.BalancerPort, p *clusterpb.BalancerPort) int 
 
 // check rejects a port that the cluster, a service or another balancer uses.
 func (c nodePorts) check(key port.Key) error {
-	if who := c.own[key]; who != "" {
-		return refuse(invalid, "port %s cannot be published: %s", key, who)
+	if owner := c.own[key]; owner != "" {
+		return reject(invalid, "port %s cannot be published: %s", key, owner)
 	}
 	for svc := range c.services.with(serviceByPort, key.String()) {
-		return refuse(alreadyExists, "port %s is published by service %s", key, svc.GetSpec().GetName())
+		return reject(alreadyExists, "port %s is published by service %s", key, svc.GetSpec().GetName())
 	}
 	if slices.Contains(proxyPorts(), key) && c.hosts.has(hostRouted, "") {
-		return refuseProxyPort(key)
+		return rejectProxyPort(key)
 	}
 	return checkNodePort(c.objects, key, c.old)
 }
 
-// checkNodePort rejects a port that a balancer other than self publishes.
+// checkNodePort rejects a port that is already published by a balancer, unless that balancer is the "self" argument.
 func checkNodePort(o *objects, key port.Key, self *clusterpb.Balancer) error {
 	if b, ok := balancerWith(o, balancerByPort, key.String()); ok && b != self {
-		return refuse(alreadyExists, "port %s is published by Kubernetes Service %s", key, balancerName(b.GetSpec()))
+		return reject(alreadyExists, "port %s is published by Kubernetes Service %s", key, balancerName(b.GetSpec()))
 	}
 	return nil
 }
@@ -277,7 +278,7 @@ func checkBalancersIn(o *objects, n *clusterpb.Network) error {
 		b, used = o.balancers.first(balancerByPort)
 	}
 	if used {
-		return refuse(precondition, "network %s is in use by Kubernetes Service %s", n.GetSpec().GetName(), balancerName(b.GetSpec()))
+		return reject(precondition, "network %s is in use by Kubernetes Service %s", n.GetSpec().GetName(), balancerName(b.GetSpec()))
 	}
 	return nil
 }

@@ -62,8 +62,8 @@ func TestBalancers(t *testing.T) {
 	for _, step := range steps {
 		log = append(log, step.changes)
 	}
-	s, story := state.NewState(), commands(log)
-	for i, cmd := range story {
+	s, history := state.NewState(), commands(log)
+	for i, cmd := range history {
 		var out state.Outcome
 		if s, out = s.Apply(uint64(i+1), cmd); out.Err != nil && (steps[i].want == "" || !strings.Contains(out.Err.Error(), steps[i].want)) {
 			t.Fatalf("step %d: %v, want %q", i+1, out.Err, steps[i].want)
@@ -72,7 +72,7 @@ func TestBalancers(t *testing.T) {
 			t.Fatalf("step %d: %q, want %q", i+1, got, steps[i].want)
 		}
 	}
-	if restored := restoreGolden(t, "balancer", story); balancerText(restored) != balancerText(s) || !restored.AddressUsed("10.1.0.253") {
+	if restored := restoreGolden(t, "balancer", history); balancerText(restored) != balancerText(s) || !restored.AddressUsed("10.1.0.253") {
 		t.Errorf("the snapshot has %q, want %q", balancerText(restored), balancerText(s))
 	}
 }

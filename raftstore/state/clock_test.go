@@ -202,7 +202,7 @@ func TestRequestsExpireAfterClockIsSetBack(t *testing.T) {
 			ProposedAt: timestamppb.New(start.Add(at)), RequestId: string(rune('a' + i)), Changes: []*raftpb.Change{SetClock()},
 		})
 	}
-	if got := s.requests.len(); got != keepRequests+1 {
+	if got := objectsOf(s).requests.len(); got != keepRequests+1 {
 		t.Errorf("%d requests are stored, want the oldest to expire after %v", got, keepRequestsFor)
 	}
 }

@@ -32,7 +32,7 @@ func clusterKind() *kind[*clusterpb.Cluster] {
 }
 
 // Cluster returns the cluster object, or nil before the cluster is created.
-func (s *State) Cluster() *clusterpb.Cluster { return s.cluster.one() }
+func (s *State) Cluster() *clusterpb.Cluster { return objectsOf(s).cluster.one() }
 
 // CreateCluster creates the cluster object and its secrets.
 func CreateCluster(c *raftpb.CreateCluster) *raftpb.Change {
@@ -54,7 +54,7 @@ func PutLockedClusterSpec(version uint64, next *clusterpb.ClusterSpec, unlockKey
 
 func (tx *tx) createCluster(c *raftpb.CreateCluster) error {
 	if tx.cluster.one() != nil {
-		return refuse(alreadyExists, "the cluster exists already")
+		return reject(alreadyExists, "the cluster exists already")
 	}
 	now := timestamppb.New(tx.now)
 	set(tx, &tx.cluster, &clusterpb.Cluster{
@@ -101,8 +101,8 @@ func (tx *tx) putClusterSpec(p *raftpb.PutClusterSpec) error {
 	return setUnlockKey(tx, p.GetUnlockKey())
 }
 
-// RaiseFormat moves the cluster to a newer state format, provided that readers contains the node
-// IDs of all managers.
+// RaiseFormat moves the cluster to a newer state format, provided that the readers argument contains the node IDs of
+// all managers.
 func RaiseFormat(to uint32, readers []string) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_RaiseFormat{RaiseFormat: &raftpb.RaiseFormat{Format: to, Readers: readers}}}
 }
@@ -117,7 +117,7 @@ func raiseFormat(tx *tx, r *raftpb.RaiseFormat) error {
 	}
 	for n := range tx.nodes.all() {
 		if n.GetRole() == clusterpb.NodeRole_NODE_ROLE_MANAGER && !slices.Contains(r.GetReaders(), n.GetId()) {
-			return refuse(conflict, "manager %s is not known to read state format %d", n.GetId(), r.GetFormat())
+			return reject(conflict, "manager %s is not known to read state format %d", n.GetId(), r.GetFormat())
 		}
 	}
 	c := shallow(old)
@@ -193,7 +193,7 @@ func setRecovery(tx *tx, r *clusterpb.Recovery) error {
 	return nil
 }
 
-func noCluster() error { return refuse(notFound, "there is no cluster yet") }
+func noCluster() error { return reject(notFound, "there is no cluster yet") }
 
 // revoked reports whether the node was removed and its certificate may still
 // be valid.
@@ -258,7 +258,7 @@ func putBackupSpec(tx *tx, next *clusterpb.BackupSpec) error {
 	}
 	if name := next.GetS3Secret(); name != "" {
 		if _, ok := tx.FileByName(clusterpb.FileKind_FILE_KIND_SECRET, name); !ok {
-			return refuse(notFound, "there is no secret %q", name)
+			return reject(notFound, "there is no secret %q", name)
 		}
 	}
 	c := shallow(old)

@@ -27,14 +27,14 @@ const (
 )
 
 // RecordsCopies reports whether the cluster's state format has Volume.copies.
-func RecordsCopies(s *State) bool { return recordsCopies(&s.objects) }
+func RecordsCopies(s *State) bool { return recordsCopies(objectsOf(s)) }
 
 func recordsCopies(o *objects) bool { return format.Of(o.cluster.one()) >= format.Third }
 
 // VolumeCopies returns the copies that may hold the current data of a volume: those that were
 // written to and are not superseded, including missing ones.
 func VolumeCopies(s *State, name string) []*clusterpb.VolumeCopy {
-	return volumeCopies(&s.objects, name)
+	return volumeCopies(objectsOf(s), name)
 }
 
 func volumeCopies(o *objects, name string) (copies []*clusterpb.VolumeCopy) {
@@ -66,9 +66,9 @@ func hasRejoined(n *clusterpb.Node, name string, holders []*clusterpb.Node) bool
 
 // DataOn returns the names of the volumes whose current data may be on a node, according to [VolumeCopies].
 func DataOn(s *State, n *clusterpb.Node) (names []string) {
-	for _, held := range n.GetVolumes() {
-		name := held.GetSpec().GetName()
-		if v, _ := s.Volume(name); volume.HasData(held) && !v.GetRemoved() && slices.ContainsFunc(VolumeCopies(s, name), presentOn(n.GetId())) {
+	for _, nodeVolume := range n.GetVolumes() {
+		name := nodeVolume.GetSpec().GetName()
+		if v, _ := s.Volume(name); volume.HasData(nodeVolume) && !v.GetRemoved() && slices.ContainsFunc(VolumeCopies(s, name), presentOn(n.GetId())) {
 			names = append(names, name)
 		}
 	}
@@ -101,7 +101,7 @@ func PauseVolumesOn(s *State, nodes ...*clusterpb.Node) (changes []*raftpb.Chang
 	}
 	paused := make(map[string]*raftpb.Change)
 	for _, n := range nodes {
-		perNode := perNodeVolumes(&s.objects, n)
+		perNode := perNodeVolumes(objectsOf(s), n)
 		for _, name := range DataOn(s, n) {
 			v, ok := s.Volume(name)
 			if volume.Availability(v) != volume.Active || perNode[name] && len(VolumeCopies(s, name)) > 1 {
@@ -136,18 +136,19 @@ func perNodeVolumes(o *objects, n *clusterpb.Node) map[string]bool {
 	return perNode
 }
 
-// recordLostCopies records the volume copies that a node reported before (old) but no longer reports (next).
-// next is nil if the node is being removed. Call it before the node is changed in the state.
+// recordLostCopies records the volume copies that a node reported before but no longer reports. The arguments are the
+// old and the next version of the node. The next version is nil if the node is being removed. Call it before the node
+// is changed in the state.
 func recordLostCopies(tx *tx, old, next *clusterpb.Node) {
-	lost := slices.DeleteFunc(slices.Clone(old.GetVolumes()), func(held *clusterpb.NodeVolume) bool {
-		return !volume.HasData(held) || volume.HasData(volume.On(next, held.GetSpec().GetName()))
+	lost := slices.DeleteFunc(slices.Clone(old.GetVolumes()), func(nodeVolume *clusterpb.NodeVolume) bool {
+		return !volume.HasData(nodeVolume) || volume.HasData(volume.On(next, nodeVolume.GetSpec().GetName()))
 	})
 	if len(lost) == 0 || !recordsCopies(&tx.objects) {
 		return
 	}
 	perNode, records := perNodeVolumes(&tx.objects, old), len(slices.Collect(tx.Volumes()))
-	for _, held := range lost {
-		name := held.GetSpec().GetName()
+	for _, nodeVolume := range lost {
+		name := nodeVolume.GetSpec().GetName()
 		v, err := editVolume(tx, name)
 		if _, mounted := perNode[name]; err != nil || v.GetVersion() == 0 && !mounted && records >= maxVolumeRecords {
 			continue
@@ -180,20 +181,20 @@ func limitMissing(copies []*clusterpb.VolumeCopy) []*clusterpb.VolumeCopy {
 	return slices.DeleteFunc(copies, func(c *clusterpb.VolumeCopy) bool { return c == dropped })
 }
 
-// recordFoundCopies updates the records of the volume copies that a node reports now (next) but did not report
-// before (old).
+// recordFoundCopies updates the records of the volume copies that a node reports now but did not report before. The
+// arguments are the old and the next version of the node.
 func recordFoundCopies(tx *tx, old, next *clusterpb.Node) {
 	for _, recorded := range slices.Collect(tx.Volumes()) {
 		if len(recorded.GetCopies()) == 0 {
 			continue
 		}
 		name := recorded.GetId()
-		held, before := volume.On(next, name), volume.On(old, name)
-		if !volume.HasData(held) || volume.HasData(before) && proto.Equal(before.GetCreatedAt(), held.GetCreatedAt()) {
+		current, before := volume.On(next, name), volume.On(old, name)
+		if !volume.HasData(current) || volume.HasData(before) && proto.Equal(before.GetCreatedAt(), current.GetCreatedAt()) {
 			continue
 		}
 		v := proto.CloneOf(recorded)
-		matches := func(c *clusterpb.VolumeCopy) bool { return volume.IsCopy(held, c) }
+		matches := func(c *clusterpb.VolumeCopy) bool { return volume.IsCopy(current, c) }
 		superseded := slices.ContainsFunc(v.GetCopies(), matches) && !slices.ContainsFunc(volume.Missing(v), matches)
 		v.Copies = slices.DeleteFunc(v.GetCopies(), func(c *clusterpb.VolumeCopy) bool {
 			return c.GetMissing() && matches(c) || presentOn(next.GetId())(c)
@@ -222,10 +223,10 @@ func chooseVolumeCopy(tx *tx, choice *raftpb.ChooseVolumeCopy) error {
 		return err
 	}
 	if volume.Moving(v.GetMove()) {
-		return refuse(precondition, "volume %s is being moved", name)
+		return reject(precondition, "volume %s is being moved", name)
 	}
 	if n, _ := tx.nodes.get(choice.GetNodeId()); choice.GetNodeId() != "" && !volume.HasData(volume.On(n, name)) {
-		return refuse(conflict, "volume %s was changed meanwhile", name)
+		return reject(conflict, "volume %s was changed meanwhile", name)
 	}
 	for _, c := range volumeCopies(&tx.objects, name) {
 		if !c.GetMissing() {
@@ -243,7 +244,7 @@ func chooseVolumeCopy(tx *tx, choice *raftpb.ChooseVolumeCopy) error {
 // SoleVolumeHolder returns the node that a volume can be moved from, or nil if there is not
 // exactly one. Before state format 3, every copy counts.
 func SoleVolumeHolder(s *State, name string) *clusterpb.Node {
-	return soleVolumeHolder(&s.objects, name)
+	return soleVolumeHolder(objectsOf(s), name)
 }
 
 func soleVolumeHolder(o *objects, name string) *clusterpb.Node {

@@ -16,8 +16,9 @@ const documentByStack = 0
 // KindDocument is the kind of Kubernetes objects.
 const KindDocument Kind = "document"
 
-// watermarkID is the ID of an internal document without content. Its version substitutes for the documents_version of
-// every stack that has no record, so deleted namespaces need no tombstones. It also covers documents without a stack.
+// watermarkID is the ID of an internal document without content. If a stack has no record, this document's version is
+// used as the stack's documents_version, so deleted namespaces need no tombstones. It also covers documents without a
+// stack.
 const watermarkID = "//"
 
 func documentKind() *kind[*clusterpb.Document] {
@@ -44,7 +45,7 @@ func Document(s *State, id string) (*clusterpb.Document, bool) {
 	if id == watermarkID {
 		return nil, false
 	}
-	return s.documents.get(id)
+	return objectsOf(s).documents.get(id)
 }
 
 // HasDocument reports whether a stack has the document RESOURCE/NAME.
@@ -55,7 +56,7 @@ func HasDocument(s *State, stackName, resourceAndName string) bool {
 
 // CheckDocuments returns a conflict if a document of the stack may have been written or deleted after index.
 func CheckDocuments(s *State, stackName string, index uint64) error {
-	return checkDocuments(&s.objects, stackName, index)
+	return checkDocuments(objectsOf(s), stackName, index)
 }
 
 func checkDocuments(o *objects, stackName string, index uint64) error {
@@ -66,7 +67,7 @@ func checkDocuments(o *objects, stackName string, index uint64) error {
 		version = watermark.GetVersion()
 	}
 	if version > index {
-		return refuse(conflict, "the objects of namespace %q were changed at index %d, after index %d", stackName, version, index)
+		return reject(conflict, "the objects of namespace %q were changed at index %d, after index %d", stackName, version, index)
 	}
 	return nil
 }
@@ -75,10 +76,10 @@ func raiseWatermark(tx *tx) {
 	tx.documents.put(&clusterpb.Document{Id: watermarkID, Version: tx.index})
 }
 
-// ChangesDocuments reports whether c, which may be nil, is a change of the Kubernetes API.
+// ChangesDocuments reports whether c, which may be nil, is a change that comes from the Kubernetes API.
 func ChangesDocuments(c *raftpb.ChangeStack) bool { return c != nil && c.DocumentsIndex != nil }
 
-// changeDocuments applies a change of the Kubernetes API. The command returns its log index.
+// changeDocuments applies a change that comes from the Kubernetes API. The command returns its log index.
 func changeDocuments(tx *tx, c *raftpb.ChangeStack) error {
 	if err := checkDocuments(&tx.objects, c.GetName(), c.GetDocumentsIndex()); err != nil {
 		return err
@@ -90,7 +91,7 @@ func changeDocuments(tx *tx, c *raftpb.ChangeStack) error {
 	}
 	for _, d := range c.GetDocuments() {
 		if d.GetResource() == "" || d.GetName() == "" {
-			return refuse(invalid, "a document needs a resource and a name")
+			return reject(invalid, "a document needs a resource and a name")
 		}
 		d = shallow(d)
 		d.Id, d.Version, d.Stack = DocumentID(c.GetName(), d), tx.index, c.GetName()
@@ -105,7 +106,7 @@ func changeDocuments(tx *tx, c *raftpb.ChangeStack) error {
 	} else if err := changeStackObjects(tx, c); err != nil {
 		return err
 	}
-	tx.answer = strconv.FormatUint(tx.index, 10)
+	tx.resultID = strconv.FormatUint(tx.index, 10)
 	return nil
 }
 
@@ -115,7 +116,7 @@ func setSuccessors(tx *tx, successors map[string]*raftpb.CreateVolume) error {
 		if !recorded {
 			var err error
 			if v, err = editVolume(tx, name); err != nil {
-				return refuse(conflict, "volume %s was removed meanwhile", name)
+				return reject(conflict, "volume %s was removed meanwhile", name)
 			}
 		}
 		v = shallow(v)
@@ -137,20 +138,22 @@ func removeDocuments(tx *tx, stackName string) bool {
 	return len(all) > 0
 }
 
-// sweepClaim removes a retired volume of a Kubernetes namespace. Unlike a Compose stack's volume, it is not kept for a
-// service that refers to it. It is paused until its last task has stopped, so that no new task gets the old data.
+// sweepClaim removes a retired volume of a Kubernetes namespace. Unlike a Compose stack's volume, it is removed even if
+// a service still refers to it. The volume is paused until its last task has stopped, so that no new task gets the old
+// data.
 func sweepClaim(tx *tx, name string) error {
 	if v, _ := tx.Volume(name); v.GetRemoved() || !isKnown(tx, name) {
 		return nil
 	}
-	// This also gives a volume that exists only on nodes a record with its labels, which determine its scope.
+	// If the volume exists only on nodes, this also creates its record. The record keeps the volume's labels, which
+	// determine its scope.
 	if v, err := editVolume(tx, name); err == nil && volume.Unavailable(v) == "" {
 		v.Policy = cmp.Or(v.GetPolicy(), new(clusterpb.VolumePolicy))
 		v.Policy.Availability = volume.Pause
 		putVolume(tx, v)
 	}
 	if tasks := volumeTasks(&tx.objects)[name]; len(tasks) > 0 {
-		return refuse(precondition, "volume %s stays until the tasks of %s have stopped", name, tasks[0].GetServiceName())
+		return reject(precondition, "volume %s stays until the tasks of %s have stopped", name, tasks[0].GetServiceName())
 	}
 	return markRemoved(tx, name)
 }

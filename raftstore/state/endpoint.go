@@ -23,7 +23,7 @@ func DeleteEndpoint(nodeID, id string) *raftpb.Change {
 
 // EndpointsIn yields the endpoints of standalone containers in a network, with their nodes.
 func EndpointsIn(s *State, networkID string) iter.Seq2[*clusterpb.Node, *clusterpb.NodeEndpoint] {
-	return endpointsIn(&s.objects, networkID)
+	return endpointsIn(objectsOf(s), networkID)
 }
 
 func endpointsIn(o *objects, networkID string) iter.Seq2[*clusterpb.Node, *clusterpb.NodeEndpoint] {
@@ -51,15 +51,15 @@ func endpointIndex(n *clusterpb.Node) (keys []string) {
 func putEndpoint(tx *tx, p *raftpb.PutEndpoint) error {
 	old, ok := tx.nodes.get(p.GetNodeId())
 	if !ok {
-		return refuse(notFound, "node %s is gone", p.GetNodeId())
+		return reject(notFound, "node %s is gone", p.GetNodeId())
 	}
 	if len(p.GetEndpoint().GetNames()) == 0 {
-		return refuse(invalid, "an endpoint needs a name")
+		return reject(invalid, "an endpoint needs a name")
 	}
 	e := shallow(p.GetEndpoint())
 	in, ok := tx.networks.get(e.GetNetworkId())
 	if !ok {
-		return refuse(notFound, "network %s is gone", e.GetNetworkId())
+		return reject(notFound, "network %s is gone", e.GetNetworkId())
 	}
 	var replaced *clusterpb.NodeEndpoint
 	rest := shallow(old)
@@ -71,9 +71,9 @@ func putEndpoint(tx *tx, p *raftpb.PutEndpoint) error {
 	}
 	switch {
 	case len(rest.GetEndpoints()) >= maxEndpoints:
-		return refuse(exhausted, "the node's containers have %d connections to networks of the cluster, which is the limit", maxEndpoints)
+		return reject(exhausted, "the node's containers have %d connections to networks of the cluster, which is the limit", maxEndpoints)
 	case tx.nodes.has(nodeByEndpoint, e.GetId()):
-		return refuse(alreadyExists, "endpoint %s exists already", e.GetId())
+		return reject(alreadyExists, "endpoint %s exists already", e.GetId())
 	case replaced.GetId() == e.GetId():
 		e.Addresses = replaced.GetAddresses()
 	}

@@ -26,20 +26,20 @@ func TestEndpoints(t *testing.T) {
 	}
 	task := &clusterpb.Task{Id: "t", Attachments: []*clusterpb.Attachment{{NetworkId: "ov", Addresses: []string{addr}}}}
 	for name, tt := range map[string]struct {
-		changes changes
-		refused func(error) bool
-		used    bool
+		changes   changes
+		isWantErr func(error) bool
+		used      bool
 	}{
 		"a repeated put":             {changes: changes{putsEndpoint("n1", "e", "app")}, used: true},
 		"the container starts again": {changes: changes{putsEndpoint("n1", "e2", "app", addr), state.DeleteEndpoint("n1", "e")}, used: true},
 		"another node releases it":   {changes: changes{state.DeleteEndpoint("n2", "e")}, used: true},
 		"its node releases it":       {changes: changes{state.DeleteEndpoint("n1", "e"), state.DeleteNetwork("ov")}},
 		"its node is removed":        {changes: changes{state.DeleteNode("n1", nil), state.DeleteNetwork("ov")}},
-		"its network is removed":     {changes: changes{state.DeleteNetwork("ov")}, refused: errdefs.IsFailedPrecondition},
-		"its address is requested":   {changes: changes{putsEndpoint("n1", "e2", "db", addr)}, refused: errdefs.IsAlreadyExists},
-		"a task gets its address":    {changes: changes{state.CreateTask(task)}, refused: errdefs.IsConflict},
-		"another node takes its ID":  {changes: changes{putsEndpoint("n2", "e", "app")}, refused: errdefs.IsAlreadyExists},
-		"a node exceeds the limit":   {changes: append(full, putsEndpoint("n2", "last", "last")), refused: errdefs.IsResourceExhausted},
+		"its network is removed":     {changes: changes{state.DeleteNetwork("ov")}, isWantErr: errdefs.IsFailedPrecondition},
+		"its address is requested":   {changes: changes{putsEndpoint("n1", "e2", "db", addr)}, isWantErr: errdefs.IsAlreadyExists},
+		"a task gets its address":    {changes: changes{state.CreateTask(task)}, isWantErr: errdefs.IsConflict},
+		"another node takes its ID":  {changes: changes{putsEndpoint("n2", "e", "app")}, isWantErr: errdefs.IsAlreadyExists},
+		"a node exceeds the limit":   {changes: append(full, putsEndpoint("n2", "last", "last")), isWantErr: errdefs.IsResourceExhausted},
 	} {
 		t.Run(name, func(t *testing.T) {
 			ov := storetest.Network("ov", "ov", "10.7.0.0/16")
@@ -49,8 +49,8 @@ func TestEndpoints(t *testing.T) {
 				s, err = storetest.TryAt(s, storetest.Start(), tt.changes[i])
 			}
 			switch {
-			case tt.refused != nil:
-				if !tt.refused(err) {
+			case tt.isWantErr != nil:
+				if !tt.isWantErr(err) {
 					t.Errorf("got %v", err)
 				}
 			case err != nil:

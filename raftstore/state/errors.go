@@ -7,19 +7,47 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// refusal is the error for a change that violates the state machine's rules. It is the same on
+// rejection is the error for a change that violates the state machine's rules. It is the same on
 // every replica. Its cause and text are stored with the request.
-type refusal struct {
+type rejection struct {
 	cause cause
 	text  string
 }
 
-func (r *refusal) Error() string { return r.text }
+func (r *rejection) Error() string { return r.text }
 
-func (r *refusal) Unwrap() error { return r.cause.sentinel() }
+func (r *rejection) Unwrap() error { return r.cause.sentinel() }
 
-func refuse(c cause, format string, args ...any) error {
-	return &refusal{cause: c, text: fmt.Sprintf(format, args...)}
+func reject(c cause, format string, args ...any) error {
+	return &rejection{cause: c, text: fmt.Sprintf(format, args...)}
+}
+
+// nameInUse is the text of a nameTaken. It is part of the snapshot format.
+const nameInUse = "a %s named %q exists already"
+
+// nameTaken is the refusal of a name that another object has.
+type nameTaken struct {
+	error
+	kind, name string
+}
+
+// refuseName returns a nameTaken. detail is appended to the text.
+func refuseName(kind, name, detail string) error {
+	return nameTaken{reject(alreadyExists, nameInUse+"%s", kind, name, detail), kind, name}
+}
+
+func (e nameTaken) Unwrap() error { return e.error }
+
+// Reason returns call.ReasonNameTaken and its subject.
+func (e nameTaken) Reason() (reason, subject string) { return "NAME_TAKEN", e.kind + " " + e.name }
+
+// join is the inverse of split. A stored request has no field for the reason, so join reads it from the text.
+func join(c cause, text string) error {
+	e := nameTaken{error: reject(c, "%s", text)}
+	if _, err := fmt.Sscanf(text, nameInUse, &e.kind, &e.name); err == nil && c == alreadyExists {
+		return e
+	}
+	return e.error
 }
 
 // cause is the category of a refusal. Its text is part of the snapshot format.
@@ -56,24 +84,24 @@ func (c cause) sentinel() error {
 
 // split returns the cause and text of a refusal, for storage.
 func split(err error) (c cause, text string) {
-	if r, ok := errors.AsType[*refusal](err); ok {
+	if r, ok := errors.AsType[*rejection](err); ok {
 		return r.cause, r.text
 	}
 	return "", ""
 }
 
-// checkVersion rejects a write that is not based on the current version. An object that does not exist has
-// version 0, so a write that creates it must be based on version 0. The what argument is the object's display
-// name, such as `service "web"`.
-func checkVersion(what string, current, claimed uint64) error {
+// checkVersion rejects a write that is not based on the current version. An object that does not exist has version 0,
+// so a write that creates it must be based on version 0. The "object" argument is the object's display name, such as
+// `service "web"`.
+func checkVersion(object string, current, claimed uint64) error {
 	switch {
 	case current == claimed:
 		return nil
 	case current == 0:
-		return refuse(notFound, "%s is gone", what)
+		return reject(notFound, "%s is gone", object)
 	case claimed == 0:
-		return refuse(alreadyExists, "%s exists already", what)
+		return reject(alreadyExists, "%s exists already", object)
 	default:
-		return refuse(conflict, "%s was changed meanwhile: its version is %d, not %d", what, current, claimed)
+		return reject(conflict, "%s was changed meanwhile: its version is %d, not %d", object, current, claimed)
 	}
 }

@@ -127,9 +127,9 @@ func (o *objects) TasksWith(fileID string) iter.Seq[*clusterpb.Task] {
 	return o.tasks.with(taskByFile, fileID)
 }
 
-// resolveFiles selects, for each secret or config in next's spec, the revision that new tasks get. It prefers the
-// revision that next requests, then the revision that the service already used. It falls back to the current revision
-// if neither of these exists, or if the selected revision has been removed.
+// resolveFiles selects the revision that new tasks get, for each secret or config in the new spec. It prefers the
+// revision that the change requests, then the revision that the service already used. It falls back to the current
+// revision if neither of these exists, or if the selected revision has been removed.
 func (o *objects) resolveFiles(old *clusterpb.Service, next *raftpb.PutService) (resolved []*clusterpb.ResolvedFile, err error) {
 	for _, c := range next.GetSpec().GetTask().GetContainers() {
 		for _, ref := range c.GetFiles() {
@@ -138,7 +138,7 @@ func (o *objects) resolveFiles(old *clusterpb.Service, next *raftpb.PutService) 
 			}
 			f, ok := o.FileByName(ref.GetKind(), ref.GetName())
 			if !ok {
-				return nil, refuse(notFound, "service %s: there is no %s %q", next.GetSpec().GetName(), file.Word(ref.GetKind()), ref.GetName())
+				return nil, reject(notFound, "service %s: there is no %s %q", next.GetSpec().GetName(), file.Word(ref.GetKind()), ref.GetName())
 			}
 			r := file.Resolved(slices.Concat(next.GetFiles(), old.GetFiles()), ref)
 			if _, kept := o.FileContent(f.GetId(), r.GetRevision()); !kept || r.GetFileId() != f.GetId() {
@@ -193,10 +193,10 @@ func (tx *tx) putFile(p *raftpb.PutFile) error {
 func storeFile(tx *tx, p *raftpb.PutFile) (*clusterpb.File, error) {
 	kind, name := p.GetSpec().GetKind(), p.GetSpec().GetName()
 	if p.GetId() == "" || name == "" {
-		return nil, refuse(invalid, "a %s needs an id and a name", file.Word(kind))
+		return nil, reject(invalid, "a %s needs an id and a name", file.Word(kind))
 	}
 	if other, ok := tx.FileByName(kind, name); ok && other.GetId() != p.GetId() {
-		return nil, refuse(alreadyExists, "a %s named %q exists already", file.Word(kind), name)
+		return nil, refuseName(file.Word(kind), name, "")
 	}
 	old, exists := tx.files.get(p.GetId())
 	if err := checkVersion(file.Name(p.GetSpec()), old.GetVersion(), p.GetVersion()); err != nil {
@@ -300,7 +300,7 @@ func deleteContent(tx *tx, fileID string, revision uint64) {
 func (tx *tx) deleteFile(d *raftpb.DeleteFile) error {
 	f, ok := tx.files.get(d.GetId())
 	if !ok {
-		return refuse(notFound, "file %s is gone", d.GetId())
+		return reject(notFound, "file %s is gone", d.GetId())
 	}
 	if err := checkFileUnused(tx, f); err != nil {
 		return err
@@ -314,11 +314,11 @@ func (tx *tx) deleteFile(d *raftpb.DeleteFile) error {
 
 func checkFileUnused(tx *tx, f *clusterpb.File) error {
 	if IsBackupSecret(tx.cluster.one(), f) {
-		return refuse(precondition, "%s is in use by the backup schedule", file.Name(f.GetSpec()))
+		return reject(precondition, "%s is in use by the backup schedule", file.Name(f.GetSpec()))
 	}
 	for v := range tx.Volumes() {
 		if volume.HasSecret(v, f.GetId()) {
-			return refuse(precondition, "%s is in use by volume %s", file.Name(f.GetSpec()), v.GetId())
+			return reject(precondition, "%s is in use by volume %s", file.Name(f.GetSpec()), v.GetId())
 		}
 	}
 	if err := checkRouteSecretUnused(tx, f); err != nil {
@@ -329,13 +329,13 @@ func checkFileUnused(tx *tx, f *clusterpb.File) error {
 		users = append(users, svc.GetSpec().GetName())
 	}
 	if len(users) > 0 {
-		return refuse(precondition, "%s is in use by %s", file.Name(f.GetSpec()), formatServiceNames(users))
+		return reject(precondition, "%s is in use by %s", file.Name(f.GetSpec()), formatServiceNames(users))
 	}
 	for t := range tx.TasksWith(f.GetId()) {
 		users = append(users, t.GetServiceName())
 	}
 	if len(users) > 0 {
-		return refuse(precondition, "%s is in use until the tasks of %s have stopped", file.Name(f.GetSpec()), formatServiceNames(users))
+		return reject(precondition, "%s is in use until the tasks of %s have stopped", file.Name(f.GetSpec()), formatServiceNames(users))
 	}
 	for svc := range tx.services.with(serviceByFile, f.GetId()) {
 		if !rollout.IsOver(svc.GetUpdate().GetState()) && slices.Contains(fileIDs(rollout.Retreat(svc).GetFiles()), f.GetId()) {
@@ -343,7 +343,7 @@ func checkFileUnused(tx *tx, f *clusterpb.File) error {
 		}
 	}
 	if len(users) > 0 {
-		return refuse(precondition, "%s is needed until the rollout of %s is over, which may go back to it", file.Name(f.GetSpec()), formatServiceNames(users))
+		return reject(precondition, "%s is needed until the rollout of %s is over, which may go back to it", file.Name(f.GetSpec()), formatServiceNames(users))
 	}
 	return nil
 }

@@ -58,12 +58,12 @@ func encode(t testing.TB, commands []*raftpb.Command) []byte {
 }
 
 // restoreGolden returns the state of a golden snapshot and checks that its log still produces that
-// state. With -update, both files are regenerated from story.
-func restoreGolden(t *testing.T, name string, story []*raftpb.Command) *state.State {
+// state. With -update, both files are regenerated from history.
+func restoreGolden(t *testing.T, name string, history []*raftpb.Command) *state.State {
 	t.Helper()
 	path := filepath.Join("testdata", name)
 	if *update {
-		log := encode(t, story)
+		log := encode(t, history)
 		if err := errors.Join(os.WriteFile(path+goldenLog, log, 0o600), os.WriteFile(path+goldenSnapshot, storetest.Snapshot(t, replay(t, log)), 0o600)); err != nil {
 			t.Fatal(err)
 		}
@@ -108,10 +108,10 @@ func goldenFiles(t *testing.T, end string) map[string][]byte {
 // TestGoldenFilesCoverEveryKind checks that the golden files cover every kind. Otherwise the meaning of
 // an uncovered kind could change unnoticed.
 func TestGoldenFilesCoverEveryKind(t *testing.T) {
-	said := make(map[string]bool)
+	covered := make(map[string]bool)
 	note := func(m proto.Message) {
 		r := m.ProtoReflect()
-		said[string(r.WhichOneof(r.Descriptor().Oneofs().ByName("kind")).FullName())] = true
+		covered[string(r.WhichOneof(r.Descriptor().Oneofs().ByName("kind")).FullName())] = true
 	}
 	read := func(r *bytes.Reader, m proto.Message) {
 		t.Helper()
@@ -140,7 +140,7 @@ func TestGoldenFilesCoverEveryKind(t *testing.T) {
 	for _, m := range []proto.Message{new(raftpb.Change), new(raftpb.SnapshotItem)} {
 		kinds := m.ProtoReflect().Descriptor().Oneofs().ByName("kind").Fields()
 		for i := range kinds.Len() {
-			if name := string(kinds.Get(i).FullName()); !said[name] {
+			if name := string(kinds.Get(i).FullName()); !covered[name] {
 				t.Errorf("no %s in testdata: add a golden log in the object's own test, see restoreGolden", name)
 			}
 		}

@@ -22,7 +22,7 @@ const (
 const KindHost Kind = "host"
 
 func hostKind() *kind[*clusterpb.Host] {
-	when := func(listed bool, value string) []string {
+	keyIf := func(listed bool, value string) []string {
 		if !listed {
 			return nil
 		}
@@ -38,10 +38,10 @@ func hostKind() *kind[*clusterpb.Host] {
 				}
 				return ids
 			},
-			hostBySecret:   func(h *clusterpb.Host) []string { return when(Secured(h).GetSecret() != "", Secured(h).GetSecret()) },
-			hostByWildcard: func(h *clusterpb.Host) []string { return when(len(h.GetRoutes()) > 0, spec.Wildcard(h.GetId())) },
-			hostRouted:     func(h *clusterpb.Host) []string { return when(len(h.GetRoutes()) > 0, "") },
-			hostOrdering:   func(h *clusterpb.Host) []string { return when(IsOrdering(h), "") },
+			hostBySecret:   func(h *clusterpb.Host) []string { return keyIf(Secured(h).GetSecret() != "", Secured(h).GetSecret()) },
+			hostByWildcard: func(h *clusterpb.Host) []string { return keyIf(len(h.GetRoutes()) > 0, spec.Wildcard(h.GetId())) },
+			hostRouted:     func(h *clusterpb.Host) []string { return keyIf(len(h.GetRoutes()) > 0, "") },
+			hostOrdering:   func(h *clusterpb.Host) []string { return keyIf(IsOrdering(h), "") },
 		},
 		item: func(h *clusterpb.Host) *raftpb.SnapshotItem {
 			return &raftpb.SnapshotItem{Kind: &raftpb.SnapshotItem_Host{Host: h}}
@@ -60,18 +60,20 @@ func hostKind() *kind[*clusterpb.Host] {
 }
 
 // Host returns the host with that name.
-func (s *State) Host(name string) (*clusterpb.Host, bool) { return s.hosts.get(name) }
+func (s *State) Host(name string) (*clusterpb.Host, bool) { return objectsOf(s).hosts.get(name) }
 
 // Hosts yields every host, ordered by name.
-func (s *State) Hosts() iter.Seq[*clusterpb.Host] { return s.hosts.all() }
+func (s *State) Hosts() iter.Seq[*clusterpb.Host] { return objectsOf(s).hosts.all() }
 
 // HostsOf yields the hosts on which a service or balancer has a route, ordered by name.
 func HostsOf(s *State, ownerID string) iter.Seq[*clusterpb.Host] {
-	return s.hosts.with(hostByOwner, ownerID)
+	return objectsOf(s).hosts.with(hostByOwner, ownerID)
 }
 
 // OrderingHosts yields the hosts for which [IsOrdering] is true, ordered by name.
-func OrderingHosts(s *State) iter.Seq[*clusterpb.Host] { return s.hosts.with(hostOrdering, "") }
+func OrderingHosts(s *State) iter.Seq[*clusterpb.Host] {
+	return objectsOf(s).hosts.with(hostOrdering, "")
+}
 
 // IsOrdering reports whether an attempt to order the host's certificate is due or in progress.
 func IsOrdering(h *clusterpb.Host) bool {
@@ -88,10 +90,12 @@ func Secured(h *clusterpb.Host) *clusterpb.Route {
 	return nil
 }
 
-// Overlapping returns the routes that may match the same requests as a route of the named host: those of the host
-// itself, of its wildcard, and of the hosts that it matches as a wildcard. It omits the routes of [spec.AnyHost],
-// unless that is the host.
-func Overlapping(s *State, name string) []*clusterpb.HostRoute { return overlapping(&s.objects, name) }
+// Overlapping returns the routes that may match the same requests as a route of the named host. These are the routes of
+// the host itself and of the wildcard that matches it. If the host is itself a wildcard, the routes of all hosts that
+// it matches are included. The routes of [spec.AnyHost] are omitted, unless that is the named host.
+func Overlapping(s *State, name string) []*clusterpb.HostRoute {
+	return overlapping(objectsOf(s), name)
+}
 
 func overlapping(o *objects, name string) []*clusterpb.HostRoute {
 	own, _ := o.hosts.get(name)
@@ -103,7 +107,8 @@ func overlapping(o *objects, name string) []*clusterpb.HostRoute {
 	return routes
 }
 
-// SetCertificate replaces the certificate and the order of a host. It is skipped if they have changed since h was read.
+// SetCertificate replaces the certificate and the order of a host. It is skipped if the certificate or the order has
+// changed since h was read.
 func SetCertificate(h *clusterpb.Host, c *clusterpb.Certificate, order *clusterpb.CertificateOrder) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_SetCertificate{
 		SetCertificate: &raftpb.SetCertificate{Host: h.GetId(), Version: h.GetVersion(), Certificate: c, Order: order},

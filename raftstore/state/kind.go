@@ -33,13 +33,15 @@ type kind[T comparable] struct {
 	// indexes has one function per secondary index. Each returns an object's index values, or none to
 	// omit the object. Several objects may have the same value.
 	indexes []func(T) []string
-
+	// keysOnly lists the indexes that store keys instead of objects. They are slower to iterate over, but an update
+	// that keeps the object's index values does not write to them.
+	keysOnly []int
 	// item wraps an object in a snapshot item, and object unwraps it. object returns nil for items of
 	// other kinds.
 	item   func(T) *raftpb.SnapshotItem
 	object func(*raftpb.SnapshotItem) T
 	// restore, when set, completes an object that was read from a snapshot. At that point, earlier
-	// kinds are restored but not yet indexed.
+	// kinds are restored.
 	restore func(*tx, T)
 
 	// setBack, when set, returns the object with the timestamps that drive delays shifted into the
@@ -79,8 +81,6 @@ type anyTable interface {
 	items() iter.Seq[*raftpb.SnapshotItem]
 	// take restores an object from a snapshot item. ok is false if the item has another kind.
 	take(*tx, *raftpb.SnapshotItem) (ok bool, err error)
-	// buildIndexes indexes the restored objects.
-	buildIndexes()
 	setBack(tx *tx, by time.Duration)
 	// refs yields the Ref of each object, for watchers.
 	refs() iter.Seq[Ref]
@@ -102,20 +102,20 @@ func (t *table[T]) take(tx *tx, item *raftpb.SnapshotItem) (ok bool, err error) 
 	if v == none {
 		return false, nil
 	}
-	what, key := string(t.kind.name), t.kind.keyOf(v)
+	kindName, key := string(t.kind.name), t.kind.keyOf(v)
 	if t.kind.key != nil {
 		if key == "" {
-			return true, fmt.Errorf("a %s without id", what)
+			return true, fmt.Errorf("a %s without id", kindName)
 		}
-		what += " " + key
+		kindName += " " + key
 	}
 	if _, exists := t.get(key); exists {
-		return true, fmt.Errorf("%s appears twice", what)
+		return true, fmt.Errorf("%s appears twice", kindName)
 	}
 	if t.kind.restore != nil {
 		t.kind.restore(tx, v)
 	}
-	t.load(key, v)
+	t.put(v)
 	return true, nil
 }
 
@@ -151,8 +151,8 @@ func touch[T comparable](tx *tx, k *kind[T], v T) {
 	}
 	notify(tx, k, v)
 	tx.changed = true
-	if k.returnsID && tx.answer == "" {
-		tx.answer = k.keyOf(v)
+	if k.returnsID && tx.resultID == "" {
+		tx.resultID = k.keyOf(v)
 	}
 }
 

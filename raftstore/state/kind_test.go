@@ -118,5 +118,5 @@ func TestWriteToCommittedStatePanics(t *testing.T) {
 			t.Error("a table of a State was changed")
 		}
 	}()
-	NewState().nodes.put(nil)
+	objectsOf(NewState()).nodes.put(nil)
 }

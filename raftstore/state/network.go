@@ -43,7 +43,7 @@ func networkKind() *kind[*clusterpb.Network] {
 }
 
 // Network returns the network with that id.
-func (s *State) Network(id string) (*clusterpb.Network, bool) { return s.networks.get(id) }
+func (s *State) Network(id string) (*clusterpb.Network, bool) { return objectsOf(s).networks.get(id) }
 
 // NetworkByName returns the network with that name.
 func (o *objects) NetworkByName(name string) (*clusterpb.Network, bool) {
@@ -55,7 +55,7 @@ func (o *objects) NetworkByName(name string) (*clusterpb.Network, bool) {
 
 // Networks yields every network, ordered by ID. It includes the ingress network even after its
 // removal.
-func (s *State) Networks() iter.Seq[*clusterpb.Network] { return s.networks.all() }
+func (s *State) Networks() iter.Seq[*clusterpb.Network] { return objectsOf(s).networks.all() }
 
 // ServicesIn yields the services whose specs name the network, ordered by id.
 func (o *objects) ServicesIn(networkName string) iter.Seq[*clusterpb.Service] {
@@ -125,17 +125,17 @@ func DeleteNetwork(id string) *raftpb.Change {
 func (tx *tx) createNetwork(c *raftpb.CreateNetwork) error {
 	name := c.GetSpec().GetName()
 	if c.GetId() == "" || name == "" {
-		return refuse(invalid, "a network needs an id and a name")
+		return reject(invalid, "a network needs an id and a name")
 	}
 	old, exists := tx.networks.get(c.GetId())
 	switch {
 	case exists && c.GetId() == network.Ingress && !old.GetRemoved():
-		return refuse(alreadyExists, "published ports lead into network %s, and into one alone: remove that first", old.GetSpec().GetName())
+		return reject(alreadyExists, "published ports lead into network %s, and into one alone: remove that first", old.GetSpec().GetName())
 	case exists && !old.GetRemoved():
-		return refuse(alreadyExists, "network %s exists already", name)
+		return reject(alreadyExists, "network %s exists already", name)
 	}
 	if tx.networks.has(networkByName, name) {
-		return refuse(alreadyExists, "a network named %q exists already", name)
+		return refuseName("network", name, "")
 	}
 	if err := checkSubnets(name, c.GetSubnets(), otherNetworks(&tx.objects, c.GetId())); err != nil {
 		return err
@@ -181,8 +181,8 @@ func otherNetworks(o *objects, id string) iter.Seq[*clusterpb.Network] {
 	}
 }
 
-// subnetsInUse returns the former subnets that are still in use. A former subnet is in use if an unfinished
-// task has an ingress address that is inside that subnet and outside all current subnets.
+// subnetsInUse returns the ingress network's former subnets that are still in use. A former subnet is in use if it
+// contains an unfinished task's ingress address, and no current subnet contains that address.
 func subnetsInUse(tx *tx, former, present []string) (list []string) {
 	for _, subnet := range former {
 		for t := range tx.TasksIn(network.Ingress) {
@@ -228,17 +228,17 @@ func checkSubnets(name string, subnets []string, others iter.Seq[*clusterpb.Netw
 	for _, text := range subnets {
 		p, err := netip.ParsePrefix(text)
 		if err != nil || p != p.Masked() {
-			return refuse(invalid, "network %s: %q is not a prefix such as 10.0.0.0/16", name, text)
+			return reject(invalid, "network %s: %q is not a prefix such as 10.0.0.0/16", name, text)
 		}
 		for _, other := range mine {
 			if other.Overlaps(p) {
-				return refuse(invalid, "network %s: its subnets %s and %s overlap", name, other, p)
+				return reject(invalid, "network %s: its subnets %s and %s overlap", name, other, p)
 			}
 		}
 		mine = append(mine, p)
 		for other := range others {
 			if overlaps(other, p) {
-				return refuse(conflict, "network %s: %s overlaps network %s", name, p, other.GetSpec().GetName())
+				return reject(conflict, "network %s: %s overlaps network %s", name, p, other.GetSpec().GetName())
 			}
 		}
 	}
@@ -258,11 +258,11 @@ func overlaps(n *clusterpb.Network, p netip.Prefix) bool {
 // task or a standalone container is attached to it.
 func (tx *tx) deleteNetwork(d *raftpb.DeleteNetwork) error {
 	if network.IsPredefined(d.GetId()) {
-		return refuse(invalid, "network %s cannot be removed: every node has it", d.GetId())
+		return reject(invalid, "network %s cannot be removed: every node has it", d.GetId())
 	}
 	n, ok := tx.networks.get(d.GetId())
 	if !ok || n.GetRemoved() {
-		return refuse(notFound, "network %s is gone", d.GetId())
+		return reject(notFound, "network %s is gone", d.GetId())
 	}
 	if err := checkBalancersIn(&tx.objects, n); err != nil {
 		return err
@@ -276,7 +276,7 @@ func (tx *tx) deleteNetwork(d *raftpb.DeleteNetwork) error {
 			}
 		}
 		if len(users) > 0 {
-			return refuse(precondition, "network %s is in use by the published ports of %s", name, formatServiceNames(users))
+			return reject(precondition, "network %s is in use by the published ports of %s", name, formatServiceNames(users))
 		}
 		closed := shallow(n)
 		closed.Removed, closed.Version, closed.UpdatedAt = true, tx.index, timestamppb.New(tx.now)
@@ -287,16 +287,16 @@ func (tx *tx) deleteNetwork(d *raftpb.DeleteNetwork) error {
 		users = append(users, svc.GetSpec().GetName())
 	}
 	if len(users) > 0 {
-		return refuse(precondition, "network %s is in use by %s", name, formatServiceNames(users))
+		return reject(precondition, "network %s is in use by %s", name, formatServiceNames(users))
 	}
 	for t := range tx.TasksIn(n.GetId()) {
 		users = append(users, cmp.Or(t.GetServiceName(), t.GetServiceId()))
 	}
 	if len(users) > 0 {
-		return refuse(precondition, "network %s is in use until the tasks of %s have stopped", name, formatServiceNames(users))
+		return reject(precondition, "network %s is in use until the tasks of %s have stopped", name, formatServiceNames(users))
 	}
 	for node, e := range endpointsIn(&tx.objects, n.GetId()) {
-		return refuse(precondition, "network %s has active endpoints: stop or disconnect container %s on node %s first",
+		return reject(precondition, "network %s has active endpoints: stop or disconnect container %s on node %s first",
 			name, e.GetNames()[0], lifecycle.NodeName(node))
 	}
 	remove(tx, &tx.networks, n)
@@ -334,7 +334,7 @@ func connectTask(tx *tx, c *raftpb.ConnectTask) error {
 	}
 	name := n.GetSpec().GetName()
 	if network.In(old.GetAttachments(), n.GetId()) != nil {
-		return refuse(alreadyExists, "task %s is in network %s already", old.GetId(), name)
+		return reject(alreadyExists, "task %s is in network %s already", old.GetId(), name)
 	}
 	if err := tx.checkAliases(old.GetServiceId(), old.GetServiceName(), &clusterpb.AttachmentSpec{Network: name, Aliases: c.GetAliases()}); err != nil {
 		return err
@@ -358,7 +358,7 @@ func disconnectTask(tx *tx, d *raftpb.DisconnectTask) error {
 	}
 	left := network.In(old.GetAttachments(), n.GetId())
 	if left == nil {
-		return refuse(notFound, "task %s is not in network %s", old.GetId(), n.GetSpec().GetName())
+		return reject(notFound, "task %s is not in network %s", old.GetId(), n.GetSpec().GetName())
 	}
 	t := shallow(old)
 	t.Attachments = slices.DeleteFunc(slices.Clone(old.GetAttachments()), func(a *clusterpb.Attachment) bool { return a == left })
@@ -373,17 +373,17 @@ func connectionTarget(tx *tx, taskID, networkID string) (*clusterpb.Task, *clust
 	t, ok := tx.tasks.get(taskID)
 	switch {
 	case !ok:
-		return nil, nil, refuse(notFound, "task %s is gone", taskID)
+		return nil, nil, reject(notFound, "task %s is gone", taskID)
 	case lifecycle.Ended(t.GetStatus().GetState()) || t.GetDesired() > lifecycle.Running:
-		return nil, nil, refuse(precondition, "task %s does not run any more", taskID)
+		return nil, nil, reject(precondition, "task %s does not run any more", taskID)
 	case len(t.GetAttachments()) == 0:
-		return nil, nil, refuse(precondition, "task %s has no address of its own", taskID)
+		return nil, nil, reject(precondition, "task %s has no address of its own", taskID)
 	case networkID == network.Ingress:
-		return nil, nil, refuse(invalid, "every task is in network %s, and stays there", networkID)
+		return nil, nil, reject(invalid, "every task is in network %s, and stays there", networkID)
 	}
 	n, ok := tx.networks.get(networkID)
 	if !ok {
-		return nil, nil, refuse(notFound, "network %s is gone", networkID)
+		return nil, nil, reject(notFound, "network %s is gone", networkID)
 	}
 	return t, n, nil
 }

@@ -119,7 +119,7 @@ func TestIngressGolden(t *testing.T) {
 		return state.CreateNetwork(&raftpb.CreateNetwork{Id: ournetwork.Ingress, Spec: spec, Subnets: subnets})
 	}
 	remove := state.DeleteNetwork(ournetwork.Ingress)
-	story := [][]*raftpb.Change{
+	history := [][]*raftpb.Change{
 		{node("n1"), create("ingress", false, "10.0.0.0/16", "fd00::/64"), network("x1", "back", "10.1.0.0/16")},
 		{published(), task("t1", "s2"), assignIn("t1", ournetwork.Ingress, "10.0.0.2"), task("t2", "s2"), assignIn("t2", ournetwork.Ingress, "10.0.200.2")},
 		{remove}, // rejected
@@ -134,7 +134,7 @@ func TestIngressGolden(t *testing.T) {
 		{task("t3", "s1"), assignIn("t3", ournetwork.Ingress, "10.0.0.3"), observe("t1", lifecycle.Shutdown)},
 		{network("x2", "late", "10.0.200.0/24")}, // rejected
 	}
-	s := restoreGolden(t, "network-ingress", commands(story))
+	s := restoreGolden(t, "network-ingress", commands(history))
 	n, _ := s.NetworkByName("mesh")
 	if got := ournetwork.Subnets(n); !slices.Equal(got, []string{"10.0.0.0/17", "10.0.0.0/16"}) || n.GetRemoved() {
 		t.Errorf("ingress network = %v, want the new subnet, and the old one while a task uses it", n)

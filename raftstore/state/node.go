@@ -22,6 +22,7 @@ const maxNodeIndex = 32254
 const (
 	nodeByIndex = iota
 	nodeByEndpoint
+	nodeByHostname
 )
 
 // KindNode is the kind of nodes.
@@ -34,6 +35,7 @@ func nodeKind() *kind[*clusterpb.Node] {
 		indexes: []func(*clusterpb.Node) []string{
 			nodeByIndex:    func(n *clusterpb.Node) []string { return []string{nodeIndexKey(n.GetIndex())} },
 			nodeByEndpoint: endpointIndex,
+			nodeByHostname: func(n *clusterpb.Node) []string { return []string{n.GetDescription().GetHostname()} },
 		},
 		item: func(n *clusterpb.Node) *raftpb.SnapshotItem {
 			return &raftpb.SnapshotItem{Kind: &raftpb.SnapshotItem_Node{Node: n}}
@@ -54,10 +56,18 @@ func nodeKind() *kind[*clusterpb.Node] {
 func nodeIndexKey(index uint32) string { return strconv.FormatUint(uint64(index), 10) }
 
 // Node returns the node with that id.
-func (s *State) Node(id string) (*clusterpb.Node, bool) { return s.nodes.get(id) }
+func (s *State) Node(id string) (*clusterpb.Node, bool) { return objectsOf(s).nodes.get(id) }
 
 // Nodes yields every node, ordered by id.
-func (s *State) Nodes() iter.Seq[*clusterpb.Node] { return s.nodes.all() }
+func (s *State) Nodes() iter.Seq[*clusterpb.Node] { return objectsOf(s).nodes.all() }
+
+// NodeCount returns the number of nodes, including those that are down.
+func NodeCount(s *State) int { return objectsOf(s).nodes.len() }
+
+// NodesNamed yields the nodes with that hostname, ordered by ID.
+func NodesNamed(s *State, hostname string) iter.Seq[*clusterpb.Node] {
+	return objectsOf(s).nodes.with(nodeByHostname, hostname)
+}
 
 // NodeName returns the [lifecycle.NodeName] of a node, or its ID if the node does not exist.
 func NodeName(s *State, id string) string {
@@ -92,7 +102,7 @@ func ForgetNode(s *State, id string, now time.Time) *raftpb.Change {
 // version. Observations do not change a node's version, so they do not conflict with spec edits.
 func (tx *tx) putNode(p *raftpb.PutNode) error {
 	if p.GetId() == "" {
-		return refuse(invalid, "a node needs an id")
+		return reject(invalid, "a node needs an id")
 	}
 	old, exists := tx.nodes.get(p.GetId())
 	if err := checkVersion("node "+p.GetId(), old.GetVersion(), p.GetVersion()); err != nil {
@@ -115,7 +125,7 @@ func (tx *tx) putNode(p *raftpb.PutNode) error {
 // newNode returns a new node with its initial fields.
 func (tx *tx) newNode(id string) (*clusterpb.Node, error) {
 	if tx.revoked(id) {
-		return nil, refuse(precondition, "node %s was removed from the cluster: it can only join anew", id)
+		return nil, reject(precondition, "node %s was removed from the cluster: it can only join anew", id)
 	}
 	index, err := tx.nextNodeIndex()
 	if err != nil {
@@ -143,7 +153,7 @@ func (tx *tx) nextNodeIndex() (uint32, error) {
 			return i, nil
 		}
 	}
-	return 0, refuse(exhausted, "the cluster has %d nodes, which is the most it can have", maxNodeIndex)
+	return 0, reject(exhausted, "the cluster has %d nodes, which is the most it can have", maxNodeIndex)
 }
 
 func (tx *tx) nodeIndexUsed(index uint32) bool {
@@ -215,7 +225,7 @@ func (tx *tx) nodeStatus(old, next *clusterpb.NodeStatus) *clusterpb.NodeStatus 
 func (tx *tx) deleteNode(d *raftpb.DeleteNode) error {
 	n, ok := tx.nodes.get(d.GetId())
 	if !ok {
-		return refuse(notFound, "node %s is gone", d.GetId())
+		return reject(notFound, "node %s is gone", d.GetId())
 	}
 	recordLostCopies(tx, n, nil)
 	remove(tx, &tx.nodes, n)

@@ -1,6 +1,8 @@
 package state
 
 import (
+	"iter"
+
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 )
@@ -25,6 +27,46 @@ type objects struct {
 
 	documents table[*clusterpb.Document]
 }
+
+// database is the content of a State or of a command in progress.
+type database struct {
+	objects
+	// loads is derived from the tasks, and keyed by node ID.
+	loads tree[Load]
+}
+
+// queries are the methods that a State inherits from its objects.
+//
+// The interface keeps the generic tables out of the exported types. Go compiles every method of a generic type again in
+// each package that imports a type that contains it. For the tables, that takes seconds per package.
+type queries interface {
+	File(id string) (*clusterpb.File, bool)
+	FileByName(kind clusterpb.FileKind, name string) (*clusterpb.File, bool)
+	Files(kind clusterpb.FileKind) iter.Seq[*clusterpb.File]
+	FileContent(fileID string, revision uint64) ([]byte, bool)
+	ServicesWith(fileID string) iter.Seq[*clusterpb.Service]
+	TasksWith(fileID string) iter.Seq[*clusterpb.Task]
+	NetworkByName(name string) (*clusterpb.Network, bool)
+	ServicesIn(networkName string) iter.Seq[*clusterpb.Service]
+	TasksIn(networkID string) iter.Seq[*clusterpb.Task]
+	ServiceByName(name string) (*clusterpb.Service, bool)
+	GlobalServices() iter.Seq[*clusterpb.Service]
+	CheckServiceName(name, id string) error
+	AddressUsed(addr string) bool
+	Volume(name string) (*clusterpb.Volume, bool)
+	Volumes() iter.Seq[*clusterpb.Volume]
+	VolumeUsers() map[string][]string
+}
+
+// databaseOf returns the content of s. It is not inlined, so that its callers are not inlined into other packages, which
+// would then compile the tables too.
+//
+//go:noinline
+func databaseOf(s *State) *database {
+	return s.queries.(*database) //nolint:forcetypeassert // the only implementation
+}
+
+func objectsOf(s *State) *objects { return &databaseOf(s).objects }
 
 func newObjects() objects {
 	return objects{

@@ -76,10 +76,10 @@ func TestNewNodeListensOnPublishedPort(t *testing.T) {
 		}})}
 	}
 	s := storetest.Apply(t, before, slices.Concat(comes("n1", 9000, 9001), comes("n2", 30000, 9002))...)
-	for what, change := range map[string]func(*clusterpb.Service){"scale": setReplicas(7), "update": setImage("nginx:2")} {
+	for name, change := range map[string]func(*clusterpb.Service){"scale": setReplicas(7), "update": setImage("nginx:2")} {
 		next := edit(t, s, change)
 		if got, want := get(t, next).GetPorts(), get(t, before).GetPorts(); !cmp.Equal(got, want, protocmp.Transform()) {
-			t.Errorf("%s: published %v, want %v as before", what, got, want)
+			t.Errorf("%s: published %v, want %v as before", name, got, want)
 		}
 	}
 	for name, tt := range map[string]struct {

@@ -11,7 +11,7 @@ import (
 
 // PublishedBy returns the service that publishes the port on every node.
 func (s *State) PublishedBy(key port.Key) (*clusterpb.Service, bool) {
-	for svc := range s.services.with(serviceByPort, key.String()) {
+	for svc := range objectsOf(s).services.with(serviceByPort, key.String()) {
 		if publishes(svc, key) {
 			return svc, true
 		}
@@ -20,12 +20,12 @@ func (s *State) PublishedBy(key port.Key) (*clusterpb.Service, bool) {
 }
 
 // publishPorts returns the ports of spec, with a published port number for each ingress-mode port. If the spec sets no
-// number, publishPorts reuses the number that was published for the same target port, looking first in the argument
-// named given and then in old. If there is none, it allocates the lowest free number. It rejects ports that are already
-// in use.
+// number, publishPorts reuses the number that was published for the same target port, looking first in the "given"
+// argument and then in the old service. If there is none, it allocates the lowest free number. It rejects ports that
+// are already in use.
 func (o *objects) publishPorts(old *clusterpb.Service, spec *clusterpb.ServiceSpec, given []*clusterpb.Port) ([]*clusterpb.Port, error) {
 	if n, _ := o.networks.get(network.Ingress); n.GetRemoved() && slices.ContainsFunc(spec.GetPorts(), isForAllNodes) {
-		return nil, refuse(precondition, "no port can be published: the network that they lead into was removed; "+
+		return nil, reject(precondition, "no port can be published: the network that they lead into was removed; "+
 			"make another one (network create --ingress), or publish on the nodes of the tasks alone (mode=host)")
 	}
 	ports := make([]*clusterpb.Port, 0, len(spec.GetPorts()))
@@ -33,12 +33,12 @@ func (o *objects) publishPorts(old *clusterpb.Service, spec *clusterpb.ServiceSp
 	choice := newPortChoice(slices.Concat(given, old.GetPorts()), spec.GetPorts(), own)
 	for _, p := range spec.GetPorts() {
 		if p.GetPublished() > port.Max {
-			return nil, refuse(invalid, "port %d cannot be published: ports end at %d", p.GetPublished(), port.Max)
+			return nil, reject(invalid, "port %d cannot be published: ports end at %d", p.GetPublished(), port.Max)
 		}
 		if p.GetPublished() == 0 && !port.HasHostMode(p) {
 			p = shallow(p)
 			if p.Published = o.choosePort(choice, p, old.GetId()); p.Published == 0 {
-				return nil, refuse(exhausted, "no port of %s is free for %s", port.IngressRange(), port.ProtocolName(p.GetProtocol()))
+				return nil, reject(exhausted, "no port of %s is free for %s", port.IngressRange(), port.ProtocolName(p.GetProtocol()))
 			}
 		}
 		ports = append(ports, p)
@@ -99,28 +99,28 @@ func (o *objects) portFree(key port.Key, serviceID string) bool {
 	return !o.balancers.has(balancerByPort, key.String())
 }
 
-// checkPorts rejects the cluster's own ports, which the own argument lists. Like Docker, it also rejects a port
-// that is published by two services, or twice by one service. Different services may share a port in host mode,
-// because the scheduler places their tasks on different nodes.
+// checkPorts rejects the cluster's own ports, which the "own" argument lists. Like Docker, it also rejects a port that
+// is published by two services, or twice by one service. Different services may share a port in host mode, because the
+// scheduler places their tasks on different nodes.
 func (o *objects) checkPorts(serviceID string, ports []*clusterpb.Port, own map[port.Key]string) error {
 	keys := publishedKeys(ports)
 	slices.SortFunc(keys, port.Key.Compare)
 	for i := 1; i < len(keys); i++ {
 		if keys[i] == keys[i-1] {
-			return refuse(invalid, "port %s is published twice", keys[i])
+			return reject(invalid, "port %s is published twice", keys[i])
 		}
 	}
 	for _, p := range ports {
 		key := port.Of(p)
-		if who := own[key]; who != "" {
-			return refuse(invalid, "port %s cannot be published: %s", key, who)
+		if owner := own[key]; owner != "" {
+			return reject(invalid, "port %s cannot be published: %s", key, owner)
 		}
 		if err := checkNodePort(o, key, nil); err != nil {
 			return err
 		}
 		for other := range o.services.with(serviceByPort, key.String()) {
 			if other.GetId() != serviceID && (!port.HasHostMode(p) || publishes(other, key)) {
-				return refuse(alreadyExists, "port %s is published by service %s", key, other.GetSpec().GetName())
+				return reject(alreadyExists, "port %s is published by service %s", key, other.GetSpec().GetName())
 			}
 		}
 	}
@@ -129,8 +129,8 @@ func (o *objects) checkPorts(serviceID string, ports []*clusterpb.Port, own map[
 
 // copyPortRestrictions copies the current host IP and allow list of a service's ports to its tasks. The tasks would
 // otherwise keep their old values, because changing these settings does not replace tasks. The tasks' values matter
-// after the service drops a port: its tasks keep serving the port for a while, and their old values could open it to
-// all clients again.
+// after the service drops a port, because the tasks keep serving the port for a while. With their old values, the port
+// could be open to all clients again.
 func copyPortRestrictions(tx *tx, serviceID string, ports []*clusterpb.Port) {
 	// Collect first, because the table must not be written during iteration.
 	for _, old := range slices.Collect(tx.tasks.with(taskByService, serviceID)) {
@@ -207,11 +207,11 @@ func (o *objects) ownPorts(old *clusterpb.Service, next *clusterpb.ServiceSpec) 
 	return own
 }
 
-// Contested returns the ports that node n reports as its cluster ports and that a service or balancer also
-// publishes in ingress mode. On these ports, no task is reachable through n.
+// Contested returns the cluster ports of node n that a service or balancer also publishes in ingress mode. On these
+// ports, no task is reachable through n.
 func (s *State) Contested(n *clusterpb.Node) (ports []port.Key) {
 	for _, key := range port.OfNode(n) {
-		if _, ok := s.PublishedBy(key); ok || s.balancers.has(balancerByPort, key.String()) {
+		if _, ok := s.PublishedBy(key); ok || objectsOf(s).balancers.has(balancerByPort, key.String()) {
 			ports = append(ports, key)
 		}
 	}

@@ -13,7 +13,7 @@ func TestImportsArePure(t *testing.T) {
 	pure := []string{
 		"bufio", "bytes", "cmp", "encoding/binary", "encoding/hex", "errors", "fmt", "io", "iter", "maps", "net/netip", "slices", "strconv", "strings", "time",
 		"github.com/containerd/errdefs",
-		"github.com/hashicorp/go-immutable-radix/v2",
+		"github.com/google/btree",
 		"github.com/muster/muster/proto/cluster/v1",
 		"github.com/muster/muster/proto/dependency",
 		"github.com/muster/muster/proto/events/v1",
@@ -24,6 +24,7 @@ func TestImportsArePure(t *testing.T) {
 		"github.com/muster/muster/proto/spec",
 		"github.com/muster/muster/proto/network",
 		"github.com/muster/muster/proto/oidc",
+		"github.com/muster/muster/proto/pod",
 		"github.com/muster/muster/proto/port",
 		"github.com/muster/muster/proto/raft/v1",
 		"github.com/muster/muster/proto/rollout",

@@ -66,7 +66,7 @@ func (s *State) Applied(requestID string) (*raftpb.AppliedRequest, bool) {
 	if requestID == "" {
 		return nil, false
 	}
-	return s.requests.get(requestID)
+	return objectsOf(s).requests.get(requestID)
 }
 
 // recordRequest stores the outcome for retries of the request, and deletes requests that are too old to
@@ -97,10 +97,10 @@ func (tx *tx) recordRequest(r Request, out Outcome) {
 // ErrInvalidArgument.
 func AppliedError(r *raftpb.AppliedRequest, of string) error {
 	if r.GetOf() != of {
-		return refuse(invalid, "request id %q was used already, for another request: use a new one for each", r.GetRequestId())
+		return reject(invalid, "request id %q was used already, for another request: use a new one for each", r.GetRequestId())
 	}
 	if r.GetErrorKind() == "" {
 		return nil
 	}
-	return refuse(cause(r.GetErrorKind()), "%s", r.GetError())
+	return join(cause(r.GetErrorKind()), r.GetError())
 }

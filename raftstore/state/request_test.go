@@ -8,6 +8,7 @@ import (
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/raftstore/state"
@@ -69,6 +70,11 @@ func TestRejectedRequestStaysRejected(t *testing.T) {
 	s, again := request(s, "r1", now, node("n1"), service("s2", "web"))
 	if !errdefs.IsAlreadyExists(again.Err) || again.Err.Error() != first.Err.Error() {
 		t.Errorf("again: %v", again.Err)
+	}
+	for _, err := range []error{first.Err, again.Err} {
+		if call.ReasonOf(err) != call.ReasonNameTaken || call.SubjectOf(err) != "service web" {
+			t.Errorf("%v has the reason %q and the subject %q", err, call.ReasonOf(err), call.SubjectOf(err))
+		}
 	}
 	if r, ok := s.Applied("r1"); !ok || !errdefs.IsAlreadyExists(state.AppliedError(r, "")) {
 		t.Errorf("applied: %v", r)

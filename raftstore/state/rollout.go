@@ -15,8 +15,8 @@ import (
 // cloned from svc keeps its version, so the change conflicts if another status has been written
 // since. A status with version 0 overwrites unconditionally.
 //
-// The change contains only the slots in which status differs from the current status of svc. The cost of a step
-// therefore depends on the number of changed slots, not on the size of the service.
+// The change contains only the slots that differ between the given status and the current status of svc. The cost of a
+// step therefore depends on the number of changed slots, not on the size of the service.
 func SetUpdateStatus(svc *clusterpb.Service, status *clusterpb.UpdateStatus) *raftpb.Change {
 	set := &raftpb.SetUpdateStatus{ServiceId: svc.GetId(), SpecVersion: svc.GetSpecVersion(), Status: status}
 	if status.GetVersion() != 0 {
@@ -43,15 +43,15 @@ func setUpdateStatus(u *raftpb.SetUpdateStatus) *raftpb.Change {
 // setUpdateStatus records a rollout's progress. If the change has a spec, it also rolls back to that spec. It
 // is a no-op if the service's spec_version has changed since.
 //
-// A status based on an outdated status is a conflict, which rejects the entire command: a rollout
-// that was paused in the meantime must not continue.
+// If the new status was computed from an outdated one, the result is a conflict, which rejects the entire command: a
+// rollout that was paused in the meantime must not continue.
 func (tx *tx) setUpdateStatus(u *raftpb.SetUpdateStatus) error {
 	old, ok := tx.services.get(u.GetServiceId())
 	if !ok || old.GetSpecVersion() != u.GetSpecVersion() {
 		return nil
 	}
 	if v := u.GetStatus().GetVersion(); v != 0 && v != old.GetUpdate().GetVersion() {
-		return refuse(conflict, "the rollout of service %s moved on meanwhile", old.GetSpec().GetName())
+		return reject(conflict, "the rollout of service %s moved on meanwhile", old.GetSpec().GetName())
 	}
 	status := shallow(u.GetStatus())
 	was := old.GetUpdate()

@@ -15,8 +15,9 @@ import (
 	"github.com/muster/muster/proto/stack"
 )
 
-// updateHosts copies the routes of the services and balancers that the command has written to their hosts, and checks
-// the result. It runs after all writes of a change, so owners may swap routes, or swap a port for a route.
+// updateHosts updates the host objects after the command has written services or balancers. It copies their routes to
+// the hosts, and checks the result. It runs after all writes of a change, so that services and balancers may swap
+// routes, or swap a port for a route.
 func updateHosts(tx *tx) error {
 	declared := make(map[string][]*clusterpb.HostRoute)
 	for _, ref := range tx.touched[tx.routed:] {
@@ -42,7 +43,7 @@ func updateHosts(tx *tx) error {
 		storeHost(tx, h)
 	}
 	if tx.hosts.len() > spec.MaxHosts {
-		return refuse(exhausted, "the cluster would have %d hosts with a route or a certificate: at most %d", tx.hosts.len(), spec.MaxHosts)
+		return reject(exhausted, "the cluster would have %d hosts with a route or a certificate: at most %d", tx.hosts.len(), spec.MaxHosts)
 	}
 	if !tx.hosts.has(hostRouted, "") {
 		return nil
@@ -64,7 +65,8 @@ func balancerRoutes(b *clusterpb.Balancer) (routes []*clusterpb.HostRoute) {
 	return routes
 }
 
-// changedHosts returns the new versions of the hosts that change if the owners get the declared routes, ordered by name.
+// changedHosts returns the new versions of the hosts that are affected by the declared routes, ordered by name. The
+// "declared" argument maps the ID of each service or balancer to its new routes.
 func changedHosts(tx *tx, declared map[string][]*clusterpb.HostRoute) (changed []*clusterpb.Host) {
 	byHost := make(map[string][]*clusterpb.HostRoute)
 	for _, owner := range slices.Sorted(maps.Keys(declared)) {
@@ -115,33 +117,33 @@ func byPrecedence(a, b *clusterpb.HostRoute) int {
 func checkHost(tx *tx, h *clusterpb.Host) error {
 	routes := h.GetRoutes()
 	if h.GetId() == "" {
-		return refuse(invalid, "a route needs a host")
+		return reject(invalid, "a route needs a host")
 	}
 	if len(routes) > spec.MaxRoutes {
-		return refuse(exhausted, "host %s would have %d routes: at most %d", h.GetId(), len(routes), spec.MaxRoutes)
+		return reject(exhausted, "host %s would have %d routes: at most %d", h.GetId(), len(routes), spec.MaxRoutes)
 	}
 	var secured *clusterpb.HostRoute
 	for i, r := range routes {
 		if i > 0 && byPrecedence(routes[i-1], r) == 0 {
-			return refuse(alreadyExists, "route %s belongs to %s", spec.RouteName(r.GetRoute()), otherOwner(r, routes[i-1]))
+			return reject(alreadyExists, "route %s belongs to %s", spec.RouteName(r.GetRoute()), otherOwner(r, routes[i-1]))
 		}
 		if spec.RouteTLS(r.GetRoute()) == clusterpb.Route_TLS_OFF {
 			continue
 		}
 		if secured = cmp.Or(secured, r); spec.RouteSource(secured.GetRoute()) != spec.RouteSource(r.GetRoute()) {
-			return refuse(precondition, `the routes of host %s would have different certificates: give them the same value of tls; see "muster route ls"`, h.GetId())
+			return reject(precondition, `the routes of host %s would have different certificates: give them the same value of tls; see "muster route ls"`, h.GetId())
 		}
 	}
 	if name := secured.GetRoute().GetSecret(); name != "" {
 		if _, ok := tx.FileByName(file.Secret, name); !ok {
-			return refuse(notFound, "route %s: there is no secret %q; tls is auto, internal, off or the name of a secret", spec.RouteName(secured.GetRoute()), name)
+			return reject(notFound, "route %s: there is no secret %q; tls is auto, internal, off or the name of a secret", spec.RouteName(secured.GetRoute()), name)
 		}
 	}
 	return nil
 }
 
-// otherOwner describes the owner of a route to the writer of a conflicting one. It names only owners in the writer's
-// own stack, because the writer's scope may not cover other stacks.
+// otherOwner describes the owner of the other route, for an error about a route conflict. It names the owner only if
+// both routes belong to the same stack, because the caller's scope may not cover other stacks.
 func otherOwner(other, own *clusterpb.HostRoute) string {
 	if other.GetStack() != own.GetStack() {
 		return `another service; see "muster route ls"`
@@ -153,7 +155,8 @@ func otherOwner(other, own *clusterpb.HostRoute) string {
 func proxyPorts() []port.Key { return []port.Key{port.TCP(80), port.TCP(443)} }
 
 // checkProxyPorts fails if a port of the proxy is published in any mode, except by the service with the given ID.
-// hadRoutes selects the text: the change either publishes the port or adds the first route.
+// hadRoutes selects the error text. If it is true, the change publishes the port. Otherwise the change adds the
+// cluster's first route.
 func checkProxyPorts(tx *tx, hadRoutes bool, except string) error {
 	for _, key := range proxyPorts() {
 		publisher := ""
@@ -168,22 +171,23 @@ func checkProxyPorts(tx *tx, hadRoutes bool, except string) error {
 		switch {
 		case publisher == "":
 		case hadRoutes:
-			return refuseProxyPort(key)
+			return rejectProxyPort(key)
 		default:
-			return refuse(alreadyExists, "routes need ports 80 and 443 on every node, but port %s is published by service %s", key, publisher)
+			return reject(alreadyExists, "routes need ports 80 and 443 on every node, but port %s is published by service %s", key, publisher)
 		}
 	}
 	return nil
 }
 
-func refuseProxyPort(key port.Key) error {
-	return refuse(alreadyExists, "port %s cannot be published: routes use it on every node; add a route instead, or publish another port", key)
+func rejectProxyPort(key port.Key) error {
+	return reject(alreadyExists, "port %s cannot be published: routes use it on every node; add a route instead, or publish another port", key)
 }
 
-// checkRestoredRoutes checks the routes and ports of the spec that an automatic rollback is about to restore.
-// updateHosts would reject the entire command, and the rollout would then never end.
+// checkRestoredRoutes checks the routes and ports of the spec that an automatic rollback is about to restore. If the
+// check were left to updateHosts, a failure would reject the entire command, and the rollout would never end.
 //
-// No user is authorized for the rollback, so it does not return to a host that another stack has started to use.
+// An automatic rollback has no user whose permissions could be checked. It therefore does not restore a route on a host
+// that another stack has started to use.
 func checkRestoredRoutes(tx *tx, svc *clusterpb.Service, back *clusterpb.ServiceSpec) error {
 	routed := len(back.GetRoutes()) > 0
 	for h := range tx.hosts.with(hostRouted, "") {
@@ -193,7 +197,7 @@ func checkRestoredRoutes(tx *tx, svc *clusterpb.Service, back *clusterpb.Service
 	}
 	for _, key := range publishedKeys(back.GetPorts()) {
 		if routed && slices.Contains(proxyPorts(), key) {
-			return refuseProxyPort(key)
+			return rejectProxyPort(key)
 		}
 	}
 	added := 0
@@ -207,15 +211,15 @@ func checkRestoredRoutes(tx *tx, svc *clusterpb.Service, back *clusterpb.Service
 	}
 	switch {
 	case tx.hosts.len()+added > spec.MaxHosts:
-		return refuse(exhausted, "the cluster would have more than %d hosts with a route or a certificate", spec.MaxHosts)
+		return reject(exhausted, "the cluster would have more than %d hosts with a route or a certificate", spec.MaxHosts)
 	case len(back.GetRoutes()) > 0:
 		return checkProxyPorts(tx, false, svc.GetId())
 	}
 	return nil
 }
 
-// checkReturn fails if svc has a route in the new version of a host but none in the current one, and the host overlaps
-// with a route outside the service's stack.
+// checkReturn fails if a rollback would give svc a route on a host where it currently has none, and that host overlaps
+// with a route outside the service's stack. The "next" argument is the new version of the host.
 func checkReturn(tx *tx, svc *clusterpb.Service, next *clusterpb.Host) error {
 	isOwn := func(r *clusterpb.HostRoute) bool { return r.GetOwnerId() == svc.GetId() }
 	if old, _ := tx.hosts.get(next.GetId()); slices.ContainsFunc(old.GetRoutes(), isOwn) {
@@ -223,14 +227,16 @@ func checkReturn(tx *tx, svc *clusterpb.Service, next *clusterpb.Host) error {
 	}
 	for _, r := range overlapping(&tx.objects, next.GetId()) {
 		if !isOwn(r) && (r.GetStack() == "" || r.GetStack() != stack.Of(svc.GetSpec())) {
-			return refuse(alreadyExists, "host %s is in use by another service", next.GetId())
+			return reject(alreadyExists, "host %s is in use by another service", next.GetId())
 		}
 	}
 	return nil
 }
 
 // RoutesWith returns the routes whose certificate is in the secret f. It returns nil for a config.
-func RoutesWith(s *State, f *clusterpb.File) []*clusterpb.HostRoute { return routesWith(&s.objects, f) }
+func RoutesWith(s *State, f *clusterpb.File) []*clusterpb.HostRoute {
+	return routesWith(objectsOf(s), f)
+}
 
 func routesWith(o *objects, f *clusterpb.File) (routes []*clusterpb.HostRoute) {
 	if f.GetSpec().GetKind() != file.Secret {
@@ -246,7 +252,8 @@ func routesWith(o *objects, f *clusterpb.File) (routes []*clusterpb.HostRoute) {
 	return routes
 }
 
-// retreatSecretIndex returns the names of the secrets of the routes that an unfinished rollout may roll back to.
+// retreatSecretIndex returns the names of the secrets that the service's routes would use if its unfinished rollout
+// were rolled back.
 func retreatSecretIndex(svc *clusterpb.Service) (names []string) {
 	hadRoutes := slices.ContainsFunc(svc.GetHistory(), func(r *clusterpb.SpecRecord) bool { return len(r.GetSpec().GetRoutes()) > 0 })
 	if !hadRoutes || rollout.IsOver(svc.GetUpdate().GetState()) {
@@ -260,14 +267,14 @@ func retreatSecretIndex(svc *clusterpb.Service) (names []string) {
 	return names
 }
 
-// checkRouteSecretUnused fails if f is the secret of a route, or of a route that a rollout may roll back to.
+// checkRouteSecretUnused fails if a route uses the secret f, or would use it after a rollout is rolled back.
 func checkRouteSecretUnused(tx *tx, f *clusterpb.File) error {
 	if routes := routesWith(&tx.objects, f); len(routes) > 0 {
-		return refuse(precondition, "%s is in use by route %s", file.Name(f.GetSpec()), spec.RouteName(routes[0].GetRoute()))
+		return reject(precondition, "%s is in use by route %s", file.Name(f.GetSpec()), spec.RouteName(routes[0].GetRoute()))
 	}
 	for svc := range tx.services.with(serviceByRetreatSecret, f.GetSpec().GetName()) {
 		if f.GetSpec().GetKind() == file.Secret {
-			return refuse(precondition, "%s is needed until the rollout of service %s is over, which may go back to it", file.Name(f.GetSpec()), svc.GetSpec().GetName())
+			return reject(precondition, "%s is needed until the rollout of service %s is over, which may go back to it", file.Name(f.GetSpec()), svc.GetSpec().GetName())
 		}
 	}
 	return nil

@@ -29,7 +29,7 @@ func secretsKind() *kind[*clusterpb.ClusterSecrets] {
 }
 
 // Secrets returns the cluster's manager-only secrets, or nil before they are created.
-func (s *State) Secrets() *clusterpb.ClusterSecrets { return s.secrets.one() }
+func (s *State) Secrets() *clusterpb.ClusterSecrets { return objectsOf(s).secrets.one() }
 
 // RotateJoinSecret replaces the secret with which nodes join in a role.
 func RotateJoinSecret(role clusterpb.NodeRole, secret string) *raftpb.Change {
@@ -57,7 +57,7 @@ func (tx *tx) rotateJoinSecret(r *raftpb.RotateJoinSecret) error {
 	case clusterpb.NodeRole_NODE_ROLE_MANAGER:
 		next.ManagerSecret = r.GetSecret()
 	default:
-		return refuse(invalid, "role %s: use worker or manager", r.GetRole())
+		return reject(invalid, "role %s: use worker or manager", r.GetRole())
 	}
 	tx.setSecrets(next)
 	return nil
@@ -86,7 +86,7 @@ func setUnlockKey(tx *tx, given string) error {
 	old, key := tx.secrets.one(), ""
 	if tx.cluster.one().GetSpec().GetAutolock() {
 		if key = cmp.Or(given, old.GetUnlockKey()); key == "" {
-			return refuse(invalid, "autolock needs an unlock key")
+			return reject(invalid, "autolock needs an unlock key")
 		}
 	}
 	if key != old.GetUnlockKey() {

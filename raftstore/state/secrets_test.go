@@ -14,7 +14,7 @@ import (
 
 func TestRotationKeepsOtherSecrets(t *testing.T) {
 	s := storetest.State(t, cluster())
-	made := timestamppb.New(s.Time)
+	createdAt := timestamppb.New(s.Time)
 	check := func(want *clusterpb.ClusterSecrets) {
 		t.Helper()
 		want.RootCaKey = []byte("key")
@@ -22,9 +22,9 @@ func TestRotationKeepsOtherSecrets(t *testing.T) {
 			t.Errorf("secrets (-want +got):\n%s", d)
 		}
 	}
-	check(&clusterpb.ClusterSecrets{Version: 1, WorkerSecret: "w", ManagerSecret: "m", GossipKeys: [][]byte{{1}}, GossipKeysAt: made})
+	check(&clusterpb.ClusterSecrets{Version: 1, WorkerSecret: "w", ManagerSecret: "m", GossipKeys: [][]byte{{1}}, GossipKeysAt: createdAt})
 	s = storetest.Apply(t, s, state.RotateJoinSecret(clusterpb.NodeRole_NODE_ROLE_MANAGER, "m2"))
-	check(&clusterpb.ClusterSecrets{Version: 2, WorkerSecret: "w", ManagerSecret: "m2", GossipKeys: [][]byte{{1}}, GossipKeysAt: made})
+	check(&clusterpb.ClusterSecrets{Version: 2, WorkerSecret: "w", ManagerSecret: "m2", GossipKeys: [][]byte{{1}}, GossipKeysAt: createdAt})
 	s = storetest.Apply(t, s, state.RotateGossipKeys(2, [][]byte{{2}, {3}}))
 	check(&clusterpb.ClusterSecrets{
 		Version: 3, WorkerSecret: "w", ManagerSecret: "m2", GossipKeys: [][]byte{{2}, {3}}, GossipKeysAt: timestamppb.New(s.Time),

@@ -2,6 +2,7 @@ package state
 
 import (
 	"cmp"
+	"fmt"
 	"iter"
 	"slices"
 	"strings"
@@ -96,7 +97,7 @@ func setServiceBack(old *clusterpb.Service, by time.Duration) *clusterpb.Service
 func nameKey(name string) string { return strings.ToLower(name) }
 
 // Service returns the service with that id.
-func (s *State) Service(id string) (*clusterpb.Service, bool) { return s.services.get(id) }
+func (s *State) Service(id string) (*clusterpb.Service, bool) { return objectsOf(s).services.get(id) }
 
 // ServiceByName returns the service with that name, ignoring case.
 func (o *objects) ServiceByName(name string) (*clusterpb.Service, bool) {
@@ -108,7 +109,7 @@ func (o *objects) ServiceByName(name string) (*clusterpb.Service, bool) {
 
 // ServicesCalledBy yields the services whose allow list contains name, ordered by ID.
 func (s *State) ServicesCalledBy(name string) iter.Seq[*clusterpb.Service] {
-	return s.services.with(serviceByCaller, nameKey(name))
+	return objectsOf(s).services.with(serviceByCaller, nameKey(name))
 }
 
 // GlobalServices yields the services that have a task on each node, ordered by id.
@@ -128,7 +129,7 @@ func callerIndex(s *clusterpb.Service) (keys []string) {
 
 // Dependents returns the services that depend on the named service, ordered by ID.
 func (s *State) Dependents(name string) []*clusterpb.Service {
-	return slices.Collect(s.services.with(serviceByDependency, nameKey(name)))
+	return slices.Collect(objectsOf(s).services.with(serviceByDependency, nameKey(name)))
 }
 
 // dependencyIndex returns the names of the services that s depends on.
@@ -145,16 +146,16 @@ func (o *objects) CheckServiceName(name, id string) error {
 		switch have := other.GetSpec().GetName(); {
 		case other.GetId() == id:
 		case have == name:
-			return refuse(alreadyExists, "a service named %q exists already", name)
+			return refuseName("service", name, "")
 		default:
-			return refuse(alreadyExists, "a service named %q exists already, which is the same as %q in DNS", have, name)
+			return refuseName("service", have, fmt.Sprintf(", which is the same as %q in DNS", name))
 		}
 	}
 	return nil
 }
 
 // Services yields every service, ordered by id.
-func (s *State) Services() iter.Seq[*clusterpb.Service] { return s.services.all() }
+func (s *State) Services() iter.Seq[*clusterpb.Service] { return objectsOf(s).services.all() }
 
 // PutService creates the service at version 0, or replaces its spec at the given version.
 func PutService(p *raftpb.PutService) *raftpb.Change {
@@ -171,7 +172,7 @@ func DeleteService(id string) *raftpb.Change {
 func (tx *tx) putService(p *raftpb.PutService) error {
 	name := p.GetSpec().GetName()
 	if p.GetId() == "" || name == "" {
-		return refuse(invalid, "a service needs an id and a name")
+		return reject(invalid, "a service needs an id and a name")
 	}
 	if err := tx.CheckServiceName(name, p.GetId()); err != nil {
 		return err
@@ -208,7 +209,7 @@ func (tx *tx) putService(p *raftpb.PutService) error {
 // added to the history, and spec_version changes if tasks must be replaced.
 func (tx *tx) withNewSpec(old *clusterpb.Service, next *raftpb.PutService) (*clusterpb.Service, error) {
 	if cycle := dependency.Cycle(next.GetSpec(), tx.ServiceByName); cycle != nil {
-		return nil, refuse(invalid, "the dependencies would form a cycle: %s", strings.Join(cycle, " -> "))
+		return nil, reject(invalid, "the dependencies would form a cycle: %s", strings.Join(cycle, " -> "))
 	}
 	ports, err := tx.publishPorts(old, next.GetSpec(), next.GetPorts())
 	if err != nil {
@@ -254,8 +255,8 @@ func dockerFormAfter(old *clusterpb.Service, next *raftpb.PutService) *clusterpb
 	return cmp.Or(next.GetDockerForm(), old.GetDockerForm())
 }
 
-// replacesTasks reports whether tasks created from old's spec, images, files and restarts are out
-// of date under next.
+// replacesTasks reports whether the tasks of the old service are out of date in the next version. It compares the spec,
+// images, files and restarts.
 func replacesTasks(old, next *clusterpb.Service) bool {
 	return !spec.SameTask(old.GetSpec().GetTask(), next.GetSpec().GetTask(), old.GetImages(), next.GetImages()) ||
 		!spec.SamePorts(old.GetPorts(), next.GetPorts()) || !file.Same(old.GetFiles(), next.GetFiles()) ||
@@ -269,7 +270,7 @@ func (tx *tx) deleteService(d *raftpb.DeleteService) error {
 		return nil
 	}
 	if !ok {
-		return refuse(notFound, "service %s is gone", d.GetId())
+		return reject(notFound, "service %s is gone", d.GetId())
 	}
 	remove(tx, &tx.services, svc)
 	return nil
@@ -291,7 +292,7 @@ func setRebalanceStatus(tx *tx, c *raftpb.SetRebalanceStatus) error {
 		return nil
 	}
 	if old.GetRebalance().GetVersion() != c.GetStatus().GetVersion() {
-		return refuse(conflict, "the rebalance of service %s has changed meanwhile", old.GetSpec().GetName())
+		return reject(conflict, "the rebalance of service %s has changed meanwhile", old.GetSpec().GetName())
 	}
 	svc := shallow(old)
 	svc.Rebalance = shallow(c.GetStatus())
@@ -313,7 +314,7 @@ func PauseService(svc *clusterpb.Service, paused bool) *raftpb.Change {
 func pauseService(tx *tx, p *raftpb.PauseService) error {
 	old, ok := tx.services.get(p.GetId())
 	if !ok {
-		return refuse(notFound, "service %s is gone", p.GetId())
+		return reject(notFound, "service %s is gone", p.GetId())
 	}
 	if err := checkVersion("service "+old.GetSpec().GetName(), old.GetVersion(), p.GetVersion()); err != nil {
 		return err
@@ -358,7 +359,7 @@ func AutoscaleService(svc *clusterpb.Service, policy *clusterpb.AutoscalePolicy,
 func autoscaleService(tx *tx, a *raftpb.AutoscaleService) error {
 	old, ok := tx.services.get(a.GetId())
 	if !ok {
-		return refuse(notFound, "service %s is gone", a.GetId())
+		return reject(notFound, "service %s is gone", a.GetId())
 	}
 	if err := checkVersion("service "+old.GetSpec().GetName(), old.GetVersion(), a.GetVersion()); err != nil {
 		return err

@@ -110,16 +110,16 @@ func TestSpecVersionChangesWhenTasksMustBeReplaced(t *testing.T) {
 
 func TestPutServiceKeepsReadOnlyFields(t *testing.T) {
 	s := storetest.State(t, service("s1", "web"))
-	made := get(t, s).GetCreatedAt().AsTime()
+	createdAt := get(t, s).GetCreatedAt().AsTime()
 	s = edit(t, s, func(svc *clusterpb.Service) {
 		svc.CreatedAt, svc.SpecVersion, svc.Update = nil, 77, &clusterpb.UpdateStatus{Version: 1, Slots: 9}
 		svc.History = []*clusterpb.SpecRecord{{Number: 99}}
 	})
 	svc := get(t, s)
-	if !svc.GetCreatedAt().AsTime().Equal(made) || svc.GetSpecVersion() != 1 || svc.GetUpdate() != nil || len(svc.GetHistory()) != 0 {
+	if !svc.GetCreatedAt().AsTime().Equal(createdAt) || svc.GetSpecVersion() != 1 || svc.GetUpdate() != nil || len(svc.GetHistory()) != 0 {
 		t.Errorf("got %v", svc)
 	}
-	if want := made.Add(time.Second); !svc.GetUpdatedAt().AsTime().Equal(want) {
+	if want := createdAt.Add(time.Second); !svc.GetUpdatedAt().AsTime().Equal(want) {
 		t.Errorf("updated at %v, want %v", svc.GetUpdatedAt().AsTime(), want)
 	}
 }
@@ -289,7 +289,7 @@ func TestPromotion(t *testing.T) {
 				if task.GetCanary() {
 					t.Errorf("task %s is still a canary", task.GetId())
 				}
-				if asked := task.GetDesired() == lifecycle.Shutdown; asked && task.GetDesiredIndex() != s.Index {
+				if stopping := task.GetDesired() == lifecycle.Shutdown; stopping && task.GetDesiredIndex() != s.Index {
 					t.Errorf("task %s has its shutdown at index %d, want the promotion's index %d", task.GetId(), task.GetDesiredIndex(), s.Index)
 				}
 			}

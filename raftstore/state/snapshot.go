@@ -21,8 +21,8 @@ import (
 // in one piece, so a large entry delays heartbeats and ties up memory.
 const MaxCommand = 3 << 19 // 1.5 MiB
 
-// MaxDocumentCommand replaces MaxCommand for a write of the Kubernetes API. Such a write contains a Secret or ConfigMap
-// of up to 1 MiB, and a copy of its data for each workload that uses it.
+// MaxDocumentCommand replaces MaxCommand for a write that comes from the Kubernetes API. Such a write contains a Secret
+// or ConfigMap of up to 1 MiB, and a copy of its data for each workload that uses it.
 const MaxDocumentCommand = 6 << 20
 
 // maxItem limits the size of one snapshot object. A service contains up to eleven specs, each as
@@ -105,10 +105,10 @@ func readSnapshot(from io.Reader, stop func(*raftpb.SnapshotItem) bool) (*State,
 			return nil, nil, fmt.Errorf("read snapshot item %d: %w", n+1, err)
 		}
 		if end := item.GetEnd(); end != nil {
-			return commitRestored(tx), header.GetEvents(), r.finish(end.GetItems(), n)
+			return tx.commit(), header.GetEvents(), r.finish(end.GetItems(), n)
 		}
 		if stop(item) {
-			return commitRestored(tx), header.GetEvents(), nil
+			return tx.commit(), header.GetEvents(), nil
 		}
 		if err := tx.restore(item); err != nil {
 			return nil, nil, fmt.Errorf("snapshot item %d: %w", n+1, err)

@@ -19,8 +19,8 @@ import (
 	"github.com/muster/muster/raftstore/storetest"
 )
 
-// story returns a log with many kinds of change.
-func story() []*raftpb.Command {
+// sampleCommands returns a log with many kinds of change.
+func sampleCommands() []*raftpb.Command {
 	start := storetest.Start()
 	expiry := timestamppb.New(start.Add(1000 * time.Hour))
 	updating := &clusterpb.UpdateStatus{State: clusterpb.UpdateStatus_STATE_UPDATING, Slots: 2, Progress: []*clusterpb.SlotUpdate{{Slot: 1}}}
@@ -68,9 +68,9 @@ func replay(t testing.TB, log []byte) *state.State {
 	return s
 }
 
-func storyLog(t testing.TB) []byte {
+func sampleLog(t testing.TB) []byte {
 	t.Helper()
-	return encode(t, story())
+	return encode(t, sampleCommands())
 }
 
 func TestReplicasAreByteIdentical(t *testing.T) {
@@ -96,11 +96,11 @@ func TestReplicasAreByteIdentical(t *testing.T) {
 // TestRestoredReplicaReachesSameState restores a snapshot taken in the middle of the log, and applies
 // the remaining entries.
 func TestRestoredReplicaReachesSameState(t *testing.T) {
-	whole := replay(t, storyLog(t))
-	commands := story()
+	full := replay(t, sampleLog(t))
+	commands := sampleCommands()
 	for at := range commands {
 		s := state.NewState()
-		for i, cmd := range story() {
+		for i, cmd := range sampleCommands() {
 			if i == at {
 				var err error
 				if s, err = state.ReadSnapshot(bytes.NewReader(storetest.Snapshot(t, s))); err != nil {
@@ -109,14 +109,14 @@ func TestRestoredReplicaReachesSameState(t *testing.T) {
 			}
 			s, _ = s.Apply(s.Index+1, cmd)
 		}
-		if !bytes.Equal(storetest.Snapshot(t, whole), storetest.Snapshot(t, s)) {
+		if !bytes.Equal(storetest.Snapshot(t, full), storetest.Snapshot(t, s)) {
 			t.Errorf("restored before entry %d: differs", at+1)
 		}
 	}
 }
 
 func TestGoldenFiles(t *testing.T) {
-	restored := restoreGolden(t, "story", story())
+	restored := restoreGolden(t, "story", sampleCommands())
 	if restored.Index != 12 || !restored.Time.Equal(storetest.Start().Add(11*time.Second)) {
 		t.Errorf("index %d at %v", restored.Index, restored.Time)
 	}
@@ -128,13 +128,13 @@ func TestGoldenFiles(t *testing.T) {
 }
 
 func TestDamagedSnapshotIsRejected(t *testing.T) {
-	whole := storetest.Snapshot(t, replay(t, storyLog(t)))
-	for n := range whole {
-		if _, err := state.ReadSnapshot(bytes.NewReader(whole[:n])); err == nil || !strings.Contains(err.Error(), "is truncated") {
-			t.Fatalf("%d of %d bytes: %v", n, len(whole), err)
+	intact := storetest.Snapshot(t, replay(t, sampleLog(t)))
+	for n := range intact {
+		if _, err := state.ReadSnapshot(bytes.NewReader(intact[:n])); err == nil || !strings.Contains(err.Error(), "is truncated") {
+			t.Fatalf("%d of %d bytes: %v", n, len(intact), err)
 		}
 	}
-	if _, err := state.ReadSnapshot(bytes.NewReader(append(slices.Clip(whole), 0))); err == nil ||
+	if _, err := state.ReadSnapshot(bytes.NewReader(append(slices.Clip(intact), 0))); err == nil ||
 		err.Error() != "snapshot has trailing data" {
 		t.Errorf("one trailing byte: %v", err)
 	}
@@ -185,14 +185,14 @@ func TestInvalidSnapshotIsRejected(t *testing.T) {
 // FuzzApply looks for commands that crash the state machine. Once committed, such a command would
 // crash every member, and again at each restart.
 func FuzzApply(f *testing.F) {
-	for _, cmd := range story() {
+	for _, cmd := range sampleCommands() {
 		raw, err := proto.Marshal(cmd)
 		if err != nil {
 			f.Fatal(err)
 		}
 		f.Add(raw)
 	}
-	base := replay(f, storyLog(f))
+	base := replay(f, sampleLog(f))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		cmd := new(raftpb.Command)
 		if proto.Unmarshal(b, cmd) != nil {
@@ -214,7 +214,7 @@ func FuzzApply(f *testing.F) {
 // FuzzRestore looks for snapshots that are accepted but cannot be written back, and for snapshots
 // that crash the process.
 func FuzzRestore(f *testing.F) {
-	f.Add(storetest.Snapshot(f, replay(f, storyLog(f))))
+	f.Add(storetest.Snapshot(f, replay(f, sampleLog(f))))
 	f.Add(items(f, &raftpb.SnapshotHeader{Format: 1}, &raftpb.SnapshotItem{Kind: &raftpb.SnapshotItem_End{End: &raftpb.SnapshotEnd{}}}))
 	f.Add([]byte{0x80, 0x80, 0x80, 0x80, 0x08})
 	f.Fuzz(func(t *testing.T, b []byte) {

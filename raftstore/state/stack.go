@@ -67,15 +67,15 @@ func stackIndex(s *clusterpb.Service) []string {
 
 // Stack returns the record of the named stack. A stack that was deployed only with Docker's tools
 // has no record.
-func Stack(s *State, name string) (*clusterpb.Stack, bool) { return s.stacks.get(name) }
+func Stack(s *State, name string) (*clusterpb.Stack, bool) { return objectsOf(s).stacks.get(name) }
 
 // Stacks yields the records of all stacks, ordered by name.
-func Stacks(s *State) iter.Seq[*clusterpb.Stack] { return s.stacks.all() }
+func Stacks(s *State) iter.Seq[*clusterpb.Stack] { return objectsOf(s).stacks.all() }
 
 // StackNames returns the sorted names of the stacks that have a record or a service.
 func StackNames(s *State) []string {
-	names := slices.Collect(s.services.values(serviceByStack))
-	for record := range s.stacks.all() {
+	names := slices.Collect(objectsOf(s).services.values(serviceByStack))
+	for record := range objectsOf(s).stacks.all() {
 		names = append(names, record.GetId())
 	}
 	slices.Sort(names)
@@ -84,7 +84,7 @@ func StackNames(s *State) []string {
 
 // StackServices returns the services of a stack, ordered by name.
 func StackServices(s *State, name string) []*clusterpb.Service {
-	return slices.SortedFunc(s.services.with(serviceByStack, name), func(a, b *clusterpb.Service) int {
+	return slices.SortedFunc(objectsOf(s).services.with(serviceByStack, name), func(a, b *clusterpb.Service) int {
 		return cmp.Compare(a.GetSpec().GetName(), b.GetSpec().GetName())
 	})
 }
@@ -104,7 +104,7 @@ func changeStack(tx *tx, c *raftpb.ChangeStack) error {
 
 func changeStackObjects(tx *tx, c *raftpb.ChangeStack) error {
 	if c.GetName() == "" {
-		return refuse(invalid, "a stack needs a name")
+		return reject(invalid, "a stack needs a name")
 	}
 	now := timestamppb.New(tx.now)
 	old, exists := tx.stacks.get(c.GetName())
@@ -112,7 +112,7 @@ func changeStackObjects(tx *tx, c *raftpb.ChangeStack) error {
 		old = &clusterpb.Stack{Id: c.GetName(), CreatedAt: now}
 	}
 	if old.GetVersion() != c.GetVersion() {
-		return refuse(conflict, "stack %s was changed meanwhile", c.GetName())
+		return reject(conflict, "stack %s was changed meanwhile", c.GetName())
 	}
 	removeBalancers(tx, c)
 	files, err := putResources(tx, c)
@@ -147,11 +147,12 @@ func changeStackObjects(tx *tx, c *raftpb.ChangeStack) error {
 	}
 	releaseContents(tx, old)
 	sweepStack(tx, s.GetId())
-	tx.answer = strconv.FormatUint(stack.Present(s).GetNumber(), 10)
+	tx.resultID = strconv.FormatUint(stack.Present(s).GetNumber(), 10)
 	return nil
 }
 
-// propagateStackFiles passes new content to the services. files are the results of c's Files, in the same order.
+// propagateStackFiles passes new content to the services. The "files" argument lists the secrets and configs that were
+// stored for c.Files, in the same order.
 func propagateStackFiles(tx *tx, c *raftpb.ChangeStack, files []*clusterpb.File) error {
 	byNoRoll := make(map[bool][]*clusterpb.File)
 	for i, f := range files {
@@ -210,9 +211,9 @@ func putServices(tx *tx, c *raftpb.ChangeStack) error {
 	before := stageServices(tx, c.GetServices())
 	for _, p := range c.GetServices() {
 		if err := putStaged(tx, before[p.GetId()], p, c.GetPolicies()[p.GetId()]); err != nil {
-			why, message := split(err)
+			errCause, message := split(err)
 			if name := "service " + p.GetSpec().GetName(); !strings.HasPrefix(message, name) {
-				return refuse(why, "%s: %s", name, message)
+				return reject(errCause, "%s: %s", name, message)
 			}
 			return err
 		}

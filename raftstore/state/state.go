@@ -7,7 +7,9 @@ import (
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 )
 
@@ -21,16 +23,16 @@ type State struct {
 	// amount.
 	Time time.Time
 
-	objects
+	queries
 }
 
 // NewState returns the state before the first command.
-func NewState() *State { return &State{objects: newObjects()} }
+func NewState() *State { return &State{queries: &database{objects: newObjects()}} }
 
 // Refs returns a Ref for every object.
 func (s *State) Refs() []Ref {
 	var refs []Ref
-	for _, t := range s.tables() {
+	for _, t := range objectsOf(s).tables() {
 		for r := range t.refs() {
 			refs = append(refs, r)
 		}
@@ -41,7 +43,7 @@ func (s *State) Refs() []Ref {
 // snapshotItems yields every object as a snapshot item.
 func snapshotItems(s *State) iter.Seq[*raftpb.SnapshotItem] {
 	return func(yield func(*raftpb.SnapshotItem) bool) {
-		for _, t := range s.tables() {
+		for _, t := range objectsOf(s).tables() {
 			for item := range t.items() {
 				if !yield(item) {
 					return
@@ -54,22 +56,25 @@ func snapshotItems(s *State) iter.Seq[*raftpb.SnapshotItem] {
 // tx builds the next State by applying one command.
 type tx struct {
 	index uint64
-	now   time.Time // proposal time, not apply time; never before a stored timestamp
+	now   time.Time // proposal time, not apply time; never earlier than a stored timestamp
+	// stamp is now as a message. The tasks of a command share it, which saves memory.
+	stamp *timestamppb.Timestamp
 
-	objects
+	database
 
-	touched []Ref  // objects changed by the command or by the clock
-	changed bool   // the command changed something
-	answer  string // the ID that the command returns
-	routed  int    // the number of entries in touched that updateHosts has processed
+	touched  []Ref  // objects changed by the command or by the clock
+	changed  bool   // the command changed something
+	resultID string // the ID that the command returns
+	routed   int    // the number of entries in touched that updateHosts has processed
 }
 
 func begin(s *State, index uint64, now time.Time) *tx {
-	tx := &tx{index: index, objects: s.objects}
+	tx := &tx{index: index, database: *databaseOf(s)}
 	for _, t := range tx.tables() {
 		t.begin()
 	}
 	setTime(tx, s, now)
+	tx.stamp = timestamppb.New(tx.now)
 	return tx
 }
 
@@ -77,7 +82,8 @@ func (tx *tx) commit() *State {
 	for _, t := range tx.tables() {
 		t.commit()
 	}
-	return &State{Index: tx.index, Time: tx.now, objects: tx.objects}
+	tx.loads.freeze()
+	return &State{Index: tx.index, Time: tx.now, queries: new(tx.database)}
 }
 
 // restore restores one object from a snapshot item.
@@ -91,14 +97,6 @@ func (tx *tx) restore(item *raftpb.SnapshotItem) error {
 	return errors.New("an object of a kind that this version of muster does not support")
 }
 
-// commitRestored is like commit, for a state that was restored from a snapshot.
-func commitRestored(tx *tx) *State {
-	for _, t := range tx.tables() {
-		t.buildIndexes()
-	}
-	return tx.commit()
-}
-
 // shallow copies a message but shares its nested messages. That is safe because a State is immutable. As a
 // result, memory holds only one copy of a task's spec, however often the task's status changes.
 func shallow[M proto.Message](m M) M {
@@ -110,4 +108,30 @@ func shallow[M proto.Message](m M) M {
 	})
 	to.SetUnknown(from.GetUnknown())
 	return to.Interface().(M) //nolint:forcetypeassert // New returns the type of from
+}
+
+// shallowTask is shallow without reflection, which would take a quarter of the time of a task change.
+func shallowTask(t *clusterpb.Task) *clusterpb.Task {
+	c := &clusterpb.Task{
+		Id: t.GetId(), Version: t.GetVersion(), CreatedAt: t.GetCreatedAt(), ServiceId: t.GetServiceId(), ServiceName: t.GetServiceName(),
+		ServiceLabels: t.GetServiceLabels(), Slot: t.GetSlot(), SlotNodeId: t.GetSlotNodeId(), NodeId: t.GetNodeId(),
+		Spec: t.GetSpec(), SpecVersion: t.GetSpecVersion(), Images: t.GetImages(), Files: t.GetFiles(), Restarts: t.GetRestarts(),
+		Run: t.GetRun(), Ports: t.GetPorts(), Attachments: t.GetAttachments(), Generic: t.GetGeneric(),
+		Desired: t.GetDesired(), DesiredIndex: t.GetDesiredIndex(), DesiredAt: t.GetDesiredAt(), DesiredReason: t.GetDesiredReason(),
+		StartAfter: t.GetStartAfter(), Predecessor: t.GetPredecessor(), Hold: t.GetHold(), MoveTo: t.GetMoveTo(), PreemptedBy: t.GetPreemptedBy(),
+		Attempt: t.GetAttempt(), Restarted: t.GetRestarted(), Status: t.GetStatus(), Canary: t.GetCanary(), RunningAt: t.GetRunningAt(), Blocked: t.GetBlocked(),
+	}
+	c.ProtoReflect().SetUnknown(t.ProtoReflect().GetUnknown())
+	return c
+}
+
+// shallowStatus is like shallowTask, for a status.
+func shallowStatus(s *clusterpb.TaskStatus) *clusterpb.TaskStatus {
+	c := &clusterpb.TaskStatus{
+		State: s.GetState(), At: s.GetAt(), AppliedAt: s.GetAppliedAt(), Message: s.GetMessage(), Err: s.GetErr(), Containers: s.GetContainers(),
+		HostPorts: s.GetHostPorts(), Health: s.GetHealth(), Unready: s.GetUnready(), Paused: s.GetPaused(), Failure: s.GetFailure(),
+		Reason: s.GetReason(),
+	}
+	c.ProtoReflect().SetUnknown(s.ProtoReflect().GetUnknown())
+	return c
 }

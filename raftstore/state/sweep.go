@@ -19,7 +19,9 @@ func SweepStack(name string) *raftpb.Change {
 }
 
 // RetiringStacks yields the stacks that have retired objects, ordered by name.
-func RetiringStacks(s *State) iter.Seq[*clusterpb.Stack] { return s.stacks.with(stackRetiring, "") }
+func RetiringStacks(s *State) iter.Seq[*clusterpb.Stack] {
+	return objectsOf(s).stacks.with(stackRetiring, "")
+}
 
 // TrySweep reports whether [SweepStack] would change anything, and returns the reason why each
 // remaining object has to wait.
@@ -68,7 +70,7 @@ func sweepObject(tx *tx, s *clusterpb.Stack, ref *clusterpb.ObjectRef) error {
 	case stack.Service:
 		for t := range tx.tasks.with(taskByService, ref.GetId()) {
 			if !lifecycle.Ended(t.GetStatus().GetState()) {
-				return refuse(precondition, "the tasks of service %s have not stopped yet", ref.GetName())
+				return reject(precondition, "the tasks of service %s have not stopped yet", ref.GetName())
 			}
 		}
 		return nil
@@ -91,7 +93,7 @@ func sweepVolume(tx *tx, s *clusterpb.Stack, name string) error {
 		return nil
 	}
 	if slices.ContainsFunc(s.GetRetired(), func(ref *clusterpb.ObjectRef) bool { return ref.GetKind() == stack.Service }) {
-		return refuse(precondition, "volume %s stays until all tasks have stopped", name)
+		return reject(precondition, "volume %s stays until all tasks have stopped", name)
 	}
 	if len(tx.VolumeUsers()[name]) > 0 {
 		return nil
@@ -109,7 +111,7 @@ func sweepNetwork(tx *tx, s *clusterpb.Stack, ref *clusterpb.ObjectRef) error {
 		}
 		for _, a := range rollout.Retreat(svc).GetSpec().GetTask().GetNetworks() {
 			if a.GetNetwork() == ref.GetName() {
-				return refuse(precondition, "network %s is needed until the rollout of service %s is over, which may go back to it",
+				return reject(precondition, "network %s is needed until the rollout of service %s is over, which may go back to it",
 					ref.GetName(), svc.GetSpec().GetName())
 			}
 		}

@@ -59,10 +59,10 @@ func TestTableAgreesWithAMap(t *testing.T) {
 		if tx.len() != len(naive) {
 			t.Fatalf("transaction counts %d, want %d", tx.len(), len(naive))
 		}
-		check := func(what string, want []string, got []string) {
+		check := func(desc string, want []string, got []string) {
 			t.Helper()
 			if d := cmp.Diff(want, got); d != "" {
-				t.Fatalf("%s (-want +got):\n%s", what, d)
+				t.Fatalf("%s (-want +got):\n%s", desc, d)
 			}
 		}
 		check("in transaction", slices.Sorted(maps.Keys(naive)), ids(tx.all()))

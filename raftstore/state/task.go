@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/types/known/timestamppb"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
@@ -23,6 +22,7 @@ const (
 	taskByNetwork // likewise; omits ingress, which all tasks are in
 	taskByFile    // likewise
 	taskUnassigned
+	taskIrregular
 )
 
 // KindTask is the kind of tasks.
@@ -54,12 +54,22 @@ func taskKind() *kind[*clusterpb.Task] {
 				}
 				return []string{""}
 			},
+			taskIrregular: func(t *clusterpb.Task) []string {
+				if !isIrregular(t) {
+					return nil
+				}
+				return []string{""}
+			},
 		},
+		keysOnly: []int{taskByAddress, taskByNetwork, taskByFile},
 		item: func(t *clusterpb.Task) *raftpb.SnapshotItem {
 			return &raftpb.SnapshotItem{Kind: &raftpb.SnapshotItem_Task{Task: t}}
 		},
-		object:  (*raftpb.SnapshotItem).GetTask,
-		restore: (*tx).shareSpec,
+		object: (*raftpb.SnapshotItem).GetTask,
+		restore: func(tx *tx, t *clusterpb.Task) {
+			tx.shareSpec(t)
+			updateLoad(tx, nil, t)
+		},
 		setBack: setTaskBack,
 		belongs: func(t *clusterpb.Task) (owner, node string) { return t.GetServiceId(), t.GetNodeId() },
 	}
@@ -68,12 +78,12 @@ func taskKind() *kind[*clusterpb.Task] {
 // setTaskBack shifts the task timestamps that leaders wrote. An assigned task's observation time
 // comes from its node's clock and stays unchanged.
 func setTaskBack(old *clusterpb.Task, by time.Duration) *clusterpb.Task {
-	t := shallow(old)
+	t := shallowTask(old)
 	shiftBack(by, &t.CreatedAt, &t.DesiredAt, &t.StartAfter, &t.RunningAt)
 	if t.GetStatus() == nil {
 		return t
 	}
-	t.Status = shallow(t.GetStatus())
+	t.Status = shallowStatus(t.GetStatus())
 	shiftBack(by, &t.Status.AppliedAt)
 	if t.GetNodeId() == "" {
 		shiftBack(by, &t.Status.At)
@@ -82,40 +92,43 @@ func setTaskBack(old *clusterpb.Task, by time.Duration) *clusterpb.Task {
 }
 
 // Task returns the task with that id.
-func (s *State) Task(id string) (*clusterpb.Task, bool) { return s.tasks.get(id) }
+func (s *State) Task(id string) (*clusterpb.Task, bool) { return objectsOf(s).tasks.get(id) }
 
 // Tasks yields every task, ordered by id.
-func (s *State) Tasks() iter.Seq[*clusterpb.Task] { return s.tasks.all() }
+func (s *State) Tasks() iter.Seq[*clusterpb.Task] { return objectsOf(s).tasks.all() }
 
 // TasksAfter yields the tasks with an ID greater than id, ordered by ID. It filters by serviceID if
 // that is set, or else by nodeID if that is set.
 func (s *State) TasksAfter(id, serviceID, nodeID string) iter.Seq[*clusterpb.Task] {
 	switch {
 	case serviceID != "":
-		return s.tasks.withAfter(taskByService, serviceID, id)
+		return objectsOf(s).tasks.withAfter(taskByService, serviceID, id)
 	case nodeID != "":
-		return s.tasks.withAfter(taskByNode, nodeID, id)
+		return objectsOf(s).tasks.withAfter(taskByNode, nodeID, id)
 	}
-	return s.tasks.after(id)
+	return objectsOf(s).tasks.after(id)
 }
 
 // TasksOf yields the tasks of one service, ordered by id.
 func (s *State) TasksOf(serviceID string) iter.Seq[*clusterpb.Task] {
-	return s.tasks.with(taskByService, serviceID)
+	return objectsOf(s).tasks.with(taskByService, serviceID)
 }
+
+// TaskOwners yields the IDs of the services that have tasks, in order. It includes removed services.
+func TaskOwners(s *State) iter.Seq[string] { return objectsOf(s).tasks.values(taskByService) }
 
 // TasksOn yields the tasks assigned to a node, including finished tasks, ordered by ID.
 func (s *State) TasksOn(nodeID string) iter.Seq[*clusterpb.Task] {
-	return s.tasks.with(taskByNode, nodeID)
+	return objectsOf(s).tasks.with(taskByNode, nodeID)
 }
 
 // UnassignedTasks yields the tasks that are waiting for a node and should still run, ordered by ID.
 func (s *State) UnassignedTasks() iter.Seq[*clusterpb.Task] {
-	return s.tasks.with(taskUnassigned, "")
+	return objectsOf(s).tasks.with(taskUnassigned, "")
 }
 
 // Addresses yields the distinct addresses of all unfinished tasks, in lexical order.
-func (s *State) Addresses() iter.Seq[string] { return s.tasks.values(taskByAddress) }
+func (s *State) Addresses() iter.Seq[string] { return objectsOf(s).tasks.values(taskByAddress) }
 
 // CreateTask adds a task. Its state defaults to NEW.
 func CreateTask(t *clusterpb.Task) *raftpb.Change {
@@ -134,8 +147,8 @@ func SetDesired(id string, desired clusterpb.TaskState, reason string) *raftpb.C
 	return &raftpb.Change{Kind: &raftpb.Change_SetDesired{SetDesired: &raftpb.SetDesired{Id: id, Desired: desired, Reason: reason}}}
 }
 
-// PreemptTask requests that a task stop, to free resources for another task. The by argument is the
-// ID of that other task.
+// PreemptTask requests that a task stop, to free resources for another task. The "by" argument is the ID of that other
+// task.
 func PreemptTask(id, by, reason string) *raftpb.Change {
 	c := SetDesired(id, lifecycle.Shutdown, reason)
 	c.GetSetDesired().PreemptedBy = by
@@ -156,17 +169,17 @@ func DeleteTask(id string) *raftpb.Change {
 func (tx *tx) createTask(c *raftpb.CreateTask) error {
 	next := c.GetTask()
 	if next.GetId() == "" {
-		return refuse(invalid, "a task needs an id")
+		return reject(invalid, "a task needs an id")
 	}
 	if _, exists := tx.tasks.get(next.GetId()); exists {
 		return nil
 	}
-	t := shallow(next)
+	t := shallowTask(next)
 	if err := tx.attach(t, next.GetAttachments()); err != nil {
 		return err
 	}
 	tx.shareSpec(t)
-	now := timestamppb.New(tx.now)
+	now := tx.stamp
 	if t.GetCreatedAt() == nil {
 		// This is only a fallback. Orchestrators normally set CreatedAt themselves, so that a new task is always newer
 		// than the slot's other tasks, even if this leader's clock is behind the previous leader's clock.
@@ -175,18 +188,35 @@ func (tx *tx) createTask(c *raftpb.CreateTask) error {
 	t.DesiredIndex, t.DesiredAt = tx.index, now
 	t.Status = &clusterpb.TaskStatus{State: lifecycle.New, At: now}
 	if next.GetStatus().GetState() != clusterpb.TaskState_TASK_STATE_UNSPECIFIED {
-		t.Status = shallow(next.GetStatus())
+		t.Status = shallowStatus(next.GetStatus())
 	}
 	t.Status.AppliedAt = now
 	tx.setTask(t)
 	return nil
 }
 
-// shareSpec makes the tasks of a service share one spec in memory.
+// shareSpec makes a task point to its service's data wherever the two are equal, so that memory holds only one copy.
 func (tx *tx) shareSpec(t *clusterpb.Task) {
-	if svc, ok := tx.services.get(t.GetServiceId()); ok && proto.Equal(svc.GetSpec().GetTask(), t.GetSpec()) {
+	svc, ok := tx.services.get(t.GetServiceId())
+	if !ok {
+		return
+	}
+	t.ServiceId = svc.GetId()
+	if t.GetServiceName() == svc.GetSpec().GetName() {
+		t.ServiceName = svc.GetSpec().GetName()
+	}
+	if proto.Equal(svc.GetSpec().GetTask(), t.GetSpec()) {
 		t.Spec = svc.GetSpec().GetTask()
 	}
+	t.Images, t.Files, t.Ports = share(t.GetImages(), svc.GetImages()), share(t.GetFiles(), svc.GetFiles()), share(t.GetPorts(), svc.GetPorts())
+}
+
+// share returns the shared list if it equals the task's own list. Otherwise it returns the task's own list.
+func share[M proto.Message](own, shared []M) []M {
+	if slices.EqualFunc(own, shared, func(a, b M) bool { return proto.Equal(a, b) }) {
+		return slices.Clip(shared)
+	}
+	return own
 }
 
 // assignTask assigns a task to a node. It is a no-op if the task is already assigned, deleted or
@@ -201,12 +231,12 @@ func (tx *tx) assignTask(a *raftpb.AssignTask) error {
 	if !ok || !volumesAdmit(tx, old, n) {
 		return nil
 	}
-	t := shallow(old)
+	t := shallowTask(old)
 	if err := tx.attach(t, a.GetAttachments()); err != nil {
 		return err
 	}
-	t.NodeId, t.Generic = a.GetNodeId(), a.GetGeneric()
-	now := timestamppb.New(tx.now)
+	t.NodeId, t.Generic = n.GetId(), a.GetGeneric()
+	now := tx.stamp
 	t.Status = &clusterpb.TaskStatus{State: lifecycle.Assigned, At: now, AppliedAt: now}
 	tx.setTask(t)
 	return nil
@@ -217,10 +247,11 @@ func (tx *tx) assignTask(a *raftpb.AssignTask) error {
 func (tx *tx) attach(t *clusterpb.Task, attachments []*clusterpb.Attachment) error {
 	t.Attachments = nil
 	for _, a := range attachments {
-		if _, ok := tx.networks.get(a.GetNetworkId()); !ok {
-			return refuse(conflict, "network %s of task %s is gone", a.GetNetworkId(), t.GetId())
+		n, ok := tx.networks.get(a.GetNetworkId())
+		if !ok {
+			return reject(conflict, "network %s of task %s is gone", a.GetNetworkId(), t.GetId())
 		}
-		claimed := &clusterpb.Attachment{NetworkId: a.GetNetworkId()}
+		claimed := &clusterpb.Attachment{NetworkId: n.GetId()}
 		t.Attachments = append(t.Attachments, claimed)
 		for _, text := range a.GetAddresses() {
 			addr, err := tx.claimAddress(t, text)
@@ -237,23 +268,23 @@ func (tx *tx) attach(t *clusterpb.Task, attachments []*clusterpb.Attachment) err
 func (tx *tx) claimAddress(t *clusterpb.Task, text string) (string, error) {
 	addr, err := netip.ParseAddr(text)
 	if err != nil {
-		return "", refuse(invalid, "task %s: %q is not an IP address", t.GetId(), text)
+		return "", reject(invalid, "task %s: %q is not an IP address", t.GetId(), text)
 	}
 	text = addr.String()
 	for other := range tx.tasks.with(taskByAddress, text) {
-		return "", refuse(conflict, "address %s is in use by task %s", text, other.GetId())
+		return "", reject(conflict, "address %s is in use by task %s", text, other.GetId())
 	}
 	for svc := range tx.services.with(serviceByAddress, addressKey(addr)) {
-		return "", refuse(conflict, "address %s is in use by service %s", text, svc.GetSpec().GetName())
+		return "", reject(conflict, "address %s is in use by service %s", text, svc.GetSpec().GetName())
 	}
 	if b, ok := balancerWith(&tx.objects, balancerByAddress, text); ok {
-		return "", refuse(conflict, "address %s is in use by Kubernetes Service %s", text, balancerName(b.GetSpec()))
+		return "", reject(conflict, "address %s is in use by Kubernetes Service %s", text, balancerName(b.GetSpec()))
 	}
 	if tx.nodes.has(nodeByEndpoint, text) {
-		return "", refuse(conflict, "address %s is in use by a container", text)
+		return "", reject(conflict, "address %s is in use by a container", text)
 	}
 	if slices.Contains(network.Addresses(t.GetAttachments()), text) {
-		return "", refuse(invalid, "task %s: address %s is given twice", t.GetId(), text)
+		return "", reject(invalid, "task %s: address %s is given twice", t.GetId(), text)
 	}
 	return text, nil
 }
@@ -271,9 +302,9 @@ func (tx *tx) raise(old *clusterpb.Task, d *raftpb.SetDesired) {
 	if !lifecycle.Raises(old.GetDesired(), d.GetDesired()) {
 		return
 	}
-	t := shallow(old)
+	t := shallowTask(old)
 	t.Desired, t.DesiredReason, t.PreemptedBy = d.GetDesired(), d.GetReason(), d.GetPreemptedBy()
-	t.DesiredIndex, t.DesiredAt = tx.index, timestamppb.New(tx.now)
+	t.DesiredIndex, t.DesiredAt = tx.index, tx.stamp
 	tx.setTask(t)
 }
 
@@ -285,7 +316,7 @@ func (tx *tx) observeTask(o *raftpb.ObserveTask) error {
 	if !ok || !lifecycle.Advances(old.GetStatus().GetState(), status.GetState()) {
 		return nil
 	}
-	next := shallow(status)
+	next := shallowStatus(status)
 	if next.GetState() == lifecycle.Shutdown && old.GetDesired() < lifecycle.Shutdown {
 		// The shutdown was not requested. Treat it as a failure, so that the restart policy delays the
 		// next attempt.
@@ -293,15 +324,15 @@ func (tx *tx) observeTask(o *raftpb.ObserveTask) error {
 	}
 	next.AppliedAt = old.GetStatus().GetAppliedAt()
 	if next.GetState() != old.GetStatus().GetState() {
-		next.AppliedAt = timestamppb.New(tx.now)
+		next.AppliedAt = tx.stamp
 	}
-	if proto.Equal(old.GetStatus(), next) {
+	if next.GetState() == old.GetStatus().GetState() && proto.Equal(old.GetStatus(), next) {
 		return nil
 	}
-	t := shallow(old)
+	t := shallowTask(old)
 	t.Status = next
 	if next.GetState() == lifecycle.Running && t.GetRunningAt() == nil {
-		t.RunningAt = timestamppb.New(tx.now)
+		t.RunningAt = tx.stamp
 	}
 	tx.setTask(t)
 	return nil
@@ -314,12 +345,12 @@ func (tx *tx) orphanTasks(n *clusterpb.Node) {
 		if lifecycle.Ended(old.GetStatus().GetState()) {
 			continue
 		}
-		status := shallow(old.GetStatus())
+		status := shallowStatus(old.GetStatus())
 		status.State = lifecycle.Orphaned
-		status.At, status.AppliedAt = timestamppb.New(tx.now), timestamppb.New(tx.now)
+		status.At, status.AppliedAt = tx.stamp, tx.stamp
 		status.Message = ""
 		status.Err = "node " + lifecycle.NodeName(n) + " was removed"
-		t := shallow(old)
+		t := shallowTask(old)
 		t.Status = status
 		tx.setTask(t)
 	}
@@ -329,6 +360,7 @@ func (tx *tx) orphanTasks(n *clusterpb.Node) {
 func (tx *tx) deleteTask(d *raftpb.DeleteTask) error {
 	if old, ok := tx.tasks.get(d.GetId()); ok {
 		remove(tx, &tx.tasks, old)
+		updateLoad(tx, old, nil)
 		tx.releaseVirtual(old)
 		releaseSubnets(tx, old)
 	}
@@ -337,7 +369,8 @@ func (tx *tx) deleteTask(d *raftpb.DeleteTask) error {
 
 func (tx *tx) setTask(t *clusterpb.Task) {
 	t.Version = tx.index
-	set(tx, &tx.tasks, t)
+	updateLoad(tx, tx.tasks.put(t), t)
+	touch(tx, tx.tasks.kind, t)
 	if lifecycle.Ended(t.GetStatus().GetState()) {
 		tx.releaseVirtual(t)
 		releaseSubnets(tx, t)

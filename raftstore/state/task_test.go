@@ -121,10 +121,10 @@ func TestTaskIndexes(t *testing.T) {
 		}
 		return ids
 	}
-	check := func(what string, want, got []string) {
+	check := func(desc string, want, got []string) {
 		t.Helper()
 		if d := cmp.Diff(want, got); d != "" {
-			t.Errorf("%s (-want +got):\n%s", what, d)
+			t.Errorf("%s (-want +got):\n%s", desc, d)
 		}
 	}
 	check("all", []string{"t1", "t2", "t3", "t4", "t5"}, ids(s.Tasks()))

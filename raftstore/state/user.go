@@ -45,21 +45,25 @@ func userKind() *kind[*clusterpb.User] {
 }
 
 // Users are the users in one state.
-type Users struct{ table *table[*clusterpb.User] }
+type Users struct{ state *State }
 
 // UsersOf returns the users in s.
-func UsersOf(s *State) Users { return Users{&s.users} }
+func UsersOf(s *State) Users { return Users{s} }
 
 // All yields every user, ordered by name.
-func (u Users) All() iter.Seq[*clusterpb.User] { return u.table.all() }
+func (u Users) All() iter.Seq[*clusterpb.User] { return objectsOf(u.state).users.all() }
 
 // Named returns the user with that name.
-func (u Users) Named(name string) (*clusterpb.User, bool) { return u.table.get(name) }
+func (u Users) Named(name string) (*clusterpb.User, bool) { return objectsOf(u.state).users.get(name) }
 
 // Owner returns the user who has the credential, even if it is no longer valid. It returns nil if
 // there is no such user.
 func (u Users) Owner(credentialID string) *clusterpb.User {
-	for owner := range u.table.with(userByCredential, credentialID) {
+	return credentialOwner(objectsOf(u.state), credentialID)
+}
+
+func credentialOwner(o *objects, credentialID string) *clusterpb.User {
+	for owner := range o.users.with(userByCredential, credentialID) {
 		return owner
 	}
 	return nil
@@ -67,7 +71,7 @@ func (u Users) Owner(credentialID string) *clusterpb.User {
 
 // FormerOwner returns the user who had a recently revoked credential, or nil.
 func (u Users) FormerOwner(credentialID string) *clusterpb.User {
-	for owner := range u.table.with(userByRevokedID, credentialID) {
+	for owner := range objectsOf(u.state).users.with(userByRevokedID, credentialID) {
 		return owner
 	}
 	return nil
@@ -85,18 +89,18 @@ func DeleteUser(name string) *raftpb.Change {
 
 func putUser(tx *tx, next *clusterpb.User) error {
 	if next.GetName() == "" {
-		return refuse(invalid, "a user needs a name")
+		return reject(invalid, "a user needs a name")
 	}
 	old, exists := tx.users.get(next.GetName())
 	if err := checkVersion("user "+next.GetName(), old.GetVersion(), next.GetVersion()); err != nil {
 		return err
 	}
 	if !exists && tx.users.len() >= maxUsers {
-		return refuse(exhausted, "there are %d users already: remove one", maxUsers)
+		return reject(exhausted, "there are %d users already: remove one", maxUsers)
 	}
 	for _, c := range next.GetCredentials() {
-		if owner := (Users{&tx.users}).Owner(c.GetId()); owner != nil && owner != old {
-			return refuse(alreadyExists, "credential %.12s belongs to another user", c.GetId())
+		if owner := credentialOwner(&tx.objects, c.GetId()); owner != nil && owner != old {
+			return reject(alreadyExists, "credential %.12s belongs to another user", c.GetId())
 		}
 	}
 	replaceUser(tx, old, applyOIDCSettings(tx, next))
@@ -134,11 +138,11 @@ func replaceUser(tx *tx, old, next *clusterpb.User) {
 func deleteUser(tx *tx, name string) error {
 	u, ok := tx.users.get(name)
 	if !ok {
-		return refuse(notFound, "no user %q", name)
+		return reject(notFound, "no user %q", name)
 	}
 	remove(tx, &tx.users, u)
-	// The removed user record prevented a replay of the user's last ID token. To keep that protection, store the
-	// token's issue time in the cluster object. Logins then reject every token issued at or before that time.
+	// Until now, the user's record has prevented a replay of the user's last ID token. To keep that protection, store
+	// the token's issue time in the cluster object. Logins then reject every token issued at or before that time.
 	if issued := u.GetIdentity().GetIssuedAt(); oidc.Replayable(u, tx.now) && issued.AsTime().After(tx.cluster.one().GetSpentIdTokens().AsTime()) {
 		c := shallow(tx.cluster.one())
 		c.SpentIdTokens = issued

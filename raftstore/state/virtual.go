@@ -14,7 +14,7 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// virtualAddresses returns the VIPs of a service whose spec becomes next. Clients may cache an address for as long as
+// virtualAddresses returns the VIPs that a service gets with its next spec. Clients may cache an address for as long as
 // they run, regardless of DNS. A service therefore keeps VIPs that its name no longer resolves to. In a network that
 // the spec lists, the service also keeps its previous VIP. The result lists previous VIPs after current ones. In a
 // network that the spec no longer lists, the service keeps all its VIPs until its last task there has ended.
@@ -28,10 +28,10 @@ func virtualAddresses(tx *tx, old *clusterpb.Service, next *clusterpb.ServiceSpe
 		}
 		n, ok := tx.NetworkByName(a.GetNetwork())
 		if !ok {
-			return nil, refuse(notFound, "service %s: there is no network %q", next.GetName(), a.GetNetwork())
+			return nil, reject(notFound, "service %s: there is no network %q", next.GetName(), a.GetNetwork())
 		}
 		if n.GetId() == network.Ingress {
-			return nil, refuse(invalid, "%s", spec.NotNamed(a.GetNetwork()))
+			return nil, reject(invalid, "%s", spec.NotNamed(a.GetNetwork()))
 		}
 		if err := tx.checkAliases(old.GetId(), next.GetName(), a); err != nil {
 			return nil, err
@@ -62,30 +62,30 @@ func virtualAddresses(tx *tx, old *clusterpb.Service, next *clusterpb.ServiceSpe
 // ownAddress returns a service's VIPs in a network. It keeps the existing attachment if that
 // includes all requested addresses. Otherwise it uses the requested addresses, and allocates free
 // ones for the other address families.
-func ownAddress(tx *tx, n *clusterpb.Network, old *clusterpb.Service, asked []string) (*clusterpb.Attachment, error) {
+func ownAddress(tx *tx, n *clusterpb.Network, old *clusterpb.Service, requested []string) (*clusterpb.Attachment, error) {
 	for _, had := range old.GetVirtual() {
-		lacks := func(addr string) bool { return !slices.Contains(had.GetAddresses(), addr) }
-		if had.GetNetworkId() == n.GetId() && !slices.ContainsFunc(asked, lacks) {
+		isMissing := func(addr string) bool { return !slices.Contains(had.GetAddresses(), addr) }
+		if had.GetNetworkId() == n.GetId() && !slices.ContainsFunc(requested, isMissing) {
 			return had, nil
 		}
 	}
-	for _, addr := range asked {
+	for _, addr := range requested {
 		if err := tx.checkRequestedAddress(n, addr); err != nil {
 			return nil, err
 		}
 	}
-	if len(asked) < len(n.GetSubnets()) {
+	if len(requested) < len(n.GetSubnets()) {
 		free, err := chooseVirtual(tx, n)
 		if err != nil {
 			return nil, err
 		}
 		for _, addr := range free.GetAddresses() {
-			if !slices.ContainsFunc(asked, func(a string) bool { return isIPv6(a) == isIPv6(addr) }) {
-				asked = append(slices.Clip(asked), addr)
+			if !slices.ContainsFunc(requested, func(a string) bool { return isIPv6(a) == isIPv6(addr) }) {
+				requested = append(slices.Clip(requested), addr)
 			}
 		}
 	}
-	own := &clusterpb.Attachment{NetworkId: n.GetId(), Addresses: slices.Clone(asked)}
+	own := &clusterpb.Attachment{NetworkId: n.GetId(), Addresses: slices.Clone(requested)}
 	slices.SortStableFunc(own.GetAddresses(), func(a, b string) int {
 		return cmp.Compare(strings.Count(a, ":"), strings.Count(b, ":"))
 	})
@@ -98,23 +98,23 @@ func isIPv6(addr string) bool { return strings.Contains(addr, ":") }
 func (o *objects) checkRequestedAddress(n *clusterpb.Network, text string) error {
 	addr, err := netip.ParseAddr(text)
 	if err != nil || addr.String() != text {
-		return refuse(invalid, "%q is not an IP address", text)
+		return reject(invalid, "%q is not an IP address", text)
 	}
-	if why := network.Unfit(n, addr); why != "" {
-		return refuse(invalid, "address %s %s", addr, why)
+	if reason := network.Unfit(n, addr); reason != "" {
+		return reject(invalid, "address %s %s", addr, reason)
 	}
 	for svc := range o.services.with(serviceByAddress, addressKey(addr)) {
-		return refuse(alreadyExists, "address %s of network %s is that of service %s", addr, n.GetSpec().GetName(), svc.GetSpec().GetName())
+		return reject(alreadyExists, "address %s of network %s is that of service %s", addr, n.GetSpec().GetName(), svc.GetSpec().GetName())
 	}
 	if b, ok := balancerWith(o, balancerByAddress, text); ok {
-		return refuse(alreadyExists, "address %s of network %s is in use by Kubernetes Service %s", addr, n.GetSpec().GetName(), balancerName(b.GetSpec()))
+		return reject(alreadyExists, "address %s of network %s is in use by Kubernetes Service %s", addr, n.GetSpec().GetName(), balancerName(b.GetSpec()))
 	}
 	for t := range o.tasks.with(taskByAddress, text) {
-		return refuse(alreadyExists, "address %s of network %s is that of a task of service %s; "+
+		return reject(alreadyExists, "address %s of network %s is that of a task of service %s; "+
 			"tasks are given none that is outside of the network's --ip-range", addr, n.GetSpec().GetName(), t.GetServiceName())
 	}
 	for node := range o.nodes.with(nodeByEndpoint, text) {
-		return refuse(alreadyExists, "address %s of network %s is in use by a container on node %s", addr, n.GetSpec().GetName(), lifecycle.NodeName(node))
+		return reject(alreadyExists, "address %s of network %s is in use by a container on node %s", addr, n.GetSpec().GetName(), lifecycle.NodeName(node))
 	}
 	return nil
 }
@@ -136,7 +136,7 @@ func chooseVirtual(tx *tx, n *clusterpb.Network) (*clusterpb.Attachment, error) 
 			return a, nil
 		}
 	}
-	return nil, refuse(exhausted, "%s", hosts.Full(n.GetSpec().GetName()))
+	return nil, reject(exhausted, "%s", hosts.Full(n.GetSpec().GetName()))
 }
 
 // AddressUsed reports whether a service, a balancer, an unfinished task or a standalone container has the address.
@@ -182,14 +182,14 @@ func hasTasksIn(o *objects, serviceID, networkID string) bool {
 func (o *objects) checkAliases(serviceID, name string, a *clusterpb.AttachmentSpec) error {
 	for other := range o.services.with(serviceByAlias, aliasKey(a.GetNetwork(), name)) {
 		if other.GetId() != serviceID {
-			return refuse(alreadyExists, "service %s of network %s has the alias %q there: no service of that name can be in it",
+			return reject(alreadyExists, "service %s of network %s has the alias %q there: no service of that name can be in it",
 				other.GetSpec().GetName(), a.GetNetwork(), name)
 		}
 	}
 	for _, alias := range a.GetAliases() {
 		for other := range o.services.with(serviceByName, nameKey(alias)) {
 			if other.GetId() != serviceID && slices.Contains(networkIndex(other), a.GetNetwork()) {
-				return refuse(alreadyExists, "alias %q cannot be had in network %s: a service of that name is in it", alias, a.GetNetwork())
+				return reject(alreadyExists, "alias %q cannot be had in network %s: a service of that name is in it", alias, a.GetNetwork())
 			}
 		}
 	}
@@ -214,7 +214,7 @@ func addressKey(a netip.Addr) string {
 
 // ServicesWithAlias returns the services that have an alias in a network.
 func ServicesWithAlias(s *State, networkName, alias string) iter.Seq[*clusterpb.Service] {
-	return s.services.with(serviceByAlias, aliasKey(networkName, alias))
+	return objectsOf(s).services.with(serviceByAlias, aliasKey(networkName, alias))
 }
 
 // aliasIndex returns the service's aliases, each with its network.

@@ -50,10 +50,10 @@ func TestVirtualAddresses(t *testing.T) {
 		network("x1", "front", "10.0.0.0/24", "fd00::/64"), network("x2", "back", "10.1.0.0/24"), network("x3", "idle", "10.2.0.0/24"),
 		inNetworks("s0", "other", "front"), inNetworks("s1", "web", "front", "idle"), task("t1", "s1"), task("t2", "s1"), assignIn("t1", "x1", "10.0.0.2"), assignIn("t2", "x1", "10.0.0.3"),
 	)
-	check := func(when, want string) {
+	check := func(stage, want string) {
 		t.Helper()
 		if got := virtual(s, "s1"); got != want {
-			t.Errorf("%s: VIPs = %q, want %q", when, got, want)
+			t.Errorf("%s: VIPs = %q, want %q", stage, got, want)
 		}
 	}
 	const front = "x1 10.0.0.253 fd00::fd"
@@ -97,15 +97,15 @@ func TestVirtualAddressAllocationWraps(t *testing.T) {
 func TestRequestedAddresses(t *testing.T) {
 	s := storetest.State(t, node("n1"), network("x1", "front", "10.0.0.0/24", "fd00::/64"),
 		inNetworks("s0", "other", "front"), inNetworks("s1", "web", "front"), task("t1", "s0"), assignIn("t1", "x1", "10.0.0.2"))
-	ask := func(addrs ...string) func(*clusterpb.Service) {
+	withAddresses := func(addrs ...string) func(*clusterpb.Service) {
 		return func(svc *clusterpb.Service) {
 			svc.Spec.Task.Networks = []*clusterpb.AttachmentSpec{{Network: "front", Addresses: addrs}}
 		}
 	}
 	const first = "x1 10.0.0.253 fd00::fd"
 	for _, step := range []struct {
-		asked []string
-		want  string
+		requested []string
+		want      string
 	}{
 		{[]string{"10.0.0.253"}, first},
 		{[]string{"10.0.0.9"}, "x1 10.0.0.9 fd00::fc, " + first},
@@ -113,9 +113,9 @@ func TestRequestedAddresses(t *testing.T) {
 		{[]string{"fd00::9", "10.0.0.10"}, "x1 10.0.0.10 fd00::9, x1 10.0.0.9 fd00::fc"},
 		{[]string{"10.0.0.9"}, "x1 10.0.0.9 fd00::fc, x1 10.0.0.10 fd00::9"},
 	} {
-		s = edit(t, s, ask(step.asked...))
+		s = edit(t, s, withAddresses(step.requested...))
 		if got := virtual(s, "s1"); got != step.want {
-			t.Errorf("requested %q: got %s, want %s", step.asked, got, step.want)
+			t.Errorf("requested %q: got %s, want %s", step.requested, got, step.want)
 		}
 	}
 	for addr, want := range map[string]string{
@@ -207,16 +207,16 @@ func randomChange(t *rapid.T, s *state.State, i int, networks []string) *raftpb.
 
 func checkAddresses(t *rapid.T, s *state.State) {
 	owners := make(map[string]string)
-	claim := func(who string, list []*clusterpb.Attachment) {
+	claim := func(owner string, list []*clusterpb.Attachment) {
 		for _, a := range list {
 			for _, addr := range a.GetAddresses() {
 				if other := owners[addr]; other != "" {
-					t.Fatalf("%s is assigned to both %s and %s", addr, other, who)
+					t.Fatalf("%s is assigned to both %s and %s", addr, other, owner)
 				}
-				owners[addr] = who
+				owners[addr] = owner
 				n, _ := s.Network(a.GetNetworkId())
 				if !slices.ContainsFunc(n.GetSubnets(), func(p string) bool { return netip.MustParsePrefix(p).Contains(netip.MustParseAddr(addr)) }) {
-					t.Fatalf("%s has %s in network %s, outside its subnets %s", who, addr, n.GetId(), n.GetSubnets())
+					t.Fatalf("%s has %s in network %s, outside its subnets %s", owner, addr, n.GetId(), n.GetSubnets())
 				}
 			}
 		}

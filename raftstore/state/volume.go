@@ -49,7 +49,7 @@ func (o *objects) Volumes() iter.Seq[*clusterpb.Volume] { return o.volumes.all()
 
 // VolumeHolders returns the nodes that have a volume, starting with the node that used it most recently. During
 // a move, only one of the two copies counts.
-func VolumeHolders(s *State, name string) []*clusterpb.Node { return volumeHolders(&s.objects, name) }
+func VolumeHolders(s *State, name string) []*clusterpb.Node { return volumeHolders(objectsOf(s), name) }
 
 func volumeHolders(o *objects, name string) (holders []*clusterpb.Node) {
 	v, _ := o.Volume(name)
@@ -66,7 +66,7 @@ func volumeHolders(o *objects, name string) (holders []*clusterpb.Node) {
 
 // VolumeTasks returns the assigned, unfinished tasks, keyed by the names of their volumes. It scans
 // all tasks.
-func VolumeTasks(s *State) map[string][]*clusterpb.Task { return volumeTasks(&s.objects) }
+func VolumeTasks(s *State) map[string][]*clusterpb.Task { return volumeTasks(objectsOf(s)) }
 
 func volumeTasks(o *objects) map[string][]*clusterpb.Task {
 	tasks := make(map[string][]*clusterpb.Task)
@@ -120,10 +120,10 @@ func StartVolumeMove(names []string, m *clusterpb.VolumeMove) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_StartVolumeMove{StartVolumeMove: &raftpb.StartVolumeMove{Names: names, Move: m}}}
 }
 
-// AdvanceVolumeMove advances a move to a later phase, provided that the stored move is still in the same phase
-// as m. The why argument is the reason for a failure.
-func AdvanceVolumeMove(m *clusterpb.VolumeMove, to clusterpb.VolumeMove_Phase, why string) *raftpb.Change {
-	a := &raftpb.AdvanceVolumeMove{Id: m.GetId(), From: m.GetPhase(), To: to, Err: why}
+// AdvanceVolumeMove advances a move to a later phase, provided that the stored move is still in the same phase as m.
+// The "reason" argument explains a failure.
+func AdvanceVolumeMove(m *clusterpb.VolumeMove, to clusterpb.VolumeMove_Phase, reason string) *raftpb.Change {
+	a := &raftpb.AdvanceVolumeMove{Id: m.GetId(), From: m.GetPhase(), To: to, Err: reason}
 	return &raftpb.Change{Kind: &raftpb.Change_AdvanceVolumeMove{AdvanceVolumeMove: a}}
 }
 
@@ -135,23 +135,23 @@ func RemoveVolume(name string) *raftpb.Change {
 func createVolume(tx *tx, c *raftpb.CreateVolume) error {
 	name := c.GetSpec().GetName()
 	if name == "" {
-		return refuse(invalid, "a volume needs a name")
+		return reject(invalid, "a volume needs a name")
 	}
 	if old, ok := tx.Volume(name); ok && old.GetRemoved() {
-		return refuse(precondition, "volume %s is being removed: a node that is down may still have it", name)
+		return reject(precondition, "volume %s is being removed: a node that is down may still have it", name)
 	}
 	if isKnown(tx, name) {
-		return refuse(alreadyExists, "a volume named %q exists already", name)
+		return refuseName("volume", name, "")
 	}
 	ids := make(map[string]string)
 	for _, key := range slices.Sorted(maps.Keys(c.GetPolicy().GetSecrets())) {
 		secret := c.GetPolicy().GetSecrets()[key]
 		f, ok := tx.FileByName(file.Secret, secret)
 		if !ok {
-			return refuse(notFound, "volume %s: there is no secret %q", name, secret)
+			return reject(notFound, "volume %s: there is no secret %q", name, secret)
 		}
 		if f.GetSpec().GetDriver() != "" {
-			return refuse(invalid, "volume %s: secret %s has a driver, which answers for tasks only: use a secret that the cluster keeps", name, secret)
+			return reject(invalid, "volume %s: secret %s has a driver, which answers for tasks only: use a secret that the cluster keeps", name, secret)
 		}
 		ids[key] = f.GetId()
 	}
@@ -172,19 +172,19 @@ func putVolume(tx *tx, v *clusterpb.Volume) {
 func editVolume(tx *tx, name string) (*clusterpb.Volume, error) {
 	if v, ok := tx.Volume(name); ok {
 		if v.GetRemoved() {
-			return nil, refuse(precondition, "volume %s is being removed", name)
+			return nil, reject(precondition, "volume %s is being removed", name)
 		}
 		return proto.CloneOf(v), nil
 	}
 	holders := volumeHolders(&tx.objects, name)
 	if len(holders) == 0 {
-		return nil, refuse(notFound, "no volume %q", name)
+		return nil, reject(notFound, "no volume %q", name)
 	}
-	held := proto.CloneOf(volume.On(holders[0], name))
-	if volume.IsExternal(held.GetSpec()) {
-		held.Spec.Options = nil
+	nodeVolume := proto.CloneOf(volume.On(holders[0], name))
+	if volume.IsExternal(nodeVolume.GetSpec()) {
+		nodeVolume.Spec.Options = nil
 	}
-	return &clusterpb.Volume{Id: name, CreatedAt: held.GetCreatedAt(), Spec: held.GetSpec()}, nil
+	return &clusterpb.Volume{Id: name, CreatedAt: nodeVolume.GetCreatedAt(), Spec: nodeVolume.GetSpec()}, nil
 }
 
 func updateVolume(tx *tx, u *raftpb.UpdateVolume) error {
@@ -193,7 +193,7 @@ func updateVolume(tx *tx, u *raftpb.UpdateVolume) error {
 		return err
 	}
 	if v.GetVersion() != u.GetVersion() {
-		return refuse(conflict, "volume %s was changed meanwhile", u.GetName())
+		return reject(conflict, "volume %s was changed meanwhile", u.GetName())
 	}
 	v.Policy = cmp.Or(v.GetPolicy(), new(clusterpb.VolumePolicy))
 	v.Spec.Labels, v.Policy.Availability = u.GetLabels(), u.GetAvailability()
@@ -203,7 +203,7 @@ func updateVolume(tx *tx, u *raftpb.UpdateVolume) error {
 
 func startVolumeMove(tx *tx, s *raftpb.StartVolumeMove) error {
 	if s.GetMove().GetId() == "" || s.GetMove().GetSource() == s.GetMove().GetTarget() {
-		return refuse(invalid, "a move needs an id and two nodes")
+		return reject(invalid, "a move needs an id and two nodes")
 	}
 	m, tasks := shallow(s.GetMove()), volumeTasks(&tx.objects)
 	m.Phase, m.StartedAt = volume.Copying, timestamppb.New(tx.now)
@@ -213,11 +213,11 @@ func startVolumeMove(tx *tx, s *raftpb.StartVolumeMove) error {
 			return err
 		}
 		if source := soleVolumeHolder(&tx.objects, name); volume.Moving(v.GetMove()) || source == nil || source.GetId() != m.GetSource() {
-			return refuse(conflict, "volume %s was changed meanwhile", name)
+			return reject(conflict, "volume %s was changed meanwhile", name)
 		}
 		for _, t := range tasks[name] {
 			if t.GetNodeId() != m.GetSource() {
-				return refuse(precondition, "service %s is making a volume %s on another node", t.GetServiceName(), name)
+				return reject(precondition, "service %s is making a volume %s on another node", t.GetServiceName(), name)
 			}
 		}
 		v.Move = m
@@ -232,7 +232,7 @@ func advanceVolumeMove(tx *tx, a *raftpb.AdvanceVolumeMove) error {
 			continue
 		}
 		if old.GetMove().GetPhase() != a.GetFrom() {
-			return refuse(conflict, "the move of volume %s has gone on meanwhile", old.GetId())
+			return reject(conflict, "the move of volume %s has gone on meanwhile", old.GetId())
 		}
 		v := proto.CloneOf(old)
 		v.Move.Phase, v.Move.Err = a.GetTo(), a.GetErr()
@@ -263,10 +263,10 @@ func existsOnAnyNode(tx *tx, name string) bool {
 func removeVolume(tx *tx, r *raftpb.RemoveVolume) error {
 	name := r.GetName()
 	if !isKnown(tx, name) {
-		return refuse(notFound, "no volume %q", name)
+		return reject(notFound, "no volume %q", name)
 	}
 	if users := tx.VolumeUsers()[name]; len(users) > 0 {
-		return refuse(precondition, "volume %s is in use by %s", name, formatServiceNames(users))
+		return reject(precondition, "volume %s is in use by %s", name, formatServiceNames(users))
 	}
 	return markRemoved(tx, name)
 }
@@ -279,7 +279,7 @@ func markRemoved(tx *tx, name string) error {
 		old = &clusterpb.Volume{Id: name, CreatedAt: now, Spec: &clusterpb.VolumeSpec{Name: name}}
 	}
 	if volume.Transferring(old.GetMove()) {
-		return refuse(precondition, "volume %s is being moved", name)
+		return reject(precondition, "volume %s is being moved", name)
 	}
 	v := shallow(old)
 	v.Removed, v.Move, v.SecretIds, v.Copies = true, nil, nil, nil

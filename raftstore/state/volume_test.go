@@ -31,8 +31,8 @@ func reportsVolumes(node string, names ...string) *raftpb.Change {
 	return state.ObserveNode(o)
 }
 
-// refusal returns the error with which s rejects c.
-func refusal(s *state.State, c *raftpb.Change) error {
+// rejection returns the error with which s rejects c.
+func rejection(s *state.State, c *raftpb.Change) error {
 	_, err := storetest.TryAt(s, s.Time, c)
 	return err
 }
@@ -59,18 +59,18 @@ func TestVolumes(t *testing.T) {
 	for name, want := range map[string]string{
 		"data": "volume data is in use by service db", "web-2": "volume web-2 is in use by service web", "nope": `no volume "nope"`,
 	} {
-		if err := refusal(s, state.RemoveVolume(name)); err == nil || !strings.Contains(err.Error(), want) {
+		if err := rejection(s, state.RemoveVolume(name)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("remove %s: %v, want %s", name, err, want)
 		}
 	}
-	if err := refusal(s, state.CreateVolume(&clusterpb.VolumeSpec{Name: "old"}, nil)); !errdefs.IsAlreadyExists(err) {
+	if err := rejection(s, state.CreateVolume(&clusterpb.VolumeSpec{Name: "old"}, nil)); !errdefs.IsAlreadyExists(err) {
 		t.Errorf("a second volume old: %v", err)
 	}
 	s = storetest.Apply(t, s, state.RemoveVolume("old"), state.RemoveVolume("nfs"))
 	if got := volumeRecords(s); !slices.Equal(got, []string{"old goes"}) {
 		t.Errorf("after the removal: %q", got)
 	}
-	if err := refusal(s, state.CreateVolume(&clusterpb.VolumeSpec{Name: "old"}, nil)); !errdefs.IsFailedPrecondition(err) {
+	if err := rejection(s, state.CreateVolume(&clusterpb.VolumeSpec{Name: "old"}, nil)); !errdefs.IsFailedPrecondition(err) {
 		t.Errorf("a volume that is being removed: %v", err)
 	}
 	next := &clusterpb.Task{Id: "t2", ServiceId: "s3", Slot: 1, Desired: lifecycle.Running, Spec: withVolume("old")}
@@ -116,7 +116,7 @@ func TestMoveBlocksStaleAssignments(t *testing.T) {
 			t.Errorf("%v: the task can go to %q, want %q", v.GetMove().GetPhase(), got, want)
 		}
 		next := state.AdvanceVolumeMove(v.GetMove(), v.GetMove().GetPhase()+1, "")
-		if s = storetest.Apply(t, s, next); !errdefs.IsConflict(refusal(s, next)) {
+		if s = storetest.Apply(t, s, next); !errdefs.IsConflict(rejection(s, next)) {
 			t.Errorf("the transition out of phase %v was accepted twice, want a conflict", v.GetMove().GetPhase())
 		}
 	}

@@ -81,9 +81,9 @@ func missing[T comparable](list, from []T, key func(T) string) []T {
 	if len(list) == 0 || slices.Equal(list, from) {
 		return nil
 	}
-	there := make(map[string]bool, len(from))
+	present := make(map[string]bool, len(from))
 	for _, v := range from {
-		there[key(v)] = true
+		present[key(v)] = true
 	}
-	return slices.DeleteFunc(slices.Clone(list), func(v T) bool { return there[key(v)] })
+	return slices.DeleteFunc(slices.Clone(list), func(v T) bool { return present[key(v)] })
 }

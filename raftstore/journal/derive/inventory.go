@@ -30,8 +30,8 @@ func inventoryEvents(d *diff, old, now *clusterpb.Node) {
 
 func volumeChanges(old, now *clusterpb.Node, add func(subject, string)) {
 	name := func(v *clusterpb.NodeVolume) string { return v.GetSpec().GetName() }
-	arriving := func(v *clusterpb.NodeVolume) bool { return v.GetTransfer() != nil }
-	was, is := slices.DeleteFunc(slices.Clone(old.GetVolumes()), arriving), slices.DeleteFunc(slices.Clone(now.GetVolumes()), arriving)
+	isIncoming := func(v *clusterpb.NodeVolume) bool { return v.GetTransfer() != nil }
+	was, is := slices.DeleteFunc(slices.Clone(old.GetVolumes()), isIncoming), slices.DeleteFunc(slices.Clone(now.GetVolumes()), isIncoming)
 	for _, v := range missing(is, was, name) {
 		add(volumeSubject(v.GetSpec()), event.Create)
 	}

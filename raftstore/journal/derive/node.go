@@ -23,7 +23,7 @@ func nodeEvents(d *diff, old, now *clusterpb.Node) {
 	case old == nil:
 		d.add(s, event.Create, "", attributes{"role": enumName(now.GetRole())})
 	default:
-		d.update(s, whyNodeChanged(old, now), nodeChanges(old, now))
+		d.update(s, nodeChangeReason(old, now), nodeChanges(old, now))
 	}
 	inventoryEvents(d, old, now)
 }
@@ -46,14 +46,14 @@ func nodeChanges(old, now *clusterpb.Node) attributes {
 	return a
 }
 
-// whyNodeChanged returns the status message if the state changed, and otherwise the node's new
+// nodeChangeReason returns the status message if the state changed, and otherwise the node's new
 // conditions and warnings.
-func whyNodeChanged(old, now *clusterpb.Node) string {
+func nodeChangeReason(old, now *clusterpb.Node) string {
 	if old.GetStatus().GetState() != now.GetStatus().GetState() {
 		return now.GetStatus().GetMessage()
 	}
-	troubles := func(n *clusterpb.Node) []string {
+	conditions := func(n *clusterpb.Node) []string {
 		return slices.Concat(n.GetDescription().GetTroubles(), n.GetDescription().GetWarnings())
 	}
-	return strings.Join(missing(troubles(now), troubles(old), func(s string) string { return s }), "; ")
+	return strings.Join(missing(conditions(now), conditions(old), func(s string) string { return s }), "; ")
 }

@@ -59,8 +59,8 @@ func Records(before, after *state.State, cmd *raftpb.Command, out state.Outcome)
 // chooses its own name, and must not be able to attribute calls to a manager.
 func (d *diff) distinctName(nodeID string) string {
 	name := d.nodeName(nodeID)
-	for other := range d.after.Nodes() {
-		if other.GetId() != nodeID && other.GetDescription().GetHostname() == name {
+	for other := range state.NodesNamed(d.after, name) {
+		if other.GetId() != nodeID {
 			return nodeID
 		}
 	}
@@ -154,12 +154,12 @@ func (d *diff) object(key object) *auditpb.Object {
 // serviceFields returns the names of the service fields to audit. The rollout, rebalance and job status fields
 // are selected only if the call changed none of the other audited fields.
 func serviceFields(d *diff, serviceID string) string {
-	const asked = "spec images restarts files paused_to_zero autoscale"
+	const userFields = "spec images restarts files paused_to_zero autoscale"
 	old, _ := d.before.Service(serviceID)
-	if now, _ := d.after.Service(serviceID); proto.Equal(withOnlyFields(old, asked), withOnlyFields(now, asked)) {
+	if now, _ := d.after.Service(serviceID); proto.Equal(withOnlyFields(old, userFields), withOnlyFields(now, userFields)) {
 		return "update rebalance job"
 	}
-	return asked
+	return userFields
 }
 
 // message is a pointer to a generated message.

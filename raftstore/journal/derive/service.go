@@ -42,8 +42,8 @@ func serviceEvents(d *diff, old, now *clusterpb.Service) {
 	} else if !now.GetPausedToZero() && old.GetPausedToZero() {
 		d.add(s, "unpause", "", nil)
 	}
-	if why := now.GetUpdate().GetBlocked(); why != "" && why != old.GetUpdate().GetBlocked() {
-		d.add(s, "blocked", why, nil)
+	if reason := now.GetUpdate().GetBlocked(); reason != "" && reason != old.GetUpdate().GetBlocked() {
+		d.add(s, "blocked", reason, nil)
 	}
 	autoscaleEvents(d, s, old, now)
 	rebalanceEvents(d, s, old, now)

@@ -29,7 +29,7 @@ func taskEvents(d *diff, old, now *clusterpb.Task) {
 	s := taskSubject(d, cmp.Or(now, old))
 	switch {
 	case old == nil:
-		d.add(s, event.Create, whyCreated(d, now), nil)
+		d.add(s, event.Create, creationReason(d, now), nil)
 	case now == nil:
 		d.add(s, event.Destroy, "", nil)
 	default:
@@ -45,19 +45,19 @@ func taskEvents(d *diff, old, now *clusterpb.Task) {
 	attachmentEvents(d, s, "disconnect", attached(old), attached(now))
 }
 
-func whyCreated(d *diff, t *clusterpb.Task) string {
+func creationReason(d *diff, t *clusterpb.Task) string {
 	replaced := latest(d, t.GetPredecessor(), (*state.State).Task)
 	if replaced == nil {
 		return t.GetDesiredReason()
 	}
 	reason := "replaces task " + id.Short(replaced.GetId())
-	if cause := whyEnded(replaced); cause != "" {
+	if cause := exitReason(replaced); cause != "" {
 		reason += ": " + cause
 	}
 	return reason
 }
 
-func whyEnded(t *clusterpb.Task) string {
+func exitReason(t *clusterpb.Task) string {
 	if t.GetStatus().GetErr() == "" && t.GetDesired() > lifecycle.Running {
 		return t.GetDesiredReason()
 	}
@@ -94,7 +94,7 @@ func statusEvents(d *diff, s subject, before, t *clusterpb.Task) {
 		if !hasStarted(before) && !hasStarted(t) {
 			a["launched"] = "false"
 		}
-		d.add(s, event.Die, whyEnded(t), a)
+		d.add(s, event.Die, exitReason(t), a)
 	case now.GetState() == lifecycle.Running:
 		if entered && (hasStarted(before) || isLaunch(before, t)) {
 			d.add(s, "start", "", attributes{"launched": "true"})
@@ -144,7 +144,7 @@ func attached(t *clusterpb.Task) []*clusterpb.Attachment {
 	return network.Own(t.GetAttachments())
 }
 
-// attachmentEvents adds an event for each network that is in the first list but not in the second.
+// attachmentEvents adds an event for each network that is in the first list of attachments but not in the second.
 func attachmentEvents(d *diff, task subject, action string, list, from []*clusterpb.Attachment) {
 	for _, a := range missing(list, from, (*clusterpb.Attachment).GetNetworkId) {
 		s := networkSubject(latest(d, a.GetNetworkId(), (*state.State).Network))

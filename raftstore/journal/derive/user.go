@@ -32,10 +32,11 @@ func userEvents(d *diff, old, now *clusterpb.User) {
 	credentialEvents(d, s, "credential-remove", old, now)
 }
 
-// credentialEvents adds an event for each credential that only the first user has.
-func credentialEvents(d *diff, s subject, action string, has, lacks *clusterpb.User) {
+// credentialEvents adds an event for each credential that the first user version ("has") contains and the second
+// ("other") does not.
+func credentialEvents(d *diff, s subject, action string, has, other *clusterpb.User) {
 	for _, c := range has.GetCredentials() {
-		if access.Credential(lacks, c.GetId()) == nil {
+		if access.Credential(other, c.GetId()) == nil {
 			d.add(s, action, "", attributes{access.CredentialKind(c): c.GetId()})
 		}
 	}

@@ -15,8 +15,8 @@ type Verdict struct {
 	Outvoted uint64
 }
 
-// Judge compares a replica's digests with those of the other voters that responded, keyed by name.
-// voters is the total number of voters, including those that did not respond.
+// Judge compares a replica's digests with the digests of the other voters that responded, which are keyed by voter
+// name. The "voters" argument is the total number of voters, including those that did not respond.
 //
 // A majority counts only if its members agree at every index that they have in common. Otherwise
 // replicas that diverged at different indexes could outvote each other until no quorum is left.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/muster/muster/internal/nodeaddr"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/resource"
 )
 
@@ -22,6 +23,11 @@ const maxDescription = 128 << 10
 // matters because other nodes send the traffic for this node's tasks to it.
 func (t *term) checkDescription(nodeID string, d *clusterpb.NodeDescription) error {
 	err := checkDescriptionLimits(d)
+	// After an election every node registers again. Comparing each node with all other nodes would take quadratic time.
+	if n, _ := t.cfg.Store.State().Node(nodeID); err == nil && lifecycle.Connected(n) &&
+		n.GetDescription().GetDataAddr() == d.GetDataAddr() && bytes.Equal(n.GetDescription().GetWireguardKey(), d.GetWireguardKey()) {
+		return nil
+	}
 	if err == nil {
 		err = checkDataPathAddr(t.cfg.Store.State().Nodes(), nodeID, d.GetDataAddr())
 	}
@@ -34,7 +40,7 @@ func (t *term) checkDescription(nodeID string, d *clusterpb.NodeDescription) err
 	return err
 }
 
-// checkDescriptionLimits rejects a description that exceeds the limits a real daemon stays within.
+// checkDescriptionLimits rejects a description that exceeds a limit. A real daemon stays within these limits.
 func checkDescriptionLimits(d *clusterpb.NodeDescription) error {
 	if n := proto.Size(d); n > maxDescription {
 		return fmt.Errorf("the node description is %d KiB: the limit is %d, use fewer or shorter labels: %w",

@@ -19,7 +19,7 @@ import (
 // another node, regardless of when the node reports it.
 func TestDataPathAddressValidation(t *testing.T) {
 	tests := map[string]struct {
-		addr, says string // says is the expected error; empty if accepted
+		addr, wantErr string // wantErr is the expected error; empty if accepted
 	}{
 		"its own":                                 {"192.0.2.1", ""},
 		"none yet":                                {"", ""},
@@ -35,32 +35,32 @@ func TestDataPathAddressValidation(t *testing.T) {
 		"broadcast":                               {"255.255.255.255", "it is not routable"},
 	}
 	for name, tt := range tests {
-		for _, when := range []string{"at first", "later"} {
-			t.Run(name+" "+when, func(t *testing.T) {
+		for _, stage := range []string{"at first", "later"} {
+			t.Run(name+" "+stage, func(t *testing.T) {
 				run(t, func(c *cluster) {
 					c.propose(addNode("n1"), addNode("n2"), addNode("n3"), at("n2", "two", "192.0.2.2", clusterpb.NodeStatus_STATE_UNWELL),
 						at("n3", "three", "192.0.2.3", clusterpb.NodeStatus_STATE_DOWN))
 					w := c.openSession("n1", "m1")
-					says := &clusterpb.NodeDescription{Hostname: "n1", DataAddr: tt.addr}
-					if when == "later" {
+					description := &clusterpb.NodeDescription{Hostname: "n1", DataAddr: tt.addr}
+					if stage == "later" {
 						w.as("n1")
-						w.say(&dispatchpb.SessionRequest{Kind: &dispatchpb.SessionRequest_Description{Description: says}})
+						w.send(&dispatchpb.SessionRequest{Kind: &dispatchpb.SessionRequest_Description{Description: description}})
 					} else {
-						w.say(&dispatchpb.SessionRequest{Kind: &dispatchpb.SessionRequest_Register{Register: &dispatchpb.Register{Description: says}}})
+						w.send(&dispatchpb.SessionRequest{Kind: &dispatchpb.SessionRequest_Register{Register: &dispatchpb.Register{Description: description}}})
 					}
 					ended := w.live(context.Background())
 					select {
 					case err := <-ended:
-						if tt.says == "" || when == "at first" && !strings.Contains(err.Error(), tt.says) || when == "later" && !errdefs.IsUnavailable(err) {
+						if tt.wantErr == "" || stage == "at first" && !strings.Contains(err.Error(), tt.wantErr) || stage == "later" && !errdefs.IsUnavailable(err) {
 							t.Errorf("unexpected error: %v", err)
 						}
 					case <-time.After(2 * time.Second):
-						if tt.says != "" {
+						if tt.wantErr != "" {
 							t.Error("the node was accepted, want it rejected")
 						}
 					}
 					n, _ := c.store.State().Node("n1")
-					if got := n.GetDescription().GetDataAddr(); tt.says == "" && got != tt.addr || tt.says != "" && got != "" {
+					if got := n.GetDescription().GetDataAddr(); tt.wantErr == "" && got != tt.addr || tt.wantErr != "" && got != "" {
 						t.Errorf("unexpected data path address %q", got)
 					}
 				})
@@ -80,8 +80,8 @@ func at(id, hostname, addr string, s clusterpb.NodeStatus_State) *raftpb.Change 
 func TestWireGuardKeyValidation(t *testing.T) {
 	key := func(b byte, size int) []byte { return bytes.Repeat([]byte{b}, size) }
 	for name, tt := range map[string]struct {
-		key  []byte
-		says string // the expected error; empty if accepted
+		key     []byte
+		wantErr string // the expected error; empty if accepted
 	}{
 		"its own":            {key(1, 32), ""},
 		"none":               {nil, ""},
@@ -94,16 +94,16 @@ func TestWireGuardKeyValidation(t *testing.T) {
 					Id: "n2", Description: &clusterpb.NodeDescription{Hostname: "two", WireguardKey: key(2, 32)},
 				}))
 				w := c.openSession("n1", "m1")
-				w.say(&dispatchpb.SessionRequest{Kind: &dispatchpb.SessionRequest_Register{Register: &dispatchpb.Register{
+				w.send(&dispatchpb.SessionRequest{Kind: &dispatchpb.SessionRequest_Register{Register: &dispatchpb.Register{
 					Description: &clusterpb.NodeDescription{Hostname: "n1", WireguardKey: tt.key},
 				}}})
 				select {
 				case err := <-w.live(context.Background()):
-					if tt.says == "" || !strings.Contains(err.Error(), tt.says) {
+					if tt.wantErr == "" || !strings.Contains(err.Error(), tt.wantErr) {
 						t.Errorf("unexpected error: %v", err)
 					}
 				case <-time.After(2 * time.Second):
-					if tt.says != "" {
+					if tt.wantErr != "" {
 						t.Error("the node was accepted, want it rejected")
 					}
 				}

@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// duplicateProbeTimeout limits the wait for the response to a probe. The leader probes the daemon that holds a
-	// node's session when another daemon connects with the same identity. A host that reconnects after a power loss
+	// duplicateProbeTimeout limits the wait for the response to a probe. When a second daemon connects with a node's
+	// identity, the leader probes the daemon that holds the node's session. A host that reconnects after a power loss
 	// waits this long, because its old session is still open.
 	duplicateProbeTimeout = time.Second
 	// reconnectGracePeriod is how long the leader waits for a node's previous daemon to reconnect before it gives the
@@ -24,14 +24,14 @@ const (
 // copy of the node's state directory is rejected while the original is alive. Otherwise each host would take the
 // session from the other and report the other's tasks as gone.
 func (t *term) checkDuplicate(ctx context.Context, nodeID string, by daemon) error {
-	rival := t.findDuplicate(ctx, nodeID, by)
-	if rival == nil || !rival.answers(ctx) {
+	duplicate := t.findDuplicate(ctx, nodeID, by)
+	if duplicate == nil || !duplicate.responds(ctx) {
 		return nil
 	}
 	t.log.WarnContext(ctx, "rejected a second host with the same node identity",
-		"node", nodeID, "addr", by.addr, "connected_from", rival.by.addr)
+		"node", nodeID, "addr", by.addr, "connected_from", duplicate.by.addr)
 	return fmt.Errorf("node %s is already connected from %s: this host, at %s, has a copy of its state directory; "+
-		"empty that directory and join with a token, or stop the other host: %w", nodeID, rival.by.addr, by.addr, errdefs.ErrFailedPrecondition)
+		"empty that directory and join with a token, or stop the other host: %w", nodeID, duplicate.by.addr, by.addr, errdefs.ErrFailedPrecondition)
 }
 
 // findDuplicate returns the session of another daemon with the node's identity, or nil. If the state records
@@ -61,17 +61,17 @@ func (t *term) findDuplicate(ctx context.Context, nodeID string, by daemon) *ses
 	}
 }
 
-// answers probes the node with a heartbeat and reports whether it responds.
-func (s *session) answers(ctx context.Context) bool {
+// responds probes the node with a heartbeat and reports whether it responds.
+func (s *session) responds(ctx context.Context) bool {
 	select {
-	case <-s.lives: // discard an earlier signal
+	case <-s.activity: // discard an earlier signal
 	default:
 	}
 	s.post(func(o *outbox) { o.heartbeats++ })
 	timeout := time.NewTimer(duplicateProbeTimeout)
 	defer timeout.Stop()
 	select {
-	case <-s.lives:
+	case <-s.activity:
 		return true
 	case <-s.kicked:
 	case <-timeout.C:

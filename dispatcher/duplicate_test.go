@@ -17,14 +17,14 @@ import (
 // as registers the node with the given daemon instance ID.
 func (w *rawSession) as(instance string) {
 	w.t.Helper()
-	w.say(&dispatchpb.SessionRequest{Kind: &dispatchpb.SessionRequest_Register{Register: &dispatchpb.Register{
+	w.send(&dispatchpb.SessionRequest{Kind: &dispatchpb.SessionRequest_Register{Register: &dispatchpb.Register{
 		Description: &clusterpb.NodeDescription{Hostname: "n1"}, Instance: instance,
 	}}})
 }
 
 // live responds to the manager's heartbeats. The returned channel receives the error that ends the
 // session.
-func (w *rawSession) live(ctx context.Context) (ended <-chan error) {
+func (w *rawSession) live(ctx context.Context) (done <-chan error) {
 	c := make(chan error, 1)
 	go func() {
 		for {

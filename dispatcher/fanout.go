@@ -7,18 +7,18 @@ import (
 )
 
 // due records why a session must check the latest plan: its node's tasks may have changed, the state shared by all
-// nodes may have changed, or the low-water mark reached an index that the node's tasks wait for.
+// nodes may have changed, or the low-water mark has reached an index for which the node's tasks are waiting.
 type due struct{ tasks, shared, lowWater bool }
 
-// sendAssignments sends the node the changes since base, which is the last set that it was sent. It returns
-// the new base. base is nil on the first call.
+// sendAssignments sends the node the changes since base, and returns the new base. base is the last set of assignments
+// that was sent to the node, or nil on the first call.
 func (t *term) sendAssignments(str stream, s *session, base *plan.Set) (*plan.Set, error) {
 	d := s.takeDue()
 	if d == (due{}) {
 		return base, nil
 	}
 	next := t.nextSet(s.nodeID, base, d)
-	a, changed := message(base, next)
+	a, changed := message(base, next, s.meshDigest)
 	a.LowWaterMark, _ = t.nodes.currentLowWaterMark()
 	send := s.decide(a, next.Leaving(), changed, d.lowWater)
 	// The node is now either up to date with the plan or about to be updated, so the low-water mark
@@ -35,8 +35,10 @@ func (t *term) sendAssignments(str stream, s *session, base *plan.Set) (*plan.Se
 func (t *term) nextSet(nodeID string, base *plan.Set, d due) *plan.Set {
 	p := t.plan.Load()
 	switch {
-	case base == nil || d.tasks:
+	case base == nil:
 		return p.Set(nodeID)
+	case d.tasks:
+		return p.Update(base)
 	case d.shared:
 		return p.Refresh(base)
 	}
@@ -45,9 +47,9 @@ func (t *term) nextSet(nodeID string, base *plan.Set, d due) *plan.Set {
 
 // message returns the assignments that update a node from one set to the next, and reports whether
 // anything changed.
-func message(base, next *plan.Set) (a *dispatchpb.Assignments, changed bool) {
+func message(base, next *plan.Set, meshDigest []byte) (a *dispatchpb.Assignments, changed bool) {
 	if base == nil {
-		return next.Full(), true
+		return next.Resume(meshDigest), true
 	}
 	return next.Since(base)
 }

@@ -13,7 +13,7 @@ func TestNewNodeFieldsRequireStateFormat(t *testing.T) {
 	run(t, func(c *cluster) {
 		register := func() (*rawSession, *clusterpb.NodeDescription) {
 			w := c.openSession("n1", "m1")
-			w.say(&dispatchpb.SessionRequest{Kind: &dispatchpb.SessionRequest_Register{Register: &dispatchpb.Register{
+			w.send(&dispatchpb.SessionRequest{Kind: &dispatchpb.SessionRequest_Register{Register: &dispatchpb.Register{
 				Description: &clusterpb.NodeDescription{Hostname: "one", RunsManager: true},
 			}}})
 			if _, err := w.until(isRegistered); err != nil {

@@ -43,9 +43,9 @@ func (i *Inventory) FindImageUsers(ctx context.Context, r *dispatchpb.FindImageU
 	}
 	st := i.Store.State()
 	users := plan.ImageUsers(st, r.GetDigest(), r.GetNames())
-	told := min(len(users), maxUsers)
+	count := min(len(users), maxUsers)
 	return &dispatchpb.FindImageUsersResponse{
-		Services: users[:told], More: uint32(len(users) - told),
+		Services: users[:count], More: uint32(len(users) - count),
 		Elsewhere: r.GetDigest() != "" && plan.GivenElsewhere(st, nodeID, r.GetDigest()),
 	}, nil
 }

@@ -26,10 +26,10 @@ func (r *sessionTable) raiseLowWaterMark(index uint64) {
 	r.risen = make(chan struct{})
 	for _, s := range r.byNode {
 		s.mu.Lock()
-		owes := lease.Owes(s.awaited, s.lowWaterSent, mark)
-		s.due.lowWater = s.due.lowWater || owes
+		isDue := lease.Owes(s.awaited, s.lowWaterSent, mark)
+		s.due.lowWater = s.due.lowWater || isDue
 		s.mu.Unlock()
-		if owes {
+		if isDue {
 			s.wake.Notify()
 		}
 	}
@@ -51,9 +51,10 @@ func (s *Server) LowWaterMark() (mark uint64, risen <-chan struct{}) {
 	return 0, nil
 }
 
-// at returns the index that the node's kernel is known to have applied. That is the index argument if the node has
-// acknowledged all assignments and none are pending. The session must already have been notified of all relevant
-// changes up to that index. The second result is false until the node has sent an acknowledgment in this session.
+// at returns the index that the node's kernel is known to have applied. If the node has acknowledged all assignments
+// and none are pending, the result is the given index. The session must therefore already have been notified of all
+// relevant changes up to the given index. The second result is false until the node has sent an acknowledgment in this
+// session.
 func (s *session) at(index uint64) (uint64, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -2,8 +2,10 @@ package dispatcher
 
 import (
 	"context"
+	"runtime"
 	"time"
 
+	"github.com/muster/muster/internal/clustersize"
 	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/raftstore"
 )
@@ -23,15 +25,32 @@ func (t *term) planLoop(ctx context.Context, sub *raftstore.Subscription) error 
 		case <-sub.C:
 		}
 		start := time.Now()
-		if refs := sub.Take(); len(refs) > 0 {
-			st := t.cfg.Store.State()
+		var affected []*session
+		// A plan compares the two versions of each changed object, so the state must not be newer than the list of
+		// changed objects.
+		if st, refs := sub.TakeState(); len(refs) > 0 && st.Index >= t.plan.Load().Index() {
 			step := t.plan.Load().Next(st, st.Index, refs)
 			t.plan.Store(step.Plan)
-			t.nodes.spread(step, st)
+			affected = t.nodes.spread(step, st)
 		}
 		t.nodes.raiseLowWaterMark(t.plan.Load().Index())
-		if !wait.Sleep(ctx, min(time.Since(start), maxPlanDelay)) {
+		took := time.Since(start)
+		wakeGradually(ctx, affected)
+		if !wait.Sleep(ctx, min(took, maxPlanDelay)) {
 			return nil
 		}
+	}
+}
+
+// wakeGradually wakes sessions in small groups. Thousands of runnable goroutines would delay raft's heartbeats. The
+// changes that accumulate meanwhile reach each node in one message.
+func wakeGradually(ctx context.Context, sessions []*session) {
+	start, window := time.Now(), clustersize.UpdateWindow(len(sessions))
+	for i, s := range sessions {
+		if i > 0 && i%clustersize.UpdateBurst == 0 {
+			runtime.Gosched() // the round may be behind schedule
+			wait.Sleep(ctx, window*time.Duration(i)/time.Duration(len(sessions))-time.Since(start))
+		}
+		s.wake.Notify()
 	}
 }

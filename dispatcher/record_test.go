@@ -172,9 +172,9 @@ func TestRegistrationUpdatesNode(t *testing.T) {
 		return &clusterpb.Node{Id: "n1", Description: desc, Images: image, Status: &clusterpb.NodeStatus{State: s}}
 	}
 	tests := map[string]struct {
-		node *clusterpb.Node
-		reg  *dispatchpb.Register
-		news bool
+		node    *clusterpb.Node
+		reg     *dispatchpb.Register
+		changed bool
 	}{
 		"no change":             {node(clusterpb.NodeStatus_STATE_READY), &dispatchpb.Register{Description: desc, Images: image}, false},
 		"node was down":         {node(clusterpb.NodeStatus_STATE_DOWN), &dispatchpb.Register{Description: desc, Images: image}, true},
@@ -186,10 +186,10 @@ func TestRegistrationUpdatesNode(t *testing.T) {
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
 			got := registered(tt.node, tt.reg, daemon{addr: "192.0.2.1:5"}, time.Unix(1000, 0))
-			if (got != nil) != tt.news {
-				t.Fatalf("changes %v, want any: %t", got, tt.news)
+			if (got != nil) != tt.changed {
+				t.Fatalf("changes %v, want any: %t", got, tt.changed)
 			}
-			if tt.news && (got.GetStatus().GetState() != clusterpb.NodeStatus_STATE_READY || got.GetImages() == nil || got.GetStatus().GetAddr() != "192.0.2.1:5") {
+			if tt.changed && (got.GetStatus().GetState() != clusterpb.NodeStatus_STATE_READY || got.GetImages() == nil || got.GetStatus().GetAddr() != "192.0.2.1:5") {
 				t.Errorf("changes %v", got)
 			}
 		})

@@ -22,15 +22,15 @@ func (t *term) register(ctx context.Context, nodeID string, reg *dispatchpb.Regi
 	if !ok {
 		return fmt.Errorf("node %s is not part of the cluster: %w", nodeID, errdefs.ErrPermissionDenied)
 	}
-	news := registered(n, format.Strip(st.Cluster(), reg), by, time.Now()) // compare only the fields that are stored
-	if news == nil {
+	update := registered(n, format.Strip(st.Cluster(), reg), by, time.Now()) // compare only the fields that are stored
+	if update == nil {
 		return nil // a reconnect without changes needs no log entry
 	}
 	t.warnContested(ctx, n, reg.GetDescription())
 	timeout := time.NewTimer(registerTimeout)
 	defer timeout.Stop()
 	select {
-	case <-t.statuses.putNode(news):
+	case <-t.statuses.putNode(update):
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()
@@ -53,8 +53,8 @@ func (t *term) checkEpoch(ctx context.Context, nodeID string, reg *dispatchpb.Re
 // warnContested logs a warning if the node listens for cluster traffic on a port that a service
 // publishes. The node does not publish that port, and also reports the conflict itself.
 func (t *term) warnContested(ctx context.Context, n *clusterpb.Node, d *clusterpb.NodeDescription) {
-	says := &clusterpb.Node{Description: d, RaftAddr: n.GetRaftAddr()}
-	for _, key := range t.cfg.Store.State().Contested(says) {
+	claimed := &clusterpb.Node{Description: d, RaftAddr: n.GetRaftAddr()}
+	for _, key := range t.cfg.Store.State().Contested(claimed) {
 		t.log.WarnContext(ctx, "a node's cluster port is also published by a service: the service is not reachable through that node",
 			"node", n.GetId(), "hostname", d.GetHostname(), "port", key)
 	}
@@ -62,13 +62,13 @@ func (t *term) warnContested(ctx context.Context, n *clusterpb.Node, d *clusterp
 
 // registered returns the update that a node's registration causes, or nil if nothing changes.
 func registered(n *clusterpb.Node, reg *dispatchpb.Register, by daemon, now time.Time) *raftpb.ObserveNode {
-	status, held, kept := connected(reg.GetDescription(), by, now), truncateToFit(reg.GetImages()), truncateToFit(reg.GetVolumes())
+	status, nodeImages, kept := connected(reg.GetDescription(), by, now), truncateToFit(reg.GetImages()), truncateToFit(reg.GetVolumes())
 	if n.GetStatus().GetState() == status.GetState() && n.GetStatus().GetInstance() == by.instance &&
-		proto.Equal(n.GetDescription(), reg.GetDescription()) && sameImages(n.GetImages(), held) && sameVolumes(n.GetVolumes(), kept) {
+		proto.Equal(n.GetDescription(), reg.GetDescription()) && sameImages(n.GetImages(), nodeImages) && sameVolumes(n.GetVolumes(), kept) {
 		return nil
 	}
 	return &raftpb.ObserveNode{
-		Id: n.GetId(), Status: status, Description: reg.GetDescription(), Images: &raftpb.NodeImages{Images: held},
+		Id: n.GetId(), Status: status, Description: reg.GetDescription(), Images: &raftpb.NodeImages{Images: nodeImages},
 		Volumes: &raftpb.NodeVolumes{Volumes: kept},
 	}
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // send streams the desired state to the node until the session closes.
-func (t *term) send(str stream, s *session, ended <-chan error) error {
+func (t *term) send(str stream, s *session, done <-chan error) error {
 	period := t.nodes.period()
 	err := str.Send(&dispatchpb.SessionResponse{Kind: &dispatchpb.SessionResponse_Registered{Registered: &dispatchpb.Registered{
 		SessionId: id.New(), HeartbeatPeriod: durationpb.New(period),
@@ -26,7 +26,7 @@ func (t *term) send(str stream, s *session, ended <-chan error) error {
 		select {
 		case <-t.done:
 			return str.Send(redirect(t.cfg.Leader()))
-		case err := <-ended:
+		case err := <-done:
 			return err
 		case <-s.kicked:
 			return fmt.Errorf("session of node %s was replaced or its lease expired: %w", s.nodeID, errdefs.ErrUnavailable)

@@ -62,7 +62,7 @@ func run(t *testing.T, f func(*cluster)) {
 				return c.network.Serve(ctx, addr, func(s *grpc.Server) { dispatchpb.RegisterDispatcherServiceServer(s, srv) })
 			})
 		}
-		c.lead("m1")
+		c.setLeader("m1")
 		f(c)
 	})
 }
@@ -81,7 +81,7 @@ func (c *cluster) runInBackground(f func(context.Context) error) (stop func()) {
 	return func() { cancel(); <-done }
 }
 
-func (c *cluster) lead(addr string) {
+func (c *cluster) setLeader(addr string) {
 	c.mu.Lock()
 	c.leader = addr
 	c.mu.Unlock()
@@ -128,12 +128,12 @@ func (c *cluster) state(id string) clusterpb.NodeStatus_State {
 }
 
 // until waits for ok on the fake clock and returns how long it took.
-func (c *cluster) until(what string, ok func() bool) time.Duration {
+func (c *cluster) until(desc string, ok func() bool) time.Duration {
 	c.t.Helper()
 	start := time.Now()
 	for ; !ok(); time.Sleep(time.Millisecond) {
 		if time.Since(start) > time.Minute {
-			c.t.Fatalf("waited a minute for %s", what)
+			c.t.Fatalf("waited a minute for %s", desc)
 		}
 	}
 	return time.Since(start)
@@ -260,7 +260,7 @@ func TestNewLeaderMarksNoNodeDown(t *testing.T) {
 		c.depose()
 		time.Sleep(30 * time.Second) // no leader
 		c.network.Stall("n2")
-		c.lead("m2")
+		c.setLeader("m2")
 		if d := c.until("n2 to be down", c.down("n2")); d < 5*time.Second || d > 6*time.Second+10*time.Millisecond {
 			t.Errorf("a silent node is down after %v, want two leases", d)
 		}
@@ -274,7 +274,7 @@ func TestNodesFollowNewLeaderImmediately(t *testing.T) {
 	run(t, func(c *cluster) {
 		w, _ := c.join("n1")
 		c.depose()
-		c.lead("m2")
+		c.setLeader("m2")
 		if d := c.until("a session with m2", func() bool { return w.View().Sessions == 2 }); d > time.Second {
 			t.Errorf("took %v", d)
 		}

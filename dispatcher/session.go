@@ -29,10 +29,12 @@ type session struct {
 	kicked chan struct{}
 	kick   func()
 	wake   wait.Signal
-	// lives is signaled on every message from the node.
-	lives wait.Signal
-	// format is the cluster's state format before the node registered.
+	// activity is signaled on every message from the node.
+	activity wait.Signal
+	// format is the state format that the cluster had just before the node registered.
 	format uint32
+	// meshDigest identifies the mesh that the node had when it registered.
+	meshDigest []byte
 
 	mu  sync.Mutex
 	out outbox
@@ -45,9 +47,9 @@ type session struct {
 	// awaited holds the DesiredIndex of each stopping task. The node is notified when the low-water mark reaches
 	// one of them.
 	awaited []uint64
-	// goodbye is closed once the node's graceful disconnect is recorded. It is nil if the node has
+	// disconnected is closed once the node's graceful disconnect is recorded. It is nil if the node has
 	// not sent a Goodbye.
-	goodbye <-chan struct{}
+	disconnected <-chan struct{}
 	// stopping is set when the node's host is shutting down.
 	stopping bool
 	// lowWaterSent is the last low-water mark sent to the node.
@@ -65,7 +67,7 @@ func newSession(nodeID string, by daemon) *session {
 	kicked := make(chan struct{})
 	return &session{
 		nodeID: nodeID, by: by, kicked: kicked, kick: sync.OnceFunc(func() { close(kicked) }),
-		wake: wait.NewSignal(), lives: wait.NewSignal(), due: due{tasks: true, shared: true},
+		wake: wait.NewSignal(), activity: wait.NewSignal(), due: due{tasks: true, shared: true},
 	}
 }
 
@@ -81,11 +83,11 @@ func (s *session) post(f func(*outbox)) {
 func (t *term) serve(str stream, nodeID string) error {
 	ctx := str.Context()
 	in := make(chan *dispatchpb.SessionRequest)
-	ended := make(chan error, 1)
+	done := make(chan error, 1)
 	// Recv has no timeout. This goroutine exits when serve returns, which closes the stream.
-	t.sessions.Go(func() { ended <- receive(str, in) })
+	t.sessions.Go(func() { done <- receive(str, in) })
 
-	reg, err := t.awaitRegister(in, ended)
+	reg, err := t.awaitRegister(in, done)
 	switch {
 	case err != nil:
 		return err
@@ -104,7 +106,7 @@ func (t *term) serve(str stream, nodeID string) error {
 		return err
 	}
 	s := newSession(nodeID, by)
-	s.format = format.Of(t.cfg.Store.State().Cluster())
+	s.format, s.meshDigest = format.Of(t.cfg.Store.State().Cluster()), reg.GetMeshDigest()
 	if err := t.register(ctx, nodeID, reg, by); err != nil {
 		return err
 	}
@@ -112,11 +114,11 @@ func (t *term) serve(str stream, nodeID string) error {
 	t.nodes.admit(s, connected(reg.GetDescription(), by, time.Now()))
 	defer t.nodes.dismiss(s)
 	t.log.DebugContext(ctx, "node connected", "node", nodeID)
-	return t.exchange(str, s, in, ended)
+	return t.exchange(str, s, in, done)
 }
 
 // exchange handles the messages of an admitted session and sends its assignments until it ends.
-func (t *term) exchange(str stream, s *session, in <-chan *dispatchpb.SessionRequest, ended <-chan error) error {
+func (t *term) exchange(str stream, s *session, in <-chan *dispatchpb.SessionRequest, done <-chan error) error {
 	// The reader must not wait for the sender: heartbeats continue to arrive while a slow node reads.
 	stop, handled := make(chan struct{}), make(chan struct{})
 	t.sessions.Go(func() {
@@ -131,7 +133,7 @@ func (t *term) exchange(str stream, s *session, in <-chan *dispatchpb.SessionReq
 		}
 	})
 	sent := make(chan error, 1)
-	t.sessions.Go(func() { sent <- t.send(str, s, ended) })
+	t.sessions.Go(func() { sent <- t.send(str, s, done) })
 	err := t.awaitSender(s, sent)
 	close(stop)
 	<-handled // handle all received messages before closing the stream
@@ -145,7 +147,7 @@ func (t *term) exchange(str stream, s *session, in <-chan *dispatchpb.SessionReq
 // confirmation.
 func (t *term) awaitDisconnect(ctx context.Context, s *session) error {
 	s.mu.Lock()
-	recorded := s.goodbye
+	recorded := s.disconnected
 	s.mu.Unlock()
 	if recorded == nil {
 		return nil
@@ -185,13 +187,13 @@ func (t *term) awaitSender(s *session, sent <-chan error) error {
 }
 
 // awaitRegister returns the first message of a session, or nil if the term ends first.
-func (t *term) awaitRegister(in <-chan *dispatchpb.SessionRequest, ended <-chan error) (*dispatchpb.Register, error) {
+func (t *term) awaitRegister(in <-chan *dispatchpb.SessionRequest, done <-chan error) (*dispatchpb.Register, error) {
 	timeout := time.NewTimer(registerTimeout)
 	defer timeout.Stop()
 	select {
 	case <-t.done:
 		return nil, nil //nolint:nilnil // nil means that the term has ended
-	case err := <-ended:
+	case err := <-done:
 		if err == nil {
 			err = fmt.Errorf("the node ended its session before it registered: %w", errdefs.ErrFailedPrecondition)
 		}
@@ -233,8 +235,8 @@ func (t *term) handle(s *session, msg *dispatchpb.SessionRequest) {
 		s.kick() // the state format changed; registering again stores the fields that the old format omits
 	}
 	// Any message shows that the node is alive.
-	t.nodes.heard(s.nodeID)
-	s.lives.Notify()
+	t.nodes.recordContact(s.nodeID)
+	s.activity.Notify()
 	switch k := msg.GetKind().(type) {
 	case *dispatchpb.SessionRequest_Heartbeat:
 		s.post(func(o *outbox) { o.heartbeats++ })
@@ -249,7 +251,7 @@ func (t *term) handle(s *session, msg *dispatchpb.SessionRequest) {
 	case *dispatchpb.SessionRequest_Description:
 		t.describe(s, k.Description)
 	case *dispatchpb.SessionRequest_Goodbye:
-		t.nodes.goodbye(s)
+		t.nodes.recordDisconnect(s)
 	case *dispatchpb.SessionRequest_Register:
 		s.kick() // only one Register per session; the worker is out of sync
 	}

@@ -41,7 +41,7 @@ func (c *cluster) openSession(id, addr string) *rawSession {
 	return &rawSession{str, c.t}
 }
 
-func (w *rawSession) say(msg *dispatchpb.SessionRequest) {
+func (w *rawSession) send(msg *dispatchpb.SessionRequest) {
 	w.t.Helper()
 	if err := w.Send(msg); err != nil && !errors.Is(err, io.EOF) {
 		w.t.Fatal(err)
@@ -54,12 +54,12 @@ func (w *rawSession) register(hostname string, images ...string) {
 	for _, name := range images {
 		reg.Images = append(reg.Images, &clusterpb.NodeImage{Name: name})
 	}
-	w.say(&dispatchpb.SessionRequest{Kind: &dispatchpb.SessionRequest_Register{Register: reg}})
+	w.send(&dispatchpb.SessionRequest{Kind: &dispatchpb.SessionRequest_Register{Register: reg}})
 }
 
 func (w *rawSession) beat() {
 	w.t.Helper()
-	w.say(&dispatchpb.SessionRequest{Kind: &dispatchpb.SessionRequest_Heartbeat{Heartbeat: &dispatchpb.Heartbeat{}}})
+	w.send(&dispatchpb.SessionRequest{Kind: &dispatchpb.SessionRequest_Heartbeat{Heartbeat: &dispatchpb.Heartbeat{}}})
 }
 
 // until reads until a message matches or the session ends.
@@ -205,7 +205,7 @@ func TestRegistrationIsWrittenOnlyIfChanged(t *testing.T) {
 		for i, step := range []struct {
 			hostname string
 			images   []string
-			news     bool
+			changed  bool
 		}{
 			{"n1", []string{"web"}, true},
 			{"n1", []string{"web"}, false},
@@ -220,8 +220,8 @@ func TestRegistrationIsWrittenOnlyIfChanged(t *testing.T) {
 			if _, err := w.until(isRegistered); err != nil {
 				t.Fatal(err)
 			}
-			if news := c.store.State().Index > before; news != step.news {
-				t.Errorf("registration %d was stored: %t, want %t", i, news, step.news)
+			if changed := c.store.State().Index > before; changed != step.changed {
+				t.Errorf("registration %d was stored: %t, want %t", i, changed, step.changed)
 			}
 			n, _ := c.store.State().Node("n1")
 			if n.GetDescription().GetHostname() != step.hostname || len(n.GetImages()) != len(step.images) {
@@ -267,14 +267,14 @@ func TestNodeMessagesAreSanitized(t *testing.T) {
 	})
 }
 
-// TestNodeConditions checks node conditions. A connected node that reports it cannot work, at
-// registration or later, is unwell with its own message. Warnings alone leave it ready. It keeps
-// its lease, and its Since time changes only with its state.
+// TestNodeConditions checks node conditions. A connected node may report that it cannot work, at registration or later.
+// It is then unwell, and its status has the node's own message. Warnings alone leave it ready. An unwell node keeps its
+// lease, and its Since time changes only with its state.
 func TestNodeConditions(t *testing.T) {
 	run(t, func(c *cluster) {
 		c.propose(addNode("n1"))
 		w := c.openSession("n1", "m1")
-		w.say(&dispatchpb.SessionRequest{Kind: &dispatchpb.SessionRequest_Register{Register: &dispatchpb.Register{
+		w.send(&dispatchpb.SessionRequest{Kind: &dispatchpb.SessionRequest_Register{Register: &dispatchpb.Register{
 			Description: &clusterpb.NodeDescription{Hostname: "n1", Troubles: []string{"containerd: refused"}},
 		}}})
 		if _, err := w.until(isRegistered); err != nil {
@@ -285,10 +285,10 @@ func TestNodeConditions(t *testing.T) {
 			t.Errorf("status after registering with a node condition = %v, want unwell", s)
 		}
 		for _, step := range []struct {
-			troubles, warnings []string
-			state              clusterpb.NodeStatus_State
-			message            string
-			since              bool // Since is unchanged
+			conditions, warnings []string
+			state                clusterpb.NodeStatus_State
+			message              string
+			since                bool // Since is unchanged
 		}{
 			{[]string{"disk: slow"}, nil, clusterpb.NodeStatus_STATE_UNWELL, "disk: slow", true},
 			{[]string{"a", "b"}, []string{"c", "d", "e"}, clusterpb.NodeStatus_STATE_UNWELL, "a; b; c; and 2 more", true},
@@ -298,8 +298,8 @@ func TestNodeConditions(t *testing.T) {
 		} {
 			before, _ := c.store.State().Node("n1")
 			time.Sleep(time.Second) // advances the fake clock
-			d := &clusterpb.NodeDescription{Hostname: "n1", Troubles: step.troubles, Warnings: step.warnings}
-			w.say(&dispatchpb.SessionRequest{Kind: &dispatchpb.SessionRequest_Description{Description: d}})
+			d := &clusterpb.NodeDescription{Hostname: "n1", Troubles: step.conditions, Warnings: step.warnings}
+			w.send(&dispatchpb.SessionRequest{Kind: &dispatchpb.SessionRequest_Description{Description: d}})
 			synctest.Wait()
 			c.until("the description", func() bool {
 				n, _ = c.store.State().Node("n1")
@@ -334,12 +334,12 @@ func TestBlockedSendDoesNotDelayLeaderChange(t *testing.T) {
 			)
 		}
 		synctest.Wait()
-		began := time.Now()
+		start := time.Now()
 		c.depose()
-		if took := time.Since(began); took > 5*time.Second {
+		if took := time.Since(start); took > 5*time.Second {
 			t.Errorf("the term ended after %s", took)
 		}
-		c.lead("m1")
+		c.setLeader("m1")
 		if _, stop := c.join("n2"); stop == nil {
 			t.Error("no session was accepted in the next term")
 		}

@@ -1,6 +1,7 @@
 package dispatcher
 
 import (
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -11,7 +12,6 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	raftpb "github.com/muster/muster/proto/raft/v1"
-	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/raftstore/state"
 )
 
@@ -102,7 +102,7 @@ func (r *sessionTable) endSession(nodeID string) {
 	}
 }
 
-func (r *sessionTable) heard(nodeID string) {
+func (r *sessionTable) recordContact(nodeID string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.leases.Heard(nodeID, time.Now())
@@ -132,9 +132,9 @@ func (r *sessionTable) suspect(nodeID string) {
 	}
 }
 
-// goodbye records a graceful disconnect, unless the node has already reconnected. A host that is
+// recordDisconnect records a graceful disconnect, unless the node has already reconnected. A host that is
 // shutting down gets no grace period.
-func (r *sessionTable) goodbye(s *session) {
+func (r *sessionTable) recordDisconnect(s *session) {
 	now := time.Now()
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -145,11 +145,11 @@ func (r *sessionTable) goodbye(s *session) {
 	defer s.mu.Unlock()
 	if s.stopping {
 		r.leases.Forget(s.nodeID)
-		s.goodbye = r.statuses.putNode(shutDown(s.nodeID, now))
+		s.disconnected = r.statuses.putNode(shutDown(s.nodeID, now))
 		return
 	}
 	r.leases.Goodbye(s.nodeID, now)
-	s.goodbye = r.statuses.putNode(disconnected(s.nodeID, now))
+	s.disconnected = r.statuses.putNode(disconnected(s.nodeID, now))
 }
 
 func (r *sessionTable) acknowledge(s *session, index uint64) {
@@ -169,22 +169,27 @@ func (r *sessionTable) tick(now time.Time) time.Duration {
 	return r.leases.Tick(now)
 }
 
-// spread wakes the sessions that a plan step affects, and updates the leases. st is the state that the
+// spread marks and returns the sessions that a plan step affects, and updates the leases. st is the state that the
 // plan was built from.
-func (r *sessionTable) spread(s plan.Step, st *state.State) {
+func (r *sessionTable) spread(s plan.Step, st *state.State) (affected []*session) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.leases.SetPeriod(spec.HeartbeatPeriod(st.Cluster().GetSpec()))
-	for id, sess := range r.byNode {
-		_, own := s.Nodes[id]
-		if !own && !s.All {
+	r.leases.SetPeriod(s.HeartbeatPeriod())
+	ids := maps.Keys(s.Nodes)
+	if s.All {
+		ids = maps.Keys(r.byNode)
+	}
+	for id := range ids {
+		sess := r.byNode[id]
+		if sess == nil {
 			continue
 		}
+		_, own := s.Nodes[id]
 		sess.mu.Lock()
 		sess.due.tasks = sess.due.tasks || own
 		sess.due.shared = sess.due.shared || s.All
 		sess.mu.Unlock()
-		sess.wake.Notify()
+		affected = append(affected, sess)
 	}
 	for id := range s.Nodes {
 		if n, _ := st.Node(id); lifecycle.Connected(n) {
@@ -194,6 +199,7 @@ func (r *sessionTable) spread(s plan.Step, st *state.State) {
 	for _, id := range s.Lost {
 		r.expel(id)
 	}
+	return affected
 }
 
 // expired returns the nodes to mark down, how long they were silent, and the earliest time at which

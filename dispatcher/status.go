@@ -4,12 +4,16 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"runtime"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/clustersize"
 	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
@@ -47,9 +51,9 @@ type statusQueue struct {
 
 // nodeUpdate is a node update that has not been committed yet.
 type nodeUpdate struct {
-	seen    *raftpb.ObserveNode
-	written chan struct{} // closed once it is committed
-	held    bool          // delayed by the node's rate limit
+	seen      *raftpb.ObserveNode
+	written   chan struct{} // closed once it is committed
+	throttled bool          // delayed by the node's rate limit
 }
 
 // statusBatch is a batch that was removed from the queue and is ready to commit.
@@ -57,10 +61,10 @@ type statusBatch struct {
 	changes []*raftpb.Change
 	upTo    map[*session]uint64
 	written []chan struct{}
-	// held lists the nodes with rate-limited updates still in the queue. The again field is the time
-	// until the first of these updates may be committed.
-	held  map[string]struct{}
-	again time.Duration
+	// throttled lists the nodes with rate-limited updates still in the queue. The field named again is the time until the
+	// first of these updates may be committed.
+	throttled map[string]struct{}
+	again     time.Duration
 }
 
 // reportKey separates reports by node, so that the report from a task's own node cannot be replaced by another node's
@@ -140,7 +144,7 @@ func (q *statusQueue) drop(ids []string) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for _, id := range ids {
-		if n := q.nodes[id]; n != nil && n.held {
+		if n := q.nodes[id]; n != nil && n.throttled {
 			delete(q.nodes, id)
 		}
 	}
@@ -152,13 +156,15 @@ func (q *statusQueue) take(st *state.State, now time.Time) statusBatch {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	maps.DeleteFunc(q.spent, func(_ string, a *writeLimiter) bool { return a.full.Before(now) })
-	t := statusBatch{upTo: make(map[*session]uint64), held: make(map[string]struct{})}
+	t := statusBatch{upTo: make(map[*session]uint64), throttled: make(map[string]struct{})}
 	bytes := make(map[string]int) // size of each node's updates
-	for key, status := range q.tasks {
+	// The state indexes tasks by node, so a log entry is cheaper if it covers few nodes.
+	for _, key := range slices.SortedFunc(maps.Keys(q.tasks), func(a, b reportKey) int { return strings.Compare(a.nodeID, b.nodeID) }) {
+		status := q.tasks[key]
 		task, ok := st.Task(key.taskID)
 		if ok && advancesStatus(task, key.nodeID, status) {
 			if status.GetState() == task.GetStatus().GetState() {
-				if q.hold(key.nodeID, now, &t) {
+				if q.throttle(key.nodeID, now, &t) {
 					continue
 				}
 				bytes[key.nodeID] += proto.Size(status)
@@ -168,7 +174,7 @@ func (q *statusQueue) take(st *state.State, now time.Time) statusBatch {
 		delete(q.tasks, key)
 	}
 	for id, n := range q.nodes {
-		if n.held = q.hold(id, now, &t); n.held {
+		if n.throttled = q.throttle(id, now, &t); n.throttled {
 			continue
 		}
 		bytes[id] += proto.Size(n.seen)
@@ -177,7 +183,7 @@ func (q *statusQueue) take(st *state.State, now time.Time) statusBatch {
 		delete(q.nodes, id)
 	}
 	for s, sequence := range q.upTo {
-		if _, held := t.held[s.nodeID]; !held {
+		if _, throttled := t.throttled[s.nodeID]; !throttled {
 			t.upTo[s] = sequence
 			delete(q.upTo, s)
 		}
@@ -188,8 +194,8 @@ func (q *statusQueue) take(st *state.State, now time.Time) statusBatch {
 	return t
 }
 
-// hold reports whether a node's updates are rate-limited, and records that in t.
-func (q *statusQueue) hold(nodeID string, now time.Time, t *statusBatch) bool {
+// throttle reports whether a node's updates are rate-limited, and records that in t.
+func (q *statusQueue) throttle(nodeID string, now time.Time, t *statusBatch) bool {
 	a := q.spent[nodeID]
 	if a == nil {
 		return false
@@ -198,10 +204,10 @@ func (q *statusQueue) hold(nodeID string, now time.Time, t *statusBatch) bool {
 	if delay <= 0 {
 		return false
 	}
-	if len(t.held) == 0 || delay < t.again {
+	if len(t.throttled) == 0 || delay < t.again {
 		t.again = delay
 	}
-	t.held[nodeID] = struct{}{}
+	t.throttled[nodeID] = struct{}{}
 	return true
 }
 
@@ -252,7 +258,7 @@ func batches(changes []*raftpb.Change) (cut [][]*raftpb.Change) {
 // statusLoop commits reports and then confirms them to the workers.
 func (t *term) statusLoop(ctx context.Context) error {
 	var again <-chan time.Time
-	told := make(map[string]time.Time) // time of the last warning, by node
+	lastWarned := make(map[string]time.Time) // time of the last warning, by node
 	for {
 		select {
 		case <-ctx.Done():
@@ -266,27 +272,31 @@ func (t *term) statusLoop(ctx context.Context) error {
 				return nil
 			}
 		}
+		confirmed := 0
 		for s, sequence := range batch.upTo {
 			s.post(func(o *outbox) { o.recorded = max(o.recorded, sequence) })
+			if confirmed++; confirmed%clustersize.UpdateBurst == 0 {
+				runtime.Gosched() // see wakeGradually
+			}
 		}
 		for _, written := range batch.written {
 			close(written)
 		}
 		again = nil
-		if len(batch.held) > 0 {
-			t.logThrottled(ctx, batch.held, told)
+		if len(batch.throttled) > 0 {
+			t.logThrottled(ctx, batch.throttled, lastWarned)
 			again = time.After(batch.again)
 		}
 	}
 }
 
 // logThrottled logs a warning for each rate-limited node, at most once a minute.
-func (t *term) logThrottled(ctx context.Context, held map[string]struct{}, told map[string]time.Time) {
+func (t *term) logThrottled(ctx context.Context, throttled map[string]struct{}, lastWarned map[string]time.Time) {
 	now := time.Now()
-	maps.DeleteFunc(told, func(_ string, at time.Time) bool { return now.Sub(at) >= time.Minute })
-	for id := range held {
-		if _, ok := told[id]; !ok {
-			told[id] = now
+	maps.DeleteFunc(lastWarned, func(_ string, at time.Time) bool { return now.Sub(at) >= time.Minute })
+	for id := range throttled {
+		if _, ok := lastWarned[id]; !ok {
+			lastWarned[id] = now
 			t.log.WarnContext(ctx, "a node reports changes too often: only the latest is recorded, at a limited rate", "node", id)
 		}
 	}

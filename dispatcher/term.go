@@ -9,7 +9,6 @@ import (
 
 	"github.com/muster/muster/dispatcher/lease"
 	"github.com/muster/muster/dispatcher/plan"
-	"github.com/muster/muster/proto/spec"
 )
 
 // term is the dispatcher's state while its manager is the leader. A new term is created each time the manager becomes
@@ -37,7 +36,7 @@ func newTerm(ctx context.Context, cfg Config) *term {
 	t := &term{cfg: cfg, log: cfg.Log, done: ctx.Done(), stop: stop, statuses: newStatusQueue()}
 	t.plan.Store(plan.First(st, st.Index))
 	now := time.Now() // the leases start after the plan, which takes a while in a large cluster
-	leases := lease.New(st.Nodes(), spec.HeartbeatPeriod(st.Cluster().GetSpec()), now)
+	leases := lease.New(st.Nodes(), t.plan.Load().HeartbeatPeriod(), now)
 	leases.SetLeader(cfg.Self, now)
 	if cfg.LastLeader != nil && now.Sub(cfg.LastLeader()) > lease.Outage {
 		leases.Excuse(now)

@@ -33,8 +33,8 @@ func (s slowStore) Propose(ctx context.Context, changes ...*raftpb.Change) error
 	return s.Store.Propose(ctx, changes...)
 }
 
-// leadWith makes a third manager with that configuration the leader.
-func (c *cluster) leadWith(cfg dispatcher.Config) {
+// setLeaderWith makes a third manager with that configuration the leader.
+func (c *cluster) setLeaderWith(cfg dispatcher.Config) {
 	cfg.Leader, cfg.Log = func() string { return "" }, slog.New(slog.DiscardHandler)
 	srv := dispatcher.New(cfg)
 	c.servers["m3"] = srv
@@ -42,14 +42,14 @@ func (c *cluster) leadWith(cfg dispatcher.Config) {
 		return c.network.Serve(ctx, "m3", func(s *grpc.Server) { dispatchpb.RegisterDispatcherServiceServer(s, srv) })
 	})
 	c.depose()
-	c.lead("m3")
+	c.setLeader("m3")
 }
 
 // TestTermEndsBeforeItsFirstPlan deposes the leader while sessions are connecting.
 func TestTermEndsBeforeItsFirstPlan(t *testing.T) {
 	run(t, func(c *cluster) {
 		var wires []*rawSession
-		c.leadWith(dispatcher.Config{Store: slowStore{Store: c.store, subscribe: time.Second}})
+		c.setLeaderWith(dispatcher.Config{Store: slowStore{Store: c.store, subscribe: time.Second}})
 		for i := range 20 {
 			id := fmt.Sprint("n", i)
 			c.propose(addNode(id))
@@ -72,7 +72,7 @@ func TestTermEndsBeforeItsFirstPlan(t *testing.T) {
 func TestNodeDiesWhileItRegisters(t *testing.T) {
 	run(t, func(c *cluster) {
 		c.propose(addNode("n1"))
-		c.leadWith(dispatcher.Config{Store: slowStore{Store: c.store, propose: 100 * time.Millisecond}})
+		c.setLeaderWith(dispatcher.Config{Store: slowStore{Store: c.store, propose: 100 * time.Millisecond}})
 		c.openSession("n1", "m3").register("n1")
 		time.Sleep(50 * time.Millisecond)
 		c.network.Break("n1")
@@ -86,7 +86,7 @@ func TestNodeDiesWhileItRegisters(t *testing.T) {
 func TestLeaderNeverDeclaresItsOwnNodeDown(t *testing.T) {
 	run(t, func(c *cluster) {
 		c.propose(addNode("n1"))
-		c.leadWith(dispatcher.Config{Store: c.store, Self: "n1"})
+		c.setLeaderWith(dispatcher.Config{Store: c.store, Self: "n1"})
 		c.openSession("n1", "m3").register("n1")
 		time.Sleep(time.Second)
 		c.network.Break("n1")
@@ -112,13 +112,13 @@ func TestSilentNodeAfterAnElection(t *testing.T) {
 		t.Run(leaderless.String(), func(t *testing.T) {
 			run(t, func(c *cluster) {
 				c.propose(addNode("n1"), at("n1", "one", "192.0.2.1", clusterpb.NodeStatus_STATE_READY))
-				c.leadWith(dispatcher.Config{Store: c.store, LastLeader: func() time.Time { return time.Now().Add(-leaderless) }})
+				c.setLeaderWith(dispatcher.Config{Store: c.store, LastLeader: func() time.Time { return time.Now().Add(-leaderless) }})
 				took := c.until("n1 to get no tasks", func() bool { return c.state("n1") != clusterpb.NodeStatus_STATE_READY })
 				if took.Round(time.Second) != 6*time.Second {
 					t.Errorf("ready for %v, want 6 s", took)
 				}
 				c.depose()
-				c.lead("m2")
+				c.setLeader("m2")
 				if took += c.until("n1 to be down", c.down("n1")); took.Round(time.Second) != want {
 					t.Errorf("down after %v, want %v", took, want)
 				}
@@ -132,9 +132,9 @@ func TestSilentNodeAfterAnElection(t *testing.T) {
 func TestLeaderReusesDeadNodeAddress(t *testing.T) {
 	run(t, func(c *cluster) {
 		c.propose(addNode("n1"), addNode("n2"), at("n2", "two", "192.0.2.2", clusterpb.NodeStatus_STATE_READY))
-		c.leadWith(dispatcher.Config{Store: c.store, Self: "n1"})
+		c.setLeaderWith(dispatcher.Config{Store: c.store, Self: "n1"})
 		w := c.openSession("n1", "m3")
-		w.say(&dispatchpb.SessionRequest{Kind: &dispatchpb.SessionRequest_Register{Register: &dispatchpb.Register{
+		w.send(&dispatchpb.SessionRequest{Kind: &dispatchpb.SessionRequest_Register{Register: &dispatchpb.Register{
 			Description: &clusterpb.NodeDescription{Hostname: "n1", DataAddr: "192.0.2.2"},
 		}}})
 		if err := w.ended(); !errdefs.IsFailedPrecondition(err) {
@@ -151,7 +151,7 @@ func TestLeaderReusesDeadNodeAddress(t *testing.T) {
 func TestLeaderWorkerReconnectsDuringUnwellWrite(t *testing.T) {
 	run(t, func(c *cluster) {
 		c.propose(addNode("n1"))
-		c.leadWith(dispatcher.Config{Store: slowStore{Store: c.store, propose: 2 * time.Second}, Self: "n1"})
+		c.setLeaderWith(dispatcher.Config{Store: slowStore{Store: c.store, propose: 2 * time.Second}, Self: "n1"})
 		c.openSession("n1", "m3").register("n1")
 		c.until("a session", func() bool { return c.servers["m3"].Connected("n1") })
 		c.until("its lease to expire", func() bool { return !c.servers["m3"].Connected("n1") })

@@ -61,9 +61,9 @@ func twoTasks(t *testing.T) *state.State {
 		state.AssignTask("a", "n1", nil), state.AssignTask("b", "n2", nil))
 }
 
-// TestFrequentNodeUpdatesAreRateLimited checks that a node with constant updates of any kind
-// causes few writes. Its latest update is eventually written. Its task states and other nodes'
-// updates are written immediately, and a warning names the node.
+// TestFrequentNodeUpdatesAreRateLimited checks that a node that continuously sends updates of any kind causes few
+// writes. Its latest update is eventually written. Its task states and other nodes' updates are written immediately,
+// and a warning names the node.
 func TestFrequentNodeUpdatesAreRateLimited(t *testing.T) {
 	const minute, gap = time.Minute, time.Millisecond
 	describe := func(q *statusQueue, i int) {
@@ -95,7 +95,7 @@ func TestFrequentNodeUpdatesAreRateLimited(t *testing.T) {
 			}})
 		},
 	}
-	for name, say := range tests {
+	for name, send := range tests {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				st := &fakeStore{st: twoTasks(t)}
@@ -109,10 +109,10 @@ func TestFrequentNodeUpdatesAreRateLimited(t *testing.T) {
 
 				i := 0
 				for start := time.Now(); time.Since(start) < minute; i++ {
-					say(tm, n1, i)
+					send(tm, n1, i)
 					time.Sleep(gap)
 				}
-				say(tm, n1, i)
+				send(tm, n1, i)
 				synctest.Wait()
 				if n := st.attemptCount(); n < 100 || n > 150 {
 					t.Errorf("%d writes in a minute, want about 140", n)

@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"log/slog"
+	"time"
 
 	"google.golang.org/grpc"
 
@@ -59,4 +60,7 @@ type Config struct {
 
 	// leaving is set when the session is opened only to send the Goodbye.
 	leaving bool
+	// slack extends the timeouts for opening a session. The managers of a large cluster are busy after an election,
+	// and an attempt that is abandoned and repeated would add to their load.
+	slack time.Duration
 }

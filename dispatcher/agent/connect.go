@@ -39,12 +39,12 @@ type client = grpc.BidiStreamingClient[dispatchpb.SessionRequest, dispatchpb.Ses
 func dial(ctx context.Context, cfg Config, addr string, conn *grpc.ClientConn) (*managerStream, error) {
 	own, end := context.WithCancel(context.WithoutCancel(ctx))
 	l := &managerStream{addr: addr, conn: conn, reused: conn != nil, cancel: end}
-	waiting, cancel := context.WithTimeout(ctx, connectTimeout)
+	waiting, cancel := context.WithTimeout(ctx, connectTimeout+cfg.slack)
 	defer cancel()
 	stop := context.AfterFunc(waiting, l.cancel)
 	err := l.open(own, cfg)
 	if !stop() {
-		err = fmt.Errorf("no response within %v: %w", connectTimeout, errdefs.ErrUnavailable)
+		err = fmt.Errorf("no response within %v: %w", connectTimeout+cfg.slack, errdefs.ErrUnavailable)
 	}
 	if err != nil {
 		l.close()
@@ -59,7 +59,7 @@ func (l *managerStream) open(ctx context.Context, cfg Config) (err error) {
 			return err
 		}
 	}
-	const maxAssignments = call.MaxMessage + spec.MaxHosts*spec.MaxKeyPair // a full set has the certificate of every host
+	const maxAssignments = call.MaxMessage + spec.MaxHosts*spec.MaxKeyPair // a full set has every HTTP certificate
 	l.stream, err = dispatchpb.NewDispatcherServiceClient(l.conn).Session(ctx, grpc.MaxCallRecvMsgSize(maxAssignments))
 	return err
 }
@@ -78,6 +78,8 @@ type connection struct {
 	cfg     Config
 	applier *applier
 	idle    *idleConns
+	// settings are the last ones that the session has delivered, or nil.
+	settings *dispatchpb.Settings
 }
 
 // run registers, exchanges messages until either side ends the session, and closes the stream. It calls
@@ -100,14 +102,14 @@ func (c *connection) run(ctx context.Context, registered func()) error {
 	c.cfg.Handler.Connected(connected, c.conn)
 
 	in := make(chan *dispatchpb.SessionResponse)
-	ended := make(chan error, 1)
+	done := make(chan error, 1)
 	reading := make(chan struct{})
 	go func() {
 		defer close(reading)
-		ended <- receive(c.stream, in)
+		done <- receive(c.stream, in)
 	}()
 	out := newSender(c.stream, c.cfg.Log)
-	err = c.runSession(ctx, out, in, ended, reg.GetHeartbeatPeriod().AsDuration())
+	err = c.runSession(ctx, out, in, done, reg.GetHeartbeatPeriod().AsDuration())
 	c.cancel() // unblocks a pending Send or Recv
 	out.stop()
 	<-reading
@@ -121,6 +123,7 @@ func (c *connection) register(ctx context.Context) (*dispatchpb.Registered, erro
 	if c.reused {
 		limit = connectTimeout // the reused connection may be dead
 	}
+	limit += c.cfg.slack
 	waiting, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	stop := context.AfterFunc(waiting, c.cancel)

@@ -19,15 +19,15 @@ const retryMin, retryMax = 100 * time.Millisecond, 2 * time.Second
 // Goodbye before it returns. It waits, with a timeout, until a manager has recorded the Goodbye.
 func Run(ctx context.Context, cfg Config) error {
 	t := newApplier(cfg.Handler)
-	var taking sync.WaitGroup
-	taking.Go(func() { t.run(ctx) })
-	defer taking.Wait()
+	var wg sync.WaitGroup
+	wg.Go(func() { t.run(ctx) })
+	defer wg.Wait()
 	retry := wait.Jittered(retryMin, retryMax).WithFactor(2)
-	f := &finder{cfg: cfg, applier: t, told: make(map[string]string)}
+	f := &finder{cfg: cfg, applier: t, lastLogged: make(map[string]string)}
 	defer f.idle.clear()
 	known := cfg.Registered
 	for ctx.Err() == nil {
-		began := time.Now()
+		start := time.Now()
 		ok, err := f.round(ctx)
 		known = known || ok
 		if ctx.Err() != nil && err == nil {
@@ -35,13 +35,13 @@ func Run(ctx context.Context, cfg Config) error {
 		}
 		if ok {
 			retry.Reset()
-			began = time.Now()
+			start = time.Now()
 		}
 		select {
 		case <-ctx.Done():
 		case <-cfg.Superseded:
 			retry.Reset()
-		case <-time.After(max(retryMin, retry.Next()-time.Since(began))):
+		case <-time.After(max(retryMin, retry.Next()-time.Since(start))):
 		}
 	}
 	if known {
@@ -54,7 +54,7 @@ const (
 	// disconnectTimeout limits how long a stopping daemon searches for a manager to record its Goodbye.
 	disconnectTimeout = 2 * time.Second
 	// electionTimeout replaces disconnectTimeout once a manager has responded with a redirect. It exceeds lease.Outage,
-	// so the Goodbye gets through if the election takes less than lease.Outage. If the election takes longer, no
+	// so the Goodbye gets through after an election that is shorter than lease.Outage. If the election takes longer, no
 	// Goodbye is needed, because the new leader assumes that a silent node has stopped on purpose.
 	electionTimeout = 5 * time.Second
 )
@@ -65,23 +65,24 @@ const (
 func disconnect(ctx context.Context, f *finder) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
-	began, giveUp := time.Now(), time.AfterFunc(disconnectTimeout, cancel)
+	start, giveUp := time.Now(), time.AfterFunc(disconnectTimeout, cancel)
 	defer giveUp.Stop()
 	removed := false
-	f.cfg.leaving = true
+	f.cfg.leaving, f.cfg.slack = true, 0 // there is no time to wait for a manager that may be dead
 	f.cfg.Refused = func(error) { removed = true; cancel() }
-	f.redirected = func() { giveUp.Reset(electionTimeout - time.Since(began)) }
+	f.redirected = func() { giveUp.Reset(electionTimeout - time.Since(start)) }
 	for ctx.Err() == nil {
 		if _, err := f.round(ctx); err == nil || removed {
 			return
 		}
 		wait.Sleep(ctx, retryMin)
 	}
-	f.cfg.Log.Warn("no manager recorded this daemon's shutdown: the node may be marked down", "within", time.Since(began).Round(time.Second))
+	f.cfg.Log.Warn("no manager recorded this daemon's shutdown: the node may be marked down", "within", time.Since(start).Round(time.Second))
 }
 
-// order returns the managers to try: the local one first, then the others shuffled. The manager that did not respond
-// comes last, because waiting for it would delay the node's session with another manager.
+// order returns the managers to try: the local one first, then the others shuffled. The manager named by the silent
+// argument did not respond before. It comes last, because waiting for it would delay the node's session with another
+// manager.
 func order(local, silent string, managers []string) []string {
 	others := slices.Clone(managers)
 	rand.Shuffle(len(others), func(i, j int) { others[i], others[j] = others[j], others[i] }) //nolint:gosec // load balancing, not security-sensitive

@@ -8,8 +8,10 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/muster/muster/dispatcher/agent"
+	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 )
 
 // TestFindsTheLeader checks which managers are dialed, and in which order, until one accepts the
@@ -186,7 +188,8 @@ func TestRedirectLoopIsRateLimited(t *testing.T) {
 		defer s.manager("m2", redirectingManager("m1"))()
 		defer s.run(nil, "m1", "m2")()
 		time.Sleep(time.Minute)
-		// Each round opens at most three connections, starting from each of the two managers.
+		// In a round, the node starts once from each of the two managers, and opens at most three connections each
+		// time.
 		if n := len(strings.Fields(s.dials())); n > 60*6 {
 			t.Errorf("%d connections in a minute", n)
 		}
@@ -214,6 +217,45 @@ func TestDialFails(t *testing.T) {
 		defer stop()
 		if m2.connected() != 1 {
 			t.Error("the other manager has no session")
+		}
+	})
+}
+
+// TestOnlyLargeClustersDelayReconnects moves the leadership in two clusters with a long heartbeat period.
+func TestOnlyLargeClustersDelayReconnects(t *testing.T) {
+	for window, want := range map[time.Duration]int{0: 1, 1000 * time.Hour: 0} {
+		runScene(t, func(s *scene) {
+			m1, m2 := &manager{}, &manager{}
+			defer s.manager("m1", m1)()
+			defer s.manager("m2", m2)()
+			defer s.run(nil, "m1")()
+			settings := &dispatchpb.Settings{HeartbeatPeriod: durationpb.New(5 * time.Second), ReconnectWindow: durationpb.New(window)}
+			m1.send(assignments(&dispatchpb.Assignments{Index: 7, Full: true, Settings: settings}))
+			m1.send(redirect("m2"))
+			time.Sleep(time.Millisecond)
+			if got := m2.connected(); got != want {
+				t.Errorf("window %v: %d sessions with the new leader, want %d", window, got, want)
+			}
+		})
+	}
+}
+
+// TestGoodbyeSkipsDeadManagerInLargeCluster stops a node that is waiting to reconnect. One manager is dead.
+func TestGoodbyeSkipsDeadManagerInLargeCluster(t *testing.T) {
+	runScene(t, func(s *scene) {
+		m1, known := &manager{}, &list{addrs: []string{"m1"}}
+		defer s.manager("m1", m1)()
+		stop := s.run(func(c *agent.Config) { c.Managers = known.get })
+		defer stop()
+		s.network.Stall("n1", "m2")
+		defer s.network.Heal("n1")
+		known.set("m1", "m2")
+		m1.send(assignments(&dispatchpb.Assignments{Index: 7, Full: true, Settings: &dispatchpb.Settings{ReconnectWindow: durationpb.New(time.Hour)}}))
+		time.Sleep(time.Millisecond)
+		s.network.Break("n1", "m1") // the node now tries m1 last
+		time.Sleep(time.Millisecond)
+		if stop(); !m1.receivedGoodbye() {
+			t.Error("the node stopped without announcing it")
 		}
 	})
 }

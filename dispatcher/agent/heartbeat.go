@@ -17,41 +17,41 @@ const maxMissedHeartbeats = 3
 // heartbeater exchanges heartbeats, so that each side of a session can detect that the other is
 // alive.
 type heartbeater struct {
-	out    *sender
-	period time.Duration
-	beat   *time.Ticker
-	heard  time.Time
-	missed int // heartbeats sent since the last message was received
-	owed   int // heartbeats that were not echoed yet
+	out          *sender
+	period       time.Duration
+	beat         *time.Ticker
+	lastReceived time.Time
+	missed       int // heartbeats sent since the last message was received
+	outstanding  int // heartbeats that were not echoed yet
 }
 
 func newHeartbeater(out *sender, period time.Duration) *heartbeater {
 	if period <= 0 {
 		period = time.Second
 	}
-	return &heartbeater{out: out, period: period, beat: time.NewTicker(period), heard: time.Now()}
+	return &heartbeater{out: out, period: period, beat: time.NewTicker(period), lastReceived: time.Now()}
 }
 
 // send sends a heartbeat, unless the manager has been silent for too long.
 func (p *heartbeater) send() error {
 	if p.missed >= maxMissedHeartbeats {
-		return fmt.Errorf("no response for %v: %w", time.Since(p.heard).Round(time.Millisecond), errdefs.ErrUnavailable)
+		return fmt.Errorf("no response for %v: %w", time.Since(p.lastReceived).Round(time.Millisecond), errdefs.ErrUnavailable)
 	}
 	p.missed++
-	p.owed++
+	p.outstanding++
 	p.out.put(heartbeat())
 	return nil
 }
 
 // recordMessage records that a message was received, and reports whether it was only a heartbeat.
 func (p *heartbeater) recordMessage(msg *dispatchpb.SessionResponse) bool {
-	p.heard, p.missed = time.Now(), 0
+	p.lastReceived, p.missed = time.Now(), 0
 	if msg.GetHeartbeat() != nil {
-		if p.owed > 0 {
-			p.owed--
+		if p.outstanding > 0 {
+			p.outstanding--
 		} else {
 			// This is not an echo: the manager requests an immediate heartbeat.
-			p.owed++
+			p.outstanding++
 			p.out.put(heartbeat())
 		}
 		return true

@@ -5,8 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math/rand/v2"
 
 	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/internal/wait"
+	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 )
 
 // maxRedirects limits the number of consecutive redirects.
@@ -20,8 +24,8 @@ type finder struct {
 	// redirected, if set, is called for every redirect.
 	redirected func()
 
-	silent string            // the last manager that did not respond
-	told   map[string]string // the last reason logged, by manager
+	silent     string            // the last manager that did not respond
+	lastLogged map[string]string // the last reason logged, by manager
 }
 
 var errNoManager = errors.New("no known manager address")
@@ -29,15 +33,15 @@ var errNoManager = errors.New("no known manager address")
 // round tries each manager once until one accepts the session, and returns when that session ends.
 // ok reports whether a manager accepted. err is the result of the session, or of the last attempt.
 func (f *finder) round(ctx context.Context) (ok bool, err error) {
-	dialing, settle := context.WithCancel(ctx)
-	defer settle()
+	dialing, stopDialing := context.WithCancel(ctx)
+	defer stopDialing()
 	cfg := f.cfg // copy: an attempt may outlast the round, and disconnect changes f.cfg
 	connect := func(ctx context.Context, addr string) (*managerStream, error) {
 		return dial(ctx, cfg, addr, f.idle.take(addr))
 	}
 	err = errNoManager
-	for a := range Beside(dialing, order(f.cfg.Local, f.silent, f.cfg.Managers()), connect, (*managerStream).close) {
-		if ok, err = f.follow(ctx, a, settle); ok {
+	for a := range staggered(dialing, connectStagger+cfg.slack/2, order(f.cfg.Local, f.silent, f.cfg.Managers()), connect, (*managerStream).close) {
+		if ok, err = f.follow(ctx, a, stopDialing); ok {
 			return true, err // start a new round, because the managers may have changed
 		}
 	}
@@ -50,16 +54,17 @@ func (f *finder) round(ctx context.Context) (ok bool, err error) {
 // follow runs a session with the manager that was reached, following its redirects. ok reports whether
 // a manager accepted the session. The settled callback is called when that happens.
 func (f *finder) follow(ctx context.Context, a Attempt[*managerStream], settled func()) (ok bool, err error) {
-	for asked := 1; ; asked++ {
+	for attempts := 1; ; attempts++ {
 		if err = a.Err; err == nil {
 			c := &connection{managerStream: a.Conn, cfg: f.cfg, applier: f.applier, idle: &f.idle}
 			err = c.run(ctx, func() {
 				ok = true
-				clear(f.told)
+				clear(f.lastLogged)
 				settled()
 			})
+			f.stagger(ctx, c.settings)
 		}
-		f.ended(ctx, a.Addr, err)
+		f.recordFailure(ctx, a.Addr, err)
 		var r redirected
 		if !errors.As(err, &r) {
 			if !ok && ctx.Err() == nil && f.cfg.Failed != nil {
@@ -70,7 +75,7 @@ func (f *finder) follow(ctx context.Context, a Attempt[*managerStream], settled 
 		if f.redirected != nil {
 			f.redirected()
 		}
-		if r.leader == "" || r.leader == a.Addr || asked == maxRedirects || ctx.Err() != nil {
+		if r.leader == "" || r.leader == a.Addr || attempts == maxRedirects || ctx.Err() != nil {
 			return ok, err
 		}
 		a.Addr = r.leader
@@ -78,16 +83,27 @@ func (f *finder) follow(ctx context.Context, a Attempt[*managerStream], settled 
 	}
 }
 
-// ended records and logs why this node has no session with the manager.
-func (f *finder) ended(ctx context.Context, addr string, err error) {
+// stagger delays the worker's next connection attempt by a random part of the reconnect window of its last session. The
+// nodes of a large cluster must not all start their handshakes with the next leader together.
+func (f *finder) stagger(ctx context.Context, settings *dispatchpb.Settings) {
+	if settings == nil || f.cfg.Local != "" {
+		return
+	}
+	if f.cfg.slack = settings.GetReconnectWindow().AsDuration(); f.cfg.slack > 0 {
+		wait.Sleep(ctx, rand.N(f.cfg.slack)) //nolint:gosec // load balancing, not security-sensitive
+	}
+}
+
+// recordFailure records and logs why this node has no session with the manager.
+func (f *finder) recordFailure(ctx context.Context, addr string, err error) {
 	if errdefs.IsPermissionDenied(err) && f.cfg.Refused != nil {
 		f.cfg.Refused(err)
 	}
 	level := slog.LevelDebug
 	if !errors.As(err, &redirected{}) {
 		f.silent = addr
-		if reason := fmt.Sprint(err); reason != f.told[addr] { // skip repeats
-			f.told[addr], level = reason, slog.LevelInfo
+		if reason := fmt.Sprint(err); reason != f.lastLogged[addr] { // skip repeats
+			f.lastLogged[addr], level = reason, slog.LevelInfo
 		}
 	}
 	f.cfg.Log.Log(ctx, level, "session ended", "addr", addr, "err", err)

@@ -37,6 +37,8 @@ func runScene(t *testing.T, f func(*scene)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		s := &scene{t: t, network: dispatchertest.NewNetwork(), node: dispatchertest.NewWorker("n1"), start: time.Now()}
+		// A stopping agent may open one more session, whose scripted manager then still sleeps.
+		defer time.Sleep(time.Minute)
 		defer s.wg.Wait()
 		f(s)
 	})
@@ -99,7 +101,7 @@ type manager struct {
 	mu       sync.Mutex
 	sessions int
 	beats    int
-	heard    []*dispatchpb.SessionRequest
+	received []*dispatchpb.SessionRequest
 	out      chan *dispatchpb.SessionResponse // outgoing messages of the last session
 }
 
@@ -134,15 +136,15 @@ func (m *manager) Session(str stream) error {
 	if err := str.Send(registered()); err != nil {
 		return err
 	}
-	ended := make(chan error, 1)
-	go func() { ended <- m.listen(str, out) }()
+	done := make(chan error, 1)
+	go func() { done <- m.listen(str, out) }()
 	for {
 		select {
 		case msg := <-out:
 			if err := str.Send(msg); err != nil {
 				return err
 			}
-		case err := <-ended:
+		case err := <-done:
 			return err
 		}
 	}
@@ -161,7 +163,7 @@ func (m *manager) listen(str stream, out chan<- *dispatchpb.SessionResponse) err
 		}
 		m.mu.Lock()
 		if msg.GetHeartbeat() == nil {
-			m.heard = append(m.heard, msg)
+			m.received = append(m.received, msg)
 		} else if m.beats++; !m.silent {
 			out <- heartbeat()
 		}
@@ -172,25 +174,25 @@ func (m *manager) listen(str stream, out chan<- *dispatchpb.SessionResponse) err
 	}
 }
 
-// say sends a message in the last session.
-func (m *manager) say(msg *dispatchpb.SessionResponse) {
+// send sends a message in the last session.
+func (m *manager) send(msg *dispatchpb.SessionResponse) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.out <- msg
 }
 
 // view returns the session and heartbeat counts, and the node's other messages.
-func (m *manager) view() (sessions, beats int, heard []*dispatchpb.SessionRequest) {
+func (m *manager) view() (sessions, beats int, received []*dispatchpb.SessionRequest) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.sessions, m.beats, slices.Clone(m.heard)
+	return m.sessions, m.beats, slices.Clone(m.received)
 }
 
 func (m *manager) connected() int { n, _, _ := m.view(); return n }
 
-func (m *manager) saidGoodbye() bool {
-	_, _, heard := m.view()
-	return slices.ContainsFunc(heard, func(msg *dispatchpb.SessionRequest) bool { return msg.GetGoodbye() != nil })
+func (m *manager) receivedGoodbye() bool {
+	_, _, received := m.view()
+	return slices.ContainsFunc(received, func(msg *dispatchpb.SessionRequest) bool { return msg.GetGoodbye() != nil })
 }
 
 // redirectingManager returns a follower that redirects to leader.

@@ -27,10 +27,10 @@ func KeepaliveParams() grpc.DialOption {
 }
 
 // runSession exchanges messages until the session ends.
-func (c *connection) runSession(ctx context.Context, out *sender, in <-chan *dispatchpb.SessionResponse, ended <-chan error, period time.Duration) error {
+func (c *connection) runSession(ctx context.Context, out *sender, in <-chan *dispatchpb.SessionResponse, done <-chan error, period time.Duration) error {
 	out.put(c.cfg.Handler.Outgoing()...)
 	if c.cfg.leaving {
-		return c.leave(ctx, out, in, ended)
+		return c.leave(ctx, out, in, done)
 	}
 	p := newHeartbeater(out, period)
 	defer p.beat.Stop()
@@ -40,8 +40,8 @@ func (c *connection) runSession(ctx context.Context, out *sender, in <-chan *dis
 		work, oldest := behind.next()
 		select {
 		case <-ctx.Done():
-			return c.leave(context.WithoutCancel(ctx), out, in, ended)
-		case err := <-ended:
+			return c.leave(context.WithoutCancel(ctx), out, in, done)
+		case err := <-done:
 			return fmt.Errorf("session with manager %s: %w", c.addr, err)
 		case <-c.cfg.Superseded:
 			return fmt.Errorf("manager %s may predate a cluster recovery: %w", c.addr, errdefs.ErrUnavailable)
@@ -72,6 +72,7 @@ func (c *connection) runSession(ctx context.Context, out *sender, in <-chan *dis
 func (c *connection) take(msg *dispatchpb.SessionResponse, behind *backlog) error {
 	switch k := msg.GetKind().(type) {
 	case *dispatchpb.SessionResponse_Assignments:
+		c.settings = k.Assignments.GetSettings()
 		behind.put(k.Assignments)
 	case *dispatchpb.SessionResponse_Recorded:
 		c.cfg.Handler.Recorded(k.Recorded.GetSequence())
@@ -87,7 +88,7 @@ func (c *connection) take(msg *dispatchpb.SessionResponse, behind *backlog) erro
 
 // leave announces that the daemon is stopping and waits until that is recorded. The manager then
 // closes the session. A manager that steps down meanwhile sends a redirect instead.
-func (c *connection) leave(ctx context.Context, out *sender, in <-chan *dispatchpb.SessionResponse, ended <-chan error) error {
+func (c *connection) leave(ctx context.Context, out *sender, in <-chan *dispatchpb.SessionResponse, done <-chan error) error {
 	out.put(&dispatchpb.SessionRequest{Kind: &dispatchpb.SessionRequest_Goodbye{Goodbye: &dispatchpb.Goodbye{}}})
 	out.closeSend()
 	ctx, cancel := context.WithTimeout(ctx, goodbyeTimeout)
@@ -98,7 +99,7 @@ func (c *connection) leave(ctx context.Context, out *sender, in <-chan *dispatch
 			if r := msg.GetRedirect(); r != nil {
 				return redirected{leader: r.GetLeaderAddr()}
 			}
-		case err := <-ended:
+		case err := <-done:
 			if errors.Is(err, io.EOF) {
 				return nil
 			}

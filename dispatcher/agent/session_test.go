@@ -23,17 +23,17 @@ func TestMessagesReachTheHandler(t *testing.T) {
 		m1 := &manager{}
 		defer s.manager("m1", m1)()
 		defer s.run(nil, "m1")()
-		m1.say(assignments(&dispatchpb.Assignments{Index: 7, Full: true}))
-		m1.say(&dispatchpb.SessionResponse{Kind: &dispatchpb.SessionResponse_Recorded{Recorded: &dispatchpb.StatusesRecorded{Sequence: 3}}})
-		m1.say(&dispatchpb.SessionResponse{Kind: &dispatchpb.SessionResponse_Logs{Logs: &dispatchpb.LogSubscription{Id: "l"}}})
+		m1.send(assignments(&dispatchpb.Assignments{Index: 7, Full: true}))
+		m1.send(&dispatchpb.SessionResponse{Kind: &dispatchpb.SessionResponse_Recorded{Recorded: &dispatchpb.StatusesRecorded{Sequence: 3}}})
+		m1.send(&dispatchpb.SessionResponse{Kind: &dispatchpb.SessionResponse_Logs{Logs: &dispatchpb.LogSubscription{Id: "l"}}})
 		synctest.Wait()
 		v := s.node.View()
 		if v.Index != 7 || v.Recorded != 3 || len(v.Logs) != 1 || v.Logs[0].GetId() != "l" {
 			t.Errorf("the handler received index %d, recorded %d and logs %v; want 7, 3 and one subscription", v.Index, v.Recorded, v.Logs)
 		}
-		_, _, heard := m1.view()
-		if len(heard) != 1 || heard[0].GetAcknowledge().GetIndex() != 7 {
-			t.Errorf("the manager received %v, want an acknowledgement of index 7", heard)
+		_, _, received := m1.view()
+		if len(received) != 1 || received[0].GetAcknowledge().GetIndex() != 7 {
+			t.Errorf("the manager received %v, want an acknowledgement of index 7", received)
 		}
 	})
 }
@@ -55,12 +55,12 @@ func TestHeartbeats(t *testing.T) {
 			t.Errorf("%d heartbeats in a minute, want one a second", n)
 		}
 		// An unsolicited heartbeat from the manager is a probe that the node must respond to.
-		m1.say(heartbeat())
+		m1.send(heartbeat())
 		if n := count(10 * time.Millisecond); n != 1 {
 			t.Errorf("%d heartbeats immediately after a request for one, want 1", n)
 		}
 		settings := &dispatchpb.Settings{HeartbeatPeriod: durationpb.New(5 * time.Second)}
-		m1.say(assignments(&dispatchpb.Assignments{Index: 7, Full: true, Settings: settings}))
+		m1.send(assignments(&dispatchpb.Assignments{Index: 7, Full: true, Settings: settings}))
 		if n := count(61 * time.Second); n != 12 {
 			t.Errorf("%d heartbeats in a minute, want one every 5s after the period changed", n)
 		}
@@ -150,13 +150,13 @@ type resender struct {
 	*dispatchertest.Worker
 	mu       sync.Mutex
 	recorded uint64
-	said     bool
+	sent     bool
 	due      chan struct{}
 }
 
 func (r *resender) Connected(ctx context.Context, conn grpc.ClientConnInterface) {
 	r.mu.Lock()
-	r.said = false
+	r.sent = false
 	r.mu.Unlock()
 	r.Worker.Connected(ctx, conn)
 }
@@ -164,10 +164,10 @@ func (r *resender) Connected(ctx context.Context, conn grpc.ClientConnInterface)
 func (r *resender) Outgoing() []*dispatchpb.SessionRequest {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.said || r.recorded >= 1 {
+	if r.sent || r.recorded >= 1 {
 		return nil
 	}
-	r.said = true
+	r.sent = true
 	return []*dispatchpb.SessionRequest{{Kind: &dispatchpb.SessionRequest_Statuses{Statuses: &dispatchpb.ReportStatuses{
 		Sequence: 1, Reports: []*dispatchpb.TaskReport{{TaskId: "t1"}},
 	}}}}
@@ -190,8 +190,8 @@ func TestUnrecordedReportsAreResent(t *testing.T) {
 		node := &resender{Worker: s.node, due: make(chan struct{})}
 		defer s.run(func(c *agent.Config) { c.Handler = node }, "m1")()
 		reports := func() (n int) {
-			_, _, heard := m1.view()
-			for _, msg := range heard {
+			_, _, received := m1.view()
+			for _, msg := range received {
 				n += len(msg.GetStatuses().GetReports())
 			}
 			return n
@@ -201,7 +201,7 @@ func TestUnrecordedReportsAreResent(t *testing.T) {
 				t.Fatalf("session %d: %d sessions with %d reports in all", session, m1.connected(), reports())
 			}
 			if session == 3 {
-				m1.say(&dispatchpb.SessionResponse{Kind: &dispatchpb.SessionResponse_Recorded{Recorded: &dispatchpb.StatusesRecorded{Sequence: 1}}})
+				m1.send(&dispatchpb.SessionResponse{Kind: &dispatchpb.SessionResponse_Recorded{Recorded: &dispatchpb.StatusesRecorded{Sequence: 1}}})
 				synctest.Wait()
 			}
 			s.network.Break("n1")
@@ -243,18 +243,18 @@ func (f *failingHandler) Register(ctx context.Context) (*dispatchpb.Register, er
 // starts soon.
 func TestSessionRestartsAfterError(t *testing.T) {
 	empty := &dispatchpb.SessionResponse{}
-	first := func(answer *dispatchpb.SessionResponse) func(stream) error {
+	first := func(resp *dispatchpb.SessionResponse) func(stream) error {
 		return func(str stream) error {
 			if _, err := str.Recv(); err != nil {
 				return err
 			}
-			return str.Send(answer)
+			return str.Send(resp)
 		}
 	}
 	tests := map[string]struct {
 		m1       *manager
 		handler  func(*dispatchertest.Worker) agent.Handler
-		say      *dispatchpb.SessionResponse
+		msg      *dispatchpb.SessionResponse
 		sessions int // sessions opened at m1 within a second
 		accepted int // accepted sessions among them
 	}{
@@ -276,8 +276,8 @@ func TestSessionRestartsAfterError(t *testing.T) {
 						c.Handler = tt.handler(s.node)
 					}
 				}, "m1")()
-				if tt.say != nil {
-					tt.m1.say(tt.say)
+				if tt.msg != nil {
+					tt.m1.send(tt.msg)
 				}
 				time.Sleep(time.Second)
 				sessions, accepted := tt.m1.connected(), s.node.View().Sessions
@@ -297,7 +297,7 @@ func TestNewLeaderIsFollowed(t *testing.T) {
 		defer s.manager("m1", m1)()
 		defer s.manager("m2", m2)()
 		defer s.run(nil, "m1")()
-		m1.say(redirect("m2"))
+		m1.send(redirect("m2"))
 		synctest.Wait()
 		if m2.connected() != 1 || s.node.View().Sessions != 2 {
 			t.Error("the node did not connect to the new leader immediately")
@@ -347,15 +347,15 @@ func TestHeartbeatsContinueWhileHandlerBlocks(t *testing.T) {
 		defer s.run(nil, "m1")()
 		thaw := s.node.Slow()
 		for i := range 30 {
-			m1.say(assignments(&dispatchpb.Assignments{Index: uint64(i), Full: true}))
+			m1.send(assignments(&dispatchpb.Assignments{Index: uint64(i), Full: true}))
 			time.Sleep(time.Second)
 		}
 		if sessions, beats, _ := m1.view(); sessions != 1 || beats < 29 {
 			t.Errorf("%d sessions and %d heartbeats in 30 s", sessions, beats)
 		}
-		m1.say(redirect("m2"))
+		m1.send(redirect("m2"))
 		synctest.Wait()
-		m2.say(assignments(&dispatchpb.Assignments{Index: 99, Full: true}))
+		m2.send(assignments(&dispatchpb.Assignments{Index: 99, Full: true}))
 		time.Sleep(10 * time.Second)
 		if sessions, beats, _ := m2.view(); sessions != 1 || beats < 9 {
 			t.Errorf("%d sessions and %d heartbeats with the next leader", sessions, beats)
@@ -377,7 +377,7 @@ func TestLaggingNodeStartsNewSession(t *testing.T) {
 		defer s.run(nil, "m1")()
 		thaw := s.node.Slow()
 		for i := range 30 {
-			m1.say(assignments(&dispatchpb.Assignments{Index: uint64(i), Full: true}))
+			m1.send(assignments(&dispatchpb.Assignments{Index: uint64(i), Full: true}))
 			synctest.Wait()
 		}
 		thaw()
@@ -392,7 +392,7 @@ func TestGoodbye(t *testing.T) {
 	tests := map[string]struct {
 		m1       *manager
 		stall    bool
-		said     bool
+		sent     bool
 		min, max time.Duration // bounds on the time to stop
 	}{
 		"recorded immediately": {&manager{}, false, true, 0, 0},
@@ -412,8 +412,8 @@ func TestGoodbye(t *testing.T) {
 					s.network.Stall("n1")
 				}
 				took := stop()
-				if tt.m1.saidGoodbye() != tt.said || took < tt.min || took > tt.max {
-					t.Errorf("graceful disconnect = %v after %v, want %v after %v to %v", tt.m1.saidGoodbye(), took, tt.said, tt.min, tt.max)
+				if tt.m1.receivedGoodbye() != tt.sent || took < tt.min || took > tt.max {
+					t.Errorf("graceful disconnect = %v after %v, want %v after %v to %v", tt.m1.receivedGoodbye(), took, tt.sent, tt.min, tt.max)
 				}
 				s.network.Heal("n1")
 			})

@@ -16,8 +16,8 @@ const (
 // trackedConn is a connection that runs callbacks when it is closed.
 type trackedConn struct {
 	net.Conn
-	// refused is set if the handshake failed after the peer presented a certificate.
-	refused bool
+	// rejected is set if the handshake failed after the peer presented a certificate.
+	rejected bool
 
 	mu     sync.Mutex
 	onOver []func()

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"runtime"
 	"sync"
 	"time"
 
@@ -23,14 +24,17 @@ const (
 )
 
 const (
-	// handshakeTimeout limits a handshake together with the wait for the protocol's server to accept
-	// the connection.
+	// handshakeTimeout limits the combined time for the handshake and for the protocol's server to accept the
+	// connection.
 	handshakeTimeout = 5 * time.Second
 
 	// maxAnonymous and maxAnonymousPerAddr limit concurrent connections from peers without a
 	// certificate, in total and per address.
 	maxAnonymous, maxAnonymousPerAddr = 128, 16
 
+	// acceptBurst is the number of connections after which the listener yields to other goroutines. If the CPUs are busy,
+	// connections then wait in the kernel's backlog, and their handshakes do not delay raft's heartbeats.
+	acceptBurst = 8
 	// acceptRetry is the delay after the system ran out of file descriptors.
 	acceptRetry = 50 * time.Millisecond
 )
@@ -46,16 +50,16 @@ type Listener struct {
 	config *tls.Config
 	log    *slog.Logger
 	byALPN map[string]*protocolListener
-	// strangers receives the gRPC connections of peers without a certificate. If it is nil, they go
+	// unauthenticated receives the gRPC connections of peers without a certificate. If it is nil, they go
 	// to byALPN.
-	strangers *protocolListener
-	users     *users // nil if users are not served
+	unauthenticated *protocolListener
+	users           *users // nil if users are not served
 
 	admission admission
 	anonymous *quota.Quota
 	open      *openConns
-	// refusals rate-limits the logging of rejections per address, because any client can cause them.
-	refusals repeat.Filter
+	// rejectionLog rate-limits the logging of rejections per address, because any client can cause them.
+	rejectionLog repeat.Filter
 }
 
 // New returns a listener that serves connections from inner with the given TLS settings, which come
@@ -83,8 +87,8 @@ func (l *Listener) For(protocol string) net.Listener {
 // client can open them, so only a few are allowed at a time. Their requests are small, and their
 // server should set low limits. Call it once, before Run.
 func (l *Listener) ForStrangers() net.Listener {
-	l.strangers = l.part()
-	return l.strangers
+	l.unauthenticated = l.part()
+	return l.unauthenticated
 }
 
 func (l *Listener) part() *protocolListener {
@@ -104,8 +108,8 @@ func (l *Listener) Run(ctx context.Context) error {
 		for _, p := range l.byALPN {
 			_ = p.Close()
 		}
-		if l.strangers != nil {
-			_ = l.strangers.Close()
+		if l.unauthenticated != nil {
+			_ = l.unauthenticated.Close()
 		}
 		if l.users != nil {
 			_ = l.users.Close()
@@ -113,7 +117,10 @@ func (l *Listener) Run(ctx context.Context) error {
 		handshakes.Wait()
 	}()
 
-	for {
+	for accepted := 1; ; accepted++ {
+		if accepted%acceptBurst == 0 {
+			runtime.Gosched()
+		}
 		conn, err := l.inner.Accept()
 		if ctx.Err() != nil {
 			if err == nil {
@@ -157,14 +164,14 @@ func (l *Listener) serve(ctx context.Context, conn *trackedConn) {
 	if ctx.Err() == nil {
 		l.logRejection(ctx, slog.LevelInfo, conn, err)
 	}
-	if conn.refused {
+	if conn.rejected {
 		conn.linger()
 	}
 	_ = conn.Close()
 }
 
 func (l *Listener) logRejection(ctx context.Context, level slog.Level, conn net.Conn, err error) {
-	if skipped, ok := l.refusals.Pass(quota.Source(conn)); ok {
+	if skipped, ok := l.rejectionLog.Pass(quota.Source(conn)); ok {
 		l.log.Log(ctx, level, "connection refused", "addr", conn.RemoteAddr(), "not_logged", skipped, "err", err)
 	}
 }
@@ -180,7 +187,7 @@ func (l *Listener) handOver(ctx context.Context, conn *trackedConn) error {
 		if cause := context.Cause(ctx); cause != nil {
 			return cause
 		}
-		conn.refused = len(secure.ConnectionState().PeerCertificates) > 0
+		conn.rejected = len(secure.ConnectionState().PeerCertificates) > 0
 		return fmt.Errorf("handshake: %w", err)
 	}
 	p, protocol, err := l.listenerFor(ctx, secure.ConnectionState(), conn)
@@ -207,14 +214,14 @@ func (l *Listener) listenerFor(ctx context.Context, state tls.ConnectionState, c
 			return l.users.protocolListener, protocol, err
 		}
 	}
-	if protocol == ProtocolGRPC && (hasKey || len(state.PeerCertificates) == 0) && l.strangers != nil {
+	if protocol == ProtocolGRPC && (hasKey || len(state.PeerCertificates) == 0) && l.unauthenticated != nil {
 		release, ok := l.anonymous.Take(quota.Source(conn))
 		if !ok {
 			return nil, protocol, errors.New("too many concurrent connections without a certificate")
 		}
 		conn.then(release)
 		l.admission.unproven.Count(quota.Source(conn), time.Now())
-		return l.strangers, protocol, nil
+		return l.unauthenticated, protocol, nil
 	}
 	p, ok := l.byALPN[protocol]
 	if !ok {

@@ -72,16 +72,16 @@ func serve(t *testing.T, ca *mtlstest.CA) port {
 	memberpb.RegisterMemberServiceServer(srv, memberpb.UnimplementedMemberServiceServer{})
 
 	ctx, cancel := context.WithCancel(t.Context())
-	ended := make(chan error, 4)
-	go func() { ended <- l.Run(ctx) }()
-	go func() { ended <- srv.Serve(forGRPC) }()
-	go func() { ended <- srv.Serve(listen.Local(unix)) }()
-	go func() { ended <- greet(forRaft) }()
+	done := make(chan error, 4)
+	go func() { done <- l.Run(ctx) }()
+	go func() { done <- srv.Serve(forGRPC) }()
+	go func() { done <- srv.Serve(listen.Local(unix)) }()
+	go func() { done <- greet(forRaft) }()
 	t.Cleanup(func() {
 		cancel()
 		srv.Stop()
-		for range cap(ended) {
-			if err := <-ended; err != nil && !errors.Is(err, net.ErrClosed) && !errors.Is(err, grpc.ErrServerStopped) {
+		for range cap(done) {
+			if err := <-done; err != nil && !errors.Is(err, net.ErrClosed) && !errors.Is(err, grpc.ErrServerStopped) {
 				t.Errorf("ended: %v", err)
 			}
 		}
@@ -183,12 +183,12 @@ func TestRaftAcceptsOnlyManagers(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 			defer cancel()
-			said, err := readAll(listen.DialRaft(ctx, "", p.addr, dialTCP, mtlstest.Holding(tt.client).Current))
+			output, err := readAll(listen.DialRaft(ctx, "", p.addr, dialTCP, mtlstest.Holding(tt.client).Current))
 			switch {
-			case tt.want == "" && (err != nil || said != "raft"):
-				t.Errorf("raft returned %q, %v", said, err)
+			case tt.want == "" && (err != nil || output != "raft"):
+				t.Errorf("raft returned %q, %v", output, err)
 			case tt.want != "" && (err == nil || !strings.Contains(err.Error(), tt.want)):
-				t.Errorf("raft returned %q, %v; want error %q", said, err, tt.want)
+				t.Errorf("raft returned %q, %v; want error %q", output, err, tt.want)
 			}
 		})
 	}
@@ -199,9 +199,9 @@ func TestDialRaftVerifiesNodeID(t *testing.T) {
 	ca := mtlstest.New(t, "c1")
 	p := serve(t, ca)
 	for id, found := range map[string]bool{"m1": true, "m7": false} {
-		said, err := readAll(listen.DialRaft(t.Context(), id, p.addr, dialTCP, mtlstest.Holding(ca.Issue("m2", mtlstest.Manager)).Current))
-		if (err == nil && said == "raft") != found {
-			t.Errorf("dialing %s at m1: got %q, %v", id, said, err)
+		output, err := readAll(listen.DialRaft(t.Context(), id, p.addr, dialTCP, mtlstest.Holding(ca.Issue("m2", mtlstest.Manager)).Current))
+		if (err == nil && output == "raft") != found {
+			t.Errorf("dialing %s at m1: got %q, %v", id, output, err)
 		}
 		if !found && !strings.Contains(err.Error(), "m1") {
 			t.Errorf("the error does not name the actual peer m1: %v", err)
@@ -256,9 +256,9 @@ func TestStalledClientsDoNotBlockOthers(t *testing.T) {
 		l := listen.New(inner, config, slog.New(slog.DiscardHandler))
 		forRaft := l.For(listen.ProtocolRaft)
 		ctx, cancel := context.WithCancel(t.Context())
-		ended := make(chan error, 2)
-		go func() { ended <- l.Run(ctx) }()
-		go func() { ended <- greet(forRaft) }()
+		done := make(chan error, 2)
+		go func() { done <- l.Run(ctx) }()
+		go func() { done <- greet(forRaft) }()
 
 		start := time.Now()
 		var stalled []net.Conn
@@ -275,9 +275,9 @@ func TestStalledClientsDoNotBlockOthers(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			said, err := readAll(tls.Client(raw, mtls.ClientTLS(client.Current, mtls.AnyManager(), listen.ProtocolRaft)), nil)
-			if err != nil || said != "raft" {
-				t.Errorf("dial while other clients are stalled: %q, %v", said, err)
+			output, err := readAll(tls.Client(raw, mtls.ClientTLS(client.Current, mtls.AnyManager(), listen.ProtocolRaft)), nil)
+			if err != nil || output != "raft" {
+				t.Errorf("dial while other clients are stalled: %q, %v", output, err)
 			}
 		}
 		if waited := time.Since(start); waited != 0 {
@@ -293,8 +293,8 @@ func TestStalledClientsDoNotBlockOthers(t *testing.T) {
 			t.Errorf("stalled clients were disconnected after %v, want 5s", waited)
 		}
 		cancel()
-		for range cap(ended) {
-			if err := <-ended; err != nil && !errors.Is(err, net.ErrClosed) {
+		for range cap(done) {
+			if err := <-done; err != nil && !errors.Is(err, net.ErrClosed) {
 				t.Error(err)
 			}
 		}
@@ -307,8 +307,8 @@ func TestStopsWithHandshakesOpen(t *testing.T) {
 		inner := bufconn.Listen(1 << 16)
 		l := listen.New(inner, mtls.Server{Credentials: new(mtls.Holder).Current}.TLS(), slog.New(slog.DiscardHandler))
 		ctx, cancel := context.WithCancel(t.Context())
-		ended := make(chan error, 1)
-		go func() { ended <- l.Run(ctx) }()
+		done := make(chan error, 1)
+		go func() { done <- l.Run(ctx) }()
 		conn, err := inner.DialContext(ctx)
 		if err != nil {
 			t.Fatal(err)
@@ -317,7 +317,7 @@ func TestStopsWithHandshakesOpen(t *testing.T) {
 		synctest.Wait()
 		start := time.Now()
 		cancel()
-		if err := <-ended; err != nil || time.Since(start) != 0 {
+		if err := <-done; err != nil || time.Since(start) != 0 {
 			t.Errorf("Run = %v after %v", err, time.Since(start))
 		}
 	})

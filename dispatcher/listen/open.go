@@ -8,7 +8,7 @@ import (
 )
 
 // watchPeriod is how often open connections are checked. A node that fails a check keeps its connection for one more
-// period, so that it can read its last messages, such as the permission to leave.
+// period, so that it can read its last messages, such as the response that permits it to leave the cluster.
 const watchPeriod = time.Second
 
 // openConns tracks the connections that were handed over and are not yet closed.
@@ -20,8 +20,8 @@ type openConns struct {
 // openConn is an open connection.
 type openConn struct {
 	state tls.ConnectionState
-	// refused is set if the connection failed the last check.
-	refused bool
+	// rejected is set if the connection failed the last check.
+	rejected bool
 }
 
 func newOpenConns() *openConns { return &openConns{conns: make(map[*trackedConn]*openConn)} }
@@ -40,10 +40,10 @@ func (o *openConns) add(conn *trackedConn, state tls.ConnectionState) {
 	})
 }
 
-// Watch checks the open connections of nodes until ctx is done. It passes each connection's TLS state
-// to the stands callback, and closes the connection within two periods if the callback returns an
-// error. Calls in progress therefore end when the node loses the right to connect.
-func (l *Listener) Watch(ctx context.Context, stands func(tls.ConnectionState) error) error {
+// Watch checks the open connections of nodes until ctx is done. It passes each connection's TLS state to the callback
+// named verify, and closes the connection within two periods if the callback returns an error. Calls in progress
+// therefore end when the node loses the right to connect.
+func (l *Listener) Watch(ctx context.Context, verify func(tls.ConnectionState) error) error {
 	tick := time.NewTicker(watchPeriod)
 	defer tick.Stop()
 	for {
@@ -52,7 +52,7 @@ func (l *Listener) Watch(ctx context.Context, stands func(tls.ConnectionState) e
 			return nil
 		case <-tick.C:
 		}
-		for conn, err := range l.open.expelled(stands) {
+		for conn, err := range l.open.expelled(verify) {
 			l.log.InfoContext(ctx, "connection ended", "addr", conn.RemoteAddr(), "err", err)
 			_ = conn.Close()
 		}
@@ -60,16 +60,16 @@ func (l *Listener) Watch(ctx context.Context, stands func(tls.ConnectionState) e
 }
 
 // expelled returns the connections that failed two consecutive checks, with their errors.
-func (o *openConns) expelled(stands func(tls.ConnectionState) error) map[*trackedConn]error {
+func (o *openConns) expelled(verify func(tls.ConnectionState) error) map[*trackedConn]error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	ended := make(map[*trackedConn]error)
 	for conn, c := range o.conns {
-		err := stands(c.state)
-		if err != nil && c.refused {
+		err := verify(c.state)
+		if err != nil && c.rejected {
 			ended[conn] = err
 		}
-		c.refused = err != nil
+		c.rejected = err != nil
 	}
 	return ended
 }

@@ -47,11 +47,11 @@ func startQuotaPort(t *testing.T, ca *mtlstest.CA) (addr string) {
 		}()
 	}
 	ctx, cancel := context.WithCancel(t.Context())
-	ended := make(chan error, 1)
-	go func() { ended <- l.Run(ctx) }()
+	done := make(chan error, 1)
+	go func() { done <- l.Run(ctx) }()
 	t.Cleanup(func() {
 		cancel()
-		if err := <-ended; err != nil {
+		if err := <-done; err != nil {
 			t.Error(err)
 		}
 	})
@@ -72,9 +72,9 @@ func dialFrom(t *testing.T, from, to string, config *tls.Config) (conn net.Conn,
 	}
 	conn = tls.Client(raw, config)
 	_ = conn.SetDeadline(time.Now().Add(10 * time.Second))
-	said := make([]byte, 16)
-	n, _ := conn.Read(said)
-	return conn, string(said[:n])
+	output := make([]byte, 16)
+	n, _ := conn.Read(output)
+	return conn, string(output[:n])
 }
 
 // TestUnauthenticatedConnectionsAreLimited checks that unauthenticated clients cannot use up the
@@ -140,8 +140,8 @@ func TestRejectionLoggingIsRateLimited(t *testing.T) {
 	config := mtls.Server{Credentials: mtlstest.Holding(mtlstest.New(t, "c1").Issue("m1", mtlstest.Manager)).Current}.TLS()
 	l := listen.New(inner, config, slog.New(slog.NewTextHandler(&log, nil)))
 	ctx, cancel := context.WithCancel(t.Context())
-	ended := make(chan error, 1)
-	go func() { ended <- l.Run(ctx) }()
+	done := make(chan error, 1)
+	go func() { done <- l.Run(ctx) }()
 	for i := range 100 {
 		conn, _ := dialFrom(t, fmt.Sprint("127.0.0.", 2+i%2), inner.Addr().String(), nil)
 		_, _ = fmt.Fprint(conn, "GET / HTTP/1.1\r\n\r\n")
@@ -149,7 +149,7 @@ func TestRejectionLoggingIsRateLimited(t *testing.T) {
 		_ = conn.Close()
 	}
 	cancel()
-	if err := <-ended; err != nil {
+	if err := <-done; err != nil {
 		t.Error(err)
 	}
 	for _, from := range []string{"addr=127.0.0.2:", "addr=127.0.0.3:"} {

@@ -50,25 +50,25 @@ func TestSaveThenLoad(t *testing.T) {
 
 func TestLoadExplainsDamage(t *testing.T) {
 	ca, other := mtlstest.New(t, "c1"), mtlstest.New(t, "c1")
-	whole := saved(t, ca.Issue("n1", mtlstest.Worker))
+	intact := saved(t, ca.Issue("n1", mtlstest.Worker))
 	second := saved(t, ca.Issue("n1", mtlstest.Worker))
 	foreign := saved(t, other.Issue("n1", mtlstest.Worker))
-	endOfKey := bytes.Index(whole, []byte("-----BEGIN CERT"))
-	root := bytes.LastIndex(whole, []byte("-----BEGIN CERT"))
+	endOfKey := bytes.Index(intact, []byte("-----BEGIN CERT"))
+	root := bytes.LastIndex(intact, []byte("-----BEGIN CERT"))
 
 	tests := map[string]struct {
 		content []byte
 		want    string
 	}{
 		"empty":              {nil, "start with a private key"},
-		"truncated key":      {whole[:endOfKey/2], "start with a private key"},
-		"key only":           {whole[:endOfKey], "not PEM, or truncated"},
-		"root missing":       {whole[:root], "root certificate are required"},
-		"truncated root":     {whole[:len(whole)-30], "not PEM, or truncated"},
-		"zeros at the end":   {append(bytes.Clone(whole), make([]byte, 512)...), "not PEM, or truncated"},
-		"mismatched key":     {append(bytes.Clone(second[:bytes.Index(second, []byte("-----BEGIN CERT"))]), whole[endOfKey:]...), "does not match the private key"},
-		"mismatched root":    {append(bytes.Clone(whole[:root]), foreign[bytes.LastIndex(foreign, []byte("-----BEGIN CERT")):]...), "not signed by the accompanying root"},
-		"certificates first": {whole[endOfKey:], "start with a private key"},
+		"truncated key":      {intact[:endOfKey/2], "start with a private key"},
+		"key only":           {intact[:endOfKey], "not PEM, or truncated"},
+		"root missing":       {intact[:root], "root certificate are required"},
+		"truncated root":     {intact[:len(intact)-30], "not PEM, or truncated"},
+		"zeros at the end":   {append(bytes.Clone(intact), make([]byte, 512)...), "not PEM, or truncated"},
+		"mismatched key":     {append(bytes.Clone(second[:bytes.Index(second, []byte("-----BEGIN CERT"))]), intact[endOfKey:]...), "does not match the private key"},
+		"mismatched root":    {append(bytes.Clone(intact[:root]), foreign[bytes.LastIndex(foreign, []byte("-----BEGIN CERT")):]...), "not signed by the accompanying root"},
+		"certificates first": {intact[endOfKey:], "start with a private key"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

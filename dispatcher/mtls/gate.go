@@ -65,35 +65,46 @@ func (g Gate) ServerOptions() []grpc.ServerOption {
 		g.Auditor = noopAuditor{}
 	}
 	return []grpc.ServerOption{
-		grpc.ChainUnaryInterceptor(g.enterUnary, g.authorizeUnary),
+		grpc.ChainUnaryInterceptor(g.Unary),
 		grpc.ChainStreamInterceptor(g.enterStream, g.authorizeStream),
 	}
 }
 
+// Unary passes one call through the gate, as a server with [Gate.ServerOptions] does. It is a
+// grpc.UnaryServerInterceptor.
+func (g Gate) Unary(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
+	if g.Auditor == nil {
+		g.Auditor = noopAuditor{}
+	}
+	return g.enterUnary(ctx, req, info, func(ctx context.Context, req any) (any, error) {
+		return g.authorizeUnary(ctx, req, info, handler)
+	})
+}
+
 func (g Gate) enterUnary(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (resp any, err error) {
-	ctx, refusal := g.enter(ctx, info.FullMethod, time.Now())
+	ctx, rejection := g.enter(ctx, info.FullMethod, time.Now())
 	err = g.Auditor.Unary(ctx, info.FullMethod, req, func() (err error) {
-		if refusal != nil {
-			return refusal
+		if rejection != nil {
+			return rejection
 		}
-		asked := ctx
+		handlerCtx := ctx
 		if m, ok := req.(proto.Message); ok {
 			if err := checkRequest(m); err != nil {
 				return err
 			}
-			asked = call.NewContent(ctx, m)
+			handlerCtx = call.NewContent(ctx, m)
 		}
-		resp, err = handler(asked, req)
+		resp, err = handler(handlerCtx, req)
 		return err
 	})
 	return resp, err
 }
 
 func (g Gate) enterStream(srv any, ss grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
-	ctx, refusal := g.enter(ss.Context(), info.FullMethod, time.Now())
+	ctx, rejection := g.enter(ss.Context(), info.FullMethod, time.Now())
 	return g.Auditor.Stream(enteredStream{ss, ctx, !info.IsClientStream}, info.FullMethod, func(in grpc.ServerStream) error {
-		if refusal != nil {
-			return refusal
+		if rejection != nil {
+			return rejection
 		}
 		return handler(srv, in)
 	})
@@ -106,11 +117,11 @@ func (g Gate) enter(ctx context.Context, method string, now time.Time) (context.
 	if err != nil {
 		return call.NewContext(call.Strip(ctx), peer), err
 	}
-	if standing, ok := g.StandingFor[method]; ok {
-		g.Standing = standing
+	if effectiveRole, ok := g.StandingFor[method]; ok {
+		g.Standing = effectiveRole
 	}
 	certified := peer.Kind
-	peer, may, err := g.standing(peer, now)
+	peer, may, err := g.effectiveRole(peer, now)
 	if err != nil {
 		peer.Kind = certified
 		return call.NewContext(call.Strip(ctx), peer), err
@@ -145,7 +156,7 @@ func (g Gate) enterForwarded(ctx context.Context, by call.Principal, method stri
 		return nil, errdefs.ErrPermissionDenied.WithMessage(fmt.Sprintf(
 			"%s, forwarded by %s, belongs to another cluster (%s, this is %s)", caller, by, caller.ClusterID, by.ClusterID))
 	}
-	caller, may, err := g.standing(caller, now)
+	caller, may, err := g.effectiveRole(caller, now)
 	if err != nil {
 		return nil, err
 	}
@@ -167,9 +178,9 @@ func (g Gate) peer(ctx context.Context) (call.Principal, error) {
 	return g.authenticate(ctx, p)
 }
 
-// standing returns the caller with its effective role, and the set of all roles under which the caller may make calls.
-// It rejects a node that is no longer a member.
-func (g Gate) standing(p call.Principal, now time.Time) (call.Principal, call.Callers, error) {
+// effectiveRole returns the caller with its effective role, and all the roles that the caller may use for calls. It rejects
+// a node that is no longer a member.
+func (g Gate) effectiveRole(p call.Principal, now time.Time) (call.Principal, call.Callers, error) {
 	if err := p.Check(now); err != nil {
 		return p, 0, err
 	}
@@ -200,9 +211,9 @@ func permit(rule call.Rule, method string, p call.Principal, may call.Callers) e
 type enteredStream struct {
 	grpc.ServerStream
 	ctx context.Context //nolint:containedctx // this is how gRPC lets a stream's context be replaced
-	// asks is set if the client sends a single request, which is validated here. Messages that nodes
+	// singleRequest is set if the client sends a single request, which is validated here. Messages that nodes
 	// send in long-lived streams must be sanitized by their reader.
-	asks bool
+	singleRequest bool
 }
 
 // RecvMsg implements grpc.ServerStream.
@@ -210,8 +221,8 @@ func (s enteredStream) RecvMsg(m any) error {
 	if err := s.ServerStream.RecvMsg(m); err != nil {
 		return err
 	}
-	if asked, ok := m.(proto.Message); ok && s.asks {
-		return checkRequest(asked)
+	if req, ok := m.(proto.Message); ok && s.singleRequest {
+		return checkRequest(req)
 	}
 	return nil
 }

@@ -50,7 +50,7 @@ func gate() Gate {
 
 func TestGate(t *testing.T) {
 	now := time.Now()
-	nobody := withInfo(t, credentials.TLSInfo{})
+	anonymous := withInfo(t, credentials.TLSInfo{})
 	local := withInfo(t, LocalInfo{})
 
 	tests := map[string]struct {
@@ -58,7 +58,7 @@ func TestGate(t *testing.T) {
 		method string
 		want   string // "" when allowed
 	}{
-		"anyone: anonymous":            {nobody, getRootCA, ""},
+		"anyone: anonymous":            {anonymous, getRootCA, ""},
 		"anyone: local":                {local, getRootCA, ""},
 		"anyone: worker":               {node(t, "w1", worker, now), getRootCA, ""},
 		"users: local":                 {local, listNodes, ""},
@@ -66,7 +66,7 @@ func TestGate(t *testing.T) {
 		"users: worker":                {node(t, "w1", worker, now), listNodes, "is for managers, the local socket and workers with read access, not for worker w1"},
 		"readers: granted":             {node(t, "reader", worker, now), listNodes, ""},
 		"readers: manager-only method": {node(t, "reader", worker, now), addManager, "not for worker reader"},
-		"users: anonymous":             {nobody, listNodes, "not for a caller without a certificate"},
+		"users: anonymous":             {anonymous, listNodes, "not for a caller without a certificate"},
 		"nodes: worker":                {node(t, "w1", worker, now), session, ""},
 		"nodes: local":                 {local, session, "is for workers and managers, not for a caller on the local socket"},
 		"managers: worker":             {node(t, "w1", worker, now), addManager, "is for managers, not for worker w1"},
@@ -104,19 +104,19 @@ func checkRejection(t *testing.T, err error, want string) {
 
 // TestHandlersReceiveCallerIdentity checks that unary and streaming handlers receive the caller's identity.
 func TestHandlersReceiveCallerIdentity(t *testing.T) {
-	made := time.Now().Truncate(time.Second)
-	w1 := principal("w1", call.Worker, made)
+	issued := time.Now().Truncate(time.Second)
+	w1 := principal("w1", call.Worker, issued)
 	tests := map[string]struct {
 		ctx  context.Context
 		want call.Principal
 	}{
-		"worker":    {node(t, "w1", worker, made), w1},
+		"worker":    {node(t, "w1", worker, issued), w1},
 		"local":     {withInfo(t, LocalInfo{}), call.Principal{Kind: call.Local}},
 		"anonymous": {withInfo(t, credentials.TLSInfo{}), call.Principal{Kind: call.Anonymous}},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
-			ctx, err := gate().enter(tt.ctx, getRootCA, made)
+			ctx, err := gate().enter(tt.ctx, getRootCA, issued)
 			if err != nil || call.From(ctx) != tt.want {
 				t.Errorf("the caller is %+v, %v; want %+v", call.From(ctx), err, tt.want)
 			}
@@ -149,11 +149,11 @@ func TestForwardedCalls(t *testing.T) {
 	m1, w1 := node(t, "m1", manager, now), node(t, "w1", worker, now)
 
 	tests := map[string]struct {
-		peer   context.Context
-		method string
-		claims []string
-		want   call.Principal // the handler's caller, unless rejected
-		refuse string
+		peer    context.Context
+		method  string
+		claims  []string
+		want    call.Principal // the handler's caller, unless rejected
+		wantErr string
 	}{
 		"manager forwards for local root":           {m1, listNodes, claim(root), root, ""},
 		"manager forwards for a worker":             {m1, drain, claim(w2), w2, ""},
@@ -183,16 +183,16 @@ func TestForwardedCalls(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			ctx := metadata.NewIncomingContext(tt.peer, metadata.MD{principalKey: tt.claims, "other": {"kept"}})
 			ctx, err := gate().enter(ctx, tt.method, now)
-			checkRejection(t, err, tt.refuse)
+			checkRejection(t, err, tt.wantErr)
 			if err != nil {
 				return
 			}
 			if got := call.From(ctx); got != tt.want {
 				t.Errorf("the caller is %+v, want %+v", got, tt.want)
 			}
-			believed, _ := call.Forwarded(ctx)
-			if call.IsForwarded(ctx) && believed != tt.want {
-				t.Errorf("the forwarded identity %+v was left in the metadata", believed)
+			forwarded, _ := call.Forwarded(ctx)
+			if call.IsForwarded(ctx) && forwarded != tt.want {
+				t.Errorf("the forwarded identity %+v was left in the metadata", forwarded)
 			}
 			if md, _ := metadata.FromIncomingContext(ctx); len(md.Get("other")) != 1 {
 				t.Error("other metadata is lost")
@@ -218,16 +218,16 @@ func TestCallForwardedByDemotedManager(t *testing.T) {
 // principalKey is hard-coded because it is part of the wire protocol.
 const principalKey = "muster-principal-bin"
 
-func principal(id string, kind call.Callers, made time.Time) call.Principal {
-	return call.Principal{Kind: kind, NodeID: id, ClusterID: "c1", Expires: made.Add(24 * time.Hour).UTC()}
+func principal(id string, kind call.Callers, issued time.Time) call.Principal {
+	return call.Principal{Kind: kind, NodeID: id, ClusterID: "c1", Expires: issued.Add(24 * time.Hour).UTC()}
 }
 
-func node(t *testing.T, id string, role clusterpb.NodeRole, made time.Time) context.Context {
+func node(t *testing.T, id string, role clusterpb.NodeRole, issued time.Time) context.Context {
 	t.Helper()
 	return withCertificate(t, &x509.Certificate{
 		Subject:   Identity{NodeID: id, ClusterID: "c1", Role: role}.Subject(),
-		NotBefore: made.Add(-time.Hour),
-		NotAfter:  made.Add(24 * time.Hour).UTC(),
+		NotBefore: issued.Add(-time.Hour),
+		NotAfter:  issued.Add(24 * time.Hour).UTC(),
 	})
 }
 

@@ -36,7 +36,7 @@ const (
 // 10 s for a manager and 30 s for a leader. It changes nothing on this node, so the caller must save the
 // credentials. The second result is the manager's response, which contains additional cluster information.
 // opts are added to the dial options.
-func Join(ctx context.Context, addr, token string, opts ...grpc.DialOption) (c *Credentials, answer *capb.IssueNodeCertificateResponse, err error) {
+func Join(ctx context.Context, addr, token string, opts ...grpc.DialOption) (c *Credentials, resp *capb.IssueNodeCertificateResponse, err error) {
 	return join(ctx, addr, token, nil, opts)
 }
 
@@ -128,6 +128,8 @@ func fetchRoot(ctx context.Context, addr string, opts []grpc.DialOption) (*capb.
 			return root, nil
 		case errdefs.IsUnavailable(err) && cc.GetState() == connectivity.Ready:
 			electing = err
+		case electing != nil && errdefs.IsDeadlineExceeded(err): // gRPC may report the deadline before ctx does
+			return nil, fmt.Errorf("join via %s: %w", addr, electing)
 		case electing == nil || ctx.Err() == nil:
 			return nil, explainUnreachable(addr, err)
 		}
@@ -199,7 +201,7 @@ func pinnedTLS(rootPEM []byte, report func(error)) (*tls.Config, error) {
 			claimed, _ := FromCertificate(leaf) // verifyServer rejects non-node certificates
 			c := &Credentials{Identity: Identity{ClusterID: claimed.ClusterID}, roots: pinned}
 			err := verifyServer(c, AnyManager(), cs)
-			// A manager that starts with an expired certificate accepts connections while it renews it.
+			// A manager that starts with an expired certificate accepts connections while it renews that certificate.
 			if claimed.Role == clusterpb.NodeRole_NODE_ROLE_MANAGER && time.Now().After(leaf.NotAfter) {
 				err = errdefs.ErrUnavailable.WithMessage(fmt.Sprintf(
 					"the certificate of manager %s expired on %s and has not been renewed; check that manager's log",

@@ -16,8 +16,8 @@ const (
 	minRenewRetry = 5 * time.Second
 	maxRenewRetry = time.Hour
 	renewTimeout  = 30 * time.Second
-	// maxUrgentRetry is the maximum backoff while a root rotation or the quorum waits for this node's
-	// certificate.
+	// maxUrgentRetry is the maximum backoff when this node's certificate is needed for a root rotation or for the
+	// quorum.
 	maxUrgentRetry = 30 * time.Second
 
 	// maxSleep is the longest timer that the loop uses. Timers ignore host suspends and clock
@@ -117,21 +117,21 @@ func (r *Renewer) outdated() bool { return r.Wanted != nil && !r.Wanted.metBy(r.
 // random, in [0,1), selects the point, so that nodes that joined together do not renew together. The
 // lifetime starts at the issue time, not at the backdated notBefore.
 func renewAt(notBefore, notAfter time.Time, random float64) time.Time {
-	made := notBefore.Add(Backdate)
-	if !made.Before(notAfter) {
-		made = notBefore
+	issued := notBefore.Add(Backdate)
+	if !issued.Before(notAfter) {
+		issued = notBefore
 	}
-	life := notAfter.Sub(made)
-	return made.Add(time.Duration((0.5 + 0.3*random) * float64(life)))
+	lifetime := notAfter.Sub(issued)
+	return issued.Add(time.Duration((0.5 + 0.3*random) * float64(lifetime)))
 }
 
 // wait returns true at the given time, or earlier if a renewal is requested or the certificate
 // becomes invalid. It returns false when ctx is done.
 func (r *Renewer) wait(ctx context.Context, at time.Time) bool {
 	was := r.valid()
-	var told <-chan struct{}
+	var changed <-chan struct{}
 	if r.Wanted != nil {
-		told = r.Wanted.changed
+		changed = r.Wanted.changed
 	}
 	for {
 		// Round strips the monotonic reading, because expiry follows the wall clock.
@@ -147,7 +147,7 @@ func (r *Renewer) wait(ctx context.Context, at time.Time) bool {
 		case <-r.Soon:
 			timer.Stop()
 			return true
-		case <-told:
+		case <-changed:
 			timer.Stop()
 			if r.outdated() {
 				return true

@@ -27,11 +27,11 @@ type issuer struct {
 	ca  *mtlstest.CA
 	log bytes.Buffer // the renewer's log; read after synctest.Wait
 
-	mu    sync.Mutex
-	node  string
-	role  clusterpb.NodeRole
-	err   error
-	asked []time.Time
+	mu           sync.Mutex
+	node         string
+	role         clusterpb.NodeRole
+	err          error
+	requestTimes []time.Time
 }
 
 // set changes future responses.
@@ -45,13 +45,13 @@ func (i *issuer) set(f func()) {
 func (i *issuer) times() []time.Time {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	return slices.Clone(i.asked)
+	return slices.Clone(i.requestTimes)
 }
 
 func (i *issuer) issue(_ context.Context, csrPEM []byte) (*capb.IssueNodeCertificateResponse, error) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	i.asked = append(i.asked, time.Now())
+	i.requestTimes = append(i.requestTimes, time.Now())
 	if i.err != nil {
 		return nil, i.err
 	}
@@ -103,8 +103,8 @@ func TestRenewsInTime(t *testing.T) {
 		start := time.Now()
 		time.Sleep(lifetime/2 - time.Minute)
 		synctest.Wait()
-		if asked := g.issuer.times(); len(asked) != 0 {
-			g.t.Errorf("renewed after %v", asked[0].Sub(start))
+		if times := g.issuer.times(); len(times) != 0 {
+			g.t.Errorf("renewed after %v", times[0].Sub(start))
 		}
 		for range 10 {
 			left := time.Until(g.holder.Current().NotAfter())
@@ -131,14 +131,14 @@ func TestRetriesWithBackOff(t *testing.T) {
 		g.soon <- struct{}{}
 		time.Sleep(8 * time.Hour)
 		synctest.Wait()
-		asked := g.issuer.times()
+		times := g.issuer.times()
 		for n, want := range []time.Duration{5 * time.Second, 10 * time.Second, 20 * time.Second, 40 * time.Second} {
-			if got := asked[n+1].Sub(asked[n]); got != want {
+			if got := times[n+1].Sub(times[n]); got != want {
 				g.t.Errorf("retry %d after %v, want %v", n+1, got, want)
 			}
 		}
-		last := len(asked) - 1
-		if got := asked[last].Sub(asked[last-1]); got != time.Hour {
+		last := len(times) - 1
+		if got := times[last].Sub(times[last-1]); got != time.Hour {
 			g.t.Errorf("last retry after %v, want an hour", got)
 		}
 		if g.holder.Current() != old {
@@ -184,8 +184,8 @@ func TestExpiredManagerKeepsTrying(t *testing.T) {
 
 func TestRenewsWhenTheRoleChanges(t *testing.T) {
 	withRenewer(t, func(g *renewerFixture) {
-		var told []clusterpb.NodeRole
-		g.renewer.RoleChanged = func(role clusterpb.NodeRole) { told = append(told, role) }
+		var reported []clusterpb.NodeRole
+		g.renewer.RoleChanged = func(role clusterpb.NodeRole) { reported = append(reported, role) }
 		for _, role := range []clusterpb.NodeRole{mtlstest.Worker, mtlstest.Manager, mtlstest.Manager, mtlstest.Worker} {
 			g.issuer.set(func() { g.issuer.role = role })
 			g.soon <- struct{}{}
@@ -194,8 +194,8 @@ func TestRenewsWhenTheRoleChanges(t *testing.T) {
 				g.t.Errorf("role %v, want %v", got, role)
 			}
 		}
-		if len(told) != 2 || told[0] != mtlstest.Manager || told[1] != mtlstest.Worker {
-			g.t.Errorf("role notifications = %v, want manager, then worker", told)
+		if len(reported) != 2 || reported[0] != mtlstest.Manager || reported[1] != mtlstest.Worker {
+			g.t.Errorf("role notifications = %v, want manager, then worker", reported)
 		}
 	})
 }
@@ -206,8 +206,8 @@ func TestRejectsCertificateForAnotherNode(t *testing.T) {
 		g.issuer.set(func() { g.issuer.node = "n2" })
 		g.soon <- struct{}{}
 		synctest.Wait()
-		if asked := g.issuer.times(); len(asked) != 1 || g.holder.Current() != old {
-			g.t.Errorf("after %d requests node n1 has identity %+v, want one request and unchanged credentials", len(asked), g.holder.Current().Identity)
+		if times := g.issuer.times(); len(times) != 1 || g.holder.Current() != old {
+			g.t.Errorf("after %d requests node n1 has identity %+v, want one request and unchanged credentials", len(times), g.holder.Current().Identity)
 		}
 	})
 }

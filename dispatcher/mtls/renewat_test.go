@@ -6,11 +6,11 @@ import (
 )
 
 func TestRenewAt(t *testing.T) {
-	made := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+	issued := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	tests := map[string]struct {
-		life   time.Duration
-		random float64
-		want   time.Duration // after issuance
+		lifetime time.Duration
+		random   float64
+		want     time.Duration // after issuance
 	}{
 		"earliest":         {100 * time.Hour, 0, 50 * time.Hour},
 		"middle":           {100 * time.Hour, 0.5, 65 * time.Hour},
@@ -19,7 +19,7 @@ func TestRenewAt(t *testing.T) {
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
-			got := renewAt(made.Add(-Backdate), made.Add(tt.life), tt.random).Sub(made)
+			got := renewAt(issued.Add(-Backdate), issued.Add(tt.lifetime), tt.random).Sub(issued)
 			if got.Round(time.Second) != tt.want {
 				t.Errorf("renews after %v, want %v", got, tt.want)
 			}

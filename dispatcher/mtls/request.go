@@ -38,9 +38,9 @@ func Accept(key crypto.Signer, resp *capb.IssueNodeCertificateResponse) (*Creden
 	if err := c.Check(time.Now()); err != nil {
 		return nil, fmt.Errorf("accept certificate: %w", cmp.Or(checkSkew(time.Now(), resp.GetNow()), err))
 	}
-	told := Identity{NodeID: resp.GetNodeId(), ClusterID: resp.GetClusterId(), Role: resp.GetRole()}
-	if told != c.Identity {
-		return nil, fmt.Errorf("accept certificate: it is for %+v, but the response specifies %+v", c.Identity, told)
+	claimed := Identity{NodeID: resp.GetNodeId(), ClusterID: resp.GetClusterId(), Role: resp.GetRole()}
+	if claimed != c.Identity {
+		return nil, fmt.Errorf("accept certificate: it is for %+v, but the response specifies %+v", c.Identity, claimed)
 	}
 	return c, nil
 }

@@ -31,7 +31,8 @@ func (s Server) TLS() *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13,
 		NextProtos: slices.Sorted(maps.Keys(s.Protocols)),
-		// A session ticket would let a peer reconnect based on a certificate check against an older cluster state.
+		// A session ticket would let a peer reconnect without a new certificate check, although the cluster state may
+		// have changed.
 		SessionTicketsDisabled: true,
 		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 			c := s.Credentials()
@@ -95,9 +96,9 @@ func (s Server) admit(protocol string, id Identity) error {
 	return s.allow(protocol, kind, call.Principal{Kind: kind &^ call.Reader, NodeID: id.NodeID}.String())
 }
 
-func (s Server) allow(protocol string, kind call.Callers, who string) error {
+func (s Server) allow(protocol string, kind call.Callers, peerName string) error {
 	if allowed := s.Protocols[protocol]; allowed&kind == 0 {
-		return errdefs.ErrPermissionDenied.WithMessage(fmt.Sprintf("protocol %s is for %s, not for %s", protocol, allowed, who))
+		return errdefs.ErrPermissionDenied.WithMessage(fmt.Sprintf("protocol %s is for %s, not for %s", protocol, allowed, peerName))
 	}
 	return nil
 }

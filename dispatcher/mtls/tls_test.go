@@ -60,10 +60,10 @@ func TestHandshakeAuthorization(t *testing.T) {
 	protocols := map[string]call.Callers{"h2": call.Anyone, "raft": call.Manager}
 
 	tests := map[string]struct {
-		server, client         *mtls.Credentials // a nil client is anonymous
-		want                   mtls.Peer
-		protocol               string
-		serverSays, clientSays string // "" on success
+		server, client       *mtls.Credentials // a nil client is anonymous
+		want                 mtls.Peer
+		protocol             string
+		serverErr, clientErr string // "" on success
 	}{
 		"manager to manager": {ca.Issue("m1", mtlstest.Manager), ca.Issue("m2", mtlstest.Manager), mtls.AnyManager(), "raft", "", ""},
 		"worker to manager":  {ca.Issue("m1", mtlstest.Manager), ca.Issue("w1", mtlstest.Worker), mtls.AnyManager(), "h2", "", ""},
@@ -87,17 +87,17 @@ func TestHandshakeAuthorization(t *testing.T) {
 			server := mtls.Server{
 				Credentials: mtlstest.Holding(tt.server).Current,
 				Protocols:   protocols,
-				Standing:    func(string) mtls.Standing { return standing },
+				Standing:    func(string) mtls.Standing { return effectiveRole },
 			}
 			_, serverErr, clientErr := handshake(t, server.TLS(), clientTLS(tt.client, tt.want, tt.protocol))
-			checkError(t, "server", serverErr, tt.serverSays)
-			checkError(t, "client", clientErr, tt.clientSays)
+			checkError(t, "server", serverErr, tt.serverErr)
+			checkError(t, "client", clientErr, tt.clientErr)
 		})
 	}
 }
 
-// standing returns the effective role of a test node.
-func standing(id string, kind call.Callers) (call.Callers, error) {
+// effectiveRole returns the effective role of a test node.
+func effectiveRole(id string, kind call.Callers) (call.Callers, error) {
 	switch id {
 	case "gone":
 		return 0, call.ErrRemoved(id)
@@ -194,12 +194,12 @@ func clientTLS(c *mtls.Credentials, want mtls.Peer, protocol string) *tls.Config
 	return config
 }
 
-func checkError(t *testing.T, who string, err error, want string) {
+func checkError(t *testing.T, side string, err error, want string) {
 	t.Helper()
 	switch {
 	case want == "" && err != nil:
-		t.Errorf("%s: %v", who, err)
+		t.Errorf("%s: %v", side, err)
 	case want != "" && (err == nil || !strings.Contains(err.Error(), want)):
-		t.Errorf("%s error = %v, want %q", who, err, want)
+		t.Errorf("%s error = %v, want %q", side, err, want)
 	}
 }

@@ -111,7 +111,7 @@ func TestSelection(t *testing.T) {
 	step("the service is removed", "vip callers", state.DeleteService("b"))
 	record, _ := state.Stack(w.st, "shop")
 	step("the stack is removed", "", state.ChangeStack(&raftpb.ChangeStack{Name: "shop", Version: record.GetVersion(), Remove: true}))
-	if n := w.held["n2"]; len(n.ports) > 0 || n.services[[2]string{"lb", "pods"}] != nil {
+	if n := w.received["n2"]; len(n.ports) > 0 || n.services[[2]string{"lb", "pods"}] != nil {
 		t.Errorf("the node still has %v and %v", n.ports, n.services)
 	}
 }

@@ -45,13 +45,13 @@ func BenchmarkFanOut(b *testing.B) {
 	for i := range bases {
 		bases[i] = w.plan.Set(fmt.Sprintf("n%04d", i))
 	}
-	sick := []*raftpb.Change{
+	unhealthy := []*raftpb.Change{
 		state.ObserveTask("t00000", &clusterpb.TaskStatus{State: lifecycle.Running, Health: &clusterpb.HealthStatus{State: clusterpb.HealthStatus_STATE_UNHEALTHY}}),
 		state.ObserveTask("t00000", &clusterpb.TaskStatus{State: lifecycle.Running}),
 	}
 	b.ResetTimer()
 	for i := range b.N {
-		w.apply(sick[i%2])
+		w.apply(unhealthy[i%2])
 		for n := range bases {
 			next := w.plan.Refresh(bases[n])
 			if n == 0 {
@@ -107,9 +107,9 @@ func BenchmarkOneEndpointOfMany(b *testing.B) {
 	}
 	w.plan = First(w.st, w.st.Index)
 	base := w.plan.Set("n1")
-	sick := &clusterpb.HealthStatus{State: clusterpb.HealthStatus_STATE_UNHEALTHY}
+	unhealthy := &clusterpb.HealthStatus{State: clusterpb.HealthStatus_STATE_UNHEALTHY}
 	for i := 0; b.Loop(); i++ {
-		w.apply(state.ObserveTask("t0", &clusterpb.TaskStatus{State: lifecycle.Running, Health: []*clusterpb.HealthStatus{sick, nil}[i%2]}))
+		w.apply(state.ObserveTask("t0", &clusterpb.TaskStatus{State: lifecycle.Running, Health: []*clusterpb.HealthStatus{unhealthy, nil}[i%2]}))
 		next := w.plan.Refresh(base)
 		if a, _ := next.Since(base); len(a.GetServices()) != 1 {
 			b.Fatalf("sent %v", text(a))

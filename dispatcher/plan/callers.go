@@ -11,8 +11,9 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// setAllowedCallers records in s which callers may reach the tasks of svc in one network: the entries of its allow list
-// and, unless it is isolated, its own tasks. If no network policy applies, every caller in the network is allowed.
+// setAllowedCallers records in s which callers may reach the tasks of svc in one network. These are the entries of the
+// service's allow list and, unless the service is isolated, its own tasks. If no network policy applies, every caller
+// in the network is allowed.
 func setAllowedCallers(v View, svc *clusterpb.Service, s *dispatchpb.MeshService) {
 	n, ok := v.Network(s.GetNetworkId())
 	if !ok || !spec.IsGuarded(svc.GetSpec(), n.GetSpec()) {
@@ -32,7 +33,7 @@ func setAllowedCallers(v View, svc *clusterpb.Service, s *dispatchpb.MeshService
 	}
 }
 
-// prefixesOf returns the source prefixes of a service's caller in a network.
+// prefixesOf returns the source prefixes that caller c of svc has in network n.
 func prefixesOf(v View, svc *clusterpb.Service, c *clusterpb.Caller, n *clusterpb.Network) []string {
 	if c.GetTasks() != nil {
 		return selectedIn(v, c.GetTasks(), n)
@@ -90,7 +91,7 @@ func (m *mesh) withCallees(v View, changed map[string]struct{}) map[string]struc
 	all := changed
 	add := func(name string) {
 		for s := range v.ServicesCalledBy(name) {
-			if _, there := all[s.GetId()]; there {
+			if _, exists := all[s.GetId()]; exists {
 				continue
 			}
 			if len(all) == len(changed) {

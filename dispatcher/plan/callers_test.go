@@ -43,10 +43,10 @@ func TestCallers(t *testing.T) {
 			Name: name, AllowFrom: allow, EndpointMode: clusterpb.ServiceSpec_ENDPOINT_MODE_DNSRR, Task: &clusterpb.TaskSpec{Networks: networks(on...)},
 		}})
 	}
-	task := func(id, service string, where ...string) []*raftpb.Change {
+	task := func(id, service string, networkIDs ...string) []*raftpb.Change {
 		return []*raftpb.Change{
 			state.CreateTask(&clusterpb.Task{Id: id, ServiceId: service, Desired: lifecycle.Running, Spec: &clusterpb.TaskSpec{}}),
-			state.AssignTask(id, "n1", attached("", where...)[1:]),
+			state.AssignTask(id, "n1", attached("", networkIDs...)[1:]),
 		}
 	}
 	w := newWorld(t, slices.Concat(addNode("n1"), addNode("n2"), []*raftpb.Change{

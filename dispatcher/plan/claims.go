@@ -25,7 +25,7 @@ type claim struct {
 // nextClaims returns the claims, indexed by service and by port, recomputed for the services that may
 // have changed. It returns the existing maps if no claim changed.
 func (m *mesh) nextClaims(v View, changed map[string]struct{}) (byService, byPort sharded.Map[[]claim]) {
-	news := make(map[string][]claim)
+	updated := make(map[string][]claim)
 	ports := make(map[string][]claim)
 	at := func(c claim) string {
 		k := port.Of(c.port).String()
@@ -41,7 +41,7 @@ func (m *mesh) nextClaims(v View, changed map[string]struct{}) (byService, byPor
 		if slices.Equal(old, now) {
 			continue
 		}
-		news[id] = now
+		updated[id] = now
 		for _, c := range old {
 			k := at(c)
 			ports[k] = slices.DeleteFunc(ports[k], func(o claim) bool { return o == c })
@@ -51,13 +51,13 @@ func (m *mesh) nextClaims(v View, changed map[string]struct{}) (byService, byPor
 			ports[k] = append(ports[k], c)
 		}
 	}
-	if len(news) == 0 {
+	if len(updated) == 0 {
 		return m.claims, m.ports
 	}
 	for _, claims := range ports {
 		slices.SortFunc(claims, compareClaims)
 	}
-	return withLists(m.claims, news), withLists(m.ports, ports)
+	return withLists(m.claims, updated), withLists(m.ports, ports)
 }
 
 func keepPorts(old, next []claim) []claim {

@@ -23,7 +23,7 @@ func TestMeshPorts(t *testing.T) {
 	open := &clusterpb.Port{Protocol: clusterpb.Port_PROTOCOL_TCP, Target: 8080}
 	unnamed := &clusterpb.Port{Published: 80, Target: 8080}
 	node := func(s clusterpb.NodeStatus_State) *raftpb.Change { return nodeIs("n1", s) }
-	sick := &clusterpb.HealthStatus{State: clusterpb.HealthStatus_STATE_UNHEALTHY}
+	unhealthy := &clusterpb.HealthStatus{State: clusterpb.HealthStatus_STATE_UNHEALTHY}
 	tests := map[string]struct {
 		declared, own []*clusterpb.Port // ports of the service, and of the task
 		addrs         []string
@@ -40,7 +40,7 @@ func TestMeshPorts(t *testing.T) {
 		"a task without an address":  {[]*clusterpb.Port{tcp}, []*clusterpb.Port{tcp}, nil, nil, "80/tcp="},
 		"on a disconnected node":     {[]*clusterpb.Port{tcp}, []*clusterpb.Port{tcp}, []string{"10.0.0.1"}, []*raftpb.Change{node(clusterpb.NodeStatus_STATE_DISCONNECTED)}, "80/tcp=8080"},
 		"on a node that is down":     {[]*clusterpb.Port{tcp}, []*clusterpb.Port{tcp}, []string{"10.0.0.1"}, []*raftpb.Change{node(clusterpb.NodeStatus_STATE_DOWN)}, "80/tcp="},
-		"unhealthy":                  {[]*clusterpb.Port{tcp}, []*clusterpb.Port{tcp}, []string{"10.0.0.1"}, []*raftpb.Change{state.ObserveTask("a", &clusterpb.TaskStatus{State: lifecycle.Running, Health: sick})}, "80/tcp="},
+		"unhealthy":                  {[]*clusterpb.Port{tcp}, []*clusterpb.Port{tcp}, []string{"10.0.0.1"}, []*raftpb.Change{state.ObserveTask("a", &clusterpb.TaskStatus{State: lifecycle.Running, Health: unhealthy})}, "80/tcp="},
 		"ended":                      {[]*clusterpb.Port{tcp}, []*clusterpb.Port{tcp}, []string{"10.0.0.1"}, []*raftpb.Change{taskIs("a", lifecycle.Failed)}, "80/tcp="},
 		"stopping task":              {[]*clusterpb.Port{tcp}, []*clusterpb.Port{tcp}, []string{"10.0.0.1"}, []*raftpb.Change{state.SetDesired("a", lifecycle.Shutdown, "")}, "80/tcp="},
 	}

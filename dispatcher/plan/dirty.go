@@ -1,12 +1,14 @@
 package plan
 
 import (
+	"cmp"
 	"slices"
 
 	"google.golang.org/protobuf/proto"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/stack"
 	"github.com/muster/muster/raftstore/state"
 )
 
@@ -16,8 +18,10 @@ type dirty struct {
 	// services lists the services whose ports or endpoints changed, and the nodes whose standalone containers changed.
 	// It also lists the balancers that changed or whose endpoints may have changed.
 	nodes, peers, services map[string]struct{}
-	// clients lists the services whose tasks may have other addresses or labels.
+	// clients lists the services whose tasks may have changed their addresses or labels.
 	clients map[string]struct{}
+	// imageUsers lists the services whose image references may have changed.
+	imageUsers map[string]struct{}
 	// hosts lists the HTTP hosts whose routes, certificate or challenges changed.
 	hosts []string
 	// images is set if a node's images may have changed. settings is set if managers, keys, networks
@@ -25,42 +29,46 @@ type dirty struct {
 	images, settings bool
 }
 
-// allDirty marks all parts dirty, for the first plan.
+// allDirty marks all parts dirty, for the first plan. It omits the services that have no part in the mesh, because
+// recomputing a service visits its tasks several times.
 func allDirty(v View) dirty {
 	d := dirty{nodes: map[string]struct{}{}, peers: map[string]struct{}{}, services: map[string]struct{}{}, images: true, settings: true}
+	d.imageUsers = make(map[string]struct{})
 	for n := range v.Nodes() {
 		d.nodes[n.GetId()], d.peers[n.GetId()], d.services[n.GetId()] = struct{}{}, struct{}{}, struct{}{}
 	}
 	for s := range v.Services() {
-		d.services[s.GetId()] = struct{}{}
+		d.imageUsers[s.GetId()] = struct{}{}
+		if len(s.GetPorts())+len(s.GetVirtual())+len(s.GetSpec().GetRoutes())+len(s.GetSpec().GetTask().GetNetworks()) > 0 {
+			d.services[s.GetId()] = struct{}{}
+		}
 	}
 	for b := range state.Balancers(stateOf(v)) {
 		d.services[b.GetId()] = struct{}{}
 	}
-	for t := range v.Tasks() {
-		// Tasks outlive their service.
-		d.services[t.GetServiceId()] = struct{}{}
+	for t := range v.Tasks() { // tasks outlive their service and its spec
+		if d.imageUsers[t.GetServiceId()] = struct{}{}; hasMeshEntry(t) {
+			d.services[t.GetServiceId()] = struct{}{}
+		}
 	}
 	return d
 }
 
 // dirtyOf maps changed objects to the parts of the plan that they affect.
-func dirtyOf(refs map[state.Ref]struct{}, before, now View) dirty {
+func (p *Plan) dirtyOf(refs map[state.Ref]struct{}, now View) dirty {
+	before := p.view
 	d := dirty{nodes: map[string]struct{}{}, peers: map[string]struct{}{}, services: map[string]struct{}{}, clients: map[string]struct{}{}}
+	d.imageUsers = make(map[string]struct{})
 	for ref := range refs {
 		switch ref.Kind {
 		case state.KindTask:
-			d.nodes[ref.Node] = struct{}{}
-			d.services[ref.Owner] = struct{}{}
-			if movesAddresses(before, now, ref.ID) {
-				d.peers[ref.Node], d.clients[ref.Owner] = struct{}{}, struct{}{}
-			}
+			d.task(ref, p, now)
 		case state.KindService:
-			d.services[ref.ID], d.clients[ref.ID] = struct{}{}, struct{}{}
+			d.service(ref.ID, before, now)
 		case state.KindBalancer:
 			d.services[ref.ID] = struct{}{}
 		case state.KindNode:
-			d.node(ref.ID, before, now)
+			d.node(ref.ID, p, now)
 		case state.KindHost:
 			d.hosts = append(d.hosts, ref.ID)
 		case state.KindFile:
@@ -76,18 +84,64 @@ func dirtyOf(refs map[state.Ref]struct{}, before, now View) dirty {
 	return d
 }
 
-// movesAddresses reports whether a task change affects which node has which addresses. Usually it
-// does not, and the node's tasks need not be scanned.
-func movesAddresses(before, now View, taskID string) bool {
-	b, _ := before.Task(taskID)
-	t, _ := now.Task(taskID)
+// task marks the parts of plan p that a task change affects. Recomputing a service or a peer visits all of its tasks,
+// so a service or peer is marked only if the task can appear in its entry.
+func (d *dirty) task(ref state.Ref, p *Plan, now View) {
+	d.nodes[ref.Node] = struct{}{}
+	b, _ := p.view.Task(ref.ID)
+	t, _ := now.Task(ref.ID)
+	if b == nil && t == nil {
+		return
+	}
+	inMesh := p.isInMesh(p.view, b) || p.isInMesh(now, t)
+	if inMesh {
+		d.services[ref.Owner] = struct{}{}
+	}
+	either := cmp.Or(t, b)
+	if svc, _ := now.Service(ref.Owner); !hasCurrentImages(svc, either) {
+		d.imageUsers[ref.Owner] = struct{}{}
+	}
+	if !movesAddresses(b, t) {
+		return
+	}
+	if inMesh {
+		d.clients[ref.Owner] = struct{}{}
+	}
+	if peer := p.mesh.peers[either.GetNodeId()]; inMesh || !p.blocks.covers(peer, either) || isListed(peer, either) {
+		d.peers[either.GetNodeId()] = struct{}{}
+	}
+}
+
+// isInMesh reports whether a task may be part of a port, service or host of the mesh.
+func (p *Plan) isInMesh(v View, t *clusterpb.Task) bool {
+	svc, _ := v.Service(t.GetServiceId())
+	for range state.StackBalancers(stateOf(v), stack.Of(svc.GetSpec())) {
+		return true
+	}
+	return isExposed(v, t) || len(p.mesh.services.Get(t.GetServiceId())) > 0
+}
+
+// movesAddresses reports whether a change from b to t affects which node has which addresses.
+func movesAddresses(b, t *clusterpb.Task) bool {
 	return lifecycle.Ended(b.GetStatus().GetState()) != lifecycle.Ended(t.GetStatus().GetState()) ||
 		!sameAttachments(b.GetAttachments(), t.GetAttachments())
 }
 
+// service marks the parts of the plan that a service change affects.
+func (d *dirty) service(id string, before, now View) {
+	d.services[id], d.clients[id], d.imageUsers[id] = struct{}{}, struct{}{}, struct{}{}
+	b, _ := before.Service(id)
+	if s, _ := now.Service(id); len(b.GetSpec().GetRoutes()) == 0 && len(s.GetSpec().GetRoutes()) > 0 {
+		for t := range now.TasksOf(id) { // the first route exposes the service's tasks
+			d.peers[t.GetNodeId()] = struct{}{}
+		}
+	}
+}
+
 // node marks the parts of the plan that a node change affects. The most common changes, such as a pulled image or a new
 // status with the same node state, affect few other nodes.
-func (d *dirty) node(id string, before, now View) {
+func (d *dirty) node(id string, p *Plan, now View) {
+	before := p.view
 	d.nodes[id], d.peers[id] = struct{}{}, struct{}{}
 	b, _ := before.Node(id)
 	n, _ := now.Node(id)
@@ -106,7 +160,9 @@ func (d *dirty) node(id string, before, now View) {
 	if (b == nil) != (n == nil) || lifecycle.Down(b) != lifecycle.Down(n) {
 		for _, v := range []View{before, now} {
 			for t := range v.TasksOn(id) {
-				d.services[t.GetServiceId()] = struct{}{}
+				if p.isInMesh(v, t) {
+					d.services[t.GetServiceId()] = struct{}{}
+				}
 			}
 		}
 	}

@@ -31,24 +31,24 @@ type imagePlacement struct {
 type imageInventory struct {
 	name     string            // the best name; tagged if possible
 	loaded   bool              // it came from an archive
-	loadedOn []string          // nodes that a user supplied it to, even if they are down
+	loadedOn []string          // nodes on which a user loaded the image, even if they are down
 	holders  []*clusterpb.Node // excludes nodes that are down
 	named    bool              // referenced by a service
 }
 
 // next returns the placement for the nodes in v. It returns u if nothing changed.
 func (u *imagePlacement) next(v View, n *referencedImages) *imagePlacement {
-	stocks := takeInventory(v, n)
+	inventories := takeInventory(v, n)
 	orders := make(map[string]*dispatchpb.ImageOrders)
 	for node := range v.Nodes() {
-		orders[node.GetId()] = imagesToKeep(node, stocks)
+		orders[node.GetId()] = imagesToKeep(node, inventories)
 	}
-	for _, digest := range slices.Sorted(maps.Keys(stocks)) {
-		spread(v, digest, stocks[digest], orders)
+	for _, digest := range slices.Sorted(maps.Keys(inventories)) {
+		spread(v, digest, inventories[digest], orders)
 	}
 	same := u != nil && len(orders) == len(u.byNode)
 	for id, o := range orders {
-		if u != nil && proto.Equal(u.byNode[id], o) {
+		if u != nil && sameOrders(u.byNode[id], o) {
 			orders[id] = u.byNode[id]
 			continue
 		}
@@ -60,6 +60,10 @@ func (u *imagePlacement) next(v View, n *referencedImages) *imagePlacement {
 	return &imagePlacement{orders}
 }
 
+func sameOrders(a, b *dispatchpb.ImageOrders) bool {
+	return a != nil && slices.Equal(a.GetKeep(), b.GetKeep()) && sameSources(a.GetFetch(), b.GetFetch())
+}
+
 // of returns a node's orders, never nil.
 func (u *imagePlacement) of(nodeID string) *dispatchpb.ImageOrders {
 	if o := u.byNode[nodeID]; o != nil {
@@ -69,18 +73,18 @@ func (u *imagePlacement) of(nodeID string) *dispatchpb.ImageOrders {
 }
 
 func takeInventory(v View, n *referencedImages) map[string]*imageInventory {
-	stocks := make(map[string]*imageInventory)
+	inventories := make(map[string]*imageInventory)
 	for node := range v.Nodes() {
 		for _, img := range node.GetImages() {
-			s := stocks[img.GetDigest()]
+			s := inventories[img.GetDigest()]
 			if s == nil {
 				s = &imageInventory{name: img.GetName()}
-				stocks[img.GetDigest()] = s
+				inventories[img.GetDigest()] = s
 			}
 			s.take(node, img, n)
 		}
 	}
-	return stocks
+	return inventories
 }
 
 func (s *imageInventory) take(node *clusterpb.Node, img *clusterpb.NodeImage, n *referencedImages) {
@@ -92,13 +96,13 @@ func (s *imageInventory) take(node *clusterpb.Node, img *clusterpb.NodeImage, n 
 	if image.Given(img) {
 		s.loadedOn = append(s.loadedOn, node.GetId())
 	}
-	if !lifecycle.Down(node) && !slices.Contains(s.holders, node) {
+	if !lifecycle.Down(node) && (len(s.holders) == 0 || s.holders[len(s.holders)-1] != node) {
 		s.holders = append(s.holders, node)
 	}
 }
 
-// isBetterName reports whether image name a is preferred to b. Names with a tag come first, then the name
-// that sorts first.
+// isBetterName reports whether image name a is preferred to b. Names with a tag come first, and ties are broken by sort
+// order.
 func isBetterName(a, b string) bool {
 	_, inA := nameAndDigest(a)
 	_, inB := nameAndDigest(b)
@@ -106,10 +110,10 @@ func isBetterName(a, b string) bool {
 }
 
 // imagesToKeep returns the images that a node must keep.
-func imagesToKeep(node *clusterpb.Node, stocks map[string]*imageInventory) *dispatchpb.ImageOrders {
+func imagesToKeep(node *clusterpb.Node, inventories map[string]*imageInventory) *dispatchpb.ImageOrders {
 	o := &dispatchpb.ImageOrders{}
 	for _, img := range node.GetImages() {
-		s := stocks[img.GetDigest()]
+		s := inventories[img.GetDigest()]
 		elsewhere := slices.ContainsFunc(s.loadedOn, func(id string) bool { return id != node.GetId() })
 		if s.named || elsewhere {
 			o.Keep = append(o.Keep, img.GetDigest())
@@ -120,8 +124,8 @@ func imagesToKeep(node *clusterpb.Node, stocks map[string]*imageInventory) *disp
 	return o
 }
 
-// spread orders nodes to fetch a loaded image until it has enough copies. The choice of nodes is
-// derived from the digest, so it is stable across states.
+// spread orders nodes to fetch a loaded image until the image has enough copies. The choice of nodes is derived from
+// the digest, so it is stable across states.
 func spread(v View, digest string, s *imageInventory, orders map[string]*dispatchpb.ImageOrders) {
 	if !s.loaded || (!s.named && len(s.loadedOn) == 0) || len(s.holders) >= copies {
 		return

@@ -18,10 +18,10 @@ import (
 func reportImages(id string, images ...string) *raftpb.Change {
 	list := &raftpb.NodeImages{}
 	for _, img := range images {
-		what, how, _ := strings.Cut(img, " ")
-		name, digest, _ := strings.Cut(what, "=")
-		i := &clusterpb.NodeImage{Name: name, Digest: digest, Loaded: how != "pulled"}
-		if how == "loaded" {
+		ref, attrs, _ := strings.Cut(img, " ")
+		name, digest, _ := strings.Cut(ref, "=")
+		i := &clusterpb.NodeImage{Name: name, Digest: digest, Loaded: attrs != "pulled"}
+		if attrs == "loaded" {
 			i.TaggedAt = 7
 		}
 		list.Images = append(list.Images, i)
@@ -80,10 +80,10 @@ func TestImagePlacement(t *testing.T) {
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, slices.Concat(addNode("n1"), addNode("n2"), addNode("n3"), []*raftpb.Change{setArchitecture("n1", "amd64"), setArchitecture("n2", "amd64"), setArchitecture("n3", "amd64")}, tt.changes)...)
-			n := &referencedImages{count: map[string]int{}}
+			n := &referencedImages{}
 			for _, digest := range tt.named {
-				if n.count[digest]++; digest == "" {
-					n.count[tag]++
+				if n.count = n.count.With(map[string]int{digest: 1}); digest == "" {
+					n.count = n.count.With(map[string]int{tag: 1})
 				}
 			}
 			u := (*imagePlacement)(nil).next(w.st, n)
@@ -158,7 +158,7 @@ func TestReferencedImages(t *testing.T) {
 		t.Errorf("references = %v, want the images that b still uses", n.count)
 	}
 	delete(v.byID, "b")
-	if n = n.next(v, changed("b")); n.has("", digest1) || len(n.byService) != 1 {
+	if n = n.next(v, changed("b")); n.has("", digest1) || n.byService.Len() != 1 {
 		t.Errorf("named %v", n.count)
 	}
 }

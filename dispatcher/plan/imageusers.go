@@ -43,8 +43,8 @@ func GivenElsewhere(v View, nodeID, digest string) bool {
 	return elsewhere
 }
 
-// NamedImages returns a set that contains the digest of every image for which [ImageUsers] returns a
-// service.
+// NamedImages returns a set of image digests. If [ImageUsers] returns a service for an image, the image's digest is in
+// the set.
 func NamedImages(v View) map[string]bool {
 	services := make(map[string]struct{})
 	for t := range v.Tasks() {
@@ -55,7 +55,7 @@ func NamedImages(v View) map[string]bool {
 	}
 	n := new(referencedImages).next(v, services)
 	digests := make(map[string]bool)
-	for digest := range n.count { // includes images that no node has reported yet
+	for digest := range n.count.All() { // includes images that no node has reported yet
 		digests[digest] = true
 	}
 	for digest, s := range takeInventory(v, n) {

@@ -13,6 +13,8 @@ import (
 type mesh struct {
 	// serial numbers the meshes of one leadership term. The empty mesh has 0.
 	serial uint64
+	// digest identifies the content across terms.
+	digest meshDigest
 
 	peers map[string]*dispatchpb.Peer
 
@@ -46,10 +48,10 @@ func withLists[E any](m sharded.Map[[]E], lists map[string][]E) sharded.Map[[]E]
 	return m.With(lists, emptied...)
 }
 
-// next returns the mesh for state v, given the nodes and services that may have changed since m was
+// next returns the mesh for state v, recomputed for the given nodes and services, which may have changed since m was
 // built. It returns m if nothing changed.
-func (m *mesh) next(v View, nodes, services map[string]struct{}) *mesh {
-	peers, peersChanged := m.nextPeers(v, nodes)
+func (m *mesh) next(v View, b blocks, nodes, services map[string]struct{}) *mesh {
+	peers, peersChanged := m.nextPeers(v, b, nodes)
 	claims, ports := m.nextClaims(v, services)
 	named := m.nextServices(v, services)
 	if !peersChanged && claims == m.claims && named == m.services {

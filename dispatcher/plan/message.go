@@ -1,9 +1,8 @@
 package plan
 
 import (
+	"bytes"
 	"cmp"
-	"iter"
-	"maps"
 	"slices"
 
 	"google.golang.org/protobuf/proto"
@@ -14,35 +13,31 @@ import (
 )
 
 // Full returns the message with the node's complete desired state.
-func (s *Set) Full() *dispatchpb.Assignments {
-	d := s.mesh.since(emptyMesh())
-	return &dispatchpb.Assignments{
-		Index: s.index, Full: true, Settings: s.settings,
-		Tasks: s.assignments(maps.Keys(s.tasks.byID)),
-		Peers: peersExcept(d.peers, s.nodeID),
-		Ports: d.ports, Services: d.services, Hosts: d.hosts, ImageOrders: s.images,
+func (s *Set) Full() *dispatchpb.Assignments { return s.Resume(nil) }
+
+// Resume is like Full, for a node that already has the mesh with the given digest. If that mesh is the current one or
+// the term's first, the message contains only the changes to the mesh instead of the complete mesh.
+func (s *Set) Resume(digest []byte) *dispatchpb.Assignments {
+	base, known := emptyMesh(), []byte(nil)
+	for _, m := range []*mesh{s.first, s.mesh} {
+		if bytes.Equal(m.digest[:], digest) {
+			base, known = m, digest
+		}
 	}
+	a := s.meshSince(base)
+	a.Full, a.MeshBase, a.Tasks, a.ImageOrders = true, known, s.assignments(s.tasks.all), s.images
+	return a
 }
 
 // Since returns the message that updates a node from the old set to s, and reports whether anything
 // changed.
 func (s *Set) Since(old *Set) (a *dispatchpb.Assignments, changed bool) {
-	a = &dispatchpb.Assignments{Index: s.index, Base: old.index, Settings: s.settings}
-	if old.tasks != s.tasks || old.tasks.unprepared {
-		a.Tasks, a.GoneTasks = s.tasksSince(old)
-	}
-	d := s.mesh.since(old.mesh)
-	a.Peers, a.GonePeers = peersExcept(d.peers, s.nodeID), d.gonePeers
-	if slices.Contains(a.GetGonePeers(), s.nodeID) {
-		a.GonePeers = slices.DeleteFunc(slices.Clone(a.GetGonePeers()), func(id string) bool { return id == s.nodeID })
-	}
-	a.Ports, a.GonePorts = d.ports, d.gonePorts
-	a.Services, a.GoneServices = d.services, d.goneServices
-	a.Hosts, a.GoneHosts = d.hosts, d.goneHosts
-	if !proto.Equal(old.images, s.images) {
+	a = s.meshSince(old.mesh)
+	a.Base = old.index
+	a.Tasks, a.GoneTasks = s.tasksSince(old)
+	if !sameOrders(old.images, s.images) {
 		a.ImageOrders = s.images
 	}
-
 	changed = len(a.GetTasks())+len(a.GetGoneTasks())+len(a.GetPeers())+len(a.GetGonePeers())+
 		len(a.GetPorts())+len(a.GetGonePorts())+len(a.GetServices())+len(a.GetGoneServices())+
 		len(a.GetHosts())+len(a.GetGoneHosts()) > 0 || a.GetImageOrders() != nil ||
@@ -50,28 +45,42 @@ func (s *Set) Since(old *Set) (a *dispatchpb.Assignments, changed bool) {
 	return a, changed
 }
 
-// tasksSince returns the tasks that differ between old and s, and the removed tasks, sorted by ID.
-func (s *Set) tasksSince(old *Set) (news []*dispatchpb.TaskAssignment, gone []string) {
-	var ids []string
-	for id, t := range s.tasks.byID {
-		o := old.tasks.byID[id]
-		if o == nil || !sameAssignment(o, t) || (isUnprepared(t) && !sameSources(old.sources[id], s.sources[id])) {
-			ids = append(ids, id)
-		}
+// meshSince returns a message with the settings and the changes of the mesh.
+func (s *Set) meshSince(old *mesh) *dispatchpb.Assignments {
+	d := s.mesh.since(old)
+	a := &dispatchpb.Assignments{
+		Index: s.index, Settings: s.settings, MeshDigest: s.mesh.digest[:],
+		Peers: peersExcept(d.peers, s.nodeID), GonePeers: d.gonePeers, Ports: d.ports, GonePorts: d.gonePorts,
+		Services: d.services, GoneServices: d.goneServices, Hosts: d.hosts, GoneHosts: d.goneHosts,
 	}
-	for id := range old.tasks.byID {
-		if s.tasks.byID[id] == nil {
-			gone = append(gone, id)
-		}
+	if i, own := slices.BinarySearch(d.gonePeers, s.nodeID); own {
+		a.GonePeers = slices.Concat(d.gonePeers[:i], d.gonePeers[i+1:])
 	}
-	slices.Sort(gone)
-	return s.assignments(slices.Values(ids)), gone
+	return a
 }
 
-// assignments returns the assignments for the tasks with the given IDs, sorted by ID.
-func (s *Set) assignments(ids iter.Seq[string]) (list []*dispatchpb.TaskAssignment) {
-	for _, id := range slices.Sorted(ids) {
-		list = append(list, &dispatchpb.TaskAssignment{Task: s.tasks.byID[id], Sources: s.sources[id]})
+// tasksSince returns the tasks that differ between old and s, and the removed tasks, sorted by ID.
+func (s *Set) tasksSince(old *Set) (updated []*dispatchpb.TaskAssignment, gone []string) {
+	var changed []*clusterpb.Task
+	for o, t := range differing(old.tasks.all, s.tasks.all) {
+		if t == nil {
+			gone = append(gone, o.GetId())
+		} else if o == nil || !sameAssignment(o, t) {
+			changed = append(changed, t)
+		}
+	}
+	for _, t := range s.tasks.unsettled {
+		if isUnprepared(t) && !sameSources(old.sources[t.GetId()], s.sources[t.GetId()]) {
+			changed = append(changed, t)
+		}
+	}
+	slices.SortFunc(changed, compareIDs)
+	return s.assignments(slices.Compact(changed)), gone
+}
+
+func (s *Set) assignments(tasks []*clusterpb.Task) (list []*dispatchpb.TaskAssignment) {
+	for _, t := range tasks {
+		list = append(list, &dispatchpb.TaskAssignment{Task: t, Sources: s.sources[t.GetId()]})
 	}
 	return list
 }

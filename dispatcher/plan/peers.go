@@ -11,10 +11,10 @@ import (
 	"github.com/muster/muster/proto/lifecycle"
 )
 
-func (m *mesh) nextPeers(v View, nodes map[string]struct{}) (peers map[string]*dispatchpb.Peer, changed bool) {
+func (m *mesh) nextPeers(v View, b blocks, nodes map[string]struct{}) (peers map[string]*dispatchpb.Peer, changed bool) {
 	peers = m.peers
 	for id := range nodes {
-		p := peerOf(v, id)
+		p := m.peerOf(v, b, id)
 		if samePeer(peers[id], p) {
 			continue
 		}
@@ -36,7 +36,7 @@ func samePeer(a, b *dispatchpb.Peer) bool {
 
 // peerOf returns the node as its peers should see it. It returns nil if the node is not part of the
 // overlay: it is down, removed, or has not reported its address.
-func peerOf(v View, id string) *dispatchpb.Peer {
+func (m *mesh) peerOf(v View, b blocks, id string) *dispatchpb.Peer {
 	n, ok := v.Node(id)
 	if !ok || lifecycle.Down(n) || n.GetDescription().GetDataAddr() == "" {
 		return nil
@@ -52,19 +52,21 @@ func peerOf(v View, id string) *dispatchpb.Peer {
 
 		WireguardKey: n.GetDescription().GetWireguardKey(),
 		Found:        n.GetFound(),
+		Blocks:       b.of(n),
 	}
-	p.Attachments = attachmentsOn(v, n)
+	// A task stays listed when its last route is removed. Otherwise nodes would drop its open connections.
+	p.Attachments = attachmentsOn(v, n, func(t *clusterpb.Task) bool { return b.covers(p, t) && !isExposed(v, t) && !isListed(m.peers[id], t) })
 	return p
 }
 
 // attachmentsOn returns the addresses of a node's tasks and standalone containers in each network, sorted.
-func attachmentsOn(v View, n *clusterpb.Node) (list []*clusterpb.Attachment) {
+func attachmentsOn(v View, n *clusterpb.Node, omit func(*clusterpb.Task) bool) (list []*clusterpb.Attachment) {
 	byNetwork := make(map[string][]string)
 	for _, e := range n.GetEndpoints() {
 		byNetwork[e.GetNetworkId()] = append(byNetwork[e.GetNetworkId()], e.GetAddresses()...)
 	}
 	for t := range v.TasksOn(n.GetId()) {
-		if lifecycle.Ended(t.GetStatus().GetState()) {
+		if lifecycle.Ended(t.GetStatus().GetState()) || omit(t) {
 			continue
 		}
 		for _, a := range t.GetAttachments() {

@@ -1,6 +1,9 @@
 package plan
 
 import (
+	"cmp"
+	"time"
+
 	"google.golang.org/protobuf/proto"
 
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
@@ -13,7 +16,8 @@ import (
 type Plan struct {
 	index          uint64
 	view           View
-	mesh           *mesh
+	mesh, first    *mesh // first is the mesh of the term's first plan
+	blocks         *blocks
 	sources        *sources
 	named          *referencedImages
 	imagePlacement *imagePlacement
@@ -23,12 +27,15 @@ type Plan struct {
 
 // First builds the plan for the state v at index from scratch.
 func First(v View, index uint64) *Plan {
-	p := &Plan{mesh: emptyMesh(), named: &referencedImages{}}
+	p := &Plan{mesh: emptyMesh(), blocks: &blocks{}, named: &referencedImages{}}
 	return p.next(v, index, allDirty(v)).Plan
 }
 
 // Index returns the log index of the plan's state.
 func (p *Plan) Index() uint64 { return p.index }
+
+// HeartbeatPeriod returns how often the nodes send a heartbeat.
+func (p *Plan) HeartbeatPeriod() time.Duration { return p.settings.GetHeartbeatPeriod().AsDuration() }
 
 // Step is a plan and its changes from the previous plan.
 type Step struct {
@@ -45,17 +52,21 @@ type Step struct {
 // Next returns the plan for a later state v at index, given the objects that changed in between. It
 // recomputes only the changed parts.
 func (p *Plan) Next(v View, index uint64, changed map[state.Ref]struct{}) Step {
-	return p.next(v, index, dirtyOf(changed, p.view, v))
+	return p.next(v, index, p.dirtyOf(changed, v))
 }
 
 func (p *Plan) next(v View, index uint64, d dirty) Step {
 	q := &Plan{index: index, view: v, sources: p.sources, imagePlacement: p.imagePlacement, settings: p.settings}
-	q.mesh = p.mesh.next(v, d.peers, d.services).withHosts(v, d)
+	q.blocks = new(p.blocks.next(v, d))
+	if q.mesh = p.mesh.next(v, *q.blocks, d.peers, d.services).withHosts(v, d); q.mesh != p.mesh {
+		q.mesh.digest = q.mesh.digestAfter(p.mesh)
+	}
+	q.first = cmp.Or(p.first, q.mesh)
 	if d.images {
 		q.sources = newSources(v.Nodes())
 	}
-	q.named = p.named.next(v, d.services)
-	if d.images || q.named != p.named || p.imagePlacement == nil {
+	q.named = p.named.next(v, d.imageUsers)
+	if d.images || q.named.serial != p.named.serial || p.imagePlacement == nil {
 		q.imagePlacement = p.imagePlacement.next(v, q.named)
 	}
 	if d.settings {

@@ -26,11 +26,11 @@ import (
 
 // world is a state and the plan that follows it, change by change.
 type world struct {
-	t    testing.TB
-	st   *state.State
-	plan *Plan
-	step Step             // the last change
-	held map[string]*node // each node's received state
+	t        testing.TB
+	st       *state.State
+	plan     *Plan
+	step     Step             // the last change
+	received map[string]*node // each node's received state
 }
 
 // node is a minimal reference implementation of applying assignments.
@@ -46,7 +46,7 @@ type node struct {
 
 func newWorld(t testing.TB, changes ...*raftpb.Change) *world {
 	t.Helper()
-	w := &world{t: t, st: state.NewState(), held: map[string]*node{}}
+	w := &world{t: t, st: state.NewState(), received: map[string]*node{}}
 	w.apply(state.CreateCluster(&raftpb.CreateCluster{Id: "c", Spec: &clusterpb.ClusterSpec{}, DataPathPort: 4789}), storetest.Ingress("10.0.0.0/16"))
 	w.apply(changes...)
 	w.plan = First(w.st, w.st.Index)
@@ -82,12 +82,13 @@ func (w *world) apply(changes ...*raftpb.Change) {
 // send brings a node up to date and returns the assignments sent, or nil.
 func (w *world) send(id string) *dispatchpb.Assignments {
 	next := w.plan.Set(id)
-	n := w.held[id]
+	n := w.received[id]
 	if n == nil {
 		n = &node{}
-		w.held[id] = n
+		w.received[id] = n
 		n.take(next.Full())
 	} else {
+		next = w.plan.Update(n.base)
 		a, changed := next.Since(n.base)
 		if !changed {
 			n.base = next.At(n.base.index)
@@ -146,7 +147,9 @@ func addNode(id string) []*raftpb.Change {
 func nodeIs(id string, s clusterpb.NodeStatus_State) *raftpb.Change {
 	return state.ObserveNode(&raftpb.ObserveNode{
 		Id: id, Status: &clusterpb.NodeStatus{State: s},
-		Description: &clusterpb.NodeDescription{Hostname: id, DataAddr: "192.0.2.1", ControlAddr: id + ":2377", Addresses: []string{"198.51.100.1"}, WireguardKey: []byte(id)},
+		Description: &clusterpb.NodeDescription{
+			Hostname: id, DataAddr: "192.0.2.1", ControlAddr: id + ":2377", Addresses: []string{"198.51.100.1"}, WireguardKey: []byte(id), RoutesBlocks: true,
+		},
 	})
 }
 
@@ -261,11 +264,11 @@ func TestTwoNetworks(t *testing.T) {
 	if d := cmp.Diff(want, got.GetPeers()[0].GetAttachments(), protocmp.Transform()); d != "" {
 		t.Errorf("attachments on n2 (-want +got):\n%s", d)
 	}
-	var answering []string
+	var serving []string
 	for _, e := range got.GetPorts()[0].GetEndpoints() {
-		answering = append(answering, e.GetTaskId()+strings.Join(e.GetAddresses(), ","))
+		serving = append(serving, e.GetTaskId()+strings.Join(e.GetAddresses(), ","))
 	}
-	if d := cmp.Diff([]string{"a10.0.0.1", "c10.0.0.2"}, answering); d != "" {
+	if d := cmp.Diff([]string{"a10.0.0.1", "c10.0.0.2"}, serving); d != "" {
 		t.Errorf("endpoints (-want +got):\n%s", d)
 	}
 }
@@ -288,12 +291,12 @@ func TestPortMovesBetweenServices(t *testing.T) {
 func TestSettingsAndSources(t *testing.T) {
 	w := newWorld(t, slices.Concat(addNode("n1"), addNode("n2"), addNode("n3"))...)
 	w.send("n1")
-	holds := func(id, digest string) *raftpb.Change {
+	withImage := func(id, digest string) *raftpb.Change {
 		return state.ObserveNode(&raftpb.ObserveNode{Id: id, Images: &raftpb.NodeImages{
 			Images: []*clusterpb.NodeImage{{Name: "docker.io/library/web:latest", Digest: digest}},
 		}})
 	}
-	w.apply(holds("n1", "sha256:1"), holds("n2", "sha256:1"), holds("n3", "sha256:2"))
+	w.apply(withImage("n1", "sha256:1"), withImage("n2", "sha256:1"), withImage("n3", "sha256:2"))
 	if got := text(w.send("n1")); got != "nothing" {
 		t.Errorf("sent %q, want nothing: no task needs the image", got)
 	}
@@ -308,15 +311,15 @@ func TestSettingsAndSources(t *testing.T) {
 	if d := cmp.Diff(want, sources(w.send("n1")), protocmp.Transform()); d != "" {
 		t.Errorf("sources (-want +got):\n%s", d)
 	}
-	w.apply(holds("n3", "sha256:1"))
+	w.apply(withImage("n3", "sha256:1"))
 	if got := sources(w.send("n1")); len(got) != 1 || len(got[0].GetAddrs()) != 2 {
 		t.Errorf("sources = %v, want one source with two addresses", got)
 	}
-	w.apply(holds("n2", "sha256:2"), holds("n3", "sha256:2"), addTask("b", "web", 80), state.AssignTask("b", "n2", nil))
+	w.apply(withImage("n2", "sha256:2"), withImage("n3", "sha256:2"), addTask("b", "web", 80), state.AssignTask("b", "n2", nil))
 	if got := sources(w.send("n1")); len(got) != 1 || got[0].GetDigest() != "sha256:2" {
 		t.Errorf("sources = %v, want only the current digest sha256:2", got)
 	}
-	w.apply(holds("n2", "sha256:3"), taskIs("a", lifecycle.Ready))
+	w.apply(withImage("n2", "sha256:3"), taskIs("a", lifecycle.Ready))
 	if got := text(w.send("n1")); got != "nothing" {
 		t.Errorf("sent %q, want nothing: the task has its image", got)
 	}
@@ -370,7 +373,11 @@ func TestDiffsAddUp(t *testing.T) {
 			"delete service": func(rt *rapid.T) { w.try(state.DeleteService(service(rt))) },
 			"create task": func(rt *rapid.T) {
 				tasks++
-				w.try(addTask(fmt.Sprint("t", tasks), service(rt), number(rt)))
+				c := addTask(fmt.Sprint("t", tasks), service(rt), number(rt))
+				if rapid.Bool().Draw(rt, "without ports") {
+					c.GetCreateTask().GetTask().Ports = nil
+				}
+				w.try(c)
 			},
 			"assign": func(rt *rapid.T) {
 				addrs++
@@ -391,7 +398,7 @@ func TestDiffsAddUp(t *testing.T) {
 				// The incrementally updated plan equals a plan built from the state.
 				fresh := First(w.st, w.st.Index)
 				compareMesh(rt, fresh.mesh, w.plan.mesh)
-				for id, n := range w.held {
+				for id, n := range w.received {
 					if n.base.index == w.plan.index {
 						compareNode(rt, fresh, id, n)
 					}
@@ -400,12 +407,15 @@ func TestDiffsAddUp(t *testing.T) {
 		})
 		for _, id := range nodes {
 			w.send(id)
-			compareNode(rt, First(w.st, w.st.Index), id, w.held[id])
+			compareNode(rt, First(w.st, w.st.Index), id, w.received[id])
 		}
 	})
 }
 
 func compareMesh(t *rapid.T, want, got *mesh) {
+	if want.digest != got.digest {
+		t.Error("the digest differs from a fresh plan's")
+	}
 	if d := cmp.Diff(want.peers, got.peers, protocmp.Transform()); d != "" {
 		t.Fatalf("peers (-fresh +followed):\n%s", d)
 	}

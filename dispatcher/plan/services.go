@@ -21,16 +21,16 @@ import (
 // nextServices returns the mesh's services, recomputed for the services that may have changed. It
 // returns the existing map if none did.
 func (m *mesh) nextServices(v View, changed map[string]struct{}) sharded.Map[[]*dispatchpb.MeshService] {
-	news := make(map[string][]*dispatchpb.MeshService)
+	updated := make(map[string][]*dispatchpb.MeshService)
 	for id := range m.withCallees(v, changed) {
 		old := m.services.Get(id)
 		// Unchanged entries keep their pointers, so that only real changes are sent.
 		now := keepServices(old, slices.Concat(servicesOf(v, id), containersOn(v, id), balancerEntries(v, id)))
 		if !slices.Equal(old, now) {
-			news[id] = now
+			updated[id] = now
 		}
 	}
-	return withLists(m.services, news)
+	return withLists(m.services, updated)
 }
 
 func keepServices(old, next []*dispatchpb.MeshService) []*dispatchpb.MeshService {
@@ -117,8 +117,8 @@ func endpointOf(v View, t *clusterpb.Task, a *clusterpb.Attachment) *dispatchpb.
 // but is not serving. These tasks are listed because the members of a clustered application must find each other before
 // they can become healthy.
 //
-// A task that cannot be reached still reserves the hostname in its spec. Otherwise that name would resolve to
-// another stack's task or to an external host in the meantime.
+// If a task cannot be reached, the hostname from its spec is still listed, without addresses. Otherwise that name would
+// resolve to another stack's task or to an external host in the meantime.
 func addUnready(v View, svc *clusterpb.Service, entries map[string]*dispatchpb.MeshService) {
 	for t := range v.TasksOf(svc.GetId()) {
 		n, _ := v.Node(t.GetNodeId())

@@ -80,7 +80,7 @@ func (v viewWithVIPs) Service(id string) (*clusterpb.Service, bool) {
 // TestMeshServices checks the networks and tasks of service db. It has task a, which runs on n1 in
 // network x1.
 func TestMeshServices(t *testing.T) {
-	sick := &clusterpb.HealthStatus{State: clusterpb.HealthStatus_STATE_UNHEALTHY}
+	unhealthy := &clusterpb.HealthStatus{State: clusterpb.HealthStatus_STATE_UNHEALTHY}
 	moved := func(to ...string) func(*world) {
 		return func(w *world) {
 			db, _ := w.st.Service("db")
@@ -103,7 +103,7 @@ func TestMeshServices(t *testing.T) {
 		"no task in the network":               {[]string{"x1"}, attached("10.0.0.1"), nil, nil, "x1="},
 		"a task without an address":            {[]string{"x1"}, attached("10.0.0.1", "x1"), nil, nil, "x1="},
 		"only the ingress network":             {nil, attached("10.0.0.1"), nil, nil, ""},
-		"unhealthy":                            {[]string{"x1"}, attached("10.0.0.1", "x1=10.1.0.1"), nil, then(state.ObserveTask("a", &clusterpb.TaskStatus{State: lifecycle.Running, Health: sick})), "x1="},
+		"unhealthy":                            {[]string{"x1"}, attached("10.0.0.1", "x1=10.1.0.1"), nil, then(state.ObserveTask("a", &clusterpb.TaskStatus{State: lifecycle.Running, Health: unhealthy})), "x1="},
 		"stopping task":                        {[]string{"x1"}, attached("10.0.0.1", "x1=10.1.0.1"), nil, then(state.SetDesired("a", lifecycle.Shutdown, "")), "x1="},
 		"its node is down":                     {[]string{"x1"}, attached("10.0.0.1", "x1=10.1.0.1"), nil, then(nodeIs("n1", clusterpb.NodeStatus_STATE_DOWN)), "x1="},
 		"spec changed networks":                {[]string{"x1/sql"}, attached("10.0.0.1", "x1=10.1.0.1"), nil, moved("x2"), "x1/sql=a10.1.0.1 x2="},

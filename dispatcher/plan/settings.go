@@ -6,11 +6,13 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/muster/muster/internal/clustersize"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/proto/network"
 	"github.com/muster/muster/proto/role"
 	"github.com/muster/muster/proto/rootca"
 	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/raftstore/state"
 )
 
 // maxRemovedNodes limits the list of removed nodes in the settings. The most recently removed are
@@ -19,14 +21,17 @@ const maxRemovedNodes = 1000
 
 // settingsOf returns the settings that all nodes share.
 func settingsOf(v View) *dispatchpb.Settings {
-	c := v.Cluster()
+	c, nodes := v.Cluster(), state.NodeCount(stateOf(v))
 	s := &dispatchpb.Settings{
 		DataPathPort:    c.GetDataPathPort(),
 		GossipKeys:      v.Secrets().GetGossipKeys(),
 		Format:          c.GetFormat(),
 		Epoch:           c.GetRecovery().GetEpoch(),
 		ClusterId:       c.GetId(),
-		HeartbeatPeriod: durationpb.New(spec.HeartbeatPeriod(c.GetSpec())),
+		HeartbeatPeriod: durationpb.New(clustersize.HeartbeatPeriod(spec.HeartbeatPeriod(c.GetSpec()), nodes)),
+	}
+	if window := clustersize.ReconnectWindow(spec.HeartbeatPeriod(c.GetSpec()), nodes); window > 0 {
+		s.ReconnectWindow = durationpb.New(window)
 	}
 	if roots := rootca.Trusted(c); len(roots) > 0 {
 		s.RootsDigest, s.TlsSans = rootca.Digest(roots), c.GetSpec().GetTlsSans()

@@ -3,6 +3,9 @@ package plan
 import (
 	"fmt"
 	"testing"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/raftstore/state"
@@ -24,9 +27,23 @@ func (v viewWithRemovedNodes) Cluster() *clusterpb.Cluster {
 
 func TestSettingsListRemovedNodes(t *testing.T) {
 	for removed, first := range map[int]int{1: 0, maxRemovedNodes: 0, maxRemovedNodes + 7: 7} {
-		told := settingsOf(viewWithRemovedNodes{state.NewState(), removed}).GetRemovedNodes()
-		if len(told) != removed-first || told[0] != fmt.Sprint(first) {
-			t.Errorf("of %d removed nodes %d were sent, starting at %s; want them to start at %d", removed, len(told), told[0], first)
+		listed := settingsOf(viewWithRemovedNodes{state.NewState(), removed}).GetRemovedNodes()
+		if len(listed) != removed-first || listed[0] != fmt.Sprint(first) {
+			t.Errorf("of %d removed nodes %d were sent, starting at %s; want them to start at %d", removed, len(listed), listed[0], first)
 		}
+	}
+}
+
+func TestReconnectWindowDependsOnSize(t *testing.T) {
+	w := newWorld(t, addNode("n0")...)
+	w.apply(state.PutClusterSpec(w.st.Cluster().GetVersion(), &clusterpb.ClusterSpec{HeartbeatPeriod: durationpb.New(5 * time.Second)}))
+	if got := w.send("n0").GetSettings().GetReconnectWindow(); got != nil {
+		t.Errorf("one node with a long heartbeat period has the window %v", got)
+	}
+	for i := range 128 {
+		w.apply(addNode(fmt.Sprint("worker", i))...)
+	}
+	if got := w.send("n0").GetSettings().GetReconnectWindow().AsDuration(); got != 1500*time.Millisecond {
+		t.Errorf("129 nodes have the window %v, want 1.5s", got)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"sync"
 
 	"google.golang.org/protobuf/proto"
 
@@ -20,20 +21,62 @@ import (
 // maxSources is the maximum number of source nodes listed for one image.
 const maxSources = 5
 
-// sources indexes which ready nodes store which images. It is immutable.
+// maxCandidates is the number of nodes from which the sources are chosen.
+const maxCandidates = 16
+
+// sources indexes which ready nodes store which images. Only its cache is mutable.
 type sources struct {
-	byName   map[string][]holder
-	byDigest map[string][]holder
+	// byName has only the holders of the most common digest of each name.
+	byName, byDigest map[string]holders
+	// byRef caches the holders of each reference, which is slow to parse.
+	mu    sync.Mutex
+	byRef map[string]holders
+}
+
+// holders are the nodes that store one digest, ordered by ID.
+type holders struct {
+	all []holder
+	// loaded are the IDs of the nodes whose copy came from an archive.
+	loaded []string
+}
+
+func indexHolders(lists map[string][]holder) map[string]holders {
+	index := make(map[string]holders, len(lists))
+	for key, list := range lists {
+		digest := commonDigest(list)
+		list = slices.DeleteFunc(list, func(h holder) bool { return h.digest != digest })
+		found := holders{all: slices.CompactFunc(list, func(a, b holder) bool { return a.nodeID == b.nodeID })}
+		for _, h := range found.all {
+			if h.loaded {
+				found.loaded = append(found.loaded, h.nodeID)
+			}
+		}
+		index[key] = found
+	}
+	return index
+}
+
+// after returns a sample of the holders: those whose IDs follow nodeID, wrapping around. IDs are random, so each node
+// gets a different sample.
+func (h holders) after(nodeID string) (sample []holder) {
+	start, _ := slices.BinarySearchFunc(h.all, nodeID, func(h holder, id string) int { return cmp.Compare(h.nodeID, id) })
+	for i := range min(len(h.all), maxCandidates) {
+		if other := h.all[(start+i)%len(h.all)]; other.nodeID != nodeID {
+			sample = append(sample, other)
+		}
+	}
+	return sample
 }
 
 // holder is a node that stores an image.
 type holder struct {
 	nodeID, addr, digest string
 	loaded               bool
+	distance             uint64 // from the node that needs the image; set by lookup
 }
 
 func newSources(nodes iter.Seq[*clusterpb.Node]) *sources {
-	s := &sources{byName: make(map[string][]holder), byDigest: make(map[string][]holder)}
+	byName, byDigest := make(map[string][]holder), make(map[string][]holder)
 	for n := range nodes {
 		if !lifecycle.Connected(n) || n.GetDescription().GetControlAddr() == "" {
 			continue
@@ -41,19 +84,20 @@ func newSources(nodes iter.Seq[*clusterpb.Node]) *sources {
 		for _, img := range n.GetImages() {
 			h := holder{nodeID: n.GetId(), addr: n.GetDescription().GetControlAddr(), digest: img.GetDigest(), loaded: img.GetLoaded()}
 			name := storedName(img)
-			s.byName[name] = append(s.byName[name], h)
-			s.byDigest[img.GetDigest()] = append(s.byDigest[img.GetDigest()], h)
+			byName[name] = append(byName[name], h)
+			byDigest[img.GetDigest()] = append(byDigest[img.GetDigest()], h)
 		}
 	}
-	return s
+	return &sources{byName: indexHolders(byName), byDigest: indexHolders(byDigest), byRef: make(map[string]holders)}
 }
 
 // of returns the image sources for a node's unprepared tasks, by task and in container order. Tasks
 // without sources are omitted.
-func (s *sources) of(nodeID string, tasks map[string]*clusterpb.Task) map[string][]*dispatchpb.ImageSource {
+func (s *sources) of(nodeID string, tasks []*clusterpb.Task) map[string][]*dispatchpb.ImageSource {
 	byRef := make(map[string]*dispatchpb.ImageSource)
 	byTask := make(map[string][]*dispatchpb.ImageSource)
-	for id, t := range tasks {
+	for _, t := range tasks {
+		id := t.GetId()
 		if !isUnprepared(t) {
 			continue
 		}
@@ -86,37 +130,37 @@ func isUnprepared(t *clusterpb.Task) bool {
 	return lifecycle.Wanted(t) && t.GetStatus().GetState() < lifecycle.Ready
 }
 
-// lookup returns the other nodes that store the image ref, or nil.
+// lookup returns other nodes that store the image ref, or nil.
 func (s *sources) lookup(nodeID, ref string) *dispatchpb.ImageSource {
-	name, digest := nameAndDigest(ref)
-	holders := s.byDigest[digest]
-	if digest == "" {
-		holders = s.byName[name]
-		digest = commonDigest(holders)
-	}
-	seen := make(map[string]bool)
-	var others []holder
-	for _, h := range holders {
-		if h.nodeID != nodeID && h.digest == digest && !seen[h.nodeID] {
-			seen[h.nodeID] = true
-			others = append(others, h)
-		}
-	}
+	found := s.holdersOf(ref)
+	others := found.after(nodeID)
 	if len(others) == 0 {
 		return nil
 	}
 	// Each node gets a different order, so that they do not all fetch from the same source.
-	slices.SortFunc(others, func(a, b holder) int {
-		return cmp.Or(cmp.Compare(distance(nodeID, a.nodeID), distance(nodeID, b.nodeID)), cmp.Compare(a.nodeID, b.nodeID))
-	})
-	src := &dispatchpb.ImageSource{Image: ref, Digest: digest}
 	for i, h := range others {
-		if i < maxSources {
-			src.Addrs = append(src.Addrs, h.addr)
-		}
-		src.Loaded = src.Loaded || h.loaded
+		others[i].distance = distance(nodeID, h.nodeID)
+	}
+	slices.SortFunc(others, func(a, b holder) int { return cmp.Compare(a.distance, b.distance) })
+	src := &dispatchpb.ImageSource{Image: ref, Digest: others[0].digest, Loaded: slices.ContainsFunc(found.loaded, func(id string) bool { return id != nodeID })}
+	for _, h := range others[:min(len(others), maxSources)] {
+		src.Addrs = append(src.Addrs, h.addr)
 	}
 	return src
+}
+
+func (s *sources) holdersOf(ref string) holders {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	found, known := s.byRef[ref]
+	if !known {
+		name, digest := nameAndDigest(ref)
+		if found = s.byDigest[digest]; digest == "" {
+			found = s.byName[name]
+		}
+		s.byRef[ref] = found
+	}
+	return found
 }
 
 // storedName returns an image's name on its node. If a user with the deployer role tagged the image, the node reports

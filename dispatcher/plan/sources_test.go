@@ -137,7 +137,7 @@ func TestTaskImageSources(t *testing.T) {
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
 			var got []string
-			for _, src := range s.of("n1", map[string]*clusterpb.Task{"t": tt.task})["t"] {
+			for _, src := range s.of("n1", []*clusterpb.Task{tt.task})[tt.task.GetId()] {
 				got = append(got, src.GetImage())
 			}
 			if g := strings.Join(got, " "); g != tt.want {

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"bytes"
 	"fmt"
 	"maps"
 	"slices"
@@ -111,12 +112,12 @@ func TestAt(t *testing.T) {
 	if _, changed := quiet.Since(base); changed {
 		t.Fatal("an unassigned task changed the assignments of n1")
 	}
-	held := quiet.At(base.Index())
-	if held.Index() != base.Index() || quiet.Index() == base.Index() || held.At(base.Index()) != held {
-		t.Errorf("held at %d, want %d", held.Index(), base.Index())
+	snapshot := quiet.At(base.Index())
+	if snapshot.Index() != base.Index() || quiet.Index() == base.Index() || snapshot.At(base.Index()) != snapshot {
+		t.Errorf("held at %d, want %d", snapshot.Index(), base.Index())
 	}
 	w.apply(state.SetDesired("a", lifecycle.Shutdown, ""))
-	if a, _ := w.plan.Set("n1").Since(held); a.GetBase() != base.Index() || a.GetIndex() != w.st.Index {
+	if a, _ := w.plan.Set("n1").Since(snapshot); a.GetBase() != base.Index() || a.GetIndex() != w.st.Index {
 		t.Errorf("delta from %d to %d, want from %d to %d", a.GetBase(), a.GetIndex(), base.Index(), w.st.Index)
 	}
 }
@@ -152,5 +153,23 @@ func TestOwnSettings(t *testing.T) {
 	}
 	if s := w.plan.Set("nobody").Full().GetSettings(); s.GetSelfIndex() != 0 || s.GetClusterId() != "c" {
 		t.Errorf("unexpected settings for an unknown node: %v", s)
+	}
+}
+
+// TestResume checks that a new leader sends a node all of its tasks, but only the changes to its mesh.
+func TestResume(t *testing.T) {
+	w := stepWorld(t)
+	outdated := w.send("n1").GetMeshDigest()
+	w.apply(addService("db", 81))
+	known := w.send("n1").GetMeshDigest()
+	w.plan = First(w.st, w.st.Index)
+	w.apply(nodeIs("n3", clusterpb.NodeStatus_STATE_DOWN))
+	set := w.plan.Set("n1")
+
+	if a := set.Resume(known); text(a) != "a:running | -n3 | " || !a.GetFull() || !bytes.Equal(a.GetMeshBase(), known) {
+		t.Errorf("resumed with %q from base %x", text(a), a.GetMeshBase())
+	}
+	if a := set.Resume(outdated); !proto.Equal(a, set.Full()) || len(a.GetMeshBase()) > 0 {
+		t.Errorf("a node with an unknown mesh received %q", text(a))
 	}
 }

@@ -14,9 +14,12 @@ import (
 // newer leader, so the pattern covers both the old and the new wording.
 var oldImageError = regexp.MustCompile(`image "([^"]+)": (no node (holds|has) it|only worker )`)
 
+// oldNameError matches the error for a name that another object has.
+var oldNameError = regexp.MustCompile(`an? (\w+) named "([^"]*)" exists already`)
+
 // reasonFromText infers the reason of a status that has no ErrorInfo. Daemons up to release 08fe4ff7 send no ErrorInfo,
 // and drop the ErrorInfo from the errors that they forward. A user's text in the message can cause a false match, so do
-// not add reasons that were introduced after that release.
+// not add errors that were introduced after that release.
 func reasonFromText(s *status.Status) (reason call.Reason, subject string) {
 	is := func(code codes.Code, part string) bool {
 		return s.Code() == code && strings.Contains(s.Message(), part)
@@ -39,6 +42,9 @@ func reasonFromText(s *status.Status) (reason call.Reason, subject string) {
 	}
 	if m := oldImageError.FindStringSubmatch(s.Message()); m != nil {
 		return call.ReasonImageUnresolved, m[1]
+	}
+	if m := oldNameError.FindStringSubmatch(s.Message()); m != nil && s.Code() == codes.AlreadyExists {
+		return call.ReasonNameTaken, m[1] + " " + m[2]
 	}
 	return "", ""
 }

@@ -34,9 +34,9 @@ func errorInfo(err error) *errdetails.ErrorInfo {
 	if forwarded, ok := errors.AsType[statusError](err); ok && reason == "" {
 		reason, subject, _ = reasonOf(forwarded.GRPCStatus())
 	}
-	info := &errdetails.ErrorInfo{Domain: domain, Reason: text.Clean(cmp.Or(string(reason), unspecified), maxReason)}
+	info := &errdetails.ErrorInfo{Domain: domain, Reason: text.Clean(cmp.Or(string(reason), unspecified), maxReason), Metadata: map[string]string{}}
 	if subject != "" {
-		info.Metadata = map[string]string{subjectKey: text.Clean(subject, maxSubject)}
+		info.Metadata[subjectKey] = text.Clean(subject, maxSubject)
 	}
 	return info
 }

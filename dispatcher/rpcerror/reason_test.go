@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strings"
 	"testing"
 
@@ -108,6 +109,7 @@ func TestReasons(t *testing.T) {
 		{call.ErrNoCluster(), call.ReasonNoCluster, ""},
 		{call.ErrOnWorker("m1", errdefs.ErrFailedPrecondition), call.ReasonOnWorker, ""},
 		{call.ErrNoLeader(), call.ReasonNoLeader, ""},
+		{call.ErrNameTaken("volume", "data"), call.ReasonNameTaken, "volume data"},
 		{call.ErrLocked(), call.ReasonLocked, ""},
 		{call.ErrHalted("it has diverged"), call.ReasonHalted, ""},
 		{call.ErrUnknownMethod(t.Context(), "/a.B/C", "1"), call.ReasonUnknownMethod, ""},
@@ -175,5 +177,33 @@ func TestErrorInfoOfAnotherDomain(t *testing.T) {
 	}
 	if reason := call.ReasonOf(rpcerror.FromWire(s.Err())); reason != "" {
 		t.Errorf("got the reason %s", reason)
+	}
+}
+
+func TestPartsTravelWithTheError(t *testing.T) {
+	join := func(parts []call.Part) error {
+		var messages []string
+		for _, p := range parts {
+			messages = append(messages, p.Message)
+		}
+		return call.WithParts(errdefs.ErrInvalidArgument.WithMessage(strings.Join(messages, "; ")), parts)
+	}
+	short := []call.Part{
+		{Service: "a", Message: `service a: invalid label "; service b: é"`},
+		{Service: "b", Reason: call.ReasonImageUnresolved, Message: "service b: no image; check the name"},
+		{Service: "c", Message: "service c: no port"},
+	}
+	long := slices.Repeat([]call.Part{{Service: strings.Repeat("s", 63), Reason: call.ReasonImageUnresolved, Message: strings.Repeat("x", 500)}}, 8)
+	for _, route := range currentRoutes {
+		got, truncated := join(short), join(long)
+		for _, h := range route {
+			got, truncated = h.call(t, got), h.call(t, truncated)
+		}
+		if parts := call.PartsOf(got); !slices.Equal(parts, short) {
+			t.Errorf("%+v: the parts are %q", route, parts)
+		}
+		if parts := call.PartsOf(truncated); len(parts) < 4 || parts[0] != long[0] {
+			t.Errorf("%+v: the parts of a long message are %q", route, parts)
+		}
 	}
 }

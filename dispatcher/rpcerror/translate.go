@@ -35,12 +35,17 @@ func ToWire(err error) error {
 	if errdefs.IsConflict(err) {
 		code = conflict
 	}
-	message := text.Clean(oneLine(stripFraming(s.Message())), maxMessage)
+	parts := partsOf(err)
+	message := clean(s.Message(), maxMessage-(len(parts)-1)*maxPart)
 	if code == codes.Unavailable && message == certificateRejected { // the next hop rejected this node
 		code = codes.PermissionDenied
 	}
 	s = status.New(code, message) // without errgrpc's details
-	if marked, failed := s.WithDetails(errorInfo(err)); failed == nil {
+	info := errorInfo(err)
+	if len(parts) > 1 {
+		info.Metadata[partsKey] = encodeParts(message, parts)
+	}
+	if marked, failed := s.WithDetails(info); failed == nil {
 		s = marked
 	}
 	return s.Err()
@@ -56,12 +61,17 @@ func FromWire(err error) error {
 	if !ok {
 		return err // never left this process: already native
 	}
-	message := text.Clean(oneLine(stripFraming(s.Message())), maxMessage)
+	message := clean(s.Message(), maxMessage)
 	if s.Code() == codes.Unimplemented && unknownMethod.MatchString(message) {
 		message = "the remote daemon runs a different version: " + message
 	}
 	reason, subject, marked := reasonOf(s)
-	return call.WithSubject(toErrdefs(s.Code(), message, marked), reason, subject)
+	return call.WithParts(call.WithSubject(toErrdefs(s.Code(), message, marked), reason, subject), decodeParts(s))
+}
+
+// clean returns a message as one printable line of at most limit bytes.
+func clean(message string, limit int) string {
+	return text.Clean(oneLine(stripFraming(message)), limit)
 }
 
 // toErrdefs returns an error of the errdefs kind that matches a gRPC code. marked is set if the status has

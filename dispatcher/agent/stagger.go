@@ -21,6 +21,11 @@ type Attempt[T any] struct {
 // as soon as an attempt finishes. Beside yields attempts as they finish, until all have finished or
 // ctx is done. It closes connections that it does not yield.
 func Beside[T any](ctx context.Context, addrs []string, connect func(ctx context.Context, addr string) (T, error), discard func(T)) iter.Seq[Attempt[T]] {
+	return staggered(ctx, connectStagger, addrs, connect, discard)
+}
+
+// staggered is Beside with the given interval between attempts.
+func staggered[T any](ctx context.Context, interval time.Duration, addrs []string, connect func(context.Context, string) (T, error), discard func(T)) iter.Seq[Attempt[T]] {
 	return func(yield func(Attempt[T]) bool) {
 		ctx, over := context.WithCancel(ctx)
 		defer over()
@@ -43,7 +48,7 @@ func Beside[T any](ctx context.Context, addrs []string, connect func(ctx context
 			select {
 			case <-ctx.Done():
 				return
-			case <-time.After(connectStagger):
+			case <-time.After(interval):
 			case a := <-attempts:
 				waiting--
 				if !yield(a) {

@@ -1,9 +1,9 @@
 package plan
 
 import (
-	"maps"
 	"slices"
 
+	"github.com/muster/muster/internal/sharded"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/pod"
@@ -12,50 +12,57 @@ import (
 // referencedImages is the set of images that are referenced by services, their histories or their tasks. An
 // image is identified by its digest, or by its full name if it is unresolved. The set is immutable.
 type referencedImages struct {
-	byService map[string][]string
-	count     map[string]int // number of referencing services
+	byService sharded.Map[[]string]
+	count     sharded.Map[int] // number of referencing services
+	// serial changes when an image gets its first reference or loses its last.
+	serial uint64
 }
 
 // has reports whether the digest or the name is referenced.
 func (n *referencedImages) has(name, digest string) bool {
-	return n.count[digest] > 0 || n.count[name] > 0
+	return n.count.Get(digest) > 0 || n.count.Get(name) > 0
 }
 
 // next returns the referenced images after the given services changed. It returns n if their
 // references are unchanged.
 func (n *referencedImages) next(v View, services map[string]struct{}) *referencedImages {
-	news := make(map[string][]string)
+	changed := make(map[string][]string)
 	for id := range services {
-		if now := imagesReferencedBy(v, id); !slices.Equal(now, n.byService[id]) {
-			news[id] = now
+		if now := imagesReferencedBy(v, id); !slices.Equal(now, n.byService.Get(id)) {
+			changed[id] = now
 		}
 	}
-	if len(news) == 0 {
+	if len(changed) == 0 {
 		return n
 	}
-	next := &referencedImages{byService: maps.Clone(n.byService), count: maps.Clone(n.count)}
-	if next.byService == nil {
-		next.byService, next.count = make(map[string][]string), make(map[string]int)
+	counts := make(map[string]int)
+	for id, now := range changed {
+		for _, ref := range n.byService.Get(id) {
+			counts[ref]--
+		}
+		for _, ref := range now {
+			counts[ref]++
+		}
 	}
-	for id, now := range news {
-		next.replace(id, now)
+	next := &referencedImages{byService: withLists(n.byService, changed), serial: n.serial}
+	var unused []string
+	for ref := range counts {
+		had := n.count.Get(ref)
+		if counts[ref] += had; counts[ref] == 0 {
+			unused = append(unused, ref)
+		}
+		if had == 0 || counts[ref] == 0 {
+			next.serial++
+		}
 	}
+	next.count = n.count.With(counts, unused...)
 	return next
 }
 
-func (n *referencedImages) replace(id string, now []string) {
-	for _, what := range n.byService[id] {
-		if n.count[what]--; n.count[what] == 0 {
-			delete(n.count, what)
-		}
-	}
-	for _, what := range now {
-		n.count[what]++
-	}
-	n.byService[id] = now
-	if len(now) == 0 {
-		delete(n.byService, id)
-	}
+// hasCurrentImages reports whether a task is known to reference the same images as its service. It compares pointers,
+// because the state shares equal specs.
+func hasCurrentImages(svc *clusterpb.Service, t *clusterpb.Task) bool {
+	return svc != nil && t.GetSpec() == svc.GetSpec().GetTask() && slices.Equal(t.GetImages(), svc.GetImages())
 }
 
 // imagesReferencedBy returns the images that a service references, sorted.
@@ -66,14 +73,15 @@ func imagesReferencedBy(v View, id string) []string {
 			refs[pod.Pinned(resolved, name)] = struct{}{}
 		}
 	}
-	if svc, ok := v.Service(id); ok {
+	svc, ok := v.Service(id)
+	if ok {
 		add(svc.GetSpec().GetTask(), svc.GetImages())
 		for _, r := range svc.GetHistory() {
 			add(r.GetSpec().GetTask(), r.GetImages())
 		}
 	}
 	for t := range v.TasksOf(id) {
-		if !lifecycle.Ended(t.GetStatus().GetState()) {
+		if !hasCurrentImages(svc, t) && !lifecycle.Ended(t.GetStatus().GetState()) {
 			add(t.GetSpec(), t.GetImages())
 		}
 	}

@@ -24,7 +24,7 @@ func LogRefusals(log *slog.Logger) []grpc.ServerOption {
 		}
 		s := status.Convert(err)
 		peer, _ := mtls.PeerPrincipal(ctx)
-		if !isRefusal(s.Code(), peer.Kind) {
+		if !isRejection(s.Code(), peer.Kind) {
 			return err
 		}
 		if skipped, ok := filter.Pass(call.Host(peer.Addr) + s.Code().String()); ok {
@@ -55,10 +55,10 @@ type rejectionLoggingStream struct {
 // RecvMsg implements grpc.ServerStream.
 func (s rejectionLoggingStream) RecvMsg(m any) error { return s.noted(s.ServerStream.RecvMsg(m)) }
 
-// isRefusal reports whether an error is a rejection worth logging. Invalid requests from users are assumed to be typos
+// isRejection reports whether an error is a rejection worth logging. Invalid requests from users are assumed to be typos
 // and are not logged, even if a manager forwards them. Invalid requests from workers and anonymous peers are logged,
 // because a working daemon never originates one.
-func isRefusal(code codes.Code, peer call.Callers) bool {
+func isRejection(code codes.Code, peer call.Callers) bool {
 	switch code {
 	case codes.PermissionDenied, codes.Unauthenticated:
 		return true

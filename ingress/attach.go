@@ -127,7 +127,7 @@ func waitForNetworks(ctx context.Context, p *Plane, t Task) ([]tasknet.Route, er
 	}
 	for {
 		p.mu.Lock()
-		told := p.told
+		nextSet := p.nextSet
 		p.mu.Unlock()
 		networks := p.want.Load().Networks
 		routes, err := tasknet.Routes(t, networks)
@@ -135,7 +135,7 @@ func waitForNetworks(ctx context.Context, p *Plane, t Task) ([]tasknet.Route, er
 			return routes, waitForEncryption(ctx, p, t, networks)
 		}
 		select {
-		case <-told:
+		case <-nextSet:
 		case <-ctx.Done():
 			return nil, fmt.Errorf("%w: %w", err, ctx.Err())
 		case <-late:

@@ -137,14 +137,14 @@ func TestChurn(t *testing.T) {
 func BenchmarkFirstPacket(b *testing.B) {
 	const rounds, calls = 50, 100
 	few, many := newLatencyProbe(b, 10), newLatencyProbe(b, 10_000)
-	var amongFew, amongMany []float64
+	var withFew, withMany []float64
 	for b.Loop() {
 		for range rounds {
-			amongFew, amongMany = append(amongFew, few(calls)...), append(amongMany, many(calls)...)
+			withFew, withMany = append(withFew, few(calls)...), append(withMany, many(calls)...)
 		}
 	}
-	reportMedian(b, "µs-among-10", amongFew)
-	reportMedian(b, "µs-among-10000", amongMany)
+	reportMedian(b, "µs-among-10", withFew)
+	reportMedian(b, "µs-among-10000", withMany)
 }
 
 // newLatencyProbe creates a node with one service to call, the given number of other services, and
@@ -176,11 +176,11 @@ func newLatencyProbe(b *testing.B, others int) func(calls int) []float64 {
 				if err != nil {
 					return err
 				}
-				began := time.Now()
-				if _, err := l.ask(c); err != nil {
+				start := time.Now()
+				if _, err := l.request(c); err != nil {
 					return err
 				}
-				took = append(took, time.Since(began).Seconds()*1e6)
+				took = append(took, time.Since(start).Seconds()*1e6)
 				c.Close()
 			}
 			return nil
@@ -194,7 +194,7 @@ func newLatencyProbe(b *testing.B, others int) func(calls int) []float64 {
 
 // wantWithServices returns a desired state with n services, each with three endpoints on another
 // node. The second result omits one service's first endpoint and its task.
-func wantWithServices(self Node, n int) (whole, less *Want) {
+func wantWithServices(self Node, n int) (full, less *Want) {
 	w := &Want{Self: self, Networks: []Network{
 		{ID: "ingress", Ingress: true, Subnets: []netip.Prefix{netip.MustParsePrefix("10.88.0.0/13")}},
 		{ID: "x", Subnets: []netip.Prefix{netip.MustParsePrefix("10.100.0.0/14")}},
@@ -283,12 +283,12 @@ func BenchmarkChange(b *testing.B) {
 			next := *with
 			next.Index = uint64(i + 1)
 			n.plane.watcher.Notice()
-			began := time.Now()
+			start := time.Now()
 			n.plane.Set(&next)
 			for got := uint64(0); got != next.Index; {
 				got = <-n.applied
 			}
-			took = append(took, time.Since(began))
+			took = append(took, time.Since(start))
 			time.Sleep(10 * time.Millisecond) // pace the changes instead of sending them back to back
 		}
 	}

@@ -27,14 +27,14 @@ func TestPacketRacingWithChangeIsRetransmitted(t *testing.T) {
 		}
 	}
 	l.timeout = 5 * time.Second
-	answer := make(chan string)
-	go func() { answer <- l.get(l.client, "tcp", "10.77.0.101:8001") }()
+	resp := make(chan string)
+	go func() { resp <- l.get(l.client, "tcp", "10.77.0.101:8001") }()
 	time.AfterFunc(300*time.Millisecond, func() {
 		if err := l.nodes[0].plane.apply(t.Context(), true); err != nil {
 			t.Error(err)
 		}
 	})
-	if got := <-answer; !strings.HasPrefix(got, "a saw") {
+	if got := <-resp; !strings.HasPrefix(got, "a saw") {
 		t.Errorf("the retransmission got %q", got)
 	}
 }

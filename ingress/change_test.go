@@ -152,7 +152,7 @@ func TestFramesFromUnknownHostAreDropped(t *testing.T) {
 	if got := l.get(l.client, "udp", "10.88.0.10:80"); got != "timeout" {
 		t.Errorf("a frame from outside the cluster got a response: %q", got)
 	}
-	if n := l.dropped(0, "frames come from the node"); n == 0 {
+	if n := l.dropped(0, "drop VXLAN with spoofed source MAC"); n == 0 {
 		t.Error("no frame was counted")
 	}
 }
@@ -169,7 +169,7 @@ func TestFramesWithSpoofedSenderAreDropped(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := l.ask(c); err != nil {
+	if _, err := l.request(c); err != nil {
 		t.Fatal(err)
 	}
 	for i, want := range map[int]bool{0: true, 2: false} {
@@ -198,10 +198,10 @@ func TestTaskCannotSpoof(t *testing.T) {
 		t.Errorf("no packet was dropped by %q", rule)
 	}
 	l.get(l.netnsOf(a), "udp", "10.77.0.1:4789")
-	counted("forward", "frames do not come from tasks")
+	counted("forward", "drop VXLAN from tasks")
 	l.in(l.netnsOf(a), "sh", "-c", "ip addr add 192.0.2.7/32 dev eth0; ip route replace default via 169.254.1.1 dev eth0 onlink src 192.0.2.7")
 	l.get(l.netnsOf(a), "udp", "10.77.0.1:80")
-	counted("guard", "tasks do not forge addresses")
+	counted("guard", "drop spoofed source from task")
 }
 
 // TestTaskDrainAndRemoval checks a task's connections while it drains and after it is removed.
@@ -221,11 +221,11 @@ func TestTaskDrainAndRemoval(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			answer, err := l.ask(c)
+			resp, err := l.request(c)
 			if err != nil {
 				t.Fatal(err)
 			}
-			conns = append(conns, conn{c, answer[:1]})
+			conns = append(conns, conn{c, resp[:1]})
 		}
 		return conns
 	}
@@ -246,12 +246,12 @@ func TestTaskDrainAndRemoval(t *testing.T) {
 	l.publish(8001, b)
 	l.apply()
 	for _, c := range tcp {
-		if got, err := l.ask(c); err != nil || !strings.HasPrefix(got, c.server) {
+		if got, err := l.request(c); err != nil || !strings.HasPrefix(got, c.server) {
 			t.Errorf("the connection to %s returned %q, %v after a drained", c.server, got, err)
 		}
 	}
 	for _, c := range udp {
-		if got, err := l.ask(c); err != nil || !strings.HasPrefix(got, "b") {
+		if got, err := l.request(c); err != nil || !strings.HasPrefix(got, "b") {
 			t.Errorf("the flow to %s returned %q, %v after a drained, want b", c.server, got, err)
 		}
 	}
@@ -279,7 +279,7 @@ func TestTaskDrainAndRemoval(t *testing.T) {
 	}
 	for _, c := range tcp {
 		start := time.Now()
-		got, err := l.ask(c)
+		got, err := l.request(c)
 		switch {
 		case c.server == "b" && (err != nil || !strings.HasPrefix(got, "b")):
 			t.Errorf("the connection to b returned %q, %v after a was removed", got, err)
@@ -306,12 +306,12 @@ func TestExistingUDPFlowIsRedirected(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, err := l.ask(c); err != nil || !strings.HasPrefix(got, "host") {
+	if got, err := l.request(c); err != nil || !strings.HasPrefix(got, "host") {
 		t.Fatalf("unpublished: %q, %v, want the host's own service", got, err)
 	}
 	l.publish(80, a)
 	l.apply()
-	if got, err := l.ask(c); err != nil || !strings.HasPrefix(got, "a") {
+	if got, err := l.request(c); err != nil || !strings.HasPrefix(got, "a") {
 		t.Errorf("published: %q, %v, want the task", got, err)
 	}
 }

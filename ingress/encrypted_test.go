@@ -110,7 +110,7 @@ func TestEncryptedNetwork(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if got, err := l.ask(c); err != nil || !strings.HasPrefix(got, "telltale saw ") {
+			if got, err := l.request(c); err != nil || !strings.HasPrefix(got, "telltale saw ") {
 				t.Errorf("by %s: %q, %v", to, got, err)
 			}
 			if plain := bytes.Contains(wire.seen(), []byte("telltale")); plain != (network == "front") {
@@ -126,7 +126,7 @@ func TestEncryptedNetwork(t *testing.T) {
 		if _, err := c.Write(make([]byte, 8000)); err != nil {
 			t.Fatal(err)
 		}
-		if got, err := l.ask(c); err != nil {
+		if got, err := l.request(c); err != nil {
 			t.Errorf("via %s after 8,000 bytes: %q, %v", to, got, err)
 		}
 	}
@@ -151,7 +151,7 @@ func TestEncryptedNetwork(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := l.ask(c); err != nil {
+		if _, err := l.request(c); err != nil {
 			t.Fatal(err)
 		}
 		l.forge(tt.netns, tt.vni, from, to)

@@ -184,14 +184,14 @@ func TestBlockedTunnelCommands(t *testing.T) {
 					}
 				}
 			}
-			awaitNoFindings := func(when string) {
+			awaitNoFindings := func(stage string) {
 				var got []Finding
 				for range 10 { // the first handshake may be retried
 					if got = l.nodes[0].plane.Probe(t.Context()); len(got) == 0 {
 						return
 					}
 				}
-				t.Fatalf("findings %s: %v", when, got)
+				t.Fatalf("findings %s: %v", stage, got)
 			}
 			awaitNoFindings("without a firewall")
 			for _, n := range l.nodes {

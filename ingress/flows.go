@@ -35,8 +35,8 @@ func sweepFlows(ctx context.Context, p *Plane) {
 			continue // nothing is programmed yet
 		}
 		err := p.in(func(k *kernel.Handle) error {
-			began := census.ThreadTime()
-			defer func() { delay = max(p.cfg.Resync, resyncIntervalFactor*(census.ThreadTime()-began)) }()
+			start := census.ThreadTime()
+			defer func() { delay = max(p.cfg.Resync, resyncIntervalFactor*(census.ThreadTime()-start)) }()
 			return flows.DeleteStale(k, nil, latest)
 		})
 		if err != nil && ctx.Err() == nil {

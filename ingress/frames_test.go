@@ -30,7 +30,7 @@ func TestFramesAreNotTracked(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				if _, err := l.ask(c); err != nil {
+				if _, err := l.request(c); err != nil {
 					t.Fatalf("connection %d: %v", i, err)
 				}
 			}

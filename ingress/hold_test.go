@@ -27,15 +27,15 @@ func TestHeldUntilThereIsAnEndpoint(t *testing.T) {
 	t.Cleanup(running.Wait)
 	running.Go(func() { n.plane.holder.Run(t.Context()) })
 	l.apply()
-	peer, stranger, a := l.task(0, "peer", "front"), l.task(0, "stranger"), l.task(1, "a", "front")
-	lead := func(id string, to ...Task) []netip.Addr {
+	peer, outsider, a := l.task(0, "peer", "front"), l.task(0, "stranger"), l.task(1, "a", "front")
+	routeTo := func(id string, to ...Task) []netip.Addr {
 		l.ports, l.services = nil, nil
 		l.publish(8001, to...)
 		virtual := l.service(250, to...)
 		l.ports[0].OnDemand, l.ports[1].OnDemand, l.services[0].OnDemand = id, id, id
 		return virtual
 	}
-	virtual := lead("web", a)
+	virtual := routeTo("web", a)
 	l.apply() // the task's node now accepts connections
 	apply := func() {
 		t.Helper()
@@ -47,7 +47,7 @@ func TestHeldUntilThereIsAnEndpoint(t *testing.T) {
 	four, six := netip.AddrPortFrom(virtual[0], 80).String(), netip.AddrPortFrom(virtual[1], 80).String()
 
 	for _, tt := range []struct{ from, network, to string }{
-		// TCP goes first. The queue may not be open yet, and only TCP retransmits a dropped packet.
+		// Test TCP first. The queue may not be open yet, and only TCP retransmits a dropped packet.
 		{l.client, "tcp", "10.77.0.101:8001"},
 		{l.client, "udp", "10.77.0.101:8001"},
 		{l.client, "udp", "[fd77::101]:8001"},
@@ -55,27 +55,27 @@ func TestHeldUntilThereIsAnEndpoint(t *testing.T) {
 		{l.netnsOf(peer), "udp", four},
 		{l.netnsOf(peer), "tcp", six},
 	} {
-		id, answer := tt.network+" to "+tt.to, make(chan string, 1)
-		lead(id)
+		id, resp := tt.network+" to "+tt.to, make(chan string, 1)
+		routeTo(id)
 		apply()
-		running.Go(func() { answer <- l.get(tt.from, tt.network, tt.to) })
-		for asked := ""; asked != id; {
+		running.Go(func() { resp <- l.get(tt.from, tt.network, tt.to) })
+		for requested := ""; requested != id; {
 			select {
-			case asked = <-woken:
-			case got := <-answer:
+			case requested = <-woken:
+			case got := <-resp:
 				t.Fatalf("%s was not held: %s", id, got)
 			}
 		}
-		lead(id, a)
+		routeTo(id, a)
 		apply()
-		if got := <-answer; !strings.HasPrefix(got, "a saw ") {
+		if got := <-resp; !strings.HasPrefix(got, "a saw ") {
 			t.Errorf("%s: %s", id, got)
 		}
 	}
 
-	lead("web")
+	routeTo("web")
 	l.limit(netip.Prefix{}, netip.MustParsePrefix("192.0.2.0/24"))
-	for from, to := range map[string]string{l.client: "10.77.0.101:8001", l.netnsOf(stranger): four} {
+	for from, to := range map[string]string{l.client: "10.77.0.101:8001", l.netnsOf(outsider): four} {
 		if got := l.get(from, "tcp", to); !strings.Contains(got, forbidden[0]) {
 			t.Errorf("disallowed client to %s: %s, want prohibited", to, got)
 		}
@@ -84,7 +84,7 @@ func TestHeldUntilThereIsAnEndpoint(t *testing.T) {
 		t.Errorf("kernel state drifted: %q", lines)
 	}
 	l.in(n.netns, "nft", "list", "table", "ip", "muster")
-	lead("")
+	routeTo("")
 	apply()
 	if got := l.get(l.client, "tcp", "10.77.0.101:8001"); got != "refused" {
 		t.Errorf("no longer on demand: %s", got)

@@ -34,8 +34,8 @@ func IsBridge(device string) bool { return hostnet.IsBridge(device) }
 // Overlaps compares task networks with host networks. The first error lists the overlaps that make hosts unreachable.
 // The second error lists the routed networks that contain a task network. They are reported separately, because this
 // node cannot determine whether any host uses the overlapping range.
-func Overlaps(tasks []netip.Prefix, near []Nearby) (conflicts, wider error) {
-	return hostnet.Overlaps(tasks, near)
+func Overlaps(tasks []netip.Prefix, hostNets []Nearby) (conflicts, wider error) {
+	return hostnet.Overlaps(tasks, hostNets)
 }
 
 // excludeOverlapping returns the Want without the networks that overlap host networks (see
@@ -57,11 +57,11 @@ func excludeOverlapping(p *Plane, k *kernel.Handle, w *Want, full bool) (*Want, 
 // findOverlapping inspects the host and returns the networks that must not be programmed, with the
 // reasons.
 func findOverlapping(p *Plane, k *kernel.Handle, w *Want) (map[string]error, error) {
-	near, err := hostnet.List(k)
+	hostNets, err := hostnet.List(k)
 	if err != nil {
 		return nil, err
 	}
-	return hostnet.Excluded(w, slices.Concat(w.Tasks, p.tasks.All()), near), nil
+	return hostnet.Excluded(w, slices.Concat(w.Tasks, p.tasks.All()), hostNets), nil
 }
 
 // Neighbourhood checks the host's own networks for overlaps with the cluster's networks.
@@ -100,12 +100,12 @@ func (n Neighbourhood) overlaps() (conflicts, wider, err error) {
 	for _, network := range w.Networks {
 		tasks = append(tasks, network.Subnets...)
 	}
-	var near []Nearby
+	var hostNets []Nearby
 	err = n.Plane.in(func(k *kernel.Handle) (err error) {
-		near, err = hostnet.List(k)
+		hostNets, err = hostnet.List(k)
 		return err
 	})
-	conflicts, wider = Overlaps(tasks, near)
+	conflicts, wider = Overlaps(tasks, hostNets)
 	return conflicts, wider, err
 }
 

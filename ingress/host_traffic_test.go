@@ -40,7 +40,7 @@ func TestTasksReachOnlyPublishedPortsOfOtherNodes(t *testing.T) {
 		l.serve(n.netns, n.ID)
 	}
 	l.serve(l.client, "client")
-	for i, machine := range []netip.Addr{l.addr4(102), l.addr6(102)} {
+	for i, hostAddr := range []netip.Addr{l.addr4(102), l.addr6(102)} {
 		tunnel := plan.Overlay{Name: Overlay, IPv6: true}.Tunnels(2)[i].String()
 		for name, tt := range map[string]struct {
 			from Task
@@ -58,15 +58,15 @@ func TestTasksReachOnlyPublishedPortsOfOtherNodes(t *testing.T) {
 			"confined task, published port of a local task": {vault, 8001, "a saw " + tunnel},
 		} {
 			for _, network := range []string{"tcp", "udp"} {
-				if got := l.get(l.netnsOf(tt.from), network, netip.AddrPortFrom(machine, tt.port).String()); !strings.Contains(got, tt.want) {
-					t.Errorf("%s, %s to %s port %d over %s: %q, want %q", name, tt.from.ID, machine, tt.port, network, got, tt.want)
+				if got := l.get(l.netnsOf(tt.from), network, netip.AddrPortFrom(hostAddr, tt.port).String()); !strings.Contains(got, tt.want) {
+					t.Errorf("%s, %s to %s port %d over %s: %q, want %q", name, tt.from.ID, hostAddr, tt.port, network, got, tt.want)
 				}
 			}
 		}
-		if got, want := l.get(l.netnsOf(a), "tcp", netip.AddrPortFrom(machine, 9100).String()), "b saw "+in(a, "ingress")[i].String(); got != want {
+		if got, want := l.get(l.netnsOf(a), "tcp", netip.AddrPortFrom(hostAddr, 9100).String()), "b saw "+in(a, "ingress")[i].String(); got != want {
 			t.Errorf("a port published only on that node: %q, want %q", got, want)
 		}
-		if got := l.get(l.nodes[0].netns, "tcp", netip.AddrPortFrom(machine, 80).String()); !strings.HasPrefix(got, "n2 saw ") {
+		if got := l.get(l.nodes[0].netns, "tcp", netip.AddrPortFrom(hostAddr, 80).String()); !strings.HasPrefix(got, "n2 saw ") {
 			t.Errorf("the other node itself: %q", got)
 		}
 	}

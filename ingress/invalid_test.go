@@ -48,11 +48,11 @@ func TestOutOfWindowSegmentKeepsConnection(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				answer, err := l.ask(c)
+				resp, err := l.request(c)
 				if err != nil {
 					t.Fatal(err)
 				}
-				_, from, _ := strings.Cut(answer, " saw ")
+				_, from, _ := strings.Cut(resp, " saw ")
 				local := netip.MustParseAddrPort(c.LocalAddr().String())
 				client := netip.AddrPortFrom(netip.MustParseAddr(from), local.Port()) // as the task sees it
 				next, awaited := sequenceNumbers(t, c)
@@ -64,7 +64,7 @@ func TestOutOfWindowSegmentKeepsConnection(t *testing.T) {
 				if err := namespace.In(tt.by, s.send); err != nil {
 					t.Fatal(err)
 				}
-				if _, err := l.ask(c); err != nil {
+				if _, err := l.request(c); err != nil {
 					t.Errorf("the connection: %v", err)
 				}
 			})
@@ -91,7 +91,7 @@ func TestOutOfWindowHostSegmentIsNotDropped(t *testing.T) {
 		if err := namespace.In(l.client, s.send); err != nil {
 			t.Fatal(err)
 		}
-		if got := l.dropped(0, "window, to a published port"); got != want {
+		if got := l.dropped(0, "drop invalid TCP to published port"); got != want {
 			t.Errorf("a late segment to port %s: %d were dropped, want %d", port, got, want)
 		}
 		l.in(l.nodes[0].netns, "nft", "delete", "table", "ip", "muster")
@@ -99,7 +99,7 @@ func TestOutOfWindowHostSegmentIsNotDropped(t *testing.T) {
 	}
 	l.in(l.nodes[0].netns, "sysctl", "-qw", "net.netfilter.nf_conntrack_tcp_loose=0")
 	l.applyNode(0, true)
-	if rules := l.in(l.nodes[0].netns, "nft", "list chain ip muster input"); strings.Contains(rules, "window, to a published port") {
+	if rules := l.in(l.nodes[0].netns, "nft", "list chain ip muster input"); strings.Contains(rules, "drop invalid TCP to published port") {
 		t.Errorf("mid-stream packets of an unknown connection are dropped, want a reset:\n%s", rules)
 	}
 }

@@ -17,14 +17,14 @@ import (
 	"github.com/muster/muster/ingress/namespace"
 )
 
-// forbidden is the error that a denied client gets, by address family.
+// forbidden is the error text that a denied client gets, by address family.
 var forbidden = [2]string{"no route to host", "permission denied"}
 
 // TestIsolation has tasks call each other, nodes and the outside, over both families.
 func TestIsolation(t *testing.T) {
 	l := newLab(t, 2, false)
 	l.apply()
-	front, back, alone := l.task(0, "front", "front"), l.task(0, "back", "back"), l.task(0, "alone")
+	front, back, isolated := l.task(0, "front", "front"), l.task(0, "back", "back"), l.task(0, "alone")
 	front2, both := l.task(1, "front2", "front"), l.task(1, "both", "front", "back")
 	vault, vault2, mixed := l.task(0, "vault", "vault"), l.task(1, "vault2", "vault"), l.task(1, "mixed", "vault", "front")
 	l.publish(8001, back)
@@ -49,11 +49,11 @@ func TestIsolation(t *testing.T) {
 			"server in two networks":                            {back, in(both, "back")[i], 80, "both saw " + in(back, "back")[i].String()},
 			"different network":                                 {front, in(back, "back")[i], 80, forbidden[i]},
 			"different network, remote task":                    {front, in(both, "back")[i], 80, forbidden[i]},
-			"to an ingress address":                             {front, in(alone, "ingress")[i], 80, forbidden[i]},
+			"to an ingress address":                             {front, in(isolated, "ingress")[i], 80, forbidden[i]},
 			"to a remote ingress address":                       {front, in(front2, "ingress")[i], 80, forbidden[i]},
-			"no user network, to a task":                        {alone, in(front, "front")[i], 80, forbidden[i]},
-			"no user network, to a published port":              {alone, node, 8001, "back saw " + in(alone, "ingress")[i].String()},
-			"no user network, to an external host":              {alone, outside, 80, "client saw " + node.String()},
+			"no user network, to a task":                        {isolated, in(front, "front")[i], 80, forbidden[i]},
+			"no user network, to a published port":              {isolated, node, 8001, "back saw " + in(isolated, "ingress")[i].String()},
+			"no user network, to an external host":              {isolated, outside, 80, "client saw " + node.String()},
 			"to a host port":                                    {front, node, 80, forbidden[i]},
 			"to the gateway":                                    {front, gateway, 80, forbidden[i]},
 			"within an internal network":                        {vault, in(vault2, "vault")[i], 80, "vault2 saw " + in(vault, "vault")[i].String()},
@@ -88,11 +88,11 @@ func TestHostAccess(t *testing.T) {
 	for _, n := range l.nodes {
 		l.serve(n.netns, n.ID)
 	}
-	calls := func(when string, from Task, node int, want [2]string) {
+	calls := func(stage string, from Task, node int, want [2]string) {
 		t.Helper()
 		for i, to := range []netip.Addr{l.addr4(node), l.addr6(node)} {
 			if got := l.get(l.netnsOf(from), "tcp", netip.AddrPortFrom(to, 80).String()); !strings.Contains(got, want[i]) {
-				t.Errorf("%s, to %s: %q, want %q", when, to, got, want[i])
+				t.Errorf("%s, to %s: %q, want %q", stage, to, got, want[i])
 			}
 		}
 	}
@@ -144,7 +144,7 @@ func TestNodeCannotSpoof(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := l.ask(c); err != nil {
+		if _, err := l.request(c); err != nil {
 			t.Fatal(err)
 		}
 		if got := l.get(pretender, "udp", netip.AddrPortFrom(in(b, "ingress")[i], 80).String()); !strings.HasPrefix(got, "b saw ") {
@@ -177,7 +177,7 @@ func TestNodeCannotSpoof(t *testing.T) {
 			if _, err := io.WriteString(c, "?"); err != nil {
 				t.Fatal(err)
 			}
-			if got, err := l.ask(c); err == nil {
+			if got, err := l.request(c); err == nil {
 				t.Errorf("%s: %q", name, got)
 			}
 			c.Close()
@@ -202,7 +202,7 @@ func TestNodeCannotSpoof(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got, err := l.ask(c); err != nil || !strings.HasPrefix(got, "b saw ") {
+		if got, err := l.request(c); err != nil || !strings.HasPrefix(got, "b saw ") {
 			t.Errorf("the task's second request got %q, %v", got, err)
 		}
 	}

@@ -297,8 +297,8 @@ func (l *lab) dialBy(d *net.Dialer, ns, network, addr string) (net.Conn, error) 
 	return c, err
 }
 
-// ask sends one request on the connection and returns the answer.
-func (l *lab) ask(c net.Conn) (string, error) {
+// request sends one request on the connection and returns the answer.
+func (l *lab) request(c net.Conn) (string, error) {
 	c.SetDeadline(time.Now().Add(l.timeout)) //nolint:errcheck // cannot fail on an open connection
 	if _, err := io.WriteString(c, "?"); err != nil {
 		return "", err
@@ -315,11 +315,11 @@ func (l *lab) get(ns, network, addr string) string {
 		return describeError(err)
 	}
 	defer c.Close()
-	answer, err := l.ask(c)
+	resp, err := l.request(c)
 	if err != nil {
 		return describeError(err)
 	}
-	return answer
+	return resp
 }
 
 func describeError(err error) string {
@@ -355,10 +355,14 @@ func nsenter(ns string, command ...string) *exec.Cmd {
 var counted = regexp.MustCompile(`counter packets (\d+)`)
 
 // dropped returns the number of IPv4 packets addressed to node i that were dropped by rules containing the given text.
-func (l *lab) dropped(i int, why string) (packets int) {
+func (l *lab) dropped(i int, purpose string) (packets int) {
 	l.t.Helper()
-	for line := range strings.Lines(l.in(l.nodes[i].netns, "nft", "list", "chain", "ip", "muster", "input")) {
-		if m := counted.FindStringSubmatch(line); m != nil && strings.Contains(line, why) {
+	chain := l.in(l.nodes[i].netns, "nft", "list", "chain", "ip", "muster", "input")
+	if !strings.Contains(chain, purpose) {
+		l.t.Fatalf("no rule has the comment %q:\n%s", purpose, chain)
+	}
+	for line := range strings.Lines(chain) {
+		if m := counted.FindStringSubmatch(line); m != nil && strings.Contains(line, purpose) {
 			n, _ := strconv.Atoi(m[1])
 			packets += n
 		}

@@ -90,7 +90,7 @@ func TestRevokedClientIsDisconnected(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got, err := l.ask(c); err != nil || !strings.HasPrefix(got, "a saw ") {
+		if got, err := l.request(c); err != nil || !strings.HasPrefix(got, "a saw ") {
 			t.Fatalf("%q, %v", got, err)
 		}
 		return c
@@ -98,14 +98,14 @@ func TestRevokedClientIsDisconnected(t *testing.T) {
 	conns := []net.Conn{dial("tcp"), dial("udp")}
 	l.limit(netip.Prefix{}, netip.MustParsePrefix("10.77.0.0/24"), netip.MustParsePrefix("10.77.0.0/28"))
 	for _, c := range conns {
-		if got, err := l.ask(c); err != nil || !strings.HasPrefix(got, "a saw ") {
+		if got, err := l.request(c); err != nil || !strings.HasPrefix(got, "a saw ") {
 			t.Errorf("client that is still allowed, over %s: %q, %v", c.LocalAddr().Network(), got, err)
 		}
 	}
 	l.limit(netip.Prefix{}, netip.MustParsePrefix("192.0.2.0/24"))
 	l.timeout = time.Second
 	for _, c := range conns {
-		if got, err := l.ask(c); err == nil {
+		if got, err := l.request(c); err == nil {
 			t.Errorf("client that is no longer allowed, over %s: %q, want an error", c.LocalAddr().Network(), got)
 		}
 	}

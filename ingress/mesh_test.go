@@ -102,8 +102,8 @@ func TestClientRoutableFromOneNodeOnly(t *testing.T) {
 			l.ip(l.client, "route add 10.77.0.101/32 dev e0 src 192.0.2.1")
 			l.ip(l.nodes[0].netns, "route add 192.0.2.1/32 via %s", l.addr4(1))
 			if filter == "1" {
-				// The overlay device can relax a strict filter only to loose mode, which still needs some route to the
-				// client.
+				// The overlay device's setting can relax a strict reverse-path filter only to loose mode, which still
+				// needs some route to the client.
 				l.ip(l.nodes[1].netns, "route add default via %s", l.addr4(101))
 			}
 			l.in(l.nodes[1].netns, "sh", "-c", "echo "+filter+" > /proc/sys/net/ipv4/conf/all/rp_filter")

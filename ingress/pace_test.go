@@ -6,32 +6,32 @@ import (
 )
 
 func TestPace(t *testing.T) {
-	type look struct {
+	type resync struct {
 		took     time.Duration
 		repaired bool
 	}
 	const ms = time.Millisecond
 	tests := map[string]struct {
-		looks []look
-		after time.Duration // time since the last check ended
-		want  time.Duration
+		resyncs []resync
+		after   time.Duration // time since the last check ended
+		want    time.Duration
 	}{
 		"before the first resync":             {nil, 0, settleDelay},
-		"resync without drift":                {[]look{{ms, false}}, 0, 100 * ms},
-		"delay partly elapsed":                {[]look{{ms, false}}, 60 * ms, 40 * ms},
-		"delay fully elapsed":                 {[]look{{ms, false}}, time.Hour, settleDelay},
-		"one repair":                          {[]look{{ms, true}}, 0, 100 * ms},
-		"repeated repairs back off":           {[]look{{ms, true}, {ms, true}, {ms, true}}, 0, 400 * ms},
-		"clean resync resets the backoff":     {[]look{{ms, true}, {ms, true}, {ms, true}, {ms, false}}, 0, 100 * ms},
-		"a slow repair is within the burst":   {[]look{{950 * ms, true}}, 0, 100 * ms},
-		"resyncs after the burst are delayed": {[]look{{resyncBurst, false}, {50 * ms, false}}, 0, 450 * ms},
-		"capped at maxRetry":                  {[]look{{time.Minute, true}}, 0, maxRetry},
+		"resync without drift":                {[]resync{{ms, false}}, 0, 100 * ms},
+		"delay partly elapsed":                {[]resync{{ms, false}}, 60 * ms, 40 * ms},
+		"delay fully elapsed":                 {[]resync{{ms, false}}, time.Hour, settleDelay},
+		"one repair":                          {[]resync{{ms, true}}, 0, 100 * ms},
+		"repeated repairs back off":           {[]resync{{ms, true}, {ms, true}, {ms, true}}, 0, 400 * ms},
+		"clean resync resets the backoff":     {[]resync{{ms, true}, {ms, true}, {ms, true}, {ms, false}}, 0, 100 * ms},
+		"a slow repair is within the burst":   {[]resync{{950 * ms, true}}, 0, 100 * ms},
+		"resyncs after the burst are delayed": {[]resync{{resyncBurst, false}, {50 * ms, false}}, 0, 450 * ms},
+		"capped at maxRetry":                  {[]resync{{time.Minute, true}}, 0, maxRetry},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
 			var p pace
 			now := time.Now()
-			for _, l := range tt.looks {
+			for _, l := range tt.resyncs {
 				end := now.Add(l.took)
 				p.recordResync(now, end, l.took, l.repaired)
 				now = end
@@ -102,9 +102,9 @@ func TestDelayAfterChange(t *testing.T) {
 func TestApplyRecordsCPUTime(t *testing.T) {
 	l := newLab(t, 1, false)
 	p := l.nodes[0].plane
-	began := time.Now()
+	start := time.Now()
 	l.apply()
-	if spent, took := time.Duration(p.spent.Load()), time.Since(began); spent <= 0 || spent > took {
+	if spent, took := time.Duration(p.spent.Load()), time.Since(start); spent <= 0 || spent > took {
 		t.Errorf("used %s of CPU time in %s", spent, took)
 	}
 }

@@ -50,7 +50,7 @@ func (l *lab) takeTable(i int, table string) (release func()) {
 	if err != nil {
 		l.t.Fatal(err)
 	}
-	answers, err := cmd.StdoutPipe()
+	responses, err := cmd.StdoutPipe()
 	if err != nil {
 		l.t.Fatal(err)
 	}
@@ -58,11 +58,11 @@ func (l *lab) takeTable(i int, table string) (release func()) {
 		l.t.Fatal(err)
 	}
 	fmt.Fprintf(orders, "delete table %[1]s\nadd table %[1]s { flags owner; }\nlist table %[1]s\n", table)
-	for lines := bufio.NewScanner(answers); lines.Scan() && !strings.Contains(lines.Text(), "flags owner"); {
+	for lines := bufio.NewScanner(responses); lines.Scan() && !strings.Contains(lines.Text(), "flags owner"); {
 	}
 	return func() { // the table is deleted with its owner
 		orders.Close()
-		io.Copy(io.Discard, answers) //nolint:errcheck // reads until the process exits
+		io.Copy(io.Discard, responses) //nolint:errcheck // reads until the process exits
 		if err := cmd.Wait(); err != nil {
 			l.t.Error(err)
 		}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/muster/muster/ingress/internal/pathmtu"
+	"github.com/muster/muster/internal/tick"
 )
 
 const (
@@ -21,14 +22,12 @@ const (
 // until ctx is done. It uses probes (RFC 4821), because ICMP errors from routers may be filtered,
 // and the kernel does not relay them to the senders of forwarded packets.
 func discoverPathMTUs(ctx context.Context, p *Plane) {
-	tick := time.NewTicker(firstSurveyDelay)
-	defer tick.Stop()
 	var schedule pathmtu.Schedule
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-tick.C:
+		case <-tick.After(firstSurveyDelay):
 		}
 		mtu := int(p.mtu.Load())
 		if mtu == 0 {

@@ -50,7 +50,7 @@ func TestPathMTUDiscovery(t *testing.T) {
 					_, err = c.Write(make([]byte, 8000))
 				}
 				if err == nil {
-					_, err = l.ask(c)
+					_, err = l.request(c)
 				}
 				if err != nil {
 					t.Fatalf("8,000 bytes to %s: %v", to, err)

@@ -92,7 +92,7 @@ type Plane struct {
 	tasks       *tasknet.Registry
 
 	mu       sync.Mutex
-	told     chan struct{}      // closed by the next Set
+	nextSet  chan struct{}      // closed by the next Set
 	pathMTUs map[netip.Addr]int // path MTUs below the device MTU, by the node's underlay address
 }
 
@@ -112,7 +112,7 @@ func New(cfg Config) *Plane {
 	}
 	p := &Plane{
 		cfg: cfg, log: cfg.Log, changed: wait.NewSignal(), ready: make(chan struct{}),
-		applying: semaphore.NewWeighted(1), told: make(chan struct{}),
+		applying: semaphore.NewWeighted(1), nextSet: make(chan struct{}),
 		tasks: tasknet.NewRegistry(),
 	}
 	cfg.Encryption.Netns, cfg.Encryption.Log = cfg.Netns, cfg.Log
@@ -140,8 +140,8 @@ func (p *Plane) Set(w *Want) {
 // setWant stores a Want for Run. The caller must hold p.mu.
 func setWant(p *Plane, w *Want) {
 	p.want.Store(pathmtu.Apply(w, p.pathMTUs))
-	close(p.told)
-	p.told = make(chan struct{})
+	close(p.nextSet)
+	p.nextSet = make(chan struct{})
 	p.changed.Notify()
 }
 
@@ -181,8 +181,7 @@ func (p *Plane) Remove(ctx context.Context) error {
 }
 
 // Unencrypted returns an error if networks require encryption and this node cannot provide it. Other nodes then cannot
-// reach this node's tasks in those networks. If all traffic is encrypted, the data plane's Trouble reports this
-// instead.
+// reach this node's tasks in those networks. If all traffic is encrypted, Plane.Trouble reports the problem instead.
 func Unencrypted(p *Plane) error {
 	if w := p.want.Load(); w == nil || desired.AllEncrypted(w.Networks) {
 		return nil

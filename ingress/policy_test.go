@@ -75,7 +75,7 @@ func TestNetworkPolicy(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got, err := l.ask(c); err != nil || !strings.HasPrefix(got, "db saw ") {
+		if got, err := l.request(c); err != nil || !strings.HasPrefix(got, "db saw ") {
 			t.Fatalf("%q, %v", got, err)
 		}
 		return c
@@ -84,14 +84,14 @@ func TestNetworkPolicy(t *testing.T) {
 	stay, leave := []net.Conn{dial(web, "tcp"), dial(web, "udp")}, []net.Conn{dial(app, "tcp"), dial(app, "udp")}
 	guard(callers(Listener{}, web))
 	for _, c := range stay {
-		if got, err := l.ask(c); err != nil || !strings.HasPrefix(got, "db saw ") {
+		if got, err := l.request(c); err != nil || !strings.HasPrefix(got, "db saw ") {
 			t.Errorf("client that is still allowed, over %s: %q, %v", c.LocalAddr().Network(), got, err)
 		}
 	}
 	for _, c := range leave {
-		began := time.Now()
-		if got, err := l.ask(c); err == nil || time.Since(began) > l.timeout/2 {
-			t.Errorf("client that is no longer allowed, over %s: %q, %v after %s, want an immediate error", c.LocalAddr().Network(), got, err, time.Since(began))
+		start := time.Now()
+		if got, err := l.request(c); err == nil || time.Since(start) > l.timeout/2 {
+			t.Errorf("client that is no longer allowed, over %s: %q, %v after %s, want an immediate error", c.LocalAddr().Network(), got, err, time.Since(start))
 		}
 	}
 }

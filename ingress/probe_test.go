@@ -178,7 +178,7 @@ func TestPortsWithoutListener(t *testing.T) {
 		protocol  uint8
 		port      uint16
 		listeners int
-		why       error
+		wantErr   error
 	}{
 		{unix.IPPROTO_TCP, 80, 1, nil},
 		{unix.IPPROTO_UDP, 80, 1, nil},
@@ -187,9 +187,9 @@ func TestPortsWithoutListener(t *testing.T) {
 		{unix.IPPROTO_UDP, 83, 0, unix.ECONNREFUSED},
 	} {
 		at, err := trace.Listening(t.Context(), "a", tt.protocol, tt.port)
-		why := trace.Connect(t.Context(), "a", tt.protocol, netip.AddrPortFrom(netip.MustParseAddr("127.0.0.1"), tt.port))
-		if err != nil || len(at) != tt.listeners || !errors.Is(why, tt.why) {
-			t.Errorf("protocol %d, port %d: listeners %v, %v; loopback connect: %v", tt.protocol, tt.port, at, err, why)
+		connectErr := trace.Connect(t.Context(), "a", tt.protocol, netip.AddrPortFrom(netip.MustParseAddr("127.0.0.1"), tt.port))
+		if err != nil || len(at) != tt.listeners || !errors.Is(connectErr, tt.wantErr) {
+			t.Errorf("protocol %d, port %d: listeners %v, %v; loopback connect: %v", tt.protocol, tt.port, at, err, connectErr)
 		}
 	}
 	if err := trace.Connect(t.Context(), "../a", unix.IPPROTO_TCP, netip.MustParseAddrPort("127.0.0.1:80")); !errdefs.IsNotFound(err) {

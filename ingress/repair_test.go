@@ -40,13 +40,13 @@ func BenchmarkRepair(b *testing.B) {
 // kernel is repaired.
 func timeToRepair(b *testing.B, l *lab, n *labNode, harm string) time.Duration {
 	b.Helper()
-	before, began := n.plane.Repairs(), time.Now()
+	before, start := n.plane.Repairs(), time.Now()
 	l.in(n.netns, "sh", "-c", harm)
 	timeout := time.After(20 * time.Second)
 	for {
 		select {
 		case <-n.applied:
-			took := time.Since(began)
+			took := time.Since(start)
 			if n.plane.Repairs() > before && len(l.diff(0)) == 0 {
 				return took
 			}

@@ -14,9 +14,9 @@ import (
 func TestSourcePortReuseAfterReset(t *testing.T) {
 	l := newLab(t, 3, false)
 	l.apply()
-	ending, b := l.task(1, "a"), l.task(2, "b")
+	exiting, b := l.task(1, "a"), l.task(2, "b")
 	var resets net.Listener
-	err := namespace.In(l.netnsOf(ending), func() (err error) {
+	err := namespace.In(l.netnsOf(exiting), func() (err error) {
 		resets, err = net.Listen("tcp", ":81")
 		return err
 	})
@@ -37,7 +37,7 @@ func TestSourcePortReuseAfterReset(t *testing.T) {
 	}()
 	for port, called := range map[uint16]netip.Addr{8001: l.addr4(101), 8002: l.addr6(101)} {
 		l.ports = nil
-		l.publish(port, ending)
+		l.publish(port, exiting)
 		for i := range l.ports {
 			e := &l.ports[i].Endpoints[0]
 			e.Addr4, e.Addr6 = netip.AddrPortFrom(e.Addr4.Addr(), 81), netip.AddrPortFrom(e.Addr6.Addr(), 81)
@@ -48,8 +48,8 @@ func TestSourcePortReuseAfterReset(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if answer, err := l.ask(first); err == nil || !strings.Contains(err.Error(), "reset") {
-			t.Fatalf("the task returned %q, %v; want a connection reset", answer, err)
+		if resp, err := l.request(first); err == nil || !strings.Contains(err.Error(), "reset") {
+			t.Fatalf("the task returned %q, %v; want a connection reset", resp, err)
 		}
 		first.Close()
 
@@ -60,8 +60,8 @@ func TestSourcePortReuseAfterReset(t *testing.T) {
 		if err != nil {
 			t.Fatalf("from the same port, through %s: %v", called, err)
 		}
-		if answer, err := l.ask(again); !strings.HasPrefix(answer, "b saw ") {
-			t.Errorf("from the same port, through %s: got %q, %v, want a response from b", called, answer, err)
+		if resp, err := l.request(again); !strings.HasPrefix(resp, "b saw ") {
+			t.Errorf("from the same port, through %s: got %q, %v, want a response from b", called, resp, err)
 		}
 	}
 }

@@ -39,12 +39,12 @@ func TestSourceAddressSelection(t *testing.T) {
 		"[fd02::200]:80":   "refused",
 		"10.77.0.101:8001": "d saw 10.88.0.10",
 	}
-	ask := func() {
+	query := func() {
 		t.Helper()
 		got := make(map[string]string)
-		for to, answer := range want {
-			if got[to] = l.get(l.netnsOf(a), "tcp", to); strings.HasSuffix(got[to], answer) {
-				got[to] = answer
+		for to, resp := range want {
+			if got[to] = l.get(l.netnsOf(a), "tcp", to); strings.HasSuffix(got[to], resp) {
+				got[to] = resp
 			}
 		}
 		if diff := cmp.Diff(want, got); diff != "" {
@@ -56,10 +56,10 @@ func TestSourceAddressSelection(t *testing.T) {
 			t.Errorf("the task's device is %q, want the addresses %s", listed, order)
 		}
 	}
-	ask()
+	query()
 	l.ip(l.nodes[0].netns, "link del %s", reserved.TaskLink("a"))
 	l.applyNode(0, true)
-	ask()
+	query()
 }
 
 // TestNetworkMTU checks that segments do not exceed the network's MTU, even from a task whose node
@@ -70,12 +70,12 @@ func TestNetworkMTU(t *testing.T) {
 	w := l.want(0)
 	w.Networks[1].MTU, w.Networks[2].MTU = 1300, 9000
 	l.nodes[0].plane.Set(w)
-	told, other := l.task(0, "told", "front", "back"), l.task(1, "other", "front", "back")
+	configured, other := l.task(0, "told", "front", "back"), l.task(1, "other", "front", "back")
 	l.apply()
 	const ip4, ip6 = 20 + 20 + 12, 40 + 20 + 12 // IP and TCP headers, and TCP timestamps
 	for network, mtu := range map[string]int{"front": 1300, "back": 1450} {
 		for i, headers := range []int{ip4, ip6} {
-			for _, ends := range [][2]Task{{told, other}, {other, told}} {
+			for _, ends := range [][2]Task{{configured, other}, {other, configured}} {
 				c, err := l.dial(l.netnsOf(ends[0]), "tcp", netip.AddrPortFrom(in(ends[1], network)[i], 80).String())
 				if err != nil {
 					t.Fatal(err)
@@ -152,8 +152,8 @@ func TestConnectAndDisconnectRunningTask(t *testing.T) {
 		if has := strings.Contains(l.in(l.netnsOf(both), "ip", "addr"), "10.2.0.10"); has != in {
 			t.Errorf("%d: the task has an address in the network: %t, want %t", i, has, in)
 		}
-		if leads := strings.Contains(l.ip(l.nodes[0].netns, "route"), "10.2.0.10 dev mt"); leads != in {
-			t.Errorf("%d: the node has a route to that address: %t, want %t", i, leads, in)
+		if routed := strings.Contains(l.ip(l.nodes[0].netns, "route"), "10.2.0.10 dev mt"); routed != in {
+			t.Errorf("%d: the node has a route to that address: %t, want %t", i, routed, in)
 		}
 	}
 }

@@ -39,19 +39,19 @@ func (p *Plane) Run(ctx context.Context) error {
 	timer := time.NewTimer(p.cfg.Resync)
 	defer timer.Stop()
 	var retry time.Duration
-	told := "" // the last reason logged
+	lastLogged := "" // the last reason logged
 	var pace pace
-	var resting <-chan time.Time // delay after the last change
+	var cooldown <-chan time.Time // delay after the last change
 	for {
 		full, changed := false, p.changed
-		if resting != nil {
+		if cooldown != nil {
 			changed = nil
 		}
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-resting:
-			resting = nil
+		case <-cooldown:
+			cooldown = nil
 			continue
 		case <-changed:
 		case <-p.watcher.Changed():
@@ -70,7 +70,7 @@ func (p *Plane) Run(ctx context.Context) error {
 			continue
 		}
 		err := p.apply(ctx, full || retry > 0)
-		resting = time.After(delayAfterChange(spent()))
+		cooldown = time.After(delayAfterChange(spent()))
 		if full || retry > 0 {
 			pace.recordResync(begin, time.Now(), spent(), p.Repairs() > repairs)
 		}
@@ -79,13 +79,13 @@ func (p *Plane) Run(ctx context.Context) error {
 			return nil
 		case err != nil:
 			retry = wait.Double(retry, minRetry, maxRetry)
-			if reason := err.Error(); reason != told { // skip repeats
-				told = reason
+			if reason := err.Error(); reason != lastLogged { // skip repeats
+				lastLogged = reason
 				p.log.WarnContext(ctx, "data plane will retry", "in", retry, "err", err)
 			}
 			timer.Reset(retry)
 		case full || retry > 0:
-			retry, told = 0, ""
+			retry, lastLogged = 0, ""
 			timer.Reset(max(p.cfg.Resync, resyncIntervalFactor*spent()))
 		}
 	}
@@ -103,7 +103,7 @@ func startLoops(ctx context.Context, p *Plane) (join func()) {
 	return wg.Wait
 }
 
-// needsResync reports whether the kernel notifications indicate that desired state may be missing
+// needsResync reports whether the kernel notifications indicate that a part of the desired state may have been deleted
 // or modified.
 func needsResync(ctx context.Context, p *Plane) bool {
 	release, err := lockKernel(ctx, p) // wait until a change in progress has updated p.known
@@ -163,8 +163,8 @@ func (p *Plane) applyWant(ctx context.Context, w *Want, full bool) (attachErr, e
 	}
 	defer release()
 	do := func(k *kernel.Handle) (err error) {
-		began := census.ThreadTime()
-		defer func() { p.spent.Add(int64(census.ThreadTime() - began)) }()
+		start := census.ThreadTime()
+		defer func() { p.spent.Add(int64(census.ThreadTime() - start)) }()
 		attachErr, err = p.applyKernel(ctx, k, w, full)
 		return err
 	}

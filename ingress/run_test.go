@@ -90,7 +90,7 @@ func TestAttachMany(t *testing.T) {
 		return time.Since(start)
 	}
 	attach := func(task Task) error { return n.plane.Attach(t.Context(), task) }
-	made := each(func(task Task) error {
+	created := each(func(task Task) error {
 		_, err := n.plane.CreateNetns(task.ID)
 		return err
 	})
@@ -99,7 +99,7 @@ func TestAttachMany(t *testing.T) {
 	if has, err := n.plane.Netns(); err != nil || len(has) != tasks {
 		t.Errorf("%d tasks have a namespace, %v; want %d", len(has), err, tasks)
 	}
-	t.Logf("%d namespaces in %s, attached in %s: %.0f/s", tasks, made, d, tasks/d.Seconds())
+	t.Logf("%d namespaces in %s, attached in %s: %.0f/s", tasks, created, d, tasks/d.Seconds())
 	each(attach)
 	if out := l.ip(n.netns, "-br link"); strings.Count(out, TaskLinkPrefix) < tasks {
 		t.Errorf("fewer than %d veths:\n%s", tasks, out)

@@ -59,13 +59,13 @@ func TestSpoofedRepliesAreDropped(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := l.ask(c); err != nil {
+		if _, err := l.request(c); err != nil {
 			t.Fatal(err)
 		}
 		l.spoof(l.netnsOf(other), server, client, []byte("from another task"))
 		l.spoof(l.client, server, client, []byte("from outside"))
 		l.roundTrip(l.client, on(101))
-		if got, err := l.ask(c); err != nil || !strings.HasPrefix(got, "b saw ") {
+		if got, err := l.request(c); err != nil || !strings.HasPrefix(got, "b saw ") {
 			t.Errorf("request from %s to %s got %q, %v", client, server, got, err)
 		}
 	}
@@ -99,7 +99,7 @@ func TestFramesOfARemovedNode(t *testing.T) {
 		l.spoof(l.netnsOf(b), netip.AddrPortFrom(in(b, "front")[i], 4000), netip.AddrPortFrom(to, 80), []byte("?"))
 	}
 	l.roundTrip(removed, l.addr4(101))
-	if n := l.dropped(0, "frames come from the node"); n < 2 {
+	if n := l.dropped(0, "drop VXLAN with spoofed source MAC"); n < 2 {
 		t.Errorf("%d of the 2 spoofed frames were dropped", n)
 	}
 }

@@ -56,7 +56,7 @@ func TestTraffic(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := l.ask(c); err != nil {
+		if _, err := l.request(c); err != nil {
 			t.Fatal(err)
 		}
 		if got := measure(tt.at); got.Connections != tt.want {

@@ -23,8 +23,8 @@ func (l *lab) translated(number int, sticky bool, tasks []Task, ports ...uint16)
 	return virtual
 }
 
-// answers counts the responses to four requests.
-func (l *lab) answers(ns, network string, to netip.Addr, port uint16) map[string]int {
+// countResponses counts the responses to four requests.
+func (l *lab) countResponses(ns, network string, to netip.Addr, port uint16) map[string]int {
 	got := make(map[string]int)
 	for range 4 {
 		got[l.get(ns, network, netip.AddrPortFrom(to, port).String())]++
@@ -36,7 +36,7 @@ func (l *lab) answers(ns, network string, to netip.Addr, port uint16) map[string
 func TestTranslatedPorts(t *testing.T) {
 	l := newLab(t, 2, false)
 	l.apply()
-	client, stranger := l.task(0, "client", "front"), l.task(0, "stranger", "back")
+	client, outsider := l.task(0, "client", "front"), l.task(0, "stranger", "back")
 	a, b := l.task(0, "a", "front"), l.task(1, "b", "front")
 	l.serveOn(l.netnsOf(b), "b81", 81)
 	both, self, none := l.translated(250, false, []Task{a, b}, 80, 81), l.translated(251, false, []Task{a}, 80), l.translated(252, false, nil)
@@ -45,7 +45,7 @@ func TestTranslatedPorts(t *testing.T) {
 	for i := range 2 {
 		for _, network := range []string{"tcp", "udp"} {
 			saw := " saw " + in(client, "front")[i].String()
-			if got := l.answers(from, network, both[i], 8111); got["a"+saw] != 2 || got["b81"+saw] != 2 {
+			if got := l.countResponses(from, network, both[i], 8111); got["a"+saw] != 2 || got["b81"+saw] != 2 {
 				t.Errorf("%s to %s: %v, want two responses from each task", network, both[i], got)
 			}
 			for _, closed := range []netip.AddrPort{netip.AddrPortFrom(both[i], 80), netip.AddrPortFrom(none[i], 8111)} {
@@ -57,21 +57,21 @@ func TestTranslatedPorts(t *testing.T) {
 				t.Errorf("a task to itself through %s, over %s: %q", self[i], network, got)
 			}
 		}
-		if got := l.get(l.netnsOf(stranger), "tcp", netip.AddrPortFrom(both[i], 8111).String()); !strings.Contains(got, forbidden[i]) {
+		if got := l.get(l.netnsOf(outsider), "tcp", netip.AddrPortFrom(both[i], 8111).String()); !strings.Contains(got, forbidden[i]) {
 			t.Errorf("a client of another network: %q, want %q", got, forbidden[i])
 		}
 	}
 
 	// After a is replaced, its TCP connection stays and its UDP flow moves.
 	want := map[string]string{"tcp": "a saw ", "udp": "b81 saw "}
-	ask := make(map[string]func() (string, error))
+	requests := make(map[string]func() (string, error))
 	for network := range want {
 		c, err := l.dial(from, network, netip.AddrPortFrom(self[0], 8111).String())
 		if err != nil {
 			t.Fatal(err)
 		}
-		ask[network] = func() (string, error) { return l.ask(c) }
-		if got, err := l.ask(c); !strings.HasPrefix(got, "a saw ") {
+		requests[network] = func() (string, error) { return l.request(c) }
+		if got, err := l.request(c); !strings.HasPrefix(got, "a saw ") {
 			t.Fatalf("%s: %q, %v", network, got, err)
 		}
 	}
@@ -79,7 +79,7 @@ func TestTranslatedPorts(t *testing.T) {
 	l.translated(251, false, []Task{b}, 81)
 	l.apply()
 	for network, prefix := range want {
-		if got, err := ask[network](); !strings.HasPrefix(got, prefix) {
+		if got, err := requests[network](); !strings.HasPrefix(got, prefix) {
 			t.Errorf("the open %s flow: %q, %v, want %q", network, got, err, prefix)
 		}
 	}
@@ -98,12 +98,12 @@ func TestStickyPorts(t *testing.T) {
 	l.ports[0].Sticky = true
 	l.apply()
 	for i, node := range []func(int) netip.Addr{l.addr4, l.addr6} {
-		inside := l.answers(l.netnsOf(client), "tcp", virtual[i], 8111)
-		outside := l.answers(l.client, "tcp", node(101), 8001)
+		inside := l.countResponses(l.netnsOf(client), "tcp", virtual[i], 8111)
+		outside := l.countResponses(l.client, "tcp", node(101), 8001)
 		outside[l.get(l.client, "tcp", netip.AddrPortFrom(node(102), 8001).String())]++
 		for _, got := range []map[string]int{inside, outside} {
-			for answer := range got {
-				if len(got) != 1 || !strings.Contains(answer, " saw ") {
+			for resp := range got {
+				if len(got) != 1 || !strings.Contains(resp, " saw ") {
 					t.Errorf("the responses are %v, want all from one task", got)
 				}
 			}
@@ -165,7 +165,7 @@ func TestPolicyWithPortRanges(t *testing.T) {
 	}
 	l.nodes[1].guards = []Guard{{Tasks: in(db, "front"), Callers: []Caller{tcp(80, 0, db)}}}
 	l.apply()
-	if got, err := l.ask(c); !strings.HasPrefix(got, "db saw ") {
+	if got, err := l.request(c); !strings.HasPrefix(got, "db saw ") {
 		t.Errorf("a connection that is still allowed: %q, %v", got, err)
 	}
 }

@@ -101,8 +101,8 @@ func verifySet(id ruleset.ID, name string) check {
 // runMeasured runs f and adds its CPU time to the plane's total.
 func runMeasured(p *Plane, f func(*kernel.Handle) bool) (is bool) {
 	err := p.in(func(k *kernel.Handle) error {
-		began := census.ThreadTime()
-		defer func() { p.spent.Add(int64(census.ThreadTime() - began)) }()
+		start := census.ThreadTime()
+		defer func() { p.spent.Add(int64(census.ThreadTime() - start)) }()
 		is = f(k)
 		return nil
 	})

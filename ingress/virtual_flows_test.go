@@ -32,7 +32,7 @@ func TestEndpointRemovedFromService(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got, err := l.ask(c); err != nil || !strings.HasPrefix(got, "a ") {
+		if got, err := l.request(c); err != nil || !strings.HasPrefix(got, "a ") {
 			t.Fatalf("%s to %s: %q, %v", network, to, got, err)
 		}
 		return c
@@ -52,12 +52,12 @@ func TestEndpointRemovedFromService(t *testing.T) {
 	l.service(250, b)
 	l.apply()
 	for _, c := range tcp {
-		if got, err := l.ask(c); err != nil || !strings.HasPrefix(got, "a ") {
+		if got, err := l.request(c); err != nil || !strings.HasPrefix(got, "a ") {
 			t.Errorf("the connection to %s returned %q, %v after a drained", c.RemoteAddr(), got, err)
 		}
 	}
 	for _, c := range udp {
-		if got, err := l.ask(c); err != nil || !strings.HasPrefix(got, "b ") {
+		if got, err := l.request(c); err != nil || !strings.HasPrefix(got, "b ") {
 			t.Errorf("the flow to %s returned %q, %v after a drained, want b", c.RemoteAddr(), got, err)
 		}
 	}

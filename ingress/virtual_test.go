@@ -50,7 +50,7 @@ func in(t Task, network string) []netip.Addr {
 func TestVirtualAddresses(t *testing.T) {
 	l := newLab(t, 2, false)
 	l.apply()
-	client, stranger := l.task(0, "client", "front"), l.task(0, "stranger", "back")
+	client, outsider := l.task(0, "client", "front"), l.task(0, "stranger", "back")
 	a, b := l.task(0, "a", "front"), l.task(1, "b", "front", "back")
 	both, none := l.service(250, a, b), l.service(251)
 	l.apply()
@@ -73,10 +73,10 @@ func TestVirtualAddresses(t *testing.T) {
 			if got := l.get(l.netnsOf(client), network, netip.AddrPortFrom(none[i], 80).String()); got != "refused" {
 				t.Errorf("a service without endpoints, over %s: %q, want refused", network, got)
 			}
-			began := time.Now()
-			for _, elsewhere := range []string{l.netnsOf(stranger), l.nodes[0].netns} {
-				if got := l.get(elsewhere, network, at); strings.Contains(got, " saw ") || time.Since(began) >= l.timeout {
-					t.Errorf("client outside the network to %s over %s: %q after %s, want an immediate error", at, network, got, time.Since(began))
+			start := time.Now()
+			for _, elsewhere := range []string{l.netnsOf(outsider), l.nodes[0].netns} {
+				if got := l.get(elsewhere, network, at); strings.Contains(got, " saw ") || time.Since(start) >= l.timeout {
+					t.Errorf("client outside the network to %s over %s: %q after %s, want an immediate error", at, network, got, time.Since(start))
 				}
 			}
 		}

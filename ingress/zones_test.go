@@ -46,14 +46,14 @@ func (l *lab) dialFrom(source uint16, network string, i int) net.Conn {
 	return c
 }
 
-// askAll sends one request on each connection. It expects the task to respond and to see the
+// requestAll sends one request on each connection. It expects the task to respond and to see the
 // client's address.
-func (l *lab) askAll(when string, conns []net.Conn) {
+func (l *lab) requestAll(stage string, conns []net.Conn) {
 	l.t.Helper()
 	for _, c := range conns {
 		client := netip.MustParseAddrPort(c.LocalAddr().String()).Addr()
-		if got, err := l.ask(c); err != nil || got != fmt.Sprintf("a saw %s", client) {
-			l.t.Errorf("%s: by %s from %s: %q, %v", when, c.RemoteAddr(), c.LocalAddr(), got, err)
+		if got, err := l.request(c); err != nil || got != fmt.Sprintf("a saw %s", client) {
+			l.t.Errorf("%s: by %s from %s: %q, %v", stage, c.RemoteAddr(), c.LocalAddr(), got, err)
 		}
 	}
 }
@@ -101,7 +101,7 @@ func TestSameSourcePortThroughAllNodes(t *testing.T) {
 					var some []net.Conn
 					for _, i := range order {
 						some = append(some, l.dialFrom(source, network, i))
-						l.askAll("opened", some) // checks the new connection and the earlier ones
+						l.requestAll("opened", some) // checks the new connection and the earlier ones
 					}
 					conns = append(conns, some...)
 				}
@@ -116,23 +116,23 @@ func TestSameSourcePortThroughAllNodes(t *testing.T) {
 			}
 
 			l.applyNode(1, true)
-			l.askAll("applied again", conns)
+			l.requestAll("applied again", conns)
 			l.publish(8002, a)
 			l.apply()
-			l.askAll("published another port", conns)
+			l.requestAll("published another port", conns)
 			l.in(l.nodes[1].netns, "nft", "add", "rule", "ip", "muster", "forward", "counter")
 			l.in(l.nodes[1].netns, "nft", "add", "rule", "ip6", "muster", "forward", "counter")
 			l.applyNode(1, true)
-			l.askAll("replaced the tables of the mesh", conns)
+			l.requestAll("replaced the tables of the mesh", conns)
 			l.nodes[1].plane = New(l.nodes[1].plane.cfg)
 			l.applyNode(1, false)
-			l.askAll("restarted the daemon", conns)
-			whole := l.nodes
-			l.nodes = whole[:2]
+			l.requestAll("restarted the daemon", conns)
+			allNodes := l.nodes
+			l.nodes = allNodes[:2]
 			l.applyNode(1, false)
-			l.nodes = whole
+			l.nodes = allNodes
 			l.applyNode(1, false)
-			l.askAll("left a node out for a while", conns)
+			l.requestAll("left a node out for a while", conns)
 			if lines := l.diff(1); len(lines) > 0 {
 				t.Errorf("kernel state drifted: %q", lines)
 			}
@@ -140,14 +140,14 @@ func TestSameSourcePortThroughAllNodes(t *testing.T) {
 	}
 }
 
-// askAgain sends a request on each connection, with up to three attempts for UDP. The kernel
+// requestAgain sends a request on each connection, with up to three attempts for UDP. The kernel
 // activates a new table's chains one by one, so a datagram may be lost in between.
-func (l *lab) askAgain(conns []net.Conn) {
+func (l *lab) requestAgain(conns []net.Conn) {
 	l.t.Helper()
 	for _, c := range conns {
-		got, err := l.ask(c)
+		got, err := l.request(c)
 		for i := 0; i < 2 && err != nil && c.RemoteAddr().Network() == "udp"; i++ {
-			got, err = l.ask(c)
+			got, err = l.request(c)
 		}
 		client := netip.MustParseAddrPort(c.LocalAddr().String()).Addr()
 		if err != nil || got != fmt.Sprintf("a saw %s", client) {
@@ -169,13 +169,13 @@ func TestZoneSurvivesTableReplacement(t *testing.T) {
 		conns = append(conns, l.dialFrom(4001, "tcp4", i), l.dialFrom(4002, "udp6", i))
 	}
 	ctx, cancel := context.WithCancel(t.Context())
-	var asking sync.WaitGroup
-	defer asking.Wait()
+	var wg sync.WaitGroup
+	defer wg.Wait()
 	defer cancel()
 	rounds := 0
-	asking.Go(func() {
+	wg.Go(func() {
 		for ; ctx.Err() == nil; rounds++ {
-			l.askAgain(conns)
+			l.requestAgain(conns)
 		}
 	})
 	for range 20 {
@@ -184,7 +184,7 @@ func TestZoneSurvivesTableReplacement(t *testing.T) {
 		l.applyNode(1, true)
 	}
 	cancel()
-	asking.Wait()
+	wg.Wait()
 	if rounds == 0 {
 		t.Error("no request was sent during the change")
 	}
@@ -206,7 +206,7 @@ func TestStaleFlowsAreDeletedInEveryZone(t *testing.T) {
 			conns = append(conns, l.dialFrom(4001, network, i))
 		}
 	}
-	l.askAll("opened", conns)
+	l.requestAll("opened", conns)
 	zones := make(map[uint16]int)
 	for _, f := range l.nodes[1].flowsTo(t, a) {
 		zones[f.TupleOrig.Zone]++

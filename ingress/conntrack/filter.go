@@ -27,6 +27,7 @@ const maxAddrQueries = 4
 type query struct {
 	family uint8
 	server netip.Addr // any if not valid
+	called netip.Addr // the original destination; any if not valid
 }
 
 // queries returns the queries that cover all matching flows. The kernel accepts a filter for one family at
@@ -43,7 +44,7 @@ func (f Filter) queries() []query {
 	}
 	var by4, by6 []query
 	for _, a := range f.Servers {
-		if q := (query{unix.AF_INET, a.Unmap()}); !q.server.Is4() {
+		if q := (query{family: unix.AF_INET, server: a.Unmap()}); !q.server.Is4() {
 			by6 = []query{all6}
 		} else if !slices.Contains(by4, q) {
 			by4 = append(by4, q)
@@ -73,6 +74,7 @@ func (f Filter) matcher() func(*Flow) bool {
 // net/netfilter/nf_internals.h).
 const (
 	compareSource          = 1 << 0
+	compareDestination     = 1 << 1
 	compareProtocol        = 1 << 3
 	compareDestinationPort = 1 << 5
 )
@@ -88,11 +90,17 @@ func (f Filter) attributes(q query) ([]byte, error) {
 	if f.Port != 0 {
 		original |= compareDestinationPort
 	}
+	if q.called.IsValid() {
+		original |= compareDestination
+	}
 	if q.server.IsValid() {
 		reply |= compareSource
 	}
 	if original != 0 {
 		nested(e, attrTupleOriginal, func(e *netlink.AttributeEncoder) {
+			if q.called.IsValid() {
+				nested(e, tupleIP, func(e *netlink.AttributeEncoder) { e.Bytes(ipDestination4, q.called.AsSlice()) })
+			}
 			nested(e, tupleProto, func(e *netlink.AttributeEncoder) {
 				e.Uint8(protoNumber, f.Protocol)
 				e.Uint16(protoDestinationPort, f.Port)

@@ -47,13 +47,16 @@ func Dial(protocol int) (*Conn, error) {
 		nl.Close()
 		return nil, fmt.Errorf("open netlink %d: %w", protocol, err)
 	}
-	return &Conn{Conn: nl, raw: raw, buf: make([]byte, readSize)}, nil
+	return &Conn{Conn: nl, raw: raw}, nil
 }
 
 // Each requests a dump and calls do for each message, without its header. The data is valid until
 // do returns; do must not use the connection. interrupted is set if the list changed during the
 // dump, so entries may be missing.
 func (c *Conn) Each(kind uint16, request []byte, do func(kind uint16, data []byte)) (interrupted bool, err error) {
+	if c.buf == nil {
+		c.buf = make([]byte, readSize)
+	}
 	sent, err := c.Send(netlink.Message{
 		Header: netlink.Header{Type: netlink.HeaderType(kind), Flags: netlink.Request | netlink.Dump},
 		Data:   request,
@@ -78,10 +81,10 @@ func each(b []byte, sequence uint32, do func(kind uint16, data []byte)) (done, i
 		if n < messageHeader || n > len(b) {
 			return false, false, fmt.Errorf("invalid netlink message length %d with %d bytes remaining: %w", n, len(b), unix.EBADMSG)
 		}
-		kind, flags, answers := binary.NativeEndian.Uint16(b[4:]), binary.NativeEndian.Uint16(b[6:]), binary.NativeEndian.Uint32(b[8:])
+		kind, flags, replySeq := binary.NativeEndian.Uint16(b[4:]), binary.NativeEndian.Uint16(b[6:]), binary.NativeEndian.Uint32(b[8:])
 		data := b[messageHeader:n]
 		b = b[min(Align(n), len(b)):]
-		if answers != sequence {
+		if replySeq != sequence {
 			continue
 		}
 		interrupted = interrupted || flags&unix.NLM_F_DUMP_INTR != 0

@@ -67,7 +67,8 @@ func NewBridges(fam nftables.TableFamily, bridges []Bridge, forwards []Forward) 
 	hook := func(name string, typ nftables.ChainType, h *nftables.ChainHook, prio *nftables.ChainPriority, rules []Rule) {
 		t.Chains[name] = &Chain{Type: typ, Hook: h, Priority: prio, Rules: rules}
 	}
-	// A port that the cluster publishes later takes precedence, as it does over a host process.
+	// If the cluster later publishes the same port, the cluster's port takes precedence, as it does over a host
+	// process.
 	afterMesh := new(*nftables.ChainPriorityNATDest + 1)
 	if fam == nftables.TableFamilyIPv4 {
 		hook("guard", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, nftables.ChainPriorityRaw, guardLoopback(f))
@@ -94,12 +95,13 @@ func (f family) notToLoopback() []expr.Any {
 	return []expr.Any{firstByte, match(expr.CmpOpNeq, []byte{127})}
 }
 
-// guardLoopback blocks containers from the host's loopback addresses, which route_localnet on the
-// bridges would expose. Replies to local clients pass, because conntrack has not translated them yet.
+// guardLoopback blocks containers from the host's loopback addresses, which route_localnet on the bridges would expose.
+// Replies to local clients pass, because at this point conntrack has not yet rewritten their addresses back to
+// loopback.
 func guardLoopback(f family) []Rule {
 	return []Rule{
-		rule(f.nft, "loopback is not for containers", f.inPrefix(true, loopback4()), fromBridges(), counter(), verdict(expr.VerdictDrop)),
-		rule(f.nft, "loopback is not from containers", f.inPrefix(false, loopback4()), fromBridges(), counter(), verdict(expr.VerdictDrop)),
+		rule(f.nft, "drop loopback destination from containers", f.inPrefix(true, loopback4()), fromBridges(), counter(), verdict(expr.VerdictDrop)),
+		rule(f.nft, "drop loopback source from containers", f.inPrefix(false, loopback4()), fromBridges(), counter(), verdict(expr.VerdictDrop)),
 	}
 }
 
@@ -108,8 +110,8 @@ func guardLoopback(f family) []Rule {
 func publishContainers(f family, only []expr.Any) []Rule {
 	dnat := &expr.NAT{Type: expr.NATTypeDestNAT, Family: uint32(f.nft), RegAddrMin: reg(0), RegProtoMin: reg(f.portReg)}
 	return []Rule{
-		rule(f.nft, "ports on one address", only, toLocal(), f.target(), []expr.Any{pick(oneAddress), dnat}),
-		rule(f.nft, "ports on all addresses", only, toLocal(), port(), []expr.Any{pick(anyAddress), dnat}),
+		rule(f.nft, "DNAT ports bound to one address", only, toLocal(), f.target(), []expr.Any{pick(oneAddress), dnat}),
+		rule(f.nft, "DNAT ports bound to all addresses", only, toLocal(), port(), []expr.Any{pick(anyAddress), dnat}),
 	}
 }
 
@@ -119,36 +121,36 @@ func forwardBridges(f family, bridges []Bridge) []Rule {
 	var within, internal []Rule
 	for _, b := range bridges {
 		if !b.Isolated {
-			within = append(within, rule(f.nft, "in one network", iif(b.Device), oif(b.Device), accept))
+			within = append(within, rule(f.nft, "accept same network", iif(b.Device), oif(b.Device), accept))
 		}
 		if b.Internal {
 			internal = append(internal,
-				rule(f.nft, "out of an internal network", iif(b.Device), f.prohibit()),
-				rule(f.nft, "into an internal network", oif(b.Device), counter(), drop))
+				rule(f.nft, "reject egress from internal network", iif(b.Device), f.prohibit()),
+				rule(f.nft, "drop ingress to internal network", oif(b.Device), counter(), drop))
 		}
 	}
-	return slices.Concat([]Rule{rule(f.nft, "known connections", ctAny(expr.CtKeySTATE, ctEstablished|ctRelated), accept)}, within, internal, []Rule{
+	return slices.Concat([]Rule{rule(f.nft, "accept established", ctAny(expr.CtKeySTATE, ctEstablished|ctRelated), accept)}, within, internal, []Rule{
 		// An out-of-window segment is not translated, so its receiver would reset the connection; see dropInvalid.
-		rule(f.nft, "out of its connection's window", ctAny(expr.CtKeySTATE, ctInvalid), fromBridges(), l4proto(unix.IPPROTO_TCP), counter(), drop),
-		rule(f.nft, "published", ctAny(expr.CtKeySTATUS, ctDNAT), accept),
-		rule(f.nft, "in no network together", fromBridges(), toBridges(), f.prohibit()),
-		rule(f.nft, "not published", toBridges(), counter(), drop),
+		rule(f.nft, "drop invalid TCP", ctAny(expr.CtKeySTATE, ctInvalid), fromBridges(), l4proto(unix.IPPROTO_TCP), counter(), drop),
+		rule(f.nft, "accept DNAT", ctAny(expr.CtKeySTATUS, ctDNAT), accept),
+		rule(f.nft, "isolate networks", fromBridges(), toBridges(), f.prohibit()),
+		rule(f.nft, "drop unpublished inbound", toBridges(), counter(), drop),
 	})
 }
 
 // outboundBridges applies source NAT if the reply would not return through the host.
 func outboundBridges(f family, bridges []Bridge) (rules []Rule) {
 	if f.nft == nftables.TableFamilyIPv4 {
-		rules = append(rules, rule(f.nft, "localhost to a container", toBridges(), f.inPrefix(false, loopback4()), masquerade()))
+		rules = append(rules, rule(f.nft, "masquerade localhost to container", toBridges(), f.inPrefix(false, loopback4()), masquerade()))
 	}
 	for _, b := range bridges {
 		if b.Internal {
 			continue
 		}
 		from := f.inPrefix(false, b.Subnet)
-		rules = append(rules, rule(f.nft, "to a published port in the same network", from, oif(b.Device), ctAny(expr.CtKeySTATUS, ctDNAT), masquerade()))
+		rules = append(rules, rule(f.nft, "masquerade hairpin traffic", from, oif(b.Device), ctAny(expr.CtKeySTATUS, ctDNAT), masquerade()))
 		if b.Masquerade {
-			rules = append(rules, rule(f.nft, "containers to the outside", from, oifNot(b.Device), masquerade()))
+			rules = append(rules, rule(f.nft, "masquerade container egress", from, oifNot(b.Device), masquerade()))
 		}
 	}
 	return rules
@@ -159,7 +161,7 @@ func outboundBridges(f family, bridges []Bridge) (rules []Rule) {
 // container uses a node's address itself.
 func dropFramesFromBridges(f family, n Names) (rules []Rule) {
 	for _, dst := range []bool{true, false} {
-		rules = append(rules, rule(f.nft, "frames do not come from containers", toPort(n.VXLANPort), fromBridges(),
+		rules = append(rules, rule(f.nft, "drop VXLAN from containers", toPort(n.VXLANPort), fromBridges(),
 			[]expr.Any{f.addr(dst, 0), in(Peers, false)}, counter(), verdict(expr.VerdictDrop)))
 	}
 	return rules

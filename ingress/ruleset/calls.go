@@ -17,8 +17,8 @@ const (
 	callMemory = 2 * time.Hour
 	// ProxyUID is the user of the HTTP proxy.
 	ProxyUID = 65534
-	// ProxyMark marks that user's connections to local tasks, which distinguishes them from health checks. It is not a
-	// node's mark, so it does not affect routing.
+	// ProxyMark marks the proxy user's connections to local tasks, which distinguishes them from health checks. It is
+	// not a node's mark, so it does not affect routing.
 	ProxyMark = 0x8000_2000
 )
 
@@ -27,8 +27,8 @@ const (
 // the HTTP proxy, because the node's other flows to tasks are health checks.
 func NewCalls(fam nftables.TableFamily, tasks string) *Table {
 	f := familyOf(fam)
-	note := func(why string, which []expr.Any) Rule {
-		return rule(fam, why, ctAny(expr.CtKeySTATE, ctNew), oif(tasks), which, []expr.Any{
+	note := func(purpose string, which []expr.Any) Rule {
+		return rule(fam, purpose, ctAny(expr.CtKeySTATE, ctNew), oif(tasks), which, []expr.Any{
 			f.addr(true, 0), &expr.Dynset{SrcRegKey: reg(0), SetName: calledSet, Operation: unix.NFT_DYNSET_OP_UPDATE},
 		})
 	}
@@ -47,16 +47,16 @@ func NewCalls(fam nftables.TableFamily, tasks string) *Table {
 		Chains: map[string]*Chain{"note": {
 			Type: nftables.ChainTypeFilter, Hook: nftables.ChainHookPostrouting, Priority: nftables.ChainPriorityFilter,
 			Rules: []Rule{
-				note("called by others than the node", fromOthers),
-				note("called by a published port", ctAny(expr.CtKeySTATUS, ctDNAT)),
-				note("called by the HTTP proxy", fromProxy),
+				note("record flow from remote client", fromOthers),
+				note("record flow via published port", ctAny(expr.CtKeySTATUS, ctDNAT)),
+				note("record flow from HTTP proxy", fromProxy),
 			},
 		}},
 	}
 }
 
-// LastCalls reads the table of NewCalls and returns the time since the last new flow to each
-// address, if it was within two hours. It operates in the network namespace of the calling thread.
+// LastCalls reads the table of NewCalls and returns the time since the last new flow to each address. It covers only
+// the last two hours. It operates in the network namespace of the calling thread.
 func LastCalls(fam nftables.TableFamily) (map[netip.Addr]time.Duration, error) {
 	c, err := open()
 	if err != nil {

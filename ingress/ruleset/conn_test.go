@@ -88,11 +88,11 @@ func describe(t *testing.T, m netlink.Message) string {
 // Chains are created before the elements that reference them, and deleted after those elements. An
 // element is deleted before its key is added with another value.
 func TestChangesAreSentInDependencyOrder(t *testing.T) {
-	got := messagesFor(t, mesh(map[uint16]int{80: 1}), mesh(map[uint16]int{80: 2}))
+	got := messagesFor(t, mesh(map[uint16]int{80: 4}), mesh(map[uint16]int{80: 5}))
 	if got[0] != "begin" || got[len(got)-1] != "end" {
 		t.Errorf("the messages are not a transaction: %v", got)
 	}
-	order := []string{"newchain d2_16", "newrule d2_16", "delsetelem ports 1", "newsetelem ports 1", "delrule d1_16", "delchain d1_16"}
+	order := []string{"newchain d5_16", "newrule d5_16", "delsetelem ports 1", "newsetelem ports 1", "delrule d1_16", "delchain d1_16"}
 	last := -1
 	for _, m := range order {
 		i := slices.Index(got, m)
@@ -120,8 +120,8 @@ func TestMissingTableIsCreatedWithoutDelete(t *testing.T) {
 		have *Table
 		head []string
 	}{
-		"missing":  {nil, []string{"begin", "newtable", "newset callers"}},
-		"replaced": {spoiled, []string{"begin", "newtable", "deltable", "newtable", "newset callers"}},
+		"missing":  {nil, []string{"begin", "newtable", "newset blocks"}},
+		"replaced": {spoiled, []string{"begin", "newtable", "deltable", "newtable", "newset blocks"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			got := messagesFor(t, tt.have, want)

@@ -41,8 +41,8 @@ func Diff(have, want *Table) Changes {
 	if have == nil {
 		return Changes{Rebuild: "the table is missing", Create: true}
 	}
-	if why := structuralDifference(have, want); why != "" {
-		return Changes{Rebuild: why}
+	if difference := structuralDifference(have, want); difference != "" {
+		return Changes{Rebuild: difference}
 	}
 	c := Changes{
 		AddElements: make(map[string]map[Element]string),
@@ -106,8 +106,8 @@ func structuralDifference(have, want *Table) string {
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(want.Chains)) {
-		if why := chainDiffers(name, have.Chains[name], want.Chains[name]); why != "" {
-			return why
+		if difference := chainDiffers(name, have.Chains[name], want.Chains[name]); difference != "" {
+			return difference
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(have.Chains)) {

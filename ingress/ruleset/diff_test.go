@@ -42,11 +42,14 @@ func TestDiff(t *testing.T) {
 			"nftables ip muster: ports lacks tcp . 80 : jump d1_16",
 		}},
 		"one more endpoint": {one, mesh(map[uint16]int{80: 2}), []string{
-			"nftables ip muster: chain d1_16 is left over",
-			"nftables ip muster: chain d2_16 is missing",
 			"nftables ip muster: endpoints lacks tcp . 80 . 0x1 : 10.0.0.2 . 80",
+		}},
+		"a fifth endpoint": {mesh(map[uint16]int{80: 4}), mesh(map[uint16]int{80: 5}), []string{
+			"nftables ip muster: chain d1_16 is left over",
+			"nftables ip muster: chain d5_16 is missing",
+			"nftables ip muster: endpoints lacks tcp . 80 . 0x4 : 10.0.0.5 . 80",
 			"nftables ip muster: ports has left over tcp . 80 : jump d1_16",
-			"nftables ip muster: ports lacks tcp . 80 : jump d2_16",
+			"nftables ip muster: ports lacks tcp . 80 : jump d5_16",
 		}},
 		"last endpoint removed": {one, mesh(map[uint16]int{80: 0}), []string{
 			"nftables ip muster: chain d1_16 is left over",

@@ -64,8 +64,11 @@ func (t *Table) PutTarget(proto byte, at netip.AddrPort) {
 
 // PutHome records that a task or node address belongs to the node with the MAC address. Packets with that source
 // address from any other node are treated as spoofed.
-func (t *Table) PutHome(mac net.HardwareAddr, a netip.Addr) {
-	t.put(Homes, string(mac)+"\x00\x00"+string(a.AsSlice()), "")
+func (t *Table) PutHome(mac net.HardwareAddr, a netip.Addr) { t.put(Homes, senderKey(mac, a), "") }
+
+// senderKey returns a key of Homes or Blocks. The MAC address is padded to two registers.
+func senderKey(mac net.HardwareAddr, a netip.Addr) string {
+	return string(mac) + "\x00\x00" + string(a.AsSlice())
 }
 
 // PutMachine routes traffic from tasks to another node's host address through that node's tunnel.
@@ -106,4 +109,10 @@ func lastAddr(p netip.Prefix) netip.Addr {
 	}
 	a, _ := netip.AddrFromSlice(b)
 	return a
+}
+
+// PutBlock allows the node with the MAC address to send from a block of 256 source addresses. first is the lowest
+// address of the block.
+func PutBlock(t *Table, mac net.HardwareAddr, first netip.Addr) {
+	t.put(Blocks, senderKey(mac, first), "")
 }

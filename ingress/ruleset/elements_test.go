@@ -40,7 +40,7 @@ port_clients tcp . 443 . 198.51.100.0 to tcp . 443 . 198.51.100.255
 port_clients tcp . 444 . 0.0.0.0 to tcp . 444 . 255.255.255.255
 ports tcp . 443 : jump l1_59
 ports tcp . 444 : jump l0
-ports tcp . 80 : jump d2_16
+ports tcp . 80 : jump d1_16
 ports udp . 53 : jump d1_53
 subnets 10.88.0.0
 subnets 10.99.0.0
@@ -48,7 +48,7 @@ subnets before 10.89.0.0
 subnets before 10.99.1.0
 targets 10.88.0.1 . tcp . 8080
 together 10.99.0.0 . 10.99.0.0 to 10.99.0.255 . 10.99.0.255
-virtual 10.99.0.250 : jump v2_58
+virtual 10.99.0.250 : jump v1_58
 virtual 10.99.0.251 : jump v0
 virtual_endpoints 10.99.0.250 . 0x0 : 10.99.0.1
 virtual_endpoints 10.99.0.250 . 0x1 : 10.99.0.2
@@ -83,7 +83,7 @@ port_clients tcp . 443 . 2001:db8::1 to tcp . 443 . 2001:db8::1
 port_clients tcp . 444 . :: to tcp . 444 . ffff:ffff:ffff:ffff:ffff:ffff:ffff:ffff
 ports tcp . 443 : jump l1_59
 ports tcp . 444 : jump l0
-ports tcp . 80 : jump d2_16
+ports tcp . 80 : jump d1_16
 ports udp . 53 : jump d1_53
 subnets before fd88:0:0:1::
 subnets before fd99:0:0:1::
@@ -91,7 +91,7 @@ subnets fd88::
 subnets fd99::
 targets fd88::1 . tcp . 8080
 together fd99:: . fd99:: to fd99::ffff:ffff:ffff:ffff . fd99::ffff:ffff:ffff:ffff
-virtual fd99::fa : jump v2_58
+virtual fd99::fa : jump v1_58
 virtual fd99::fb : jump v0
 virtual_endpoints fd99::fa . 0x0 : fd99::1
 virtual_endpoints fd99::fa . 0x1 : fd99::2
@@ -109,12 +109,14 @@ virtual_targets fd99::fb . udp . 54 . 0x0 : fd99::1 . 5353
 // The kernel rejects, or worse misreads, an element whose length does not match its set's type.
 func TestElementLengthsMatchSetTypes(t *testing.T) {
 	for fam, table := range node() {
+		first, _ := netip.AddrFromSlice(make([]byte, familyOf(fam).addrLen))
+		PutBlock(table, make(net.HardwareAddr, 6), first)
 		for name, s := range table.Sets {
 			if len(s.Elements) == 0 {
 				t.Errorf("family %d: no element of set %s was tested", fam, name)
 			}
 			for e, v := range s.Elements {
-				// The kernel itself pads a key that is not a concatenation, as it pads registers.
+				// A key that is not a concatenation needs no padding: the kernel pads it, as it pads registers.
 				if uint32(len(e.Key)) != s.Spec.KeyType.Bytes {
 					t.Errorf("set %s: a key of %d bytes, want %d", name, len(e.Key), s.Spec.KeyType.Bytes)
 				}
@@ -163,12 +165,12 @@ func TestPublishing(t *testing.T) {
 		t.Errorf("ports with the same shard and endpoint count have %d balancers, want 1", got)
 	}
 	table.PutPort(tcp, 1001, two)
-	table.PutPort(tcp, 1000+2*shards, two[:1])
+	table.PutPort(tcp, 1000+2*shards, taskAddrs(table.Family, 5))
 	if got := len(table.Chains) - base; got != 3 {
 		t.Errorf("got %d balancers, want one more for another shard and one for another endpoint count", got)
 	}
-	if got := len(table.Sets[Endpoints].Elements); got != 9 {
-		t.Errorf("%d endpoints are listed, want 9", got)
+	if got := len(table.Sets[Endpoints].Elements); got != 13 {
+		t.Errorf("%d endpoints are listed, want 13", got)
 	}
 	if got := len(table.Sets[Empty].Elements); got != 0 {
 		t.Errorf("%d ports are without endpoints", got)
@@ -220,7 +222,7 @@ func TestLastAddr(t *testing.T) {
 	}
 }
 
-// The last value put for a key wins.
+// If a key is put twice, the last value wins.
 func TestPutReplacesValue(t *testing.T) {
 	table := New(nftables.TableFamilyIPv4).Hook(names)
 	mac := net.HardwareAddr{2, 0, 0, 0, 0, 7}

@@ -13,7 +13,7 @@ func (t *Table) PutEncrypted(p netip.Prefix) { t.putRange(Encrypted, p) }
 // dropPlainText drops unencrypted packets with a source address in an encrypted network, even if they
 // appear to belong to a tracked connection.
 func dropPlainText(f family, n Names) Rule {
-	return rule(f.nft, "encrypted networks send no plain text", iif(n.Overlay), []expr.Any{f.addr(false, 0), in(Encrypted, false)},
+	return rule(f.nft, "drop plaintext from encrypted network", iif(n.Overlay), []expr.Any{f.addr(false, 0), in(Encrypted, false)},
 		counter(), verdict(expr.VerdictDrop))
 }
 
@@ -27,21 +27,21 @@ func framesOf(n Names, vni uint32) []expr.Any {
 // encryptedEgress drops frames of encrypted networks that would leave in plain text. Without the
 // WireGuard device, they would be routed to the external network.
 func encryptedEgress(f family, n Names) Rule {
-	return rule(f.nft, "encrypted frames leave by WireGuard", framesOf(n, n.EncryptedVNI), oifNot(n.Wireguard),
+	return rule(f.nft, "drop encrypted VNI egress outside WireGuard", framesOf(n, n.EncryptedVNI), oifNot(n.Wireguard),
 		counter(), verdict(expr.VerdictDrop))
 }
 
 // encryptedIngress drops frames that should be encrypted but arrived in plain text.
 func encryptedIngress(f family, n Names) Rule {
-	return rule(f.nft, "encrypted frames come by WireGuard", framesOf(n, n.EncryptedVNI), iifNot(n.Wireguard),
+	return rule(f.nft, "drop encrypted VNI ingress outside WireGuard", framesOf(n, n.EncryptedVNI), iifNot(n.Wireguard),
 		counter(), verdict(expr.VerdictDrop))
 }
 
 // allowOnlyFrames restricts WireGuard to VXLAN frames between the nodes themselves.
 func allowOnlyFrames(f family, n Names) []Rule {
-	const why = "WireGuard is for frames"
+	const purpose = "drop forwarding over WireGuard"
 	return []Rule{
-		rule(f.nft, why, iif(n.Wireguard), counter(), verdict(expr.VerdictDrop)),
-		rule(f.nft, why, oif(n.Wireguard), counter(), verdict(expr.VerdictDrop)),
+		rule(f.nft, purpose, iif(n.Wireguard), counter(), verdict(expr.VerdictDrop)),
+		rule(f.nft, purpose, oif(n.Wireguard), counter(), verdict(expr.VerdictDrop)),
 	}
 }

@@ -34,7 +34,7 @@ func TestEncryption(t *testing.T) {
 			p, table := tt.p, node()[fam]
 			p.from, p.to = inFamily(fam, p.from), inFamily(fam, p.to)
 			table.PutPeer(net.HardwareAddr{2, 0, 0, 0, 0, 2}, netip.MustParseAddrPort(inFamily(fam, "240.109.0.2")).Addr())
-			if got, _ := newMachine(t, table).send(tt.chain, p); got != tt.want {
+			if got, _ := newEvaluator(t, table).send(tt.chain, p); got != tt.want {
 				t.Errorf("%s, from %s to %s: %q, want %q", name, p.from, p.to, got, tt.want)
 			}
 		}

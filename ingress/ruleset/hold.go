@@ -42,7 +42,7 @@ func HoldVirtual(t *Table, virtual netip.Addr) {
 // hold queues a packet. If no process reads the queue, the kernel drops the packet and the client
 // retransmits it. On a kernel without queue support, the following rules reject it.
 func hold(f family) []Rule {
-	return append([]Rule{rule(f.nft, "wait for an endpoint", []expr.Any{&expr.Queue{Num: HoldQueue}})}, rejectNoEndpoint(f)...)
+	return append([]Rule{rule(f.nft, "queue until an endpoint is ready", []expr.Any{&expr.Queue{Num: HoldQueue}})}, rejectNoEndpoint(f)...)
 }
 
 // supportedExprs returns a rule's expressions in a form that this kernel accepts. Rules are compared by

@@ -1,6 +1,7 @@
 package ruleset
 
 import (
+	"net"
 	"slices"
 
 	"github.com/google/nftables/expr"
@@ -16,40 +17,40 @@ func forward(f family, n Names) []Rule {
 	outside := slices.Concat(iifNot(n.Tasks), n.notFromNodes())
 	return slices.Concat([]Rule{
 		// A VXLAN frame from a task would leave with the node's address, which other nodes trust.
-		rule(f.nft, "frames do not come from tasks", toPort(n.VXLANPort), iif(n.Tasks), counter(), drop),
-		rule(f.nft, "answers come from the task's node", ctDirection(ctReply), n.fromNodes(), ctAny(expr.CtKeySTATE, ctEstablished),
+		rule(f.nft, "drop VXLAN from tasks", toPort(n.VXLANPort), iif(n.Tasks), counter(), drop),
+		rule(f.nft, "drop reply from wrong node", ctDirection(ctReply), n.fromNodes(), ctAny(expr.CtKeySTATE, ctEstablished),
 			f.foreignSource(), counter(), drop),
-		rule(f.nft, "known connections", ctAny(expr.CtKeySTATE, ctEstablished|ctRelated), accept),
+		rule(f.nft, "accept established", ctAny(expr.CtKeySTATE, ctEstablished|ctRelated), accept),
 	}, dropInvalid(f, n), allowOnlyFrames(f, n), []Rule{
-		rule(f.nft, "tasks call from their node", n.fromNodes(), []expr.Any{f.addr(false, 0), in(Subnets, false)},
+		rule(f.nft, "drop task source from wrong node", n.fromNodes(), []expr.Any{f.addr(false, 0), in(Subnets, false)},
 			f.foreignSource(), counter(), drop),
 		resetRevoked(f, n),
-		rule(f.nft, "not for everybody", []expr.Any{f.addr(true, 0), jumpTo(Guarded)}),
-		rule(f.nft, "published", ctAny(expr.CtKeySTATUS, ctDNAT), accept),
-		rule(f.nft, "not published", outside, oif(n.Tasks), counter(), drop),
-		rule(f.nft, "not published", outside, n.toNodes(), counter(), drop),
-		rule(f.nft, "published, through another node", n.fromNodes(), f.target(), []expr.Any{in(Targets, false)}, accept),
-		rule(f.nft, "tasks to the outside", iif(n.Tasks), oifNot(n.Tasks), n.notToNodes(),
+		rule(f.nft, "apply network policy", []expr.Any{f.addr(true, 0), jumpTo(Guarded)}),
+		rule(f.nft, "accept DNAT", ctAny(expr.CtKeySTATUS, ctDNAT), accept),
+		rule(f.nft, "drop unpublished inbound", outside, oif(n.Tasks), counter(), drop),
+		rule(f.nft, "drop unpublished inbound", outside, n.toNodes(), counter(), drop),
+		rule(f.nft, "accept published port via mesh", n.fromNodes(), f.target(), []expr.Any{in(Targets, false)}, accept),
+		rule(f.nft, "accept task egress", iif(n.Tasks), oifNot(n.Tasks), n.notToNodes(),
 			[]expr.Any{f.addr(false, 0), in(Confined, true)}, accept),
-		rule(f.nft, "in one network", iif(n.Tasks), f.pair(), []expr.Any{in(Together, false)}, accept),
-		rule(f.nft, "in one network", n.fromNodes(), f.pair(), []expr.Any{in(Together, false)}, accept),
-		rule(f.nft, "tasks to another node, which decides", iif(n.Tasks), n.toNodes(), []expr.Any{f.addr(true, 0)}, inMap(Machines), accept),
-		rule(f.nft, "in no network together", iif(n.Tasks), f.prohibit()),
-		rule(f.nft, "in no network together", n.fromNodes(), counter(), drop),
+		rule(f.nft, "accept same network", iif(n.Tasks), f.pair(), []expr.Any{in(Together, false)}, accept),
+		rule(f.nft, "accept same network", n.fromNodes(), f.pair(), []expr.Any{in(Together, false)}, accept),
+		rule(f.nft, "accept task to remote node", iif(n.Tasks), n.toNodes(), []expr.Any{f.addr(true, 0)}, inMap(Machines), accept),
+		rule(f.nft, "isolate networks", iif(n.Tasks), f.prohibit()),
+		rule(f.nft, "isolate networks", n.fromNodes(), counter(), drop),
 	})
 }
 
-// protectHost blocks tasks from the node itself. They can reach only its HTTP proxy and its published ports, which are
-// translated earlier and never reach this chain. Tasks on other nodes are also rejected here,
-// because only this node has the list of ports that it publishes. Local tasks with host access are
-// left to the host's own rules.
+// protectHost blocks tasks from the node itself. They can reach only its HTTP proxy and its published ports. Traffic to
+// published ports is translated earlier and never reaches this chain. Tasks on other nodes are also rejected here,
+// because only this node has the list of ports that it publishes. Local tasks with host access are left to the host's
+// own rules.
 func protectHost(f family, n Names) []Rule {
 	isNew, ofTasks := ctAny(expr.CtKeySTATE, ctNew), []expr.Any{f.addr(false, 0), in(Subnets, false)}
 	return slices.Concat(allowProxy(f, n, iif(n.Tasks)), []Rule{
-		rule(f.nft, "tasks do not call nodes", iif(n.Tasks), isNew, ifgroup(expr.MetaKeyIIFGROUP, expr.CmpOpNeq, n.HostAccessGroup), f.prohibit()),
-		rule(f.nft, "tasks call from their node", n.fromNodes(), isNew, ofTasks, f.foreignSource(), counter(), verdict(expr.VerdictDrop)),
+		rule(f.nft, "reject task to host", iif(n.Tasks), isNew, ifgroup(expr.MetaKeyIIFGROUP, expr.CmpOpNeq, n.HostAccessGroup), f.prohibit()),
+		rule(f.nft, "drop task source from wrong node", n.fromNodes(), isNew, ofTasks, f.foreignSource(), counter(), verdict(expr.VerdictDrop)),
 	}, allowProxy(f, n, n.fromNodes()), []Rule{
-		rule(f.nft, "tasks do not call nodes", n.fromNodes(), isNew, ofTasks, f.prohibit()),
+		rule(f.nft, "reject task to host", n.fromNodes(), isNew, ofTasks, f.prohibit()),
 	})
 }
 
@@ -59,7 +60,7 @@ func allowProxy(f family, n Names, from []expr.Any) (rules []Rule) {
 		return nil
 	}
 	for _, port := range []uint16{80, 443} {
-		rules = append(rules, rule(f.nft, "the HTTP proxy is open to tasks", l4proto(unix.IPPROTO_TCP),
+		rules = append(rules, rule(f.nft, "accept task to HTTP proxy", l4proto(unix.IPPROTO_TCP),
 			[]expr.Any{destinationPort(0), match(expr.CmpOpEq, []byte{byte(port >> 8), byte(port)})}, from, verdict(expr.VerdictAccept)))
 	}
 	return rules
@@ -68,7 +69,13 @@ func allowProxy(f family, n Names, from []expr.Any) (rules []Rule) {
 // foreignSource matches if the source address belongs neither to the node that sent the frame nor
 // to one of its tasks.
 func (f family) foreignSource() []expr.Any {
-	return []expr.Any{sourceMAC(), f.addr(false, 2), in(Homes, true)}
+	mask := net.CIDRMask(8*int(f.addrLen-1), 8*int(f.addrLen))
+	return []expr.Any{
+		sourceMAC(), f.addr(false, 2), in(Homes, true),
+		sourceMAC(), f.addr(false, 2),
+		&expr.Bitwise{SourceRegister: reg(2), DestRegister: reg(2), Len: f.addrLen, Mask: mask, Xor: make([]byte, f.addrLen)},
+		in(Blocks, true),
+	}
 }
 
 // wrongSourceMAC matches a VXLAN frame whose source MAC does not belong to the sending node. All

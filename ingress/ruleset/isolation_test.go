@@ -95,7 +95,7 @@ func TestIsolation(t *testing.T) {
 			if fam == nftables.TableFamilyIPv6 && want == prohibited {
 				want = prohibitedIPv6
 			}
-			if got, _ := newMachine(t, tables[fam]).send(tt.chain, p); got != want {
+			if got, _ := newEvaluator(t, tables[fam]).send(tt.chain, p); got != want {
 				t.Errorf("%s, from %s to %s: %q, want %q", name, p.from, p.to, got, want)
 			}
 		}

@@ -21,16 +21,16 @@ import (
 func inKernel(t *testing.T, f func() error) {
 	t.Helper()
 	needs.Root(t, "network namespaces")
-	ended := make(chan error, 1)
+	done := make(chan error, 1)
 	go func() {
 		runtime.LockOSThread() // the thread ends with the goroutine, and the namespace with the thread
 		if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
-			ended <- fmt.Errorf("unshare: %w", err)
+			done <- fmt.Errorf("unshare: %w", err)
 			return
 		}
-		ended <- f()
+		done <- f()
 	}()
-	if err := <-ended; err != nil {
+	if err := <-done; err != nil {
 		t.Fatal(err)
 	}
 }
@@ -237,7 +237,7 @@ func TestApplyIsAtomic(t *testing.T) {
 		peer := map[Element]string{{Key: "\x0a\x00\x00\x01"}: ""}
 		impossible := Changes{
 			AddElements: map[string]map[Element]string{Peers: peer},
-			DelChains:   []string{"d2_16"}, // still referenced by a port
+			DelChains:   []string{"d1_16"}, // still referenced by a port
 		}
 		if err := Apply(impossible, before); err == nil {
 			return errors.New("a chain in use was deleted")

@@ -5,14 +5,13 @@ import (
 	"net/netip"
 
 	"github.com/google/nftables/expr"
-	"golang.org/x/sys/unix"
 )
 
 // PutLimitedPort is like PutPort for a port that is restricted to some of the node's addresses or
 // to some clients. The prefixes of each kind must not overlap. A connection to the port on another
 // address reaches the node's own listener, if any.
 func (t *Table) PutLimitedPort(proto byte, published uint16, endpoints []netip.AddrPort, at netip.Prefix, clients []netip.Prefix) {
-	chain := fmt.Sprintf("l%d_%d", len(endpoints), published%shards)
+	chain := fmt.Sprintf("l%d_%d", firstCount(len(endpoints)), published%shards)
 	if len(endpoints) == 0 {
 		chain = "l0"
 	}
@@ -58,8 +57,8 @@ func limitedBalancer(f family, endpoints int) *Chain {
 // limit passes only packets that match a limited port's addresses and allowed clients.
 func limit(f family) []Rule {
 	return append([]Rule{
-		rule(f.nft, "by another address", port(), []expr.Any{f.addr(true, 2), in(PortAddresses, true)}, verdict(expr.VerdictReturn)),
-	}, rejectProhibited(f, "not for this client", append(port(), f.addr(false, 2), in(PortClients, true))...)...)
+		rule(f.nft, "skip port bound to another address", port(), []expr.Any{f.addr(true, 2), in(PortAddresses, true)}, verdict(expr.VerdictReturn)),
+	}, rejectProhibited(f, "client not on allow list", append(port(), f.addr(false, 2), in(PortClients, true))...)...)
 }
 
 // calledPorts returns matches for packets sent to a published port on an address where it is
@@ -73,7 +72,5 @@ func calledPorts(f family) [][]expr.Any {
 
 // roundRobin applies DNAT to the endpoints of a port in round-robin order.
 func roundRobin(f family, endpoints int, first uint32) []Rule {
-	return translate(f, Endpoints, port(), []expr.Any{
-		&expr.Numgen{Register: reg(2), Modulus: uint32(endpoints), Type: unix.NFT_NG_INCREMENTAL, Offset: first},
-	})
+	return translate(f, Endpoints, rotateSlots(Endpoints, port(), 2, first, endpoints)...)
 }

@@ -24,11 +24,11 @@ func unsetMark() []expr.Any {
 	return append([]expr.Any{&expr.Immediate{Register: reg(0), Data: native(0)}}, setMark()...)
 }
 
-// markReversePath marks a packet from another node with the sending node's mark while the packet traverses the host's
-// firewall. A strict reverse-path filter, such as firewalld's IPv6_rpfilter, then finds that the route back to the
-// client uses the overlay. markRoute removes the mark.
+// markReversePath marks a packet from another node with the sending node's mark. The packet keeps that mark while it
+// traverses the host's firewall. A strict reverse-path filter, such as firewalld's IPv6_rpfilter, then finds that the
+// route back to the client uses the overlay. markRoute removes the mark.
 func markReversePath(f family, n Names) Rule {
-	return rule(f.nft, "the reverse path is through the sender", iif(n.Overlay), []expr.Any{sourceMAC(), pick(Origin)}, setMark())
+	return rule(f.nft, "mark for reverse-path filter", iif(n.Overlay), []expr.Any{sourceMAC(), pick(Origin)}, setMark())
 }
 
 // markOrigin records in the connection mark which node a connection arrived through, or which node a task is connecting
@@ -36,10 +36,10 @@ func markReversePath(f family, n Names) Rule {
 func markOrigin(f family, n Names) []Rule {
 	noteMark := &expr.Ct{Key: expr.CtKeyMARK, SourceRegister: true, Register: reg(0)}
 	return []Rule{
-		rule(f.nft, "note the ingress node", ctAny(expr.CtKeySTATE, ctNew), iif(n.Overlay), []expr.Any{
+		rule(f.nft, "save ingress node in connmark", ctAny(expr.CtKeySTATE, ctNew), iif(n.Overlay), []expr.Any{
 			sourceMAC(), pick(Origin), noteMark,
 		}),
-		rule(f.nft, "note the node that a task calls", ctAny(expr.CtKeySTATE, ctNew), iif(n.Tasks), []expr.Any{
+		rule(f.nft, "save destination node in connmark", ctAny(expr.CtKeySTATE, ctNew), iif(n.Tasks), []expr.Any{
 			f.addr(true, 0), pick(Machines),
 			&expr.Fib{Register: reg(1), ResultADDRTYPE: true, FlagDADDR: true},
 			&expr.Cmp{Op: expr.CmpOpNeq, Register: reg(1), Data: native(typeLocal)},
@@ -53,13 +53,13 @@ func markOrigin(f family, n Names) []Rule {
 // mark, find a route through the overlay instead of the task's veth, and drop the packet.
 func markRoute(f family, n Names) []Rule {
 	return []Rule{
-		rule(f.nft, "the reverse path is checked", loadMark(), n.isOurs(), iif(n.Overlay), unsetMark()),
-		rule(f.nft, "go by the node noted", iif(n.Tasks), loadCtMark(), n.isOurs(), loadCtMark(), setMark()),
+		rule(f.nft, "clear reverse-path mark", loadMark(), n.isOurs(), iif(n.Overlay), unsetMark()),
+		rule(f.nft, "restore mark for policy routing", iif(n.Tasks), loadCtMark(), n.isOurs(), loadCtMark(), setMark()),
 	}
 }
 
 // clearMark clears the mark after it has selected the route. Otherwise the outer packet would
 // inherit it and be routed into the tunnel again.
 func clearMark(f family, n Names) []Rule {
-	return []Rule{rule(f.nft, "the outer packet has no mark", loadMark(), n.isOurs(), oif(n.Overlay), unsetMark())}
+	return []Rule{rule(f.nft, "clear mark before encapsulation", loadMark(), n.isOurs(), oif(n.Overlay), unsetMark())}
 }

@@ -76,6 +76,7 @@ const (
 	Confined         = "confined"          // addresses of local tasks without external access
 	Targets          = "targets"           // address . protocol . port on which local tasks serve published ports
 	Homes            = "homes"             // MAC of a node's VXLAN device . address of the node or one of its tasks
+	Blocks           = "blocks"            // MAC of a node's VXLAN device . first address of the node's block of 256
 	Machines         = "machines"          // host address of another node → the node's mark
 	Origin           = "origin"            // MAC of a node's VXLAN device → mark
 	Peers            = "peers"             // data-path addresses that may send VXLAN frames
@@ -139,6 +140,7 @@ func (t *Table) addSets(f family) {
 		{Name: Confined, KeyType: f.addrType},
 		{Name: Targets, KeyType: target, Concatenation: true},
 		{Name: Homes, KeyType: home, Concatenation: true},
+		{Name: Blocks, KeyType: home, Concatenation: true},
 		{Name: Machines, KeyType: f.addrType, IsMap: true, DataType: nftables.TypeMark},
 		{Name: Origin, KeyType: nftables.TypeEtherAddr, IsMap: true, DataType: nftables.TypeMark},
 		{Name: Peers, KeyType: f.addrType},
@@ -162,26 +164,26 @@ func (t *Table) addSets(f family) {
 // from that network still passes this check. Nested VXLAN frames are dropped, because they could name any node as the
 // sender.
 func antiSpoofing(f family, n Names) []Rule {
-	noWayBack := []expr.Any{
+	noReturnRoute := []expr.Any{
 		&expr.Fib{Register: reg(0), FlagSADDR: true, FlagIIF: true, ResultOIF: true},
 		match(expr.CmpOpEq, native(0)),
 	}
 	rules := append(dropFramesFromBridges(f, n),
-		rule(f.nft, "tasks do not forge addresses", iif(n.Tasks), noWayBack, counter(), verdict(expr.VerdictDrop)),
-		rule(f.nft, "tasks are not outside", n.notFromNodes(), iifNot(n.Tasks), []expr.Any{f.addr(false, 0), in(Subnets, false)},
-			noWayBack, counter(), verdict(expr.VerdictDrop)),
-		rule(f.nft, "frames do not come in frames", n.fromNodes(), toPort(n.VXLANPort), toLocal(), counter(), verdict(expr.VerdictDrop)),
-		rule(f.nft, "frames are not tracked", toPort(n.VXLANPort), toLocal(),
+		rule(f.nft, "drop spoofed source from task", iif(n.Tasks), noReturnRoute, counter(), verdict(expr.VerdictDrop)),
+		rule(f.nft, "drop task source from outside", n.notFromNodes(), iifNot(n.Tasks), []expr.Any{f.addr(false, 0), in(Subnets, false)},
+			noReturnRoute, counter(), verdict(expr.VerdictDrop)),
+		rule(f.nft, "drop nested VXLAN", n.fromNodes(), toPort(n.VXLANPort), toLocal(), counter(), verdict(expr.VerdictDrop)),
+		rule(f.nft, "do not track VXLAN", toPort(n.VXLANPort), toLocal(),
 			[]expr.Any{f.addr(false, 0), in(Peers, false), &expr.Notrack{}}),
 		dropPlainText(f, n),
 	)
 	if f.nft == nftables.TableFamilyIPv6 {
 		return rules // IPv6 has no route_localnet: the kernel drops ::1 from outside
 	}
-	for who, from := range senders(n) {
+	for sender, from := range senders(n) {
 		rules = append(rules,
-			rule(f.nft, "loopback is not for "+who, f.inPrefix(true, loopback4()), from, counter(), verdict(expr.VerdictDrop)),
-			rule(f.nft, "loopback is not from "+who, f.inPrefix(false, loopback4()), from, counter(), verdict(expr.VerdictDrop)))
+			rule(f.nft, "drop loopback destination from "+sender, f.inPrefix(true, loopback4()), from, counter(), verdict(expr.VerdictDrop)),
+			rule(f.nft, "drop loopback source from "+sender, f.inPrefix(false, loopback4()), from, counter(), verdict(expr.VerdictDrop)))
 	}
 	return rules
 }
@@ -190,7 +192,7 @@ func antiSpoofing(f family, n Names) []Rule {
 // incoming frames. Otherwise each inner connection would add two more entries, each with its own
 // source port and no reply, and the conntrack table of a busy node would fill three times as fast.
 func untracked(f family, n Names) []Rule {
-	return []Rule{encryptedEgress(f, n), rule(f.nft, "frames are not tracked", toPort(n.VXLANPort),
+	return []Rule{encryptedEgress(f, n), rule(f.nft, "do not track VXLAN", toPort(n.VXLANPort),
 		[]expr.Any{f.addr(true, 0), in(Peers, false), &expr.Notrack{}})}
 }
 
@@ -212,7 +214,7 @@ func rejectUnassigned(f family, n Names) []Rule {
 // to another interface, so the connection would hang. The untranslated connection is refused instead, and clients of
 // localhost fall back to 127.0.0.1.
 func publishLocal(f family) []Rule {
-	return []Rule{rule(f.nft, "published ports, from this node", notLoopback(f), toLocal(), port(), []expr.Any{jumpTo(Ports)})}
+	return []Rule{rule(f.nft, "published ports, local client", notLoopback(f), toLocal(), port(), []expr.Any{jumpTo(Ports)})}
 }
 
 // notLoopback matches all addresses except ::1.
@@ -231,7 +233,7 @@ func input(f family, n Names) []Rule {
 	rules := append(dropOutOfWindow(f, n), dropUntranslated(f)...)
 	rules = append(rules, encryptedIngress(f, n))
 	for _, vni := range []uint32{n.VNI, n.EncryptedVNI} {
-		rules = append(rules, rule(f.nft, "frames come from the node that they name", framesOf(n, vni), f.wrongSourceMAC(),
+		rules = append(rules, rule(f.nft, "drop VXLAN with spoofed source MAC", framesOf(n, vni), f.wrongSourceMAC(),
 			counter(), verdict(expr.VerdictDrop)))
 	}
 	rules = append(rules, rejectNoEndpoint(f, ctAny(expr.CtKeySTATE, ctNew), port(), []expr.Any{in(Empty, false)})...)
@@ -241,11 +243,11 @@ func input(f family, n Names) []Rule {
 // rejectNoEndpoint rejects matching packets that have no endpoint, as a host does for a closed
 // port.
 func rejectNoEndpoint(f family, matches ...[]expr.Any) []Rule {
-	const why = "no endpoint"
+	const purpose = "no endpoint"
 	which := slices.Concat(matches...)
 	return []Rule{
-		rule(f.nft, why, l4proto(unix.IPPROTO_TCP), which, []expr.Any{&expr.Reject{Type: tcpReset}}),
-		rule(f.nft, why, which, []expr.Any{&expr.Reject{Type: icmpReject, Code: f.icmpPort}}),
+		rule(f.nft, purpose, l4proto(unix.IPPROTO_TCP), which, []expr.Any{&expr.Reject{Type: tcpReset}}),
+		rule(f.nft, purpose, which, []expr.Any{&expr.Reject{Type: icmpReject, Code: f.icmpPort}}),
 	}
 }
 
@@ -256,7 +258,7 @@ func rejectNoEndpoint(f family, matches ...[]expr.Any) []Rule {
 // makes the client retransmit it. Otherwise the node would reject the connection.
 func dropUntranslated(f family) (rules []Rule) {
 	for _, called := range calledPorts(f) {
-		rules = append(rules, rule(f.nft, "a change overtook it", ctAny(expr.CtKeySTATE, ctNew), notLoopback(f), called,
+		rules = append(rules, rule(f.nft, "drop untranslated packet during update", ctAny(expr.CtKeySTATE, ctNew), notLoopback(f), called,
 			counter(), verdict(expr.VerdictDrop)))
 	}
 	return rules
@@ -274,7 +276,7 @@ func dropOutOfWindow(f family, n Names) []Rule {
 	}
 	const finSynRst = 1 | 1<<1 | 1<<2
 	for _, called := range calledPorts(f) {
-		rules = append(rules, rule(f.nft, "out of its connection's window, to a published port", ctAny(expr.CtKeySTATE, ctInvalid),
+		rules = append(rules, rule(f.nft, "drop invalid TCP to published port", ctAny(expr.CtKeySTATE, ctInvalid),
 			tcpWithout(finSynRst), called, counter(), verdict(expr.VerdictDrop)))
 	}
 	return rules
@@ -284,8 +286,8 @@ func dropOutOfWindow(f family, n Names) []Rule {
 // segment that arrives late. Such a packet is not translated, so the receiver would not recognize it and
 // would reset the connection that it belongs to.
 func dropInvalid(f family, n Names) (rules []Rule) {
-	for who, from := range senders(n) {
-		rules = append(rules, rule(f.nft, "out of its connection's window, from "+who, ctAny(expr.CtKeySTATE, ctInvalid),
+	for sender, from := range senders(n) {
+		rules = append(rules, rule(f.nft, "drop invalid TCP from "+sender, ctAny(expr.CtKeySTATE, ctInvalid),
 			from, l4proto(unix.IPPROTO_TCP), counter(), verdict(expr.VerdictDrop)))
 	}
 	return rules
@@ -297,25 +299,25 @@ func outbound(f family, n Names) []Rule {
 	var rules []Rule
 	if f.nft == nftables.TableFamilyIPv4 {
 		rules = append(rules,
-			rule(f.nft, "localhost to a task here", oif(n.Tasks), f.inPrefix(false, loopback4()), masquerade()),
-			rule(f.nft, "localhost to a task elsewhere", oif(n.Overlay), f.inPrefix(false, loopback4()), masquerade()))
+			rule(f.nft, "masquerade localhost to local task", oif(n.Tasks), f.inPrefix(false, loopback4()), masquerade()),
+			rule(f.nft, "masquerade localhost to remote task", oif(n.Overlay), f.inPrefix(false, loopback4()), masquerade()))
 	}
 	return append(rules,
 		// Use the VIP as the source, because it is in the task's network. A reply to an address outside that
 		// network would take a different route; see tasknet.Routes.
-		rule(f.nft, "a task and itself, by its service", oif(n.Tasks), f.pair(), []expr.Any{
+		rule(f.nft, "hairpin SNAT to the task's own VIP", oif(n.Tasks), f.pair(), []expr.Any{
 			pick(Itself), &expr.NAT{Type: expr.NATTypeSourceNAT, Family: uint32(f.nft), RegAddrMin: reg(0)},
 		}),
-		rule(f.nft, "client and task on one node", f.pair(), []expr.Any{in(Hairpin, false)}, masquerade()),
+		rule(f.nft, "masquerade hairpin traffic", f.pair(), []expr.Any{in(Hairpin, false)}, masquerade()),
 		// Masquerade a connection that comes from another node's task and goes on to a remote task. The
 		// receiving node accepts a task's source address only from the node that runs that task.
-		rule(f.nft, "a task to a task elsewhere, through this node", n.toNodes(), ctAny(expr.CtKeySTATUS, ctDNAT), []expr.Any{
+		rule(f.nft, "masquerade transit between remote tasks", n.toNodes(), ctAny(expr.CtKeySTATUS, ctDNAT), []expr.Any{
 			&expr.Ct{Key: expr.CtKeyMARK, Register: reg(0)},
 			and(n.MarkTagMask),
 			match(expr.CmpOpEq, native(n.MarkTag)),
 			f.addr(false, 0), in(Subnets, false),
 		}, masquerade()),
-		rule(f.nft, "tasks to the outside", oifNot(n.Tasks), n.notToNodes(),
+		rule(f.nft, "masquerade task egress", oifNot(n.Tasks), n.notToNodes(),
 			[]expr.Any{f.addr(false, 0), in(Subnets, false)}, masquerade()))
 }
 
@@ -324,7 +326,7 @@ func outbound(f family, n Names) []Rule {
 const shards = 64
 
 func balancerName(endpoints int, published uint16) string {
-	return fmt.Sprintf("d%d_%d", endpoints, published%shards)
+	return fmt.Sprintf("d%d_%d", firstCount(endpoints), published%shards)
 }
 
 // balancer spreads connections evenly over the endpoints of a port.

@@ -250,7 +250,7 @@ func TestPackets(t *testing.T) {
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
-			got, _ := newMachine(t, node()[tt.p.family()]).send(tt.chain, tt.p)
+			got, _ := newEvaluator(t, node()[tt.p.family()]).send(tt.chain, tt.p)
 			if got != tt.want {
 				t.Errorf("%s: %q, want %q", tt.chain, got, tt.want)
 			}
@@ -267,10 +267,10 @@ func TestConnectionsAreSpreadEvenly(t *testing.T) {
 		for _, endpoints := range []int{1, 2, 3, 7} {
 			table := New(fam).Hook(names)
 			table.PutPort(tcp, 80, taskAddrs(fam, endpoints))
-			m, got := newMachine(t, table), make(map[string]int)
+			m, got := newEvaluator(t, table), make(map[string]int)
 			for range 4 * endpoints {
-				where, _ := m.send("publish", packet{from: client, to: to, proto: tcp, local: true})
-				got[where]++
+				dest, _ := m.send("publish", packet{from: client, to: to, proto: tcp, local: true})
+				got[dest]++
 			}
 			for _, e := range taskAddrs(fam, endpoints) {
 				if n := got["to "+e.String()]; n != 4 {
@@ -286,11 +286,11 @@ func TestConnectionsAreSpreadEvenly(t *testing.T) {
 func TestServicesAreSpreadEvenly(t *testing.T) {
 	table := node()[nftables.TableFamilyIPv4]
 	table.PutVirtual(netip.MustParseAddr("10.99.0.249"), []netip.Addr{netip.MustParseAddr("10.99.0.1"), netip.MustParseAddr("10.99.0.2")})
-	m, got := newMachine(t, table), make(map[string]int)
+	m, got := newEvaluator(t, table), make(map[string]int)
 	for range 4 {
 		for _, to := range []string{"10.99.0.249:1", "10.99.0.250:1"} {
-			where, _ := m.send("publish", packet{in: "mt12", from: "10.99.0.7:4000", to: to, proto: tcp})
-			got[to+" "+where]++
+			dest, _ := m.send("publish", packet{in: "mt12", from: "10.99.0.7:4000", to: to, proto: tcp})
+			got[to+" "+dest]++
 		}
 	}
 	for turn, n := range got {
@@ -300,16 +300,16 @@ func TestServicesAreSpreadEvenly(t *testing.T) {
 	}
 }
 
-// A packet that races with a change may reach a new balancer whose rules are not visible to it yet, or a balancer whose
-// slots have changed.
+// A packet that races with a change may reach a new balancer whose rules are not yet visible to the packet, or a
+// balancer whose slots have changed.
 func TestVIPPacketRacingWithChangeIsDropped(t *testing.T) {
 	for name, overtake := range map[string]func(*Table){
-		"balancer without rules": func(t *Table) { t.Chains["v2_58"].Rules = nil },
+		"balancer without rules": func(t *Table) { t.Chains["v1_58"].Rules = nil },
 		"no such slot":           func(t *Table) { clear(t.Sets[VirtualEndpoints].Elements) },
 	} {
 		table := node()[nftables.TableFamilyIPv4]
 		overtake(table)
-		got, _ := newMachine(t, table).send("publish", packet{in: "mt12", from: "10.99.0.7:4000", to: "10.99.0.250:1", proto: tcp})
+		got, _ := newEvaluator(t, table).send("publish", packet{in: "mt12", from: "10.99.0.7:4000", to: "10.99.0.250:1", proto: tcp})
 		if got != "drop" {
 			t.Errorf("%s: %q, want it dropped", name, got)
 		}
@@ -336,12 +336,12 @@ func TestAdjacentPortsHaveSeparateCounters(t *testing.T) {
 	for port := uint16(80); port < 80+shards; port++ {
 		table.PutPort(tcp, port, taskAddrs(table.Family, 2))
 	}
-	m := newMachine(t, table)
+	m := newEvaluator(t, table)
 	for range 2 {
 		seen := make(map[string]bool)
 		for port := 80; port < 80+shards; port++ {
-			where, _ := m.send("publish", packet{from: "198.51.100.9:4000", to: fmt.Sprint("192.0.2.1:", port), proto: tcp, local: true})
-			seen[where] = true
+			dest, _ := m.send("publish", packet{from: "198.51.100.9:4000", to: fmt.Sprint("192.0.2.1:", port), proto: tcp, local: true})
+			seen[dest] = true
 		}
 		if len(seen) != 1 {
 			t.Errorf("in one round the ports went to %v, want a separate round-robin counter per port", seen)
@@ -353,7 +353,7 @@ func TestAdjacentPortsHaveSeparateCounters(t *testing.T) {
 func TestPacketToRemovedSlotIsDropped(t *testing.T) {
 	table := node()[nftables.TableFamilyIPv4]
 	clear(table.Sets[Endpoints].Elements)
-	got, _ := newMachine(t, table).send("publish", packet{from: "198.51.100.9:4000", to: "192.0.2.1:80", proto: tcp, local: true})
+	got, _ := newEvaluator(t, table).send("publish", packet{from: "198.51.100.9:4000", to: "192.0.2.1:80", proto: tcp, local: true})
 	if got != "drop" {
 		t.Errorf("%q, want it dropped", got)
 	}
@@ -365,7 +365,7 @@ func TestReplyReturnsViaIngressNode(t *testing.T) {
 		if fam == nftables.TableFamilyIPv6 {
 			client, task = "[2001:db8:9::9]:4000", "[fd88::1]:8080"
 		}
-		m := newMachine(t, node()[fam])
+		m := newEvaluator(t, node()[fam])
 		in := packet{in: "mu0", mac: "02:00:00:00:00:07", from: client, to: task, proto: tcp, state: ctNew}
 		_, noted := m.send("remember", in)
 		if noted.ctMark != mark7 || noted.mark != 0 {
@@ -384,7 +384,7 @@ func TestReplyReturnsViaIngressNode(t *testing.T) {
 
 func TestTaskReachesAnotherNodeViaTunnel(t *testing.T) {
 	for _, fam := range families {
-		m := newMachine(t, node()[fam])
+		m := newEvaluator(t, node()[fam])
 		call := packet{in: "mt12", from: inFamily(fam, "10.88.0.1"), to: inFamily(fam, "192.0.2.7:22"), proto: tcp, state: ctNew}
 		_, noted := m.send("remember", call)
 		_, first := m.send("steer", noted)
@@ -418,13 +418,13 @@ func TestOtherPacketsKeepTheirMarks(t *testing.T) {
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
-			if _, p := newMachine(t, node()[nftables.TableFamilyIPv4]).send(tt.chain, tt.p); p.mark != tt.p.mark || p.ctMark != tt.p.ctMark {
+			if _, p := newEvaluator(t, node()[nftables.TableFamilyIPv4]).send(tt.chain, tt.p); p.mark != tt.p.mark || p.ctMark != tt.p.ctMark {
 				t.Errorf("marks are %#x and %#x, want the original %#x and %#x", p.mark, p.ctMark, tt.p.mark, tt.p.ctMark)
 			}
 		})
 	}
 	p := packet{out: "eth0", from: task, to: client, mark: mark7}
-	if _, got := newMachine(t, node()[nftables.TableFamilyIPv4]).send("forget", p); got.mark != p.mark {
+	if _, got := newEvaluator(t, node()[nftables.TableFamilyIPv4]).send("forget", p); got.mark != p.mark {
 		t.Error("a packet that does not go into the overlay has lost its mark")
 	}
 }

@@ -33,9 +33,9 @@ type packet struct {
 	mark uint32
 }
 
-// machine emulates the kernel's rule evaluation for the expressions that this package uses. The
+// evaluator emulates the kernel's rule evaluation for the expressions that this package uses. The
 // tests of package ingress use the real kernel.
-type machine struct {
+type evaluator struct {
 	t     *testing.T
 	table *Table
 	turns map[expr.Any]uint32 // values of the round-robin counters
@@ -46,21 +46,21 @@ type machine struct {
 	left    bool   // the chain returned early
 }
 
-func newMachine(t *testing.T, table *Table) *machine {
+func newEvaluator(t *testing.T, table *Table) *evaluator {
 	t.Helper()
-	return &machine{t: t, table: table, turns: make(map[expr.Any]uint32)}
+	return &evaluator{t: t, table: table, turns: make(map[expr.Any]uint32)}
 }
 
 // send passes a packet through a chain. It returns the verdict ("" if the packet continues) and the
 // packet with its resulting packet and connection marks.
-func (m *machine) send(chain string, p packet) (string, packet) {
+func (m *evaluator) send(chain string, p packet) (string, packet) {
 	m.t.Helper()
 	m.p, m.verdict = p, ""
 	m.walk(chain)
 	return m.verdict, m.p
 }
 
-func (m *machine) walk(chain string) {
+func (m *evaluator) walk(chain string) {
 	m.t.Helper()
 	c := m.table.Chains[chain]
 	if c == nil {
@@ -81,7 +81,7 @@ func (m *machine) walk(chain string) {
 }
 
 // do evaluates one expression and reports whether the rule continues.
-func (m *machine) do(e expr.Any) bool {
+func (m *evaluator) do(e expr.Any) bool {
 	m.t.Helper()
 	switch e := e.(type) {
 	case *expr.Counter:
@@ -136,7 +136,7 @@ func (m *machine) do(e expr.Any) bool {
 	return true
 }
 
-func (m *machine) meta(e *expr.Meta) {
+func (m *evaluator) meta(e *expr.Meta) {
 	switch {
 	case e.SourceRegister && e.Key == expr.MetaKeyMARK:
 		m.p.mark = binary.NativeEndian.Uint32(m.load(e.Register, 4))
@@ -165,7 +165,7 @@ func groupOf(dev string) uint32 {
 	return 0
 }
 
-func (m *machine) conntrack(e *expr.Ct) {
+func (m *evaluator) conntrack(e *expr.Ct) {
 	direction := map[bool]byte{false: 0, true: 1}[m.p.reply]
 	switch {
 	case e.SourceRegister && e.Key == expr.CtKeyMARK:
@@ -183,7 +183,7 @@ func (m *machine) conntrack(e *expr.Ct) {
 	}
 }
 
-func (m *machine) payload(e *expr.Payload) bool {
+func (m *evaluator) payload(e *expr.Payload) bool {
 	header := m.p.header(m.t, e.Base)
 	if int(e.Offset+e.Len) > len(header) {
 		return false
@@ -226,7 +226,7 @@ func (p packet) header(t *testing.T, base expr.PayloadBase) []byte {
 	}
 }
 
-func (m *machine) lookup(e *expr.Lookup) bool {
+func (m *evaluator) lookup(e *expr.Lookup) bool {
 	m.t.Helper()
 	s := m.table.Sets[e.SetName]
 	if s == nil {
@@ -275,7 +275,7 @@ func (s *Set) find(key string) (value string, found bool) {
 }
 
 // load reads n bytes starting at a register. Each register holds four bytes.
-func (m *machine) load(register, n uint32) (b []byte) {
+func (m *evaluator) load(register, n uint32) (b []byte) {
 	for i := register - unix.NFT_REG32_00; uint32(len(b)) < n; i++ {
 		b = append(b, m.regs[i][:]...)
 	}
@@ -283,7 +283,7 @@ func (m *machine) load(register, n uint32) (b []byte) {
 }
 
 // store writes registers; the last one is filled with zeros.
-func (m *machine) store(register uint32, v []byte) {
+func (m *evaluator) store(register uint32, v []byte) {
 	for i := register - unix.NFT_REG32_00; len(v) > 0; i++ {
 		m.regs[i] = [4]byte{}
 		v = v[copy(m.regs[i][:], v):]

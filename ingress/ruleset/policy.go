@@ -21,7 +21,7 @@ func (t *Table) PutCaller(task netip.Addr, from netip.Prefix, proto byte, port u
 	PutCallerRange(t, task, from, proto, port, port)
 }
 
-// PutCallerRange is like [Table.PutCaller] for the ports from first to last. Different ranges must not overlap.
+// PutCallerRange is like [Table.PutCaller] for an inclusive range of ports. Different ranges must not overlap.
 func PutCallerRange(t *Table, task netip.Addr, from netip.Prefix, proto byte, first, last uint16) {
 	key := func(a netip.Addr, port uint16) string {
 		return string(task.AsSlice()) + string(a.AsSlice()) + portKey(proto, port)
@@ -37,9 +37,9 @@ func policyChain(f family) *Chain {
 	one := append(pair[:2:2], &expr.Meta{Key: expr.MetaKeyL4PROTO, Register: reg(proto)}, destinationPort(proto+1))
 	back := verdict(expr.VerdictReturn)
 	return &Chain{Rules: append([]Rule{
-		rule(f.nft, "may call all ports", all, []expr.Any{in(Callers, false)}, back),
-		rule(f.nft, "may call this port", one, []expr.Any{in(Callers, false)}, back),
-	}, rejectProhibited(f, "not for this caller")...)}
+		rule(f.nft, "policy allows all ports", all, []expr.Any{in(Callers, false)}, back),
+		rule(f.nft, "policy allows this port", one, []expr.Any{in(Callers, false)}, back),
+	}, rejectProhibited(f, "denied by network policy")...)}
 }
 
 // resetRevoked resets a guarded task's side of a connection whose client is no longer allowed. The conntrack entry is
@@ -53,7 +53,7 @@ func resetRevoked(f family, n Names) Rule {
 		&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: reg(proto)},
 		&expr.Payload{DestRegister: reg(proto + 1), Base: expr.PayloadBaseTransportHeader, Offset: 0, Len: 2}, // source port
 	}
-	return rule(f.nft, "its caller may not any more", iif(n.Tasks), tcpWithout(syn),
+	return rule(f.nft, "reset connection denied by policy", iif(n.Tasks), tcpWithout(syn),
 		[]expr.Any{f.addr(false, 0), f.addr(false, f.portReg)}, all, []expr.Any{in(Callers, false)},
 		f.pair(), all, []expr.Any{in(Callers, true)}, f.pair(), one, []expr.Any{in(Callers, true)},
 		counter(), []expr.Any{&expr.Reject{Type: tcpReset}})
@@ -62,10 +62,10 @@ func resetRevoked(f family, n Names) Rule {
 // rejectProhibited rejects matching packets as prohibited. A mid-stream packet of a previously
 // allowed connection gets a TCP reset instead, because the client would otherwise hang for a long
 // time.
-func rejectProhibited(f family, why string, which ...expr.Any) []Rule {
+func rejectProhibited(f family, purpose string, which ...expr.Any) []Rule {
 	const syn = 1 << 1
 	return []Rule{
-		rule(f.nft, why+" any more", tcpWithout(syn), which, counter(), []expr.Any{&expr.Reject{Type: tcpReset}}),
-		rule(f.nft, why, which, f.prohibit()),
+		rule(f.nft, purpose+", reset", tcpWithout(syn), which, counter(), []expr.Any{&expr.Reject{Type: tcpReset}}),
+		rule(f.nft, purpose, which, f.prohibit()),
 	}
 }

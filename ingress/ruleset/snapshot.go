@@ -41,11 +41,11 @@ func consistentChains(list func() ([]*nftables.Chain, error)) ([]*nftables.Chain
 // generation returns the ruleset generation of the calling thread's network namespace. Every
 // transaction changes it.
 func generation() (uint32, error) {
-	answers, err := netlinkRequest(nftables.TableFamilyUnspecified, unix.NFT_MSG_GETGEN, netlink.Request, func(*netlink.AttributeEncoder) {})
+	replies, err := netlinkRequest(nftables.TableFamilyUnspecified, unix.NFT_MSG_GETGEN, netlink.Request, func(*netlink.AttributeEncoder) {})
 	if err != nil {
 		return 0, fmt.Errorf("query the nftables generation: %w", err)
 	}
-	for _, m := range answers {
+	for _, m := range replies {
 		if len(m.Data) < headerLen {
 			continue
 		}
@@ -59,5 +59,5 @@ func generation() (uint32, error) {
 			}
 		}
 	}
-	return 0, fmt.Errorf("query the nftables generation: %d messages without it: %w", len(answers), unix.EBADMSG)
+	return 0, fmt.Errorf("query the nftables generation: %d messages without it: %w", len(replies), unix.EBADMSG)
 }

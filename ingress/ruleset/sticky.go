@@ -22,7 +22,7 @@ func PutStickyPort(t *Table, proto byte, published uint16, endpoints []netip.Add
 	}
 	const chain = "l_sticky"
 	if f := familyOf(t.Family); t.Chains[chain] == nil {
-		t.Chains[chain] = &Chain{Rules: append(limit(f), translate(f, Endpoints, port(), f.hashClient(2, limitedSlot))...)}
+		t.Chains[chain] = &Chain{Rules: append(limit(f), translate(f, Endpoints, append(port(), f.hashClient(2, limitedSlot)...))...)}
 	}
 	key := portKey(proto, published)
 	t.put(Ports, key, chain)

@@ -86,19 +86,19 @@ func (s *Set) isVerdictMap() bool {
 }
 
 // rule builds a rule whose tag starts with the given purpose.
-func rule(family nftables.TableFamily, why string, parts ...[]expr.Any) Rule {
+func rule(family nftables.TableFamily, purpose string, parts ...[]expr.Any) Rule {
 	exprs := slices.Concat(parts...)
 	encoded := encode(family, exprs)
-	r := Rule{Tag: tag(why, encoded), Exprs: exprs}
+	r := Rule{Tag: tag(purpose, encoded), Exprs: exprs}
 	if !usesQueue(r) { // the kernel may hold a substitute, see supportedExprs
 		r.outline = outlineOf(encoded)
 	}
 	return r
 }
 
-func tag(why string, encoded [][]byte) string {
+func tag(purpose string, encoded [][]byte) string {
 	sum := sha256.Sum256(slices.Concat(encoded...))
-	return fmt.Sprintf("%s [%x]", why, sum[:4])
+	return fmt.Sprintf("%s [%x]", purpose, sum[:4])
 }
 
 // encode converts expressions to the kernel's format.

@@ -48,11 +48,11 @@ func TestDifferentRulesHaveDifferentTags(t *testing.T) {
 
 func TestBalancersDifferByEndpointCount(t *testing.T) {
 	f := familyOf(nftables.TableFamilyIPv4)
-	if chainDiffers("d", balancer(f, 2), balancer(f, 3)) == "" {
-		t.Error("balancers with two and three endpoints compare equal")
+	if chainDiffers("d", balancer(f, 4), balancer(f, 5)) == "" {
+		t.Error("balancers with four and five endpoints compare equal")
 	}
-	if why := chainDiffers("d", balancer(f, 2), balancer(f, 2)); why != "" {
-		t.Errorf("two balancers with two endpoints differ: %s", why)
+	if difference := chainDiffers("d", balancer(f, 2), balancer(f, 2)); difference != "" {
+		t.Errorf("two balancers with two endpoints differ: %s", difference)
 	}
 }
 
@@ -62,13 +62,20 @@ func TestEveryRuleHasPurposeInTag(t *testing.T) {
 		for _, table := range []*Table{mesh, NewZones(fam, names)} {
 			for name, c := range table.Chains {
 				for i, r := range c.Rules {
-					why, digest, ok := strings.Cut(r.Tag, " [")
-					if !ok || why == "" || len(digest) != 9 || len(r.Tag) > 120 {
+					purpose, digest, ok := strings.Cut(r.Tag, " [")
+					if !ok || purpose == "" || len(digest) != 9 || len(r.Tag) > 120 {
 						t.Errorf("rule %d of chain %s has the tag %q", i, name, r.Tag)
 					}
 				}
 			}
 		}
+	}
+}
+
+// A different comment would make an upgrade replace the table, which can break connections.
+func TestZonesKeepReleasedComment(t *testing.T) {
+	if got := NewZones(nftables.TableFamilyIPv4, names).Chains["zone"].Rules[0].Tag; !strings.HasPrefix(got, "keep ingress nodes apart [") {
+		t.Errorf("the comment is %q", got)
 	}
 }
 

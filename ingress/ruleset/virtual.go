@@ -5,7 +5,6 @@ import (
 	"net/netip"
 
 	"github.com/google/nftables/expr"
-	"golang.org/x/sys/unix"
 )
 
 // PutVirtual adds a service VIP. Connections to it from the same network are balanced across the
@@ -40,7 +39,7 @@ func virtualBalancerName(a netip.Addr, endpoints int) string {
 		return "v0"
 	}
 	b := a.AsSlice()
-	return fmt.Sprintf("v%d_%d", endpoints, b[len(b)-1]%shards)
+	return fmt.Sprintf("v%d_%d", firstCount(endpoints), b[len(b)-1]%shards)
 }
 
 // publishVirtual translates VIPs for local tasks. For a VIP, the balancer chain gives the final verdict. The exception
@@ -48,8 +47,8 @@ func virtualBalancerName(a netip.Addr, endpoints int) string {
 // falls through; see dropUntranslated.
 func publishVirtual(f family, n Names) []Rule {
 	return []Rule{
-		rule(f.nft, "virtual addresses", iif(n.Tasks), []expr.Any{f.addr(true, 0), jumpTo(Virtual)}),
-		rule(f.nft, "a change overtook it", iif(n.Tasks), []expr.Any{
+		rule(f.nft, "service VIPs", iif(n.Tasks), []expr.Any{f.addr(true, 0), jumpTo(Virtual)}),
+		rule(f.nft, "drop untranslated packet during update", iif(n.Tasks), []expr.Any{
 			f.addr(true, 0), &expr.Immediate{Register: reg(f.portReg), Data: native(0)}, // every VIP with endpoints has a slot 0
 		}, inMap(VirtualEndpoints), counter(), verdict(expr.VerdictDrop)),
 	}
@@ -62,19 +61,11 @@ func virtualBalancer(f family, endpoints int) *Chain {
 	if endpoints == 0 {
 		return &Chain{Rules: append([]Rule{foreign}, rejectNoEndpoint(f)...)}
 	}
-	return &Chain{Rules: []Rule{
-		foreign,
-		rule(f.nft, "spread", []expr.Any{
-			f.addr(true, 0),
-			&expr.Numgen{Register: reg(f.portReg), Modulus: uint32(endpoints), Type: unix.NFT_NG_INCREMENTAL},
-			pick(VirtualEndpoints),
-			&expr.NAT{Type: expr.NATTypeDestNAT, Family: uint32(f.nft), RegAddrMin: reg(0)},
-		}),
-		rule(f.nft, "the slot has just gone", verdict(expr.VerdictDrop)),
-	}}
+	keys := rotateSlots(VirtualEndpoints, []expr.Any{f.addr(true, 0)}, f.portReg, 0, endpoints)
+	return &Chain{Rules: append([]Rule{foreign}, translate(f, VirtualEndpoints, keys...)...)}
 }
 
 // rejectOtherNetworks rejects connections to a VIP from outside its network.
 func rejectOtherNetworks(f family) Rule {
-	return rule(f.nft, "another network's", f.pair(), []expr.Any{in(Together, true)}, f.prohibit())
+	return rule(f.nft, "reject VIP of another network", f.pair(), []expr.Any{in(Together, true)}, f.prohibit())
 }

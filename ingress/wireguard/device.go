@@ -106,8 +106,8 @@ func (l *Link) configure(name string, w *Want) error {
 		return err
 	}
 	now := time.Now()
-	greetings, attempts, awaitsHandshake := retryHandshakes(l.cfg.Key.PublicKey(), have.Peers, w.Peers, l.attempts, now)
-	cfg := wgtypes.Config{Peers: append(changes(have.Peers, w.Peers, l.configured), greetings...)}
+	handshakes, attempts, awaitsHandshake := retryHandshakes(l.cfg.Key.PublicKey(), have.Peers, w.Peers, l.attempts, now)
+	cfg := wgtypes.Config{Peers: append(changes(have.Peers, w.Peers, l.configured), handshakes...)}
 	if have.PublicKey != l.cfg.Key.PublicKey() {
 		cfg.PrivateKey = &l.cfg.Key
 	}

@@ -49,14 +49,14 @@ type Link struct {
 
 	mu              sync.Mutex
 	want            *Want
-	asked           bool          // want was set; until then the previous daemon's device is kept
-	made            *Want         // state that the device matches, or nil
+	hasWant         bool          // want was set; until then the previous daemon's device is kept
+	applied         *Want         // state that the device matches, or nil
 	err             error         // why the device differs from want
-	began           time.Time     // when it started to differ
+	differsSince    time.Time     // when it started to differ
 	logged          string        // last error logged
 	silent          []Key         // unresponsive peers
 	awaitsHandshake bool          // new peers have not responded yet
-	changed         chan struct{} // closed when made or err changes
+	changed         chan struct{} // closed when applied or err changes
 }
 
 // New returns a link that does nothing until it is run.
@@ -73,9 +73,9 @@ func New(cfg Config) *Link {
 // Set sets the desired state of the device; nil means no device. It does not block.
 func (l *Link) Set(w *Want) {
 	l.mu.Lock()
-	same := l.asked && reflect.DeepEqual(l.want, w)
+	same := l.hasWant && reflect.DeepEqual(l.want, w)
 	if !same {
-		l.want, l.asked = w, true
+		l.want, l.hasWant = w, true
 	}
 	l.mu.Unlock()
 	if !same {
@@ -115,9 +115,9 @@ func (l *Link) Run(ctx context.Context) {
 // waiting.
 func (l *Link) try(ctx context.Context) error {
 	l.mu.Lock()
-	w, asked := l.want, l.asked
+	w, hasWant := l.want, l.hasWant
 	l.mu.Unlock()
-	if !asked {
+	if !hasWant {
 		return nil
 	}
 	done := make(chan error, 1)
@@ -145,19 +145,19 @@ func (l *Link) try(ctx context.Context) error {
 func (l *Link) recordResult(ctx context.Context, w *Want, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if err == nil && l.made == w && l.err == nil {
+	if err == nil && l.applied == w && l.err == nil {
 		return
 	}
 	if err != nil && l.err == nil {
-		l.began = time.Now()
+		l.differsSince = time.Now()
 	}
-	if err != nil && time.Since(l.began) >= reportDelay && err.Error() != l.logged { // do not repeat the same error
+	if err != nil && time.Since(l.differsSince) >= reportDelay && err.Error() != l.logged { // do not repeat the same error
 		l.logged = err.Error()
 		l.cfg.Log.WarnContext(ctx, "encrypted traffic is blocked until WireGuard is ready", "err", err)
 	}
-	l.made, l.err = w, err
+	l.applied, l.err = w, err
 	if err != nil {
-		l.made = nil
+		l.applied = nil
 	} else {
 		l.logged = ""
 	}
@@ -170,7 +170,7 @@ func (l *Link) recordResult(ctx context.Context, w *Want, err error) {
 func (l *Link) Trouble() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.err == nil || time.Since(l.began) < reportDelay {
+	if l.err == nil || time.Since(l.differsSince) < reportDelay {
 		return nil
 	}
 	return l.err
@@ -195,7 +195,7 @@ func (l *Link) Silent() []Key {
 func (l *Link) Ready(ctx context.Context) error {
 	for {
 		l.mu.Lock()
-		ready, err, changed := l.want != nil && l.made == l.want, l.err, l.changed
+		ready, err, changed := l.want != nil && l.applied == l.want, l.err, l.changed
 		l.mu.Unlock()
 		if ready {
 			return nil

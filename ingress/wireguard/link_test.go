@@ -125,8 +125,8 @@ func (e *end) echo(t *testing.T) {
 }
 
 // call sends datagrams to the other end until it responds.
-func (e *end) call(to netip.Addr, patience time.Duration) (err error) {
-	for until := time.Now().Add(patience); time.Now().Before(until); {
+func (e *end) call(to netip.Addr, timeout time.Duration) (err error) {
+	for until := time.Now().Add(timeout); time.Now().Before(until); {
 		err = namespace.In(e.netns, func() error {
 			c, err := net.Dial("udp4", netip.AddrPortFrom(to, 80).String())
 			if err != nil {
@@ -183,16 +183,16 @@ func TestLink(t *testing.T) {
 	}
 
 	a.Kill()
-	began := time.Now()
+	start := time.Now()
 	a.Look() // as the data plane does when notified
 	if err := b.call(a.addr, 10*time.Second); err != nil {
 		t.Errorf("after the process was killed: %v", err)
 	}
-	t.Logf("unreachable for %s after the process was killed", time.Since(began).Round(time.Millisecond))
+	t.Logf("unreachable for %s after the process was killed", time.Since(start).Round(time.Millisecond))
 
-	alone := b.want
-	alone.Peers = nil
-	b.Set(&alone)
+	withoutPeers := b.want
+	withoutPeers.Peers = nil
+	b.Set(&withoutPeers)
 	b.ready()
 	if err := a.call(b.addr, 200*time.Millisecond); err == nil {
 		t.Error("a removed node got a response")
@@ -214,22 +214,22 @@ func TestLink(t *testing.T) {
 // TestRunFinishesChangeBeforeReturning checks that Run does not return in the middle of a change.
 func TestRunFinishesChangeBeforeReturning(t *testing.T) {
 	cfg := pair(t)[0].cfg
-	begun, goOn := make(chan struct{}), make(chan struct{})
-	cfg.Serve = func(bool) { close(begun); <-goOn }
+	started, goOn := make(chan struct{}), make(chan struct{})
+	cfg.Serve = func(bool) { close(started); <-goOn }
 	l := wireguard.New(cfg)
 	l.Set(nil)
 	ctx, cancel := context.WithCancel(t.Context())
-	ended := make(chan struct{})
-	go func() { l.Run(ctx); close(ended) }()
-	<-begun
+	done := make(chan struct{})
+	go func() { l.Run(ctx); close(done) }()
+	<-started
 	cancel()
 	select {
-	case <-ended:
+	case <-done:
 		t.Error("Run returned in the middle of a change")
 	case <-time.After(50 * time.Millisecond):
 	}
 	close(goOn)
-	<-ended
+	<-done
 }
 
 // TestHungUserspaceProcess checks that callers get an error and that the daemon can still exit.

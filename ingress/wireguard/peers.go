@@ -42,9 +42,9 @@ const keepalive = 25 * time.Second
 // report a different endpoint: WireGuard replaces a peer's endpoint with the source address of the peer's
 // latest packet.
 func changes(have []wgtypes.Peer, want, configured map[Key]Peer) (list []wgtypes.PeerConfig) {
-	there := make(map[Key]bool, len(have))
+	present := make(map[Key]bool, len(have))
 	for _, p := range have {
-		there[p.PublicKey] = true
+		present[p.PublicKey] = true
 		w, ok := want[p.PublicKey]
 		switch {
 		case !ok:
@@ -56,7 +56,7 @@ func changes(have []wgtypes.Peer, want, configured map[Key]Peer) (list []wgtypes
 		}
 	}
 	for key, w := range want {
-		if !there[key] {
+		if !present[key] {
 			list = append(list, w.config(key))
 		}
 	}

@@ -44,7 +44,7 @@ func TestChanges(t *testing.T) {
 	one, two := peer("192.0.2.1:7947", "240.109.0.1"), peer("192.0.2.2:7947", "240.109.0.2")
 	moved := peer("192.0.2.9:7947", "240.109.0.1")
 	every := keepalive
-	whole := func(key Key, p Peer) wgtypes.PeerConfig {
+	full := func(key Key, p Peer) wgtypes.PeerConfig {
 		return wgtypes.PeerConfig{
 			PublicKey: key, Endpoint: net.UDPAddrFromAddrPort(p.Endpoint), PersistentKeepaliveInterval: &every,
 			ReplaceAllowedIPs: true, AllowedIPs: []net.IPNet{{IP: p.Addr.AsSlice(), Mask: net.CIDRMask(32, 32)}},
@@ -57,11 +57,11 @@ func TestChanges(t *testing.T) {
 		want, configured map[Key]Peer
 		changes          []wgtypes.PeerConfig
 	}{
-		"a new device":                   {nil, map[Key]Peer{a: one, b: two}, nil, []wgtypes.PeerConfig{whole(a, one), whole(b, two)}},
+		"a new device":                   {nil, map[Key]Peer{a: one, b: two}, nil, []wgtypes.PeerConfig{full(a, one), full(b, two)}},
 		"unchanged":                      {[]wgtypes.Peer{devicePeer(a, "192.0.2.1:7947", "240.109.0.1/32")}, map[Key]Peer{a: one}, map[Key]Peer{a: one}, nil},
 		"peer sent from another address": {[]wgtypes.Peer{devicePeer(a, "198.51.100.1:9", "240.109.0.1/32")}, map[Key]Peer{a: one}, map[Key]Peer{a: one}, nil},
-		"no endpoint":                    {[]wgtypes.Peer{noEndpoint}, map[Key]Peer{a: one}, map[Key]Peer{a: one}, []wgtypes.PeerConfig{whole(a, one)}},
-		"no keepalive":                   {[]wgtypes.Peer{noKeepalive}, map[Key]Peer{a: one}, map[Key]Peer{a: one}, []wgtypes.PeerConfig{whole(a, one)}},
+		"no endpoint":                    {[]wgtypes.Peer{noEndpoint}, map[Key]Peer{a: one}, map[Key]Peer{a: one}, []wgtypes.PeerConfig{full(a, one)}},
+		"no keepalive":                   {[]wgtypes.Peer{noKeepalive}, map[Key]Peer{a: one}, map[Key]Peer{a: one}, []wgtypes.PeerConfig{full(a, one)}},
 		"a node that left":               {[]wgtypes.Peer{devicePeer(a, "192.0.2.1:7947", "240.109.0.1/32")}, nil, map[Key]Peer{a: one}, []wgtypes.PeerConfig{{PublicKey: a, Remove: true}}},
 		"a node that moved": {
 			[]wgtypes.Peer{devicePeer(a, "192.0.2.1:7947", "240.109.0.1/32")},
@@ -79,10 +79,10 @@ func TestChanges(t *testing.T) {
 			[]wgtypes.Peer{devicePeer(a, "192.0.2.1:7947", "240.109.0.1/32")},
 			map[Key]Peer{b: one},
 			map[Key]Peer{a: one},
-			[]wgtypes.PeerConfig{{PublicKey: a, Remove: true}, whole(b, one)},
+			[]wgtypes.PeerConfig{{PublicKey: a, Remove: true}, full(b, one)},
 		},
 		"allowed IPs too wide": {
-			[]wgtypes.Peer{devicePeer(a, "192.0.2.1:7947", "0.0.0.0/0")}, map[Key]Peer{a: one}, map[Key]Peer{a: one}, []wgtypes.PeerConfig{whole(a, one)},
+			[]wgtypes.Peer{devicePeer(a, "192.0.2.1:7947", "0.0.0.0/0")}, map[Key]Peer{a: one}, map[Key]Peer{a: one}, []wgtypes.PeerConfig{full(a, one)},
 		},
 	}
 	for name, tt := range tests {

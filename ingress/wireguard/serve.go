@@ -34,6 +34,9 @@ func Serve(ctx context.Context, name string, port uint16, log *slog.Logger) erro
 		return fmt.Errorf("open %s: %w", SocketOf(name), err)
 	}
 	packets, err := tun.CreateTUN(Device, device.DefaultMTU)
+	if err == nil {
+		packets, err = newBatchedTUN(packets)
+	}
 	if err != nil {
 		return fmt.Errorf("create device %s: %w", Device, err)
 	}
@@ -73,9 +76,8 @@ func Serve(ctx context.Context, name string, port uint16, log *slog.Logger) erro
 	}
 }
 
-// keepOneHandshakeWorker is installed as the library's verbose logger. It stops every handshake
-// worker except the first when the worker logs its start, because the library has no setting for
-// the worker count.
+// keepOneHandshakeWorker is installed as the library's verbose logger. It stops all handshake workers except the first,
+// each when it logs its start, because the library has no setting for the worker count.
 //
 // When two nodes start a handshake simultaneously, one worker may process the peer's initiation
 // while another processes its response. ConsumeMessageResponse does not recheck its state after

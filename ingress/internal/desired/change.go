@@ -25,10 +25,10 @@ func ChangeOf(prev, next *Want) (c change, ok bool) {
 		return change{}, false
 	}
 	for i := range prev.Nodes {
-		a, b := prev.Nodes[i], next.Nodes[i]
-		if reflect.DeepEqual(a, b) { // fast, because DeepEqual skips slices that a and b share
+		if reflect.DeepEqual(&prev.Nodes[i], &next.Nodes[i]) { // fast, because DeepEqual skips shared slices
 			continue
 		}
+		a, b := prev.Nodes[i], next.Nodes[i]
 		removed, added := differingAttachments(a.Attachments, b.Attachments)
 		a.Attachments, b.Attachments = nil, nil
 		if !reflect.DeepEqual(a, b) {
@@ -39,14 +39,48 @@ func ChangeOf(prev, next *Want) (c change, ok bool) {
 			c.Old.Nodes, c.New.Nodes = append(c.Old.Nodes, a), append(c.New.Nodes, b)
 		}
 	}
-	// The kernel state of a port or service depends on the local tasks.
-	c.Old.Tasks, c.New.Tasks = prev.Tasks, next.Tasks
 	c.Old.Guards, c.New.Guards = prev.Guards, next.Guards
-	removed, added := trimCommon(prev.Tasks, next.Tasks, func(a, b Task) bool { return reflect.DeepEqual(a, b) })
+	removed, added := trimCommon(prev.Tasks, next.Tasks, Task.equal)
 	moved, local := addrsOfTasks(removed, added), addrsOfTasks(prev.Tasks, next.Tasks)
 	c.Old.Ports, c.New.Ports = differingPorts(prev.Ports, next.Ports, local, moved)
 	c.Old.Services, c.New.Services = differingServices(prev.Services, next.Services, local, moved)
+	c.Old.addReferences(moved)
+	c.New.addReferences(moved)
+	c.Old.Tasks, c.New.Tasks = tasksAt(prev.Tasks, moved), tasksAt(next.Tasks, moved)
 	return c, true
+}
+
+// addReferences adds to addrs each address for which the kernel state differs depending on whether the address belongs
+// to a local task.
+func (w *Want) addReferences(addrs set.Set[netip.Addr]) {
+	var all []netip.Addr
+	for _, p := range w.Ports {
+		all = append(all, p.endpointAddrs()...)
+	}
+	for _, s := range w.Services.All() {
+		all = slices.AppendSeq(all, s.endpointAddrs)
+	}
+	for _, n := range w.Nodes {
+		all = append(all, NodeTaskAddrs(n)...)
+	}
+	for _, a := range all {
+		addrs.Add(a.Unmap())
+	}
+}
+
+// tasksAt returns the tasks that have one of the addresses.
+func tasksAt(tasks []Task, addrs set.Set[netip.Addr]) (some []Task) {
+	for _, t := range tasks {
+		if slices.ContainsFunc(TaskAddrs(t), func(a netip.Addr) bool { return addrs.Has(a) || addrs.Has(a.Unmap()) }) {
+			some = append(some, t)
+		}
+	}
+	return some
+}
+
+func (t Task) equal(o Task) bool {
+	return t.ID == o.ID && t.Netns == o.Netns && t.Device == o.Device && slices.Equal(t.Ports, o.Ports) &&
+		slices.EqualFunc(t.Attachments, o.Attachments, func(a, b Attachment) bool { return a.Network == b.Network && slices.Equal(a.Addrs, b.Addrs) })
 }
 
 // base returns the Want without its potentially large collections and its index.
@@ -66,7 +100,7 @@ func addrsOfTasks(lists ...[]Task) set.Set[netip.Addr] {
 	return addrs
 }
 
-// differingAttachments returns the addresses that only one of two lists has.
+// differingAttachments returns the addresses that are in only one of the two lists.
 func differingAttachments(prev, next []Attachment) (removed, added []Attachment) {
 	before, now := byNetwork(prev), byNetwork(next)
 	for network, addrs := range before {
@@ -127,8 +161,9 @@ func (s Service) endpointAddrs(yield func(netip.Addr) bool) {
 	}
 }
 
-// differingServices returns the services that differ. Like differingPorts, it also returns those that route to an
-// address that has moved to or from this node, and those that share a local endpoint with a service that differs.
+// differingServices returns the services that differ. Like differingPorts, it also returns an unchanged service in two
+// cases: it routes to an address that has moved to or from this node, or it shares a local endpoint with a service that
+// differs.
 func differingServices(prev, next sharded.Map[Service], local, moved set.Set[netip.Addr]) (removed, added sharded.Map[Service]) {
 	keys := slices.DeleteFunc(next.Since(prev), func(key string) bool { return prev.Get(key).equal(next.Get(key)) })
 	touched := maps.Clone(moved)

@@ -14,8 +14,9 @@ import (
 func DropInvalidNodes(w *Want) (*Want, []error) {
 	var bad []error
 	s := *w
-	s.Nodes = nil
-	seen := map[uint32]string{w.Self.Index: w.Self.ID}
+	s.Nodes = make([]Node, 0, len(w.Nodes))
+	seen := make(map[uint32]string, len(w.Nodes)+1)
+	seen[w.Self.Index] = w.Self.ID
 	for _, n := range w.Nodes {
 		if err := w.validateNode(n); err != nil {
 			bad = append(bad, err)

@@ -73,6 +73,9 @@ type Node struct {
 	PathMTU int
 	// Attachments are the attachments of the node's tasks.
 	Attachments []Attachment
+	// Blocks are prefixes of 256 ingress addresses that belong to the node. An address in a block may be missing from
+	// Attachments if it accepts no connections from other nodes.
+	Blocks []netip.Prefix
 }
 
 // Network is a network that tasks get their addresses from.

@@ -47,10 +47,10 @@ func TestInvalidNodeIsDropped(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w := desiredtest.Example()
 			spoil(w)
-			whole := len(w.Nodes)
+			full := len(w.Nodes)
 			got, bad := desired.DropInvalidNodes(w)
-			if len(bad) != 1 || len(got.Nodes) != whole-1 || len(w.Nodes) != whole {
-				t.Errorf("%d of %d nodes are left, errors %v", len(got.Nodes), whole, bad)
+			if len(bad) != 1 || len(got.Nodes) != full-1 || len(w.Nodes) != full {
+				t.Errorf("%d of %d nodes are left, errors %v", len(got.Nodes), full, bad)
 			}
 			if err := desired.Validate(got); err != nil {
 				t.Errorf("the remaining state was rejected: %v", err)
@@ -97,7 +97,7 @@ func TestChangeOfRequiresFullPlan(t *testing.T) {
 		}
 	}
 	c, ok := desired.ChangeOf(desiredtest.Example(), desiredtest.Example())
-	if !ok || len(c.New.Ports)+c.New.Services.Len()+len(c.New.Nodes) > 0 {
+	if !ok || len(c.New.Ports)+c.New.Services.Len()+len(c.New.Nodes)+len(c.New.Tasks) > 0 {
 		t.Errorf("ChangeOf identical states = %+v, %t, want an empty change", c.New, ok)
 	}
 }

@@ -3,6 +3,7 @@ package flows
 import (
 	"net/netip"
 	"runtime"
+	"strconv"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -10,6 +11,8 @@ import (
 	"github.com/muster/muster/ingress/census"
 	"github.com/muster/muster/ingress/conntrack"
 	"github.com/muster/muster/ingress/internal/kernel"
+	"github.com/muster/muster/ingress/internal/set"
+	"github.com/muster/muster/internal/sysctl"
 )
 
 // CountConnections counts the TCP connections to each address, identified by their reply source.
@@ -17,13 +20,21 @@ import (
 // time used.
 func CountConnections(netns string, addrs []netip.Addr) (n map[netip.Addr]int, cost time.Duration, err error) {
 	n = make(map[netip.Addr]int)
+	wanted := make(set.Set[netip.Addr])
+	for _, a := range addrs {
+		wanted.Add(a.Unmap())
+	}
 	runtime.LockOSThread() // the thread's CPU time is measured
 	defer runtime.UnlockOSThread()
 	err = kernel.In(netns, func(*kernel.Handle) error {
-		began := census.ThreadTime()
-		defer func() { cost = census.ThreadTime() - began }()
-		return Each(conntrack.Filter{Protocol: unix.IPPROTO_TCP, Servers: addrs}, func(f *conntrack.Flow) {
-			if isConnected(f) {
+		start := census.ThreadTime()
+		defer func() { cost = census.ThreadTime() - start }()
+		filter := conntrack.Filter{Protocol: unix.IPPROTO_TCP, Servers: addrs}
+		if isTableSmall() {
+			filter = conntrack.Filter{}
+		}
+		return Each(filter, func(f *conntrack.Flow) {
+			if f.Protocol == unix.IPPROTO_TCP && wanted.Has(f.Server.Addr()) && isConnected(f) {
 				n[f.Server.Addr()]++
 			}
 		})
@@ -31,8 +42,17 @@ func CountConnections(netns string, addrs []netip.Addr) (n map[netip.Addr]int, c
 	return n, cost, err
 }
 
-// isConnected reports whether the flow is an open TCP connection from a client other than the task.
-// A task that calls its own service may be its own client for as long as it runs.
+// isTableSmall reports whether one dump of all flows is cheaper than a filtered dump for each address and family. Every
+// dump visits all buckets of the table, however few flows it has.
+func isTableSmall() bool {
+	const small = 2000
+	text, _ := sysctl.Read("net/netfilter/nf_conntrack_count") // unreadable counts as large
+	n, err := strconv.Atoi(text)
+	return err == nil && n <= small
+}
+
+// isConnected reports whether the flow is an open TCP connection from a client other than the task. The task itself is
+// excluded, because a task that calls its own service may keep that connection open for as long as it runs.
 func isConnected(f *conntrack.Flow) bool {
 	return f.IsOpen() && f.Client != f.Server.Addr()
 }

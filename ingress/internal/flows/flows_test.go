@@ -1,6 +1,8 @@
 package flows
 
 import (
+	"errors"
+	"fmt"
 	"net/netip"
 	"slices"
 	"testing"
@@ -169,6 +171,48 @@ func TestFilters(t *testing.T) {
 				t.Errorf("filters (-want +got):\n%s", diff)
 			}
 		})
+	}
+}
+
+// TestFlushReplacesDump checks that flows are listed only if the kernel cannot flush them.
+func TestFlushReplacesDump(t *testing.T) {
+	for result, dumps := range map[error]int{nil: 0, errors.ErrUnsupported: 2} {
+		old, w := desiredtest.Example(), desiredtest.Example()
+		old.Nodes[1].Attachments = desiredtest.Attachments(addr("10.88.0.13"))
+		desiredtest.PutServices(old, desiredtest.ExampleService(addr("10.88.0.10"), addr("10.88.0.11")))
+		desiredtest.PutServices(w, desiredtest.ExampleService(addr("10.88.0.10")))
+		now := newClassifier(w, nil)
+		now.before = newClassifier(old, nil)
+		var got []string
+		now.flush(func(protocol uint8, called, server netip.Addr) error {
+			got = append(got, fmt.Sprint(protocol, called, server))
+			return result
+		})
+		if want := []string{"0 invalid IP 10.88.0.13", "17 10.88.9.250 10.88.0.11"}; !slices.Equal(got, want) {
+			t.Errorf("flushed %q, want %q", got, want)
+		}
+		if filters := now.filters(); len(filters) != dumps {
+			t.Errorf("after flushes with the result %v, the filters are %v, want %d", result, filters, dumps)
+		}
+	}
+}
+
+// A task that no longer serves the other ports of a VIP keeps its flows on a translated port.
+func TestFlushSparesTranslatedPorts(t *testing.T) {
+	old, w, task := desiredtest.Example(), desiredtest.Example(), netip.MustParseAddrPort("10.88.0.11:5353")
+	before, after := desiredtest.ExampleService(task.Addr()), desiredtest.ExampleService()
+	before.Ports = []desired.VirtualPort{{Listener: desired.Listener{Protocol: unix.IPPROTO_UDP, Port: 53}, Endpoints: []desired.Endpoint{{Addr4: task}}}}
+	after.Ports = before.Ports
+	desiredtest.PutServices(old, before)
+	desiredtest.PutServices(w, after)
+	now := newClassifier(w, nil)
+	now.before = newClassifier(old, nil)
+	now.flush(func(_ uint8, called, server netip.Addr) error {
+		t.Errorf("flushed the flows from %s to %s", called, server)
+		return nil
+	})
+	if filters := now.filters(); len(filters) != 1 {
+		t.Errorf("the filters are %v, want one for the flows on the other ports", filters)
 	}
 }
 

@@ -23,16 +23,6 @@ import (
 // immediately instead of waiting for responses. old is the previous Want, and latest returns the current
 // one. If old is nil, DeleteStale checks all entries.
 func DeleteStale(k *kernel.Handle, old *desired.Want, latest func() *desired.Want) error {
-	local, err := kernel.LocalAddrs(k)
-	if err != nil {
-		return err
-	}
-	w := latest()
-	now, filters := newClassifier(w, local), []conntrack.Filter{{}}
-	if old != nil {
-		now.before = newClassifier(old, local)
-		filters = now.filters()
-	}
 	c, err := conntrack.Dial()
 	if err != nil {
 		return err
@@ -40,6 +30,19 @@ func DeleteStale(k *kernel.Handle, old *desired.Want, latest func() *desired.Wan
 	// Close in the background, because closing any netfilter socket blocks until the kernel has freed the
 	// objects that the change deleted; see ruleset.Apply.
 	defer func() { go c.Close() }()
+	w := latest()
+	now, filters := newClassifier(w, nil), []conntrack.Filter{{}}
+	if old != nil {
+		now.before = newClassifier(old, nil)
+		now.flush(c.Flush)
+		filters = now.filters()
+	}
+	if len(filters) == 0 {
+		return nil
+	}
+	if now.local, err = kernel.LocalAddrs(k); err != nil {
+		return err
+	}
 	for _, f := range filters {
 		var flows []conntrack.Flow
 		err := c.Each(f, func(f *conntrack.Flow) {
@@ -51,7 +54,7 @@ func DeleteStale(k *kernel.Handle, old *desired.Want, latest func() *desired.Wan
 			return err
 		}
 		if is := latest(); is != w && len(flows) > 0 { // tasks may have been added meanwhile
-			now = newClassifier(is, local)
+			now = newClassifier(is, now.local)
 			flows = slices.DeleteFunc(flows, func(f conntrack.Flow) bool { return !now.isStale(&f) })
 		}
 		for _, f := range flows {
@@ -136,7 +139,8 @@ func udpTargets(w *desired.Want) map[netip.AddrPort]map[netip.AddrPort]bool {
 	return targets
 }
 
-// addFormer adds to left the address of each endpoint that a key had before and no longer has.
+// addFormer collects the addresses of former endpoints: for each key, those in the first map that are missing from the
+// second.
 func addFormer[K comparable](left set.Set[netip.Addr], before, now map[K]map[netip.AddrPort]bool) {
 	for key, endpoints := range before {
 		for e := range endpoints {
@@ -147,9 +151,58 @@ func addFormer[K comparable](left set.Set[netip.Addr], before, now map[K]map[net
 	}
 }
 
-// filters returns filters for the flows that may have become stale since before: flows to removed
-// tasks, UDP flows to former endpoints, flows to newly published ports, and flows to ports whose
-// allowed clients changed.
+// maxFlushes limits the flushes for one change. Each walks all flows, so a single dump is cheaper for a large change.
+const maxFlushes = 8
+
+// flush deletes the stale flows that the kernel can select on its own: flows to removed tasks, and UDP flows through a
+// VIP to a former endpoint. It removes those tasks and endpoints from s.before. If a flush fails, they remain, and the
+// filters method selects their flows.
+func (s *classifier) flush(flush func(protocol uint8, called, server netip.Addr) error) {
+	type selection struct {
+		protocol       uint8
+		called, server netip.Addr
+		from           map[netip.Addr]bool
+	}
+	var stale []selection
+	for a := range s.before.tasks {
+		if !s.tasks[a] {
+			stale = append(stale, selection{server: a, from: s.before.tasks})
+		}
+	}
+	for virtual, endpoints := range s.before.virtual {
+		for e := range endpoints {
+			if !s.virtual[virtual][e] && !s.isTarget(virtual, e) {
+				stale = append(stale, selection{unix.IPPROTO_UDP, virtual, e, endpoints})
+			}
+		}
+	}
+	if len(stale) > maxFlushes {
+		return
+	}
+	for _, f := range stale {
+		if flush(f.protocol, f.called, f.server) == nil {
+			delete(f.from, f.server)
+		}
+	}
+}
+
+// isTarget reports whether a translated UDP port of a VIP has the endpoint. A flush cannot spare that port's flows.
+func (s *classifier) isTarget(virtual, endpoint netip.Addr) bool {
+	for port, targets := range s.targets {
+		if port.Addr() != virtual {
+			continue
+		}
+		for target := range targets {
+			if target.Addr() == endpoint {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// filters returns filters for the flows that may have become stale since s.before: flows to removed tasks, UDP flows to
+// former endpoints, flows to newly published ports, and flows to ports whose allowed clients changed.
 func (s *classifier) filters() (filters []conntrack.Filter) {
 	gone := make(set.Set[netip.Addr])
 	for a := range s.before.tasks {

@@ -20,7 +20,7 @@ import (
 
 // Apply changes the kernel from the current state (have) to the desired state (want). tables has the differences
 // between their nftables tables. It adds before it deletes, so that an entry in both states is never missing. It
-// returns the VXLAN devices, or nil if the device for published ports is missing.
+// returns the VXLAN devices, or nil if the device for the traffic of published ports is missing.
 //
 // Failures are isolated: if the kernel rejects something for one family or one address, the rest is
 // still applied.
@@ -109,11 +109,11 @@ func (k *Handle) deleteStale(on Links, have, want *netstate.State) error {
 }
 
 // DeleteError wraps the error of a deletion.
-func DeleteError(what string, which fmt.Stringer, err error) error {
+func DeleteError(kind string, which fmt.Stringer, err error) error {
 	if err == nil || isGone(err) {
 		return nil
 	}
-	return fmt.Errorf("delete %s %s: %w", what, which, err)
+	return fmt.Errorf("delete %s %s: %w", kind, which, err)
 }
 
 // staleRoutes returns the routes to delete. It omits a route if a new route has the same destination and table, because

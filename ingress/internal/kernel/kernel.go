@@ -85,9 +85,21 @@ func LocalAddrs(k *Handle) (map[netip.Addr]bool, error) {
 // ethernetMTU is the MTU that is assumed for a data path on the loopback device.
 const ethernetMTU = 1500
 
+// findAddr returns a list that includes a, if the node has that address. It tries the address's local route first,
+// because the list of all addresses grows with the number of tasks.
+func (k *Handle) findAddr(a netip.Addr) ([]netlink.Addr, error) {
+	routes, err := k.Netlink.RouteGetWithOptions(a.Unmap().AsSlice(), &netlink.RouteGetOptions{FIBMatch: true})
+	if err == nil && len(routes) == 1 {
+		if r := routes[0]; r.Type == unix.RTN_LOCAL && r.Protocol == unix.RTPROT_KERNEL && r.Dst != nil && cidr.FromIPNet(r.Dst) == cidr.Host(a.Unmap()) {
+			return []netlink.Addr{{IPNet: r.Dst, LinkIndex: r.LinkIndex}}, nil
+		}
+	}
+	return ListAddrs(k.Netlink, nil)
+}
+
 // Underlay returns the device that has the address.
 func (k *Handle) Underlay(a netip.Addr) (*netlink.LinkAttrs, error) {
-	addrs, err := ListAddrs(k.Netlink, nil)
+	addrs, err := k.findAddr(a)
 	if err != nil {
 		return nil, fmt.Errorf("list addresses: %w", err)
 	}

@@ -10,17 +10,17 @@ import (
 
 // TestRetryDump checks that an interrupted netlink dump is retried.
 func TestRetryDump(t *testing.T) {
-	asked := 0
+	calls := 0
 	list := func() ([]int, error) {
-		if asked++; asked < 4 {
+		if calls++; calls < 4 {
 			return []int{1}, netlink.ErrDumpInterrupted
 		}
 		return []int{1, 2}, nil
 	}
-	if got, err := RetryDump(list); err != nil || !slices.Equal(got, []int{1, 2}) || asked != 4 {
-		t.Errorf("%v, %v after %d lists", got, err, asked)
+	if got, err := RetryDump(list); err != nil || !slices.Equal(got, []int{1, 2}) || calls != 4 {
+		t.Errorf("%v, %v after %d lists", got, err, calls)
 	}
-	asked = -100
+	calls = -100
 	if _, err := RetryDump(list); !errors.Is(err, netlink.ErrDumpInterrupted) {
 		t.Errorf("RetryDump of a dump that is always interrupted = %v", err)
 	}

@@ -33,11 +33,11 @@ func TestChange(t *testing.T) {
 			t.Fatalf("step %d: got a full rebuild, want an incremental change", step)
 		}
 		parts += len(c.Old.Ports) + c.Old.Services.Len()
-		whole := Build(next, exampleFacts())
-		want := netstate.DiffTables(known, whole)
+		full := Build(next, exampleFacts())
+		want := netstate.DiffTables(known, full)
 		maps.DeleteFunc(want, func(id ruleset.ID, c ruleset.Changes) bool { return id.Name == ruleset.Zones && c.Len() == 0 })
 		got := known.Patch(Elements(c.Old, exampleFacts()), Elements(c.New, exampleFacts()))
-		if lines := netstate.Drift(known, whole); len(lines) > 0 {
+		if lines := netstate.Drift(known, full); len(lines) > 0 {
 			t.Fatalf("step %d: the patched plan differs from the full plan: %q", step, lines)
 		}
 		if diff := cmp.Diff(want, got, cmpopts.EquateEmpty()); diff != "" {
@@ -66,10 +66,10 @@ func mutateWant(rng *rand.Rand, old *desired.Want) *desired.Want {
 	w := *old
 	for range 1 + rng.IntN(3) {
 		number := 10 + rng.IntN(30)
-		where := []string{"ingress", "front", "back", "vault"}
-		rng.Shuffle(3, func(i, j int) { where[i+1], where[j+1] = where[j+1], where[i+1] })
+		networks := []string{"ingress", "front", "back", "vault"}
+		rng.Shuffle(3, func(i, j int) { networks[i+1], networks[j+1] = networks[j+1], networks[i+1] })
 		var attachments []desired.Attachment
-		for _, network := range where[:1+rng.IntN(4)] {
+		for _, network := range networks[:1+rng.IntN(4)] {
 			attachments = append(attachments, desired.Attachment{Network: network, Addrs: desiredtest.Addrs(network, number)})
 		}
 		endpoints := func(network string, least, most int) (addrs [][]netip.Addr) {

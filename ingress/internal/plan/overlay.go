@@ -14,9 +14,9 @@ import (
 	"github.com/muster/muster/internal/sysctl"
 )
 
-// Overlay is one of the node's VXLAN devices. The first carries published ports and unencrypted
-// networks to other nodes. The second carries encrypted networks, whose frames travel inside
-// WireGuard. If published ports are encrypted, all traffic is, and only the first device exists.
+// Overlay is one of the node's VXLAN devices. The first carries the traffic of published ports and unencrypted networks
+// to other nodes. The second carries encrypted networks, whose frames travel inside WireGuard. If published ports are
+// encrypted, then all traffic is encrypted, and only the first device exists.
 type Overlay struct {
 	Name      string
 	vni       int
@@ -45,7 +45,7 @@ func overlays(w *desired.Want, f Facts) []Overlay {
 // HasIPv6 reports whether tasks get IPv6, which depends on the kernel and on the overlay's MTU.
 func HasIPv6(w *desired.Want, f Facts) bool { return overlays(w, f)[0].IPv6 }
 
-// carriesPorts reports whether the device carries published ports to other nodes.
+// carriesPorts reports whether the device carries the traffic of published ports to other nodes.
 func (o Overlay) carriesPorts() bool { return o.Name == reserved.Overlay }
 
 // carries reports whether the device carries the network's traffic.
@@ -128,6 +128,11 @@ func (o Overlay) planNode(s *netstate.State, n desired.Node, networks map[string
 		}
 		s.Routes.Add(netstate.Route{Dev: o.Name, Dst: cidr.Host(t), Via: t, Table: unix.RT_TABLE_MAIN})
 		s.Routes.Add(netstate.Route{Dev: o.Name, Dst: cidr.DefaultRoute(t), Via: t, Table: reserved.NodeTable(n.Index), MTU: o.mtuTo(n, t)})
+		for _, block := range n.Blocks {
+			if block.Addr().Is6() == t.Is6() {
+				s.Routes.Add(netstate.Route{Dev: o.Name, Dst: block, Via: t, Table: unix.RT_TABLE_MAIN, MTU: o.mtuTo(n, t)})
+			}
+		}
 		s.Rules.Add(netstate.Rule{
 			V6: t.Is6(), Priority: reserved.RulePriority + 1,
 			Mark: reserved.NodeMark(n.Index), Mask: reserved.MarkAll, Table: reserved.NodeTable(n.Index),
@@ -168,6 +173,6 @@ func WireGuard(w *desired.Want, f Facts) *wireguard.Want {
 	return want
 }
 
-// encryptedVNI returns the VNI of the second overlay, whose frames travel only inside WireGuard. That overlay exists if
-// only some networks are encrypted.
+// encryptedVNI returns the VNI of the second overlay, whose frames travel only inside WireGuard. That overlay exists
+// only if some networks are encrypted and others are not.
 func encryptedVNI(f Facts) int { return f.VNI + 1 }

@@ -100,13 +100,13 @@ func TestNodeCannotClaimTaskAddress(t *testing.T) {
 // TestPlanOfTwoNetworks splits the example's network into an IPv4 and an IPv6 network. The kernel
 // state is the same, because it covers all networks.
 func TestPlanOfTwoNetworks(t *testing.T) {
-	split := func(attachments []desired.Attachment) (apart []desired.Attachment) {
+	split := func(attachments []desired.Attachment) (separate []desired.Attachment) {
 		for _, a := range attachments {
 			for i, addr := range a.Addrs {
-				apart = append(apart, desired.Attachment{Network: fmt.Sprint("x", i), Addrs: []netip.Addr{addr}})
+				separate = append(separate, desired.Attachment{Network: fmt.Sprint("x", i), Addrs: []netip.Addr{addr}})
 			}
 		}
-		return apart
+		return separate
 	}
 	w := desiredtest.Example()
 	v4, v6 := w.Networks[0].Subnets[:2], w.Networks[0].Subnets[2:]

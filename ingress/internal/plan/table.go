@@ -156,6 +156,11 @@ func (r *tableBuilder) putNode(n desired.Node) {
 	for _, a := range slices.Concat(own, cidr.OfFamily(desired.NodeTaskAddrs(n), r.v6)) {
 		r.PutHome(mac, a)
 	}
+	for _, block := range n.Blocks {
+		if block.Addr().Is6() == r.v6 {
+			ruleset.PutBlock(r.Table, mac, block.Addr())
+		}
+	}
 	for _, task := range r.ingressAddrs(n.Attachments) {
 		for _, client := range own {
 			r.PutHairpin(client, task)
@@ -176,14 +181,14 @@ func (r *tableBuilder) putTask(task desired.Task) {
 	for _, addr := range cidr.OfFamily(desired.ConfinedAddrs(task, r.networks), r.v6) {
 		r.PutConfined(addr)
 	}
-	answering := r.ingressAddrs(task.Attachments)
+	serving := r.ingressAddrs(task.Attachments)
 	for _, addr := range cidr.OfFamily(desired.TaskAddrs(task), r.v6) {
 		r.local[addr] = true
-		for _, at := range answering {
+		for _, at := range serving {
 			r.PutHairpin(addr, at)
 		}
 	}
-	for _, at := range answering {
+	for _, at := range serving {
 		for _, p := range task.Ports {
 			r.PutTarget(p.Protocol, netip.AddrPortFrom(at, p.Port))
 		}
@@ -203,9 +208,9 @@ func encryptedSubnets(w *desired.Want, v6 bool) (list []netip.Prefix) {
 // allowedPairs returns the pairs of prefixes, in one family, that may communicate: the subnets
 // within each user-defined network, and the probe endpoints of Plane.Obstructed.
 func allowedPairs(w *desired.Want, v6 bool) (pairs [][2]netip.Prefix) {
-	apart := make(map[netip.Prefix]bool)
+	outermost := make(map[netip.Prefix]bool)
 	for _, p := range desired.Subnets(w, v6) {
-		apart[p] = true
+		outermost[p] = true
 	}
 	for _, n := range w.Networks {
 		if n.Ingress {
@@ -213,7 +218,7 @@ func allowedPairs(w *desired.Want, v6 bool) (pairs [][2]netip.Prefix) {
 		}
 		var own []netip.Prefix
 		for _, p := range n.Subnets {
-			if apart[p.Masked()] {
+			if outermost[p.Masked()] {
 				own = append(own, p.Masked())
 			}
 		}

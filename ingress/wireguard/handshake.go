@@ -18,8 +18,8 @@ const (
 // handshakeState records when a peer was added to the device and when the last handshake was initiated.
 type handshakeState struct{ since, lastAttempt time.Time }
 
-// isDue reports whether the handshake with an unresponsive peer should be retried. The delay doubles with
-// each attempt, because it equals the time between adding the peer and the last attempt.
+// isDue reports whether the handshake with an unresponsive peer should be retried. The delay doubles with each attempt,
+// because it equals the time from the addition of the peer to the last attempt.
 func (m handshakeState) isDue(now time.Time) bool {
 	return now.Sub(m.lastAttempt) >= max(minHandshakeRetry, m.lastAttempt.Sub(m.since))
 }
@@ -31,19 +31,19 @@ func (m handshakeState) isDue(now time.Time) bool {
 // simultaneously, because both then wait for a response. That is common, since both nodes often receive the update
 // together. To keep the retries from colliding too, only the node with the lower key retries.
 func retryHandshakes(self Key, have []wgtypes.Peer, want map[Key]Peer, attempts map[Key]handshakeState, now time.Time) (list []wgtypes.PeerConfig, next map[Key]handshakeState, more bool) {
-	there := make(map[Key]wgtypes.Peer, len(have))
+	current := make(map[Key]wgtypes.Peer, len(have))
 	for _, p := range have {
-		there[p.PublicKey] = p
+		current[p.PublicKey] = p
 	}
 	next = make(map[Key]handshakeState, len(want))
 	for key, w := range want {
-		p, has := there[key]
+		p, has := current[key]
 		m, known := attempts[key]
 		if !has || !known {
 			m = handshakeState{since: now, lastAttempt: now}
 		}
-		isNew, answered := now.Sub(m.since) < builtinHandshakeRetry, p.LastHandshakeTime.Unix() > 0
-		if isNew && !answered && bytes.Compare(self[:], key[:]) < 0 {
+		isNew, responded := now.Sub(m.since) < builtinHandshakeRetry, p.LastHandshakeTime.Unix() > 0
+		if isNew && !responded && bytes.Compare(self[:], key[:]) < 0 {
 			more = true
 			if m.isDue(now) { // re-adding a peer triggers an immediate handshake
 				list = append(list, wgtypes.PeerConfig{PublicKey: key, Remove: true}, w.config(key))

@@ -32,16 +32,16 @@ func BenchmarkOneServiceOfMany(b *testing.B) {
 	}
 	netns := func(id string) string { return id }
 	tasks := map[string]task.Snapshot{"t": inNetworks("t", "x1")}
-	told := directoryOf(h, tasks, "n1", "192.0.2.1", netns)
+	dir := directoryOf(h, tasks, "n1", "192.0.2.1", netns)
 	for i := 0; b.Loop(); i++ {
 		next, _, err := h.apply(&dispatchpb.Assignments{Index: h.index + 1, Base: h.index, Settings: settings, Services: []*dispatchpb.MeshService{service(7, 2+i%2)}})
 		if err != nil {
 			b.Fatal(err)
 		}
 		d := directoryOf(next, tasks, "n1", "192.0.2.1", netns)
-		if u := d.since(told); len(u.Services) != 1 || wantOf(next, tasks, "n1", "192.0.2.1").Services.Len() != 10_000 {
+		if u := d.since(dir); len(u.Services) != 1 || wantOf(next, tasks, "n1", "192.0.2.1").Services.Len() != 10_000 {
 			b.Fatalf("resolver update = %v", u)
 		}
-		h, told = next, d
+		h, dir = next, d
 	}
 }

@@ -25,11 +25,11 @@ const (
 
 // describer reports the node's description to managers when it changes.
 type describer struct {
-	describe func(ctx context.Context) (*clusterpb.NodeDescription, error)
-	troubles <-chan struct{}        // signals that node conditions may have changed
-	renewed  func() <-chan struct{} // see Config.Renewed
-	stopping latch                  // set once the host shuts down
-	log      *slog.Logger
+	describe          func(ctx context.Context) (*clusterpb.NodeDescription, error)
+	conditionsChanged <-chan struct{}        // signals that node conditions may have changed
+	renewed           func() <-chan struct{} // see Config.Renewed
+	stopping          latch                  // set once the host shuts down
+	log               *slog.Logger
 	// changed is called when there is an update to report.
 	changed func()
 
@@ -80,8 +80,8 @@ func (d *describer) take() *clusterpb.NodeDescription {
 
 // run refreshes the description periodically until ctx is done.
 func (d *describer) run(ctx context.Context) error {
-	look := time.NewTicker(describePeriod)
-	defer look.Stop()
+	ticker := time.NewTicker(describePeriod)
+	defer ticker.Stop()
 	stopping := d.stopping.closed
 	var renewed <-chan struct{}
 	if d.renewed != nil {
@@ -91,8 +91,8 @@ func (d *describer) run(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-look.C:
-		case <-d.troubles:
+		case <-ticker.C:
+		case <-d.conditionsChanged:
 		case <-renewed:
 			renewed = d.renewed()
 		case <-stopping:

@@ -18,12 +18,12 @@ func TestDescriberReportsChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var (
 			now     atomic.Pointer[clusterpb.NodeDescription]
-			trouble atomic.Bool
+			failing atomic.Bool
 			woken   atomic.Int32
 		)
 		d := &describer{
 			describe: func(context.Context) (*clusterpb.NodeDescription, error) {
-				if trouble.Load() {
+				if failing.Load() {
 					return nil, errors.New("no devices")
 				}
 				return now.Load(), nil
@@ -55,7 +55,7 @@ func TestDescriberReportsChanges(t *testing.T) {
 		if got := after(); got != nil {
 			t.Errorf("told twice: %v", got)
 		}
-		trouble.Store(true)
+		failing.Store(true)
 		if got := after(); got != nil {
 			t.Errorf("reported %v although describing the node failed", got)
 		}

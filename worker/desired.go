@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"bytes"
 	"fmt"
 	"maps"
 	"slices"
@@ -18,18 +19,20 @@ import (
 // the next version.
 type desiredState struct {
 	// index is 0 until the first assignments arrive after the daemon starts.
-	index    uint64
-	tasks    map[string]*dispatchpb.TaskAssignment
-	peers    map[string]*peer
-	ports    map[port.Key]*dispatchpb.MeshPort
-	services sharded.Map[*service] // by state.ServiceKey
+	index uint64
+	// meshDigest is the mesh digest from the last assignments.
+	meshDigest []byte
+	tasks      map[string]*dispatchpb.TaskAssignment
+	peers      map[string]*peer
+	ports      map[port.Key]*dispatchpb.MeshPort
+	services   sharded.Map[*service] // by state.ServiceKey
 	// virtual holds the services that have VIPs, in the data plane's format.
 	virtual sharded.Map[ingress.Service]
 	hosts   sharded.Map[*dispatchpb.MeshHost] // by name
-	// routed holds the ports on which local tasks serve routes, by task ID. A port stays for the task's lifetime, because
-	// other nodes learn of its removal at different times.
+	// routed holds the ports on which local tasks serve routes, by task ID. A port stays listed for the task's
+	// lifetime, because other nodes receive the removal of a route at different times.
 	routed map[string][]ingress.Listener
-	// balancers holds the entries of services that are balancers.
+	// balancers holds the subset of services whose entries are balancers.
 	balancers sharded.Map[*service]
 	settings  *dispatchpb.Settings // nil if the node has never reached a manager
 }
@@ -81,15 +84,20 @@ func (h *desiredState) localNetworks() map[string]bool {
 // apply returns the desired state that results from the assignments, and the IDs of the tasks that they
 // remove. It returns FailedPrecondition if the assignments are a delta whose base is not h.index.
 func (h *desiredState) apply(a *dispatchpb.Assignments) (next *desiredState, gone []string, err error) {
-	next = &desiredState{index: a.GetIndex(), settings: a.GetSettings()}
+	next = &desiredState{index: a.GetIndex(), meshDigest: a.GetMeshDigest(), settings: a.GetSettings()}
 	switch {
-	case a.GetFull():
+	case a.GetFull() && len(a.GetMeshBase()) == 0:
 		next.tasks, next.peers, next.ports = map[string]*dispatchpb.TaskAssignment{}, map[string]*peer{}, map[port.Key]*dispatchpb.MeshPort{}
-	case a.GetBase() != h.index:
+	case a.GetFull() && !bytes.Equal(a.GetMeshBase(), h.meshDigest):
+		return nil, nil, fmt.Errorf("the assignments are based on a mesh that this node no longer has: %w", errdefs.ErrFailedPrecondition)
+	case !a.GetFull() && a.GetBase() != h.index:
 		return nil, nil, fmt.Errorf("incremental update is based on index %d, but this node is at index %d: %w", a.GetBase(), h.index, errdefs.ErrFailedPrecondition)
 	default:
 		next.tasks, next.peers, next.ports = maps.Clone(h.tasks), maps.Clone(h.peers), maps.Clone(h.ports)
 		next.services, next.virtual, next.balancers, next.hosts = h.services, h.virtual, h.balancers, h.hosts
+	}
+	if a.GetFull() {
+		clear(next.tasks)
 	}
 	for _, t := range a.GetTasks() {
 		next.tasks[t.GetTask().GetId()] = t

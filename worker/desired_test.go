@@ -26,21 +26,23 @@ import (
 
 func TestApply(t *testing.T) {
 	first := &dispatchpb.Assignments{
-		Index: 5, Full: true, Tasks: assigned("a", "b"),
+		Index: 5, Full: true, Tasks: assigned("a", "b"), MeshDigest: []byte{1},
 		Peers: []*dispatchpb.Peer{{Id: "n2"}}, Ports: []*dispatchpb.MeshPort{{Protocol: 1, Published: 80}},
 	}
 	tests := map[string]struct {
-		message *dispatchpb.Assignments
-		tasks   string
-		gone    string
-		peers   string
-		refused bool
+		message  *dispatchpb.Assignments
+		tasks    string
+		gone     string
+		peers    string
+		rejected bool
 	}{
 		"delta": {
 			&dispatchpb.Assignments{Index: 7, Base: 5, Tasks: assigned("c"), GoneTasks: []string{"a"}, Peers: []*dispatchpb.Peer{{Id: "n3"}}},
 			"b c", "a", "n2 n3", false,
 		},
 		"second full set":       {&dispatchpb.Assignments{Index: 3, Full: true, Tasks: assigned("b")}, "b", "a", "", false},
+		"resumed mesh":          {&dispatchpb.Assignments{Index: 7, Full: true, MeshBase: []byte{1}, Tasks: assigned("b")}, "b", "a", "n2", false},
+		"resumed other mesh":    {&dispatchpb.Assignments{Index: 7, Full: true, MeshBase: []byte{2}}, "", "", "", true},
 		"delta with wrong base": {&dispatchpb.Assignments{Index: 7, Base: 6}, "", "", "", true},
 	}
 	for name, tt := range tests {
@@ -50,7 +52,7 @@ func TestApply(t *testing.T) {
 				t.Fatal(err)
 			}
 			next, gone, err := h.apply(tt.message)
-			if tt.refused {
+			if tt.rejected {
 				if !errdefs.IsFailedPrecondition(err) {
 					t.Fatalf("err %v, want failed precondition", err)
 				}
@@ -99,7 +101,8 @@ func TestSavedStateMatchesInMemoryState(t *testing.T) {
 			GoneServices: []*dispatchpb.MeshService{{ServiceId: "web", NetworkId: "x1"}},
 			Settings:     &dispatchpb.Settings{SelfIndex: 2},
 		},
-		{Index: 6, Base: 6, Tasks: assigned("c"), GoneTasks: []string{"c"}, Settings: &dispatchpb.Settings{SelfIndex: 2}},
+		{Index: 6, Base: 6, Tasks: assigned("c"), GoneTasks: []string{"c"}, Settings: &dispatchpb.Settings{SelfIndex: 2}, MeshDigest: []byte{1}},
+		{Index: 8, Full: true, MeshBase: []byte{1}, Tasks: assigned("e"), Settings: &dispatchpb.Settings{SelfIndex: 2}},
 		{Index: 9, Full: true, Tasks: assigned("d"), Settings: &dispatchpb.Settings{SelfIndex: 3}},
 	} {
 		if h, _, err = h.apply(a); err != nil {
@@ -112,7 +115,7 @@ func TestSavedStateMatchesInMemoryState(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if diff := cmp.Diff(h, restoreDesired(saved), cmp.AllowUnexported(desiredState{}, service{}, peer{}), cmpopts.IgnoreFields(desiredState{}, "index"),
+		if diff := cmp.Diff(h, restoreDesired(saved), cmp.AllowUnexported(desiredState{}, service{}, peer{}), cmpopts.IgnoreFields(desiredState{}, "index", "meshDigest"),
 			cmp.Transformer("services", sharded.Map[*service].Values), cmp.Transformer("virtual", sharded.Map[ingress.Service].Values),
 			cmp.Transformer("hosts", sharded.Map[*dispatchpb.MeshHost].Values),
 			cmpopts.EquateComparable(netip.Addr{}), protocmp.Transform()); diff != "" {

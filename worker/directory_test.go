@@ -29,8 +29,8 @@ func TestClients(t *testing.T) {
 	h := &desiredState{settings: &dispatchpb.Settings{SelfIndex: 1, Networks: []*dispatchpb.Network{
 		{Id: network.Ingress, Subnets: []string{"10.0.0.0/16"}}, {Id: "open"}, {Id: "shut", Internal: true}, {Id: "shut2", Internal: true},
 	}}}
-	asks := inNetworks("t")
-	asks.Task.Spec.Dns = &clusterpb.DNSConfig{Servers: []string{"192.0.2.53", "2001:db8::53"}, Search: []string{"example.org"}}
+	client := inNetworks("t")
+	client.Task.Spec.Dns = &clusterpb.DNSConfig{Servers: []string{"192.0.2.53", "2001:db8::53"}, Search: []string{"example.org"}}
 	leaves := inNetworks("t", "open")
 	leaves.Attached = false
 	tests := map[string]struct {
@@ -41,7 +41,7 @@ func TestClients(t *testing.T) {
 		"one network":                       {inNetworks("t", "open"), &names.Client{Networks: []string{"open"}}},
 		"internal and non-internal network": {inNetworks("t", "shut", "open"), &names.Client{Networks: []string{"shut", "open"}}},
 		"only internal networks":            {inNetworks("t", "shut", "shut2"), &names.Client{Networks: []string{"shut", "shut2"}, Internal: true}},
-		"custom DNS servers": {asks, &names.Client{Upstreams: []netip.AddrPort{
+		"custom DNS servers": {client, &names.Client{Upstreams: []netip.AddrPort{
 			netip.MustParseAddrPort("192.0.2.53:53"), netip.MustParseAddrPort("[2001:db8::53]:53"),
 		}}},
 		"detached task": {leaves, nil},
@@ -152,10 +152,10 @@ func TestNamesOfServices(t *testing.T) {
 		"db": "10.1.0.250 ", "store": "10.1.0.250 ", "tasks.db": "10.1.0.1 10.1.0.2 ", "2.db": "10.1.0.2 ", "db.1": "10.1.0.1 ",
 		"db.3": "", "all": "10.1.0.1 10.1.0.2 ", "none": "-",
 	} {
-		if got := r.ask("t1", name); got != want {
+		if got := r.query("t1", name); got != want {
 			t.Errorf("%s is at %q, want %q", name, got, want)
 		}
-		if got := r.ask("t9", name); got != "-" {
+		if got := r.query("t9", name); got != "-" {
 			t.Errorf("a task outside the network resolves %s to %q", name, got)
 		}
 	}
@@ -188,7 +188,7 @@ func TestNamesOfUnreadyTasks(t *testing.T) {
 		}
 		r := &resolver{table: table}
 		for name, want := range map[string]string{"all.tasks.db": all, "tasks.db": "", "db.1": "10.1.0.1 ", "t1": "10.1.0.1 ", "db.1.t1": "10.1.0.1 ", "db-3": ""} {
-			if got := r.ask("t1", name); got != want {
+			if got := r.query("t1", name); got != want {
 				t.Errorf("local=%t: %s is at %q, want %q", local, name, got, want)
 			}
 		}

@@ -37,8 +37,8 @@ func (r *resolver) proceed() {
 
 func (*resolver) Netns(taskID string) string { return filepath.Join("/run/netns", taskID) }
 
-// ask returns the addresses that a task gets for a name, or "-" if the query would go upstream.
-func (r *resolver) ask(task, name string) (found string) {
+// query returns the addresses that a task gets for a name, or "-" if the query would go upstream.
+func (r *resolver) query(task, name string) (found string) {
 	a := r.table.Answer(r.table.Client(task), dns.Question{Name: name + ".", Qtype: dns.TypeA, Qclass: dns.ClassINET})
 	if !a.Ours {
 		return "-"
@@ -70,7 +70,7 @@ func TestTasksAreClientsOfTheResolver(t *testing.T) {
 			if c := r.table.Client(task); c == nil || c.Netns != "/run/netns/"+task {
 				t.Errorf("the resolver's entry for task %s is %+v", task, c)
 			}
-			if got := r.ask(task, "host.docker.internal"); got != "192.0.2.1 " {
+			if got := r.query(task, "host.docker.internal"); got != "192.0.2.1 " {
 				t.Errorf("%s resolves host.docker.internal to %q", task, got)
 			}
 		}
@@ -95,10 +95,10 @@ func TestAcknowledgmentWaitsForResolver(t *testing.T) {
 			defer m.settle()
 			return m.manager.Assign("n1", &dispatchpb.Assignments{Settings: settings})
 		}
-		acked := func(when string, want uint64) {
+		acked := func(stage string, want uint64) {
 			t.Helper()
 			if got := m.manager.Acked("n1"); got != want {
-				t.Errorf("%s: acknowledged %d, want %d", when, got, want)
+				t.Errorf("%s: acknowledged %d, want %d", stage, got, want)
 			}
 		}
 		first := networks(1)
@@ -152,6 +152,6 @@ func TestRestartKeepsResolverClients(t *testing.T) {
 		if c := r.table.Client("t1"); c == nil || c.Hosts[0].Addrs[0] != netip.MustParseAddr("192.0.2.1") {
 			t.Errorf("the resolver's entry for the task is %+v", c)
 		}
-		m.lead()
+		m.startTerm()
 	})
 }

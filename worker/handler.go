@@ -30,7 +30,10 @@ func (h *handler) Register(ctx context.Context) (*dispatchpb.Register, error) {
 		return nil, fmt.Errorf("list volumes: %w", err)
 	}
 	epoch, _ := (*Worker)(h).recovery()
-	return &dispatchpb.Register{Description: desc, Images: h.images.atRegistration(ctx), Volumes: volumes, Instance: h.instance, Epoch: epoch}, nil
+	return &dispatchpb.Register{
+		Description: desc, Images: h.images.atRegistration(ctx), Volumes: volumes, Instance: h.instance, Epoch: epoch,
+		MeshDigest: (*Worker)(h).currentDesired().meshDigest,
+	}, nil
 }
 
 // newInstance returns an ID for one run of the daemon.
@@ -39,17 +42,17 @@ func newInstance() string { return id.New() }
 // Connected implements agent.Handler.
 func (h *handler) Connected(ctx context.Context, conn grpc.ClientConnInterface) {
 	h.mu.Lock()
-	h.acked, h.applied, h.refusal, h.sessionEnded = 0, 0, nil, ctx.Done()
+	h.acked, h.applied, h.rejection, h.sessionEnded = 0, 0, nil, ctx.Done()
 	h.mu.Unlock()
 	h.session.set()
 	h.reports.Resend()
 	h.logs.connected(ctx, conn)
 }
 
-func (h *handler) refused(why error) {
+func (h *handler) recordRejection(cause error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.refusal = why
+	h.rejection = cause
 }
 
 // failed records why an attempt to register failed. FailedPrecondition means that the manager rejected the
@@ -59,7 +62,7 @@ func (h *handler) failed(err error) {
 	defer h.mu.Unlock()
 	h.failure = err
 	if errdefs.IsFailedPrecondition(err) || errdefs.IsInvalidArgument(err) {
-		h.refusal = err
+		h.rejection = err
 	}
 }
 
@@ -68,7 +71,7 @@ func (h *handler) Due() <-chan struct{} { return h.due }
 
 // Outgoing implements agent.Handler.
 func (h *handler) Outgoing() (msgs []*dispatchpb.SessionRequest) {
-	if index, news := h.acknowledged(); news {
+	if index, changed := h.acknowledged(); changed {
 		msgs = append(msgs, &dispatchpb.SessionRequest{Kind: &dispatchpb.SessionRequest_Acknowledge{
 			Acknowledge: &dispatchpb.Acknowledge{Index: index},
 		}})
@@ -89,16 +92,16 @@ func (h *handler) Outgoing() (msgs []*dispatchpb.SessionRequest) {
 }
 
 // acknowledged returns the index to acknowledge, and whether that index still has to be sent to the manager.
-func (h *handler) acknowledged() (index uint64, news bool) {
+func (h *handler) acknowledged() (index uint64, changed bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	index = h.dnsSync.appliedIndex(h.applied)
 	if h.cfg.Proxy != nil {
 		index = h.cfg.Proxy.Applied(index)
 	}
-	news = index > h.acked
+	changed = index > h.acked
 	h.acked = max(h.acked, index)
-	return index, news
+	return index, changed
 }
 
 // Assignments implements agent.Handler.

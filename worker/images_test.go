@@ -55,12 +55,12 @@ func (s *store) Held(ctx context.Context) (list []*clusterpb.NodeImage, err erro
 
 func (s *store) Changed() <-chan struct{} { return s.changed }
 
-// set changes the store's availability and images. If tell is true, it signals the change.
-func (s *store) set(away, tell bool, names ...string) {
+// set changes the store's availability and images. If notify is true, it signals the change.
+func (s *store) set(away, notify bool, names ...string) {
 	s.mu.Lock()
 	s.away, s.names = away, names
 	s.mu.Unlock()
-	if tell {
+	if notify {
 		s.changed.Notify()
 	}
 }
@@ -69,19 +69,19 @@ func (s *store) set(away, tell bool, names ...string) {
 func TestImageReporter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		images := &store{changed: wait.NewSignal()}
-		told := 0
-		r := &imageReporter{images: images, log: slog.New(slog.DiscardHandler), changed: func() { told++ }}
+		notifications := 0
+		r := &imageReporter{images: images, log: slog.New(slog.DiscardHandler), changed: func() { notifications++ }}
 		ctx, cancel := context.WithCancel(t.Context())
 		var wg sync.WaitGroup
 		wg.Go(func() { _ = r.run(ctx) })
 		defer wg.Wait()
 		defer cancel()
-		wants := func(when string, want ...string) {
+		wants := func(stage string, want ...string) {
 			t.Helper()
 			synctest.Wait()
 			report := r.take()
 			if (report == nil) != (want == nil) || imageNames(report) != imageNames(&dispatchpb.ReportImages{Images: of(want)}) {
-				t.Errorf("%s: reported %q, want %q", when, imageNames(report), want)
+				t.Errorf("%s: reported %q, want %q", stage, imageNames(report), want)
 			}
 		}
 
@@ -114,8 +114,8 @@ func TestImageReporter(t *testing.T) {
 		images.set(false, false, "db")
 		time.Sleep(imagesTimeout)
 		wants("the runtime recovers after the node registered", "db")
-		if told != 3 {
-			t.Errorf("the session was woken %d times, want 3", told)
+		if notifications != 3 {
+			t.Errorf("the session was woken %d times, want 3", notifications)
 		}
 	})
 }

@@ -224,8 +224,8 @@ func (r *taskLogs) sendMerged(ctx context.Context, send func(*logspb.PublishLogs
 // streamError returns the actual reason why a stream ended. The error from Send only reports that it
 // ended.
 func streamError(stream logspb.LogsService_PublishLogsClient, err error) error {
-	if _, why := stream.CloseAndRecv(); why != nil {
-		return why
+	if _, closeErr := stream.CloseAndRecv(); closeErr != nil {
+		return closeErr
 	}
 	return err
 }

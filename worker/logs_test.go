@@ -86,7 +86,7 @@ func withLogs(t *testing.T, f func(*machine, *fakeLogs)) {
 	})
 }
 
-func (m *machine) ask(sub *dispatchpb.LogSubscription) {
+func (m *machine) subscribe(sub *dispatchpb.LogSubscription) {
 	m.t.Helper()
 	if err := m.manager.AskLogs("n1", sub); err != nil {
 		m.t.Fatal(err)
@@ -114,28 +114,31 @@ func (m *machine) published() string {
 
 func TestFollowedLogs(t *testing.T) {
 	tests := map[string]struct {
-		then func(*machine)
-		want int32 // readers afterwards
-		told string
+		then     func(*machine)
+		want     int32 // readers afterwards
+		reported string
 	}{
-		"nothing happens":                  {func(*machine) {}, 1, "f/t1 of n1"},
-		"task added to the subscription":   {func(m *machine) { m.ask(follow("f", "t2")) }, 2, "f/t1 of n1, f/t2 of n1"},
-		"subscription closed":              {func(m *machine) { m.ask(&dispatchpb.LogSubscription{Id: "f", Close: true}) }, 0, "f/t1 of n1"},
-		"other subscription closed":        {func(m *machine) { m.ask(&dispatchpb.LogSubscription{Id: "g", Close: true}) }, 1, "f/t1 of n1"},
-		"subscription closed and reopened": {func(m *machine) { m.ask(&dispatchpb.LogSubscription{Id: "f", Close: true}); m.ask(follow("f", "t2")) }, 1, "f/t1 of n1, f/t2 of n1"},
-		"manager restarts":                 {func(m *machine) { m.stopped(); m.settle(); m.lead() }, 0, "f/t1 of n1"},
+		"nothing happens":                {func(*machine) {}, 1, "f/t1 of n1"},
+		"task added to the subscription": {func(m *machine) { m.subscribe(follow("f", "t2")) }, 2, "f/t1 of n1, f/t2 of n1"},
+		"subscription closed":            {func(m *machine) { m.subscribe(&dispatchpb.LogSubscription{Id: "f", Close: true}) }, 0, "f/t1 of n1"},
+		"other subscription closed":      {func(m *machine) { m.subscribe(&dispatchpb.LogSubscription{Id: "g", Close: true}) }, 1, "f/t1 of n1"},
+		"subscription closed and reopened": {func(m *machine) {
+			m.subscribe(&dispatchpb.LogSubscription{Id: "f", Close: true})
+			m.subscribe(follow("f", "t2"))
+		}, 1, "f/t1 of n1, f/t2 of n1"},
+		"manager restarts": {func(m *machine) { m.stopped(); m.settle(); m.startTerm() }, 0, "f/t1 of n1"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
 			withLogs(t, func(m *machine, r *fakeLogs) {
-				m.ask(follow("f", "t1"))
+				m.subscribe(follow("f", "t1"))
 				tt.then(m)
 				m.settle()
 				if got := r.now.Load(); got != tt.want {
 					t.Errorf("%d logs are being read, want %d", got, tt.want)
 				}
-				if got := m.published(); got != tt.told {
-					t.Errorf("published %q, want %q", got, tt.told)
+				if got := m.published(); got != tt.reported {
+					t.Errorf("published %q, want %q", got, tt.reported)
 				}
 			})
 		})
@@ -145,7 +148,7 @@ func TestFollowedLogs(t *testing.T) {
 // The manager counts responses, so a node without logs must respond too.
 func TestNodeWithoutLogsResponds(t *testing.T) {
 	withMachine(t, func(m *machine) {
-		m.ask(&dispatchpb.LogSubscription{Id: "s", TaskIds: []string{"t1"}})
+		m.subscribe(&dispatchpb.LogSubscription{Id: "s", TaskIds: []string{"t1"}})
 		if got := m.published(); got != "task t1: this node stores no logs" {
 			t.Errorf("published %q", got)
 		}
@@ -157,7 +160,7 @@ func TestSubscriptionWithNothingToReadGetsResponse(t *testing.T) {
 		m.stop()
 		m.logs = logsFunc(func(context.Context, string, *logspb.LogOptions, func(*logspb.LogMessage) error) error { return nil })
 		m.start()
-		m.ask(&dispatchpb.LogSubscription{Id: "s", TaskIds: []string{"t1"}})
+		m.subscribe(&dispatchpb.LogSubscription{Id: "s", TaskIds: []string{"t1"}})
 		if got := m.manager.Published(); len(got) != 1 || got[0].GetSubscriptionId() != "s" || len(got[0].GetMessages()) != 0 {
 			t.Errorf("published %v, want one empty message", got)
 		}
@@ -218,16 +221,16 @@ func TestLogReaderStopsWithoutConsumer(t *testing.T) {
 }
 
 func TestSearchProgressIsForwarded(t *testing.T) {
-	told := make(chan struct{})
+	notified := make(chan struct{})
 	p := &logPublisher{tasks: &tasks{}, logs: logsFunc(func(_ context.Context, _ string, _ *logspb.LogOptions, emit func(*logspb.LogMessage) error) error {
-		defer func() { <-told }()
+		defer func() { <-notified }()
 		return emit(&logspb.LogMessage{})
 	})}
 	err := p.readAll(t.Context(), &dispatchpb.LogSubscription{TaskIds: []string{"t1"}}).sendMerged(t.Context(), func(req *logspb.PublishLogsRequest) error {
 		if !req.GetSearching() || len(req.GetMessages()) > 0 {
 			t.Errorf("sent %v", req)
 		}
-		close(told)
+		close(notified)
 		return nil
 	})
 	if err != nil {

@@ -46,7 +46,7 @@ func withMachine(t *testing.T, f func(*machine)) {
 			t: t, fake: executortest.New(), plane: ingresstest.New(), path: path,
 			network: dispatchertest.NewNetwork(), manager: dispatchertest.NewManager(),
 		}
-		m.lead()
+		m.startTerm()
 		m.start()
 		defer func() {
 			m.stop()
@@ -69,7 +69,7 @@ func (m *machine) run(f func(context.Context) error) (stop func()) {
 	return func() { cancel(); <-done }
 }
 
-func (m *machine) lead() {
+func (m *machine) startTerm() {
 	m.stopped = m.run(func(ctx context.Context) error { return m.network.Serve(ctx, "m1", m.manager.Register) })
 }
 

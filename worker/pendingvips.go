@@ -27,22 +27,22 @@ type previousService struct {
 
 // withhold modifies d so that it serves the previous version of each service whose new VIPs may be missing from the
 // kernel. index is the index of d, and kernel is the index that the kernel has applied. The result is the highest index
-// whose changes d still contains in full, with nothing withheld.
-func (a *pendingVIPs) withhold(d *directory, index, kernel uint64) (whole uint64) {
+// up to which no change is withheld.
+func (a *pendingVIPs) withhold(d *directory, index, kernel uint64) (appliedIndex uint64) {
 	if index != a.index {
 		a.note(d.services, index)
 	}
-	whole = index
+	appliedIndex = index
 	for key, was := range a.earlier {
 		if kernel >= was.index || d.services.Get(key) == nil {
 			delete(a.earlier, key)
 			continue
 		}
 		d.serving[key] = was.service
-		whole = min(whole, was.index-1)
+		appliedIndex = min(appliedIndex, was.index-1)
 	}
 	a.waits.Store(len(a.earlier) > 0)
-	return whole
+	return appliedIndex
 }
 
 // note finds the services that gained a VIP since the last check.
@@ -52,7 +52,7 @@ func (a *pendingVIPs) note(services sharded.Map[*service], index uint64) {
 		if before == nil || now == nil || !gainedAddress(before.kernel.Virtual, now.kernel.Virtual) {
 			continue
 		}
-		if was, held := a.earlier[key]; held {
+		if was, pending := a.earlier[key]; pending {
 			before = was.service
 		}
 		if a.earlier == nil {

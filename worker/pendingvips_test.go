@@ -12,14 +12,14 @@ import (
 // vipOrderChecker is a resolver that records each VIP it receives before the VIP is programmed in the kernel.
 type vipOrderChecker struct {
 	*resolver
-	told []string
+	reported []string
 }
 
 func (e *vipOrderChecker) Change(u *names.Update) error {
 	for _, s := range u.Services {
 		for _, addr := range s.Virtual {
 			if w := e.m.plane.Want(); w == nil || w.Services.Len() == 0 || w.Services.Values()[0].Virtual[0] != addr {
-				e.told = append(e.told, addr.String())
+				e.reported = append(e.reported, addr.String())
 			}
 		}
 	}
@@ -36,8 +36,8 @@ func TestVIPIsNotResolvedUntilProgrammed(t *testing.T) {
 		m.start()
 		client := web("t1", lifecycle.Running)
 		client.Attachments = append(client.Attachments, &clusterpb.Attachment{NetworkId: "shop", Addresses: []string{"10.1.0.2"}})
-		// answer returns the client's DNS response and checks that the index was acknowledged.
-		answer := func(virtual ...string) string {
+		// resolve returns the client's DNS response and checks that the index was acknowledged.
+		resolve := func(virtual ...string) string {
 			t.Helper()
 			index := m.manager.Assign("n1", &dispatchpb.Assignments{
 				Tasks:    []*dispatchpb.TaskAssignment{{Task: client}},
@@ -51,18 +51,18 @@ func TestVIPIsNotResolvedUntilProgrammed(t *testing.T) {
 			if got := m.manager.Acked("n1"); got != index {
 				t.Errorf("acknowledged %d, want %d", got, index)
 			}
-			return r.ask("t1", "db")
+			return r.query("t1", "db")
 		}
-		if got := answer(); got != "10.1.0.3 " {
+		if got := resolve(); got != "10.1.0.3 " {
 			t.Errorf("without a VIP the service resolves to %q", got)
 		}
-		if got := answer("10.1.0.254"); got != "10.1.0.254 " {
+		if got := resolve("10.1.0.254"); got != "10.1.0.254 " {
 			t.Errorf("with a VIP the service resolves to %q", got)
 		}
-		if len(r.told) > 0 {
-			t.Errorf("DNS returned %v before it was programmed in the kernel", r.told)
+		if len(r.reported) > 0 {
+			t.Errorf("DNS returned %v before it was programmed in the kernel", r.reported)
 		}
-		if got := answer(); got != "10.1.0.3 " {
+		if got := resolve(); got != "10.1.0.3 " {
 			t.Errorf("after the VIP was removed the service resolves to %q", got)
 		}
 	})

@@ -19,8 +19,8 @@ import (
 type tasks struct {
 	// cfg is the controllers' shared configuration. HostPorts is set for each controller.
 	cfg task.Config
-	// forgotten is called for each task that has been completely removed.
-	forgotten func(id string)
+	// onRemoved is called for each task that has been completely removed.
+	onRemoved func(id string)
 
 	mu    sync.Mutex
 	byID  map[string]*task.Controller
@@ -73,7 +73,7 @@ func (t *tasks) run(ctx context.Context, g *errgroup.Group) {
 		g.Go(func() error {
 			c.Run(ctx)
 			if ctx.Err() == nil {
-				t.forget(c.Snapshot().Task.GetId())
+				t.remove(c.Snapshot().Task.GetId())
 			}
 			return nil
 		})
@@ -83,12 +83,12 @@ func (t *tasks) run(ctx context.Context, g *errgroup.Group) {
 	}
 }
 
-func (t *tasks) forget(id string) {
+func (t *tasks) remove(id string) {
 	t.mu.Lock()
 	delete(t.byID, id)
 	delete(t.chosen, id)
 	t.mu.Unlock()
-	t.forgotten(id)
+	t.onRemoved(id)
 }
 
 // applyAssignments passes the managers' assignments to the controllers, and updates the ports that the controllers must

@@ -41,6 +41,7 @@ func wantOf(h *desiredState, tasks map[string]task.Snapshot, nodeID, dataAddr st
 	}
 	local := h.localNetworks()
 	elsewhere := func(a ingress.Attachment) bool { return local[a.Network] }
+	w.Nodes = slices.Grow(w.Nodes, len(h.peers))
 	for _, id := range slices.Sorted(maps.Keys(h.peers)) {
 		n := h.peers[id].kernel
 		if len(local) > 0 {
@@ -75,7 +76,7 @@ type peer struct {
 func newPeer(p *dispatchpb.Peer) *peer {
 	n := ingress.Node{
 		ID: p.GetId(), Index: p.GetIndex(), Underlay: parseAddr(p.GetDataAddr()), Addrs: parseAddrs(p.GetAddresses()), Found: parseAddrs(p.GetFound()),
-		Attachments: Attachments(p.GetAttachments()),
+		Attachments: Attachments(p.GetAttachments()), Blocks: parsePrefixes(p.GetBlocks()),
 	}
 	copy(n.Key[:], p.GetWireguardKey())
 	return &peer{p, n}
@@ -96,9 +97,10 @@ type endpointView interface {
 	GetIgnoreReadiness() bool
 }
 
-// acceptsConnections reports whether an endpoint accepts new connections. A local endpoint does so only if
-// its task is serving right now, so a stopping or unhealthy task is removed before managers learn of it.
-// The endpoint of a standalone container has no task.
+// acceptsConnections reports whether an endpoint accepts new connections. A local endpoint normally does so only if its
+// task is serving right now, so a stopping or unhealthy task is removed before managers learn of it. An endpoint that
+// ignores readiness accepts connections until its task is stopping. The endpoint of a standalone container has no task,
+// and always accepts connections.
 func acceptsConnections(e endpointView, nodeID string, tasks map[string]task.Snapshot) bool {
 	if e.GetNodeId() != nodeID || e.GetTaskId() == "" {
 		return true

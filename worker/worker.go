@@ -47,7 +47,7 @@ type Worker struct {
 	// applied is the highest index programmed in the kernel. acked is the highest index acknowledged
 	// in this session.
 	applied, acked uint64
-	refusal        error // see Refusal
+	rejection      error // see Refusal
 	failure        error // see AwaitSession
 	// sessionEnded is closed when the latest session ends. It is nil before the first.
 	sessionEnded <-chan struct{}
@@ -73,7 +73,7 @@ func New(cfg Config) (*Worker, error) {
 	w.images = &imageReporter{images: cfg.Images, log: cfg.Log, changed: w.due.Notify}
 	w.volumes = &volumeReporter{volumes: cfg.Volumes, log: cfg.Log, changed: w.due.Notify}
 	w.volumes.order(w.desired.settings)
-	w.describer = &describer{describe: cfg.Describe, troubles: cfg.Troubles, renewed: cfg.Renewed, log: cfg.Log, changed: w.due.Notify, stopping: newLatch()}
+	w.describer = &describer{describe: cfg.Describe, conditionsChanged: cfg.Troubles, renewed: cfg.Renewed, log: cfg.Log, changed: w.due.Notify, stopping: newLatch()}
 	w.writers = newWriterGate(cfg, func() map[string]task.Snapshot { return w.tasks.snapshots() })
 	w.tasks = w.newTasks(saved)
 	w.logs = newLogPublisher(cfg, w.tasks)
@@ -105,7 +105,7 @@ func (w *Worker) newTasks(saved *state.Saved) *tasks {
 				w.writers.notify()
 			},
 		},
-		forgotten: w.forget,
+		onRemoved: w.deleteState,
 		byID:      make(map[string]*task.Controller),
 		chosen:    make(map[string][]*clusterpb.Port),
 		mesh:      w.desired.ports,
@@ -131,7 +131,7 @@ func (w *Worker) AwaitSession(ctx context.Context) error {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return cmp.Or(w.refusal, w.failure, context.Cause(ctx))
+	return cmp.Or(w.rejection, w.failure, context.Cause(ctx))
 }
 
 // Run reconciles the node with the managers' desired state until ctx is done. It then leaves
@@ -161,7 +161,7 @@ func (w *Worker) Run(ctx context.Context) error {
 	g.Go(func() error {
 		return agent.Run(ctx, agent.Config{
 			Managers: w.managers, Local: w.cfg.Local, Dial: w.cfg.Dial, Handler: (*handler)(w), Log: w.cfg.Log,
-			Superseded: w.cfg.Announced, Refused: (*handler)(w).refused, Failed: (*handler)(w).failed,
+			Superseded: w.cfg.Announced, Refused: (*handler)(w).recordRejection, Failed: (*handler)(w).failed,
 			Registered: w.currentDesired().settings != nil,
 		})
 	})
@@ -214,7 +214,7 @@ func (w *Worker) Peers() []*dispatchpb.Peer { return w.currentDesired().peerList
 func (w *Worker) Refusal() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.refusal
+	return w.rejection
 }
 
 // Unrecorded returns the number of task statuses that managers have not recorded yet.
@@ -245,8 +245,7 @@ func (w *Worker) refresh() *ingress.Want {
 	return wantOf(h, snapshots, w.cfg.NodeID, w.dataAddr, w.cfg.Own...)
 }
 
-// recovery returns the minimum epoch that a manager must have, and the managers that announced the
-// recovery.
+// recovery returns the minimum recovery epoch that a manager must have, and the managers that announced the recovery.
 func (w *Worker) recovery() (epoch uint64, managers []string) {
 	if w.cfg.Recovery != nil {
 		epoch, managers = w.cfg.Recovery()
@@ -278,10 +277,10 @@ func (w *Worker) forwardSettings(h *desiredState) {
 	w.cfg.Heard(h.settings, h.peerList())
 }
 
-// forget deletes the stored state of a task that has been completely removed.
-func (w *Worker) forget(id string) {
+// deleteState deletes the stored state of a task that has been completely removed.
+func (w *Worker) deleteState(id string) {
 	w.reports.Forget(id)
-	w.writers.forget(id)
+	w.writers.evict(id)
 	if err := w.cfg.State.Forget(id); err != nil {
 		w.cfg.Log.Warn("cannot delete a removed task from the node's state", "task", id, "err", err)
 	}

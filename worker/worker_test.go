@@ -62,7 +62,7 @@ func TestRestartAdoptsRunningTasks(t *testing.T) {
 		if n := m.fake.Count("Start", ""); n != 3 {
 			t.Errorf("%d starts, want 3", n)
 		}
-		m.lead()
+		m.startTerm()
 		time.Sleep(5 * time.Second)
 		m.wantState("t1", lifecycle.Running)
 		m.wantState("t3", lifecycle.Failed)
@@ -142,7 +142,7 @@ func TestAcknowledgmentIsRepeatedToNextManager(t *testing.T) {
 		m.stopped()
 		m.manager = dispatchertest.NewManager()
 		index := m.assign(web("t1", lifecycle.Running))
-		m.lead()
+		m.startTerm()
 		time.Sleep(10 * time.Second)
 		if got := m.manager.Acked("n1"); got != index {
 			t.Errorf("acknowledged %d, want %d", got, index)
@@ -158,36 +158,36 @@ func TestAcknowledgmentIsRepeatedToNextManager(t *testing.T) {
 // manager reachable.
 func TestSettingsAndPeersAreForwarded(t *testing.T) {
 	withMachine(t, func(m *machine) {
-		var heard []string
+		var received []string
 		m.adjust = func(c *Config) {
 			c.Heard = func(s *dispatchpb.Settings, peers []*dispatchpb.Peer) {
 				text := fmt.Sprint(s.GetSelfIndex())
 				for _, p := range peers {
 					text += " " + p.GetId()
 				}
-				heard = append(heard, text)
+				received = append(received, text)
 			}
 		}
-		restart := func() { m.stop(); heard = nil; m.start() }
+		restart := func() { m.stop(); received = nil; m.start() }
 		m.stopped()
 		m.path += "2" // a node that has never reached a manager
 		restart()
-		if len(heard) > 0 {
-			t.Errorf("before the first message from a manager: received %q", heard)
+		if len(received) > 0 {
+			t.Errorf("before the first message from a manager: received %q", received)
 		}
-		m.lead()
+		m.startTerm()
 		m.assign()
 		time.Sleep(10 * time.Second)
 		synctest.Wait()
-		if len(heard) == 0 || heard[len(heard)-1] != "1 n2" {
-			t.Errorf("after a message from a manager: received %q, want 1 n2", heard)
+		if len(received) == 0 || received[len(received)-1] != "1 n2" {
+			t.Errorf("after a message from a manager: received %q, want 1 n2", received)
 		}
 		m.stopped()
 		restart()
-		if !slices.Equal(heard, []string{"1 n2"}) {
-			t.Errorf("after a restart without a manager: received %q, want 1 n2", heard)
+		if !slices.Equal(received, []string{"1 n2"}) {
+			t.Errorf("after a restart without a manager: received %q, want 1 n2", received)
 		}
-		m.lead()
+		m.startTerm()
 	})
 }
 
@@ -267,7 +267,7 @@ func TestExitIsReportedAfterDaemonRestart(t *testing.T) {
 		m.settle()
 		m.stop()
 		m.start()
-		m.lead()
+		m.startTerm()
 		time.Sleep(5 * time.Second)
 		m.wantState("t1", lifecycle.Failed)
 		if err := m.manager.Status("t1").GetErr(); err != "exit status 7" {

@@ -139,8 +139,8 @@ func (g *writerGate) resolve(t *clusterpb.Task) []writable {
 	return list
 }
 
-// forget drops the cache entry of a deleted task.
-func (g *writerGate) forget(id string) {
+// evict drops the cache entry of a deleted task.
+func (g *writerGate) evict(id string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	delete(g.writables, id)

@@ -168,14 +168,14 @@ func TestTaskWaitsForPredecessorWhoseStopArrivesLater(t *testing.T) {
 
 func TestTaskWaitsForUnhealthyWriter(t *testing.T) {
 	withSlowStop(t, func(m *machine) {
-		sick := dataTask("a", "old", lifecycle.Running)
-		pod.Main(sick.GetSpec()).Health = &clusterpb.HealthCheck{Test: []string{"CMD", "check"}, Retries: 1}
+		unhealthy := dataTask("a", "old", lifecycle.Running)
+		pod.Main(unhealthy.GetSpec()).Health = &clusterpb.HealthCheck{Test: []string{"CMD", "check"}, Retries: 1}
 		m.fake.Script("db", executortest.Behaviour{StopDelay: stopDelay, UnhealthyAfter: time.Nanosecond})
-		m.assign(sick)
+		m.assign(unhealthy)
 		for m.fake.Count("Signal", "a") == 0 {
 			m.settle()
 		}
-		m.assign(sick, dataTask("b", "new", lifecycle.Running))
+		m.assign(unhealthy, dataTask("b", "new", lifecycle.Running))
 		m.wantRunning(stopDelay/2, "a")
 		m.wantRunning(stopDelay, "b")
 	})

@@ -19,7 +19,8 @@ func TestNode(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got.GetHostname() != hostname || got.GetVersion() != "1.2" || got.GetDataAddr() != "192.0.2.1" || got.GetControlAddr() != "192.0.2.1:2377" {
+	if got.GetHostname() != hostname || got.GetVersion() != "1.2" || got.GetDataAddr() != "192.0.2.1" || got.GetControlAddr() != "192.0.2.1:2377" ||
+		!got.GetRoutesBlocks() {
 		t.Errorf("described as %v", got)
 	}
 	if d := cmp.Diff(map[string]string{"disk": "ssd"}, got.GetLabels()); d != "" {

@@ -6,12 +6,20 @@ import (
 	"cmp"
 	"slices"
 	"sync"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/proto/lifecycle"
+)
+
+// While more than burstSize tasks are starting, their progress is sent once per burstDelay. Each batch is a raft write,
+// and may update every node.
+const (
+	burstSize  = 16
+	burstDelay = 250 * time.Millisecond
 )
 
 // Queue stores at most one status per task. The newest supersedes earlier ones, since observed
@@ -24,6 +32,9 @@ type Queue struct {
 	mu       sync.Mutex
 	sequence uint64 // of the last batch
 	entries  map[string]*entry
+	starting map[string]bool // tasks whose newest status is before RUNNING
+	due      bool            // the unsent statuses must not wait any longer
+	timer    *time.Timer     // sets due; nil if no status is waiting
 }
 
 // entry is a status that is not known to be recorded.
@@ -35,7 +46,9 @@ type entry struct {
 
 // New returns an empty queue. It calls wake, which must not block, when there
 // may be something to send.
-func New(wake func()) *Queue { return &Queue{wake: wake, entries: make(map[string]*entry)} }
+func New(wake func()) *Queue {
+	return &Queue{wake: wake, entries: make(map[string]*entry), starting: make(map[string]bool)}
+}
 
 // Put queues a status, which the caller must not modify afterward. A status that is behind the
 // queued one is dropped.
@@ -48,6 +61,30 @@ func (q *Queue) Put(taskID string, status *clusterpb.TaskStatus) {
 		}
 	}
 	q.entries[taskID] = &entry{status: status}
+	if status.GetState() < lifecycle.Running {
+		q.starting[taskID] = true
+	}
+	isProgress := q.starting[taskID] && status.GetState() <= lifecycle.Running
+	if status.GetState() >= lifecycle.Running {
+		delete(q.starting, taskID)
+	}
+	if !isProgress || len(q.starting) <= burstSize {
+		q.flush()
+	} else if q.timer == nil {
+		q.timer = time.AfterFunc(burstDelay, func() {
+			q.mu.Lock()
+			defer q.mu.Unlock()
+			q.flush()
+		})
+	}
+}
+
+// flush releases all unsent statuses. q.mu must be held.
+func (q *Queue) flush() {
+	if q.timer != nil {
+		q.timer.Stop()
+	}
+	q.due, q.timer = true, nil
 	q.wake()
 }
 
@@ -58,7 +95,7 @@ func (q *Queue) Restate(taskID string, status *clusterpb.TaskStatus) {
 	defer q.mu.Unlock()
 	if q.entries[taskID] == nil {
 		q.entries[taskID] = &entry{status: status}
-		q.wake()
+		q.flush()
 	}
 }
 
@@ -67,12 +104,17 @@ func (q *Queue) Forget(taskID string) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	delete(q.entries, taskID)
+	delete(q.starting, taskID)
 }
 
-// Batch returns the unsent statuses, sorted by task ID, or nil if there are none.
+// Batch returns the unsent statuses, sorted by task ID, or nil if none is due.
 func (q *Queue) Batch() *dispatchpb.ReportStatuses {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	if !q.due {
+		return nil
+	}
+	q.due = false
 	var reports []*dispatchpb.TaskReport
 	for id, e := range q.entries {
 		if e.sentIn == 0 {
@@ -107,7 +149,7 @@ func (q *Queue) Resend() {
 	for _, e := range q.entries {
 		e.sentIn = 0
 	}
-	q.wake()
+	q.flush()
 }
 
 // Len returns how many statuses are not recorded.

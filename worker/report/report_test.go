@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"pgregory.net/rapid"
 
@@ -114,5 +116,33 @@ func TestQueueNeverLosesFinalState(t *testing.T) {
 		if q.Len() != 0 {
 			t.Fatalf("%d statuses are left", q.Len())
 		}
+	})
+}
+
+func TestBurstDelaysOnlyProgress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := New(func() {})
+		for i := range burstSize + 4 {
+			q.Put(fmt.Sprint(i), status(lifecycle.Ready, ""))
+		}
+		q.Batch()
+		wantSent := func(stage string, want int) {
+			t.Helper()
+			if got := len(q.Batch().GetReports()); got != want {
+				t.Errorf("%s: %d statuses were sent, want %d", stage, got, want)
+			}
+		}
+		q.Put("0", status(lifecycle.Running, ""))
+		q.Put("1", status(lifecycle.Running, ""))
+		wantSent("during the burst", 0)
+		time.Sleep(burstDelay)
+		synctest.Wait()
+		wantSent("after the delay", 2)
+		q.Put("0", status(lifecycle.Running, "unhealthy"))
+		wantSent("after a running task changed", 1)
+		q.Put("2", status(lifecycle.Failed, ""))
+		wantSent("after a failure", 1)
+		q.Put("3", status(lifecycle.Running, ""))
+		wantSent("at the end of the burst", 1)
 	})
 }

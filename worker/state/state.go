@@ -7,6 +7,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"sync/atomic"
 
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/proto"
@@ -40,7 +41,11 @@ const (
 func ServiceKey(s *dispatchpb.MeshService) string { return s.GetServiceId() + "/" + s.GetNetworkId() }
 
 // DB is the open file.
-type DB struct{ file *sealdb.DB }
+type DB struct {
+	file *sealdb.DB
+	// settings were written by the last Apply. They are nil if it failed.
+	settings atomic.Pointer[dispatchpb.Settings]
+}
 
 // Open opens or creates the file at path, which is sealed with the given keyring. It returns FailedPrecondition if
 // another process has the file open or a newer version of muster wrote it, and DataLoss if it is damaged.
@@ -54,7 +59,7 @@ func Open(path string, keys *seal.Keyring) (*DB, error) {
 	if err := file.Update(checkFormat); err != nil {
 		return nil, errors.Join(fmt.Errorf("open the worker's state file %s: %w", path, err), file.Close())
 	}
-	return &DB{file}, nil
+	return &DB{file: file}, nil
 }
 
 // checkFormat rejects a file with a different format, and sets the format of a new file.
@@ -141,12 +146,20 @@ func (db *DB) SaveStatus(taskID string, status *clusterpb.TaskStatus) error {
 	return nil
 }
 
-// Apply stores the assignments that the managers sent. A full set replaces everything; a delta
-// updates the stored state.
+// Apply stores the assignments that the managers sent. A full set replaces everything, except that the stored mesh is
+// kept if the set is based on it (MeshBase). A delta updates the stored state. A delta that changes nothing is not
+// written.
 func (db *DB) Apply(a *dispatchpb.Assignments) error {
+	if db.isCurrent(a) {
+		return nil
+	}
 	err := db.file.Update(func(tx *sealdb.Tx) error {
 		if a.GetFull() {
-			for _, name := range []string{bucketTasks, bucketPeers, bucketPorts, bucketServices, bucketHosts} {
+			replaced := []string{bucketTasks}
+			if len(a.GetMeshBase()) == 0 {
+				replaced = append(replaced, bucketPeers, bucketPorts, bucketServices, bucketHosts)
+			}
+			for _, name := range replaced {
 				first, last := tx.Bounds(name)
 				if err := tx.DeleteRange(name, first, last); err != nil {
 					return err
@@ -156,9 +169,19 @@ func (db *DB) Apply(a *dispatchpb.Assignments) error {
 		return errors.Join(applyTasks(tx, a), applyMesh(tx, a), put(tx, bucketMeta, keySettings, a.GetSettings()))
 	})
 	if err != nil {
+		db.settings.Store(nil)
 		return fmt.Errorf("save assignments: %w", err)
 	}
+	db.settings.Store(a.GetSettings())
 	return nil
+}
+
+// isCurrent reports whether a contains only the stored settings, and fields that are never stored.
+func (db *DB) isCurrent(a *dispatchpb.Assignments) bool {
+	return a.GetSettings() != nil && proto.Equal(a, &dispatchpb.Assignments{
+		Index: a.GetIndex(), Base: a.GetBase(), LowWaterMark: a.GetLowWaterMark(), ImageOrders: a.GetImageOrders(), Settings: db.settings.Load(),
+		MeshDigest: a.GetMeshDigest(),
+	})
 }
 
 func applyTasks(tx *sealdb.Tx, a *dispatchpb.Assignments) error {

@@ -131,12 +131,12 @@ func TestDamagedFile(t *testing.T) {
 	if err := errors.Join(db.Apply(&dispatchpb.Assignments{Full: true, Tasks: []*dispatchpb.TaskAssignment{assigned("a", 0)}}), db.Close()); err != nil {
 		t.Fatal(err)
 	}
-	whole, err := os.ReadFile(path)
+	intact, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
 	garbled := func(from, to int) []byte {
-		b := slices.Clone(whole)
+		b := slices.Clone(intact)
 		for i := from; i < min(to, len(b)); i++ {
 			b[i] = 0xA5
 		}
@@ -144,10 +144,10 @@ func TestDamagedFile(t *testing.T) {
 	}
 	page := os.Getpagesize()
 	tests := map[string][]byte{
-		"cut off in the first page": whole[:100],
-		"cut off later":             whole[:2*page],
+		"cut off in the first page": intact[:100],
+		"cut off later":             intact[:2*page],
 		"garbled header":            garbled(0, 2*page),
-		"garbled pages":             garbled(2*page, len(whole)),
+		"garbled pages":             garbled(2*page, len(intact)),
 	}
 	for name, content := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -171,5 +171,24 @@ func TestDamagedFile(t *testing.T) {
 	}
 	if err := open(t, path).Close(); err != nil { // left empty by a full disk
 		t.Error(err)
+	}
+}
+
+// TestEmptyDeltaIsNotWritten closes the file, so that every write fails.
+func TestEmptyDeltaIsNotWritten(t *testing.T) {
+	settings := &dispatchpb.Settings{SelfIndex: 1}
+	for delta, want := range map[*dispatchpb.Assignments]bool{
+		{Index: 2, Base: 1, LowWaterMark: 1, Settings: settings}: false,
+		{Full: true, Settings: settings}:                         true,
+		{GoneTasks: []string{"a"}, Settings: settings}:           true,
+		{Settings: &dispatchpb.Settings{SelfIndex: 2}}:           true,
+	} {
+		db := open(t, filepath.Join(t.TempDir(), "worker.db"))
+		if err := errors.Join(db.Apply(&dispatchpb.Assignments{Full: true, Settings: settings}), db.Close()); err != nil {
+			t.Fatal(err)
+		}
+		if written := db.Apply(delta) != nil; written != want {
+			t.Errorf("%v: written = %t, want %t", delta, written, want)
+		}
 	}
 }

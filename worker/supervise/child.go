@@ -36,8 +36,8 @@ type Config struct {
 	Command []string
 	// Env is added to the environment of the daemon.
 	Env []string
-	// Holds, if set, returns a file that each new process keeps open without using it, so that the
-	// next daemon can retrieve it ([Child.Held]). The Child closes its copy.
+	// Holds, if set, returns a file for each new process to keep open. The process does not use the file; it only holds
+	// it so that the next daemon can retrieve it ([Child.Held]). The Child closes its copy.
 	Holds func() (*os.File, error)
 	// RunDir contains the child's sockets. If the directory is emptied, the running child is unreachable and is
 	// restarted. Leave the field unset for a child that keeps working regardless.
@@ -105,12 +105,12 @@ func (c *Child) Run(ctx context.Context) error {
 
 	pause := wait.Exact(c.cfg.FirstRestart, lastRestart).WithJitter(0.2)
 	for {
-		began := time.Now()
+		start := time.Now()
 		err := c.runOnce(ctx)
 		if ctx.Err() != nil || c.isStopping() {
 			return nil
 		}
-		if time.Since(began) > backoffResetAfter {
+		if time.Since(start) > backoffResetAfter {
 			pause.Reset()
 		}
 		in := pause.Next()
@@ -166,16 +166,16 @@ func (c *Child) runOnce(ctx context.Context) error {
 // takeOver adopts the running child, or returns nil if there is none. A child with a different
 // version or options is replaced instead.
 func (c *Child) takeOver(ctx context.Context) (*process, error) {
-	p, runs, err := adopt(c.pidFile())
+	p, fingerprint, err := adopt(c.pidFile())
 	if err != nil {
 		return nil, nil //nolint:nilnil // no child is running
 	}
-	if runs == c.fingerprint() && c.reachable() {
+	if fingerprint == c.fingerprint() && c.reachable() {
 		c.cfg.Log.InfoContext(ctx, "adopted running child", "pid", p.pid)
 		return p, nil
 	}
 	defer p.close()
-	if c.cfg.Succeed != nil && runs != c.fingerprint() && c.reachable() && c.recordPrevious() {
+	if c.cfg.Succeed != nil && fingerprint != c.fingerprint() && c.reachable() && c.recordPrevious() {
 		c.cfg.Log.InfoContext(ctx, "the running child has a different version or options: keeping it until its replacement is ready", "pid", p.pid)
 		return nil, nil //nolint:nilnil // no up-to-date child is running
 	}
@@ -213,12 +213,12 @@ func (c *Child) start() (*exec.Cmd, error) {
 	cmd.Stdout, cmd.Stderr = out, out
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if c.cfg.Holds != nil {
-		held, err := c.cfg.Holds()
+		inherited, err := c.cfg.Holds()
 		if err != nil {
 			return nil, fmt.Errorf("open the file to pass to the child: %w", err)
 		}
-		defer func() { _ = held.Close() }()
-		cmd.ExtraFiles = []*os.File{held}
+		defer func() { _ = inherited.Close() }()
+		cmd.ExtraFiles = []*os.File{inherited}
 	}
 	if err := cmd.Start(); err != nil {
 		return nil, fmt.Errorf("start child: %w", err)
@@ -259,9 +259,9 @@ func (c *Child) kill(ctx context.Context, p *process, grace time.Duration) error
 	if err := p.signal(syscall.SIGTERM); err != nil {
 		return fmt.Errorf("stop %s: %w", c.cfg.Name, err)
 	}
-	polite, cancel := context.WithTimeout(ctx, grace)
+	graceCtx, cancel := context.WithTimeout(ctx, grace)
 	defer cancel()
-	if p.wait(polite) == nil {
+	if p.wait(graceCtx) == nil {
 		return nil
 	}
 	c.cfg.Log.WarnContext(ctx, "child did not stop in time, killing it", "grace", grace)

@@ -47,12 +47,12 @@ func running(t *testing.T, c *Child) (stop func()) {
 }
 
 // eventually waits for cond, at most ten seconds.
-func eventually(t *testing.T, what string, cond func() bool) {
+func eventually(t *testing.T, desc string, cond func() bool) {
 	t.Helper()
 	deadline := time.Now().Add(10 * time.Second)
 	for !cond() {
 		if time.Now().After(deadline) {
-			t.Fatalf("waited ten seconds for %s", what)
+			t.Fatalf("waited ten seconds for %s", desc)
 		}
 		time.Sleep(5 * time.Millisecond)
 	}
@@ -282,11 +282,11 @@ func (l lines) Write(p []byte) (int, error) {
 func TestFirstRestartDelay(t *testing.T) {
 	cfg := shell(t, "exit 1")
 	cfg.FirstRestart = 10 * time.Microsecond
-	said := make(lines, 1000)
-	cfg.Log = slog.New(slog.NewTextHandler(said, nil))
+	output := make(lines, 1000)
+	cfg.Log = slog.New(slog.NewTextHandler(output, nil))
 	running(t, New(cfg))
 	eventually(t, "the restart", func() bool {
-		line := <-said
+		line := <-output
 		_, after, ended := strings.Cut(line, " in=")
 		if !ended {
 			return false

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/muster/muster/internal/tick"
 	"github.com/muster/muster/internal/wait"
 )
 
@@ -25,9 +26,9 @@ const removalTime = 2 * time.Second
 // whose sockets are gone, because that child is unreachable.
 func (c *Child) monitor(ctx context.Context, p *process) error {
 	for {
-		look, cancel := context.WithTimeout(ctx, runDirCheckPeriod)
-		err := p.wait(look)
-		over := look.Err() != nil
+		pollCtx, cancel := context.WithTimeout(ctx, tick.Delay(runDirCheckPeriod))
+		err := p.wait(pollCtx)
+		over := pollCtx.Err() != nil
 		cancel()
 		if err == nil || !over || ctx.Err() != nil {
 			return err

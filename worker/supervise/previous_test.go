@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// runs reports whether a process is running.
-func runs(pid int) bool {
+// isRunning reports whether a process is running.
+func isRunning(pid int) bool {
 	_, err := startTime(pid)
 	return err == nil
 }
@@ -51,19 +51,19 @@ func TestOldChildRunsUntilReplacementIsReady(t *testing.T) {
 	eventually(t, "the next child to restart", func() bool { return c.Pid() != 0 && c.Pid() != second })
 	second = c.Pid()
 	stop()
-	if !runs(first) || !runs(second) {
+	if !isRunning(first) || !isRunning(second) {
 		t.Fatal("stopping the daemon stopped a child")
 	}
 	// A third version arrives before the second is ready. The first keeps running.
 	c, _ = next("two")
-	eventually(t, "the second child to exit", func() bool { return !runs(second) })
-	if !runs(first) || !runs(c.Pid()) {
+	eventually(t, "the second child to exit", func() bool { return !isRunning(second) })
+	if !isRunning(first) || !isRunning(c.Pid()) {
 		t.Fatal("the working child was stopped, or its successor is not running")
 	}
 	third := c.Pid()
 	ready <- nil
-	eventually(t, "the first child to exit", func() bool { return !runs(first) })
-	if c.Pid() != third || !runs(third) {
+	eventually(t, "the first child to exit", func() bool { return !isRunning(first) })
+	if c.Pid() != third || !isRunning(third) {
 		t.Error("the third child did not outlive the first")
 	}
 }
@@ -88,7 +88,7 @@ func TestStopStopsOldAndNewChild(t *testing.T) {
 	if err := c.Stop(t.Context(), time.Second); err != nil {
 		t.Fatal(err)
 	}
-	if runs(first) || runs(second) {
+	if isRunning(first) || isRunning(second) {
 		t.Error("a child is still running")
 	}
 }

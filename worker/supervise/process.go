@@ -32,14 +32,14 @@ func open(pid int) (*process, error) {
 
 // adopt opens the process in a PID file, if it is still the process that the file was written for.
 // It also returns the fingerprint stored in the file.
-func adopt(pidFile string) (p *process, runs string, err error) {
+func adopt(pidFile string) (p *process, fingerprint string, err error) {
 	raw, err := os.ReadFile(pidFile)
 	if err != nil {
 		return nil, "", err
 	}
 	var pid int
 	var started, boot string
-	if n, err := fmt.Sscan(string(raw), &pid, &started, &boot, &runs); n < 4 {
+	if n, err := fmt.Sscan(string(raw), &pid, &started, &boot, &fingerprint); n < 4 {
 		return nil, "", fmt.Errorf("read %s: %w", pidFile, err)
 	}
 	if p, err = open(pid); err != nil {
@@ -51,18 +51,18 @@ func adopt(pidFile string) (p *process, runs string, err error) {
 		return nil, "", fmt.Errorf("pid %d now belongs to another process", pid)
 	}
 	p.adopted = true
-	return p, runs, nil
+	return p, fingerprint, nil
 }
 
 // writePidFile records a PID, the process's start time and a fingerprint. The start time is needed because
-// PIDs are reused. The fingerprint (the runs parameter) must be a single word.
-func writePidFile(path string, pid int, runs string) error {
+// PIDs are reused. The fingerprint must be a single word.
+func writePidFile(path string, pid int, fingerprint string) error {
 	started, err := startTime(pid)
 	if err != nil {
 		return err
 	}
 	draft := path + ".new"
-	if err := os.WriteFile(draft, fmt.Appendf(nil, "%d %s %s\n", pid, started, runs), 0o644); err != nil {
+	if err := os.WriteFile(draft, fmt.Appendf(nil, "%d %s %s\n", pid, started, fingerprint), 0o644); err != nil {
 		return fmt.Errorf("write pid file: %w", err)
 	}
 	if err := os.Rename(draft, path); err != nil {

@@ -7,6 +7,8 @@ import (
 	"io"
 	"os"
 	"time"
+
+	"github.com/muster/muster/internal/tick"
 )
 
 // rotateEvery is how often the size of the log is checked.
@@ -14,8 +16,6 @@ const rotateEvery = 30 * time.Second
 
 // rotate limits the size of the child's log.
 func (c *Child) rotate(ctx context.Context) {
-	ticker := time.NewTicker(rotateEvery)
-	defer ticker.Stop()
 	for {
 		if err := rotateFile(c.cfg.LogFile, c.cfg.LogSize); err != nil {
 			c.cfg.Log.WarnContext(ctx, "cannot rotate the log of the child", "err", err)
@@ -23,7 +23,7 @@ func (c *Child) rotate(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-ticker.C:
+		case <-tick.After(rotateEvery):
 		}
 	}
 }

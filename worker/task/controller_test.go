@@ -291,16 +291,16 @@ func TestInvalidHealthCheckOutputIsReported(t *testing.T) {
 				n.run(n.fake, web(lifecycle.Running), assigned)
 				defer func() { n.stop() }()
 				time.Sleep(10 * time.Second)
-				for what, s := range map[string]*clusterpb.TaskStatus{"the report": n.last(), "what is saved": n.saved} {
+				for desc, s := range map[string]*clusterpb.TaskStatus{"the report": n.last(), "what is saved": n.saved} {
 					if len(s.GetHealth().GetLog()) == 0 {
-						t.Fatalf("%s has no results: %v", what, s)
+						t.Fatalf("%s has no results: %v", desc, s)
 					}
 					if _, err := proto.Marshal(s); err != nil || text.Check(s) != nil {
-						t.Errorf("%s cannot be sent: %v", what, err)
+						t.Errorf("%s cannot be sent: %v", desc, err)
 					}
 					for _, r := range s.GetHealth().GetLog() {
 						if strings.ContainsAny(r.GetOutput(), "\x1b\x00") || len(r.GetOutput()) > text.MaxObserved {
-							t.Errorf("%s quotes %q", what, r.GetOutput())
+							t.Errorf("%s quotes %q", desc, r.GetOutput())
 						}
 					}
 				}

@@ -2,6 +2,7 @@ package task
 
 import (
 	"errors"
+	"net/http"
 	"strings"
 	"syscall"
 
@@ -16,15 +17,15 @@ import (
 // it is classified here, while it still has its type.
 func failureOf(cause error) clusterpb.TaskStatus_Failure {
 	var (
-		part    failed
-		sick    unhealthy
-		exit    exited
-		refusal *image.Refusal
+		part      failed
+		healthErr unhealthy
+		exit      exited
+		rejection *image.Refusal
 	)
 	switch {
 	case errors.As(cause, &part):
 		return part.kind
-	case errors.As(cause, &sick): // match before the text checks: the message is the task's own output
+	case errors.As(cause, &healthErr): // match before the text checks: the message is the task's own output
 	case errors.As(cause, &exit):
 		if exit.Reason != "" || exit.Code == executor.ExitNotExecutable || exit.Code == executor.ExitNotFound {
 			return clusterpb.TaskStatus_FAILURE_COMMAND
@@ -35,13 +36,24 @@ func failureOf(cause error) clusterpb.TaskStatus_Failure {
 		return clusterpb.TaskStatus_FAILURE_NO_SPACE
 	case errors.Is(cause, executor.ErrPullForbidden):
 		return clusterpb.TaskStatus_FAILURE_IMAGE_NOT_FOUND
-	case !errors.As(cause, &refusal):
-	case errdefs.IsNotFound(refusal):
+	case !errors.As(cause, &rejection):
+	case errdefs.IsNotFound(rejection):
 		return clusterpb.TaskStatus_FAILURE_IMAGE_NOT_FOUND
-	case errdefs.IsPermissionDenied(refusal):
+	case errdefs.IsPermissionDenied(rejection):
 		return clusterpb.TaskStatus_FAILURE_REGISTRY_DENIED
 	default:
 		return clusterpb.TaskStatus_FAILURE_REGISTRY_UNAVAILABLE
 	}
 	return clusterpb.TaskStatus_FAILURE_UNSPECIFIED
+}
+
+// reasonOf refines failureOf.
+func reasonOf(cause error) clusterpb.TaskStatus_Reason {
+	if part, ok := errors.AsType[failed](cause); ok {
+		return part.code
+	}
+	if refusal, ok := errors.AsType[*image.Refusal](cause); ok && errdefs.IsUnavailable(refusal) && refusal.StatusCode == http.StatusTooManyRequests {
+		return clusterpb.TaskStatus_REASON_RATE_LIMITED
+	}
+	return clusterpb.TaskStatus_REASON_UNSPECIFIED
 }

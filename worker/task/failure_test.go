@@ -33,3 +33,12 @@ func TestFailureOf(t *testing.T) {
 		}
 	}
 }
+
+func TestRateLimitHasReason(t *testing.T) {
+	for status, want := range map[int]clusterpb.TaskStatus_Reason{429: clusterpb.TaskStatus_REASON_RATE_LIMITED, 503: clusterpb.TaskStatus_REASON_UNSPECIFIED} {
+		cause := fmt.Errorf("image: %w", &image.Refusal{Err: errors.New("429 Too Many Requests"), StatusCode: status})
+		if main, sidecar := reasonOf(cause), reasonOf(attributeError(nil, 1, cause)); main != want || sidecar != want {
+			t.Errorf("status %d: %v, and %v for a sidecar; want %v", status, main, sidecar, want)
+		}
+	}
+}

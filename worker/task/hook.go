@@ -14,8 +14,8 @@ import (
 )
 
 // startUp runs the post-start hook and the startup check of container i, and then starts its other checks. The status
-// records only that the container is running. A daemon that restarts before then therefore repeats the hook: as in
-// Kubernetes, a hook runs at least once.
+// does not record that the hook has run, only that the container counts as running. A daemon that restarts before that
+// point therefore repeats the hook: as in Kubernetes, a hook runs at least once.
 func startUp(ctx context.Context, w *watcher, i int) {
 	c := pod.At(w.of.GetSpec(), i)
 	if c.GetPostStart() == nil && c.GetStartup() == nil || pod.StatusAt(w.Snapshot().Status, i).GetState() == pod.Running {
@@ -71,7 +71,7 @@ func preStop(ctx context.Context, c *Controller, t *clusterpb.Task, i int) (grac
 		return grace
 	}
 	deadline := time.Now().Add(grace)
-	alive, stop := cancelOnClose(ctx, p.ended)
+	alive, stop := cancelOnClose(ctx, p.done)
 	defer stop()
 	limited, cancel := context.WithDeadline(alive, deadline)
 	defer cancel()

@@ -75,10 +75,10 @@ func TestStopTiming(t *testing.T) {
 			n.run(n.fake, taskOf(t, lifecycle.Running, tt.main, tt.rest), assigned)
 			defer n.stop()
 			synctest.Wait()
-			began := time.Now()
+			started := time.Now()
 			n.order(taskOf(t, lifecycle.Shutdown, tt.main, tt.rest))
 			time.Sleep(time.Minute)
-			if s := n.last(); s.GetState() != lifecycle.Shutdown || s.GetAt().AsTime().Sub(began) != tt.want {
+			if s := n.last(); s.GetState() != lifecycle.Shutdown || s.GetAt().AsTime().Sub(started) != tt.want {
 				t.Errorf("%+v: got %v", tt, s)
 			}
 		})
@@ -94,13 +94,13 @@ func TestConcurrentContainersComplete(t *testing.T) {
 		want        clusterpb.TaskState
 	}{{3, 9, 0, lifecycle.Complete}, {9, 3, 0, lifecycle.Complete}, {3, 9, 1, lifecycle.Failed}} {
 		synctest.Test(t, func(t *testing.T) {
-			n, began := newNode(t), time.Now()
+			n, started := newNode(t), time.Now()
 			n.fake.Script("web", behaviour{ExitAfter: tt.main * time.Second})
 			n.fake.Script("b", behaviour{HealthyAfter: 2 * time.Second, ExitAfter: tt.other * time.Second, Exit: executor.Exit{Code: tt.code}})
 			n.run(n.fake, taskOf(t, lifecycle.Running, "", rest), assigned)
 			defer n.stop()
 			time.Sleep(time.Minute)
-			if s := n.last(); s.GetState() != tt.want || s.GetAt().AsTime().Sub(began) != 9*time.Second {
+			if s := n.last(); s.GetState() != tt.want || s.GetAt().AsTime().Sub(started) != 9*time.Second {
 				t.Errorf("%+v: got %v", tt, s)
 			}
 		})

@@ -54,15 +54,15 @@ func TestTaskIsRunningOnceItListens(t *testing.T) {
 				n.listensAt = time.Now().Add(tt.after)
 				n.run(n.fake, one, assigned)
 				defer func() { n.stop() }()
-				began := time.Now()
-				for n.last().GetState() != lifecycle.Running && time.Since(began) < time.Minute {
+				started := time.Now()
+				for n.last().GetState() != lifecycle.Running && time.Since(started) < time.Minute {
 					time.Sleep(10 * time.Millisecond)
 					synctest.Wait()
 					if n.last().GetState() != lifecycle.Running && n.ctl.Snapshot().Serving {
 						t.Fatal("the task is serving before it is running")
 					}
 				}
-				if took := time.Since(began); took < min(tt.after, tt.running) || took > tt.running+500*time.Millisecond {
+				if took := time.Since(started); took < min(tt.after, tt.running) || took > tt.running+500*time.Millisecond {
 					t.Errorf("the task is running after %s, want %s", took, tt.running)
 				}
 				if got := n.last().GetMessage(); got != tt.message {
@@ -73,7 +73,8 @@ func TestTaskIsRunningOnceItListens(t *testing.T) {
 	}
 }
 
-// TestBalancedTaskWaitsForOneTarget checks that a task waits for one of the ports that balancers lead to, not for all.
+// TestBalancedTaskWaitsForOneTarget checks that a task waits for one of the ports that balancers send traffic to, not
+// for all of them.
 func TestBalancedTaskWaitsForOneTarget(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, one := newNode(t), web(lifecycle.Running)

@@ -33,11 +33,11 @@ type pauseRequest struct {
 // running or is stopping.
 func SetPaused(ctx context.Context, c *Controller, paused bool) error {
 	now := c.Snapshot()
-	refuse := func(state string) error {
+	reject := func(state string) error {
 		return fmt.Errorf("task %s is %s: only a running one can be paused or unpaused: %w", pod.ShortName(now.Task), state, errdefs.ErrFailedPrecondition)
 	}
 	if state := now.Status.GetState(); state != lifecycle.Running {
-		return refuse(lifecycle.Name(state))
+		return reject(lifecycle.Name(state))
 	}
 	done := make(chan error, 1)
 	select {
@@ -48,7 +48,7 @@ func SetPaused(ctx context.Context, c *Controller, paused bool) error {
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
-	return refuse("stopping")
+	return reject("stopping")
 }
 
 // setPaused freezes or thaws the task. It must be called while no check is running. The status is marked

@@ -73,11 +73,11 @@ func retryUnavailable(ctx context.Context, timeout time.Duration, f func(ctx con
 // throttleDelay returns the delay before the next pull if err reports a registry's rate limit or Retry-After. For any
 // other error, it returns 0.
 func throttleDelay(err error) time.Duration {
-	refusal, ok := errors.AsType[*image.Refusal](err)
-	if !ok || refusal.RetryAfter == 0 && refusal.StatusCode != http.StatusTooManyRequests {
+	rejection, ok := errors.AsType[*image.Refusal](err)
+	if !ok || rejection.RetryAfter == 0 && rejection.StatusCode != http.StatusTooManyRequests {
 		return 0
 	}
-	return min(cmp.Or(refusal.RetryAfter, time.Minute), maxThrottleDelay)
+	return min(cmp.Or(rejection.RetryAfter, time.Minute), maxThrottleDelay)
 }
 
 // prepare creates the containers, except those that are prepared late. It is canceled if the task should stop.
@@ -129,12 +129,12 @@ func (c *Controller) imageSources() []*dispatchpb.ImageSource {
 // progress reports a preparation message, at most once per progressPeriod.
 func (c *Controller) progress(message string) {
 	c.mu.Lock()
-	tell := time.Since(c.lastProgress) >= progressPeriod && c.status.GetState() == lifecycle.Preparing
-	if tell {
+	shouldReport := time.Since(c.lastProgress) >= progressPeriod && c.status.GetState() == lifecycle.Preparing
+	if shouldReport {
 		c.lastProgress = time.Now()
 	}
 	c.mu.Unlock()
-	if tell {
+	if shouldReport {
 		c.report(lifecycle.Preparing, func(s *clusterpb.TaskStatus) { s.Message = message })
 	}
 }
@@ -244,23 +244,23 @@ func (c *Controller) end(ctx context.Context, t *clusterpb.Task, next clusterpb.
 	c.report(next, func(s *clusterpb.TaskStatus) {
 		s.Unready, s.Paused = false, false
 		if c.cause != nil && next != lifecycle.Shutdown {
-			s.Err, s.Failure = c.cause.Error(), failureOf(c.cause)
+			s.Err, s.Failure, s.Reason = c.cause.Error(), failureOf(c.cause), reasonOf(c.cause)
 		}
 	})
 }
 
 // free releases or removes every container. The main container goes last, together with the shared
 // resources.
-func (c *Controller) free(ctx context.Context, what string, f func(ctx context.Context, id string) error) {
+func (c *Controller) free(ctx context.Context, op string, f func(ctx context.Context, id string) error) {
 	for _, p := range slices.Backward(c.processes) {
-		if c.retryUntilDone(ctx, what, func(ctx context.Context) error { return f(ctx, p.id) }); ctx.Err() != nil {
+		if c.retryUntilDone(ctx, op, func(ctx context.Context) error { return f(ctx, p.id) }); ctx.Err() != nil {
 			return
 		}
 	}
 }
 
 // retryUntilDone retries a mandatory operation until it succeeds or ctx is done.
-func (c *Controller) retryUntilDone(ctx context.Context, what string, f func(context.Context) error) {
+func (c *Controller) retryUntilDone(ctx context.Context, op string, f func(context.Context) error) {
 	b := wait.Jittered(100*time.Millisecond, 10*time.Second).WithFactor(2)
 	for {
 		err := f(ctx)
@@ -268,7 +268,7 @@ func (c *Controller) retryUntilDone(ctx context.Context, what string, f func(con
 			return
 		}
 		d := b.Next()
-		c.log.Warn("will retry", "what", what, "in", d, "err", err)
+		c.log.Warn("will retry", "what", op, "in", d, "err", err)
 		if !wait.Sleep(ctx, d) {
 			return
 		}

@@ -59,8 +59,8 @@ func stopOrder(t *clusterpb.TaskSpec) [][]int {
 	return groups
 }
 
-// isWork reports whether the task completes only after container i has. That applies to the main container and the
-// concurrent sidecars of a task that is not restarted after a success.
+// isWork reports whether container i must complete before the task can complete. That is true for the main container
+// and the concurrent sidecars, provided that the restart policy does not restart the task after a success.
 func isWork(t *clusterpb.TaskSpec, i int) bool {
 	restart := t.GetRestart().GetCondition()
 	return (restart == clusterpb.RestartPolicy_CONDITION_NONE || restart == clusterpb.RestartPolicy_CONDITION_ON_FAILURE) &&
@@ -128,11 +128,11 @@ func summarize(t *clusterpb.TaskSpec, s *clusterpb.TaskStatus) {
 }
 
 // exitCause returns why the task ends after the process of container i has exited, or nil if the task
-// continues. The parameter how describes the exit.
-func exitCause(t *clusterpb.TaskSpec, i int, how error) error {
+// continues. The parameter cause describes the exit.
+func exitCause(t *clusterpb.TaskSpec, i int, cause error) error {
 	switch {
-	case i == 0 || !succeeded(how):
-		return attributeError(t, i, how)
+	case i == 0 || !succeeded(cause):
+		return attributeError(t, i, cause)
 	case pod.At(t, i).GetRole() == pod.Init:
 		return nil
 	default:
@@ -141,14 +141,14 @@ func exitCause(t *clusterpb.TaskSpec, i int, how error) error {
 }
 
 // succeeded reports whether a process has exited with status 0.
-func succeeded(how error) bool { return errors.Is(how, exited{}) }
+func succeeded(cause error) bool { return errors.Is(cause, exited{}) }
 
 // attributeError adds the name of container i to err, if that container is an init container or a sidecar.
 func attributeError(t *clusterpb.TaskSpec, i int, err error) error {
 	if i == 0 {
 		return err
 	}
-	return failed{pod.Describe(pod.At(t, i)) + ": " + err.Error(), failureOf(err)}
+	return failed{pod.Describe(pod.At(t, i)) + ": " + err.Error(), failureOf(err), reasonOf(err)}
 }
 
 // recordedCause returns the saved reason why a pod has started to shut down on its own, or nil. The
@@ -175,9 +175,9 @@ func statusOf(s *clusterpb.TaskStatus, i int) *clusterpb.ContainerStatus {
 }
 
 // recordExit records how a container's process exited.
-func recordExit(c *clusterpb.ContainerStatus, state clusterpb.ContainerStatus_State, how error) {
+func recordExit(c *clusterpb.ContainerStatus, state clusterpb.ContainerStatus_State, cause error) {
 	c.State, c.Pid, c.FinishedAt, c.ExitCode = state, 0, timestamppb.Now(), -1
-	if exit, ok := errors.AsType[exited](how); ok {
+	if exit, ok := errors.AsType[exited](cause); ok {
 		c.ExitCode, c.OomKilled = exit.Code, exit.OOMKilled
 	}
 }

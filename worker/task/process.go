@@ -20,8 +20,8 @@ type process struct {
 	id   string
 	once sync.Once
 	wg   sync.WaitGroup
-	// ended is closed once the process has exited and cause is set.
-	ended chan struct{}
+	// done is closed once the process has exited and cause is set.
+	done  chan struct{}
 	cause error
 }
 
@@ -29,7 +29,7 @@ type process struct {
 func newProcesses(exec executor.Executor, t *clusterpb.Task) []*process {
 	all := make([]*process, len(pod.StartOrder(t.GetSpec())))
 	for i := range all {
-		all[i] = &process{exec: exec, id: pod.ContainerID(t.GetId(), pod.At(t.GetSpec(), i).GetName()), ended: make(chan struct{})}
+		all[i] = &process{exec: exec, id: pod.ContainerID(t.GetId(), pod.At(t.GetSpec(), i).GetName()), done: make(chan struct{})}
 	}
 	return all
 }
@@ -58,7 +58,7 @@ func (p *process) wait(ctx context.Context) {
 			}
 			continue
 		}
-		close(p.ended)
+		close(p.done)
 		return
 	}
 }
@@ -74,7 +74,7 @@ func (p *process) waitFor(ctx context.Context, d time.Duration) (ended bool) {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {
-	case <-p.ended:
+	case <-p.done:
 		return true
 	case <-timer.C:
 	case <-ctx.Done():
@@ -85,7 +85,7 @@ func (p *process) waitFor(ctx context.Context, d time.Duration) (ended bool) {
 // gone reports whether the process is known to have exited.
 func (p *process) gone() bool {
 	select {
-	case <-p.ended:
+	case <-p.done:
 		return true
 	default:
 		return false

@@ -123,10 +123,10 @@ func TestLateProgressIsIgnored(t *testing.T) {
 // failingRegistry fails a set number of pulls, each after a delay. Later pulls succeed.
 type failingRegistry struct {
 	*executortest.Fake
-	refusal  image.Refusal
-	after    time.Duration
-	failures int
-	pulls    int
+	rejection image.Refusal
+	after     time.Duration
+	failures  int
+	pulls     int
 }
 
 func (f *failingRegistry) Prepare(ctx context.Context, r executor.Request, progress func(string)) error {
@@ -134,8 +134,8 @@ func (f *failingRegistry) Prepare(ctx context.Context, r executor.Request, progr
 		return f.Fake.Prepare(ctx, r, progress)
 	}
 	time.Sleep(f.after)
-	f.refusal.Err = errors.New("failed")
-	return &f.refusal
+	f.rejection.Err = errors.New("failed")
+	return &f.rejection
 }
 
 func TestPullIsRetried(t *testing.T) {
@@ -147,10 +147,10 @@ func TestPullIsRetried(t *testing.T) {
 	}{
 		"stall after ten minutes": {failingRegistry{after: 10 * time.Minute, failures: 1}, 2, running},
 		"repeated stalls":         {failingRegistry{after: 5 * time.Minute, failures: 99}, 2, rejected},
-		"rate limit ends":         {failingRegistry{refusal: image.Refusal{StatusCode: 429}, failures: 10}, 11, running},
-		"rate limit stays":        {failingRegistry{refusal: image.Refusal{StatusCode: 429}, failures: 99}, 16, rejected},
-		"Retry-After":             {failingRegistry{refusal: image.Refusal{StatusCode: 503, RetryAfter: 3 * time.Minute}, failures: 99}, 6, rejected},
-		"Retry-After of hours":    {failingRegistry{refusal: image.Refusal{StatusCode: 429, RetryAfter: 6 * time.Hour}, failures: 99}, 4, rejected},
+		"rate limit ends":         {failingRegistry{rejection: image.Refusal{StatusCode: 429}, failures: 10}, 11, running},
+		"rate limit stays":        {failingRegistry{rejection: image.Refusal{StatusCode: 429}, failures: 99}, 16, rejected},
+		"Retry-After":             {failingRegistry{rejection: image.Refusal{StatusCode: 503, RetryAfter: 3 * time.Minute}, failures: 99}, 6, rejected},
+		"Retry-After of hours":    {failingRegistry{rejection: image.Refusal{StatusCode: 429, RetryAfter: 6 * time.Hour}, failures: 99}, 4, rejected},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -161,7 +161,7 @@ func TestPullIsRetried(t *testing.T) {
 				time.Sleep(20 * time.Minute)
 				n.want(tt.want)
 				waited := slices.ContainsFunc(n.reports, func(s *clusterpb.TaskStatus) bool { return strings.HasPrefix(s.GetMessage(), "waiting to pull again") })
-				if tt.registry.pulls != tt.pulls || waited != (tt.registry.refusal.StatusCode != 0) {
+				if tt.registry.pulls != tt.pulls || waited != (tt.registry.rejection.StatusCode != 0) {
 					t.Errorf("%d pulls, want %d; the wait was reported: %v", tt.registry.pulls, tt.pulls, waited)
 				}
 			})

@@ -61,6 +61,7 @@ func (e unhealthy) Error() string {
 type failed struct {
 	reason string
 	kind   clusterpb.TaskStatus_Failure
+	code   clusterpb.TaskStatus_Reason
 }
 
 func (e failed) Error() string { return e.reason }
@@ -110,13 +111,13 @@ func stepForStop(observed clusterpb.TaskState, cause error) (action, clusterpb.T
 // stepAfterCause returns the step for a task that has exited or failed although no stop was requested.
 func stepAfterCause(observed clusterpb.TaskState, cause error) (action, clusterpb.TaskState) {
 	var (
-		exit exited
-		sick unhealthy
-		late unstarted
-		part failed
+		exit      exited
+		healthErr unhealthy
+		late      unstarted
+		part      failed
 	)
 	switch {
-	case errors.As(cause, &sick), errors.As(cause, &part) && observed >= lifecycle.Starting:
+	case errors.As(cause, &healthErr), errors.As(cause, &part) && observed >= lifecycle.Starting:
 		return evict, lifecycle.Failed
 	case errors.As(cause, &exit) && exit.Code == 0 && !exit.OOMKilled:
 		return clean, lifecycle.Complete

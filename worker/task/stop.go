@@ -62,7 +62,7 @@ func (c *Controller) leave() {
 // drain waits until no node sends new connections to the task, and then until its existing
 // connections close. Both waits are limited and end early if the process exits.
 func (c *Controller) drain(ctx context.Context, t *clusterpb.Task, act action) {
-	ctx, cancel := cancelOnClose(ctx, c.processes[0].ended)
+	ctx, cancel := cancelOnClose(ctx, c.processes[0].done)
 	defer cancel()
 	ctx, stop := cancelOnClose(ctx, c.gone)
 	defer stop()
@@ -90,18 +90,18 @@ func (c *Controller) drain(ctx context.Context, t *clusterpb.Task, act action) {
 func (c *Controller) awaitIdle(ctx context.Context, t *clusterpb.Task, limit time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	told := "" // the last failure logged
+	lastLogged := "" // the last failure logged
 	for delay := pollPeriod; ctx.Err() == nil; {
 		n, err := c.connections(ctx, t)
 		switch {
 		case err == nil && n == 0:
 			return
 		case err == nil:
-			delay, told = pollPeriod, ""
+			delay, lastLogged = pollPeriod, ""
 		case ctx.Err() == nil: // keep waiting if the count fails
 			delay = wait.Double(delay, pollPeriod, maxPoll)
-			if reason := err.Error(); reason != told {
-				told = reason
+			if reason := err.Error(); reason != lastLogged {
+				lastLogged = reason
 				c.log.Warn("count connections", "err", err)
 			}
 		}

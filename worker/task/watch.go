@@ -91,7 +91,7 @@ func (w *watcher) launch(ctx context.Context, i int) {
 func (w *watcher) observe(ctx context.Context, i int) {
 	w.wg.Go(func() {
 		select {
-		case <-w.processes[i].ended:
+		case <-w.processes[i].done:
 			w.post(ctx, func() { w.exited(ctx, i) })
 		case <-ctx.Done():
 		}
@@ -121,9 +121,9 @@ func (w *watcher) exited(ctx context.Context, i int) {
 			return
 		}
 	}
-	how := w.processes[i].cause
-	edit := func(s *clusterpb.TaskStatus) { recordExit(statusOf(s, i), pod.Exited, how) }
-	if cause := exitCause(w.of.GetSpec(), i, how); cause != nil {
+	exitErr := w.processes[i].cause
+	edit := func(s *clusterpb.TaskStatus) { recordExit(statusOf(s, i), pod.Exited, exitErr) }
+	if cause := exitCause(w.of.GetSpec(), i, exitErr); cause != nil {
 		w.conclude(i, cause, edit)
 	} else {
 		w.update(edit)

@@ -23,10 +23,10 @@ const (
 // none of them are selected.
 type grep struct {
 	pattern loggrep.Pattern
-	// from is the end of the first line that may be selected.
+	// from is the position at which the first selectable line ends. Earlier lines are not selected.
 	from Position
-	// held buffers the pieces of unfinished lines, by stream.
-	held [stderr + 1][]*logspb.LogMessage
+	// buffered buffers the pieces of unfinished lines, by stream.
+	buffered [stderr + 1][]*logspb.LogMessage
 	// split records, by stream, that the buffered pieces continue a line that was split.
 	split [stderr + 1]bool
 }
@@ -35,8 +35,8 @@ type grep struct {
 // returns that line's messages. They are valid until the next call.
 func (g *grep) add(m *logspb.LogMessage, end Position) []*logspb.LogMessage {
 	stream := m.GetStream()
-	g.held[stream] = append(g.held[stream], m)
-	if !bytes.HasSuffix(m.GetData(), []byte("\n")) && len(g.held[stream]) < maxPieces {
+	g.buffered[stream] = append(g.buffered[stream], m)
+	if !bytes.HasSuffix(m.GetData(), []byte("\n")) && len(g.buffered[stream]) < maxPieces {
 		return nil
 	}
 	return g.finish(stream, end)
@@ -44,8 +44,8 @@ func (g *grep) add(m *logspb.LogMessage, end Position) []*logspb.LogMessage {
 
 // finish ends the line of a stream, and returns its messages if it is selected.
 func (g *grep) finish(stream logspb.LogMessage_Stream, end Position) []*logspb.LogMessage {
-	pieces := g.held[stream]
-	g.held[stream] = pieces[:0]
+	pieces := g.buffered[stream]
+	g.buffered[stream] = pieces[:0]
 	if len(pieces) == 0 {
 		return nil
 	}

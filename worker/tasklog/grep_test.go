@@ -23,7 +23,7 @@ func (p *testNode) store(t *testing.T, l Limits, texts ...string) {
 			stream, text = stderr, rest
 		}
 		if rest, ok := strings.CutSuffix(text, "\n"); ok {
-			flag, text = whole, rest
+			flag, text = fullLine, rest
 		}
 		records = appendRecord(records, time.Unix(int64(i), 0), stream, flag, []byte(text))
 	}

@@ -145,10 +145,10 @@ func (l *logger) wake() {
 // a task's streams has already closed, the task is still tracked through its other stream.
 func (l *logger) loop(ctx context.Context) error {
 	events := make([]unix.EpollEvent, 128)
-	looked := time.Now()
+	lastCheck := time.Now()
 	for ctx.Err() == nil {
 		l.throttle()
-		n, err := unix.EpollWait(l.epoll, events, minTimeout(l.unfinished.wait(time.Now()), time.Until(looked.Add(dirCheckPeriod))))
+		n, err := unix.EpollWait(l.epoll, events, minTimeout(l.unfinished.wait(time.Now()), time.Until(lastCheck.Add(dirCheckPeriod))))
 		if errors.Is(err, unix.EINTR) {
 			continue
 		}
@@ -168,9 +168,9 @@ func (l *logger) loop(ctx context.Context) error {
 			}
 		}
 		l.writeUnfinished(time.Now())
-		if time.Since(looked) >= dirCheckPeriod {
+		if time.Since(lastCheck) >= dirCheckPeriod {
 			l.checkPipeDir()
-			looked = time.Now()
+			lastCheck = time.Now()
 		}
 	}
 	return nil
@@ -300,7 +300,7 @@ func (l *logger) write(p *pipe, records []byte) {
 	if len(records) == 0 {
 		return
 	}
-	l.unfinished.forget(p) // any buffered data now starts a new line
+	l.unfinished.remove(p) // any buffered data now starts a new line
 	s := l.sinks[p.taskID]
 	err := s.write(records)
 	if loss, ok := errors.AsType[lossError](err); ok {
@@ -315,10 +315,10 @@ func (l *logger) logStoreError(taskID string, s *sink, err error) {
 	if err != nil {
 		reason = err.Error()
 	}
-	if reason != s.told && err != nil {
+	if reason != s.lastLogged && err != nil {
 		l.cfg.Log.Error("cannot store task logs", "task", taskID, "err", err)
 	}
-	s.told = reason
+	s.lastLogged = reason
 }
 
 // drop closes and removes a pipe. After a task's last pipe, it marks the log as ended.

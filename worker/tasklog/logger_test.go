@@ -332,7 +332,7 @@ func TestSinceAndUntil(t *testing.T) {
 	}
 	var b []byte
 	for i := range 5 {
-		b = appendRecord(b, time.Unix(int64(i), 0), stdout, whole, fmt.Appendf(nil, "%d", i))
+		b = appendRecord(b, time.Unix(int64(i), 0), stdout, fullLine, fmt.Appendf(nil, "%d", i))
 	}
 	if err := os.WriteFile(filePath(dir, 1), b, 0o640); err != nil {
 		t.Fatal(err)
@@ -367,7 +367,7 @@ func TestTornRecordIsSkipped(t *testing.T) {
 	if err := os.MkdirAll(dir, 0o750); err != nil {
 		t.Fatal(err)
 	}
-	torn := appendRecord(nil, time.Unix(1, 0), stdout, whole, []byte("first"))
+	torn := appendRecord(nil, time.Unix(1, 0), stdout, fullLine, []byte("first"))
 	if err := os.WriteFile(filePath(dir, 1), append(torn, "2026-11-"...), 0o640); err != nil {
 		t.Fatal(err)
 	}

@@ -25,7 +25,7 @@ type notifier struct {
 type subscription struct {
 	notifier *notifier
 	wd       int
-	news     wait.Signal
+	changed  wait.Signal
 }
 
 // followEvents is the set of events that wake readers: a file is created or modified, or the directory
@@ -49,7 +49,7 @@ func (n *notifier) subscribe(dir string) (*subscription, error) {
 	if err != nil {
 		return nil, errors.Join(err, n.closeIfIdle())
 	}
-	s := &subscription{notifier: n, wd: wd, news: wait.NewSignal()}
+	s := &subscription{notifier: n, wd: wd, changed: wait.NewSignal()}
 	n.of[wd] = append(n.of[wd], s)
 	return s, nil
 }
@@ -80,7 +80,7 @@ func (n *notifier) wakeAffected(w *watch, c change) {
 		concerned = slices.Concat(slices.Collect(maps.Values(n.of))...)
 	}
 	for _, s := range concerned {
-		s.news.Notify()
+		s.changed.Notify()
 	}
 }
 
@@ -97,7 +97,7 @@ func (n *notifier) closeIfIdle() error {
 // wait blocks until something has happened or ctx is done.
 func (s *subscription) wait(ctx context.Context) {
 	select {
-	case <-s.news:
+	case <-s.changed:
 	case <-ctx.Done():
 	}
 }

@@ -35,7 +35,7 @@ func TestFollowersShareOneInotifyInstance(t *testing.T) {
 	p := newTestNode(t)
 	r := &Reader{StateDir: p.StateDir}
 	before := countInotifyInstances(t)
-	line := func(text string) []byte { return appendRecord(nil, time.Now(), stdout, whole, []byte(text)) }
+	line := func(text string) []byte { return appendRecord(nil, time.Now(), stdout, fullLine, []byte(text)) }
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
 	var (

@@ -21,7 +21,7 @@ const (
 	timeFormat = "2006-01-02T15:04:05.000000000Z"
 	flagAt     = len(timeFormat) + len(" stdout ")
 	headLen    = flagAt + len("F ")
-	whole      = 'F'
+	fullLine   = 'F'
 	piece      = 'P'
 )
 
@@ -56,7 +56,7 @@ func parseRecord(line []byte) (*logspb.LogMessage, error) {
 	if bytes.HasPrefix(line[len(timeFormat):], []byte(" stderr ")) {
 		m.Stream = stderr
 	}
-	if line[flagAt] == whole {
+	if line[flagAt] == fullLine {
 		m.Data = append(m.Data, '\n')
 	}
 	return m, nil

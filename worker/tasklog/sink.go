@@ -15,11 +15,11 @@ type sink struct {
 	maxSize int64
 	keep    int
 
-	file   *os.File // nil while no file is writable
-	number uint64
-	size   int64
-	pipes  int    // streams that have not ended
-	told   string // last logged storage error
+	file       *os.File // nil while no file is writable
+	number     uint64
+	size       int64
+	pipes      int    // streams that have not ended
+	lastLogged string // last logged storage error
 
 	// inherited is the size of the file in bytes when it was opened. written is the number of records
 	// added since.
@@ -121,12 +121,12 @@ func (s *sink) append(records []byte) (rest []byte, err error) {
 	return nil, nil
 }
 
-// fit returns the length of the longest run of complete records that does not exceed room bytes.
-func fit(records []byte, room int64) int {
-	if int64(len(records)) <= room {
+// fit returns the length of the longest run of complete records that fits in the remaining bytes.
+func fit(records []byte, remaining int64) int {
+	if int64(len(records)) <= remaining {
 		return len(records)
 	}
-	return bytes.LastIndexByte(records[:max(0, room)], '\n') + 1
+	return bytes.LastIndexByte(records[:max(0, remaining)], '\n') + 1
 }
 
 // rotate switches to the next file and deletes the oldest files beyond the limit.

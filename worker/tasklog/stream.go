@@ -19,17 +19,17 @@ type splitter struct {
 func (s *splitter) split(out []byte, at time.Time, data []byte) []byte {
 	for ; len(data) > 0; at = at.Add(time.Nanosecond) {
 		end := bytes.IndexByte(data, '\n')
-		room := maxLine - len(s.rest)
+		remaining := maxLine - len(s.rest)
 		switch {
-		case end >= 0 && end <= room:
-			out = s.record(out, at, whole, data[:end])
+		case end >= 0 && end <= remaining:
+			out = s.record(out, at, fullLine, data[:end])
 			data = data[end+1:]
-		case len(data) < room:
+		case len(data) < remaining:
 			s.rest = append(s.rest, data...)
 			return out
 		default:
-			out = s.record(out, at, piece, data[:room])
-			data = data[room:]
+			out = s.record(out, at, piece, data[:remaining])
+			data = data[remaining:]
 		}
 	}
 	return out

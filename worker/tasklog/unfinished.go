@@ -9,14 +9,14 @@ const partialLineTimeout = time.Second
 // unfinished tracks the pipes that have a buffered partial line. It records when each line started
 // waiting, and when to check the pipes next. The zero value is empty.
 type unfinished struct {
-	since map[*pipe]time.Time
-	look  time.Time
+	since     map[*pipe]time.Time
+	nextCheck time.Time
 }
 
 // note records whether a pipe has a partial line after a read.
 func (u *unfinished) note(p *pipe, now time.Time) {
 	if len(p.rest) == 0 {
-		u.forget(p)
+		u.remove(p)
 		return
 	}
 	if u.since == nil {
@@ -26,27 +26,27 @@ func (u *unfinished) note(p *pipe, now time.Time) {
 		return
 	}
 	if len(u.since) == 0 {
-		u.look = now.Add(partialLineTimeout)
+		u.nextCheck = now.Add(partialLineTimeout)
 	}
 	u.since[p] = now
 }
 
-func (u *unfinished) forget(p *pipe) { delete(u.since, p) }
+func (u *unfinished) remove(p *pipe) { delete(u.since, p) }
 
 // due removes and returns the pipes whose partial line has waited for partialLineTimeout.
 func (u *unfinished) due(now time.Time) (pipes []*pipe) {
-	if len(u.since) == 0 || now.Before(u.look) {
+	if len(u.since) == 0 || now.Before(u.nextCheck) {
 		return nil
 	}
-	u.look = now.Add(partialLineTimeout)
+	u.nextCheck = now.Add(partialLineTimeout)
 	for p, since := range u.since {
 		at := since.Add(partialLineTimeout)
 		switch {
 		case !at.After(now):
 			pipes = append(pipes, p)
 			delete(u.since, p)
-		case at.Before(u.look):
-			u.look = at
+		case at.Before(u.nextCheck):
+			u.nextCheck = at
 		}
 	}
 	return pipes
@@ -58,7 +58,7 @@ func (u *unfinished) wait(now time.Time) int {
 	if len(u.since) == 0 {
 		return -1
 	}
-	return int(max(0, u.look.Sub(now)).Milliseconds()) + 1
+	return int(max(0, u.nextCheck.Sub(now)).Milliseconds()) + 1
 }
 
 // writeUnfinished stores overdue partial lines as pieces.

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/muster/muster/internal/tick"
 	"github.com/muster/muster/internal/wait"
 	whypb "github.com/muster/muster/proto/why/v1"
 )
@@ -93,15 +94,15 @@ func (w *Watch) Failures() (list []Failure) {
 
 // Now returns the current failures in check order. The first result lists the failures that keep the node
 // from working, and the second lists the warnings.
-func (w *Watch) Now() (troubles, warnings []string) {
+func (w *Watch) Now() (conditions, warnings []string) {
 	for _, f := range w.Failures() {
 		if f.Warning {
 			warnings = append(warnings, f.String())
 		} else {
-			troubles = append(troubles, f.String())
+			conditions = append(conditions, f.String())
 		}
 	}
-	return troubles, warnings
+	return conditions, warnings
 }
 
 // Changed returns a channel that signals that the result of Now may have changed. It supports a
@@ -114,10 +115,9 @@ func (w *Watch) run(ctx context.Context, i int) {
 	if period == 0 {
 		period = Period
 	}
-	tick := time.NewTicker(period)
-	defer tick.Stop()
 	var hanging chan error // result of a probe that has not returned
 	for {
+		next := tick.After(period)
 		if hanging == nil || len(hanging) > 0 { // a late result is stale and was counted as a timeout
 			hanging = make(chan error, 1)
 			go probe(ctx, c, hanging)
@@ -133,7 +133,7 @@ func (w *Watch) run(ctx context.Context, i int) {
 		}
 		timeout.Stop()
 		select {
-		case <-tick.C:
+		case <-next:
 		case <-ctx.Done():
 			return
 		}
@@ -161,12 +161,12 @@ func (w *Watch) note(ctx context.Context, i int, err error) {
 	}
 	w.found[i] = now
 	w.mu.Unlock()
-	switch said, says := before.inARow >= failureThreshold, now.inARow >= failureThreshold; {
-	case said && !says:
+	switch wasFailing, isFailing := before.inARow >= failureThreshold, now.inARow >= failureThreshold; {
+	case wasFailing && !isFailing:
 		w.log.InfoContext(ctx, "node condition cleared", "what", w.checks[i].Name)
-	case says && !said:
+	case isFailing && !wasFailing:
 		w.log.WarnContext(ctx, "node condition detected", "what", w.checks[i].Name, "err", err)
-	case !says || before.err.Error() == err.Error():
+	case !isFailing || before.err.Error() == err.Error():
 		return
 	}
 	w.changed.Notify()

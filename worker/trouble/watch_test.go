@@ -30,20 +30,20 @@ func TestConditionIsReportedAfterRepeatedFailures(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		go w.Run(ctx) //nolint:errcheck // it returns nil
-		expect := func(when string, changed bool, want ...string) {
+		expect := func(stage string, changed bool, want ...string) {
 			t.Helper()
 			got, warnings := w.Now()
 			if d := cmp.Diff(want, got); d != "" || len(warnings) > 0 {
-				t.Errorf("%s (-want +got):\n%s, warnings %q", when, d, warnings)
+				t.Errorf("%s (-want +got):\n%s, warnings %q", stage, d, warnings)
 			}
 			select {
 			case <-w.Changed():
 				if !changed {
-					t.Errorf("%s: unexpected change notification", when)
+					t.Errorf("%s: unexpected change notification", stage)
 				}
 			default:
 				if changed {
-					t.Errorf("%s: not told", when)
+					t.Errorf("%s: not told", stage)
 				}
 			}
 		}
@@ -69,10 +69,10 @@ func TestConditionIsReportedAfterRepeatedFailures(t *testing.T) {
 // blocks no other check, and is not called again while it hangs.
 func TestHangingCheck(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var asked, others atomic.Int32
+		var calls, others atomic.Int32
 		release := make(chan struct{})
 		w := New(slog.New(slog.DiscardHandler),
-			Check{Name: "disk", Look: func(context.Context) error { asked.Add(1); <-release; return nil }},
+			Check{Name: "disk", Look: func(context.Context) error { calls.Add(1); <-release; return nil }},
 			Check{Name: "containerd", Look: func(context.Context) error { others.Add(1); return nil }, Warning: true},
 		)
 		ctx, cancel := context.WithCancel(t.Context())
@@ -82,8 +82,8 @@ func TestHangingCheck(t *testing.T) {
 		if got, _ := w.Now(); len(got) != 1 || got[0] != "disk: has not responded for 3s" {
 			t.Errorf("trouble %q", got)
 		}
-		if asked.Load() != 1 || others.Load() < 10 {
-			t.Errorf("the hung check ran %d times, the other %d", asked.Load(), others.Load())
+		if calls.Load() != 1 || others.Load() < 10 {
+			t.Errorf("the hung check ran %d times, the other %d", calls.Load(), others.Load())
 		}
 		close(release)
 		after(Period)
@@ -102,18 +102,18 @@ func TestWarnings(t *testing.T) {
 		defer cancel()
 		go w.Run(ctx) //nolint:errcheck // it returns nil
 		after(time.Minute + time.Second)
-		troubles, warnings := w.Now()
-		if len(troubles) > 0 || len(warnings) != 1 || warnings[0] != "firewall: drops" {
-			t.Errorf("troubles %q, warnings %q", troubles, warnings)
+		conditions, warnings := w.Now()
+		if len(conditions) > 0 || len(warnings) != 1 || warnings[0] != "firewall: drops" {
+			t.Errorf("troubles %q, warnings %q", conditions, warnings)
 		}
 	})
 }
 
 func TestSingleSlowProbeIsNotReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var asked atomic.Int32
+		var calls atomic.Int32
 		w := New(slog.New(slog.DiscardHandler), Check{Name: "containerd", Look: func(ctx context.Context) error {
-			if asked.Add(1) == 1 {
+			if calls.Add(1) == 1 {
 				time.Sleep(Timeout + 2*grace)
 			}
 			return ctx.Err()

@@ -14,11 +14,11 @@ func TestOnlyWritableMountsMarkVolumeAsWritten(t *testing.T) {
 	m := &clusterpb.VolumeMount{Volume: &clusterpb.VolumeSpec{Name: "data"}}
 	reported := func(_ string, err error) *clusterpb.NodeVolume {
 		t.Helper()
-		held, errHeld := s.Held()
-		if err != nil || errHeld != nil || len(held) != 1 {
-			t.Fatal(err, errHeld, held)
+		stored, errList := s.Held()
+		if err != nil || errList != nil || len(stored) != 1 {
+			t.Fatal(err, errList, stored)
 		}
-		return held[0]
+		return stored[0]
 	}
 	read := reported(s.ReadOnlyVolume(t.Context(), "reader", 0, m))
 	written := reported(s.Volume(t.Context(), "writer", 0, m))
@@ -35,10 +35,10 @@ func TestMissingCopyIsNotCreatedAgain(t *testing.T) {
 	dir := t.TempDir()
 	s := New(dir)
 	m := &clusterpb.VolumeMount{Volume: &clusterpb.VolumeSpec{Name: "data"}}
-	expect := func(when string, ok bool) {
+	expect := func(stage string, ok bool) {
 		t.Helper()
 		if _, err := s.Volume(t.Context(), "writer", 0, m); (err == nil) != ok {
-			t.Fatalf("%s: %v", when, err)
+			t.Fatalf("%s: %v", stage, err)
 		}
 	}
 	order := func(c *clusterpb.VolumeCopy) {

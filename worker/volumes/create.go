@@ -16,8 +16,8 @@ import (
 const draftDir = ".new-"
 
 // ensure creates a volume unless it exists, and returns the spec it was created with. It uses the service's options if
-// there are any, and otherwise the spec of the user-created volume. An existing volume with different options is
-// rejected, because it would be unclear whether the old or the new options point to the intended data.
+// there are any, and otherwise the spec that a user has defined for the volume. An existing volume with different
+// options is rejected, because it would be unclear whether the old or the new options point to the intended data.
 func (s *Store) ensure(v directory, want *clusterpb.VolumeSpec) (*clusterpb.VolumeSpec, error) {
 	order := s.ordered(want.GetName())
 	if order != nil && !order.GetRemoved() && len(want.GetOptions()) == 0 {
@@ -28,11 +28,11 @@ func (s *Store) ensure(v directory, want *clusterpb.VolumeSpec) (*clusterpb.Volu
 			return nil, err
 		}
 	}
-	made, err := v.spec()
-	if err == nil && len(want.GetOptions()) > 0 && !maps.Equal(want.GetOptions(), made.GetOptions()) {
+	stored, err := v.spec()
+	if err == nil && len(want.GetOptions()) > 0 && !maps.Equal(want.GetOptions(), stored.GetOptions()) {
 		return nil, errors.New("it already exists on this node with different options than the service specifies: use another name")
 	}
-	return made, err
+	return stored, err
 }
 
 // createVolume creates an empty volume. It returns false and no error if a concurrent call created the volume first.
@@ -82,11 +82,11 @@ func (s *Store) draft(want *clusterpb.VolumeSpec, policy *clusterpb.VolumePolicy
 	return directory(dir), directory(dir).init(want)
 }
 
-// install renames a complete volume into place. The parameter how contains the renameat2(2) flags.
-func (s *Store) install(next directory, name string, how uint) error {
+// install renames a complete volume into place. The flags are those of renameat2(2).
+func (s *Store) install(next directory, name string, flags uint) error {
 	defer s.changed.Notify()
 	next.touch()
-	return next.rename(s.named(name), how)
+	return next.rename(s.named(name), flags)
 }
 
 // checkPresent returns an error if a volume with data has disappeared from the disk, so that the volume is

@@ -31,11 +31,11 @@ func (v directory) spec() (*clusterpb.VolumeSpec, error) {
 	if err != nil {
 		return nil, err
 	}
-	made := new(clusterpb.VolumeSpec)
-	if err := (protojson.UnmarshalOptions{DiscardUnknown: true}).Unmarshal(raw, made); err != nil {
+	stored := new(clusterpb.VolumeSpec)
+	if err := (protojson.UnmarshalOptions{DiscardUnknown: true}).Unmarshal(raw, stored); err != nil {
 		return nil, fmt.Errorf("read %s: %w", v.specFile(), err)
 	}
-	return made, nil
+	return stored, nil
 }
 
 // init turns an empty directory into an empty volume.
@@ -94,10 +94,10 @@ func (v directory) markWritten() error {
 	return cmp.Or(os.Chtimes(string(v), time.Time{}, time.Now()), syncPath(string(v)))
 }
 
-// rename moves the volume durably, so that a power failure does not undo it. The parameter how contains
+// rename moves the volume durably, so that a power failure does not undo it. The parameter flags contains
 // the renameat2(2) flags.
-func (v directory) rename(to directory, how uint) error {
-	if err := unix.Renameat2(unix.AT_FDCWD, string(v), unix.AT_FDCWD, string(to), how); err != nil {
+func (v directory) rename(to directory, flags uint) error {
+	if err := unix.Renameat2(unix.AT_FDCWD, string(v), unix.AT_FDCWD, string(to), flags); err != nil {
 		return &os.LinkError{Op: "rename", Old: string(v), New: string(to), Err: err}
 	}
 	return syncPath(filepath.Dir(string(to)))
@@ -115,11 +115,11 @@ func syncPath(path string) error {
 // remove removes the volume and its content, if it exists. Data on a device or a server is not
 // deleted.
 func (v directory) remove() error {
-	made, err := v.spec()
+	stored, err := v.spec()
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	if err == nil && volume.IsExternal(made) {
+	if err == nil && volume.IsExternal(stored) {
 		err = errors.Join(unmount(v.data()), removeEmpty(v.data()))
 	}
 	if err != nil {

@@ -21,14 +21,14 @@ import (
 // the copy is complete, and its entries are then moved into place. An interrupted copy is therefore
 // restarted, an interrupted move is finished, and existing files are never overwritten.
 const (
-	halfCopy  = ".muster-filling"
-	wholeCopy = ".muster-filled"
+	halfCopy     = ".muster-filling"
+	completeCopy = ".muster-filled"
 )
 
 // IsEmpty reports whether a volume still needs to be filled: it is empty, or a copy has been only
 // partly moved into place. It returns false for a subpath that is not a directory.
 func IsEmpty(dir string) (bool, error) {
-	if exists(filepath.Join(dir, wholeCopy)) {
+	if exists(filepath.Join(dir, completeCopy)) {
 		return true, nil
 	}
 	f, err := os.OpenFile(dir, unix.O_DIRECTORY, 0)
@@ -71,8 +71,8 @@ func IsForeign(s *Store, dir string) bool {
 		name, _ := os.ReadFile(filepath.Join(at, nameFile)) // an anonymous volume has no name, and is not foreign
 		v = s.named(string(name))
 	}
-	made, err := v.spec()
-	return err == nil && volume.IsExternal(made) && made.GetOptions()["type"] != "tmpfs"
+	stored, err := v.spec()
+	return err == nil && volume.IsExternal(stored) && stored.GetOptions()["type"] != "tmpfs"
 }
 
 func fill(dir, from string, keepOwner bool) error {
@@ -90,7 +90,7 @@ func fill(dir, from string, keepOwner bool) error {
 	if err := continuity.CopyDir(half, from, continuity.WithAllowXAttrErrors()); err != nil {
 		return err
 	}
-	if err := os.Rename(half, filepath.Join(dir, wholeCopy)); err != nil {
+	if err := os.Rename(half, filepath.Join(dir, completeCopy)); err != nil {
 		return err
 	}
 	return moveIntoPlace(dir, keepOwner)
@@ -98,8 +98,8 @@ func fill(dir, from string, keepOwner bool) error {
 
 // moveIntoPlace moves a complete copy into place.
 func moveIntoPlace(dir string, keepOwner bool) error {
-	whole := filepath.Join(dir, wholeCopy)
-	info, err := os.Lstat(whole)
+	completeDir := filepath.Join(dir, completeCopy)
+	info, err := os.Lstat(completeDir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -111,7 +111,7 @@ func moveIntoPlace(dir string, keepOwner bool) error {
 			return err
 		}
 	}
-	entries, err := os.ReadDir(whole)
+	entries, err := os.ReadDir(completeDir)
 	if err != nil {
 		return err
 	}
@@ -120,20 +120,20 @@ func moveIntoPlace(dir string, keepOwner bool) error {
 		if _, err := os.Lstat(to); !errors.Is(err, fs.ErrNotExist) {
 			continue // created in the meantime
 		}
-		if err := os.Rename(filepath.Join(whole, e.Name()), to); err != nil {
+		if err := os.Rename(filepath.Join(completeDir, e.Name()), to); err != nil {
 			return err
 		}
 	}
-	return os.RemoveAll(whole)
+	return os.RemoveAll(completeDir)
 }
 
 // confined calls f with two host directories on a thread that can see nothing else of the host. Another
 // task that uses the volume could replace a directory with a symlink during the copy, and that link must
-// not lead to host files. The parameter room is a directory to use as a mount point. That mount is visible
+// not lead to host files. The parameter scratch is a directory to use as a mount point. That mount is visible
 // only to the thread.
-func confined(dir, from, room string, f func(dir, from string) error) error {
+func confined(dir, from, scratch string, f func(dir, from string) error) error {
 	return runOnDisposableThread(func() error {
-		if err := enter(dir, from, room); err != nil {
+		if err := enter(dir, from, scratch); err != nil {
 			return err
 		}
 		return f("/to", "/from")
@@ -157,14 +157,14 @@ func runOnDisposableThread(f func() error) error {
 	return <-done
 }
 
-func enter(dir, from, room string) error {
+func enter(dir, from, scratch string) error {
 	if err := unix.Unshare(unix.CLONE_NEWNS); err != nil {
 		return fmt.Errorf("unshare mounts: %w", err)
 	}
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_SLAVE, ""); err != nil {
 		return fmt.Errorf("stop mount propagation from the thread: %w", err)
 	}
-	// Open these first: paths under room are hidden once it is mounted over.
+	// Open these first: paths under scratch are hidden once it is mounted over.
 	fds := make(map[string]int)
 	for name, path := range map[string]string{"to": dir, "from": from} {
 		fd, err := unix.Open(path, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
@@ -174,11 +174,11 @@ func enter(dir, from, room string) error {
 		defer unix.Close(fd)
 		fds[name] = fd
 	}
-	if err := unix.Mount("tmpfs", room, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV, "size=64k,mode=0700"); err != nil {
-		return fmt.Errorf("cover %s: %w", room, err)
+	if err := unix.Mount("tmpfs", scratch, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV, "size=64k,mode=0700"); err != nil {
+		return fmt.Errorf("cover %s: %w", scratch, err)
 	}
 	for name, fd := range fds {
-		at := filepath.Join(room, name)
+		at := filepath.Join(scratch, name)
 		if err := os.Mkdir(at, 0o700); err != nil {
 			return err
 		}
@@ -186,7 +186,7 @@ func enter(dir, from, room string) error {
 			return fmt.Errorf("bind-mount %s for the thread: %w", name, err)
 		}
 	}
-	if err := errors.Join(unix.Chroot(room), unix.Chdir("/")); err != nil {
+	if err := errors.Join(unix.Chroot(scratch), unix.Chdir("/")); err != nil {
 		return fmt.Errorf("confine the thread: %w", err)
 	}
 	return nil

@@ -92,17 +92,17 @@ func (l Local) Get(name string) (*standalonepb.LocalVolume, error) {
 
 // List describes the volumes on the disk, ordered by name.
 func (l Local) List() (list []*standalonepb.LocalVolume, err error) {
-	held, err := l.Store.Held()
+	stored, err := l.Store.Held()
 	claims := claimed(l.Store)
-	for _, v := range held {
+	for _, v := range stored {
 		list = append(list, l.view(v, claims))
 	}
 	return list, err
 }
 
 // Resume prepares the store of a daemon that is starting, and deletes the leftovers of a crash in the background. If
-// the node is a cluster member, its volumes belong to the cluster even while the node receives no orders, for example
-// because the node is locked.
+// the node is a cluster member, its volumes belong to the cluster even while the managers' orders cannot reach it, for
+// example because the node is locked.
 func (l Local) Resume(member bool) {
 	l.Store.mu.Lock()
 	defer l.Store.mu.Unlock()
@@ -123,8 +123,8 @@ func (l Local) Leave() {
 // describe implements Get. The store must be locked.
 func (l Local) describe(name string) (*standalonepb.LocalVolume, error) {
 	if spec.ValidateVolume(&clusterpb.VolumeSpec{Name: name}) == nil { // the name becomes part of a path
-		if held := l.Store.named(name).report(); held != nil {
-			return l.view(held, claimed(l.Store)), nil
+		if nodeVolume := l.Store.named(name).report(); nodeVolume != nil {
+			return l.view(nodeVolume, claimed(l.Store)), nil
 		}
 		if order := l.Store.orders[name]; order != nil && !order.GetRemoved() {
 			return &standalonepb.LocalVolume{Spec: order.GetSpec(), CreatedAt: order.GetCreatedAt()}, nil
@@ -133,11 +133,11 @@ func (l Local) describe(name string) (*standalonepb.LocalVolume, error) {
 	return nil, fmt.Errorf("no volume %s: %w", text.Quote(name), errdefs.ErrNotFound)
 }
 
-func (l Local) view(held *clusterpb.NodeVolume, claims map[string]bool) *standalonepb.LocalVolume {
-	name := held.GetSpec().GetName()
+func (l Local) view(nodeVolume *clusterpb.NodeVolume, claims map[string]bool) *standalonepb.LocalVolume {
+	name := nodeVolume.GetSpec().GetName()
 	v := l.Store.named(name)
 	return &standalonepb.LocalVolume{
-		Spec: held.GetSpec(), CreatedAt: held.GetCreatedAt(), Mountpoint: v.data(), Standalone: v.isStandalone(),
+		Spec: nodeVolume.GetSpec(), CreatedAt: nodeVolume.GetCreatedAt(), Mountpoint: v.data(), Standalone: v.isStandalone(),
 		Containers: l.Store.Containers(name), Mounted: claims[name],
 	}
 }

@@ -82,8 +82,8 @@ func TestStandaloneVolumeOutlivesRemovalOrder(t *testing.T) {
 		default:
 			t.Errorf("the order %v caused no report", list)
 		}
-		if held, err := a.Held(); err != nil || len(held) != reported {
-			t.Errorf("after the order %v, the node reports %v, %v", list, held, err)
+		if stored, err := a.Held(); err != nil || len(stored) != reported {
+			t.Errorf("after the order %v, the node reports %v, %v", list, stored, err)
 		}
 	}
 	removal := &clusterpb.Volume{Spec: want, Removed: true}
@@ -103,8 +103,8 @@ func TestTaskTakesOverStandaloneVolume(t *testing.T) {
 	}{{id.NewStandalone(), false}, {"task", true}} {
 		acquireVolume(t, s, step.user, 0, named("data"))
 		release(t, s, step.user)
-		if held, err := s.Held(); err != nil || volume.HasData(held[0]) != step.hasData || held[0].GetStandalone() == step.hasData {
-			t.Errorf("after a mount by %s, the node reports %v, %v", step.user, held, err)
+		if stored, err := s.Held(); err != nil || volume.HasData(stored[0]) != step.hasData || stored[0].GetStandalone() == step.hasData {
+			t.Errorf("after a mount by %s, the node reports %v, %v", step.user, stored, err)
 		}
 	}
 	if err := (Local{s}).Remove("data"); !errdefs.IsFailedPrecondition(err) {
@@ -133,7 +133,7 @@ func TestAnonymousVolumesAreNotReported(t *testing.T) {
 	s := open(t)
 	ensureLocal(t, s, &clusterpb.VolumeSpec{Name: "data"})
 	ensureLocal(t, s, &clusterpb.VolumeSpec{Name: id.NewStandalone(), Labels: map[string]string{AnonymousLabel: ""}})
-	if held, err := NewAgent(s, "n", nil, nil).Held(); err != nil || len(held) != 1 || held[0].GetSpec().GetName() != "data" {
-		t.Errorf("the node reports %v, %v", held, err)
+	if stored, err := NewAgent(s, "n", nil, nil).Held(); err != nil || len(stored) != 1 || stored[0].GetSpec().GetName() != "data" {
+		t.Errorf("the node reports %v, %v", stored, err)
 	}
 }

@@ -19,8 +19,8 @@ type Location struct {
 // with. The spec is want if the volume does not exist.
 func Locate(s *Store, want *clusterpb.VolumeSpec) (dir string, actual *clusterpb.VolumeSpec) {
 	v := s.named(want.GetName())
-	if made, err := v.spec(); err == nil {
-		return v.data(), made
+	if stored, err := v.spec(); err == nil {
+		return v.data(), stored
 	}
 	return v.data(), want
 }
@@ -28,17 +28,17 @@ func Locate(s *Store, want *clusterpb.VolumeSpec) (dir string, actual *clusterpb
 // Locations lists the node's volumes, including anonymous ones.
 func (s *Store) Locations() (list []Location, err error) {
 	add := func(name string, v directory) {
-		if made, err := v.spec(); err == nil && volume.IsExternal(made) {
+		if stored, err := v.spec(); err == nil && volume.IsExternal(stored) {
 			list = append(list, Location{ID: name})
 		} else if err == nil {
 			list = append(list, Location{ID: name, Path: v.data()})
 		}
 	}
-	held, err := s.Held()
+	stored, err := s.Held()
 	if err != nil {
 		return nil, err
 	}
-	for _, v := range held {
+	for _, v := range stored {
 		add(v.GetSpec().GetName(), s.named(v.GetSpec().GetName()))
 	}
 	tasks, err := s.Tasks()

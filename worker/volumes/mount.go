@@ -83,7 +83,7 @@ func createSubpath(dir, subpath string) error {
 // mountSubpath bind-mounts a subpath of root and returns the mount point, which is the parameter at.
 // Symlinks created by a container cannot escape root, even if they change concurrently.
 func mountSubpath(root, subpath, at string) (string, error) {
-	if there, err := isMounted(at); there || err != nil {
+	if mounted, err := isMounted(at); mounted || err != nil {
 		return at, err
 	}
 	dir, err := os.OpenFile(root, unix.O_PATH|unix.O_DIRECTORY, 0)

@@ -15,15 +15,15 @@ func TestDamagedVolumeIsStillReported(t *testing.T) {
 	acquireVolume(t, s, "a", 0, named("data"))
 	write(t, s.dir, "data/volume.json", "{")
 	write(t, s.dir, "stray", "")
-	if held, err := s.Held(); err != nil || len(held) != 1 || held[0].GetSpec().GetName() != "data" {
-		t.Errorf("held are %v, %v", held, err)
+	if stored, err := s.Held(); err != nil || len(stored) != 1 || stored[0].GetSpec().GetName() != "data" {
+		t.Errorf("held are %v, %v", stored, err)
 	}
 }
 
 func TestIsEmpty(t *testing.T) {
 	dir := t.TempDir()
 	write(t, dir, "placed", "")
-	must(t, os.Mkdir(filepath.Join(dir, wholeCopy), 0o700))
+	must(t, os.Mkdir(filepath.Join(dir, completeCopy), 0o700))
 	if is, err := IsEmpty(dir); !is || err != nil {
 		t.Errorf("with a part of the image's files in place: %t, %v", is, err)
 	}

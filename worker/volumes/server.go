@@ -116,7 +116,7 @@ func (s Server) read(name string, live bool, f func(dir string) error) error {
 		return err
 	}
 	v := s.Store.named(name)
-	look := func() (fs.FileInfo, error) {
+	stat := func() (fs.FileInfo, error) {
 		s.Store.mu.Lock()
 		defer s.Store.mu.Unlock()
 		if err := s.check(name, live); err != nil {
@@ -124,14 +124,14 @@ func (s Server) read(name string, live bool, f func(dir string) error) error {
 		}
 		return os.Stat(string(v))
 	}
-	before, err := look()
+	before, err := stat()
 	if err != nil {
 		return err
 	}
 	if err := f(v.data()); err != nil {
 		return err
 	}
-	after, err := look()
+	after, err := stat()
 	if err == nil && (!os.SameFile(before, after) || !live && !before.ModTime().Equal(after.ModTime())) {
 		return fmt.Errorf("volume %s was used or replaced while it was read: %w", name, errdefs.ErrFailedPrecondition)
 	}
@@ -141,7 +141,7 @@ func (s Server) read(name string, live bool, f func(dir string) error) error {
 // check rejects a volume that is not on the node's disk. If live is false, it also rejects a volume that a
 // task is using. The store must be locked.
 func (s Server) check(name string, live bool) error {
-	switch made, err := s.Store.named(name).spec(); {
+	switch stored, err := s.Store.named(name).spec(); {
 	case !live && s.Store.isClaimed(name):
 		if containers := s.Store.Containers(name); len(containers) > 0 {
 			return s.inUse(name, containers)
@@ -149,7 +149,7 @@ func (s Server) check(name string, live bool) error {
 		return fmt.Errorf("a task is using volume %s: %w", name, errdefs.ErrFailedPrecondition)
 	case errors.Is(err, fs.ErrNotExist):
 		return fmt.Errorf("the node has no volume %s: %w", name, errdefs.ErrNotFound)
-	case volume.IsExternal(made):
+	case volume.IsExternal(stored):
 		return fmt.Errorf("volume %s is not on the node's disk: %w", name, errdefs.ErrFailedPrecondition)
 	default:
 		return err
@@ -177,8 +177,8 @@ func (s Server) ImportVolume(stream nodepb.VolumeDataService_ImportVolumeServer)
 		return err
 	}
 	old, standalone := s.Store.named(want.GetName()), s.Standalone
-	if made, err := old.spec(); err == nil {
-		made.Name, want = want.GetName(), made
+	if stored, err := old.spec(); err == nil {
+		stored.Name, want = want.GetName(), stored
 		standalone = standalone && old.isStandalone()
 	}
 	s.awaitRelease(stream.Context(), want.GetName())

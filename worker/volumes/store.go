@@ -44,6 +44,9 @@ type Store struct {
 	listed map[string]*clusterpb.NodeVolume // the volumes with data that Held has returned, by name
 }
 
+// Dir returns the directory of a daemon's store.
+func Dir(stateDir string) string { return filepath.Join(stateDir, "volumes") }
+
 // New returns a store in dir, which is created on demand.
 func New(dir string) *Store {
 	return &Store{
@@ -144,22 +147,22 @@ func (s *Store) claim(at, name string, writable, standalone bool) error {
 
 // open prepares a volume and returns its content directory.
 func (s *Store) open(ctx context.Context, v directory, want *clusterpb.VolumeSpec, writable bool) (string, error) {
-	made, err := s.ensure(v, want)
-	if err == nil && (writable || volume.IsExternal(made)) {
+	stored, err := s.ensure(v, want)
+	if err == nil && (writable || volume.IsExternal(stored)) {
 		err = v.markWritten()
 	}
-	if err != nil || !volume.IsExternal(made) {
+	if err != nil || !volume.IsExternal(stored) {
 		return v.data(), err
 	}
 	// The shared mount call ignores cancellation, because the first caller may cancel while other callers still need
 	// the mount. If all callers cancel, the unused mount is cleaned up when the next task that uses the volume releases
 	// it.
 	mounted := s.devices.DoChan(string(v), func() (any, error) {
-		if there, err := isMounted(v.data()); there || err != nil {
+		if alreadyMounted, err := isMounted(v.data()); alreadyMounted || err != nil {
 			return nil, err
 		}
 		ctx := context.WithoutCancel(ctx)
-		options, err := withSecrets(ctx, s.Fetch, made.GetOptions(), s.ordered(want.GetName()))
+		options, err := withSecrets(ctx, s.Fetch, stored.GetOptions(), s.ordered(want.GetName()))
 		if err != nil {
 			return nil, err
 		}
@@ -181,16 +184,16 @@ func (s *Store) Image(taskID string, n int, subpath string, layers func() ([]mou
 	if err := os.MkdirAll(root, 0o700); err != nil { // first, so that Release can find the layers
 		return "", fmt.Errorf("create the task's mount directory: %w", err)
 	}
-	there, err := isMounted(root)
+	mounted, err := isMounted(root)
 	if err != nil {
 		return "", err
 	}
-	if !there {
-		how, err := layers()
+	if !mounted {
+		mounts, err := layers()
 		if err != nil {
 			return "", err
 		}
-		if err := mount.All(how, root); err != nil {
+		if err := mount.All(mounts, root); err != nil {
 			return "", fmt.Errorf("mount the image: %w", err)
 		}
 	}

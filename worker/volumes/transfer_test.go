@@ -72,10 +72,10 @@ func TestTransfer(t *testing.T) {
 				defer stop()
 				go func() { _ = a.Run(ctx) }()
 				synctest.Wait()
-				held, err := a.Held()
-				report := volume.Transfer(order[0], &clusterpb.Node{Volumes: held})
+				stored, err := a.Held()
+				report := volume.Transfer(order[0], &clusterpb.Node{Volumes: stored})
 				if err != nil || report.GetFinished() != phase {
-					t.Fatalf("%v: %v, %v", phase, held, err)
+					t.Fatalf("%v: %v, %v", phase, stored, err)
 				}
 				return int(report.GetReceivedBytes())
 			}

@@ -183,10 +183,10 @@ func TestImages(t *testing.T) {
 		t.Fatal(err)
 	}
 	write(t, filepath.Join(root, "a"), "x", "model")
-	asked := 0
+	calls := 0
 	for range 2 {
 		at, err := s.Image("t1", 3, "a", func() ([]mount.Mount, error) {
-			asked++
+			calls++
 			return []mount.Mount{{Type: "bind", Source: root, Options: []string{"rbind", "ro"}}}, nil
 		})
 		if err != nil || read(t, at, "x") != "model" {
@@ -199,8 +199,8 @@ func TestImages(t *testing.T) {
 		t.Errorf("release: %v", err)
 	}
 	err := s.Release("t1", func(n int) error { freed = append(freed, n); return nil })
-	if err != nil || asked != 1 || len(freed) != 1 || freed[0] != 3 {
-		t.Errorf("called %d times, freed %v, %v", asked, freed, err)
+	if err != nil || calls != 1 || len(freed) != 1 || freed[0] != 3 {
+		t.Errorf("called %d times, freed %v, %v", calls, freed, err)
 	}
 }
 
@@ -240,17 +240,17 @@ func TestFill(t *testing.T) {
 // and that files written meanwhile are kept.
 func TestFillResumesInterruptedMove(t *testing.T) {
 	dir := t.TempDir()
-	whole := filepath.Join(dir, wholeCopy)
-	if err := os.Mkdir(whole, 0o755); err != nil {
+	completeDir := filepath.Join(dir, completeCopy)
+	if err := os.Mkdir(completeDir, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	write(t, whole, "a", "image")
-	write(t, whole, "b", "image")
+	write(t, completeDir, "a", "image")
+	write(t, completeDir, "b", "image")
 	write(t, dir, "a", "mine")
 	if err := moveIntoPlace(dir, false); err != nil || read(t, dir, "a") != "mine" || read(t, dir, "b") != "image" {
 		t.Errorf("a is %q, b %q, %v", read(t, dir, "a"), read(t, dir, "b"), err)
 	}
-	if _, err := os.Stat(whole); !errors.Is(err, fs.ErrNotExist) {
+	if _, err := os.Stat(completeDir); !errors.Is(err, fs.ErrNotExist) {
 		t.Error(err)
 	}
 }
@@ -331,8 +331,8 @@ func TestVolumeReturnsOnCancel(t *testing.T) {
 func TestOrders(t *testing.T) {
 	s, device := open(t), t.TempDir()
 	write(t, device, "x", "theirs")
-	asked := named("host", "none", device, "bind").GetVolume()
-	if err := s.Order([]*clusterpb.Volume{{Spec: asked}}); err != nil {
+	requested := named("host", "none", device, "bind").GetVolume()
+	if err := s.Order([]*clusterpb.Volume{{Spec: requested}}); err != nil {
 		t.Fatal(err)
 	}
 	if got := read(t, acquireVolume(t, s, "a", 0, named("host")), "x"); got != "theirs" {
@@ -354,7 +354,7 @@ func TestOrders(t *testing.T) {
 	default:
 		t.Error("new volumes did not signal a change")
 	}
-	goes := []*clusterpb.Volume{{Spec: asked, Removed: true}, {Spec: named("data").GetVolume(), Removed: true}, {Spec: named("nope").GetVolume(), Removed: true}}
+	goes := []*clusterpb.Volume{{Spec: requested, Removed: true}, {Spec: named("data").GetVolume(), Removed: true}, {Spec: named("nope").GetVolume(), Removed: true}}
 	if err := s.Order(goes); err != nil || names() != "data host " {
 		t.Errorf("volumes while a task uses them = %q, %v", names(), err)
 	}

@@ -60,7 +60,7 @@ func (n *node) startWithExecutor(b *testing.B) time.Duration {
 	for i := range tasks {
 		tasks[i] = task(box, "exec sleep 1000")
 	}
-	began := time.Now()
+	start := time.Now()
 	var wg sync.WaitGroup
 	for _, one := range tasks {
 		wg.Go(func() {
@@ -74,7 +74,7 @@ func (n *node) startWithExecutor(b *testing.B) time.Duration {
 		})
 	}
 	wg.Wait()
-	took := time.Since(began)
+	took := time.Since(start)
 	for _, one := range tasks {
 		wg.Go(func() {
 			if err := n.Remove(b.Context(), one.GetId()); err != nil {
@@ -89,8 +89,8 @@ func (n *node) startWithExecutor(b *testing.B) time.Duration {
 // leanSpec returns the default spec of containerd's client.
 func (n *node) leanSpec(img client.Image) client.NewContainerOpts {
 	return client.WithNewSpec(oci.WithImageConfig(img), oci.WithProcessArgs("/bin/sleep", "1000"),
-		func(_ context.Context, _ oci.Client, made *containers.Container, s *oci.Spec) error {
-			s.Linux.CgroupsPath = n.cgroup + "/" + made.ID
+		func(_ context.Context, _ oci.Client, created *containers.Container, s *oci.Spec) error {
+			s.Linux.CgroupsPath = n.cgroup + "/" + created.ID
 			return nil
 		})
 }
@@ -102,21 +102,21 @@ func (n *node) sameSpec(b *testing.B) func(client.Image) client.NewContainerOpts
 	if err := n.Prepare(b.Context(), executor.Request{Task: one}, func(string) {}); err != nil {
 		b.Fatal(err)
 	}
-	made, err := n.client.LoadContainer(b.Context(), one.GetId())
+	created, err := n.client.LoadContainer(b.Context(), one.GetId())
 	if err != nil {
 		b.Fatal(err)
 	}
-	spec, err := made.Spec(namespaces.WithNamespace(b.Context(), containerd.Namespace))
+	spec, err := created.Spec(namespaces.WithNamespace(b.Context(), containerd.Namespace))
 	if err != nil {
 		b.Fatal(err)
 	}
 	return func(client.Image) client.NewContainerOpts {
-		return func(ctx context.Context, c *client.Client, made *containers.Container) error {
+		return func(ctx context.Context, c *client.Client, created *containers.Container) error {
 			own := *spec
 			linux := *spec.Linux
-			linux.CgroupsPath = n.cgroup + "/" + made.ID
+			linux.CgroupsPath = n.cgroup + "/" + created.ID
 			own.Linux = &linux
-			return client.WithSpec(&own)(ctx, c, made)
+			return client.WithSpec(&own)(ctx, c, created)
 		}
 	}
 }
@@ -132,7 +132,7 @@ func (n *node) startWithClient(b *testing.B, spec func(client.Image) client.NewC
 	slots := make(chan struct{}, 4)
 	var mu sync.Mutex
 	var undo []func()
-	began := time.Now()
+	start := time.Now()
 	var wg sync.WaitGroup
 	for range concurrentStarts {
 		wg.Go(func() {
@@ -163,7 +163,7 @@ func (n *node) startWithClient(b *testing.B, spec func(client.Image) client.NewC
 		})
 	}
 	wg.Wait()
-	took := time.Since(began)
+	took := time.Since(start)
 	for _, f := range undo {
 		wg.Go(f)
 	}

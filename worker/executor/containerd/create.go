@@ -19,11 +19,11 @@ import (
 // because an earlier daemon may have prepared the container.
 func createProcess(ctx context.Context, x *Executor, req *tasks.CreateTaskRequest) error {
 	id := req.GetContainerID()
-	runs, err := storedSpec(ctx, x, id)
+	ociSpec, err := storedSpec(ctx, x, id)
 	if err != nil {
 		return err
 	}
-	if err := apparmor.Ensure(runs.Process.ApparmorProfile); err != nil {
+	if err := apparmor.Ensure(ociSpec.Process.ApparmorProfile); err != nil {
 		return err
 	}
 	// The container's root user must own the pipes. Otherwise it could not open /dev/stdout in a user namespace.
@@ -31,7 +31,7 @@ func createProcess(ctx context.Context, x *Executor, req *tasks.CreateTaskReques
 	if err != nil {
 		return fmt.Errorf("build runc options: %w", err)
 	}
-	scoped := cgroup.IsScope(runs)
+	scoped := cgroup.IsScope(ociSpec)
 	req.Options, err = typeurl.MarshalAnyToProto(&options.Options{Root: runcRoot(x), IoUid: root, IoGid: root, SystemdCgroup: scoped})
 	if err != nil {
 		return fmt.Errorf("build runc options: %w", err)

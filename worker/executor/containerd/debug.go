@@ -35,9 +35,9 @@ func (in inside) debug(ctx context.Context, sessionID string, start *insidepb.St
 		return nil, err
 	}
 	defer target.Close()
-	asked, cmd := start.GetDebug().GetImage(), start.GetDebug().GetCommand()
-	from := images.Source{Digest: digest.Digest(asked.GetDigest()), Addrs: asked.GetAddrs(), Loaded: asked.GetLoaded()}
-	img, err := in.x.cfg.Images.Ensure(ctx, asked.GetReference(), from, start.GetDebug().GetRegistryAuth(),
+	debugImage, cmd := start.GetDebug().GetImage(), start.GetDebug().GetCommand()
+	from := images.Source{Digest: digest.Digest(debugImage.GetDigest()), Addrs: debugImage.GetAddrs(), Loaded: debugImage.GetLoaded()}
+	img, err := in.x.cfg.Images.Ensure(ctx, debugImage.GetReference(), from, start.GetDebug().GetRegistryAuth(),
 		func(p images.Progress) { progress(describe(p)) })
 	if err != nil {
 		return nil, err
@@ -46,7 +46,7 @@ func (in inside) debug(ctx context.Context, sessionID string, start *insidepb.St
 	d := debugContainer{x: in.x, image: img, target: target, size: start.GetSize(), task: &clusterpb.Task{Id: id, Spec: &clusterpb.TaskSpec{
 		Hostname: target.Spec.Hostname,
 		Containers: []*clusterpb.ContainerSpec{{
-			Image: asked.GetReference(), Command: cmd.GetArgs(), Env: cmd.GetEnv(), User: cmd.GetUser(), Dir: cmd.GetDir(),
+			Image: debugImage.GetReference(), Command: cmd.GetArgs(), Env: cmd.GetEnv(), User: cmd.GetUser(), Dir: cmd.GetDir(),
 			Tty: cmd.GetTty(), Privileged: cmd.GetPrivileged(),
 			StopSignal: "SIGHUP",               // an interactive shell ignores SIGTERM
 			CapAdd:     []string{"SYS_PTRACE"}, // for debuggers, and for the target's files at /proc/1/root

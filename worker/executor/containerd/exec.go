@@ -26,15 +26,15 @@ const maxOutput = 4096
 // started.
 func (x *Executor) Exec(ctx context.Context, taskID string, argv []string) (int32, string, error) {
 	ctx = x.inNamespace(ctx)
-	ended := make(chan outcome, 1)
-	go func() { ended <- runCheck(ctx, x, taskID, argv) }()
+	done := make(chan outcome, 1)
+	go func() { done <- runCheck(ctx, x, taskID, argv) }()
 	select {
-	case o := <-ended:
+	case o := <-done:
 		return o.code, o.output, o.err
 	case <-ctx.Done():
 	}
 	select {
-	case o := <-ended:
+	case o := <-done:
 		return o.code, o.output, o.err
 	case <-time.After(endTimeout):
 		return -1, "", context.Cause(ctx)
@@ -65,9 +65,9 @@ func runCheck(ctx context.Context, x *Executor, taskID string, argv []string) ou
 		return failed(fmt.Errorf("find the process: %w", err))
 	}
 	out := &boundedBuffer{}
-	whole, cancel := detachedContext(ctx)
+	detached, cancel := detachedContext(ctx)
 	defer cancel()
-	p, err := task.Exec(whole, id.New(), spec,
+	p, err := task.Exec(detached, id.New(), spec,
 		cio.NewCreator(cio.WithStreams(nil, out, out), cio.WithFIFODir(execDir(x.cfg.RunDir, taskID))))
 	if err != nil {
 		return failed(fmt.Errorf("create process: %w", shortenError(err)))
@@ -139,9 +139,9 @@ func startAndWait(ctx context.Context, p client.Process) (int32, error) {
 	if ctx.Err() != nil {
 		return -1, context.Cause(ctx)
 	}
-	whole, cancel := detachedContext(ctx)
+	detached, cancel := detachedContext(ctx)
 	defer cancel()
-	if err := p.Start(whole); err != nil {
+	if err := p.Start(detached); err != nil {
 		return -1, fmt.Errorf("start process: %w", shortenError(err))
 	}
 	select {
@@ -213,8 +213,8 @@ type boundedBuffer struct {
 func (b *boundedBuffer) Write(p []byte) (int, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	room := maxOutput - len(b.buf)
-	b.buf = append(b.buf, p[:min(room, len(p))]...)
+	remaining := maxOutput - len(b.buf)
+	b.buf = append(b.buf, p[:min(remaining, len(p))]...)
 	return len(p), nil
 }
 

@@ -16,11 +16,11 @@ type earlyDeadlineProcess struct{ client.Process }
 func (earlyDeadlineProcess) Start(context.Context) error { return nil }
 
 func (earlyDeadlineProcess) Wait(ctx context.Context) (<-chan client.ExitStatus, error) {
-	ended := make(chan client.ExitStatus, 1)
+	done := make(chan client.ExitStatus, 1)
 	if _, bound := ctx.Deadline(); bound {
-		ended <- *client.NewExitStatus(client.UnknownExitStatus, time.Time{}, context.DeadlineExceeded)
+		done <- *client.NewExitStatus(client.UnknownExitStatus, time.Time{}, context.DeadlineExceeded)
 	}
-	return ended, nil
+	return done, nil
 }
 
 // TestWaitTimeoutIsNotAnExit checks that a timed-out wait is not mistaken for a process exit.

@@ -66,8 +66,8 @@ func inspectHost() host {
 // CAP_SYS_RESOURCE cannot raise its hard limit.
 func openFiles() uint64 {
 	var own unix.Rlimit
-	held, err := cap.Current()
-	if err != nil || slices.Contains(held, "CAP_SYS_RESOURCE") || unix.Getrlimit(unix.RLIMIT_NOFILE, &own) != nil {
+	caps, err := cap.Current()
+	if err != nil || slices.Contains(caps, "CAP_SYS_RESOURCE") || unix.Getrlimit(unix.RLIMIT_NOFILE, &own) != nil {
 		return defaultFiles
 	}
 	return min(defaultFiles, own.Max)

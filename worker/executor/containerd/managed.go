@@ -164,7 +164,12 @@ func (m *Managed) ShimSocket(taskID string) string {
 	return filepath.Join(m.shimSockets(), hex.EncodeToString(key[:]))
 }
 
+// shimConfig also sets the environment of the shim's launcher and of runc. Those processes exit within milliseconds, so
+// garbage collection and more threads only cost CPU time. The shim itself overrides both settings.
 func (m *Managed) shimConfig() string {
-	dir := m.shimSockets()
-	return fmt.Sprintf("\n[plugins.\"io.containerd.shim.v1.manager\"]\nsocket_dir = %q\n", dir)
+	return fmt.Sprintf(`
+[plugins."io.containerd.shim.v1.manager"]
+socket_dir = %q
+env = ["GOGC=400", "GOMAXPROCS=1"]
+`, m.shimSockets())
 }

@@ -67,7 +67,7 @@ func TestMounts(t *testing.T) {
 // testSeenMounts checks that a task sees each of its mounts.
 func testSeenMounts(t *testing.T, n *node) {
 	t.Helper()
-	host, made := hostFile(t, "x", "of the node\n"), filepath.Join(t.TempDir(), "a", "b")
+	host, created := hostFile(t, "x", "of the node\n"), filepath.Join(t.TempDir(), "a", "b")
 	tests := map[string]struct {
 		mounts       []*clusterpb.Mount
 		script, want string
@@ -76,7 +76,7 @@ func testSeenMounts(t *testing.T, n *node) {
 			[]*clusterpb.Mount{readOnly(bindAt("/ro", &clusterpb.BindMount{Source: host})), bindAt("/rw/in", &clusterpb.BindMount{Source: host})},
 			"cat /ro/x; echo y > /ro/y; echo y > /rw/in/y && cat /ro/y", "of the node\n/bin/sh: can't create /ro/y: Read-only file system\ny\n",
 		},
-		"of the node, made": {[]*clusterpb.Mount{bindAt("/made", &clusterpb.BindMount{Source: made, CreateSource: true})}, "stat -c %a /made", "755\n"},
+		"of the node, made": {[]*clusterpb.Mount{bindAt("/made", &clusterpb.BindMount{Source: created, CreateSource: true})}, "stat -c %a /made", "755\n"},
 		"a file":            {[]*clusterpb.Mount{bindAt("/etc/x", &clusterpb.BindMount{Source: host + "/x"})}, "cat /etc/x", "of the node\n"},
 		"in memory": {
 			[]*clusterpb.Mount{{Target: "/fast", Source: &clusterpb.Mount_Tmpfs{Tmpfs: &clusterpb.TmpfsMount{SizeBytes: 1 << 20, Mode: 0o1750}}}},
@@ -173,15 +173,15 @@ func testMountsInsideReadOnlyMounts(t *testing.T, n *node) {
 // /root and /tmp belong to root and have the mode 1777.
 func testForeignDirectoryKeepsItsOwner(t *testing.T, n *node) {
 	t.Helper()
-	whole, parent := t.TempDir(), t.TempDir()
-	for _, dir := range []string{whole, parent + "/part"} {
+	full, parent := t.TempDir(), t.TempDir()
+	for _, dir := range []string{full, parent + "/part"} {
 		if err := errors.Join(os.MkdirAll(dir, 0o700), os.Chown(dir, 1000, 1000), os.Chmod(dir, 0o775)); err != nil {
 			t.Fatal(err)
 		}
 	}
 	part := volumeAt("/root", "foreign-part", "none", parent, "bind")
 	part.GetVolume().Subpath = "part"
-	one := task(box, "stat -c '%u:%g %a' /tmp /root", withMounts(volumeAt("/tmp", "foreign", "none", whole, "bind"), part))
+	one := task(box, "stat -c '%u:%g %a' /tmp /root", withMounts(volumeAt("/tmp", "foreign", "none", full, "bind"), part))
 	if got := n.output(t, one); got != "1000:1000 775\n1000:1000 775\n" {
 		t.Errorf("owners and modes: %q", got)
 	}
@@ -238,8 +238,8 @@ func testReadOnlyUse(t *testing.T, n *node) {
 	t.Helper()
 	for _, m := range []*clusterpb.Mount{readOnly(volumeAt("/bin", "copied")), volumeAt("/bin", "copied")} {
 		n.output(t, task(box, "echo", withMounts(m)))
-		held, err := volumes.New(filepath.Join(n.dir, "state", "volumes")).Held()
-		if got := volume.On(&clusterpb.Node{Volumes: held}, "copied"); err != nil || got == nil || volume.Unwritten(got) != m.GetReadOnly() {
+		stored, err := volumes.New(filepath.Join(n.dir, "state", "volumes")).Held()
+		if got := volume.On(&clusterpb.Node{Volumes: stored}, "copied"); err != nil || got == nil || volume.Unwritten(got) != m.GetReadOnly() {
 			t.Errorf("after a mount with readonly=%v: %v, %v", m.GetReadOnly(), got, err)
 		}
 	}

@@ -33,7 +33,7 @@ func TestOddImages(t *testing.T) {
 	}
 	tests := map[string]struct {
 		change  func(*v1.Config)
-		refused string // empty if the image runs
+		wantErr string // empty if the image runs
 	}{
 		"volume at the dev directory":        {declares("/dev"), `volume "/dev" of the image: /dev is reserved`},
 		"volumes below the dev directory":    {declares("/dev/data", "/dev/shm"), ""},
@@ -71,9 +71,9 @@ func TestOddImages(t *testing.T) {
 			one := task(box, "")
 			one.GetSpec().GetContainers()[0].Command, one.GetSpec().GetContainers()[0].Args = nil, nil
 			err := n.Prepare(t.Context(), executor.Request{Task: one}, func(string) {})
-			if tt.refused != "" {
-				if !errdefs.IsInvalidArgument(err) || !strings.Contains(err.Error(), tt.refused) || len(err.Error()) > 400 {
-					t.Errorf("Prepare = %v, want %q", err, tt.refused)
+			if tt.wantErr != "" {
+				if !errdefs.IsInvalidArgument(err) || !strings.Contains(err.Error(), tt.wantErr) || len(err.Error()) > 400 {
+					t.Errorf("Prepare = %v, want %q", err, tt.wantErr)
 				}
 				return
 			}

@@ -65,12 +65,12 @@ func (n *node) awaitNewContainerd(t *testing.T, first int) {
 func TestTasksThatContainerdLost(t *testing.T) {
 	n := startNode(t)
 	n.busybox(t, box)
-	polite := task(box, "trap 'echo bye; exit 5' TERM; echo up; while :; do sleep 0.1; done")
+	graceful := task(box, "trap 'echo bye; exit 5' TERM; echo up; while :; do sleep 0.1; done")
 	released, again := task(box, "echo up; sleep 1000"), task(box, "echo up; exec sleep 1000", func(s *clusterpb.TaskSpec) {
 		s.Pid = clusterpb.NamespaceMode_NAMESPACE_MODE_HOST // must be found in the host PID namespace
 	})
 	pids := make(map[*clusterpb.Task]int)
-	for _, one := range []*clusterpb.Task{polite, released, again} {
+	for _, one := range []*clusterpb.Task{graceful, released, again} {
 		if err := n.Prepare(t.Context(), executor.Request{Task: one}, func(string) {}); err != nil {
 			t.Fatal(err)
 		}
@@ -81,10 +81,10 @@ func TestTasksThatContainerdLost(t *testing.T) {
 		pids[one] = int(status.GetPid())
 		n.awaitLine(t, one.GetId(), "up\n")
 	}
-	ended := make(chan string, 1)
-	go func() { // supervise containerd, as the daemon does
-		exit, err := n.Wait(t.Context(), polite.GetId())
-		ended <- fmt.Sprint(exit.Code, err)
+	done := make(chan string, 1)
+	go func() { // wait for the exit, as the daemon does
+		exit, err := n.Wait(t.Context(), graceful.GetId())
+		done <- fmt.Sprint(exit.Code, err)
 	}()
 	if err := containerd.Lost(t.Context(), n.Executor, 0); err != nil {
 		t.Errorf("Lost = %v, want nil", err)
@@ -94,26 +94,26 @@ func TestTasksThatContainerdLost(t *testing.T) {
 		t.Errorf("Lost = %v, want 3 lost containers", err)
 	}
 	select {
-	case how := <-ended:
-		t.Fatalf("the task was abandoned: %s", how)
+	case result := <-done:
+		t.Fatalf("the task was abandoned: %s", result)
 	default:
 	}
 	n.open(t) // simulate a daemon restart
 	later := make(chan string, 1)
 	go func() {
-		exit, err := n.Wait(t.Context(), polite.GetId())
+		exit, err := n.Wait(t.Context(), graceful.GetId())
 		later <- fmt.Sprint(exit.Code, err)
 	}()
-	if pid := pids[polite]; !alive(pid) {
+	if pid := pids[graceful]; !alive(pid) {
 		t.Errorf("process %d of the task is gone", pid)
 	}
-	time.AfterFunc(300*time.Millisecond, func() { n.stop(t, polite) })
-	for _, c := range []chan string{ended, later} {
-		if how := <-c; how != "5 <nil>" && !strings.Contains(how, "not found") { // "not found" on kernels before 6.15
-			t.Errorf("the task exited with %s, want 5", how)
+	time.AfterFunc(300*time.Millisecond, func() { n.stop(t, graceful) })
+	for _, c := range []chan string{done, later} {
+		if result := <-c; result != "5 <nil>" && !strings.Contains(result, "not found") { // "not found" on kernels before 6.15
+			t.Errorf("the task exited with %s, want 5", result)
 		}
 	}
-	if got := n.logs(t, polite.GetId()); got != "up\nbye\n" {
+	if got := n.logs(t, graceful.GetId()); got != "up\nbye\n" {
 		t.Errorf("it printed %q", got)
 	}
 

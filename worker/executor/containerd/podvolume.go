@@ -58,7 +58,7 @@ func podVolume(taskDir, name string) (string, error) {
 
 // mountMemory mounts a tmpfs on a pod volume, unless it has one. A size of 0 selects half of the node's memory.
 func mountMemory(dir string, size int64) error {
-	if there, err := mountinfo.Mounted(dir); there || err != nil {
+	if mounted, err := mountinfo.Mounted(dir); mounted || err != nil {
 		return err
 	}
 	options := "mode=0777"

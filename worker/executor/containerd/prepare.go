@@ -91,7 +91,7 @@ func (x *Executor) ensureImage(ctx context.Context, r executor.Request, written 
 	from := source(r.Sources, name)
 	from.Pull = pod.Main(r.Task.GetSpec()).GetPull()
 	// If the spec's author chose the digest, drop the tag, because nothing has verified that the tag refers to that
-	// digest. A pull would move the tag to the pulled content, and other services rely on that tag.
+	// digest. Otherwise a pull would move the tag to the pulled content, and other services rely on that tag.
 	if ref, err := image.Parse(written); err == nil && ref.IsPinned() {
 		name = ref.Exact()
 	}
@@ -130,21 +130,21 @@ func (x *Executor) create(ctx context.Context, t *clusterpb.Task, node template.
 	if err := x.snapshot(ctx, t.GetId(), img.ChainID, users.SnapshotOpts()); err != nil {
 		return err
 	}
-	runs, err := x.spec(ctx, t, node, img, netns, mounts)
+	ociSpec, err := x.spec(ctx, t, node, img, netns, mounts)
 	if err != nil {
 		return err
 	}
-	users.Apply(runs, unmapped(mounts))
-	if err := users.Check(runs); err != nil {
+	users.Apply(ociSpec, unmapped(mounts))
+	if err := users.Check(ociSpec); err != nil {
 		return err
 	}
-	if err := x.cfg.Devices.Inject(ctx, runs, t); err != nil {
+	if err := x.cfg.Devices.Inject(ctx, ociSpec, t); err != nil {
 		return err
 	}
-	if err := apparmor.Ensure(runs.Process.ApparmorProfile); err != nil { // a failure here rejects the task
+	if err := apparmor.Ensure(ociSpec.Process.ApparmorProfile); err != nil { // a failure here rejects the task
 		return err
 	}
-	raw, err := typeurl.MarshalAny(runs)
+	raw, err := typeurl.MarshalAny(ociSpec)
 	if err != nil {
 		return fmt.Errorf("encode OCI spec: %w", err)
 	}
@@ -153,7 +153,7 @@ func (x *Executor) create(ctx context.Context, t *clusterpb.Task, node template.
 		return err
 	}
 	labels := x.labels(t, img)
-	err = x.cfg.Logs.Add(logship.Container{Task: t, Node: node, ImageDigest: img.Digest.String(), Labels: labels, Env: publicEnv(t, img, runs)})
+	err = x.cfg.Logs.Add(logship.Container{Task: t, Node: node, ImageDigest: img.Digest.String(), Labels: labels, Env: publicEnv(t, img, ociSpec)})
 	if err != nil {
 		return err
 	}
@@ -178,11 +178,11 @@ func (x *Executor) create(ctx context.Context, t *clusterpb.Task, node template.
 
 // publicEnv returns the variables that a log driver may attach to log lines. They exclude the values from environment
 // files.
-func publicEnv(t *clusterpb.Task, img *images.Image, runs *specs.Spec) []string {
+func publicEnv(t *clusterpb.Task, img *images.Image, ociSpec *specs.Spec) []string {
 	if c := pod.Main(t.GetSpec()); slices.ContainsFunc(c.GetFiles(), (*clusterpb.FileReference).GetEnv) {
-		return runconfig.Environment(c, img.Config.Env, runs.Hostname)
+		return runconfig.Environment(c, img.Config.Env, ociSpec.Hostname)
 	}
-	return runs.Process.Env
+	return ociSpec.Process.Env
 }
 
 // gcRootOpt protects a snapshot from garbage collection until it is removed.
@@ -201,7 +201,7 @@ func (x *Executor) snapshot(ctx context.Context, key, parent string, opts []snap
 	return nil
 }
 
-func (x *Executor) spec(ctx context.Context, t *clusterpb.Task, node template.Node, img *images.Image, netns string, held []resolvedMount) (*specs.Spec, error) {
+func (x *Executor) spec(ctx context.Context, t *clusterpb.Task, node template.Node, img *images.Image, netns string, resolved []resolvedMount) (*specs.Spec, error) {
 	t, err := runconfig.WithMachineHostname(t)
 	if err != nil {
 		return nil, err
@@ -210,13 +210,13 @@ func (x *Executor) spec(ctx context.Context, t *clusterpb.Task, node template.No
 	if err != nil {
 		return nil, err
 	}
-	if held, err = withImageVolumes(ctx, x, t.GetId(), held, img); err != nil {
+	if resolved, err = withImageVolumes(ctx, x, t.GetId(), resolved, img); err != nil {
 		return nil, err
 	}
-	if err := shareVolumes(ctx, x.cfg.Volumes, t.GetSpec(), held); err != nil {
+	if err := shareVolumes(ctx, x.cfg.Volumes, t.GetSpec(), resolved); err != nil {
 		return nil, err
 	}
-	mounts, err := mountsOf(held, x.host, x.cfg.StateDir)
+	mounts, err := mountsOf(resolved, x.host, x.cfg.StateDir)
 	if err != nil {
 		return nil, err
 	}
@@ -238,14 +238,14 @@ func (x *Executor) spec(ctx context.Context, t *clusterpb.Task, node template.No
 	if t, err = runconfig.WithVariables(t, env); err != nil {
 		return nil, err
 	}
-	runs, err := specInputs{
+	ociSpec, err := specInputs{
 		task: t, image: img, host: x.host, user: user, netns: netns, cgroup: nextParent(x, t.GetId()),
 		files: slices.Concat(etc, secrets), mounts: mounts, init: x.cfg.Init,
 	}.spec(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return runs, createMountPoints(x.cfg.Volumes, held, runs.Mounts)
+	return ociSpec, createMountPoints(x.cfg.Volumes, resolved, ociSpec.Mounts)
 }
 
 // labels merges the image's, the spec's and muster's labels; later ones win. It drops labels that

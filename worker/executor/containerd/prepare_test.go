@@ -31,14 +31,14 @@ func (a *recordingImages) Ensure(_ context.Context, name string, source images.S
 func TestPinnedSpecCannotMoveTag(t *testing.T) {
 	at := "@sha256:" + strings.Repeat("a", 64)
 	for written, want := range map[string]string{"agent:1": "agent:1" + at, "agent:1" + at: "docker.io/library/agent" + at} {
-		asked := new(recordingImages)
+		recorder := new(recordingImages)
 		r := executor.Request{
 			Task:    &clusterpb.Task{Images: []*clusterpb.ResolvedImage{{Image: written, Pinned: "agent:1" + at}}},
 			Sources: []*dispatchpb.ImageSource{{Image: "agent:1" + at, Addrs: []string{"n2:2377"}}},
 		}
-		x := &Executor{cfg: Config{Images: asked}}
-		if _, err := x.ensureImage(t.Context(), r, written, nil); err != nil || asked.name != want || len(asked.source.Addrs) != 1 {
-			t.Errorf("%s is fetched as %s from %v (%v), want %s from the node that has it", written, asked.name, asked.source.Addrs, err, want)
+		x := &Executor{cfg: Config{Images: recorder}}
+		if _, err := x.ensureImage(t.Context(), r, written, nil); err != nil || recorder.name != want || len(recorder.source.Addrs) != 1 {
+			t.Errorf("%s is fetched as %s from %v (%v), want %s from the node that has it", written, recorder.name, recorder.source.Addrs, err, want)
 		}
 	}
 }
@@ -56,12 +56,12 @@ func TestLoginGoesToItsRegistryOnly(t *testing.T) {
 		{"data", "", false},
 		{"data", credential.HubAddress, true},
 	} {
-		asked := new(recordingImages)
+		recorder := new(recordingImages)
 		auth := credential.Login{Username: "u", Password: "p", ServerAddress: tt.server}.Header()
 		task := &clusterpb.Task{Spec: &clusterpb.TaskSpec{Containers: []*clusterpb.ContainerSpec{{Image: "example.com/app", RegistryAuth: auth}}}}
-		x := &Executor{cfg: Config{Images: asked}}
-		if _, err := x.ensureImage(t.Context(), executor.Request{Task: task}, tt.image, nil); err != nil || (asked.auth == auth) != tt.want {
-			t.Errorf("%s with a login of %q: sent = %t (%v), want %t", tt.image, tt.server, asked.auth != "", err, tt.want)
+		x := &Executor{cfg: Config{Images: recorder}}
+		if _, err := x.ensureImage(t.Context(), executor.Request{Task: task}, tt.image, nil); err != nil || (recorder.auth == auth) != tt.want {
+			t.Errorf("%s with a login of %q: sent = %t (%v), want %t", tt.image, tt.server, recorder.auth != "", err, tt.want)
 		}
 	}
 }

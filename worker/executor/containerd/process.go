@@ -50,15 +50,15 @@ const maxArgsAndEnv = 6 << 20
 func checkProcessStrings(p *specs.Process) error {
 	all := 0
 	for _, of := range []struct {
-		what  string
+		field string
 		words []string
 	}{{"argument", p.Args}, {"environment variable", p.Env}, {"working directory", []string{p.Cwd}}} {
 		for i, w := range of.words {
 			if strings.Contains(w, "\x00") {
-				return fmt.Errorf("%s %d of the process has a NUL character: %w", of.what, i+1, errdefs.ErrInvalidArgument)
+				return fmt.Errorf("%s %d of the process has a NUL character: %w", of.field, i+1, errdefs.ErrInvalidArgument)
 			}
 			if len(w) > text.MaxWord {
-				return fmt.Errorf("%s %d of the process has %d bytes, at most %d are allowed: %w", of.what, i+1, len(w), text.MaxWord, errdefs.ErrInvalidArgument)
+				return fmt.Errorf("%s %d of the process has %d bytes, at most %d are allowed: %w", of.field, i+1, len(w), text.MaxWord, errdefs.ErrInvalidArgument)
 			}
 			all += len(w) + 1
 		}

@@ -102,10 +102,10 @@ func deleteProcess(ctx context.Context, x *Executor, taskID string) error {
 	}
 	// Do not let ctx cancel the delete. containerd drops its record of a task before the shim has exited. If a daemon
 	// shutdown canceled the delete at that point, an untracked shim would leak.
-	whole, cancel := context.WithTimeout(context.WithoutCancel(ctx), deleteTimeout)
+	detached, cancel := context.WithTimeout(context.WithoutCancel(ctx), deleteTimeout)
 	defer cancel()
-	err = withRetry(whole, func() error {
-		_, err := x.tasks().Delete(whole, &tasks.DeleteTaskRequest{ContainerID: taskID})
+	err = withRetry(detached, func() error {
+		_, err := x.tasks().Delete(detached, &tasks.DeleteTaskRequest{ContainerID: taskID})
 		return err
 	})
 	if err != nil && !errdefs.IsNotFound(err) {
@@ -115,13 +115,13 @@ func deleteProcess(ctx context.Context, x *Executor, taskID string) error {
 }
 
 // mayBeRunning reports whether the task's process may still be running.
-func (x *Executor) mayBeRunning(ctx context.Context, taskID string) (lives bool, err error) {
+func (x *Executor) mayBeRunning(ctx context.Context, taskID string) (alive bool, err error) {
 	err = withRetry(ctx, func() error {
 		p, err := x.process(ctx, taskID)
-		lives = err == nil && !stopped(p)
+		alive = err == nil && !stopped(p)
 		return err
 	})
-	return lives, err
+	return alive, err
 }
 
 // Remove implements executor.Executor.

@@ -186,9 +186,9 @@ func TestMergeMounts(t *testing.T) {
 func TestLabelsOfContainers(t *testing.T) {
 	img := new(images.Image)
 	img.Config.Labels = map[string]string{"a": "image", "b": "image"}
-	asked := map[string]string{"b": "spec", serviceLabel: "forged", "containerd.io/gc.root": "x"}
+	requested := map[string]string{"b": "spec", serviceLabel: "forged", "containerd.io/gc.root": "x"}
 	got := new(Executor).labels(&clusterpb.Task{
-		ServiceName: "web", Spec: &clusterpb.TaskSpec{Containers: []*clusterpb.ContainerSpec{{Labels: asked}}},
+		ServiceName: "web", Spec: &clusterpb.TaskSpec{Containers: []*clusterpb.ContainerSpec{{Labels: requested}}},
 	}, img)
 	for key, want := range map[string]string{"a": "image", "b": "spec", serviceLabel: "web", "containerd.io/gc.root": ""} {
 		if got[key] != want {

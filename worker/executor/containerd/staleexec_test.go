@@ -35,7 +35,7 @@ func TestStaleHealthChecksAreCleanedUp(t *testing.T) {
 	pipes := filepath.Join(n.dir, "run", "exec", one.GetId())
 	running := n.crashedCheck(ctx, t, one.GetId(), pipes, "sleep 996 | cat")
 	ended := n.crashedCheck(ctx, t, one.GetId(), pipes, "exit 3")
-	made := n.crashedCheck(ctx, t, one.GetId(), pipes, "sleep 997")
+	created := n.crashedCheck(ctx, t, one.GetId(), pipes, "sleep 997")
 	for _, p := range []client.Process{running, ended} {
 		if err := p.Start(ctx); err != nil {
 			t.Fatal(err)
@@ -63,10 +63,10 @@ func TestStaleHealthChecksAreCleanedUp(t *testing.T) {
 		entries, err := os.ReadDir(pipes)
 		return err == nil && len(entries) == 0
 	})
-	for what, p := range map[string]client.Process{"running": running, "ended": ended, "made": made} {
+	for name, p := range map[string]client.Process{"running": running, "ended": ended, "made": created} {
 		_, err := n.client.TaskService().Get(ctx, &tasks.GetRequest{ContainerID: one.GetId(), ExecID: p.ID()})
 		if !errdefs.IsNotFound(errgrpc.ToNative(err)) {
-			t.Errorf("containerd still has the %s exec: %v", what, err)
+			t.Errorf("containerd still has the %s exec: %v", name, err)
 		}
 	}
 	code, output, err := n.Exec(t.Context(), one.GetId(), []string{"echo", "well"})
@@ -97,9 +97,9 @@ func TestHealthCheckTimeoutLeavesNoProcess(t *testing.T) {
 	})
 }
 
-// TestHealthCheckTimeoutOnBusyHost checks that a health check that is slow to start is canceled in
-// time and leaves no process running.
-func TestHealthCheckTimeoutOnBusyHost(t *testing.T) {
+// startNodeReplacing starts a node on which a shell script replaces one command of runc. $runc is the real program.
+func startNodeReplacing(t *testing.T, command, replacement string) *node {
+	t.Helper()
 	real := needs.Runtime(t)
 	bin := t.TempDir()
 	for _, name := range []string{"containerd", "containerd-shim-runc-v2"} {
@@ -107,12 +107,31 @@ func TestHealthCheckTimeoutOnBusyHost(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	slow := fmt.Sprintf("#!/bin/sh\ncase \" $* \" in\n*\" exec \"*) %[1]s \"$@\"; e=$?; sleep 7; exit $e;;\nesac\nexec %[1]s \"$@\"\n",
-		filepath.Join(real, "runc"))
-	if err := os.WriteFile(filepath.Join(bin, "runc"), []byte(slow), 0o755); err != nil {
+	script := fmt.Sprintf("#!/bin/sh\nrunc=%s\ncase \" $* \" in\n*\" %s \"*) %s;;\nesac\nexec $runc \"$@\"\n", filepath.Join(real, "runc"), command, replacement)
+	if err := os.WriteFile(filepath.Join(bin, "runc"), []byte(script), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	n := startNodeOf(t, bin)
+	return startNodeOf(t, bin)
+}
+
+func TestStopSignalNeedsNoRunc(t *testing.T) {
+	n := startNodeReplacing(t, "kill", `case "$*" in *" 9") ;; *) exit 1;; esac`)
+	n.busybox(t, box)
+	one := task(box, "trap 'exit 7' TERM; echo up; sleep 1000 & wait")
+	n.run(t, one)
+	n.awaitLine(t, one.GetId(), "up\n")
+	if err := n.Signal(t.Context(), one); err != nil {
+		t.Fatal(err)
+	}
+	if exit, err := n.Wait(t.Context(), one.GetId()); err != nil || exit.Code != 7 {
+		t.Errorf("exit = %+v, %v, want code 7", exit, err)
+	}
+}
+
+// TestHealthCheckTimeoutOnBusyHost checks that a health check that is slow to start is canceled in
+// time and leaves no process running.
+func TestHealthCheckTimeoutOnBusyHost(t *testing.T) {
+	n := startNodeReplacing(t, "exec", `$runc "$@"; e=$?; sleep 7; exit $e`)
 	n.busybox(t, box)
 	one := task(box, "echo up; exec sleep 1000")
 	n.run(t, one)
@@ -163,12 +182,12 @@ func (n *node) crashedCheck(ctx context.Context, t *testing.T, taskID, pipes, sc
 }
 
 // eventually waits for cond, at most twenty seconds.
-func eventually(t *testing.T, what string, cond func() bool) {
+func eventually(t *testing.T, desc string, cond func() bool) {
 	t.Helper()
 	deadline := time.Now().Add(20 * time.Second)
 	for !cond() {
 		if time.Now().After(deadline) {
-			t.Fatalf("waited twenty seconds for %s", what)
+			t.Fatalf("waited twenty seconds for %s", desc)
 		}
 		time.Sleep(20 * time.Millisecond)
 	}

@@ -172,11 +172,11 @@ func (s *Standalone) Load(ctx context.Context, c Container) (pid uint32, err err
 	s.mu.Lock()
 	delete(s.missed, id) // the exit of an earlier run
 	s.mu.Unlock()
-	runs, err := s.spec(ctx, c)
+	ociSpec, err := s.spec(ctx, c)
 	if err != nil {
 		return 0, err
 	}
-	if err := storeSpec(ctx, s, c, runs); err != nil {
+	if err := storeSpec(ctx, s, c, ociSpec); err != nil {
 		return 0, fmt.Errorf("store OCI spec: %w", err)
 	}
 	release, err := x.acquire(ctx)
@@ -198,8 +198,8 @@ func (s *Standalone) Load(ctx context.Context, c Container) (pid uint32, err err
 }
 
 // storeSpec stores the spec of a run. It recreates the containerd record if an earlier release has removed it.
-func storeSpec(ctx context.Context, s *Standalone, c Container, runs *specs.Spec) error {
-	raw, err := typeurl.MarshalAny(runs)
+func storeSpec(ctx context.Context, s *Standalone, c Container, ociSpec *specs.Spec) error {
+	raw, err := typeurl.MarshalAny(ociSpec)
 	if err != nil {
 		return err
 	}

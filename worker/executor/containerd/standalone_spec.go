@@ -43,25 +43,25 @@ func (s *Standalone) spec(ctx context.Context, c Container) (_ *specs.Spec, err 
 	if pod.Main(c.Task.GetSpec()).GetReadOnly() {
 		access = "ro"
 	}
-	runs, err := specInputs{
+	ociSpec, err := specInputs{
 		task: c.Task, image: c.Image, host: x.host, user: user, netns: c.Netns, cgroup: nextParent(x, id),
 		files: etcMounts(x.taskDir(owner), access), mounts: mounts, init: x.cfg.Init, annotations: c.Runtime.GetAnnotations(),
 	}.spec(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if err := createMountPoints(x.cfg.Volumes, resolved, runs.Mounts); err != nil {
+	if err := createMountPoints(x.cfg.Volumes, resolved, ociSpec.Mounts); err != nil {
 		return nil, err
 	}
-	applyRuntime(runs, c)
-	applyMountOptions(runs.Mounts, c.Runtime)
-	if err := applyLimits(runs.Linux.Resources, c); err != nil {
+	applyRuntime(ociSpec, c)
+	applyMountOptions(ociSpec.Mounts, c.Runtime)
+	if err := applyLimits(ociSpec.Linux.Resources, c); err != nil {
 		return nil, err
 	}
-	if err := joinPeers(runs, c, x.taskDir(id)); err != nil {
+	if err := joinPeers(ociSpec, c, x.taskDir(id)); err != nil {
 		return nil, err
 	}
-	return runs, x.cfg.Devices.Inject(ctx, runs, c.Task)
+	return ociSpec, x.cfg.Devices.Inject(ctx, ociSpec, c.Task)
 }
 
 // user resolves a container's user. It uses the cached result for the image, unless the container has changed
@@ -166,14 +166,14 @@ func applyLimits(l *specs.LinuxResources, c Container) error {
 
 // updatedLimits returns the resource limits for an update. runc keeps any limit that an update omits, so an unset PID
 // limit or CPU quota is sent as -1 (unlimited).
-func updatedLimits(ctx context.Context, c Container, machine confinement.Machine) (*specs.LinuxResources, error) {
+func updatedLimits(ctx context.Context, c Container, hostInfo confinement.Machine) (*specs.LinuxResources, error) {
 	t := c.Task.GetSpec()
-	runs := &specs.Spec{Process: &specs.Process{}, Linux: &specs.Linux{Resources: &specs.LinuxResources{}}}
+	ociSpec := &specs.Spec{Process: &specs.Process{}, Linux: &specs.Linux{Resources: &specs.LinuxResources{}}}
 	only := &clusterpb.TaskSpec{Containers: []*clusterpb.ContainerSpec{{}}, Limits: t.GetLimits(), Reservations: t.GetReservations()}
-	if err := confinement.Apply(ctx, runs, only, machine); err != nil {
+	if err := confinement.Apply(ctx, ociSpec, only, hostInfo); err != nil {
 		return nil, err
 	}
-	l := runs.Linux.Resources
+	l := ociSpec.Linux.Resources
 	l.Devices, l.Pids = nil, cmp.Or(l.Pids, &specs.LinuxPids{Limit: new(int64(-1))})
 	l.CPU.Quota = cmp.Or(l.CPU.Quota, new(int64(-1)))
 	return l, applyLimits(l, c)

@@ -156,7 +156,24 @@ func (x *Executor) Signal(ctx context.Context, t *clusterpb.Task) error {
 			x.cfg.Log.WarnContext(ctx, "stopping with SIGTERM: the image's stop signal is invalid", "task", t.GetId(), "signal", name)
 		}
 	}
+	// For SIGKILL, runc also kills the other processes of a container that has no PID namespace.
+	if sig != syscall.SIGKILL && signalDirectly(ctx, x, t.GetId(), sig) {
+		return nil
+	}
 	return x.kill(ctx, t.GetId(), sig)
+}
+
+// signalDirectly signals a running process through a pidfd, which saves a run of runc. It reports whether it did.
+func signalDirectly(ctx context.Context, x *Executor, id string, sig syscall.Signal) bool {
+	before, err := x.process(ctx, id)
+	if err != nil {
+		return false
+	}
+	process := newExitWatcher(before.GetPid())
+	defer process.close()
+	// If the container is still running now, then its PID cannot have been reused before the pidfd was opened.
+	after, err := x.process(ctx, id)
+	return err == nil && after.GetStatus() == taskpb.Status_RUNNING && unix.PidfdSendSignal(process.fd, sig, nil, 0) == nil
 }
 
 // Kill implements executor.Executor.

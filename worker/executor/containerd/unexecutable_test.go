@@ -40,10 +40,10 @@ func TestUnexecutable(t *testing.T) {
 		"names no interpreter":                 {"#!\n", `exec "/x": exec format error: its first line specifies no interpreter`},
 		"exits with 255":                       {"#!/bin/sh\nexit 255\n", ""},
 	}
-	for what, tt := range tests {
-		t.Run(what, func(t *testing.T) {
+	for desc, tt := range tests {
+		t.Run(desc, func(t *testing.T) {
 			files := map[string]string{"x": tt.script, "y": string(foreign)}
-			switch what {
+			switch desc {
 			case "for another machine":
 				files["x"] = string(foreign)
 			case "its loader is missing":

@@ -73,7 +73,7 @@ const notExecuted = 255
 
 // unexecutable returns the reason why a task's binary cannot be executed, or "" if nothing is wrong with
 // it. It is called for a task that exited with the code notExecuted.
-func unexecutable(ctx context.Context, x *Executor, taskID string) (why string) {
+func unexecutable(ctx context.Context, x *Executor, taskID string) (reason string) {
 	spec, err := storedSpec(ctx, x, taskID)
 	if err != nil {
 		return ""
@@ -83,8 +83,8 @@ func unexecutable(ctx context.Context, x *Executor, taskID string) (why string) 
 		return ""
 	}
 	_ = mount.WithReadonlyTempMount(ctx, layers, func(root string) error {
-		why = program.Unexecutable(root, spec)
+		reason = program.Unexecutable(root, spec)
 		return nil
 	})
-	return why
+	return reason
 }

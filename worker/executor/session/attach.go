@@ -54,8 +54,7 @@ func (a *attached) CloseStdin(ctx context.Context) error {
 		return nil
 	}
 	a.close()
-	_, err := a.Tasks.CloseIO(ctx, &tasks.CloseIORequest{ContainerID: a.Container, Stdin: true})
-	return errgrpc.ToNative(err)
+	return a.SendEOF(ctx)
 }
 
 // Signal implements executor.Process.

@@ -114,8 +114,7 @@ func (c *command) CloseStdin(ctx context.Context) error {
 		return nil
 	}
 	c.close()
-	_, err := c.Tasks.CloseIO(ctx, &tasks.CloseIORequest{ContainerID: c.Container, ExecID: c.Exec, Stdin: true})
-	return errgrpc.ToNative(err)
+	return c.SendEOF(ctx)
 }
 
 // Signal implements executor.Process. It signals the process group, as Ctrl-C does.

@@ -63,16 +63,16 @@ func openOutputPipe(path string) (*outputPipe, error) {
 func (o *outputPipe) copyTo(emit func([]byte)) {
 	buf := make([]byte, 32<<10)
 	for left, late := outputGracePeriod, 0; late < maxBytesAfterExit; {
-		ended, began := o.ended.Load(), time.Now()
+		ended, start := o.ended.Load(), time.Now()
 		if ended {
-			_ = o.file.SetReadDeadline(began.Add(left))
+			_ = o.file.SetReadDeadline(start.Add(left))
 		}
 		n, err := o.file.Read(buf)
 		if err != nil {
 			return
 		}
 		if ended {
-			left, late = left-time.Since(began), late+n
+			left, late = left-time.Since(start), late+n
 		}
 		emit(buf[:n])
 	}

@@ -38,6 +38,13 @@ func (r Ref) Resize(ctx context.Context, size *insidepb.Size) error {
 	return errgrpc.ToNative(err)
 }
 
+// SendEOF makes the shim close its end of standard input. The process reads EOF once the other writers have closed
+// theirs.
+func (r Ref) SendEOF(ctx context.Context) error {
+	_, err := r.Tasks.CloseIO(ctx, &tasks.CloseIORequest{ContainerID: r.Container, ExecID: r.Exec, Stdin: true})
+	return errgrpc.ToNative(err)
+}
+
 // Pids lists the host PIDs of all processes in the container.
 func (r Ref) Pids(ctx context.Context) (pids []int, err error) {
 	resp, err := r.Tasks.ListPids(ctx, &tasks.ListPidsRequest{ContainerID: r.Container})

@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// heldFD is the descriptor of the first of exec.Cmd.ExtraFiles.
-const heldFD = 3
+// inheritedFD is the descriptor of the first of exec.Cmd.ExtraFiles.
+const inheritedFD = 3
 
 // Held returns a copy of the file that the running child received from [Config.Holds], possibly
 // from an earlier daemon. A child that received none may have any file at that descriptor, so the
@@ -25,7 +25,7 @@ func (c *Child) Held() (*os.File, error) {
 		return nil, err
 	}
 	var fd int
-	controlErr := raw.Control(func(pidfd uintptr) { fd, err = unix.PidfdGetfd(int(pidfd), heldFD, 0) })
+	controlErr := raw.Control(func(pidfd uintptr) { fd, err = unix.PidfdGetfd(int(pidfd), inheritedFD, 0) })
 	if err := errors.Join(controlErr, err); err != nil {
 		return nil, fmt.Errorf("duplicate the file descriptor of %s: %w", c.cfg.Name, err)
 	}

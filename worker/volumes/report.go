@@ -36,26 +36,26 @@ func (s *Store) Held() (list []*clusterpb.NodeVolume, err error) {
 
 // report returns the volume as the managers receive it, or nil if the directory is not a volume.
 func (v directory) report() *clusterpb.NodeVolume {
-	made, err := v.spec()
+	stored, err := v.spec()
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ENOTDIR) {
 		return nil // being removed, or not a volume
 	}
 	if err != nil {
 		// Report the damaged volume anyway, so that its tasks fail here instead of starting without
 		// data on another node.
-		made = new(clusterpb.VolumeSpec)
+		stored = new(clusterpb.VolumeSpec)
 	}
 	used, errUsed := os.Stat(string(v))
 	created, errCreated := os.Stat(v.specFile())
 	if errUsed != nil || errCreated != nil {
 		return nil
 	}
-	made.Name = filepath.Base(string(v))
-	held := &clusterpb.NodeVolume{Spec: made, CreatedAt: timestamppb.New(created.ModTime()), UsedAt: timestamppb.New(used.ModTime())}
-	if held.Standalone = v.isStandalone(); held.GetStandalone() { // no task has written to it, so the managers must not record its removal as a loss
-		held.UsedAt = timestamppb.New(volume.NeverWritten())
+	stored.Name = filepath.Base(string(v))
+	nodeVolume := &clusterpb.NodeVolume{Spec: stored, CreatedAt: timestamppb.New(created.ModTime()), UsedAt: timestamppb.New(used.ModTime())}
+	if nodeVolume.Standalone = v.isStandalone(); nodeVolume.GetStandalone() { // no task has written to it, so the managers must not record its removal as a loss
+		nodeVolume.UsedAt = timestamppb.New(volume.NeverWritten())
 	}
-	return held
+	return nodeVolume
 }
 
 // recordListed records the volumes with data, for checkPresent.
@@ -111,13 +111,13 @@ func isDueForRemoval(s *Store, name string) bool {
 // discard hides a volume by renaming it, and deletes it in the background. Its name may be reused
 // before the deletion finishes.
 func (s *Store) discard(v directory) error {
-	made, err := v.spec()
+	stored, err := v.spec()
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	defer s.changed.Notify()
 	delete(s.listed, filepath.Base(string(v)))
-	if err != nil || volume.IsExternal(made) {
+	if err != nil || volume.IsExternal(stored) {
 		if err := unmount(v.data()); err != nil {
 			return err
 		}

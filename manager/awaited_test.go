@@ -23,30 +23,30 @@ func TestNodesThatNeverConnect(t *testing.T) {
 	}
 	put("worker", clusterpb.NodeRole_NODE_ROLE_WORKER)
 	put("manager", clusterpb.NodeRole_NODE_ROLE_MANAGER) // it may be a voter
-	leads := controllers()
-	began := time.Now()
-	late := began.Add(20 * time.Minute)
+	leaderControllers := controllers()
+	start := time.Now()
+	late := start.Add(20 * time.Minute)
 	for _, tt := range []struct {
 		at   time.Time
 		want []string
 	}{
-		{began.Add(time.Minute), []string{"connected", "manager", "worker"}},
+		{start.Add(time.Minute), []string{"connected", "manager", "worker"}},
 		{late, []string{"connected", "late", "manager", "worker"}},
-		{began.Add(59 * time.Minute), []string{"connected", "late", "manager", "worker"}},
-		{began.Add(time.Hour + time.Second), []string{"connected", "late", "manager"}},
+		{start.Add(59 * time.Minute), []string{"connected", "late", "manager", "worker"}},
+		{start.Add(time.Hour + time.Second), []string{"connected", "late", "manager"}},
 		{late.Add(time.Hour + time.Second), []string{"connected", "manager"}},
 	} {
 		w.Now = tt.at
 		if w.Now.Equal(late) {
 			put("late", clusterpb.NodeRole_NODE_ROLE_WORKER)
 		}
-		w.Settle(leads...)
+		w.Settle(leaderControllers...)
 		var got []string
 		for n := range w.State.Nodes() {
 			got = append(got, n.GetId())
 		}
 		if !slices.Equal(got, tt.want) {
-			t.Errorf("%v after the term started: %v, want %v", w.Now.Sub(began), got, tt.want)
+			t.Errorf("%v after the term started: %v, want %v", w.Now.Sub(start), got, tt.want)
 		}
 		if due, ok := w.Due(); !ok || due.Sub(w.Now) > time.Hour {
 			t.Errorf("the next check is in %v, want within an hour", due.Sub(w.Now))

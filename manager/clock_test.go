@@ -19,13 +19,13 @@ import (
 type twoLeaders struct {
 	*controltest.World
 
-	t     *testing.T
-	leads []*control.Controller
+	t           *testing.T
+	controllers []*control.Controller
 }
 
 func newClusterWithFastClock(t *testing.T) *twoLeaders {
 	t.Helper()
-	w := &twoLeaders{World: controltest.New(t), t: t, leads: controllers()}
+	w := &twoLeaders{World: controltest.New(t), t: t, controllers: controllers()}
 	w.Now = time.Now().Add(24 * time.Hour)
 	w.Apply(state.CreateCluster(&raftpb.CreateCluster{Id: "c", GossipKeys: [][]byte{[]byte("a"), []byte("b")}}))
 	w.AddNode("n1")
@@ -35,21 +35,21 @@ func newClusterWithFastClock(t *testing.T) *twoLeaders {
 
 // correctClock switches to a new leader with a correct clock.
 func (w *twoLeaders) correctClock() {
-	w.leads = controllers()
+	w.controllers = controllers()
 	w.Now = time.Now()
 }
 
 // within runs the cluster until the condition is true. It fails the test if that takes longer than
 // limit.
-func (w *twoLeaders) within(limit time.Duration, what string, holds func() bool) {
+func (w *twoLeaders) within(limit time.Duration, desc string, cond func() bool) {
 	w.t.Helper()
 	for end := w.Now.Add(limit); ; w.Now = w.Now.Add(limit / 20) {
 		w.work()
-		if holds() {
+		if cond() {
 			return
 		}
 		if !w.Now.Before(end) {
-			w.t.Fatalf("after %v: %s", limit, what)
+			w.t.Fatalf("after %v: %s", limit, desc)
 		}
 	}
 }
@@ -57,7 +57,7 @@ func (w *twoLeaders) within(limit time.Duration, what string, holds func() bool)
 // work lets managers and workers do all work that is due at the current time.
 func (w *twoLeaders) work() {
 	for busy := true; busy; {
-		w.Settle(w.leads...)
+		w.Settle(w.controllers...)
 		busy = false
 		for t := range w.State.Tasks() {
 			if next := controltest.Next(t, w.State.Node); next != t.GetStatus().GetState() {

@@ -67,8 +67,8 @@ func (d *director) successor(ctx context.Context, failed *grpc.ClientConn) *grpc
 	return conn
 }
 
-// await waits briefly for a leader and returns the connection to it. It never returns the connection
-// passed as except.
+// await waits briefly for a leader and returns the connection to it. It never returns the connection in the "except"
+// argument.
 //
 // This is the only place that makes calls linearizable: no call reaches a handler before a quorum
 // has confirmed that this manager is the leader. That includes writes, because a write that is rejected or changes
@@ -125,13 +125,13 @@ const leaderPeriod = 100 * time.Millisecond
 // power or its network does not close its connections, so the callers would hang. Once their calls are aborted, they
 // retry, and the new leader recognizes their request IDs.
 func (d *director) run(ctx context.Context) error {
-	look := time.NewTicker(leaderPeriod)
-	defer look.Stop()
+	ticker := time.NewTicker(leaderPeriod)
+	defer ticker.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-look.C:
+		case <-ticker.C:
 			if addr := d.remoteLeaderAddr(); addr != "" || d.election.IsLeader() {
 				d.leader.closeUnless(addr)
 			}

@@ -21,7 +21,7 @@ import (
 // fakeElection is manager m1's view of the leadership.
 type fakeElection struct {
 	mu       sync.Mutex
-	leads    bool
+	isLeader bool
 	id, addr string
 	deposed  error // the result of VerifyLeader
 }
@@ -35,7 +35,7 @@ func (*fakeElection) ID() string { return "m1" }
 func (v *fakeElection) IsLeader() bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return v.leads
+	return v.isLeader
 }
 
 func (v *fakeElection) Leader() (id, addr string) {
@@ -44,11 +44,11 @@ func (v *fakeElection) Leader() (id, addr string) {
 	return v.id, v.addr
 }
 
-// setLeader sets the elected leader to id. The "leads" argument determines whether m1 acts as the leader.
-func (v *fakeElection) setLeader(id string, leads bool) {
+// setLeader sets the elected leader to id. The "isLeader" argument determines whether m1 acts as the leader.
+func (v *fakeElection) setLeader(id string, isLeader bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.id, v.addr, v.leads = id, "", leads
+	v.id, v.addr, v.isLeader = id, "", isLeader
 	if id != "" {
 		v.addr = id + ":2377"
 	}
@@ -88,7 +88,7 @@ func forwarded(ctx context.Context, t *testing.T) context.Context {
 func TestDirect(t *testing.T) {
 	for name, tt := range map[string]struct {
 		elected   string
-		leads     bool
+		isLeader  bool
 		forwarded bool
 		want      string // the destination, or the error
 		after     time.Duration
@@ -106,12 +106,12 @@ func TestDirect(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				d, v := newTestDirector(t)
-				v.setLeader(tt.elected, tt.leads)
+				v.setLeader(tt.elected, tt.isLeader)
 				ctx := t.Context()
 				if tt.forwarded {
 					ctx = forwarded(ctx, t)
 				}
-				began := time.Now()
+				start := time.Now()
 				conn, err := d.direct(ctx)
 				got := ""
 				if err == nil {
@@ -119,7 +119,7 @@ func TestDirect(t *testing.T) {
 				} else if got = err.Error(); !errdefs.IsUnavailable(err) {
 					t.Errorf("got %v, want an unavailable error", err)
 				}
-				if took := time.Since(began); !strings.Contains(got, tt.want) || took != tt.after {
+				if took := time.Since(start); !strings.Contains(got, tt.want) || took != tt.after {
 					t.Errorf("after %v: %q, want %q after %v", took, got, tt.want, tt.after)
 				}
 			})
@@ -153,8 +153,8 @@ func TestCallsToFormerLeaderAreAborted(t *testing.T) {
 			d, v := newTestDirector(t)
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
-			ended := make(chan error, 1)
-			go func() { ended <- d.run(ctx) }()
+			done := make(chan error, 1)
+			go func() { done <- d.run(ctx) }()
 			// kept reports whether the connection survives the next leader check.
 			kept := func(conn *grpc.ClientConn) bool {
 				<-time.After(leaderPeriod + 1)
@@ -182,7 +182,7 @@ func TestCallsToFormerLeaderAreAborted(t *testing.T) {
 				t.Errorf("%s is the leader, but the connection to m2 is still open", next)
 			}
 			cancel()
-			if err := <-ended; err != nil {
+			if err := <-done; err != nil {
 				t.Error(err)
 			}
 		})

@@ -53,9 +53,9 @@ func controllers() []*control.Controller {
 	}
 }
 
-// lead runs all leader-only components for one term. If a component fails, the manager exits, because a half-working
+// runAsLeader runs all leader-only components for one term. If a component fails, the manager exits, because a half-working
 // cluster would go unnoticed.
-func (m *Manager) lead(term context.Context) error {
+func (m *Manager) runAsLeader(term context.Context) error {
 	// The node's context carries the values of the call that joined it to the cluster. Events must not
 	// attribute the leader's actions to that caller.
 	term = call.NewContext(term, call.Principal{Kind: call.Anonymous})

@@ -40,6 +40,7 @@ import (
 	"github.com/muster/muster/manager/upgrade"
 	backuppb "github.com/muster/muster/proto/backup/v1"
 	capb "github.com/muster/muster/proto/ca/v1"
+	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
@@ -154,7 +155,7 @@ func (m *Manager) register(s grpc.ServiceRegistrar) {
 	quorumpb.RegisterLeaderServiceServer(s, &node.LeaderServer{Store: m.cfg.Store})
 }
 
-// FollowDocuments serves the method of that name from a manager's own store, until ctx is done.
+// FollowDocuments serves the FollowDocuments RPC from a manager's own store, until ctx is done.
 func FollowDocuments(ctx context.Context, store *raftstore.Store, send func(*kubepb.FollowDocumentsResponse) error) error {
 	return kubeapi.Follow(ctx, store, send)
 }
@@ -179,6 +180,18 @@ func (m *Manager) Handler() grpc.StreamHandler {
 	return forward.Handler(m.director.direct, m.director.successor)
 }
 
+// Reads returns a [forward.Inside.Direct] connection for one request of a caller, once a quorum has confirmed that this
+// manager is the leader. Otherwise it returns nil. The calls observe every write that was acknowledged before.
+func (m *Manager) Reads(ctx context.Context, caller call.Principal) grpc.ClientConnInterface {
+	if !m.cfg.Store.IsLeader() {
+		return nil
+	}
+	if conn, _ := m.director.await(ctx, nil); conn != m.director.inside {
+		return nil
+	}
+	return m.inside.Direct(ctx, caller)
+}
+
 // Metrics returns a new exporter of this manager's metrics.
 func (m *Manager) Metrics() *metrics.Exporter {
 	return metrics.New(metrics.Config{Store: m.cfg.Store, Dispatcher: m.dispatcher.Load, Tally: tally, Controllers: func() []*control.Controller {
@@ -200,7 +213,7 @@ func (m *Manager) Run(ctx context.Context) error {
 	g.Go(func() error { return m.director.run(ctx) })
 	g.Go(func() error { //nolint:contextcheck // each term has its own context
 		for term := range m.cfg.Store.Leadership() {
-			if err := m.lead(term); err != nil {
+			if err := m.runAsLeader(term); err != nil {
 				return err
 			}
 		}

@@ -136,3 +136,25 @@ func TestReleasedAddressIsNotReusedImmediately(t *testing.T) {
 		s = storetest.Apply(t, s, state.ObserveTask(id, &clusterpb.TaskStatus{State: lifecycle.Failed}))
 	}
 }
+
+// TestBlocks exhausts an ingress network that has blocks, from one node.
+func TestBlocks(t *testing.T) {
+	pass, node := New().On(storetest.State(t, storetest.Ingress("10.0.0.0/15"))), &clusterpb.Node{Id: "n2", Index: 2}
+	const shared, all = 1<<16 - 2, 1<<17 - 3
+	want := map[int]string{0: "10.1.1.0", 255: "10.1.1.255", 256: "10.0.0.2", 256 + shared: "10.1.0.0", 512 + shared: "10.1.2.0"}
+	seen := make(map[string]bool)
+	for i := range all {
+		list, err := pass.AttachOn(taskInNetworks(), node)
+		if err != nil {
+			t.Fatalf("address %d: %v", i, err)
+		}
+		got := list[0].GetAddresses()[0]
+		if seen[got] || want[i] != "" && got != want[i] {
+			t.Fatalf("address %d is %s (repeated: %t), want %q", i, got, seen[got], want[i])
+		}
+		seen[got] = true
+	}
+	if list, err := pass.AttachOn(taskInNetworks(), node); err == nil {
+		t.Errorf("a full network assigned %v", list)
+	}
+}

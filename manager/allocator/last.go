@@ -2,17 +2,17 @@ package allocator
 
 import (
 	"cmp"
+	"iter"
 	"net/netip"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
-	"github.com/muster/muster/raftstore/state"
 )
 
 // lastAssigned recovers the last address that the previous leader assigned in each network. That is the
 // address of the newest task in the network.
-func lastAssigned(s *state.State) map[string]netip.Addr {
+func lastAssigned(tasks iter.Seq[*clusterpb.Task]) map[string]netip.Addr {
 	last, newest := make(map[string]netip.Addr), make(map[string]*clusterpb.Task)
-	for t := range s.Tasks() {
+	for t := range tasks {
 		for _, a := range t.GetAttachments() {
 			id := a.GetNetworkId()
 			order := compareCreated(t, newest[id])

@@ -19,9 +19,9 @@ import (
 
 // world is a cluster model to which operations are applied in any order.
 type world struct {
-	state  *state.State
-	leader *Allocator
-	made   int // number of objects created, for their IDs
+	state   *state.State
+	leader  *Allocator
+	created int // number of objects created, for their IDs
 }
 
 // try applies changes. Rejected changes have no effect.
@@ -32,8 +32,8 @@ func (w *world) try(changes ...*raftpb.Change) error {
 }
 
 func (w *world) id() string {
-	w.made++
-	return fmt.Sprintf("x%04d", w.made)
+	w.created++
+	return fmt.Sprintf("x%04d", w.created)
 }
 
 // drawID draws a random ID from the objects in all. It returns "" if there are none.
@@ -147,39 +147,39 @@ func (w *world) lacks(task *clusterpb.Task) bool {
 // check fails if an address is assigned twice or must not be assigned at all.
 func (w *world) check(t *rapid.T) {
 	holders := make(map[string]string)
-	hold := func(who string, list []*clusterpb.Attachment) {
+	claim := func(owner string, list []*clusterpb.Attachment) {
 		for _, a := range list {
 			n, ok := w.state.Network(a.GetNetworkId())
 			if !ok {
-				t.Fatalf("%s is in network %s, which is gone", who, a.GetNetworkId())
+				t.Fatalf("%s is in network %s, which is gone", owner, a.GetNetworkId())
 			}
 			if len(a.GetAddresses()) != len(n.GetSubnets()) {
-				t.Fatalf("%s has %v in %v", who, a.GetAddresses(), n.GetSubnets())
+				t.Fatalf("%s has %v in %v", owner, a.GetAddresses(), n.GetSubnets())
 			}
 			for i, addr := range a.GetAddresses() {
 				if other := holders[addr]; other != "" {
-					t.Fatalf("%s and %s share the address %s", other, who, addr)
+					t.Fatalf("%s and %s share the address %s", other, owner, addr)
 				}
-				holders[addr] = who
-				if why := whyUnassignable(n, i, addr); why != "" {
-					t.Fatalf("%s has %s: %s", who, addr, why)
+				holders[addr] = owner
+				if reason := unassignableReason(n, i, addr); reason != "" {
+					t.Fatalf("%s has %s: %s", owner, addr, reason)
 				}
 			}
 		}
 	}
 	for task := range w.state.Tasks() {
 		if !lifecycle.Ended(task.GetStatus().GetState()) {
-			hold("task "+task.GetId(), task.GetAttachments())
+			claim("task "+task.GetId(), task.GetAttachments())
 		}
 	}
 	for svc := range w.state.Services() {
-		hold("service "+svc.GetId(), svc.GetVirtual())
+		claim("service "+svc.GetId(), svc.GetVirtual())
 	}
 }
 
-// whyUnassignable returns the reason why an address of the ith subnet must not be assigned, according to
+// unassignableReason returns the reason why an address of the ith subnet must not be assigned, according to
 // the documented rules for networks.
-func whyUnassignable(n *clusterpb.Network, i int, text string) string {
+func unassignableReason(n *clusterpb.Network, i int, text string) string {
 	addr, subnet := netip.MustParseAddr(text), netip.MustParsePrefix(n.GetSubnets()[i])
 	switch {
 	case !subnet.Contains(addr):
@@ -190,11 +190,11 @@ func whyUnassignable(n *clusterpb.Network, i int, text string) string {
 	if len(n.GetSpec().GetSubnets()) <= i {
 		return ""
 	}
-	asked := n.GetSpec().GetSubnets()[i]
-	if asked.GetRange() != "" && !netip.MustParsePrefix(asked.GetRange()).Contains(addr) {
-		return "outside the range " + asked.GetRange()
+	requested := n.GetSpec().GetSubnets()[i]
+	if requested.GetRange() != "" && !netip.MustParsePrefix(requested.GetRange()).Contains(addr) {
+		return "outside the range " + requested.GetRange()
 	}
-	return asked.GetReserved()[text]
+	return requested.GetReserved()[text]
 }
 
 // TestAddressesProperty checks that no sequence of operations assigns an address twice, assigns an address outside the

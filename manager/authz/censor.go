@@ -33,7 +33,7 @@ var (
 type censor struct {
 	filter
 	volumes func() map[string]*clusterpb.VolumeSpec
-	// known returns the words that the user can read elsewhere.
+	// known returns the words that need no censoring, because the user can read them elsewhere.
 	known func() map[string]bool
 }
 
@@ -41,7 +41,7 @@ func newCensor(f filter) censor {
 	return censor{f, sync.OnceValue(func() map[string]*clusterpb.VolumeSpec { return volumeSpecs(f.st) }), sync.OnceValue(f.knownWords)}
 }
 
-// apply censors a text. The parameter about is the event that the text belongs to, or nil.
+// apply censors a text. The "about" argument is the event that the text belongs to, or nil.
 func (c censor) apply(text string, about *eventspb.Event) string {
 	var out strings.Builder
 	done := 0
@@ -54,8 +54,7 @@ func (c censor) apply(text string, about *eventspb.Event) string {
 	return out.String() + text[done:]
 }
 
-// hides reports whether a word identifies a hidden object. The parameter before is the text that
-// precedes the word.
+// hides reports whether a word identifies a hidden object. The "before" argument is the text that precedes the word.
 func (c censor) hides(before, word string, about *eventspb.Event) bool {
 	if addr, err := netip.ParseAddr(word); err == nil {
 		return c.hidesAddress(addr)
@@ -70,7 +69,7 @@ func (c censor) hides(before, word string, about *eventspb.Event) bool {
 		objects = append(objects, access.Stack(word))
 	}
 	if len(objects) > 0 {
-		return !slices.ContainsFunc(objects, c.sees)
+		return !slices.ContainsFunc(objects, c.canRead)
 	}
 	// Events and stopping tasks can also mention objects that were removed. The owner of such an object
 	// is unknown, so its name is recognized from the surrounding text.
@@ -105,7 +104,7 @@ func (c censor) hidesAddress(addr netip.Addr) bool {
 	for n := range c.st.Networks() {
 		for _, subnet := range n.GetSubnets() {
 			if p, err := netip.ParsePrefix(subnet); err == nil && p.Contains(addr) {
-				return isCommon(n) || !c.sees(networkObject(n))
+				return isCommon(n) || !c.canRead(networkObject(n))
 			}
 		}
 	}
@@ -132,7 +131,7 @@ func (f filter) knownWords() map[string]bool {
 		texts = append(texts, n.GetDescription().GetHostname())
 	}
 	for svc := range f.st.Services() {
-		if !f.sees(serviceObject(svc)) {
+		if !f.canRead(serviceObject(svc)) {
 			continue
 		}
 		s := svc.GetSpec()
@@ -157,9 +156,9 @@ func (f filter) knownWords() map[string]bool {
 	return words
 }
 
-// seesEvent is like [SeesEvent], but also hides a visible object's event if the event mentions a hidden task. Examples
-// are network events about members, and node events about a deleted task.
-func (f filter) seesEvent(e *eventspb.Event) bool {
+// canReadEvent is like [SeesEvent], but also hides an event that mentions a hidden task, even if the event's own object is
+// visible. Examples are network events about members, and node events about a deleted task.
+func (f filter) canReadEvent(e *eventspb.Event) bool {
 	switch {
 	case !SeesEvent(f.user, e):
 		return false
@@ -169,9 +168,9 @@ func (f filter) seesEvent(e *eventspb.Event) bool {
 		return slices.Contains([]string{event.Create, event.Update, event.Remove, event.Drop}, e.GetAction())
 	case e.GetType() == event.Network && e.GetServiceId() != "":
 		if t, ok := f.st.Task(e.GetAttributes()["container"]); ok {
-			return f.seesTask(t)
+			return f.canReadTask(t)
 		}
-		return f.seesService(e.GetServiceId())
+		return f.canReadService(e.GetServiceId())
 	}
 	return true
 }

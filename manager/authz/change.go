@@ -24,12 +24,12 @@ func (s *Scope) Change(p access.Permission, change *raftpb.Change) error {
 	cmd := &raftpb.Command{ProposedAt: timestamppb.New(s.st.Time), Changes: []*raftpb.Change{proto.CloneOf(change)}}
 	after, outcome := s.st.Apply(s.st.Index+1, cmd)
 	if outcome.Err != nil {
-		// A conflict names the owner of the route, whom the user may not be allowed to see.
+		// A conflict names the service or balancer that owns the route, which the user may not be allowed to see.
 		put := change.GetPutService()
 		old, _ := s.st.Service(put.GetId())
 		return cmp.Or(checkRoutes(s, put.GetId(), old.GetSpec().GetRoutes(), put.GetSpec().GetRoutes()), outcome.Err)
 	}
-	d := diff{before: s, after: NewScope(after, s.user)}
+	d := diff{before: s, after: &Scope{st: after, user: s.user, request: s.request}}
 	// Authorize a volume removal against the state before the change. If the volume exists only on
 	// nodes, the state after the removal no longer has its labels.
 	if name := change.GetRemoveVolume().GetName(); name != "" {
@@ -161,7 +161,7 @@ func (d diff) network(networkID string) error {
 	n := cmp.Or(next, old)
 	switch {
 	case isPodNetwork(n) && old == nil:
-		return nil // the first write of the Kubernetes API creates it
+		return nil // the Kubernetes API creates this network on its first write
 	case isPodNetwork(n):
 		return access.CheckAdmin(d.after.user, "the network of all Kubernetes pods")
 	case isCommon(n):

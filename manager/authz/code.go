@@ -44,8 +44,8 @@ func (s *Scope) checkCode(o access.Object, was, next *clusterpb.TaskSpec) error 
 // user could make the rollout fail on purpose, and the automatic rollback is not subject to
 // authorization.
 func (s *Scope) checkFallback(svc *clusterpb.Service) error {
-	if what := privilege(s.st, svc.GetSpec().GetName(), claims.Fallback(svc)); what != "" {
-		return s.adminOnly(serviceObject(svc), what+" in the spec that a failed update rolls back to")
+	if required := privilege(s.st, svc.GetSpec().GetName(), claims.Fallback(svc)); required != "" {
+		return s.adminOnly(serviceObject(svc), required+" in the spec that a failed update rolls back to")
 	}
 	return nil
 }
@@ -80,9 +80,9 @@ func (s *Scope) checkMount(v *clusterpb.VolumeSpec, kept bool) error {
 func checkStandalone(s *Scope, name string) error {
 	record, _ := s.st.Volume(name)
 	for _, n := range state.VolumeHolders(s.st, name) {
-		held := volume.On(n, name)
-		definedFirst := record.GetCreatedAt() != nil && record.GetCreatedAt().AsTime().Before(held.GetCreatedAt().AsTime())
-		if held.GetStandalone() && !definedFirst {
+		nodeVolume := volume.On(n, name)
+		definedFirst := record.GetCreatedAt() != nil && record.GetCreatedAt().AsTime().Before(nodeVolume.GetCreatedAt().AsTime())
+		if nodeVolume.GetStandalone() && !definedFirst {
 			return access.CheckAdmin(s.user, fmt.Sprintf("the standalone volume %s on node %s", text.Quote(name), lifecycle.NodeName(n)))
 		}
 	}
@@ -102,8 +102,8 @@ func (s *Scope) newVolume(v *clusterpb.VolumeSpec) error {
 	}))
 }
 
-// checkSharing rejects a volume that a privileged service mounts, because the privileged service trusts
-// the content of the volume.
+// checkSharing rejects a volume if a privileged service mounts it, because that service trusts the content of the
+// volume.
 func (s *Scope) checkSharing(pattern string) error {
 	return checkEach(mounters(s.st, pattern), func(m mounter) error {
 		name := m.service.GetSpec().GetName()
@@ -117,29 +117,29 @@ func (s *Scope) checkSharing(pattern string) error {
 // privilege is like [access.TaskPrivilege], but also checks the networks, volumes and secrets that the
 // spec refers to.
 func privilege(st *state.State, service string, t *clusterpb.TaskSpec) string {
-	what := cmp.Or(access.TaskPrivilege(t), mountedCredential(st, t))
+	required := cmp.Or(access.TaskPrivilege(t), mountedCredential(st, t))
 	for _, a := range t.GetNetworks() {
 		n, _ := st.NetworkByName(a.GetNetwork())
-		what = cmp.Or(what, access.NetworkPrivilege(n.GetSpec()))
+		required = cmp.Or(required, access.NetworkPrivilege(n.GetSpec()))
 	}
 	for _, v := range claims.Volumes(service, t) {
-		what = cmp.Or(what, access.VolumePrivilege(v))
+		required = cmp.Or(required, access.VolumePrivilege(v))
 		for _, name := range existingVolumes(st, v.GetName()) {
-			what = cmp.Or(what, volumePrivilege(st, name))
+			required = cmp.Or(required, volumePrivilege(st, name))
 		}
 	}
-	return what
+	return required
 }
 
 // volumePrivilege checks every copy of a volume, because nodes may have created it with different
 // options.
 func volumePrivilege(st *state.State, name string) string {
 	v, _ := st.Volume(name)
-	what := access.VolumePrivilege(v.GetSpec())
+	required := access.VolumePrivilege(v.GetSpec())
 	for _, n := range state.VolumeHolders(st, name) {
-		what = cmp.Or(what, access.VolumePrivilege(volume.On(n, name).GetSpec()))
+		required = cmp.Or(required, access.VolumePrivilege(volume.On(n, name).GetSpec()))
 	}
-	return what
+	return required
 }
 
 func existingVolumes(st *state.State, pattern string) []string {

@@ -108,6 +108,8 @@ type admittedCall struct {
 	checkedByLeader bool
 	// checkObjects is set if this manager checks the objects that the call affects.
 	checkObjects bool
+	// request is the first message, which names the objects of the call. It is nil until that message has arrived.
+	request proto.Message
 }
 
 func (g Guard) admit(ctx context.Context, rule call.Rule) (c admittedCall, err error) {
@@ -132,15 +134,15 @@ func (g Guard) admit(ctx context.Context, rule call.Rule) (c admittedCall, err e
 }
 
 func (c admittedCall) on(st *state.State) *Scope {
-	return &Scope{st: st, user: c.user, intent: c.intent}
+	return &Scope{st: st, user: c.user, intent: c.intent, request: c.request}
 }
 
 // checkRequest authorizes a request before its handler runs. For a unary method that runs on the leader, it ignores a
 // NotFound error, because the handlers of those methods either report the missing object themselves or recognize a
 // retried removal. For all other calls it returns NotFound, because a node may still have an object that this manager
 // has deleted.
-func (c admittedCall) checkRequest(request proto.Message) error {
-	err := c.on(c.store.State()).Request(c.permission, request)
+func (c admittedCall) checkRequest() error {
+	err := c.on(c.store.State()).Request(c.permission, c.request)
 	if errdefs.IsNotFound(err) && c.rule.Leader && !c.rule.Stream {
 		return nil
 	}
@@ -148,8 +150,8 @@ func (c admittedCall) checkRequest(request proto.Message) error {
 }
 
 // recheck rejects a request whose names now resolve to objects out of scope.
-func (c admittedCall) recheck(st *state.State, request proto.Message) error {
-	if err := c.on(st).Request(c.permission, request); errdefs.IsPermissionDenied(err) {
+func (c admittedCall) recheck(st *state.State) error {
+	if err := c.on(st).Request(c.permission, c.request); errdefs.IsPermissionDenied(err) {
 		return err
 	}
 	return nil
@@ -164,8 +166,8 @@ func (g Guard) Unary(ctx context.Context, rule call.Rule, request any, handler g
 	if !c.checkObjects {
 		return handler(ctx, request)
 	}
-	asked, _ := request.(proto.Message)
-	if err := c.checkRequest(asked); err != nil {
+	c.request, _ = request.(proto.Message)
+	if err := c.checkRequest(); err != nil {
 		return nil, err
 	}
 	ctx = context.WithValue(ctx, callKey{}, c)
@@ -176,7 +178,7 @@ func (g Guard) Unary(ctx context.Context, rule call.Rule, request any, handler g
 	}), request)
 	st := c.store.State()
 	if !changed {
-		err = cmp.Or(c.recheck(st, asked), err)
+		err = cmp.Or(c.recheck(st), err)
 	}
 	if err != nil {
 		return nil, err

@@ -16,7 +16,7 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// kubeRequest checks a request of the Kubernetes API.
+// kubeRequest checks a request that comes from the Kubernetes API.
 func kubeRequest(s *Scope, p access.Permission, request proto.Message) error {
 	switch r := request.(type) {
 	case *kubepb.AuthorizeRequest:
@@ -32,8 +32,9 @@ func kubeRequest(s *Scope, p access.Permission, request proto.Message) error {
 	return errUnknownRequest
 }
 
-// checkSources rejects a write of a ConfigMap or Secret that a privileged workload reads, even if the translation stays
-// the same. The new content could take effect in a later write by an admin, such as the creation of a missing source.
+// checkSources rejects a write to a ConfigMap or Secret that a privileged workload reads, even if the workload's
+// translated spec stays the same. The new content could take effect later, when an admin makes another write, such as
+// creating a missing ConfigMap or Secret.
 func checkSources(s *Scope, r *kubepb.WriteDocumentsRequest) error {
 	isSource := func(d *clusterpb.Document) bool {
 		return d.GetResource() == "configmaps" || d.GetResource() == "secrets"
@@ -58,7 +59,7 @@ func checkNamespace(s *Scope, p access.Permission, name string) error {
 // filterStacks reduces a response to the namespaces that the user may read.
 func filterStacks(f filter, r *kubepb.AuthorizeResponse) {
 	r.AllStacks = access.AllowsAll(f.user, access.ReadStack)
-	keep(&r.Stacks, func(name string) bool { return !r.GetAllStacks() && f.sees(access.Stack(name)) })
+	keep(&r.Stacks, func(name string) bool { return !r.GetAllStacks() && f.canRead(access.Stack(name)) })
 }
 
 func (d diff) document(documentID string) error {
@@ -76,7 +77,8 @@ func (d diff) balancer(balancerID string) error {
 	return err
 }
 
-// checkSuccessors checks the volumes that a change creates later, when no user is present.
+// checkSuccessors checks the successor volumes in a change. They are created later, outside any user's request, so they
+// must be authorized now.
 func checkSuccessors(s *Scope, c *raftpb.ChangeStack) (err error) {
 	for _, v := range c.GetSuccessors() {
 		err = cmp.Or(err, s.adminOnly(volumeObject(v.GetSpec()), access.VolumeSetting(v.GetSpec())))

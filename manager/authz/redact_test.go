@@ -38,9 +38,9 @@ func TestMessageTextIsRedacted(t *testing.T) {
 		if want == same {
 			want = text
 		}
-		why := &whypb.WhyResponse{Chain: []*whypb.Step{{Text: text}}, Also: []string{text}, LastLines: []string{text}}
-		if err := s.Response(why); err != nil || why.GetChain()[0].GetText() != want || why.GetAlso()[0] != want || why.GetLastLines()[0] != text {
-			t.Errorf("%v, %v; want %q, and the log line unchanged", why, err, want)
+		resp := &whypb.WhyResponse{Chain: []*whypb.Step{{Text: text}}, Also: []string{text}, LastLines: []string{text}}
+		if err := s.Response(resp); err != nil || resp.GetChain()[0].GetText() != want || resp.GetAlso()[0] != want || resp.GetLastLines()[0] != text {
+			t.Errorf("%v, %v; want %q, and the log line unchanged", resp, err, want)
 		}
 		stored := &clusterpb.Task{ServiceId: "web", Status: &clusterpb.TaskStatus{Err: text}}
 		list := &controlpb.ListTasksResponse{Tasks: []*clusterpb.Task{stored}}

@@ -36,33 +36,33 @@ func (s *Scope) filterObjects(response any) error {
 	f := filter{s}
 	switch r := response.(type) {
 	case *controlpb.ListServicesResponse:
-		keep(&r.Services, func(v *controlpb.ServiceView) bool { return f.sees(serviceObject(v.GetService())) })
+		keep(&r.Services, func(v *controlpb.ServiceView) bool { return f.canRead(serviceObject(v.GetService())) })
 		if f.scoped() {
 			r.StateEtag = "" // with an ETag, caches would share the filtered list with other users
 		}
 	case *controlpb.ListTasksResponse:
-		keep(&r.Tasks, f.seesTask)
+		keep(&r.Tasks, f.canReadTask)
 	case *controlpb.ListRoutesResponse:
-		keep(&r.Routes, func(v *controlpb.RouteView) bool { return f.sees(routeOwner(s.st, v.GetRoute())) })
+		keep(&r.Routes, func(v *controlpb.RouteView) bool { return f.canRead(routeOwner(s.st, v.GetRoute())) })
 	case *controlpb.ListStacksResponse:
-		keep(&r.Stacks, func(v *controlpb.StackView) bool { return f.sees(access.Stack(v.GetStack().GetId())) })
+		keep(&r.Stacks, func(v *controlpb.StackView) bool { return f.canRead(access.Stack(v.GetStack().GetId())) })
 	case *kubepb.AuthorizeResponse:
 		filterStacks(f, r)
 	case *controlpb.ListNetworksResponse:
 		keep(&r.Networks, func(v *controlpb.NetworkView) bool {
-			return isCommon(v.GetNetwork()) || f.sees(networkObject(v.GetNetwork()))
+			return isCommon(v.GetNetwork()) || f.canRead(networkObject(v.GetNetwork()))
 		})
 	case *controlpb.GetNetworkResponse:
-		keep(&r.Users, func(u *controlpb.NetworkUser) bool { return f.seesService(u.GetServiceId()) })
+		keep(&r.Users, func(u *controlpb.NetworkUser) bool { return f.canReadService(u.GetServiceId()) })
 		keep(&r.Containers, func(*controlpb.NetworkTask) bool { return !f.scoped() })
 	case *controlpb.CreateNetworkResponse:
 		return s.check(access.ReadNetwork, networkObject(r.GetNetwork()))
 	case *controlpb.ListFilesResponse:
-		keep(&r.Files, func(v *controlpb.FileView) bool { return f.sees(f.fileView(v)) })
+		keep(&r.Files, func(v *controlpb.FileView) bool { return f.canRead(f.fileView(v)) })
 	case interface{ GetFile() *controlpb.FileView }:
 		return s.check(access.ReadFile, f.fileView(r.GetFile()))
 	case *controlpb.ListVolumesResponse:
-		keep(&r.Volumes, func(v *controlpb.VolumeView) bool { return f.sees(f.volumeView(v)) })
+		keep(&r.Volumes, func(v *controlpb.VolumeView) bool { return f.canRead(f.volumeView(v)) })
 	case interface{ GetVolume() *controlpb.VolumeView }:
 		return s.check(access.ReadVolume, f.volumeView(r.GetVolume()))
 	case *controlpb.ListNodesResponse:
@@ -72,13 +72,13 @@ func (s *Scope) filterObjects(response any) error {
 	case *controlpb.GetNodeResponse:
 		f.nodeView(r.GetNode())
 	case *statspb.ListStatsResponse:
-		keep(&r.Tasks, func(t *statspb.TaskStats) bool { return f.seesService(t.GetServiceId()) })
+		keep(&r.Tasks, func(t *statspb.TaskStats) bool { return f.canReadService(t.GetServiceId()) })
 	case *containerspb.ListContainersResponse:
 		keep(&r.Containers, func(c *containerspb.Container) bool {
 			if c.GetStandalone() != nil {
 				return access.AllowsAll(s.user, access.ManageContainer)
 			}
-			return f.seesTask(c.GetTask())
+			return f.canReadTask(c.GetTask())
 		})
 	case interface{ GetContainerId() string }:
 		return s.container(access.ReadService, r.GetContainerId())
@@ -128,18 +128,18 @@ type filter struct{ *Scope }
 
 func (f filter) scoped() bool { return !access.AllowsAll(f.user, access.ReadService) }
 
-func (f filter) sees(o access.Object) bool { return mayRead(f.user, o) }
+func (f filter) canRead(o access.Object) bool { return mayRead(f.user, o) }
 
-func (f filter) seesTask(t *clusterpb.Task) bool { return f.sees(taskObject(f.st, t)) }
+func (f filter) canReadTask(t *clusterpb.Task) bool { return f.canRead(taskObject(f.st, t)) }
 
-func (f filter) seesService(serviceID string) bool {
+func (f filter) canReadService(serviceID string) bool {
 	svc, _ := f.st.Service(serviceID) // a deleted service is in no scope
-	return f.sees(serviceObject(svc))
+	return f.canRead(serviceObject(svc))
 }
 
 // fileView filters a view and returns its access object.
 func (f filter) fileView(v *controlpb.FileView) access.Object {
-	keep(&v.Users, func(u *controlpb.FileUser) bool { return f.seesService(u.GetServiceId()) })
+	keep(&v.Users, func(u *controlpb.FileUser) bool { return f.canReadService(u.GetServiceId()) })
 	return fileObject(v.GetFile())
 }
 
@@ -147,7 +147,7 @@ func (f filter) fileView(v *controlpb.FileView) access.Object {
 func (f filter) volumeView(v *controlpb.VolumeView) access.Object {
 	keep(&v.Services, func(name string) bool {
 		svc, _ := f.st.ServiceByName(name)
-		return f.sees(serviceObject(svc))
+		return f.canRead(serviceObject(svc))
 	})
 	return volumeObject(v.GetVolume().GetSpec())
 }

@@ -5,6 +5,8 @@ import (
 	"fmt"
 
 	"github.com/containerd/errdefs"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/manager/api/lookup"
@@ -28,6 +30,8 @@ type Scope struct {
 	// intent is the permission of the action that the client plans to take after a lookup call, or
 	// empty. It affects only error messages.
 	intent access.Permission
+	// request holds the names that the user has sent, which a denial may repeat. It may be nil.
+	request proto.Message
 }
 
 // NewScope returns the scope of a user in a state.
@@ -41,6 +45,7 @@ func (s *Scope) Named(p access.Permission, kind, name string) error {
 	if err != nil || name == "" || !p.PerObject() {
 		return err
 	}
+	s = &Scope{st: s.st, user: s.user, intent: s.intent, request: wrapperspb.String(name)}
 	switch kind {
 	case event.Service:
 		if err = s.service(p, name); p == access.UpdateService || p == access.ExecService {
@@ -66,14 +71,15 @@ func (s *Scope) Named(p access.Permission, kind, name string) error {
 }
 
 func (s *Scope) check(p access.Permission, o access.Object) error {
-	if s.intent.PerObject() && s.intent.Role() > p.Role() && !access.Allows(s.user, p, o) {
-		return cmp.Or(access.CheckObject(s.user, s.intent, o), access.CheckObject(s.user, p, o))
+	err := access.CheckObject(s.user, p, o)
+	if err != nil && s.intent.PerObject() && s.intent.Role() > p.Role() {
+		err = cmp.Or(access.CheckObject(s.user, s.intent, o), err)
 	}
-	return access.CheckObject(s.user, p, o)
+	return conceal(s, o, err)
 }
 
-// adminOnly rejects an object that uses an admin-only setting. The parameter setting describes it, or
-// is empty if there is none.
+// adminOnly rejects an object that uses an admin-only setting. The "setting" argument describes that setting, or is
+// empty if the object uses none.
 func (s *Scope) adminOnly(o access.Object, setting string) error {
 	if setting == "" {
 		return nil

@@ -35,7 +35,7 @@ func (g Guard) Stream(in grpc.ServerStream, rule call.Rule, handler func(grpc.Se
 		go func() { end(c.watch(ctx)) }()
 	}
 	err = handler(&stream{ServerStream: in, admittedCall: c, end: end, ctx: event.WithVisible(ctx, func(e *eventspb.Event) bool {
-		return filter{c.on(c.store.State())}.seesEvent(e)
+		return filter{c.on(c.store.State())}.canReadEvent(e)
 	})})
 	if ctx.Err() != nil && in.Context().Err() == nil {
 		return context.Cause(ctx)
@@ -77,9 +77,8 @@ type stream struct {
 	ctx context.Context //nolint:containedctx // this is how gRPC lets a stream's context be replaced
 	end context.CancelCauseFunc
 
-	mu      sync.Mutex
-	request proto.Message // the first message, which names the objects of the call
-	index   uint64        // the state index of the last check of request
+	mu    sync.Mutex // guards index and request
+	index uint64     // the state index of the last check of request
 }
 
 // Context implements grpc.ServerStream.
@@ -96,11 +95,17 @@ func (s *stream) RecvMsg(m any) error {
 // SendMsg implements grpc.ServerStream.
 func (s *stream) SendMsg(m any) error {
 	if s.checkObjects {
-		if err := s.cancelOnError(cmp.Or(s.check(nil), s.on(s.store.State()).Response(m))); err != nil {
+		if err := s.cancelOnError(cmp.Or(s.check(nil), s.scope().Response(m))); err != nil {
 			return err
 		}
 	}
 	return s.ServerStream.SendMsg(m)
+}
+
+func (s *stream) scope() *Scope {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.on(s.store.State())
 }
 
 // check treats the first received message as the request. It rechecks the request whenever the
@@ -111,14 +116,14 @@ func (s *stream) check(received any) error {
 	if s.request == nil {
 		first, _ := received.(proto.Message)
 		s.request = proto.Clone(first)
-		return s.checkRequest(first)
+		return s.checkRequest()
 	}
 	st := s.store.State()
 	if st.Index == s.index {
 		return nil
 	}
 	s.index = st.Index
-	return s.recheck(st, s.request)
+	return s.recheck(st)
 }
 
 // cancelOnError cancels the call if err is not nil, and returns the cause of the cancellation.

@@ -60,6 +60,11 @@ func Run(ctx context.Context, store Store, log *slog.Logger, controllers ...*Con
 			if err := l.turn(ctx); err != nil {
 				return err
 			}
+			select {
+			case <-sub.C: // the next controller acts on these changes in the same round
+				queueChangedKeys(loops, store, sub)
+			default:
+			}
 		}
 		select {
 		case <-ctx.Done():

@@ -154,11 +154,11 @@ func TestPlanIsCalledAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := controltest.NewStore()
 		propose(t, store, putService("web", 0))
-		began := time.Now()
+		start := time.Now()
 		var at []time.Duration
 		c := filler("fill")
 		c.Plan = func(_ *state.State, _ string, now time.Time) ([]*raftpb.Change, time.Duration) {
-			at = append(at, now.Sub(began))
+			at = append(at, now.Sub(start))
 			return nil, 90 * time.Minute // longer than the loop ever sleeps
 		}
 		err := run(t, store, func() { time.Sleep(200 * time.Minute) }, c)
@@ -182,7 +182,7 @@ func TestFailedProposalsAreRetried(t *testing.T) {
 			}
 			return nil
 		}
-		began, fill := time.Now(), filler("fill")
+		start, fill := time.Now(), filler("fill")
 		err := run(t, store, func() {
 			synctest.Wait()
 			failing := fill.Backlog()
@@ -197,7 +197,7 @@ func TestFailedProposalsAreRetried(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if failures != 6 || time.Since(began) < 3*time.Second {
+		if failures != 6 || time.Since(start) < 3*time.Second {
 			t.Errorf("%d proposals", failures)
 		}
 	})

@@ -14,8 +14,8 @@ func ServiceKeys(s *state.State) []string {
 	for svc := range s.Services() {
 		ids[svc.GetId()] = struct{}{}
 	}
-	for t := range s.Tasks() {
-		ids[t.GetServiceId()] = struct{}{}
+	for id := range state.TaskOwners(s) {
+		ids[id] = struct{}{}
 	}
 	return slices.Sorted(maps.Keys(ids))
 }

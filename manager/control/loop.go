@@ -39,15 +39,15 @@ type loop struct {
 	log       *slog.Logger
 	workQueue *workQueue
 	retry     map[string]time.Duration
-	// refused holds the keys that were part of a rejected command. They are proposed individually, so that one bad key
+	// rejected holds the keys that were part of a rejected command. They are proposed individually, so that one bad key
 	// cannot block the other keys for long.
-	refused map[string]bool
+	rejected map[string]bool
 }
 
 func newLoop(c *Controller, store Store, log *slog.Logger) *loop {
 	return &loop{
 		Controller: c, store: store, log: log.With("controller", c.Name),
-		workQueue: newWorkQueue(), retry: make(map[string]time.Duration), refused: make(map[string]bool),
+		workQueue: newWorkQueue(), retry: make(map[string]time.Duration), rejected: make(map[string]bool),
 	}
 }
 
@@ -59,27 +59,27 @@ func (l *loop) turn(ctx context.Context) error {
 	l.backlog.Store(int64(max(len(due), len(l.retry))))
 	defer func() { l.backlog.Store(int64(len(l.retry))) }()
 	for _, key := range due {
-		if l.refused[key] {
+		if l.rejected[key] {
 			l.flush(ctx, batch)
 			state = l.store.State()
 		}
-		began := time.Now()
-		changes, again, err := l.plan(state, key, began)
+		start := time.Now()
+		changes, again, err := l.plan(state, key, start)
 		if err != nil {
 			return err
 		}
-		if took := time.Since(began); took > longPlan {
+		if took := time.Since(start); took > longPlan {
 			l.workQueue.pause(key, time.Now().Add(cooldownFactor*took))
 		}
 		if again > 0 {
-			l.workQueue.add(key, began.Add(again))
+			l.workQueue.add(key, start.Add(again))
 		}
 		if len(changes) == 0 {
 			l.settled(key)
 			continue
 		}
 		batch.add(key, changes)
-		if batch.full() || l.refused[key] {
+		if batch.full() || l.rejected[key] {
 			l.flush(ctx, batch)
 			state = l.store.State()
 		}
@@ -117,14 +117,14 @@ func (l *loop) propose(ctx context.Context, changes []*raftpb.Change) error {
 
 func (l *loop) settled(key string) {
 	delete(l.retry, key)
-	delete(l.refused, key)
+	delete(l.rejected, key)
 }
 
 func (l *loop) failed(ctx context.Context, keys []string, err error) {
-	refused := len(keys) > 1 && !errdefs.IsUnavailable(err) && !errdefs.IsDeadlineExceeded(err)
+	rejected := len(keys) > 1 && !errdefs.IsUnavailable(err) && !errdefs.IsDeadlineExceeded(err)
 	for _, key := range keys {
-		if refused {
-			l.refused[key] = true
+		if rejected {
+			l.rejected[key] = true
 		}
 		delay := wait.Double(l.retry[key], minRetry, maxRetry)
 		l.retry[key] = delay

@@ -23,16 +23,18 @@ type Inside struct {
 
 	listener *bufconn.Listener
 	server   *grpc.Server
+	gate     mtls.Gate
+	methods  map[string]unaryMethod // by full name
 }
 
 // NewInside creates a server and calls register to add its services. The "users" argument is nil if users' calls are
 // authorized before they are forwarded.
-func NewInside(register func(grpc.ServiceRegistrar), standing mtls.Standing, users mtls.Users) (*Inside, error) {
-	in := &Inside{listener: bufconn.Listen(1 << 18)}
-	gate := mtls.Gate{Peer: call.Forwarded, Standing: standing, Users: users}
+func NewInside(register func(grpc.ServiceRegistrar), effectiveRole mtls.Standing, users mtls.Users) (*Inside, error) {
+	gate := mtls.Gate{Peer: call.Forwarded, Standing: effectiveRole, Users: users}
+	in := &Inside{listener: bufconn.Listen(1 << 18), gate: gate, methods: make(map[string]unaryMethod)}
 	opts := append(append(rpcerror.ServerOptions(), gate.ServerOptions()...), grpc.MaxRecvMsgSize(call.MaxMessage))
 	in.server = grpc.NewServer(opts...)
-	register(in.server)
+	register(registrar{in})
 	var err error
 	in.Conn, err = grpc.NewClient("passthrough:inside",
 		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return in.listener.DialContext(ctx) }),

@@ -107,9 +107,9 @@ func startInternalServer(t *testing.T, l *leader) *grpc.ClientConn {
 
 // clientViaTwoHops returns a client whose calls pass through two forwarding servers: first the user's own
 // node, then the leader.
-func clientViaTwoHops(t *testing.T, l *leader, who call.Principal) controlpb.ServiceServiceClient {
+func clientViaTwoHops(t *testing.T, l *leader, principal call.Principal) controlpb.ServiceServiceClient {
 	t.Helper()
-	return controlpb.NewServiceServiceClient(startForwarder(t, who, to(startForwarder(t, managerPeer, to(startInternalServer(t, l))))))
+	return controlpb.NewServiceServiceClient(startForwarder(t, principal, to(startForwarder(t, managerPeer, to(startInternalServer(t, l))))))
 }
 
 func TestForwardsResponsesErrorsAndCaller(t *testing.T) {

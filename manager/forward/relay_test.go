@@ -23,7 +23,7 @@ import (
 // that names the node and the caller.
 func startRelay(t *testing.T, self string, peer call.Principal, dial func(string, string) (*grpc.ClientConn, error)) *grpc.ClientConn {
 	t.Helper()
-	answer := func(_ any, s grpc.ServerStream) error {
+	handler := func(_ any, s grpc.ServerStream) error {
 		if self == "wedged" {
 			<-t.Context().Done()
 		}
@@ -31,7 +31,7 @@ func startRelay(t *testing.T, self string, peer call.Principal, dial func(string
 	}
 	r := Relay{
 		Self: self, Dial: dial,
-		Inside: serve(t, func(*grpc.Server) {}, append(mtls.Gate{Peer: call.Forwarded}.ServerOptions(), grpc.UnknownServiceHandler(answer))...),
+		Inside: serve(t, func(*grpc.Server) {}, append(mtls.Gate{Peer: call.Forwarded}.ServerOptions(), grpc.UnknownServiceHandler(handler))...),
 		Find: func(id string) (*clusterpb.Node, error) {
 			if id == "unknown" {
 				return nil, errdefs.ErrNotFound
@@ -59,9 +59,9 @@ func TestRelay(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			w1 := startRelay(t, "w1", managerPeer, nil)
-			there := map[string]*grpc.ClientConn{"w1": w1, "w2": w1, "wedged": startRelay(t, "wedged", managerPeer, nil)}
+			conns := map[string]*grpc.ClientConn{"w1": w1, "w2": w1, "wedged": startRelay(t, "wedged", managerPeer, nil)}
 			m2 := startRelay(t, "m2", user, func(id, addr string) (*grpc.ClientConn, error) {
-				if conn := there[id]; conn != nil {
+				if conn := conns[id]; conn != nil {
 					return conn, nil
 				}
 				return grpc.NewClient("passthrough:"+addr, grpc.WithTransportCredentials(insecure.NewCredentials()),

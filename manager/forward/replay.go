@@ -38,14 +38,14 @@ func replay(ctx context.Context, in grpc.ServerStream, conn *grpc.ClientConn, me
 		return err
 	}
 	var trailer metadata.MD
-	ask := func(conn *grpc.ClientConn) error {
+	invoke := func(conn *grpc.ClientConn) error {
 		return unavailableIfAborted(in, conn.Invoke(outgoing, method, &request, &response, grpc.ForceCodecV2(Codec()), grpc.Trailer(&trailer)), leaderChanged)
 	}
-	if err = ask(conn); status.Code(err) == codes.Unavailable {
+	if err = invoke(conn); status.Code(err) == codes.Unavailable {
 		if next := successor(ctx, conn); next != nil {
 			// Keep the first error if the retry fails with PermissionDenied or finds no leader. Those
 			// errors would imply that nothing was done, but the first attempt may have taken effect.
-			if again := ask(next); status.Code(again) != codes.PermissionDenied && !call.IsNoLeader(rpcerror.FromWire(again)) {
+			if again := invoke(next); status.Code(again) != codes.PermissionDenied && !call.IsNoLeader(rpcerror.FromWire(again)) {
 				err = again
 			}
 		}

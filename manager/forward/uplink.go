@@ -27,14 +27,14 @@ type Uplink struct {
 
 	dials singleflight.Group
 
-	mu     sync.Mutex
-	conn   *grpc.ClientConn
-	made   time.Time // when conn was opened
-	closed bool
+	mu       sync.Mutex
+	conn     *grpc.ClientConn
+	openedAt time.Time // when conn was opened
+	closed   bool
 }
 
-// Handler forwards the reads that a worker may be allowed to make. The handler given as "rest" receives all other
-// calls, and also the reads that the managers deny. Unavailable means that the caller should retry.
+// Handler forwards the read-only calls that the managers might permit for a worker. The handler given as "rest"
+// receives all other calls, and also the reads that the managers deny. Unavailable means that the caller should retry.
 func (u *Uplink) Handler(rest grpc.StreamHandler) grpc.StreamHandler {
 	return func(srv any, in grpc.ServerStream) error {
 		ctx := in.Context()
@@ -67,9 +67,9 @@ func (u *Uplink) await(ctx context.Context) (*grpc.ClientConn, error) {
 	select {
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
-	case made := <-attempt:
-		conn, _ := made.Val.(*grpc.ClientConn)
-		return conn, made.Err
+	case result := <-attempt:
+		conn, _ := result.Val.(*grpc.ClientConn)
+		return conn, result.Err
 	}
 }
 
@@ -86,7 +86,7 @@ func (u *Uplink) connect(ctx context.Context) (*grpc.ClientConn, error) {
 		return nil, err
 	}
 	u.mu.Lock()
-	u.conn, u.made = conn, time.Now()
+	u.conn, u.openedAt = conn, time.Now()
 	closed := u.closed
 	u.mu.Unlock()
 	if closed {
@@ -99,7 +99,7 @@ func (u *Uplink) connect(ctx context.Context) (*grpc.ClientConn, error) {
 func (u *Uplink) age() time.Duration {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	return time.Since(u.made)
+	return time.Since(u.openedAt)
 }
 
 // drop closes conn, which may be nil or closed already.

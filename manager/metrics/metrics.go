@@ -35,9 +35,9 @@ func New(cfg Config) *Exporter { return &Exporter{cfg: cfg, progress: newProgres
 
 // Collect exports the current metrics.
 func (e *Exporter) Collect(out metric.Out) {
-	leads := e.cfg.Store.IsLeader()
-	collectRaft(out, e.cfg.Store, leads)
-	if !leads {
+	isLeader := e.cfg.Store.IsLeader()
+	collectRaft(out, e.cfg.Store, isLeader)
+	if !isLeader {
 		return
 	}
 	st := e.cfg.Store.State()
@@ -51,10 +51,10 @@ func (e *Exporter) Collect(out metric.Out) {
 	out <- e.progress.starting
 }
 
-func collectRaft(out metric.Out, store *raftstore.Store, leads bool) {
+func collectRaft(out metric.Out, store *raftstore.Store, isLeader bool) {
 	s := raftstore.StatsOf(store)
 	leader, _ := store.Leader()
-	out.Gauge("muster_raft_is_leader", "Whether this manager is the leader.").Set(metric.Bool(leads))
+	out.Gauge("muster_raft_is_leader", "Whether this manager is the leader.").Set(metric.Bool(isLeader))
 	out.Gauge("muster_raft_has_leader", "Whether this manager has a leader.").Set(metric.Bool(leader != ""))
 	out.Gauge("muster_raft_term", "Raft term; it rises with each election.").Set(float64(s.Term))
 	out.Gauge("muster_raft_last_index", "Last entry in this manager's log.").Set(float64(s.LastIndex))
@@ -65,9 +65,9 @@ func collectRaft(out metric.Out, store *raftstore.Store, leads bool) {
 	out.Histogram("muster_raft_commit_duration_seconds", "Time from a proposal to its outcome.", s.Proposals)
 	out.Histogram("muster_raft_fsync_duration_seconds", "Time to append to the log and sync it to disk.", s.Writes)
 	reachable := out.Gauge("muster_raft_member_reachable", "Whether a manager is reachable from the leader.", "node", "node_id")
-	for id, answers := range store.Reachable() {
+	for id, responsive := range store.Reachable() {
 		n, _ := store.State().Node(id)
-		reachable.Set(metric.Bool(answers), n.GetDescription().GetHostname(), id)
+		reachable.Set(metric.Bool(responsive), n.GetDescription().GetHostname(), id)
 	}
 }
 

@@ -18,34 +18,23 @@ func (e *Exporter) Run(ctx context.Context) error {
 	store := e.cfg.Store
 	sub := store.SubscribeTo(func(r state.Ref) bool { return r.Kind == state.KindTask || r.Kind == state.KindService })
 	defer sub.Close()
-	seen := make(map[string]*clusterpb.Task)
-	for t := range store.State().Tasks() {
-		seen[t.GetId()] = t
-	}
+	before, _ := sub.TakeState()
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-sub.C:
 		}
-		changed := sub.Take()
-		st, leads := store.State(), store.IsLeader()
+		st, changed := sub.TakeState()
+		isLeader := store.IsLeader()
 		for ref := range changed {
 			if ref.Kind == state.KindService {
 				e.progress.prune(st, ref.ID)
-				continue
+			} else if isLeader {
+				e.progress.countRef(before, st, ref)
 			}
-			t, exists := st.Task(ref.ID)
-			if !exists {
-				delete(seen, ref.ID)
-				continue
-			}
-			if leads {
-				e.progress.count(seen[ref.ID], t)
-				e.progress.prune(st, t.GetServiceId()) // the task's service may already have been removed
-			}
-			seen[ref.ID] = t
 		}
+		before = st
 	}
 }
 
@@ -67,6 +56,15 @@ func newProgress() *progress {
 		scheduling: delay("muster_scheduling_delay_seconds", "Time from the creation of a task until it has a node."),
 		starting:   delay("muster_start_delay_seconds", "Time from the creation of a task until it runs."),
 		failures:   make(map[string]failures),
+	}
+}
+
+// countRef records the transitions of a changed task. A task that was just assigned has a second Ref without its node.
+func (p *progress) countRef(before, now *state.State, ref state.Ref) {
+	if t, exists := now.Task(ref.ID); exists && t.GetNodeId() == ref.Node {
+		was, _ := before.Task(ref.ID)
+		p.count(was, t)
+		p.prune(now, t.GetServiceId()) // the task's service may already have been removed
 	}
 }
 

@@ -19,6 +19,7 @@ import (
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	recoverypb "github.com/muster/muster/proto/recovery/v1"
 	"github.com/muster/muster/proto/role"
+	"github.com/muster/muster/proto/volume"
 	"github.com/muster/muster/raftstore"
 	"github.com/muster/muster/raftstore/state"
 )
@@ -35,6 +36,8 @@ type Case struct {
 	// Availability and Isolated are as in [recoverypb.RestoreOptions].
 	Availability clusterpb.NodeSpec_Availability
 	Isolated     bool
+	// Volumes are the volumes on a restoring host's disk. The state may list them on that host's former node.
+	Volumes []*clusterpb.NodeVolume
 
 	// Found is the result of a [Survey]. An isolated restore runs no survey.
 	Found []Finding
@@ -65,7 +68,7 @@ func Decide(st *state.State, c Case) (*Plan, error) {
 		return nil, fmt.Errorf("the state has log index %d, which is implausibly high: %w", st.Index, errdefs.ErrFailedPrecondition)
 	}
 	p := &planner{Case: c, state: st}
-	p.removals, p.doubts = removalsOf(st, c)
+	p.removals, p.unconfirmed = removalsOf(st, c)
 	p.Kept = max(st.Index, c.Own.GetIndex())
 	p.Epoch = epochAfter(p.Kept, c.Found, c.Now)
 	p.Preview = &recoverypb.Preview{
@@ -103,9 +106,9 @@ type planner struct {
 	Plan
 
 	state *state.State
-	// removals maps a node ID to the reason for its removal. doubts maps a node ID to the node that
-	// reported its removal, for the reports that were not accepted.
-	removals, doubts map[string]string
+	// removals maps a node ID to the reason for its removal. unconfirmed holds the removal reports that were not accepted:
+	// it maps a node ID to the node that reported the removal.
+	removals, unconfirmed map[string]string
 }
 
 func (p *planner) add(changes ...*raftpb.Change) { p.Plan.Changes = append(p.Plan.Changes, changes...) }
@@ -115,7 +118,8 @@ const (
 	maxIndex = 1 << 62
 	// indexMargin is a margin for log entries beyond the highest index that any node reports.
 	indexMargin = 1_000_000
-	// maxIndexLead is how far a reported index, read as a timestamp, may be ahead of the clock.
+	// maxIndexLead limits how far a reported index may be ahead of the clock, when the index is interpreted as a
+	// timestamp.
 	maxIndexLead = 365 * 24 * time.Hour
 )
 
@@ -126,25 +130,25 @@ func epochAfter(kept uint64, found []Finding, now time.Time) uint64 {
 	micros := func(t time.Time) uint64 { return uint64(max(t.UnixMicro(), 0)) }
 	highest := kept
 	for _, f := range found {
-		if told := max(f.Answer.GetIndex(), f.Answer.GetEpoch()); told < micros(now.Add(maxIndexLead)) {
-			highest = max(highest, told)
+		if reported := max(f.Answer.GetIndex(), f.Answer.GetEpoch()); reported < micros(now.Add(maxIndexLead)) {
+			highest = max(highest, reported)
 		}
 	}
 	return max(micros(now), highest+indexMargin)
 }
 
-// removalsOf returns the reason for each node's removal, by ID. Some nodes may be unknown to the
-// state. doubts is as in [recoverypb.NodeReport].
-func removalsOf(st *state.State, c Case) (removals, doubts map[string]string) {
-	removals, doubts = reportedRemovals(st, c)
+// removalsOf returns the reason for each node's removal, by ID. Some nodes may be unknown to the state. The unconfirmed
+// result is as in [recoverypb.NodeReport].
+func removalsOf(st *state.State, c Case) (removals, unconfirmed map[string]string) {
+	removals, unconfirmed = reportedRemovals(st, c)
 	for nodeID, witness := range removals {
-		removals[nodeID] = witness + " reports that it was removed"
+		removals[nodeID] = witness + " reports this node as removed"
 	}
 	for _, f := range c.Found {
 		// Skip nodes that are not in the state: their addresses come only from another node's unverified report.
 		if _, known := st.Node(f.Node.GetId()); known && replaces(st, c, f) {
 			removals[f.Node.GetId()] = "this host has its address"
-			delete(doubts, f.Node.GetId())
+			delete(unconfirmed, f.Node.GetId())
 		}
 	}
 	if c.Isolated {
@@ -152,7 +156,7 @@ func removalsOf(st *state.State, c Case) (removals, doubts map[string]string) {
 			removals[n.GetId()] = "the copy is isolated"
 		}
 	}
-	return removals, doubts
+	return removals, unconfirmed
 }
 
 // replaces reports whether the recovering host has taken the place of a node.
@@ -166,12 +170,12 @@ func nameOf(n *clusterpb.FormerNode) string { return cmp.Or(n.GetHostname(), n.G
 // explain returns why a node did not respond. A locked manager keeps its port closed, and unlocking
 // it may make the recovery unnecessary.
 func (p *planner) explain(f Finding) string {
-	why := text.Clean(f.Err.Error(), maxErr)
-	closed := strings.HasSuffix(why, syscall.ECONNREFUSED.Error()) // gRPC provides only the text
+	reason := text.Clean(f.Err.Error(), maxErr)
+	closed := strings.HasSuffix(reason, syscall.ECONNREFUSED.Error()) // gRPC provides only the text
 	if closed && f.Node.GetManager() && p.state.Cluster().GetSpec().GetAutolock() {
-		why += `; if it is locked, run "muster swarm unlock" there first`
+		reason += `; if it is locked, run "muster swarm unlock" there first`
 	}
-	return why
+	return reason
 }
 
 // planNodes makes Self the only manager, and returns the nodes that have to be notified.
@@ -182,7 +186,7 @@ func (p *planner) planNodes() (pending []*clusterpb.FormerNode) {
 		node := proto.CloneOf(f.Node)
 		node.Manager = node.GetManager() || hasLog(f.Answer)
 		n, known := p.state.Node(node.GetId())
-		report := &recoverypb.NodeReport{Node: node, Removal: p.removals[node.GetId()], Doubt: p.doubts[node.GetId()], Ahead: f.Answer.GetIndex() > p.Kept}
+		report := &recoverypb.NodeReport{Node: node, Removal: p.removals[node.GetId()], Doubt: p.unconfirmed[node.GetId()], Ahead: f.Answer.GetIndex() > p.Kept}
 		if f.Err != nil {
 			report.Err = p.explain(f)
 		}
@@ -221,7 +225,8 @@ func (p *planner) nodesWhere(matches func(nodeID string) bool) []*clusterpb.Node
 	return slices.DeleteFunc(slices.Collect(p.state.Nodes()), func(n *clusterpb.Node) bool { return !matches(n.GetId()) })
 }
 
-// warnOfVolumes adds to the preview the volumes on nodes that do not respond or are removed.
+// warnOfVolumes adds to the preview the volumes on nodes that do not respond or are removed. It omits the copies that
+// this host has, unless the recovery pauses their volumes.
 func (p *planner) warnOfVolumes() {
 	if p.Isolated {
 		return
@@ -230,7 +235,25 @@ func (p *planner) warnOfVolumes() {
 	for _, r := range p.Preview.GetNodes() {
 		absent[r.GetNode().GetId()] = r.GetErr() != "" || r.GetRemoval() != ""
 	}
-	p.Preview.VolumeWarnings = state.RemovalWarnings(p.state, p.nodesWhere(func(nodeID string) bool { return absent[nodeID] })...)
+	nodes := p.nodesWhere(func(nodeID string) bool { return absent[nodeID] })
+	for i, n := range nodes {
+		if state.RecordsCopies(p.state) || p.removals[n.GetId()] == "" {
+			nodes[i] = withoutCopies(n, p.Volumes)
+		}
+	}
+	p.Preview.VolumeWarnings = state.RemovalWarnings(p.state, nodes...)
+}
+
+// withoutCopies returns n without the volumes that are also in own. A volume that has only the same name remains.
+func withoutCopies(n *clusterpb.Node, own []*clusterpb.NodeVolume) *clusterpb.Node {
+	rest := proto.CloneOf(n)
+	for _, held := range own {
+		name := held.GetSpec().GetName()
+		if volume.IsCopy(held, volume.CopyOn(n, name)) {
+			rest.Volumes = slices.DeleteFunc(rest.GetVolumes(), func(v *clusterpb.NodeVolume) bool { return v.GetSpec().GetName() == name })
+		}
+	}
+	return rest
 }
 
 // maxErr is the maximum length of a node's error message, in bytes.

@@ -22,7 +22,7 @@ import (
 	"github.com/muster/muster/raftstore/storetest"
 )
 
-type answer = recoverypb.ProbeResponse
+type resp = recoverypb.ProbeResponse
 
 // idOf pads a name to the length of an ID.
 func idOf(name string) string { return strings.Repeat("0", 25-len(name)) + name }
@@ -42,19 +42,19 @@ func cluster(t testing.TB) *state.State {
 	return storetest.State(t, changes...)
 }
 
-func found(name string, a *answer) recovery.Finding {
+func found(name string, a *resp) recovery.Finding {
 	return recovery.Finding{Node: &clusterpb.FormerNode{Id: idOf(name), Hostname: name, Addr: name + ":2377", Manager: name[0] == 'm'}, Answer: a}
 }
 
-// restore returns the Case of a restore on a new host. recovering returns the Case in which m1 recovers
-// a cluster with the given number of voters.
+// restore returns the Case of a restore on a new host. The recovering function returns the Case in which m1 recovers a
+// cluster with the given number of voters.
 func restore(findings ...recovery.Finding) recovery.Case {
 	return recovery.Case{Self: idOf("new"), Addr: "new:2377", DataAddr: "new", Found: findings, Now: storetest.Start().Add(time.Hour)}
 }
 
 func recovering(voters int, findings ...recovery.Finding) recovery.Case {
 	c := restore(findings...)
-	c.Self, c.Addr, c.Own = idOf("m1"), "m1:2377", &answer{Term: 2, Index: 100}
+	c.Self, c.Addr, c.Own = idOf("m1"), "m1:2377", &resp{Term: 2, Index: 100}
 	for _, name := range []string{"m1", "m2", "m3", "m4", "m5"}[:voters] {
 		c.Members = append(c.Members, raftstore.Member{ID: idOf(name), Voter: true})
 	}
@@ -67,40 +67,40 @@ func apply(st *state.State, p *recovery.Plan, c recovery.Case) (*state.State, er
 }
 
 func TestRecoveryPreconditionsAndDataLoss(t *testing.T) {
-	same, removesM2 := &answer{Term: 2, Index: 100}, &answer{RemovedNodes: []string{idOf("m2")}}
-	refuses := found("m2", nil)
-	refuses.Err = errdefs.ErrPermissionDenied
+	same, removesM2 := &resp{Term: 2, Index: 100}, &resp{RemovedNodes: []string{idOf("m2")}}
+	rejecting := found("m2", nil)
+	rejecting.Err = errdefs.ErrPermissionDenied
 	for name, c := range map[string]struct {
 		recovery.Case
-		refusal  string
+		wantErr  string
 		complete bool
 	}{
 		"one of two voters has every write":         {recovering(2), "", true},
 		"one of three voters may miss writes":       {recovering(3), "", false},
 		"two of four voters have every write":       {recovering(4, found("m2", same)), "", true},
 		"two of five voters may miss writes":        {recovering(5, found("m2", same)), "", false},
-		"a worker reports a higher index":           {recovering(2, found("w1", &answer{Index: 101})), "", false},
+		"a worker reports a higher index":           {recovering(2, found("w1", &resp{Index: 101})), "", false},
 		"quorum during an election":                 {recovering(3, found("m2", same)), "has a quorum", true},
-		"another manager has a leader":              {recovering(5, found("m2", &answer{Term: 2, Index: 100, HasLeader: true})), "has a quorum", false},
-		"a longer log":                              {recovering(5, found("m2", &answer{Term: 2, Index: 101})), "m2 has a longer log", false},
-		"a later term":                              {recovering(5, found("m2", &answer{Term: 3, Index: 99})), "m2 has a longer log", false},
-		"more entries of an older term":             {recovering(5, found("m2", &answer{Term: 1, Index: 200})), "", false},
-		"a later recovery":                          {recovering(3, found("w1", &answer{Epoch: 5000, Index: 5000})), "w1 has joined a later recovery", false},
-		"a manager that was removed":                {recovering(3, refuses), "m2 rejects this manager", false},
-		"a backup with an old root":                 {restore(refuses), "m2 does not trust the CA", false},
-		"restore without managers":                  {restore(found("m1", nil), found("w1", &answer{Index: 500})), "", false},
+		"another manager has a leader":              {recovering(5, found("m2", &resp{Term: 2, Index: 100, HasLeader: true})), "has a quorum", false},
+		"a longer log":                              {recovering(5, found("m2", &resp{Term: 2, Index: 101})), "m2 has a longer log", false},
+		"a later term":                              {recovering(5, found("m2", &resp{Term: 3, Index: 99})), "m2 has a longer log", false},
+		"more entries of an older term":             {recovering(5, found("m2", &resp{Term: 1, Index: 200})), "", false},
+		"a later recovery":                          {recovering(3, found("w1", &resp{Epoch: 5000, Index: 5000})), "w1 has joined a later recovery", false},
+		"a manager that was removed":                {recovering(3, rejecting), "m2 rejects this manager", false},
+		"a backup with an old root":                 {restore(rejecting), "m2 does not trust the CA", false},
+		"restore without managers":                  {restore(found("m1", nil), found("w1", &resp{Index: 500})), "", false},
 		"restore while a manager survives":          {restore(found("m2", same)), `still has manager m2, without a quorum`, false},
-		"restore while a promoted manager survives": {restore(found("w1", &answer{Term: 2, HasLeader: true})), "still works", false},
+		"restore while a promoted manager survives": {restore(found("w1", &resp{Term: 2, HasLeader: true})), "still works", false},
 		"restore while a removed manager survives":  {restore(found("m2", same), found("w1", removesM2), found("w2", removesM2)), "", false},
-		"false removal cannot hide a leader":        {restore(found("m2", &answer{Term: 2, HasLeader: true}), found("w1", removesM2), found("w2", removesM2)), "still works", false},
+		"false removal cannot hide a leader":        {restore(found("m2", &resp{Term: 2, HasLeader: true}), found("w1", removesM2), found("w2", removesM2)), "still works", false},
 		"one worker's report cannot hide a log":     {restore(found("m2", same), found("w1", removesM2)), "still has manager m2", false},
 	} {
 		p, err := recovery.Decide(cluster(t), c.Case)
 		if err != nil {
 			t.Fatal(name, err)
 		}
-		if got := p.Preview.GetRefusal(); !strings.Contains(got, c.refusal) || (got == "") != (c.refusal == "") || p.Preview.GetComplete() != c.complete {
-			t.Errorf("%s: refusal %q and complete %v, want %q and %v", name, got, p.Preview.GetComplete(), c.refusal, c.complete)
+		if got := p.Preview.GetRefusal(); !strings.Contains(got, c.wantErr) || (got == "") != (c.wantErr == "") || p.Preview.GetComplete() != c.complete {
+			t.Errorf("%s: refusal %q and complete %v, want %q and %v", name, got, p.Preview.GetComplete(), c.wantErr, c.complete)
 		}
 	}
 }
@@ -120,13 +120,13 @@ func TestClosedPortSuggestsLockedManager(t *testing.T) {
 
 func TestEpoch(t *testing.T) {
 	clock := uint64(restore().Now.UnixMicro())
-	for told, want := range map[uint64]uint64{
+	for reported, want := range map[uint64]uint64{
 		500:            clock,
 		clock + 7:      clock + 1_000_007, // the clock of an earlier recovery was ahead
 		math.MaxUint64: clock,             // a false report
 	} {
-		if p, err := recovery.Decide(cluster(t), restore(found("w1", &answer{Index: told}))); err != nil || p.Epoch != want {
-			t.Errorf("a node reports index %d: %+v, %v, want epoch %d", told, p, err, want)
+		if p, err := recovery.Decide(cluster(t), restore(found("w1", &resp{Index: reported}))); err != nil || p.Epoch != want {
+			t.Errorf("a node reports index %d: %+v, %v, want epoch %d", reported, p, err, want)
 		}
 	}
 }
@@ -134,7 +134,7 @@ func TestEpoch(t *testing.T) {
 func TestRecoveredState(t *testing.T) {
 	st := cluster(t)
 	removed := []string{idOf("m1"), idOf("m2"), idOf("gone"), "../junk"}
-	c := recovering(5, found("m2", nil), found("w1", &answer{RemovedNodes: append(removed, idOf("m3"))}), found("late", &answer{RemovedNodes: removed}))
+	c := recovering(5, found("m2", nil), found("w1", &resp{RemovedNodes: append(removed, idOf("m3"))}), found("late", &resp{RemovedNodes: removed}))
 	p, err := recovery.Decide(st, c)
 	if err != nil {
 		t.Fatal(err)
@@ -169,8 +169,8 @@ func TestRecoveredState(t *testing.T) {
 }
 
 func TestWhichRemovalReportsAreAccepted(t *testing.T) {
-	says := func(name string, removed ...string) recovery.Finding {
-		a := &answer{Term: 9, Index: 500}
+	report := func(name string, removed ...string) recovery.Finding {
+		a := &resp{Term: 9, Index: 500}
 		for _, n := range removed {
 			a.RemovedNodes = append(a.RemovedNodes, idOf(n))
 		}
@@ -182,14 +182,14 @@ func TestWhichRemovalReportsAreAccepted(t *testing.T) {
 		recovery.Case
 		want string
 	}{
-		"one worker":                               {restore(says("w1", "m1", "m2", "junk")), ""},
-		"one worker with duplicate reports":        {restore(says("w1", "m1", "m1", "m1")), ""},
-		"unknown node that claims to be a manager": {restore(says("m9", "m1")), ""},
-		"two workers":                              {restore(says("w1", "m1"), says("w2", "m1", "m2")), "m1"},
-		"two of three, excluding the removed node": {restore(says("w1", "m1"), says("w2", "m1"), says("w3"), says("m1")), "m1"},
-		"two of four":                              {restore(says("w1", "m1"), says("w2", "m1"), says("w3"), says("w4")), ""},
-		"a manager":                                {restore(says("m2", "w1"), says("w2"), says("w3")), "w1"},
-		"manager that was itself removed":          {restore(says("m2", "w1"), says("w1", "m2"), says("w2", "m2")), "m2"},
+		"one worker":                               {restore(report("w1", "m1", "m2", "junk")), ""},
+		"one worker with duplicate reports":        {restore(report("w1", "m1", "m1", "m1")), ""},
+		"unknown node that claims to be a manager": {restore(report("m9", "m1")), ""},
+		"two workers":                              {restore(report("w1", "m1"), report("w2", "m1", "m2")), "m1"},
+		"two of three, excluding the removed node": {restore(report("w1", "m1"), report("w2", "m1"), report("w3"), report("m1")), "m1"},
+		"two of four":                              {restore(report("w1", "m1"), report("w2", "m1"), report("w3"), report("w4")), ""},
+		"a manager":                                {restore(report("m2", "w1"), report("w2"), report("w3")), "w1"},
+		"manager that was itself removed":          {restore(report("m2", "w1"), report("w1", "m2"), report("w2", "m2")), "m2"},
 		"unverified address":                       {restore(here), ""},
 	} {
 		st := cluster(t)
@@ -236,7 +236,7 @@ func FuzzRestore(f *testing.F) {
 		if err != nil {
 			return
 		}
-		c := restore(found("w1", &answer{Index: index, RemovedNodes: []string{removed}}))
+		c := restore(found("w1", &resp{Index: index, RemovedNodes: []string{removed}}))
 		c.Isolated = isolated
 		disk := raftstore.NewMemory()
 		_, err = raftstore.Recover(t.Context(), raftstore.Config{ID: c.Self, Memory: disk}, raftstore.Recovery{Addr: c.Addr, From: from, Decide: c.Changes})
@@ -261,4 +261,36 @@ func FuzzRestore(f *testing.F) {
 			}
 		}
 	})
+}
+
+// The restoring host has taken m1's address. Whether it also has m1's disk shows only in its volumes.
+func TestPreviewOmitsVolumesOfRestoringHost(t *testing.T) {
+	data := func(created int64) []*clusterpb.NodeVolume {
+		return []*clusterpb.NodeVolume{{Spec: &clusterpb.VolumeSpec{Name: "data"}, CreatedAt: &timestamppb.Timestamp{Seconds: created}}}
+	}
+	for name, tt := range map[string]struct {
+		format  uint32
+		own     []*clusterpb.NodeVolume
+		warning string
+	}{
+		"the same disk":                 {format.Third, data(5), ""},
+		"an empty disk":                 {format.Third, nil, "volume data stays on node m1"},
+		"another volume with that name": {format.Third, data(6), "volume data stays on node m1"},
+		"a format that pauses it":       {format.Second, data(5), "it is paused"},
+	} {
+		st := cluster(t)
+		st, out := st.Apply(st.Index+1, &raftpb.Command{ProposedAt: timestamppb.New(st.Time), Changes: []*raftpb.Change{
+			state.RaiseFormat(tt.format, []string{idOf("m1"), idOf("m2"), idOf("m3"), idOf("m4"), idOf("m5")}),
+			state.ObserveNode(&raftpb.ObserveNode{Id: idOf("m1"), Volumes: &raftpb.NodeVolumes{Volumes: data(5)}}),
+		}})
+		c := restore(found("m1", nil))
+		c.Addr, c.Volumes = "m1:2377", tt.own
+		p, err := recovery.Decide(st, c)
+		if err != nil || out.Err != nil {
+			t.Fatal(err, out.Err)
+		}
+		if got := strings.Join(p.Preview.GetVolumeWarnings(), "; "); !strings.Contains(got, tt.warning) || (got == "") != (tt.warning == "") {
+			t.Errorf("%s: the warnings are %q, want %q", name, got, tt.warning)
+		}
+	}
 }

@@ -22,11 +22,11 @@ const maxNamed = 1000
 // claimReports maps each claim to the nodes that report it.
 type claimReports[Claim comparable] map[Claim][]*clusterpb.FormerNode
 
-// add records that the node witness reported claim c. It counts a witness only once per claim, provided
-// that all claims of one witness are added consecutively.
+// add records that a node, the witness, reported claim c. It counts a witness only once per claim, provided that all
+// claims of one witness are added consecutively.
 func (t claimReports[Claim]) add(c Claim, witness *clusterpb.FormerNode) {
-	if said := t[c]; len(said) == 0 || said[len(said)-1] != witness {
-		t[c] = append(said, witness)
+	if witnesses := t[c]; len(witnesses) == 0 || witnesses[len(witnesses)-1] != witness {
+		t[c] = append(witnesses, witness)
 	}
 }
 
@@ -43,17 +43,17 @@ func newerNodes(st *state.State, found []Finding) (nodes []*clusterpb.FormerNode
 		id, addr, hostname string
 		manager            bool
 	}
-	said, skip := make(claimReports[claim]), revokedIn(st)
+	reports, skip := make(claimReports[claim]), revokedIn(st)
 	for _, f := range found {
 		named := f.Answer.GetNewerNodes()
 		for _, n := range named[:min(len(named), maxNamed)] {
 			_, known := st.Node(n.GetId())
 			if _, err := netip.ParseAddrPort(n.GetAddr()); err == nil && !known && id.Valid(n.GetId()) {
-				said.add(claim{n.GetId(), n.GetAddr(), text.Clean(n.GetHostname(), maxName), n.GetManager()}, f.Node)
+				reports.add(claim{n.GetId(), n.GetAddr(), text.Clean(n.GetHostname(), maxName), n.GetManager()}, f.Node)
 			}
 		}
 	}
-	for _, c := range said.ranked(func(a, b claim) int { return cmp.Or(cmp.Compare(a.id, b.id), cmp.Compare(a.addr, b.addr)) }) {
+	for _, c := range reports.ranked(func(a, b claim) int { return cmp.Or(cmp.Compare(a.id, b.id), cmp.Compare(a.addr, b.addr)) }) {
 		if !skip[c.id] && len(nodes) < maxNamed {
 			skip[c.id] = true
 			nodes = append(nodes, &clusterpb.FormerNode{Id: c.id, Hostname: c.hostname, Addr: c.addr, Manager: c.manager})
@@ -62,39 +62,39 @@ func newerNodes(st *state.State, found []Finding) (nodes []*clusterpb.FormerNode
 	return nodes
 }
 
-// reportedRemovals evaluates reports of node removals that are missing from the state. Both results
-// map a node ID to the node that reported its removal. believed has the accepted reports, and
-// doubted has the rejected reports.
-func reportedRemovals(st *state.State, c Case) (believed, doubted map[string]string) {
-	said, answering, revoked := make(claimReports[string]), make(map[string]bool), revokedIn(st)
+// reportedRemovals evaluates reports of node removals that are missing from the state. Both results map a node ID to
+// the node that reported its removal. The "accepted" result has the accepted reports, and the "unconfirmed" result has the
+// rejected reports.
+func reportedRemovals(st *state.State, c Case) (accepted, unconfirmed map[string]string) {
+	reports, responding, revoked := make(claimReports[string]), make(map[string]bool), revokedIn(st)
 	for _, f := range c.Found {
 		if f.Answer != nil {
-			answering[f.Node.GetId()] = true
+			responding[f.Node.GetId()] = true
 		}
 		named := f.Answer.GetRemovedNodes()
 		for _, nodeID := range named[max(0, len(named)-maxNamed):] {
 			if id.Valid(nodeID) && nodeID != c.Self && !revoked[nodeID] {
-				said.add(nodeID, f.Node)
+				reports.add(nodeID, f.Node)
 			}
 		}
 	}
 	// Use the role in the state, because a worker could pose as a manager by reporting that it has a raft log.
 	trusted := func(witness *clusterpb.FormerNode) bool {
 		n, _ := st.Node(witness.GetId())
-		return n.GetRole() == role.Manager && len(said[witness.GetId()]) == 0
+		return n.GetRole() == role.Manager && len(reports[witness.GetId()]) == 0
 	}
-	believed, doubted = make(map[string]string), make(map[string]string)
-	for _, nodeID := range said.ranked(cmp.Compare) {
-		witnesses, others := said[nodeID], len(answering)
-		if answering[nodeID] {
+	accepted, unconfirmed = make(map[string]string), make(map[string]string)
+	for _, nodeID := range reports.ranked(cmp.Compare) {
+		witnesses, others := reports[nodeID], len(responding)
+		if responding[nodeID] {
 			others--
 		}
 		manager := slices.IndexFunc(witnesses, trusted)
-		if name := nameOf(witnesses[max(manager, 0)]); len(believed) < maxNamed && (manager >= 0 || len(witnesses) > max(1, others/2)) {
-			believed[nodeID] = name
+		if name := nameOf(witnesses[max(manager, 0)]); len(accepted) < maxNamed && (manager >= 0 || len(witnesses) > max(1, others/2)) {
+			accepted[nodeID] = name
 		} else {
-			doubted[nodeID] = name
+			unconfirmed[nodeID] = name
 		}
 	}
-	return believed, doubted
+	return accepted, unconfirmed
 }

@@ -42,17 +42,17 @@ type Finding struct {
 	Err    error
 }
 
-// Survey first probes all nodes in the state except self. It then probes any additional nodes that the responses
-// mention and the state does not contain. The findings are in that order.
+// Survey first probes all nodes in the state except this node (self). The responses may mention nodes that are not in
+// the state, and Survey probes those next. The findings are in that order.
 func Survey(ctx context.Context, st *state.State, self string, dial Dial) []Finding {
 	request := &recoverypb.ProbeRequest{LastNodeIndex: st.Cluster().GetLastNodeIndex()}
 	probe := func(nodes []*clusterpb.FormerNode) []Finding {
 		found := make([]Finding, len(nodes))
 		errs := callAll(ctx, dial, nodes, func(ctx context.Context, i int, c recoverypb.SurvivorServiceClient) error {
-			answer, err := c.Probe(ctx, request)
+			resp, err := c.Probe(ctx, request)
 			if err == nil {
-				text.CleanMessage(answer)
-				found[i].Answer = answer
+				text.CleanMessage(resp)
+				found[i].Answer = resp
 			}
 			return err
 		})

@@ -17,11 +17,10 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// BenchmarkPlan is SwarmKit's benchmark, which assigns a node to every pending task. For
-// comparison, SwarmKit on 2 vCPU takes 19.6 s for 1,000 nodes and 100,000 tasks, and 78 s for 5,000
-// nodes and 100,000 tasks with a constraint. SwarmKit's times include its store, so the comparable case here is
-// "apply", which also includes the store. "preferences" uses every placement option and may take three times as long as
-// the plain case.
+// BenchmarkPlan is SwarmKit's benchmark, which assigns a node to every pending task. For comparison, SwarmKit on 2 vCPU
+// takes 19.6 s for 1,000 nodes and 100,000 tasks, and 78 s for 5,000 nodes and 100,000 tasks with a constraint.
+// SwarmKit's times include its store, so the comparable case here is "apply", which also includes the store. The case
+// "preferences" uses every placement option and may take three times as long as the plain case.
 func BenchmarkPlan(b *testing.B) {
 	preferences := &clusterpb.Placement{
 		Constraints: []string{"node.labels.group!=2"},
@@ -31,7 +30,7 @@ func BenchmarkPlan(b *testing.B) {
 	}
 	for _, size := range []struct {
 		nodes, services, tasks int
-		asks                   string
+		requests               string
 		placement              *clusterpb.Placement
 		apply                  bool
 	}{
@@ -44,7 +43,7 @@ func BenchmarkPlan(b *testing.B) {
 		{5000, 100, 100_000, "constraint", &clusterpb.Placement{Constraints: []string{"node.labels.group!=2"}}, true},
 		{100_000, 1, 100_000, "nothing", nil, false},
 	} {
-		b.Run(fmt.Sprintf("%dnodes/%dservices/%dtasks/%s/apply=%v", size.nodes, size.services, size.tasks, size.asks, size.apply), func(b *testing.B) {
+		b.Run(fmt.Sprintf("%dnodes/%dservices/%dtasks/%s/apply=%v", size.nodes, size.services, size.tasks, size.requests, size.apply), func(b *testing.B) {
 			s := populate(b, size.nodes, size.services, size.tasks, size.placement)
 			for b.Loop() {
 				changes, _ := plan(s, allocator.New(), time.Unix(1e9, 0))

@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"slices"
 	"time"
 
 	"github.com/muster/muster/manager/internal/claims"
@@ -34,48 +35,38 @@ type cluster struct {
 	volume       func(name string) (*clusterpb.Volume, bool)
 	uses         volumeUses
 	scopes       claims.Gate
-	// neighborhoods belong to the groups of the pass. attracted contains those that have task affinities.
+	// neighborhoods has the neighborhoods of the groups in this pass. attracted is the subset whose groups have task
+	// affinities.
 	neighborhoods, attracted []*neighborhood
 }
 
 // host is a node with the resource accounting of its tasks.
 type host struct {
-	node   *clusterpb.Node
-	taints []constraint.Taint
-	cpus   int64            // unreserved CPU
-	memory int64            // unreserved memory
-	stock  resource.Stock   // unreserved generic resources
-	tasks  int              // number of tasks that should run
-	ports  map[port.Key]int // users of each port, including the cluster itself; two tasks share one only during a handover
+	node      *clusterpb.Node
+	rank      int // position in the order of node IDs
+	taints    []constraint.Taint
+	cpus      int64            // unreserved CPU
+	memory    int64            // unreserved memory
+	inventory resource.Stock   // unreserved generic resources
+	tasks     int              // number of tasks that should run
+	ports     map[port.Key]int // users of each port, including the cluster itself; two tasks share one only during a handover
 	// stopping are the tasks that are being stopped and still hold their reservations.
 	stopping []*clusterpb.Task
 }
 
-// newCluster builds the snapshot in one pass over all nodes and tasks.
+// newCluster builds the snapshot. It visits every node, but only the tasks that matter to the groups.
 func newCluster(s *state.State, groups []*group, now time.Time) *cluster {
 	c := &cluster{
-		byID: make(map[string]*host), copies: make(map[string]map[*host]int), task: s.Task, service: s.Service, volume: s.Volume, failureLimit: failureLimit,
+		byID: make(map[string]*host, state.NodeCount(s)), copies: make(map[string]map[*host]int),
+		task: s.Task, service: s.Service, volume: s.Volume, failureLimit: failureLimit,
 	}
 	c.uses = volumeUses{state: s, hosts: c.byID, last: make(map[string]map[string]*clusterpb.Task)}
 	c.scopes = claims.NewGate(s)
 	if kept := int(spec.HistoryLimit(s.Cluster().GetSpec())); kept > 0 {
 		c.failureLimit = max(1, min(c.failureLimit, kept-1))
 	}
-	for n := range s.Nodes() {
-		h := &host{
-			node:   n,
-			taints: constraint.Taints(n),
-			cpus:   n.GetDescription().GetResources().GetNanoCpus(),
-			memory: n.GetDescription().GetResources().GetMemoryBytes(),
-			stock:  resource.NewStock(n.GetDescription().GetResources().GetGeneric()),
-			ports:  make(map[port.Key]int),
-		}
-		for _, own := range port.OfNode(n) {
-			h.ports[own]++
-		}
-		c.hosts = append(c.hosts, h)
-		c.byID[n.GetId()] = h
-	}
+	c.addHosts(s, slices.ContainsFunc(groups, func(g *group) bool { return len(g.ports) > 0 }))
+
 	byService := make(map[string][]*group)
 	for _, g := range groups {
 		byService[g.service] = append(byService[g.service], g)
@@ -87,14 +78,56 @@ func newCluster(s *state.State, groups []*group, now time.Time) *cluster {
 			}
 		}
 	}
-	for t := range s.Tasks() {
-		if h := c.byID[t.GetNodeId()]; h != nil {
-			c.count(t, h, byService[t.GetServiceId()], now)
-		} else if t.GetDesired() == lifecycle.Pending {
+	for service, copies := range c.copies {
+		for t := range s.TasksOf(service) {
+			switch h := c.byID[t.GetNodeId()]; {
+			case h == nil:
+			case lifecycle.Ended(t.GetStatus().GetState()):
+				countFailure(t, h, byService[service], now)
+			case t.GetDesired() <= lifecycle.Running:
+				copies[h]++
+			}
+		}
+	}
+	c.addNeighbors(s)
+	return c
+}
+
+// addHosts adds the nodes, with the reservations of their tasks. It counts host ports only if withPorts is set.
+func (c *cluster) addHosts(s *state.State, withPorts bool) {
+	hosts := make([]host, state.NodeCount(s))
+	c.hosts = make([]*host, 0, len(hosts))
+	for n := range s.Nodes() {
+		h, offered := &hosts[len(c.hosts)], n.GetDescription().GetResources()
+		*h = host{
+			node: n, rank: len(c.hosts), taints: constraint.Taints(n),
+			cpus: offered.GetNanoCpus(), memory: offered.GetMemoryBytes(), inventory: resource.NewStock(offered.GetGeneric()),
+		}
+		if withPorts {
+			h.ports = make(map[port.Key]int)
+			for _, own := range port.OfNode(n) {
+				h.ports[own]++
+			}
+		}
+		c.hosts, c.byID[n.GetId()] = append(c.hosts, h), h
+	}
+	for id, load := range state.Loads(s) {
+		if h := c.byID[id]; h != nil {
+			h.tasks, h.cpus, h.memory = load.Tasks, h.cpus-load.NanoCPUs, h.memory-load.MemoryBytes
+		}
+	}
+	for t := range state.IrregularTasks(s) {
+		switch h := c.byID[t.GetNodeId()]; {
+		case h != nil && t.GetDesired() > lifecycle.Running:
+			h.reserve(t)
+			h.stopping = append(h.stopping, t)
+		case h != nil:
+			h.reserve(t)
+			h.tasks++
+		case t.GetDesired() == lifecycle.Pending:
 			c.delayed = append(c.delayed, t)
 		}
 	}
-	return c
 }
 
 // copiesOf returns the per-node task counts of a service, creating the map if needed. Groups share
@@ -106,22 +139,9 @@ func (c *cluster) copiesOf(service string) map[*host]int {
 	return c.copies[service]
 }
 
-// count adds a task to the accounting of its node and of its service's groups.
-func (c *cluster) count(t *clusterpb.Task, h *host, groups []*group, now time.Time) {
+// countFailure counts an exited task against its node, if it has failed recently.
+func countFailure(t *clusterpb.Task, h *host, groups []*group, now time.Time) {
 	observed := t.GetStatus().GetState()
-	if !lifecycle.Ended(observed) {
-		h.hold(t)
-		c.addNeighbor(t, h.node)
-		if t.GetDesired() > lifecycle.Running {
-			h.stopping = append(h.stopping, t)
-			return
-		}
-		h.tasks++
-		if copies := c.copies[t.GetServiceId()]; copies != nil {
-			copies[h]++
-		}
-		return
-	}
 	if !lifecycle.IsFailure(observed) || lifecycle.Asked(t) ||
 		now.Sub(t.GetStatus().GetAppliedAt().AsTime()) > failureWindow {
 		return
@@ -137,35 +157,35 @@ func (c *cluster) count(t *clusterpb.Task, h *host, groups []*group, now time.Ti
 	}
 }
 
-// hold applies the task's reservations, which last as long as the task may be running.
-func (h *host) hold(t *clusterpb.Task) {
+// reserve applies the task's reservations, which last as long as the task may be running.
+func (h *host) reserve(t *clusterpb.Task) {
 	h.cpus -= pod.Reservations(t.GetSpec()).GetNanoCpus()
 	h.memory -= pod.Reservations(t.GetSpec()).GetMemoryBytes()
-	h.stock.Take(t.GetGeneric())
+	h.inventory.Take(t.GetGeneric())
 	for _, p := range t.GetPorts() {
-		if port.IsFixedOnHost(p) {
+		if h.ports != nil && port.IsFixedOnHost(p) {
 			h.ports[port.Of(p)]++
 		}
 	}
 }
 
-// take is like hold, but for a newly placed task. It returns the generic resources assigned to the
+// take is like reserve, but for a newly placed task. It returns the generic resources assigned to the
 // task.
 func (h *host) take(t *clusterpb.Task) []*clusterpb.GenericResource {
-	got := h.stock.Pick(pod.Reservations(t.GetSpec()).GetGeneric())
-	h.hold(t)
-	h.stock.Take(got)
+	got := h.inventory.Pick(pod.Reservations(t.GetSpec()).GetGeneric())
+	h.reserve(t)
+	h.inventory.Take(got)
 	h.tasks++
 	return got
 }
 
-// release is the opposite of hold.
+// release undoes the hold method.
 func (h *host) release(t *clusterpb.Task) {
 	h.cpus += pod.Reservations(t.GetSpec()).GetNanoCpus()
 	h.memory += pod.Reservations(t.GetSpec()).GetMemoryBytes()
-	h.stock.Return(t.GetGeneric())
+	h.inventory.Return(t.GetGeneric())
 	for _, p := range t.GetPorts() {
-		if port.IsFixedOnHost(p) {
+		if h.ports != nil && port.IsFixedOnHost(p) {
 			h.ports[port.Of(p)]--
 		}
 	}
@@ -178,7 +198,7 @@ func (h *host) without(tasks []*clusterpb.Task) (restore func()) {
 	}
 	return func() {
 		for _, t := range tasks {
-			h.hold(t)
+			h.reserve(t)
 		}
 	}
 }

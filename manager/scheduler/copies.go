@@ -96,18 +96,18 @@ func (c *cluster) lastWritten(t *clusterpb.Task, name string, copies []*clusterp
 func (c *cluster) unwrittenCopies(name string, v *clusterpb.Volume) (hosts []*host, external bool) {
 	external = volume.IsExternal(v.GetSpec())
 	for _, n := range state.VolumeHolders(c.uses.state, name) {
-		if held := volume.On(n, name); volume.IsExternal(held.GetSpec()) {
+		if nodeVolume := volume.On(n, name); volume.IsExternal(nodeVolume.GetSpec()) {
 			external = true
-		} else if volume.Unwritten(held) {
+		} else if volume.Unwritten(nodeVolume) {
 			hosts = append(hosts, c.byID[n.GetId()])
 		}
 	}
 	return hosts, external
 }
 
-// nodeWithReaders returns a node that can take the task and that already has readers of one of the task's volumes, or
-// nil. It is used when the volumes have no data yet. Placing the task on that node lets the readers see the data that
-// the task writes.
+// nodeWithReaders looks for a node on which other tasks already read one of the task's volumes. It returns such a node
+// if the node can take the task, and otherwise nil. It is used when the volumes have no data yet. Placing the task on
+// that node lets the readers see the data that the task writes.
 func (g *group) nodeWithReaders(t *clusterpb.Task, c *cluster) *host {
 	for _, name := range spec.VolumesOf(t, nil) {
 		if !c.follows(t, name) {
@@ -171,7 +171,8 @@ func (c *cluster) ambiguous(name string, copies []*clusterpb.VolumeCopy) string 
 	return fmt.Sprintf("nodes %s each have a copy of its volume %s that was written to: %s", text.List(nodes, maxNamedCopies), name, remedy)
 }
 
-// supersededOn returns the IDs of the nodes with a superseded copy of a volume that the task follows.
+// supersededOn returns the IDs of the nodes that have a superseded copy of one of the task's volumes. It considers only
+// the volumes that the task follows (see spec.FollowsVolume).
 func supersededOn(s *state.State, t *clusterpb.Task) (nodeIDs []string) {
 	svc, _ := s.Service(t.GetServiceId())
 	for _, name := range spec.VolumesOf(t, nil) {

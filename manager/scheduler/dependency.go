@@ -37,13 +37,14 @@ func unblocked(s *state.State, groups []*group, now time.Time) (ready []*group, 
 	return ready, changes, again
 }
 
-// gate returns a function that returns the obstacle that keeps a task of the service off every node: a block, a
-// dependency, or a task that has to stop first. The obstacle has no text if there is none.
+// gate returns a function that checks whether a task of the service is kept off every node. The function returns the
+// obstacle: the service is blocked, a dependency is unmet, or another task has to stop first. If there is no obstacle,
+// the result's text is empty.
 func gate(s *state.State, svc *clusterpb.Service) func(*clusterpb.Task) Obstacle {
 	unmet, excluded := dependency.Unmet(svc.GetSpec(), s), slot.Exclusion(svc, s.TasksOf(svc.GetId()), s.Node)
 	return func(t *clusterpb.Task) Obstacle {
-		if why := slot.Blocked(svc, t); why != "" {
-			return Obstacle{Cause: whypb.Cause_CAUSE_BLOCKED, Text: why}
+		if cause := slot.Blocked(svc, t); cause != "" {
+			return Obstacle{Cause: whypb.Cause_CAUSE_BLOCKED, Text: cause}
 		}
 		if unmet != "" && dependency.Gates(t, s.Task) {
 			return Obstacle{Cause: whypb.Cause_CAUSE_DEPENDENCY, Text: unmet}

@@ -9,27 +9,30 @@ import (
 	"time"
 )
 
-// explain returns the reason why no node can take a task of the group. The "refused" argument counts the rejected nodes
+// noSuitableNode starts the reason of a task that every node has rejected. Older clients match on this text.
+const noSuitableNode = "no suitable node"
+
+// explain returns the reason why no node can take a task of the group. The "rejections" argument counts the nodes
 // by reason.
-func (g *group) explain(refused map[reason]int) string {
+func (g *group) explain(rejections map[reason]int) string {
 	if g.broken != nil {
 		return g.broken.Error()
 	}
-	if len(refused) == 0 {
-		return "no suitable node: the cluster has none"
+	if len(rejections) == 0 {
+		return noSuitableNode + ": the cluster has none"
 	}
-	reasons := slices.SortedFunc(maps.Keys(refused), func(a, b reason) int {
-		return cmp.Or(cmp.Compare(refused[b], refused[a]), cmp.Compare(a, b))
+	reasons := slices.SortedFunc(maps.Keys(rejections), func(a, b reason) int {
+		return cmp.Or(cmp.Compare(rejections[b], rejections[a]), cmp.Compare(a, b))
 	})
 	parts := make([]string, len(reasons))
 	for i, r := range reasons {
 		nodes := "1 node"
-		if n := refused[r]; n != 1 {
+		if n := rejections[r]; n != 1 {
 			nodes = fmt.Sprintf("%d nodes", n)
 		}
 		parts[i] = fmt.Sprintf(string(r), nodes)
 	}
-	return "no suitable node (" + strings.Join(parts, "; ") + ")"
+	return noSuitableNode + " (" + strings.Join(parts, "; ") + ")"
 }
 
 // oldest returns the creation time of the group's oldest task.

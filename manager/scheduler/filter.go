@@ -58,8 +58,8 @@ func suitable(g *group, h *host) reason {
 
 func (g *group) first(h *host, filters ...filter) reason {
 	for _, f := range filters {
-		if why := f(g, h); why != "" {
-			return why
+		if cause := f(g, h); cause != "" {
+			return cause
 		}
 	}
 	return ""
@@ -91,8 +91,8 @@ func memory(g *group, h *host) reason {
 
 // generic checks that the task's generic resource reservations fit.
 func generic(g *group, h *host) reason {
-	if lacks := h.stock.Lacks(pod.Reservations(g.spec).GetGeneric()); len(lacks) > 0 {
-		return insufficient(lacks[0].GetKind())
+	if shortfall := h.inventory.Lacks(pod.Reservations(g.spec).GetGeneric()); len(shortfall) > 0 {
+		return insufficient(shortfall[0].GetKind())
 	}
 	return ""
 }
@@ -122,8 +122,8 @@ func selectors(g *group, h *host) reason {
 
 // neighbors checks the required task affinities.
 func neighbors(g *group, h *host) reason {
-	why, _ := g.neighborhood.check(h.node)
-	return why
+	cause, _ := g.neighborhood.check(h.node)
+	return cause
 }
 
 // taints checks that the service tolerates all of the node's taints.

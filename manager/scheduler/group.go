@@ -38,19 +38,21 @@ type group struct {
 	neighborhood *neighborhood
 
 	tree *branch
-	// refused counts nodes by the reason why they cannot take a task.
-	refused map[reason]int
+	// rejections counts nodes by the reason why they cannot take a task.
+	rejections map[reason]int
 	// unplaced are the tasks that no node took.
 	unplaced []*unplaced
 	// reasonDeferred is set if an update of a pending reason was deferred because the previous update is too recent.
 	reasonDeferred bool
+	// recordsCodes is set if the state format has TaskStatus.reason.
+	recordsCodes bool
 }
 
 // unplaced is a task that currently fits on no node.
 type unplaced struct {
-	task *clusterpb.Task
-	only *host // the node that it is bound to, if any
-	why  string
+	task   *clusterpb.Task
+	only   *host // the node that it is bound to, if any
+	reason string
 	// nominated is set if the task has a reservation on capacity that stopping tasks are about to free.
 	nominated bool
 }
@@ -126,7 +128,7 @@ func newGroup(t *clusterpb.Task) *group {
 		service: t.GetServiceId(), version: t.GetSpecVersion(), spec: t.GetSpec(), images: t.GetImages(),
 		tolerated:  constraint.Tolerations(t.GetSpec().GetPlacement()),
 		maxPerNode: int(t.GetSpec().GetPlacement().GetMaxPerNode()),
-		failures:   make(map[*host]int), refused: make(map[reason]int),
+		failures:   make(map[*host]int), rejections: make(map[reason]int),
 		neighborhood: newNeighborhood(t),
 	}
 	for _, p := range t.GetPorts() {
@@ -177,24 +179,24 @@ func (g *group) choose(t *clusterpb.Task, c *cluster) (h *host, waits string) {
 		}
 		return g.pick(t, c), ""
 	}
-	why := notReady // the node is gone, so the slot is about to be removed
+	cause := notReady // the node is gone, so the slot is about to be removed
 	if h = c.byID[t.GetSlotNodeId()]; h != nil {
-		why = g.rejectionReason(h)
+		cause = g.rejectionReason(h)
 	}
-	if why == "" || g.inherit(t, c) != nil {
+	if cause == "" || g.inherit(t, c) != nil {
 		return h, ""
 	}
-	return h, g.explain(map[reason]int{why: 1})
+	return h, g.explain(map[reason]int{cause: 1})
 }
 
 // filterNodes runs the filters on every node and builds the preference tree from the nodes that pass.
 func (g *group) filterNodes(c *cluster) {
 	g.tree = c.buildTree(g, func(h *host) bool {
-		why := g.rejectionReason(h)
-		if why != "" {
-			g.refused[why]++
+		cause := g.rejectionReason(h)
+		if cause != "" {
+			g.rejections[cause]++
 		}
-		return why == ""
+		return cause == ""
 	})
 }
 
@@ -207,11 +209,11 @@ func (g *group) pick(t *clusterpb.Task, c *cluster) *host {
 			return g.inherit(t, c)
 		}
 		// Other groups may have used this node's capacity since it was filtered.
-		why := g.capacityShortfall(s.host)
-		if why == "" {
+		cause := g.capacityShortfall(s.host)
+		if cause == "" {
 			return s.host
 		}
-		g.refused[why]++
+		g.rejections[cause]++
 		g.tree.drop()
 	}
 }
@@ -236,7 +238,7 @@ func (g *group) inherit(t *clusterpb.Task, c *cluster) *host {
 		h.stopping = slices.DeleteFunc(h.stopping, func(s *clusterpb.Task) bool { return s == old })
 		return h // t takes over the reservations of old
 	}
-	h.hold(old)
+	h.reserve(old)
 	return nil
 }
 

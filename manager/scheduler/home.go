@@ -12,13 +12,13 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// home returns the node that has a task's volumes, or nil if no node has them. If the task must wait,
-// it returns the reason. Two kinds of volume do not bind a task to a node, unless their scope requires it. A volume
-// that several tasks of a service share exists separately on each node. A volume on a file server is available
-// everywhere.
-func (c *cluster) home(t *clusterpb.Task) (at *host, why string) {
-	if why := c.scopes.Blocked(t); why != "" {
-		return nil, why
+// home returns the node that has a task's volumes, or nil if no node has them. If the task must wait, it returns the
+// reason. Two kinds of volume do not bind a task to a node, unless their scope requires it. The first is a volume that
+// several tasks of a service share, because it exists separately on each node. The second is a volume on a file server,
+// because it is available everywhere.
+func (c *cluster) home(t *clusterpb.Task) (at *host, cause string) {
+	if cause := c.scopes.Blocked(t); cause != "" {
+		return nil, cause
 	}
 	node, global := c.uses.state.Node(t.GetSlotNodeId())
 	names := spec.VolumesOf(t, node)
@@ -28,19 +28,19 @@ func (c *cluster) home(t *clusterpb.Task) (at *host, why string) {
 	first := ""
 	for _, name := range names {
 		v, _ := c.volume(name)
-		if why := c.volumeBlocked(t, node, v); why != "" {
-			return nil, why
+		if cause := c.volumeBlocked(t, node, v); cause != "" {
+			return nil, cause
 		}
 		if !c.follows(t, name) && !volume.Moving(v.GetMove()) {
-			if why := c.onlyCopyMissing(t, node, v); why != "" {
-				return nil, why
+			if cause := c.onlyCopyMissing(t, node, v); cause != "" {
+				return nil, cause
 			}
 			continue
 		}
-		h, why := c.locate(t, node, name, v)
+		h, cause := c.locate(t, node, name, v)
 		switch {
-		case why != "":
-			return nil, why
+		case cause != "":
+			return nil, cause
 		case h == nil || h == at:
 		case global && h.node != node:
 			return nil, fmt.Sprintf("its volume %s is on node %s", name, hostname(h))
@@ -56,7 +56,7 @@ func (c *cluster) home(t *clusterpb.Task) (at *host, why string) {
 // locate returns the node that a volume binds a task to, or the reason why the task must wait. The "on" argument is the
 // node of a global task, or nil. A volume without data binds the task to the node where a writer is about to create it.
 // If such a volume has scope "single", it binds the task to the node where the volume is in use.
-func (c *cluster) locate(t *clusterpb.Task, on *clusterpb.Node, name string, v *clusterpb.Volume) (at *host, why string) {
+func (c *cluster) locate(t *clusterpb.Task, on *clusterpb.Node, name string, v *clusterpb.Volume) (at *host, cause string) {
 	if copies := state.VolumeCopies(c.uses.state, name); len(copies) > 0 {
 		switch current := c.currentCopy(t, name, copies); {
 		case current == nil:
@@ -107,14 +107,14 @@ func (g *group) atHome(t *clusterpb.Task, c *cluster) (h *host, waits string) {
 // task can reuse its predecessor's reservations there, because it waits for the predecessor to
 // exit.
 func (g *group) checkHomeNode(t *clusterpb.Task, h *host, c *cluster) string {
-	why := g.rejectionReason(h)
-	if why == "" || why != notReady && g.staticMismatch(h) == "" && g.inherit(t, c) == h {
+	cause := g.rejectionReason(h)
+	if cause == "" || cause != notReady && g.staticMismatch(h) == "" && g.inherit(t, c) == h {
 		return ""
 	}
-	if why == notReady {
+	if cause == notReady {
 		return g.describeHome(t, h) + ", which " + describeUnready(h.node)
 	}
-	return g.describeHome(t, h) + ": " + g.describeReason(why, h)
+	return g.describeHome(t, h) + ": " + g.describeReason(cause, h)
 }
 
 func (g *group) describeHome(t *clusterpb.Task, h *host) string {
@@ -124,8 +124,8 @@ func (g *group) describeHome(t *clusterpb.Task, h *host) string {
 // volumesOn returns the task's volumes that exist on a node, or all of the task's volumes if none exists there yet.
 func (g *group) volumesOn(t *clusterpb.Task, h *host) []string {
 	all := spec.VolumesOf(t, nil)
-	if held := slices.DeleteFunc(slices.Clone(all), func(name string) bool { return volume.On(h.node, name) == nil }); len(held) > 0 {
-		return held
+	if present := slices.DeleteFunc(slices.Clone(all), func(name string) bool { return volume.On(h.node, name) == nil }); len(present) > 0 {
+		return present
 	}
 	return all
 }

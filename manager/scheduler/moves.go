@@ -182,15 +182,15 @@ func (g *group) destination(t *clusterpb.Task, c *cluster) (h *host, waits strin
 	if t.GetMoveTo() == "" {
 		return nil, ""
 	}
-	why := notReady
+	cause := notReady
 	if h = c.byID[t.GetMoveTo()]; h != nil {
-		why = g.rejectionReason(h)
+		cause = g.rejectionReason(h)
 	}
-	if why == "" {
+	if cause == "" {
 		return h, ""
 	}
 	if old, ok := c.task(t.GetPredecessor()); ok && lifecycle.Wanted(old) {
-		return nil, g.explain(map[reason]int{why: 1})
+		return nil, g.explain(map[reason]int{cause: 1})
 	}
 	return nil, ""
 }

@@ -11,15 +11,17 @@ import (
 	"github.com/muster/muster/proto/pod"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/raftstore/state"
 )
 
-// neighborhood evaluates the task affinities that apply to a group: its own, and the required anti-affinities of
-// assigned tasks that select its tasks.
+// neighborhood evaluates the task affinities that apply to a group. These are the group's own affinities, and any
+// required anti-affinity of an assigned task that matches the group's tasks.
 type neighborhood struct {
 	task    *clusterpb.Task // represents the group
 	service *clusterpb.ServiceSpec
 	rules   []neighborRule
-	// repellers names a task whose anti-affinity excludes the group, by topology key and value.
+	// repellers is indexed by topology key and value. Each entry names a task whose anti-affinity excludes the group
+	// from the nodes with that value.
 	repellers map[string]map[string]string
 }
 
@@ -43,6 +45,20 @@ func (c *cluster) addNeighborhood(nb *neighborhood) {
 	nb.service, c.neighborhoods = svc.GetSpec(), append(c.neighborhoods, nb)
 	if len(nb.rules) > 0 {
 		c.attracted = append(c.attracted, nb)
+	}
+}
+
+// addNeighbors counts the assigned tasks. If no group has task affinities, it counts only the assigned tasks that have
+// affinities of their own.
+func (c *cluster) addNeighbors(s *state.State) {
+	candidates := state.IrregularTasks(s)
+	if len(c.attracted) > 0 {
+		candidates = s.Tasks()
+	}
+	for t := range candidates {
+		if h := c.byID[t.GetNodeId()]; h != nil && !lifecycle.Ended(t.GetStatus().GetState()) {
+			c.addNeighbor(t, h.node)
+		}
 	}
 }
 
@@ -81,8 +97,9 @@ func (nb *neighborhood) repel(a *clusterpb.TaskAffinity, value string, t *cluste
 	nb.repellers[a.GetTopology()][value] = pod.ShortName(t)
 }
 
-// check returns the reason why the required affinities exclude a node, and a description. Both are empty if they do not.
-func (nb *neighborhood) check(n *clusterpb.Node) (why reason, text string) {
+// check returns the reason why the required affinities exclude a node, and a description. Both results are empty if the
+// node is not excluded.
+func (nb *neighborhood) check(n *clusterpb.Node) (cause reason, text string) {
 	for _, r := range nb.rules {
 		value, ok := constraint.Lookup(n, r.GetTopology())
 		// As in Kubernetes, the first of a set of tasks that attract each other may run anywhere.
@@ -101,10 +118,10 @@ func (nb *neighborhood) check(n *clusterpb.Node) (why reason, text string) {
 	}
 	for key, byValue := range nb.repellers {
 		if value, ok := constraint.Lookup(n, key); ok && byValue[value] != "" {
-			why, text = badNeighbor, max(text, fmt.Sprintf("task %s has an anti-affinity to it where %s is %q", byValue[value], key, value))
+			cause, text = badNeighbor, max(text, fmt.Sprintf("task %s has an anti-affinity to it where %s is %q", byValue[value], key, value))
 		}
 	}
-	return why, text
+	return cause, text
 }
 
 // weight returns the total weight of the preferred affinities for a node. Each selected task counts.
@@ -121,8 +138,8 @@ func (nb *neighborhood) weight(n *clusterpb.Node) (sum int) {
 	return sum
 }
 
-// mayAttract reports whether a pass has placed a task that a pending task's affinity may be waiting for. An assignment
-// does not trigger another pass by itself.
+// mayAttract reports whether a pass has placed a task that might satisfy the affinity of a task that is still pending.
+// An assignment does not trigger another pass by itself.
 func mayAttract(groups []*group, changes []*raftpb.Change) bool {
 	return slices.ContainsFunc(groups, func(g *group) bool { return len(g.neighborhood.rules) > 0 }) &&
 		slices.ContainsFunc(changes, func(c *raftpb.Change) bool { return c.GetAssignTask() != nil })

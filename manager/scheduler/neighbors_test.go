@@ -11,7 +11,7 @@ import (
 )
 
 func TestSelectorsAndTaskAffinities(t *testing.T) {
-	near := func(app, options string) string {
+	withAffinity := func(app, options string) string {
 		return `task_affinities{topology:"node.labels.zone" tasks{labels{requirements{key:"app" values:"` + app + `"}}} ` + options + `}`
 	}
 	const inY = `requirements{key:"node.labels.zone" values:"y"}`
@@ -20,13 +20,13 @@ func TestSelectorsAndTaskAffinities(t *testing.T) {
 		"alternatives":               {web: "2", webRules: `node_selectors{` + inY + `} node_selectors{requirements{key:"node.hostname" values:"a"}}`, want: "1@a 1@c"},
 		"no match":                   {web: "1", webRules: `node_selectors{requirements{key:"node.labels.gpu" operator:OPERATOR_EXISTS}}`, want: "node selectors not matched on 3 nodes"},
 		"preference":                 {web: "2", webRules: `preferred_nodes{weight:5 selector{` + inY + `}}`, want: "2@c"},
-		"affinity":                   {db: "1@c", web: "2", webRules: near("db", ""), want: "2@c"},
-		"affinity to a pending task": {db: "1", dbRules: `node_selectors{` + inY + `}`, web: "2", webRules: near("db", ""), want: "2@c"},
-		"affinity to nothing":        {web: "1", webRules: near("db", ""), want: "task affinity not satisfied on 3 nodes"},
-		"affinity to itself":         {web: "4", webRules: near("web", ""), want: "2@a 2@b"},
-		"anti-affinity":              {web: "3", webRules: near("web", "anti:true"), want: "task anti-affinity not satisfied on 3 nodes"},
-		"repelled":                   {db: "1@a", dbRules: near("web", "anti:true"), web: "2", want: "2@c"},
-		"preferred anti-affinity":    {web: "4", webRules: near("web", "anti:true weight:100"), want: "1@a 1@b 2@c"},
+		"affinity":                   {db: "1@c", web: "2", webRules: withAffinity("db", ""), want: "2@c"},
+		"affinity to a pending task": {db: "1", dbRules: `node_selectors{` + inY + `}`, web: "2", webRules: withAffinity("db", ""), want: "2@c"},
+		"affinity to nothing":        {web: "1", webRules: withAffinity("db", ""), want: "task affinity not satisfied on 3 nodes"},
+		"affinity to itself":         {web: "4", webRules: withAffinity("web", ""), want: "2@a 2@b"},
+		"anti-affinity":              {web: "3", webRules: withAffinity("web", "anti:true"), want: "task anti-affinity not satisfied on 3 nodes"},
+		"repelled":                   {db: "1@a", dbRules: withAffinity("web", "anti:true"), web: "2", want: "2@c"},
+		"preferred anti-affinity":    {web: "4", webRules: withAffinity("web", "anti:true weight:100"), want: "1@a 1@b 2@c"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := controltest.New(t)

@@ -60,12 +60,12 @@ func ObstacleOf(s *state.State, t *clusterpb.Task, now time.Time) Obstacle {
 // distance ranks how far a node is from accepting a task of the group, and returns the cause. A node whose only problem
 // is that it is unavailable ranks closer than a full node.
 func distance(g *group, h *host) (int, whypb.Cause) {
-	switch lacks := g.capacityShortfall(h); {
+	switch shortfall := g.capacityShortfall(h); {
 	case suitable(g, h) != "" || neighbors(g, h) != "":
 		return 4, whypb.Cause_CAUSE_NO_NODE_FITS
-	case lacks == portInUse:
+	case shortfall == portInUse:
 		return 2, whypb.Cause_CAUSE_PORT_TAKEN
-	case lacks != "":
+	case shortfall != "":
 		return 3, whypb.Cause_CAUSE_NO_CAPACITY
 	case ready(g, h) != "":
 		return 1, whypb.Cause_CAUSE_NO_NODE_AVAILABLE

@@ -15,7 +15,7 @@ import (
 // raised by one. Otherwise a service with a replica on every node would block every drain. Package
 // rebalance moves these tasks when capacity is available again.
 func (c *cluster) overflow(s *state.State, g *group, free *allocator.Pass, now time.Time) []*raftpb.Change {
-	if len(g.unplaced) == 0 || g.refused[tooMany] == 0 || sharesNode(g.spec) {
+	if len(g.unplaced) == 0 || g.rejections[tooMany] == 0 || sharesNode(g.spec) {
 		return nil
 	}
 	drained := make(map[uint32]bool) // slots
@@ -26,7 +26,7 @@ func (c *cluster) overflow(s *state.State, g *group, free *allocator.Pass, now t
 	}
 	relaxed := *g
 	relaxed.maxPerNode++
-	relaxed.tasks, relaxed.unplaced, relaxed.tree, relaxed.refused = nil, nil, nil, make(map[reason]int)
+	relaxed.tasks, relaxed.unplaced, relaxed.tree, relaxed.rejections = nil, nil, nil, make(map[reason]int)
 	var others []*unplaced
 	for _, u := range g.unplaced {
 		if drained[u.task.GetSlot()] {

@@ -22,26 +22,30 @@ const noVictims = math.MinInt32
 type preemption struct {
 	state   *state.State
 	cluster *cluster
-	// priorities are the service priorities in use, lowest first.
+	// priorities are the service priorities in use, lowest first. It is nil until a task does not fit.
 	priorities []int32
 	candidates map[*host][]victimCandidate
 	budgets    map[string]int // remaining budget by service
 }
 
 func newPreemption(s *state.State, c *cluster) *preemption {
-	priorities := make(map[int32]bool)
-	for svc := range s.Services() {
-		priorities[svc.GetSpec().GetPriority()] = true
-	}
 	return &preemption{
-		state: s, cluster: c, priorities: slices.Sorted(maps.Keys(priorities)),
+		state: s, cluster: c,
 		candidates: make(map[*host][]victimCandidate), budgets: make(map[string]int),
 	}
 }
 
-// holdForRetries keeps the capacity of rejected tasks reserved while their replacements wait for the
-// restart delay. It applies to tasks above the given priority. Without this reservation, the tasks preempted by a
-// service with a bad image would restart after each rejection, only to be preempted again by the next attempt.
+func prioritiesInUse(s *state.State) []int32 {
+	priorities := make(map[int32]bool)
+	for svc := range s.Services() {
+		priorities[svc.GetSpec().GetPriority()] = true
+	}
+	return slices.Sorted(maps.Keys(priorities))
+}
+
+// holdForRetries keeps the capacity of rejected tasks reserved while their replacements wait for the restart delay. It
+// applies to tasks above the given priority. Suppose that a service with a bad image has preempted other tasks. Without
+// this reservation, those tasks would restart after each rejection, only to be preempted again by the next attempt.
 func (p *preemption) holdForRetries(priority int32) {
 	c := p.cluster
 	c.delayed = slices.DeleteFunc(c.delayed, func(t *clusterpb.Task) bool {
@@ -56,9 +60,15 @@ func (p *preemption) holdForRetries(priority int32) {
 	})
 }
 
-// makeRoom nominates nodes for the unplaced tasks of groups with one priority, and returns the
-// changes that stop their victims. A later pass places the tasks once the capacity is free.
-func (p *preemption) makeRoom(level []*group, free *allocator.Pass) (changes []*raftpb.Change) {
+// nominateAll nominates nodes for the unplaced tasks of one priority level, and returns the changes that stop their
+// victims. A later pass places the tasks once the capacity is free.
+func (p *preemption) nominateAll(level []*group, free *allocator.Pass) (changes []*raftpb.Change) {
+	if !slices.ContainsFunc(level, func(g *group) bool { return len(g.unplaced) > 0 }) {
+		return nil
+	}
+	if p.priorities == nil {
+		p.priorities = prioritiesInUse(p.state)
+	}
 	lower, _ := slices.BinarySearch(p.priorities, level[0].priority)
 	if lower == 0 {
 		return nil
@@ -88,15 +98,15 @@ func (p *preemption) makeRoom(level []*group, free *allocator.Pass) (changes []*
 // renewNominations repeats the nominations of earlier passes whose victims are still stopping. It runs
 // first, so that no task uses capacity that was freed for another task.
 func (p *preemption) renewNominations(level []*group) {
-	made := make(map[string]*host) // by ID of the preempting task
+	nominated := make(map[string]*host) // by ID of the preempting task
 	for _, h := range p.cluster.hosts {
 		for _, t := range h.stopping {
-			made[t.GetPreemptedBy()] = h
+			nominated[t.GetPreemptedBy()] = h
 		}
 	}
 	for _, g := range level {
 		for _, u := range g.unplaced {
-			if h := made[u.task.GetId()]; h != nil && p.fits(g, h, noVictims) {
+			if h := nominated[u.task.GetId()]; h != nil && p.fits(g, h, noVictims) {
 				u.nominate(g, h)
 			}
 		}
@@ -125,22 +135,22 @@ func (p *preemption) preemptOnAnyNode(g *group, tasks []*unplaced, ceilings []in
 	return changes
 }
 
-// preempt stops the tasks that block a task on a node. The task must fit there once they have
-// stopped.
+// preempt stops the tasks on node h that keep the unplaced task u from fitting there. The caller must have checked that
+// u fits once they have stopped.
 func (p *preemption) preempt(g *group, u *unplaced, h *host, free *allocator.Pass) (changes []*raftpb.Change) {
 	victims, _ := p.victims(g, h, g.priority-1)
 	if len(victims) > 0 {
 		// Allocate addresses first. Without an address the task could not use the freed capacity, and its victims would
 		// have been stopped for nothing.
 		if _, err := free.Attach(u.task); err != nil {
-			u.why = err.Error()
+			u.reason = err.Error()
 			return nil
 		}
 	}
-	why := fmt.Sprintf("preempted by %s (priority %d)", u.task.GetServiceName(), g.priority)
+	cause := fmt.Sprintf("preempted by %s (priority %d)", u.task.GetServiceName(), g.priority)
 	for _, v := range victims {
 		p.evict(v, h)
-		changes = append(changes, state.PreemptTask(v.GetId(), u.task.GetId(), why))
+		changes = append(changes, state.PreemptTask(v.GetId(), u.task.GetId(), cause))
 	}
 	u.nominate(g, h)
 	return changes
@@ -151,16 +161,16 @@ func (u *unplaced) nominate(g *group, h *host) {
 	defer h.without(h.stopping)() // the task will receive the stopping tasks' named resources
 	h.take(u.task)
 	g.placed(h)
-	u.nominated, u.why = true, "waiting for tasks to stop on node "+hostname(h)
+	u.nominated, u.reason = true, "waiting for tasks to stop on node "+hostname(h)
 }
 
-// blameBudget extends the tasks' pending reason if a preemption budget keeps them off one of the
-// nodes.
+// blameBudget checks whether a preemption budget keeps the tasks off one of the nodes. If so, it adds that to the
+// tasks' pending reason.
 func (p *preemption) blameBudget(g *group, hosts []*host, tasks ...*unplaced) {
 	for _, h := range hosts {
-		if why := p.describeBudgetLimit(g, h); why != "" {
+		if cause := p.describeBudgetLimit(g, h); cause != "" {
 			for _, u := range tasks {
-				u.why += "; " + why
+				u.reason += "; " + cause
 			}
 			return
 		}

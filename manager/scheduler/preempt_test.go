@@ -151,8 +151,8 @@ func TestBudgetIsRestored(t *testing.T) {
 		two(s)
 		s.Priority, s.Task.Placement = 1, &clusterpb.Placement{Constraints: []string{"node.id==a"}}
 	})
-	if why := Explain(w.State, w.Service("high"), w.Now)[0].GetWhy(); !slices.Contains(why, "could preempt low.1") {
-		t.Errorf("explained as %q", why)
+	if reasons := Explain(w.State, w.Service("high"), w.Now)[0].GetWhy(); !slices.Contains(reasons, "could preempt low.1") {
+		t.Errorf("explained as %q", reasons)
 	}
 	converge(w)
 	if got, want := placement(w, "high"), "1@a 1@no suitable node (insufficient memory on 1 node); low is protected by its preemption budget"; got != want {

@@ -2,6 +2,9 @@ package scheduler
 
 import (
 	"cmp"
+	"maps"
+	"slices"
+	"strings"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -10,6 +13,7 @@ import (
 	"github.com/muster/muster/manager/allocator"
 	"github.com/muster/muster/manager/control"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/lifecycle"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/raftstore/state"
@@ -61,15 +65,18 @@ func plan(s *state.State, addresses *allocator.Allocator, now time.Time) (change
 	p := newPreemption(s, c)
 	for _, level := range byPriority(groups) {
 		p.holdForRetries(level[0].priority)
+		start := len(changes)
 		for _, g := range level {
+			g.recordsCodes = format.Of(s.Cluster()) >= format.Third
 			changes = append(changes, c.place(g, free, now)...)
 			changes = append(changes, c.overflow(s, g, free, now)...)
 		}
-		changes = append(changes, p.makeRoom(level, free)...)
+		groupByNode(changes[start:])
+		changes = append(changes, p.nominateAll(level, free)...)
 	}
 	for _, g := range groups {
 		for _, u := range g.unplaced {
-			changes = append(changes, g.recordPendingReason(u.task, u.why, now)...)
+			changes = append(changes, g.recordPendingReason(u.task, u.reason, now)...)
 		}
 		if g.reasonDeferred {
 			again = reasonInterval
@@ -79,6 +86,23 @@ func plan(s *state.State, addresses *allocator.Allocator, now time.Time) (change
 		again = time.Millisecond
 	}
 	return changes, again
+}
+
+// groupByNode sorts a long list of assignments by node. Such a list takes many log entries, and sorting it lets each
+// node receive its tasks in one message.
+func groupByNode(changes []*raftpb.Change) {
+	const long = 1000
+	if len(changes) <= long {
+		return
+	}
+	byNode := make(map[string][]*raftpb.Change)
+	for _, c := range changes {
+		node := c.GetAssignTask().GetNodeId()
+		byNode[node] = append(byNode[node], c)
+	}
+	for _, node := range slices.Sorted(maps.Keys(byNode)) {
+		changes = changes[copy(changes, byNode[node]):]
+	}
 }
 
 // place assigns a node and allocates addresses for each task of a group. Tasks that fit on no node
@@ -94,14 +118,14 @@ func (c *cluster) place(g *group, free *allocator.Pass, now time.Time) (changes 
 			changes = append(changes, g.recordPendingReason(t, waits, now)...)
 			continue
 		case h == nil || waits != "":
-			g.unplaced = append(g.unplaced, &unplaced{task: t, only: h, why: waits})
+			g.unplaced = append(g.unplaced, &unplaced{task: t, only: h, reason: waits})
 			continue
 		}
-		if why := c.unstoppedWriter(t, h); why != "" {
-			changes = append(changes, g.recordPendingReason(t, why, now)...)
+		if cause := c.unstoppedWriter(t, h); cause != "" {
+			changes = append(changes, g.recordPendingReason(t, cause, now)...)
 			continue
 		}
-		attachments, err := free.Attach(t)
+		attachments, err := free.AttachOn(t, h.node)
 		if err != nil {
 			changes = append(changes, g.recordPendingReason(t, err.Error(), now)...)
 			continue
@@ -111,13 +135,13 @@ func (c *cluster) place(g *group, free *allocator.Pass, now time.Time) (changes 
 		c.uses.add(t, h)
 		c.addNeighbor(t, h.node)
 		if g.placed(h); len(g.neighborhood.rules) > 0 { // the task may have changed the rank of other nodes
-			g.tree, g.refused = nil, make(map[reason]int)
+			g.tree, g.rejections = nil, make(map[reason]int)
 		}
 		changes = append(changes, assigned)
 	}
-	noNode := g.explain(g.refused)
+	noNode := g.explain(g.rejections)
 	for _, u := range g.unplaced {
-		u.why = cmp.Or(u.why, noNode)
+		u.reason = cmp.Or(u.reason, noNode)
 	}
 	return changes
 }
@@ -140,5 +164,9 @@ func (g *group) recordPendingReason(t *clusterpb.Task, reason string, now time.T
 		next = new(clusterpb.TaskStatus)
 	}
 	next.State, next.Err, next.At = lifecycle.Pending, reason, timestamppb.New(now)
+	next.Reason = clusterpb.TaskStatus_REASON_UNSPECIFIED
+	if g.recordsCodes && strings.HasPrefix(reason, noSuitableNode) {
+		next.Reason = clusterpb.TaskStatus_REASON_NO_SUITABLE_NODE
+	}
 	return []*raftpb.Change{state.ObserveTask(t.GetId(), next)}
 }

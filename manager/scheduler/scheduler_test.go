@@ -476,10 +476,10 @@ func TestKeysOf(t *testing.T) {
 	running := slices.Collect(w.State.TasksOf("web"))[0]
 	node := state.Ref{Kind: state.KindNode, ID: "a"}
 	task := state.Ref{Kind: state.KindTask, ID: running.GetId()}
-	check := func(what string, ref state.Ref, want bool) {
+	check := func(desc string, ref state.Ref, want bool) {
 		t.Helper()
 		if got := len(keysOf(w.State, ref)) > 0; got != want {
-			t.Errorf("%s wakes the scheduler: %v, want %v", what, got, want)
+			t.Errorf("%s wakes the scheduler: %v, want %v", desc, got, want)
 		}
 	}
 	check("a node change with no pending task", node, false)

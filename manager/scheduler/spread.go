@@ -35,7 +35,12 @@ func (s *candidate) sortKey() [3]int {
 // before compares by sort key. The node ID breaks ties, so that every leader makes the same choice.
 func (s *candidate) before(o *candidate) bool { //nolint:unused // called by bestHeap, which the linter does not detect
 	own, other := s.sortKey(), o.sortKey()
-	return cmp.Or(slices.Compare(own[:], other[:]), cmp.Compare(s.host.node.GetId(), o.host.node.GetId())) < 0
+	for i := range own {
+		if own[i] != other[i] {
+			return own[i] < other[i]
+		}
+	}
+	return s.host.rank < o.host.rank
 }
 
 // bestHeap is a heap with the best element on top.
@@ -64,7 +69,7 @@ type branch struct {
 	candidates bestHeap[*candidate]
 }
 
-// buildTree builds the preference tree. A node is eligible if admit returns true for it.
+// buildTree builds the preference tree. A node is eligible if the admit callback returns true for it.
 func (c *cluster) buildTree(g *group, admit func(*host) bool) *branch {
 	keys := g.spec.GetPlacement().GetSpread()
 	tree := newBranch("", len(keys) > 0)
@@ -139,8 +144,8 @@ func (b *branch) best() *candidate {
 	return nil
 }
 
-// next returns the best node for which admit returns true, or nil. Any higher-ranked node that admit
-// rejects is dropped from the tree.
+// next returns the best node that the admit callback accepts, or nil. Any higher-ranked node that the callback rejects
+// is dropped from the tree.
 func (b *branch) next(admit func(*host) bool) *host {
 	for s := b.best(); s != nil; s = b.best() {
 		if admit(s.host) {

@@ -83,9 +83,9 @@ func Explain(s *state.State, svc *clusterpb.Service, now time.Time) []*controlpb
 
 // rejectionReasons returns the rejection reason of every filter that a node fails.
 func (g *group) rejectionReasons(h *host) (list []string) {
-	for _, refuses := range filters() {
-		if why := refuses(g, h); why != "" {
-			list = append(list, g.describeReason(why, h))
+	for _, check := range filters() {
+		if cause := check(g, h); cause != "" {
+			list = append(list, g.describeReason(cause, h))
 		}
 	}
 	return list
@@ -103,17 +103,17 @@ func (p *preemption) describePreemption(g *group, h *host) []string {
 		}
 		return []string{"could preempt " + strings.Join(names, ", ")}
 	}
-	if why := p.describeBudgetLimit(g, h); why != "" {
-		return []string{why}
+	if cause := p.describeBudgetLimit(g, h); cause != "" {
+		return []string{cause}
 	}
 	return nil
 }
 
 // describeReason renders a reason for a single node, with the actual numbers. The text can be stored in
 // a task's status, which package update compares, so the wording must stay stable.
-func (g *group) describeReason(why reason, h *host) string {
+func (g *group) describeReason(cause reason, h *host) string {
 	want := pod.Reservations(g.spec)
-	switch why {
+	switch cause {
 	case notReady:
 		return describeUnready(h.node)
 	case noCPU:
@@ -148,15 +148,15 @@ func (g *group) describeReason(why reason, h *host) string {
 	case tooMany:
 		return fmt.Sprintf("%s of the service, no more are allowed", tasks(g.copies[h]))
 	}
-	return joinTexts(h.stock.Lacks(want.GetGeneric()), func(r *clusterpb.GenericResource) string {
-		return fmt.Sprintf("%d %s wanted, %d free", r.GetAmount(), r.GetKind(), max(0, h.stock.Free(r.GetKind())))
+	return joinTexts(h.inventory.Lacks(want.GetGeneric()), func(r *clusterpb.GenericResource) string {
+		return fmt.Sprintf("%d %s wanted, %d free", r.GetAmount(), r.GetKind(), max(0, h.inventory.Free(r.GetKind())))
 	})
 }
 
-func joinTexts[T any](list []T, say func(T) string) string {
+func joinTexts[T any](list []T, format func(T) string) string {
 	texts := make([]string, len(list))
 	for i, v := range list {
-		texts[i] = say(v)
+		texts[i] = format(v)
 	}
 	return strings.Join(texts, "; ")
 }

@@ -14,9 +14,8 @@ type victimCandidate struct {
 	priority int32
 }
 
-// candidatesOn returns the tasks on a node with a priority up to ceiling, in eviction order: lowest
-// priority first, then tasks that are not serving, then the newest, which have the least work to
-// lose.
+// candidatesOn returns the tasks on a node whose priority is at most the given ceiling, in eviction order: lowest
+// priority first, then tasks that are not serving, then the newest, which have the least work to lose.
 func (p *preemption) candidatesOn(h *host, ceiling int32) (tasks []*clusterpb.Task) {
 	all, known := p.candidates[h]
 	if !known {
@@ -38,14 +37,15 @@ func (p *preemption) candidatesOn(h *host, ceiling int32) (tasks []*clusterpb.Ta
 	return tasks
 }
 
-// victims returns the tasks that must stop for a task of the group to fit on a node. It considers only tasks with a
-// priority up to ceiling, and respects their services' preemption budgets. The list is empty if the tasks that are
-// already stopping free enough capacity. ok is false if no set of victims frees enough capacity.
+// victims returns the tasks that must stop for a task of the group to fit on a node. It considers only tasks whose
+// priority is at most the given ceiling, and respects their services' preemption budgets. The list is empty if the
+// tasks that are already stopping free enough capacity. ok is false if no set of victims frees enough capacity.
 func (p *preemption) victims(g *group, h *host, ceiling int32) (victims []*clusterpb.Task, ok bool) {
 	return blockingTasks(g, h, p.affordable(p.candidatesOn(h, ceiling)))
 }
 
-// fits reports whether preemption up to a priority frees enough capacity on a node.
+// fits reports whether a node would have enough capacity if tasks with a priority of at most the given ceiling were
+// preempted.
 func (p *preemption) fits(g *group, h *host, ceiling int32) bool {
 	_, ok := p.victims(g, h, ceiling)
 	return ok
@@ -62,14 +62,14 @@ func blockingTasks(g *group, h *host, tasks []*clusterpb.Task) (victims []*clust
 		return nil, false
 	}
 	for _, t := range slices.Backward(tasks) {
-		h.hold(t)
+		h.reserve(t)
 		if g.capacityShortfall(h) != "" {
 			h.release(t)
 			victims = append(victims, t)
 		}
 	}
 	for _, t := range victims {
-		h.hold(t)
+		h.reserve(t)
 	}
 	return victims, true
 }

@@ -100,8 +100,8 @@ func (u *volumeUses) lastBy(serviceID, name string) *clusterpb.Task {
 // never handed over; the old task must release it first. Otherwise the new task could start on another node while the
 // old task keeps running, partitioned from the managers.
 func (u volumeUse) handsOver(name string, next *clusterpb.Task) bool {
-	held := volume.On(u.host.node, name)
-	return next.GetHold() && next.GetPredecessor() == u.task.GetId() && held != nil && !volume.IsExternal(held.GetSpec())
+	nodeVolume := volume.On(u.host.node, name)
+	return next.GetHold() && next.GetPredecessor() == u.task.GetId() && nodeVolume != nil && !volume.IsExternal(nodeVolume.GetSpec())
 }
 
 // volumeBlocked returns the reason why a task currently cannot use a volume on any node, or "". The "on" argument is
@@ -111,11 +111,11 @@ func (c *cluster) volumeBlocked(t *clusterpb.Task, on *clusterpb.Node, v *cluste
 	if v.GetRemoved() {
 		return fmt.Sprintf("volume %s is being removed: %s", name, c.holders(name))
 	}
-	if why := volume.Unavailable(v); why != "" {
+	if cause := volume.Unavailable(v); cause != "" {
 		if volume.Availability(v) == volume.Pause && c.mayBeLost(v) {
-			why += ", and no node has its data: if its node was removed, join that machine again before you activate the volume, or it starts empty"
+			cause += ", and no node has its data: if its node was removed, join that machine again before you activate the volume, or it starts empty"
 		}
-		return fmt.Sprintf("its volume %s %s", name, why)
+		return fmt.Sprintf("its volume %s %s", name, cause)
 	}
 	writable := writes(t, on, name)
 	if writable && sharing == clusterpb.VolumePolicy_SHARING_READONLY {

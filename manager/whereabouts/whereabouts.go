@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/connectivity"
 
+	"github.com/muster/muster/internal/clustersize"
 	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
@@ -35,6 +36,11 @@ const (
 	minRetry = time.Second
 	// maxConcurrent is the number of nodes verified concurrently.
 	maxConcurrent = 16
+	// maxResults is the number of results in one log entry.
+	maxResults = 500
+	// recheckGap is the delay between two rounds of rechecks. A new leader uses these rounds to recheck the addresses
+	// that its predecessor has verified.
+	recheckGap = time.Second
 )
 
 // Store is the part of the replicated store that this package uses.
@@ -57,7 +63,7 @@ type Config struct {
 type visit struct {
 	named    []string // addresses that the node reported
 	instance string   // instance ID of the node's daemon
-	going    bool
+	inFlight bool
 	pause    time.Duration
 	next     time.Time
 }
@@ -72,13 +78,15 @@ type found struct {
 func Run(ctx context.Context, cfg Config) error {
 	sub := cfg.Store.SubscribeTo(func(r state.Ref) bool { return r.Kind == state.KindNode })
 	defer sub.Close()
-	var going sync.WaitGroup
-	defer going.Wait()
-	visits, back := make(map[string]*visit), make(chan found)
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	visits, back, running := make(map[string]*visit), make(chan found, maxResults), make(chan struct{}, maxConcurrent)
 	for {
 		due, delay := next(cfg.Store.State(), visits, time.Now())
 		for _, n := range due {
-			going.Go(func() {
+			wg.Go(func() {
+				running <- struct{}{}
+				defer func() { <-running }()
 				select {
 				case back <- found{n.GetId(), cfg.visit(ctx, n)}:
 				case <-ctx.Done():
@@ -92,21 +100,23 @@ func Run(ctx context.Context, cfg Config) error {
 			sub.Take()
 		case <-time.After(delay):
 		case f := <-back:
-			cfg.recordResult(ctx, visits[f.id], f)
+			results := []found{f}
+			for range len(back) {
+				results = append(results, <-back)
+			}
+			cfg.record(ctx, visits, results)
 		}
+		wait.Sleep(ctx, clustersize.UpdateWindow(len(visits))/4) // each round visits all nodes
 	}
 }
 
 // next returns the nodes to verify now and the delay until more may be due. It marks the returned
 // nodes as in progress.
 func next(st *state.State, visits map[string]*visit, now time.Time) (due []*clusterpb.Node, delay time.Duration) {
-	busy := 0
+	verified := 0
 	for id, v := range visits {
-		if _, there := st.Node(id); !there && !v.going {
+		if _, exists := st.Node(id); !exists && !v.inFlight {
 			delete(visits, id)
-		}
-		if v.going {
-			busy++
 		}
 	}
 	delay = period
@@ -118,17 +128,20 @@ func next(st *state.State, visits map[string]*visit, now time.Time) (due []*clus
 		if v == nil {
 			v = new(visit)
 			visits[n.GetId()] = v
+			if slices.Equal(n.GetFound(), named) {
+				*v = visit{named: named, instance: n.GetStatus().GetInstance(), next: now.Add(time.Duration(verified/maxConcurrent) * recheckGap)}
+				verified++
+			}
 		}
 		if !slices.Equal(v.named, named) || v.instance != n.GetStatus().GetInstance() {
 			v.pause, v.next = 0, time.Time{}
 		}
 		switch {
-		case v.going:
+		case v.inFlight:
 		case v.next.After(now):
 			delay = min(delay, v.next.Sub(now))
-		case busy < maxConcurrent:
-			busy++
-			v.named, v.instance, v.going = named, n.GetStatus().GetInstance(), true
+		default:
+			v.named, v.instance, v.inFlight = named, n.GetStatus().GetInstance(), true
 			due = append(due, n)
 		}
 	}
@@ -149,7 +162,7 @@ func Named(d *clusterpb.NodeDescription) (addrs []string) {
 // visit returns the reported addresses at which the node is reachable.
 func (c Config) visit(ctx context.Context, n *clusterpb.Node) (at []string) {
 	_, port, err := net.SplitHostPort(n.GetDescription().GetControlAddr())
-	if err != nil {
+	if err != nil || ctx.Err() != nil {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
@@ -188,21 +201,25 @@ func (c Config) isReachableAt(ctx context.Context, id, addr string) bool {
 	}
 }
 
-// recordResult stores a node's verified addresses and schedules the next verification.
-func (c Config) recordResult(ctx context.Context, v *visit, f found) {
-	v.going = false
-	v.pause = wait.Double(v.pause, minRetry, period)
-	if slices.Equal(f.addrs, v.named) {
-		v.pause = period
+// record stores the nodes' verified addresses and schedules their next verification.
+func (c Config) record(ctx context.Context, visits map[string]*visit, results []found) {
+	var changes []*raftpb.Change
+	for _, f := range results {
+		v := visits[f.id]
+		v.inFlight = false
+		v.pause = wait.Double(v.pause, minRetry, period)
+		if slices.Equal(f.addrs, v.named) {
+			v.pause = period
+		}
+		v.next = time.Now().Add(v.pause)
+		if n, ok := c.Store.State().Node(f.id); ok && !slices.Equal(n.GetFound(), f.addrs) && ctx.Err() == nil {
+			c.Log.InfoContext(ctx, "verified node addresses", "node", f.id, "at", f.addrs, "named", v.named)
+			changes = append(changes, state.ObserveNode(&raftpb.ObserveNode{Id: f.id, Found: &raftpb.NodeAddresses{Addresses: f.addrs}}))
+		}
 	}
-	v.next = time.Now().Add(v.pause)
-	n, ok := c.Store.State().Node(f.id)
-	if !ok || slices.Equal(n.GetFound(), f.addrs) {
-		return
-	}
-	c.Log.InfoContext(ctx, "verified node addresses", "node", f.id, "at", f.addrs, "named", v.named)
-	change := state.ObserveNode(&raftpb.ObserveNode{Id: f.id, Found: &raftpb.NodeAddresses{Addresses: f.addrs}})
-	if err := c.Store.Propose(ctx, change); err != nil {
-		v.next = time.Now().Add(minRetry)
+	if len(changes) > 0 && c.Store.Propose(ctx, changes...) != nil {
+		for _, change := range changes {
+			visits[change.GetObserveNode().GetId()].next = time.Now().Add(minRetry)
+		}
 	}
 }

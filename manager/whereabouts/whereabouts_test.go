@@ -41,11 +41,11 @@ func run(t *testing.T, at map[string]string, f func(*fakeHosts)) {
 		go func() { _ = server.Serve(m.port) }()
 		defer server.Stop()
 		ctx, cancel := context.WithCancel(t.Context())
-		ended := make(chan error)
-		go func() { ended <- Run(ctx, Config{Store: m, Node: m.node, Log: slog.New(slog.DiscardHandler)}) }()
+		done := make(chan error)
+		go func() { done <- Run(ctx, Config{Store: m, Node: m.node, Log: slog.New(slog.DiscardHandler)}) }()
 		defer func() {
 			cancel()
-			if err := <-ended; err != nil {
+			if err := <-done; err != nil {
 				t.Error(err)
 			}
 		}()
@@ -57,7 +57,7 @@ func run(t *testing.T, at map[string]string, f func(*fakeHosts)) {
 func (m *fakeHosts) node(id, addr string) (*grpc.ClientConn, error) {
 	return grpc.NewClient("passthrough:"+addr, grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithContextDialer(func(ctx context.Context, addr string) (net.Conn, error) {
-			if there, _ := m.at.Load(addr); there != id {
+			if actual, _ := m.at.Load(addr); actual != id {
 				return nil, errors.New("it shows another certificate, or none")
 			}
 			return m.port.DialContext(ctx)

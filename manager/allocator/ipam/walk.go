@@ -12,19 +12,26 @@ import (
 type Walk struct {
 	hosts network.Hosts
 	used  func(netip.Addr) bool
+	low   uint32       // lowest host number
 	at    uint32       // last host number checked
 	left  uint32       // number of hosts not yet checked
-	found []netip.Addr // addresses returned by Next but not yet by Take
+	found []netip.Addr // addresses that Next has returned but Take has not
 }
 
 // NewWalk returns a Walk that starts after the address last. If last is not a host address, the Walk starts at the
 // lowest host.
 func NewWalk(hosts network.Hosts, last netip.Addr, used func(netip.Addr) bool) *Walk {
-	w := &Walk{hosts: hosts, used: used, at: hosts.Last}
-	if hosts.Last >= network.FirstHost {
-		w.left = hosts.Last - network.FirstHost + 1
+	return NewWalkWithin(hosts, network.FirstHost, hosts.Last, last, used)
+}
+
+// NewWalkWithin is like NewWalk, but only for the host numbers from low to high.
+func NewWalkWithin(hosts network.Hosts, low, high uint32, last netip.Addr, used func(netip.Addr) bool) *Walk {
+	hosts.Last = min(hosts.Last, high)
+	w := &Walk{hosts: hosts, used: used, low: low, at: hosts.Last}
+	if hosts.Last >= low {
+		w.left = hosts.Last - low + 1
 	}
-	if n, ok := hosts.Number(last); ok {
+	if n, ok := hosts.Number(last); ok && n >= low {
 		w.at = n
 	}
 	return w
@@ -35,7 +42,7 @@ func NewWalk(hosts network.Hosts, last netip.Addr, used func(netip.Addr) bool) *
 func (w *Walk) Next() []netip.Addr {
 	for ; w.found == nil && w.left > 0; w.left-- {
 		if w.at++; w.at > w.hosts.Last {
-			w.at = network.FirstHost
+			w.at = w.low
 		}
 		if addrs := w.hosts.At(w.at); !slices.ContainsFunc(addrs, w.used) {
 			w.found = addrs

@@ -21,6 +21,12 @@ import (
 // Service finds a service. Like the other lookups, it returns NotFound if nothing matches and
 // InvalidArgument if ref is ambiguous.
 func Service(s *state.State, ref string) (*clusterpb.Service, error) {
+	if svc, ok := s.Service(ref); ok {
+		return svc, nil
+	}
+	if svc, ok := s.ServiceByName(ref); ok && svc.GetSpec().GetName() == ref {
+		return svc, nil
+	}
 	return find("service", ref, s.Services(), (*clusterpb.Service).GetId,
 		func(o *clusterpb.Service) string { return o.GetSpec().GetName() })
 }

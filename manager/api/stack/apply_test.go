@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/manager/api/apitest"
+	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/credential"
@@ -237,6 +238,9 @@ func TestErrorsOfAllServicesAreReported(t *testing.T) {
 	_, err := f.try(always)
 	equal(t, "error", fmt.Sprint(err), "service db: no such image: not found; service web: no such image")
 	equal(t, "is NotFound", errdefs.IsNotFound(err), true)
+	if parts := call.PartsOf(err); len(parts) != 2 || parts[1].Service != "web" || parts[1].Message != "service web: no such image" {
+		t.Errorf("the parts are %q", parts)
+	}
 
 	for i := range 10 {
 		mainOf(f.declare(fmt.Sprint("s", i))).Files = []*clusterpb.FileReference{{Kind: file.Secret, Name: "gone"}}
@@ -254,12 +258,12 @@ func TestImageLookupsAreCachedAndLimited(t *testing.T) {
 			mainOf(f.declare(fmt.Sprint("s", i))).Image = fmt.Sprint("image", i)
 		}
 		f.registry.delay, mainOf(f.web).Dir = time.Second, "/"
-		f.registry.asked.Store(0)
+		f.registry.calls.Store(0)
 		f.store.Races = append(f.store.Races, func(*state.State) *raftpb.Change { return f.edit("web", func(*serviceSpec) {}) })
 		start := time.Now()
 		_, err := f.try(always)
 		equal(t, "error", err, nil)
-		equal(t, "look-ups", f.registry.asked.Load(), 15)
+		equal(t, "look-ups", f.registry.calls.Load(), 15)
 		equal(t, "time", time.Since(start), 2*time.Second)
 	})
 }
@@ -297,12 +301,12 @@ func TestRepeatedRequestAppliesOnce(t *testing.T) {
 	ctx, r := apitest.Request(t, "r"), &request{Stack: "shop", Objects: proto.CloneOf(f.set)}
 	_, err := f.Apply(ctx, r)
 	equal(t, "unavailable", errdefs.IsUnavailable(err), true)
-	begun := f.service("web").GetSpecVersion()
+	started := f.service("web").GetSpecVersion()
 	mainOf(f.web).Image = "v3"
 	f.apply("change web [task.image]")
 
 	resp, err := f.Apply(ctx, r)
-	if p := resp.GetPlan(); summary(p) != "change web" || p.GetRevision() != 2 || p.GetObjects()[0].GetSpecVersion() != begun {
+	if p := resp.GetPlan(); summary(p) != "change web" || p.GetRevision() != 2 || p.GetObjects()[0].GetSpecVersion() != started {
 		t.Errorf("the repeated request returned %v, %v", p, err)
 	}
 	equal(t, "image", mainOf(f.service("web").GetSpec()).GetImage(), "v3")

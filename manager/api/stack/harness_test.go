@@ -38,11 +38,11 @@ type (
 type registry struct {
 	version int
 	delay   time.Duration
-	asked   atomic.Int32
+	calls   atomic.Int32
 }
 
 func (r *registry) Resolve(_ context.Context, _ *state.State, ref, _ string) (*clusterpb.ResolvedImage, error) {
-	r.asked.Add(1)
+	r.calls.Add(1)
 	time.Sleep(r.delay)
 	if ref == "missing" {
 		return nil, fmt.Errorf("no such image: %w", errdefs.ErrNotFound)
@@ -236,9 +236,9 @@ func (f *fixture) sweep(want string) {
 	equal(f.t, "what is left", strings.Join(slices.Compact(kinds), " "), want)
 }
 
-func equal[T comparable](t testing.TB, what string, got, want T) {
+func equal[T comparable](t testing.TB, desc string, got, want T) {
 	t.Helper()
 	if got != want {
-		t.Errorf("%s: got %v, want %v", what, got, want)
+		t.Errorf("%s: got %v, want %v", desc, got, want)
 	}
 }

@@ -158,9 +158,9 @@ func addOutcome(report *controlpb.StackPlan, record *clusterpb.Stack) {
 			report.Objects = append(report.Objects, o)
 		}
 		o.Object, o.Action = ref, c.GetAction()
-		begun := written.GetRollouts()[ref.GetName()].GetSpecVersion()
-		if ref.GetKind() == stack.Service && begun != previous.GetRollouts()[ref.GetName()].GetSpecVersion() {
-			o.SpecVersion = begun
+		specVersion := written.GetRollouts()[ref.GetName()].GetSpecVersion()
+		if ref.GetKind() == stack.Service && specVersion != previous.GetRollouts()[ref.GetName()].GetSpecVersion() {
+			o.SpecVersion = specVersion
 		}
 	}
 }

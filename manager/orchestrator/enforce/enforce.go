@@ -64,6 +64,9 @@ type enforcer struct {
 }
 
 func (e enforcer) plan() (changes []*raftpb.Change) {
+	if e.fits() {
+		return nil
+	}
 	var stay []*clusterpb.Task
 	for t := range e.state.TasksOn(e.node.GetId()) {
 		if _, ok := e.state.Service(t.GetServiceId()); ok && lifecycle.Wanted(t) {
@@ -75,6 +78,12 @@ func (e enforcer) plan() (changes []*raftpb.Change) {
 		changes = append(changes, e.evict(t, svc, "its node no longer has the resources it reserves")...)
 	}
 	return changes
+}
+
+// fits reports whether the node's totals already show that no task has to be evicted.
+func (e enforcer) fits() bool {
+	load, have := state.LoadOn(e.state, e.node.GetId()), e.node.GetDescription().GetResources()
+	return load.Irregular == 0 && load.NanoCPUs <= have.GetNanoCpus() && load.MemoryBytes <= have.GetMemoryBytes()
 }
 
 // overcommitted picks the tasks to evict, newest first, so that the remaining reservations fit the
@@ -100,15 +109,15 @@ func overcommitted(tasks []*clusterpb.Task, have *clusterpb.Resources) (gone []*
 	return append(gone, missingGenericResources(tasks, gone, have)...)
 }
 
-// missingGenericResources returns the tasks whose generic resources the node no longer has, or has
-// given to an older task. It skips the tasks in "going", which are already being evicted.
-func missingGenericResources(tasks, going []*clusterpb.Task, have *clusterpb.Resources) (gone []*clusterpb.Task) {
-	stock := resource.NewStock(have.GetGeneric())
+// missingGenericResources returns the tasks that have lost a generic resource: either the node no longer has the
+// resource, or an older task holds it. It skips the tasks in "evicted", which are already being evicted.
+func missingGenericResources(tasks, evicted []*clusterpb.Task, have *clusterpb.Resources) (gone []*clusterpb.Task) {
+	inventory := resource.NewStock(have.GetGeneric())
 	for _, t := range slices.Backward(slices.SortedFunc(slices.Values(tasks), lifecycle.NewestFirst)) {
 		switch {
-		case slices.Contains(going, t):
-		case stock.Has(t.GetGeneric()):
-			stock.Take(t.GetGeneric())
+		case slices.Contains(evicted, t):
+		case inventory.Has(t.GetGeneric()):
+			inventory.Take(t.GetGeneric())
 		default:
 			gone = append(gone, t)
 		}

@@ -61,11 +61,11 @@ func (p planner) plan(tasks []*clusterpb.Task) (changes []*raftpb.Change) {
 		gone, missing = slot.Due(p.svc, tasks, gone, missing, p.nodes.Node)
 	}
 	for _, s := range gone {
-		why := "its service was scaled down"
+		reason := "its service was scaled down"
 		if s.Node != "" {
-			why = "its node is no longer eligible for its service"
+			reason = "its node is no longer eligible for its service"
 		}
-		changes = append(changes, removeAll(s.Tasks, why)...)
+		changes = append(changes, removeAll(s.Tasks, reason)...)
 	}
 	slots = slices.DeleteFunc(slots, func(s slot.Slot) bool { return left[s.Number] })
 	if p.svc.GetPausedToZero() {
@@ -75,12 +75,27 @@ func (p planner) plan(tasks []*clusterpb.Task) (changes []*raftpb.Change) {
 		return append(changes, p.run(tasks, slots, missing)...)
 	}
 	for _, s := range slots {
-		changes = append(changes, retire(s, p.reconcileSlot(s))...)
+		if !p.isSteady(s) {
+			changes = append(changes, retire(s, p.reconcileSlot(s))...)
+		}
 	}
 	for _, s := range missing {
 		changes = append(changes, state.CreateTask(s.From.Task(p.id(), s.Slot, p.now)))
 	}
 	return changes
+}
+
+// isSteady is a cheap test for the common case: the slot's newest task may stay where it is, and all other tasks are
+// retired.
+func (p planner) isSteady(s slot.Slot) bool {
+	t := s.Newest()
+	if !lifecycle.Wanted(t) || t.GetCanary() || s.Node != t.GetNodeId() && s.Node != "" ||
+		slices.ContainsFunc(s.Tasks[1:], func(old *clusterpb.Task) bool { return old.GetDesired() <= lifecycle.Running }) {
+		return false
+	}
+	n, ok := p.nodes.Node(t.GetNodeId())
+	own := func(string) (*clusterpb.Node, bool) { return n, ok }
+	return slot.Lost(t, own) == "" && reasonToLeave(t, p.svc, own) == ""
 }
 
 // removeAll marks tasks for removal, including exited ones, so that the reaper deletes them.

@@ -29,7 +29,9 @@ func Controller() *control.Controller {
 			r := reaper{limit: limit(s.Cluster()), nodes: s.Node, now: now}
 			var again time.Duration
 			var changes []*raftpb.Change
+			history := false
 			for t := range s.TasksOf(id) {
+				history = history || lifecycle.Ended(t.GetStatus().GetState())
 				change, wait := r.finalize(t)
 				if change != nil {
 					changes = append(changes, change)
@@ -37,6 +39,9 @@ func Controller() *control.Controller {
 				if wait > 0 && (again == 0 || wait < again) {
 					again = wait
 				}
+			}
+			if !history {
+				return changes, again
 			}
 			svc, _ := s.Service(id)
 			for _, sl := range slot.Group(s.TasksOf(id)) {
@@ -106,6 +111,7 @@ func (r reaper) observe(t *clusterpb.Task, to clusterpb.TaskState, err string) *
 		status = new(clusterpb.TaskStatus)
 	}
 	status.State, status.Message, status.Err, status.At = to, "", err, timestamppb.New(r.now)
+	status.Reason = clusterpb.TaskStatus_REASON_UNSPECIFIED
 	return state.ObserveTask(t.GetId(), status)
 }
 

@@ -19,7 +19,7 @@ import (
 func TestWhichNodesHaveASlot(t *testing.T) {
 	const (
 		rolling = clusterpb.UpdateStatus_STATE_UPDATING
-		held    = clusterpb.UpdateStatus_STATE_PAUSED
+		paused  = clusterpb.UpdateStatus_STATE_PAUSED
 		over    = clusterpb.UpdateStatus_STATE_COMPLETED
 	)
 	anywhere := func(*clusterpb.TaskSpec) {}
@@ -47,7 +47,7 @@ func TestWhichNodesHaveASlot(t *testing.T) {
 		"rollout to other nodes keeps the old tasks": {
 			before: in("x"), now: in("y"), state: rolling, have: "x1 x2", want: "+y1:v2", count: 3,
 		},
-		"held rollout adds no slots":              {before: in("x"), now: in("y"), state: held, have: "x1 x2", count: 2},
+		"held rollout adds no slots":              {before: in("x"), now: in("y"), state: paused, have: "x1 x2", count: 2},
 		"completed rollout removes the old slots": {before: in("x"), now: in("y"), state: over, have: "x1 x2 y1", want: "-x1 -x2", count: 1},
 	}
 	for name, tt := range tests {

@@ -3,7 +3,6 @@ package slot
 import (
 	"fmt"
 	"iter"
-	"maps"
 	"slices"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -24,16 +23,23 @@ type Slot struct {
 // Group sorts the tasks of one service into slots, ordered by number. Tasks that are marked for
 // removal belong to no slot.
 func Group(tasks iter.Seq[*clusterpb.Task]) []Slot {
-	byNumber := make(map[uint32][]*clusterpb.Task)
-	for t := range tasks {
+	all := slices.Collect(tasks)
+	order := make([]uint64, 0, len(all)) // the slot number and the position in all; integers sort fastest
+	for i, t := range all {
 		if t.GetDesired() < lifecycle.Remove {
-			byNumber[t.GetSlot()] = append(byNumber[t.GetSlot()], t)
+			order = append(order, uint64(t.GetSlot())<<32|uint64(i))
 		}
 	}
-	slots := make([]Slot, 0, len(byNumber))
-	for _, n := range slices.Sorted(maps.Keys(byNumber)) {
-		slices.SortFunc(byNumber[n], lifecycle.NewestFirst)
-		slots = append(slots, Slot{Number: n, Node: byNumber[n][0].GetSlotNodeId(), Tasks: byNumber[n]})
+	slices.Sort(order)
+	sorted, slots := make([]*clusterpb.Task, len(order)), make([]Slot, 0, len(order))
+	start := 0
+	for i, key := range order {
+		sorted[i] = all[uint32(key)]
+		if end := i + 1; end == len(order) || order[end]>>32 != key>>32 {
+			own := sorted[start:end:end]
+			slices.SortFunc(own, lifecycle.NewestFirst)
+			slots, start = append(slots, Slot{Number: own[0].GetSlot(), Node: own[0].GetSlotNodeId(), Tasks: own}), end
+		}
 	}
 	return slots
 }
@@ -72,8 +78,8 @@ func (s Slot) Serving() *clusterpb.Task {
 	return nil
 }
 
-// LastToStop returns the task that the slot's next task has to wait for, or nil. Of the tasks that
-// may still be running, it is the one in the most advanced state.
+// LastToStop returns the task that the slot's next task has to wait for, or nil. Among the tasks that may still be
+// running, it picks the task in the most advanced state.
 func (s Slot) LastToStop(nodes Nodes) (last *clusterpb.Task) {
 	for _, t := range s.Tasks {
 		if !Stopped(t, nodes) && (last == nil || t.GetStatus().GetState() > last.GetStatus().GetState()) {

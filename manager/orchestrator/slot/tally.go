@@ -79,7 +79,7 @@ func tallyJob(svc *clusterpb.Service, p Progress) (desired, completed uint32) {
 }
 
 // remaining returns the slots that a service keeps, and the number of missing slots.
-func remaining(svc *clusterpb.Service, tasks iter.Seq[*clusterpb.Task], nodes Cluster) (kept []Slot, lacking uint32) {
+func remaining(svc *clusterpb.Service, tasks iter.Seq[*clusterpb.Task], nodes Cluster) (kept []Slot, shortfall uint32) {
 	slots := Group(tasks)
 	gone, missing := Differ(svc, slots, nodes)
 	left := make(map[uint32]bool, len(gone))

@@ -42,12 +42,12 @@ func ofVersion(v uint64) *clusterpb.Task {
 // The replacement of a failed task must not advance a held rollout.
 func TestReplacementDuringARollout(t *testing.T) {
 	const (
-		updating = clusterpb.UpdateStatus_STATE_UPDATING
-		canary   = clusterpb.UpdateStatus_STATE_CANARY
-		paused   = clusterpb.UpdateStatus_STATE_PAUSED
-		back     = clusterpb.UpdateStatus_STATE_ROLLBACK_STARTED
-		held     = clusterpb.UpdateStatus_STATE_ROLLBACK_PAUSED
-		done     = clusterpb.UpdateStatus_STATE_COMPLETED
+		updating       = clusterpb.UpdateStatus_STATE_UPDATING
+		canary         = clusterpb.UpdateStatus_STATE_CANARY
+		paused         = clusterpb.UpdateStatus_STATE_PAUSED
+		back           = clusterpb.UpdateStatus_STATE_ROLLBACK_STARTED
+		rollbackPaused = clusterpb.UpdateStatus_STATE_ROLLBACK_PAUSED
+		done           = clusterpb.UpdateStatus_STATE_COMPLETED
 	)
 	taken := []*clusterpb.SlotUpdate{{Slot: 1}}
 	tests := map[string]struct {
@@ -63,7 +63,7 @@ func TestReplacementDuringARollout(t *testing.T) {
 		"rollback in progress":                 {&clusterpb.UpdateStatus{State: back}, 0, []uint64{1}, 2},
 		"paused before the slot":               {&clusterpb.UpdateStatus{State: paused}, 0, []uint64{1}, 1},
 		"paused after the slot":                {&clusterpb.UpdateStatus{State: paused, Progress: taken}, 0, []uint64{2, 1}, 2},
-		"a rollback paused before the slot":    {&clusterpb.UpdateStatus{State: held}, 0, []uint64{1}, 1},
+		"a rollback paused before the slot":    {&clusterpb.UpdateStatus{State: rollbackPaused}, 0, []uint64{1}, 1},
 		"paused, and the slot is new":          {&clusterpb.UpdateStatus{State: paused}, 0, []uint64{2}, 2},
 		"paused, and the slot has no task":     {&clusterpb.UpdateStatus{State: paused}, 0, nil, 2},
 		"canaries starting, slot not started":  {&clusterpb.UpdateStatus{State: updating}, 1, []uint64{1}, 1},

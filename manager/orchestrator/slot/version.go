@@ -56,8 +56,8 @@ func (d *Dates) OutOfDate(t *clusterpb.Task) bool {
 	case placementOnly:
 	}
 	n, ok := d.nodes(t.GetNodeId())
-	asked := d.svc.GetSpec().GetTask().GetPlacement()
-	return !ok || !Fits(asked, d.svc.GetImages(), n) || len(evictingTaints(n, asked)) > 0
+	placement := d.svc.GetSpec().GetTask().GetPlacement()
+	return !ok || !Fits(placement, d.svc.GetImages(), n) || len(evictingTaints(n, placement)) > 0
 }
 
 func compare(t *clusterpb.Task, svc *clusterpb.Service) difference {

@@ -12,7 +12,7 @@ import (
 	"github.com/muster/muster/proto/rollout"
 )
 
-// taken records the slots that the rollout of one spec version has started so far.
+// taken records which slots have been started so far by the rollout of one spec version.
 type taken struct {
 	version uint64
 	slots   map[uint32]bool
@@ -36,7 +36,7 @@ func (w *taken) refresh(svc *clusterpb.Service, slots []slot.Slot) {
 // spread returns a failure message if the new spec has spread to a slot too early, and "" otherwise. Until the rollout
 // is over, only the slots that the rollout has started may run the new spec. Until promotion, only canaries may run it.
 // Rollbacks are not checked: their target spec is proven, so a slot that is not serving may get that spec early.
-func (s *story) spread() string {
+func (s *scenario) spread() string {
 	svc, slots := s.Service("web"), slot.Group(s.State.TasksOf("web"))
 	s.taken.refresh(svc, slots)
 	is := svc.GetUpdate().GetState()
@@ -60,7 +60,7 @@ func (s *story) spread() string {
 // unpromoted returns a failure message if a rollout with canaries completed without promotion, and "" otherwise. A
 // rollout that changes nothing needs no promotion. When such a rollout completes, no task has the rollout's
 // spec_version.
-func (s *story) unpromoted() string {
+func (s *scenario) unpromoted() string {
 	svc := s.Service("web")
 	u := svc.GetUpdate()
 	if s.ended == svc.GetSpecVersion() || u.GetState() != completed {
@@ -86,30 +86,30 @@ func (s *story) unpromoted() string {
 }
 
 // disturbances are events that create replacement tasks independently of the rollout.
-var disturbances = map[string]func(s *story){
-	"a drain": func(s *story) {
+var disturbances = map[string]func(s *scenario){
+	"a drain": func(s *scenario) {
 		s.EditNode("a", func(n *clusterpb.NodeSpec) { n.Availability = clusterpb.NodeSpec_AVAILABILITY_DRAIN })
 	},
-	"a node that is down": func(s *story) { s.SetNode("a", clusterpb.NodeStatus_STATE_DOWN) },
-	"a node that is relabelled": func(s *story) {
+	"a node that is down": func(s *scenario) { s.SetNode("a", clusterpb.NodeStatus_STATE_DOWN) },
+	"a node that is relabelled": func(s *scenario) {
 		s.EditNode("a", func(n *clusterpb.NodeSpec) { n.Labels = map[string]string{"disk": "hdd"} })
 	},
-	"failures": func(s *story) {
+	"failures": func(s *scenario) {
 		for t := range s.State.TasksOf("web") {
 			if pod.Main(t.GetSpec()).GetImage() == "v1" && lifecycle.Serving(t) {
 				s.Observe(t, lifecycle.Failed)
 			}
 		}
 	},
-	"scaling": func(s *story) { s.scale(9) },
-	"scaling to nothing and back": func(s *story) {
+	"scaling": func(s *scenario) { s.scale(9) },
+	"scaling to nothing and back": func(s *scenario) {
 		s.scale(0)
 		s.until(s.Now.Add(time.Second), func() bool { return false })
 		s.scale(6)
 	},
 }
 
-func (s *story) scale(replicas uint32) {
+func (s *scenario) scale(replicas uint32) {
 	s.Put("web", func(spec *clusterpb.ServiceSpec) {
 		spec.Mode = &clusterpb.ServiceSpec_Replicated{Replicated: &clusterpb.ReplicatedMode{Replicas: replicas}}
 	})
@@ -120,21 +120,21 @@ func (s *story) scale(replicas uint32) {
 func TestUnstartedSlotsKeepTheirSpec(t *testing.T) {
 	held := map[string]struct {
 		cfg  *clusterpb.UpdateConfig
-		hold func(s *story)
+		hold func(s *scenario)
 		want clusterpb.UpdateStatus_State
 	}{
-		"under way":                  {&clusterpb.UpdateConfig{Monitor: seconds(60)}, func(*story) {}, updating},
-		"paused":                     {&clusterpb.UpdateConfig{Monitor: seconds(60)}, func(s *story) { s.changeStatus(pause) }, paused},
-		"canaries waiting":           {&clusterpb.UpdateConfig{Canary: 1, Monitor: seconds(5)}, func(*story) {}, canaryWaits},
-		"blue-green waiting":         {&clusterpb.UpdateConfig{Canary: 6, Monitor: seconds(5)}, func(*story) {}, canaryWaits},
-		"paused in the canary phase": {&clusterpb.UpdateConfig{Canary: 1, Monitor: seconds(5)}, func(s *story) { s.changeStatus(pause) }, paused},
+		"under way":                  {&clusterpb.UpdateConfig{Monitor: seconds(60)}, func(*scenario) {}, updating},
+		"paused":                     {&clusterpb.UpdateConfig{Monitor: seconds(60)}, func(s *scenario) { s.changeStatus(pause) }, paused},
+		"canaries waiting":           {&clusterpb.UpdateConfig{Canary: 1, Monitor: seconds(5)}, func(*scenario) {}, canaryWaits},
+		"blue-green waiting":         {&clusterpb.UpdateConfig{Canary: 6, Monitor: seconds(5)}, func(*scenario) {}, canaryWaits},
+		"paused in the canary phase": {&clusterpb.UpdateConfig{Canary: 1, Monitor: seconds(5)}, func(s *scenario) { s.changeStatus(pause) }, paused},
 	}
-	for when, h := range held {
-		for what, disturb := range disturbances {
-			if when == "under way" && what == "scaling to nothing and back" {
+	for stage, h := range held {
+		for name, disturb := range disturbances {
+			if stage == "under way" && name == "scaling to nothing and back" {
 				continue // with no slots left, the rollout completes
 			}
-			t.Run(when+", "+what, func(t *testing.T) {
+			t.Run(stage+", "+name, func(t *testing.T) {
 				s := start(t, 6, h.cfg, func(spec *clusterpb.ServiceSpec) {
 					spec.Task.Placement = &clusterpb.Placement{Constraints: []string{"node.labels.disk!=hdd"}}
 				})
@@ -142,8 +142,8 @@ func TestUnstartedSlotsKeepTheirSpec(t *testing.T) {
 				s.until(s.Now.Add(20*time.Second), func() bool { return false })
 				h.hold(s)
 				s.check = func() {
-					if why := s.spread(); why != "" {
-						t.Fatal(why)
+					if reason := s.spread(); reason != "" {
+						t.Fatal(reason)
 					}
 				}
 				disturb(s)
@@ -152,7 +152,7 @@ func TestUnstartedSlotsKeepTheirSpec(t *testing.T) {
 				if got := s.serving(""); got != want || s.status().GetState() != h.want {
 					t.Errorf("%d slots serve, want %d; the rollout is %v", got, want, s.status())
 				}
-				if when == "paused in the canary phase" || when == "paused" {
+				if stage == "paused in the canary phase" || stage == "paused" {
 					s.changeStatus(s.resume)
 				}
 				s.run()

@@ -12,18 +12,18 @@ import (
 // TestUnavailableNodesAreUpdatedOnReturn checks that a rollout does not wait for nodes that are down,
 // paused or drained. They get the new spec when they return.
 func TestUnavailableNodesAreUpdatedOnReturn(t *testing.T) {
-	available := func(a clusterpb.NodeSpec_Availability) func(*story) {
-		return func(s *story) { s.EditNode("b", func(n *clusterpb.NodeSpec) { n.Availability = a }) }
+	available := func(a clusterpb.NodeSpec_Availability) func(*scenario) {
+		return func(s *scenario) { s.EditNode("b", func(n *clusterpb.NodeSpec) { n.Availability = a }) }
 	}
 	tests := map[string]struct {
-		rest, back func(*story)
+		rest, back func(*scenario)
 		serving    string
 	}{
 		"paused":  {available(clusterpb.NodeSpec_AVAILABILITY_PAUSE), available(clusterpb.NodeSpec_AVAILABILITY_ACTIVE), "1 v1, 2 v2"},
 		"drained": {available(clusterpb.NodeSpec_AVAILABILITY_DRAIN), available(clusterpb.NodeSpec_AVAILABILITY_ACTIVE), "2 v2"},
 		"down": {
-			func(s *story) { s.SetNode("b", clusterpb.NodeStatus_STATE_DOWN) },
-			func(s *story) { s.SetNode("b", clusterpb.NodeStatus_STATE_READY) }, "1 v1, 2 v2", // the task may still run there
+			func(s *scenario) { s.SetNode("b", clusterpb.NodeStatus_STATE_DOWN) },
+			func(s *scenario) { s.SetNode("b", clusterpb.NodeStatus_STATE_READY) }, "1 v1, 2 v2", // the task may still run there
 		},
 	}
 	for name, tt := range tests {

@@ -21,7 +21,7 @@ func waitConfig(order clusterpb.UpdateConfig_Order, parallelism uint32) *cluster
 func sequential(s *clusterpb.ServiceSpec) { s.SlotOrder = clusterpb.ServiceSpec_SLOT_ORDER_SEQUENTIAL }
 
 // live lists the tasks that have a node and have not ended, as SLOT:IMAGE.
-func (s *story) live() string {
+func (s *scenario) live() string {
 	var list []string
 	for t := range s.State.Tasks() {
 		if t.GetNodeId() != "" && !lifecycle.Ended(t.GetStatus().GetState()) {
@@ -33,15 +33,15 @@ func (s *story) live() string {
 }
 
 // expectLive runs for a minute, and compares the live tasks.
-func (s *story) expectLive(want string) {
+func (s *scenario) expectLive(want string) {
 	s.t.Helper()
 	if s.minute(); s.live() != want {
 		s.t.Errorf("live tasks: %q, want %q", s.live(), want)
 	}
 }
 
-// stall keeps the tasks of an image from reaching a state. A slot of 0 matches every slot.
-func (s *story) stall(image string, slot uint32, before clusterpb.TaskState) {
+// stall keeps the tasks of an image from reaching the given state. Slot 0 matches every slot.
+func (s *scenario) stall(image string, slot uint32, before clusterpb.TaskState) {
 	s.behave = func(t *clusterpb.Task, next clusterpb.TaskState) clusterpb.TaskState {
 		if next == before && pod.Main(t.GetSpec()).GetImage() == image && (slot == 0 || slot == t.GetSlot()) {
 			return t.GetStatus().GetState()
@@ -138,7 +138,7 @@ func TestBlockedSpecNeverRuns(t *testing.T) {
 	set("v2", "")
 	s.expectLive("1:v2 2:v2")
 	set("incomplete", "no such Secret")
-	s.drain("a") // replacements keep the complete spec, except in the slot that the rollout has reached
+	s.drain("a") // replacements keep the unblocked spec, except in the slot that the rollout has reached
 	s.minute()
 	set("v3", "")
 	s.expectLive("1:v3 2:v3")

@@ -187,13 +187,13 @@ func addTasks(t *testing.T, w *controltest.World, svc *clusterpb.Service, old ui
 func parseProgress(t *testing.T, now time.Time, text string) (out []*clusterpb.SlotUpdate) {
 	t.Helper()
 	for f := range strings.FieldsSeq(text) {
-		number, how, _ := strings.Cut(f, "=")
+		number, progress, _ := strings.Cut(f, "=")
 		e := &clusterpb.SlotUpdate{StartedAt: timestamppb.New(now.Add(-time.Minute))}
 		if _, err := fmt.Sscan(number, &e.Slot); err != nil {
 			t.Fatalf("progress %q: %v", f, err)
 		}
-		if how != "" {
-			e.DoneAt, e.Failed = timestamppb.New(now.Add(-30*time.Second)), how == "failed"
+		if progress != "" {
+			e.DoneAt, e.Failed = timestamppb.New(now.Add(-30*time.Second)), progress == "failed"
 		}
 		out = append(out, e)
 	}

@@ -32,7 +32,7 @@ func Preview(svc, next *clusterpb.Service, tasks []*clusterpb.Task, nodes slot.C
 	p := newPlanner(next, tasks, nodes, nil, svc.GetUpdatedAt().AsTime())
 	next.Update = nil // as if the rollout were complete
 	gone, missing := slot.Differ(next, p.all, nodes)
-	runsAnew := next.GetJob().GetLastNumber() != svc.GetJob().GetLastNumber()
+	startsNewRun := next.GetJob().GetLastNumber() != svc.GetJob().GetLastNumber()
 	if spec.IsJob(next.GetSpec()) && !job.IsOpen(next) {
 		missing = nil // a job creates no slots until its next run
 	}
@@ -45,7 +45,7 @@ func Preview(svc, next *clusterpb.Service, tasks []*clusterpb.Task, nodes slot.C
 		switch {
 		case left[s.Number]:
 			action = Remove
-		case runsAnew, !spec.IsJob(next.GetSpec()) && p.dirty(s):
+		case startsNewRun, !spec.IsJob(next.GetSpec()) && p.dirty(s):
 			action = Replace
 		}
 		t := representativeTask(s)

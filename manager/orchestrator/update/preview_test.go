@@ -72,7 +72,7 @@ func TestPreview(t *testing.T) {
 }
 
 // slots returns the serving task of each slot.
-func (s *story) slots() map[uint32]string {
+func (s *scenario) slots() map[uint32]string {
 	out := make(map[uint32]string)
 	for t := range s.State.TasksOf("web") {
 		if s.ids()[t.GetId()] {
@@ -83,7 +83,7 @@ func (s *story) slots() map[uint32]string {
 }
 
 // compare describes how each slot changed.
-func (s *story) compare(before map[uint32]string) string {
+func (s *scenario) compare(before map[uint32]string) string {
 	after := s.slots()
 	var out []string
 	for n := uint32(1); n <= 10; n++ {

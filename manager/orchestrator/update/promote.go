@@ -74,8 +74,8 @@ func canariesLackReplicas(svc *clusterpb.Service, slots []slot.Slot, dates *slot
 
 // canariesProved reports whether all canaries exist and have served for long enough.
 func (p *planner) canariesProved() bool {
-	begun, waiting := len(p.status.GetProgress()), len(p.waiting())
-	if begun == 0 || waiting > 0 && p.slotsToStart(waiting) > 0 {
+	started, waiting := len(p.status.GetProgress()), len(p.waiting())
+	if started == 0 || waiting > 0 && p.slotsToStart(waiting) > 0 {
 		return false
 	}
 	return !slices.ContainsFunc(p.status.GetProgress(), func(e *clusterpb.SlotUpdate) bool { return e.GetDoneAt() == nil })

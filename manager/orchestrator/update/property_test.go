@@ -43,9 +43,9 @@ func TestAnyInterleaving(t *testing.T) {
 		})
 		s.check = func() {
 			s.checkLimits(t)
-			for _, why := range []string{s.spread(), s.unpromoted()} {
-				if why != "" {
-					t.Fatal(why)
+			for _, reason := range []string{s.spread(), s.unpromoted()} {
+				if reason != "" {
+					t.Fatal(reason)
 				}
 			}
 		}
@@ -60,7 +60,7 @@ func TestAnyInterleaving(t *testing.T) {
 
 // checkLimits checks that no slot has more than three wanted tasks besides a canary, and that no more
 // slots change than the parallelism allows.
-func (s *story) checkLimits(t *rapid.T) {
+func (s *scenario) checkLimits(t *rapid.T) {
 	for _, sl := range slot.Group(s.State.TasksOf("web")) {
 		own := 0
 		for _, task := range sl.Wanted() {
@@ -93,7 +93,7 @@ func (s *story) checkLimits(t *rapid.T) {
 }
 
 // act performs one random action.
-func (s *story) act(t *rapid.T) {
+func (s *scenario) act(t *rapid.T) {
 	tasks := slices.Collect(s.State.TasksOf("web"))
 	var task *clusterpb.Task
 	if len(tasks) > 0 {
@@ -143,7 +143,7 @@ func (s *story) act(t *rapid.T) {
 
 // planPart applies a prefix of one controller's plan, as if the leader stopped before it proposed
 // the rest.
-func (s *story) planPart(t *rapid.T) {
+func (s *scenario) planPart(t *rapid.T) {
 	controllers := s.controllers()
 	c := controllers[rapid.IntRange(0, len(controllers)-1).Draw(t, "controller")]
 	key := rapid.SampledFrom(c.Keys(s.State)).Draw(t, "key")
@@ -153,12 +153,12 @@ func (s *story) planPart(t *rapid.T) {
 	}
 }
 
-func (s *story) anyNode(t *rapid.T) string {
+func (s *scenario) anyNode(t *rapid.T) string {
 	return rapid.SampledFrom([]string{"a", "b", "c"}).Draw(t, "node")
 }
 
 // randomUserAction pauses, resumes or promotes the rollout as a user would.
-func (s *story) randomUserAction(t *rapid.T) {
+func (s *scenario) randomUserAction(t *rapid.T) {
 	switch state := s.status().GetState(); {
 	case state == paused || state == rollbackPaused:
 		s.changeStatus(s.resume)
@@ -170,7 +170,7 @@ func (s *story) randomUserAction(t *rapid.T) {
 }
 
 // clearFaultsAndCheck clears all faults and checks the final state.
-func (s *story) clearFaultsAndCheck(t *rapid.T) {
+func (s *scenario) clearFaultsAndCheck(t *rapid.T) {
 	for _, n := range []string{"a", "b", "c"} {
 		s.SetNode(n, clusterpb.NodeStatus_STATE_READY)
 		s.EditNode(n, func(spec *clusterpb.NodeSpec) { spec.Availability = clusterpb.NodeSpec_AVAILABILITY_ACTIVE })

@@ -136,7 +136,7 @@ func TestRollback(t *testing.T) {
 	})
 }
 
-func (s *story) ids() map[string]bool {
+func (s *scenario) ids() map[string]bool {
 	out := make(map[string]bool)
 	for t := range s.State.TasksOf("web") {
 		if lifecycle.Serving(t) {
@@ -171,7 +171,7 @@ func TestRollbackOfSlotWithoutRestartsLeft(t *testing.T) {
 }
 
 func TestRollbackHasItsOwnSettings(t *testing.T) {
-	rollingBack := func(cfg *clusterpb.UpdateConfig) *story {
+	rollingBack := func(cfg *clusterpb.UpdateConfig) *scenario {
 		s := start(t, 4, nil, func(spec *clusterpb.ServiceSpec) { spec.Rollback = cfg })
 		first := s.Service("web").GetSpec()
 		s.image("v2")
@@ -180,12 +180,12 @@ func TestRollbackHasItsOwnSettings(t *testing.T) {
 		s.Apply(state.PutService(&raftpb.PutService{Id: "web", Version: s.Service("web").GetVersion(), Spec: first, Rollback: true}))
 		return s
 	}
-	end := func(s *story) time.Duration {
-		began := s.Now
-		s.until(began.Add(time.Hour), func() bool {
+	end := func(s *scenario) time.Duration {
+		started := s.Now
+		s.until(started.Add(time.Hour), func() bool {
 			return s.status().GetState() == rollbackCompleted || s.status().GetState() == rollbackPaused
 		})
-		return s.Now.Sub(began)
+		return s.Now.Sub(started)
 	}
 	s := rollingBack(&clusterpb.UpdateConfig{Parallelism: new(uint32(2)), Monitor: seconds(4), Delay: seconds(10), Order: startFirst})
 	if took, want := end(s), (2*4+10)*time.Second; took != want || s.minServing != 4 {

@@ -27,9 +27,9 @@ func TestStopFirst(t *testing.T) {
 func TestPace(t *testing.T) {
 	s := start(t, 3, &clusterpb.UpdateConfig{Monitor: seconds(4), Delay: seconds(10)})
 	s.image("v2")
-	began := s.Now
+	started := s.Now
 	s.until(s.Now.Add(time.Hour), func() bool { return s.status().GetState() == completed })
-	if got, want := s.Now.Sub(began), 3*4*time.Second+2*10*time.Second; got != want {
+	if got, want := s.Now.Sub(started), 3*4*time.Second+2*10*time.Second; got != want {
 		t.Errorf("took %s, want %s", got, want)
 	}
 }
@@ -37,10 +37,10 @@ func TestPace(t *testing.T) {
 func TestNoMonitorNoDelay(t *testing.T) {
 	s := start(t, 30, &clusterpb.UpdateConfig{Parallelism: new(uint32(0)), Monitor: seconds(0)})
 	s.image("v2")
-	began := s.Now
+	started := s.Now
 	s.until(s.Now.Add(time.Hour), func() bool { return s.status().GetState() == completed })
-	if s.Now != began {
-		t.Errorf("took %s though there is nothing to wait for", s.Now.Sub(began))
+	if s.Now != started {
+		t.Errorf("took %s though there is nothing to wait for", s.Now.Sub(started))
 	}
 	s.expect(completed, "30 v2", "")
 }
@@ -188,7 +188,7 @@ func TestFailureActions(t *testing.T) {
 func TestProgressDeadline(t *testing.T) {
 	s := start(t, 2, &clusterpb.UpdateConfig{ProgressDeadline: seconds(60)})
 	s.image("v2")
-	began := s.Now
+	started := s.Now
 	s.behave = func(task *clusterpb.Task, next clusterpb.TaskState) clusterpb.TaskState {
 		if pod.Main(task.GetSpec()).GetImage() == "v2" && next < lifecycle.Shutdown {
 			return lifecycle.Preparing // the image pull never finishes
@@ -197,7 +197,7 @@ func TestProgressDeadline(t *testing.T) {
 	}
 	s.until(s.Now.Add(time.Hour), func() bool { return s.status().GetState() == paused })
 	s.expect(paused, "1 v1", "not running after 1m")
-	if took := s.Now.Sub(began); took < time.Minute || took > 90*time.Second {
+	if took := s.Now.Sub(started); took < time.Minute || took > 90*time.Second {
 		t.Errorf("decided after %s, want about a minute", took)
 	}
 	if !strings.Contains(s.status().GetMessage(), "preparing") {
@@ -226,7 +226,7 @@ func TestNodeLossIsNotAFailure(t *testing.T) {
 	}
 }
 
-func (s *story) failedSlots() (n int) {
+func (s *scenario) failedSlots() (n int) {
 	for _, e := range s.status().GetProgress() {
 		if e.GetFailed() {
 			n++

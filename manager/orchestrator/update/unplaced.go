@@ -57,9 +57,9 @@ func causes(reason string) []string {
 	return parts
 }
 
-// withoutUnwell drops a global service's slots on unwell nodes, unless the rollout has already started those slots.
-// Such a node keeps its task but would not accept the replacement.
-func withoutUnwell(slots []slot.Slot, u *clusterpb.UpdateStatus, nodes slot.Nodes) []slot.Slot {
+// withoutUnhealthy drops a global service's slots on unwell nodes, unless the rollout has already started those slots. An
+// unwell node keeps its task but would not accept the replacement.
+func withoutUnhealthy(slots []slot.Slot, u *clusterpb.UpdateStatus, nodes slot.Nodes) []slot.Slot {
 	return slices.DeleteFunc(slices.Clone(slots), func(s slot.Slot) bool {
 		n, _ := nodes(s.Node)
 		return lifecycle.Connected(n) && !lifecycle.Well(n) && rollout.Progress(u, s.Number) == nil

@@ -30,7 +30,7 @@ func replicas(n uint32) func(*clusterpb.ServiceSpec) {
 }
 
 // crowded returns a service with three serving slots and two that no node can take.
-func crowded(t *testing.T, cfg *clusterpb.UpdateConfig, limit func(*clusterpb.ServiceSpec)) *story {
+func crowded(t *testing.T, cfg *clusterpb.UpdateConfig, limit func(*clusterpb.ServiceSpec)) *scenario {
 	t.Helper()
 	s := start(t, 3, cfg, limit)
 	s.Put("web", replicas(5))
@@ -40,9 +40,9 @@ func crowded(t *testing.T, cfg *clusterpb.UpdateConfig, limit func(*clusterpb.Se
 }
 
 // withFullNode returns a global service whose task does not fit on node a.
-func withFullNode(t *testing.T, cfg *clusterpb.UpdateConfig) *story {
+func withFullNode(t *testing.T, cfg *clusterpb.UpdateConfig) *scenario {
 	t.Helper()
-	s := &story{World: controltest.New(t), t: t}
+	s := &scenario{World: controltest.New(t), t: t}
 	s.AddNode("a")
 	s.Put("hog", func(spec *clusterpb.ServiceSpec) { replicas(1)(spec); reserve(60)(spec) })
 	s.run()
@@ -56,14 +56,14 @@ func withFullNode(t *testing.T, cfg *clusterpb.UpdateConfig) *story {
 func TestUnplacedSlotsDoNotBlock(t *testing.T) {
 	cfg := &clusterpb.UpdateConfig{Delay: seconds(10)}
 	for name, tt := range map[string]struct {
-		start   func(*testing.T) *story
+		start   func(*testing.T) *scenario
 		serving string
 		within  time.Duration // the delays and monitor periods of the serving slots
 	}{
-		"global":       {func(t *testing.T) *story { t.Helper(); return withFullNode(t, cfg) }, "2", 21 * time.Second},
-		"reservations": {func(t *testing.T) *story { t.Helper(); return crowded(t, cfg, reserve(40)) }, "3", 36 * time.Second},
-		"max per node": {func(t *testing.T) *story { t.Helper(); return crowded(t, cfg, onePerNode) }, "3", 36 * time.Second},
-		"host port":    {func(t *testing.T) *story { t.Helper(); return crowded(t, cfg, hostPort) }, "3", 36 * time.Second},
+		"global":       {func(t *testing.T) *scenario { t.Helper(); return withFullNode(t, cfg) }, "2", 21 * time.Second},
+		"reservations": {func(t *testing.T) *scenario { t.Helper(); return crowded(t, cfg, reserve(40)) }, "3", 36 * time.Second},
+		"max per node": {func(t *testing.T) *scenario { t.Helper(); return crowded(t, cfg, onePerNode) }, "3", 36 * time.Second},
+		"host port":    {func(t *testing.T) *scenario { t.Helper(); return crowded(t, cfg, hostPort) }, "3", 36 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := tt.start(t)
@@ -147,7 +147,7 @@ func TestUnwellNodeKeepsItsGlobalTask(t *testing.T) {
 
 // withDownSlot returns a service with a volume per slot, whose first slot waits for a down node. It
 // also returns that node.
-func withDownSlot(t *testing.T, cfg *clusterpb.UpdateConfig) (s *story, node string) {
+func withDownSlot(t *testing.T, cfg *clusterpb.UpdateConfig) (s *scenario, node string) {
 	t.Helper()
 	s = start(t, 3, cfg, func(spec *clusterpb.ServiceSpec) {
 		pod.Main(spec.GetTask()).Mounts = []*clusterpb.Mount{{Target: "/data", Source: &clusterpb.Mount_Volume{
@@ -155,8 +155,8 @@ func withDownSlot(t *testing.T, cfg *clusterpb.UpdateConfig) (s *story, node str
 		}}}
 	})
 	for task := range s.State.TasksOf("web") {
-		held := &clusterpb.NodeVolume{Spec: &clusterpb.VolumeSpec{Name: fmt.Sprint("data-", task.GetSlot())}}
-		s.Apply(state.ObserveNode(&raftpb.ObserveNode{Id: task.GetNodeId(), Volumes: &raftpb.NodeVolumes{Volumes: []*clusterpb.NodeVolume{held}}}))
+		nodeVolume := &clusterpb.NodeVolume{Spec: &clusterpb.VolumeSpec{Name: fmt.Sprint("data-", task.GetSlot())}}
+		s.Apply(state.ObserveNode(&raftpb.ObserveNode{Id: task.GetNodeId(), Volumes: &raftpb.NodeVolumes{Volumes: []*clusterpb.NodeVolume{nodeVolume}}}))
 		if task.GetSlot() == 1 {
 			node = task.GetNodeId()
 		}

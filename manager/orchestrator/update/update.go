@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/muster/muster/internal/clustersize"
 	"github.com/muster/muster/manager/control"
 	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -17,12 +18,12 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// nodeReportDelay is the maximum time after a leader change until every live node has reported its current
-// status. It equals the time that the dispatcher waits for the nodes.
-const nodeReportDelay = 6 * time.Second
+// nodeReportPeriods is the number of heartbeat periods within which every live node reports its current status after a
+// leader change. It equals the time that the dispatcher waits for the nodes.
+const nodeReportPeriods = 2 * spec.HeartbeatLease
 
-// maxStep is the maximum size, in bytes, of the slot progress in one write. A service may have more
-// slots than fit in one log entry, and all of them may change together.
+// maxStep is the maximum size, in bytes, of the slot progress in one write. A service may have more slots than fit in
+// one log entry, and all of the slots may change together.
 const maxStep = 256 << 10
 
 // maxReasons is the maximum number of failed slots whose reason is stored in the progress. The progress
@@ -43,6 +44,8 @@ func Controller(id func() string, since time.Time) *control.Controller {
 			}
 			p := newPlanner(svc, slices.Collect(s.TasksOf(key)), s, id, now)
 			p.since, p.unmet = since, dependency.UnmetForRollout(svc, s)
+			period := clustersize.HeartbeatPeriod(spec.HeartbeatPeriod(s.Cluster().GetSpec()), state.NodeCount(s))
+			p.reportDelay = max(p.reportDelay, nodeReportPeriods*period)
 			p.plan()
 			return p.result()
 		},
@@ -73,10 +76,12 @@ type planner struct {
 	now   time.Time
 	// since is when the leader took over; the zero time is long ago.
 	since time.Time
+	// reportDelay is the duration of nodeReportPeriods.
+	reportDelay time.Duration
 	// unmet describes the service's unmet dependency, if any.
 	unmet string
 
-	// all holds all slots of the service. slots holds those that can be changed now.
+	// all holds every slot of the service. The "slots" field holds the slots that can be changed now.
 	all, slots []slot.Slot
 	dates      *slot.Dates
 
@@ -84,7 +89,7 @@ type planner struct {
 	status *clusterpb.UpdateStatus
 	// reasons counts the failed slots whose reason is stored in status.
 	reasons int
-	// back is the spec to return to, when this step is a rollback.
+	// back is the spec that the service returns to if this step is a rollback.
 	back    *clusterpb.SpecRecord
 	changes []*raftpb.Change
 	again   time.Duration
@@ -94,8 +99,8 @@ func newPlanner(svc *clusterpb.Service, tasks []*clusterpb.Task, nodes slot.Clus
 	all := slot.Group(slices.Values(tasks))
 	p := &planner{
 		svc: svc, cfg: rollout.Config(svc), nodes: nodes, id: id, now: now,
-		all: all, slots: withoutUnwell(slot.Within(svc, all, nodes.Node), svc.GetUpdate(), nodes.Node), dates: slot.NewDates(svc, nodes.Node),
-		status: proto.CloneOf(svc.GetUpdate()),
+		all: all, slots: withoutUnhealthy(slot.Within(svc, all, nodes.Node), svc.GetUpdate(), nodes.Node), dates: slot.NewDates(svc, nodes.Node),
+		status: proto.CloneOf(svc.GetUpdate()), reportDelay: nodeReportPeriods * spec.DefaultHeartbeatPeriod,
 	}
 	for _, e := range p.status.GetProgress() {
 		if e.GetErr() != "" {
@@ -164,9 +169,9 @@ func (p *planner) result() ([]*raftpb.Change, time.Duration) {
 	case p.back != nil:
 		return []*raftpb.Change{state.RollBack(p.svc.GetId(), p.svc.GetSpecVersion(), p.status, p.back)}, p.again
 	case !proto.Equal(p.status, p.svc.GetUpdate()):
-		step, whole := rollout.Portion(p.svc.GetUpdate(), p.status, maxStep)
+		step, complete := rollout.Portion(p.svc.GetUpdate(), p.status, maxStep)
 		status := state.SetUpdateStatus(p.svc, step)
-		if !whole {
+		if !complete {
 			return []*raftpb.Change{status}, time.Millisecond
 		}
 		return append([]*raftpb.Change{status}, p.changes...), p.again

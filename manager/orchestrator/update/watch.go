@@ -33,8 +33,8 @@ func (p *planner) watch() {
 }
 
 func (p *planner) watchSlot(e *clusterpb.SlotUpdate, s slot.Slot) {
-	if t, why := p.failure(e, s); t != nil && !waitsOutFailures(p) {
-		p.fail(e, t, why)
+	if t, reason := p.failure(e, s); t != nil && !waitsOutFailures(p) {
+		p.fail(e, t, reason)
 		return
 	}
 	t := p.upToDateTask(s)
@@ -71,13 +71,13 @@ func (p *planner) watchSlot(e *clusterpb.SlotUpdate, s slot.Slot) {
 	e.DoneAt, e.Err = timestamppb.New(p.now), ""
 }
 
-// waitsOutFailures reports whether a slot whose new task fails stays in progress instead of failing.
+// waitsOutFailures reports whether a slot stays in progress when its new task fails, instead of being marked as failed.
 func waitsOutFailures(p *planner) bool {
 	return p.cfg.GetFailureAction() == clusterpb.UpdateConfig_FAILURE_ACTION_WAIT && !p.inCanaryPhase()
 }
 
-// checkOverdue records in a slot's progress that it has passed its deadline. The slot stays in progress. The deadline
-// covers all attempts, because each restart would otherwise extend it.
+// checkOverdue records in a slot's progress that the slot has passed its deadline. The slot stays in progress. One
+// deadline covers all attempts, because each restart would otherwise extend the deadline.
 func checkOverdue(p *planner, e *clusterpb.SlotUpdate, s slot.Slot) {
 	allowed := spec.ProgressDeadline(p.cfg)
 	switch end := slotStartTime(p.status, e).Add(allowed); {
@@ -90,8 +90,8 @@ func checkOverdue(p *planner, e *clusterpb.SlotUpdate, s slot.Slot) {
 	}
 }
 
-// failure returns the slot's first failed task that has the new spec and counts against the rollout, and the reason for
-// the failure. A task that is lost with its node does not count.
+// failure returns the slot's first failed task that counts against the rollout, and the reason for the failure. Only
+// tasks with the new spec count, and a task that is lost with its node does not.
 func (p *planner) failure(e *clusterpb.SlotUpdate, s slot.Slot) (*clusterpb.Task, string) {
 	for _, t := range slices.Backward(s.Tasks) {
 		switch {
@@ -111,8 +111,8 @@ func (p *planner) failure(e *clusterpb.SlotUpdate, s slot.Slot) (*clusterpb.Task
 // its start until the rollout is over, because a failure in a finished slot must still stop the
 // rollout.
 func (p *planner) exitedWhileMonitored(e *clusterpb.SlotUpdate, t *clusterpb.Task) bool {
-	began, ended := slotStartTime(p.status, e), t.GetStatus().GetAppliedAt().AsTime()
-	return !t.GetCreatedAt().AsTime().Before(began) || ended.After(began)
+	startedAt, ended := slotStartTime(p.status, e), t.GetStatus().GetAppliedAt().AsTime()
+	return !t.GetCreatedAt().AsTime().Before(startedAt) || ended.After(startedAt)
 }
 
 // slotStartTime returns when the slot was started or last resumed.
@@ -120,13 +120,13 @@ func slotStartTime(u *clusterpb.UpdateStatus, e *clusterpb.SlotUpdate) time.Time
 	return latest(e.GetStartedAt().AsTime(), u.GetResumedAt().AsTime())
 }
 
-// monitorEnd returns the time at which a task that has run since the given time counts as successful.
-// That is the end of its monitor period. If the task started before this leader took over, the period is extended so
-// that the nodes can report any failures that occurred while there was no leader.
+// monitorEnd returns the end of the monitor period for a task that started running at the given time. From then on, the
+// task counts as successful. If the task started before this leader took over, the period is extended so that the nodes
+// can report any failures that occurred while there was no leader.
 func (p *planner) monitorEnd(since time.Time) time.Time {
 	end := since.Add(spec.Monitor(p.cfg))
 	if since.Before(p.since) {
-		end = latest(end, p.since.Add(nodeReportDelay))
+		end = latest(end, p.since.Add(p.reportDelay))
 	}
 	return end
 }
@@ -146,17 +146,17 @@ func (p *planner) checkDeadline(e *clusterpb.SlotUpdate, s slot.Slot) {
 			allowed += spec.StopTime(old)
 		}
 	}
-	if end := latest(since.Add(allowed), p.since.Add(nodeReportDelay)); end.After(p.now) {
+	if end := latest(since.Add(allowed), p.since.Add(p.reportDelay)); end.After(p.now) {
 		p.wake(end)
 		return
 	}
 	p.fail(e, t, fmt.Sprintf("not running after %s: %s", allowed, describeStuck(t)))
 }
 
-func (p *planner) fail(e *clusterpb.SlotUpdate, t *clusterpb.Task, why string) {
+func (p *planner) fail(e *clusterpb.SlotUpdate, t *clusterpb.Task, reason string) {
 	e.Failed, e.TaskId = true, t.GetId()
 	if p.reasons++; p.reasons <= maxReasons {
-		e.Err = why
+		e.Err = reason
 	}
 	e.DoneAt = timestamppb.New(p.now)
 }

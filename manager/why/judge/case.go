@@ -35,9 +35,9 @@ type Case struct {
 	parties []party
 	// skipped is set if there are more relevant nodes than the case queries.
 	skipped bool
-	// followed is the task whose stages the response lists, if any.
+	// followed is the task that the diagnosis traces, if any. The response lists the stages that this task has reached.
 	followed *clusterpb.Task
-	// waitsForVolume is whether a volume keeps that task from being placed.
+	// waitsForVolume is set if a volume keeps the followed task from being placed.
 	waitsForVolume bool
 	// service is nil in a case about a node.
 	service *clusterpb.Service
@@ -157,24 +157,24 @@ func (c *Case) Answer(e Evidence) *whypb.WhyResponse {
 	var steps chain
 	first := c.quorum(e, &steps)
 	steps = append(steps, c.chain...)
-	told := e.Reports[c.followed.GetNodeId()].Answer
-	silent := c.listeners(told, &steps)
-	deeper, others := c.judgeNodes(e, &steps)
-	resp := answer(slices.Concat(first, deeper, c.findings, silent, others), steps, c.service.GetSpec().GetName(), c.insteadOfRollback())
+	report := e.Reports[c.followed.GetNodeId()].Answer
+	silent := c.listeners(report, &steps)
+	deeper, others := c.diagnoseNodes(e, &steps)
+	resp := buildResponse(slices.Concat(first, deeper, c.findings, silent, others), steps, c.service.GetSpec().GetName(), c.insteadOfRollback())
 	resp.Remedies = append(forOwner(resp.GetRemedies(), c.service), c.volumeRemedies(resp.GetCause())...)
 	if resp.GetVerdict() != broken && slices.ContainsFunc(c.parties, func(p party) bool { return !e.Reports[p.node.GetId()].complete() }) {
 		resp.Summary += " (not everything could be checked)"
 	}
-	lines := told.GetLastLines()
+	lines := report.GetLastLines()
 	for _, line := range lines[max(0, len(lines)-maxLines):] {
 		resp.LastLines = append(resp.LastLines, oneLine(line))
 	}
 	return resp
 }
 
-// answer builds a response from findings, which must not be empty. The main cause is the first finding
+// buildResponse builds a response from findings, which must not be empty. The main cause is the first finding
 // of the highest severity. Each other cause is listed once. See remedies for the last two parameters.
-func answer(findings []finding, steps chain, service, noRollback string) *whypb.WhyResponse {
+func buildResponse(findings []finding, steps chain, service, noRollback string) *whypb.WhyResponse {
 	slices.SortStableFunc(findings, worstFirst)
 	first := findings[0]
 	resp := &whypb.WhyResponse{

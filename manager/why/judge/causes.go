@@ -8,9 +8,9 @@ import (
 )
 
 const (
-	fine    = whypb.Verdict_VERDICT_OK
-	waiting = whypb.Verdict_VERDICT_WAITING
-	broken  = whypb.Verdict_VERDICT_BROKEN
+	verdictOK = whypb.Verdict_VERDICT_OK
+	waiting   = whypb.Verdict_VERDICT_WAITING
+	broken    = whypb.Verdict_VERDICT_BROKEN
 
 	readLogs  = "Read its logs: muster service logs {service}"
 	runDoctor = "See all findings, on {node}: muster node doctor"
@@ -44,9 +44,9 @@ var causes = map[whypb.Cause]struct {
 	verdict  whypb.Verdict
 	remedies []string
 }{
-	whypb.Cause_CAUSE_NONE:      {"ok", fine, nil},
-	whypb.Cause_CAUSE_COMPLETED: {"completed", fine, nil},
-	whypb.Cause_CAUSE_STOPPED:   {"stopped", fine, nil},
+	whypb.Cause_CAUSE_NONE:      {"ok", verdictOK, nil},
+	whypb.Cause_CAUSE_COMPLETED: {"completed", verdictOK, nil},
+	whypb.Cause_CAUSE_STOPPED:   {"stopped", verdictOK, nil},
 	whypb.Cause_CAUSE_STARTING: {"starting", waiting, []string{
 		"Wait, and watch it: muster service ps {service}",
 	}},
@@ -130,7 +130,7 @@ var causes = map[whypb.Cause]struct {
 		rollBack,
 		"To go forward, fix it with another update, or continue as is: muster service resume {service}",
 	}},
-	whypb.Cause_CAUSE_ROLLED_BACK: {"rolled back", fine, []string{
+	whypb.Cause_CAUSE_ROLLED_BACK: {"rolled back", verdictOK, []string{
 		"See the attempted update: muster service history {service}",
 	}},
 	whypb.Cause_CAUSE_RUN_TOO_LONG: {"run too long", broken, []string{
@@ -189,7 +189,7 @@ var causes = map[whypb.Cause]struct {
 	whypb.Cause_CAUSE_CLOCK_SKEW: {"clock skew", broken, []string{
 		"Synchronize the clock of {node}: timedatectl set-ntp true. The order of logs, schedules and certificates depend on it.",
 	}},
-	whypb.Cause_CAUSE_NODE_INACTIVE: {"not active", fine, []string{
+	whypb.Cause_CAUSE_NODE_INACTIVE: {"not active", verdictOK, []string{
 		"To give it tasks again: muster node update --availability active {node}",
 	}},
 	whypb.Cause_CAUSE_NODE_WARNING: {"node warning", broken, []string{

@@ -18,8 +18,8 @@ func (r Report) bounds() (least, most time.Duration) {
 	return r.Answer.GetAnsweredAt().AsTime().Sub(r.Received), r.Answer.GetReceivedAt().AsTime().Sub(r.Sent)
 }
 
-// aheadOf returns how far the node's clock is provably ahead of a reference clock, or a negative value
-// if it is behind. ref is the offset of the reference clock from the caller's clock. Because only the provable offset
+// aheadOf returns how far the node's clock is provably ahead of a reference clock, or a negative value if it is behind.
+// The "ref" argument is the offset of the reference clock from the caller's clock. Because only the provable offset
 // counts, a slow response never looks like skew.
 func (r Report) aheadOf(ref time.Duration) time.Duration {
 	least, most := r.bounds()
@@ -46,12 +46,12 @@ func ClockFinding(r Report, all map[string]Report) *whypb.Finding {
 	if r.Answer == nil {
 		return nil
 	}
-	skew, way := r.Skew(all), "ahead of"
+	skew, direction := r.Skew(all), "ahead of"
 	if skew.Abs() <= maxSkew {
 		return nil
 	}
 	if skew < 0 {
-		way = "behind"
+		direction = "behind"
 	}
-	return &whypb.Finding{Cause: whypb.Cause_CAUSE_CLOCK_SKEW, Text: fmt.Sprintf("its clock is %s %s the cluster's", formatDuration(skew.Abs()), way)}
+	return &whypb.Finding{Cause: whypb.Cause_CAUSE_CLOCK_SKEW, Text: fmt.Sprintf("its clock is %s %s the cluster's", formatDuration(skew.Abs()), direction)}
 }

@@ -50,7 +50,7 @@ type fault struct {
 
 // ownFindings returns the faults that a node reports about itself, or none if it did not respond.
 func ownFindings(a *whypb.ExamineResponse) (found []*whypb.Finding) {
-	cutOff := make(map[string]bool) // peers with a closed tunnel, which explains all other findings about them
+	cutOff := make(map[string]bool) // peers whose tunnel is closed; that explains all other findings about them
 	for _, f := range a.GetFindings() {
 		if cutOff[f.GetPeerId()] {
 			continue
@@ -129,8 +129,8 @@ func (c *chain) addFaults(faults []fault) (findings []finding) {
 // addIncomplete adds the checks that a node could not complete.
 func (c *chain) addIncomplete(node string, a *whypb.ExamineResponse) {
 	incomplete := a.GetIncomplete()
-	for _, why := range incomplete[:min(len(incomplete), maxListed)] {
-		c.addf("node", true, "%s could not check its %s", node, why)
+	for _, reason := range incomplete[:min(len(incomplete), maxListed)] {
+		c.addf("node", true, "%s could not check its %s", node, reason)
 	}
 }
 

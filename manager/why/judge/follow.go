@@ -46,14 +46,14 @@ func (c *Case) followUnplaced(f taskDiagnosis) {
 	if old, _ := c.state.Task(t.GetPredecessor()); old.GetDesiredReason() != "" {
 		c.chain.addf("scheduler", false, "it replaces %s: %s", taskName(c.state, old), old.GetDesiredReason())
 	}
-	for _, v := range f.refusals[:min(len(f.refusals), maxListed)] {
-		c.chain.addf("scheduler", true, "%s", refusal(v))
+	for _, v := range f.rejections[:min(len(f.rejections), maxListed)] {
+		c.chain.addf("scheduler", true, "%s", formatRejection(v))
 	}
-	if more := len(f.refusals) - maxListed; more > 0 {
+	if more := len(f.rejections) - maxListed; more > 0 {
 		c.chain.addf("scheduler", true, "and %d more nodes", more)
 	}
-	if len(f.refusals) > 0 && (f.cause == whypb.Cause_CAUSE_NO_NODE_AVAILABLE || f.cause == whypb.Cause_CAUSE_VOLUME_ELSEWHERE) {
-		c.involve(f.refusals[0].GetNodeId(), suspect)
+	if len(f.rejections) > 0 && (f.cause == whypb.Cause_CAUSE_NO_NODE_AVAILABLE || f.cause == whypb.Cause_CAUSE_VOLUME_ELSEWHERE) {
+		c.involve(f.rejections[0].GetNodeId(), suspect)
 	}
 }
 
@@ -112,11 +112,11 @@ func (c *chain) addCheck(stage string, h *clusterpb.HealthStatus) {
 func (c *Case) followRestarts(f taskDiagnosis) {
 	later := f.witness
 	for _, t := range attemptsBefore(c.state, f.witness) {
-		how := slot.Cause(t)
-		if lifecycle.Ended(later.GetStatus().GetState()) && how == slot.Cause(later) {
-			how = "the same"
+		cause := slot.Cause(t)
+		if lifecycle.Ended(later.GetStatus().GetState()) && cause == slot.Cause(later) {
+			cause = "the same"
 		}
-		c.chain.addf("restarts", false, "on %s, ended %s ago%s: %s", state.NodeName(c.state, t.GetNodeId()), formatDuration(c.now.Sub(slot.EndedAt(t))), lifetimeSuffix(t), how)
+		c.chain.addf("restarts", false, "on %s, ended %s ago%s: %s", state.NodeName(c.state, t.GetNodeId()), formatDuration(c.now.Sub(slot.EndedAt(t))), lifetimeSuffix(t), cause)
 		later = t
 	}
 	switch wait := f.task.GetStartAfter().AsTime().Sub(c.now); {
@@ -144,12 +144,12 @@ func listensOn(t *clusterpb.Task) (ports []uint32) {
 }
 
 // listeners checks that the followed task listens on the ports that receive traffic.
-func (c *Case) listeners(told *whypb.ExamineResponse, steps *chain) []finding {
-	if len(told.GetSilentPorts()) == 0 {
+func (c *Case) listeners(report *whypb.ExamineResponse, steps *chain) []finding {
+	if len(report.GetSilentPorts()) == 0 {
 		return nil
 	}
 	var ports []string
-	for _, p := range told.GetSilentPorts() {
+	for _, p := range report.GetSilentPorts() {
 		ports = append(ports, port.TCP(p).String())
 	}
 	steps.addf("mesh", true, "connections go to %s, where the task does not listen, or listens only on localhost", list(ports))

@@ -16,8 +16,8 @@ const (
 	maxCounted = 1000
 )
 
-// runs adds a job's current run to the chain, and reports runs that do not finish.
-func (c *Case) runs() []finding {
+// diagnoseRuns adds a job's current run to the chain, and reports runs that do not finish.
+func (c *Case) diagnoseRuns() []finding {
 	status, name := c.service.GetJob(), c.service.GetSpec().GetName()
 	run, all := job.Current(status), status.GetRuns()
 	if job.TimedOut(run) {
@@ -27,9 +27,9 @@ func (c *Case) runs() []finding {
 		return nil
 	}
 	text := fmt.Sprintf("has been in run %d for %s", run.GetNumber(), formatDuration(c.now.Sub(run.GetStartedAt().AsTime())))
-	lost, fate := c.lostRuns(run)
+	lost, outcome := c.lostRuns(run)
 	if lost > 0 {
-		text += ", and " + fate
+		text += ", and " + outcome
 	}
 	step := text
 	if deadline, ok := job.Deadline(c.service.GetSpec().GetJob(), run); ok {
@@ -51,9 +51,9 @@ func (c *Case) timedOut(run *clusterpb.JobRun) []finding {
 	return []finding{{cause: whypb.Cause_CAUSE_RUN_TIMED_OUT, text: c.service.GetSpec().GetName() + detail(job.TimeoutMessage(run))}}
 }
 
-// lostRuns counts and describes the scheduled runs that the overlap policy has skipped, queued or replaced since
-// the job last finished a run.
-func (c *Case) lostRuns(run *clusterpb.JobRun) (n int, fate string) {
+// lostRuns counts and describes the scheduled runs that were lost to the overlap policy since the job last finished a
+// run. A run is lost if it was skipped, queued or replaced.
+func (c *Case) lostRuns(run *clusterpb.JobRun) (n int, outcome string) {
 	policy, status := c.service.GetSpec().GetJob(), c.service.GetJob()
 	if policy.GetOverlap() == clusterpb.JobPolicy_OVERLAP_REPLACE {
 		all := status.GetRuns()

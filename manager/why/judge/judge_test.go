@@ -86,9 +86,9 @@ func (s *scene) run(d time.Duration) {
 }
 
 // failPull rejects an attempt with the registry's error, and omits the remedy from the error text.
-func (s *scene) failPull(refusal image.Refusal) {
-	refusal.Registry = "r"
-	problem, _, _ := strings.Cut(refusal.Error(), ";")
+func (s *scene) failPull(rejection image.Refusal) {
+	rejection.Registry = "r"
+	problem, _, _ := strings.Cut(rejection.Error(), ";")
 	s.place(&clusterpb.TaskStatus{State: lifecycle.Rejected, Failure: clusterpb.TaskStatus_FAILURE_REGISTRY_UNAVAILABLE, Err: problem})
 }
 
@@ -278,7 +278,7 @@ func TestEveryCauseIsExplained(t *testing.T) {
 	for number, name := range whypb.Cause_name {
 		c := causes[whypb.Cause(number)]
 		word := strings.ToLower(strings.ReplaceAll(strings.TrimPrefix(name, "CAUSE_"), "_", "-"))
-		if number != 0 && (c.title == "" || c.verdict != fine && len(c.remedies) == 0 || !strings.Contains(string(page), "`"+word+"`")) {
+		if number != 0 && (c.title == "" || c.verdict != verdictOK && len(c.remedies) == 0 || !strings.Contains(string(page), "`"+word+"`")) {
 			t.Errorf("%s needs a title and a remedy in causes.go, and a row in docs/guides/troubleshooting.md", name)
 		}
 	}

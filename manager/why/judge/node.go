@@ -49,11 +49,11 @@ func statusOf(n *clusterpb.Node, now time.Time) string {
 	return fmt.Sprintf("%s (for %s)%s", word, formatDuration(now.Sub(cmp.Or(s.GetSince(), n.GetCreatedAt()).AsTime())), detail(s.GetMessage()))
 }
 
-// judgeNodes returns the faults of the relevant nodes. deeper lists the faults that are root causes of
-// the symptoms visible in the cluster state. others lists the remaining faults.
-func (c *Case) judgeNodes(e Evidence, steps *chain) (deeper, others []finding) {
+// diagnoseNodes returns the faults of the relevant nodes. The "deeper" result lists the faults that are root causes of the
+// symptoms visible in the cluster state. The "others" result lists the remaining faults.
+func (c *Case) diagnoseNodes(e Evidence, steps *chain) (deeper, others []finding) {
 	var all []fault
-	var sound []string
+	var healthy []string
 	for _, p := range c.parties {
 		name, report := state.NodeName(c.state, p.node.GetId()), e.Reports[p.node.GetId()]
 		found := c.findingsOf(p, e)
@@ -65,7 +65,7 @@ func (c *Case) judgeNodes(e Evidence, steps *chain) (deeper, others []finding) {
 		}
 		steps.addIncomplete(name, report.Answer)
 		if report.complete() && len(found) == 0 {
-			sound = append(sound, name)
+			healthy = append(healthy, name)
 		}
 		for _, f := range summarize(c.state, name, found) {
 			if p.role == suspect && disables(f.cause) {
@@ -75,8 +75,8 @@ func (c *Case) judgeNodes(e Evidence, steps *chain) (deeper, others []finding) {
 		}
 	}
 	others = steps.addFaults(all)
-	if slices.Sort(sound); len(sound) > 0 {
-		steps.addf("probes", false, "no relevant fault in runtime, disk, clock, mesh or network of %s", list(sound))
+	if slices.Sort(healthy); len(healthy) > 0 {
+		steps.addf("probes", false, "no relevant fault in runtime, disk, clock, mesh or network of %s", list(healthy))
 	}
 	if c.skipped {
 		steps.addf("probes", false, "only %d nodes were checked; check others with muster node why", maxProbed)
@@ -159,5 +159,5 @@ func Worker(name string, own *whypb.ExamineResponse, managers map[string]*whypb.
 	steps.addIncomplete(name, own)
 	faults := steps.addFaults(summarize(state.NewState(), name, found))
 	well := finding{cause: whypb.Cause_CAUSE_NONE, text: name + " passes its own checks; run this command on a manager for more"}
-	return answer(append(faults, well), steps, "", "")
+	return buildResponse(append(faults, well), steps, "", "")
 }

@@ -30,22 +30,22 @@ func Service(st *state.State, svc *clusterpb.Service, now time.Time) *Case {
 	if spec.IsJob(svc.GetSpec()) {
 		slots = slices.DeleteFunc(slots, func(s slot.Slot) bool { return !s.Begun(svc) })
 	}
-	whole := c.count(slots)
+	countFinding := c.count(slots)
 	c.findings = c.rollout()
-	runs := c.runs()
-	fates := c.diagnoseTasks(slots)
-	for i, f := range fates {
+	runFindings := c.diagnoseRuns()
+	diagnoses := c.diagnoseTasks(slots)
+	for i, f := range diagnoses {
 		if i == 0 {
 			c.follow(f)
 		}
-		if causes[f.cause].verdict != fine {
+		if causes[f.cause].verdict != verdictOK {
 			c.findings = append(c.findings, f.finding)
 		}
 		if lifecycle.Wanted(f.task) {
 			c.involve(f.task.GetNodeId(), host)
 		}
 	}
-	c.findings = slices.Concat(c.findings, runs, diagnoseRoutes(c), []finding{whole})
+	c.findings = slices.Concat(c.findings, runFindings, diagnoseRoutes(c), []finding{countFinding})
 	if slices.ContainsFunc(svc.GetPorts(), port.IsMeshed) || len(svc.GetSpec().GetRoutes()) > 0 {
 		for n := range st.Nodes() {
 			if lifecycle.Connected(n) {
@@ -57,7 +57,7 @@ func Service(st *state.State, svc *clusterpb.Service, now time.Time) *Case {
 }
 
 // diagnoseTasks diagnoses each slot and returns the most severe first.
-func (c *Case) diagnoseTasks(slots []slot.Slot) (fates []taskDiagnosis) {
+func (c *Case) diagnoseTasks(slots []slot.Slot) (diagnoses []taskDiagnosis) {
 	unplaced := make(map[string]bool)
 	for _, s := range slots {
 		t := s.Newest()
@@ -66,27 +66,27 @@ func (c *Case) diagnoseTasks(slots []slot.Slot) (fates []taskDiagnosis) {
 		}
 		// Diagnose only one pending task per reason, for up to maxListed reasons. The scheduler reads the whole state
 		// to explain each task, and thousands may be pending.
-		if why := t.GetStatus().GetErr(); t.GetStatus().GetState() == lifecycle.Pending {
-			if unplaced[why] || len(unplaced) == maxListed {
+		if reason := t.GetStatus().GetErr(); t.GetStatus().GetState() == lifecycle.Pending {
+			if unplaced[reason] || len(unplaced) == maxListed {
 				continue
 			}
-			unplaced[why] = true
+			unplaced[reason] = true
 		}
-		fates = append(fates, diagnoseTask(c.state, t, c.now))
+		diagnoses = append(diagnoses, diagnoseTask(c.state, t, c.now))
 	}
-	if of := c.service.GetSpec(); spec.IsGlobal(of) && !spec.IsJob(of) && !slices.ContainsFunc(fates, taskDiagnosis.holdsSlot) {
+	if of := c.service.GetSpec(); spec.IsGlobal(of) && !spec.IsJob(of) && !slices.ContainsFunc(diagnoses, taskDiagnosis.holdsSlot) {
 		// A global service gets no task on a node that cannot run it, so no task status records the
 		// reason. Diagnose a hypothetical task instead.
 		t := slot.Current(c.service).Task("", slot.Slot{}, c.now)
 		if f := diagnoseUnplaced(c.state, t, of.GetName(), c.now); f.cause != whypb.Cause_CAUSE_NOT_PLACED {
-			fates = append(fates, f)
+			diagnoses = append(diagnoses, f)
 		}
 	}
-	slices.SortStableFunc(fates, func(a, b taskDiagnosis) int { return worstFirst(a.finding, b.finding) })
-	return fates
+	slices.SortStableFunc(diagnoses, func(a, b taskDiagnosis) int { return worstFirst(a.finding, b.finding) })
+	return diagnoses
 }
 
-// holdsSlot reports whether the task still occupies its slot, running or not.
+// holdsSlot reports whether the task still occupies its slot, whether or not the task is running.
 func (f taskDiagnosis) holdsSlot() bool { return f.cause != whypb.Cause_CAUSE_STOPPED }
 
 // count adds the number of running tasks to the chain. It returns the finding to report if no task
@@ -107,11 +107,11 @@ func (c *Case) count(slots []slot.Slot) finding {
 	if completed > 0 {
 		tally += fmt.Sprintf(", %d completed", completed)
 	}
-	lacking := running+completed < desired || isJob && running < desired
-	c.chain.addf("service", lacking, "%s", tally)
+	missing := running+completed < desired || isJob && running < desired
+	c.chain.addf("service", missing, "%s", tally)
 	cause, text := whypb.Cause_CAUSE_NONE, "has "+tally
 	switch {
-	case lacking:
+	case missing:
 		cause = whypb.Cause_CAUSE_STARTING
 	case running > 0:
 	case job.IsScheduled(svc.GetSpec()):

@@ -40,8 +40,8 @@ type taskDiagnosis struct {
 	task *clusterpb.Task
 	// witness is the task that shows the cause: the task itself or its failed predecessor.
 	witness *clusterpb.Task
-	// refusals are the scheduler's rejections of nodes, if the task is unplaced.
-	refusals []*controlpb.NodeVerdict
+	// rejections are the scheduler's rejections of nodes, if the task is unplaced.
+	rejections []*controlpb.NodeVerdict
 }
 
 func diagnoseTask(st *state.State, t *clusterpb.Task, now time.Time) taskDiagnosis {
@@ -83,21 +83,21 @@ func stateOf(t *clusterpb.Task, now time.Time) string {
 func diagnoseUnplaced(st *state.State, t *clusterpb.Task, name string, now time.Time) taskDiagnosis {
 	o := scheduler.ObstacleOf(st, t, now)
 	f := taskDiagnosis{finding: finding{cause: o.Cause}, task: t, witness: t}
-	why := t.GetStatus().GetErr()
+	reason := t.GetStatus().GetErr()
 	if len(o.Nodes) > 0 && o.Cause != whypb.Cause_CAUSE_NOT_PLACED {
-		f.refusals, f.node = o.Nodes, o.Nodes[0].GetHostname()
-		why = refusal(o.Nodes[0])
+		f.rejections, f.node = o.Nodes, o.Nodes[0].GetHostname()
+		reason = formatRejection(o.Nodes[0])
 	}
-	f.text = fmt.Sprintf("%s cannot be placed (%s)", name, cmp.Or(o.Text, why))
+	f.text = fmt.Sprintf("%s cannot be placed (%s)", name, cmp.Or(o.Text, reason))
 	return f
 }
 
-func refusal(v *controlpb.NodeVerdict) string {
+func formatRejection(v *controlpb.NodeVerdict) string {
 	return v.GetHostname() + ": " + strings.Join(v.GetWhy(), "; ")
 }
 
-// attemptsBefore returns t's most recent predecessors that had the same spec, exited on their own
-// and were restarted, newest first.
+// attemptsBefore returns t's most recent predecessors, newest first. It includes only those that had the same spec,
+// exited on their own and were restarted.
 func attemptsBefore(st *state.State, t *clusterpb.Task) (earlier []*clusterpb.Task) {
 	for t.GetAttempt() > 0 && len(earlier) < maxListed {
 		before, ok := st.Task(t.GetPredecessor())
@@ -132,11 +132,9 @@ func diagnoseExit(st *state.State, t *clusterpb.Task) finding {
 	return f
 }
 
-// isRateLimited reports whether a task failed because of a registry's rate limit. It matches the
-// task's error text, because no other field has the HTTP status.
+// isRateLimited reports whether a task failed because of a registry's rate limit.
 func isRateLimited(t *clusterpb.Task) bool {
-	status := t.GetStatus()
-	return status.GetFailure() == clusterpb.TaskStatus_FAILURE_REGISTRY_UNAVAILABLE && strings.Contains(status.GetErr(), "429 Too Many Requests")
+	return lifecycle.ReasonOf(t.GetStatus()) == clusterpb.TaskStatus_REASON_RATE_LIMITED
 }
 
 func causeOfEnd(t *clusterpb.Task, inARow int) whypb.Cause {
@@ -236,7 +234,7 @@ func failing(h *clusterpb.HealthStatus) bool {
 	return h.GetState() == clusterpb.HealthStatus_STATE_UNHEALTHY
 }
 
-// lastResult returns the output of the last health check, formatted by the detail function.
+// lastResult returns the output of the last health check, formatted by the function named detail.
 func lastResult(h *clusterpb.HealthStatus) string {
 	if len(h.GetLog()) == 0 {
 		return ""

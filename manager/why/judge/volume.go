@@ -27,7 +27,7 @@ func (c *Case) volumeRemedies(cause whypb.Cause) (lines []string) {
 	if cause == whypb.Cause_CAUSE_NODE_UNREACHABLE || cause == whypb.Cause_CAUSE_CERTIFICATE_EXPIRED {
 		for _, p := range c.parties {
 			// Users with a scope must not learn the names of other volumes on the node.
-			if held := state.DataOn(c.state, p.node); len(held) > 0 && !lifecycle.Connected(p.node) {
+			if stored := state.DataOn(c.state, p.node); len(stored) > 0 && !lifecycle.Connected(p.node) {
 				lines = append(lines, fmt.Sprintf("%s has volumes with data (muster volume ls). If it is removed or leaves, their services wait until it joins again.", lifecycle.NodeName(p.node)))
 			}
 		}

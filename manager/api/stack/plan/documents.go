@@ -3,13 +3,13 @@ package plan
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/internal/kubename"
+	"github.com/muster/muster/internal/lazyregexp"
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/manager/api/network"
 	"github.com/muster/muster/manager/api/service"
@@ -29,14 +29,14 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// maxDocumentChange is maxChange for a write of the Kubernetes API.
+// maxDocumentChange is maxChange for a write that comes from the Kubernetes API.
 const maxDocumentChange = state.MaxDocumentCommand - 4<<10
 
 // documentName matches a resource or a name. Kubernetes allows almost any character in the names of RBAC objects.
-var documentName = regexp.MustCompile(`^[^/[:cntrl:]]{1,253}$`)
+var documentName = lazyregexp.New(`^[^/[:cntrl:]]{1,253}$`)
 
-// partial plans a write of the Kubernetes API. It has no base revision, so nothing counts as drift, and it reads only
-// the objects that the request names.
+// partial plans a write that comes from the Kubernetes API. Such a write has no base revision, so nothing counts as
+// drift. The planner reads only the objects that the request names.
 type partial struct {
 	*planner
 
@@ -126,8 +126,8 @@ func (p partial) checkNamespace() error {
 		p.write.GetStack(), errdefs.ErrFailedPrecondition)
 }
 
-// leftovers returns all objects of the stack if the write deletes its Namespace. They include the volumes that were
-// created from a template.
+// leftovers returns all objects of the stack if the write deletes the stack's Kubernetes Namespace. The objects include
+// the volumes that were created from a template.
 func (p partial) leftovers() (refs []*clusterpb.ObjectRef) {
 	if !slices.ContainsFunc(p.write.GetDelete(), func(d *clusterpb.Document) bool { return d.GetResource() == "namespaces" }) {
 		return nil
@@ -179,7 +179,7 @@ func fileKind(k key) clusterpb.FileKind {
 }
 
 // retire schedules the removal of an object. It skips an object that the namespace does not own, such as a restored
-// volume that a claim has used as it is.
+// volume that a PersistentVolumeClaim has used unchanged.
 func (p partial) retire(k key) {
 	live, owned := p.lookUp(k)
 	if !owned || k.kind == stack.Network {
@@ -201,7 +201,7 @@ func (p partial) isRetired(k key, live object) bool {
 	return stack.Contains(p.change.GetRetired(), k.kind, live.GetId())
 }
 
-// claim checks that a declared object names its owner, and that no other object has its name.
+// claim checks that a declared object's labels name its owner, and that no other object has the same name.
 func (p partial) claim(k key, labels map[string]string) error {
 	if kubename.Owner(labels) == "" {
 		return fmt.Errorf("%s needs the label %s: %w", k, kubename.OwnerLabel, errdefs.ErrInvalidArgument)
@@ -230,7 +230,8 @@ func (p partial) planSharedNetwork() (err error) {
 	return err
 }
 
-// planOwnedFile writes a secret or config. A retired one is used again, because its content is replaced.
+// planOwnedFile writes a secret or config. If a secret or config of that name is retired, it is reused. That is safe
+// because its content is replaced.
 func (p partial) planOwnedFile(want *clusterpb.DeclaredFile) error {
 	k, planned := fileKey(want.GetSpec()), len(p.change.GetFiles())
 	if err := p.claim(k, want.GetSpec().GetLabels()); err != nil {
@@ -246,11 +247,12 @@ func (p partial) planOwnedFile(want *clusterpb.DeclaredFile) error {
 	return nil
 }
 
-// planClaim writes a volume. If an earlier volume of that name is being removed, the new one is created after it.
+// planClaim writes a volume. If an earlier volume of that name is being removed, the new volume is created once that
+// removal is complete.
 func (p partial) planClaim(want *clusterpb.DeclaredVolume) error {
 	k := volumeKey(want.GetSpec())
 	live := volumeapi.Named(p.before, k.name)
-	if live == nil || stack.Of(live.GetSpec()) != "" { // planVolume uses a volume without a stack as it is
+	if live == nil || stack.Of(live.GetSpec()) != "" { // planVolume leaves a volume unchanged if it belongs to no stack
 		if err := p.claim(k, want.GetSpec().GetLabels()); err != nil {
 			return err
 		}
@@ -296,7 +298,7 @@ func (p partial) planWorkload(want *clusterpb.DeclaredService) error {
 		p.change.Paused[put.GetId()] = paused
 	}
 	if live != nil && proto.Equal(declareService(live), want) {
-		return nil // the state machine passes new content of its secrets and configs on
+		return nil // the state machine gives the service any new content of its secrets and configs
 	}
 	p.change.Services = append(p.change.Services, put)
 	if want.GetAutoscale() != nil {
@@ -318,8 +320,8 @@ func keepReplicas(live *clusterpb.Service, want *clusterpb.DeclaredService) erro
 	return nil
 }
 
-// rolledFiles returns the new revisions that replace a service's tasks. They are written with the spec, so that
-// there is only one rollout.
+// rolledFiles returns the new revisions of secrets and configs that require a service's tasks to be replaced. The
+// revisions are written together with the spec, so that there is only one rollout.
 func (p partial) rolledFiles(live *clusterpb.Service) (files []*clusterpb.ResolvedFile) {
 	for _, put := range p.change.GetFiles() {
 		uses := slices.ContainsFunc(live.GetFiles(), func(f *clusterpb.ResolvedFile) bool { return f.GetFileId() == put.GetId() })

@@ -26,7 +26,7 @@ func (p *planner) resolveImages(ctx context.Context, images service.Images, serv
 	ctx, cancel := context.WithTimeoutCause(ctx, lookupTimeout, image.NoAnswer(lookupTimeout))
 	defer cancel()
 	var g errgroup.Group
-	errs := make([]error, len(services))
+	errs := make([]serviceError, len(services))
 	g.SetLimit(maxLookups)
 	policies := make([]service.FallbackPolicy, len(services))
 	for i, s := range services {
@@ -37,7 +37,7 @@ func (p *planner) resolveImages(ctx context.Context, images service.Images, serv
 		}
 		g.Go(func() (err error) {
 			s.images, err = service.Resolve(ctx, &policies[i], p.before, known, s.GetSpec(), p.request.GetResolve())
-			errs[i] = serviceKey(s.GetSpec()).wrap(err)
+			errs[i] = serviceError{s.GetSpec(), err}
 			return nil // the other lookups continue, so that all errors are reported together
 		})
 	}
@@ -86,13 +86,13 @@ func (c *imageCache) Resolve(ctx context.Context, st *state.State, ref, auth str
 // LookUp implements [service.FallbackImages].
 func (c *imageCache) LookUp(ctx context.Context, st *state.State, ref, auth string) (image.Resolution, error) {
 	c.mu.Lock()
-	a, asked := c.results[imageQuery{ref, auth}]
-	if !asked {
+	a, cached := c.results[imageQuery{ref, auth}]
+	if !cached {
 		a = &imageResult{ready: make(chan struct{})}
 		c.results[imageQuery{ref, auth}] = a
 	}
 	c.mu.Unlock()
-	if !asked {
+	if !cached {
 		a.resolved, a.err = service.LookUp(ctx, c.images, st, ref, auth)
 		close(a.ready)
 	}

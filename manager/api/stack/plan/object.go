@@ -10,6 +10,7 @@ import (
 
 	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/file"
@@ -60,22 +61,33 @@ func (k key) wrap(err error) error {
 	return fmt.Errorf("%s: %w", k, err)
 }
 
-// joinErrors joins the errors of several services with semicolons, because a gRPC status has one line.
-// The result has the kind and reason of the first error. The result is nil if all errors are nil.
-func joinErrors(errs []error) (joined error) {
+// serviceError is the error of one service. err may be nil.
+type serviceError struct {
+	spec *clusterpb.ServiceSpec
+	err  error
+}
+
+// joinErrors joins the errors of several services with semicolons, because a gRPC status has one line. The result has
+// the kind and reason of the first error, and a [call.Part] for each. It is nil if all errors are nil.
+func joinErrors(errs []serviceError) (joined error) {
 	const most = 8 // keeps the message within the size limit of a status
-	errs = slices.DeleteFunc(errs, func(err error) bool { return err == nil })
-	for i, err := range errs {
-		switch i {
-		case 0:
-			joined = err
-		case most:
-			return fmt.Errorf("%w; and %d more services have errors", joined, len(errs)-most)
-		default:
-			joined = fmt.Errorf("%w; %s", joined, errtext.Line(err))
+	errs = slices.DeleteFunc(errs, func(e serviceError) bool { return e.err == nil })
+	var parts []call.Part
+	for i, e := range errs[:min(len(errs), most)] {
+		err := serviceKey(e.spec).wrap(e.err)
+		part := call.Part{Service: e.spec.GetName(), Reason: call.ReasonOf(err), Message: errtext.Line(err)}
+		if i == 0 {
+			joined, part.Message = err, err.Error()
+		} else {
+			joined = fmt.Errorf("%w; %s", joined, part.Message)
 		}
+		parts = append(parts, part)
 	}
-	return joined
+	if len(errs) > most {
+		more := fmt.Sprintf("; and %d more services have errors", len(errs)-most)
+		joined, parts[most-1].Message = fmt.Errorf("%w%s", joined, more), parts[most-1].Message+more
+	}
+	return call.WithParts(joined, parts)
 }
 
 // checkOwner rejects the declaration of an existing object that the stack does not own.
@@ -83,14 +95,14 @@ func checkOwner(k key, owner, declarer string) error {
 	if owner == declarer {
 		return nil
 	}
-	whose, remedy := "stack "+text.Quote(owner), "choose another name, or refer to it as external"
+	ownerText, remedy := "stack "+text.Quote(owner), "choose another name, or refer to it as external"
 	if owner == "" {
-		whose = "no stack"
+		ownerText = "no stack"
 	}
 	if k.kind == stack.Service {
 		remedy = fmt.Sprintf("choose another name, or transfer it with the label %s=%s", stack.Label, declarer)
 	}
-	return fmt.Errorf("%s already exists and belongs to %s: %s: %w", k, whose, remedy, errdefs.ErrAlreadyExists)
+	return fmt.Errorf("%s already exists and belongs to %s: %s: %w", k, ownerText, remedy, errdefs.ErrAlreadyExists)
 }
 
 // checkVersions returns a conflict error if the request is based on objects that have since

@@ -20,24 +20,24 @@ import (
 
 // prune retires an undeclared member if pruning is requested and the member is unused. It reports
 // whether the member stays.
-func (p *planner) prune(k key, live object, asked bool, user string) (stays bool) {
+func (p *planner) prune(k key, live object, pruneRequested bool, user string) (stays bool) {
 	if k.kind != stack.Service && p.isExternal(k, live) {
 		p.list(k, live, stack.Keep)
 		return true
 	}
-	if asked && user == "" {
+	if pruneRequested && user == "" {
 		p.change.Retired = append(p.change.Retired, p.list(k, live, stack.Remove).GetObject())
 		return false
 	}
-	if asked {
+	if pruneRequested {
 		p.warn("%s is no longer declared, and stays because %s uses it", k, user)
 	}
 	p.list(k, live, stack.Orphan)
 	return true
 }
 
-// isExternal reports whether the given undeclared network, secret or config is referenced by a declared service. An
-// exported stack references its secrets this way.
+// isExternal reports whether a declared service references a network, secret or config that the stack does not declare.
+// An exported stack references its secrets this way.
 func (p *planner) isExternal(k key, live object) bool {
 	users := p.trial.ServicesWith(live.GetId())
 	if k.kind == stack.Network {
@@ -151,8 +151,8 @@ func (p *planner) externalVolumes() map[string]bool {
 // object, so only a deploy with prune removes it. A rollback keeps it, and so does a deploy with only prune_files.
 func (p *planner) pruneFile(f *clusterpb.File) {
 	known, user := revisionIn(p.base, f.GetSpec()).GetFileId() == f.GetId(), fileUser(p.trial, f, nil)
-	asked := p.request.GetPrune() && (known || p.restored == nil) || p.request.GetPruneFiles() && known
-	if p.prune(fileKey(f.GetSpec()), f, asked, user) && (known || user != "") {
+	pruneRequested := p.request.GetPrune() && (known || p.restored == nil) || p.request.GetPruneFiles() && known
+	if p.prune(fileKey(f.GetSpec()), f, pruneRequested, user) && (known || user != "") {
 		recordFile(p.next, f.GetSpec(), state.ResolveFile(f))
 	}
 }

@@ -34,10 +34,10 @@ type nextService struct {
 
 // planServices computes the spec and the autoscaling policy of each service.
 func (p *planner) planServices(all []*clusterpb.DeclaredService) (services []*nextService, _ error) {
-	var errs []error
+	var errs []serviceError
 	for _, want := range fixedFirst(all, requestsAddresses) {
 		s, err := p.planService(want)
-		services, errs = append(services, s), append(errs, serviceKey(want.GetSpec()).wrap(err))
+		services, errs = append(services, s), append(errs, serviceError{want.GetSpec(), err})
 	}
 	return services, joinErrors(errs)
 }
@@ -101,7 +101,7 @@ func reconcileService(p *planner, o *controlpb.PlannedObject, svc *clusterpb.Ser
 	return next
 }
 
-// alignFileModes copies each file mode from live to s if the two modes are equivalent but written
+// alignFileModes copies a file mode from the live spec to s wherever the two modes are equivalent but written
 // differently. Docker's clients write the default mode explicitly, whereas a compose file may omit it.
 func alignFileModes(s, live *clusterpb.ServiceSpec) {
 	for _, ref := range pod.Main(s.GetTask()).GetFiles() {
@@ -114,7 +114,7 @@ func alignFileModes(s, live *clusterpb.ServiceSpec) {
 }
 
 // serviceIn returns a service as it would be if nobody had changed it manually since revision r. That is the revision's
-// declaration, except that any fields that the cluster rolled back have their restored values.
+// declaration, with one exception: if the cluster rolled back a field, the field has its restored value.
 func serviceIn(r *clusterpb.StackRevision, svc *clusterpb.Service) *clusterpb.DeclaredService {
 	declared := find(r.GetObjects().GetServices(), serviceKey, serviceKey(svc.GetSpec()))
 	if declared == nil {
@@ -167,7 +167,7 @@ func (p *planner) putService(s *nextService) {
 			files = append(files, state.ResolveFile(f))
 		}
 	}
-	// A job is not written if only its secrets or configs have new content. The state machine gives
+	// If the only change is new content in a job's secrets or configs, the job is not written. The state machine gives
 	// the job the new revisions without running it again.
 	if proto.Equal(declareService(s.live), s.DeclaredService) && samePins(s.live.GetImages(), s.images) && (len(files) == 0 || spec.IsJob(s.GetSpec())) {
 		return

@@ -25,9 +25,9 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// story is a cluster of three nodes with one service and all controllers. Its clock advances only
+// scenario is a cluster of three nodes with one service and all controllers. Its clock advances only
 // when the cluster is idle.
-type story struct {
+type scenario struct {
 	*controltest.World
 
 	t tb
@@ -39,7 +39,7 @@ type story struct {
 	check func()
 	// seen is the rollout status at the last call of checkLimits.
 	seen *clusterpb.UpdateStatus
-	// ended is the spec_version of the last completed rollout that the unpromoted method observed.
+	// ended is the spec_version of the last completed rollout, as observed by the method named unpromoted.
 	ended uint64
 	// taken records the slots that the rollout has started. The spread method updates it.
 	taken taken
@@ -54,9 +54,9 @@ type tb interface {
 }
 
 // start creates a service with image v1 and runs until it has converged.
-func start(t tb, replicas uint32, cfg *clusterpb.UpdateConfig, change ...func(*clusterpb.ServiceSpec)) *story {
+func start(t tb, replicas uint32, cfg *clusterpb.UpdateConfig, change ...func(*clusterpb.ServiceSpec)) *scenario {
 	t.Helper()
-	s := &story{World: controltest.New(t), t: t}
+	s := &scenario{World: controltest.New(t), t: t}
 	for _, n := range []string{"a", "b", "c"} {
 		s.AddNode(n)
 	}
@@ -76,7 +76,7 @@ func start(t tb, replicas uint32, cfg *clusterpb.UpdateConfig, change ...func(*c
 }
 
 // controllers returns new controllers on each call, as after a leader change.
-func (s *story) controllers() []*control.Controller {
+func (s *scenario) controllers() []*control.Controller {
 	return []*control.Controller{
 		fill.Controller(s.ID), update.Controller(s.ID, s.since), enforce.Controller(s.ID),
 		restart.Controller(), scheduler.Controller(), reaper.Controller(),
@@ -84,13 +84,13 @@ func (s *story) controllers() []*control.Controller {
 }
 
 // run runs until the cluster is idle, for at most an hour.
-func (s *story) run() {
+func (s *scenario) run() {
 	s.t.Helper()
 	s.until(s.Now.Add(time.Hour), func() bool { return false })
 }
 
-// until runs until the time end, or until done returns true.
-func (s *story) until(end time.Time, done func() bool) {
+// until runs the cluster until the given end time, or until the done callback returns true.
+func (s *scenario) until(end time.Time, done func() bool) {
 	s.t.Helper()
 	for range 100_000 {
 		s.note()
@@ -115,7 +115,7 @@ func (s *story) until(end time.Time, done func() bool) {
 }
 
 // work lets every worker advance each of its tasks by one step.
-func (s *story) work() (busy bool) {
+func (s *scenario) work() (busy bool) {
 	for t := range s.State.Tasks() {
 		next := controltest.Next(t, s.State.Node)
 		if s.behave != nil && next != t.GetStatus().GetState() || s.behave != nil && next == lifecycle.Running {
@@ -130,9 +130,9 @@ func (s *story) work() (busy bool) {
 	return busy
 }
 
-func (s *story) reset() { s.minServing, s.maxBusy = 1<<30, 0 }
+func (s *scenario) reset() { s.minServing, s.maxBusy = 1<<30, 0 }
 
-func (s *story) note() {
+func (s *scenario) note() {
 	svc, ok := s.State.Service("web")
 	if !ok {
 		return
@@ -151,7 +151,7 @@ func (s *story) note() {
 }
 
 // serving counts the slots served by a task of the image; "" matches any image.
-func (s *story) serving(image string) (n int) {
+func (s *scenario) serving(image string) (n int) {
 	for _, sl := range slot.Group(s.State.TasksOf("web")) {
 		for _, t := range sl.Tasks {
 			if lifecycle.Serving(t) && (image == "" || pod.Main(t.GetSpec()).GetImage() == image) {
@@ -163,14 +163,14 @@ func (s *story) serving(image string) (n int) {
 	return n
 }
 
-func (s *story) image(image string) {
+func (s *scenario) image(image string) {
 	s.Put("web", func(spec *clusterpb.ServiceSpec) { pod.Main(spec.Task).Image = image })
 }
 
-func (s *story) status() *clusterpb.UpdateStatus { return s.Service("web").GetUpdate() }
+func (s *scenario) status() *clusterpb.UpdateStatus { return s.Service("web").GetUpdate() }
 
 // expect checks the rollout's state, the serving tasks and the message.
-func (s *story) expect(want clusterpb.UpdateStatus_State, serving, message string) {
+func (s *scenario) expect(want clusterpb.UpdateStatus_State, serving, message string) {
 	s.t.Helper()
 	images := make(map[string]int)
 	for t := range s.State.TasksOf("web") {
@@ -195,7 +195,7 @@ func (s *story) expect(want clusterpb.UpdateStatus_State, serving, message strin
 }
 
 // failing makes tasks of an image fail right after they were seen running.
-func (s *story) failing(image string, slots ...uint32) {
+func (s *scenario) failing(image string, slots ...uint32) {
 	s.behave = func(t *clusterpb.Task, next clusterpb.TaskState) clusterpb.TaskState {
 		if next == lifecycle.Running && pod.Main(t.GetSpec()).GetImage() == image && (len(slots) == 0 || slices.Contains(slots, t.GetSlot())) {
 			if t.GetStatus().GetState() == lifecycle.Running {
@@ -207,14 +207,14 @@ func (s *story) failing(image string, slots ...uint32) {
 }
 
 // changeStatus changes the rollout status as the control API does for pause, resume and promote.
-func (s *story) changeStatus(change func(*clusterpb.UpdateStatus)) {
+func (s *scenario) changeStatus(change func(*clusterpb.UpdateStatus)) {
 	s.t.Helper()
 	status := proto.CloneOf(s.status())
 	change(status)
 	s.Apply(state.SetUpdateStatus(s.Service("web"), status))
 }
 
-func (s *story) resume(u *clusterpb.UpdateStatus) {
+func (s *scenario) resume(u *clusterpb.UpdateStatus) {
 	s.t.Helper()
 	next, err := rollout.Resume(s.Service("web"), s.Now)
 	if err != nil {

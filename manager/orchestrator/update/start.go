@@ -22,8 +22,8 @@ func (p *planner) startSlots() {
 		p.status.Blocked = p.unmet // the new spec may need a migration that has not completed
 		return
 	}
-	room := p.slotsToStart(len(waiting))
-	for _, s := range waiting[:min(room, len(waiting))] {
+	available := p.slotsToStart(len(waiting))
+	for _, s := range waiting[:min(available, len(waiting))] {
 		p.status.Progress = append(p.status.GetProgress(), &clusterpb.SlotUpdate{Slot: s.Number, NodeId: s.Node, StartedAt: timestamppb.New(p.now)})
 		p.changes = append(p.changes, p.replace(s)...)
 	}
@@ -108,8 +108,8 @@ func (p *planner) stopStaleCanaries() {
 	}
 }
 
-// stopReplacedTasks stops the outdated tasks in slots whose up-to-date task has passed its monitor period,
-// unless that task is an unpromoted canary.
+// stopReplacedTasks stops a slot's outdated tasks once the slot's up-to-date task has passed its monitor period. It
+// does not stop them if the up-to-date task is an unpromoted canary.
 func (p *planner) stopReplacedTasks() {
 	for _, s := range p.slots {
 		t := p.upToDateTask(s)
@@ -153,9 +153,9 @@ func without(tasks []*clusterpb.Task, t *clusterpb.Task) []*clusterpb.Task {
 	return slices.DeleteFunc(slices.Clone(tasks), func(other *clusterpb.Task) bool { return other == t })
 }
 
-// retry creates another task with the new spec in each started slot that has lost its new task but still has an old
-// task. The new task may have failed, or been lost with its node. Package fill does not refill these slots, because the
-// old task still exists.
+// retry handles the started slots that have lost their new task but still have an old task. It gives each of them
+// another task with the new spec. The new task may have failed, or been lost with its node. Package fill does not
+// refill these slots, because the old task still exists.
 //
 // After the rollout is over, retry also updates a global service's slots on nodes that were down or
 // paused during the rollout. As in Docker, it updates them immediately, because the spec is proven by
@@ -163,9 +163,9 @@ func without(tasks []*clusterpb.Task, t *clusterpb.Task) []*clusterpb.Task {
 func (p *planner) retry() {
 	over := rollout.IsOver(p.status.GetState())
 	for _, s := range p.slots {
-		begun := rollout.Progress(p.status, s.Number) != nil && len(p.outdated(s)) > 0
+		started := rollout.Progress(p.status, s.Number) != nil && len(p.outdated(s)) > 0
 		follows := over && s.Node != "" && p.dirty(s)
-		if !begun && !follows || p.upToDateTask(s) != nil {
+		if !started && !follows || p.upToDateTask(s) != nil {
 			continue
 		}
 		last := s.Newest()

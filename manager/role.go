@@ -14,8 +14,8 @@ import (
 // has every node. A follower may lag slightly or may have been offline for a long time. If a node is missing from its
 // state, a follower therefore accepts the role that the node presents, and leaves the final decision to the leader.
 func (m *Manager) Standing(nodeID string, kind call.Callers) (call.Callers, error) {
-	leads := m.cfg.Store.IsLeader() // read this before the state, which then includes all earlier entries
-	return effectiveRole(m.cfg.Store.State(), leads, nodeID, kind)
+	isLeader := m.cfg.Store.IsLeader() // read this first, so that a leader's state includes all earlier log entries
+	return effectiveRole(m.cfg.Store.State(), isLeader, nodeID, kind)
 }
 
 // SurvivorStanding is like Standing for calls from a manager that is recovering the cluster. A
@@ -28,7 +28,7 @@ func (m *Manager) SurvivorStanding(nodeID string, kind call.Callers) (call.Calle
 	return effectiveRole(m.cfg.Store.State(), false, nodeID, kind)
 }
 
-func effectiveRole(st *state.State, leads bool, nodeID string, kind call.Callers) (call.Callers, error) {
+func effectiveRole(st *state.State, isLeader bool, nodeID string, kind call.Callers) (call.Callers, error) {
 	if removed(st, nodeID) {
 		return 0, call.ErrRemoved(nodeID)
 	}
@@ -38,7 +38,7 @@ func effectiveRole(st *state.State, leads bool, nodeID string, kind call.Callers
 		return call.Worker, nil // the node's current role, which its next certificate will also have
 	case ok && kind == call.Worker && call.GrantsRead(n.GetSpec().GetLabels()):
 		return call.Worker | call.Reader, nil
-	case !ok && leads && st.Cluster() != nil:
+	case !ok && isLeader && st.Cluster() != nil:
 		return 0, call.ErrUnknown(nodeID)
 	}
 	return kind, nil

@@ -53,8 +53,8 @@ func (p planner) reconcileSlot(s slot.Slot) (changes []*raftpb.Change) {
 	return append(changes, p.refill(own, leaving, stranded)...)
 }
 
-// withoutRebalanceTask removes the task that a rebalance has started from the list, unless it is the only task. Package
-// rebalance decides whether the old or the new task stays.
+// withoutRebalanceTask filters out the task that a rebalance has started, unless it is the only task in the list.
+// Package rebalance decides whether the old or the new task stays.
 func (p planner) withoutRebalanceTask(tasks []*clusterpb.Task) []*clusterpb.Task {
 	if len(tasks) < 2 {
 		return tasks
@@ -64,18 +64,22 @@ func (p planner) withoutRebalanceTask(tasks []*clusterpb.Task) []*clusterpb.Task
 
 // reasonToLeave returns why the task has to leave a working node, or "".
 func (p planner) reasonToLeave(t *clusterpb.Task) string {
-	return cmp.Or(slot.Drained(t, p.nodes.Node), slot.Expelled(t, p.svc, p.nodes.Node), slot.Misplaced(t, p.svc, p.nodes.Node))
+	return reasonToLeave(t, p.svc, p.nodes.Node)
+}
+
+func reasonToLeave(t *clusterpb.Task, svc *clusterpb.Service, nodes slot.Nodes) string {
+	return cmp.Or(slot.Drained(t, nodes), slot.Expelled(t, svc, nodes), slot.Misplaced(t, svc, nodes))
 }
 
 // planUnavailableNode returns the changes for a global service's slot whose node takes no new
 // tasks. Its tasks cannot move. Tasks on a paused node are left alone, as in Docker. Serving tasks on a down node are
 // also left alone, because the node may just be partitioned from the managers.
 func planUnavailableNode(s slot.Slot, n *clusterpb.Node) (changes []*raftpb.Change) {
-	why := slot.Emptied(n)
+	reason := slot.Emptied(n)
 	for _, t := range s.Wanted() {
 		switch {
-		case why != "":
-			changes = append(changes, slot.Desire(t, lifecycle.Shutdown, why))
+		case reason != "":
+			changes = append(changes, slot.Desire(t, lifecycle.Shutdown, reason))
 		case lifecycle.Down(n) && !lifecycle.Serving(t) && !lifecycle.Unready(t):
 			changes = append(changes, slot.Desire(t, lifecycle.Shutdown, "its node is down"))
 		}
@@ -83,10 +87,10 @@ func planUnavailableNode(s slot.Slot, n *clusterpb.Node) (changes []*raftpb.Chan
 	return changes
 }
 
-// retire sets the desired state of exited tasks to shutdown once they have a successor, regardless of
-// which controller created the successor. As in Docker, a query for tasks that should run then omits the
-// exited tasks. If the given changes create no successor, retire leaves the newest task to the restart
-// policy, which records why the task is not restarted.
+// retire sets the desired state of exited tasks to shutdown once they have a successor, regardless of which controller
+// created the successor. As in Docker, the exited tasks then no longer match a filter for the desired state running. If
+// the given changes create no successor, retire leaves the newest task to the restart policy, which records why the
+// task is not restarted.
 func retire(s slot.Slot, changes []*raftpb.Change) []*raftpb.Change {
 	followed := slices.ContainsFunc(changes, func(c *raftpb.Change) bool { return c.GetCreateTask() != nil })
 	newest := []*clusterpb.Task{s.Newest()}
@@ -136,9 +140,9 @@ func (p planner) version(t *clusterpb.Task) uint64 {
 }
 
 // stopLeaving stops the tasks that have to leave their nodes. A serving task is stopped once its replacement is
-// serving. A task that is not serving is stopped immediately, except that an unready task may serve again, so it stays
-// until its replacement has a node. If the task's host is shutting down and the replacement cannot be scheduled, the
-// task is stopped without waiting.
+// serving. An unready task may serve again, so it stays until its replacement has a node. Any other task is stopped
+// immediately. If the task's host is shutting down and the replacement cannot be scheduled, the task is stopped without
+// waiting.
 func (p planner) stopLeaving(leaving, placed []*clusterpb.Task) (changes []*raftpb.Change) {
 	serves := slices.ContainsFunc(placed, lifecycle.Serving)
 	noPlace := len(placed) > 0 && !slices.ContainsFunc(placed, func(t *clusterpb.Task) bool { return !slot.Unplaceable(t) })
@@ -171,14 +175,14 @@ func (p planner) refill(s slot.Slot, leaving, stranded []*clusterpb.Task) []*raf
 		return append(changes, restart.After(next, s, p.id, p.now)...)
 	}
 	t := next.Successor(p.id(), s, last, p.now)
-	if old := s.LastToStop(p.nodes.Node); old != nil && !p.mayRunBeside(old) {
+	if old := s.LastToStop(p.nodes.Node); old != nil && !p.mayOverlap(old) {
 		t.Predecessor = old.GetId()
 		slot.HoldBack(t)
 	}
 	return append(changes, state.CreateTask(t))
 }
 
-// mayRunBeside reports whether a replacement may start before the old task has stopped.
-func (p planner) mayRunBeside(old *clusterpb.Task) bool {
+// mayOverlap reports whether a replacement may start before the old task has stopped.
+func (p planner) mayOverlap(old *clusterpb.Task) bool {
 	return (lifecycle.Serving(old) || lifecycle.Unready(old) || old.GetDesiredReason() == lifecycle.StoppedByUser) && slot.Overlaps(p.svc)
 }

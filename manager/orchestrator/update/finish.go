@@ -27,16 +27,16 @@ func (p *planner) tooManyFailures() bool {
 // applyFailureAction applies the configured failure action. Regardless of that setting, a failure in the canary phase
 // causes a rollback, and a failed rollback never causes another rollback.
 func (p *planner) applyFailureAction() {
-	why := p.firstFailure()
+	reason := p.firstFailure()
 	wanted := p.inCanaryPhase() || p.cfg.GetFailureAction() == clusterpb.UpdateConfig_FAILURE_ACTION_ROLLBACK
 	if wanted && !rollout.IsRollback(p.status.GetState()) {
 		if p.back = rollout.Retreat(p.svc); p.back != nil {
-			p.status = rollout.TurnBack(p.status, why, p.now)
+			p.status = rollout.TurnBack(p.status, reason, p.now)
 			return
 		}
-		why += "; there is no earlier spec to roll back to"
+		reason += "; there is no earlier spec to roll back to"
 	}
-	p.status = rollout.GiveUp(p.status, why)
+	p.status = rollout.GiveUp(p.status, reason)
 }
 
 func (p *planner) firstFailure() string {

@@ -79,13 +79,13 @@ func (p *planner) rejectingNode() *clusterpb.FormerNode {
 func hasLeader(f Finding) bool { return f.Answer.GetHasLeader() }
 
 func (p *planner) assessRecover(managers []Finding) {
-	voters, answering := 0, 0
+	voters, responding := 0, 0
 	for _, m := range p.Members {
 		if m.Voter {
 			voters++
 		}
 		if m.Voter && (m.ID == p.Self || slices.ContainsFunc(managers, func(f Finding) bool { return f.Node.GetId() == m.ID })) {
-			answering++
+			responding++
 		}
 	}
 	quorum := raftstore.Quorum(voters)
@@ -95,13 +95,13 @@ func (p *planner) assessRecover(managers []Finding) {
 	ahead := slices.ContainsFunc(p.Preview.GetNodes(), (*recoverypb.NodeReport).GetAhead)
 	// Every acknowledged write reached a quorum. If the unresponsive voters alone do not form a quorum,
 	// at least one responding voter has each write.
-	p.Preview.Complete = p.Longest == nil && !ahead && voters-answering < quorum
+	p.Preview.Complete = p.Longest == nil && !ahead && voters-responding < quorum
 
 	later := slices.IndexFunc(p.Found, func(f Finding) bool { return f.Answer.GetEpoch() > p.state.Cluster().GetRecovery().GetEpoch() })
 	switch {
 	case later >= 0:
 		p.Preview.Refusal = fmt.Sprintf("%s has joined a later recovery of the cluster: wait until its manager notifies this one to rejoin", nameOf(p.Found[later].Node))
-	case p.Own.GetHasLeader() || answering >= quorum || slices.ContainsFunc(managers, hasLeader):
+	case p.Own.GetHasLeader() || responding >= quorum || slices.ContainsFunc(managers, hasLeader):
 		p.Preview.Refusal = `the cluster has a quorum: remove lost managers with "muster node rm --force"`
 	case p.Longest != nil:
 		p.Preview.Refusal = fmt.Sprintf(`manager %s has a longer log than this one: run "muster swarm recover" there`, nameOf(p.Longest))

@@ -61,8 +61,8 @@ func binaryDirs() ([]string, error) {
 	if err != nil {
 		return nil, fmt.Errorf("locate the muster binary: %w", err)
 	}
-	beside := filepath.Dir(self)
-	return []string{beside, filepath.Join(beside, "..", "lib", "muster")}, nil
+	exeDir := filepath.Dir(self)
+	return []string{exeDir, filepath.Join(exeDir, "..", "lib", "muster")}, nil
 }
 
 // findBinary returns the path of a binary in one of dirs or in PATH, or "" if it is not found.

@@ -39,7 +39,8 @@ func (r *runtime) newBridges() (*bridge.Manager, error) {
 	})
 }
 
-// observedPlane records the desired state, so that bridge networks avoid the cluster's subnets and ports.
+// observedPlane is the data plane. It also records its desired state, so that bridge networks can avoid the cluster's
+// subnets and ports.
 type observedPlane struct {
 	*ingress.Plane
 	r *runtime
@@ -81,8 +82,8 @@ func (l *local) Diagnose(ctx context.Context, r *nodepb.DiagnoseRequest) (*nodep
 	return resp, nil
 }
 
-// forgetCluster frees the subnets, ports and names of a cluster that the node has left.
-func (r *runtime) forgetCluster(ctx context.Context) {
+// releaseCluster frees the subnets, ports and names of a cluster that the node has left.
+func (r *runtime) releaseCluster(ctx context.Context) {
 	r.clusterState.Store(nil)
 	r.plane.Store(nil)
 	r.bridges.Connector.Leave(ctx)

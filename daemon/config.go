@@ -9,7 +9,6 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"time"
 
@@ -24,6 +23,7 @@ import (
 	"github.com/muster/muster/daemon/metrics"
 	"github.com/muster/muster/daemon/program"
 	"github.com/muster/muster/internal/cgroup"
+	"github.com/muster/muster/internal/lazyregexp"
 	"github.com/muster/muster/internal/textfile"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/resource"
@@ -140,8 +140,8 @@ func AddFileFlag(set *pflag.FlagSet) {
 // Fill sets the unset flags from the environment and the file. A missing file is an error only if
 // it was specified explicitly.
 func Fill(set *pflag.FlagSet, getenv func(string) string) error {
-	file, asked := configFile(set, getenv)
-	settings, err := readFile(file, asked)
+	file, explicit := configFile(set, getenv)
+	settings, err := readFile(file, explicit)
 	if err != nil {
 		return err
 	}
@@ -169,7 +169,7 @@ func Fill(set *pflag.FlagSet, getenv func(string) string) error {
 }
 
 // configFile returns the file to read and whether it was specified explicitly.
-func configFile(set *pflag.FlagSet, getenv func(string) string) (path string, asked bool) {
+func configFile(set *pflag.FlagSet, getenv func(string) string) (path string, explicit bool) {
 	f := set.Lookup(fileFlag)
 	if v := getenv(EnvName(fileFlag)); v != "" && !f.Changed {
 		return v, true
@@ -188,9 +188,9 @@ func EnvName(flag string) string {
 }
 
 // readFile returns the settings as lists, since some flags repeat.
-func readFile(path string, asked bool) (map[string][]string, error) {
+func readFile(path string, explicit bool) (map[string][]string, error) {
 	data, err := textfile.Read(path)
-	if errors.Is(err, fs.ErrNotExist) && !asked {
+	if errors.Is(err, fs.ErrNotExist) && !explicit {
 		return nil, nil //nolint:nilnil // no settings
 	}
 	if err != nil {
@@ -247,7 +247,7 @@ func scalar(node *yaml.Node) (value string, ok bool) {
 
 func isNull(node *yaml.Node) bool { return node.Kind == yaml.ScalarNode && node.Tag == "!!null" }
 
-var hostname = regexp.MustCompile(`^[a-zA-Z0-9]([-a-zA-Z0-9._]{0,252}[a-zA-Z0-9])?$`)
+var hostname = lazyregexp.New(`^[a-zA-Z0-9]([-a-zA-Z0-9._]{0,252}[a-zA-Z0-9])?$`)
 
 // The allowed ranges of --task-log-max-files and --task-log-max-size.
 const (
@@ -353,7 +353,7 @@ func (c *Config) Socket() string { return filepath.Join(c.RunDir, "muster.sock")
 func listenAddress(flag, value string, usual int) (netip.AddrPort, error) {
 	written := value
 	if strings.HasPrefix(written, ":") {
-		written = "0.0.0.0" + written // Go then listens on IPv6 too
+		written = "0.0.0.0" + written // Go listens on both IPv4 and IPv6 for this address
 	}
 	addr, err := netip.ParseAddrPort(written)
 	if err != nil || addr.Port() == 0 {

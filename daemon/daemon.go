@@ -62,13 +62,13 @@ func runParts(ctx context.Context, cfg Config, version string, installed program
 		return err
 	}
 	exporter := metrics.New(cfg.Metrics, log.With("part", "metrics"))
-	r.askEndpoints = func(ctx context.Context, do func(context.Context, dispatchpb.EndpointServiceClient) error) error {
+	r.callEndpoints = func(ctx context.Context, do func(context.Context, dispatchpb.EndpointServiceClient) error) error {
 		return node.AskEndpoints(ctx, n, do)
 	}
-	refused := func(ctx context.Context, who call.Principal, server, why string) {
-		node.Refuse(ctx, n, who, server, why)
+	auditRejection := func(ctx context.Context, principal call.Principal, server, reason string) {
+		node.Refuse(ctx, n, principal, server, reason)
 	}
-	web, err := listenDashboard(cfg, refused, log)
+	web, err := listenDashboard(cfg, auditRejection, log)
 	if err != nil {
 		return err
 	}
@@ -76,10 +76,10 @@ func runParts(ctx context.Context, cfg Config, version string, installed program
 	if err != nil {
 		return err
 	}
-	engine.TLS.Refused = refused
+	engine.TLS.Refused = auditRejection
 	self := &local{ImageServiceServer: &r.imageService, version: version, runtime: r, dashboard: web.server}
 	n = newNode(cfg, installed, self, exporter, log)
-	self.Node = n
+	self.Node, engine.LeaderReads = n, node.LeaderReads(n)
 	r.connectImages(n)
 	kube, err := serveKube(cfg, n, log)
 	if err != nil {
@@ -117,7 +117,8 @@ func newNode(cfg Config, installed program.Installed, self *local, exporter *met
 	})
 }
 
-// withReadiness adds the metrics server, which may be nil, and the component that notifies systemd of the start.
+// withReadiness appends two components to parts: the metrics server, unless it is nil, and the component that notifies
+// systemd once the daemon has started.
 func withReadiness(ready *readiness, n *node.Node, exporter *metrics.Server, parts ...func(context.Context) error) []func(context.Context) error {
 	if exporter != nil {
 		parts = append(parts, exporter.Run)

@@ -53,7 +53,7 @@ type webDashboard struct {
 
 // listenDashboard opens the dashboard's port, if one is configured. Like the CLI, the dashboard is a
 // client of the daemon's socket.
-func listenDashboard(cfg Config, refused audit.Refuser, log *slog.Logger) (d webDashboard, err error) {
+func listenDashboard(cfg Config, auditRejection audit.Refuser, log *slog.Logger) (d webDashboard, err error) {
 	addr, err := cfg.Dashboard.address()
 	if err != nil || !addr.IsValid() {
 		return d, err
@@ -67,7 +67,7 @@ func listenDashboard(cfg Config, refused audit.Refuser, log *slog.Logger) (d web
 	connect := func() (grpc.ClientConnInterface, error) { return conn, nil }
 	server, err := dashboard.New(dashboard.Config{
 		Addr: addr, CertFile: cfg.Dashboard.CertFile, KeyFile: cfg.Dashboard.KeyFile, StateDir: cfg.StateDir, Hostname: cfg.Name,
-		Connect: connect, Users: true, Refused: refused, Log: log.With("part", "dashboard"),
+		Connect: connect, Users: true, Refused: auditRejection, Log: log.With("part", "dashboard"),
 	})
 	if err != nil {
 		return d, err

@@ -56,7 +56,7 @@ func TestLinkSocket(t *testing.T) {
 	for name, taken := range map[string]bool{
 		"new": true, "dead": true, "dangling": true, "to-ours": true, "s": true, "live": false, "to-live": false, "file": false,
 	} {
-		if err := linkSocket(t.Context(), ours.path, at(name)); (err == nil) != taken || isSameFile(at(name), ours.made) != taken {
+		if err := linkSocket(t.Context(), ours.path, at(name)); (err == nil) != taken || isSameFile(at(name), ours.fileInfo) != taken {
 			t.Errorf("%s: %v; want the path linked to our socket: %t", name, err, taken)
 		}
 	}
@@ -68,9 +68,9 @@ func TestResumeSocket(t *testing.T) {
 	first, next, mounted := newParkingSocket(dir), newParkingSocket(dir), filepath.Join(dir, "mounted")
 	mustSucceed(t, first.open())
 	mustSucceed(t, os.Link(first.path, mounted))
-	held, err := first.file()
+	inherited, err := first.file()
 	mustSucceed(t, err)
-	defer held.Close()
+	defer inherited.Close()
 	mustSucceed(t, first.Close())
 	if !hasNoListener(t.Context(), first.path) || hasNoListener(t.Context(), mounted) {
 		t.Error("without a daemon, host clients must fail and container clients must wait")
@@ -78,13 +78,13 @@ func TestResumeSocket(t *testing.T) {
 	if next.resume(t.Context(), os.Stdin) == nil {
 		t.Fatal("resume accepted a file that is not the socket")
 	}
-	mustSucceed(t, next.resume(t.Context(), held))
-	if !isSameFile(mounted, next.made) {
+	mustSucceed(t, next.resume(t.Context(), inherited))
+	if !isSameFile(mounted, next.fileInfo) {
 		t.Error("the container and the daemon have different sockets")
 	}
 	mustSucceed(t, os.Remove(next.path))
 	mustSucceed(t, next.Close())
-	if newParkingSocket(dir).resume(t.Context(), held) == nil {
+	if newParkingSocket(dir).resume(t.Context(), inherited) == nil {
 		t.Error("resume accepted a socket whose path is gone")
 	}
 }

@@ -14,9 +14,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A container that has docker.sock bind-mounted holds its inode, and no new listener can be
-// bound to an old inode. So the listener must outlive the daemon, as the container does: the
-// logger keeps it open, and the next daemon takes it back. See gateway/docker/DESIGN.md.
+// A container that bind-mounts docker.sock holds the socket's inode, and a new listener cannot be bound to an existing
+// inode. The container outlives the daemon, so the listener must outlive it too. The logger process keeps the listener
+// open, and the next daemon takes it back. See gateway/docker/DESIGN.md.
 
 // listenDocker opens the socket of the Engine API. The run directory must be locked.
 func listenDocker(ctx context.Context, cfg Config, log *slog.Logger) (*socket, error) {
@@ -25,9 +25,9 @@ func listenDocker(ctx context.Context, cfg Config, log *slog.Logger) (*socket, e
 		return nil, err
 	}
 	s := &socket{path: cfg.dockerSocket(), parked: cfg.dockerSocket() + ".parked", log: log}
-	held, err := logger.Held()
+	file, err := logger.Held()
 	if err == nil {
-		err = errors.Join(s.resume(ctx, held), held.Close())
+		err = errors.Join(s.resume(ctx, file), file.Close())
 	}
 	if err != nil {
 		log.DebugContext(ctx, "no socket inherited from a previous daemon", "socket", s.path, "err", err)
@@ -44,8 +44,8 @@ func listenDocker(ctx context.Context, cfg Config, log *slog.Logger) (*socket, e
 }
 
 // resume reuses an inherited file if that file is an earlier daemon's listener for the same path.
-func (s *socket) resume(ctx context.Context, held *os.File) error {
-	name, _ := unix.Getsockname(int(held.Fd())) // nil if it is not a socket
+func (s *socket) resume(ctx context.Context, inherited *os.File) error {
+	name, _ := unix.Getsockname(int(inherited.Fd())) // nil if it is not a socket
 	if addr, ok := name.(*unix.SockaddrUnix); !ok || addr.Name != s.path {
 		return errors.New("the inherited file descriptor is not this socket")
 	}
@@ -56,13 +56,13 @@ func (s *socket) resume(ctx context.Context, held *os.File) error {
 	if hasNoListener(ctx, s.path) {
 		return errors.New("the inherited socket has been removed")
 	}
-	made, err := os.Stat(s.path)
+	info, err := os.Stat(s.path)
 	if err != nil {
 		return err
 	}
-	l, err := net.FileListener(held)
+	l, err := net.FileListener(inherited)
 	s.l, _ = l.(*net.UnixListener)
-	s.made = made
+	s.fileInfo = info
 	return err
 }
 
@@ -84,13 +84,13 @@ func (s *socket) file() (*os.File, error) {
 // linkSocket creates link as a symbolic link to the socket at path. It replaces only a socket
 // without a listener or a dangling link.
 func linkSocket(ctx context.Context, path, link string) error {
-	switch there, err := os.Stat(link); {
+	switch info, err := os.Stat(link); {
 	case errors.Is(err, fs.ErrNotExist):
 	case err != nil:
 		return err
-	case isSameFile(path, there):
+	case isSameFile(path, info):
 		return nil
-	case there.Mode().Type() != fs.ModeSocket:
+	case info.Mode().Type() != fs.ModeSocket:
 		return fmt.Errorf("it exists and is not a socket: remove it, or choose another path: %w", errdefs.ErrFailedPrecondition)
 	case !hasNoListener(ctx, link):
 		return fmt.Errorf(`another daemon is listening on it: stop it ("systemctl disable --now docker.socket docker"), or choose another path: %w`,

@@ -49,8 +49,8 @@ func serveKube(cfg Config, n *node.Node, log *slog.Logger) (run func(context.Con
 		Certificate: func() *tls.Certificate { return node.Certificate(n) },
 		IsManager:   func() bool { return n.Store() != nil },
 		Users:       authz.Guard{Store: n.Store},
-		Refused: func(ctx context.Context, who call.Principal, server, why string) {
-			node.Refuse(ctx, n, who, server, why)
+		Refused: func(ctx context.Context, principal call.Principal, server, reason string) {
+			node.Refuse(ctx, n, principal, server, reason)
 		},
 		Log: log.With("part", "kube"),
 	}.Run, nil

@@ -16,9 +16,9 @@ const lockTimeout = time.Second
 
 // lock locks f, waiting up to lockTimeout for the current holder to exit.
 func lock(f *os.File) error {
-	for began := time.Now(); ; time.Sleep(10 * time.Millisecond) {
+	for start := time.Now(); ; time.Sleep(10 * time.Millisecond) {
 		err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB)
-		if err == nil || time.Since(began) > lockTimeout {
+		if err == nil || time.Since(start) > lockTimeout {
 			return err
 		}
 	}

@@ -130,7 +130,7 @@ func (r *runtime) describe(ctx context.Context, given describe.Given) (*clusterp
 // stores the images.
 func (r *runtime) release(ctx context.Context, x *containerd.Executor, logs *logship.Shipper) error {
 	volumes.Local{Store: r.volumes}.Leave()
-	r.forgetCluster(ctx)
+	r.releaseCluster(ctx)
 	logs.Drain(ctx)
 	return errors.Join(x.RemoveCgroups(), r.children.stopIdle(ctx), r.encryption.stop(ctx))
 }
@@ -142,7 +142,7 @@ func (r *runtime) disk() diskusage.Server {
 // volumeStore creates the volume directory before any volume exists, because global services such
 // as Portainer's agent bind-mount it on every node.
 func (r *runtime) volumeStore() (*volumes.Store, error) {
-	dir := filepath.Join(r.cfg.StateDir, "volumes")
+	dir := volumes.Dir(r.cfg.StateDir)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("create volume directory: %w", err)
 	}

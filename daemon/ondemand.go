@@ -10,7 +10,7 @@ import (
 
 // onDemand is a child process that runs only while the data plane needs it.
 type onDemand struct {
-	cfg    supervise.Config // Command has only the arguments of the muster binary
+	cfg    supervise.Config // cfg.Command holds only the arguments to the muster binary
 	needed chan bool        // holds the latest value
 }
 
@@ -27,8 +27,8 @@ func (o *onDemand) serve(needed bool) {
 	o.needed <- needed
 }
 
-// run keeps the process running while it is needed, until ctx is done. The process outlives the
-// daemon, because clients may enter through the node even if it has no tasks.
+// run keeps the process running while it is needed, until ctx is done. The process outlives the daemon, because clients
+// may reach the cluster through this node even if the node has no tasks.
 func (o *onDemand) run(ctx context.Context) error {
 	for {
 		select {
@@ -56,17 +56,17 @@ func (o *onDemand) keep(ctx context.Context) error {
 	}
 	ctx, leave := context.WithCancel(ctx)
 	defer leave()
-	ended := make(chan error, 1)
-	go func() { ended <- child.Run(ctx) }()
+	done := make(chan error, 1)
+	go func() { done <- child.Run(ctx) }()
 	for needed := true; needed; {
 		select {
-		case err := <-ended:
+		case err := <-done:
 			return err
 		case needed = <-o.needed:
 		}
 	}
 	leave()
-	return <-ended
+	return <-done
 }
 
 // stop stops the process, even if an earlier daemon started it.

@@ -21,7 +21,7 @@ var _ bridge.Overlays = overlays{}
 
 // Find implements bridge.Overlays.
 func (o overlays) Find(ctx context.Context, ref string) (n *clusterpb.Network, err error) {
-	err = o.r.askEndpoints(ctx, func(ctx context.Context, c dispatchpb.EndpointServiceClient) error {
+	err = o.r.callEndpoints(ctx, func(ctx context.Context, c dispatchpb.EndpointServiceClient) error {
 		found, err := c.FindNetwork(ctx, &dispatchpb.FindNetworkRequest{Network: ref})
 		n = found.GetNetwork()
 		return err
@@ -31,7 +31,7 @@ func (o overlays) Find(ctx context.Context, ref string) (n *clusterpb.Network, e
 
 // Put implements bridge.Overlays.
 func (o overlays) Put(ctx context.Context, e *clusterpb.NodeEndpoint) (addresses []string, err error) {
-	err = o.r.askEndpoints(ctx, func(ctx context.Context, c dispatchpb.EndpointServiceClient) error {
+	err = o.r.callEndpoints(ctx, func(ctx context.Context, c dispatchpb.EndpointServiceClient) error {
 		put, err := c.PutEndpoint(ctx, &dispatchpb.PutEndpointRequest{Endpoint: e})
 		addresses = put.GetAddresses()
 		return err
@@ -56,7 +56,7 @@ func (o overlays) Release(ctx context.Context, endpointID string) error {
 	if err := p.Detach(ctx, endpointID); err != nil {
 		return err
 	}
-	return o.r.askEndpoints(ctx, func(ctx context.Context, c dispatchpb.EndpointServiceClient) error {
+	return o.r.callEndpoints(ctx, func(ctx context.Context, c dispatchpb.EndpointServiceClient) error {
 		_, err := c.DeleteEndpoint(ctx, &dispatchpb.DeleteEndpointRequest{Id: endpointID})
 		return err
 	})

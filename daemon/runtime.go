@@ -74,9 +74,9 @@ type runtime struct {
 	clusterState atomic.Pointer[ingress.Want]
 	// plane is the data plane, or nil outside a cluster.
 	plane atomic.Pointer[ingress.Plane]
-	// askEndpoints calls the managers about the connections of standalone containers to the cluster's networks.
-	askEndpoints func(ctx context.Context, do func(context.Context, dispatchpb.EndpointServiceClient) error) error
-	fetch        files.Fetch // fetches secrets and configs from managers
+	// callEndpoints calls the managers about the connections of standalone containers to the cluster's networks.
+	callEndpoints func(ctx context.Context, do func(context.Context, dispatchpb.EndpointServiceClient) error) error
+	fetch         files.Fetch // fetches secrets and configs from managers
 	// wake requests a replica from the managers for services that have waiting connections.
 	wake func(ctx context.Context, serviceIDs []string) error
 	// awaitImage waits until the cluster resolves a name to an image that this node has just stored.
@@ -137,22 +137,23 @@ func newRuntime(ctx context.Context, cfg Config, sock, dockerSock *socket, peers
 
 // newLogger creates the child process that writes the logs of all tasks. It is this binary with another
 // subcommand, so that there is only one binary. The logger runs as long as there are containers, so it
-// also keeps a file open for the daemon. The holds callback returns that file.
-func newLogger(cfg Config, holds func() (*os.File, error), log *slog.Logger) (*supervise.Child, error) {
+// also keeps a file open for the daemon. The inherited callback returns that file.
+func newLogger(cfg Config, inherited func() (*os.File, error), log *slog.Logger) (*supervise.Child, error) {
 	self, err := os.Executable()
 	if err != nil {
 		return nil, fmt.Errorf("locate the muster binary: %w", err)
 	}
 	return supervise.New(supervise.Config{
 		Name:  "logger",
-		Holds: holds,
+		Holds: inherited,
 		Command: []string{
 			self, LoggerCommand, "--state-dir", cfg.StateDir, "--run-dir", cfg.RunDir,
 			"--task-log-max-size", strconv.FormatUint(cfg.LogMaxSize, 10),
 			"--task-log-max-files", strconv.FormatUint(uint64(cfg.LogMaxFiles), 10),
 		},
-		// RunDir is unset, so the logger is not restarted if the run directory is recreated. The running logger finds
-		// the new pipe directory automatically, whereas a new logger could not read the old, unlinked pipes.
+		// RunDir is unset, so the logger is not restarted if the run directory is recreated. A restart is not needed,
+		// because the running logger finds the new pipe directory. It would also be harmful, because a new logger could
+		// not read the old, unlinked pipes.
 		StateDir: cfg.StateDir,
 		LogFile:  filepath.Join(cfg.StateDir, "logger.log"),
 		Log:      log,

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/internal/tick"
 )
 
 // socketCheckPeriod is how often the daemon checks that its socket still exists.
@@ -26,12 +28,12 @@ type socket struct {
 	parked string
 	log    *slog.Logger
 
-	mu     sync.Mutex
-	dir    *os.File // the locked run directory; nil for docker.sock, which relies on the main socket's lock
-	l      *net.UnixListener
-	made   os.FileInfo // l's socket file when it was created
-	closed bool
-	lost   error // why the socket could not be recreated
+	mu       sync.Mutex
+	dir      *os.File // the locked run directory; nil for docker.sock, which relies on the main socket's lock
+	l        *net.UnixListener
+	fileInfo os.FileInfo // l's socket file when it was created
+	closed   bool
+	lost     error // why the socket could not be recreated
 }
 
 var _ net.Listener = (*socket)(nil)
@@ -64,34 +66,32 @@ func (s *socket) open() error {
 	}
 	l.SetUnlinkOnClose(false) // the path may belong to another socket by then
 	err = os.Chmod(s.path, 0o600)
-	made, errStat := os.Stat(s.path)
+	info, errStat := os.Stat(s.path)
 	if err := errors.Join(err, errStat); err != nil {
 		return errors.Join(fmt.Errorf("set socket permissions: %w", err), l.Close())
 	}
 	if s.l != nil {
 		_ = s.l.Close()
 	}
-	s.l, s.made = l, made
+	s.l, s.fileInfo = l, info
 	return nil
 }
 
 // keep recreates this socket and the other given sockets whenever they go missing, until ctx is done.
 // It fails if another daemon has taken over the run directory.
-func (s *socket) keep(ctx context.Context, beside ...*socket) error {
-	tick := time.NewTicker(socketCheckPeriod)
-	defer tick.Stop()
+func (s *socket) keep(ctx context.Context, others ...*socket) error {
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-tick.C:
+		case <-tick.After(socketCheckPeriod):
 		}
 		if err := s.check(); errdefs.IsFailedPrecondition(err) {
 			return err
 		} else if err != nil {
 			continue
 		}
-		for _, other := range beside {
+		for _, other := range others {
 			_ = other.check() // logged and retried
 		}
 	}
@@ -102,7 +102,7 @@ func (s *socket) keep(ctx context.Context, beside ...*socket) error {
 func (s *socket) check() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.closed || isSameFile(s.path, s.made) {
+	if s.closed || isSameFile(s.path, s.fileInfo) {
 		return nil
 	}
 	before := s.lost
@@ -120,11 +120,11 @@ func (s *socket) recreate() error {
 	if s.dir == nil {
 		return s.open()
 	}
-	held, err := s.dir.Stat()
+	dirInfo, err := s.dir.Stat()
 	if err != nil {
 		return err
 	}
-	if !isSameFile(filepath.Dir(s.path), held) {
+	if !isSameFile(filepath.Dir(s.path), dirInfo) {
 		dir, err := lockDir("run", filepath.Dir(s.path), 0o711)
 		if err != nil {
 			return err
@@ -136,13 +136,13 @@ func (s *socket) recreate() error {
 }
 
 // isSameFile reports whether path still refers to the file with the given info.
-func isSameFile(path string, made os.FileInfo) bool {
+func isSameFile(path string, original os.FileInfo) bool {
 	now, err := os.Stat(path)
-	return err == nil && os.SameFile(now, made)
+	return err == nil && os.SameFile(now, original)
 }
 
-// trouble returns the error that keeps clients from reaching the daemon, or nil.
-func (s *socket) trouble(context.Context) error {
+// condition returns the error that keeps clients from reaching the daemon, or nil.
+func (s *socket) condition(context.Context) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.lost
@@ -177,7 +177,7 @@ func (s *socket) Close() error {
 	}
 	s.closed = true
 	switch {
-	case !isSameFile(s.path, s.made):
+	case !isSameFile(s.path, s.fileInfo):
 	case s.parked != "":
 		_ = os.Rename(s.path, s.parked)
 	default:

@@ -87,15 +87,15 @@ func TestSocketIsRecreated(t *testing.T) {
 				t.Fatal(err)
 			}
 			if name == "the directory, for a file" {
-				if err := s.check(); err == nil || s.trouble(context.Background()) == nil {
-					t.Errorf("check = %v, trouble = %v, want an error from both", err, s.trouble(context.Background()))
+				if err := s.check(); err == nil || s.condition(context.Background()) == nil {
+					t.Errorf("check = %v, trouble = %v, want an error from both", err, s.condition(context.Background()))
 				}
 				if err := os.Remove(filepath.Dir(path)); err != nil {
 					t.Fatal(err)
 				}
 			}
-			if err := s.check(); err != nil || s.trouble(context.Background()) != nil {
-				t.Fatalf("check = %v, trouble = %v", err, s.trouble(context.Background()))
+			if err := s.check(); err != nil || s.condition(context.Background()) != nil {
+				t.Fatalf("check = %v, trouble = %v", err, s.condition(context.Background()))
 			}
 			dialSocket(t, path)
 			if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o600 {

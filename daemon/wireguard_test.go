@@ -24,32 +24,33 @@ func TestMain(m *testing.M) {
 func TestWireguardRunsOnlyWhileNeeded(t *testing.T) {
 	dir := t.TempDir()
 	e := newEncryption(Config{StateDir: dir, RunDir: filepath.Join(dir, "run")}, slog.New(slog.NewTextHandler(t.Output(), nil)))
-	ended := make(chan error, 1)
-	go func() { ended <- e.run(t.Context()) }()
+	done := make(chan error, 1)
+	go func() { done <- e.run(t.Context()) }()
 	t.Cleanup(func() {
-		if err := errors.Join(<-ended, e.stop(context.Background())); err != nil {
+		if err := errors.Join(<-done, e.stop(context.Background())); err != nil {
 			t.Error(err)
 		}
 	})
-	runs := func() bool {
+	isRunning := func() bool {
 		_, err := os.Stat(filepath.Join(dir, "wireguard.pid"))
 		return !errors.Is(err, fs.ErrNotExist)
 	}
 	for range 2 {
 		e.serve(true)
-		for until := time.Now().Add(10 * time.Second); !runs(); time.Sleep(time.Millisecond) {
+		for until := time.Now().Add(10 * time.Second); !isRunning(); time.Sleep(time.Millisecond) {
 			if time.Now().After(until) {
 				t.Fatal("WireGuard did not start")
 			}
 		}
-		for range 3 { // the last value is received only after the first was handled
+		// Send three values. The last is received only after the first has been handled.
+		for range 3 {
 			select {
 			case e.needed <- false:
 			case <-time.After(10 * time.Second):
 				t.Fatal("timed out requesting WireGuard to stop")
 			}
 		}
-		if runs() {
+		if isRunning() {
 			t.Fatal("WireGuard is still running")
 		}
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/muster/muster/convert/docker"
 	"github.com/muster/muster/convert/docker/decode"
+	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/id"
@@ -39,7 +40,7 @@ type NewNetwork struct {
 // cluster.
 func (s Networks) Create(ctx context.Context, r NewNetwork) (string, error) {
 	name := r.Spec.GetName()
-	errTaken := fmt.Errorf("a network named %q exists already: %w", name, errdefs.ErrAlreadyExists)
+	errTaken := call.ErrNameTaken("network", name)
 	b, errNode := s.bridge(ctx, name)
 	if errNode == nil && b.Name() == name {
 		return "", errTaken

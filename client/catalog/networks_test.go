@@ -92,8 +92,8 @@ func (d *daemon) RemoveBridge(context.Context, *standalonepb.RemoveBridgeRequest
 	return nil, nil
 }
 
-// where returns where the network is stored: in the cluster, on the node, or both.
-func (d *daemon) where() string {
+// location returns where the network is stored: in the cluster, on the node, or both.
+func (d *daemon) location() string {
 	var sides []string
 	if d.network != nil {
 		sides = append(sides, "cluster")
@@ -131,7 +131,7 @@ func TestCreateChoosesNodeOrCluster(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := tt.daemon.networks().Create(t.Context(), tt.request)
-			if got := tt.daemon.where(); got != tt.want || (err != nil) != tt.fails {
+			if got := tt.daemon.location(); got != tt.want || (err != nil) != tt.fails {
 				t.Errorf("the network is in %q, error %v; want %q, failure %t", got, err, tt.want, tt.fails)
 			}
 		})
@@ -147,8 +147,8 @@ func TestPrepareKeepsNetworksOfServices(t *testing.T) {
 		"service":                 {network: localNetwork("n"), users: []*controlpb.NetworkUser{{Name: "web"}}},
 		"service during the move": {network: localNetwork("n"), errRemove: errdefs.ErrFailedPrecondition},
 	} {
-		if err := d.networks().Prepare(t.Context(), &standalonepb.EndpointSpec{Network: "n"}); err != nil || d.where() != "cluster" {
-			t.Errorf("%s: the network is in %q, error %v", name, d.where(), err)
+		if err := d.networks().Prepare(t.Context(), &standalonepb.EndpointSpec{Network: "n"}); err != nil || d.location() != "cluster" {
+			t.Errorf("%s: the network is in %q, error %v", name, d.location(), err)
 		}
 	}
 }
@@ -167,22 +167,22 @@ func TestPrepareMovesNetworkOnce(t *testing.T) {
 	}
 	creates.Wait()
 	gateway := func(s *standalonepb.Subnet) bool { return s.GetGateway() == "10.9.0.7" }
-	if d.where() != "node" || d.bridge.GetId() != n.GetId() || !slices.ContainsFunc(d.bridge.GetSpec().GetSubnets(), gateway) {
-		t.Errorf("the network is in %q, and the bridge is %v", d.where(), d.bridge)
+	if d.location() != "node" || d.bridge.GetId() != n.GetId() || !slices.ContainsFunc(d.bridge.GetSpec().GetSubnets(), gateway) {
+		t.Errorf("the network is in %q, and the bridge is %v", d.location(), d.bridge)
 	}
 }
 
 func TestInterruptedMoveIsHiddenAndCompleted(t *testing.T) {
 	d, endpoint := &daemon{network: localNetwork("n"), errRemove: call.ErrNoLeader()}, &standalonepb.EndpointSpec{Network: "n"}
-	if err := d.networks().Prepare(t.Context(), endpoint); err != nil || d.where() != "cluster node" {
-		t.Fatalf("the network is in %q, error %v", d.where(), err)
+	if err := d.networks().Prepare(t.Context(), endpoint); err != nil || d.location() != "cluster node" {
+		t.Fatalf("the network is in %q, error %v", d.location(), err)
 	}
 	if all, err := d.networks().List(t.Context()); err != nil || len(all) != 1 || all[0].Bridge == nil {
 		t.Errorf("List = %v, %v; want only the bridge", all, err)
 	}
 	d.errRemove = nil
-	if err := d.networks().Prepare(t.Context(), endpoint); err != nil || d.where() != "node" {
-		t.Errorf("after the next use, the network is in %q, error %v", d.where(), err)
+	if err := d.networks().Prepare(t.Context(), endpoint); err != nil || d.location() != "node" {
+		t.Errorf("after the next use, the network is in %q, error %v", d.location(), err)
 	}
 }
 

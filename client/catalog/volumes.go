@@ -3,7 +3,6 @@ package catalog
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -16,6 +15,7 @@ import (
 	"github.com/muster/muster/client"
 	"github.com/muster/muster/client/filter"
 	"github.com/muster/muster/convert/docker/decode"
+	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
@@ -64,8 +64,8 @@ func (v Volume) Docker() mobyvolume.Volume {
 // Unused reports whether pruning may remove the volume.
 func (v Volume) Unused() bool { return filter.UnusedVolume(v.withUsers()) }
 
-// withUsers returns a view for filters. The view lists the containers that use the volume on this node as if they were
-// services.
+// withUsers returns a view for filters. Its list of services also includes this node's containers that use the volume,
+// so that the filters treat the volume as used.
 func (v Volume) withUsers() *controlpb.VolumeView {
 	users := slices.Concat(v.GetServices(), v.Local.GetContainers())
 	if v.Local.GetMounted() && !v.InCluster {
@@ -74,7 +74,7 @@ func (v Volume) withUsers() *controlpb.VolumeView {
 	return &controlpb.VolumeView{Volume: v.GetVolume(), Services: users}
 }
 
-// IsLocalCopy reports whether a holder is this node.
+// IsLocalCopy reports whether h, one of the nodes that hold a copy of the volume, is this node.
 func (v Volume) IsLocalCopy(h *controlpb.VolumeHolder) bool {
 	return v.Local.GetMountpoint() != "" && proto.Equal(h.GetVolume().GetCreatedAt(), v.Local.GetCreatedAt())
 }
@@ -146,11 +146,12 @@ func (s Volumes) Create(ctx context.Context, r *controlpb.CreateVolumeRequest) (
 	name := r.GetSpec().GetName()
 	// Check the node first, because it may have a standalone volume that it has not reported to the managers yet.
 	if v, _ := s.local(ctx, name); v.GetStandalone() {
-		return Volume{}, fmt.Errorf("a volume named %q exists already: %w", name, errdefs.ErrAlreadyExists)
+		return Volume{}, call.ErrNameTaken("volume", name)
 	}
 	defined, err := s.cluster.CreateVolume(ctx, r)
 	if err == nil {
-		await(ctx, orderTimeout, func(ctx context.Context) bool { // the next container must get the labels and options
+		// Wait until the node has the definition, so that the next container gets the volume's labels and options.
+		await(ctx, orderTimeout, func(ctx context.Context) bool {
 			v, err := s.local(ctx, name)
 			return inaccessible(err) || proto.Equal(v.GetSpec(), r.GetSpec())
 		})
@@ -182,14 +183,16 @@ func (s Volumes) Remove(ctx context.Context, name string) (down []string, err er
 	}
 	r, err := s.cluster.RemoveVolume(ctx, &controlpb.RemoveVolumeRequest{Name: name})
 	switch {
-	case own && errdefs.IsNotFound(err): // never defined; the node has already reported the removal
+	case own && errdefs.IsNotFound(err):
+		// The standalone volume was never defined in the cluster, and the node has already reported its removal.
 		return nil, nil
 	case noManager(err) && errGet != nil:
 		return nil, errGet
 	case err != nil || v.Local == nil:
 		return r.GetDown(), err
 	}
-	await(ctx, orderTimeout, func(ctx context.Context) bool { // the next container must not get the old data
+	// Wait until the node has deleted its copy, so that the next container does not get the old data.
+	await(ctx, orderTimeout, func(ctx context.Context) bool {
 		_, err := s.local(ctx, name)
 		return err != nil
 	})

@@ -81,6 +81,8 @@ type Slot struct {
 	// Deferred is set if the slot had no node before the rollout and still has none.
 	// It is not waited for.
 	Deferred bool
+	// Unplaced is set if the task could start, but has no suitable node.
+	Unplaced bool
 }
 
 // Failure is a task that failed.

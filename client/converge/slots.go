@@ -44,7 +44,7 @@ func slots(svc *clusterpb.Service, tasks []*clusterpb.Task, current func(*cluste
 		list = append(list, Slot{
 			Name: id.Short(pod.Slot(t)), Canary: true, TaskID: t.GetId(), NodeID: t.GetNodeId(),
 			State: t.GetStatus().GetState(), Reason: reason(t, nil, now),
-			Done: lifecycle.Serving(t),
+			Done: lifecycle.Serving(t), Unplaced: isUnplaced(t, now),
 		})
 	}
 	return list
@@ -114,7 +114,7 @@ func slot(number uint32, tasks []*clusterpb.Task, current func(*clusterpb.Task) 
 	case lifecycle.Serving(t):
 		s.Done, s.Reason = true, ""
 	default:
-		s.Done = t == abandonedTask(tasks)
+		s.Done, s.Unplaced = t == abandonedTask(tasks), isUnplaced(t, now)
 	}
 	return s
 }
@@ -152,6 +152,10 @@ func lastFailure(tasks []*clusterpb.Task, t *clusterpb.Task) (last *clusterpb.Ta
 		}
 	}
 	return last
+}
+
+func isUnplaced(t *clusterpb.Task, now time.Time) bool {
+	return lifecycle.ReasonOf(t.GetStatus()) == clusterpb.TaskStatus_REASON_NO_SUITABLE_NODE && !t.GetStartAfter().AsTime().After(now)
 }
 
 // reason describes why t is not running, or its current activity. It adds why the previous task failed.

@@ -123,6 +123,21 @@ func TestSlotsShown(t *testing.T) {
 	}
 }
 
+func TestUnplacedSlotIsRecognizedByReason(t *testing.T) {
+	for status, want := range map[*clusterpb.TaskStatus]bool{
+		{State: lifecycle.Pending, Err: "reworded", Reason: clusterpb.TaskStatus_REASON_NO_SUITABLE_NODE}: true,
+
+		{State: lifecycle.Pending, Err: "no suitable node: from an older leader"}: true,
+		{State: lifecycle.Pending, Err: "waiting for db"}:                         false,
+	} {
+		tasks := servicetest.ParseTasks(t, "1:running@1")
+		tasks[0].Status = status
+		if s := NewTracker(Goal{}).Look(servicetest.Routed(servicetest.Service(1, 1, none), tasks), servicetest.Start).Slots[0]; s.Unplaced != want {
+			t.Errorf("%v: unplaced = %t", status, s.Unplaced)
+		}
+	}
+}
+
 func TestWaitsForCanaryPromotion(t *testing.T) {
 	svc := servicetest.Service(1, 2, canary)
 	svc.Spec.Update.Promote = clusterpb.UpdateConfig_PROMOTE_AUTO
@@ -172,19 +187,19 @@ func TestTasksMustRunForTheMonitorPeriod(t *testing.T) {
 	svc := servicetest.Service(1, 1, none)
 	svc.Spec.Update = nil // 5 s by default
 	tracker := NewTracker(Goal{})
-	look := func(tasks string, after time.Duration) Report {
+	observe := func(tasks string, after time.Duration) Report {
 		return tracker.Look(servicetest.Routed(svc, servicetest.ParseTasks(t, tasks)), servicetest.Start.Add(after))
 	}
-	if r := look("1:running@1", 0); r.Verdict != Waiting || r.Again != 5*time.Second {
+	if r := observe("1:running@1", 0); r.Verdict != Waiting || r.Again != 5*time.Second {
 		t.Errorf("initially: verdict %d, recheck in %s, want to wait 5s", r.Verdict, r.Again)
 	}
-	if r := look("1:running@1", 4*time.Second); r.Verdict != Waiting || r.Again != time.Second {
+	if r := observe("1:running@1", 4*time.Second); r.Verdict != Waiting || r.Again != time.Second {
 		t.Errorf("after 4s: verdict %d, recheck in %s, want to wait 1s", r.Verdict, r.Again)
 	}
-	if r := look("1:failed@1! 1:running@1", 5*time.Second); r.Verdict != Waiting || r.Again != 5*time.Second {
+	if r := observe("1:failed@1! 1:running@1", 5*time.Second); r.Verdict != Waiting || r.Again != 5*time.Second {
 		t.Errorf("with a replacement task: verdict %d, recheck in %s, want the wait to restart", r.Verdict, r.Again)
 	}
-	if r := look("1:failed@1! 1:running@1", 10*time.Second); r.Verdict != Converged {
+	if r := observe("1:failed@1! 1:running@1", 10*time.Second); r.Verdict != Converged {
 		t.Errorf("5s after the replacement: verdict %d, want converged", r.Verdict)
 	}
 }
@@ -193,7 +208,7 @@ func TestTasksMustRunForTheMonitorPeriod(t *testing.T) {
 // routes to them, a request may go to a removed task or to none.
 func TestConvergenceWaitsForRouting(t *testing.T) {
 	tracker := NewTracker(Goal{})
-	look := func(v *controlpb.FollowServiceResponse, after time.Duration) Report {
+	observe := func(v *controlpb.FollowServiceResponse, after time.Duration) Report {
 		return tracker.Look(v, servicetest.Start.Add(after))
 	}
 	behind := servicetest.Routed(servicetest.Service(1, 2, completed), servicetest.ParseTasks(t, "1:running@2"))
@@ -213,7 +228,7 @@ func TestConvergenceWaitsForRouting(t *testing.T) {
 		{view: behind, after: 11 * time.Second, verdict: Converged, gaveUp: true},
 		{view: servicetest.Routed(behind.GetService(), behind.GetTasks()), after: 11 * time.Second, verdict: Converged},
 	} {
-		r := look(tt.view, tt.after)
+		r := observe(tt.view, tt.after)
 		if r.Verdict != tt.verdict || r.Again != tt.again || r.Unrouted != tt.gaveUp {
 			t.Errorf("%d: verdict %d, recheck in %s, unrouted %t; want %+v", i, r.Verdict, r.Again, r.Unrouted, tt)
 		}

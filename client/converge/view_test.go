@@ -22,9 +22,9 @@ func TestAssemblerBuildsCompleteViews(t *testing.T) {
 		return &clusterpb.Service{Id: "web", Update: &clusterpb.UpdateStatus{Slots: 3, Progress: slots}}
 	}
 	steps := []struct {
-		what string
-		told *controlpb.FollowServiceResponse
-		view *controlpb.FollowServiceResponse
+		desc   string
+		update *controlpb.FollowServiceResponse
+		view   *controlpb.FollowServiceResponse
 	}{
 		{"first part of a view", &controlpb.FollowServiceResponse{Tasks: []*clusterpb.Task{task("b", 1)}, More: true}, nil},
 		{
@@ -55,8 +55,8 @@ func TestAssemblerBuildsCompleteViews(t *testing.T) {
 	}
 	var w Assembler
 	for _, s := range steps {
-		if diff := cmp.Diff(s.view, w.Add(s.told), protocmp.Transform()); diff != "" {
-			t.Errorf("%s (-want +got):\n%s", s.what, diff)
+		if diff := cmp.Diff(s.view, w.Add(s.update), protocmp.Transform()); diff != "" {
+			t.Errorf("%s (-want +got):\n%s", s.desc, diff)
 		}
 	}
 }

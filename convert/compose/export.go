@@ -74,7 +74,7 @@ func (e *exporter) reserve(section, name string) string {
 
 func (e *exporter) declare(section, name string, body mapping) {
 	key := e.reserve(section, name)
-	body["name"] = when(name != e.prefix+key, name)
+	body["name"] = valueIf(name != e.prefix+key, name)
 	e.sections[section][key] = explicit{body}
 }
 
@@ -82,13 +82,13 @@ func (e *exporter) declare(section, name string, body mapping) {
 func (e *exporter) refer(section, name string) string {
 	if e.key(section, name) == "" {
 		key := e.reserve(section, name)
-		e.sections[section][key] = mapping{"external": true, "name": when(name != key, name)}
+		e.sections[section][key] = mapping{"external": true, "name": valueIf(name != key, name)}
 	}
 	return e.key(section, name)
 }
 
 func (e *exporter) declareFile(s *clusterpb.FileSpec, content []byte) {
-	body := mapping{"labels": userLabels(s.GetLabels()), "template_driver": when(s.GetTemplate(), docker.TemplateDriver)}
+	body := mapping{"labels": userLabels(s.GetLabels()), "template_driver": valueIf(s.GetTemplate(), docker.TemplateDriver)}
 	switch {
 	case s.GetDriver() != "":
 		body["driver"] = s.GetDriver()

@@ -42,7 +42,7 @@ func (e *exporter) hook(c *clusterpb.ContainerSpec) mapping {
 		"mem_limit": size(limits.GetMemoryBytes()), "mem_reservation": size(reserved.GetMemoryBytes()),
 	})
 	maps.Copy(x, mapping{
-		"name": c.GetName(), "sidecar": !isInit, "inherit": when(isInit, false), "healthcheck": encode(c.GetHealth()),
+		"name": c.GetName(), "sidecar": !isInit, "inherit": valueIf(isInit, false), "healthcheck": encode(c.GetHealth()),
 		"tty": c.GetTty(), "stdin_open": c.GetStdin(), "cpu_reservation": cores(reserved),
 	})
 	return out
@@ -108,9 +108,9 @@ func (e *exporter) references(c *clusterpb.ContainerSpec, kind clusterpb.FileKin
 			refs = append(refs, mapping{
 				"source": e.refer(sectionOf(kind), ref.GetName()),
 				"target": cmp.Or(ref.GetTarget(), ref.GetName()),
-				"uid":    when(ref.GetUid() != 0, fmt.Sprint(ref.GetUid())),
-				"gid":    when(ref.GetGid() != 0, fmt.Sprint(ref.GetGid())),
-				"mode":   when(ref.Mode != nil, fmt.Sprintf("%#o", ref.GetMode())),
+				"uid":    valueIf(ref.GetUid() != 0, fmt.Sprint(ref.GetUid())),
+				"gid":    valueIf(ref.GetGid() != 0, fmt.Sprint(ref.GetGid())),
+				"mode":   valueIf(ref.Mode != nil, fmt.Sprintf("%#o", ref.GetMode())),
 			})
 		}
 	}

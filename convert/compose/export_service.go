@@ -25,13 +25,13 @@ func (e *exporter) service(declared *clusterpb.DeclaredService) mapping {
 	out, x := e.container(main, t.GetLimits())
 	health := encode(main.GetHealth())
 	maps.Copy(x, mapping{
-		"name":              when(s.GetName() != e.prefix+key, s.GetName()),
+		"name":              valueIf(s.GetName() != e.prefix+key, s.GetName()),
 		"healthcheck":       health.cut("http", "tcp"),
 		"drain_timeout":     main.GetDrainTimeout(),
 		"priority":          s.GetPriority(),
 		"preemption_budget": s.PreemptionBudget,
 		"job":               encode(s.GetJob()),
-		"max_concurrent":    when(job.GetMaxConcurrent() != job.GetCompletions(), job.GetMaxConcurrent()),
+		"max_concurrent":    valueIf(job.GetMaxConcurrent() != job.GetCompletions(), job.GetMaxConcurrent()),
 		"autoscale":         encode(declared.GetAutoscale()),
 		"routes":            each(s.GetRoutes(), func(r *clusterpb.Route) mapping { return exportRoute(e, r) }),
 		"allow_from":        each(s.GetAllowFrom(), func(c *clusterpb.Caller) string { return e.caller(s, c) }),
@@ -68,7 +68,7 @@ func (e *exporter) deploy(s *clusterpb.ServiceSpec, x mapping) mapping {
 		return mapping{"discrete_resource_spec": mapping{"kind": r.GetKind(), "value": r.GetAmount()}}
 	})
 	return mapping{
-		"mode": when(s.GetReplicated() == nil, spec.Mode(s)), "replicas": when(!spec.IsGlobal(s), spec.Replicas(s)),
+		"mode": valueIf(s.GetReplicated() == nil, spec.Mode(s)), "replicas": valueIf(!spec.IsGlobal(s), spec.Replicas(s)),
 		"labels": userLabels(s.GetLabels()), "endpoint_mode": s.GetEndpointMode(),
 		"update_config": update, "rollback_config": rollback, "restart_policy": restart,
 		"resources": mapping{
@@ -91,7 +91,7 @@ func exportTask(t *clusterpb.TaskSpec) mapping {
 	return mapping{
 		"hostname": t.GetHostname(), "extra_hosts": hosts, "sysctls": t.GetSysctls(), "shm_size": size(t.GetShmBytes()),
 		"dns": t.GetDns().GetServers(), "dns_search": t.GetDns().GetSearch(), "dns_opt": t.GetDns().GetOptions(),
-		"pid": t.GetPid(), "ipc": t.GetIpc(), "uts": t.GetUts(), "cgroup": t.GetCgroupns(), "userns_mode": when(t.GetUserns(), "auto"),
+		"pid": t.GetPid(), "ipc": t.GetIpc(), "uts": t.GetUts(), "cgroup": t.GetCgroupns(), "userns_mode": valueIf(t.GetUserns(), "auto"),
 		"logging": mapping{"driver": t.GetLog().GetName(), "options": t.GetLog().GetOptions()},
 	}
 }
@@ -106,7 +106,7 @@ func (e *exporter) attachments(t *clusterpb.TaskSpec, service string) mapping {
 	out := make(mapping)
 	for _, a := range t.GetNetworks() {
 		aliases := a.GetAliases()
-		entry := mapping{"aliases": aliases, "use_service_name_alias": when(!slices.Contains(aliases, service), false)}
+		entry := mapping{"aliases": aliases, "use_service_name_alias": valueIf(!slices.Contains(aliases, service), false)}
 		if last := len(aliases) - 1; last >= 0 && aliases[last] == service {
 			entry["aliases"] = aliases[:last] // Load appends the service name as an alias again
 		}

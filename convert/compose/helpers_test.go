@@ -76,10 +76,10 @@ func insert(tree any, path []string, value any) any {
 	return m
 }
 
-func same(t *testing.T, what string, want, got proto.Message) {
+func same(t *testing.T, desc string, want, got proto.Message) {
 	t.Helper()
 	if !proto.Equal(want, got) {
-		t.Errorf("%s (-want +got):\n%s", what, cmp.Diff(want, got, protocmp.Transform()))
+		t.Errorf("%s (-want +got):\n%s", desc, cmp.Diff(want, got, protocmp.Transform()))
 	}
 }
 

@@ -269,21 +269,22 @@ networks: {default: {ipam: {options: {a: b}}}}`))
 	}
 }
 
-// mergePlainRows merges all rows of supported keys without a note into one row, and puts that row first.
-func mergePlainRows(rows []keys.Row) []keys.Row {
-	plain := keys.Row{Verdict: keys.Works}
-	var others []keys.Row
-	for _, row := range rows {
-		if row.Verdict == keys.Works && row.Note == "" {
-			plain.Keys = append(plain.Keys, row.Keys...)
+// documentedRows returns the rows that the reference lists. It omits the specification's keys that are supported
+// without a remark, and merges rows that differ only in their keys.
+func documentedRows(all []keys.Row) (rows []keys.Row) {
+	for _, row := range all {
+		if row.Verdict == keys.Works && row.Note == "" && !strings.Contains(strings.Join(row.Keys, " "), keys.Extension) {
+			continue
+		}
+		row.Note = strings.TrimSuffix(row.Note, "; remove it") // useful only in a message about a file
+		i := slices.IndexFunc(rows, func(r keys.Row) bool { return r.Verdict == row.Verdict && r.Except == row.Except && r.Note == row.Note })
+		if i < 0 {
+			rows = append(rows, row)
 		} else {
-			others = append(others, row)
+			rows[i].Keys = slices.Concat(rows[i].Keys, row.Keys)
 		}
 	}
-	if len(plain.Keys) == 0 {
-		return others
-	}
-	return append([]keys.Row{plain}, others...)
+	return rows
 }
 
 func TestReferenceDocMatchesKeyTable(t *testing.T) {
@@ -293,7 +294,7 @@ func TestReferenceDocMatchesKeyTable(t *testing.T) {
 	page.WriteString(prose + marker)
 	for _, section := range keys.Table() {
 		fmt.Fprintf(&page, "\n### %s\n\n| keys | status | notes |\n|---|---|---|\n", section.Title)
-		for _, row := range mergePlainRows(section.Rows) {
+		for _, row := range documentedRows(section.Rows) {
 			verdict := map[keys.Verdict]string{keys.Works: "supported", keys.Accepted: "accepted", keys.Ignored: "ignored", keys.Refused: "rejected"}[row.Verdict]
 			if row.Except != "" {
 				verdict += " unless `" + strings.ReplaceAll(row.Except, " ", "`, `") + "`"

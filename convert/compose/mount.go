@@ -64,13 +64,13 @@ func readMount(p *project, v value) *clusterpb.Mount {
 }
 
 // rejectOptions rejects options that belong to other mount types.
-func rejectOptions(mount value, what string, groups ...string) {
+func rejectOptions(mount value, mountType string, groups ...string) {
 	for _, group := range groups {
 		for _, option := range mount.Get(group).Entries() {
 			// Two options are exempt: selinux, because volume mounts also accept ":z", and create_host_path, because it
 			// matters only for a missing host path.
 			if key := option.Key(); key != "selinux" && key != "create_host_path" {
-				option.Errorf("does not apply to %s: remove it", what)
+				option.Errorf("does not apply to %s: remove it", mountType)
 			}
 		}
 	}

@@ -29,9 +29,9 @@ func setDockerOption(n *clusterpb.NetworkSpec, v value, name string, option valu
 		option.Warnf("ignored: it does not apply to the overlay driver; remove it")
 		return
 	}
-	requireDefault := func(isDefault bool, why string) {
+	requireDefault := func(isDefault bool, reason string) {
 		if !isDefault {
-			option.Errorf("not supported: %s", why)
+			option.Errorf("not supported: %s", reason)
 		}
 	}
 	switch name {

@@ -53,7 +53,7 @@ func exportRoute(e *exporter, r *clusterpb.Route) mapping {
 		source = spec.RouteSource(&clusterpb.Route{Tls: r.GetTls(), Secret: e.refer("secrets", name)})
 	}
 	return mapping{
-		"host": r.GetHost(), "path": r.GetPath(), "exact": r.GetExact(), "port": r.GetPort(), "tls": when(source != "auto", source),
-		"redirect": when(r.GetNoRedirect(), false), "sticky": r.GetSticky(), "allow": r.GetAllow(), "protocol": r.GetProtocol(), "strip_path": r.GetStripPath(),
+		"host": r.GetHost(), "path": r.GetPath(), "exact": r.GetExact(), "port": r.GetPort(), "tls": valueIf(source != "auto", source),
+		"redirect": valueIf(r.GetNoRedirect(), false), "sticky": r.GetSticky(), "allow": r.GetAllow(), "protocol": r.GetProtocol(), "strip_path": r.GetStripPath(),
 	}
 }

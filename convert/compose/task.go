@@ -79,7 +79,7 @@ func readHosts(v value, hostAccess bool) (lines []string) {
 		case name != "host.docker.internal":
 			at.Errorf("not supported: each node has a different address; use host.docker.internal")
 		case !hostAccess:
-			at.Warnf("%s is always the node; to reach its unpublished ports, a network needs host-access in its driver_opts", name)
+			at.Warnf("%s always resolves to the node; to reach the node's unpublished ports, set host-access in a network's driver_opts", name)
 		}
 	}
 	if v.IsList() {

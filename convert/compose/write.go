@@ -76,8 +76,8 @@ func each[T, U any](list []T, convert func(T) U) (items []any) {
 	return items
 }
 
-// when returns v if condition is true, and otherwise nil, which is omitted from the file.
-func when(condition bool, v any) any {
+// valueIf returns v if condition is true, and otherwise nil, which is omitted from the file.
+func valueIf(condition bool, v any) any {
 	if condition {
 		return explicit{v}
 	}
@@ -99,7 +99,7 @@ func size(bytes int64) any {
 			return fmt.Sprintf("%d%c", bytes/factor, unit)
 		}
 	}
-	return when(bytes != 0, strconv.FormatInt(bytes, 10))
+	return valueIf(bytes != 0, strconv.FormatInt(bytes, 10))
 }
 
 func cores(r *clusterpb.Resources) float64 { return float64(r.GetNanoCpus()) / 1e9 }

@@ -67,8 +67,8 @@ func (g *stateGuard) run(ctx context.Context) error {
 	store := g.member.store
 	if store == nil {
 		g.keeper.Run(ctx, g.changed, func() (keystore.Policy, bool) {
-			told, _ := g.member.gossip.last()
-			return keystore.Policy{Seal: told.GetFormat() >= format.Second}, true
+			settings, _ := g.member.gossip.last()
+			return keystore.Policy{Seal: settings.GetFormat() >= format.Second}, true
 		})
 		return nil
 	}
@@ -129,13 +129,13 @@ func (g *stateGuard) halt(ctx context.Context, finding string) {
 	if n.member.Load() != m {
 		return
 	}
-	refusal := divergence.Refusal(finding)
-	n.log.ErrorContext(ctx, "halting this manager", "err", refusal)
-	n.halted.set(refusal)
+	rejection := divergence.Refusal(finding)
+	n.log.ErrorContext(ctx, "halting this manager", "err", rejection)
+	n.halted.set(rejection)
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
 	err = errors.Join(divergence.Mark(n.cfg.StateDir, finding), m.resign(ctx),
-		m.ask(ctx, reportHalt(event.Diverged, finding)))
+		m.callManager(ctx, reportHalt(event.Diverged, finding)))
 	n.member.Store(nil)
 	if err := errors.Join(err, m.stop()); err != nil {
 		n.log.WarnContext(ctx, "error while halting", "err", err)
@@ -165,8 +165,8 @@ func (h *halted) err() error {
 	return nil
 }
 
-// refuse returns the halt reason, unless the call in ctx is needed to inspect or recover the node.
-func (h *halted) refuse(ctx context.Context) error {
+// reject returns the halt reason, unless the call in ctx is needed to inspect or recover the node.
+func (h *halted) reject(ctx context.Context) error {
 	switch method, _ := grpc.Method(ctx); method {
 	case nodepb.LocalService_GetStatus_FullMethodName, nodepb.LocalService_DescribeMachine_FullMethodName,
 		nodepb.LocalService_Unlock_FullMethodName, nodepb.LocalService_LeaveCluster_FullMethodName, nodepb.LocalService_PreviewLeave_FullMethodName,

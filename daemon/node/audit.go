@@ -20,8 +20,8 @@ func newRecorder(n *Node) *auditlog.Recorder {
 }
 
 // Refuse calls [auditlog.Recorder.Refuse] on the audit log of n.
-func Refuse(ctx context.Context, n *Node, who call.Principal, server, why string) {
-	n.audit.Refuse(ctx, who, server, why)
+func Refuse(ctx context.Context, n *Node, principal call.Principal, server, reason string) {
+	n.audit.Refuse(ctx, principal, server, reason)
 }
 
 // auditCluster implements [auditlog.Cluster] with the node's current member, if any.

@@ -22,7 +22,7 @@ func Wake(ctx context.Context, n *Node, serviceIDs []string) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, inventoryTimeout)
 	defer cancel()
-	return m.ask(ctx, func(ctx context.Context, conn *grpc.ClientConn) error {
+	return m.callManager(ctx, func(ctx context.Context, conn *grpc.ClientConn) error {
 		_, err := autoscalepb.NewAutoscaleServiceClient(conn).WakeServices(ctx, &autoscalepb.WakeServicesRequest{ServiceIds: serviceIDs})
 		return err
 	})

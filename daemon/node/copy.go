@@ -16,9 +16,9 @@ import (
 	"github.com/muster/muster/proto/event"
 )
 
-// A host with a copy of a node's state directory must not run a member. A copy of a manager would
-// vote and lead alongside the original, with an older log. Any copy that left the cluster would
-// remove the original from it. The original is the host that has the node's address.
+// A host with a copy of a node's state directory must not run a member. A copy of a manager would vote and lead
+// alongside the original, with an older log. If a copy of any node left the cluster, it would remove the original from
+// the cluster. The original is the host that has the node's address.
 
 // errCopy is the halt reason for such a host.
 var errCopy = errdefs.ErrFailedPrecondition.WithMessage(
@@ -81,12 +81,12 @@ func haltCopy(ctx context.Context, m *member) bool {
 		return false
 	}
 	_, err = n.restart(ctx, m, func(ctx context.Context) (none *member, _ error) {
-		refusal := rejectCopy(ctx, n, m.settings, m.holder.Current())
-		if refusal == nil {
+		rejection := rejectCopy(ctx, n, m.settings, m.holder.Current())
+		if rejection == nil {
 			return m.startAgain(ctx)
 		}
-		n.log.ErrorContext(ctx, "halting this node", "err", refusal)
-		n.halted.set(refusal)
+		n.log.ErrorContext(ctx, "halting this node", "err", rejection)
+		n.halted.set(rejection)
 		return none, nil
 	})
 	if err != nil {

@@ -19,7 +19,7 @@ func AskEndpoints(ctx context.Context, n *Node, do func(context.Context, dispatc
 	if err != nil {
 		return err
 	}
-	err = m.ask(ctx, func(ctx context.Context, conn *grpc.ClientConn) error {
+	err = m.callManager(ctx, func(ctx context.Context, conn *grpc.ClientConn) error {
 		return do(ctx, dispatchpb.NewEndpointServiceClient(conn))
 	})
 	switch {

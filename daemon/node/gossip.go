@@ -89,14 +89,14 @@ func (g *gossiper) view() map[string]string {
 	g.mu.Lock()
 	running := g.running
 	g.mu.Unlock()
-	said := make(map[string]string)
+	liveness := make(map[string]string)
 	if running == nil {
-		return said
+		return liveness
 	}
 	for id, m := range running.View() {
-		said[id] = m.Liveness.String()
+		liveness[id] = m.Liveness.String()
 	}
-	return said
+	return liveness
 }
 
 // probe reports the nodes whose gossip port does not respond.
@@ -137,13 +137,13 @@ func (g *gossiper) run(ctx context.Context) error {
 		if len(s.GetGossipKeys()) == 0 {
 			continue
 		}
-		began := time.Now()
+		start := time.Now()
 		g.note(nil, nil)
 		err := g.gossip(ctx, s)
 		if ctx.Err() != nil {
 			return nil //nolint:nilerr // cancellation is not an error
 		}
-		if time.Since(began) > gossipRetry {
+		if time.Since(start) > gossipRetry {
 			retry.Reset()
 		}
 		pause := retry.Next()

@@ -44,12 +44,12 @@ func (n *Node) join(ctx context.Context, r *nodepb.JoinClusterRequest) (*nodepb.
 	if err := checkPortFree(n.cfg.Network, s); err != nil {
 		return nil, err
 	}
-	credentials, answer, err := mtls.Join(ctx, remote, r.GetToken(), grpc.WithContextDialer(n.cfg.Network.Dial))
+	credentials, resp, err := mtls.Join(ctx, remote, r.GetToken(), grpc.WithContextDialer(n.cfg.Network.Dial))
 	if err != nil {
 		return nil, err
 	}
-	if err = h.MustBeApart(answer.GetSubnets()); err == nil {
-		err = n.become(ctx, s, credentials, origin{format: answer.GetFormat()})
+	if err = h.MustBeApart(resp.GetSubnets()); err == nil {
+		err = n.become(ctx, s, credentials, origin{format: resp.GetFormat()})
 	}
 	if err != nil {
 		n.undoJoin(ctx, remote, credentials)
@@ -91,7 +91,7 @@ const availabilityTimeout = 10 * time.Second
 func (n *Node) sendAvailability(ctx context.Context, a clusterpb.NodeSpec_Availability) error {
 	ctx, cancel := context.WithTimeout(ctx, availabilityTimeout)
 	defer cancel()
-	return n.member.Load().ask(ctx, func(ctx context.Context, conn *grpc.ClientConn) error {
+	return n.member.Load().callManager(ctx, func(ctx context.Context, conn *grpc.ClientConn) error {
 		_, err := memberpb.NewMemberServiceClient(conn).Introduce(ctx, &memberpb.IntroduceRequest{Availability: a})
 		return err
 	})

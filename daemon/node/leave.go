@@ -65,12 +65,12 @@ func volumeWarnings(n *Node) ([]string, error) {
 	if m == nil && n.halted.err() == nil {
 		return nil, nil
 	}
-	held, err := volumes.New(filepath.Join(n.cfg.StateDir, "volumes")).Held()
+	stored, err := volumes.New(filepath.Join(n.cfg.StateDir, "volumes")).Held()
 	if err != nil {
 		return nil, fmt.Errorf("list volumes: %w", err)
 	}
 	var names []string
-	for _, v := range held {
+	for _, v := range stored {
 		if volume.HasData(v) {
 			names = append(names, v.GetSpec().GetName())
 		}
@@ -121,7 +121,8 @@ func (n *Node) prepareLeave(ctx context.Context, m *member, force bool) error {
 		n.log.WarnContext(ctx, "cannot notify the cluster that this node is leaving", "err", err)
 		return nil
 	}
-	if err != nil && !errdefs.IsFailedPrecondition(err) { // --force is bad advice if leaving would break the quorum
+	// Do not suggest --force if leaving would break the quorum.
+	if err != nil && !errdefs.IsFailedPrecondition(err) {
 		return fmt.Errorf("%w; use --force to leave without the cluster's confirmation", err)
 	}
 	return err

@@ -78,11 +78,11 @@ func (n socket) principal(ctx context.Context) (call.Principal, error) {
 	if err != nil {
 		return p, err
 	}
-	if err := n.halted.refuse(ctx); err != nil && !mayBeStandalone(ctx) { // a restart may end in a halt
+	if err := n.halted.reject(ctx); err != nil && !mayBeStandalone(ctx) { // a restart may end in a halt
 		return p, err
 	}
-	if person, named := call.PersonOf(ctx); named {
-		return person, nil
+	if user, named := call.PersonOf(ctx); named {
+		return user, nil
 	}
 	if m != nil {
 		id := m.identity()
@@ -108,6 +108,20 @@ func (n socket) toCluster(srv any, stream grpc.ServerStream) error {
 	return handler(srv, stream)
 }
 
+// LeaderReads returns a function that connects one request from within the daemon to the manager's read handlers,
+// without the two gRPC hops of the socket. It yields nil unless the node is the leader and ctx has root's permissions.
+// Users need the socket, which audits their denials.
+func LeaderReads(n *Node) func(context.Context) grpc.ClientConnInterface {
+	return func(ctx context.Context) grpc.ClientConnInterface {
+		m := n.member.Load()
+		if m == nil || m.manager == nil || n.halted.err() != nil || call.ActsAsPerson(ctx) {
+			return nil
+		}
+		id := m.identity()
+		return m.manager.Reads(ctx, call.Principal{Kind: call.Local, NodeID: id.NodeID, ClusterID: id.ClusterID})
+	}
+}
+
 func formatAddrs(addrs []string) string {
 	if len(addrs) == 0 {
 		return "none known"
@@ -128,9 +142,9 @@ func (l *Local) GetStatus(ctx context.Context, _ *nodepb.GetStatusRequest) (*nod
 		Version: l.Node.cfg.Version,
 	}
 	m, err := l.Node.member.Await(ctx)
-	if why := l.Node.halted.err(); why != nil {
-		resp.State, resp.Err = nodepb.GetStatusResponse_STATE_ERROR, why.Error()
-		if call.IsLocked(why) {
+	if haltErr := l.Node.halted.err(); haltErr != nil {
+		resp.State, resp.Err = nodepb.GetStatusResponse_STATE_ERROR, haltErr.Error()
+		if call.IsLocked(haltErr) {
 			resp.State = nodepb.GetStatusResponse_STATE_LOCKED
 		}
 		return resp, nil
@@ -143,7 +157,7 @@ func (l *Local) GetStatus(ctx context.Context, _ *nodepb.GetStatusRequest) (*nod
 	resp.NodeId, resp.ClusterId, resp.Role = id.NodeID, id.ClusterID, m.role()
 	resp.NodeAddr = m.settings.Advertise.Addr().String()
 	resp.Managers, resp.DataPathEncrypted = m.managers(), m.gossip.encrypted()
-	if err := cmp.Or(m.trouble(), m.worker.Refusal()); err != nil {
+	if err := cmp.Or(m.condition(), m.worker.Refusal()); err != nil {
 		resp.State, resp.Err = nodepb.GetStatusResponse_STATE_ERROR, err.Error()
 	}
 	return resp, nil
@@ -173,7 +187,7 @@ func (l *Local) LeaveCluster(ctx context.Context, r *nodepb.LeaveClusterRequest)
 // receive a warning here. If the registry lookup fails, ResolveImage therefore returns an error instead of
 // a fallback result. After an error, those clients send the tag without a digest.
 func (l *Local) ResolveImage(ctx context.Context, r *nodepb.ResolveImageRequest) (*nodepb.ResolveImageResponse, error) {
-	known := state.NewState() // with an empty state, only the registry is used
+	known := state.NewState() // with an empty state, only the registry resolves the tag
 	if store := l.Node.Store(); store != nil {
 		known = store.State()
 	}

@@ -72,13 +72,13 @@ type member struct {
 
 	cancel   context.CancelFunc
 	stopping <-chan struct{} // closed by cancel
-	ended    chan error
+	done     chan error
 }
 
 // startMember starts this node as a member. If f is not nil, startMember bootstraps a new cluster, and the node is the
 // leader on return. ctx applies only to startup: the member runs until stop is called.
 func (n *Node) startMember(ctx context.Context, s address.Settings, credentials *mtls.Credentials, f *founding.Founding) (*member, error) {
-	m := &member{node: n, log: n.log, settings: s, holder: &mtls.Holder{}, renew: wait.NewSignal(), ended: make(chan error, 1)}
+	m := &member{node: n, log: n.log, settings: s, holder: &mtls.Holder{}, renew: wait.NewSignal(), done: make(chan error, 1)}
 	m.holder.Set(credentials)
 	m.wanted = mtls.NewWanted()
 	m.connect = connect.Connector{Dial: n.cfg.Network.Dial, Credentials: m.holder.Current, Renewed: m.holder.Renewed}
@@ -98,7 +98,7 @@ func (n *Node) startMember(ctx context.Context, s address.Settings, credentials 
 	m.cancel, m.stopping = cancel, runCtx.Done()
 	go func() {
 		err := run(runCtx)
-		m.ended <- err
+		m.done <- err
 		if runCtx.Err() == nil { // unexpected exit
 			n.failed <- fmt.Errorf("this node can no longer be a member: %w", err)
 		}
@@ -117,7 +117,7 @@ func (m *member) assemble(ctx context.Context) (run func(context.Context) error,
 	if m.survivor, err = newSurvivor(m); err != nil {
 		return nil, err
 	}
-	m.events, m.records = notes.New(m.ask, m.log.With("part", "events")), notes.New(m.ask, m.log.With("part", "audit"))
+	m.events, m.records = notes.New(m.callManager, m.log.With("part", "events")), notes.New(m.callManager, m.log.With("part", "audit"))
 	if m.machine, err = m.node.cfg.Machine(func(index uint64) { m.worker.Applied(index) }, func(index uint64) { m.worker.Named(index) }); err != nil {
 		return nil, err
 	}
@@ -209,15 +209,15 @@ func (m *member) run(ctx context.Context) error {
 	base, _ := errgroup.WithContext(inner)
 	g, gctx := errgroup.WithContext(ctx)
 	// Register these before the listener runs, because it reads the registrations.
-	calls, server := m.listener.For(listen.ProtocolGRPC), controlPort{m}.server(nodeLimits())        //nolint:contextcheck // each call has its own context
-	asked, strangers := m.listener.ForStrangers(), controlPort{m}.server(unauthenticatedLimits())    //nolint:contextcheck // each call has its own context
-	known, users := m.listener.ForUsers(controlPort{m}.users()), controlPort{m}.server(userLimits()) //nolint:contextcheck // each call has its own context
+	calls, server := m.listener.For(listen.ProtocolGRPC), controlPort{m}.server(nodeLimits())             //nolint:contextcheck // each call has its own context
+	anonListener, anonServer := m.listener.ForStrangers(), controlPort{m}.server(unauthenticatedLimits()) //nolint:contextcheck // each call has its own context
+	known, users := m.listener.ForUsers(controlPort{m}.users()), controlPort{m}.server(userLimits())      //nolint:contextcheck // each call has its own context
 	base.Go(func() error { return m.listener.Run(inner) })
 	if m.manager != nil {
 		base.Go(func() error { return m.listener.Watch(inner, controlPort{m}.checkPeer) })
 	}
 	base.Go(func() error { return listen.Serve(inner, server, calls) })
-	base.Go(func() error { return listen.Serve(inner, strangers, asked) })
+	base.Go(func() error { return listen.Serve(inner, anonServer, anonListener) })
 	base.Go(func() error { return listen.Serve(inner, users, known) })
 	g.Go(func() error { return m.targets.Run(gctx) })
 	g.Go(func() error { return m.inside.Run(gctx) })
@@ -254,7 +254,7 @@ func (m *member) run(ctx context.Context) error {
 // stop stops all components and waits for them. Containers keep running.
 func (m *member) stop() error {
 	m.cancel()
-	return <-m.ended
+	return <-m.done
 }
 
 // bootstrap initializes the empty store with the new cluster.
@@ -312,9 +312,9 @@ func (m *member) awaitRegistration(ctx context.Context) error {
 // routingTimeout limits the wait for a new member to start routing.
 const routingTimeout = 5 * time.Second
 
-// awaitRouting waits until this node has registered with a manager and applied its routes. A
-// script's next command then finds the node ready, with its images reported and the cluster's ports
-// published. A node that times out is still a member.
+// awaitRouting waits until this node has registered with a manager and applied its routes. A script's next command then
+// finds the node ready, with its images reported and the cluster's ports published. If the wait times out, the node is
+// still a member.
 func (m *member) awaitRouting(ctx context.Context) {
 	select {
 	case <-m.worker.Routing():
@@ -327,16 +327,16 @@ func (m *member) identity() mtls.Identity { return m.holder.Current().Identity }
 
 func (m *member) isManager() bool { return m.identity().Role == clusterpb.NodeRole_NODE_ROLE_MANAGER }
 
-// trouble returns the condition that keeps this node from working, or nil.
-func (m *member) trouble() error { return m.holder.Current().Check(time.Now()) }
+// condition returns the condition that keeps this node from working, or nil.
+func (m *member) condition() error { return m.holder.Current().Check(time.Now()) }
 
 // metricsSource returns the source of /metrics for a member's components.
 func metricsSource(m *member) metrics.Member {
 	e := metrics.Member{Name: m.node.cfg.Name, Version: m.node.cfg.Version, Credentials: m.holder.Current}
 	e.Figures = func() metrics.Figures {
-		troubles, warnings := m.machine.Troubles.Now()
+		conditions, warnings := m.machine.Troubles.Now()
 		f := metrics.Figures{
-			Troubles: len(troubles), Warnings: len(warnings) + len(m.gossip.warnings()), Unrecorded: m.worker.Unrecorded(),
+			Troubles: len(conditions), Warnings: len(warnings) + len(m.gossip.warnings()), Unrecorded: m.worker.Unrecorded(),
 			MeshIndex: m.machine.Plane.Index(), MeshRepairs: m.machine.Plane.Repairs(), MeshSyncs: m.machine.MeshSyncs(),
 			DNS: m.machine.DNSStats(), Tasks: m.stats.Running(),
 		}

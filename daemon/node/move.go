@@ -166,7 +166,7 @@ func canAnnounce(ctx context.Context, m *member) bool {
 	}
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	return m.ask(ctx, func(ctx context.Context, conn *grpc.ClientConn) error {
+	return m.callManager(ctx, func(ctx context.Context, conn *grpc.ClientConn) error {
 		_, err := controlpb.NewClusterServiceClient(conn).GetCluster(ctx, &controlpb.GetClusterRequest{})
 		return err
 	}) == nil

@@ -35,13 +35,13 @@ func (m controlPort) effectiveRole(nodeID string, kind call.Callers) (call.Calle
 	if m.manager != nil {
 		may, err := m.manager.Standing(nodeID, kind)
 		if may == call.Worker {
-			// Treat every worker as a reader, because this manager's state may be stale. That is safe: every
-			// method for readers is forwarded to the leader, which checks the grant itself.
+			// Treat every worker as if it had been granted read access, because this manager's state may be stale. That
+			// is safe: every method for readers is forwarded to the leader, which checks the grant itself.
 			may |= call.Reader
 		}
 		return may, err
 	}
-	if told, _ := m.gossip.last(); slices.Contains(told.GetRemovedNodes(), nodeID) {
+	if settings, _ := m.gossip.last(); slices.Contains(settings.GetRemovedNodes(), nodeID) {
 		return kind, call.ErrRemoved(nodeID)
 	}
 	return kind, nil
@@ -60,7 +60,7 @@ func (m controlPort) recoveryPeerRole(nodeID string, kind call.Callers) (call.Ca
 // permissive function that any method uses.
 func (m controlPort) roleFuncFor(protocol string) mtls.Standing {
 	if protocol == listen.ProtocolRaft && m.manager != nil {
-		return m.roles.raftStanding
+		return m.roles.raftRole
 	}
 	return m.recoveryPeerRole
 }
@@ -84,8 +84,8 @@ func (m controlPort) checkPeer(cs tls.ConnectionState) error {
 	if credentialID, ok := mtls.UserKey(cs); ok {
 		return m.users().Valid(credentialID)
 	}
-	// Only a raft connection is closed after the peer's root CA is replaced. A gRPC connection may finish its
-	// in-flight calls, because each new call is checked and rejected. Raft has no such check.
+	// After the peer's root CA is replaced, close only raft connections. A gRPC connection may finish its in-flight
+	// calls, because each new call on it is checked and rejected. Raft has no such check.
 	if cs.NegotiatedProtocol == listen.ProtocolRaft {
 		if err := m.holder.Current().CheckRoot(cs.PeerCertificates); err != nil {
 			return err

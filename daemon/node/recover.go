@@ -28,6 +28,7 @@ import (
 	"github.com/muster/muster/raftstore"
 	"github.com/muster/muster/raftstore/backup"
 	"github.com/muster/muster/raftstore/state"
+	"github.com/muster/muster/worker/volumes"
 )
 
 // recoverer implements RecoveryService. See manager/recovery/DESIGN.md.
@@ -168,7 +169,7 @@ type recoveryOptions interface {
 
 // preview plans a recovery. If the plan is rejected, preview returns an error, unless the request is a dry run or is
 // forced.
-func (r recoverer) preview(ctx context.Context, st *state.State, c recovery.Case, dial recovery.Dial, how recoveryOptions) (recovery.Plan, error) {
+func (r recoverer) preview(ctx context.Context, st *state.State, c recovery.Case, dial recovery.Dial, opts recoveryOptions) (recovery.Plan, error) {
 	if ctx.Err() != nil {
 		// The survey was cut short, so nodes that did not respond to it may still be up.
 		return recovery.Plan{}, context.Cause(ctx)
@@ -177,7 +178,7 @@ func (r recoverer) preview(ctx context.Context, st *state.State, c recovery.Case
 	if err != nil {
 		return recovery.Plan{}, err
 	}
-	if err := recovery.Refusal(plan.Preview); err != nil && !how.GetDryRun() && !how.GetForce() {
+	if err := recovery.Refusal(plan.Preview); err != nil && !opts.GetDryRun() && !opts.GetForce() {
 		return *plan, err
 	}
 	if plan.Longest != nil {
@@ -204,8 +205,7 @@ func awaitRecovered(ctx context.Context, m *member) error {
 // without them.
 const routesGrace = 500 * time.Millisecond
 
-// awaitRestored is like [member.awaitRouting], for a node that the state has never recorded as
-// connected.
+// awaitRestored is like [member.awaitRouting], but first waits until the restored state shows this node as connected.
 func awaitRestored(ctx context.Context, m *member) {
 	ctx, cancel := context.WithTimeout(ctx, routingTimeout)
 	defer cancel()
@@ -301,6 +301,9 @@ func (r recoverer) restore(ctx context.Context, head *state.State, archive io.Re
 	}
 	c := recoveryCase(id.New(), s)
 	c.Availability, c.Isolated = opts.GetAvailability(), opts.GetIsolated()
+	if c.Volumes, err = volumes.New(volumes.Dir(n.cfg.StateDir)).Held(); err != nil {
+		n.log.WarnContext(ctx, "cannot list this host's volumes for the preview", "err", err)
+	}
 	credentials, err := ca.AuthorityOf(head.Cluster(), head.Secrets()).Via(ca.Client{Dial: n.cfg.Network.Dial}).Issue(ctx, c.Self, role.Manager)
 	if err != nil {
 		return nil, fmt.Errorf("issue this node's certificate from the root CA in the backup: %w", err)

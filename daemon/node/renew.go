@@ -31,7 +31,7 @@ func (m *member) renewer() *mtls.Renewer {
 // invalid. Such a node checks whether clock skew is the cause and, if it is a manager, reissues its
 // own certificate.
 func (m *member) requestCertificate(ctx context.Context, csr []byte) (resp *capb.IssueNodeCertificateResponse, err error) {
-	if m.trouble() != nil {
+	if m.condition() != nil {
 		skew := mtls.CheckClock(ctx, m.otherManagers(), grpc.WithContextDialer(m.connect.Dial))
 		if m.manager == nil {
 			return nil, cmp.Or(skew, errors.New("managers accept only a valid certificate"))
@@ -43,7 +43,7 @@ func (m *member) requestCertificate(ctx context.Context, csr []byte) (resp *capb
 		}
 		return m.manager.Reissue(ctx, csr)
 	}
-	err = m.ask(ctx, func(ctx context.Context, conn *grpc.ClientConn) error {
+	err = m.callManager(ctx, func(ctx context.Context, conn *grpc.ClientConn) error {
 		resp, err = capb.NewCAServiceClient(conn).IssueNodeCertificate(ctx, &capb.IssueNodeCertificateRequest{CsrPem: csr})
 		return err
 	})

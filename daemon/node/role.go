@@ -22,11 +22,11 @@ const roleRetryMin, roleRetryMax = time.Second, 30 * time.Second
 // session may be stale, so it only triggers a certificate request. The issued certificate
 // determines the role. See manager/membership/DESIGN.md.
 type roleFollower struct {
-	member  *member
-	changed wait.Signal // signaled when the told field changes
-	told    atomic.Pointer[dispatchpb.Settings]
-	// refusal is the error from the last vote request.
-	refusal atomic.Pointer[string]
+	member   *member
+	changed  wait.Signal // signaled when the settings field changes
+	settings atomic.Pointer[dispatchpb.Settings]
+	// voteErr is the error from the last vote request.
+	voteErr atomic.Pointer[string]
 }
 
 func newRoleFollower(m *member) *roleFollower {
@@ -35,7 +35,7 @@ func newRoleFollower(m *member) *roleFollower {
 
 // update stores the settings sent by the managers. It does not block.
 func (f *roleFollower) update(s *dispatchpb.Settings) {
-	old := f.told.Swap(s)
+	old := f.settings.Swap(s)
 	if !slices.Equal(old.GetManagerIds(), s.GetManagerIds()) || !slices.Equal(old.GetVoterIds(), s.GetVoterIds()) {
 		f.changed.Notify()
 	}
@@ -50,7 +50,7 @@ func (f *roleFollower) run(ctx context.Context) error {
 	retry := wait.Jittered(roleRetryMin, roleRetryMax)
 	for ctx.Err() == nil {
 		var again <-chan time.Time
-		if f.ask(ctx) {
+		if f.requestMissing(ctx) {
 			again = time.After(retry.Next())
 		}
 		select {
@@ -63,20 +63,20 @@ func (f *roleFollower) run(ctx context.Context) error {
 	return nil
 }
 
-// ask requests the member's missing certificate or vote, and reports whether either was missing.
-func (f *roleFollower) ask(ctx context.Context) bool {
-	m, told := f.member, f.told.Load()
-	self, known := m.identity().NodeID, len(told.GetManagerIds()) > 0
+// requestMissing requests the member's missing certificate or vote, and reports whether either was missing.
+func (f *roleFollower) requestMissing(ctx context.Context) bool {
+	m, settings := f.member, f.settings.Load()
+	self, known := m.identity().NodeID, len(settings.GetManagerIds()) > 0
 	switch {
-	case known && slices.Contains(told.GetManagerIds(), self) != m.isManager():
+	case known && slices.Contains(settings.GetManagerIds(), self) != m.isManager():
 		m.renew.Notify()
-	case m.store != nil && m.isManager() && (len(m.store.Members()) == 0 || known && !slices.Contains(told.GetVoterIds(), self)):
+	case m.store != nil && m.isManager() && (len(m.store.Members()) == 0 || known && !slices.Contains(settings.GetVoterIds(), self)):
 		if err := m.requestVoterRole(ctx, m.otherManagers); err != nil && ctx.Err() == nil {
 			m.log.WarnContext(ctx, "this manager is not a voter yet: will retry", "err", err)
-			f.refusal.Store(new(err.Error()))
+			f.voteErr.Store(new(err.Error()))
 		}
 	default:
-		f.refusal.Store(nil)
+		f.voteErr.Store(nil)
 		return false
 	}
 	return true
@@ -84,17 +84,17 @@ func (f *roleFollower) ask(ctx context.Context) bool {
 
 // warnings returns the reason why this manager has no vote, if any.
 func (f *roleFollower) warnings() []string {
-	if refusal := f.refusal.Load(); refusal != nil {
-		return []string{*refusal}
+	if voteErr := f.voteErr.Load(); voteErr != nil {
+		return []string{*voteErr}
 	}
 	return nil
 }
 
-// raftStanding is like the manager's RaftStanding, but a nonvoting member accepts raft traffic only from
+// raftRole is like the manager's RaftStanding, but a nonvoting member accepts raft traffic only from
 // current managers. Such a member has an empty log, so it would otherwise vote for a former manager that
-// still lists this node as a voter. raftStanding also rejects managers from before a recovery.
-func (f *roleFollower) raftStanding(nodeID string, kind call.Callers) (call.Callers, error) {
-	store, managers := f.member.store, f.told.Load().GetManagerIds()
+// still lists this node as a voter. raftRole also rejects managers from before a recovery.
+func (f *roleFollower) raftRole(nodeID string, kind call.Callers) (call.Callers, error) {
+	store, managers := f.member.store, f.settings.Load().GetManagerIds()
 	votes := slices.ContainsFunc(store.Members(), func(m raftstore.Member) bool { return m.Voter && m.ID == store.ID() })
 	if !votes && len(managers) > 0 && !slices.Contains(managers, nodeID) || !f.member.survivor.acceptsRaft(nodeID) {
 		return call.Worker, nil

@@ -67,8 +67,8 @@ func (s *survivor) stop() {
 
 // epoch returns the epoch of the latest recovery known to this node from any source.
 func (s *survivor) epoch() uint64 {
-	told, _ := s.member.gossip.last()
-	epoch := max(s.notice.Load().Epoch, told.GetEpoch())
+	settings, _ := s.member.gossip.last()
+	epoch := max(s.notice.Load().Epoch, settings.GetEpoch())
 	if store := s.member.store; store != nil {
 		epoch = max(epoch, store.State().Cluster().GetRecovery().GetEpoch())
 	}
@@ -84,7 +84,7 @@ func (s *survivor) recovery() (epoch uint64, managers []string) {
 // still lead or vote with a log from before the last recovery.
 func (s *survivor) acceptsRaft(nodeID string) bool {
 	store, epoch := s.member.store, s.epoch()
-	if told, _ := s.member.gossip.last(); epoch == 0 || told.GetEpoch() == epoch && slices.Contains(told.GetManagerIds(), nodeID) {
+	if settings, _ := s.member.gossip.last(); epoch == 0 || settings.GetEpoch() == epoch && slices.Contains(settings.GetManagerIds(), nodeID) {
 		return true
 	}
 	if index, _ := raftstore.LastEntry(store); index < epoch { // our member list predates the recovery
@@ -108,12 +108,12 @@ func (s *survivor) progress() *recoverypb.ProbeResponse {
 // Probe implements SurvivorService.
 func (s *survivor) Probe(_ context.Context, req *recoverypb.ProbeRequest) (*recoverypb.ProbeResponse, error) {
 	m, r := s.member, s.progress()
-	told, _ := m.gossip.last()
-	r.RemovedNodes, r.Tasks = told.GetRemovedNodes(), make(map[string]string)
+	settings, _ := m.gossip.last()
+	r.RemovedNodes, r.Tasks = settings.GetRemovedNodes(), make(map[string]string)
 	for _, p := range m.worker.Peers() {
 		if p.GetIndex() > req.GetLastNodeIndex() {
 			r.NewerNodes = append(r.NewerNodes, &clusterpb.FormerNode{
-				Id: p.GetId(), Hostname: p.GetHostname(), Addr: p.GetControlAddr(), Manager: slices.Contains(told.GetManagerIds(), p.GetId()),
+				Id: p.GetId(), Hostname: p.GetHostname(), Addr: p.GetControlAddr(), Manager: slices.Contains(settings.GetManagerIds(), p.GetId()),
 			})
 		}
 	}
@@ -156,7 +156,7 @@ func (s *survivor) Announce(ctx context.Context, req *recoverypb.AnnounceRequest
 		return nil, err
 	}
 	m.log.InfoContext(ctx, "the cluster was recovered", "at", notice.At, "epoch", notice.Epoch, "managers", notice.Managers)
-	if told, _ := m.gossip.last(); told.GetEpoch() < notice.Epoch {
+	if settings, _ := m.gossip.last(); settings.GetEpoch() < notice.Epoch {
 		s.announced.Notify()
 	}
 	if notice.Outdated || notice.Removed {

@@ -48,9 +48,9 @@ func registerTargets(s grpc.ServiceRegistrar, m *member) {
 func route(m *member, kind error) grpc.StreamHandler {
 	relay := forward.Relay{Self: m.identity().NodeID, Inside: m.targets.Conn, Select: selectServer(m), Dial: m.connect.Relaying}
 	if m.manager == nil {
-		refusal := func() error { return call.ErrOnWorker(formatAddrs(m.managers()), kind) }
-		relay.Find = func(string) (*clusterpb.Node, error) { return nil, refusal() }
-		return relay.Handler(func(any, grpc.ServerStream) error { return refusal() })
+		errOnWorker := func() error { return call.ErrOnWorker(formatAddrs(m.managers()), kind) }
+		relay.Find = func(string) (*clusterpb.Node, error) { return nil, errOnWorker() }
+		return relay.Handler(func(any, grpc.ServerStream) error { return errOnWorker() })
 	}
 	relay.Find = func(nodeID string) (*clusterpb.Node, error) {
 		if n, ok := m.store.State().Node(nodeID); ok {
@@ -95,9 +95,9 @@ func containerServer(m *member) *containers.Server {
 func registerWhy(s grpc.ServiceRegistrar, m *member, nodes why.Nodes) {
 	whypb.RegisterExamineServiceServer(s, nodes.Local)
 	if m.store != nil {
-		asker := &why.Manager{Store: m.store, Nodes: nodes}
-		whypb.RegisterWhyServiceServer(s, asker)
-		quorumpb.RegisterHealthServiceServer(s, &health.Server{Survey: asker.Survey})
+		diagnoser := &why.Manager{Store: m.store, Nodes: nodes}
+		whypb.RegisterWhyServiceServer(s, diagnoser)
+		quorumpb.RegisterHealthServiceServer(s, &health.Server{Survey: diagnoser.Survey})
 	} else {
 		whypb.RegisterWhyServiceServer(s, &why.Worker{Name: m.node.cfg.Name, Nodes: nodes, Managers: m.managers})
 		quorumpb.RegisterHealthServiceServer(s, &health.Worker{Managers: m.managers})

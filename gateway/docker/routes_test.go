@@ -82,32 +82,28 @@ func TestEveryOperationHasARoute(t *testing.T) {
 		}
 		routes[r.Pattern] = r
 	}
-	var served, rejected groupedTable
+	var rejected groupedTable
 	for _, pattern := range operations(t) {
 		switch r, ok := routes[pattern]; {
 		case !ok:
 			t.Errorf("%s has no route: serve it, or reject it with rest.Refuse", pattern)
-		case r.Handle != nil:
-			served.add(strings.Split(pattern, "/")[1], pattern)
-		default:
+		case r.Handle == nil:
 			rejected.add(r.Refusal, pattern)
 		}
 		delete(routes, pattern)
 	}
 	for _, pattern := range []string{"POST /build/cancel", "POST /grpc"} { // Docker serves these without documenting them
-		served.add(strings.Split(pattern, "/")[1], routes[pattern].Pattern)
+		if routes[pattern].Handle == nil {
+			t.Errorf("%s is not served", pattern)
+		}
 		delete(routes, pattern)
 	}
 	for pattern := range routes {
 		t.Errorf("%s is not in swagger.yaml", pattern)
 	}
-	const (
-		page         = "../../docs/reference/engine-api.md"
-		head         = "| resource | supported operations |\n|---|---|\n"
-		rejectedHead = "\n| reason | operations that return 501 |\n|---|---|\n"
-	)
+	const page, head = "../../docs/reference/engine-api.md", "| reason | operations that return 501 |\n|---|---|\n"
 	prose, _, _ := strings.Cut(read(t, page), head)
-	goldentest.Compare(t, "../"+page, prose+head+served.rows()+rejectedHead+rejected.rows())
+	goldentest.Compare(t, "../"+page, prose+head+rejected.rows())
 }
 
 // submatches returns the matches of a regular expression in the files that match a glob pattern.

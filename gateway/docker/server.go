@@ -13,6 +13,7 @@ import (
 
 	"github.com/muster/muster/client"
 	"github.com/muster/muster/gateway/docker/rest"
+	"github.com/muster/muster/gateway/docker/services"
 	"github.com/muster/muster/internal/quota"
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
@@ -29,6 +30,8 @@ const (
 type Server struct {
 	// Dial connects to the daemon's own socket.
 	Dial func(ctx context.Context) (net.Conn, error)
+	// LeaderReads speeds up lists on the leader. It may be nil.
+	LeaderReads services.LeaderReads
 	// Socket must be accessible only to root.
 	Socket net.Listener
 	// Remote is the listener that is served with TLS. If it is nil, only Socket is served.
@@ -43,7 +46,7 @@ func (s Server) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	handler := rest.Handler{Routes: Routes(conn), Log: s.Log}
+	handler := rest.Handler{Routes: routesWith(conn, services.RoutesWith(conn, s.LeaderReads)), Log: s.Log}
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return s.serve(ctx, quota.Listener(s.Socket, maxConnections, maxConnections), handler) })
 	if s.Remote != nil {

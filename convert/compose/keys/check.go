@@ -92,8 +92,8 @@ func (n *node) hint(unknown string) string {
 	if parents := matching(func(key string) bool { return n.children[key].children[unknown] != nil }); len(parents) > 0 {
 		return "did you mean to put it under " + strings.Join(parents, " or ") + "?"
 	}
-	if near := matching(func(key string) bool { return isTypoOf(unknown, key) }); len(near) > 0 {
-		known = near
+	if suggestions := matching(func(key string) bool { return isTypoOf(unknown, key) }); len(suggestions) > 0 {
+		known = suggestions
 	} else if similar := matching(func(key string) bool { return len(unknown) >= alike && strings.HasPrefix(key, unknown[:alike]) }); len(similar) > 0 {
 		known = similar
 	} else if len(known) > few {

@@ -44,15 +44,17 @@ type Section struct {
 
 func works(keys, note string) Row { return Row{expand(keys), Works, "", note} }
 
-func accepted(keys, why string) Row { return Row{expand(keys), Accepted, "", why} }
+func accepted(keys, reason string) Row { return Row{expand(keys), Accepted, "", reason} }
 
-func ignored(keys, why string) Row { return ignoredExcept(keys, "", why) }
+func ignored(keys, reason string) Row { return ignoredExcept(keys, "", reason) }
 
-func ignoredExcept(keys, values, why string) Row { return Row{expand(keys), Ignored, values, why} }
+func ignoredExcept(keys, values, reason string) Row {
+	return Row{expand(keys), Ignored, values, reason}
+}
 
-func rejected(keys, why string) Row { return rejectedExcept(keys, "", why) }
+func rejected(keys, reason string) Row { return rejectedExcept(keys, "", reason) }
 
-func rejectedExcept(keys, value, why string) Row { return Row{expand(keys), Refused, value, why} }
+func rejectedExcept(keys, value, reason string) Row { return Row{expand(keys), Refused, value, reason} }
 
 // expand splits a list of keys at spaces and expands braces as a shell does.
 func expand(patterns string) (keys []string) {

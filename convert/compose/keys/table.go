@@ -39,20 +39,20 @@ func topLevel() []Row {
 func containers() []Row {
 	return []Row{
 		works("image command entrypoint working_dir user group_add init read_only stop_signal stop_grace_period", ""),
-		works("environment env_file.[].{path,required,format}", "a variable with no value in the file or the client's environment is omitted"),
+		works("environment env_file.[].{path,required,format}", "a variable without a value is read from the client's environment, or omitted if unset there"),
 		works("labels label_file", "container labels; deploy.labels sets service labels"),
 		works("{secrets,configs}.[].{source,target,uid,gid,mode}", ""),
-		works("cap_add cap_drop privileged security_opt ulimits.*.{soft,hard} oom_score_adj", "same as the service create flags"),
+		works("cap_add cap_drop privileged security_opt ulimits.*.{soft,hard} oom_score_adj", "same as the flags"),
 		works("devices.[].{source,target,permissions} device_cgroup_rules", "paths or CDI device names"),
-		works("gpus.[].{count,device_ids,driver,capabilities}", "same as --gpus"),
-		works("cpus mem_limit mem_reservation pids_limit", "must match deploy.resources"),
-		works("cpu_quota cpu_period", "their ratio is the same as cpus"),
+		works("gpus.[].{count,device_ids,driver,capabilities}", "same as the flags"),
+		works("cpus mem_limit mem_reservation pids_limit", "if deploy.resources also sets the value, both must match"),
+		works("cpu_quota cpu_period", "quota divided by period sets the CPU limit, like cpus"),
 		works("cpu_shares cpuset mem_swappiness oom_kill_disable", ""),
 		works("memswap_limit", "memory plus swap; the default is no swap"),
 		works("blkio_config.weight blkio_config.device_{read,write}_{bps,iops}.[].{path,rate}", ""),
 		works("x-muster.healthcheck.{http,tcp}", "same as --health-http and --health-tcp"),
 		works("x-muster.readiness.{test,http,tcp,"+checkTimes+"}", "a failing check stops traffic but does not restart the task"),
-		works("x-muster.cpuset_mems", "same as --cpuset-mems"),
+		works("x-muster.cpuset_mems", "same as the flags"),
 		works("x-muster.seccomp", "an inline JSON profile"),
 		ignored("annotations", "muster does not use OCI annotations; use labels"),
 		ignored("blkio_config.weight_device", "one weight applies to all devices; use blkio_config.weight"),
@@ -78,7 +78,7 @@ func mounts() []Row {
 	return []Row{
 		works("volumes.[].{type,source,target,read_only}", "all types except npipe"),
 		works("volumes.[].bind.{propagation,recursive}", ""),
-		works("volumes.[].bind.create_host_path", "defaults to false, as in Swarm; with --bind host, the short syntax implies true"),
+		works("volumes.[].bind.create_host_path", "defaults to false, as in Swarm; with --bind host, it is true for binds in the short syntax"),
 		works("volumes.[].volume.{labels,nocopy,subpath} volumes.[].tmpfs.{size,mode} volumes.[].image.subpath", ""),
 		works("volumes.[].x-muster.driver_opts", "options for a volume that the file does not declare"),
 		works("tmpfs", "options as in docker run --tmpfs; the defaults are noexec, nosuid and nodev"),
@@ -92,26 +92,26 @@ func mounts() []Row {
 func workloads() []Row {
 	return []Row{
 		works("profiles", "selected by --profile or COMPOSE_PROFILES"),
-		works("build", "built only with --build; the image is STACK-SERVICE by default"),
-		works("depends_on.*.{condition,required}", "delays each replica's first task and updates, but not restarts"),
+		works("build", "runs only with --build; the default image name is STACK-SERVICE"),
+		works("depends_on.*.{condition,required}", "the first start and updates wait for the dependency; restarts do not"),
 		works("healthcheck.{test,disable,"+checkTimes+"}", "an unhealthy task is replaced"),
 		works("hostname dns dns_opt dns_search sysctls shm_size tty stdin_open", ""),
 		works("extra_hosts", "host-gateway is valid only for host.docker.internal"),
-		works("logging.{driver,options}", "same as --log-driver and --log-opt; any other driver is ignored with a warning"),
-		works("network_mode", "host or none; bridge and default join no stack network"),
-		works("pid ipc uts cgroup", "host or private; ipc also accepts none, and shareable as private"),
+		works("logging.{driver,options}", "same as --log-driver and --log-opt; an unsupported driver is ignored with a warning"),
+		works("network_mode", "host, none, bridge or default; with the last two, the task joins no stack network"),
+		works("pid ipc uts cgroup", "host or private; ipc also accepts none, and treats shareable as private"),
 		works("userns_mode", "host or auto"),
 		works("platform", "restricts placement; there is no emulation"),
 		works("networks.*.{aliases,use_service_name_alias}", ""),
 		works("networks.*.{ipv4_address,ipv6_address}", "the service's virtual IP"),
-		works("ports.[].{target,published,protocol,mode,host_ip}", "all ports of a published range are published"),
+		works("ports.[].{target,published,protocol,mode,host_ip}", "if published is a range, all its ports are opened"),
 		works("ports.[].x-muster.allow", "CIDR ranges of allowed clients"),
-		works("x-muster.routes.[].{host,path,exact,port,tls,redirect,sticky,allow,protocol,strip_path}", "same as --route; tls may be the key of a secret"),
+		works("x-muster.routes.[].{host,path,exact,port,tls,redirect,sticky,allow,protocol,strip_path}", "same as --route; tls may name one of the file's secrets"),
 		works("x-muster.name", "replaces the name STACK_SERVICE"),
-		works("x-muster.{allow_from,depends_on}", "lists of flag values; they may refer to objects outside the stack"),
+		works("x-muster.{allow_from,depends_on}", "lists in the syntax of the flags; entries may refer to objects outside the stack"),
 		works("x-muster.{priority,preemption_budget,drain_timeout} x-muster.placement.{tolerations,affinities}", "same as the flags"),
-		works("x-muster.restart_policy.max_delay", "same as --restart-max-delay"),
-		works("x-muster.job.{schedule,time_zone,overlap,missed,run_timeout,history,ttl} x-muster.max_concurrent", "same as the job flags"),
+		works("x-muster.restart_policy.max_delay", "same as the flags"),
+		works("x-muster.job.{schedule,time_zone,overlap,missed,run_timeout,history,ttl} x-muster.max_concurrent", "same as the flags"),
 		accepted("expose ports.[].{name,app_protocol}", "they only document ports"),
 		ignoredExcept("depends_on.*.restart", "false", "services are updated independently; use muster stack restart"),
 		ignored("networks.*.{driver_opts,priority,gw_priority}", oneInterface),
@@ -132,7 +132,7 @@ func services() []Row {
 		works("deploy.resources.reservations.generic_resources.[].discrete_resource_spec.{kind,value}", ""),
 		works("deploy.resources.reservations.devices.[].{count,device_ids,driver,capabilities}", "GPUs, or any device with the cdi driver"),
 		works("container_name", "an alias in the service's networks"),
-		works("links", "a dependency, and an alias in the networks that the services share"),
+		works("links", "adds a dependency, and an alias in the networks that both services join"),
 		works("x-muster.{update,rollback}_config.progress_deadline x-muster.update_config.{canary,promote}", "same as the flags"),
 		works("x-muster.autoscale.{min,max,cpu_percent,memory_percent,connections,interval,up_window,down_window,up_step,down_step} "+
 			"x-muster.autoscale.metric.{server,query,target}", "same as service autoscale"),
@@ -149,17 +149,17 @@ func jobs() []Row {
 	return []Row{
 		works("triggers.schedule.[].{cron,timezone,concurrency,missed_fires}", "at most one schedule per job"),
 		works("x-muster.restart_policy.{condition,delay,max_attempts,window}", "a failed run is retried only if condition allows it"),
-		works("x-muster.placement.constraints", "same as under deploy"),
+		works("x-muster.placement.constraints", "same as deploy.placement.constraints"),
 		rejectedExcept("triggers.manual", "true", "an operator can run any job; remove it"),
 	}
 }
 
 func hooks() []Row {
 	return []Row{
-		works("per_replica", "steps run in every task, so it must be true if there can be several tasks"),
+		works("per_replica", "must be true if the service can have several tasks, because the step runs in each"),
 		works("x-muster.name", "the container name; defaults to pre-start-1 and so on"),
 		works("x-muster.sidecar", "true keeps the step running alongside the main container"),
-		works("x-muster.inherit", "whether the step inherits the service's settings; a sidecar does not by default"),
+		works("x-muster.inherit", "true inherits the service's settings; the default is true, except for sidecars"),
 		works("x-muster.healthcheck.{test,"+checkTimes+"} x-muster.{tty,stdin_open,cpu_reservation}", "same as for a service"),
 		rejected("hostname dns dns_opt dns_search extra_hosts sysctls shm_size logging network_mode networks pid ipc uts cgroup userns_mode platform",
 			"all containers of a task share this setting; set it on the service"),
@@ -182,9 +182,9 @@ func volumes() []Row {
 	return []Row{
 		works("name", "may contain a template, such as data-{{.Task.Slot}}"),
 		works("external", "not owned by the stack; as in Swarm, a node creates the volume if it is missing"),
-		works("labels driver_opts", "same as volume create --label and --opt"),
+		works("labels driver_opts", "same as the volume create flags"),
 		works("x-muster.{availability,scope,sharing,group,required_bytes,secrets} x-muster.{required,preferred}.[].labels", "same as the volume create flags"),
-		rejectedExcept("driver", "local", "there are no volume plugins; mount NFS or CIFS with the driver_opts type, device and o"),
+		rejectedExcept("driver", "local", "there are no volume plugins; for NFS or CIFS, set type, device and o in driver_opts"),
 	}
 }
 
@@ -198,6 +198,6 @@ func secrets() []Row {
 func configs() []Row {
 	return []Row{
 		works("name external labels file environment content template_driver", ""),
-		works("x-muster.tree", "true copies file, which may be a directory, like a relative bind mount"),
+		works("x-muster.tree", "true copies the file or directory to the nodes, as for a relative bind mount"),
 	}
 }

@@ -117,8 +117,7 @@ func (a *attachment) CloseStdin(ctx context.Context) error {
 		return err
 	}
 	_ = pipe.Close()
-	_, err = a.Tasks.CloseIO(ctx, &tasks.CloseIORequest{ContainerID: a.Container, Stdin: true})
-	return errgrpc.ToNative(err)
+	return a.SendEOF(ctx)
 }
 
 // Signal implements executor.Process.

@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/muster/muster/internal/tick"
 	"github.com/muster/muster/internal/wait"
 )
 
@@ -21,7 +22,8 @@ const (
 	startTimeout = 10 * time.Second
 	// stopTimeout limits the time between the end of the helper's input and its exit.
 	stopTimeout = 5 * time.Second
-	// maxRestartDelay limits the backoff between restarts. A longer run resets the backoff.
+	// maxRestartDelay limits the backoff between restarts. The backoff is reset once the helper has run for longer than
+	// this.
 	maxRestartDelay = 5 * time.Second
 )
 
@@ -30,7 +32,8 @@ type helper struct {
 	Server
 
 	socket string
-	// needed is signaled by a request that finds no helper, which avoids waiting for rolePeriod.
+	// needed is signaled when a request finds that the helper is not running, so that the helper starts without waiting
+	// for rolePeriod.
 	needed wait.Signal
 }
 
@@ -39,7 +42,7 @@ func (h helper) supervise(ctx context.Context) {
 	for delays := wait.Exact(100*time.Millisecond, maxRestartDelay); ctx.Err() == nil; {
 		if !h.IsManager() {
 			select {
-			case <-time.After(rolePeriod):
+			case <-tick.After(rolePeriod):
 			case <-h.needed:
 			case <-ctx.Done():
 			}
@@ -75,7 +78,7 @@ func (h helper) run(ctx context.Context) error {
 	}
 	go func() {
 		defer cancel()
-		for wait.Sleep(ctx, rolePeriod) && h.IsManager() {
+		for wait.Sleep(ctx, tick.Delay(rolePeriod)) && h.IsManager() {
 		}
 	}()
 	for lines := bufio.NewScanner(stderr); lines.Scan(); {

@@ -3,10 +3,8 @@ package storage
 
 import (
 	"context"
-	"fmt"
 
-	"github.com/containerd/errdefs"
-
+	"github.com/muster/muster/proto/call"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 	systempb "github.com/muster/muster/proto/system/v1"
@@ -44,7 +42,7 @@ func (s Server) CreateLocalVolume(ctx context.Context, r *standalonepb.CreateLoc
 		return nil, err
 	}
 	if !created {
-		return nil, fmt.Errorf("a volume named %q exists already: %w", r.GetSpec().GetName(), errdefs.ErrAlreadyExists)
+		return nil, call.ErrNameTaken("volume", r.GetSpec().GetName())
 	}
 	v, err := s.local().Get(r.GetSpec().GetName())
 	return &standalonepb.CreateLocalVolumeResponse{Volume: v}, err

@@ -1,8 +1,7 @@
 package rest
 
 import (
-	"bufio"
-	"encoding/json"
+	"bytes"
 	"io"
 	"net/http"
 )
@@ -20,31 +19,50 @@ func (w jsonWriter) Write(p []byte) (int, error) {
 	return w.c.w.Write(p)
 }
 
+// flushBytes is how much an Array buffers. An error before the first flush still determines the status.
+const flushBytes = 32 << 10
+
 // Array writes a JSON array one element at a time.
 type Array struct {
-	w       *bufio.Writer // keeps the first write error for Flush
-	encoder *json.Encoder
-	begun   bool
+	w       io.Writer
+	buffer  *bytes.Buffer
+	started bool
 }
 
 // NewArray starts an array. It writes nothing to w yet.
-func NewArray(w io.Writer) *Array {
-	buffer := bufio.NewWriterSize(w, 32<<10)
-	_ = buffer.WriteByte('[')
-	return &Array{w: buffer, encoder: newEncoder(buffer)}
+func NewArray(w io.Writer) *Array { return &Array{w: w, buffer: bytes.NewBufferString("[")} }
+
+// Encode returns v as it appears in responses.
+func Encode(v any) ([]byte, error) {
+	var encoded bytes.Buffer
+	err := newEncoder(&encoded).Encode(v)
+	return encoded.Bytes(), err
 }
 
 // Add appends an element.
 func (a *Array) Add(v any) error {
-	if a.begun {
-		_ = a.w.WriteByte(',')
+	encoded, err := Encode(v)
+	if err != nil {
+		return err
 	}
-	a.begun = true
-	return a.encoder.Encode(v)
+	return a.AddEncoded(encoded)
+}
+
+// AddEncoded appends a result of [Encode].
+func (a *Array) AddEncoded(element []byte) (err error) {
+	if a.started {
+		a.buffer.WriteByte(',')
+	}
+	a.started = true
+	if a.buffer.Write(element); a.buffer.Len() >= flushBytes {
+		_, err = a.buffer.WriteTo(a.w)
+	}
+	return err
 }
 
 // Close ends the array and flushes it.
 func (a *Array) Close() error {
-	_, _ = a.w.WriteString("]\n")
-	return a.w.Flush()
+	a.buffer.WriteString("]\n")
+	_, err := a.buffer.WriteTo(a.w)
+	return err
 }

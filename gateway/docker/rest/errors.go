@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"regexp"
+	"strings"
 
 	"github.com/containerd/errdefs"
 
@@ -24,11 +24,6 @@ const (
 	stale      = "rpc error: code = Unknown desc = update out of sequence"
 	nameTaken  = "rpc error: code = AlreadyExists desc = name conflicts with an existing object"
 )
-
-// existsAlready matches the state machine's message for a name in use. Scripts match on Docker's "service web already
-// exists", so the message is rewritten here. The state machine's own text cannot change, because raft logs are
-// replayed.
-var existsAlready = regexp.MustCompile(`an? (\w+) named "([^"]*)" exists already`)
 
 // Error is a response with exactly this status and message.
 type Error struct {
@@ -90,8 +85,11 @@ func ErrorOf(err error) *Error {
 		// Do not use 409, which clients treat as a name conflict. Clients retry the update on a 500 with
 		// this message.
 		return &Error{http.StatusInternalServerError, stale + ": " + message}
+	case call.ReasonOf(err) == call.ReasonNameTaken: // scripts match on Docker's "service web already exists"
+		_, detail, _ := strings.Cut(message, "exists already")
+		return &Error{http.StatusConflict, nameTaken + ": " + text.Clean(call.SubjectOf(err), maxMessage) + " already exists" + detail}
 	case errdefs.IsAlreadyExists(err):
-		return &Error{http.StatusConflict, nameTaken + ": " + existsAlready.ReplaceAllString(message, "$1 $2 already exists")}
+		return &Error{http.StatusConflict, nameTaken + ": " + message}
 	default:
 		return &Error{statusOf(err), message}
 	}

@@ -34,6 +34,9 @@ func TestErrorOf(t *testing.T) {
 		"500 no leader":              fmt.Errorf("no leader: %w", errdefs.ErrUnavailable),
 		"503 " + notInSwarm:          Missing(call.ErrNoCluster(), "service", "a"),
 		"503 " + notManager:          fmt.Errorf("list: %w", call.ErrOnWorker("m1", errdefs.ErrFailedPrecondition)),
+
+		"409 " + nameTaken + ": volume a already exists": call.ErrNameTaken("volume", "a"),
+		"409 " + nameTaken + ": secret a already exists": call.WithSubject(errdefs.ErrAlreadyExists.WithMessage("reworded"), call.ReasonNameTaken, "secret a"),
 	} {
 		if e := ErrorOf(err); fmt.Sprint(e.Status, " ", e.Message) != want {
 			t.Errorf("%d %s, want %s", e.Status, e.Message, want)
@@ -57,12 +60,12 @@ func TestResponseReachesClientThatIsStillWriting(t *testing.T) {
 		if _, sendErr := fmt.Fprintf(conn, request, path, maxBody, make([]byte, maxBody)); err != nil || sendErr != nil {
 			t.Fatalf("%s: %v", path, errors.Join(err, sendErr))
 		}
-		answer, err := http.ReadResponse(bufio.NewReader(conn), nil)
+		resp, err := http.ReadResponse(bufio.NewReader(conn), nil)
 		if err != nil {
 			t.Fatalf("%s: %v", path, err)
 		}
-		if answer.Body.Close(); answer.StatusCode != want {
-			t.Errorf("%s: %s, want %d", path, answer.Status, want)
+		if resp.Body.Close(); resp.StatusCode != want {
+			t.Errorf("%s: %s, want %d", path, resp.Status, want)
 		}
 	}
 }

@@ -58,7 +58,7 @@ func match(pattern, request string) (name string, ok bool) {
 		return "", pattern == strings.TrimSuffix(request, "/")
 	}
 	_, after, _ := strings.Cut(placeholder, "}")
-	name, begins := strings.CutPrefix(request, before)
+	name, hasPrefix := strings.CutPrefix(request, before)
 	name, ends := strings.CutSuffix(name, after)
-	return name, begins && ends && name != ""
+	return name, hasPrefix && ends && name != ""
 }

@@ -4,11 +4,11 @@ import "testing"
 
 func TestCacheKeepsOneETagWithinSizeLimit(t *testing.T) {
 	var c cache
-	want := func(etag, key string, held bool) {
+	want := func(etag, key string, cached bool) {
 		t.Helper()
 		c.advance(etag)
-		if _, ok := c.get(etag, key); ok != held || c.bytes > cacheBytes {
-			t.Errorf("%s at %q: cached = %v, want %v; %d bytes", key, etag, ok, held, c.bytes)
+		if _, ok := c.get(etag, key); ok != cached || c.bytes > cacheBytes {
+			t.Errorf("%s at %q: cached = %v, want %v; %d bytes", key, etag, ok, cached, c.bytes)
 		}
 	}
 	half := make([]byte, cacheBytes/2)

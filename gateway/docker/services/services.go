@@ -7,7 +7,6 @@ import (
 	"net/http"
 
 	"github.com/moby/moby/api/types/swarm"
-	"golang.org/x/sync/semaphore"
 	"google.golang.org/grpc"
 
 	"github.com/muster/muster/client"
@@ -23,59 +22,77 @@ type api struct {
 	conn     grpc.ClientConnInterface
 	services controlpb.ServiceServiceClient
 	tasks    controlpb.TaskServiceClient
-	lists    cache
-	listings *semaphore.Weighted
 }
 
+func newAPI(conn grpc.ClientConnInterface) *api {
+	return &api{conn: conn, services: controlpb.NewServiceServiceClient(conn), tasks: controlpb.NewTaskServiceClient(conn)}
+}
+
+// LeaderReads returns a connection that serves the reads of one request within the process. It returns nil if the
+// request must use the daemon's socket.
+type LeaderReads func(context.Context) grpc.ClientConnInterface
+
 // Routes returns the operations on services and tasks.
-func Routes(conn grpc.ClientConnInterface) []rest.Route {
-	a := &api{
-		conn: conn, services: controlpb.NewServiceServiceClient(conn), tasks: controlpb.NewTaskServiceClient(conn),
-		listings: semaphore.NewWeighted(maxListings),
-	}
+func Routes(conn grpc.ClientConnInterface) []rest.Route { return RoutesWith(conn, nil) }
+
+// RoutesWith is like [Routes], but its list operations use the given LeaderReads when possible. That argument may be
+// nil.
+func RoutesWith(conn grpc.ClientConnInterface, leader LeaderReads) []rest.Route {
+	a := newAPI(conn)
+	lists := newLister(a, leader)
 	return []rest.Route{
-		{Pattern: "GET /services", Handle: a.cached(a.list)},
+		{Pattern: "GET /services", Handle: lists.serve(listServices)},
 		{Pattern: "POST /services/create", Handle: a.create},
 		{Pattern: "GET /services/{id}", Handle: a.inspect},
 		{Pattern: "POST /services/{id}/update", Handle: a.update},
 		{Pattern: "DELETE /services/{id}", Handle: a.remove},
 		{Pattern: "GET /services/{id}/logs", Handle: a.serviceLogs, Stream: true},
-		{Pattern: "GET /tasks", Handle: a.cached(a.listTasks)},
+		{Pattern: "GET /tasks", Handle: lists.serve(listTasks)},
 		{Pattern: "GET /tasks/{id}", Handle: a.inspectTask},
 		{Pattern: "GET /tasks/{id}/logs", Handle: a.taskLogs, Stream: true},
 	}
 }
 
-func (a *api) list(ctx context.Context, c *rest.Call, w io.Writer) error {
+func listServices(ctx context.Context, l listing, c *rest.Call, w io.Writer) error {
 	known := filter.Services()
 	f, err := rest.FiltersOf(c, known)
 	if err != nil {
 		return err
 	}
-	networks, err := a.networks(ctx)
+	array, err := l.newArray(ctx, w)
 	if err != nil {
 		return err
 	}
 	request := &controlpb.ListServicesRequest{IdPrefixes: f["id"], NamePrefixes: f["name"], Labels: f["label"], ShortHistory: true}
-	array := rest.NewArray(w)
-	for v, err := range client.EachService(ctx, a.services, request) {
+	for v, err := range client.EachService(ctx, l.services, request) {
 		if err != nil {
 			return err
 		}
 		if !filter.Selected(known, f, v) {
 			continue
 		}
-		shown := decode.ShowService(v.GetService(), networks, false)
 		if c.Bool("status") {
-			shown.ServiceStatus = &swarm.ServiceStatus{
-				RunningTasks: uint64(v.GetRunning()), DesiredTasks: uint64(v.GetDesired()), CompletedTasks: uint64(v.GetCompleted()),
-			}
+			err = add(array, v, showWithStatus)
+		} else {
+			err = add(array, v.GetService(), showService)
 		}
-		if err := array.Add(&shown); err != nil {
+		if err != nil {
 			return err
 		}
 	}
 	return array.Close()
+}
+
+func showService(svc *clusterpb.Service, networks decode.Networks) swarm.Service {
+	return decode.ShowService(svc, networks, false)
+}
+
+func showWithStatus(v *controlpb.ServiceView, networks decode.Networks) swarm.Service {
+	shown := showService(v.GetService(), networks)
+	shown.ServiceStatus = &swarm.ServiceStatus{
+		RunningTasks: uint64(v.GetRunning()), DesiredTasks: uint64(v.GetDesired()), CompletedTasks: uint64(v.GetCompleted()),
+	}
+	return shown
 }
 
 func (a *api) inspect(ctx context.Context, c *rest.Call) error {
@@ -103,9 +120,13 @@ func (a *api) service(ctx context.Context, name string) (*clusterpb.Service, err
 }
 
 func (a *api) networks(ctx context.Context) (decode.Networks, error) {
-	all, err := page.All(func(token string) ([]*controlpb.NetworkView, string, error) {
+	all, err := a.listNetworks(ctx)
+	return decode.NewNetworks(all), err
+}
+
+func (a *api) listNetworks(ctx context.Context) ([]*controlpb.NetworkView, error) {
+	return page.All(func(token string) ([]*controlpb.NetworkView, string, error) {
 		r, err := controlpb.NewNetworkServiceClient(a.conn).ListNetworks(ctx, &controlpb.ListNetworksRequest{PageToken: token, SkipUsage: true})
 		return r.GetNetworks(), r.GetNextPageToken(), err
 	})
-	return decode.NewNetworks(all), err
 }

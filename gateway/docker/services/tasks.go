@@ -19,21 +19,20 @@ import (
 // upToDate is the undocumented filter that Docker's CLI uses to track the progress of a rollout.
 const upToDate = "_up-to-date"
 
-func (a *api) listTasks(ctx context.Context, c *rest.Call, w io.Writer) error {
+func listTasks(ctx context.Context, l listing, c *rest.Call, w io.Writer) error {
 	f, err := c.Filters("desired-state", "id", "label", "name", "node", "runtime", "service", upToDate)
 	if err != nil {
 		return err
 	}
-	request, err := a.taskRequest(ctx, f)
+	request, err := l.taskRequest(ctx, f)
 	if err != nil {
 		return err
 	}
-	networks, err := a.networks(ctx)
+	array, err := l.newArray(ctx, w)
 	if err != nil {
 		return err
 	}
-	array := rest.NewArray(w)
-	for t, err := range client.EachTask(ctx, a.tasks, request) {
+	for t, err := range client.EachTask(ctx, l.tasks, request) {
 		if err != nil {
 			return err
 		}
@@ -41,14 +40,14 @@ func (a *api) listTasks(ctx context.Context, c *rest.Call, w io.Writer) error {
 		if !matches || request.GetUpToDate() && isWithdrawn(t) {
 			continue
 		}
-		if err := array.Add(decode.ShowTask(t, networks)); err != nil {
+		if err := add(array, t, decode.ShowTask); err != nil {
 			return err
 		}
 	}
 	return array.Close()
 }
 
-// isWithdrawn reports whether the managers have stopped a task of a global service, as on a node that is
+// isWithdrawn reports whether the managers have stopped a task of a global service, for example on a node that is
 // drained or down. If Docker's CLI saw such a task during a rollout, it would wait for that node forever.
 func isWithdrawn(t *clusterpb.Task) bool {
 	state := t.GetStatus().GetState()
@@ -57,7 +56,7 @@ func isWithdrawn(t *clusterpb.Task) bool {
 }
 
 // taskRequest converts the filters that the leader can apply into a list request.
-func (a *api) taskRequest(ctx context.Context, f filter.Values) (*controlpb.ListTasksRequest, error) {
+func (l listing) taskRequest(ctx context.Context, f filter.Values) (*controlpb.ListTasksRequest, error) {
 	request := &controlpb.ListTasksRequest{ServiceLabels: f["label"], UpToDate: len(f[upToDate]) > 0}
 	for _, name := range f["desired-state"] {
 		state, ok := lifecycle.Parse(name)
@@ -67,14 +66,14 @@ func (a *api) taskRequest(ctx context.Context, f filter.Values) (*controlpb.List
 		request.Desired = append(request.Desired, state)
 	}
 	for _, name := range f["service"] {
-		svc, err := a.service(ctx, name)
+		svc, err := l.service(ctx, name)
 		if err != nil {
 			return nil, err
 		}
 		request.ServiceIds = append(request.ServiceIds, svc.GetId())
 	}
 	for _, name := range f["node"] {
-		r, err := controlpb.NewNodeServiceClient(a.conn).GetNode(ctx, &controlpb.GetNodeRequest{Node: name})
+		r, err := controlpb.NewNodeServiceClient(l.conn).GetNode(ctx, &controlpb.GetNodeRequest{Node: name})
 		if err != nil {
 			return nil, rest.Missing(err, "node", name)
 		}

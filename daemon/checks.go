@@ -22,22 +22,22 @@ const conflictPeriod = time.Minute
 // firewallPeriod is how often the node checks whether the host's firewalls have changed.
 const firewallPeriod = 15 * time.Second
 
-// listenerPeriod is how often published ports are compared with the node's listening sockets.
-// Two periods fit into the default monitor period, so a conflict is listed when "service create" returns.
+// listenerPeriod is how often published ports are compared with the node's listening sockets. The check runs twice
+// within a rollout's default monitor period, so a conflict is already listed when "service create" returns.
 const listenerPeriod = 2 * time.Second
 
 // checks returns the node's health checks.
 func (r *runtime) checks(plane *ingress.Plane, names resolverFeed, routes *routeProxy, x *containerd.Executor, logs *logship.Shipper) []trouble.Check {
-	near := ingress.Neighbourhood{Plane: plane}
+	hostNets := ingress.Neighbourhood{Plane: plane}
 	return []trouble.Check{
 		{Name: "containerd", Look: r.checkContainerd, Cause: whypb.Cause_CAUSE_CONTAINERD_HUNG},
 		{Name: "state directory", Look: r.checkWritable},
-		{Name: "run directory", Look: r.sock.trouble},
+		{Name: "run directory", Look: r.sock.condition},
 		{Name: "data plane", Look: func(context.Context) error { return plane.Trouble() }},
 		{Name: "DNS", Look: names.Trouble},
-		{Name: "network", Look: near.Overlapping, Period: conflictPeriod},
-		{Name: "route", Look: near.Covering, Period: conflictPeriod, Warning: true},
-		{Name: "excluded networks", Look: near.LeftOut, Warning: true},
+		{Name: "network", Look: hostNets.Overlapping, Period: conflictPeriod},
+		{Name: "route", Look: hostNets.Covering, Period: conflictPeriod, Warning: true},
+		{Name: "excluded networks", Look: hostNets.LeftOut, Warning: true},
 		{Name: "encrypted networks", Look: func(context.Context) error { return ingress.Unencrypted(plane) }, Warning: true},
 		{Name: "HTTP proxy", Look: routes.Trouble, Warning: true},
 		{Name: "scale to zero", Look: func(context.Context) error { return ingress.HoldTrouble(plane) }, Warning: true},

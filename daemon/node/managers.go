@@ -19,10 +19,10 @@ import (
 // managers returns the control addresses of the currently known managers.
 func (m *member) managers() []string { return m.gossip.managers() }
 
-// ask sends a call to a manager. While none is available, for example during an election, it retries with the next
+// callManager sends a call to a manager. While none is available, for example during an election, it retries with the next
 // manager until ctx is done. It uses managers other than this node if there are any, because these calls must work even
 // if this node's own manager does not.
-func (m *member) ask(ctx context.Context, call func(context.Context, *grpc.ClientConn) error) error {
+func (m *member) callManager(ctx context.Context, call func(context.Context, *grpc.ClientConn) error) error {
 	return m.connect.AskAny(ctx, m.otherManagers, call)
 }
 
@@ -57,7 +57,8 @@ const inventoryTimeout = 5 * time.Second
 func ImageUsers(ctx context.Context, n *Node, r *dispatchpb.FindImageUsersRequest) (users *dispatchpb.FindImageUsersResponse, err error) {
 	m := n.member.Load()
 	if m == nil {
-		return nil, n.halted.err() // unless the node is halted, nil means that the image is unused
+		// The error is nil unless the node is halted. Outside a cluster, the image is unused.
+		return nil, n.halted.err()
 	}
 	err = queryInventory(ctx, m, inventoryTimeout, func(ctx context.Context, c dispatchpb.InventoryServiceClient) (err error) {
 		users, err = c.FindImageUsers(ctx, r)
@@ -75,7 +76,8 @@ func FetchFile(ctx context.Context, n *Node, r *dispatchpb.FetchFileRequest) (go
 	}
 	limit := inventoryTimeout
 	if r.GetTaskId() != "" {
-		limit += 2 * file.DriverTimeout // doubled, because each manager gets only half of the time
+		// Double the timeout, because each manager gets only half of the remaining time.
+		limit += 2 * file.DriverTimeout
 	}
 	err = queryInventory(ctx, m, limit, func(ctx context.Context, c dispatchpb.InventoryServiceClient) (err error) {
 		got, err = c.FetchFile(ctx, r)
@@ -87,7 +89,7 @@ func FetchFile(ctx context.Context, n *Node, r *dispatchpb.FetchFileRequest) (go
 func queryInventory(ctx context.Context, m *member, limit time.Duration, call func(context.Context, dispatchpb.InventoryServiceClient) error) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("no response within %s: %w", limit, errdefs.ErrUnavailable))
 	defer cancel()
-	return m.ask(ctx, func(ctx context.Context, conn *grpc.ClientConn) error {
+	return m.callManager(ctx, func(ctx context.Context, conn *grpc.ClientConn) error {
 		return call(ctx, dispatchpb.NewInventoryServiceClient(conn))
 	})
 }

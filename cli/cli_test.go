@@ -91,9 +91,9 @@ func TestInterruptEndsConnectionAttempt(t *testing.T) {
 				conn, _ := net.Pipe()
 				return conn, nil
 			}
-			began := time.Now()
-			if status := cli.Run(ctx, env, strings.Fields(args)); status != command.ExitInterrupted || time.Since(began) > 0 || stderr.Len() > 0 {
-				t.Errorf("%s: exit status %d after %s: %s", args, status, time.Since(began), &stderr)
+			start := time.Now()
+			if status := cli.Run(ctx, env, strings.Fields(args)); status != command.ExitInterrupted || time.Since(start) > 0 || stderr.Len() > 0 {
+				t.Errorf("%s: exit status %d after %s: %s", args, status, time.Since(start), &stderr)
 			}
 		})
 	}

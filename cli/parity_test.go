@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -17,12 +18,12 @@ import (
 )
 
 // TestParity writes docs/reference/docker-flags.md, which lists the Docker commands and flags that
-// muster supports, and checks that a test uses each flag. testdata/parity holds Docker's help
+// differ in muster, and checks that a test uses each flag. testdata/parity holds Docker's help
 // (docker.txt, one command or flag per line) and the facts that cannot be derived from flags
 // (notes.tsv). To cover another group of commands, add lines there.
 func TestParity(t *testing.T) {
 	p := parity{t: t, notes: readNotes(t), tests: readTests(t), effects: readEffects(t)}
-	p.count, p.flags, p.subjects = make(map[string]int), make(map[string][]string), make(map[note][]string)
+	p.count, p.subjects = make(map[string]int), make(map[note][]string)
 	p.root = cli.Root(testEnv(new(bytes.Buffer), new(bytes.Buffer)))
 	for line := range strings.SplitSeq(strings.TrimSpace(readText(t, "testdata/parity/docker.txt")), "\n") {
 		if command, flag, isFlag := strings.Cut(line, " --"); isFlag {
@@ -31,23 +32,21 @@ func TestParity(t *testing.T) {
 			p.command(command)
 		}
 	}
-	for what := range p.notes {
-		t.Errorf("notes.tsv: Docker has no %q", what)
+	for key := range p.notes {
+		t.Errorf("notes.tsv: Docker has no %q", key)
 	}
 	goldentest.Compare(t, "../../docs/reference/docker-flags.md", p.page())
 }
 
 const parityIntro = `# Docker flags in muster
 
-This page compares the commands and flags of the muster CLI with Docker's. To use the docker CLI itself, see
+The muster CLI supports [these Docker commands and flags](../../cli/testdata/parity/docker.txt), except as noted below.
+[TestParity](../../cli/parity_test.go) generates this page. To use Docker's own CLI, see
 [Docker CLI support](docker-cli.md).
-
-[TestParity](../../cli/parity_test.go) generates this page with -update; do not edit it. The test fails if muster has
-one of these flags and no test uses it.
 
 `
 
-// The statuses of a command or flag, as written in notes.tsv and on the page.
+// The statuses of a command or flag, as written in notes.tsv.
 const (
 	statusSupported    = "supported"
 	statusDiffers      = "differs"
@@ -62,16 +61,14 @@ type parity struct {
 	tests   []source
 	effects effects
 
-	count    map[string]int      // flags by status
-	commands []string            // the commands that muster implements
-	helpers  []string            // the commands that a helper program runs
-	flags    map[string][]string // supported flags by command
-	remarks  []note              // distinct notes, in the order of first use
-	subjects map[note][]string   // the commands and flags that each note applies to
+	count    map[string]int    // flags by status
+	helpers  []string          // the commands that a helper program runs
+	remarks  []note            // distinct notes, in the order of first use
+	subjects map[note][]string // the commands and flags that each note applies to
 }
 
 // note is a status that cannot be derived from the flags, and its reason.
-type note struct{ verdict, why string }
+type note struct{ verdict, reason string }
 
 func (p *parity) page() string {
 	var text strings.Builder
@@ -79,19 +76,24 @@ func (p *parity) page() string {
 	supported, differs, missing, inapplicable := p.count[statusSupported], p.count[statusDiffers], p.count[statusMissing], p.count[statusInapplicable]
 	fmt.Fprintf(&text, "Of %d flags, %d are supported, %d differ, %d are missing and %d do not apply to muster.\n",
 		supported+differs+missing+inapplicable, supported, differs, missing, inapplicable)
-	text.WriteString("\n## Differences\n\n| command or flag | status | notes |\n|---|---|---|\n")
+	text.WriteString(p.table("Differences", statusSupported, statusDiffers))
+	fmt.Fprintf(&text, "| %s | A [helper program](commands.md#helper-programs) runs Docker's own command, with all its flags. |\n", strings.Join(p.helpers, ", "))
+	return text.String() + p.table("Not supported", statusMissing, statusInapplicable)
+}
+
+// table returns a section with the notes that have one of the statuses.
+func (p *parity) table(title string, statuses ...string) string {
+	var text strings.Builder
+	fmt.Fprintf(&text, "\n## %s\n\n| command or flag | notes |\n|---|---|\n", title)
 	for _, n := range p.remarks {
-		fmt.Fprintf(&text, "| %s | %s | %s |\n", strings.Join(p.subjects[n], ", "), n.verdict, n.why)
+		if slices.Contains(statuses, n.verdict) {
+			fmt.Fprintf(&text, "| %s | %s |\n", strings.Join(p.subjects[n], ", "), n.reason)
+		}
 	}
-	text.WriteString("\n## Supported commands and flags\n\n| command | flags |\n|---|---|\n")
-	for _, command := range p.commands {
-		fmt.Fprintf(&text, "| `%s` | %s |\n", command, strings.Join(p.flags[command], ", "))
-	}
-	fmt.Fprintf(&text, "| %s | all: a [helper program](commands.md#helper-programs) runs Docker's own command |\n", strings.Join(p.helpers, ", "))
 	return text.String()
 }
 
-// remark adds a command or flag to the table of differences. Equal notes share a row.
+// remark adds a command or flag to the page. Equal notes share a row.
 func (p *parity) remark(subject string, n note) {
 	if p.subjects[n] == nil {
 		p.remarks = append(p.remarks, n)
@@ -102,15 +104,13 @@ func (p *parity) remark(subject string, n note) {
 func (p *parity) command(name string) {
 	n := p.note(name)
 	if p.find(name) == nil {
-		p.remark(name, note{statusMissing, n.why})
+		p.remark(name, note{statusMissing, n.reason})
 		return
 	}
 	if p.find(name).DisableFlagParsing {
 		p.helpers = append(p.helpers, "`"+name+"`")
-	} else {
-		p.commands = append(p.commands, name)
 	}
-	if n.why != "" {
+	if n.reason != "" {
 		p.remark(name, n)
 	}
 }
@@ -128,7 +128,7 @@ func (p *parity) flag(command, flag string) {
 	case have != nil && (n.verdict == statusMissing || n.verdict == statusInapplicable):
 		p.t.Errorf("notes.tsv is out of date: muster %s now has --%s", command, name)
 	case have != nil && have.Shorthand != short:
-		n = note{statusDiffers, strings.TrimSpace(n.why + " The flag has no short form.")}
+		n = note{statusDiffers, strings.TrimSpace(n.reason + " The flag has no short form.")}
 	}
 	if have != nil {
 		used := p.usedBy(command, name, short)
@@ -141,17 +141,14 @@ func (p *parity) flag(command, flag string) {
 		}
 	}
 	p.count[n.verdict]++
-	if n.verdict == statusSupported {
-		p.flags[command] = append(p.flags[command], "`--"+name+"`")
-	}
-	if n.verdict != statusSupported || n.why != "" {
+	if n.verdict != statusSupported || n.reason != "" {
 		p.remark(command+" --"+name, n)
 	}
 }
 
-func (p *parity) note(what string) note {
-	n := p.notes[what]
-	delete(p.notes, what)
+func (p *parity) note(key string) note {
+	n := p.notes[key]
+	delete(p.notes, key)
 	return n
 }
 
@@ -224,7 +221,7 @@ func (p *parity) usedBy(command, name, short string) string {
 		for _, line := range s.lines {
 			// Filter first, because the regular expression is too slow to run on every line.
 			likely := strings.Contains(line, "--"+name) || short != "" && strings.Contains(line, "-"+short)
-			if likely && flag.MatchString(line) && p.runs(s, line, words) {
+			if likely && flag.MatchString(line) && p.runsCommand(s, line, words) {
 				return s.path
 			}
 		}
@@ -232,9 +229,9 @@ func (p *parity) usedBy(command, name, short string) string {
 	return ""
 }
 
-// runs reports whether a line that contains a flag runs the command. The tests in convert/edit
-// cover the flags of two commands without naming either.
-func (p *parity) runs(s source, line string, words []string) bool {
+// runsCommand reports whether a line that contains a flag runs the command. The tests in convert/edit name no command, but
+// cover the flags of "service create" and "service update".
+func (p *parity) runsCommand(s source, line string, words []string) bool {
 	if strings.Contains(s.path, "convert/edit/") {
 		return words[0] == "service" && (words[1] == "create" || words[1] == "update")
 	}
@@ -251,12 +248,12 @@ func readNotes(t *testing.T) map[string]note {
 	t.Helper()
 	notes := make(map[string]note)
 	for line := range strings.Lines(readText(t, "testdata/parity/notes.tsv")) {
-		what, rest, _ := strings.Cut(strings.TrimRight(line, "\n"), "\t")
-		verdict, why, ok := strings.Cut(rest, "\t")
-		if !ok {
+		key, rest, _ := strings.Cut(strings.TrimRight(line, "\n"), "\t")
+		verdict, reason, ok := strings.Cut(rest, "\t")
+		if !ok || !slices.Contains([]string{statusSupported, statusDiffers, statusMissing, statusInapplicable}, verdict) {
 			t.Fatalf("notes.tsv: %q is not COMMAND [--FLAG], verdict and text", line)
 		}
-		notes[what] = note{verdict, why}
+		notes[key] = note{verdict, reason}
 	}
 	return notes
 }

@@ -122,8 +122,8 @@ type waitFixture struct {
 func (s *waitFixture) follow(ctx context.Context, opts Options, streams ...[]step) error {
 	s.control = &fakeControl{streams: streams}
 	env := &command.Env{Out: &s.out, Err: &s.err}
-	began := time.Now()
-	defer func() { s.took = time.Since(began) }()
+	start := time.Now()
+	defer func() { s.took = time.Since(start) }()
 	return newFollower(env, clients{s.control, s.control, s.control}, servicetest.Service(1, 1, none), opts).run(ctx)
 }
 

@@ -44,12 +44,12 @@ func (f *follower) outcome(ctx context.Context) error {
 		}
 		return nil
 	case converge.Canary:
-		what := "the canaries are running; promote them"
+		summary := "the canaries are running; promote them"
 		if f.report.Desired == 0 {
-			what = "it has no replicas, so its canaries start once it is scaled up; continue the update without them"
+			summary = "it has no replicas, so its canaries start once it is scaled up; continue the update without them"
 		}
 		if !f.opts.Quiet {
-			fmt.Fprintf(f.env.Err, "%s: %s with \"muster service promote %s\", or roll back with \"muster service rollback %s\"\n", f.name, what, f.name, f.name)
+			fmt.Fprintf(f.env.Err, "%s: %s with \"muster service promote %s\", or roll back with \"muster service rollback %s\"\n", f.name, summary, f.name, f.name)
 		}
 		return nil
 	case converge.RolledBack:
@@ -57,12 +57,12 @@ func (f *follower) outcome(ctx context.Context) error {
 		return &command.StatusError{Status: command.ExitRolledBack, Err: fmt.Errorf("service %s: the update failed and was rolled back%s", f.name, message)}
 	case converge.Paused:
 		f.explain(ctx)
-		why := f.report.Message
-		if phase := rollout.Name(f.report.Phase); !strings.HasPrefix(why, phase) { // the managers' message may already name the phase
-			why = strings.TrimSuffix(phase+": "+why, ": ")
+		reason := f.report.Message
+		if phase := rollout.Name(f.report.Phase); !strings.HasPrefix(reason, phase) { // the managers' message may already name the phase
+			reason = strings.TrimSuffix(phase+": "+reason, ": ")
 		}
 		return &command.StatusError{Status: command.ExitPaused, Err: fmt.Errorf("service %s: %s; continue with \"muster service resume %s\"%s",
-			f.name, why, f.name, f.rollbackHint())}
+			f.name, reason, f.name, f.rollbackHint())}
 	case converge.Flawed:
 		f.explain(ctx)
 		return fmt.Errorf("service %s%s", f.name, message)
@@ -136,13 +136,13 @@ func (f *follower) interrupted() error {
 func (f *follower) timedOut(ctx context.Context, err error) error {
 	// The wait's context has expired, so query with another one.
 	f.explain(context.WithoutCancel(ctx))
-	why := fmt.Sprintf("not converged in %s", f.opts.Timeout)
+	reason := fmt.Sprintf("not converged in %s", f.opts.Timeout)
 	if f.opts.Timeout == 0 {
-		why = strings.TrimSuffix(err.Error(), ": "+errTimeout.Error())
+		reason = strings.TrimSuffix(err.Error(), ": "+errTimeout.Error())
 	}
 	return &command.StatusError{Status: command.ExitTimeout, Err: fmt.Errorf(
 		"service %s: %s (%s); it keeps converging in the background, see \"muster service ps %s\"",
-		f.name, why, count(f.report), f.name)}
+		f.name, reason, count(f.report), f.name)}
 }
 
 // explain shows the error and the last log lines of the task that failed.
@@ -154,11 +154,11 @@ func (f *follower) explain(ctx context.Context) {
 		f.showWaitingSlot()
 		return
 	}
-	where := ""
+	location := ""
 	if failure.NodeID != "" {
-		where = " on " + f.nodeName(failure.NodeID)
+		location = " on " + f.nodeName(failure.NodeID)
 	}
-	fmt.Fprintf(f.env.Err, "task %s.%s (%s)%s: %s\n", f.name, failure.Slot, id.Short(failure.TaskID), command.Printable(where), command.Printable(failure.Err))
+	fmt.Fprintf(f.env.Err, "task %s.%s (%s)%s: %s\n", f.name, failure.Slot, id.Short(failure.TaskID), command.Printable(location), command.Printable(failure.Err))
 	lines, err := f.tail(ctx, failure.TaskID)
 	if len(lines) > 0 {
 		fmt.Fprintln(f.env.Err, "last log lines:")
@@ -171,7 +171,7 @@ func (f *follower) explain(ctx context.Context) {
 	}
 }
 
-// showWaitingSlot shows the first slot that has a reason not to be running.
+// showWaitingSlot shows the first unfinished slot that reports why it is not running. It skips deferred slots.
 func (f *follower) showWaitingSlot() {
 	for _, s := range f.report.Slots {
 		if !s.Done && !s.Deferred && s.Reason != "" {

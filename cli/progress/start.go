@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/muster/muster/cli/command"
@@ -27,7 +26,8 @@ var ErrCannotStart = errors.New("its tasks cannot start")
 
 // checkStarts returns [ErrCannotStart] if a slot is not going to start without the user's help. A process that starts
 // and exits does not count, because it may be waiting for another service. The check is skipped during a rollout, which
-// has its own failure action. It is also skipped if restarts are limited, because reaching the limit ends the wait.
+// has its own failure action. It is also skipped if the number of restarts is limited, because the wait ends anyway
+// when that limit is reached.
 func (f *follower) checkStarts() error {
 	svc := f.seen.GetService()
 	bySlot := make(map[string][]*clusterpb.Task)
@@ -47,7 +47,7 @@ func (f *follower) checkStarts() error {
 		return nil
 	}
 	for _, slot := range slices.Sorted(maps.Keys(bySlot)) {
-		if t := hopelessStart(bySlot[slot]); t != nil && !f.earlier[t.GetId()] {
+		if t := unrecoverableStart(bySlot[slot]); t != nil && !f.earlier[t.GetId()] {
 			return fmt.Errorf("service %s: %w on node %s: %s; the cluster keeps retrying", f.name, ErrCannotStart,
 				command.Printable(f.nodeName(t.GetNodeId())), command.Printable(t.GetStatus().GetErr()))
 		}
@@ -55,11 +55,11 @@ func (f *follower) checkStarts() error {
 	return nil
 }
 
-// hopelessStart returns the slot's newest task that failed to start, or nil if a retry may still succeed. It returns
+// unrecoverableStart returns the slot's newest task that failed to start, or nil if a retry may still succeed. It returns
 // the task only if at least maxFailedStarts tasks failed in a row, and one of the earlier tasks failed on the same node
 // as the newest. The scheduler retries a node only after it has tried the other nodes, so a repeated node means that no
 // other node is left to try.
-func hopelessStart(slot []*clusterpb.Task) *clusterpb.Task {
+func unrecoverableStart(slot []*clusterpb.Task) *clusterpb.Task {
 	slices.SortFunc(slot, lifecycle.NewestFirst)
 	var failed []*clusterpb.Task
 	for _, t := range slot {
@@ -86,7 +86,7 @@ func failedToStart(t *clusterpb.Task) bool {
 // rollout is exempt, because it has its own deadline.
 func (f *follower) checkPlacement(now time.Time) error {
 	r := f.report
-	unplaced := slices.ContainsFunc(r.Slots, func(s converge.Slot) bool { return !s.Deferred && strings.HasPrefix(s.Reason, "no suitable node") })
+	unplaced := slices.ContainsFunc(r.Slots, func(s converge.Slot) bool { return !s.Deferred && s.Unplaced })
 	switch {
 	case f.placementTimeout == 0 || !unplaced || r.Job && r.Running > 0 || rollout.TakesSlots(r.Phase):
 		f.unplacedAt = time.Time{}

@@ -1,6 +1,7 @@
 package render
 
 import (
+	"bufio"
 	"cmp"
 	"fmt"
 	"io"
@@ -85,22 +86,24 @@ func (t Table) Write(w io.Writer, format string, rows []Row) error {
 	if err := t.check(format, tmpl.Root); err != nil {
 		return err
 	}
-	tw := tabwriter.NewWriter(w, 10, 1, 3, ' ', 0)
+	buffered := bufio.NewWriter(w) // tabwriter writes each cell and its padding separately
+	defer buffered.Flush()
+	tw := tabwriter.NewWriter(buffered, 10, 1, 3, ' ', 0)
 	if header {
 		rows = slices.Insert(slices.Clone(rows), 0, t.header())
 	}
 	for _, row := range rows {
-		fields := row.values()
+		fields := row.values
 		if header {
-			fields = row.shown()
+			fields = row.shown
 		}
 		var line strings.Builder
-		if err := tmpl.Execute(&line, fields); err != nil {
+		if err := tmpl.Execute(&line, fields()); err != nil {
 			return command.Misusef("--format %q: %w", format, err)
 		}
 		fmt.Fprintln(tw, line.String())
 	}
-	return tw.Flush()
+	return cmp.Or(tw.Flush(), buffered.Flush())
 }
 
 // Check reports a --format that Write would reject, before any call is made.

@@ -3,10 +3,11 @@ package stack
 import (
 	"errors"
 
+	"github.com/containerd/errdefs"
+
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/progress"
 	"github.com/muster/muster/convert/compose"
-	"github.com/muster/muster/internal/stackplan"
 	"github.com/muster/muster/proto/call"
 )
 
@@ -24,15 +25,15 @@ func (e restatedError) Unwrap() error { return e.cause }
 // locateRejection returns one error for each service in the managers' rejection of a deploy, each with its
 // position in the files.
 func locateRejection(err error, loaded *compose.Stack) error {
-	parts := stackplan.SplitRejection(err.Error())
+	parts := call.PartsOf(err)
 	if len(parts) == 1 && loaded.Locate(err.Error()) == err.Error() {
 		return explainBuild(err, loaded.Built)
 	}
 	var errs []error
-	for _, part := range parts {
+	for i, part := range parts {
 		cause := err
-		if part.Service != "" {
-			cause = call.WithSubject(err, call.ReasonOf(err), loaded.Built[part.Service])
+		if i > 0 { // err has the reason of the first part
+			cause = call.WithSubject(errdefs.Resolve(err), part.Reason, loaded.Built[part.Service])
 		}
 		errs = append(errs, explainBuild(restatedError{cause, loaded.Locate(command.Text(errors.New(part.Message)))}, loaded.Built))
 	}

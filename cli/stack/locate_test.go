@@ -20,7 +20,8 @@ func TestErrorsAreLocated(t *testing.T) {
   b: {build: .}
   c:
     image: c
-    volumes: ["/srv:/data"]`)})
+    volumes: ["/srv:/data"]
+  d: {build: .}`)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -30,11 +31,17 @@ func TestErrorsAreLocated(t *testing.T) {
 		return out.String()
 	}
 
-	err = errdefs.ErrInvalidArgument.WithMessage(`service s_a: image "s-a" is unknown; service s_b: image "s-b" is unknown; service s_c: image "c" is unknown`)
+	err = call.WithParts(errdefs.ErrInvalidArgument, []call.Part{
+		{Service: "s_a", Reason: call.ReasonImageUnresolved, Message: `service s_a: image "s-a" is unknown`},
+		{Service: "s_b", Reason: call.ReasonImageUnresolved, Message: `service s_b: image "s-b" is unknown`},
+		{Service: "s_c", Reason: call.ReasonImageUnresolved, Message: `service s_c: image "c" is unknown`},
+		{Service: "s_d", Message: `service s_d: "; service s_a: " is invalid`},
+	})
 	err = locateRejection(call.WithSubject(err, call.ReasonImageUnresolved, "s-a"), loaded)
 	want := `muster: stack deploy does not build images without --build: service s_a: image "s-a" is unknown (stdin:2: services.a)
 muster: stack deploy does not build images without --build: service s_b: image "s-b" is unknown (stdin:3: services.b)
 muster: service s_c: image "c" is unknown (stdin:5: services.c.image)
+muster: service s_d: "; service s_a: " is invalid (stdin:7: services.d)
 `
 	if report(err) != want || command.ExitStatus(err) != command.ExitMisuse {
 		t.Errorf("status %d:\n%s", command.ExitStatus(err), report(err))

@@ -90,13 +90,13 @@ func runRemove(ctx context.Context, env *command.Env, names []string, opts remov
 func awaitRemoval(ctx context.Context, env *command.Env, name string, removed []*clusterpb.ObjectRef, start time.Time, timeout time.Duration) error {
 	for lastReported := ""; ; {
 		r, err := getStack(ctx, env, name)
-		why := cmp.Or(append(r.GetWaiting(), "its tasks are stopping")...)
+		reason := cmp.Or(append(r.GetWaiting(), "its tasks are stopping")...)
 		gone := errdefs.IsNotFound(err)
 		if gone {
-			why, err = pendingVolume(ctx, env, removed)
+			reason, err = pendingVolume(ctx, env, removed)
 		}
 		switch waited := time.Since(start); {
-		case err == nil && why == "":
+		case err == nil && reason == "":
 			line(env.Out, "Stack %s is removed.", name)
 			return nil
 		case ctx.Err() != nil:
@@ -107,10 +107,10 @@ func awaitRemoval(ctx context.Context, env *command.Env, name string, removed []
 			return fmt.Errorf("stack %s was deployed again while waiting for its removal", name)
 		case timeout > 0 && waited >= timeout:
 			return &command.StatusError{Status: command.ExitTimeout, Err: fmt.Errorf(
-				"stack %s is not removed after %s: %s; the removal continues in the background", name, timeout, why)}
-		case waited >= removeNoticeDelay && why != lastReported:
-			lastReported = why
-			line(env.Err, "%s: waiting: %s", name, why)
+				"stack %s is not removed after %s: %s; the removal continues in the background", name, timeout, reason)}
+		case waited >= removeNoticeDelay && reason != lastReported:
+			lastReported = reason
+			line(env.Err, "%s: waiting: %s", name, reason)
 		}
 		wait.Sleep(ctx, removePoll)
 	}

@@ -26,14 +26,14 @@ func newAuthenticator(cfg Config, scheme string, sessions *session.Store) *authe
 }
 
 // audit records a rejected request. The session is nil if the request has none.
-func (a *authenticator) audit(r *http.Request, who *session.Session, why string) {
+func (a *authenticator) audit(r *http.Request, sess *session.Session, reason string) {
 	p := call.Principal{Kind: call.Anonymous, Addr: r.RemoteAddr}
 	switch {
-	case who == nil:
-	case who.User == "":
-		p.Kind, p.User = call.Local, linkUser(who)
+	case sess == nil:
+	case sess.User == "":
+		p.Kind, p.User = call.Local, linkUser(sess)
 	default:
-		p.Kind, p.User, p.CredentialID = call.Person, who.User, who.CredentialID
+		p.Kind, p.User, p.CredentialID = call.Person, sess.User, sess.CredentialID
 	}
-	a.cfg.Refused.Refuse(r.Context(), p, audit.Dashboard, why)
+	a.cfg.Refused.Refuse(r.Context(), p, audit.Dashboard, reason)
 }

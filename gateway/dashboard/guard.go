@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"sync"
 	"unicode/utf8"
 
 	"github.com/containerd/errdefs"
@@ -22,18 +23,28 @@ import (
 )
 
 const (
-	contentPolicy = "default-src 'none'; script-src 'self'; connect-src 'self'; img-src 'self'; " +
-		"base-uri 'none'; form-action 'self'; frame-ancestors 'none'; style-src 'self'"
 	// maxRequest is the size limit in bytes for a request's header, and separately for its body.
 	maxRequest = 64 << 10
 
 	notSignedIn = "You are not signed in."
 )
 
+// The sources of the assets that pages embed. They are computed on first use, because most commands serve no page.
+var (
+	styleSource  = sync.OnceValue(func() string { return ui.HashSource("static/style.css") })
+	scriptSource = sync.OnceValue(func() string { return ui.HashSource("static/theme.js") })
+)
+
+// setContentPolicy permits the dashboard's assets, and the inline styles that match a source expression.
+func setContentPolicy(h http.Header, inlineStyles string) {
+	h.Set("Content-Security-Policy", "default-src 'none'; script-src 'self' "+scriptSource()+"; connect-src 'self'; img-src 'self'; "+
+		"base-uri 'none'; form-action 'self'; frame-ancestors 'none'; style-src 'self' "+inlineStyles)
+}
+
 // ServeHTTP applies the checks that every request must pass, whether or not it has a session.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h := w.Header()
-	h.Set("Content-Security-Policy", contentPolicy)
+	setContentPolicy(h, styleSource())
 	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set("Referrer-Policy", "same-origin")
 	h.Set("Cross-Origin-Opener-Policy", "same-origin")
@@ -70,24 +81,24 @@ func (s *Server) guard(rt ui.Route) http.HandlerFunc {
 		if confirmCrossSite(w, r) {
 			return
 		}
-		signedIn := s.sessions.Use(r.Context(), sessionID(r), func(ctx context.Context, who *session.Session) {
-			if who.User != "" {
-				ctx = call.AsPerson(ctx, who.CredentialID, r.RemoteAddr)
+		signedIn := s.sessions.Use(r.Context(), sessionID(r), func(ctx context.Context, sess *session.Session) {
+			if sess.User != "" {
+				ctx = call.AsPerson(ctx, sess.CredentialID, r.RemoteAddr)
 			} else {
-				ctx = call.AsUser(ctx, linkUser(who), r.RemoteAddr)
+				ctx = call.AsUser(ctx, linkUser(sess), r.RemoteAddr)
 			}
 			// Browser scripts cannot set custom headers on a WebSocket, so they send the CSRF token as the
 			// subprotocol.
-			verified := who.HasCSRF(cmp.Or(r.Header.Get("X-Csrf-Token"), r.Header.Get("Sec-WebSocket-Protocol")))
+			verified := sess.HasCSRF(cmp.Or(r.Header.Get("X-Csrf-Token"), r.Header.Get("Sec-WebSocket-Protocol")))
 			switch {
 			case isWrite(r) && !verified:
-				s.auth.audit(r, who, rt.Pattern+" without the CSRF token")
+				s.auth.audit(r, sess, rt.Pattern+" without the CSRF token")
 				writeRejection(w, r, http.StatusForbidden, "The CSRF token is missing or wrong. Sign in again, with JavaScript enabled.")
-			case who.Role < rt.Link:
-				s.auth.audit(r, who, fmt.Sprintf("%s requires the role %s", rt.Pattern, rt.Link))
-				writeRejection(w, r, http.StatusForbidden, fmt.Sprintf("This action requires a link with --role %s; you are signed in as %s.", rt.Link, who.Role))
+			case sess.Role < rt.Link:
+				s.auth.audit(r, sess, fmt.Sprintf("%s requires the role %s", rt.Pattern, rt.Link))
+				writeRejection(w, r, http.StatusForbidden, fmt.Sprintf("This action requires a link with --role %s; you are signed in as %s.", rt.Link, sess.Role))
 			default:
-				s.admit(ctx, w, r, rt, who, verified)
+				s.admit(ctx, w, r, rt, sess, verified)
 			}
 		})
 		if signedIn {
@@ -101,7 +112,7 @@ func (s *Server) guard(rt ui.Route) http.HandlerFunc {
 }
 
 // confirmCrossSite reports whether a request comes from another site, and if so responds with a link to the same URL.
-// The request is a shared link or was forged. Only a real user will click through the notice.
+// Such a request either follows a shared link or is forged, and only a real user will click the link in the response.
 func confirmCrossSite(w http.ResponseWriter, r *http.Request) bool {
 	if site := r.Header.Get("Sec-Fetch-Site"); site != "cross-site" && site != "same-site" {
 		return false
@@ -111,16 +122,16 @@ func confirmCrossSite(w http.ResponseWriter, r *http.Request) bool {
 }
 
 // linkUser returns the user name to record for the API calls of a session that was started with a one-time link.
-func linkUser(who *session.Session) string { return "dashboard:" + who.Role.String() }
+func linkUser(sess *session.Session) string { return "dashboard:" + sess.Role.String() }
 
 // admit serves a request that has passed every check, unless too many requests are in progress. Only ctx carries
 // the session's credential, so that the sign-in page still works when that credential is no longer valid.
-func (s *Server) admit(ctx context.Context, w http.ResponseWriter, r *http.Request, rt ui.Route, who *session.Session, verified bool) {
+func (s *Server) admit(ctx context.Context, w http.ResponseWriter, r *http.Request, rt ui.Route, sess *session.Session, verified bool) {
 	// Requests are counted per role for link sessions, and per session for signed-in users, so that no one can lock out
 	// an admin by using up a shared limit.
-	open := &s.requests[who.Role]
-	if who.User != "" {
-		open = &who.Requests
+	open := &s.requests[sess.Role]
+	if sess.User != "" {
+		open = &sess.Requests
 	}
 	defer open.Add(-1)
 	if open.Add(1) > maxRequests {
@@ -136,9 +147,9 @@ func (s *Server) admit(ctx context.Context, w http.ResponseWriter, r *http.Reque
 		writeRejection(w, r, http.StatusBadGateway, ui.Message(err))
 		return
 	}
-	req := s.newRequest(r, rt, who, conn)
-	// The link role viewer has never included variable values.
-	req.Verified = verified && who.Role > session.Viewer
+	req := s.newRequest(r, rt, sess, conn)
+	// A session from a viewer link must never see the values of variables.
+	req.Verified = verified && sess.Role > session.Viewer
 	err = req.Authorize(ctx)
 	if errdefs.IsUnauthorized(err) {
 		s.auth.requireSignIn(w, r, ui.Message(err))
@@ -148,7 +159,7 @@ func (s *Server) admit(ctx context.Context, w http.ResponseWriter, r *http.Reque
 		req.Cluster = s.clusterName(ctx, req.User)
 	}
 	if err != nil {
-		s.auth.audit(r, who, rt.Pattern+": "+ui.Message(err))
+		s.auth.audit(r, sess, rt.Pattern+": "+ui.Message(err))
 		writeDenied(w, r, req, err)
 		return
 	}
@@ -171,15 +182,15 @@ func parseInput(r *http.Request) error {
 	return nil
 }
 
-func (s *Server) newRequest(r *http.Request, rt ui.Route, who *session.Session, conn grpc.ClientConnInterface) *ui.Request {
-	req := &ui.Request{Conn: conn, URL: r.URL, Name: r.PathValue("name"), Form: r.PostForm, Link: who.Role, Diagnoses: &s.diagnoses}
-	req.Allows = func(method, path string) bool { return s.allows(who.Role, req.User, method, path) }
+func (s *Server) newRequest(r *http.Request, rt ui.Route, sess *session.Session, conn grpc.ClientConnInterface) *ui.Request {
+	req := &ui.Request{Conn: conn, Log: s.cfg.Log, URL: r.URL, Name: r.PathValue("name"), Form: r.PostForm, Link: sess.Role, Diagnoses: &s.diagnoses}
+	req.Allows = func(method, path string) bool { return s.allows(sess.Role, req.User, method, path) }
 	req.Permission = func(method, path string) access.Permission {
 		other, _ := s.route(method, path)
 		return other.Permission
 	}
 	req.Authorize = func(ctx context.Context) error {
-		if err := s.auth.identify(ctx, req, who); err != nil {
+		if err := s.auth.identify(ctx, req, sess); err != nil {
 			return err
 		}
 		return access.Check(req.User, rt.Permission)
@@ -197,7 +208,7 @@ func (s *Server) allows(link session.Role, user *clusterpb.User, method, path st
 // elements and attributes.
 func withInlineStyles(serve ui.Handler) ui.Handler {
 	return func(w http.ResponseWriter, r *http.Request, req *ui.Request) {
-		w.Header().Set("Content-Security-Policy", contentPolicy+" 'unsafe-inline'")
+		setContentPolicy(w.Header(), "'unsafe-inline'")
 		serve(w, r, req)
 	}
 }

@@ -3,6 +3,8 @@ package dashboard
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -43,10 +45,10 @@ func newServer(t *testing.T, addr string, cfg Config) *Server {
 
 // send sends a request with the headers that a signed-in page would send. headers overrides them.
 func send(s *Server, role session.Role, request string, headers ...string) *httptest.ResponseRecorder {
-	who := s.sessions.Redeem(s.sessions.Issue(role))
+	sess := s.sessions.Redeem(s.sessions.Issue(role))
 	method, path, _ := strings.Cut(request, " ")
 	r := httptest.NewRequest(method, origin+path, nil)
-	for _, header := range append([]string{"Origin: " + origin, "Cookie: muster-2378=" + who.ID, "X-Csrf-Token: " + who.CSRF}, headers...) {
+	for _, header := range append([]string{"Origin: " + origin, "Cookie: muster-2378=" + sess.ID, "X-Csrf-Token: " + sess.CSRF}, headers...) {
 		key, value, _ := strings.Cut(header, ": ")
 		r.Header.Set(key, value)
 	}
@@ -56,8 +58,8 @@ func send(s *Server, role session.Role, request string, headers ...string) *http
 	return w
 }
 
-// lowestLinkRole returns the lowest link role that a route may accept. A link can make its calls as root, so these
-// rules are its only limit.
+// lowestLinkRole returns the lowest link role that a route may accept. A session that was started with a link may make
+// its API calls as root, so these rules are its only limit.
 func lowestLinkRole(rt ui.Route) session.Role {
 	var (
 		// These pages show only values that a viewer must not see.
@@ -160,6 +162,21 @@ func TestForgedRequests(t *testing.T) {
 	}
 }
 
+func TestPolicyPermitsEmbeddedAssets(t *testing.T) {
+	w := send(newServer(t, "127.0.0.1:2378", Config{}), session.Admin, "GET /login")
+	policy := w.Header().Get("Content-Security-Policy")
+	for _, element := range []string{"style", "script"} {
+		content := regexp.MustCompile(`(?s)<` + element + `>(.+?)</`).FindSubmatch(w.Body.Bytes())
+		if content == nil {
+			t.Fatalf("the page has no inline %s", element)
+		}
+		sum := sha256.Sum256(content[1])
+		if want := element + "-src 'self' 'sha256-" + base64.StdEncoding.EncodeToString(sum[:]) + "'"; !strings.Contains(policy, want) {
+			t.Errorf("policy %q does not contain %q", policy, want)
+		}
+	}
+}
+
 func TestViewersCannotLockAdminsOut(t *testing.T) {
 	s := newServer(t, "127.0.0.1:2378", Config{})
 	s.requests[session.Viewer].Store(maxRequests)
@@ -185,8 +202,8 @@ func TestLinkSignsInOnce(t *testing.T) {
 
 func TestRejectedRequestsAreAudited(t *testing.T) {
 	var got []string
-	s := newServer(t, "127.0.0.1:2378", Config{Refused: func(_ context.Context, who call.Principal, _, why string) {
-		got = append(got, who.User+" "+call.Host(who.Addr)+" "+why)
+	s := newServer(t, "127.0.0.1:2378", Config{Refused: func(_ context.Context, principal call.Principal, _, reason string) {
+		got = append(got, principal.User+" "+call.Host(principal.Addr)+" "+reason)
 	}})
 	send(s, session.Viewer, "POST /services/web/remove")
 	send(s, session.Admin, "POST /services/web/remove", "Cookie: muster-2378=guess")

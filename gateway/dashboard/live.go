@@ -6,8 +6,6 @@ import (
 	"net/http"
 	"time"
 
-	"google.golang.org/grpc"
-
 	"github.com/muster/muster/client"
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
 	"github.com/muster/muster/gateway/dashboard/session"
@@ -29,51 +27,40 @@ const (
 // page serves a page as HTML or, at the same URL, its changes as server-sent events.
 func page(subject ui.Finder, content ui.Content) ui.Handler {
 	return func(w http.ResponseWriter, r *http.Request, req *ui.Request) {
-		load := func(ctx context.Context) *ui.Page { return ui.Load(ctx, req, subject, content) }
 		if r.Header.Get("Accept") == eventStreamType && content.Refresh > 0 {
 			req.Live = true
 			out := newEventWriter(w, r)
 			defer out.close()
-			follow(r.Context(), out, req.Conn, func(ctx context.Context) *ui.Page {
+			follow(r.Context(), out, req, func(ctx context.Context) *ui.Page {
 				if err := req.Authorize(ctx); err != nil {
 					denied := deniedPage(req, err)
 					denied.Refresh = ui.RefreshSlow // the role may be granted again
 					return denied
 				}
-				return load(ctx)
+				return ui.Load(ctx, req, subject, content)
 			})
 			return
 		}
-		p := load(r.Context())
-		render := p.Document
-		if r.Method == http.MethodPost {
-			render = p.Fragment
-		}
-		html, err := render()
-		if err != nil {
-			writeRejection(w, r, http.StatusInternalServerError, ui.Message(err))
-			return
-		}
-		writeHTML(w, r, statusOf(p.Err), html)
+		writePage(w, r, ui.Load(r.Context(), req, subject, content))
 	}
 }
 
 // follow sends a page whenever it changes, until ctx is done or the client disconnects. Nothing is
 // queued, so a slow client skips intermediate versions of the page.
-func follow(ctx context.Context, out *eventWriter, conn grpc.ClientConnInterface, load func(context.Context) *ui.Page) {
+func follow(ctx context.Context, out *eventWriter, req *ui.Request, load func(context.Context) *ui.Page) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var changed <-chan struct{}
 	for ctx.Err() == nil {
-		began := time.Now()
+		start := time.Now()
 		p := load(ctx)
 		if ctx.Err() != nil || out.sendPage(p) != nil {
 			break
 		}
 		if changed == nil && p.Err == nil {
-			changed = watch(ctx, conn, p.Subject.EventFilters)
+			changed = watch(ctx, req, p.Subject.EventFilters)
 		}
-		rest := max(reloadDelayFactor*time.Since(began), minReloadDelay)
+		rest := max(reloadDelayFactor*time.Since(start), minReloadDelay)
 		if p.Err != nil && p.Data == nil {
 			rest = min(rest, pingInterval) // the load was slow because it waited for a leader
 		}
@@ -104,7 +91,7 @@ func awaitChange(ctx context.Context, d time.Duration, wake <-chan struct{}) {
 }
 
 // watch signals when the cluster has events that match the filters.
-func watch(ctx context.Context, conn grpc.ClientConnInterface, filters []string) <-chan struct{} {
+func watch(ctx context.Context, req *ui.Request, filters []string) <-chan struct{} {
 	changed := wait.NewSignal()
 	signal := func(r *eventspb.WatchEventsResponse) error { //nolint:unparam // FollowEvents requires this signature
 		if len(r.GetEvents()) > 0 {
@@ -112,9 +99,9 @@ func watch(ctx context.Context, conn grpc.ClientConnInterface, filters []string)
 		}
 		return nil
 	}
-	go func() {
+	ui.Background(req.Log, func() {
 		// If this fails, the page still refreshes on its timer and shows the error.
-		_ = client.FollowEvents(ctx, eventspb.NewEventServiceClient(conn), &eventspb.WatchEventsRequest{Filters: filters}, signal, nil)
-	}()
+		_ = client.FollowEvents(ctx, eventspb.NewEventServiceClient(req.Conn), &eventspb.WatchEventsRequest{Filters: filters}, signal, nil)
+	})
 	return changed
 }

@@ -31,19 +31,19 @@ func (a *authenticator) loginForm(w http.ResponseWriter, r *http.Request) {
 }
 
 // requireSignIn rejects a request that has no valid session.
-func (a *authenticator) requireSignIn(w http.ResponseWriter, r *http.Request, why string) {
+func (a *authenticator) requireSignIn(w http.ResponseWriter, r *http.Request, reason string) {
 	if isWrite(r) {
-		writeRejection(w, r, http.StatusUnauthorized, why)
+		writeRejection(w, r, http.StatusUnauthorized, reason)
 		return
 	}
-	a.writeSignIn(w, r, http.StatusUnauthorized, ui.Notice{Text: why, Failed: why != notSignedIn, Next: localPath(r.URL.RequestURI())})
+	a.writeSignIn(w, r, http.StatusUnauthorized, ui.Notice{Text: reason, Failed: reason != notSignedIn, Next: localPath(r.URL.RequestURI())})
 }
 
 // writeSignIn sends a notice with all available sign-in methods.
 func (a *authenticator) writeSignIn(w http.ResponseWriter, r *http.Request, status int, n ui.Notice) {
 	n.AskLink, n.AskToken = true, a.cfg.Users
 	if a.cfg.Users {
-		cluster, _ := getCluster(r.Context(), a.cfg.Connect) // on error, the other methods remain
+		cluster, _ := staleCluster(r.Context(), a.cfg.Connect) // on error, the other methods remain
 		if issuer, err := url.Parse(cluster.GetSpec().GetOidc().GetIssuer()); err == nil {
 			n.Provider, n.RedirectURI = issuer.Host, a.redirectURI(r)
 		}
@@ -54,22 +54,22 @@ func (a *authenticator) writeSignIn(w http.ResponseWriter, r *http.Request, stat
 // login starts a session with a one-time link or a user's token.
 func (a *authenticator) login(w http.ResponseWriter, r *http.Request) {
 	next := localPath(r.PostFormValue("next"))
-	who, failure := a.sessions.Redeem(r.PostFormValue("token")), "This link has been used or has expired."
-	if secret := r.PostFormValue("user-token"); who == nil && secret != "" && a.cfg.Users {
+	sess, failure := a.sessions.Redeem(r.PostFormValue("token")), "This link has been used or has expired."
+	if secret := r.PostFormValue("user-token"); sess == nil && secret != "" && a.cfg.Users {
 		token, err := userkey.ParseToken(strings.TrimSpace(secret))
 		if err == nil {
-			who, err = a.startUser(r.Context(), token.ID(), r.RemoteAddr)
+			sess, err = a.startUser(r.Context(), token.ID(), r.RemoteAddr)
 		}
 		if err != nil {
 			failure = ui.Message(err)
 		}
 	}
-	if who == nil {
+	if sess == nil {
 		a.audit(r, nil, "the link or the token is not valid")
 		a.writeSignIn(w, r, http.StatusUnauthorized, ui.Notice{Text: failure, Failed: true, Next: next})
 		return
 	}
-	a.completeSignIn(w, r, who, next)
+	a.completeSignIn(w, r, sess, next)
 }
 
 // startUser starts a session for the owner of a credential.
@@ -87,17 +87,17 @@ func (a *authenticator) startUser(ctx context.Context, credentialID, addr string
 	if r.GetCredential().GetId() != credentialID {
 		return nil, errors.New("this dashboard cannot act as a user")
 	}
-	who := a.sessions.StartUser(r.GetUser().GetName(), credentialID, session.Admin) // no link role limits a user
-	who.Account.Store(r.GetUser())
-	return who, nil
+	sess := a.sessions.StartUser(r.GetUser().GetName(), credentialID, session.Admin) // no link role limits a user
+	sess.Account.Store(r.GetUser())
+	return sess, nil
 }
 
 // completeSignIn hands a new session to the browser. Its response is the only one that contains the CSRF token.
-func (a *authenticator) completeSignIn(w http.ResponseWriter, r *http.Request, who *session.Session, next string) {
+func (a *authenticator) completeSignIn(w http.ResponseWriter, r *http.Request, sess *session.Session, next string) {
 	a.sessions.End(sessionID(r))
-	setCookie(w, r, cookieName(r), who.ID, http.SameSiteStrictMode, int(session.Lifetime.Seconds()))
-	a.cfg.Log.InfoContext(r.Context(), "dashboard session started", "role", who.Name(), "user", who.User, "from", r.RemoteAddr)
-	writeNotice(w, http.StatusOK, ui.Notice{Text: "You are signed in.", CSRF: who.CSRF, Continue: cmp.Or(next, "/")})
+	setCookie(w, r, cookieName(r), sess.ID, http.SameSiteStrictMode, int(session.Lifetime.Seconds()))
+	a.cfg.Log.InfoContext(r.Context(), "dashboard session started", "role", sess.Name(), "user", sess.User, "from", r.RemoteAddr)
+	writeNotice(w, http.StatusOK, ui.Notice{Text: "You are signed in.", CSRF: sess.CSRF, Continue: cmp.Or(next, "/")})
 }
 
 // rejectSignIn shows why single sign-on failed.
@@ -111,9 +111,9 @@ func (a *authenticator) rejectSignIn(w http.ResponseWriter, r *http.Request, nex
 }
 
 func (a *authenticator) logout(w http.ResponseWriter, r *http.Request, req *ui.Request) {
-	a.sessions.Use(r.Context(), sessionID(r), func(ctx context.Context, who *session.Session) {
-		if who.OwnsCredential {
-			a.revoke(ctx, req, who)
+	a.sessions.Use(r.Context(), sessionID(r), func(ctx context.Context, sess *session.Session) {
+		if sess.OwnsCredential {
+			a.revoke(ctx, req, sess)
 		}
 	})
 	a.sessions.End(sessionID(r))
@@ -122,7 +122,8 @@ func (a *authenticator) logout(w http.ResponseWriter, r *http.Request, req *ui.R
 }
 
 // localPath returns target if it is the path and query of a page on this server, and "" otherwise. Browsers read a
-// backslash as a slash and skip tabs and newlines, which url.Parse rejects.
+// backslash as a slash, so a leading "/\" is rejected like "//". They also skip tabs and newlines, but url.Parse
+// rejects those.
 func localPath(target string) string {
 	u, err := url.Parse(target)
 	if err != nil || len(target) > maxNext || !strings.HasPrefix(target, "/") || strings.HasPrefix(target, "//") ||

@@ -24,17 +24,31 @@ func useGzip(w http.ResponseWriter, r *http.Request) bool {
 	return true
 }
 
-// writeHTML sends a page. It ignores write errors, which only mean that the client has disconnected.
-func writeHTML(w http.ResponseWriter, r *http.Request, status int, body []byte) {
+// writeHTML ignores write errors, which only mean that the client has disconnected.
+func writeHTML(w http.ResponseWriter, r *http.Request, status int, html []byte) {
 	w.Header().Set("Content-Type", htmlType)
-	var out io.Writer = w
+	var body io.Writer = w
 	if useGzip(w, r) {
 		zip := gzip.NewWriter(w)
 		defer zip.Close()
-		out = zip
+		body = zip
 	}
 	w.WriteHeader(status)
-	_, _ = out.Write(body)
+	_, _ = body.Write(html)
+}
+
+// writePage sends a page, or its fragment in response to a form.
+func writePage(w http.ResponseWriter, r *http.Request, p *ui.Page) {
+	render := p.Document
+	if r.Method == http.MethodPost {
+		render = p.Fragment
+	}
+	html, err := render()
+	if err != nil {
+		writeRejection(w, r, http.StatusInternalServerError, ui.Message(err))
+		return
+	}
+	writeHTML(w, r, statusOf(p.Err), html)
 }
 
 // writeNotice sends a notice page uncompressed, because the compressed size could leak the secrets in it.
@@ -46,12 +60,12 @@ func writeNotice(w http.ResponseWriter, status int, notice ui.Notice) {
 
 // writeRejection sends the reason for rejecting a request: as plain text to a script, or as a page to a
 // user.
-func writeRejection(w http.ResponseWriter, r *http.Request, status int, why string) {
+func writeRejection(w http.ResponseWriter, r *http.Request, status int, reason string) {
 	if isWrite(r) {
-		http.Error(w, why, status)
+		http.Error(w, reason, status)
 		return
 	}
-	writeNotice(w, status, ui.Notice{Text: why, Failed: true, Continue: "/"})
+	writeNotice(w, status, ui.Notice{Text: reason, Failed: true, Continue: "/"})
 }
 
 // writeDenied rejects a request for which the user has no permission. A page keeps its navigation.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"time"
 
@@ -89,7 +90,7 @@ func (t *terminal) run(ctx context.Context, req *ui.Request) (*insidepb.Exit, er
 		case err != nil || r.GetExit() != nil:
 			return r.GetExit(), err
 		case r.GetSessionId() != "" && starting.Stop():
-			go t.listen(ctx, r.GetSessionId())
+			ui.Background(req.Log, func() { t.listen(ctx, req.Log, r.GetSessionId()) })
 		case len(r.GetStdout()) > 0:
 			if err := t.show(ctx, r.GetStdout()); err != nil {
 				return nil, err
@@ -110,14 +111,15 @@ func (t *terminal) show(ctx context.Context, output []byte) error {
 // listen reads from the browser until the socket is closed. It never blocks while sending input to the
 // command, because the command may itself be blocked until listen reads an "ack" for its output. Send
 // errors are ignored here; the loop that reads the output receives the node's error.
-func (t *terminal) listen(ctx context.Context, sessionID string) {
+func (t *terminal) listen(ctx context.Context, log *slog.Logger, sessionID string) {
 	input := make(chan []byte, inputQueue)
 	defer close(input)
-	go func() {
+	defer t.hangUp(errors.New("internal error")) // only a panic leaves the cause unset
+	ui.Background(log, func() {
 		for data := range input {
 			_ = t.stream.Send(&insidepb.OpenSessionRequest{Kind: &insidepb.OpenSessionRequest_Stdin{Stdin: data}})
 		}
-	}()
+	})
 	for {
 		// A canceled Read would close the socket before the result is sent.
 		switch kind, data, err := t.socket.Read(context.WithoutCancel(ctx)); {

@@ -61,7 +61,7 @@ func (a *authenticator) startSSO(w http.ResponseWriter, r *http.Request) {
 }
 
 func (a *authenticator) authorizationURL(ctx context.Context, attempt sso.Attempt) (string, error) {
-	cluster, err := getCluster(ctx, a.cfg.Connect)
+	cluster, err := staleCluster(ctx, a.cfg.Connect)
 	if err != nil {
 		return "", err
 	}
@@ -85,23 +85,23 @@ func (a *authenticator) finishSSO(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		err = a.addLogin(ctx, &oidcpb.LoginRequest{IdToken: []byte(idToken), CredentialId: flow.CredentialID})
 	}
-	var who *session.Session
+	var sess *session.Session
 	if err == nil {
-		who, err = a.startUser(ctx, flow.CredentialID, r.RemoteAddr)
+		sess, err = a.startUser(ctx, flow.CredentialID, r.RemoteAddr)
 	}
 	if err != nil {
 		a.rejectSignIn(w, r, flow.Next, err)
 		return
 	}
-	who.OwnsCredential = true
+	sess.OwnsCredential = true
 	a.sessions.End(flow.Replaces)
-	a.completeSignIn(w, r, who, flow.Next)
+	a.completeSignIn(w, r, sess, flow.Next)
 }
 
-// addLogin exchanges an ID token for a credential. Login is open only to clients without a credential, so the call
-// goes to a manager's control port, like the CLI's.
+// addLogin exchanges an ID token for a credential. Only clients without a credential may call Login, so the call goes
+// to a manager's control port, as the CLI's call does.
 func (a *authenticator) addLogin(ctx context.Context, request *oidcpb.LoginRequest) error {
-	cluster, err := getCluster(ctx, a.cfg.Connect)
+	cluster, err := staleCluster(ctx, a.cfg.Connect)
 	if err != nil {
 		return err
 	}
@@ -131,10 +131,10 @@ func (a *authenticator) addLogin(ctx context.Context, request *oidcpb.LoginReque
 
 // revoke revokes the credential that single sign-on registered for a session. A failure is only logged, because no one
 // has the credential's key.
-func (a *authenticator) revoke(ctx context.Context, req *ui.Request, who *session.Session) {
+func (a *authenticator) revoke(ctx context.Context, req *ui.Request, sess *session.Session) {
 	ctx, cancel := context.WithTimeout(ctx, revokeTimeout)
 	defer cancel()
-	if _, err := accesspb.NewUserServiceClient(req.Conn).RevokeCredential(ctx, &accesspb.RevokeCredentialRequest{Id: who.CredentialID}); err != nil {
-		a.cfg.Log.WarnContext(ctx, "dashboard login not revoked", "user", who.User, "err", err)
+	if _, err := accesspb.NewUserServiceClient(req.Conn).RevokeCredential(ctx, &accesspb.RevokeCredentialRequest{Id: sess.CredentialID}); err != nil {
+		a.cfg.Log.WarnContext(ctx, "dashboard login not revoked", "user", sess.User, "err", err)
 	}
 }

@@ -20,7 +20,7 @@ import (
 	auditpb "github.com/muster/muster/proto/audit/v1"
 )
 
-// The audit log is not live, because a filter that matches few records makes every manager read its whole log.
+// The audit pages do not update live, because a filter that matches few records makes every manager read its whole log.
 var (
 	auditLog    = ui.Content{Template: Templates.Named("audit"), Load: loadAudit}
 	auditRecord = ui.Content{Template: Templates.Named("audit-record"), Load: loadRecord}
@@ -28,7 +28,7 @@ var (
 
 const (
 	recordsPerPage = 50
-	// maxTies limits the records with one timestamp that the pages can reach.
+	// maxTies limits how many records with the same timestamp can be reached by paging.
 	maxTies = 1000
 	// auditTimeout limits the wait for one manager. It leaves time to show the records of the others.
 	auditTimeout = 15 * time.Second
@@ -133,7 +133,6 @@ func olderPage(query url.Values, shown []*auditpb.Record) string {
 
 // loadRecord loads the record with the parameters "id" and "time". The API cannot look up a record by its ID.
 func loadRecord(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) {
-	s.Title = "Audit record"
 	at, err := ui.TimeParam(r, "time")
 	if err != nil {
 		return nil, err
@@ -144,8 +143,8 @@ func loadRecord(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) 
 	}
 	i := slices.IndexFunc(records, func(record *auditpb.Record) bool { return record.GetId() == r.Param("id") })
 	if i < 0 {
-		why := cmp.Or(strings.Join(warnings, "; "), "it may have been rotated out")
-		return nil, fmt.Errorf("no audit record %.64q at that time (%s): %w", r.Param("id"), why, errdefs.ErrNotFound)
+		reason := cmp.Or(strings.Join(warnings, "; "), "it may have been rotated out")
+		return nil, fmt.Errorf("no audit record %.64q at that time (%s): %w", r.Param("id"), reason, errdefs.ErrNotFound)
 	}
 	row := auditRowOf(records[i])
 	s.Status, s.Facts = row.Result, recordFacts(records[i])

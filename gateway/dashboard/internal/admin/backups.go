@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
-	"google.golang.org/grpc"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/muster/muster/client"
@@ -19,7 +18,6 @@ import (
 	"github.com/muster/muster/proto/backup"
 	backuppb "github.com/muster/muster/proto/backup/v1"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
-	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
 // backupPage offers no download, because a backup contains the cluster's CA and secrets.
@@ -60,13 +58,6 @@ type fileRow struct {
 // Texts returns the searchable text of the row.
 func (f fileRow) Texts() []string { return []string{f.String(), f.At.Format(time.DateTime)} }
 
-func getCluster(ctx context.Context, conn grpc.ClientConnInterface, timeout time.Duration) (*clusterpb.Cluster, error) {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	found, err := controlpb.NewClusterServiceClient(conn).GetCluster(ctx, &controlpb.GetClusterRequest{})
-	return found.GetCluster(), err
-}
-
 // backupStatus returns the status of the cluster's backups, and an explanation if the status needs attention.
 func backupStatus(c *clusterpb.Cluster, now time.Time) (_ ui.Status, warning string) {
 	b := c.GetBackups()
@@ -96,7 +87,7 @@ func backupStatus(c *clusterpb.Cluster, now time.Time) (_ ui.Status, warning str
 }
 
 func loadBackups(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) {
-	c, err := getCluster(ctx, r.Conn, ui.LeaderTimeout)
+	c, err := ui.GetCluster(ctx, r.Conn, ui.LeaderTimeout)
 	if err != nil {
 		return nil, err
 	}

@@ -71,7 +71,7 @@ func checkHealth(ctx context.Context, conn grpc.ClientConnInterface) (checkup, e
 	}
 	c := checkup{report: healthreport.Of(h)}
 	if healthreport.HasQuorum(c.report) {
-		c.cluster, _ = getCluster(ctx, conn, detailTimeout) // the report is useful without it
+		c.cluster, _ = ui.GetCluster(ctx, conn, detailTimeout) // the report is useful without it
 	}
 	return c, nil
 }
@@ -95,7 +95,8 @@ func (c checkup) findings(r *ui.Request) (all []Finding) {
 		}
 		all = append(all, f)
 	}
-	// The managers report only a schedule that is not met. A missing or rare schedule concerns only users who can fix it.
+	// The managers report a backup problem only if a schedule is missed. A missing or infrequent schedule is reported
+	// here, and only to users who can fix it.
 	reported := slices.ContainsFunc(c.report.Problems, func(p healthreport.Problem) bool { return p.Check == "backup" })
 	if c.cluster != nil && !reported && r.Allows("POST", "/backups/run") {
 		if _, warning := backupStatus(c.cluster, time.Now()); warning != "" {

@@ -67,14 +67,17 @@ func (m *Monitor) refresh(ctx context.Context, r *ui.Request) (c *cachedCheck, f
 	}
 	c.started, c.running = time.Now(), true
 	conn := r.Conn
-	go func() {
-		defer close(done)
+	ui.Background(r.Log, func() {
+		var result checkup
+		defer func() {
+			m.mu.Lock()
+			defer m.mu.Unlock()
+			c.result, c.running = result, false
+			close(done)
+		}()
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), checkTimeout)
 		defer cancel()
-		result, _ := checkHealth(ctx, conn) // the health page shows the error
-		m.mu.Lock()
-		defer m.mu.Unlock()
-		c.result, c.running = result, false
-	}()
+		result, _ = checkHealth(ctx, conn) // the health page shows the error
+	})
 	return c, first
 }

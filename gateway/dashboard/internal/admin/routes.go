@@ -38,7 +38,7 @@ func Routes() []ui.Route {
 		revokeOwn,
 
 		ui.Show("GET /audit", "read audit", ui.Topic("Audit", "Audit"), auditLog),
-		ui.Show("GET /audit/record", "read audit", ui.Topic("Audit", "Audit"), auditRecord),
+		ui.Show("GET /audit/record", "read audit", ui.Topic("Audit", "Audit record"), auditRecord),
 		ui.Show("GET /backups", "read cluster", ui.Topic("Backups", "Backups"), backupPage),
 		ui.Do("POST /backups/run", "manage cluster", runBackup),
 		ui.Show("GET /health", "read cluster", ui.Topic("Health", "Health"), healthPage),

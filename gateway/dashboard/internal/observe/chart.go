@@ -120,6 +120,16 @@ type chart struct {
 	Summary string
 
 	format func(float64) string
+	// decimal is set if the units are powers of 1,000.
+	decimal bool
+}
+
+// nextScale returns the next higher scale that has round labels. Decimal scales are 1, 2, 4, 10, 20 and so on.
+func (c chart) nextScale(top float64) float64 {
+	if c.decimal && top == 4*math.Pow10(int(math.Log10(top))) {
+		return 2.5 * top
+	}
+	return 2 * top
 }
 
 type line struct {
@@ -134,8 +144,8 @@ func charts(u *usageTotals) []chart {
 	return []chart{
 		u.draw(chart{Title: "CPU", format: percent, Lines: []line{{Label: "of a core", values: &u.cores}}, Limit: &line{Label: u.limitName, values: &u.coreLimit}}, 0.125),
 		u.draw(chart{Title: "Memory", format: memory, Lines: []line{{Label: "used", values: &u.memory}}, Limit: &line{Label: u.limitName, values: &u.memoryLimit}}, 1<<20),
-		u.draw(chart{Title: "Network", format: perSecond, Lines: []line{{Label: "in", values: &u.received}, {Label: "out", values: &u.sent}}}, 1000),
-		u.draw(chart{Title: "Disk", format: perSecond, Lines: []line{{Label: "read", values: &u.read}, {Label: "written", values: &u.written}}}, 1000),
+		u.draw(chart{Title: "Network", format: perSecond, decimal: true, Lines: []line{{Label: "in", values: &u.received}, {Label: "out", values: &u.sent}}}, 1000),
+		u.draw(chart{Title: "Disk", format: perSecond, decimal: true, Lines: []line{{Label: "read", values: &u.read}, {Label: "written", values: &u.written}}}, 1000),
 	}
 }
 
@@ -151,7 +161,7 @@ func (u *usageTotals) draw(c chart, least float64) chart {
 	top := least
 	for _, l := range lines {
 		for step := u.peak(l.values); step >= 0 && top < l.values[step]; {
-			top *= 2
+			top = c.nextScale(top)
 		}
 	}
 	c.Top, c.Summary = c.format(top), fmt.Sprintf("%s from %s to %s UTC.", c.Title, u.clock(0), u.clock(chartSteps))

@@ -54,7 +54,7 @@ func download(ctx context.Context, w http.ResponseWriter, r *ui.Request, find ui
 	defer cancel()
 	s, err := find(findCtx, r)
 	if err != nil {
-		return r.RedactDenial(err)
+		return err
 	}
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	w.Header().Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": fileName(s.Title, time.Now())}))

@@ -97,6 +97,9 @@ func actionOf(e *eventspb.Event) string {
 	if verb == event.Update {
 		return updateOf(e)
 	}
+	if e.GetAction() == "run: running" {
+		return "run started"
+	}
 	return cmp.Or(map[string]string{ //nolint:gosec // the names of actions on credentials are not credentials
 		event.Create: "created", event.Remove: "removed", event.Destroy: "removed", event.Pause: "paused", event.Unpause: "resumed",
 		event.ExecStart: "command run", event.Attach: "attached", event.Debug: "debugged", event.Kill: "signaled", event.PortForward: "port forwarded",
@@ -126,8 +129,8 @@ func updateOf(e *eventspb.Event) string {
 	return "updated"
 }
 
-// detailsOf returns the node and the attributes of an event as phrases, such as "replicas 2 → 3". It omits a state that
-// equals the row's headline.
+// detailsOf returns the node and the attributes of an event as phrases, such as "replicas 2 → 3". It omits the state if
+// it equals the row's headline.
 func detailsOf(e *eventspb.Event, headline string) (details []string) {
 	if verb, command, _ := strings.Cut(e.GetAction(), ": "); command != "" && event.Reportable(verb) {
 		details = append(details, command)

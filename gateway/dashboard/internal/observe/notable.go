@@ -13,13 +13,14 @@ import (
 )
 
 const (
-	// The search covers firstSearch entries of the raft log, and then searchGrowth times as many until it has enough rows.
+	// The search first covers firstSearch entries of the raft log. The range then grows by the factor searchGrowth
+	// until there are enough rows.
 	firstSearch, searchGrowth = 64, 16
 	// repeatWindow is the longest time between two equal events that share a row.
 	repeatWindow = 15 * time.Minute
 )
 
-// candidates returns filters that together select every notable event and few others. They are two lists, because
+// candidates returns filters that together select every notable event and few others. Two lists are needed, because
 // "create" and "destroy" are routine for tasks only, and a filter cannot exclude anything.
 func candidates() [2][]string {
 	terms := func(key string, values ...string) (all []string) {
@@ -43,7 +44,7 @@ func candidates() [2][]string {
 }
 
 // NotableEvents returns the failures, recoveries and users' actions among the past events that match the request. The
-// request's tail is the number of rows, however many routine events followed them.
+// request's tail limits the number of rows returned; routine events do not count toward it.
 func NotableEvents(ctx context.Context, r *ui.Request, s *ui.Subject, request *eventspb.WatchEventsRequest) (EventList, error) {
 	filter, err := event.ParseFilter(request.GetFilters())
 	if err != nil {
@@ -70,8 +71,9 @@ func NotableEvents(ctx context.Context, r *ui.Request, s *ui.Subject, request *e
 	}
 }
 
-// readCandidates returns the candidates after a position, newest first. It does not apply the request's tail, or its
-// filters with the keys "type" and "event": the values of one key are alternatives, so those would add candidates.
+// readCandidates returns the candidates after a position, newest first. It ignores the request's tail. It also ignores
+// the request's "type" and "event" filters: values of the same key are combined with OR, so those filters would widen
+// the selection instead of narrowing it.
 func readCandidates(
 	ctx context.Context, r *ui.Request, request *eventspb.WatchEventsRequest, after *eventspb.Position,
 ) ([]*eventspb.Event, *eventspb.Gap, error) {
@@ -102,8 +104,8 @@ func readCandidates(
 // symptoms that preceded its exit. Equal events of a service's tasks share a row, so that a crash loop does not displace
 // other failures.
 func notableRows(events []*eventspb.Event) (rows []EventRow) {
-	type sameness struct{ service, text, reason, user string }
-	latest, failed := make(map[sameness]int), make(map[string]bool)
+	type groupKey struct{ service, text, reason, user string }
+	latest, failed := make(map[groupKey]int), make(map[string]bool)
 	for _, e := range events {
 		row := rowOf(e)
 		if row.Status.Tone == ui.Idle || failed[e.GetId()] && !row.ByUser {
@@ -116,7 +118,7 @@ func notableRows(events []*eventspb.Event) (rows []EventRow) {
 		if e.GetAction() == event.Die {
 			failed[e.GetId()] = true
 		}
-		key := sameness{service: e.GetServiceId(), text: row.Status.Text, reason: e.GetReason()}
+		key := groupKey{service: e.GetServiceId(), text: row.Status.Text, reason: e.GetReason()}
 		if row.ByUser {
 			key.user = e.GetBy() + " " + e.GetAction()
 		}

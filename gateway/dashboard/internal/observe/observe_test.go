@@ -70,6 +70,14 @@ func TestChartsShowAxesAndLimits(t *testing.T) {
 	}
 }
 
+func TestRateAxesHaveRoundLabels(t *testing.T) {
+	var u usageTotals
+	u.measured[0], u.sent[0] = true, 8e6
+	if got := fmt.Sprint(charts(&u)[2].Levels); got != "[10MB/s 7.5MB/s 5MB/s 2.5MB/s 0B/s]" {
+		t.Errorf("the axis is %s", got)
+	}
+}
+
 func TestMatchesAreMarked(t *testing.T) {
 	_, parts := printableLine([]byte("a <b> c <i>\n"), regexp.MustCompile(`<.>|x*`))
 	if want := []linePart{{"a ", "<b>"}, {" c ", "<i>"}, {}}; !slices.Equal(parts, want) {

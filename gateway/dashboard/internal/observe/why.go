@@ -10,7 +10,7 @@ import (
 // Why shows a diagnosis of its subject's problems. It probes nodes, so the page does not refresh.
 var Why = ui.Content{Template: Templates.Named("why"), Load: loadWhy, Leaderless: true}
 
-type why struct {
+type diagnosis struct {
 	*whypb.WhyResponse
 	Tone ui.Tone
 }
@@ -22,10 +22,10 @@ func loadWhy(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) {
 	}
 	switch response.GetVerdict() {
 	case whypb.Verdict_VERDICT_OK:
-		return why{response, ui.Good}, nil
+		return diagnosis{response, ui.Good}, nil
 	case whypb.Verdict_VERDICT_WAITING:
-		return why{response, ui.Busy}, nil
+		return diagnosis{response, ui.Busy}, nil
 	default:
-		return why{response, ui.Bad}, nil
+		return diagnosis{response, ui.Bad}, nil
 	}
 }

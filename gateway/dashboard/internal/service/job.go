@@ -11,7 +11,6 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"github.com/muster/muster/client"
 	"github.com/muster/muster/convert/docker"
 	"github.com/muster/muster/convert/human"
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
@@ -55,7 +54,7 @@ type runs struct {
 }
 
 func loadJobs(ctx context.Context, r *ui.Request, _ *ui.Subject) (any, error) {
-	all, err := client.ListServices(ctx, r.Services())
+	all, err := listServices(ctx, r)
 	if err != nil {
 		return nil, err
 	}

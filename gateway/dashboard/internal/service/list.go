@@ -17,6 +17,7 @@ import (
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/job"
 	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/page"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/proto/stack"
@@ -25,7 +26,7 @@ import (
 // List lists the services.
 var List = ui.Content{Template: Templates.Named("services"), Load: loadServices, Refresh: ui.RefreshSlow}
 
-// maxServiceFilter is the number of services above which a request for their tasks has no filter.
+// maxServiceFilter is the maximum number of services in a filter. With more services, the request lists all tasks.
 const maxServiceFilter = 200
 
 // notStopped are the desired states of the tasks that should run now or later.
@@ -100,13 +101,18 @@ func RowsWith(ctx context.Context, r *ui.Request, listTasks func() ([]*clusterpb
 	var tasksErr error
 	var wg ui.Group
 	wg.Go(func() { tasks, tasksErr = listTasks() })
-	all, err := client.ListServices(ctx, r.Services())
+	all, err := listServices(ctx, r)
 	wg.Wait()
 	if err := cmp.Or(err, tasksErr); err != nil {
 		return nil, err
 	}
 	current := slices.DeleteFunc(slices.Clone(tasks), func(t *clusterpb.Task) bool { return !slices.Contains(notStopped, t.GetDesired()) })
 	return sortedRows(ctx, r, all, current)
+}
+
+// listServices lists all services with the one previous spec that their status depends on.
+func listServices(ctx context.Context, r *ui.Request) ([]*controlpb.ServiceView, error) {
+	return page.Collect(client.EachService(ctx, r.Services(), &controlpb.ListServicesRequest{ShortHistory: true}))
 }
 
 // RowsOf returns the rows of some services. Services that need attention come first.
@@ -127,7 +133,7 @@ func RowsOf(ctx context.Context, r *ui.Request, views []*controlpb.ServiceView) 
 func sortedRows(ctx context.Context, r *ui.Request, views []*controlpb.ServiceView, current []*clusterpb.Task) (rows []Row, err error) {
 	failed, byService := restarted(current), groupByService(current)
 	for _, v := range views {
-		// A task that is not restarted is only in the history.
+		// A task that has ended and is not restarted appears only in the task history.
 		if svc := v.GetService(); updateFailed(svc) || isShort(v) && len(byService[svc.GetId()]) < int(v.GetDesired()) {
 			failed = append(failed, svc.GetId())
 		}

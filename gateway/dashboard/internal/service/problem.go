@@ -14,8 +14,9 @@ import (
 const (
 	// maxProblems is the number of services that one page diagnoses.
 	maxProblems = 3
-	// diagnosisWait is how long a page waits for first diagnoses. Slower ones appear with a later refresh.
-	diagnosisWait = 100 * time.Millisecond
+	// diagnosisWait is how long a page waits for the first diagnosis of each service. Slower ones appear with a later
+	// refresh.
+	diagnosisWait = 30 * time.Millisecond
 )
 
 // Problem explains why a service needs attention. The template "problems" renders a list of them.
@@ -23,7 +24,7 @@ type Problem struct {
 	Row
 	// Cause is the summary of the diagnosis or, without one, the error of the failed task.
 	Cause string
-	// Diagnosis is empty unless it has found a fault.
+	// Diagnosis is empty unless a fault was found.
 	Diagnosis ui.Diagnosis
 	// Logs links to the logs of the failed task, if there is one.
 	Logs ui.Link
@@ -33,7 +34,7 @@ type Problem struct {
 func Problems(ctx context.Context, r *ui.Request, rows []Row) (problems []Problem) {
 	waitCtx, cancel := context.WithTimeout(ctx, diagnosisWait)
 	defer cancel()
-	var troubled []Row
+	var unhealthy []Row
 	var results []func(context.Context) ui.Diagnosis
 	for _, row := range rows {
 		svc := row.View.GetService()
@@ -47,12 +48,12 @@ func Problems(ctx context.Context, r *ui.Request, rows []Row) (problems []Proble
 		} else if row.crash.Count == 0 && row.givenUp {
 			row.crash.Exited = row.failed
 		}
-		troubled, results = append(troubled, row), append(results, r.Diagnose(ctx, kind, objectID))
-		if len(troubled) == maxProblems {
+		unhealthy, results = append(unhealthy, row), append(results, r.Diagnose(ctx, kind, objectID))
+		if len(unhealthy) == maxProblems {
 			break
 		}
 	}
-	for i, row := range troubled {
+	for i, row := range unhealthy {
 		if p := problemOf(row, results[i](waitCtx)); p.Cause != "" || row.crash.Count > 0 {
 			problems = append(problems, p)
 		}

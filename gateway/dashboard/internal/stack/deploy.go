@@ -19,6 +19,7 @@ import (
 	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/stackplan"
 	"github.com/muster/muster/internal/textfile"
+	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/file"
@@ -93,7 +94,8 @@ func loadForm(ctx context.Context, name string, form url.Values) (*compose.Stack
 }
 
 // applyRequest returns the dry run that the editor's form describes. It sends no registry credentials, so services keep
-// theirs. It prunes secrets and configs only on request, because an export does not declare the stack's secrets.
+// their stored credentials. It prunes secrets and configs only on request, because an export does not declare the
+// stack's secrets.
 func applyRequest(ctx context.Context, r *ui.Request, name string, form url.Values, loaded *compose.Stack) (request *controlpb.ApplyRequest, err error) {
 	request = &controlpb.ApplyRequest{Stack: name, Objects: loaded.Objects, Plan: true, Prune: form.Get("prune") != ""}
 	if form.Get("pull") != "" {
@@ -167,8 +169,8 @@ func locate(err error, loaded *compose.Stack) error {
 		return err
 	}
 	rejected := rejection{cause: err}
-	for _, part := range stackplan.SplitRejection(ui.Message(err)) {
-		rejected.messages = append(rejected.messages, loaded.Locate(part.Message))
+	for _, part := range call.PartsOf(err) {
+		rejected.messages = append(rejected.messages, loaded.Locate(ui.Message(errors.New(part.Message))))
 	}
 	return rejected
 }

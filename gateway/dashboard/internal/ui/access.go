@@ -3,10 +3,7 @@ package ui
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
-	"strconv"
-	"strings"
 
 	"github.com/containerd/errdefs"
 
@@ -23,8 +20,8 @@ type restriction struct {
 	reason     error
 }
 
-// restrictable returns the permissions that the cluster can deny for an object in the user's scope. It denies all or
-// none of them.
+// restrictable returns the permissions that the cluster can deny for an object even though the object is in the user's
+// scope. The cluster denies either all of them or none.
 func restrictable(kind string) []access.Permission {
 	switch kind {
 	case event.Service:
@@ -53,22 +50,13 @@ func (find Finder) Checked(p access.Permission) Finder {
 	return func(ctx context.Context, r *Request) (*Subject, error) {
 		s, err := find(ctx, r)
 		if err != nil || s.Object.Name == "" {
-			return s, r.RedactDenial(err)
+			return s, err
 		}
 		if err := r.loadRestriction(ctx, s.Object); err != nil || p.Role() <= access.Viewer {
 			return s, err // the cluster has authorized the read
 		}
 		return s, r.check(p, s.Object)
 	}
-}
-
-// RedactDenial replaces a denied lookup's error if the request has the object's ID. The cluster's message would reveal
-// the name of another team's object.
-func (r *Request) RedactDenial(err error) error {
-	if !errdefs.IsPermissionDenied(err) || r.Name == "" || strings.Contains(err.Error(), strconv.Quote(r.Name)) {
-		return err
-	}
-	return errdefs.ErrPermissionDenied.WithMessage(fmt.Sprintf("permission denied: your roles (%s) do not cover %.64q", r.Grants(), r.Name))
 }
 
 func (r *Request) loadRestriction(ctx context.Context, o access.Object) error {

@@ -2,6 +2,7 @@ package ui
 
 import (
 	"context"
+	"log/slog"
 	"maps"
 	"sync"
 	"time"
@@ -58,7 +59,7 @@ func (r *Request) Diagnose(ctx context.Context, kind whypb.Kind, objectID string
 		return func(context.Context) Diagnosis { return Diagnosis{} }
 	}
 	api := whypb.NewWhyServiceClient(r.Conn)
-	e, first := d.refresh(ctx, diagnosisKey{r.Role, r.User.GetName(), r.Grants(), objectID}, func(ctx context.Context) (*whypb.WhyResponse, error) {
+	e, first := d.refresh(ctx, r.Log, diagnosisKey{r.Role, r.User.GetName(), r.Grants(), objectID}, func(ctx context.Context) (*whypb.WhyResponse, error) {
 		return api.Why(ctx, &whypb.WhyRequest{Kind: kind, Name: objectID})
 	})
 	return func(ctx context.Context) Diagnosis {
@@ -77,9 +78,9 @@ func (r *Request) Diagnose(ctx context.Context, kind whypb.Kind, objectID string
 	}
 }
 
-// refresh returns the entry of a key, and starts a call if one is due. first is set if that is the entry's first call.
+// refresh returns the entry of a key, and starts a call if one is due. first is set if this call is the entry's first.
 func (d *Diagnoses) refresh(
-	ctx context.Context, key diagnosisKey, why func(context.Context) (*whypb.WhyResponse, error),
+	ctx context.Context, log *slog.Logger, key diagnosisKey, fetch func(context.Context) (*whypb.WhyResponse, error),
 ) (e *diagnosisEntry, first bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -97,19 +98,22 @@ func (d *Diagnoses) refresh(
 	}
 	d.entries[key], e.running = e, true
 	d.running++
-	go func() {
+	Background(log, func() {
+		var response *whypb.WhyResponse
+		defer func() {
+			d.mu.Lock()
+			defer d.mu.Unlock()
+			d.running--
+			if e.running, e.returned = false, time.Now(); response != nil {
+				e.last = Diagnosis{response, timestamppb.Now()}
+			}
+			if first {
+				close(e.done)
+			}
+		}()
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), diagnosisTimeout)
 		defer cancel()
-		response, err := why(ctx)
-		d.mu.Lock()
-		defer d.mu.Unlock()
-		d.running--
-		if e.running, e.returned = false, time.Now(); err == nil { // the Why tab shows errors
-			e.last = Diagnosis{response, timestamppb.Now()}
-		}
-		if first {
-			close(e.done)
-		}
-	}()
+		response, _ = fetch(ctx) // the Why tab shows the error
+	})
 	return e, first
 }

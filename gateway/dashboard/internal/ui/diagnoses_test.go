@@ -3,6 +3,8 @@ package ui
 import (
 	"context"
 	"fmt"
+	"log/slog"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -41,15 +43,15 @@ func diagnose(r *Request, objectID string) string {
 func TestDiagnosesRunInTheBackgroundAtALimitedRate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		conn := &slowWhy{delay: 5 * time.Second}
-		r, began := &Request{Conn: conn, Role: "a", Diagnoses: new(Diagnoses)}, time.Now()
-		if got := diagnose(r, "web"); got != "" || time.Since(began) != 100*time.Millisecond {
-			t.Errorf("first load: %q after %s", got, time.Since(began))
+		r, start := &Request{Conn: conn, Role: "a", Diagnoses: new(Diagnoses)}, time.Now()
+		if got := diagnose(r, "web"); got != "" || time.Since(start) != 100*time.Millisecond {
+			t.Errorf("first load: %q after %s", got, time.Since(start))
 		}
 		for range 28 {
 			time.Sleep(time.Second)
 			before := time.Now()
-			if got := diagnose(r, "web"); (got != "") != (before.Sub(began) > conn.delay) || time.Since(before) > 0 {
-				t.Errorf("at %s: %q after %s", before.Sub(began), got, time.Since(before))
+			if got := diagnose(r, "web"); (got != "") != (before.Sub(start) > conn.delay) || time.Since(before) > 0 {
+				t.Errorf("at %s: %q after %s", before.Sub(start), got, time.Since(before))
 			}
 		}
 		if calls := conn.calls.Load(); calls != 2 {
@@ -81,6 +83,22 @@ func TestDiagnosesThatHangAreLimitedAndTimeOut(t *testing.T) {
 				t.Errorf("round %d: %d calls", round, calls)
 			}
 			time.Sleep(diagnosisTimeout)
+		}
+	})
+}
+
+func TestDiagnosesSurvivePanics(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log strings.Builder
+		r := &Request{Log: slog.New(slog.NewTextHandler(&log, nil)), Diagnoses: new(Diagnoses)}
+		for range maxDiagnoses {
+			diagnose(r, "web") // panics, because Conn is nil
+			time.Sleep(diagnosisInterval)
+		}
+		synctest.Wait()
+		r.Conn = new(slowWhy)
+		if got := diagnose(r, "db"); got != "crash loop" || strings.Count(log.String(), "call panicked") != maxDiagnoses {
+			t.Errorf("diagnosis %q after these panics:\n%s", got, &log)
 		}
 	})
 }

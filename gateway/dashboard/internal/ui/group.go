@@ -2,6 +2,7 @@ package ui
 
 import (
 	"fmt"
+	"log/slog"
 	"runtime/debug"
 	"sync"
 	"sync/atomic"
@@ -32,4 +33,17 @@ func (g *Group) Wait() {
 	if cause := g.panicked.Load(); cause != nil {
 		panic(*cause)
 	}
+}
+
+// Background calls work in a goroutine that no request waits for. It logs a panic, which would otherwise end the daemon.
+// work must therefore release its resources with defer.
+func Background(log *slog.Logger, work func()) {
+	go func() {
+		defer func() {
+			if cause := recover(); cause != nil {
+				log.Error("background call panicked", "panic", cause, "stack", string(debug.Stack()))
+			}
+		}()
+		work()
+	}()
 }

@@ -7,6 +7,7 @@ package ui
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"net/url"
 	"time"
 
@@ -27,7 +28,7 @@ const (
 	// contentTimeout limits loading the content. It is longer than the slowest call, Why.
 	contentTimeout = 25 * time.Second
 	// firstPaintWait leaves time to render and paint a page within 200 ms.
-	firstPaintWait = 100 * time.Millisecond
+	firstPaintWait = 50 * time.Millisecond
 )
 
 // Pages also refresh on a timer, because ages, metrics and log lines change without an event.
@@ -39,6 +40,7 @@ const (
 // Request is a request for a page.
 type Request struct {
 	Conn grpc.ClientConnInterface
+	Log  *slog.Logger
 	URL  *url.URL
 	// Name is the object that the path names, if any.
 	Name string
@@ -79,7 +81,7 @@ type Request struct {
 	restricted restriction // of the subject
 }
 
-// Usage is the resource usage of the tasks on a node that the user may read.
+// Usage is the resource usage on a node. It covers only the tasks that the user may read.
 type Usage struct {
 	Cores, MemoryBytes float64
 	// Known is false if the node did not respond to the request at the time At.
@@ -87,8 +89,8 @@ type Usage struct {
 	At    time.Time
 }
 
-// UntilFirstPaint limits the time for a part of a live page that the first update can fill in. It does not limit the
-// updates themselves.
+// UntilFirstPaint limits the time spent on loading a part of a live page that the first update can fill in later. It
+// sets no limit during the updates themselves.
 func (r *Request) UntilFirstPaint(ctx context.Context) (context.Context, context.CancelFunc) {
 	if r.Live {
 		return context.WithCancel(ctx)

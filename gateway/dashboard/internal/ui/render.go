@@ -48,10 +48,12 @@ func NewTemplates(own fs.FS, uses ...*Templates) *Templates {
 var functions = template.FuncMap{
 	"asset":     func(name string) string { return "/assets/" + assets.Version() + "/" + name },
 	"ago":       Ago,
+	"inline":    inline,
 	"join":      strings.Join,
 	"list":      func(words ...string) []string { return words },
 	"message":   Message,
 	"short":     id.Short,
+	"split":     strings.Split,
 	"timestamp": func(t *timestamppb.Timestamp) string { return t.AsTime().Format("Jan 02 15:04:05") },
 }
 

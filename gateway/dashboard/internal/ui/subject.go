@@ -4,6 +4,9 @@ import (
 	"cmp"
 	"context"
 	"strings"
+	"time"
+
+	"google.golang.org/grpc"
 
 	"github.com/muster/muster/client"
 	"github.com/muster/muster/client/catalog"
@@ -67,9 +70,17 @@ func Section(title string) Finder {
 // leader still fails after [LeaderTimeout].
 func SectionWithoutNodes(title string) Finder {
 	return func(ctx context.Context, r *Request) (*Subject, error) {
-		_, err := controlpb.NewClusterServiceClient(r.Conn).GetCluster(ctx, &controlpb.GetClusterRequest{})
+		_, err := GetCluster(ctx, r.Conn, LeaderTimeout)
 		return &Subject{Section: title, Title: title}, err
 	}
+}
+
+// GetCluster returns the cluster object.
+func GetCluster(ctx context.Context, conn grpc.ClientConnInterface, timeout time.Duration) (*clusterpb.Cluster, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	found, err := controlpb.NewClusterServiceClient(conn).GetCluster(ctx, &controlpb.GetClusterRequest{})
+	return found.GetCluster(), err
 }
 
 // Topic is like [Section], but does not list the nodes, so it needs neither a leader nor a role. The filters select the

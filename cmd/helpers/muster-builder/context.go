@@ -2,25 +2,18 @@ package main
 
 import (
 	"cmp"
-	"context"
-	"encoding/base64"
-	"encoding/json"
 	"fmt"
 	"io"
-	"net/http"
 	"strings"
 	"syscall"
 	"time"
 
 	"github.com/moby/buildkit/frontend/dockerui"
 	"github.com/moby/buildkit/session"
-	"github.com/moby/buildkit/session/auth"
 	"github.com/moby/buildkit/session/filesync"
 	"github.com/moby/go-archive"
 	"github.com/moby/go-archive/chrootarchive"
-	"github.com/moby/moby/api/types/registry"
 	"github.com/tonistiigi/fsutil"
-	"google.golang.org/grpc"
 
 	"github.com/muster/muster/gateway/docker/rest"
 )
@@ -87,7 +80,7 @@ func setRemote(attrs map[string]string, remote string) error {
 func extract(body io.Reader, dir string) error {
 	err := chrootarchive.Untar(body, dir, &archive.TarOptions{NoLchown: true, BestEffortXattrs: true})
 	if err == nil {
-		_, err = io.Copy(io.Discard, body) // padding
+		_, err = io.Copy(io.Discard, body) // read the archive's trailing padding
 	}
 	switch {
 	case err == nil:
@@ -96,44 +89,4 @@ func extract(body io.Reader, dir string) error {
 		return fmt.Errorf("extract the build context: %w", err)
 	}
 	return rest.Invalidf("the build context is not a complete tar archive: %v", err)
-}
-
-// logins serves the credentials of X-Registry-Config to BuildKit.
-type logins struct {
-	auth.UnimplementedAuthServer
-	byHost map[string]registry.AuthConfig
-}
-
-// parseLogins reads the header. As Docker does, it treats an invalid header as empty.
-func parseLogins(header http.Header) *logins {
-	var configs map[string]registry.AuthConfig
-	if data, err := base64.RawURLEncoding.DecodeString(strings.TrimRight(header.Get("X-Registry-Config"), "=")); err == nil {
-		_ = json.Unmarshal(data, &configs)
-	}
-	l := &logins{byHost: make(map[string]registry.AuthConfig)}
-	for address, config := range configs {
-		l.byHost[registryHost(address)] = config
-	}
-	return l
-}
-
-// registryHost returns the host of a registry address, such as https://index.docker.io/v1/.
-func registryHost(address string) string {
-	host, _, _ := strings.Cut(strings.TrimPrefix(strings.TrimPrefix(address, "https://"), "http://"), "/")
-	if host == "index.docker.io" || host == "registry-1.docker.io" {
-		return "docker.io"
-	}
-	return host
-}
-
-// Register implements session.Attachable.
-func (l *logins) Register(s *grpc.Server) { auth.RegisterAuthServer(s, l) }
-
-// Credentials implements auth.AuthServer.
-func (l *logins) Credentials(_ context.Context, r *auth.CredentialsRequest) (*auth.CredentialsResponse, error) {
-	login := l.byHost[registryHost(r.GetHost())]
-	if login.IdentityToken != "" {
-		return &auth.CredentialsResponse{Secret: login.IdentityToken}, nil
-	}
-	return &auth.CredentialsResponse{Username: login.Username, Secret: login.Password}, nil
 }

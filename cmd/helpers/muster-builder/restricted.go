@@ -27,8 +27,8 @@ const (
 	contentService = "/containerd.services.content.v1.Content/"
 )
 
-func errNeedsAdmin(what string) error {
-	return fmt.Errorf("permission denied: %s needs the role admin", what)
+func errNeedsAdmin(feature string) error {
+	return fmt.Errorf("permission denied: %s needs the role admin", feature)
 }
 
 // allowedEntitlements returns the entitlements that a build may request. No builder allows security.insecure.

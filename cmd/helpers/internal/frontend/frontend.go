@@ -26,6 +26,9 @@ const hostVar = "MUSTER_ENGINE_HOST"
 // exitBadFlag is Docker's exit status for an invalid flag.
 const exitBadFlag = 125
 
+// exitCannotRun is Docker's exit status for a failure of "run" itself.
+const exitCannotRun = 125
+
 // Program is a helper program.
 type Program struct {
 	// Commands returns the subcommands of muster that the program implements.
@@ -50,7 +53,7 @@ func (p Program) Run(args []string) int {
 	root.SetErr(docker.Err())
 	root.SetArgs(args)
 	if err := root.ExecuteContext(ctx); err != nil {
-		return p.Report(os.Stderr, err)
+		return p.Report(os.Stderr, explainDisconnect(ctx, docker.Client(), err))
 	}
 	return 0
 }

@@ -55,7 +55,7 @@ func workloads() []section {
 		object[appsv1.DaemonSet](),
 		of[appsv1.DaemonSetSpec](support("selector template updateStrategy minReadySeconds revisionHistoryLimit")),
 		of[appsv1.DaemonSetUpdateStrategy](support("rollingUpdate"), reject("type", onDelete).unless("RollingUpdate")),
-		of[appsv1.RollingUpdateDaemonSet](limit("maxSurge maxUnavailable", "a percentage below 100 means one node")),
+		of[appsv1.RollingUpdateDaemonSet](limit("maxSurge maxUnavailable", "any percentage below 100 means one node at a time")),
 	}
 }
 
@@ -74,9 +74,9 @@ func jobs() []section {
 		object[batchv1.CronJob](),
 		of[batchv1.CronJobSpec](
 			support("schedule timeZone suspend jobTemplate"),
-			limit("concurrencyPolicy", "Allow queues a run until the previous run ends"),
-			limit("startingDeadlineSeconds", "any value drops the runs that are over a minute late"),
-			limit("successfulJobsHistoryLimit failedJobsHistoryLimit", "their sum limits all runs, from 1 to 100"),
+			limit("concurrencyPolicy", "with Allow, a run waits until the previous run ends"),
+			limit("startingDeadlineSeconds", "if set to any value, runs that are over a minute late are skipped"),
+			limit("successfulJobsHistoryLimit failedJobsHistoryLimit", "their sum (1 to 100) is the number of Jobs kept, regardless of outcome"),
 		),
 		of[batchv1.JobTemplateSpec](support("metadata spec")),
 	}
@@ -114,7 +114,7 @@ func networking() []section {
 			support("ports type sessionAffinity sessionAffinityConfig externalName publishNotReadyAddresses"),
 			support("allocateLoadBalancerNodePorts"),
 			limit("selector", "without a selector, a Service has no endpoints"),
-			limit("clusterIP clusterIPs", "an address cannot be chosen"),
+			limit("clusterIP clusterIPs", "you cannot choose the address"),
 			limit("loadBalancerSourceRanges", "also restricts the node port"),
 			limit("externalTrafficPolicy", "every node serves the port and preserves the client's address"),
 			ignore("loadBalancerIP loadBalancerClass healthCheckNodePort", "every node serves the port on its own addresses"),
@@ -170,7 +170,7 @@ func scaling() []section {
 		of[autoscalingv2.HorizontalPodAutoscalerBehavior](support("scaleUp scaleDown")),
 		of[autoscalingv2.HPAScalingRules](
 			support("stabilizationWindowSeconds"),
-			limit("policies", "become a fixed number of pods per 15 s, at least 1"),
+			limit("policies", "converted to a fixed step of at least 1 pod every 15 s"),
 			reject("selectPolicy", "use Max or Min").unless("Max", "Min"),
 			ignore("tolerance", "the tolerance is 10 %"),
 		),

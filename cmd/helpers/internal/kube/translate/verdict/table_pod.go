@@ -19,8 +19,8 @@ func pods() []section {
 			support("volumes initContainers containers restartPolicy terminationGracePeriodSeconds dnsPolicy dnsConfig"),
 			support("nodeSelector nodeName hostPID hostIPC hostUsers securityContext imagePullSecrets hostname subdomain"),
 			support("affinity tolerations hostAliases topologySpreadConstraints os"),
-			limit("hostNetwork", "such a pod is not an endpoint of Services and cannot reach them"),
-			limit("serviceAccountName serviceAccount", "only selects imagePullSecrets"),
+			limit("hostNetwork", "the pod cannot back a Service or connect to one"),
+			limit("serviceAccountName serviceAccount", "used only for the account's imagePullSecrets"),
 			ignore("automountServiceAccountToken", noToken),
 			limit("enableServiceLinks", "pods never get variables for Services; use their DNS names"),
 			ignore("schedulerName", "muster has one scheduler").unless("default-scheduler"),
@@ -59,7 +59,7 @@ func containers() []section {
 		of[corev1.EnvVar](support("name value valueFrom")),
 		of[corev1.EnvVarSource](
 			support("fieldRef configMapKeyRef secretKeyRef"),
-			limit("resourceFieldRef", "a limit that is not set leaves the variable unset"),
+			limit("resourceFieldRef", "if the referenced limit is not set, the variable is omitted"),
 			reject("fileKeyRef", "read the file in the container's command"),
 		),
 		of[corev1.EnvFromSource](support("prefix configMapRef secretRef")),
@@ -70,7 +70,7 @@ func containers() []section {
 		of[corev1.ObjectFieldSelector](support("apiVersion fieldPath")),
 		of[corev1.ResourceFieldSelector](support("containerName resource divisor")),
 		of[corev1.ResourceRequirements](
-			limit("requests limits", "ephemeral-storage is ignored, and huge pages are rejected; extended resources are generic resources of the first container"),
+			limit("requests limits", "ephemeral-storage is ignored, and huge pages are rejected; only the first container can request extended resources, which become generic resources"),
 			reject("claims", noClaims),
 		),
 		of[corev1.Probe](
@@ -159,7 +159,7 @@ func volumes() []section {
 		of[corev1.VolumeMount](
 			support("name readOnly recursiveReadOnly mountPath subPath"),
 			limit("mountPropagation", "applies to hostPath volumes"),
-			limit("subPathExpr", "can refer to literal values and to the downward API"),
+			limit("subPathExpr", "can use only variables with a literal value or a fieldRef"),
 			reject("bindMountOptions", "remove them"),
 		),
 		of[corev1.HostPathVolumeSource](support("path"), limit("type", "the file type is not checked, and FileOrCreate creates no file")),

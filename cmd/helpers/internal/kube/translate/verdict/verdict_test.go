@@ -84,31 +84,39 @@ func TestReferencePageHasTheTable(t *testing.T) {
 	}
 }
 
-// markdown returns the rows of the types that have any restriction.
+// markdown returns the rows of the fields that have a restriction. Types with the same restrictions share their rows.
 func markdown() string {
-	code := func(words []string) string { return "`" + strings.Join(words, "`, `") + "`" }
-	var out strings.Builder
+	var distinct []string
+	types := make(map[string][]string)
 	for _, s := range table() {
-		var plain, lines []string
-		for _, r := range s.rows {
-			if r.note == "" {
-				plain = append(plain, strings.Fields(r.fields)...)
-				continue
-			}
-			word := map[verdict]string{supported: "supported", opaque: "supported", ignored: "ignored", rejected: "rejected"}[r.verdict]
-			if len(r.except) > 0 {
-				word += ", except " + code(r.except)
-			}
-			lines = append(lines, fmt.Sprintf("%s | %s | %s |", code(strings.Fields(r.fields)), word, r.note))
+		rows := strings.Join(restrictions(s.rows), "| | ")
+		if rows != "" && types[rows] == nil {
+			distinct = append(distinct, rows)
 		}
-		if len(lines) > 0 && len(plain) > 0 {
-			lines = slices.Insert(lines, 0, code(plain)+" | supported | |")
-		}
-		name := "| " + s.typ.Name() + " | "
-		for _, line := range lines {
-			out.WriteString(name + line + "\n")
-			name = "| | "
-		}
+		types[rows] = append(types[rows], s.typ.Name())
+	}
+	var out strings.Builder
+	for _, rows := range distinct {
+		out.WriteString("| " + strings.Join(types[rows], ", ") + " | " + rows)
 	}
 	return out.String()
+}
+
+// restrictions returns a table line, without its first column, for each row that has a note.
+func restrictions(rows []row) (lines []string) {
+	code := func(words []string) string { return "`" + strings.Join(words, "`, `") + "`" }
+	for _, r := range rows {
+		if r.note == "" && (r.verdict == supported || r.verdict == opaque) {
+			continue
+		}
+		word := map[verdict]string{supported: "supported", opaque: "supported", ignored: "ignored", rejected: "rejected"}[r.verdict]
+		if len(r.except) > 0 {
+			word += ", except " + code(r.except)
+		}
+		if r.note == "use "+strings.Join(r.except, " or ") { // repeats the verdict
+			r.note = ""
+		}
+		lines = append(lines, fmt.Sprintf("%s | %s | %s |\n", code(strings.Fields(r.fields)), word, r.note))
+	}
+	return lines
 }

@@ -12,10 +12,8 @@ import (
 	"strings"
 )
 
-const (
-	ownModule     = "github.com/muster/muster"
-	helpersModule = ownModule + "/cmd/helpers"
-)
+// ownModules is the common prefix of the modules in this repository.
+const ownModules = "github.com/muster/muster/"
 
 // component is a piece of software, in CycloneDX's terms.
 type component struct {
@@ -49,7 +47,7 @@ func (t toolchain) componentsOf(program string) ([]component, error) {
 	}
 	all := []component{library("golang", "stdlib", strings.TrimPrefix(info.GoVersion, "go"), t.GOROOT)}
 	for _, m := range append(info.Deps, &info.Main) {
-		if m.Path != ownModule && m.Path != helpersModule {
+		if !strings.HasPrefix(m.Path+"/", ownModules) {
 			m = cmp.Or(m.Replace, m)
 			dir := strings.ToLower(capital.ReplaceAllString(m.Path+"@"+m.Version, "!$0"))
 			all = append(all, library("golang", m.Path, m.Version, filepath.Join(t.GOMODCACHE, dir)))

@@ -26,6 +26,7 @@ import (
 	"github.com/muster/muster/internal/goldentest"
 	"github.com/muster/muster/proto/access"
 	"github.com/muster/muster/proto/call"
+	"github.com/muster/muster/proto/file"
 	"github.com/muster/muster/proto/userkey"
 	"github.com/muster/muster/raftstore/state"
 )
@@ -166,8 +167,8 @@ func TestEveryMethodEnforcesItsRole(t *testing.T) {
 				ctx, cancel := context.WithTimeout(ctx, time.Second)
 				defer cancel()
 				err := callMethod(ctx, conn, method, withRequiredFields(dynamicpb.NewMessage(call.Describe(method).Input())).Interface())
-				refused := errdefs.IsPermissionDenied(err) && !regexp.MustCompile("covers it|debug container").MatchString(err.Error())
-				if refused == allowed {
+				rejected := errdefs.IsPermissionDenied(err) && !regexp.MustCompile("covers it|debug container").MatchString(err.Error())
+				if rejected == allowed {
 					t.Errorf("%s as %q: %v; allowed: %v", method, role, err, allowed)
 				}
 			})
@@ -206,6 +207,23 @@ func TestScopesAreEnforcedEverywhere(t *testing.T) {
 			return strings.NewReplacer("NAME", `"`+name+`"`, "SERVICE_ID", `"`+id+`"`, "PREFIX", `"`+id[:12]+`"`, "TASK_ID", `"`+c.Serving(name)[0].GetId()+`"`)
 		}
 		mine, theirs := of("mine"), of("theirs")
+		denied := func(ctx context.Context, line string) {
+			t.Helper()
+			if strings.Contains(line, "NAME") {
+				alice.expect(ctx, theirs.Replace(line), outOfScope, "theirs")
+			} else {
+				alice.expect(ctx, theirs.Replace(line), outOfScope, "!theirs")
+			}
+		}
+		network, _ := c.State().NetworkByName("theirs")
+		config, _ := c.State().FileByName(file.Config, "theirs")
+		for _, line := range []string{
+			`GetNetwork network:"` + network.GetId() + `"`, `ConnectTask task:"mine.1" network:"` + network.GetId() + `"`,
+			`GetFile kind:FILE_KIND_CONFIG file:"` + config.GetId() + `"`, "FindContainer target:TASK_ID", "FollowService service:PREFIX",
+		} {
+			denied(ctx, line)
+		}
+		alice.expect(ctx, theirs.Replace(`CheckAccess verb:"read" kind:"service" name:PREFIX`), "covers it", "!theirs")
 		for _, line := range []string{
 			"GetService service:NAME", "GetService service:PREFIX", "ExplainService service:SERVICE_ID", "GetTask task:TASK_ID",
 			"GetStack stack:NAME", "GetNetwork network:NAME", "GetVolume name:NAME", "GetFile kind:FILE_KIND_CONFIG file:NAME",
@@ -215,14 +233,14 @@ func TestScopesAreEnforcedEverywhere(t *testing.T) {
 			`UpdateService service:NAME plan:true spec{name:NAME labels{key:"com.docker.stack.namespace" value:"mine"} replicated{} task{containers{image:"nginx"}}}`,
 		} {
 			alice.expect(ctx, mine.Replace(line), succeeds)
-			alice.expect(ctx, theirs.Replace(line), outOfScope)
+			denied(ctx, line)
 		}
 		for _, line := range []string{
 			`OpenSession start{container_id:TASK_ID exec{command{args:"hostname"}}}`, `ReadArchive container_id:TASK_ID path:"/etc" name:"etc"`,
 			"ListProcesses container_id:TASK_ID", "ReadLog container_id:TASK_ID options{}", "PauseTask task_id:TASK_ID",
 		} {
 			alice.expect(onWorker, mine.Replace(line), succeeds)
-			alice.expect(onWorker, theirs.Replace(line), outOfScope)
+			denied(onWorker, line)
 		}
 		for _, line := range []string{
 			"ForwardPort container_id:TASK_ID port:80", `WriteArchive container_id:TASK_ID path:"/"`, `KillContainer container_id:TASK_ID signal:"KILL"`,
@@ -231,7 +249,7 @@ func TestScopesAreEnforcedEverywhere(t *testing.T) {
 			"Apply stack:NAME plan:true objects{}", `Apply stack:"mine" plan:true objects{volumes{spec{name:NAME}}}`,
 			`Apply stack:"mine" objects{services{spec{name:"mine_2" replicated{} task{containers{image:"nginx"} networks{network:NAME}}}}}`,
 		} {
-			alice.expect(onWorker, theirs.Replace(line), outOfScope)
+			denied(onWorker, line)
 		}
 		alice.expect(onWorker, mine.Replace(`OpenSession start{container_id:TASK_ID exec{command{args:"sh" privileged:true}}}`), "role admin")
 		alice.expect(onWorker, mine.Replace(`OpenSession start{container_id:TASK_ID debug{}}`), "role admin")
@@ -356,9 +374,9 @@ func TestStreamsEndWhenAccessIsLost(t *testing.T) {
 	})
 }
 
-// TestUnappliedStackSettingsAreAuthorized checks that privileged settings need the admin role even if
-// "--on-drift keep" leaves them unapplied. The settings would stay in the stack's history, and a rollback by
-// an admin would apply them.
+// TestUnappliedStackSettingsAreAuthorized checks that privileged settings need the admin role even if "--on-drift keep"
+// leaves them unapplied. Otherwise the settings would stay in the stack's history, and a rollback by an admin would
+// apply them.
 func TestUnappliedStackSettingsAreAuthorized(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		alice := dialAs(c, c.Leader(), certificateOf(c.T(), addUser(ctx, c, "alice", "deployer")))

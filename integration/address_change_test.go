@@ -126,7 +126,7 @@ func TestNodeAnnouncesItsNewAddress(t *testing.T) {
 // TestClonedNodeHalts checks that a cloned node neither becomes leader nor replaces the original, and that
 // the clone can leave the cluster without removing the original.
 func TestClonedNodeHalts(t *testing.T) {
-	const refusal = "this host has a copy of its state directory"
+	const wantErr = "this host has a copy of its state directory"
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1, Idle: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		o, m1, clone := operator{c}, c.Nodes["m1"], c.Nodes["i1"]
 		begin := func(original *cluster.Node, order ...*cluster.Node) {
@@ -136,13 +136,13 @@ func TestClonedNodeHalts(t *testing.T) {
 			}
 		}
 		leave := func(original *cluster.Node) {
-			o.run(clone, "swarm leave", 1, refusal)
+			o.run(clone, "swarm leave", 1, wantErr)
 			o.run(clone, "swarm leave --force", 0, "")
 			awaitNodeAddress(c, original)
 		}
 		for _, original := range []*cluster.Node{m1, c.Nodes["w1"]} {
 			begin(original, original, clone)
-			o.run(clone, "service create -d nginx", 1, refusal)
+			o.run(clone, "service create -d nginx", 1, wantErr)
 			o.run(m1, "events --since 1h --until 0s", 0, "node copied "+original.ID[:8])
 			c.StopGracefully(original)
 			o.restartAndExpectState(clone.Name, "error")
@@ -153,9 +153,9 @@ func TestClonedNodeHalts(t *testing.T) {
 			// when it receives a request.
 			begin(original, clone, original)
 			time.Sleep(16 * time.Second)
-			o.run(clone, "service create -d nginx", 1, refusal)
+			o.run(clone, "service create -d nginx", 1, wantErr)
 			begin(original, clone, original)
-			o.run(clone, "swarm move", 1, refusal)
+			o.run(clone, "swarm move", 1, wantErr)
 			leave(original)
 		}
 	})

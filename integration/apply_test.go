@@ -105,16 +105,16 @@ func (m stackModel) step() string {
 		maps.DeleteFunc(m.services, func(name string, _ want) bool { return strings.HasPrefix(name, "shop_") })
 		return "remove the stack"
 	}
-	r, what := shopStack(release), fmt.Sprint("deploy release ", release)
+	r, desc := shopStack(release), fmt.Sprint("deploy release ", release)
 	_, err := stacks.Apply(m.ctx, r)
-	m.accept(what, err)
+	m.accept(desc, err)
 	for _, declared := range r.GetObjects().GetServices() {
 		s := declared.GetSpec()
 		m.services[s.GetName()] = want{
 			replicas: 1, image: pod.Main(s.GetTask()).GetImage(), port: s.GetPorts()[0].GetPublished(), networks: s.GetTask().GetNetworks()[0].GetNetwork(),
 		}
 	}
-	return what
+	return desc
 }
 
 // checkNoRemovedObjects checks that a converged cluster contains no pruned or removed objects.

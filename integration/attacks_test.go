@@ -46,12 +46,12 @@ func TestAttacks(t *testing.T) {
 			t.Cleanup(func() { _ = conn.Close() })
 			return conn
 		}
-		attack := func(name string, on *cluster.Node, logged string, refused func() bool) {
+		attack := func(name string, on *cluster.Node, logged string, rejected func() bool) {
 			t.Helper()
 			time.Sleep(repeat.Every)
 			on.Log.Take()
 			for range 3 {
-				if !refused() {
+				if !rejected() {
 					t.Errorf("%s: not rejected by %s", name, on.Name)
 				}
 			}
@@ -110,8 +110,8 @@ func TestAttacks(t *testing.T) {
 			defer conn.Close()
 			_, err = io.WriteString(conn, "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n")
 			check(err)
-			answer, _ := io.ReadAll(conn)
-			return len(answer) == 0
+			resp, _ := io.ReadAll(conn)
+			return len(resp) == 0
 		})
 
 		attack("oversized message", m1, `call refused.*larger than max`, func() bool {

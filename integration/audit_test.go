@@ -135,14 +135,14 @@ func TestAuditIdentifiesEveryKindOfCaller(t *testing.T) {
 		expectAudit(ctx, c, m1, "-f user=alice -f credential="+token.ID(),
 			"ok ScaleService alice web", "denied RemoveService alice", "denied RestoreVolume alice", "denied ReadAudit alice")
 
-		stranger := dialAs(c, follower, certificateOf(t, userkey.NewToken()))
-		defer stranger.Close()
-		refusals := 0
+		unknownUser := dialAs(c, follower, certificateOf(t, userkey.NewToken()))
+		defer unknownUser.Close()
+		rejections := 0
 		c.Eventually("30 refusals", func() bool { // retry, because closed connections lose responses
-			for refusals < 30 && strings.Contains(readToEnd(stranger.open(ctx, "ListServices")), "unknown to this cluster") {
-				refusals++
+			for rejections < 30 && strings.Contains(readToEnd(unknownUser.open(ctx, "ListServices")), "unknown to this cluster") {
+				rejections++
 			}
-			return refusals == 30
+			return rejections == 30
 		})
 		time.Sleep(time.Minute)
 		r := m1.Muster(ctx, "audit", "-f", "source="+call.Host(follower.ControlAddr()), "-f", "user=anonymous", "-f", "result=denied", "-f", "result=gap")

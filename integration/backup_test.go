@@ -49,7 +49,7 @@ func TestBackupContainsAcknowledgedWrites(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3}, func(_ context.Context, c *cluster.Cluster) {
 		o, open, old := operator{c}, withBackupKey(c), c.Leader()
 		last, other := c.Others(old)[0], c.Others(old)[1]
-		holds := func(file, service string, stale bool) {
+		expectContains := func(file, service string, stale bool) {
 			t.Helper()
 			st, m := open(file)
 			if _, ok := st.ServiceByName(service); !ok || m.Stale != stale || len(st.Secrets().GetRootCaKey()) == 0 {
@@ -61,7 +61,7 @@ func TestBackupContainsAcknowledgedWrites(t *testing.T) {
 		o.run(old, "service create -d --name first nginx", 0, "")
 		c.Isolate(old)
 		o.run(last, "swarm backup -R key.pub during", 0, "Saved cluster")
-		holds("during", "first", false)
+		expectContains("during", "first", false)
 		o.run(last, "service create -d --name second nginx", 0, "")
 		o.run(old, "swarm backup -R key.pub deposed", 1, "--stale on a manager needs no quorum")
 
@@ -70,7 +70,7 @@ func TestBackupContainsAcknowledgedWrites(t *testing.T) {
 		c.Crash(last)
 		c.Restart(last)
 		o.run(last, "swarm backup --stale -R key.pub alone", 0, "this backup was not confirmed by a quorum")
-		holds("alone", "second", true)
+		expectContains("alone", "second", true)
 		c.Restart(other)
 		c.Heal(old)
 	})

@@ -52,7 +52,7 @@ func TestCertificatesAreRenewed(t *testing.T) {
 func TestCertificatesAreRenewedByAnyManager(t *testing.T) {
 	spec := &clusterpb.ClusterSpec{CertExpiry: durationpb.New(time.Hour)}
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1, Spec: spec}, func(_ context.Context, c *cluster.Cluster) {
-		began := time.Now()
+		start := time.Now()
 		gone := c.Nodes["m1"]
 		c.PowerOff(gone)
 		time.Sleep(55 * time.Minute)
@@ -61,7 +61,7 @@ func TestCertificatesAreRenewedByAnyManager(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if renewed := own.NotAfter().After(began.Add(time.Hour)); renewed != (n != gone) {
+			if renewed := own.NotAfter().After(start.Add(time.Hour)); renewed != (n != gone) {
 				t.Errorf("%s: certificate renewed = %t, want the opposite", n.Name, renewed)
 			}
 		}
@@ -99,12 +99,12 @@ func TestClusterSwitchedOffForMonths(t *testing.T) {
 			for _, n := range c.Nodes {
 				c.Restart(n)
 			}
-			began := time.Now()
+			start := time.Now()
 			c.Eventually("a write", func() bool {
 				_, err := services(c.Control()).ScaleService(ctx, &controlpb.ScaleServiceRequest{Service: "web", Replicas: 2})
 				return err == nil
 			})
-			if took := time.Since(began); took > 15*time.Second {
+			if took := time.Since(start); took > 15*time.Second {
 				t.Errorf("with %d managers, the first write took %s, want at most 15s", managers, took)
 			}
 			w1 := c.Nodes["w1"]

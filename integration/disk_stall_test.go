@@ -18,9 +18,9 @@ func TestFollowerWhoseDiskHangs(t *testing.T) {
 		o.retry("swarm health")
 		follower.Faults.Set(func(c *cluster.Condition) { c.DiskStalls = true })
 		for _, n := range c.Managers() {
-			began := time.Now()
-			if o.run(n, "network create through-"+n.Name, 0, ""); time.Since(began) > time.Second {
-				t.Errorf("a write through %s took %s, want at most 1s", n.Name, time.Since(began))
+			start := time.Now()
+			if o.run(n, "network create through-"+n.Name, 0, ""); time.Since(start) > time.Second {
+				t.Errorf("a write through %s took %s, want at most 1s", n.Name, time.Since(start))
 			}
 			time.Sleep(2 * time.Second)
 			o.runWithInput(n.Name, "", "swarm health", 1, follower.Name+".*it cannot write its log: this manager's disk has not completed a write")

@@ -107,16 +107,15 @@ func TestEngineAPISurvivesManagerFailures(t *testing.T) {
 			c.Crash(m)
 		}
 		var info system.Info
-		asked := time.Now()
+		requestedAt := time.Now()
 		dockerGet(ctx, t, last, "/info")(&info)
-		if time.Since(asked) > 6*time.Second || info.Swarm.Error == "" || !info.Swarm.ControlAvailable {
-			t.Errorf("/info without a quorum returned after %s: %+v; want an error and ControlAvailable within 6s", time.Since(asked), info.Swarm)
+		if time.Since(requestedAt) > 6*time.Second || info.Swarm.Error == "" || !info.Swarm.ControlAvailable {
+			t.Errorf("/info without a quorum returned after %s: %+v; want an error and ControlAvailable within 6s", time.Since(requestedAt), info.Swarm)
 		}
 	})
 }
 
-// Until an upgrade is finalized, the state cannot store the Docker form of a spec. A request must not fail
-// for that reason.
+// Until an upgrade is finalized, the state cannot store a spec's DockerForm. A request must not fail for that reason.
 func TestEngineAPIInFormatTwo(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		t, m1 := c.T(), c.Nodes["m1"]
@@ -271,20 +270,20 @@ func TestEngineAPIOverTLSIdentifiesCaller(t *testing.T) {
 			t.Fatal(err)
 		}
 		known, knownPEM := selfSigned(t, "alice")
-		stranger, strangerPEM := selfSigned(t, "mallory")
+		untrusted, untrustedPEM := selfSigned(t, "mallory")
 		server := dockerapi.Server{
-			Socket: bufconn.Listen(1), Remote: port, TLS: tlsFiles(t, append(knownPEM, c.State().Cluster().GetRootCa()...)),
+			Socket: bufconn.Listen(1), Remote: port, TLS: tlsFiles(t, append(knownPEM, c.State().Cluster().GetRootCa()...)), LeaderReads: cluster.LeaderReads(m1),
 			Dial: func(ctx context.Context) (net.Conn, error) { return cluster.DialSocket(ctx, m1) }, Log: slog.New(slog.DiscardHandler),
 		}
-		refused := make(chan string, 10)
-		server.TLS.Refused = func(_ context.Context, who call.Principal, _, _ string) { refused <- call.Host(who.Addr) }
+		rejected := make(chan string, 10)
+		server.TLS.Refused = func(_ context.Context, caller call.Principal, _, _ string) { rejected <- call.Host(caller.Addr) }
 		serving, stop := context.WithCancel(ctx)
-		ended := make(chan error)
-		go func() { ended <- server.Run(serving) }()
+		done := make(chan error)
+		go func() { done <- server.Run(serving) }()
 		defer func() {
 			stop()
 			time.Sleep(time.Second) // wait for requests in flight on closed connections
-			if err := <-ended; err != nil {
+			if err := <-done; err != nil {
 				t.Error(err)
 			}
 		}()
@@ -309,9 +308,9 @@ func TestEngineAPIOverTLSIdentifiesCaller(t *testing.T) {
 			return r.StatusCode
 		}
 
-		for who, shown := range map[string]tls.Certificate{"nobody": {}, "a stranger": stranger} {
+		for caller, shown := range map[string]tls.Certificate{"nobody": {}, "a stranger": untrusted} {
 			if status := removeWorker(as(shown)); status != 0 {
-				t.Errorf("%s got status %d, want the connection rejected", who, status)
+				t.Errorf("%s got status %d, want the connection rejected", caller, status)
 			}
 		}
 		if status := removeWorker(as(issue(t, c, c.Nodes["w1"].ID, clusterpb.NodeRole_NODE_ROLE_WORKER).Certificate)); status != http.StatusForbidden {
@@ -322,7 +321,7 @@ func TestEngineAPIOverTLSIdentifiesCaller(t *testing.T) {
 		synctest.Wait()
 		for _, tt := range []struct {
 			api              *http.Transport
-			path, has, lacks string
+			path, has, omits string
 		}{
 			{eve, "/services", "theirs", "denied"},
 			{bob, "/services", "mine", "theirs"},
@@ -337,8 +336,8 @@ func TestEngineAPIOverTLSIdentifiesCaller(t *testing.T) {
 			}
 			body, _ := io.ReadAll(r.Body)
 			r.Body.Close()
-			if !strings.Contains(string(body), tt.has) || strings.Contains(string(body), tt.lacks) {
-				t.Errorf("%s: want %q and no %q in %s", tt.path, tt.has, tt.lacks, body)
+			if !strings.Contains(string(body), tt.has) || strings.Contains(string(body), tt.omits) {
+				t.Errorf("%s: want %q and no %q in %s", tt.path, tt.has, tt.omits, body)
 			}
 		}
 		if status := removeWorker(bob); status != http.StatusForbidden {
@@ -348,7 +347,7 @@ func TestEngineAPIOverTLSIdentifiesCaller(t *testing.T) {
 		if status := removeWorker(alice); status != http.StatusOK {
 			t.Fatalf("status %d", status)
 		}
-		if err := os.WriteFile(server.TLS.ClientCA, strangerPEM, 0o600); err != nil {
+		if err := os.WriteFile(server.TLS.ClientCA, untrustedPEM, 0o600); err != nil {
 			t.Fatal(err)
 		}
 		synctest.Wait() // wait until the connection is idle
@@ -360,8 +359,8 @@ func TestEngineAPIOverTLSIdentifiesCaller(t *testing.T) {
 		}
 		source := call.Host(m1.ControlAddr())
 		expectAudit(ctx, c, m1, "-f method=RemoveNode -f source="+source, "denied RemoveNode bob", "ok RemoveNode cert:alice w1")
-		if len(refused) != 3 || <-refused != source { // the unknown client, the worker, and finally alice
-			t.Errorf("%d rejected certificates were recorded, want 3, the first from the client's address", len(refused))
+		if len(rejected) != 3 || <-rejected != source { // the unknown client, the worker, and finally alice
+			t.Errorf("%d rejected certificates were recorded, want 3, the first from the client's address", len(rejected))
 		}
 	})
 }

@@ -85,23 +85,23 @@ func TestEndpointsAreRefused(t *testing.T) {
 		m1, w1 := c.Nodes["m1"], c.Nodes["w1"]
 		createAttachable(ctx, t, c, "ov", true)
 		createAttachable(ctx, t, c, "closed", false)
-		refused := func(what string, n *cluster.Node, e *clusterpb.NodeEndpoint, is func(error) bool) {
+		expectRejected := func(desc string, n *cluster.Node, e *clusterpb.NodeEndpoint, is func(error) bool) {
 			t.Helper()
 			if _, err := putEndpoint(ctx, n, e); !is(err) {
-				t.Errorf("%s: %v", what, err)
+				t.Errorf("%s: %v", desc, err)
 			}
 		}
-		refused("not attachable", w1, newEndpoint("closed", "app"), errdefs.IsPermissionDenied)
-		refused("ingress", m1, newEndpoint("ingress", "app"), errdefs.IsPermissionDenied)
-		refused("unknown network", w1, newEndpoint("missing", "app"), errdefs.IsNotFound)
-		refused("no name", w1, newEndpoint("ov"), errdefs.IsInvalidArgument)
-		refused("too many names", w1, newEndpoint("ov", slices.Repeat([]string{"a"}, 65)...), errdefs.IsInvalidArgument)
-		refused("no cluster", c.Nodes["i1"], newEndpoint("ov", "app"), errdefs.IsNotFound)
+		expectRejected("not attachable", w1, newEndpoint("closed", "app"), errdefs.IsPermissionDenied)
+		expectRejected("ingress", m1, newEndpoint("ingress", "app"), errdefs.IsPermissionDenied)
+		expectRejected("unknown network", w1, newEndpoint("missing", "app"), errdefs.IsNotFound)
+		expectRejected("no name", w1, newEndpoint("ov"), errdefs.IsInvalidArgument)
+		expectRejected("too many names", w1, newEndpoint("ov", slices.Repeat([]string{"a"}, 65)...), errdefs.IsInvalidArgument)
+		expectRejected("no cluster", c.Nodes["i1"], newEndpoint("ov", "app"), errdefs.IsNotFound)
 		c.Crash(m1)
-		refused("no quorum", w1, newEndpoint("ov", "app"), errdefs.IsUnavailable)
+		expectRejected("no quorum", w1, newEndpoint("ov", "app"), errdefs.IsUnavailable)
 		cluster.FoundedWithFormat(m1, format.Second)
 		c.Restart(m1)
 		c.Leader()
-		refused("older format", m1, newEndpoint("ov", "app"), errdefs.IsFailedPrecondition)
+		expectRejected("older format", m1, newEndpoint("ov", "app"), errdefs.IsFailedPrecondition)
 	})
 }

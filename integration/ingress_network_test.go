@@ -27,8 +27,8 @@ func TestPublishedPortsUseRecreatedIngressNetwork(t *testing.T) {
 		c.CreateService("web", 3, publish(http))
 		c.CreateService("plain", 2)
 		c.Eventually("both services to serve", func() bool { return len(c.Serving("web")) == 3 && len(c.Serving("plain")) == 2 })
-		// answered reports whether every node routes the port to all tasks of web, in the given subnet.
-		answered := func(in netip.Prefix) bool {
+		// responded reports whether every node routes the port to all tasks of web, in the given subnet.
+		responded := func(in netip.Prefix) bool {
 			for _, n := range c.Nodes {
 				for _, task := range c.Serving("web") {
 					if a := netip.MustParseAddr(network.Answering(task.GetAttachments())[0]); !in.Contains(a) || !n.Kernel.LeadsTo(a) {
@@ -38,7 +38,7 @@ func TestPublishedPortsUseRecreatedIngressNetwork(t *testing.T) {
 			}
 			return len(c.Serving("web")) == 3
 		}
-		c.Eventually("every node to respond", func() bool { return answered(old) })
+		c.Eventually("every node to respond", func() bool { return responded(old) })
 
 		c.UpdateService("web", publish())
 		c.Eventually("the update that unpublishes the ports to complete", func() bool { return c.Service("web").GetUpdate().GetState() == completed })
@@ -54,14 +54,14 @@ func TestPublishedPortsUseRecreatedIngressNetwork(t *testing.T) {
 		}
 		kept := c.Serving("plain")
 		c.UpdateService("web", publish(http))
-		c.Eventually("every node to respond through the new network", func() bool { return answered(next) })
+		c.Eventually("every node to respond through the new network", func() bool { return responded(next) })
 		for _, n := range c.Nodes {
 			if !n.Kernel.IsOfTasks(old.Addr()) {
 				t.Errorf("%s dropped the old subnet while tasks still use it", n.Name)
 			}
 			c.Restart(n)
 		}
-		c.Eventually("every node to respond again", func() bool { return answered(next) })
+		c.Eventually("every node to respond again", func() bool { return responded(next) })
 		if !slices.EqualFunc(kept, c.Serving("plain"), func(a, b *clusterpb.Task) bool { return a.GetId() == b.GetId() }) {
 			t.Error("tasks without published ports were replaced")
 		}

@@ -105,7 +105,7 @@ func TestForwardedCallIsCanceledOnLeaderChange(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.Isolate(leader) // like a power loss, with no notification
-		began := time.Now()
+		start := time.Now()
 		for {
 			_, err := services(c.On(other)).ScaleService(ctx, &controlpb.ScaleServiceRequest{Service: "web", Replicas: 2})
 			if err == nil {
@@ -116,7 +116,7 @@ func TestForwardedCallIsCanceledOnLeaderChange(t *testing.T) {
 			}
 			time.Sleep(100 * time.Millisecond)
 		}
-		if took := time.Since(began); took > 4*time.Second {
+		if took := time.Since(start); took > 4*time.Second {
 			t.Errorf("the write took %s, want at most 4s", took)
 		}
 	})

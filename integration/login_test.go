@@ -62,8 +62,8 @@ func TestLoginThroughAProvider(t *testing.T) {
 		alice("context use prod", 0, "")
 		alice("service ls", 1, `no credential: run "muster auth login"`)
 
-		for refusal, want := range map[string]string{"access_denied": "was denied", "expired_token": "not confirmed", "authorization_pending": "not confirmed"} {
-			provider.Answer(nil, refusal)
+		for errorCode, want := range map[string]string{"access_denied": "was denied", "expired_token": "not confirmed", "authorization_pending": "not confirmed"} {
+			provider.Answer(nil, errorCode)
 			alice("auth login", 1, want)
 		}
 		provider.Break(func(w http.ResponseWriter, _ *http.Request) { // one body for both endpoints

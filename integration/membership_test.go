@@ -123,7 +123,7 @@ func TestJoinRefused(t *testing.T) {
 		tests := map[string]struct {
 			request *nodepb.JoinClusterRequest
 			is      func(error) bool
-			says    string
+			wantErr string
 		}{
 			"wrong secret":                      {&nodepb.JoinClusterRequest{Token: wrong}, errdefs.IsPermissionDenied, "token"},
 			"other cluster":                     {&nodepb.JoinClusterRequest{Token: theirs.Worker}, errdefs.IsPermissionDenied, "a different cluster"},
@@ -132,8 +132,8 @@ func TestJoinRefused(t *testing.T) {
 			"advertise address not on the host": {&nodepb.JoinClusterRequest{Token: ours.Worker, AdvertiseAddr: "203.0.113.1"}, errdefs.IsInvalidArgument, "is not assigned to an interface"},
 		}
 		for name, tt := range tests {
-			if err := n.Join(ctx, tt.request); !tt.is(err) || !strings.Contains(err.Error(), tt.says) {
-				t.Errorf("%s: %v, want an error with %q", name, err, tt.says)
+			if err := n.Join(ctx, tt.request); !tt.is(err) || !strings.Contains(err.Error(), tt.wantErr) {
+				t.Errorf("%s: %v, want an error with %q", name, err, tt.wantErr)
 			}
 			status, err := n.Local().GetStatus(ctx, &nodepb.GetStatusRequest{})
 			if err != nil || status.GetState() != nodepb.GetStatusResponse_STATE_INACTIVE {
@@ -193,19 +193,19 @@ func TestEveryMethodRestrictsItsCallers(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				asked := 0
+				calls := 0
 				forEachMethod(func(name string, rule call.Rule) {
 					if rule.Callers&kind != 0 {
 						return
 					}
-					asked++
+					calls++
 					err := invoke(ctx, conn, name)
 					if !errdefs.IsPermissionDenied(err) {
 						t.Errorf("%s calling %s on %s: %v, want permission denied", kind, name, to.Name, err)
 					}
 				})
-				if asked < 10 {
-					t.Errorf("only %d methods are denied to %s, want at least 10", asked, kind)
+				if calls < 10 {
+					t.Errorf("only %d methods are denied to %s, want at least 10", calls, kind)
 				}
 				if err := conn.Close(); err != nil {
 					t.Error(err)
@@ -404,10 +404,10 @@ func TestWipedManager(t *testing.T) {
 		c.Restart(m2)
 		join := managerJoinRequest(c)
 		join.RemoteAddr = leader.ControlAddr()
-		began := time.Now()
+		start := time.Now()
 		err := m2.Join(ctx, join)
-		if !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "muster node rm --force "+old) || time.Since(began) > 20*time.Second {
-			t.Errorf("the join of the wiped manager returned after %s: %v; want a hint to remove the old node within 20s", time.Since(began), err)
+		if !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "muster node rm --force "+old) || time.Since(start) > 20*time.Second {
+			t.Errorf("the join of the wiped manager returned after %s: %v; want a hint to remove the old node within 20s", time.Since(start), err)
 		}
 		if _, err := controlpb.NewNodeServiceClient(c.Control()).RemoveNode(ctx, &controlpb.RemoveNodeRequest{Node: old, Force: true}); err != nil {
 			t.Fatal(err)

@@ -51,14 +51,14 @@ func (m jobModel) pause() string { return m.togglePause(m.name()) }
 
 // togglePause pauses a service to zero, or resumes it if it is paused.
 func (m jobModel) togglePause(name string) string {
-	what, action := "pause "+name, controlpb.ControlRolloutRequest_ACTION_PAUSE_TO_ZERO
+	desc, action := "pause "+name, controlpb.ControlRolloutRequest_ACTION_PAUSE_TO_ZERO
 	if m.services[name].paused {
-		what, action = "resume "+name, controlpb.ControlRolloutRequest_ACTION_RESUME
+		desc, action = "resume "+name, controlpb.ControlRolloutRequest_ACTION_RESUME
 		m.Eventually("no task of paused "+name+" to be wanted", func() bool { return !slices.ContainsFunc(m.Tasks(name), lifecycle.Wanted) })
 	}
 	_, err := services(m.Control()).ControlRollout(m.ctx, &controlpb.ControlRolloutRequest{Service: name, Action: action})
-	m.changed(what, name, err, func(w *want) { w.paused = !w.paused })
-	return what
+	m.changed(desc, name, err, func(w *want) { w.paused = !w.paused })
+	return desc
 }
 
 // depend makes a service depend on the completion of the scheduled job. The dependency is met only between the job's
@@ -74,8 +74,8 @@ func (m jobModel) depend() string {
 	return "let " + name + " depend on tick"
 }
 
-// end resumes paused services and ends the schedule. It checks that each scheduled time had one run. A
-// scheduled time is skipped only if it passed before the previous run could start.
+// end resumes paused services and ends the schedule. It checks that each scheduled time had one run. A scheduled time
+// may be skipped only if it had already passed when the previous run started.
 func (m jobModel) end() {
 	m.t.Helper()
 	for name, w := range m.services {

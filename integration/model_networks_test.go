@@ -69,15 +69,15 @@ func (m *model) removeNetwork() string {
 // connect changes a service's networks.
 func (m *model) connect() string {
 	name, to := m.name(), m.someNetworks()
-	what := "connect " + name + " to " + to
+	desc := "connect " + name + " to " + to
 	get, err := services(m.Control()).GetService(m.ctx, &controlpb.GetServiceRequest{Service: name})
 	if err == nil {
 		next := get.GetService().GetSpec()
 		inNetworks(to)(next)
 		_, err = services(m.Control()).UpdateService(m.ctx, &controlpb.UpdateServiceRequest{Service: name, Spec: next, Version: get.GetService().GetVersion()})
 	}
-	m.changed(what, name, err, func(w *want) { w.networks = to })
-	return what
+	m.changed(desc, name, err, func(w *want) { w.networks = to })
+	return desc
 }
 
 func inNetworks(names string) func(*clusterpb.ServiceSpec) {

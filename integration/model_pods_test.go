@@ -28,9 +28,9 @@ func (m *model) togglePod() string {
 		}
 		_, err = services(m.Control()).UpdateService(m.ctx, &controlpb.UpdateServiceRequest{Service: name, Spec: next, Version: get.GetService().GetVersion()})
 	}
-	what := "add or remove the other containers of " + name
-	m.changed(what, name, err, func(w *want) { w.pod = !w.pod })
-	return what
+	desc := "add or remove the other containers of " + name
+	m.changed(desc, name, err, func(w *want) { w.pod = !w.pod })
+	return desc
 }
 
 // failReadiness lets the readiness checks on a worker fail for a while, during other steps.

@@ -92,9 +92,9 @@ func (m *model) step() {
 		m.togglePod, m.togglePod, m.failReadiness,
 		jobs.run, jobs.pause, jobs.depend, stackModel{m}.step, stackModel{m}.step,
 	}
-	what := things[m.r.IntN(len(things))]()
-	if what != "" {
-		m.t.Logf("%v %s", time.Now().Format("15:04:05.000"), what)
+	desc := things[m.r.IntN(len(things))]()
+	if desc != "" {
+		m.t.Logf("%v %s", time.Now().Format("15:04:05.000"), desc)
 	}
 	time.Sleep(time.Duration(m.r.ExpFloat64() * float64(time.Second)))
 }
@@ -103,10 +103,10 @@ func (m *model) step() {
 func (m *model) name() string { return fmt.Sprintf("s%d", m.r.IntN(5)) }
 
 // accept fails the test when err is not of an expected kind.
-func (m *model) accept(what string, err error, kinds ...func(error) bool) bool {
+func (m *model) accept(desc string, err error, kinds ...func(error) bool) bool {
 	m.t.Helper()
 	if err != nil && !slices.ContainsFunc(kinds, func(is func(error) bool) bool { return is(err) }) {
-		m.t.Errorf("%s: %v", what, err)
+		m.t.Errorf("%s: %v", desc, err)
 	}
 	return err == nil
 }
@@ -141,29 +141,29 @@ func (m *model) create() string {
 			asJob(w.replicas, 3)(s)
 		}
 	})})
-	what := fmt.Sprintf("create %s %+v %s", name, w, order)
-	ok := m.accept(what, err, errdefs.IsAlreadyExists)
+	desc := fmt.Sprintf("create %s %+v %s", name, w, order)
+	ok := m.accept(desc, err, errdefs.IsAlreadyExists)
 	if _, exists := m.services[name]; exists && ok {
 		m.t.Errorf("created %s (%s) twice", name, resp.GetService().GetId())
 	}
 	if ok {
 		m.services[name] = w
 	}
-	return what
+	return desc
 }
 
 func (m *model) scale() string {
 	name, n := m.name(), uint32(m.r.IntN(7))
-	what := fmt.Sprintf("scale %s to %d", name, n)
+	desc := fmt.Sprintf("scale %s to %d", name, n)
 	_, err := services(m.Control()).ScaleService(m.ctx, &controlpb.ScaleServiceRequest{Service: name, Replicas: n})
 	if m.services[name].global {
 		if !errdefs.IsInvalidArgument(err) {
-			m.t.Errorf("%s on a global service: %v, want invalid argument", what, err)
+			m.t.Errorf("%s on a global service: %v, want invalid argument", desc, err)
 		}
-		return what
+		return desc
 	}
-	m.changed(what, name, err, func(w *want) { w.replicas = n })
-	return what
+	m.changed(desc, name, err, func(w *want) { w.replicas = n })
+	return desc
 }
 
 func (m *model) update() string {
@@ -171,45 +171,45 @@ func (m *model) update() string {
 	if m.services[name].job {
 		image = strings.Replace(image, "v", "job", 1)
 	}
-	what := fmt.Sprintf("update %s to %s", name, image)
+	desc := fmt.Sprintf("update %s to %s", name, image)
 	get, err := services(m.Control()).GetService(m.ctx, &controlpb.GetServiceRequest{Service: name})
 	if err == nil {
 		next := get.GetService().GetSpec()
 		pod.Main(next.Task).Image = image
 		_, err = services(m.Control()).UpdateService(m.ctx, &controlpb.UpdateServiceRequest{Service: name, Spec: next, Version: get.GetService().GetVersion()})
 	}
-	m.changed(what, name, err, func(w *want) { w.image = image })
-	return what
+	m.changed(desc, name, err, func(w *want) { w.image = image })
+	return desc
 }
 
 func (m *model) remove() string {
 	name := m.name()
-	what := "remove " + name
+	desc := "remove " + name
 	_, err := services(m.Control()).RemoveService(m.ctx, &controlpb.RemoveServiceRequest{Service: name})
-	m.changed(what, name, err, func(*want) {})
+	m.changed(desc, name, err, func(*want) {})
 	delete(m.services, name)
-	return what
+	return desc
 }
 
 func (m *model) restart() string {
 	name := m.name()
-	what := "restart " + name
+	desc := "restart " + name
 	_, err := services(m.Control()).ControlRollout(m.ctx, &controlpb.ControlRolloutRequest{Service: name, Action: controlpb.ControlRolloutRequest_ACTION_RESTART})
-	m.changed(what, name, err, func(*want) {})
-	return what
+	m.changed(desc, name, err, func(*want) {})
+	return desc
 }
 
 // changed records a change, which may fail only if the service does not exist.
-func (m *model) changed(what, name string, err error, edit func(*want)) {
+func (m *model) changed(desc, name string, err error, edit func(*want)) {
 	m.t.Helper()
 	w, exists := m.services[name]
 	if !exists {
 		if !errdefs.IsNotFound(err) {
-			m.t.Errorf("%s on a missing service: %v, want not found", what, err)
+			m.t.Errorf("%s on a missing service: %v, want not found", desc, err)
 		}
 		return
 	}
-	if m.accept(what, err) {
+	if m.accept(desc, err) {
 		edit(&w)
 		m.services[name] = w
 	}
@@ -383,7 +383,7 @@ func (m *model) compareNodes() {
 			if len(t.GetPorts()) == 0 || len(network.Answering(t.GetAttachments())) == 0 {
 				continue
 			}
-			if leads := n.Kernel.LeadsTo(netip.MustParseAddr(network.Answering(t.GetAttachments())[0])); lifecycle.Serving(t) && !leads {
+			if routed := n.Kernel.LeadsTo(netip.MustParseAddr(network.Answering(t.GetAttachments())[0])); lifecycle.Serving(t) && !routed {
 				m.t.Errorf("the mesh on %s does not route to %s", n.Name, cluster.Line(t))
 			}
 		}

@@ -23,11 +23,11 @@ import (
 func issue(t *testing.T, c *cluster.Cluster, nodeID string, role clusterpb.NodeRole) *mtls.Credentials {
 	t.Helper()
 	st := c.State()
-	made, err := ca.AuthorityOf(st.Cluster(), st.Secrets()).Issue(t.Context(), nodeID, role)
+	issued, err := ca.AuthorityOf(st.Cluster(), st.Secrets()).Issue(t.Context(), nodeID, role)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return made
+	return issued
 }
 
 // TestCertificateAloneDoesNotAuthorizeNode checks that a certificate alone does not authorize a node.
@@ -42,7 +42,7 @@ func TestCertificateAloneDoesNotAuthorizeNode(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, m := range c.Managers() {
-			for who, as := range map[string]*mtls.Credentials{"an unknown node": ghost, "a worker that was a manager": former} {
+			for desc, as := range map[string]*mtls.Credentials{"an unknown node": ghost, "a worker that was a manager": former} {
 				conn, err := w1.Connect(m, as)
 				if err != nil {
 					t.Fatal(err)
@@ -52,14 +52,14 @@ func TestCertificateAloneDoesNotAuthorizeNode(t *testing.T) {
 						return
 					}
 					if err := invoke(ctx, conn, name); !errdefs.IsPermissionDenied(err) {
-						t.Errorf("%s by %s on %s: %v", name, who, m.Name, err)
+						t.Errorf("%s by %s on %s: %v", name, desc, m.Name, err)
 					}
 				})
 				if err := conn.Close(); err != nil {
 					t.Error(err)
 				}
 				if w1.DialRaft(ctx, m, as) {
-					t.Errorf("%s can open a raft connection to %s", who, m.Name)
+					t.Errorf("%s can open a raft connection to %s", desc, m.Name)
 				}
 			}
 			if !w1.DialRaft(ctx, m, own) {
@@ -79,7 +79,7 @@ func TestInFlightCallsOfRemovedNodeAreTerminated(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		ended := make(chan struct{})
+		done := make(chan struct{})
 		stays := c.Others(gone)[:3]
 		for _, m := range stays {
 			conn, err := gone.Connect(m, own)
@@ -97,7 +97,7 @@ func TestInFlightCallsOfRemovedNodeAreTerminated(t *testing.T) {
 			go func() {
 				for {
 					if _, err := follow.Recv(); err != nil {
-						ended <- struct{}{}
+						done <- struct{}{}
 						return
 					}
 				}
@@ -109,7 +109,7 @@ func TestInFlightCallsOfRemovedNodeAreTerminated(t *testing.T) {
 		late := time.After(5 * time.Second)
 		for range stays {
 			select {
-			case <-ended:
+			case <-done:
 			case <-late:
 				t.Fatal("the stream that follows a service is still open")
 			}
@@ -121,9 +121,9 @@ func TestInFlightCallsOfRemovedNodeAreTerminated(t *testing.T) {
 // would lose its route to its neighbors. The rejected join leaves no node behind.
 func TestJoinFromTaskSubnetIsRejected(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Idle: 2}, func(ctx context.Context, c *cluster.Cluster) {
-		in, beside := c.Nodes["i1"], c.Nodes["i2"]
+		in, outside := c.Nodes["i1"], c.Nodes["i2"]
 		in.Near(ingress.Nearby{Prefix: netip.MustParsePrefix("10.128.4.0/22"), Device: "eth1", Own: true})
-		beside.Near(ingress.Nearby{Prefix: netip.MustParsePrefix("10.0.0.0/8"), Device: "tun0"})
+		outside.Near(ingress.Nearby{Prefix: netip.MustParsePrefix("10.0.0.0/8"), Device: "tun0"})
 		before := len(nodesOf(c))
 		err := in.Join(ctx, workerJoinRequest(c))
 		if !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "10.128.4.0/22 (eth1) overlaps with the tasks' 10.128.0.0/16") {
@@ -132,7 +132,7 @@ func TestJoinFromTaskSubnetIsRejected(t *testing.T) {
 		if got := len(nodesOf(c)); got != before {
 			t.Errorf("the cluster has %d nodes, want %d as before", got, before)
 		}
-		if err := beside.Join(ctx, workerJoinRequest(c)); err != nil {
+		if err := outside.Join(ctx, workerJoinRequest(c)); err != nil {
 			t.Errorf("join with a wider route: %v", err)
 		}
 	})
@@ -166,9 +166,9 @@ func TestRequestIDIsBoundToRequestAndCaller(t *testing.T) {
 		_, rotated := controlpb.NewClusterServiceClient(c.Control()).RotateJoinToken(ctx, &controlpb.RotateJoinTokenRequest{Role: clusterpb.NodeRole_NODE_ROLE_WORKER})
 		_, byAnother := services(m2).CreateService(ctx, create)
 		_, other := services(c.Control()).CreateService(ctx, &controlpb.CreateServiceRequest{Spec: cluster.Spec("db", 1)})
-		for what, err := range map[string]error{"scale": scaled, "create of another": other, "node rm": removed, "join-token --rotate": rotated, "create by another": byAnother} {
+		for name, err := range map[string]error{"scale": scaled, "create of another": other, "node rm": removed, "join-token --rotate": rotated, "create by another": byAnother} {
 			if !errdefs.IsInvalidArgument(err) || !strings.Contains(err.Error(), `request id "r1" was used already`) {
-				t.Errorf("%s: %v", what, err)
+				t.Errorf("%s: %v", name, err)
 			}
 		}
 		if got := c.Service("web").GetSpec().GetReplicated().GetReplicas(); got != 1 || len(nodesOf(c)) != 3 {

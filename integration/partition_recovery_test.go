@@ -21,10 +21,10 @@ func TestReconnectedManagerDoesNotDeposeLeader(t *testing.T) {
 			time.Sleep(away)
 			c.Heal()
 			for healed := time.Now(); time.Since(healed) < 10*time.Second; {
-				began := time.Now()
-				_, err := services(c.On(leader)).CreateService(ctx, &controlpb.CreateServiceRequest{Spec: cluster.Spec(fmt.Sprint("s", began.UnixNano()), 0)})
-				if took := time.Since(began); err != nil || took > 200*time.Millisecond {
-					t.Fatalf("%v after the partition healed, a write took %v (want at most 200ms): %v", began.Sub(healed), took, err)
+				start := time.Now()
+				_, err := services(c.On(leader)).CreateService(ctx, &controlpb.CreateServiceRequest{Spec: cluster.Spec(fmt.Sprint("s", start.UnixNano()), 0)})
+				if took := time.Since(start); err != nil || took > 200*time.Millisecond {
+					t.Fatalf("%v after the partition healed, a write took %v (want at most 200ms): %v", start.Sub(healed), took, err)
 				}
 				if now := c.Leader(); now != leader {
 					t.Fatalf("%v after the partition healed, the leader is %s, want %s", time.Since(healed), now.Name, leader.Name)

@@ -86,7 +86,7 @@ func TestRebalanceWhileLeadersDie(t *testing.T) {
 		web := c.CreateService("web", 6, withPublishedPort(8111))
 		c.Eventually("six tasks", func() bool { return len(c.Serving("web")) == 6 })
 		setAvailability(ctx, t, c, "w2", clusterpb.NodeSpec_AVAILABILITY_ACTIVE)
-		whole := c.State().Index
+		index := c.State().Index
 		if _, err := services(c.Control()).RebalanceService(ctx, &controlpb.RebalanceServiceRequest{Service: "web"}); err != nil {
 			t.Fatal(err)
 		}
@@ -97,7 +97,7 @@ func TestRebalanceWhileLeadersDie(t *testing.T) {
 		}
 		for s := range c.History() {
 			for _, sl := range slot.Group(s.TasksOf(web.GetId())) {
-				if s.Index >= whole && sl.Serving() == nil {
+				if s.Index >= index && sl.Serving() == nil {
 					t.Fatalf("state %d: slot %d has no serving task", s.Index, sl.Number)
 				}
 			}

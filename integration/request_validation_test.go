@@ -141,11 +141,11 @@ func forEachRequest(t *testing.T, f func(method string, rule call.Rule, empty pr
 		if err != nil {
 			t.Fatal(err)
 		}
-		asked := d.(protoreflect.MethodDescriptor)
-		if asked.IsStreamingClient() {
+		descriptor := d.(protoreflect.MethodDescriptor)
+		if descriptor.IsStreamingClient() {
 			return
 		}
-		kind, err := protoregistry.GlobalTypes.FindMessageByName(asked.Input().FullName())
+		kind, err := protoregistry.GlobalTypes.FindMessageByName(descriptor.Input().FullName())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -230,13 +230,13 @@ func invalidRequests(empty protoreflect.Message) map[string]protoreflect.Message
 		if !isRequired(fd) {
 			continue
 		}
-		m, why := withRequiredFields(empty), strings.ReplaceAll(string(fd.Name()), "_", " ")+" is required"
+		m, reason := withRequiredFields(empty), strings.ReplaceAll(string(fd.Name()), "_", " ")+" is required"
 		m.Clear(fd)
 		if fd.IsList() {
 			set(m, fd, "")
-			why = strings.ReplaceAll(string(fd.Name()), "_", " ") + " is empty"
+			reason = strings.ReplaceAll(string(fd.Name()), "_", " ") + " is empty"
 		}
-		bad[why] = m
+		bad[reason] = m
 	}
 	within(empty.Descriptor(), nil, func(path []protoreflect.FieldDescriptor, fd protoreflect.FieldDescriptor) {
 		m := withRequiredFields(empty)
@@ -305,7 +305,7 @@ func TestMalformedRequestsAreRejected(t *testing.T) {
 		c.Eventually("a task", func() bool { return len(c.Serving("web")) == 1 })
 		w1, m1 := c.Nodes["w1"], c.Nodes["m1"]
 		before := c.State()
-		asked := 0
+		calls := 0
 		forEachRequest(t, func(method string, rule call.Rule, empty protoreflect.Message) {
 			conn := c.On(m1)
 			if rule.Callers&call.Local == 0 {
@@ -327,15 +327,15 @@ func TestMalformedRequestsAreRejected(t *testing.T) {
 				defer dialed.Close()
 				conn = dialed
 			}
-			for why, request := range invalidRequests(empty) {
-				asked++
-				if err := callMethod(ctx, conn, method, request.Interface()); !errdefs.IsInvalidArgument(err) || !strings.Contains(err.Error(), why) {
-					t.Errorf("%s: %v, want invalid argument with %q", method, err, why)
+			for reason, request := range invalidRequests(empty) {
+				calls++
+				if err := callMethod(ctx, conn, method, request.Interface()); !errdefs.IsInvalidArgument(err) || !strings.Contains(err.Error(), reason) {
+					t.Errorf("%s: %v, want invalid argument with %q", method, err, reason)
 				}
 			}
 		})
-		if asked < 100 {
-			t.Errorf("only %d requests were checked, want at least 100", asked)
+		if calls < 100 {
+			t.Errorf("only %d requests were checked, want at least 100", calls)
 		}
 		after := c.State()
 		if !proto.Equal(before.Cluster(), after.Cluster()) {

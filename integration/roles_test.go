@@ -121,8 +121,8 @@ func TestRoleChangeSurvivesCrashes(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		o, w1 := operator{c}, c.Nodes["w1"]
 		change := func(to clusterpb.NodeRole, victim *cluster.Node, step int) {
-			var asking sync.WaitGroup
-			asking.Go(func() {
+			var wg sync.WaitGroup
+			wg.Go(func() {
 				request := &controlpb.UpdateNodeRequest{Node: w1.ID, Spec: &clusterpb.NodeSpec{Role: to}}
 				if _, err := controlpb.NewNodeServiceClient(c.Control()).UpdateNode(ctx, request); err != nil {
 					t.Error(err)
@@ -132,7 +132,7 @@ func TestRoleChangeSurvivesCrashes(t *testing.T) {
 				n, _ := st.Node(w1.ID)
 				return steps[step](n, to)
 			})
-			asking.Wait()
+			wg.Wait()
 			c.Restart(victim)
 		}
 		for step := range steps {
@@ -149,8 +149,8 @@ func TestRoleChangeSurvivesCrashes(t *testing.T) {
 func TestDeadManagers(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1}, func(_ context.Context, c *cluster.Cluster) {
 		o, m1, m3, w1 := operator{c}, c.Nodes["m1"], c.Nodes["m3"], c.Nodes["w1"]
-		// A manager that missed a promotion follows the promoted node as its leader, although its own state
-		// still lists that node as a worker.
+		// A manager that missed a promotion accepts the promoted node as its leader, even though its own state still
+		// lists that node as a worker.
 		c.Isolate(m3)
 		o.run(m1, "node promote w1", 0, "promoted")
 		o.run(m1, "swarm leader transfer w1", 0, "w1 is the leader")

@@ -78,11 +78,11 @@ func TestRootRotationOfTwentyNodes(t *testing.T) {
 			c.T().Fatal(err)
 		}
 		for seen := uint64(0); seen < c.Service("web").GetVersion(); {
-			news, err := stream.Recv()
+			event, err := stream.Recv()
 			if err != nil {
 				c.T().Fatalf("a stream opened before the rotation failed: %v", err)
 			}
-			seen = news.GetService().GetVersion()
+			seen = event.GetService().GetVersion()
 		}
 		if out := follower.Muster(ctx, "service", "logs", "web"); !strings.Contains(out.Out, "hello from") {
 			t.Errorf("service logs failed with a session opened before the rotation: %+v", out)

@@ -50,9 +50,9 @@ func TestFileAndTypeSizeLimits(t *testing.T) {
 	check(source.FileLines(pkgs, false), maxFileLines, "lines")
 	check(source.FileLines(pkgs, true), maxFileLines, "lines")
 	check(source.TypeMethods(pkgs), maxTypeMethods, "methods")
-	for what, e := range sizeExceptions {
-		if !used[what] {
-			t.Errorf("%s is now within the limits: remove its exception (%q) from 'larger'", what, e.reason)
+	for name, e := range sizeExceptions {
+		if !used[name] {
+			t.Errorf("%s is now within the limits: remove its exception (%q) from 'larger'", name, e.reason)
 		}
 	}
 }

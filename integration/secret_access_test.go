@@ -26,19 +26,19 @@ func TestNodeCanFetchOnlySecretsOfItsTasks(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		made, err := files.CreateFile(ctx, &controlpb.CreateFileRequest{Spec: &clusterpb.FileSpec{Kind: file.Secret, Name: "key"}, Content: []byte("one")})
+		created, err := files.CreateFile(ctx, &controlpb.CreateFileRequest{Spec: &clusterpb.FileSpec{Kind: file.Secret, Name: "key"}, Content: []byte("one")})
 		if err != nil {
 			t.Fatal(err)
 		}
 		w1, w2 := c.Nodes["w1"], c.Nodes["w2"]
-		told := func(n *cluster.Node, revision uint64, want string) {
+		expectSecret := func(n *cluster.Node, revision uint64, want string) {
 			t.Helper()
-			r, err := cluster.FetchFile(ctx, n, &dispatchpb.FetchFileRequest{FileId: made.GetFile().GetFile().GetId(), Revision: revision})
+			r, err := cluster.FetchFile(ctx, n, &dispatchpb.FetchFileRequest{FileId: created.GetFile().GetFile().GetId(), Revision: revision})
 			if string(r.GetContent()) != want || want == "" && !errdefs.IsPermissionDenied(err) {
 				t.Errorf("%s fetched %q for revision %d, %v; want %q", n.Name, r.GetContent(), revision, err, want)
 			}
 		}
-		told(w1, 1, "")
+		expectSecret(w1, 1, "")
 		c.CreateService("web", 1, func(s *clusterpb.ServiceSpec) {
 			s.Task.Placement = &clusterpb.Placement{Constraints: []string{"node.hostname==w1"}}
 			s.Task.Containers[0].Files = []*clusterpb.FileReference{{Kind: file.Secret, Name: "key"}}
@@ -51,25 +51,25 @@ func TestNodeCanFetchOnlySecretsOfItsTasks(t *testing.T) {
 			})
 		}
 		running(1)
-		told(w1, 1, "one")
-		told(w2, 1, "")
-		told(w1, 2, "")
+		expectSecret(w1, 1, "one")
+		expectSecret(w2, 1, "")
+		expectSecret(w1, 2, "")
 
 		// The existing task keeps its revision, and the next task gets the new one.
 		put("two", true)
 		first := c.Serving("web")[0]
-		told(w1, 1, "one")
-		told(w1, 2, "")
+		expectSecret(w1, 1, "one")
+		expectSecret(w1, 2, "")
 		w1.Runtime.End(first.GetId(), exit(1))
 		running(2)
-		told(w1, 1, "")
-		told(w1, 2, "two")
+		expectSecret(w1, 1, "")
+		expectSecret(w1, 2, "two")
 
 		// New content triggers a service update, which continues under a new leader.
 		put("three", false)
 		c.Crash(c.Leader())
 		running(3)
-		told(w1, 3, "three")
+		expectSecret(w1, 3, "three")
 		c.Eventually("the previous task to stop", func() bool {
 			for t := range c.State().TasksOf(first.GetServiceId()) {
 				if t.GetFiles()[0].GetRevision() == 2 && !lifecycle.Ended(t.GetStatus().GetState()) {
@@ -78,7 +78,7 @@ func TestNodeCanFetchOnlySecretsOfItsTasks(t *testing.T) {
 			}
 			return true
 		})
-		told(w1, 2, "")
+		expectSecret(w1, 2, "")
 	})
 }
 
@@ -91,15 +91,15 @@ func TestOnlyVolumeNodeCanFetchVolumeSecret(t *testing.T) {
 		d.muster(0, "", "volume create --secret password=key -o type=cifs -o device=//nas/x share")
 		d.muster(0, "", "service create -q --constraint node.hostname==w1 --mount source=share,target=/srv nginx")
 		key, _ := c.State().FileByName(file.Secret, "key")
-		told := func(node, want string) {
+		expectSecret := func(node, want string) {
 			r, err := cluster.FetchFile(ctx, c.Nodes[node], &dispatchpb.FetchFileRequest{FileId: key.GetId()})
 			if string(r.GetContent()) != want || want == "" && !errdefs.IsPermissionDenied(err) {
 				t.Errorf("%s fetched %q, %v; want %q", node, r.GetContent(), err, want)
 			}
 		}
-		told("w1", "s3cret")
-		told("w2", "")
+		expectSecret("w1", "s3cret")
+		expectSecret("w2", "")
 		d.muster(0, "", "volume update --availability drain share")
-		told("w1", "")
+		expectSecret("w1", "")
 	})
 }

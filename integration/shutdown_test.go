@@ -18,7 +18,7 @@ func TestHostShutdownMovesTasksFirst(t *testing.T) {
 		w1 := c.Nodes["w1"]
 		least := 6
 		done := make(chan error, 1)
-		began := time.Now()
+		start := time.Now()
 		go func() { done <- w1.ShutDown(time.Minute) }()
 		status := func() *clusterpb.NodeStatus {
 			n, _ := c.State().Node(w1.ID)
@@ -28,7 +28,7 @@ func TestHostShutdownMovesTasksFirst(t *testing.T) {
 			least = min(least, len(c.Serving("web")))
 			return status().GetState() == clusterpb.NodeStatus_STATE_DOWN
 		})
-		if took := time.Since(began); took > 30*time.Second {
+		if took := time.Since(start); took > 30*time.Second {
 			t.Errorf("the node was marked down after %s, want as soon as it reports the shutdown", took)
 		}
 		if err := <-done; err != nil {
@@ -62,9 +62,9 @@ func TestShutdownOfSoleHost(t *testing.T) {
 		c.CreateService("web", 2)
 		c.Eventually("two tasks", func() bool { return len(c.Serving("web")) == 2 })
 		m1 := c.Nodes["m1"]
-		began := time.Now()
-		if err := m1.ShutDown(time.Minute); err != nil || time.Since(began) > 30*time.Second {
-			t.Errorf("after %s: %v", time.Since(began), err)
+		start := time.Now()
+		if err := m1.ShutDown(time.Minute); err != nil || time.Since(start) > 30*time.Second {
+			t.Errorf("after %s: %v", time.Since(start), err)
 		}
 		if n := m1.Runtime.Count("Signal", ""); n != 2 {
 			t.Errorf("%d tasks were signalled to stop, want 2", n)

@@ -45,7 +45,7 @@ func (c *writerCluster) run(line string) cluster.Output {
 	return out
 }
 
-func (c *writerCluster) why(service string) string {
+func (c *writerCluster) diagnose(service string) string {
 	return c.Nodes["m1"].Muster(c.ctx, "service", "why", service).Out
 }
 
@@ -138,7 +138,7 @@ func TestWaitForWriterIsExplained(t *testing.T) {
 		c.run(createWriter + "-d redis")
 		c.watch(slowStop / 2)
 		want := "waiting for task db.1." + old + " to stop: it can still write to volume data"
-		for _, got := range []string{c.run("service ps --no-trunc db").Out, c.why("db")} {
+		for _, got := range []string{c.run("service ps --no-trunc db").Out, c.diagnose("db")} {
 			if !strings.Contains(strings.Join(strings.Fields(got), " "), want) {
 				c.T().Errorf("want %q in:\n%s", want, got)
 			}
@@ -185,8 +185,8 @@ func TestReturningNodeKeepsTask(t *testing.T) {
 				for range 2 {
 					c.loseW1()
 					c.run("service update -d --label-add a=b db")
-					if why := c.why("db"); strings.HasPrefix(why, "ok") || name != "global" && strings.Contains(why, "1/1") {
-						c.T().Errorf("while the node is down: %s", why)
+					if reason := c.diagnose("db"); strings.HasPrefix(reason, "ok") || name != "global" && strings.Contains(reason, "1/1") {
+						c.T().Errorf("while the node is down: %s", reason)
 					}
 					c.Restart(c.w1)
 					if now := c.watch(2 * slowStop); now != old || len(c.Tasks("db")) != 1 || len(c.Serving("db")) != 1 {

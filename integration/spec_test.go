@@ -66,17 +66,17 @@ func TestSpecIsReadAsItWasWritten(t *testing.T) {
 				return err
 			},
 		}
-		for how, restart := range restarts {
+		for name, restart := range restarts {
 			old := c.Serving("web")
 			if err := restart(); err != nil {
 				t.Fatal(err)
 			}
-			c.Eventually("replacement tasks to run after the "+how, func() bool {
+			c.Eventually("replacement tasks to run after the "+name, func() bool {
 				return len(c.Serving("web")) == 2 && !slices.ContainsFunc(c.Serving("web"), func(task *clusterpb.Task) bool {
 					return slices.ContainsFunc(old, func(o *clusterpb.Task) bool { return o.GetId() == task.GetId() })
 				})
 			})
-			same(how)
+			same(name)
 		}
 
 		first := proto.CloneOf(written)
@@ -121,7 +121,7 @@ func TestImageTagMovesWhileServiceRuns(t *testing.T) {
 			})
 		}
 		run("v1@old", 2)
-		made := c.Service("web").GetSpecVersion()
+		version := c.Service("web").GetSpecVersion()
 
 		c.Registry.MoveTag("v1", "v1@new")
 		written.Labels = map[string]string{"a": "b"}
@@ -131,8 +131,8 @@ func TestImageTagMovesWhileServiceRuns(t *testing.T) {
 			t.Fatal(err)
 		}
 		run("v1@old", 3) // the third task uses the same image
-		if got := c.Service("web").GetSpecVersion(); got != made {
-			t.Errorf("spec version %d, want %d: resolving the tag was not requested", got, made)
+		if got := c.Service("web").GetSpecVersion(); got != version {
+			t.Errorf("spec version %d, want %d: resolving the tag was not requested", got, version)
 		}
 
 		written.Mode = &clusterpb.ServiceSpec_Replicated{Replicated: &clusterpb.ReplicatedMode{Replicas: 3}}

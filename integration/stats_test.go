@@ -18,8 +18,8 @@ func TestStatsStreamSurvivesQuorumLoss(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 2, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		streaming, interrupt := context.WithCancel(ctx)
 		defer interrupt()
-		ended := make(chan cluster.Output, 1)
-		go func() { ended <- c.Nodes["m1"].Muster(streaming, "stats", "--format", "{{.MemUsage}}") }()
+		done := make(chan cluster.Output, 1)
+		go func() { done <- c.Nodes["m1"].Muster(streaming, "stats", "--format", "{{.MemUsage}}") }()
 		time.Sleep(time.Second)
 
 		cluster.SetUsage(c, "web", cluster.Usage{MemoryBytes: 1 << 20})
@@ -31,7 +31,7 @@ func TestStatsStreamSurvivesQuorumLoss(t *testing.T) {
 		time.Sleep(12 * time.Second)
 		interrupt()
 
-		r := <-ended
+		r := <-done
 		lines := slices.Compact(slices.Collect(strings.Lines(r.Out)))
 		if strings.Join(lines, "") != "1MiB / 64GiB\n2MiB / 64GiB\n" || strings.Count(r.Err, "node m2 are omitted") != 1 || r.Status != command.ExitInterrupted {
 			c.T().Errorf("%+v", r)

@@ -89,8 +89,8 @@ func (o volumeOperator) expectBlocked(service, reason string) {
 	o.runWithInput(o.Leader().Name, "", "service ps --no-trunc "+service, 0, reason)
 }
 
-// why checks that the diagnosis of a service matches a pattern.
-func (o volumeOperator) why(service, want string) {
+// expectDiagnosis checks that the diagnosis of a service matches a pattern.
+func (o volumeOperator) expectDiagnosis(service, want string) {
 	o.T().Helper()
 	o.runWithInput("m1", "", "service why "+service, 6, "(?s)"+want)
 }
@@ -112,7 +112,7 @@ func TestLeaveAndRejoinKeepsData(t *testing.T) {
 		}
 		o.TransferLeadership(o.T().Context())
 		o.expectBlocked("db", "its volume data is on node w1, which was removed.*volume choose --empty data")
-		o.why("db", "on node w1.*give up.*muster volume choose --empty data")
+		o.expectDiagnosis("db", "on node w1.*give up.*muster volume choose --empty data")
 		o.runWithInput("m1", "", "volume ls", 0, `data +w1 \(missing\) +db`)
 
 		// The cluster keeps track of the missing copy even after the service and its task history are removed.
@@ -132,7 +132,7 @@ func TestRejoinWhileOldNodeIsStillListed(t *testing.T) {
 		o.Isolate(o.Nodes["w1"])
 		o.runWithInput("w1", "", "swarm leave --force", 0, `volume data \(service db\)`)
 		o.expectBlocked("db", "on node w1, which is down")
-		o.why("db", "node rm --force w1.*their services wait.*volume data.*give up")
+		o.expectDiagnosis("db", "node rm --force w1.*their services wait.*volume data.*give up")
 		o.Heal(o.Nodes["w1"])
 		o.join("w1")
 		o.awaitRunningOn("db", "w1")
@@ -221,7 +221,8 @@ func TestRestoreOnNodeWithData(t *testing.T) {
 		archive := o.archive()
 		o.Destroy(o.Nodes["m1"])
 		o.runWithInput("w1", "", "swarm leave --force", 0, "")
-		o.restore("w1", archive, "", `volume data \(service db\)`)
+		// No warning follows the loss summary, because the volume is on this host.
+		o.restore("w1", archive, "", `it is lost\.\n\nRestored the cluster`)
 		time.Sleep(time.Minute)
 		o.awaitRunningOn("db", "w1")
 	})
@@ -318,13 +319,13 @@ func TestSeveralWrittenCopies(t *testing.T) {
 		time.Sleep(time.Minute)
 		home := o.Node(o.Serving("db")[0].GetNodeId()).Name
 		o.do("service update -q --force db")
-		o.awaitRunningOn("db", home) // the task history selects the node
+		o.awaitRunningOn("db", home) // the node is chosen from the task history
 
 		o.do("service scale db=0")
 		time.Sleep(time.Minute)
 		o.do("service scale -d db=1")
 		o.expectBlocked("db", "nodes w1, w2 each have a copy of its volume data.*volume choose --node NODE data")
-		o.why("db", "muster volume choose --node NODE data")
+		o.expectDiagnosis("db", "muster volume choose --node NODE data")
 		o.do("volume choose --node w2 data")
 		o.awaitRunningOn("db", "w2")
 

@@ -14,37 +14,37 @@ import (
 func TestWhyRespondsInDegradedCluster(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		m1, m2, m3, w1 := c.Nodes["m1"], c.Nodes["m2"], c.Nodes["m3"], c.Nodes["w1"]
-		says := func(on *cluster.Node, command, want string) {
+		expect := func(on *cluster.Node, command, want string) {
 			t.Helper()
-			began := time.Now()
+			start := time.Now()
 			out := on.Muster(ctx, strings.Fields(command)...)
-			if took := time.Since(began); !strings.HasPrefix(out.Out, want) || took > 20*time.Second {
+			if took := time.Since(start); !strings.HasPrefix(out.Out, want) || took > 20*time.Second {
 				t.Errorf("%s on %s, after %s: %+v\nwant %s", command, on.Name, took, out, want)
 			}
 		}
 		c.CreateService("web", 0)
-		says(m3, "service why web", "stopped: web has no desired tasks") // a follower sees it immediately
+		expect(m3, "service why web", "stopped: web has no desired tasks") // a follower sees it immediately
 
 		c.Isolate(w1)
-		says(m2, "node why w1", "node unreachable: w1: ")
-		says(w1, "node why self", "node disconnected: w1: it cannot reach any manager")
+		expect(m2, "node why w1", "node unreachable: w1: ")
+		expect(w1, "node why self", "node disconnected: w1: it cannot reach any manager")
 		c.Heal(w1)
 
 		c.PowerOff(m1)
-		says(m3, "service why web", "stopped: ") // waits for the election
+		expect(m3, "service why web", "stopped: ") // waits for the election
 		c.PowerOff(m2)
 		const noQuorum = "no quorum: m3 reaches 1 of 3 managers and needs 2; missing: m1, m2\n"
 		time.Sleep(time.Second) // wait for the leader's lease to expire
-		says(m3, "service why web", noQuorum)
-		says(m3, "task why unheard-of", noQuorum)
+		expect(m3, "service why web", noQuorum)
+		expect(m3, "task why unheard-of", noQuorum)
 		c.PowerOff(m3)
 		c.Restart(m3)
-		says(m3, "node why self", noQuorum)
+		expect(m3, "node why self", noQuorum)
 
 		c.PowerOff(m3)
 		c.PowerOff(w1)
 		time.Sleep(100 * 24 * time.Hour)
 		c.Restart(w1)
-		says(w1, "node why self", "certificate expired: w1: its certificate expired 10 days ago")
+		expect(w1, "node why self", "certificate expired: w1: its certificate expired 10 days ago")
 	})
 }

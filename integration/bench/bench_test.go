@@ -35,9 +35,9 @@ func median(d []time.Duration) time.Duration {
 
 // timed runs f and returns how long it took.
 func timed(f func()) time.Duration {
-	began := time.Now()
+	start := time.Now()
 	f()
-	return time.Since(began)
+	return time.Since(start)
 }
 
 func report(b *testing.B, name string, took []time.Duration) {
@@ -210,9 +210,9 @@ func startPlainContainers(b *testing.B, node *nodes.Node, n int, opts ...oci.Spe
 		b.Fatal(err)
 	}
 	const parallel = 4
-	made := make(chan client.Container, n)
+	created := make(chan client.Container, n)
 	slots := make(chan struct{}, parallel)
-	began := time.Now()
+	start := time.Now()
 	var wg sync.WaitGroup
 	for i := range n {
 		wg.Go(func() {
@@ -225,7 +225,7 @@ func startPlainContainers(b *testing.B, node *nodes.Node, n int, opts ...oci.Spe
 				b.Errorf("create %s: %v", id, err)
 				return
 			}
-			made <- container
+			created <- container
 			task, err := container.NewTask(ctx, cio.NullIO)
 			if err == nil {
 				err = task.Start(ctx)
@@ -236,11 +236,11 @@ func startPlainContainers(b *testing.B, node *nodes.Node, n int, opts ...oci.Spe
 		})
 	}
 	wg.Wait()
-	took = time.Since(began)
-	close(made)
+	took = time.Since(start)
+	close(created)
 	return took, func() {
 		defer cl.Close()
-		for container := range made {
+		for container := range created {
 			removePlainContainer(ctx, b, container)
 		}
 	}
@@ -261,15 +261,15 @@ func removePlainContainer(ctx context.Context, b *testing.B, container client.Co
 	}
 }
 
-// BenchmarkMesh sends requests to a replica from the ingress node, alternating between the
-// published port and the task's address.
+// BenchmarkMesh sends requests from the ingress node to a replica, alternating between the published port and the
+// task's address.
 func BenchmarkMesh(b *testing.B) {
 	c := fleet.Start(b, 2, 1)
 	c.Load(pack.Nginx("nginx:latest"))
 	first := c.Nodes[0]
-	for i, where := range []string{"local", "remote"} {
+	for i, location := range []string{"local", "remote"} {
 		port := 8111 + i
-		first.MustMuster("service", "create", "-q", "--name", where, "-p", fmt.Sprintf("%d:80", port),
+		first.MustMuster("service", "create", "-q", "--name", location, "-p", fmt.Sprintf("%d:80", port),
 			"--constraint", "node.hostname=="+c.Nodes[i].Name, "--update-monitor", "0s", "nginx:latest")
 		direct := "http://" + taskAddr(b, c, c.Nodes[i]) + ":80/quiet"
 		mesh := fmt.Sprintf("http://%s:%d/quiet", first.Addr, port)
@@ -277,11 +277,11 @@ func BenchmarkMesh(b *testing.B) {
 			var ratios []float64
 			for range rounds + 2 {
 				through, to := wrk(b, first, header, mesh), wrk(b, first, header, direct)
-				b.Logf("%s, %s: %.0f/s through the published port, %.0f/s directly", where, kind, through, to)
+				b.Logf("%s, %s: %.0f/s through the published port, %.0f/s directly", location, kind, through, to)
 				ratios = append(ratios, 100*through/to)
 			}
 			slices.Sort(ratios)
-			b.ReportMetric(ratios[len(ratios)/2], "%-"+where+"-"+kind)
+			b.ReportMetric(ratios[len(ratios)/2], "%-"+location+"-"+kind)
 		}
 	}
 }

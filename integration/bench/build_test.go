@@ -126,9 +126,9 @@ func BenchmarkUnusedBuilder(b *testing.B) {
 	h := newHostPair(b)
 	buildctl, buildkitd := h.startBuildkitd(b)
 	dir := writeBuildContext(b)
-	reportMemory := func(when string) {
-		b.ReportMetric(memoryOf(b, h.node, "muster-builder"), when+"-muster-MB")
-		b.ReportMetric(memoryOf(b, h.peer, "buildkitd"), when+"-buildkit-MB")
+	reportMemory := func(stage string) {
+		b.ReportMetric(memoryOf(b, h.node, "muster-builder"), stage+"-muster-MB")
+		b.ReportMetric(memoryOf(b, h.peer, "buildkitd"), stage+"-buildkit-MB")
 	}
 	reportMemory("unused")
 	b.ReportMetric(timed(func() { buildkitd.Run(b, buildctl, buildctlArgs(dir)...) }).Seconds(), "first-buildkit-s")

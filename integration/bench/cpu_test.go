@@ -3,9 +3,11 @@ package bench
 import (
 	"testing"
 
+	"github.com/moby/moby/api/types/swarm"
 	"github.com/prometheus/procfs"
 
 	"github.com/muster/muster/integration/nodes"
+	"github.com/muster/muster/integration/pack"
 )
 
 // cpuUsage is the host's CPU usage in core-seconds. The field all is the total, which also includes
@@ -62,4 +64,20 @@ func (s *cpuUsage) log(b *testing.B, name string) {
 	b.Helper()
 	b.Logf("%s: %.2f CPU seconds per round: daemon %.2f, logger %.2f, containerd %.2f, others %.2f", name,
 		s.all/rounds, s.daemon/rounds, s.logger/rounds, s.containerd/rounds, (s.all-s.daemon-s.logger-s.containerd)/rounds)
+}
+
+// BenchmarkStartCPU measures the CPU time per started task on a single node, whose daemon is also the manager.
+func BenchmarkStartCPU(b *testing.B) {
+	const tasks = 100
+	c := startMuster(b, 1)
+	c.load(b, pack.Nginx("nginx:latest"))
+	var use cpuUsage
+	for range rounds {
+		var s swarm.Service
+		use.measure(b, c.Nodes[0], func() { s = c.create(b, webSpec(tasks)) })
+		c.remove(b, s, tasks)
+	}
+	b.ReportMetric(1000*use.daemon/rounds/tasks, "daemon-ms")
+	b.ReportMetric(1000*use.containerd/rounds/tasks, "containerd-ms")
+	b.ReportMetric(use.daemon/use.containerd, "daemon/containerd")
 }

@@ -1,9 +1,14 @@
 package bench
 
 import (
+	"context"
 	"fmt"
 	"log/slog"
+	"net"
 	"net/netip"
+	"os"
+	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -11,6 +16,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/muster/muster/client"
 	"github.com/muster/muster/gateway/dashboard"
 	"github.com/muster/muster/gateway/dashboard/session"
 	"github.com/muster/muster/integration/browser"
@@ -27,11 +33,13 @@ const (
 	transferTarget = 100_000 // bytes
 )
 
-// BenchmarkDashboard measures every page in Chromium with an empty cache: the time to the first contentful paint, and
-// the transferred bytes. The cluster has 500 services in 100 stacks, with 900 tasks on 100 nodes. The nodes run the
+// BenchmarkDashboard measures every page in Chromium with an empty cache: the time to the first contentful paint, the time
+// until the heading of the content is painted, and the transferred bytes.
+// The cluster has 500 services in 100 stacks, with 900 tasks on 100 nodes. The nodes run the
 // daemon's code in this process, with a simulated container runtime and network.
 func BenchmarkDashboard(b *testing.B) {
 	needs.Programs(b, "chromium")
+	selected := regexp.MustCompile(os.Getenv("MUSTER_PAGES"))
 	host := &nodes.New(b, 1).Clients[0].Namespace
 	c := cluster.Start(b, cluster.Config{Managers: 3, Idle: 97, Mixed: true, KeepStats: true})
 	link := serveDashboard(b, c, host)
@@ -42,6 +50,9 @@ func BenchmarkDashboard(b *testing.B) {
 	tab.AwaitText("h1", "Overview")
 	if browser.ScreenshotDir() != "" {
 		for _, p := range tab.Crawl(home+"/", 1).Largest() {
+			if !selected.MatchString("empty-" + p.Name()) {
+				continue
+			}
 			tab.Open(p.URL)
 			tab.AwaitContent()
 			tab.Screenshots("empty-" + p.Name())
@@ -53,29 +64,44 @@ func BenchmarkDashboard(b *testing.B) {
 	site := tab.Crawl(home+"/", 3)
 	tab.DisableCache()
 	var slowest time.Duration
+	var contents []time.Duration
 	var largest float64
 	for _, p := range site.Largest() {
-		paint, response, size := measurePage(tab, site.Pages[p.Route][0].URL) // the first link has the default filters
-		slowest, largest = max(slowest, paint), max(largest, size)
+		if !selected.MatchString("500-" + p.Name()) {
+			continue
+		}
+		paint, content, response, size := measurePage(tab, site.Pages[p.Route][0].URL) // the first link has the default filters
+		slowest, contents, largest = max(slowest, paint), append(contents, content), max(largest, size)
 		note := ""
-		if paint > paintTarget || size > transferTarget {
+		if content > paintTarget || size > transferTarget {
 			note = "  above the target"
 		}
 		// The log of a benchmark is cut off after ten lines.
-		fmt.Printf("%-32s paint %4d ms  response %4d ms  %5.1f KB%s\n", p.Route, paint.Milliseconds(), response.Milliseconds(), size/1000, note)
+		fmt.Printf("%-32s paint %4d ms  content %4d ms  response %4d ms  %5.1f KB%s\n",
+			p.Route, paint.Milliseconds(), content.Milliseconds(), response.Milliseconds(), size/1000, note)
 		tab.Screenshots("500-" + p.Name())
 	}
 	b.ReportMetric(slowest.Seconds(), "max-paint-s")
+	if len(contents) > 0 {
+		b.ReportMetric(median(contents).Seconds(), "median-content-s")
+		b.ReportMetric(slices.Max(contents).Seconds(), "max-content-s")
+	}
 	b.ReportMetric(largest/1000, "max-KB")
 }
 
 // serveDashboard returns a sign-in link.
 func serveDashboard(b *testing.B, c *cluster.Cluster, host *nodes.Namespace) string {
 	b.Helper()
+	// Like a daemon's dashboard, it sends all calls over one connection.
+	conn, err := client.NewConn(func(ctx context.Context) (net.Conn, error) { return cluster.DialSocket(ctx, c.Nodes["m1"]) })
+	if err != nil {
+		b.Fatal(err)
+	}
+	b.Cleanup(func() { _ = conn.Close() })
 	addr := netip.MustParseAddrPort("0.0.0.0:2378")
 	server, err := dashboard.New(dashboard.Config{
 		Addr: addr, StateDir: b.TempDir(), Hostname: "localhost", Users: true, Log: slog.New(slog.DiscardHandler),
-		Connect: func() (grpc.ClientConnInterface, error) { return c.On(c.Nodes["m1"]), nil },
+		Connect: func() (grpc.ClientConnInterface, error) { return conn, nil },
 	})
 	if err != nil {
 		b.Fatal(err)
@@ -95,26 +121,30 @@ func serveDashboard(b *testing.B, c *cluster.Cluster, host *nodes.Namespace) str
 }
 
 // measurePage returns the median times of several loads, and the bytes of the last one.
-func measurePage(tab *browser.Browser, url string) (paint, response time.Duration, size float64) {
+func measurePage(tab *browser.Browser, url string) (paint, content, response time.Duration, size float64) {
 	const paintScript = `performance.getEntriesByName("first-contentful-paint")[0]?.startTime`
-	const responseScript = `performance.getEntriesByType("navigation").map(e => e.responseStart - e.requestStart)[0]`
-	// The open event stream has no performance entry. It starts by sending the page again, so a live page counts twice.
+	const contentScript = `new Promise(resolve =>
+		new PerformanceObserver(list => resolve(list.getEntries()[0].startTime)).observe({type: "element", buffered: true}))`
+	const responseScript = `performance.getEntriesByType("navigation").map(e => e.responseEnd - e.requestStart)[0]`
+	// The open event stream has no performance entry. The stream starts by sending the page again, so the size of a
+	// live page is doubled.
 	const sizeScript = `performance.getEntries().reduce((sum, e) =>
 		sum + (e.transferSize ?? 0) * (e.entryType == "navigation" && $("#live") ? 2 : 1), 0)`
 	measure := func(script string) time.Duration {
 		return time.Duration(tab.Eval(script).(float64) * float64(time.Millisecond))
 	}
-	var paints, responses []time.Duration
+	var paints, contents, responses []time.Duration
 	for range rounds {
 		tab.Open(url)
+		contents = append(contents, measure(contentScript))
 		tab.Await(paintScript)
 		tab.AwaitContent()
 		paints, responses = append(paints, measure(paintScript)), append(responses, measure(responseScript))
 	}
-	return median(paints), median(responses), tab.Eval(sizeScript).(float64)
+	return median(paints), median(contents), median(responses), tab.Eval(sizeScript).(float64)
 }
 
-// teamStack takes the stack's name and the image tag of its service api.
+// teamStack is a format string. Its arguments are the stack's name and the image tag of the service "api".
 const teamStack = `x-resources: &resources
   reservations: {cpus: "2", memory: 2G}
   limits: {cpus: "4", memory: 4G}
@@ -162,9 +192,15 @@ func fillCluster(b *testing.B, c *cluster.Cluster) {
 	c.Script("registry.example.org/shop/api:2.0", executortest.Behaviour{ExitAfter: time.Second, Exit: executor.Exit{Code: 1}})
 	teams := []string{"shop", "billing", "search", "accounts", "blog", "mail", "media", "reports", "support", "wiki"}
 	for _, environment := range []string{"", "-staging", "-dev", "-eu", "-us", "-asia", "-qa", "-demo", "-next", "-test"} {
+		var deploys sync.WaitGroup
 		for _, team := range teams {
-			deployTeam(b, c, team+environment, "1.4")
-			mustMuster(b, c, "user", "create", "--role", "deployer,stack="+team+environment, team+environment+"-ci")
+			deploys.Go(func() {
+				deployTeam(b, c, team+environment, "1.4")
+				mustMuster(b, c, "user", "create", "--role", "deployer,stack="+team+environment, team+environment+"-ci")
+			})
+		}
+		if deploys.Wait(); b.Failed() {
+			b.FailNow()
 		}
 	}
 	c.Eventually("the last stack", func() bool { return len(c.Serving("wiki-test_api")) == 3 })
@@ -178,8 +214,8 @@ func fillCluster(b *testing.B, c *cluster.Cluster) {
 
 func deployTeam(b *testing.B, c *cluster.Cluster, stack, tag string) {
 	b.Helper()
-	writeFiles(b, c.WorkDir, map[string]string{"compose.yaml": fmt.Sprintf(teamStack, stack, tag)})
-	mustMuster(b, c, "stack", "deploy", "--detach", stack)
+	writeFiles(b, c.WorkDir, map[string]string{stack + ".yaml": fmt.Sprintf(teamStack, stack, tag)})
+	mustMuster(b, c, "stack", "deploy", "--detach", "-c", stack+".yaml", stack)
 }
 
 func mustMuster(b *testing.B, c *cluster.Cluster, args ...string) {

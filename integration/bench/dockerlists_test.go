@@ -25,14 +25,8 @@ func BenchmarkDockerLists(b *testing.B) {
 	manager := fleet.Start(b, 1, 1).Nodes[0]
 	socket := filepath.Join(manager.RunDir(), "docker.sock")
 	docker := dockercli.New(b, socket)
-	client := &http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, "unix", socket)
-	}}}
-	defer client.CloseIdleConnections()
-	rate(b, 1000, func(i int) (*http.Response, error) {
-		const spec = `{"Name":"s%03d","TaskTemplate":{"ContainerSpec":{"Image":"app:1@sha256:%064d"},"Placement":{"Constraints":["node.role==worker"]}}}`
-		return client.Post("http://docker/services/create", "application/json", strings.NewReader(fmt.Sprintf(spec, i, i)))
-	})
+	client := socketClient(b, socket)
+	createPending(b, client, 1000)
 	get := func(n int, path func(i int) string) float64 {
 		return rate(b, n, func(i int) (*http.Response, error) { return client.Get("http://docker/" + path(i)) })
 	}
@@ -66,12 +60,31 @@ func BenchmarkDockerLists(b *testing.B) {
 	report(b, "docker-ls-s", cached)
 }
 
+// socketClient returns a client of the Engine API.
+func socketClient(b *testing.B, socket string) *http.Client {
+	b.Helper()
+	client := &http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, "unix", socket)
+	}}}
+	b.Cleanup(client.CloseIdleConnections)
+	return client
+}
+
+// createPending creates n services whose task waits for a worker.
+func createPending(b *testing.B, client *http.Client, n int) {
+	b.Helper()
+	rate(b, n, func(i int) (*http.Response, error) {
+		const spec = `{"Name":"s%03d","TaskTemplate":{"ContainerSpec":{"Image":"app:1@sha256:%064d"},"Placement":{"Constraints":["node.role==worker"]}}}`
+		return client.Post("http://docker/services/create", "application/json", strings.NewReader(fmt.Sprintf(spec, i, i)))
+	})
+}
+
 // rate makes n requests, two at a time, and returns the requests per second.
 func rate(b *testing.B, n int, request func(i int) (*http.Response, error)) float64 {
 	b.Helper()
 	var group errgroup.Group
 	group.SetLimit(http.DefaultMaxIdleConnsPerHost)
-	began := time.Now()
+	start := time.Now()
 	for i := range n {
 		group.Go(func() error {
 			response, err := request(i)
@@ -89,5 +102,5 @@ func rate(b *testing.B, n int, request func(i int) (*http.Response, error)) floa
 	if err := group.Wait(); err != nil {
 		b.Fatal(err)
 	}
-	return float64(n) / time.Since(began).Seconds()
+	return float64(n) / time.Since(start).Seconds()
 }

@@ -40,14 +40,14 @@ const (
 // tasks. The measurement starts when the leader applies the log entry. It ends when three nodes have
 // acknowledged that the change is on disk, in the kernel and in the resolver. The state machine, the plan,
 // gRPC, the workers, nftables and the resolvers are real and share this host; raft and TLS are excluded.
-// Removing an endpoint takes longer than adding one, because each kernel is also searched for UDP flows to
-// the removed endpoint.
+// Removing an endpoint takes longer than adding one, because each node's 1,000 flows are also searched for UDP
+// flows to the removed endpoint.
 func BenchmarkEndpointToKernels(b *testing.B) {
 	const endpoints, pause = 400, 25 * time.Millisecond
 	needs.Root(b, "network namespaces")
 	needs.Programs(b, "ip", "nsenter")
 	l := newLeader(b, largeState(b))
-	sick := &clusterpb.HealthStatus{State: clusterpb.HealthStatus_STATE_UNHEALTHY}
+	unhealthy := &clusterpb.HealthStatus{State: clusterpb.HealthStatus_STATE_UNHEALTHY}
 	turn := func(task int, health *clusterpb.HealthStatus) time.Duration {
 		time.Sleep(pause) // measure each change separately
 		status := &clusterpb.TaskStatus{State: lifecycle.Running, Health: health}
@@ -56,7 +56,7 @@ func BenchmarkEndpointToKernels(b *testing.B) {
 	var leaves, joins []time.Duration
 	for b.Loop() {
 		for task := realNodes; task < 3*manyServices; task += 3 * manyServices / endpoints {
-			leaves, joins = append(leaves, turn(task, sick)), append(joins, turn(task, nil))
+			leaves, joins = append(leaves, turn(task, unhealthy)), append(joins, turn(task, nil))
 		}
 	}
 	for name, took := range map[string][]time.Duration{"leaves": leaves, "joins": joins} {
@@ -187,6 +187,7 @@ func startNode(b *testing.B, i int, wire *dispatchertest.Network) *dns.Feed {
 	dir, log := b.TempDir(), slog.New(slog.NewTextHandler(b.Output(), &slog.HandlerOptions{Level: slog.LevelWarn}))
 	netns, socket := filepath.Join(dir, "node"), filepath.Join(dir, "resolver.sock")
 	newNetns(b, netns, "ip link add e0 type veth", "ip link set e0 up", "ip addr add "+dataAddr(i)+"/24 dev e0")
+	fillConntrack(b, netns, 1000, func(int) netip.Addr { return netip.MustParseAddr(dataAddr(i)) })
 	newNetns(b, filepath.Join(dir, fmt.Sprint("t", i)), "ip link set lo up")
 	db, err := workerstate.Open(filepath.Join(dir, "worker.db"), seal.NewKeyring(seal.NewKey()))
 	if err != nil {
@@ -229,11 +230,11 @@ func background(b *testing.B, runs ...func(context.Context) error) {
 	b.Helper()
 	for _, run := range runs {
 		ctx, cancel := context.WithCancel(context.Background())
-		ended := make(chan error, 1)
-		go func() { ended <- run(ctx) }()
+		done := make(chan error, 1)
+		go func() { done <- run(ctx) }()
 		b.Cleanup(func() {
 			cancel()
-			if err := <-ended; err != nil {
+			if err := <-done; err != nil {
 				b.Error(err)
 			}
 		})

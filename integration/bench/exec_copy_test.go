@@ -29,12 +29,12 @@ func remoteTask(b *testing.B) (manager, worker *nodes.Node) {
 // baseline it also times a client that does nothing.
 func BenchmarkExec(b *testing.B) {
 	manager, _ := remoteTask(b)
-	var whole, client []time.Duration
+	var total, client []time.Duration
 	for range 30 {
-		whole = append(whole, timed(func() { manager.MustMuster("exec", "box", "true") }))
+		total = append(total, timed(func() { manager.MustMuster("exec", "box", "true") }))
 		client = append(client, timed(func() { manager.MustMuster("--version") }))
 	}
-	report(b, "exec-s", whole)
+	report(b, "exec-s", total)
 	report(b, "client-start-s", client)
 }
 
@@ -49,19 +49,19 @@ func BenchmarkCopy(b *testing.B) {
 		b.Fatal(err)
 	}
 	remote := fmt.Sprintf("%s:%s.remote", worker.Addr, file)
-	for _, way := range []struct{ name, from, to, scpFrom, scpTo string }{
+	for _, direction := range []struct{ name, from, to, scpFrom, scpTo string }{
 		{"in", file, "box:/file", file, remote},
 		{"out", "box:/file0", file + ".by-cp", remote + "0", file + ".by-scp"},
 	} {
 		var ours, theirs []time.Duration
 		for _, n := range []string{"0", "1", "2"} { // use new file names, because cp and scp overwrite differently
-			ours = append(ours, timed(func() { manager.MustMuster("cp", way.from, way.to+n) }))
-			theirs = append(theirs, timed(func() { scp(way.scpFrom, way.scpTo+n) }))
+			ours = append(ours, timed(func() { manager.MustMuster("cp", direction.from, direction.to+n) }))
+			theirs = append(theirs, timed(func() { scp(direction.scpFrom, direction.scpTo+n) }))
 		}
 		slices.Sort(ours)
 		slices.Sort(theirs)
-		b.ReportMetric(megabytes/ours[1].Seconds(), way.name+"-MB/s")
-		b.ReportMetric(100*theirs[1].Seconds()/ours[1].Seconds(), way.name+"-%-of-scp")
+		b.ReportMetric(megabytes/ours[1].Seconds(), direction.name+"-MB/s")
+		b.ReportMetric(100*theirs[1].Seconds()/ours[1].Seconds(), direction.name+"-%-of-scp")
 	}
 }
 

@@ -27,20 +27,20 @@ func BenchmarkDrain(b *testing.B) {
 	newNetns(b, netns)
 	addr := func(i int) netip.Addr { return netip.AddrFrom4([4]byte{10, 88, 0, byte(10 + i)}) }
 	fillConntrack(b, netns, flows, func(i int) netip.Addr { return addr(i % tasks) })
-	for _, asking := range []int{1, tasks} {
+	for _, clients := range []int{1, tasks} {
 		plane := ingress.New(ingress.Config{Netns: netns})
 		before := processCPUTime(b)
-		answers, longest := pollConnections(b, plane, asking, run, addr)
+		responses, longest := pollConnections(b, plane, clients, run, addr)
 		share := 100 * (processCPUTime(b) - before).Seconds() / run.Seconds()
-		b.Logf("%d tasks, %d connections: %.1f %% of a core, %d responses, max latency %v", asking, flows, share, answers, longest)
-		b.ReportMetric(share, fmt.Sprintf("%%-of-a-core-%d", asking))
-		b.ReportMetric(longest.Seconds(), fmt.Sprintf("s-longest-%d", asking))
+		b.Logf("%d tasks, %d connections: %.1f %% of a core, %d responses, max latency %v", clients, flows, share, responses, longest)
+		b.ReportMetric(share, fmt.Sprintf("%%-of-a-core-%d", clients))
+		b.ReportMetric(longest.Seconds(), fmt.Sprintf("s-longest-%d", clients))
 	}
 }
 
 // pollConnections polls the connection counts of the given number of tasks, each at the rate of a draining task. The
 // run parameter is the total duration.
-func pollConnections(b *testing.B, plane *ingress.Plane, tasks int, run time.Duration, addr func(int) netip.Addr) (answers int, longest time.Duration) {
+func pollConnections(b *testing.B, plane *ingress.Plane, tasks int, run time.Duration, addr func(int) netip.Addr) (responses int, longest time.Duration) {
 	b.Helper()
 	ctx, cancel := context.WithTimeout(b.Context(), run)
 	defer cancel()
@@ -49,9 +49,9 @@ func pollConnections(b *testing.B, plane *ingress.Plane, tasks int, run time.Dur
 	for i := range tasks {
 		wg.Go(func() {
 			for ctx.Err() == nil {
-				began := time.Now()
+				start := time.Now()
 				n, err := plane.Connections(ctx, []netip.Addr{addr(i)})
-				took := time.Since(began)
+				took := time.Since(start)
 				if ctx.Err() != nil {
 					return
 				}
@@ -59,7 +59,7 @@ func pollConnections(b *testing.B, plane *ingress.Plane, tasks int, run time.Dur
 					b.Errorf("task %d: %d connections, %v", i, n, err)
 				}
 				mu.Lock()
-				answers, longest = answers+1, max(longest, took)
+				responses, longest = responses+1, max(longest, took)
 				mu.Unlock()
 				select {
 				case <-ctx.Done():
@@ -69,7 +69,7 @@ func pollConnections(b *testing.B, plane *ingress.Plane, tasks int, run time.Dur
 		})
 	}
 	wg.Wait()
-	return answers, longest
+	return responses, longest
 }
 
 // fillConntrack adds conntrack entries for the given number of established connections to the servers.

@@ -32,24 +32,24 @@ func newHostPair(b *testing.B) hostPair {
 	rack := nodes.Build(b, nodes.Config{Nodes: 1, Spare: 1})
 	rack.Start()
 	node := rack.Nodes[0]
-	client := dockercli.WithPath(b, filepath.Join(node.RunDir(), "docker.sock")).With("MUSTER_HOST=unix://" + node.Socket())
+	client := dockercli.WithPath(b, engineSocket(node)).With("MUSTER_HOST=unix://" + node.Socket())
 	return hostPair{node: node, peer: rack.Spare[0], bin: bin, client: client}
 }
 
 func (h hostPair) muster() string { return filepath.Join(h.bin, "muster") }
 
-// startPeer runs a script on the second host, and waits until the socket accepts connections. $STATE, $RUN
+// startPeer runs a script on a host, and waits until the socket accepts connections. $STATE, $RUN
 // and $CGROUP hold that host's state directory, run directory and cgroup. The script gets an empty /run.
 // Otherwise its daemons would find or replace the sockets of an installed Docker or containerd.
-func (h hostPair) startPeer(b *testing.B, socket, script string, env ...string) {
+func startPeer(b *testing.B, host *nodes.Node, socket, script string, env ...string) {
 	b.Helper()
-	log, err := os.OpenFile(h.peer.LogFile(), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	log, err := os.OpenFile(host.LogFile(), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		b.Fatal(err)
 	}
 	defer log.Close()
-	cmd := h.peer.Command(context.Background(), "unshare", "--mount", "sh", "-euc", "mount -t tmpfs tmpfs /run\n"+script)
-	cmd.Env = slices.Concat(env, []string{"STATE=" + h.peer.StateDir(), "RUN=" + h.peer.RunDir(), "CGROUP=" + h.peer.Cgroup()})
+	cmd := host.Command(context.Background(), "unshare", "--mount", "sh", "-euc", "mount -t tmpfs tmpfs /run\n"+script)
+	cmd.Env = slices.Concat(env, []string{"STATE=" + host.StateDir(), "RUN=" + host.RunDir(), "CGROUP=" + host.Cgroup()})
 	cmd.Stdout, cmd.Stderr = log, log
 	if err := cmd.Start(); err != nil {
 		b.Fatal(err)
@@ -58,7 +58,7 @@ func (h hostPair) startPeer(b *testing.B, socket, script string, env ...string) 
 	nodes.Eventually(b, "a daemon to listen on "+socket, time.Minute, func() error {
 		conn, err := net.Dial("unix", socket)
 		if err != nil {
-			return fmt.Errorf("%w; log tail:\n%s", err, h.peer.LogTail(20))
+			return fmt.Errorf("%w; log tail:\n%s", err, host.LogTail(20))
 		}
 		return conn.Close()
 	})
@@ -74,21 +74,35 @@ const dockerdScript = `
 		--data-root $STATE/docker --exec-root $RUN/docker --pidfile $RUN/docker.pid \
 		--exec-opt native.cgroupdriver=cgroupfs --cgroup-parent $CGROUP`
 
-// startDockerd starts Debian's dockerd with its default networking, and loads busybox into it and into
-// muster. It returns the path of Debian's docker CLI, and an environment that points the CLI to dockerd.
-func (h hostPair) startDockerd(b *testing.B) (docker string, dockerd dockercli.Client) {
+// engineSocket is where muster or dockerd serves the Engine API on a host.
+func engineSocket(host *nodes.Node) string { return filepath.Join(host.RunDir(), "docker.sock") }
+
+// debianDocker returns the path of Debian's docker CLI.
+func debianDocker(b *testing.B) string {
 	b.Helper()
-	root, socket := needs.Cached(b, "dockerd"), h.peer.RunDir()+"/docker.sock"
+	return needs.Cached(b, "dockerd/usr/bin/docker")
+}
+
+// startDockerdOn starts Debian's dockerd with its default networking.
+func startDockerdOn(b *testing.B, host *nodes.Node) {
+	b.Helper()
+	root := needs.Cached(b, "dockerd")
 	libraries, err := filepath.Glob(root + "/usr/lib/*-linux-gnu")
 	if err != nil || len(libraries) != 1 {
 		b.Fatalf("library directories in %s: %v, %v", root, libraries, err)
 	}
-	h.startPeer(b, socket, dockerdScript,
+	startPeer(b, host, engineSocket(host), dockerdScript,
 		fmt.Sprintf("PATH=%[1]s/usr/sbin:%[1]s/usr/bin:%s", root, os.Getenv("PATH")),
 		"LD_LIBRARY_PATH="+libraries[0]+":"+filepath.Join(root, "lib", filepath.Base(libraries[0])),
 		"XTABLES_LIBDIR="+libraries[0]+"/xtables")
+}
 
-	docker, dockerd = root+"/usr/bin/docker", h.client.With("DOCKER_HOST=unix://"+socket)
+// startDockerd starts dockerd on the second host, and loads busybox into it and into muster. It returns the path of
+// Debian's docker CLI, and an environment that points the CLI to dockerd.
+func (h hostPair) startDockerd(b *testing.B) (docker string, dockerd dockercli.Client) {
+	b.Helper()
+	startDockerdOn(b, h.peer)
+	docker, dockerd = debianDocker(b), h.client.With("DOCKER_HOST=unix://"+engineSocket(h.peer))
 	for _, c := range []dockercli.Client{dockerd, h.client} {
 		c.Run(b, docker, "load", "-i", busyboxArchive(b))
 	}
@@ -104,7 +118,7 @@ const buildkitdScript = `
 func (h hostPair) startBuildkitd(b *testing.B) (buildctl string, buildkitd dockercli.Client) {
 	b.Helper()
 	root, socket := needs.Cached(b, "buildkit"), h.peer.RunDir()+"/buildkitd.sock"
-	h.startPeer(b, socket, buildkitdScript, "PATH="+root+":"+h.bin+":"+os.Getenv("PATH"))
+	startPeer(b, h.peer, socket, buildkitdScript, "PATH="+root+":"+h.bin+":"+os.Getenv("PATH"))
 	return root + "/buildctl", h.client.With("BUILDKIT_HOST=unix://" + socket)
 }
 

@@ -183,12 +183,12 @@ func hammer(b *testing.B, c *http.Client, url string) []time.Duration {
 	took, until := make([][]time.Duration, hammerClients), time.Now().Add(hammerTime)
 	for i := range took {
 		clients.Go(func() {
-			for began := time.Now(); began.Before(until); began = time.Now() {
+			for start := time.Now(); start.Before(until); start = time.Now() {
 				if err := fetch(b.Context(), c, url); err != nil {
 					b.Error(err)
 					return
 				}
-				took[i] = append(took[i], time.Since(began))
+				took[i] = append(took[i], time.Since(start))
 			}
 		})
 	}
@@ -224,18 +224,18 @@ func BenchmarkRouteChange(b *testing.B) {
 			}
 			s, host := got.GetService(), fmt.Sprintf("shop%d.test", len(took))
 			s.Spec.Routes[0].Host = host
-			began := time.Now()
+			start := time.Now()
 			if _, err := c.Services().UpdateService(b.Context(), &controlpb.UpdateServiceRequest{Service: "shop", Version: s.GetVersion(), Spec: s.GetSpec()}); err != nil {
 				b.Fatal(err)
 			}
 			for _, through := range clients {
 				for err := fetch(b.Context(), through, "http://"+host+":80/quiet"); err != nil; err = fetch(b.Context(), through, "http://"+host+":80/quiet") {
-					if time.Sleep(time.Millisecond); time.Since(began) > time.Minute {
+					if time.Sleep(time.Millisecond); time.Since(start) > time.Minute {
 						b.Fatal(err)
 					}
 				}
 			}
-			took = append(took, time.Since(began))
+			took = append(took, time.Since(start))
 		}
 	}
 	b.ReportMetric(median(took).Seconds()*1000, "p50-ms")

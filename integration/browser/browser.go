@@ -116,11 +116,11 @@ func (b *Browser) must(err error) {
 func (b *Browser) call(method string, with params, result any) error {
 	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
-	answer, err := b.client.Call(ctx, b.tab, method, with)
+	resp, err := b.client.Call(ctx, b.tab, method, with)
 	if err != nil {
 		return fmt.Errorf("%s: %w", method, err)
 	}
-	return json.Unmarshal(answer, result)
+	return json.Unmarshal(resp, result)
 }
 
 func (b *Browser) do(method string, with params) {
@@ -129,15 +129,15 @@ func (b *Browser) do(method string, with params) {
 }
 
 func (b *Browser) eval(script string) (any, error) {
-	var answer struct {
+	var result struct {
 		Result           struct{ Value any }
 		ExceptionDetails json.RawMessage
 	}
-	err := b.call("Runtime.evaluate", params{"expression": script, "returnByValue": true, "awaitPromise": true, "includeCommandLineAPI": true}, &answer)
-	if answer.ExceptionDetails != nil {
-		err = fmt.Errorf("%.300s: %s", script, answer.ExceptionDetails)
+	err := b.call("Runtime.evaluate", params{"expression": script, "returnByValue": true, "awaitPromise": true, "includeCommandLineAPI": true}, &result)
+	if result.ExceptionDetails != nil {
+		err = fmt.Errorf("%.300s: %s", script, result.ExceptionDetails)
 	}
-	return answer.Result.Value, err
+	return result.Result.Value, err
 }
 
 // Eval returns the value of a script, in which $ and $$ select elements.
@@ -178,6 +178,8 @@ func (b *Browser) Open(address string) {
 	b.t.Helper()
 	b.Eval("window.left = true")
 	b.do("Page.navigate", params{"url": address})
+	// Polling would delay the page, because each poll forces a layout. This call fails if the page navigates again.
+	_, _ = b.eval(`window.left || document.readyState === "complete" || new Promise(loaded => addEventListener("load", () => loaded()))`)
 	b.Await("!window.left")
 }
 

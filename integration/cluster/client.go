@@ -129,7 +129,7 @@ func (p retryingConn) pick() (*Node, error) {
 	defer c.mu.Unlock()
 	var up []*Node
 	for _, name := range slices.Sorted(maps.Keys(c.Nodes)) {
-		if n := c.Nodes[name]; n.life != nil && n.life.node.Role() == role.Manager {
+		if n := c.Nodes[name]; n.run != nil && n.run.node.Role() == role.Manager {
 			up = append(up, n)
 		}
 	}

@@ -123,13 +123,13 @@ func newCluster(t testing.TB, cfg Config, dir string) *Cluster {
 	}
 	c.Invariants = newInvariants(c)
 	for i := range cfg.Managers {
-		c.machine(nameOf(manager, i), dir)
+		c.addHost(nameOf(manager, i), dir)
 	}
 	for i := range cfg.Workers {
-		c.machine(nameOf(worker, i), dir)
+		c.addHost(nameOf(worker, i), dir)
 	}
 	for i := range cfg.Idle {
-		c.machine(nameOf(idle, i), dir)
+		c.addHost(nameOf(idle, i), dir)
 	}
 	return c
 }
@@ -149,8 +149,8 @@ func logger(t testing.TB) *slog.Logger {
 	return slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: level}))
 }
 
-// machine adds a node without starting its daemon.
-func (c *Cluster) machine(name, dir string) {
+// addHost adds a node without starting its daemon.
+func (c *Cluster) addHost(name, dir string) {
 	n := &Node{
 		Name: name, Runtime: executortest.New(), Kernel: newKernel(), Names: newNames(), cluster: c,
 		addr: netip.AddrFrom4([4]byte{192, 0, 2, byte(len(c.Nodes) + 1)}), dir: filepath.Join(dir, name), disk: raftstore.NewMemory(),
@@ -213,8 +213,8 @@ func stopNodes(c *Cluster) {
 	}
 	all.Wait()
 	for _, n := range c.Nodes {
-		if n.ended != nil {
-			<-n.ended
+		if n.done != nil {
+			<-n.done
 		}
 	}
 }

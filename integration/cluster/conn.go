@@ -108,10 +108,10 @@ func (e *end) Read(b []byte) (int, error) {
 func (e *end) awaitArrival() error {
 	for {
 		var due <-chan time.Time
-		apart, moved := e.network.partitioned(e.remote.name, e.local.name)
+		partitioned, moved := e.network.partitioned(e.remote.name, e.local.name)
 		if wait := time.Until(e.rest.at); wait > 0 {
 			due = time.After(wait)
-		} else if !apart {
+		} else if !partitioned {
 			return nil
 		}
 		select {

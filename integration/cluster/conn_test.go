@@ -36,10 +36,10 @@ func TestReadDoesNotBlockAfterFailedWrite(t *testing.T) {
 				if _, err := io.WriteString(client, "hello"); err == nil {
 					t.Fatal("the write did not fail")
 				}
-				began := time.Now()
-				_ = client.SetReadDeadline(began.Add(time.Second))
-				if got, _ := io.ReadAll(client); string(got) != c.want || time.Since(began) > 0 {
-					t.Errorf("read %q after %s, want %q immediately", got, time.Since(began), c.want)
+				start := time.Now()
+				_ = client.SetReadDeadline(start.Add(time.Second))
+				if got, _ := io.ReadAll(client); string(got) != c.want || time.Since(start) > 0 {
+					t.Errorf("read %q after %s, want %q immediately", got, time.Since(start), c.want)
 				}
 			})
 		})

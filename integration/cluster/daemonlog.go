@@ -30,7 +30,7 @@ func (l *DaemonLog) Take() (lines []string) {
 }
 
 // logger returns the daemon's logger.
-func (l *life) logger() *slog.Logger {
+func (l *daemonRun) logger() *slog.Logger {
 	n := l.of
 	log := n.cluster.log.With("on", n.Name)
 	if n.cluster.cfg.Faults {

@@ -24,7 +24,7 @@ func TestRecoveredPanicViolatesTheInvariants(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := newCluster(t, Config{Managers: 1, Faults: true}, t.TempDir())
-			tt.log((&life{of: c.Nodes["m1"]}).logger())
+			tt.log((&daemonRun{of: c.Nodes["m1"]}).logger())
 			if err := c.Invariants.Check(); (err != nil) != tt.caught || tt.caught && !strings.Contains(err.Error(), "m1 recovered from a panic") {
 				t.Errorf("Check = %v", err)
 			}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
+	"google.golang.org/grpc"
 
 	"github.com/muster/muster/daemon/node"
 	dockerapi "github.com/muster/muster/gateway/docker"
@@ -17,7 +18,7 @@ import (
 func dockerSocketOf(name string) string { return name + "/docker.sock" }
 
 // dockerAPI opens the socket of the daemon's Engine API.
-func (l *life) dockerAPI() (dockerapi.Server, error) {
+func (l *daemonRun) dockerAPI() (dockerapi.Server, error) {
 	n := l.of
 	socket, err := l.host.network.listen(l.host, dockerSocketOf(n.Name))
 	return dockerapi.Server{
@@ -53,7 +54,7 @@ func (h halfCloser) CloseWrite() error {
 
 // DescribeMachine implements LocalService.
 func (a *localService) DescribeMachine(ctx context.Context, _ *nodepb.DescribeMachineRequest) (*nodepb.DescribeMachineResponse, error) {
-	d, err := a.life.describeMachine(ctx, describe.Given{Hostname: a.life.of.Name, Version: "test", Generic: a.life.of.genericResources()})
+	d, err := a.run.describeMachine(ctx, describe.Given{Hostname: a.run.of.Name, Version: "test", Generic: a.run.of.genericResources()})
 	return &nodepb.DescribeMachineResponse{Description: d, OperatingSystem: "Test Linux", StateDir: "/var/lib/muster", CgroupVersion: 2}, err
 }
 
@@ -64,4 +65,9 @@ func (*localService) CheckLogin(_ context.Context, r *nodepb.CheckLoginRequest) 
 		err = errdefs.ErrUnauthenticated
 	}
 	return &nodepb.CheckLoginResponse{}, err
+}
+
+// LeaderReads returns [node.LeaderReads] of a running node.
+func LeaderReads(n *Node) func(context.Context) grpc.ClientConnInterface {
+	return node.LeaderReads(n.current().node)
 }

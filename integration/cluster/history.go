@@ -114,8 +114,8 @@ func (c *Cluster) check(w referenceLog) {
 // checker checks a sequence of states.
 type checker struct {
 	before *state.State
-	// drained holds the nodes that were ever drained, shut down, relabeled, or given a taint that
-	// evicts running tasks. A task that moves off such a node may run at the same time as its replacement.
+	// drained holds the nodes that were at some point drained, shut down, relabeled, or given a taint that evicts
+	// running tasks. A task that moves off such a node may run at the same time as its replacement.
 	drained map[string]bool
 	// wasDown are the nodes that were ever down.
 	wasDown map[string]bool
@@ -139,7 +139,7 @@ func (c *checker) next(now *state.State) (problems []string) {
 		}
 	}
 	problems = append(append(problems, portConflicts(now)...), addressViolations(now)...)
-	slots := make(map[string]string)
+	slots := make(map[string]*clusterpb.Task)
 	for t := range now.Tasks() {
 		if old, ok := before.Task(t.GetId()); ok {
 			problems = append(problems, backwardTransitions(old, t)...)
@@ -152,9 +152,9 @@ func (c *checker) next(now *state.State) (problems []string) {
 		}
 		key := fmt.Sprintf("%s.%d", t.GetServiceId(), t.GetSlot())
 		if other, taken := slots[key]; taken {
-			problems = append(problems, fmt.Sprintf("tasks %s and %s both occupy slot %d of %s", other, t.GetId(), t.GetSlot(), t.GetServiceName()))
+			problems = append(problems, fmt.Sprintf("two tasks occupy slot %d of %s:\n%v\n%v", t.GetSlot(), t.GetServiceName(), other, t))
 		}
-		slots[key] = t.GetId()
+		slots[key] = t
 	}
 	return problems
 }
@@ -163,12 +163,12 @@ func (c *checker) next(now *state.State) (problems []string) {
 // are missing from their networks.
 func addressViolations(s *state.State) (problems []string) {
 	owners := make(map[string]string)
-	claim := func(who string, attachments []*clusterpb.Attachment) {
+	claim := func(owner string, attachments []*clusterpb.Attachment) {
 		for _, a := range networks.Addresses(attachments) {
 			if other, taken := owners[a]; taken {
-				problems = append(problems, fmt.Sprintf("%s and %s both have address %s", other, who, a))
+				problems = append(problems, fmt.Sprintf("%s and %s both have address %s", other, owner, a))
 			}
-			owners[a] = who
+			owners[a] = owner
 		}
 	}
 	for svc := range s.Services() {
@@ -185,7 +185,7 @@ func addressViolations(s *state.State) (problems []string) {
 		named, in := len(t.GetSpec().GetNetworks())+1, 0
 		for _, a := range t.GetAttachments() {
 			n, _ := s.Network(a.GetNetworkId())
-			isNamed := func(asked *clusterpb.AttachmentSpec) bool { return asked.GetNetwork() == n.GetSpec().GetName() }
+			isNamed := func(requested *clusterpb.AttachmentSpec) bool { return requested.GetNetwork() == n.GetSpec().GetName() }
 			if a.GetNetworkId() == networks.Ingress || slices.ContainsFunc(t.GetSpec().GetNetworks(), isNamed) {
 				in++ // networks that were joined automatically do not count
 			}
@@ -241,7 +241,7 @@ func (c *checker) mustBeOnlyTaskInSlot(t *clusterpb.Task) bool {
 		return false
 	}
 	if old, _ := c.before.Task(t.GetPredecessor()); t.GetHold() && t.GetDesired() == lifecycle.Ready && c.wasDown[old.GetNodeId()] {
-		return false // a standby, which must not be started while the old task is desired
+		return false // a standby: it must not start while the old task should still run
 	}
 	update, rollback := svc.GetSpec().GetUpdate(), svc.GetSpec().GetRollback()
 	if startFirst(update) || startFirst(rollback) {

@@ -109,11 +109,11 @@ func (s *imageStore) RemoveImage(_ context.Context, r *controlpb.RemoveImageRequ
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.images = slices.DeleteFunc(s.images, func(i *controlpb.LocalImage) bool { return i == found })
-	went := &controlpb.RemoveImageResponse{Untagged: []string{found.GetName()}}
+	resp := &controlpb.RemoveImageResponse{Untagged: []string{found.GetName()}}
 	if !slices.ContainsFunc(s.images, func(i *controlpb.LocalImage) bool { return i.GetDigest() == found.GetDigest() }) {
-		went.Deleted = []string{found.GetDigest()}
+		resp.Deleted = []string{found.GetDigest()}
 	}
-	return went, err
+	return resp, err
 }
 
 func (s *imageStore) PullImage(r *controlpb.PullImageRequest, stream controlpb.ImageService_PullImageServer) error {

@@ -58,24 +58,30 @@ func (v *Invariants) sent(m *raft.AppendEntriesRequest) {
 		if data, known := v.entries[at]; known && !bytes.Equal(data, e.Data) {
 			v.failf("two different entries have index %d and term %d", e.Index, e.Term)
 		}
-		if _, known := v.entries[at]; !known && e.Term == m.Term && expires(e, string(m.ID)) {
-			v.failf("leader %s declares its own node down in entry %d", m.ID, e.Index)
+		if _, known := v.entries[at]; !known {
+			v.checkDowns(e, m)
 		}
 		v.entries[at] = e.Data
 	}
 }
 
-// expires reports whether a log entry declares the node down for missing its heartbeats.
-func expires(e *raft.Log, nodeID string) bool {
+// checkDowns records the nodes that a new log entry declares down, because a node may return before Check sees its
+// status. A leader must not declare its own node down for missing heartbeats.
+func (v *Invariants) checkDowns(e *raft.Log, m *raft.AppendEntriesRequest) {
 	cmd := new(raftpb.Command)
 	if e.Type != raft.LogCommand || proto.Unmarshal(e.Data, cmd) != nil {
-		return false
+		return
 	}
-	return slices.ContainsFunc(cmd.GetChanges(), func(c *raftpb.Change) bool {
+	for _, c := range cmd.GetChanges() {
 		o := c.GetObserveNode()
-		return o.GetId() == nodeID && o.GetStatus().GetState() == clusterpb.NodeStatus_STATE_DOWN &&
-			strings.HasPrefix(o.GetStatus().GetMessage(), "no heartbeat")
-	})
+		if o.GetStatus().GetState() != clusterpb.NodeStatus_STATE_DOWN {
+			continue
+		}
+		v.rules.wasDown[o.GetId()] = true
+		if e.Term == m.Term && o.GetId() == string(m.ID) && strings.HasPrefix(o.GetStatus().GetMessage(), "no heartbeat") {
+			v.failf("leader %s declares its own node down in entry %d", m.ID, e.Index)
+		}
+	}
 }
 
 func (v *Invariants) failf(format string, args ...any) {

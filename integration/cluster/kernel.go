@@ -17,14 +17,14 @@ import (
 
 // Kernel is a node's fake data plane. It applies a mesh after a delay. It outlives the daemon.
 type Kernel struct {
-	mu      sync.Mutex
-	delay   time.Duration
-	hung    bool
-	told    *ingress.Want
-	working bool
-	holds   *ingress.Want
-	conns   map[netip.Addr]int
-	applied func(index uint64)
+	mu         sync.Mutex
+	delay      time.Duration
+	hung       bool
+	desired    *ingress.Want
+	working    bool
+	programmed *ingress.Want
+	conns      map[netip.Addr]int
+	applied    func(index uint64)
 }
 
 func newKernel() *Kernel {
@@ -35,12 +35,12 @@ func newKernel() *Kernel {
 func (k *Kernel) set(w *ingress.Want) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.told = w
+	k.desired = w
 	k.workLocked()
 }
 
 func (k *Kernel) workLocked() {
-	if k.working || k.hung || k.told == nil {
+	if k.working || k.hung || k.desired == nil {
 		return
 	}
 	k.working = true
@@ -51,20 +51,20 @@ func (k *Kernel) workLocked() {
 func (k *Kernel) apply() {
 	k.mu.Lock()
 	k.working = false
-	if k.hung || k.told == nil {
+	if k.hung || k.desired == nil {
 		k.mu.Unlock()
 		return
 	}
-	w, tell := k.told, k.applied
-	again := k.holds != w
-	k.holds = w
+	w, notify := k.desired, k.applied
+	again := k.programmed != w
+	k.programmed = w
 	k.mu.Unlock()
-	if again && tell != nil {
-		tell(w.Index)
+	if again && notify != nil {
+		notify(w.Index)
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.told != k.holds {
+	if k.desired != k.programmed {
 		k.workLocked()
 	}
 }
@@ -113,7 +113,7 @@ func (k *Kernel) Connect(_ context.Context, _ string, _ uint8, to netip.AddrPort
 func (k *Kernel) Diff(context.Context) ([]string, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.told != k.holds {
+	if k.desired != k.programmed {
 		return []string{"the kernel holds an old mesh"}, nil
 	}
 	return nil, nil
@@ -123,10 +123,10 @@ func (k *Kernel) Diff(context.Context) ([]string, error) {
 func (k *Kernel) Index() uint64 {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.holds == nil {
+	if k.programmed == nil {
 		return 0
 	}
-	return k.holds.Index
+	return k.programmed.Index
 }
 
 // Repairs implements node.Plane: there is no drift.
@@ -136,7 +136,7 @@ func (*Kernel) Repairs() uint64 { return 0 }
 func (k *Kernel) Remove(context.Context) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.told, k.holds, k.applied = nil, nil, nil
+	k.desired, k.programmed, k.applied = nil, nil, nil
 	return nil
 }
 
@@ -166,17 +166,17 @@ func (k *Kernel) Hang(hung bool) {
 func (k *Kernel) LeadsTo(a netip.Addr) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.holds == nil {
+	if k.programmed == nil {
 		return false
 	}
-	for _, p := range k.holds.Ports {
+	for _, p := range k.programmed.Ports {
 		for _, e := range p.Endpoints {
 			if e.Addr4.Addr() == a || e.Addr6.Addr() == a {
 				return true
 			}
 		}
 	}
-	return slices.ContainsFunc(k.holds.Services.Values(), func(s ingress.Service) bool { return slices.Contains(s.Endpoints, a) })
+	return slices.ContainsFunc(k.programmed.Services.Values(), func(s ingress.Service) bool { return slices.Contains(s.Endpoints, a) })
 }
 
 // Behind returns where the node routes connections to an address: the service's endpoints if it is
@@ -184,8 +184,8 @@ func (k *Kernel) LeadsTo(a netip.Addr) bool {
 func (k *Kernel) Behind(a netip.Addr) []netip.Addr {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.holds != nil {
-		for _, s := range k.holds.Services.Values() {
+	if k.programmed != nil {
+		for _, s := range k.programmed.Services.Values() {
 			if slices.Contains(s.Virtual, a) {
 				return s.Endpoints
 			}
@@ -198,7 +198,7 @@ func (k *Kernel) Behind(a netip.Addr) []netip.Addr {
 func (k *Kernel) IsOfTasks(a netip.Addr) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.holds != nil && slices.ContainsFunc(k.holds.Networks, func(n ingress.Network) bool {
+	return k.programmed != nil && slices.ContainsFunc(k.programmed.Networks, func(n ingress.Network) bool {
 		return slices.ContainsFunc(n.Subnets, func(p netip.Prefix) bool { return p.Contains(a) })
 	})
 }
@@ -220,7 +220,7 @@ func (k *Kernel) traffic(_ context.Context, addrs []netip.Addr) (map[netip.Addr]
 // packet. If so, the node has also sent a wake request to the managers.
 func Knock(ctx context.Context, n *Node, published uint16) (held bool, err error) {
 	n.Kernel.mu.Lock()
-	ports := n.Kernel.holds.Ports
+	ports := n.Kernel.programmed.Ports
 	n.Kernel.mu.Unlock()
 	for _, p := range ports {
 		if p.Published == published && p.OnDemand != "" && len(p.Endpoints) == 0 {

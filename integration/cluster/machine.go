@@ -27,7 +27,7 @@ import (
 )
 
 // machine builds the node.Machine for one run of the daemon.
-func (l *life) machine(applied, named func(index uint64)) (*node.Machine, error) {
+func (l *daemonRun) machine(applied, named func(index uint64)) (*node.Machine, error) {
 	n := l.of
 	n.Kernel.serve(applied)
 	n.Names.serve(named)
@@ -57,7 +57,7 @@ func (l *life) machine(applied, named func(index uint64)) (*node.Machine, error)
 	}, nil
 }
 
-func (l *life) checkLogDrivers(context.Context) error {
+func (l *daemonRun) checkLogDrivers(context.Context) error {
 	if warning := l.of.Warning.Load(); warning != nil {
 		return errors.New(*warning)
 	}
@@ -65,12 +65,12 @@ func (l *life) checkLogDrivers(context.Context) error {
 }
 
 // describeMachine returns a node description with ample resources.
-func (l *life) describeMachine(_ context.Context, g describe.Given) (*clusterpb.NodeDescription, error) {
+func (l *daemonRun) describeMachine(_ context.Context, g describe.Given) (*clusterpb.NodeDescription, error) {
 	return &clusterpb.NodeDescription{
 		Hostname: g.Hostname, Version: g.Version, Labels: g.Labels, Devices: l.of.cluster.cfg.Devices[g.Hostname],
 		Platform:    &clusterpb.Platform{Os: "linux", Architecture: "amd64"},
 		Resources:   &clusterpb.Resources{NanoCpus: 64e9, MemoryBytes: nodeMemory, Generic: g.Generic},
-		ControlAddr: g.ControlAddr, DataAddr: cmp.Or(l.of.DataAddr, g.DataAddr), GossipAddr: g.GossipAddr,
+		ControlAddr: g.ControlAddr, DataAddr: cmp.Or(l.of.DataAddr, g.DataAddr), GossipAddr: g.GossipAddr, RoutesBlocks: true,
 	}, nil
 }
 

@@ -16,28 +16,28 @@ import (
 // Names is the fake resolver for a node's tasks. Updates take effect after a delay. It outlives the
 // daemon.
 type Names struct {
-	mu          sync.Mutex
-	delay       time.Duration
-	told, holds *names.Table
-	working     bool
-	named       func(index uint64)
+	mu              sync.Mutex
+	delay           time.Duration
+	desired, active *names.Table
+	working         bool
+	named           func(index uint64)
 }
 
 func newNames() *Names {
-	return &Names{delay: time.Millisecond, told: names.Empty(), holds: names.Empty()}
+	return &Names{delay: time.Millisecond, desired: names.Empty(), active: names.Empty()}
 }
 
 // change accepts an update.
 func (n *Names) change(u *names.Update) (err error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.told, err = n.told.Apply(u)
+	n.desired, err = n.desired.Apply(u)
 	n.workLocked()
 	return err
 }
 
 func (n *Names) workLocked() {
-	if n.working || n.told == n.holds {
+	if n.working || n.desired == n.active {
 		return
 	}
 	n.working = true
@@ -47,11 +47,11 @@ func (n *Names) workLocked() {
 // apply makes the resolver serve the latest table.
 func (n *Names) apply() {
 	n.mu.Lock()
-	n.working, n.holds = false, n.told
-	table, tell := n.holds, n.named
+	n.working, n.active = false, n.desired
+	table, notify := n.active, n.named
 	n.mu.Unlock()
-	if tell != nil {
-		tell(table.Index())
+	if notify != nil {
+		notify(table.Index())
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -77,7 +77,7 @@ func (n *Names) Ask(taskID, name string) (found []netip.Addr) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	q := dns.Question{Name: name + ".", Qtype: dns.TypeA, Qclass: dns.ClassINET}
-	for _, rr := range n.holds.Answer(n.holds.Client(taskID), q).Records {
+	for _, rr := range n.active.Answer(n.active.Client(taskID), q).Records {
 		if a, ok := rr.(*dns.A); ok {
 			addr, _ := netip.AddrFromSlice(a.A)
 			found = append(found, addr.Unmap())
@@ -90,7 +90,7 @@ func (n *Names) Ask(taskID, name string) (found []netip.Addr) {
 func (n *Names) LeadsTo(a netip.Addr) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return slices.ContainsFunc(n.holds.Whole().Services, func(s names.Service) bool {
+	return slices.ContainsFunc(n.active.Whole().Services, func(s names.Service) bool {
 		return slices.ContainsFunc(s.Endpoints, func(e names.Endpoint) bool { return slices.Contains(e.Addrs, a) })
 	})
 }

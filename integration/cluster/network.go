@@ -110,8 +110,8 @@ func (n *network) reset(name string) {
 // awaitConnectivity waits until traffic can flow from a to b, or until the quit or dead channel is closed.
 func (n *network) awaitConnectivity(a, b string, quit, dead <-chan struct{}) error {
 	for {
-		apart, moved := n.partitioned(a, b)
-		if !apart {
+		partitioned, moved := n.partitioned(a, b)
+		if !partitioned {
 			return nil
 		}
 		select {
@@ -166,7 +166,7 @@ func (h *host) kill() {
 	}
 }
 
-func (n *network) near(name string) []ingress.Nearby {
+func (n *network) hostNetworksOf(name string) []ingress.Nearby {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return slices.Clone(n.hostNetworks[name])
@@ -177,7 +177,7 @@ func (h *host) Host() (address.Host, error) {
 	prefix := netip.PrefixFrom(h.addr, 24)
 	return address.Host{
 		Interfaces: map[string][]netip.Addr{"eth0": {h.addr}, "lo": {netip.MustParseAddr("127.0.0.1"), netip.IPv6Loopback()}},
-		Near:       append(h.network.near(h.name), ingress.Nearby{Prefix: prefix.Masked(), Device: "eth0", Own: true}),
+		Near:       append(h.network.hostNetworksOf(h.name), ingress.Nearby{Prefix: prefix.Masked(), Device: "eth0", Own: true}),
 	}, nil
 }
 

@@ -52,13 +52,13 @@ type Node struct {
 	role       clusterpb.NodeRole // unspecified while in no cluster
 	dir        string
 	disk       *raftstore.Memory
-	life       *life         // nil while the daemon is down
-	ended      chan struct{} // closed when the last run has exited
+	run        *daemonRun    // nil while the daemon is down
+	done       chan struct{} // closed when the last run has exited
 	gossipKeys [][]byte      // guarded by Cluster.mu
 }
 
-// life is one run of a node's daemon.
-type life struct {
+// daemonRun is one run of a node's daemon.
+type daemonRun struct {
 	of   *Node
 	host *host
 	node *node.Node
@@ -75,10 +75,10 @@ func (n *Node) isManager() bool {
 
 // roleLocked returns the node's current role, or its last role if it is down.
 func (n *Node) roleLocked() clusterpb.NodeRole {
-	if n.life == nil {
+	if n.run == nil {
 		return n.role
 	}
-	return cmp.Or(n.life.node.Role(), n.role)
+	return cmp.Or(n.run.node.Role(), n.role)
 }
 
 // ControlAddr is where others reach the node's control port.
@@ -92,20 +92,20 @@ func (n *Node) GossipKeys() [][]byte {
 }
 
 // current returns the current run of the node's daemon, or nil while it is down.
-func (n *Node) current() *life {
+func (n *Node) current() *daemonRun {
 	n.cluster.mu.Lock()
 	defer n.cluster.mu.Unlock()
-	return n.life
+	return n.run
 }
 
 // take marks the node's daemon as down and returns its run.
-func (n *Node) take() *life {
+func (n *Node) take() *daemonRun {
 	n.cluster.mu.Lock()
 	defer n.cluster.mu.Unlock()
-	l := n.life
+	l := n.run
 	if l != nil {
 		n.role = n.roleLocked()
-		n.life, l.stopRequested = nil, true
+		n.run, l.stopRequested = nil, true
 	}
 	return l
 }
@@ -120,11 +120,11 @@ func (n *Node) store() *raftstore.Store {
 
 // start runs the node's daemon and waits until it has resumed its previous role.
 func (n *Node) start() error {
-	if n.ended != nil {
-		<-n.ended // a process must be gone before the next one locks its files
+	if n.done != nil {
+		<-n.done // a process must be gone before the next one locks its files
 	}
 	ctx, stop := context.WithCancel(context.Background())
-	l := &life{of: n, host: n.cluster.network.host(n.Name, n.addr), stop: stop}
+	l := &daemonRun{of: n, host: n.cluster.network.host(n.Name, n.addr), stop: stop}
 	socket, err := l.host.ListenLocal()
 	engine, engineErr := l.dockerAPI()
 	if err := errors.Join(err, engineErr); err != nil {
@@ -132,18 +132,19 @@ func (n *Node) start() error {
 		return fmt.Errorf("start %s: %w", n.Name, err)
 	}
 	l.node = node.New(l.config())
-	ended := make(chan struct{})
+	engine.LeaderReads = node.LeaderReads(l.node)
+	done := make(chan struct{})
 	n.cluster.mu.Lock()
-	n.life, n.ended = l, ended
+	n.run, n.done = l, done
 	n.cluster.mu.Unlock()
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return l.node.Run(ctx) })
 	g.Go(func() error {
-		return l.node.ServeLocal(ctx, socket, &localService{Local: node.Local{Node: l.node}, life: l})
+		return l.node.ServeLocal(ctx, socket, &localService{Local: node.Local{Node: l.node}, run: l})
 	})
 	g.Go(func() error { return engine.Run(ctx) })
 	go func() {
-		defer close(ended)
+		defer close(done)
 		err := g.Wait()
 		n.cluster.mu.Lock()
 		stopRequested := l.stopRequested
@@ -155,7 +156,7 @@ func (n *Node) start() error {
 	select {
 	case <-l.node.Resumed():
 		return nil
-	case <-ended:
+	case <-done:
 		return fmt.Errorf("start %s: the daemon exited", n.Name)
 	}
 }
@@ -164,7 +165,7 @@ func (n *Node) start() error {
 type localService struct {
 	imageStore
 	node.Local
-	life *life
+	run *daemonRun
 }
 
 // genericResources returns the generic resources that the daemon is configured to offer.
@@ -175,7 +176,7 @@ func (n *Node) genericResources() []*clusterpb.GenericResource {
 }
 
 // config returns the daemon's configuration for this simulated host.
-func (l *life) config() node.Config {
+func (l *daemonRun) config() node.Config {
 	n := l.of
 	return node.Config{
 		Name: n.Name, Version: n.Program.get().GetVersion(), Installed: &n.Program, Generic: n.genericResources(), StateDir: n.dir, Memory: n.disk,

@@ -82,7 +82,7 @@ func (c *Cluster) PowerOff(n *Node) {
 // its address.
 func (n *Node) Wipe() {
 	n.cluster.t.Helper()
-	<-n.ended
+	<-n.done
 	n.cluster.must(os.RemoveAll(n.dir))
 	n.cluster.must(os.MkdirAll(n.dir, 0o700))
 	n.disk, n.ID, n.role = raftstore.NewMemory(), "", clusterpb.NodeRole_NODE_ROLE_UNSPECIFIED
@@ -92,7 +92,7 @@ func (n *Node) Wipe() {
 func (c *Cluster) Destroy(n *Node) {
 	c.t.Helper()
 	c.PowerOff(n)
-	<-n.ended
+	<-n.done
 	delete(c.Nodes, n.Name)
 }
 
@@ -143,7 +143,7 @@ func (c *Cluster) StopGracefully(n *Node) {
 	if l := n.take(); l != nil {
 		l.stop()
 		select {
-		case <-n.ended:
+		case <-n.done:
 		case <-time.After(stopLimit):
 			debug.SetTraceback("all")
 			panic(fmt.Sprintf("%s: the daemon of %s has not stopped after %s", c.t.Name(), n.Name, stopLimit))

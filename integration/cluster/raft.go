@@ -13,7 +13,7 @@ import (
 )
 
 // raftConfig configures raft with the node's simulated disk, network and clock.
-func (l *life) raftConfig() raftstore.Config {
+func (l *daemonRun) raftConfig() raftstore.Config {
 	cfg := l.of.cluster.cfg
 	// History is read from the log, so the whole log is kept unless a test configures otherwise.
 	c := raftstore.Config{SnapshotThreshold: 1 << 30, TrailingLogs: 1 << 30, LogBytes: cfg.LogBytes}
@@ -28,7 +28,7 @@ func (l *life) raftConfig() raftstore.Config {
 
 // awaitDisk blocks for the duration of a simulated disk write. It returns the fault condition that applies to
 // the write.
-func (l *life) awaitDisk() Condition {
+func (l *daemonRun) awaitDisk() Condition {
 	for {
 		c, changed := l.of.Faults.get()
 		if !c.DiskStalls {
@@ -45,15 +45,15 @@ func (l *life) awaitDisk() Condition {
 
 type faultyLog struct {
 	raft.LogStore
-	life *life
+	run *daemonRun
 }
 
 func (s faultyLog) write(do func() error) error {
-	if s.life.awaitDisk().DiskFails {
+	if s.run.awaitDisk().DiskFails {
 		return syscall.ENOSPC
 	}
-	s.life.of.Faults.writing.Lock()
-	defer s.life.of.Faults.writing.Unlock()
+	s.run.of.Faults.writing.Lock()
+	defer s.run.of.Faults.writing.Unlock()
 	return do()
 }
 
@@ -74,12 +74,12 @@ func (s faultyLog) DeleteRange(first, last uint64) error {
 // process.
 type faultyStable struct {
 	raft.StableStore
-	life *life
+	run *daemonRun
 }
 
 // SetUint64 implements raft.StableStore.
 func (s faultyStable) SetUint64(key []byte, value uint64) error {
-	s.life.awaitDisk()
+	s.run.awaitDisk()
 	return s.StableStore.SetUint64(key, value)
 }
 
@@ -87,7 +87,7 @@ func (s faultyStable) SetUint64(key []byte, value uint64) error {
 // packet level.
 type faultyTransport struct {
 	raftstore.Transport
-	life *life
+	run *daemonRun
 }
 
 var errLost = errors.New("the message was lost")
@@ -103,8 +103,8 @@ func (f *Faults) chance() float64 {
 // deliver sends a request, unless it is randomly dropped. It may also call duplicate, if that is not
 // nil, to send the request again.
 func (t faultyTransport) deliver(send, duplicate func() error) error {
-	c, _ := t.life.of.Faults.get()
-	chance := t.life.of.Faults.chance
+	c, _ := t.run.of.Faults.get()
+	chance := t.run.of.Faults.chance
 	if duplicate != nil && chance() < c.Duplication {
 		time.AfterFunc(time.Duration(chance()*float64(time.Second)), func() { _ = duplicate() })
 	}
@@ -119,7 +119,7 @@ func (t faultyTransport) deliver(send, duplicate func() error) error {
 
 // AppendEntries implements raft.Transport.
 func (t faultyTransport) AppendEntries(id raft.ServerID, to raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	t.life.of.cluster.Invariants.sent(args)
+	t.run.of.cluster.Invariants.sent(args)
 	again := *args // raft reuses args
 	again.Entries = slices.Clone(args.Entries)
 	return t.deliver(
@@ -138,7 +138,7 @@ func (t faultyTransport) RequestVote(id raft.ServerID, to raft.ServerAddress, ar
 func (t faultyTransport) InstallSnapshot(id raft.ServerID, to raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
 	err := t.deliver(func() error { return t.Transport.InstallSnapshot(id, to, args, resp, data) }, nil)
 	if resp.Success {
-		t.life.of.cluster.Invariants.Snapshots.Add(1)
+		t.run.of.cluster.Invariants.Snapshots.Add(1)
 	}
 	return err
 }

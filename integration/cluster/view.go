@@ -20,18 +20,18 @@ const (
 )
 
 // Eventually fails the test unless ok becomes true within five fake minutes.
-func (c *Cluster) Eventually(what string, ok func() bool) {
+func (c *Cluster) Eventually(desc string, ok func() bool) {
 	c.t.Helper()
-	c.Within(eventuallyTimeout, what, ok)
+	c.Within(eventuallyTimeout, desc, ok)
 }
 
 // Within is like Eventually with a custom timeout. It returns how long it waited.
-func (c *Cluster) Within(limit time.Duration, what string, ok func() bool) time.Duration {
+func (c *Cluster) Within(limit time.Duration, desc string, ok func() bool) time.Duration {
 	c.t.Helper()
 	start := time.Now()
 	for !ok() {
 		if time.Since(start) > limit {
-			c.t.Fatalf("waited %v for %s:\n%s", limit, what, c.describe())
+			c.t.Fatalf("waited %v for %s:\n%s", limit, desc, c.describe())
 		}
 		time.Sleep(pollInterval)
 	}
@@ -58,13 +58,13 @@ func (c *Cluster) describe() string {
 func (c *Cluster) Leader() (leader *Node) {
 	c.t.Helper()
 	c.Eventually("a leader", func() bool {
-		leader = c.leads()
+		leader = c.currentLeader()
 		return leader != nil
 	})
 	return leader
 }
 
-func (c *Cluster) leads() *Node {
+func (c *Cluster) currentLeader() *Node {
 	for _, n := range c.Nodes {
 		if s := n.store(); s != nil && s.IsLeader() && s.VerifyLeader(c.t.Context()) == nil {
 			return n

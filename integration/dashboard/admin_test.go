@@ -118,7 +118,7 @@ func manageOwnAccount(c *cluster.Cluster, admin *visitor.Visitor) {
 	dev.Expect("GET /account?can=update+node", 200, "User dev", "laptop .* Revoke .* this session", "Not allowed: .*operator", "Only an admin", "!Grant a role|Last audited")
 	visitor.New(c).SignIn("user-token="+other.Secret()).Expect("GET /account", 200, "No role", "self read, revoke")
 
-	// The calls of a link session are root's, so the cluster would let it revoke any credential.
+	// A link session makes its calls as root, so the cluster would let it revoke any credential.
 	viewer := visitor.WithLink(c, session.Viewer)
 	viewer.Expect("GET /account", 200, "dashboard:viewer", "limits this session to the role viewer", "!manage")
 	viewer.Expect("POST /account/revoke?id="+other.ID(), 403)
@@ -212,9 +212,9 @@ func loseManagers(c *cluster.Cluster, admin *visitor.Visitor) {
 	c.Crash(c.Nodes["m3"])
 	time.Sleep(5 * time.Second)
 	scoped.Expect("GET /health", 200, "unhealthy", "error: m3: .*its daemon is stopped", "m3 Unreachable", "Failures tolerated 0", "!Diagnose")
-	began := time.Now()
+	start := time.Now()
 	scoped.Expect("GET /", 200)
-	if took := time.Since(began); took > 200*time.Millisecond {
+	if took := time.Since(start); took > 200*time.Millisecond {
 		c.T().Errorf("with a manager down, the overview took %s", took)
 	}
 	scoped.Follow("/").Await(time.Minute, "Cluster health needs attention error: m3")

@@ -131,9 +131,9 @@ func checkSlowAndDeadNode(c *cluster.Cluster, viewer *visitor.Visitor) {
 	for path, want := range map[string]string{
 		"/": "1 of 2 nodes have reported", "/nodes": "used unknown reserved 36", "/nodes/w1": "used unknown", "/nodes/w1/stats": "have not responded yet",
 	} {
-		began := time.Now()
-		if viewer.Expect("GET "+path, 200, want); time.Since(began) > 150*time.Millisecond {
-			c.T().Errorf("%s took %s with a slow node", path, time.Since(began))
+		start := time.Now()
+		if viewer.Expect("GET "+path, 200, want); time.Since(start) > 150*time.Millisecond {
+			c.T().Errorf("%s took %s with a slow node", path, time.Since(start))
 		}
 	}
 	live := viewer.Follow("/nodes/w1")

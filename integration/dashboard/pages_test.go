@@ -49,7 +49,7 @@ func TestDashboardPages(t *testing.T) {
 			"/services/web/logs?tail=1": {"hello", "!hello.*hello"},
 			"/services/web/stats":       {`CPU 50\.0%`, "Memory 16MiB", `web\.1 \w+ 25\.0%`},
 			"/services/web/events":      {"service web create", "!stuck"},
-			"/services/stuck/why":       {"node.hostname==none", "What to do"},
+			"/services/stuck/why":       {"node.hostname==none", "Suggested fixes"},
 			ofTask:                      {"Service web", "main running", "!Shell"},
 			ofTask + "/stats":           {`CPU 25\.0%`},
 			ofTask + "/events":          {`task web\.\d`, "!service web create"},

@@ -105,7 +105,7 @@ func (v *Visitor) request(line string) *http.Request {
 	return r
 }
 
-var markup = regexp.MustCompile(`(<[^>]*>|\s|\\n)+`)
+var markup = regexp.MustCompile(`(?s)(<style>.*?</style>|<script>.*?</script>|<[^>]*>|\s|\\n)+`)
 
 // Send returns the response to "METHOD PATH?FORM".
 func (v *Visitor) Send(line string) *httptest.ResponseRecorder {

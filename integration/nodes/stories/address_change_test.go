@@ -52,7 +52,7 @@ func TestHostAddressChange(t *testing.T) {
 	}
 	c.AwaitReady(3)
 	c.Eventually("all replicas to respond through every node", fleet.Converge, func() error {
-		return answersEverywhere(c, c.Nodes, 8111, 3)
+		return respondsEverywhere(c, c.Nodes, 8111, 3)
 	})
 	if after := fleet.IDs(c.Running(first, "web")); strings.Join(after, " ") != strings.Join(before, " ") {
 		t.Errorf("running tasks = %v, want %v (unchanged)", after, before)

@@ -36,38 +36,38 @@ func TestAllowFromRestrictsCallers(t *testing.T) {
 		out := first.MustMuster(append(append([]string{"service", "logs", "--raw"}, args...), c.Running(first, name)[0].ID)...)
 		return strings.Fields(strings.ReplaceAll(strings.TrimSpace(out), " ", "_"))
 	}
-	hears := func(why, name, want string) {
+	expectLog := func(reason, name, want string) {
 		t.Helper()
-		c.Eventually(why, fleet.Converge, func() error {
-			if said := logs(name, "--tail", "1"); len(said) != 1 || !strings.HasPrefix(said[0], want) {
-				return fmt.Errorf("%s logged %q, want %q", name, said, want)
+		c.Eventually(reason, fleet.Converge, func() error {
+			if output := logs(name, "--tail", "1"); len(output) != 1 || !strings.HasPrefix(output[0], want) {
+				return fmt.Errorf("%s logged %q, want %q", name, output, want)
 			}
 			return nil
 		})
 	}
 	const refused = "db_says_Could_not_connect_to_Redis_at_db:6379:_No_route_to_host"
-	hears("web to be rejected", "web", refused)
-	hears("a client on the node of db to be rejected", "near", refused)
+	expectLog("web to be rejected", "web", refused)
+	expectLog("a client on the node of db to be rejected", "near", refused)
 	c.Eventually("app to have a connection", fleet.Converge, func() error {
-		if said := logs("app"); len(said) < 5 {
-			return fmt.Errorf("app logged %q, want at least 5 lines", said)
+		if output := logs("app"); len(output) < 5 {
+			return fmt.Errorf("app logged %q, want at least 5 lines", output)
 		}
 		return nil
 	})
 	before := c.Running(first, "db")[0].ID
 	first.MustMuster("service", "update", "-q", "--allow-from-add", "web", "db")
-	hears("web to be allowed", "web", "db_says_PONG")
-	hears("all other clients to be rejected", "near", refused)
+	expectLog("web to be allowed", "web", "db_says_PONG")
+	expectLog("all other clients to be rejected", "near", refused)
 	first.MustMuster("service", "update", "-q", "--allow-from-rm", "web", "db")
-	hears("web to be rejected again", "web", refused)
+	expectLog("web to be rejected again", "web", refused)
 	if after := c.Running(first, "db")[0].ID; after != before {
 		t.Errorf("task %s of db was replaced by %s", before, after)
 	}
 	// Any log line beyond this count was written after all the updates.
-	heard := len(logs("app"))
+	lineCount := len(logs("app"))
 	c.Eventually("app to continue on its connection", fleet.Converge, func() error {
-		said := logs("app")
-		if ids := slices.Compact(slices.Clone(said)); len(said) <= heard || len(ids) != 1 {
+		output := logs("app")
+		if ids := slices.Compact(slices.Clone(output)); len(output) <= lineCount || len(ids) != 1 {
 			return fmt.Errorf("app logged the connections %q, want new lines from a single connection", ids)
 		}
 		return nil

@@ -159,8 +159,8 @@ func TestEncryptionAtRest(t *testing.T) {
 		if err := os.Rename(path, path+".lost"); err != nil {
 			t.Fatal(err)
 		}
-		if said := nodes.FailedStart(worker); !strings.Contains(said, path+" is missing") {
-			t.Errorf("the daemon did not report the missing file: %s", said)
+		if output := nodes.FailedStart(worker); !strings.Contains(output, path+" is missing") {
+			t.Errorf("the daemon did not report the missing file: %s", output)
 		}
 		if err := os.Rename(path+".lost", path); err != nil {
 			t.Fatal(err)

@@ -32,11 +32,11 @@ func TestAutoscale(t *testing.T) {
 			"service", "create", "-d", "--name", name, "--network", "back", "--constraint", "node.hostname==" + on.Name, "--stop-grace-period", "0s",
 		}, args...)...)
 	}
-	scaled := func(to int, why string) {
+	scaled := func(to int, reason string) {
 		t.Helper()
 		c.Eventually(fmt.Sprint(to, " replicas"), fleet.Converge, func() error {
 			all := manager.MustMuster("service", "autoscale", "--format", "{{range .Decisions}}|{{.To}} {{.Reason}}{{end}}", "web")
-			if !strings.HasPrefix(all[strings.LastIndex(all, "|")+1:], fmt.Sprint(to, " ", why)) {
+			if !strings.HasPrefix(all[strings.LastIndex(all, "|")+1:], fmt.Sprint(to, " ", reason)) {
 				return errors.New(manager.MustMuster("service", "autoscale", "web"))
 			}
 			return nil
@@ -68,13 +68,13 @@ func TestAutoscale(t *testing.T) {
 
 	ctx, cancel := context.WithTimeout(t.Context(), 3*fleet.Converge)
 	defer cancel()
-	began := time.Now()
+	start := time.Now()
 	conn, err := manager.Dial(ctx, "tcp", worker.Addr.String()+":8080")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	t.Logf("the first connection was held for %v", time.Since(began))
+	t.Logf("the first connection was held for %v", time.Since(start))
 	scaled(1, "a connection is waiting on node "+worker.Name)
 	c.Eventually("the connection to be counted", fleet.Converge, func() error {
 		if got := manager.MustMuster("service", "autoscale", "web"); !strings.Contains(got, "connections at 1 ") {

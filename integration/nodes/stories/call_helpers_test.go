@@ -21,8 +21,8 @@ type caller struct {
 	task string
 }
 
-// ports counts the connections, so that each gets its own source port. A port reused within 10 s
-// may route to a task that was just removed; see "Ends of connections" in ingress/DESIGN.md.
+// ports counts the connections, so that each gets its own source port. A connection that reuses a port within 10 s may
+// be routed to a task that was just removed; see "Ends of connections" in ingress/DESIGN.md.
 var ports atomic.Int64
 
 // dialer returns a dial function that ignores its address and connects to the first address that
@@ -60,7 +60,7 @@ func (c caller) connect(ctx context.Context, addr string) (net.Conn, error) {
 const callTimeout = time.Second
 
 // get requests /whoami from an address and returns the response body.
-func (c caller) get(addr string) (answer string, err error) {
+func (c caller) get(addr string) (response string, err error) {
 	client := &http.Client{Timeout: callTimeout, Transport: &http.Transport{
 		DisableKeepAlives: true,
 		DialContext:       func(ctx context.Context, _, _ string) (net.Conn, error) { return c.connect(ctx, addr) },

@@ -184,11 +184,11 @@ func (c cfssl) generate(t *testing.T, name, request string, flags ...string) {
 	cmd := exec.Command("cfssl", slices.Concat([]string{"gencert"}, flags, []string{"-"})...)
 	cmd.Dir, cmd.Stdin = c.dir, strings.NewReader(request)
 	out, err := cmd.Output()
-	var made struct{ Cert, Key string }
-	if err := errors.Join(err, json.Unmarshal(out, &made)); err != nil {
+	var generated struct{ Cert, Key string }
+	if err := errors.Join(err, json.Unmarshal(out, &generated)); err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(os.WriteFile(c.path(name+".pem"), []byte(made.Cert), 0o600), os.WriteFile(c.path(name+"-key.pem"), []byte(made.Key), 0o600)); err != nil {
+	if err := errors.Join(os.WriteFile(c.path(name+".pem"), []byte(generated.Cert), 0o600), os.WriteFile(c.path(name+"-key.pem"), []byte(generated.Key), 0o600)); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -37,7 +37,7 @@ func TestGoClient(t *testing.T) {
 	if got := c.Nodes[0].MustMuster("exec", "web.1", "env"); !strings.Contains(got, "LOG_LEVEL=debug\n") {
 		t.Errorf("the update has not reached the task:\n%s", got)
 	}
-	c.Eventually("both replicas to respond", fleet.Converge, func() error { return answersEverywhere(c, c.Nodes, 8111, 2) })
+	c.Eventually("both replicas to respond", fleet.Converge, func() error { return respondsEverywhere(c, c.Nodes, 8111, 2) })
 }
 
 // buildExamples returns a binary that calls the examples in client/example_test.go in order.

@@ -99,8 +99,8 @@ func TestContainerAccess(t *testing.T) {
 		s.run(t, `echo secret >f; muster exec web ln -s /../..$PWD /out; muster cp web:/out/f g || muster cp f web:/out/g || muster cp web:/proc/kallsyms g || ls`,
 			`^(muster: .*no such file.*\n){2}muster: .*are not copied\nf\n$`)
 		openConsole(t, s.user, "cp", "web:/etc/hosts", t.TempDir()).expect(`Copied \S+ to `)
-		if said := openConsole(t, s.user, "cp", "-q", "web:/etc/hosts", t.TempDir()).exits(0); said != "" {
-			t.Errorf("cp -q printed %q, want no output", said)
+		if output := openConsole(t, s.user, "cp", "-q", "web:/etc/hosts", t.TempDir()).exits(0); output != "" {
+			t.Errorf("cp -q printed %q, want no output", output)
 		}
 	})
 	t.Run("port-forward", func(t *testing.T) {
@@ -113,8 +113,8 @@ func TestContainerAccess(t *testing.T) {
 		defer conn.Close()
 		fmt.Fprint(conn, "GET /etc/passwd HTTP/1.0\r\n\r\n")
 		c.must(conn.(*net.TCPConn).CloseWrite())
-		if answer, err := io.ReadAll(conn); err != nil || !strings.Contains(string(answer), "root:") {
-			t.Errorf("the response is %q, want it to contain root: (error: %v)", answer, err)
+		if resp, err := io.ReadAll(conn); err != nil || !strings.Contains(string(resp), "root:") {
+			t.Errorf("the response is %q, want it to contain root: (error: %v)", resp, err)
 		}
 		c.press("\x03")
 		c.exits(130)

@@ -33,7 +33,7 @@ func TestDevices(t *testing.T) {
 	f := fleet.Make(nodes.Build(t, nodes.Config{Nodes: 1, Flags: []string{"--cdi-spec-dir", dir, "--node-generic-resource", "log=/dev/kmsg"}}), t, 1)
 	n := f.Nodes[0]
 	f.Load(pack.Busybox("busybox:latest"), n)
-	const look = `echo $DRIVER $(for d in /dev/gpu* /dev/kmsg; do test -c $d && (: > $d) && echo $d; done); exec sleep 1000`
+	const script = `echo $DRIVER $(for d in /dev/gpu* /dev/kmsg; do test -c $d && (: > $d) && echo $d; done); exec sleep 1000`
 	for _, tt := range []struct{ name, flags, want string }{
 		{"own", "--replicas 3 --gpus 1", "loaded /dev/gpu0\nloaded /dev/gpu1\n"},
 		{"shared", "--gpus device=0,1", "loaded /dev/gpu0 /dev/gpu1\n"},
@@ -41,7 +41,7 @@ func TestDevices(t *testing.T) {
 		{"named", "--device /dev/kmsg", "/dev/kmsg\n"},
 	} {
 		create := "service create -d --stop-signal KILL --name " + tt.name + " " + tt.flags + " busybox:latest sh -c"
-		n.MustMuster(append(strings.Fields(create), look)...)
+		n.MustMuster(append(strings.Fields(create), script)...)
 		f.Eventually("service "+tt.name+" to log the expected output", time.Minute, func() error {
 			lines := slices.Sorted(strings.Lines(n.Muster("service", "logs", "--raw", tt.name).Stdout))
 			if got := strings.Join(lines, ""); got != tt.want {

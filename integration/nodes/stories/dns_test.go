@@ -104,9 +104,9 @@ func TestExternalDNSLookups(t *testing.T) {
 	task := c.Running(node, "web")[0].ID
 
 	stop := make(chan struct{})
-	var asking sync.WaitGroup
-	asked := 0
-	asking.Go(func() {
+	var wg sync.WaitGroup
+	queries := 0
+	wg.Go(func() {
 		for {
 			select {
 			case <-stop:
@@ -114,9 +114,9 @@ func TestExternalDNSLookups(t *testing.T) {
 			default:
 			}
 			if got, err := lookUp(node, task, "host.muster.internal"); err != nil || got != node.Addr.String() {
-				t.Errorf("lookup %d: %s, %v", asked, got, err)
+				t.Errorf("lookup %d: %s, %v", queries, got, err)
 			}
-			asked++
+			queries++
 		}
 	})
 	// The function "another" waits until a single new resolver has replaced the previous ones.
@@ -154,8 +154,8 @@ func TestExternalDNSLookups(t *testing.T) {
 		t.Errorf("node doctor reported problems:\n%s", out)
 	}
 	close(stop)
-	asking.Wait()
-	t.Logf("%d lookups", asked)
+	wg.Wait()
+	t.Logf("%d lookups", queries)
 	node.MustMuster("service", "rm", "web")
 	c.Eventually("the service to be cleaned up", 30*time.Second, func() error {
 		if left := node.Inventory().Minus(bare).OfTasks(); len(left) > 0 {
@@ -214,8 +214,8 @@ func TestServicesFindEachOther(t *testing.T) {
 			t.Errorf("with %s replicas, tasks.db resolves to %v, want one address per task", n, tasks)
 		}
 	}
-	elsewhere, stranger := at("stranger")
-	if got, err := lookUp(elsewhere, stranger, "db"); err != nil || got != "192.0.2.80" {
+	elsewhere, outsider := at("stranger")
+	if got, err := lookUp(elsewhere, outsider, "db"); err != nil || got != "192.0.2.80" {
 		t.Errorf("outside the network, db resolves to %s, %v; want the upstream server's address", got, err)
 	}
 	one := found("db.1")

@@ -31,8 +31,8 @@ type dockerRow struct {
 	script string
 	// want is an optional regular expression for the script's output.
 	want string
-	// refused means that the script is a single command, which must fail with status 501.
-	refused bool
+	// rejected means that the script is a single command, which must fail with status 501.
+	rejected bool
 	// instead is the text that the table shows in place of "works", for a command whose support needs a caveat.
 	instead string
 }
@@ -64,7 +64,7 @@ func TestDockerCLI(t *testing.T) {
 // run returns the command's entry for the table.
 func (r dockerRow) run(t *testing.T, rack dockerRack) string {
 	t.Helper()
-	if r.refused {
+	if r.rejected {
 		operation, _, _ := strings.Cut(rejectionReason(t, rack, r.script), " is not supported")
 		return "fails, because `" + operation + "` [returns 501](engine-api.md#operations)"
 	}
@@ -125,18 +125,17 @@ func commandsOf(t *testing.T, c dockercli.Client, group string) (commands []stri
 // dockerTable returns the page. Commands that simply work share one row per group.
 func dockerTable(results map[string]string) string {
 	var page, others strings.Builder
-	fmt.Fprintf(&page, `# Docker CLI support
+	page.WriteString(`# Docker CLI support
 
-This page lists the commands of the real docker CLI that are tested against muster's [Engine API](engine-api.md). For
-the flags of the muster CLI, see [Docker flags in muster](docker-flags.md).
+These commands of Docker's own CLI are tested against muster's [Engine API](engine-api.md). For the flags of the muster
+CLI, see [Docker flags in muster](docker-flags.md).
 
-[TestDockerCLI](../../integration/nodes/stories/docker_cli_test.go) generates this page with -update; do not edit it.
-The test runs each command on two real nodes and checks its effect, but does not try every flag. It must cover every
-command in these groups: %s.
+[TestDockerCLI](../../integration/nodes/stories/docker_cli_test.go) generates this page. It runs each command on two
+real nodes, but does not try every flag. It covers every command of the named groups.
 
 | group | commands that work |
 |---|---|
-`, strings.Join(dockerGroups, ", "))
+`)
 	working := make(map[string][]string)
 	for _, command := range slices.Sorted(maps.Keys(results)) {
 		group, rest, _ := strings.Cut(command, " ")

@@ -50,10 +50,10 @@ func TestDockerClients(t *testing.T) {
 	}
 	s.deploy(t, "portainer", "")
 	views := map[string]view{"Traefik's requests": s.replayTraefik, "Portainer's requests": s.replayPortainer, "visualizer's requests": s.replayVisualizer}
-	for name, sees := range map[string]view{"traefik": s.askTraefik, "prometheus": s.askPrometheus} {
+	for name, observe := range map[string]view{"traefik": s.queryTraefik, "prometheus": s.queryPrometheus} {
 		t.Run("deploy "+name, func(t *testing.T) {
 			s.deploy(t, name, findProgram(t, name))
-			views[name] = sees
+			views[name] = observe
 		})
 	}
 	s.fleet.AwaitRunning("portainer_agent", 2)
@@ -121,8 +121,8 @@ func (s clientsScenario) awaitViews(t *testing.T, views map[string]view, version
 	nodes.Eventually(t, fmt.Sprint("all clients to see the versions ", versions), fleet.Converge, func() error {
 		want, have := s.replicas()
 		var wrong error
-		for name, sees := range pending {
-			got, err := sees(t)
+		for name, observe := range pending {
+			got, err := observe(t)
 			slices.Sort(got)
 			if err == nil && slices.Equal(got, want) && slices.Equal(have, versions) {
 				delete(pending, name)
@@ -154,23 +154,23 @@ func appVersion(ref string) string {
 	return tag
 }
 
-// askTraefik sends enough requests for Traefik's round robin to reach all its servers.
-func (s clientsScenario) askTraefik(*testing.T) (seen []string, _ error) {
+// queryTraefik sends enough requests for Traefik's round robin to reach all its servers.
+func (s clientsScenario) queryTraefik(*testing.T) (seen []string, _ error) {
 	for range 6 {
-		answer, err := s.Clients[0].Get("http://" + s.Nodes[1].Addr.String())
+		resp, err := s.Clients[0].Get("http://" + s.Nodes[1].Addr.String())
 		if err != nil {
 			return seen, err
 		}
-		if !slices.Contains(seen, answer) {
-			seen = append(seen, answer)
+		if !slices.Contains(seen, resp) {
+			seen = append(seen, resp)
 		}
 	}
 	return seen, nil
 }
 
-// askPrometheus returns the targets of Prometheus's discovery role "tasks", provided that the roles
-// "services" and "nodes" have found their targets too.
-func (s clientsScenario) askPrometheus(*testing.T) (seen []string, _ error) {
+// queryPrometheus returns the targets that Prometheus has discovered with the role "tasks". It also requires that the
+// roles "services" and "nodes" have found their targets.
+func (s clientsScenario) queryPrometheus(*testing.T) (seen []string, _ error) {
 	query := fmt.Sprintf(`app_version{job="tasks",service="web",node=~"node[12]"}
 		and on() app_version{job="services",service="web"}
 		and on() up{job="nodes",node="node1",role="manager",instance="%s:9100"}
@@ -179,7 +179,7 @@ func (s clientsScenario) askPrometheus(*testing.T) (seen []string, _ error) {
 	if err != nil {
 		return nil, err
 	}
-	var answer struct {
+	var resp struct {
 		Data struct {
 			Result []struct {
 				Metric struct{ Task string }
@@ -187,8 +187,8 @@ func (s clientsScenario) askPrometheus(*testing.T) (seen []string, _ error) {
 			}
 		}
 	}
-	err = json.Unmarshal([]byte(body), &answer)
-	for _, r := range answer.Data.Result {
+	err = json.Unmarshal([]byte(body), &resp)
+	for _, r := range resp.Data.Result {
 		seen = append(seen, fmt.Sprint(id.Short(r.Metric.Task), " ", r.Value[1]))
 	}
 	return seen, err

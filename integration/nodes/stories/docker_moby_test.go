@@ -47,7 +47,7 @@ func (s clientsScenario) goClient(t *testing.T) {
 	}
 
 	for _, c := range []struct {
-		what string
+		desc string
 		is   func(error) bool
 		err  error
 	}{
@@ -57,7 +57,7 @@ func (s clientsScenario) goClient(t *testing.T) {
 		{"a request to a worker", errdefs.IsUnavailable, try(mobyClient(t, dockerSocket(s.Nodes[1])).NodeList(ctx, client.NodeListOptions{})).err},
 	} {
 		if !c.is(c.err) {
-			t.Errorf("%s returned the wrong kind of error: %v", c.what, c.err)
+			t.Errorf("%s returned the wrong kind of error: %v", c.desc, c.err)
 		}
 	}
 

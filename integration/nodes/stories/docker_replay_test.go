@@ -51,11 +51,11 @@ func (s clientsScenario) replayTraefik(t *testing.T) (seen []string, _ error) {
 		if _, err := inside.Get("http://" + virtual.Addr.Addr().String()); err != nil {
 			return seen, err
 		}
-		answer, err := inside.Get("http://" + task.NetworksAttachments[0].Addresses[0].Addr().String())
+		resp, err := inside.Get("http://" + task.NetworksAttachments[0].Addresses[0].Addr().String())
 		if err != nil {
 			return seen, err
 		}
-		seen = append(seen, answer)
+		seen = append(seen, resp)
 	}
 	return seen, nil
 }

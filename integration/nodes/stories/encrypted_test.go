@@ -46,9 +46,9 @@ func TestEncryptedNetworkOnRealNodes(t *testing.T) {
 	})
 	// The function "both" checks that the two tasks respond. One of them is on the other node.
 	both := func(from *nodes.Namespace, url string) error {
-		answers, err := fleet.Ask(from, url, 4)
-		if err == nil && fleet.Replicas(answers) != 2 {
-			err = fmt.Errorf("got responses %v, want both replicas", answers)
+		responses, err := fleet.Ask(from, url, 4)
+		if err == nil && fleet.Replicas(responses) != 2 {
+			err = fmt.Errorf("got responses %v, want both replicas", responses)
 		}
 		return err
 	}

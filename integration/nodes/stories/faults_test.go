@@ -47,9 +47,9 @@ func TestPartitionsAndLeaders(t *testing.T) {
 		leader := leaderOf(t, c)
 		others := slices.DeleteFunc(slices.Clone(c.Nodes[:3]), func(n *nodes.Node) bool { return n == leader })
 		leader.KillDaemon()
-		began := time.Now()
+		start := time.Now()
 		others[0].MustMuster("service", "scale", "-d", "idle=6")
-		t.Logf("the first write after the leader was killed took %s", time.Since(began).Round(time.Millisecond))
+		t.Logf("the first write after the leader was killed took %s", time.Since(start).Round(time.Millisecond))
 		c.Eventually("six tasks", fleet.Converge, func() error {
 			if have := c.Running(others[0], "idle"); len(have) != 6 {
 				return fmt.Errorf("%d tasks are running", len(have))

@@ -26,7 +26,7 @@ func TestLoadedImageOutlivesItsNode(t *testing.T) {
 		}
 		return list
 	}
-	twoHold := func() {
+	awaitTwoCopies := func() {
 		t.Helper()
 		c.Eventually("two nodes to store the image", time.Minute, func() error {
 			if have := holders(); len(have) < 2 {
@@ -35,13 +35,13 @@ func TestLoadedImageOutlivesItsNode(t *testing.T) {
 			return nil
 		})
 	}
-	twoHold()
+	awaitTwoCopies()
 	lost := c.Nodes[2]
 	lost.Isolate()
-	whole := c.Nodes
-	defer func() { c.Nodes = whole }() // tear down the lost node with the others
+	allNodes := c.Nodes
+	defer func() { c.Nodes = allNodes }() // tear down the lost node with the others
 	c.Nodes = append(c.Nodes[:2:2], c.Nodes[3])
-	twoHold()
+	awaitTwoCopies()
 	first.MustMuster("service", "create", "-q", "--replicas", "3", "--stop-grace-period", "1s", "--name", "idle", "busybox:latest", "sleep", "1000000")
 	c.AwaitRunning("idle", 3, lost)
 }

@@ -29,9 +29,9 @@ func TestIPv6OnlyCluster(t *testing.T) {
 	first.MustMuster("service", "create", "-q", "--name", "app", "--replicas", "2", "--network", "back", "nginx:latest", "sleep", "1000000")
 	for _, node := range c.Nodes {
 		url := fmt.Sprintf("http://%s/whoami", netip.AddrPortFrom(node.Addr, 8111))
-		answers, err := fleet.Ask(&client.Namespace, url, 4)
-		if err != nil || fleet.Replicas(answers) != 2 || answers[0].Client != client.Addr6.String() {
-			t.Errorf("%s returned %v, %v; want responses from both replicas with the client address %s", url, answers, err, client.Addr6)
+		responses, err := fleet.Ask(&client.Namespace, url, 4)
+		if err != nil || fleet.Replicas(responses) != 2 || responses[0].Client != client.Addr6.String() {
+			t.Errorf("%s returned %v, %v; want responses from both replicas with the client address %s", url, responses, err, client.Addr6)
 		}
 	}
 	for _, task := range c.Running(first, "app") {
@@ -46,11 +46,11 @@ func TestIPv6OnlyCluster(t *testing.T) {
 			}
 			replicas := make(map[string]bool)
 			for i := range 4 {
-				answer, err := from.get(found[i%want])
+				resp, err := from.get(found[i%want])
 				if err != nil {
 					t.Errorf("request from %s to %s: %v", task.Node, name, err)
 				}
-				replicas[answer] = true
+				replicas[resp] = true
 			}
 			if len(replicas) != 2 {
 				t.Errorf("requests from %s to %s reached %v, want both replicas", task.Node, name, replicas)

@@ -134,14 +134,14 @@ func comparableLines(r nodes.Result) []string {
 	return strings.Split(text, "\n")
 }
 
-// controllerMade matches the fields that controllers write, since the reference server runs without any.
-var controllerMade = regexp.MustCompile(`^(\.items\[\d+\])?\.status$|deployment\.kubernetes\.io/revision$|deprecated\.daemonset\.template\.generation$`)
+// controllerWritten matches the fields that controllers write, since the reference server runs without any.
+var controllerWritten = regexp.MustCompile(`^(\.items\[\d+\])?\.status$|deployment\.kubernetes\.io/revision$|deprecated\.daemonset\.template\.generation$`)
 
 func flatten(path string, value json.RawMessage) (lines []string) {
 	var object map[string]json.RawMessage
 	var array []json.RawMessage
 	switch {
-	case controllerMade.MatchString(path):
+	case controllerWritten.MatchString(path):
 	case json.Unmarshal(value, &object) == nil && len(object) > 0:
 		for key, member := range object {
 			lines = append(lines, flatten(path+"."+key, member)...)

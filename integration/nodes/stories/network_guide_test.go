@@ -27,14 +27,14 @@ func TestNetworkGuideRemedies(t *testing.T) {
 	create("web", first.Name, "redis:latest", "sh", "-c", `
 		call() { echo "$1 says $(timeout 6 redis-cli -h $1 -p $2 ping 2>&1 | tail -n 1)"; }
 		while sleep 0.2; do call db 6379; call host.docker.internal 8080; call host.docker.internal 2377; done`)
-	// hears waits until web's last log lines contain all the strings.
-	hears := func(why string, all ...string) {
+	// expectLog waits until web's last log lines contain all the strings.
+	expectLog := func(reason string, all ...string) {
 		t.Helper()
-		c.Eventually(why, fleet.Converge, func() error {
+		c.Eventually(reason, fleet.Converge, func() error {
 			out := first.MustMuster("service", "logs", "--raw", "--tail", "3", c.Running(first, "web")[0].ID)
-			for _, said := range all {
-				if !strings.Contains(out, said) {
-					return fmt.Errorf("no %q in\n%s", said, out)
+			for _, line := range all {
+				if !strings.Contains(out, line) {
+					return fmt.Errorf("no %q in\n%s", line, out)
 				}
 			}
 			return nil
@@ -45,15 +45,15 @@ func TestNetworkGuideRemedies(t *testing.T) {
 		published = "host.docker.internal says PONG"
 		node      = "host.docker.internal says Could not connect to Redis at host.docker.internal:2377: No route to host"
 	)
-	hears("web to reach a published port, but neither db nor anything else on its node", noDB, published, node)
+	expectLog("web to reach a published port, but neither db nor anything else on its node", noDB, published, node)
 	first.MustMuster("network", "create", "--internal", "back")
 	first.MustMuster("service", "update", "-q", "--network-add", "back", "db")
 	first.MustMuster("service", "update", "-q", "--network-add", "back", "web")
-	hears("web to reach db by name, and a published port without external access", "db says PONG", published, node)
+	expectLog("web to reach db by name, and a published port without external access", "db says PONG", published, node)
 	first.MustMuster("service", "scale", "-q", "db=0")
-	hears("web to get connection refused while db has no task", noDB+"Connection refused")
+	expectLog("web to get connection refused while db has no task", noDB+"Connection refused")
 	first.MustMuster("service", "scale", "-q", "db=1")
-	hears("web to reach db again", "db says PONG")
+	expectLog("web to reach db again", "db says PONG")
 	first.MustMuster("service", "update", "-q", "--network-rm", "back", "db")
-	hears("web to fail to resolve db outside its network", noDB)
+	expectLog("web to fail to resolve db outside its network", noDB)
 }

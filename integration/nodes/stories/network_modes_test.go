@@ -26,7 +26,7 @@ func TestTaskNetworkModesAndConnect(t *testing.T) {
 	call := func(host string) string {
 		return `while sleep 0.2; do echo "` + host + ` says $(timeout 6 redis-cli -h ` + host + ` ping 2>&1 | tail -n 1)"; done`
 	}
-	hears := func(service string, pong bool) {
+	expectLog := func(service string, pong bool) {
 		t.Helper()
 		c.Eventually(fmt.Sprintf("%s to get a response: %t", service, pong), fleet.Converge, func() error {
 			out := first.MustMuster("service", "logs", "--raw", "--tail", "1", c.Running(first, service)[0].ID)
@@ -38,19 +38,19 @@ func TestTaskNetworkModesAndConnect(t *testing.T) {
 	}
 	create("db", first.Name, "--network", "host", "redis:latest")
 	create("beside", first.Name, "--network", "host", "redis:latest", "sh", "-c", call("127.0.0.1"))
-	hears("beside", true)
+	expectLog("beside", true)
 	create("elsewhere", first.Name, "--network", "none", "redis:latest", "sh", "-c", call("127.0.0.1"))
-	hears("elsewhere", false)
+	expectLog("elsewhere", false)
 
 	first.MustMuster("network", "create", "--attachable", "side")
 	create("shop", second.Name, "--network", "side", "redis:latest")
 	create("web", first.Name, "redis:latest", "sh", "-c", call("shop"))
-	hears("web", false)
+	expectLog("web", false)
 	before := c.Running(first, "web")[0].ID
 	first.MustMuster("network", "connect", "side", "web.1")
-	hears("web", true)
+	expectLog("web", true)
 	first.MustMuster("network", "disconnect", "side", "web.1")
-	hears("web", false)
+	expectLog("web", false)
 	if now := c.Running(first, "web")[0].ID; now != before {
 		t.Errorf("task %s replaced %s, want no replacement", now, before)
 	}

@@ -52,16 +52,16 @@ func TestNetworks(t *testing.T) {
 		url := fmt.Sprintf("http://%s/whoami", at)
 		for _, from := range slices.Concat(web, app) {
 			c.Eventually(url+" to return responses from both tasks", fleet.Converge, func() error {
-				answers, err := fleet.Ask(from, url, 4)
-				if err == nil && fleet.Replicas(answers) != 2 {
-					err = fmt.Errorf("got responses %v, want both replicas", answers)
+				responses, err := fleet.Ask(from, url, 4)
+				if err == nil && fleet.Replicas(responses) != 2 {
+					err = fmt.Errorf("got responses %v, want both replicas", responses)
 				}
 				return err
 			})
 		}
 		for _, from := range db {
-			if answers, err := fleet.Ask(from, url, 1); err == nil {
-				t.Errorf("%s is reachable from another network: %v", url, answers)
+			if responses, err := fleet.Ask(from, url, 1); err == nil {
+				t.Errorf("%s is reachable from another network: %v", url, responses)
 			}
 		}
 	}

@@ -53,7 +53,7 @@ func gossipBlocked(t *testing.T, c *fleet.Fleet) {
 	const rule = "meta l4proto { tcp, udp } th dport 7946 drop"
 	nft("table inet blocked { chain i { type filter hook input priority -300; " + rule + "; }; chain o { type filter hook output priority -300; " + rule + "; }; }")
 	await("dead")
-	if err := answersEverywhere(c, c.Nodes, 8111, len(c.Nodes)); err != nil {
+	if err := respondsEverywhere(c, c.Nodes, 8111, len(c.Nodes)); err != nil {
 		t.Error(err)
 	}
 	nft("delete table inet blocked")
@@ -82,7 +82,7 @@ func addressesSwapped(t *testing.T, c *fleet.Fleet) {
 		n.MustMuster("swarm", "move")
 	}
 	c.AwaitReady(len(c.Nodes))
-	c.Eventually("all tasks to respond through every node", fleet.Converge, func() error { return answersEverywhere(c, c.Nodes, 8111, len(c.Nodes)) })
+	c.Eventually("all tasks to respond through every node", fleet.Converge, func() error { return respondsEverywhere(c, c.Nodes, 8111, len(c.Nodes)) })
 	if after := fleet.IDs(c.Running(first, "web")); !slices.Equal(before, after) {
 		t.Errorf("tasks changed from %v to %v", before, after)
 	}

@@ -41,7 +41,7 @@ func TestPod(t *testing.T) {
 	}
 	containers := func(want string) { t.Helper(); shows(want, "service", "ps", "--format", "{{.Containers}}", "web") }
 	logs := func(of, want string) { t.Helper(); shows(want, "service", "logs", "--raw", "--container", of, "web") }
-	answers := func(want bool) {
+	expectResponse := func(want bool) {
 		t.Helper()
 		c.Eventually(fmt.Sprintf("the port to respond: %t", want), fleet.Converge, func() error {
 			if page, err := c.Clients[0].Get(fmt.Sprintf("http://%s:8080/", n.Addr)); (err == nil) != want {
@@ -79,16 +79,16 @@ trap 'echo stopping; until [ -e /control/quit ]; do sleep 0.1; done; exit 0' TER
 	})
 	put("go", "")
 	containers("setup: exited (0), server: running, main: running")
-	answers(true)
+	expectResponse(true)
 	id := c.Running(n, "web")[0].ID
 	logs("main", "sesame\n"+id[:12])
 
 	put("ready", "")
 	containers("setup: exited (0), server: running, main: not ready")
-	answers(false)
+	expectResponse(false)
 	crash()
 	put("ready", "yes")
-	answers(true)
+	expectResponse(true)
 
 	put("end", "")
 	logs("server", "77\n"+id[:12]+"\nstopping")

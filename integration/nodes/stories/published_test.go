@@ -24,8 +24,8 @@ func TestPublishedPorts(t *testing.T) {
 		first.MustMuster("service", "create", "-q", "--replicas", "2", "--name", name, "-p", publish,
 			"--env", "START_DELAY=0s", "--env", "STOP_DELAY=0s", "--stop-grace-period", "1s", "--update-monitor", "0s", "slow:latest")
 	}
-	// answers waits until a service's tasks on the named nodes respond through a node.
-	answers := func(t *testing.T, service string, get func(*nodes.Node) (string, error), through *nodes.Node, want ...string) {
+	// expectResponses waits until a service's tasks on the named nodes respond through a node.
+	expectResponses := func(t *testing.T, service string, get func(*nodes.Node) (string, error), through *nodes.Node, want ...string) {
 		t.Helper()
 		nodeOf := make(map[string]string)
 		for _, task := range c.Running(first, service) {
@@ -34,11 +34,11 @@ func TestPublishedPorts(t *testing.T) {
 		c.Eventually(fmt.Sprintf("%v to respond through %s", want, through.Name), 20*time.Second, func() error {
 			seen := make(map[string]bool)
 			for range 6 {
-				answer, err := get(through)
+				resp, err := get(through)
 				if err != nil {
 					return err
 				}
-				seen[nodeOf[answer]] = true
+				seen[nodeOf[resp]] = true
 			}
 			for _, name := range want {
 				if !seen[name] || len(seen) != len(want) {
@@ -58,9 +58,9 @@ func TestPublishedPorts(t *testing.T) {
 	t.Run("udp", func(t *testing.T) {
 		create("udp", "5300:8080/udp")
 		for _, n := range c.Nodes {
-			answers(t, "udp", func(n *nodes.Node) (string, error) { return askUDP(client, n.Addr.String()+":5300") }, n, "node1", "node2")
+			expectResponses(t, "udp", func(n *nodes.Node) (string, error) { return requestUDP(client, n.Addr.String()+":5300") }, n, "node1", "node2")
 		}
-		answers(t, "udp", func(*nodes.Node) (string, error) { return askUDP(&first.Namespace, "127.0.0.1:5300") }, first, "node1", "node2")
+		expectResponses(t, "udp", func(*nodes.Node) (string, error) { return requestUDP(&first.Namespace, "127.0.0.1:5300") }, first, "node1", "node2")
 	})
 	t.Run("automatically assigned port", func(t *testing.T) {
 		create("auto", "8080")
@@ -74,13 +74,13 @@ func TestPublishedPorts(t *testing.T) {
 			t.Errorf("port %s, want a port from 30000 to 32767", m[1])
 		}
 		for _, n := range c.Nodes {
-			answers(t, "auto", web(port), n, "node1", "node2")
+			expectResponses(t, "auto", web(port), n, "node1", "node2")
 		}
 	})
 	t.Run("host mode", func(t *testing.T) {
 		create("host", "mode=host,target=8080,published=8200")
 		for _, n := range c.Nodes {
-			answers(t, "host", web(8200), n, n.Name)
+			expectResponses(t, "host", web(8200), n, n.Name)
 		}
 		first.MustMuster("service", "scale", "-d", "host=3")
 		c.Eventually("the third task to report that it is waiting for a port", fleet.Converge, func() error {
@@ -117,13 +117,13 @@ func TestPublishedPorts(t *testing.T) {
 			t.Errorf("no task of service \"anew\" is in the new subnet:\n%s", out)
 		}
 		for _, n := range c.Nodes {
-			answers(t, "anew", web(8300), n, "node1", "node2")
+			expectResponses(t, "anew", web(8300), n, "node1", "node2")
 		}
 	})
 }
 
-// askUDP sends a datagram and returns the response.
-func askUDP(from *nodes.Namespace, addr string) (answer string, err error) {
+// requestUDP sends a datagram and returns the response.
+func requestUDP(from *nodes.Namespace, addr string) (resp string, err error) {
 	var conn net.Conn
 	if err := from.Do(func() (err error) {
 		conn, err = net.Dial("udp", addr)

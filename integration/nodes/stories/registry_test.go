@@ -56,8 +56,8 @@ func TestRegistry(t *testing.T) {
 				t.Fatalf("service create: %v, exit %d: %s", err, res.Exit, res.Stderr)
 			}
 			for _, n := range c.Nodes {
-				if answers, err := fleet.Ask(&host.Namespace, fmt.Sprintf("http://%s:8111/whoami", n.Addr), 6); err != nil || fleet.Replicas(answers) != 2 {
-					t.Errorf("through %s: %v, %v", n.Name, answers, err)
+				if responses, err := fleet.Ask(&host.Namespace, fmt.Sprintf("http://%s:8111/whoami", n.Addr), 6); err != nil || fleet.Replicas(responses) != 2 {
+					t.Errorf("through %s: %v, %v", n.Name, responses, err)
 				}
 			}
 			if out := first.MustMuster("service", "inspect", "web"); strings.Contains(out, "ss word") || strings.Contains(out, auth()) {

@@ -12,9 +12,9 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// answersEverywhere returns an error unless n replicas respond through every node, both to an
+// respondsEverywhere returns an error unless n replicas respond through every node, both to an
 // external client and to the node itself. The replicas must see the external client's address.
-func answersEverywhere(c *fleet.Fleet, through []*nodes.Node, port, n int) error {
+func respondsEverywhere(c *fleet.Fleet, through []*nodes.Node, port, n int) error {
 	client := c.Clients[0]
 	for _, node := range through {
 		for _, via := range []struct {
@@ -28,14 +28,14 @@ func answersEverywhere(c *fleet.Fleet, through []*nodes.Node, port, n int) error
 			{&node.Namespace, "localhost", ""},
 		} {
 			url := fmt.Sprintf("http://%s:%d/whoami", via.host, port)
-			answers, err := fleet.Ask(via.from, url, 3*n)
+			responses, err := fleet.Ask(via.from, url, 3*n)
 			if err != nil {
 				return fmt.Errorf("%s from %s: %w", url, via.from.Name, err)
 			}
-			if got := fleet.Replicas(answers); got != n {
-				return fmt.Errorf("%s from %s: %d replicas responded, want %d: %v", url, via.from.Name, got, n, answers)
+			if got := fleet.Replicas(responses); got != n {
+				return fmt.Errorf("%s from %s: %d replicas responded, want %d: %v", url, via.from.Name, got, n, responses)
 			}
-			for _, a := range answers {
+			for _, a := range responses {
 				if via.seen != "" && a.Client != via.seen {
 					return fmt.Errorf("%s from %s: a replica saw the client address %s, want %s", url, via.from.Name, a.Client, via.seen)
 				}
@@ -62,18 +62,18 @@ func TestThreeReplicasOnThreeNodes(t *testing.T) {
 		t.Helper()
 		c.AwaitRunning("web-server", 3)
 		c.Eventually("three replicas to respond through every node", 10*time.Second, func() error {
-			return answersEverywhere(c, c.Nodes, 8111, 3)
+			return respondsEverywhere(c, c.Nodes, 8111, 3)
 		})
 	}
 	t.Run("all replicas respond", func(t *testing.T) { everywhere(t) })
 	t.Run("ipv6", func(t *testing.T) {
 		for _, node := range c.Nodes {
-			answers, err := fleet.Ask(&c.Clients[0].Namespace, fmt.Sprintf("http://[%s]:8111/whoami", node.Addr6), 9)
+			responses, err := fleet.Ask(&c.Clients[0].Namespace, fmt.Sprintf("http://[%s]:8111/whoami", node.Addr6), 9)
 			if err != nil {
 				t.Fatal(err)
 			}
-			if fleet.Replicas(answers) != 3 || answers[0].Client != c.Clients[0].Addr6.String() {
-				t.Errorf("through %s: %v", node.Name, answers)
+			if fleet.Replicas(responses) != 3 || responses[0].Client != c.Clients[0].Addr6.String() {
+				t.Errorf("through %s: %v", node.Name, responses)
 			}
 		}
 	})
@@ -127,21 +127,21 @@ func TestThreeReplicasOnThreeNodes(t *testing.T) {
 		last := c.Nodes[2]
 		before := c.Running(first, "web-server")
 		last.Kill()
-		began := time.Now()
+		start := time.Now()
 		c.AwaitRunning("web-server", 3, last)
-		t.Logf("three replicas were running %s after the node was killed", time.Since(began).Round(10*time.Millisecond))
+		t.Logf("three replicas were running %s after the node was killed", time.Since(start).Round(10*time.Millisecond))
 		for _, was := range before {
 			if was.Node != last.Name && !slices.ContainsFunc(c.Running(first, "web-server"), func(n fleet.Task) bool { return n.ID == was.ID }) {
 				t.Errorf("task %s on %s was stopped or replaced", was.Name, was.Node)
 			}
 		}
-		if err := answersEverywhere(c, c.Nodes[:2], 8111, 3); err != nil {
+		if err := respondsEverywhere(c, c.Nodes[:2], 8111, 3); err != nil {
 			t.Error(err)
 		}
 		last.Start()
 		c.AwaitReady(3)
 		c.Eventually("three replicas to respond through every node", 10*time.Second, func() error {
-			return answersEverywhere(c, c.Nodes, 8111, 3)
+			return respondsEverywhere(c, c.Nodes, 8111, 3)
 		})
 	})
 	t.Run("nothing is left of a removed service", func(t *testing.T) {

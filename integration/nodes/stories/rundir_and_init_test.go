@@ -56,23 +56,23 @@ func TestEmptiedRunDirectory(t *testing.T) {
 	c.Load(pack.Nginx("nginx:latest"))
 	bare := other.Inventory()
 	first.MustMuster("service", "create", "-q", "--replicas", "2", "--name", "web", "-p", "8111:80", "nginx:latest")
-	answers := func(n int) {
+	expectResponses := func(n int) {
 		t.Helper()
 		c.Eventually(fmt.Sprintf("%d replicas to respond", n), 30*time.Second, func() error {
-			return answersEverywhere(c, c.Nodes, 8111, n)
+			return respondsEverywhere(c, c.Nodes, 8111, n)
 		})
 	}
-	answers(2)
+	expectResponses(2)
 	tasks, masters := fleet.IDs(c.Running(first, "web")), c.PIDs("nginx: master")
 
 	traffic := c.Request(c.Nodes, ":8111/whoami", load.Config{Clients: 2, Pause: 10 * time.Millisecond}, load.Config{Clients: 2, Pause: 10 * time.Millisecond})
-	same := func(when string) {
+	same := func(stage string) {
 		t.Helper()
 		if now := fleet.IDs(c.Running(first, "web")); !slices.Equal(now, tasks) {
-			t.Errorf("%s: tasks = %v, want %v (unchanged)", when, now, tasks)
+			t.Errorf("%s: tasks = %v, want %v (unchanged)", stage, now, tasks)
 		}
 		if now := c.PIDs("nginx: master"); !slices.Equal(now[other.Name], masters[other.Name]) {
-			t.Errorf("%s: processes on the node = %v, want %v (unchanged)", when, now[other.Name], masters[other.Name])
+			t.Errorf("%s: processes on the node = %v, want %v (unchanged)", stage, now[other.Name], masters[other.Name])
 		}
 	}
 	for _, mountsToo := range []bool{false, true} {
@@ -87,7 +87,7 @@ func TestEmptiedRunDirectory(t *testing.T) {
 		same(fmt.Sprintf("after it was emptied (mounts too: %t)", mountsToo))
 	}
 	first.MustMuster("service", "scale", "-q", "web=4")
-	answers(4)
+	expectResponses(4)
 	first.MustMuster("service", "scale", "-q", "web=2")
 	other.Stop()
 	other.Start()
@@ -101,7 +101,7 @@ func TestEmptiedRunDirectory(t *testing.T) {
 			t.Errorf("task %s was not replaced", task.Name)
 		}
 	}
-	answers(2)
+	expectResponses(2)
 	first.MustMuster("service", "rm", "web")
 	c.Eventually("the service to be cleaned up on the node", 30*time.Second, func() error {
 		if left := other.Inventory().Minus(bare).OfTasks(); len(left) > 0 {
@@ -141,10 +141,10 @@ while :; do sleep 0.1; done`
 		})
 	}
 	printed("0 zombies under muster-init")
-	began := time.Now()
+	start := time.Now()
 	first.MustMuster("service", "update", "-q", "--force", "idle")
 	printed("asked to stop")
-	if took := time.Since(began); took > 30*time.Second {
+	if took := time.Since(start); took > 30*time.Second {
 		t.Errorf("the stop took %s: the task was killed at the end of its grace period", took)
 	}
 	first.MustMuster("service", "rm", "idle")

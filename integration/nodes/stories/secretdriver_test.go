@@ -36,12 +36,12 @@ func TestSecretDriver(t *testing.T) {
 
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /SecretProvider.GetSecret", func(w http.ResponseWriter, r *http.Request) {
-		var asked struct {
+		var request struct {
 			SecretName, ServiceName, TaskID string
 			SecretLabels                    map[string]string
 		}
-		err := json.NewDecoder(r.Body).Decode(&asked)
-		value := fmt.Appendln(nil, asked.SecretName, asked.SecretLabels["path"], asked.ServiceName, asked.TaskID)
+		err := json.NewDecoder(r.Body).Decode(&request)
+		value := fmt.Appendln(nil, request.SecretName, request.SecretLabels["path"], request.ServiceName, request.TaskID)
 		if err := errors.Join(err, json.NewEncoder(w).Encode(map[string][]byte{"Value": value})); err != nil {
 			t.Error(err)
 		}

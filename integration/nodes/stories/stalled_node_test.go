@@ -25,16 +25,16 @@ func TestStalledNodeIsNotMarkedDown(t *testing.T) {
 	c.Load(pack.Busybox("busybox:latest"))
 	first.MustMuster("service", "create", "-q", "--replicas", "4", "--name", "idle", "--stop-grace-period", "1s", "busybox:latest", "sleep", "1000000")
 
-	// lives fails the test if the worker is marked Down within three times the detection time.
-	lives := func(t *testing.T, by *nodes.Node, before []fleet.Task) {
+	// expectAlive fails the test if the worker is marked Down within three times the detection time.
+	expectAlive := func(t *testing.T, by *nodes.Node, before []fleet.Task) {
 		t.Helper()
-		began := time.Now()
+		start := time.Now()
 		c.Eventually("the node to stay up for 20s", time.Minute, func() error {
 			r := by.Muster("node", "ls", "--format", "{{.Hostname}} {{.Status}}")
 			switch {
 			case strings.Contains(r.Stdout, worker.Name+" Down"):
-				t.Fatalf("after %s:\n%s", time.Since(began), r.Stdout)
-			case time.Since(began) < 20*time.Second:
+				t.Fatalf("after %s:\n%s", time.Since(start), r.Stdout)
+			case time.Since(start) < 20*time.Second:
 				return errors.New("the node has been up for less than 20s")
 			}
 			return nil
@@ -59,7 +59,7 @@ func TestStalledNodeIsNotMarkedDown(t *testing.T) {
 			t.Fatal(err)
 		}
 		leader.KillDaemon()
-		lives(t, other, before)
+		expectAlive(t, other, before)
 		if err := unix.Kill(containerd.PID, unix.SIGCONT); err != nil {
 			t.Fatal(err)
 		}
@@ -73,7 +73,7 @@ func TestStalledNodeIsNotMarkedDown(t *testing.T) {
 			t.Fatal(err)
 		}
 		first.MustMuster("service", "scale", "-d", "idle=8")
-		lives(t, first, before)
+		expectAlive(t, first, before)
 		if err := worker.Disk.Thaw(); err != nil {
 			t.Fatal(err)
 		}

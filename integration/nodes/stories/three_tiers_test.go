@@ -63,12 +63,12 @@ func TestThreeTiers(t *testing.T) {
 	}
 	page := func() error {
 		for _, node := range c.Nodes {
-			answer, err := c.Clients[0].Get(fmt.Sprintf("http://%s:8111/", node.Addr))
+			resp, err := c.Clients[0].Get(fmt.Sprintf("http://%s:8111/", node.Addr))
 			if err != nil {
 				return err
 			}
-			if fields := strings.Fields(answer); len(fields) != 3 || fields[2] != "42" {
-				return fmt.Errorf("through %s the page is %q", node.Name, answer)
+			if fields := strings.Fields(resp); len(fields) != 3 || fields[2] != "42" {
+				return fmt.Errorf("through %s the page is %q", node.Name, resp)
 			}
 		}
 		return nil
@@ -76,18 +76,18 @@ func TestThreeTiers(t *testing.T) {
 	c.Eventually("the page from all tiers", 60*time.Second, page)
 
 	web := c.Inside(second, "nginx: master")
-	refused := func(what string, args ...string) {
+	expectFailure := func(desc string, args ...string) {
 		t.Helper()
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 		defer cancel()
 		if out, err := web.Run(ctx, args[0], args[1:]...); err == nil || ctx.Err() != nil {
-			t.Errorf("%s: %q (%v)", what, out, errors.Join(err, ctx.Err()))
+			t.Errorf("%s: %q (%v)", desc, out, errors.Join(err, ctx.Err()))
 		}
 	}
-	refused("the web server can resolve db", "busybox", "nslookup", "db", "127.0.0.11")
+	expectFailure("the web server can resolve db", "busybox", "nslookup", "db", "127.0.0.11")
 	for name, port := range map[string]string{"cache": "6379", "postgres": "5432"} {
 		for _, address := range addresses(c, name) {
-			refused("the web server reaches "+name, "busybox", "nc", "-w", "3", address, port)
+			expectFailure("the web server reaches "+name, "busybox", "nc", "-w", "3", address, port)
 		}
 	}
 	if out, err := web.Run(t.Context(), "busybox", "nslookup", "app", "127.0.0.11"); err != nil {

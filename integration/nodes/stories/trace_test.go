@@ -27,8 +27,8 @@ func TestTrace(t *testing.T) {
 		first.MustMuster("service", "create", "-q", "--name", name, "--network", s.network, "--constraint", "node.hostname=="+s.node,
 			"--stop-grace-period", "1s", "busybox:latest", "sh", "-c", s.command)
 	}
-	// says runs the command and checks its exit status and last line of output.
-	says := func(status int, last string, args ...string) {
+	// expect runs the command and checks its exit status and last line of output.
+	expect := func(status int, last string, args ...string) {
 		t.Helper()
 		r := first.Muster(append([]string{"network", "trace"}, args...)...)
 		lines := strings.Split(strings.TrimSpace(r.Stdout+r.Stderr), "\n")
@@ -36,22 +36,22 @@ func TestTrace(t *testing.T) {
 			t.Errorf("%v: exit status %d, want %d and %q in the last line:\n%s%s", args, r.Exit, status, last, r.Stdout, r.Stderr)
 		}
 	}
-	says(0, ":6379/tcp: connected", "web", "db:6379")
-	says(1, "db.1 on node2 does not listen on port 6379/udp", "web", "db:6379/udp")
-	says(1, "db.1 on node2 does not listen on port 6381/tcp", "web", "db:6381")
-	says(1, "listens on port 6380/tcp on loopback only, at 127.0.0.1", "web", "tasks.db:6380")
-	says(1, "keys and db have no network in common", "keys", "db:6379")
-	says(1, "web.1 is not in network vault", "web", addresses(c, "keys")[0]+":1")
-	says(1, "web.1 cannot look up nowhere: the upstream name servers", "web", "nowhere:80")
-	says(1, "keys.1 has no route out of the cluster", "keys", c.Clients[0].Addr.String()+":80")
-	says(1, "no service publishes port 2377/tcp", "web", first.Addr.String()+":2377")
+	expect(0, ":6379/tcp: connected", "web", "db:6379")
+	expect(1, "db.1 on node2 does not listen on port 6379/udp", "web", "db:6379/udp")
+	expect(1, "db.1 on node2 does not listen on port 6381/tcp", "web", "db:6381")
+	expect(1, "listens on port 6380/tcp on loopback only, at 127.0.0.1", "web", "tasks.db:6380")
+	expect(1, "keys and db have no network in common", "keys", "db:6379")
+	expect(1, "web.1 is not in network vault", "web", addresses(c, "keys")[0]+":1")
+	expect(1, "web.1 cannot look up nowhere: the upstream name servers", "web", "nowhere:80")
+	expect(1, "keys.1 has no route out of the cluster", "keys", c.Clients[0].Addr.String()+":80")
+	expect(1, "no service publishes port 2377/tcp", "web", first.Addr.String()+":2377")
 	if _, err := second.Output(t.Context(), "nft", "table inet shut { chain in { type filter hook input priority -300; udp dport 4789 drop; }; }"); err != nil {
 		t.Fatal(err)
 	}
-	says(1, "does not respond through the tunnel", "web", "db:6379")
+	expect(1, "does not respond through the tunnel", "web", "db:6379")
 	if _, err := second.Output(t.Context(), "nft", "delete table inet shut"); err != nil {
 		t.Fatal(err)
 	}
 	first.MustMuster("service", "scale", "-q", "db=0")
-	says(1, "service db has no task", "web", "db:6379")
+	expect(1, "service db has no task", "web", "db:6379")
 }

@@ -40,7 +40,7 @@ func TestUnhealthyNodeGetsNoNewTasks(t *testing.T) {
 	tests := []struct {
 		name       string
 		harm, heal func() error
-		says       string
+		want       string
 	}{
 		{
 			"another tunnel uses the VNI",
@@ -65,7 +65,7 @@ func TestUnhealthyNodeGetsNoNewTasks(t *testing.T) {
 			}
 			c.Eventually("the node to be unwell", 30*time.Second, func() error {
 				r := first.Muster("node", "ls")
-				if !strings.Contains(r.Stdout, "Unwell") || !strings.Contains(r.Stderr, other.Name+": "+tt.says) {
+				if !strings.Contains(r.Stdout, "Unwell") || !strings.Contains(r.Stderr, other.Name+": "+tt.want) {
 					return fmt.Errorf("node ls printed:\n%s%s", r.Stdout, r.Stderr)
 				}
 				return nil

@@ -30,14 +30,14 @@ func TestUserNamespaces(t *testing.T) {
 		t.Fatal(err)
 	}
 	n.MustMuster("secret", "create", "key", key)
-	const look = `set -e; touch /new /host/new /etc/new; test -d /image/bin
+	const script = `set -e; touch /new /host/new /etc/new; test -d /image/bin
 echo $(cat /proc/self/uid_map) owners $(stat -c %u /bin/sh /new /host/key /etc/passwd /etc/hosts) $(cat /run/secrets/key) > /dev/stdout
 exec httpd -f -p 80`
 	n.MustMuster("service", "create", "-q", "--timeout", "1m", "--name", "web", "--replicas", "2", "--userns", "auto", "--init", "-p", "8111:80",
 		"--secret", "source=key,mode=0400", "--mount", "type=bind,source="+dir+",target=/host", "--mount", "target=/etc",
 		"--mount", "type=image,source=busybox:latest,target=/image", "--sidecar", "name=side,image=busybox:latest,args=httpd -f -p 81,stop-signal=KILL",
 		"--health-cmd", "wget -qO- 127.0.0.1:81/etc/hostname", "--health-interval", "200ms", "--health-start-period", "1m", "--health-start-interval", "200ms",
-		"--restart-condition", "none", "--update-monitor", "0s", "busybox:latest", "sh", "-c", look)
+		"--restart-condition", "none", "--update-monitor", "0s", "busybox:latest", "sh", "-c", script)
 	f.Eventually("the tasks to log the expected ID mappings and owners", time.Minute, func() error {
 		const want = "0 1879048192 65536 owners 0 0 0 0 0 sesame\n0 1879113728 65536 owners 0 0 0 0 0 sesame\n"
 		if got := strings.Join(slices.Sorted(strings.Lines(n.MustMuster("service", "logs", "--raw", "web"))), ""); got != want {

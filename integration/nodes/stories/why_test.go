@@ -32,7 +32,7 @@ import (
 type breakage struct {
 	name           string
 	inject, repair func() error // repair may be nil
-	ask            string       // the command to run on the first node
+	command        string       // the command to run on the first node
 	// Patterns for the first line of the output and for the remaining lines.
 	first, then string
 }
@@ -139,10 +139,10 @@ func TestWhy(t *testing.T) {
 		create web --constraint node.hostname==node1 -p published=8111,target=80,allow=192.0.2.0/24 --network back --allow-from app busybox httpd -f`)(); err != nil {
 		t.Fatal(err)
 	}
-	for _, ask := range []string{"service why web", "task why web.1", "node why node4"} {
-		awaitWhy(t, n1, 0, breakage{ask: ask, first: `^ok: `, then: `no relevant fault`})
+	for _, command := range []string{"service why web", "task why web.1", "node why node4"} {
+		awaitWhy(t, n1, 0, breakage{command: command, first: `^ok: `, then: `no relevant fault`})
 	}
-	awaitWhy(t, n4, 0, breakage{ask: "node why self", first: `^ok: node4`})
+	awaitWhy(t, n4, 0, breakage{command: "node why self", first: `^ok: node4`})
 	for _, round := range rounds {
 		injected := make([]error, len(round))
 		for i, b := range round {
@@ -170,8 +170,8 @@ func TestWhy(t *testing.T) {
 // awaitWhy runs the command on a node until the output is as expected.
 func awaitWhy(t *testing.T, on *nodes.Node, exit int, b breakage) {
 	t.Helper()
-	nodes.Eventually(t, fmt.Sprintf("%s to match %#q and %#q", b.ask, b.first, b.then), fleet.Converge, func() error {
-		r := on.Muster(strings.Fields(b.ask)...)
+	nodes.Eventually(t, fmt.Sprintf("%s to match %#q and %#q", b.command, b.first, b.then), fleet.Converge, func() error {
+		r := on.Muster(strings.Fields(b.command)...)
 		first, rest, _ := strings.Cut(r.Stdout, "\n")
 		if r.Exit != exit || !regexp.MustCompile(b.first).MatchString(first) || !regexp.MustCompile(b.then).MatchString(rest) {
 			return fmt.Errorf("exit status %d:\n%s%s", r.Exit, r.Stdout, r.Stderr)

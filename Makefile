@@ -62,25 +62,22 @@ helpers: ## Build only the helper programs for containers, builds and Compose.
 	go build -C cmd/helpers -ldflags '$(HELPER_LDFLAGS)' -o $(abspath $(BIN))/ $(HELPERS:$(BIN)/%=./%)
 
 RUNTIME_MODULE := tools/runtime/go.mod tools/runtime/go.sum
-CONTAINERD := github.com/containerd/containerd/v2/cmd
-# Unused parts of containerd are omitted, because containerd accounts for much of an idle node's memory.
 # A tag that changes the standard library, such as netgo, would compile the libraries that muster also uses again.
-CONTAINERD_TAGS := no_cri no_btrfs no_zfs no_devmapper no_tracing no_rdt urfave_cli_no_docs static_build
+CONTAINERD_TAGS := no_rdt urfave_cli_no_docs static_build
 
-$(BIN)/containerd: $(RUNTIME_MODULE)
-	cd tools/runtime && go build -tags '$(CONTAINERD_TAGS)' -ldflags '-s -w' \
-		-o $(CURDIR)/$@ $(CONTAINERD)/containerd
+$(BIN)/containerd: $(RUNTIME_MODULE) tools/runtime/containerd/main.go
+	cd tools/runtime && go build -tags '$(CONTAINERD_TAGS)' -ldflags '-s -w' -o $(CURDIR)/$@ ./containerd
 	@touch $@
 
 $(BIN)/containerd-shim-runc-v2: $(RUNTIME_MODULE)
 	cd tools/runtime && go build -tags '$(CONTAINERD_TAGS) no_grpc' -ldflags '-s -w' \
-		-o $(CURDIR)/$@ $(CONTAINERD)/containerd-shim-runc-v2
+		-o $(CURDIR)/$@ github.com/containerd/containerd/v2/cmd/containerd-shim-runc-v2
 	@touch $@
 
 # Static, so that it starts quickly and runs where libseccomp is not installed. Its build id would depend on
 # where the C libraries are.
 $(BIN)/runc: $(RUNTIME_MODULE) | setup
-	cd tools/runtime && CGO_ENABLED=1 go build -tags 'seccomp urfave_cli_no_docs osusergo netgo' \
+	cd tools/runtime && CGO_ENABLED=1 go build -tags 'seccomp runc_nocriu urfave_cli_no_docs osusergo netgo' \
 		-ldflags '-s -w -buildid= -linkmode external -extldflags -static' -o $(CURDIR)/$@ github.com/opencontainers/runc
 	@touch $@
 
@@ -197,15 +194,20 @@ unit-arm64: ## Run the unit tests for arm64 under qemu-user.
 	@tools/setup --qemu-user
 	GOARCH=arm64 $(MAKE) --no-print-directory unit UNIT_FLAGS='-exec qemu-aarch64 -timeout 2h'
 
+# The race detector also enables pointer checks, which only muster's own code needs. Cryptographic primitives share no
+# memory, and instrumenting their arithmetic would make every TLS handshake several times slower.
+RACE_GCFLAGS := -gcflags='all=-dwarf=false -d=checkptr=0' -gcflags='$(MODULE)/...=-dwarf=false' \
+	-gcflags='crypto/internal/...=-dwarf=false -race=false'
 WITH_RACE := CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 MUSTER_TEST_SEED=$${MUSTER_TEST_SEED:-$$RANDOM} \
-	go test -vet=off -race -ldflags '-s -w' -shuffle=on -timeout 80m -skip '^Test($(LARGE)|$(LONG))$$'
+	go test -vet=off -race $(RACE_GCFLAGS) -ldflags '-s -w' -shuffle=on -timeout 80m -skip '^Test($(LARGE)|$(LONG))$$'
 
 .PHONY: race race-cluster race-packages
 race: race-cluster race-packages ## Run the unit tests of concurrent code with the race detector, in random order.
 
-# The scenarios of the in-process cluster run on a fake clock.
+# The scenarios of the in-process cluster run on a fake clock, where goroutines mostly take turns. More threads would
+# spend their time waking each other. The race detector does not depend on parallel execution.
 race-cluster:
-	$(WITH_RACE) ./integration
+	$(WITH_RACE) -cpu 1 ./integration
 
 # This includes the tests of single packages against the kernel or containerd. They skip themselves without root.
 race-packages: $(RUNTIME)
@@ -278,11 +280,21 @@ cover: ## Report the coverage of the unit tests.
 
 .PHONY: bench
 bench: setup-bench build ## Measure the figures that the README and docs/reference/performance.md quote.
-	go test -run '^$$' -bench . -benchtime 1x -p 1 -timeout 60m ./integration/bench/... ./cli/backup ./daemon/metrics ./ingress/... ./manager ./manager/api/events ./manager/scheduler
+	go test -run '^$$' -bench . -benchtime 1x -p 1 -timeout 60m ./integration/bench ./cli/backup ./daemon/metrics ./ingress/... ./manager ./manager/api/events ./manager/scheduler
 
-# The demo does not use the helper programs, which take minutes to compile.
+.PHONY: bench-scale
+bench-scale: setup build ## Measure clusters of up to 5,000 simulated nodes and of 100 daemons. Needs root and about 32 GB of memory.
+	go test -vet=off -run '^$$' -bench . -benchtime 1x -timeout 2h ./integration/bench/scale
+
+.PHONY: bench-peers
+bench-peers: setup-bench build ## Run the same work on muster and on Docker Swarm, print the ratios, and plot them in docs/images/peers.svg.
+	MUSTER_PLOT=$(CURDIR)/docs/images/peers.svg go test -vet=off -run '^$$' -bench '^BenchmarkSwarm$$' -benchtime 1x -timeout 30m -v ./integration/bench
+
+# The demo does not use the helper programs, which take minutes to compile. A second job keeps the CPU busy during
+# downloads and links. containerd comes after runc, so that it finds the libraries that it shares with muster compiled.
 .PHONY: demo
-demo: setup $(BIN)/muster $(RUNTIME) ## Start three nodes and a service on this host, kill a node, and watch the service heal.
+demo: ## Start three nodes and a service on this host, kill a node, and watch the service heal.
+	@$(MAKE) --no-print-directory --jobs 2 setup $(BIN)/muster $(BIN)/runc $(RUNTIME)
 	integration/demo/up
 
 .PHONY: demo-down

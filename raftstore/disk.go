@@ -105,7 +105,7 @@ func (d *disk) damaged(err error) error {
 		err = fmt.Errorf("%w: %w", err, errdefs.ErrDataLoss)
 	}
 	return fmt.Errorf("the raft state in %s cannot be used (delete it and the identity directory next to it; "+
-		`then run "muster node rm --force" on another manager and join again, or restore a backup if there is none): %w`, d.dir, err)
+		`then run "muster node rm --force" on another manager and join again; if there is no other manager, restore a backup): %w`, d.dir, err)
 }
 
 // checkSnapshots returns an error for each snapshot that cannot be restored. Raft only reports that

@@ -34,7 +34,8 @@ type Options struct {
 	// SkipInterpolation leaves variables unexpanded. It is intended for [Config].
 	SkipInterpolation bool
 	// Isolated loads the file in Stdin with the variables in Environ, and accesses nothing else on this host. Keys that
-	// refer to local files are errors, and Files and EnvFiles must be empty. A server must set it to load a user's text.
+	// refer to local files are errors, and Files and EnvFiles must be empty. A server must set Isolated when it
+	// loads a compose file that a user submitted.
 	Isolated bool
 }
 
@@ -44,7 +45,7 @@ type Stack struct {
 	// Built maps the full name of each service with a build section to its image. The images are not
 	// built, so the caller must check that they exist.
 	Built map[string]string
-	// LiteralEnv holds the KEY=VALUE lines of env files whose parsed value differs from VALUE.
+	// LiteralEnv is a set of KEY=VALUE lines from env files. A line is included if parsing changes its VALUE.
 	// "docker stack deploy" takes these lines literally. They can contain passwords.
 	LiteralEnv map[string]bool
 	// Warnings each start with a file name and line number.
@@ -53,8 +54,8 @@ type Stack struct {
 	// Objects.
 	UnmountedExternal []string
 
-	// declarations holds the values that declare objects and ports. Each key is the name that the managers use
-	// in their messages, such as "service shop_web" or "port 80/tcp".
+	// declarations maps each object and port to its location in the compose files. The keys are the names in the
+	// managers' messages, such as "service shop_web" or "port 80/tcp".
 	declarations map[string]value
 }
 

@@ -39,5 +39,5 @@ func (e Event) ID() string { return e.Actor.ID }
 // Status is the former name of Action.
 func (e Event) Status() string { return string(e.Action) }
 
-// From is the former name of the attribute image.
+// From is the former name of Actor.Attributes["image"].
 func (e Event) From() string { return e.Actor.Attributes["image"] }

@@ -78,7 +78,7 @@ func mounts() []Row {
 	return []Row{
 		works("volumes.[].{type,source,target,read_only}", "all types except npipe"),
 		works("volumes.[].bind.{propagation,recursive}", ""),
-		works("volumes.[].bind.create_host_path", "defaults to false, as in Swarm; with --bind host, it is true for binds in the short syntax"),
+		works("volumes.[].bind.create_host_path", "defaults to false, as in Swarm; with --bind host, short-syntax binds default to true"),
 		works("volumes.[].volume.{labels,nocopy,subpath} volumes.[].tmpfs.{size,mode} volumes.[].image.subpath", ""),
 		works("volumes.[].x-muster.driver_opts", "options for a volume that the file does not declare"),
 		works("tmpfs", "options as in docker run --tmpfs; the defaults are noexec, nosuid and nodev"),
@@ -98,7 +98,7 @@ func workloads() []Row {
 		works("hostname dns dns_opt dns_search sysctls shm_size tty stdin_open", ""),
 		works("extra_hosts", "host-gateway is valid only for host.docker.internal"),
 		works("logging.{driver,options}", "same as --log-driver and --log-opt; an unsupported driver is ignored with a warning"),
-		works("network_mode", "host, none, bridge or default; with the last two, the task joins no stack network"),
+		works("network_mode", "host, none, bridge or default; with bridge or default, the task joins no stack network"),
 		works("pid ipc uts cgroup", "host or private; ipc also accepts none, and treats shareable as private"),
 		works("userns_mode", "host or auto"),
 		works("platform", "restricts placement; there is no emulation"),
@@ -108,7 +108,7 @@ func workloads() []Row {
 		works("ports.[].x-muster.allow", "CIDR ranges of allowed clients"),
 		works("x-muster.routes.[].{host,path,exact,port,tls,redirect,sticky,allow,protocol,strip_path}", "same as --route; tls may name one of the file's secrets"),
 		works("x-muster.name", "replaces the name STACK_SERVICE"),
-		works("x-muster.{allow_from,depends_on}", "lists in the syntax of the flags; entries may refer to objects outside the stack"),
+		works("x-muster.{allow_from,depends_on}", "entries use the flags' syntax, and may refer to objects outside the stack"),
 		works("x-muster.{priority,preemption_budget,drain_timeout} x-muster.placement.{tolerations,affinities}", "same as the flags"),
 		works("x-muster.restart_policy.max_delay", "same as the flags"),
 		works("x-muster.job.{schedule,time_zone,overlap,missed,run_timeout,history,ttl} x-muster.max_concurrent", "same as the flags"),
@@ -132,7 +132,7 @@ func services() []Row {
 		works("deploy.resources.reservations.generic_resources.[].discrete_resource_spec.{kind,value}", ""),
 		works("deploy.resources.reservations.devices.[].{count,device_ids,driver,capabilities}", "GPUs, or any device with the cdi driver"),
 		works("container_name", "an alias in the service's networks"),
-		works("links", "adds a dependency, and an alias in the networks that both services join"),
+		works("links", "adds a dependency; also adds an alias in the services' shared networks"),
 		works("x-muster.{update,rollback}_config.progress_deadline x-muster.update_config.{canary,promote}", "same as the flags"),
 		works("x-muster.autoscale.{min,max,cpu_percent,memory_percent,connections,interval,up_window,down_window,up_step,down_step} "+
 			"x-muster.autoscale.metric.{server,query,target}", "same as service autoscale"),
@@ -156,7 +156,7 @@ func jobs() []Row {
 
 func hooks() []Row {
 	return []Row{
-		works("per_replica", "must be true if the service can have several tasks, because the step runs in each"),
+		works("per_replica", "must be true if the service can have several tasks, because every task runs the step"),
 		works("x-muster.name", "the container name; defaults to pre-start-1 and so on"),
 		works("x-muster.sidecar", "true keeps the step running alongside the main container"),
 		works("x-muster.inherit", "true inherits the service's settings; the default is true, except for sidecars"),

@@ -38,7 +38,8 @@ func (s *Server) restart(ctx context.Context, ref string) (*clusterpb.Service, e
 	})
 }
 
-// applyAction changes the state of a rollout, pauses a service to zero, or resumes it.
+// applyAction changes the state of a rollout. It also pauses a service by stopping all its tasks (--to-zero),
+// and resumes such a service.
 func (s *Server) applyAction(ctx context.Context, ref string, action controlpb.ControlRolloutRequest_Action) (*clusterpb.Service, error) {
 	return s.write(ctx, false, func(st *state.State) (*raftpb.Change, error) {
 		svc, err := find(st, ref, 0)

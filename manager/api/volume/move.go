@@ -166,7 +166,7 @@ func (m *move) checkTask(svc *clusterpb.Service, t *clusterpb.Task) error {
 		binds := !spec.IsGlobal(svc.GetSpec()) && spec.FollowsVolume(svc, t, name, v)
 		switch nodeVolume := volume.On(m.source, name); {
 		case m.has(name) && !binds:
-			return precondition("service %s uses a separate volume %s on each node, and would not follow this one", t.GetServiceName(), name)
+			return precondition("service %s uses a separate volume %s on each node, so its task would not move with the volume", t.GetServiceName(), name)
 		case !m.has(name) && binds && nodeVolume != nil && !volume.IsExternal(nodeVolume.GetSpec()):
 			return precondition("service %s needs volume %s on the same node: specify it too", t.GetServiceName(), name)
 		}

@@ -75,7 +75,7 @@ func jobs() []section {
 		of[batchv1.CronJobSpec](
 			support("schedule timeZone suspend jobTemplate"),
 			limit("concurrencyPolicy", "with Allow, a run waits until the previous run ends"),
-			limit("startingDeadlineSeconds", "if set to any value, runs that are over a minute late are skipped"),
+			limit("startingDeadlineSeconds", "any value skips runs that are over a minute late"),
 			limit("successfulJobsHistoryLimit failedJobsHistoryLimit", "their sum (1 to 100) is the number of Jobs kept, regardless of outcome"),
 		),
 		of[batchv1.JobTemplateSpec](support("metadata spec")),
@@ -85,7 +85,7 @@ func jobs() []section {
 func data() []section {
 	return []section{
 		object[corev1.ConfigMap](support("immutable data binaryData")),
-		object[corev1.Secret](support("immutable data stringData"), limit("type", "a service account token is never filled in")),
+		object[corev1.Secret](support("immutable data stringData"), limit("type", "muster never generates service account tokens")),
 		object[corev1.ServiceAccount](accept("secrets automountServiceAccountToken"), support("imagePullSecrets")),
 		object[corev1.PersistentVolumeClaim](),
 		of[corev1.PersistentVolumeClaimSpec](
@@ -131,7 +131,7 @@ func networking() []section {
 		of[networkingv1.NetworkPolicySpec](
 			support("ingress egress"),
 			limit("podSelector", "cannot use a label that differs between the pods of a workload"),
-			limit("policyTypes", "Egress is rejected unless a rule allows everything"),
+			limit("policyTypes", "if Egress is listed, muster rejects the NetworkPolicy unless an egress rule allows all traffic"),
 		),
 		of[networkingv1.NetworkPolicyIngressRule](support("ports from")),
 		of[networkingv1.NetworkPolicyEgressRule](support("ports to")),

@@ -24,7 +24,9 @@ func pods() []section {
 			ignore("automountServiceAccountToken", noToken),
 			limit("enableServiceLinks", "pods never get variables for Services; use their DNS names"),
 			ignore("schedulerName", "muster has one scheduler").unless("default-scheduler"),
-			ignore("priorityClassName priority preemptionPolicy", "all pods have the same priority").unless("0", "PreemptLowerPriority"),
+			ignore("priorityClassName", "all pods have the same priority"),
+			ignore("priority", "all pods have the same priority").unless("0"),
+			ignore("preemptionPolicy", "all pods have the same priority").unless("PreemptLowerPriority"),
 			ignore("overhead", "only the containers' requests are reserved"),
 			ignore("readinessGates", "only probes determine readiness"),
 			reject("activeDeadlineSeconds", "use the activeDeadlineSeconds of a Job"),
@@ -48,7 +50,7 @@ func containers() []section {
 		of[corev1.Container](
 			support("name image command args workingDir ports envFrom env resources volumeMounts lifecycle imagePullPolicy"),
 			support("livenessProbe readinessProbe startupProbe securityContext stdin stdinOnce tty"),
-			limit("restartPolicy", "only Always, in an init container"),
+			limit("restartPolicy", "only for init containers; must be Always"),
 			ignore("terminationMessagePath", "the status has no termination message").unless("/dev/termination-log"),
 			ignore("terminationMessagePolicy", "the status has no termination message").unless("File"),
 			ignore("resizePolicy", "a change of resources replaces the pod"),
@@ -140,9 +142,10 @@ func scheduling() []section {
 		),
 		of[corev1.TopologySpreadConstraint](
 			support("topologyKey"),
-			limit("maxSkew labelSelector matchLabelKeys", "the pods of each workload are spread as evenly as possible"),
+			limit("maxSkew labelSelector matchLabelKeys", "each workload's pods are spread as evenly as possible"),
 			ignore("whenUnsatisfiable", "spreading is a preference; for a requirement, use podAntiAffinity").unless("ScheduleAnyway"),
-			ignore("minDomains nodeAffinityPolicy nodeTaintsPolicy", "pods are spread over the nodes that they can run on").unless("Honor"),
+			ignore("minDomains", "pods are spread over the nodes that they can run on"),
+			ignore("nodeAffinityPolicy nodeTaintsPolicy", "pods are spread over the nodes that they can run on").unless("Honor"),
 		),
 	}
 }
@@ -164,7 +167,7 @@ func volumes() []section {
 		),
 		of[corev1.HostPathVolumeSource](support("path"), limit("type", "the file type is not checked, and FileOrCreate creates no file")),
 		of[corev1.EmptyDirVolumeSource](
-			limit("sizeLimit", "is enforced only with medium Memory"),
+			limit("sizeLimit", "enforced only if medium is Memory"),
 			reject("medium", "use Memory or the node's disk").unless("Memory"),
 			reject("mode", "the directory is writable by every user"),
 		),
@@ -184,6 +187,6 @@ func volumes() []section {
 		of[corev1.DownwardAPIVolumeFile](support("path fieldRef resourceFieldRef mode"), reject("user", useFSGroup)),
 		of[corev1.PersistentVolumeClaimVolumeSource](support("claimName readOnly")),
 		of[corev1.NFSVolumeSource](support("server path readOnly")),
-		of[corev1.ImageVolumeSource](support("reference"), limit("pullPolicy", "the image is pulled if the node does not have it")),
+		of[corev1.ImageVolumeSource](support("reference"), limit("pullPolicy", "always behaves as IfNotPresent")),
 	}
 }

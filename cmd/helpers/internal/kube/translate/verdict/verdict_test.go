@@ -111,7 +111,7 @@ func restrictions(rows []row) (lines []string) {
 		}
 		word := map[verdict]string{supported: "supported", opaque: "supported", ignored: "ignored", rejected: "rejected"}[r.verdict]
 		if len(r.except) > 0 {
-			word += ", except " + code(r.except)
+			word += " unless `" + strings.Join(r.except, "` or `") + "`"
 		}
 		if r.note == "use "+strings.Join(r.except, " or ") { // repeats the verdict
 			r.note = ""

@@ -15,8 +15,8 @@ import (
 )
 
 // Deprecated: use [github.com/muster/muster/client.AwaitLeader].
-func AwaitLeader(ctx _context.Context, w _io.Writer, ask func() error) error {
-	return _client.AwaitLeader(ctx, w, ask)
+func AwaitLeader(ctx _context.Context, w _io.Writer, attempt func() error) error {
+	return _client.AwaitLeader(ctx, w, attempt)
 }
 
 // Deprecated: use [github.com/muster/muster/client.ListContainers].

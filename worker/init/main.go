@@ -32,9 +32,9 @@ func run(args []string) int {
 	// Subscribe before starting the command, so that no signal is lost. One pending SIGCHLD is
 	// enough, because reap collects every exited process.
 	passed := forwardedSignals()
-	signals, ended := make(chan os.Signal, len(passed)), make(chan os.Signal, 1)
+	signals, done := make(chan os.Signal, len(passed)), make(chan os.Signal, 1)
 	signal.Notify(signals, passed...)
-	signal.Notify(ended, syscall.SIGCHLD)
+	signal.Notify(done, syscall.SIGCHLD)
 	pid, status := start(args[1:])
 	if pid == 0 {
 		return status
@@ -43,7 +43,7 @@ func run(args []string) int {
 		select {
 		case s := <-signals:
 			forwardSignal(pid, s)
-		case <-ended:
+		case <-done:
 			if status, over := reap(pid); over {
 				return status
 			}
@@ -52,7 +52,7 @@ func run(args []string) int {
 }
 
 // fail writes the reason that the command cannot run to stderr, and returns status.
-func fail(status int, why string) int {
-	_, _ = os.Stderr.WriteString("muster-init: " + why + "\n")
+func fail(status int, reason string) int {
+	_, _ = os.Stderr.WriteString("muster-init: " + reason + "\n")
 	return status
 }

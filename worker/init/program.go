@@ -26,14 +26,14 @@ func start(argv []string) (pid, status int) {
 	if err == nil {
 		return pid, 0
 	}
-	why := err.Error()
+	reason := err.Error()
 	if errno := syscall.Errno(0); errors.As(err, &errno) {
-		why = argv[0] + ": " + errno.Error()
+		reason = argv[0] + ": " + errno.Error()
 	}
 	if errors.Is(err, exec.ErrNotFound) || errors.Is(err, fs.ErrNotExist) {
-		return 0, fail(127, why)
+		return 0, fail(127, reason)
 	}
-	return 0, fail(126, why)
+	return 0, fail(126, reason)
 }
 
 func isTerminal(fd int) bool {

@@ -55,8 +55,8 @@ type Node = _node.Node
 type Plane = _node.Plane
 
 // Deprecated: use [github.com/muster/muster/daemon/node.Refuse].
-func Refuse(ctx _context.Context, n *_node.Node, who _call.Principal, server string, why string) {
-	_node.Refuse(ctx, n, who, server, why)
+func Refuse(ctx _context.Context, n *_node.Node, principal _call.Principal, server string, reason string) {
+	_node.Refuse(ctx, n, principal, server, reason)
 }
 
 // Deprecated: use [github.com/muster/muster/daemon/node.Wake].

@@ -167,3 +167,23 @@ func TestIsolatedLimitsExpansion(t *testing.T) {
 		}
 	}
 }
+
+func TestSyntaxErrorsNameTheirLine(t *testing.T) {
+	const web = "services:\n  web:\n    image: nginx\n"
+	for text, line := range map[string]int{
+		web + "   ports: []\n  db: {}\n":           4,
+		web + "\n# comment\n db: {}":               6,
+		web + "    - item\n":                       4,
+		web + "    dns:\n      - a\n      b: c\n":  6,
+		web + "    user: \"a\"b\n    init: true\n": 4,
+		web + "---\n" + web + "   init: true\n":    8,
+	} {
+		_, pasted := loadIsolated(t, text)
+		_, piped := compose.Load(t.Context(), compose.Options{Name: "s", Files: []string{"-"}, Stdin: strings.NewReader(text)})
+		for _, err := range []error{pasted, piped} {
+			if want := ":" + strconv.Itoa(line) + ": invalid YAML"; err == nil || !strings.Contains(err.Error(), want) {
+				t.Errorf("%q: got %v, want %s", text, err, want)
+			}
+		}
+	}
+}

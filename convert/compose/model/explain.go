@@ -35,6 +35,10 @@ func (m *Model) explain(err error) {
 	if found := match(`(?s)yaml.*\bline (\d+)(?:, column \d+)?: (.*)`); found != nil {
 		f.line, _ = strconv.Atoi(found[1])
 		f.text = "invalid YAML: " + found[2]
+		if strings.HasPrefix(found[2], "did not find expected") {
+			m.sources.index()
+			f.line = cmp.Or(syntaxErrorLine(m.sources.content[f.file]), f.line)
+		}
 	} else if found := match(`(?:^| )((?:services|jobs|networks|volumes|secrets|configs|version|name)\b[^\s:]*)`); found != nil {
 		v := m.Root()
 		for key := range strings.SplitSeq(found[1], ".") {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/muster/muster/internal/clustersize"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
+	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/network"
 	"github.com/muster/muster/proto/role"
 	"github.com/muster/muster/proto/rootca"
@@ -22,6 +23,9 @@ const maxRemovedNodes = 1000
 // settingsOf returns the settings that all nodes share.
 func settingsOf(v View) *dispatchpb.Settings {
 	c, nodes := v.Cluster(), state.NodeCount(stateOf(v))
+	if format.Of(c) < format.Third {
+		nodes = 0 // the next leader may be an older release, whose leases assume the configured period
+	}
 	s := &dispatchpb.Settings{
 		DataPathPort:    c.GetDataPathPort(),
 		GossipKeys:      v.Secrets().GetGossipKeys(),

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/raftstore/state"
 )
 
@@ -36,6 +37,7 @@ func TestSettingsListRemovedNodes(t *testing.T) {
 
 func TestReconnectWindowDependsOnSize(t *testing.T) {
 	w := newWorld(t, addNode("n0")...)
+	w.apply(state.RaiseFormat(format.Third, nil))
 	w.apply(state.PutClusterSpec(w.st.Cluster().GetVersion(), &clusterpb.ClusterSpec{HeartbeatPeriod: durationpb.New(5 * time.Second)}))
 	if got := w.send("n0").GetSettings().GetReconnectWindow(); got != nil {
 		t.Errorf("one node with a long heartbeat period has the window %v", got)
@@ -45,5 +47,19 @@ func TestReconnectWindowDependsOnSize(t *testing.T) {
 	}
 	if got := w.send("n0").GetSettings().GetReconnectWindow().AsDuration(); got != 1500*time.Millisecond {
 		t.Errorf("129 nodes have the window %v, want 1.5s", got)
+	}
+}
+
+func TestHeartbeatPeriodGrowsOnlyAfterTheUpgrade(t *testing.T) {
+	w := newWorld(t, state.RaiseFormat(format.Second, nil))
+	for i := range 129 {
+		w.apply(addNode(fmt.Sprint("n", i))...)
+	}
+	if s := w.send("n0").GetSettings(); s.GetHeartbeatPeriod().AsDuration() != time.Second || s.GetReconnectWindow() != nil {
+		t.Errorf("format 2 has the period %v and the window %v, want 1s and none", s.GetHeartbeatPeriod(), s.GetReconnectWindow())
+	}
+	w.apply(state.RaiseFormat(format.Third, nil))
+	if got := w.send("n0").GetSettings().GetHeartbeatPeriod().AsDuration(); got != 2*time.Second {
+		t.Errorf("format 3 has the period %v, want 2s", got)
 	}
 }

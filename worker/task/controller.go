@@ -54,6 +54,8 @@ type Config struct {
 	Admit func(ctx context.Context, t *clusterpb.Task, waiting func(reason string)) error
 	// Routed reports whether the HTTP proxy may have connections to a task. It may be nil.
 	Routed func(taskID string) bool
+	// Nodes returns the number of nodes in the mesh. It may be nil.
+	Nodes func() int
 	// NodeIP returns the node's data path address, for templates. It may be nil.
 	NodeIP func() string
 	Log    *slog.Logger

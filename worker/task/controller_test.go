@@ -27,6 +27,7 @@ import (
 type node struct {
 	t    *testing.T
 	fake *executortest.Fake
+	size int // of the cluster
 
 	mu            sync.Mutex
 	reports       []*clusterpb.TaskStatus
@@ -96,6 +97,7 @@ func (n *node) run(exec executor.Executor, task *clusterpb.Task, status *cluster
 	ctx, cancel := context.WithCancel(n.t.Context())
 	n.ctl = New(Config{
 		Executor: exec, Mesh: n, Changed: func() {}, Log: slog.New(slog.DiscardHandler),
+		Freezer: executortest.Inside{Fake: n.fake}, Nodes: func() int { return n.size },
 		HostPorts: func(t *clusterpb.Task) ([]*clusterpb.Port, error) { return t.GetPorts(), nil },
 		Save: func(_ string, st *clusterpb.TaskStatus) error {
 			n.mu.Lock()

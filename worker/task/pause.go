@@ -8,6 +8,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/clustersize"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/pod"
@@ -65,7 +66,7 @@ func (w *watcher) setPaused(ctx context.Context, paused bool) error {
 	served := w.Snapshot().Serving
 	w.update(func(s *clusterpb.TaskStatus) { s.Paused = true })
 	if served && isReachable(w.cfg, w.of) {
-		w.processes[0].waitFor(ctx, pausePropagationDelay)
+		w.processes[0].waitFor(ctx, pausePropagationDelay+pacingDelay(w.cfg))
 		w.awaitIdle(ctx, w.of, min(pauseDrainTimeout, spec.DrainTimeout(pod.Main(w.of.GetSpec()))))
 	}
 	if err := eachRunning(ctx, w.Controller, w.cfg.Freezer.Freeze); err != nil {
@@ -73,6 +74,15 @@ func (w *watcher) setPaused(ctx context.Context, paused bool) error {
 		return fmt.Errorf("freeze task %s: %w", pod.ShortName(w.of), err)
 	}
 	return nil
+}
+
+// pacingDelay returns how much longer a change takes to reach all nodes of a large cluster. The change waits for the
+// current round of updates, and is sent in the next one.
+func pacingDelay(cfg Config) time.Duration {
+	if cfg.Nodes == nil {
+		return 0
+	}
+	return 2 * clustersize.UpdateWindow(cfg.Nodes())
 }
 
 // refreeze completes a pause that the previous daemon may have left unfinished.

@@ -27,6 +27,7 @@ func (b *Browser) LoadAxe(t *testing.T) {
 func (b *Browser) CheckPage(scope string) {
 	b.t.Helper()
 	b.Eval(`$$("details").forEach(e => e.open = true); if ($("#live")?.textContent != "paused") $("#live")?.click()`)
+	b.expectNone("ignores its pause button", `$$("#live").map(e => e.textContent).filter(state => state != "paused")`)
 	if b.axe != "" {
 		b.Eval(b.axe + "\n;0")
 	}

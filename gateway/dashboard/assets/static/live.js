@@ -1,10 +1,14 @@
-// Keeps the page current. htmx morphs what the server sends into it, so focus, selection and scroll position stay.
-await new Promise(requestAnimationFrame); // the first paint needs none of this
-const { default: htmx } = await import("../third_party/htmx/htmx.esm.min.js");
+// Keeps the page current. htmx merges the server's HTML into it, which preserves focus, selection and scroll position.
 
-// actions.js sets data-keep on edited forms and on their results.
-htmx.config.morphSkip = "[data-keep], dialog[open]";
-htmx.config.morphIgnore.push("open", "tabindex");
+// The first paint does not need htmx, and the pause button must work while htmx loads.
+const htmxLoaded = new Promise((resolve) => setTimeout(resolve, 100))
+  .then(() => import("../third_party/htmx/htmx.esm.min.js"))
+  .then(({ default: htmx }) => {
+    // actions.js sets data-keep on edited forms and on their results.
+    htmx.config.morphSkip = "[data-keep], dialog[open]";
+    htmx.config.morphIgnore.push("open", "tabindex");
+    return htmx;
+  });
 
 const main = document.getElementById("main");
 const button = document.getElementById("live");
@@ -53,7 +57,10 @@ function connect() {
   source = new EventSource(location.pathname + location.search);
   source.onerror = retry;
   timer = setTimeout(retry, silenceLimit);
-  on("page", (text) => {
+  on("page", async (text) => {
+    const stream = source;
+    const htmx = await htmxLoaded;
+    if (stream.readyState === EventSource.CLOSED) return;
     htmx.swap({ text, target: main, sourceElement: main, swap: "innerMorph" }).then(rendered);
     show("live", "good");
   });

@@ -20,6 +20,10 @@ import (
 	"github.com/muster/muster/proto/role"
 )
 
+// Window is the fixed HTTP/2 flow-control window of sessions, in bytes. To size a dynamic window, gRPC responds to each
+// message on an idle connection with a ping, which triples the packets of a heartbeat.
+const Window = 1 << 20
+
 // Connector opens connections to the control ports of other nodes.
 type Connector struct {
 	// Dial opens a TCP connection to HOST:PORT.
@@ -34,6 +38,12 @@ type Connector struct {
 // connection is dialed on the first call, and its calls return errdefs errors.
 func (c Connector) To(addr string, want mtls.Peer) (*grpc.ClientConn, error) {
 	return c.client(addr, want, rpcerror.DialOptions()...)
+}
+
+// Session returns a connection to the manager at addr, for a worker's session.
+func (c Connector) Session(addr string) (*grpc.ClientConn, error) {
+	return c.client(addr, mtls.AnyManager(), append(rpcerror.DialOptions(),
+		grpc.WithStaticStreamWindowSize(Window), grpc.WithStaticConnWindowSize(Window), grpc.WithReadBufferSize(0))...)
 }
 
 // Node returns a connection to the node with the given ID.

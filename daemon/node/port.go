@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/keepalive"
 
+	"github.com/muster/muster/daemon/connect"
 	"github.com/muster/muster/daemon/internal/legacy"
 	"github.com/muster/muster/dispatcher/listen"
 	"github.com/muster/muster/dispatcher/mtls"
@@ -109,7 +110,13 @@ const maxAnonymousMessage = 16 << 10
 
 // nodeLimits returns the limits for connections from nodes.
 func nodeLimits() []grpc.ServerOption {
+	return append(authenticatedLimits(), grpc.StaticStreamWindowSize(connect.Window), grpc.StaticConnWindowSize(connect.Window))
+}
+
+// authenticatedLimits returns the limits that nodes and users share.
+func authenticatedLimits() []grpc.ServerOption {
 	return []grpc.ServerOption{
+		grpc.ReadBufferSize(0), // TLS already buffers reads
 		grpc.MaxRecvMsgSize(call.MaxMessage),
 		grpc.MaxConcurrentStreams(maxStreams),
 		// A peer that loses power sends nothing. Keepalive ends the calls that wait for it.
@@ -117,10 +124,9 @@ func nodeLimits() []grpc.ServerOption {
 	}
 }
 
-// userLimits returns the limits for users. They match nodeLimits except for the request size: the largest
-// request is a stack, which must fit into one command.
+// userLimits returns the limits for users. Their largest request is a stack, which must fit into one command.
 func userLimits() []grpc.ServerOption {
-	return append(nodeLimits(), grpc.MaxRecvMsgSize(4*state.MaxCommand), grpc.MaxHeaderListSize(16<<10))
+	return append(authenticatedLimits(), grpc.MaxRecvMsgSize(4*state.MaxCommand), grpc.MaxHeaderListSize(16<<10))
 }
 
 // unauthenticatedLimits returns the limits for unauthenticated clients. A joining node requests the root and

@@ -8,7 +8,6 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/muster/muster/dispatcher/mtls"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/proto/port"
@@ -34,7 +33,7 @@ func (m *member) newWorker(db *state.DB) (*worker.Worker, error) {
 		Managers: m.settings.Managers,
 		Recovery: m.survivor.recovery, Announced: m.survivor.announced,
 		Dial: func(_ context.Context, addr string) (*grpc.ClientConn, error) {
-			return m.connect.To(addr, mtls.AnyManager())
+			return m.connect.Session(addr)
 		},
 		Own: []port.Key{
 			port.TCP(uint32(m.settings.Listen.Port())), port.TCP(uint32(m.settings.Advertise.Port())),

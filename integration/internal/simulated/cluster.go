@@ -43,7 +43,7 @@ const (
 	imageDigest     = "sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef"
 	concurrentJoins = 50
 	// timeout limits each wait.
-	timeout = 10 * time.Minute
+	timeout = 20 * time.Minute
 )
 
 // Cluster is a fleet of managers with simulated workers. The managers run no tasks.
@@ -151,7 +151,7 @@ func (c *Cluster) Grow(workers int) {
 		})
 	}
 	c.must(joins.Wait())
-	for group := range slices.Chunk(c.workers[had:], concurrentJoins) {
+	for group := range slices.Chunk(c.workers[had:], max(concurrentJoins, workers/50)) {
 		for _, n := range group {
 			c.run(n, managers)
 		}
@@ -172,7 +172,7 @@ func (c *Cluster) run(n *node, managers []string) {
 		_ = agent.Run(ctx, agent.Config{
 			Managers: func() []string { return managers }, Handler: n, Log: slog.New(slog.DiscardHandler),
 			Dial: func(_ context.Context, addr string) (*grpc.ClientConn, error) {
-				return connector.To(addr, mtls.AnyManager())
+				return connector.Session(addr)
 			},
 		})
 	})

@@ -22,6 +22,7 @@ type term struct {
 	plan     atomic.Pointer[plan.Plan] // never nil
 	statuses *statusQueue
 	nodes    *sessionTable
+	encoders encoderLimit
 
 	// sessions counts the goroutines of sessions. None is added after the term is closed.
 	sessions sync.WaitGroup
@@ -33,7 +34,7 @@ type term struct {
 func newTerm(ctx context.Context, cfg Config) *term {
 	ctx, stop := context.WithCancel(ctx)
 	st := cfg.Store.State()
-	t := &term{cfg: cfg, log: cfg.Log, done: ctx.Done(), stop: stop, statuses: newStatusQueue()}
+	t := &term{cfg: cfg, log: cfg.Log, done: ctx.Done(), stop: stop, statuses: newStatusQueue(), encoders: newEncoderLimit()}
 	t.plan.Store(plan.First(st, st.Index))
 	now := time.Now() // the leases start after the plan, which takes a while in a large cluster
 	leases := lease.New(st.Nodes(), t.plan.Load().HeartbeatPeriod(), now)

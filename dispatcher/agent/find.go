@@ -33,15 +33,19 @@ func Run(ctx context.Context, cfg Config) error {
 		if ctx.Err() != nil && err == nil {
 			return nil // the Goodbye was recorded
 		}
+		least := retryMin
 		if ok {
 			retry.Reset()
 			start = time.Now()
+		} else if f.cfg.slack > 0 {
+			// In a large cluster, quicker retries would keep the managers too busy to complete any handshake.
+			least += rand.N(2 * f.cfg.slack) //nolint:gosec // load balancing, not security-sensitive
 		}
 		select {
 		case <-ctx.Done():
 		case <-cfg.Superseded:
 			retry.Reset()
-		case <-time.After(max(retryMin, retry.Next()-time.Since(start))):
+		case <-time.After(max(least, retry.Next()-time.Since(start))):
 		}
 	}
 	if known {

@@ -259,3 +259,19 @@ func TestGoodbyeSkipsDeadManagerInLargeCluster(t *testing.T) {
 		}
 	})
 }
+
+func TestLargeClustersRetryLessOften(t *testing.T) {
+	runScene(t, func(s *scene) {
+		const window, windows = 9 * time.Second, 200
+		m1 := &manager{}
+		stopManager := s.manager("m1", m1)
+		defer s.run(nil, "m1")()
+		m1.send(assignments(&dispatchpb.Assignments{Index: 7, Full: true, Settings: &dispatchpb.Settings{ReconnectWindow: durationpb.New(window)}}))
+		time.Sleep(time.Millisecond)
+		stopManager()
+		time.Sleep(windows * window)
+		if n := len(strings.Fields(s.dials())); n < windows/2 || n > windows*3/2 {
+			t.Errorf("%d connections in %d reconnect windows, want about one in each", n, windows)
+		}
+	})
+}

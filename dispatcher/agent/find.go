@@ -15,6 +15,11 @@ import (
 // every manager twice in that time, no matter which of them are unreachable.
 const retryMin, retryMax = 100 * time.Millisecond, 2 * time.Second
 
+// promptRetries is the number of failed rounds that a node of a large cluster retries at the usual interval, so that a
+// brief failure does not cost it its lease. Later rounds are spread over two reconnect windows, because the managers may
+// be overloaded with handshakes.
+const promptRetries = 2
+
 // Run keeps a session open until ctx is done, and then returns nil. If the node has ever had a session, Run sends a
 // Goodbye before it returns. It waits, with a timeout, until a manager has recorded the Goodbye.
 func Run(ctx context.Context, cfg Config) error {
@@ -25,7 +30,7 @@ func Run(ctx context.Context, cfg Config) error {
 	retry := wait.Jittered(retryMin, retryMax).WithFactor(2)
 	f := &finder{cfg: cfg, applier: t, lastLogged: make(map[string]string)}
 	defer f.idle.clear()
-	known := cfg.Registered
+	known, failures := cfg.Registered, 0
 	for ctx.Err() == nil {
 		start := time.Now()
 		ok, err := f.round(ctx)
@@ -36,9 +41,8 @@ func Run(ctx context.Context, cfg Config) error {
 		least := retryMin
 		if ok {
 			retry.Reset()
-			start = time.Now()
-		} else if f.cfg.slack > 0 {
-			// In a large cluster, quicker retries would keep the managers too busy to complete any handshake.
+			start, failures = time.Now(), 0
+		} else if failures++; failures > promptRetries && f.cfg.slack > 0 {
 			least += rand.N(2 * f.cfg.slack) //nolint:gosec // load balancing, not security-sensitive
 		}
 		select {

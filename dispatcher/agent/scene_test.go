@@ -37,7 +37,7 @@ func runScene(t *testing.T, f func(*scene)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		s := &scene{t: t, network: dispatchertest.NewNetwork(), node: dispatchertest.NewWorker("n1"), start: time.Now()}
-		// A stopping agent may open one more session, whose scripted manager then still sleeps.
+		// A stopping agent may open one more session. Wait for the fake manager's handler, which may be sleeping.
 		defer time.Sleep(time.Minute)
 		defer s.wg.Wait()
 		f(s)

@@ -1,20 +1,9 @@
 // Keeps the page current. htmx merges the server's HTML into it, which preserves focus, selection and scroll position.
-
-// The first paint does not need htmx, and the pause button must work while htmx loads.
-const htmxLoaded = new Promise((resolve) => setTimeout(resolve, 100))
-  .then(() => import("../third_party/htmx/htmx.esm.min.js"))
-  .then(({ default: htmx }) => {
-    // actions.js sets data-keep on edited forms and on their results.
-    htmx.config.morphSkip = "[data-keep], dialog[open]";
-    htmx.config.morphIgnore.push("open", "tabindex");
-    return htmx;
-  });
-
 const main = document.getElementById("main");
 const button = document.getElementById("live");
 const banner = document.getElementById("stale");
 const silenceLimit = 50_000; // ms; longer than the server takes for a page after its last ping
-let source, timer;
+let htmx, source, timer;
 let paused = false;
 let failures = 0;
 
@@ -54,13 +43,11 @@ function on(name, handle) {
 function connect() {
   disconnect();
   if (paused || document.hidden) return show("paused", "idle");
+  if (!htmx) return show("connecting", "idle");
   source = new EventSource(location.pathname + location.search);
   source.onerror = retry;
   timer = setTimeout(retry, silenceLimit);
-  on("page", async (text) => {
-    const stream = source;
-    const htmx = await htmxLoaded;
-    if (stream.readyState === EventSource.CLOSED) return;
+  on("page", (text) => {
     htmx.swap({ text, target: main, sourceElement: main, swap: "innerMorph" }).then(rendered);
     show("live", "good");
   });
@@ -75,4 +62,11 @@ button.addEventListener("click", () => {
   connect();
 });
 document.addEventListener("visibilitychange", connect);
-timer = setTimeout(connect, 100); // the stream starts by loading the page again, which would compete with the first paint
+
+// Loading htmx and starting the stream would compete with the first paint. The pause button already works meanwhile.
+await new Promise((resolve) => setTimeout(resolve, 100));
+({ default: htmx } = await import("../third_party/htmx/htmx.esm.min.js"));
+// actions.js sets data-keep on edited forms and on their results.
+htmx.config.morphSkip = "[data-keep], dialog[open]";
+htmx.config.morphIgnore.push("open", "tabindex");
+connect();

@@ -20,8 +20,8 @@ import (
 	"github.com/muster/muster/proto/role"
 )
 
-// Window is the fixed HTTP/2 flow-control window of sessions, in bytes. To size a dynamic window, gRPC responds to each
-// message on an idle connection with a ping, which triples the packets of a heartbeat.
+// Window is the fixed HTTP/2 flow-control window, in bytes, of sessions and of all requests from other nodes. To size a
+// dynamic window, gRPC responds to each message on an idle connection with a ping, so every heartbeat would cause one.
 const Window = 1 << 20
 
 // Connector opens connections to the control ports of other nodes.

@@ -8,7 +8,7 @@ import (
 
 // Condition describes the faults of a node. The zero value is a healthy node.
 type Condition struct {
-	// DiskStalls makes writes of raft's log, term and vote block.
+	// DiskStalls blocks writes to raft's log, term and vote.
 	DiskStalls bool
 	// DiskFails makes writes of raft's log fail, as on a full disk.
 	DiskFails bool

@@ -70,7 +70,7 @@ func (w *watcher) running(i int, remark string) {
 	})
 }
 
-// livenessCheck returns the health check of a narrowed task, or nil when it has none.
+// livenessCheck returns a container's health check, or nil. The task must be the result of [pod.Narrow].
 func (w *watcher) livenessCheck(ctx context.Context, t *clusterpb.Task) (check *clusterpb.HealthCheck, err error) {
 	prober, ok := w.cfg.Executor.(executor.Prober)
 	if !ok {

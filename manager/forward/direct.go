@@ -23,7 +23,7 @@ type registrar struct{ *Inside }
 func (r registrar) RegisterService(desc *grpc.ServiceDesc, service any) {
 	r.server.RegisterService(desc, service)
 	for _, m := range desc.Methods {
-		r.methods["/"+desc.ServiceName+"/"+m.MethodName] = func(ctx context.Context, decode func(any) error, i grpc.UnaryServerInterceptor) (any, error) {
+		r.direct.methods["/"+desc.ServiceName+"/"+m.MethodName] = func(ctx context.Context, decode func(any) error, i grpc.UnaryServerInterceptor) (any, error) {
 			return m.Handler(service, ctx, decode, i)
 		}
 	}
@@ -33,13 +33,13 @@ func (r registrar) RegisterService(desc *grpc.ServiceDesc, service any) {
 // authorized as a forwarded call from caller is. It bypasses the node's audit log, so it serves only unary reads
 // that are not audited. It serves no calls once ctx is done.
 func (in *Inside) Direct(ctx context.Context, caller call.Principal) grpc.ClientConnInterface {
-	gate := in.gate
+	gate := in.direct.gate
 	gate.Peer = func(context.Context) (call.Principal, error) { return caller, ctx.Err() }
-	return direct{in.methods, gate}
+	return direct{in.direct.methods, gate}
 }
 
 type direct struct {
-	methods map[string]unaryMethod
+	methods map[string]unaryMethod // by full name
 	gate    mtls.Gate
 }
 

@@ -23,15 +23,14 @@ type Inside struct {
 
 	listener *bufconn.Listener
 	server   *grpc.Server
-	gate     mtls.Gate
-	methods  map[string]unaryMethod // by full name
+	direct   *direct // a pointer keeps Inside comparable, as it was released
 }
 
 // NewInside creates a server and calls register to add its services. The "users" argument is nil if users' calls are
 // authorized before they are forwarded.
 func NewInside(register func(grpc.ServiceRegistrar), effectiveRole mtls.Standing, users mtls.Users) (*Inside, error) {
 	gate := mtls.Gate{Peer: call.Forwarded, Standing: effectiveRole, Users: users}
-	in := &Inside{listener: bufconn.Listen(1 << 18), gate: gate, methods: make(map[string]unaryMethod)}
+	in := &Inside{listener: bufconn.Listen(1 << 18), direct: &direct{make(map[string]unaryMethod), gate}}
 	opts := append(append(rpcerror.ServerOptions(), gate.ServerOptions()...), grpc.MaxRecvMsgSize(call.MaxMessage))
 	in.server = grpc.NewServer(opts...)
 	register(registrar{in})

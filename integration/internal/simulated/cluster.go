@@ -43,7 +43,7 @@ const (
 	imageDigest     = "sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef"
 	concurrentJoins = 50
 	// timeout limits each wait.
-	timeout = 20 * time.Minute
+	timeout = 10 * time.Minute
 )
 
 // Cluster is a fleet of managers with simulated workers. The managers run no tasks.

@@ -27,10 +27,15 @@ func IsBridge(device string) bool {
 	return err == nil && link.Attrs().Group == ruleset.BridgeGroup
 }
 
-// NodeAddrs returns the sorted source addresses, other than the data-path address, that this host's
-// processes may use to reach other nodes. It returns at most 16, and excludes loopback, link-local,
-// bridge and data plane addresses. It also returns at most 64 networks: those that contain these addresses
-// and the data-path address. It uses the network namespace of the calling thread.
+// NodeAddrs returns the host's addresses and networks, both sorted. It uses the network namespace of the
+// calling thread, and ignores loopback, link-local and data plane addresses.
+//
+// addrs lists up to 16 source addresses that host processes may use to reach other nodes. It omits the
+// data-path address (underlay) and the addresses of muster's bridges (see [IsBridge]). The addresses of
+// other bridges, such as docker0, are included.
+//
+// networks lists up to 64 subnets of the host's addresses, including the subnets of underlay and of
+// muster's bridges. It omits single-address prefixes.
 func NodeAddrs(underlay netip.Addr) (addrs []netip.Addr, networks []netip.Prefix, err error) {
 	devices, err := net.Interfaces()
 	if err != nil {

@@ -105,7 +105,7 @@ func (o *objects) VolumeUsers() map[string][]string {
 	return users
 }
 
-// CreateVolume records how nodes create a volume, and its access policy. The policy may be nil.
+// CreateVolume records a volume's spec and access policy. Nodes create the volume from the spec. The policy may be nil.
 func CreateVolume(s *clusterpb.VolumeSpec, p *clusterpb.VolumePolicy) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_CreateVolume{CreateVolume: &raftpb.CreateVolume{Spec: s, Policy: p}}}
 }

@@ -83,8 +83,8 @@ func (w *watcher) livenessCheck(ctx context.Context, t *clusterpb.Task) (check *
 	return check, err
 }
 
-// check repeats a check of container i until ctx is done, and passes each result to the take callback. The
-// parameter passed is true if the check succeeded under an earlier daemon.
+// check runs a health check on container i repeatedly until ctx is done, and calls take with each result.
+// Set passed if the check had already succeeded before the daemon restarted.
 func (w *watcher) check(ctx context.Context, i int, check *clusterpb.HealthCheck, passed bool, take func(int, *clusterpb.HealthStatus)) {
 	tracker := health.NewTracker(check, pod.StatusAt(w.Snapshot().Status, i).GetStartedAt().AsTime())
 	if passed {

@@ -23,8 +23,8 @@ type Condition struct {
 	// lost. Duplication is the fraction of requests that are delivered again, up to a second later.
 	Loss, Duplication float64
 
-	// Timeslice starves the daemon of CPU: it only runs at multiples of this duration. Its disk writes,
-	// and all bytes that it sends or receives, also to and from itself, wait for the next multiple. Its
+	// Timeslice simulates CPU starvation. The daemon's disk writes and network traffic, including its
+	// connections to itself, are delayed until the clock reaches the next multiple of Timeslice. Its
 	// timers still fire on time, since a test has only one clock.
 	Timeslice time.Duration
 	// StartDelay is the maximum random delay before each of a leader's loops starts in a new term.

@@ -58,7 +58,8 @@ func (c *Cache) Read(read func(Snapshot)) {
 	c.poll(func(s Snapshot) bool { read(s); return true })
 }
 
-// Await calls done as in Read, after each batch, until it returns true or ctx is done.
+// Await blocks until the done callback returns true or ctx is canceled. It calls done with the current state, and
+// again after each batch of changes. The callback must not block or call the cache.
 func (c *Cache) Await(ctx context.Context, done func(Snapshot) bool) error {
 	for {
 		changed, ok := c.poll(done)

@@ -62,7 +62,7 @@ func TestTranslatedPorts(t *testing.T) {
 		}
 	}
 
-	// After a is replaced, its TCP connection stays and its UDP flow moves.
+	// When task "b" replaces task "a", an open TCP connection stays on "a", but a UDP flow moves to "b".
 	want := map[string]string{"tcp": "a saw ", "udp": "b81 saw "}
 	requests := make(map[string]func() (string, error))
 	for network := range want {

@@ -118,7 +118,7 @@ func (s *session) ExecInContainer(
 // run connects the terminal to the process until the process exits. A command's non-zero exit code is returned as a
 // [utilexec.CodeExitError].
 func (s *session) run(ctx context.Context, t terminal) error {
-	s.start.Size = initialSize(t.sizes)
+	s.start.Size, t.stdin = initialSize(ctx, t)
 	stream, err := s.api.OpenSession(ctx)
 	if err != nil {
 		return err
@@ -151,20 +151,47 @@ func (s *session) run(ctx context.Context, t terminal) error {
 	}
 }
 
-// initialSize waits briefly for the size that a client sends first, so that the process starts with it.
-func initialSize(sizes <-chan remotecommand.TerminalSize) *insidepb.Size {
+// initialSize waits briefly for the client's first size, so that the process starts with it. All streams share one
+// connection, on which unread keys would block the size. The returned reader therefore replaces t.stdin.
+func initialSize(ctx context.Context, t terminal) (*insidepb.Size, io.Reader) {
 	const timeout = 500 * time.Millisecond
-	if sizes == nil {
-		return nil
+	if t.sizes == nil {
+		return nil, t.stdin
+	}
+	if t.stdin != nil {
+		t.stdin = readAhead(ctx, t.stdin)
 	}
 	select {
-	case size, ok := <-sizes:
+	case size, ok := <-t.sizes:
 		if ok {
-			return sizeOf(size)
+			return sizeOf(size), t.stdin
 		}
 	case <-time.After(timeout):
 	}
-	return nil
+	return nil, t.stdin
+}
+
+// readAhead reads r in the background, a few chunks ahead of the returned reader, until ctx is done.
+func readAhead(ctx context.Context, r io.Reader) io.Reader {
+	const maxChunks = 16
+	chunks := make(chan []byte, maxChunks)
+	out, in := io.Pipe()
+	context.AfterFunc(ctx, func() { _ = out.Close() })
+	var readErr error
+	go func() {
+		defer close(chunks)
+		readErr = pump(r, func(data []byte) error {
+			chunks <- slices.Clone(data)
+			return ctx.Err()
+		})
+	}()
+	go func() {
+		for data := range chunks {
+			_, _ = in.Write(data) // fails only once ctx is done
+		}
+		in.CloseWithError(readErr)
+	}()
+	return out
 }
 
 func sizeOf(size remotecommand.TerminalSize) *insidepb.Size {

@@ -31,6 +31,7 @@ type Worker struct {
 	mesh        *mesh
 	dnsSync     *dnsSync
 	pendingVIPs pendingVIPs
+	lostPeers   lostPeers
 	images      *imageReporter
 	volumes     *volumeReporter
 	describer   *describer
@@ -243,7 +244,11 @@ func (w *Worker) refresh() *ingress.Want {
 	if w.cfg.Proxy != nil {
 		w.cfg.Proxy.Set(h.hosts, notServing(h, snapshots), h.index)
 	}
-	return wantOf(h, snapshots, w.cfg.NodeID, w.dataAddr, w.cfg.Own...)
+	want := wantOf(h, snapshots, w.cfg.NodeID, w.dataAddr, w.cfg.Own...)
+	if want != nil {
+		w.lostPeers.retain(want, h, w.mesh.due.Notify)
+	}
+	return want
 }
 
 // recovery returns the minimum recovery epoch that a manager must have, and the managers that announced the recovery.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log"
 	"log/slog"
+	"math/rand/v2"
 	"net"
 	"slices"
 	"strconv"
@@ -145,11 +146,7 @@ func (g *Gossip) create(c *memberlist.Config) (*memberlist.Memberlist, error) {
 // not reconnect nodes that consider each other dead.
 func (g *Gossip) rejoin(ctx context.Context, list *memberlist.Memberlist) {
 	for {
-		if absent := g.seedsToContact(); len(absent) > 0 {
-			if n, err := list.Join(absent); err != nil {
-				g.cfg.Log.DebugContext(ctx, "some nodes did not respond to gossip", "answered", n, "err", err)
-			}
-		}
+		g.contactSeeds(ctx, list)
 		again := g.cfg.Rejoin
 		if g.view.isOnlyMember() {
 			again = min(again, time.Second)
@@ -157,6 +154,22 @@ func (g *Gossip) rejoin(ctx context.Context, list *memberlist.Memberlist) {
 		if !wait.Sleep(ctx, again) {
 			return
 		}
+	}
+}
+
+// contactSeeds contacts the absent seeds in random order, a few at a time. Each contact transfers the complete member
+// list, so the first few usually make the others unnecessary.
+func (g *Gossip) contactSeeds(ctx context.Context, list *memberlist.Memberlist) {
+	const batch = 4
+	absent := g.seedsToContact()
+	rand.Shuffle(len(absent), func(i, j int) { absent[i], absent[j] = absent[j], absent[i] }) //nolint:gosec // load balancing, not security-sensitive
+	for len(absent) > 0 && ctx.Err() == nil {
+		next := absent[:min(batch, len(absent))]
+		if n, err := list.Join(next); err != nil {
+			g.cfg.Log.DebugContext(ctx, "some nodes did not respond to gossip", "answered", n, "err", err)
+		}
+		alive := g.view.addresses()
+		absent = slices.DeleteFunc(absent[len(next):], func(addr string) bool { return alive[addr] })
 	}
 }
 

@@ -120,6 +120,23 @@ func TestMembershipLifecycle(t *testing.T) {
 	})
 }
 
+func TestJoinContactsFewSeeds(t *testing.T) {
+	bubble(t, func(n *network) {
+		var members []member
+		for i := range 16 {
+			members = append(members, n.start(strings.Repeat("n", i+1), "x", key(1)))
+			time.Sleep(2 * time.Second)
+		}
+		last := members[len(members)-1]
+		if dials, known := last.wire.dials.Load(), len(last.View()); dials > 8 || known != len(members) {
+			n.t.Errorf("the last node knows %d of %d members after %d connections", known, len(members), dials)
+		}
+		for _, m := range members {
+			m.stop()
+		}
+	})
+}
+
 func TestSuspectNodeRecovers(t *testing.T) {
 	bubble(t, func(n *network) {
 		a, b := n.start("a", "x", key(1)), n.start("b", "x", key(1))

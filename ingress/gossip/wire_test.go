@@ -23,7 +23,8 @@ type wire struct {
 	ip           net.IP
 	packets      chan *memberlist.Packet
 	streams      chan net.Conn
-	cut          bool        // guarded by net.mu
+	cut          bool // guarded by net.mu
+	dials        atomic.Int64
 	noUDP, noTCP atomic.Bool // the node's firewall drops the protocol
 }
 
@@ -78,6 +79,7 @@ func (w *wire) WriteTo(b []byte, addr string) (time.Time, error) {
 }
 
 func (w *wire) DialTimeout(addr string, _ time.Duration) (net.Conn, error) {
+	w.dials.Add(1)
 	p := w.peer(addr)
 	if p == nil || p.noTCP.Load() {
 		return nil, errCut

@@ -19,6 +19,7 @@ import (
 	"github.com/muster/muster/proto/call"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
+	"github.com/muster/muster/raftstore"
 	"github.com/muster/muster/worker/images"
 )
 
@@ -98,6 +99,7 @@ func newNode(cfg Config, installed program.Installed, self *local, exporter *met
 	return node.New(node.Config{
 		Name: cfg.Name, Version: self.version, Installed: installed, Labels: cfg.labels(), Generic: cfg.generic(), StateDir: cfg.StateDir,
 		Network:      tcp{},
+		Raft:         raftstore.Config{Listening: isListening},
 		GossipPort:   cfg.GossipPort,
 		Gossip:       func(c gossip.Config) (node.Gossip, error) { return gossip.New(c) },
 		Machine:      r.machine,
@@ -134,7 +136,7 @@ func runAll(ctx context.Context, n *node.Node, r *runtime, parts []func(context.
 	ctx, stop := shutdown{hostIsShuttingDown, n.Evacuate, r.engine.Shutdown, r.log}.delay(ctx)
 	defer stop()
 	g, ctx := errgroup.WithContext(ctx)
-	for _, run := range parts {
+	for _, run := range append(parts, limitGarbage) {
 		g.Go(func() error { return run(ctx) })
 	}
 	err := errors.Join(g.Wait(), r.children.close(context.WithoutCancel(ctx)))

@@ -104,7 +104,7 @@ func (c *compactor) configure(settings *clusterpb.ClusterSpec) error {
 	if files := c.disk.files; files != nil {
 		files.Snapshots.Retain(1 + int(spec.MaxSnapshots(settings)))
 	}
-	return c.tuning.change(func(rc *raft.ReloadableConfig) {
+	return c.tuning.change(func(rc *raft.Config) {
 		rc.TrailingLogs = c.log.newest(c.keep, cmp.Or(settings.GetSlowFollowerEntries(), c.trailing))
 		rc.SnapshotThreshold = cmp.Or(settings.GetSnapshotInterval(), c.threshold)
 	})

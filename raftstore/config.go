@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"log/slog"
-	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -42,11 +41,14 @@ type Config struct {
 	Audit func([]*auditpb.Record)
 
 	// HeartbeatTimeout is how long a follower waits for its leader before it starts an election; 500
-	// ms when 0. It is also the election timeout. Both this and LeaderLease grow with the number of nodes.
+	// ms when 0. It is also the election timeout.
 	HeartbeatTimeout time.Duration
 	// LeaderLease is how long a leader remains leader without contact with a quorum; 250 ms when 0.
 	// It must be less than HeartbeatTimeout.
 	LeaderLease time.Duration
+	// Listening, when set, reports whether a member's address accepts connections. It must not wait for that member's
+	// process. In a large cluster, a silent member that still listens gets a grace period on top of both timeouts.
+	Listening func(addr string) bool
 
 	// SnapshotThreshold is the number of entries that triggers a snapshot, unless the cluster spec
 	// overrides it; spec.DefaultSnapshotInterval when 0.
@@ -116,22 +118,4 @@ func (c *Config) clock() func() time.Time {
 		return time.Now
 	}
 	return c.Now
-}
-
-// tuning changes the configuration of a running raft. Raft replaces the entire configuration, so
-// changes must be serialized.
-type tuning struct {
-	mu   sync.Mutex
-	raft *raft.Raft
-}
-
-func (t *tuning) change(edit func(*raft.ReloadableConfig)) error {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	old := t.raft.ReloadableConfig()
-	next := old
-	if edit(&next); next == old {
-		return nil
-	}
-	return t.raft.ReloadConfig(next)
 }

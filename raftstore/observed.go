@@ -36,7 +36,6 @@ type observedTransport struct {
 	acks  acks
 	// background counts the calls that raft does not wait for when it shuts down.
 	background gate
-	lease      leaseExtension
 	// stall suppresses a leader's messages while its disk hangs, so that the others elect a new leader.
 	stall *stall
 
@@ -122,11 +121,8 @@ func (l *observedTransport) AppendEntries(id raft.ServerID, target raft.ServerAd
 		// After the call, raft treats args.Entries as sent, and sends the remaining entries next.
 		args.Entries = fit
 	}
-	if heartbeat := args.PrevLogEntry == 0 && len(args.Entries) == 0; heartbeat {
-		return l.heartbeat(id, target, args, resp)
-	}
 	err := l.send(id, target, args, resp)
-	if err != nil {
+	if heartbeat := args.PrevLogEntry == 0 && len(args.Entries) == 0; err != nil && !heartbeat {
 		l.awaitReconnect(id, args.Term)
 	}
 	return err

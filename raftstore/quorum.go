@@ -41,7 +41,7 @@ func (g *Group) RemoveMember(ctx context.Context, id string) error {
 // unless a majority of the remaining voters responds now. It waits one second for responses before it returns
 // that error.
 func (g *Group) Removable(ctx context.Context, ids ...string) error {
-	// Raft's own check in probe also accepts the heartbeats of a lease extension.
+	// Raft's own check in probe also counts non-voters and earlier heartbeats.
 	if err := g.store.VerifyLeader(ctx); err != nil {
 		return err
 	}

@@ -41,6 +41,8 @@ type stall struct {
 	// onlyVoter reports whether this member is the only voter, so that no other member could take over. The only voter
 	// does not step down during a hung write, because stepping down would only add to its load.
 	onlyVoter func() bool
+	// grace returns the time that a write gets in addition to maxWrite.
+	grace func() time.Duration
 
 	mu      sync.Mutex
 	err     error         // nil, errStalled, or errOverdue for the only voter
@@ -48,14 +50,14 @@ type stall struct {
 	changed wait.Signal   // signaled when err changes to or from errStalled
 }
 
-func newStall(onlyVoter func() bool) *stall {
-	return &stall{onlyVoter: onlyVoter, started: make(chan struct{}), changed: wait.NewSignal()}
+func newStall(onlyVoter func() bool, grace func() time.Duration) *stall {
+	return &stall{onlyVoter: onlyVoter, grace: grace, started: make(chan struct{}), changed: wait.NewSignal()}
 }
 
 // watch is called before a write. Call the returned function after the write.
 func (s *stall) watch() (done func()) {
 	fired := make(chan struct{})
-	timer := time.AfterFunc(maxWrite, func() {
+	timer := time.AfterFunc(maxWrite+s.grace(), func() {
 		if s.onlyVoter() {
 			s.set(errOverdue)
 		} else {

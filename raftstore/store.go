@@ -83,8 +83,8 @@ func Open(ctx context.Context, c Config) (*Store, error) {
 		now:               c.clock(),
 		inFlightBytes:     semaphore.NewWeighted(maxInFlightBytes),
 	}
-	s.observedTransport.lease.delay = s.fsm.leaderDelay
-	s.stall = newStall(s.observedTransport.onlyVoter)
+	s.elect = electionTimer{store: s, timeout: rc.HeartbeatTimeout, lease: rc.LeaderLeaseTimeout, listening: c.Listening}
+	s.stall = newStall(s.observedTransport.onlyVoter, s.elect.grace)
 	s.fsm.audit, s.beforeSubscribe = c.Audit, c.BeforeSubscribe
 	s.Events, s.Digests, s.Files = &s.fsm.events, &s.fsm.digests, d.files
 	s.Group = Group{store: s, changing: semaphore.NewWeighted(1)}
@@ -101,10 +101,9 @@ func Open(ctx context.Context, c Config) (*Store, error) {
 		return nil, errors.Join(err, s.observedTransport.Close(), d.close())
 	}
 	s.observedTransport.raft.Store(s.raft)
-	tune := &tuning{raft: s.raft}
-	s.elect = electionTimer{store: s, tuning: tune, timeout: rc.HeartbeatTimeout}
+	s.elect.tuning = newTuning(s.raft)
 	s.compact = compactor{
-		raft: s.raft, tuning: tune, log: measured, fsm: s.fsm, disk: d, logger: s.log,
+		raft: s.raft, tuning: s.elect.tuning, log: measured, fsm: s.fsm, disk: d, logger: s.log,
 		keep: cmp.Or(c.LogBytes, 64<<20), trailing: rc.TrailingLogs, threshold: rc.SnapshotThreshold,
 	}
 	return s, nil
@@ -173,7 +172,7 @@ func (s *Store) close(ctx context.Context) error {
 	defer hangUp.Stop()
 	err := s.raft.Shutdown().Error()
 	if !s.observedTransport.background.close(rpcTimeout) {
-		s.log.Warn("stopping with a leadership transfer or heartbeat pending", "in", rpcTimeout)
+		s.log.Warn("stopping with a leadership transfer pending", "in", rpcTimeout)
 	}
 	return err
 }

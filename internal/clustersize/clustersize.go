@@ -17,10 +17,12 @@ const (
 	// maxUpdateWindow is short enough that two rounds of updates fit into 5 s. That is how long a stopping task waits
 	// until all nodes have removed it.
 	maxUpdateWindow = 2 * time.Second
-	// promptCluster is the highest number of nodes without a leader delay. Each additional node adds leaderCost.
-	promptCluster, leaderCost = 16, time.Millisecond
-	// maxLeaderDelay keeps a failover within 2 s.
-	maxLeaderDelay = 500 * time.Millisecond
+	// SessionPingTimeout is how long either end of a session's connection waits for the response to a gRPC keepalive ping.
+	// The connection must outlast the lease of a node in a large cluster, or a short stall would end all sessions.
+	SessionPingTimeout = 20 * time.Second
+	// promptCluster is the highest number of nodes without an overload grace period. Each additional node adds
+	// gracePerNode, up to maxGrace.
+	promptCluster, gracePerNode, maxGrace = 16, 50 * time.Millisecond, 5 * time.Second
 )
 
 // HeartbeatPeriod returns the configured period, unless that is the default of one second. The default grows with the
@@ -46,8 +48,8 @@ func ReconnectWindow(configured time.Duration, nodes int) time.Duration {
 	return max(0, period-time.Second) * 3 / 2
 }
 
-// LeaderDelay returns how much longer than in a small cluster a healthy leader's raft heartbeats may take. They share
-// its CPUs with the messages of all nodes.
-func LeaderDelay(nodes int) time.Duration {
-	return min(time.Duration(max(0, nodes-promptCluster))*leaderCost, maxLeaderDelay)
+// OverloadGrace returns how much longer than in a small cluster a running manager may be silent. Raft's heartbeats share
+// the leader's CPUs with the messages of all nodes, and an election adds to the load because all nodes reconnect.
+func OverloadGrace(nodes int) time.Duration {
+	return min(time.Duration(max(0, nodes-promptCluster))*gracePerNode, maxGrace)
 }

@@ -13,8 +13,14 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Period is the time between checkpoints of a state that keeps changing.
+// Period is the time between checkpoints of a small state that keeps changing.
 const Period = time.Minute
+
+// tasksPerPeriod limits hashing to about 1% of a CPU.
+const tasksPerPeriod = 50_000
+
+// periods returns the number of Periods between two hashes of a state of that size.
+func periods(s *state.State) int { return 1 + state.TaskCount(s)/tasksPerPeriod }
 
 // maxDigests is the number of digests that a replica retains.
 const maxDigests = 8
@@ -36,19 +42,20 @@ type Recorder struct {
 
 	mu      sync.Mutex
 	seen    uint64 // the index at the last Update
+	idle    int    // the number of consecutive Updates that found that index unchanged
 	digests Set
 }
 
-// Applied is called for each command and is cheap. It keeps the first state of each Period as a checkpoint. A
+// Applied is called for each command and is cheap. It keeps the first state of each period as a checkpoint. A
 // state's time comes from the log, so every replica chooses the same checkpoints.
 func (r *Recorder) Applied(before, after *state.State) {
-	if !before.Time.Truncate(Period).Equal(after.Time.Truncate(Period)) {
+	if period := time.Duration(periods(after)) * Period; !before.Time.Truncate(period).Equal(after.Time.Truncate(period)) {
 		r.checkpoint.Store(after)
 	}
 }
 
 // Update hashes the latest checkpoint. If no checkpoint is pending, it hashes the current state, but only if
-// the state has not changed since the last call. Digests of an idle state are comparable too, because idle
+// the state has not changed for half a period. Digests of an idle state are comparable too, because idle
 // replicas all reach the same index. No state is hashed twice. Call Update twice per Period.
 func (r *Recorder) Update(current *state.State) error {
 	s := r.due(current)
@@ -74,7 +81,10 @@ func (r *Recorder) due(current *state.State) *state.State {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	s := r.checkpoint.Swap(nil)
-	if s == nil && current.Index == r.seen {
+	if r.idle++; current.Index != r.seen {
+		r.idle = 0
+	}
+	if s == nil && r.idle >= periods(current) {
 		s = current
 	}
 	if r.seen = current.Index; s == nil || r.digests[s.Index] != nil {

@@ -86,3 +86,25 @@ func TestReplicasChooseTheSameCheckpoints(t *testing.T) {
 		t.Errorf("digests %x\nand %x", a, b)
 	}
 }
+
+func TestLargeStateIsHashedLessOften(t *testing.T) {
+	cmd := &raftpb.Command{ProposedAt: timestamppb.New(time.Unix(0, 0))}
+	for i := range 50_000 {
+		cmd.Changes = append(cmd.Changes, state.CreateTask(&clusterpb.Task{Id: fmt.Sprint(i)}))
+	}
+	s, _ := state.NewState().Apply(1, cmd)
+	var r digest.Recorder
+	for minute := range int64(3) {
+		next, _ := s.Apply(s.Index+1, &raftpb.Command{ProposedAt: timestamppb.New(time.Unix(60*(minute+1), 0))})
+		r.Applied(s, next)
+		s = next
+		for range 2 {
+			if err := r.Update(s); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	if got := slices.Sorted(maps.Keys(r.Digests())); !slices.Equal(got, []uint64{3}) {
+		t.Errorf("hashed the indexes %v, want only that of the second minute", got)
+	}
+}

@@ -94,6 +94,9 @@ func setTaskBack(old *clusterpb.Task, by time.Duration) *clusterpb.Task {
 // Task returns the task with that id.
 func (s *State) Task(id string) (*clusterpb.Task, bool) { return objectsOf(s).tasks.get(id) }
 
+// TaskCount returns the number of tasks.
+func TaskCount(s *State) int { return objectsOf(s).tasks.len() }
+
 // Tasks yields every task, ordered by id.
 func (s *State) Tasks() iter.Seq[*clusterpb.Task] { return objectsOf(s).tasks.all() }
 

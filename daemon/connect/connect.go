@@ -7,14 +7,18 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"sync"
+	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/keepalive"
 
 	"github.com/muster/muster/dispatcher/agent"
 	"github.com/muster/muster/dispatcher/listen"
 	"github.com/muster/muster/dispatcher/mtls"
 	"github.com/muster/muster/dispatcher/rpcerror"
+	"github.com/muster/muster/internal/clustersize"
 	"github.com/muster/muster/proto/call"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	"github.com/muster/muster/proto/role"
@@ -41,9 +45,11 @@ func (c Connector) To(addr string, want mtls.Peer) (*grpc.ClientConn, error) {
 }
 
 // Session returns a connection to the manager at addr, for a worker's session.
-func (c Connector) Session(addr string) (*grpc.ClientConn, error) {
-	return c.client(addr, mtls.AnyManager(), append(rpcerror.DialOptions(),
-		grpc.WithStaticStreamWindowSize(Window), grpc.WithStaticConnWindowSize(Window), grpc.WithReadBufferSize(0))...)
+func (c Connector) Session(addr string, opts ...grpc.DialOption) (*grpc.ClientConn, error) {
+	return c.client(addr, mtls.AnyManager(), slices.Concat(rpcerror.DialOptions(), opts, []grpc.DialOption{
+		grpc.WithStaticStreamWindowSize(Window), grpc.WithStaticConnWindowSize(Window), grpc.WithReadBufferSize(0),
+		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: clustersize.SessionPingTimeout}),
+	})...)
 }
 
 // Node returns a connection to the node with the given ID.
@@ -97,13 +103,13 @@ func (c Connector) nextRenewal() <-chan struct{} {
 }
 
 func (c Connector) client(addr string, want mtls.Peer, opts ...grpc.DialOption) (*grpc.ClientConn, error) {
-	conn, err := grpc.NewClient("passthrough:"+addr, append(opts,
+	conn, err := grpc.NewClient("passthrough:"+addr, append([]grpc.DialOption{
 		grpc.WithContextDialer(c.Dial),
 		grpc.WithResolvers(redialer{addr, c.nextRenewal}),
 		grpc.WithTransportCredentials(mtls.ClientCredentials(c.Credentials, want)),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(call.MaxMessage)),
 		agent.KeepaliveParams(),
-	)...)
+	}, opts...)...)
 	if err != nil {
 		return nil, fmt.Errorf("connect to %s: %w", addr, err)
 	}

@@ -209,9 +209,9 @@ func (m *member) run(ctx context.Context) error {
 	base, _ := errgroup.WithContext(inner)
 	g, gctx := errgroup.WithContext(ctx)
 	// Register these before the listener runs, because it reads the registrations.
-	calls, server := m.listener.For(listen.ProtocolGRPC), controlPort{m}.server(nodeLimits())             //nolint:contextcheck // each call has its own context
-	anonListener, anonServer := m.listener.ForStrangers(), controlPort{m}.server(unauthenticatedLimits()) //nolint:contextcheck // each call has its own context
-	known, users := m.listener.ForUsers(controlPort{m}.users()), controlPort{m}.server(userLimits())      //nolint:contextcheck // each call has its own context
+	calls, server := m.listener.For(listen.ProtocolGRPC), controlPort{m}.server(nodeLimits(m.isManager())) //nolint:contextcheck // each call has its own context
+	anonListener, anonServer := m.listener.ForStrangers(), controlPort{m}.server(unauthenticatedLimits())  //nolint:contextcheck // each call has its own context
+	known, users := m.listener.ForUsers(controlPort{m}.users()), controlPort{m}.server(userLimits())       //nolint:contextcheck // each call has its own context
 	base.Go(func() error { return m.listener.Run(inner) })
 	if m.manager != nil {
 		base.Go(func() error { return m.listener.Watch(inner, controlPort{m}.checkPeer) })

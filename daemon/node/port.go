@@ -14,6 +14,7 @@ import (
 	"github.com/muster/muster/dispatcher/listen"
 	"github.com/muster/muster/dispatcher/mtls"
 	"github.com/muster/muster/dispatcher/rpcerror"
+	"github.com/muster/muster/internal/clustersize"
 	"github.com/muster/muster/manager/authz"
 	"github.com/muster/muster/manager/forward"
 	autoscalepb "github.com/muster/muster/proto/autoscale/v1"
@@ -109,8 +110,12 @@ const maxStreams = 1000
 const maxAnonymousMessage = 16 << 10
 
 // nodeLimits returns the limits for connections from nodes.
-func nodeLimits() []grpc.ServerOption {
-	return append(authenticatedLimits(), grpc.StaticStreamWindowSize(connect.Window), grpc.StaticConnWindowSize(connect.Window))
+func nodeLimits(servesSessions bool) []grpc.ServerOption {
+	limits := append(authenticatedLimits(), grpc.StaticStreamWindowSize(connect.Window), grpc.StaticConnWindowSize(connect.Window))
+	if servesSessions {
+		limits = append(limits, grpc.KeepaliveParams(keepalive.ServerParameters{Time: 10 * time.Second, Timeout: clustersize.SessionPingTimeout}))
+	}
+	return limits
 }
 
 // authenticatedLimits returns the limits that nodes and users share.

@@ -9,6 +9,8 @@ import (
 const (
 	// largeMesh is the number of mesh entries above which a message needs a slot of the encoderLimit.
 	largeMesh = 256
+	// taskWeight is the number of mesh entries that take as long to encode as a task.
+	taskWeight = 4
 	// maxEncodeTime limits how long a session holds a slot, because a send blocks if the node does not read.
 	maxEncodeTime = 20 * time.Millisecond
 )

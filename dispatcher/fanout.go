@@ -27,8 +27,11 @@ func (t *term) sendAssignments(str stream, s *session, base *plan.Set) (*plan.Se
 	if !send {
 		return next.At(base.Index()), nil
 	}
-	if len(a.GetPeers())+len(a.GetPorts())+len(a.GetServices())+len(a.GetHosts()) > largeMesh {
+	if taskWeight*len(a.GetTasks())+len(a.GetPeers())+len(a.GetPorts())+len(a.GetServices())+len(a.GetHosts()) > largeMesh {
 		defer t.encoders.acquire(t.done)()
+	}
+	if err := t.peers.preEncode(a); err != nil {
+		return nil, err
 	}
 	return next, str.Send(&dispatchpb.SessionResponse{Kind: &dispatchpb.SessionResponse_Assignments{Assignments: a}})
 }

@@ -1,20 +1,37 @@
 package dispatcher
 
 import (
+	"context"
 	"time"
 
 	"github.com/muster/muster/dispatcher/lease"
+	"github.com/muster/muster/internal/clustersize"
+	"github.com/muster/muster/internal/wait"
 )
+
+// lowWaterLoop raises the low-water mark. Each round visits every node, and every acknowledgment causes a round, so the
+// loop pauses in proportion to the number of nodes.
+func (t *term) lowWaterLoop(ctx context.Context) error {
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-t.nodes.lowWaterDue:
+		}
+		t.nodes.raiseLowWaterMark()
+		wait.Sleep(ctx, clustersize.UpdateWindow(t.nodes.len())/10)
+	}
+}
 
 // raiseLowWaterMark computes the low-water mark and wakes the sessions whose tasks wait for it. The mark never
 // decreases within a term, even if a node that is behind reconnects later. Lowering the mark would not help, because
 // workers may already have acted on the higher mark.
-func (r *sessionTable) raiseLowWaterMark(index uint64) {
+func (r *sessionTable) raiseLowWaterMark() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	mark := r.leases.LowWaterMark(index, time.Now(), func(id string) (uint64, bool) {
+	mark := r.leases.LowWaterMark(r.planned, time.Now(), func(id string) (uint64, bool) {
 		if s := r.byNode[id]; s != nil {
-			return s.at(index)
+			return s.at(r.planned)
 		}
 		return 0, false
 	})

@@ -21,7 +21,6 @@ func (t *term) planLoop(ctx context.Context, sub *raftstore.Subscription) error 
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-t.nodes.lowWaterDue:
 		case <-sub.C:
 		}
 		start := time.Now()
@@ -33,7 +32,7 @@ func (t *term) planLoop(ctx context.Context, sub *raftstore.Subscription) error 
 			t.plan.Store(step.Plan)
 			affected = t.nodes.spread(step, st)
 		}
-		t.nodes.raiseLowWaterMark(t.plan.Load().Index())
+		t.nodes.lowWaterDue.Notify()
 		took := time.Since(start)
 		wakeGradually(ctx, affected)
 		if !wait.Sleep(ctx, min(took, maxPlanDelay)) {

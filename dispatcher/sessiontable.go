@@ -18,7 +18,7 @@ import (
 // sessionTable is the leader's table of nodes: their sessions, their leases and the low-water mark.
 type sessionTable struct {
 	statuses *statusQueue
-	// lowWaterDue signals the plan loop to recompute the low-water mark.
+	// lowWaterDue wakes lowWaterLoop.
 	lowWaterDue wait.Signal
 
 	mu     sync.Mutex
@@ -27,6 +27,8 @@ type sessionTable struct {
 	arrived  chan struct{}
 	leases   *lease.Table
 	lowWater uint64
+	// planned is the index of the last plan for which all affected sessions were marked.
+	planned uint64
 	// risen is closed and replaced whenever lowWater rises.
 	risen chan struct{}
 	// ownExpired is set once the lease of the leader's own node has expired in this term.
@@ -174,6 +176,7 @@ func (r *sessionTable) tick(now time.Time) time.Duration {
 func (r *sessionTable) spread(s plan.Step, st *state.State) (affected []*session) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.planned = s.Index()
 	r.leases.SetPeriod(s.HeartbeatPeriod())
 	ids := maps.Keys(s.Nodes)
 	if s.All {

@@ -23,6 +23,7 @@ type term struct {
 	statuses *statusQueue
 	nodes    *sessionTable
 	encoders encoderLimit
+	peers    peerCache
 
 	// sessions counts the goroutines of sessions. None is added after the term is closed.
 	sessions sync.WaitGroup
@@ -43,6 +44,7 @@ func newTerm(ctx context.Context, cfg Config) *term {
 		leases.Excuse(now)
 	}
 	t.nodes = newSessionTable(leases, t.statuses)
+	t.nodes.planned = st.Index
 	return t
 }
 

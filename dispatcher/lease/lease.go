@@ -32,6 +32,8 @@ type lease struct {
 	excused time.Time
 	// connected is set while the node has a session.
 	connected bool
+	// awaited is set until the node connects for the first time in this term, or is suspected.
+	awaited bool
 	// acked is the highest index that the node's kernel is known to have applied.
 	acked uint64
 }
@@ -50,7 +52,7 @@ func New(nodes iter.Seq[*clusterpb.Node], period time.Duration, now time.Time) *
 	for n := range nodes {
 		switch s := n.GetStatus().GetState(); {
 		case lifecycle.Connected(n) || s == clusterpb.NodeStatus_STATE_UNKNOWN:
-			l.nodes[n.GetId()] = &lease{until: grace}
+			l.nodes[n.GetId()] = &lease{until: grace, awaited: true}
 		case s == clusterpb.NodeStatus_STATE_DISCONNECTED:
 			// The previous leader's clock may have been ahead, so clamp the time to now.
 			away := max(0, now.Sub(n.GetStatus().GetSince().AsTime()))
@@ -78,6 +80,9 @@ func (l *Table) Connect(id string, now time.Time) (back bool) {
 		l.nodes[id] = &lease{}
 	}
 	n := l.nodes[id]
+	if n.awaited {
+		n.awaited, l.leader.lastArrival = false, now
+	}
 	back = !n.left.IsZero()
 	n.connected, n.left, n.excused = true, time.Time{}, time.Time{}
 	l.Heard(id, now)
@@ -134,6 +139,7 @@ func (l *Table) Suspect(id string, now time.Time) (connected bool) {
 		return false
 	}
 	n.excused = time.Time{} // not a planned stop: a stopped daemon leaves gossip and is never suspected
+	n.awaited = false
 	if soon := now.Add(suspectedLease); soon.Before(n.until) {
 		n.until = soon
 	}

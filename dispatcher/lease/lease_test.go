@@ -241,3 +241,29 @@ func TestLowWaterMark(t *testing.T) {
 		})
 	}
 }
+
+// TestSlowReconnects lets a new leader accept one node per second. The last node is dead.
+func TestSlowReconnects(t *testing.T) {
+	const size = 20
+	var nodes []*clusterpb.Node
+	for i := range size {
+		nodes = append(nodes, &clusterpb.Node{Id: fmt.Sprint("n", i), Status: &clusterpb.NodeStatus{State: clusterpb.NodeStatus_STATE_READY}})
+	}
+	start := time.Unix(1_000_000, 0)
+	l := New(slices.Values(nodes), time.Second, start)
+	l.SetLeader("n0", start)
+	for elapsed := time.Duration(0); elapsed < time.Minute; elapsed += TickPeriod {
+		now := start.Add(elapsed)
+		for _, n := range nodes[:min(1+elapsed/time.Second, size-1)] {
+			l.Connect(n.GetId(), now)
+		}
+		l.Tick(now)
+		if ids, _ := l.Expired(now); len(ids) > 0 {
+			if !slices.Equal(ids, []string{"n19"}) || elapsed != 21*time.Second {
+				t.Errorf("%v expired after %v, want n19 one lease after the last arrival", ids, elapsed)
+			}
+			return
+		}
+	}
+	t.Error("the dead node's lease has not expired")
+}

@@ -17,6 +17,8 @@ type leader struct {
 	ticked time.Time
 	// lastSelfContact and lastAnyContact are the times of the last message from the leader's own worker, and from any worker.
 	lastSelfContact, lastAnyContact time.Time
+	// lastArrival is when the last awaited node connected.
+	lastArrival time.Time
 	// rejected is set when the registration of the leader's own worker is rejected, and cleared by that worker's next
 	// message.
 	rejected bool
@@ -51,6 +53,7 @@ func (l *Table) Tick(now time.Time) (stall time.Duration) {
 	late := max(0, now.Sub(l.leader.ticked)-TickPeriod)
 	l.leader.ticked = now
 	l.Extend(late)
+	l.awaitBacklog(now)
 	if late > max(l.period/2, TickPeriod) {
 		stall = late
 	}
@@ -67,6 +70,20 @@ func (l *Table) Tick(now time.Time) (stall time.Duration) {
 		l.Excuse(now)
 	}
 	return stall
+}
+
+// awaitBacklog extends the leases of awaited nodes while others are still arriving. Their handshakes may be queued
+// behind those of the others. Each node arrives only once, so the wait is finite.
+func (l *Table) awaitBacklog(now time.Time) {
+	until := l.leader.lastArrival.Add(l.Silence())
+	if until.Before(now) {
+		return
+	}
+	for _, n := range l.nodes {
+		if n.awaited {
+			n.until = later(n.until, until)
+		}
+	}
 }
 
 // receiveStall returns how long the leader has been unable to receive heartbeats, or 0. A throttled process can run its

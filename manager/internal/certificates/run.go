@@ -17,6 +17,7 @@ import (
 	"github.com/muster/muster/manager/control"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/event"
+	"github.com/muster/muster/raftstore"
 	"github.com/muster/muster/raftstore/state"
 )
 
@@ -39,7 +40,10 @@ const (
 
 // Config configures [Run]. All fields are required.
 type Config struct {
-	Store control.Store
+	Store interface {
+		control.Store
+		SubscribeTo(match func(state.Ref) bool) *raftstore.Subscription
+	}
 	// Connect opens a connection to HOST:PORT of an ACME directory or its proxy.
 	Connect func(ctx context.Context, addr string) (net.Conn, error)
 	// LowWaterMark returns the highest state index that every live node has applied, and a channel that is closed when
@@ -63,7 +67,7 @@ func Run(term context.Context, cfg Config) error {
 // runOrders runs an attempt for each host that has an order in progress, including the orders of earlier leaders. It
 // cancels an attempt whose order the controller has dropped or replaced.
 func runOrders(ctx context.Context, cfg Config) {
-	changes := cfg.Store.Subscribe()
+	changes := cfg.Store.SubscribeTo(func(r state.Ref) bool { return r.Kind != state.KindTask })
 	defer changes.Close()
 	var workers sync.WaitGroup
 	defer workers.Wait()

@@ -31,8 +31,7 @@ func BenchmarkScale(b *testing.B) {
 
 func measureScale(b *testing.B, workers int) {
 	b.Helper()
-	defer debug.SetGCPercent(debug.SetGCPercent(300)) // leave the CPUs to the managers
-	defer debug.SetMemoryLimit(debug.SetMemoryLimit(5 << 30))
+	defer debug.SetGCPercent(debug.SetGCPercent(150)) // leave the CPUs to the managers
 	c := simulated.Start(b)
 	c.Grow(5)
 	empty, small := oneMoreService(c), usageOf(b, c.Nodes[0])

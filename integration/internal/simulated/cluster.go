@@ -17,11 +17,11 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 
 	"github.com/muster/muster/client"
-	"github.com/muster/muster/daemon/connect"
 	"github.com/muster/muster/dispatcher/agent"
 	"github.com/muster/muster/dispatcher/listen"
 	"github.com/muster/muster/dispatcher/mtls"
@@ -42,7 +42,7 @@ const (
 	imageName       = "registry.example.org/app:1.0"
 	imageDigest     = "sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef"
 	concurrentJoins = 50
-	// timeout limits each wait.
+	// timeout limits each wait. A deployment gets at least a millisecond per task.
 	timeout = 10 * time.Minute
 )
 
@@ -59,6 +59,8 @@ type Cluster struct {
 	workers []*node
 	byID    sync.Map
 
+	handshakes *semaphore.Weighted
+
 	mu        sync.Mutex
 	deploying map[string]*deployment // by service name
 	latencies []time.Duration
@@ -70,6 +72,7 @@ type Cluster struct {
 func Start(tb testing.TB) *Cluster {
 	tb.Helper()
 	c := &Cluster{Fleet: fleet.Start(tb, 3, 3), tb: tb, deploying: make(map[string]*deployment), placed: make(map[string]time.Time)}
+	c.handshakes = semaphore.NewWeighted(concurrentHandshakes)
 	_, err := c.Clients[0].Output(tb.Context(), "ip", "route", "add", "local", workerRange, "dev", "lo")
 	c.must(err)
 	for _, m := range c.Nodes {
@@ -167,13 +170,10 @@ func (c *Cluster) run(n *node, managers []string) {
 	ctx, stop := context.WithCancel(context.Background())
 	n.stop = stop
 	c.byID.Store(n.credentials.Identity.NodeID, n)
-	connector := connect.Connector{Dial: n.dial, Credentials: func() *mtls.Credentials { return n.credentials }}
 	c.agents.Go(func() {
 		_ = agent.Run(ctx, agent.Config{
 			Managers: func() []string { return managers }, Handler: n, Log: slog.New(slog.DiscardHandler),
-			Dial: func(_ context.Context, addr string) (*grpc.ClientConn, error) {
-				return connector.Session(addr)
-			},
+			Dial: n.connect,
 		})
 	})
 }

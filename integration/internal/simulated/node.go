@@ -23,7 +23,7 @@ import (
 )
 
 // node is a simulated worker. It uses the daemon's session agent and report queue. Its executor starts and stops a task
-// instantly, and it discards the mesh after decoding it.
+// instantly, and it discards the mesh.
 type node struct {
 	cluster      *Cluster
 	registration *dispatchpb.Register

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"slices"
+	"sync"
 
 	"github.com/containerd/errdefs"
 	"github.com/klauspost/compress/snappy"
@@ -17,18 +18,26 @@ import (
 // their IDs and names.
 const blockEvents = 256
 
+// scratch holds the temporary buffers of compress, which are several times larger than its result.
+type scratch struct{ raw, packed []byte }
+
+var scratches = sync.Pool{New: func() any { return new(scratch) }} //nolint:gochecknoglobals // a pool carries no state
+
 func compress(events []*eventspb.Event) *eventspb.Block {
-	raw, err := proto.MarshalOptions{Deterministic: true}.Marshal(&eventspb.EventList{Events: events})
+	s, _ := scratches.Get().(*scratch)
+	defer scratches.Put(s)
+	raw, err := proto.MarshalOptions{Deterministic: true}.MarshalAppend(s.raw[:0], &eventspb.EventList{Events: events})
 	if err != nil {
 		// Encoding fails only for invalid UTF-8. Every string was decoded from a command or sanitized.
 		panic(fmt.Sprintf("journal: encode events: %v", err))
 	}
+	s.raw, s.packed = raw, snappy.Encode(s.packed[:cap(s.packed)], raw)
 	// If a leader has set the clock back, the last event may not have the highest timestamp.
 	latest := slices.MaxFunc(events, func(a, b *eventspb.Event) int { return a.GetTime().AsTime().Compare(b.GetTime().AsTime()) })
 	return &eventspb.Block{
 		Last: events[len(events)-1].GetPosition(),
 		Time: latest.GetTime(),
-		Data: bytes.Clone(snappy.Encode(nil, raw)), // drop the spare capacity
+		Data: bytes.Clone(s.packed),
 	}
 }
 

@@ -56,7 +56,8 @@ func (t *table[T]) withFrom(index int, value, key string) iter.Seq[T] {
 // object returns the object of an index entry.
 func (t *table[T]) object(i item[T]) (v T) {
 	if i.value == v { // see kind.keysOnly
-		i.value, _ = t.get(i.key)
+		v, _ = t.get(i.key)
+		return v
 	}
 	return i.value
 }

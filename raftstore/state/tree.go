@@ -17,17 +17,35 @@ type tree[T any] struct {
 	owned bool // no other tree refers to items
 }
 
+// item is small and has one pointer, because a write copies dozens of items and the garbage collector scans the copies.
 type item[T any] struct {
+	// The prefixes contain the first bytes of the group and the key. They decide most comparisons without a cache miss.
+	groupPrefix, keyPrefix uint64
+
+	*entry[T]
+}
+
+type entry[T any] struct {
 	group, key string
-	// prefix contains the first bytes of key. It decides most comparisons without a cache miss.
-	prefix uint64
-	value  T
+	value      T
 }
 
 func itemAt[T any](group, key string) item[T] {
+	return item[T]{prefixOf(group), prefixOf(key), &entry[T]{group: group, key: key}}
+}
+
+// prefixOf preserves the order of strings. Only the empty string has the prefix zero.
+func prefixOf(s string) uint64 {
 	var first [8]byte
-	copy(first[:], key)
-	return item[T]{group: group, key: key, prefix: binary.BigEndian.Uint64(first[:])}
+	first[7] = byte(copy(first[:7], s))
+	return binary.BigEndian.Uint64(first[:])
+}
+
+func valueOf[T any](i item[T], found bool) (value T, ok bool) {
+	if found {
+		value = i.value
+	}
+	return value, found
 }
 
 func (t *tree[T]) len() int {
@@ -41,8 +59,12 @@ func (t *tree[T]) get(group, key string) (value T, ok bool) {
 	if t.items == nil {
 		return value, false
 	}
-	found, ok := t.items.Get(itemAt[T](group, key))
-	return found.value, ok
+	if group == "" { // the prefix usually identifies the key, and a search without an entry allocates nothing
+		if i, found := t.items.Get(item[T]{keyPrefix: prefixOf(key)}); !found || i.key == key {
+			return valueOf(i, found)
+		}
+	}
+	return valueOf(t.items.Get(itemAt[T](group, key)))
 }
 
 // ascend visits the items in order, from the given position, until visit returns false.
@@ -62,13 +84,11 @@ func (t *tree[T]) from(group, key string) iter.Seq[T] {
 func (t *tree[T]) put(group, key string, value T) (old T, replaced bool) {
 	i := itemAt[T](group, key)
 	i.value = value
-	i, replaced = t.writable().ReplaceOrInsert(i)
-	return i.value, replaced
+	return valueOf(t.writable().ReplaceOrInsert(i))
 }
 
 func (t *tree[T]) delete(group, key string) (old T, ok bool) {
-	i, ok := t.writable().Delete(itemAt[T](group, key))
-	return i.value, ok
+	return valueOf(t.writable().Delete(itemAt[T](group, key)))
 }
 
 func (t *tree[T]) freeze() { t.owned = false }
@@ -78,12 +98,14 @@ func (t *tree[T]) writable() *btree.BTreeG[item[T]] {
 	case t.items == nil:
 		t.items = btree.NewG(degree, func(a, b item[T]) bool {
 			switch {
-			case a.group != b.group:
+			case a.groupPrefix != b.groupPrefix:
+				return a.groupPrefix < b.groupPrefix
+			case a.groupPrefix != 0 && a.group != b.group:
 				return a.group < b.group
-			case a.prefix != b.prefix:
-				return a.prefix < b.prefix
+			case a.keyPrefix != b.keyPrefix:
+				return a.keyPrefix < b.keyPrefix
 			}
-			return a.key < b.key
+			return a.entry != nil && b.entry != nil && a.key < b.key
 		})
 	case !t.owned:
 		header := *t.items // Clone writes to its receiver, which other goroutines may be reading

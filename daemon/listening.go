@@ -11,14 +11,21 @@ import (
 // listenTimeout exceeds the round-trip time of any network on which raft can keep its leader.
 const listenTimeout = 250 * time.Millisecond
 
-// isListening reports whether a TCP handshake with IP:PORT succeeds. Only the two kernels take part, so the result does
-// not depend on the load of either daemon. With package net, the deadline could expire while the goroutine waits for a
-// CPU.
+// isListening reports whether IP:PORT accepts TCP connections. Only the two kernels take part, so a busy daemon passes
+// the check unless its accept queue is full.
 func isListening(addr string) bool {
+	const attempts = 2 // the kernel would retransmit a lost SYN only after a second
 	peer, err := netip.ParseAddrPort(addr)
-	if err != nil {
-		return false
+	for range attempts {
+		if err == nil && completesHandshake(peer) {
+			return true
+		}
 	}
+	return false
+}
+
+// completesHandshake does not use package net, whose deadline could expire while the goroutine waits for a CPU.
+func completesHandshake(peer netip.AddrPort) bool {
 	family, to := unix.AF_INET6, unix.Sockaddr(&unix.SockaddrInet6{Addr: peer.Addr().As16(), Port: int(peer.Port())})
 	if peer.Addr().Is4() {
 		family, to = unix.AF_INET, &unix.SockaddrInet4{Addr: peer.Addr().As4(), Port: int(peer.Port())}

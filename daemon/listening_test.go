@@ -11,7 +11,7 @@ func TestIsListening(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !isListening(l.Addr().String()) {
-		t.Error("a process that is too busy to accept connections is not listening")
+		t.Error("a process that is too busy to accept connections was reported as not listening")
 	}
 	if err := l.Close(); err != nil {
 		t.Fatal(err)

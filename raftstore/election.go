@@ -29,7 +29,7 @@ func (e electionTimer) run(ctx context.Context) {
 	}
 }
 
-// check ends the current leader's term if that is due, and returns the time until the next check.
+// check starts an election or steps down if a timeout has expired, and returns the time until the next check.
 func (e electionTimer) check(ctx context.Context) time.Duration {
 	e.adapt(ctx)
 	grace, remaining := e.grace(), e.remaining()
@@ -48,7 +48,7 @@ func (e electionTimer) check(ctx context.Context) time.Duration {
 	return e.timeout
 }
 
-// grace returns the additional time that a silent member gets while it listens.
+// grace returns the additional time that a silent member gets while it accepts TCP connections.
 func (e electionTimer) grace() time.Duration {
 	if e.listening == nil {
 		return 0

@@ -104,7 +104,7 @@ func (s *Store) watchLeadership(ctx context.Context) (err error) {
 		case <-s.stall.changed:
 			resign()
 			if s.stall.mustStepDown() {
-				s.log.ErrorContext(ctx, "a disk write is stalled: this manager gives up leadership", "for", maxWrite)
+				s.log.ErrorContext(ctx, "a disk write is stalled: this manager gives up leadership", "for", maxWrite+s.elect.grace())
 			} else if s.raft.State() == raft.Leader { // no other member took over
 				end, err = s.begin(ctx)
 			}

@@ -2,33 +2,28 @@ package raftstore
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
 )
 
-// checkLease makes the leader step down if a quorum neither responds nor listens. Raft's own lease includes the grace
-// period, which only overloaded members should get.
+// checkLease makes the leader step down unless a quorum responds or at least accepts TCP connections. Raft's own lease
+// includes the grace period, which only overloaded members should get.
 func (e electionTimer) checkLease(ctx context.Context) {
 	s := e.store
 	term, members := s.raft.CurrentTerm(), s.Members()
-	missing := Quorum(voters(members))
-	var silent []string
+	since, listening := time.Now().Add(-e.lease), map[string]bool{s.id: true}
+	isLost := func(m Member) bool { return !listening[m.ID] && s.observedTransport.contact(m.ID).at.Before(since) }
+	hasQuorum := func() bool {
+		return voters(slices.DeleteFunc(slices.Clone(members), isLost)) >= Quorum(voters(members))
+	}
 	for _, m := range members {
-		switch {
-		case !m.Voter:
-		case m.ID == s.id || time.Since(s.observedTransport.contact(m.ID).at) < e.lease:
-			missing--
-		default:
-			silent = append(silent, m.Addr)
+		if m.Voter && isLost(m) && !hasQuorum() {
+			listening[m.ID] = e.listening(m.Addr)
 		}
 	}
-	for _, addr := range silent {
-		if missing > 0 && e.listening(addr) {
-			missing--
-		}
-	}
-	if missing <= 0 {
+	if hasQuorum() { // includes the responses that arrived during the probes
 		return
 	}
 	s.log.WarnContext(ctx, "a quorum of managers is unreachable: stepping down")

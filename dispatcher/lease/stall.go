@@ -72,8 +72,8 @@ func (l *Table) Tick(now time.Time) (stall time.Duration) {
 	return stall
 }
 
-// awaitBacklog extends the leases of awaited nodes while others are still arriving. Their handshakes may be queued
-// behind those of the others. Each node arrives only once, so the wait is finite.
+// awaitBacklog extends the leases of awaited nodes while others are still reconnecting, because their
+// handshakes may be queued. Each node extends the leases only once, so the wait is finite.
 func (l *Table) awaitBacklog(now time.Time) {
 	until := l.leader.lastArrival.Add(l.Silence())
 	if until.Before(now) {

@@ -105,6 +105,6 @@ func TestLargeStateIsHashedLessOften(t *testing.T) {
 		}
 	}
 	if got := slices.Sorted(maps.Keys(r.Digests())); !slices.Equal(got, []uint64{3}) {
-		t.Errorf("hashed the indexes %v, want only that of the second minute", got)
+		t.Errorf("hashed the indexes %v, want only the second minute's index", got)
 	}
 }

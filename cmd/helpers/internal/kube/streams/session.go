@@ -152,7 +152,7 @@ func (s *session) run(ctx context.Context, t terminal) error {
 }
 
 // initialSize waits briefly for the client's first size, so that the process starts with it. All streams share one
-// connection, on which unread keys would block the size. The returned reader therefore replaces t.stdin.
+// connection, on which unread input would block the resize message. The returned reader therefore replaces t.stdin.
 func initialSize(ctx context.Context, t terminal) (*insidepb.Size, io.Reader) {
 	const timeout = 500 * time.Millisecond
 	if t.sizes == nil {

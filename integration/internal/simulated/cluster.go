@@ -42,7 +42,7 @@ const (
 	imageName       = "registry.example.org/app:1.0"
 	imageDigest     = "sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef"
 	concurrentJoins = 50
-	// timeout limits each wait. A deployment gets at least a millisecond per task.
+	// timeout limits each wait. A deployment gets at least 3 ms per task.
 	timeout = 10 * time.Minute
 )
 

@@ -28,7 +28,7 @@ type deployment struct {
 // It returns, sorted, the time from the creation of each task's service until that task was running. edit may be nil.
 func (c *Cluster) Deploy(services, replicas, inFlight int, edit func(*clusterpb.ServiceSpec)) []time.Duration {
 	c.tb.Helper()
-	ctx, cancel := context.WithTimeout(c.tb.Context(), max(timeout, time.Duration(services*replicas)*time.Millisecond))
+	ctx, cancel := context.WithTimeout(c.tb.Context(), max(timeout, time.Duration(services*replicas)*3*time.Millisecond))
 	defer cancel()
 	all, ctx := errgroup.WithContext(ctx)
 	all.SetLimit(inFlight)

@@ -66,9 +66,14 @@ func RunLogger(ctx context.Context, cfg Config) error {
 	if err := l.open(); err != nil {
 		return errors.Join(err, l.close())
 	}
-	stop := context.AfterFunc(ctx, l.wake)
-	defer stop()
-	err = l.loop(ctx)
+	woken := make(chan struct{})
+	stop := context.AfterFunc(ctx, func() {
+		defer close(woken)
+		l.wake()
+	})
+	if err = l.loop(ctx); !stop() {
+		<-woken // after close, the descriptor could belong to another file
+	}
 	return errors.Join(err, l.close())
 }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -45,6 +46,22 @@ func (p *testNode) start(t *testing.T) {
 		}
 	}
 	t.Cleanup(p.stop)
+	// The kernel discards a pipe's content if the test closes it before the logger has opened it.
+	pipes, _ := filepath.Glob(filepath.Join(PipeDir(p.RunDir), "*.std???"))
+	for deadline := time.Now().Add(20 * time.Second); slices.ContainsFunc(pipes, awaitsLogger); time.Sleep(time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatalf("the logger has not opened all of %v", pipes)
+		}
+	}
+}
+
+func awaitsLogger(pipe string) bool {
+	fd, err := unix.Open(pipe, unix.O_RDONLY|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return false // the logger has read and removed it
+	}
+	defer unix.Close(fd)
+	return !loggerHasPipe(fd)
 }
 
 // writers are the ends of a task's pipes that a shim holds.

@@ -83,8 +83,8 @@ func follower(c *cluster.Cluster) *cluster.Node {
 	return nil
 }
 
-// TestSoleManagerChangesAddress checks that workers can be given the only manager's new address. Until they
-// have that address, they cannot reach any manager.
+// TestSoleManagerChangesAddress checks that workers can be given the only manager's new address. Until the workers have
+// that address, they cannot reach any manager.
 func TestSoleManagerChangesAddress(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		c.CreateService("web", 1)

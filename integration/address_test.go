@@ -15,7 +15,7 @@ import (
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
 
-// checkCommand runs a command line on a node and checks whether it succeeds and what it prints.
+// checkCommand runs a command line on a node and checks the command's success and its output.
 func checkCommand(t *testing.T, n *cluster.Node, line string, succeeds bool, want string) string {
 	t.Helper()
 	got := n.Muster(t.Context(), strings.Fields(line)...)

@@ -57,7 +57,7 @@ func TestBackupContainsAcknowledgedWrites(t *testing.T) {
 			}
 		}
 
-		// A backup waits for an election to finish. A deposed leader does not take one.
+		// A backup waits for an election to finish. A deposed leader does not take a backup.
 		o.run(old, "service create -d --name first nginx", 0, "")
 		c.Isolate(old)
 		o.run(last, "swarm backup -R key.pub during", 0, "Saved cluster")

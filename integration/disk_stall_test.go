@@ -8,8 +8,8 @@ import (
 	"github.com/muster/muster/integration/cluster"
 )
 
-// TestFollowerWhoseDiskHangs checks that the follower's stall is reported through every manager,
-// and that no write waits for it.
+// TestFollowerWhoseDiskHangs checks that the follower's stall is reported through every manager, and that no write
+// waits for that follower.
 func TestFollowerWhoseDiskHangs(t *testing.T) {
 	t.Parallel()
 	cluster.Run(t, cluster.Config{Managers: 3, Faults: true}, func(ctx context.Context, c *cluster.Cluster) {

@@ -151,7 +151,7 @@ func TestEngineAPIInFormatTwo(t *testing.T) {
 	})
 }
 
-// Each stream delivers what happens after it was opened, while it is still open.
+// Each stream must deliver new data while it is still open.
 func TestLogsAndStatsAreFollowed(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Mixed: true}, func(ctx context.Context, c *cluster.Cluster) {
 		t, m1 := c.T(), c.Nodes["m1"]

@@ -56,7 +56,7 @@ func TestEngineListsAreNeverStale(t *testing.T) {
 	})
 }
 
-// The leader's direct connection must grant nothing that its socket does not.
+// The leader's in-process connection must reject every request that the leader's socket rejects.
 func TestDirectReadsPassTheGate(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3}, func(ctx context.Context, c *cluster.Cluster) {
 		t, leader := c.T(), c.Leader()

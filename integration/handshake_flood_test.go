@@ -13,7 +13,7 @@ import (
 
 // TestNodesConnectDuringHandshakeFlood checks that a cluster node can still connect while unauthenticated clients at
 // many addresses use up their handshake slots. It also checks that an address whose handshakes keep failing is blocked,
-// and that other addresses are not.
+// while other addresses can still connect.
 func TestNodesConnectDuringHandshakeFlood(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1, Idle: 9}, func(ctx context.Context, c *cluster.Cluster) {
 		m1, w1, i1, i9 := c.Nodes["m1"], c.Nodes["w1"], c.Nodes["i1"], c.Nodes["i9"]

@@ -14,9 +14,9 @@ import (
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 )
 
-// TestImageUsers checks that a node queries the managers for the objects that use an image when it is about to remove
-// the image. The query also works for images that no node has reported, and right after a daemon starts. If no manager
-// responds, the query fails.
+// TestImageUsers checks the query that a node sends to the managers before it removes an image. The query returns the
+// objects that use the image. The query also works for images that no node has reported, and right after a daemon
+// starts. If no manager responds, the query fails.
 func TestImageUsers(t *testing.T) {
 	const old, now = "docker.io/library/old:1", "docker.io/library/now:1"
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1, Idle: 1}, func(ctx context.Context, c *cluster.Cluster) {

@@ -337,7 +337,7 @@ func TestManagersLeave(t *testing.T) {
 }
 
 // TestManagerNeededForQuorumCannotLeave checks that while one of three managers is down, neither of the other two may
-// leave. A manager whose leave is rejected keeps its tasks and leadership.
+// leave. After the rejection, the manager keeps its tasks and leadership.
 func TestManagerNeededForQuorumCannotLeave(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		leader := c.Leader()

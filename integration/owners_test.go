@@ -9,9 +9,9 @@ import (
 	"testing"
 )
 
-// ownedIdentifiers lists identifiers that were once used to implement the same rule in many places.
-// Other code must call the owner package. Only the packages in the "also" field may use the identifier
-// directly, each for the stated reason.
+// ownedIdentifiers lists identifiers that only one package, the owner, may use. Each was once used to reimplement the
+// same rule in many places. Other code must call the owner package. Only the packages in the "also" field may use the
+// identifier directly, each for the stated reason.
 var ownedIdentifiers = []struct {
 	name, owner string
 	also        map[string]string

@@ -60,8 +60,8 @@ func checkPreemptions(c *cluster.Cluster) int {
 	return len(victims)
 }
 
-// TestPreemptionWhileLeadersDie checks that as many tasks are preempted as the budget allows, and each
-// only once. They come back when capacity is available.
+// TestPreemptionWhileLeadersDie checks that as many tasks are preempted as the budget allows, and each only once. The
+// preempted tasks come back when capacity is available.
 func TestPreemptionWhileLeadersDie(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 2}, func(ctx context.Context, c *cluster.Cluster) {
 		c.Script("v1", executortest.Behaviour{StopDelay: 8 * time.Second})

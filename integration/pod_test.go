@@ -129,8 +129,8 @@ func TestRolloutWaitsForReadiness(t *testing.T) {
 	})
 }
 
-// TestReadinessIsReportedAfterDaemonCrash checks that managers receive a readiness change that a
-// daemon saved but could not report before it crashed.
+// TestReadinessIsReportedAfterDaemonCrash crashes a daemon after it has saved a readiness change but before it has
+// reported the change. The managers must still receive the change.
 func TestReadinessIsReportedAfterDaemonCrash(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1}, func(_ context.Context, c *cluster.Cluster) {
 		c.CreateService("web", 1, asPod(c), func(s *clusterpb.ServiceSpec) { pod.Main(s.Task).Readiness.Interval = seconds(0.2) })

@@ -45,8 +45,8 @@ func (o operator) restore(name, archive, options, want string) string {
 	return out
 }
 
-// serve creates the service web. The returned function checks that only its containers run on the
-// workers and that none was restarted.
+// serve creates the service web. The returned function checks that the workers run only web's containers, and that no
+// container was restarted.
 func (o operator) serve(replicas uint32, workers ...string) (undisturbed func()) {
 	o.T().Helper()
 	o.CreateService("web", replicas)
@@ -359,8 +359,8 @@ func TestRestoreFromBackupOfHaltedClone(t *testing.T) {
 	})
 }
 
-// TestRestoreRemovesNoVolume restores a backup with a pending removal of a volume that has since
-// been recreated.
+// TestRestoreRemovesNoVolume restores a backup in which a volume's removal is pending. The volume has been recreated
+// since the backup.
 func TestRestoreRemovesNoVolume(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1, Idle: 1}, func(_ context.Context, c *cluster.Cluster) {
 		o, m1, w1 := operator{c}, c.Nodes["m1"], c.Nodes["w1"]

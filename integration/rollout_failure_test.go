@@ -44,7 +44,7 @@ func TestFailedUpdatePauses(t *testing.T) {
 				if msg := r.Service("web").GetUpdate().GetMessage(); msg == "" {
 					t.Error("the paused update has no message")
 				}
-				// An update to a working image continues from there.
+				// An update to a working image continues from the paused state.
 				r.Script("v3", slowImage())
 				r.UpdateService("web", func(s *clusterpb.ServiceSpec) { pod.Main(s.Task).Image = "v3" })
 				r.awaitState(completed)
@@ -122,7 +122,7 @@ func TestMaxFailureRatio(t *testing.T) {
 			withRollout(t, 4, &clusterpb.UpdateConfig{MaxFailureRatio: 0.25, Monitor: seconds(2)}, func(r *rollout) {
 				seen := 0
 				r.update()
-				// The first new tasks crash once; their replacements do not.
+				// The first new tasks crash once; their replacements keep running.
 				for seen < bad {
 					time.Sleep(50 * time.Millisecond)
 					for _, task := range r.Serving("web") {

@@ -32,9 +32,9 @@ func withSchedule(times string) func(*clusterpb.ServiceSpec) {
 	}
 }
 
-// TestScheduleSurvivesLosingLeaders checks that each scheduled time gets one run and one container,
-// no matter when the leader crashes. The run starts within a second of its time, or of the election
-// if there is no leader then.
+// TestScheduleSurvivesLosingLeaders checks that each scheduled time gets one run and one container, no matter when the
+// leader crashes. The run starts within a second of its scheduled time. If there is no leader at that time, it starts
+// within a second of the election.
 func TestScheduleSurvivesLosingLeaders(t *testing.T) {
 	const period = 30 * time.Second
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1}, func(_ context.Context, c *cluster.Cluster) {

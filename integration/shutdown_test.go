@@ -55,8 +55,8 @@ func TestHostShutdownMovesTasksFirst(t *testing.T) {
 	})
 }
 
-// TestShutdownOfSoleHost covers a host whose tasks cannot move anywhere. They are stopped without
-// waiting and come back with the host.
+// TestShutdownOfSoleHost covers a host whose tasks cannot move anywhere. The tasks are stopped without waiting and come
+// back with the host.
 func TestShutdownOfSoleHost(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 0, Mixed: true}, func(_ context.Context, c *cluster.Cluster) {
 		c.CreateService("web", 2)

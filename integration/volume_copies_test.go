@@ -187,7 +187,7 @@ func TestStartEmptyAndReturnToOldCopy(t *testing.T) {
 	})
 }
 
-// A task that starts empty must not be placed on the superseded copy.
+// A task that starts on an empty volume must not be placed on the superseded copy.
 func TestStartEmptyAvoidsSupersededCopy(t *testing.T) {
 	withData(t, 1, func(o volumeOperator) {
 		o.createDB()
@@ -302,8 +302,8 @@ volumes: {data: {}}`
 	})
 }
 
-// A volume that is written on every node has no authoritative copy. A service that only reads it modifies
-// none of the copies, so it does not have to wait.
+// A volume that is written on every node has no authoritative copy. A service that only reads it modifies none of the
+// copies, so that service does not have to wait.
 func TestReaderOfPerNodeVolumeDoesNotWait(t *testing.T) {
 	withData(t, 1, func(o volumeOperator) {
 		o.do("service create -q --name agent --mode global --mount source=logs,target=/d redis")

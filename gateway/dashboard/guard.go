@@ -29,7 +29,8 @@ const (
 	notSignedIn = "You are not signed in."
 )
 
-// The sources of the assets that pages embed. They are computed on first use, because most commands serve no page.
+// The Content-Security-Policy source expressions for the assets that pages embed. They are computed on first use,
+// because most commands serve no page.
 var (
 	styleSource  = sync.OnceValue(func() string { return ui.HashSource("static/style.css") })
 	scriptSource = sync.OnceValue(func() string { return ui.HashSource("static/theme.js") })
@@ -112,7 +113,8 @@ func (s *Server) guard(rt ui.Route) http.HandlerFunc {
 }
 
 // confirmCrossSite reports whether a request comes from another site, and if so responds with a link to the same URL.
-// Such a request either follows a shared link or is forged, and only a real user will click the link in the response.
+// Such a request is either a click on a shared link or a forgery. Only a real user will then click the link in the
+// response.
 func confirmCrossSite(w http.ResponseWriter, r *http.Request) bool {
 	if site := r.Header.Get("Sec-Fetch-Site"); site != "cross-site" && site != "same-site" {
 		return false

@@ -17,16 +17,16 @@ import (
 	"github.com/muster/muster/proto/id"
 )
 
-// identityTimeout limits the lookup of a session's user. It is short, because the lookup needs a leader and some pages
-// do not.
+// identityTimeout limits the lookup of a session's user. The lookup needs a leader. The timeout is short, so that the
+// lookup does not block the pages that work without a leader.
 const identityTimeout = time.Second
 
 // root is the user of calls that have no credential.
 var root = &clusterpb.User{Name: "root", Grants: []*clusterpb.Grant{{Role: access.Admin}}}
 
-// identify sets the user of a request to the cluster's current record. If the cluster does not respond, it uses the
-// previous record. That is safe, because the cluster authorizes every call again. If the credential is no longer valid,
-// identify ends the session and returns Unauthenticated.
+// identify sets the user of a request to the cluster's current record. If the cluster does not respond, identify uses
+// the previous record. That is safe, because the cluster authorizes every call again. If the credential is no longer
+// valid, identify ends the session and returns Unauthenticated.
 func (a *authenticator) identify(ctx context.Context, req *ui.Request, sess *session.Session) error {
 	// A link session makes its calls over the dashboard's own connection. If that connection is a daemon's socket, the
 	// caller is always root.
@@ -62,8 +62,8 @@ func staleCluster(ctx context.Context, connect func() (grpc.ClientConnInterface,
 	return ui.GetCluster(call.AcceptStale(ctx), conn, identityTimeout)
 }
 
-// clusterName returns the cluster name to show to a user. A cluster has only an ID, so this is the name of the context,
-// or of the manager that serves the dashboard.
+// clusterName returns the cluster name to show to a user. A cluster has only an ID, so the result is the name of the
+// context, or else the name of the manager that serves the dashboard.
 func (s *Server) clusterName(ctx context.Context, user *clusterpb.User) string {
 	if s.cfg.Context != "" || access.Check(user, "read cluster") != nil {
 		return cmp.Or(s.cfg.Context, s.cfg.Hostname)

@@ -122,8 +122,8 @@ func (a *authenticator) logout(w http.ResponseWriter, r *http.Request, req *ui.R
 }
 
 // localPath returns target if it is the path and query of a page on this server, and "" otherwise. Browsers read a
-// backslash as a slash, so a leading "/\" is rejected like "//". They also skip tabs and newlines, but url.Parse
-// rejects those.
+// backslash as a slash, so a leading "/\" is rejected like "//". Browsers also skip tabs and newlines, but url.Parse
+// already rejects these characters.
 func localPath(target string) string {
 	u, err := url.Parse(target)
 	if err != nil || len(target) > maxNext || !strings.HasPrefix(target, "/") || strings.HasPrefix(target, "//") ||

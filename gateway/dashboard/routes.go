@@ -25,8 +25,8 @@ import (
 // unknownPage is the pattern of the paths that no other route matches.
 const unknownPage = "GET /"
 
-// routes lists the endpoints for sessions. The guard enforces their permissions, and pages use them to hide the tabs and
-// buttons that would be rejected.
+// routes lists the endpoints for sessions. The guard enforces their permissions, and pages use the same permissions to
+// hide the tabs and buttons that would be rejected.
 func (s *Server) routes() []ui.Route {
 	return slices.Concat(
 		overview.Routes(),

@@ -129,8 +129,8 @@ func (a *authenticator) addLogin(ctx context.Context, request *oidcpb.LoginReque
 	return err
 }
 
-// revoke revokes the credential that single sign-on registered for a session. A failure is only logged, because no one
-// has the credential's key.
+// revoke revokes the credential that single sign-on registered for a session. A failure is only logged. The leftover
+// credential is harmless, because no one has its key.
 func (a *authenticator) revoke(ctx context.Context, req *ui.Request, sess *session.Session) {
 	ctx, cancel := context.WithTimeout(ctx, revokeTimeout)
 	defer cancel()

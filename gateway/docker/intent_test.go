@@ -16,7 +16,7 @@ import (
 	"github.com/muster/muster/proto/call"
 )
 
-// denyingConn denies every call, and records the intent that a server would read from the last one.
+// denyingConn denies every call, and records the last call's intent as a server would read it.
 type denyingConn struct {
 	grpc.ClientConnInterface
 

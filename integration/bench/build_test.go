@@ -56,8 +56,7 @@ func buildctlArgs(dir string) []string {
 // BenchmarkBuild compares muster with buildctl and buildkitd. It times a build with an empty cache, and then the same
 // build again. Both builders are already running; BenchmarkUnusedBuilder measures the start of muster's builder. Two
 // more contenders separate the client's time from the builder's. "buildx" runs Docker's client against the stock
-// buildkitd, to show the client's share. "builder" runs buildctl against muster's builder, to show the time that any
-// client would need.
+// buildkitd, to show the client's share. "builder" runs buildctl against muster's builder, to show the builder's share.
 func BenchmarkBuild(b *testing.B) {
 	buildx := needs.Cached(b, "docker-plugins/bin/docker-buildx")
 	h := newHostPair(b)
@@ -120,8 +119,9 @@ func (h hostPair) exposeBuilder(b *testing.B) string {
 	return socket
 }
 
-// BenchmarkUnusedBuilder measures each builder's memory before its first build and after it. It also times that build,
-// which includes the start of muster's builder, and measures how long muster's builder keeps running afterward.
+// BenchmarkUnusedBuilder measures each builder's memory before its first build and after it. It also times the first
+// build, which includes the start of muster's builder. Finally, it measures how long muster's builder keeps running
+// after that build.
 func BenchmarkUnusedBuilder(b *testing.B) {
 	h := newHostPair(b)
 	buildctl, buildkitd := h.startBuildkitd(b)

@@ -76,7 +76,7 @@ func BenchmarkDashboard(b *testing.B) {
 		if content > paintTarget || size > transferTarget {
 			note = "  above the target"
 		}
-		// The log of a benchmark is cut off after ten lines.
+		// Print to stdout, because the log of a benchmark is cut off after ten lines.
 		fmt.Printf("%-32s paint %4d ms  content %4d ms  response %4d ms  %5.1f KB%s\n",
 			p.Route, paint.Milliseconds(), content.Milliseconds(), response.Milliseconds(), size/1000, note)
 		tab.Screenshots("500-" + p.Name())
@@ -92,7 +92,7 @@ func BenchmarkDashboard(b *testing.B) {
 // serveDashboard returns a sign-in link.
 func serveDashboard(b *testing.B, c *cluster.Cluster, host *nodes.Namespace) string {
 	b.Helper()
-	// Like a daemon's dashboard, it sends all calls over one connection.
+	// Like a daemon's dashboard, this dashboard sends all calls over one connection.
 	conn, err := client.NewConn(func(ctx context.Context) (net.Conn, error) { return cluster.DialSocket(ctx, c.Nodes["m1"]) })
 	if err != nil {
 		b.Fatal(err)
@@ -185,7 +185,8 @@ func fillCluster(b *testing.B, c *cluster.Cluster) {
 			}
 		}
 	}
-	mustMuster(b, c, "swarm", "update", "--task-history-limit", "100") // events link to the tasks of the crash loop
+	// Keep the tasks of the crash loop, because events link to them.
+	mustMuster(b, c, "swarm", "update", "--task-history-limit", "100")
 	c.WorkDir = b.TempDir()
 	writeFiles(b, c.WorkDir, map[string]string{"content": "worker_processes 2;\n"})
 	c.Script("migrate:4", executortest.Behaviour{ExitAtOnce: true})

@@ -16,8 +16,9 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// hostPair is a muster node without a cluster, and a second host for the program that muster is compared with.
-// The rack gives that program its own network namespace, directories and cgroup, and removes them afterwards.
+// hostPair consists of two hosts. One is a muster node without a cluster. The other runs the program that muster is
+// compared with. The rack gives that program its own network namespace, directories and cgroup, and removes them
+// afterwards.
 type hostPair struct {
 	node, peer *nodes.Node
 	// bin is the directory of muster and runc.

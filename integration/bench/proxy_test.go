@@ -27,7 +27,7 @@ import (
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
-// The peers' configurations. Both keep as many idle connections as muster, and write no access log.
+// The configurations of Traefik and Caddy. Both keep as many idle connections as muster, and write no access log.
 const (
 	caddyfile = `{
 	admin off
@@ -109,7 +109,7 @@ func BenchmarkProxy(b *testing.B) {
 	}
 }
 
-// startProxies starts a node with a route to nginx, and starts the peers in the node's network namespace.
+// startProxies starts a node with a route to nginx, and starts Traefik and Caddy in the node's network namespace.
 func startProxies(b *testing.B) (*fleet.Fleet, *x509.CertPool) {
 	b.Helper()
 	caddy, traefik := needs.Cached(b, "caddy/bin/caddy"), needs.Cached(b, "traefik/bin/traefik")

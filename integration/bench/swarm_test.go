@@ -13,8 +13,8 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// webSpec publishes its port in host mode, because Swarm's routing mesh needs IPVS, which not every kernel has. Swarm
-// would replace a monitor period of zero with its default.
+// webSpec publishes its port in host mode, because Swarm's routing mesh needs IPVS, which not every kernel has. The
+// monitor period is not zero, because Swarm would replace zero with its default.
 func webSpec(replicas uint64, env ...string) swarm.ServiceSpec {
 	return swarm.ServiceSpec{
 		Annotations:  swarm.Annotations{Name: "web"},
@@ -26,7 +26,7 @@ func webSpec(replicas uint64, env ...string) swarm.ServiceSpec {
 }
 
 // BenchmarkSwarm sends the same Engine API requests to three muster nodes and to three Docker Swarm nodes. For exec,
-// each uses its own CLI. If MUSTER_PLOT is set, the results are plotted in the SVG file at that path.
+// each system uses its own CLI. If MUSTER_PLOT is set, the results are plotted in the SVG file at that path.
 func BenchmarkSwarm(b *testing.B) {
 	programs := map[string]string{"muster": filepath.Join(needs.Runtime(b, "muster"), "muster"), "swarm": debianDocker(b)}
 	theirs, ours := startSwarm(b, 3), startMuster(b, 3)

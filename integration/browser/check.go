@@ -49,7 +49,8 @@ func (b *Browser) CheckPage(scope string) {
 	b.Eval(`repeated.forEach(e => e.hidden = false)`)
 }
 
-// hideRepeatedRows hides the rows whose elements and classes equal those of an earlier row. They would only add time.
+// hideRepeatedRows hides the rows whose elements and classes equal those of an earlier row. Checking these rows would
+// take time and find nothing new.
 const hideRepeatedRows = `{
 	const shapes = new Set();
 	window.repeated = $$("tbody tr, .log p").filter(row => {
@@ -73,7 +74,7 @@ func (b *Browser) runAxe(variant, scope, options string) {
 }
 
 // checkTabOrder presses Tab until every control has had the focus. The task markers of a node are exempt: a page has
-// thousands, and the node's page has the same links.
+// thousands of markers, and the node's page has the same links.
 func (b *Browser) checkTabOrder(scope string) {
 	b.t.Helper()
 	b.Eval(fmt.Sprintf(`{
@@ -84,7 +85,7 @@ func (b *Browser) checkTabOrder(scope string) {
 		scope.focus();
 		addEventListener("focusin", e => unreached.delete(e.target));
 	}`, scope))
-	// Scrolling panels and the parts of a date field are additional stops.
+	// Scrolling panels and the parts of a date field are additional tab stops.
 	const spareStops = 20
 	for spare := spareStops; spare > 0; spare-- {
 		left, _ := b.Eval("unreached.size").(float64)

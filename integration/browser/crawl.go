@@ -141,7 +141,7 @@ func (s *Site) Largest() (pages []Page) {
 	return pages
 }
 
-// links returns the targets on the same host of a document's links and of its buttons that submit with GET.
+// links returns the same-host targets of a document's links and GET buttons.
 func links(base *url.URL, document *html.Node) (targets []*url.URL) {
 	if document == nil {
 		return nil

@@ -1,5 +1,5 @@
-// Package checkout finds the repository in which tests and the demo run. The repository contains the
-// files that they pack into images and the output of `make build`.
+// Package checkout finds the repository in which tests and the demo run. The repository contains the files that tests
+// pack into images, and the output of `make build`.
 package checkout
 
 import (

@@ -31,8 +31,8 @@ type end struct {
 	gone, over chan struct{}
 	left       bool // closed while partitioned; guarded by network.mu
 
-	// broken is closed when a writer gets a reset. As with TCP, no read blocks after that. This matters because
-	// gRPC retries without a delay until its reader fails too, and that busy loop would stop the fake clock.
+	// broken is closed when a writer gets a reset. As with TCP, no read blocks after that. After a failed write, gRPC
+	// retries without a delay until a read fails too. If reads blocked, that busy loop would stop the fake clock.
 	broken chan struct{}
 	reset  func() error
 }

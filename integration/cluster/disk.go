@@ -18,9 +18,9 @@ const (
 	lastVoteCandidate = "LastVoteCand"
 )
 
-// cloneDisk returns a copy of a disk's current contents, for a killed manager to restart from. The killed
-// instance keeps using the original while its goroutines exit. That instance must be disconnected before the
-// copy is made, so that it cannot send other nodes anything that the copy does not contain.
+// cloneDisk returns a copy of a disk's current contents, for a killed manager to restart from. The killed instance
+// keeps using the original while its goroutines exit. That instance must be disconnected before the copy is made, so
+// that the copy contains everything that the instance has sent to other nodes.
 func cloneDisk(m *raftstore.Memory) (*raftstore.Memory, error) {
 	next := raftstore.NewMemory()
 	next.Snapshots = m.Snapshots // a snapshot that finishes later contains only committed entries

@@ -241,7 +241,7 @@ func (c *checker) mustBeOnlyTaskInSlot(t *clusterpb.Task) bool {
 		return false
 	}
 	if old, _ := c.before.Task(t.GetPredecessor()); t.GetHold() && t.GetDesired() == lifecycle.Ready && c.wasDown[old.GetNodeId()] {
-		return false // a standby: it must not start while the old task should still run
+		return false // t is a standby, which must not start while the old task should still run
 	}
 	update, rollback := svc.GetSpec().GetUpdate(), svc.GetSpec().GetRollback()
 	if startFirst(update) || startFirst(rollback) {

@@ -65,8 +65,8 @@ func (v *Invariants) sent(m *raft.AppendEntriesRequest) {
 	}
 }
 
-// checkDowns records the nodes that a new log entry declares down, because a node may return before Check sees its
-// status. A leader must not declare its own node down for missing heartbeats.
+// checkDowns records the nodes that a new log entry declares down. Check alone could miss them, because a node may be
+// up again before Check runs. A leader must not declare its own node down for missing heartbeats.
 func (v *Invariants) checkDowns(e *raft.Log, m *raft.AppendEntriesRequest) {
 	cmd := new(raftpb.Command)
 	if e.Type != raft.LogCommand || proto.Unmarshal(e.Data, cmd) != nil {

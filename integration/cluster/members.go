@@ -98,8 +98,8 @@ func (n *Node) Credentials() (*mtls.Credentials, error) {
 	return mtls.Load(filepath.Join(n.dir, "identity"))
 }
 
-// DialRaft opens a raft connection to another manager with the given credentials. It waits up to
-// one second for the other side to close it, and reports whether it stayed open.
+// DialRaft opens a raft connection to another manager with the given credentials. It waits up to one second for the
+// other side to close the connection, and reports whether the connection stayed open.
 func (n *Node) DialRaft(ctx context.Context, to *Node, as *mtls.Credentials) (kept bool) {
 	outside := n.cluster.network.host(n.Name, n.addr)
 	conn, err := listen.DialRaft(ctx, to.ID, to.ControlAddr(), outside.Dial, func() *mtls.Credentials { return as })

@@ -124,8 +124,8 @@ func (n *network) awaitConnectivity(a, b string, quit, dead <-chan struct{}) err
 	}
 }
 
-// host is a node's network attachment for one run of its daemon. After the daemon is killed, its
-// remaining operations have no effect.
+// host is a node's network attachment for one run of its daemon. After the daemon is killed, that run's remaining
+// operations have no effect.
 type host struct {
 	network *network
 	name    string

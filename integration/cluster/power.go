@@ -78,8 +78,7 @@ func (c *Cluster) PowerOff(n *Node) {
 	n.Runtime.Reboot()
 }
 
-// Wipe erases all of a host's persistent state, like a new disk. Its daemon must be down. It keeps
-// its address.
+// Wipe erases all of a host's persistent state, like a new disk. Its daemon must be down. The host keeps its address.
 func (n *Node) Wipe() {
 	n.cluster.t.Helper()
 	<-n.done

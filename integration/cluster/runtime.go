@@ -13,8 +13,8 @@ import (
 	"github.com/muster/muster/worker/volumes"
 )
 
-// runtime connects one run of a daemon to the node's container runtime, which outlives it. After
-// the daemon is killed, its remaining operations have no effect.
+// runtime connects one run of a daemon to the node's container runtime, which outlives the daemon. After the daemon is
+// killed, that run's remaining operations have no effect.
 type runtime struct {
 	fake     *executortest.Fake
 	volumes  *volumes.Store

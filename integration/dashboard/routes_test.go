@@ -138,7 +138,8 @@ func (f teams) form(action, name, team string) url.Values {
 	return form
 }
 
-// canI reports whether "auth can-i" allows a permission. It checks the named object if the permission is for its kind.
+// canI reports whether "auth can-i" allows a permission. If the permission applies to the named object's kind, the
+// check is for that object.
 func (f teams) canI(user string, p access.Permission, kind, name string) bool {
 	request := &accesspb.CheckAccessRequest{User: user, Verb: p.Verb(), Kind: p.Kinds()[0]}
 	if slices.Contains(p.Kinds(), kind) {

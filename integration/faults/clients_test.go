@@ -74,8 +74,8 @@ func (cs *clients) close() {
 	}
 }
 
-// start starts a random write. Once the write is acknowledged, it is read back from the suspect node,
-// which is the node most likely to have missed it.
+// start starts a random write. Once the write is acknowledged, it is read back from the node that is most likely to
+// have missed it (the suspect node).
 func (cs *clients) start(ctx context.Context, r *rand.Rand, suspect *cluster.Node) {
 	op := pick(r, []operation{{object: register, verb: write}, {object: register, verb: swap}, {object: counter, verb: increment}})
 	own := fork(r)

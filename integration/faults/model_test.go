@@ -75,8 +75,8 @@ func (h *history) begin() (end func(operation)) {
 	}
 }
 
-// check verifies that the operations are linearizable. It then starts a new history, using the final argument
-// as its initial value. No call may be in flight.
+// check verifies that the operations are linearizable. It then starts a new history, using the argument "final" as the
+// initial value. No call may be in flight.
 func (h *history) check(final uint64) error {
 	initial, operations := h.initial, h.operations
 	h.initial, h.operations = final, nil

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// fork returns a separate source for code whose number of draws varies between runs. If that code drew from
+// fork returns a separate source for code that draws a different number of values in each run. If that code drew from
 // r, it would change all of r's later values.
 func fork(r *rand.Rand) *rand.Rand { return rand.New(rand.NewPCG(r.Uint64(), 0)) }
 

@@ -23,7 +23,8 @@ type claim struct {
 	lock   *os.File
 }
 
-// claimAny claims the first number that is neither in use nor reserved for a rack that was left running.
+// claimAny claims the first number that is free. A number is not free if it is in use, or if it is reserved for a rack
+// that was left running.
 func claimAny() (*claim, error) {
 	for n := 1; n <= maxNumber; n++ {
 		c, err := claimNumber(n)

@@ -32,8 +32,8 @@ func SkewClock(n *Node, by time.Duration) error {
 	return n.start()
 }
 
-// WriteSkewed writes to path the copy of a Go binary that [SkewClock] describes. The limit is 68 years
-// in either direction.
+// WriteSkewed writes to path the copy of a Go binary that [SkewClock] describes. The clock offset is limited to 68
+// years in either direction.
 func WriteSkewed(path, original string, by time.Duration) error {
 	program, err := os.ReadFile(original)
 	if err != nil {

@@ -5,9 +5,9 @@ import (
 	"path/filepath"
 )
 
-// Install sets the muster binary that the daemons of the given nodes run from their next start. If a test
-// will upgrade a node, it must also call Install before the node's first start. Otherwise the daemon runs
-// from another path and does not see the binary that is installed later.
+// Install sets the muster binary that the daemons of the given nodes run from their next start. If a test will upgrade
+// a node, the test must also call Install before the node's first start. Otherwise the daemon runs from another path
+// and does not see the binary that is installed later.
 func (r *Rack) Install(program string, on ...*Node) {
 	r.t.Helper()
 	for _, n := range on {

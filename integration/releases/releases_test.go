@@ -46,7 +46,8 @@ func TestFormatsNeverDecrease(t *testing.T) {
 	}
 }
 
-// TestGoldenBackups reads each backup, and fails if it lacks a kind of object that its format has.
+// TestGoldenBackups reads each backup, and fails unless the backup contains every kind of object that its state format
+// supports.
 func TestGoldenBackups(t *testing.T) {
 	for _, r := range releases.Numbered(t) {
 		keys, err := age.ParseIdentities(bytes.NewReader(read(t, r, "backup.key")))

@@ -151,7 +151,7 @@ func (a *buildAPI) solve(ctx context.Context, request *controlapi.SolveRequest, 
 	}()
 	resp, err := a.control.Solve(ctx, request)
 	if err != nil {
-		// A rejected build reports no status, so limit the wait for it.
+		// A rejected build reports no status, so limit the wait for status messages.
 		defer time.AfterFunc(statusTimeout, stop).Stop()
 	}
 	<-reported

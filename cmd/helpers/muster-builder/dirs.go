@@ -17,12 +17,12 @@ import (
 	"github.com/muster/muster/internal/buildconfig"
 )
 
-// maxTempDir is the maximum length of the temporary directory's path. It leaves room for the socket that BuildKit
-// creates below the temporary directory for an SSH mount.
+// maxTempDir is the maximum length of the temporary directory's path. For an SSH mount, BuildKit creates a socket below
+// that directory, and a socket's path has a limited length.
 const maxTempDir = 107 - len("/.buildkit-ssh-sock4294967295/ssh_auth_sock")
 
 // bundlesDir holds the runtime bundle of each RUN step. A bundle contains the step's environment, which may include
-// secrets, so it is in the run directory and not on disk.
+// secrets, so bundles are kept in the run directory and not on disk.
 func bundlesDir(cfg buildconfig.Config) string { return filepath.Join(cfg.RunDir, "bundles") }
 
 // contextsDir holds the build contexts that clients uploaded as archives.

@@ -20,11 +20,13 @@ import (
 	"github.com/muster/muster/internal/buildconfig"
 )
 
-// runcScript adds the state directory and other flags, for which BuildKit's executor has no options.
+// runcScript is a wrapper that passes the state directory and other flags to runc. BuildKit's executor has no options
+// for these flags.
 const runcScript = "#!/bin/sh\nexec \"$MUSTER_RUNC\" --root \"$MUSTER_RUNC_ROOT\" %s\"$@\"\n"
 
 // newExecutor returns an executor that calls runc directly, as Docker's executor does. If the steps ran through
-// containerd, it would store each step's environment on disk, including the secrets that are mounted as variables.
+// containerd, containerd would store each step's environment on disk, including the secrets that are mounted as
+// variables.
 func newExecutor(cfg buildconfig.Config, opt base.WorkerOpt) (executor.Executor, error) {
 	if err := errors.Join(os.Setenv("MUSTER_RUNC", cfg.Runc), os.Setenv("MUSTER_RUNC_ROOT", cfg.RuncRoot)); err != nil {
 		return nil, err

@@ -21,8 +21,8 @@ const (
 	danglingName = "moby-dangling"
 )
 
-// imageExporter wraps BuildKit's image exporter. Once the exported image is complete, it calls the daemon to give the
-// image its names.
+// imageExporter wraps BuildKit's image exporter. Once the exported image is complete, imageExporter calls the daemon to
+// give the image its names.
 type imageExporter struct {
 	inner exporter.Exporter
 	node  node

@@ -55,12 +55,13 @@ func (l *logins) Credentials(_ context.Context, r *auth.CredentialsRequest) (*au
 	if login.IdentityToken == "" && login.Password != "" {
 		return &auth.CredentialsResponse{Username: login.Username, Secret: login.Password}, nil
 	}
-	// BuildKit never sends a registry token as a secret. It compares the secret with that of an earlier build, and would
-	// reuse that build's anonymous login if both were empty.
+	// BuildKit never sends a registry token to a registry as a secret, but it does compare this secret with the secret
+	// of an earlier build. If both were empty, BuildKit would reuse that build's anonymous login.
 	return &auth.CredentialsResponse{Secret: cmp.Or(login.IdentityToken, login.RegistryToken)}, nil
 }
 
-// FetchToken implements auth.AuthServer. BuildKit calls it instead of the token server if the host has an authority.
+// FetchToken implements auth.AuthServer. BuildKit calls it instead of the token server if GetTokenAuthority has
+// returned a key for the host.
 func (l *logins) FetchToken(_ context.Context, r *auth.FetchTokenRequest) (*auth.FetchTokenResponse, error) {
 	token := l.byHost[registryHost(r.GetHost())].RegistryToken
 	if token == "" {
@@ -88,7 +89,7 @@ func (l *logins) VerifyTokenAuthority(_ context.Context, r *auth.VerifyTokenAuth
 }
 
 // authority derives a key from a host's registry token. BuildKit shares a token only between builds with the same key.
-// Unimplemented makes BuildKit use Credentials.
+// Without a registry token, authority returns Unimplemented, which makes BuildKit call Credentials instead.
 func (l *logins) authority(host string, salt []byte) (ed25519.PrivateKey, error) {
 	token := l.byHost[registryHost(host)].RegistryToken
 	if token == "" {

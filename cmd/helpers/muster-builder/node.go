@@ -69,7 +69,7 @@ type imageView struct {
 	restricted bool
 }
 
-// Get implements images.Store. It hides an image that the user may not use as a base image, so BuildKit queries the
+// Get implements images.Store. It hides an image if the user may not use it as a base image. BuildKit then queries the
 // registry instead. A tag that has an authorLabel is visible only to deployers who may write that tag.
 func (v imageView) Get(ctx context.Context, name string) (images.Image, error) {
 	record, err := v.Store.Get(ctx, name)
@@ -91,8 +91,8 @@ func (v imageView) Get(ctx context.Context, name string) (images.Image, error) {
 }
 
 // Update implements images.Store, and discards the record. BuildKit's exporter writes the record before the image is
-// complete, and omits the labels that the cluster needs to resolve a name. The exporter calls Create only if Update
-// fails.
+// complete, and omits the labels that the cluster needs to resolve a name. Create needs no override, because the
+// exporter calls Create only if Update fails.
 func (imageView) Update(_ context.Context, record images.Image, _ ...string) (images.Image, error) {
 	return record, nil
 }

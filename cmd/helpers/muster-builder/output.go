@@ -103,7 +103,8 @@ func (o *output) status(s *controlapi.StatusResponse) {
 	}
 }
 
-// vertex prints an instruction when it starts, and its result if that came from the cache.
+// vertex prints an instruction when the instruction starts. It also prints the result if the result came from the
+// cache.
 func (o *output) vertex(v *controlapi.Vertex) {
 	m := vertexName.FindStringSubmatch(v.GetName())
 	if m == nil || v.GetStarted() == nil {
@@ -133,7 +134,8 @@ func (o *output) vertex(v *controlapi.Vertex) {
 	o.vertices[v.GetDigest()] = finished || v.GetCached()
 }
 
-// printSteps prints the step with the given index, after the steps of its stage that were not printed yet.
+// printSteps prints the step with the given index. It first prints the earlier steps of the same stage that were not
+// printed yet.
 func (o *output) printSteps(last int) {
 	for i, s := range o.steps[:last+1] {
 		if !o.printed[i] && (s.stage == "" || s.stage == o.steps[last].stage) {

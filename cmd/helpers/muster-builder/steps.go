@@ -28,7 +28,7 @@ type step struct {
 	// stage is the name of the stage in BuildKit's progress. It is empty for an ARG before the first stage.
 	stage string
 	// vertex is the instruction's number within its stage in BuildKit's progress. It is 0 for an instruction that only
-	// changes the image's configuration, for which BuildKit reports nothing.
+	// changes the image's configuration, because BuildKit reports no progress for such an instruction.
 	vertex int
 }
 

@@ -24,7 +24,7 @@ const pluginName = metadata.NamePrefix + "buildx"
 // pluginDir is a temporary directory in which this binary has the name pluginName.
 type pluginDir struct{ path string }
 
-// install creates the directory and makes it the first that Compose searches. config is not saved.
+// install creates the directory and makes it the first plugin directory that Compose searches. config is not saved.
 func (d *pluginDir) install(config *configfile.ConfigFile) error {
 	self, err := os.Executable()
 	if err != nil {

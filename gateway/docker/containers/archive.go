@@ -60,9 +60,9 @@ func (a api) readArchive(ctx context.Context, c *rest.Call, v view) error {
 	return c.Tar(chunk.Receive(stream.Recv))
 }
 
-// writeArchive never replaces a file with a directory or the reverse, regardless of
-// noOverwriteDirNonDir. Files keep the owners recorded in the archive. Docker does the same by default, and documents
-// the same behavior for copyUIDGID.
+// writeArchive never replaces a file with a directory or the reverse, regardless of noOverwriteDirNonDir. Files keep
+// the owners recorded in the archive. That is Docker's default behavior, and also the documented behavior of
+// copyUIDGID.
 func (a api) writeArchive(ctx context.Context, c *rest.Call, v view) error {
 	if err := a.statPath(ctx, c, v); err != nil {
 		return err

@@ -19,8 +19,8 @@ import (
 // output that arrives together with the headers.
 const replayDelay = 25 * time.Millisecond
 
-// attach sends the container's past output (logs) and then attaches to it (stream). The response starts only once the
-// node has confirmed the session, because clients start the container as soon as they get the response.
+// attach sends the container's past output (logs) and then attaches to the container (stream). The response starts only
+// once the node has confirmed the session, because clients start the container as soon as they get the response.
 func (a api) attach(ctx context.Context, c *rest.Call, v view) error {
 	wanted, err := attachedStreams(c, v)
 	if err != nil {

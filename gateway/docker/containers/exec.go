@@ -145,8 +145,8 @@ func (a api) clientLeft(e *exec, start *rest.Call, err error) {
 			a.execs.abandon(e)
 		}
 	case err != nil && (e.stdin || start.Request.Header.Get("Upgrade") != ""):
-		// Clients that send no Upgrade header often disconnect immediately and poll for the exit status.
-		// Their command keeps running, unless it would wait for input.
+		// Clients that send no Upgrade header often disconnect immediately and poll for the exit status. Such a
+		// client's command keeps running, unless it would wait for input.
 		e.hangUp()
 	}
 }

@@ -52,8 +52,8 @@ func filters(lookUp func(name string) (view, error)) map[string]filterParser {
 	}
 }
 
-// compile builds one predicate from filter values. It combines the values of one key with OR, and
-// different keys with AND. Labels are also combined with AND. The known map must contain every key.
+// compile builds one predicate from filter values. It combines the values of one key with OR, and different keys with
+// AND. Labels are also combined with AND. The map "known" must contain every key.
 func compile(known map[string]filterParser, values filter.Values) (predicate, error) {
 	var groups [][]predicate
 	for _, key := range slices.Sorted(maps.Keys(values)) {

@@ -22,8 +22,8 @@ const (
 	removedByService = "a container is removed when its task leaves the service's history; kill it, or scale or remove the service"
 )
 
-// lifecycleAPI serves the operations that only standalone containers have, and the operations that work differently for
-// standalone containers and for tasks.
+// lifecycleAPI serves two kinds of operations: those that exist only for standalone containers, and those that treat
+// standalone containers and tasks differently.
 type lifecycleAPI struct {
 	shared api
 	node   standalonepb.LifecycleServiceClient
@@ -88,8 +88,8 @@ func (l lifecycleAPI) start(ctx context.Context, c *rest.Call, containerID strin
 	return changed(c, r.GetUnchanged(), err)
 }
 
-// stop keeps running if the client disconnects. The start, restart and remove handlers do the same. A client timeout
-// must not leave a container half stopped.
+// stop keeps running if the client disconnects. The start, restart and remove handlers keep running too. A client
+// timeout must not leave a container half stopped.
 func (l lifecycleAPI) stop(ctx context.Context, c *rest.Call, containerID string) error {
 	options, err := stopOptions(c)
 	if err != nil {

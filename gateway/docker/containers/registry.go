@@ -129,7 +129,8 @@ func (r *registry) claim(ctx context.Context, id string) (*exec, error) {
 }
 
 // abandon records that the client has disconnected from an exec that has a terminal. A shell would then wait for input
-// forever and use up a session. If more than maxAbandoned execs are abandoned, the oldest is therefore hung up.
+// forever and use up a session. If more than maxAbandoned execs are abandoned, the session of the oldest exec is
+// therefore closed.
 func (r *registry) abandon(e *exec) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -82,7 +82,9 @@ func (a api) on(h handler) func(context.Context, *rest.Call) error {
 func find(ctx context.Context, node containerspb.ContainerServiceClient, name string, size bool) (view, error) {
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
-	if id.IsStandalone(name) { // skip LocateContainer; on failure, the name may still match another kind of container
+	if id.IsStandalone(name) {
+		// Try the node directly, without LocateContainer. If that fails, the name may still match another kind of
+		// container.
 		if r, err := node.GetContainer(ctx, &containerspb.GetContainerRequest{ContainerId: name, Size: size}); err == nil {
 			return view{r.GetContainer()}, nil
 		}

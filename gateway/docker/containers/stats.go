@@ -41,8 +41,9 @@ func (a api) stats(ctx context.Context, c *rest.Call, v view) error {
 	}
 }
 
-// nextSample takes a sample one period after the previous sample, if there is one. The sample of a container that is
-// not running has only its name and ID. Such a sample ends the stream, unless the container can start again.
+// nextSample takes a sample one period after the previous sample, or immediately if there is no previous sample. The
+// sample of a container that is not running has only its name and ID. Such a sample ends the stream, unless the
+// container can start again.
 func (a api) nextSample(ctx context.Context, v view, previous container.StatsResponse) (_ container.StatsResponse, last bool, _ error) {
 	if previous.ID != "" {
 		wait.Sleep(ctx, statsPeriod)
@@ -68,8 +69,8 @@ func statsOf(v view, r *containerspb.MeasureContainerResponse, previous containe
 		},
 		MemoryStats: container.MemoryStats{
 			Usage: s.GetMemoryBytes(), Limit: uint64(cmp.Or(limits.GetMemoryBytes(), r.GetNodeMemoryBytes())),
-			// Clients subtract one of these from Usage to get the working set. They are 0 because Usage
-			// already is the working set.
+			// Clients subtract one of these two counters from Usage to get the working set. The counters are 0 because
+			// Usage already is the working set.
 			Stats: map[string]uint64{"cache": 0, "inactive_file": 0},
 		},
 		PidsStats: container.PidsStats{Current: s.GetPids(), Limit: uint64(max(0, limits.GetPids()))},

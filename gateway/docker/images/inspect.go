@@ -16,8 +16,8 @@ import (
 	"github.com/muster/muster/proto/image"
 )
 
-// describe treats a malformed image name as not found, because "docker inspect" tries services and
-// nodes only after a 404.
+// describe treats a malformed image name as not found, because "docker inspect" tries services and nodes only after the
+// image lookup has returned 404.
 func (a api) describe(ctx context.Context, name, platform string) (client.ImageDescription, error) {
 	d, err := client.DescribeImagePlatform(ctx, a.node, name, platform)
 	if _, malformed := image.Parse(name); malformed != nil && errdefs.IsInvalidArgument(err) {

@@ -9,7 +9,7 @@ import (
 	"github.com/muster/muster/proto/image"
 )
 
-// FuzzReference checks that no tag can change the repository. Otherwise the credentials would be sent to another
+// FuzzReference checks that no tag can change the repository. If a tag could, the credentials would be sent to another
 // repository.
 func FuzzReference(f *testing.F) {
 	for _, tag := range []string{"", "1", "5000/other", "sha256:" + strings.Repeat("a", 64), "1@sha256:" + strings.Repeat("a", 64)} {

@@ -172,7 +172,9 @@ func (a api) load(ctx context.Context, c *rest.Call) error {
 		return messages
 	})
 	if errdefs.IsInvalidArgument(err) {
-		c.StartProgress() // Docker reports an invalid archive in the stream, and docker-py raises ImageLoadError only for that
+		// Start the stream first. Docker reports an invalid archive inside the stream, and docker-py raises
+		// ImageLoadError only for an error in the stream.
+		c.StartProgress()
 	}
 	return err
 }

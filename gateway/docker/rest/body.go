@@ -43,7 +43,7 @@ func discardBody(c *Call) {
 	}
 }
 
-// Body returns the JSON body as it was sent, for a handler that decodes it itself.
+// Body returns the JSON body as it was sent, for a handler that does its own decoding.
 func (c *Call) Body() ([]byte, error) {
 	control := http.NewResponseController(c.w)
 	_ = control.SetReadDeadline(time.Now().Add(transferTimeout)) // a closed connection fails the read too

@@ -51,7 +51,7 @@ func (c *Call) Hijack(ctx context.Context, tty bool) (Stdio, error) {
 		writeFailure(conn, tty, err)
 		linger(conn)
 	}
-	// Clients that did not request an upgrade expect 200. The others require 101.
+	// Clients that did not request an upgrade expect 200. Clients that requested one require 101.
 	status := "200 OK"
 	c.Header().Set("Content-Type", c.Version.outputType(tty))
 	if c.Request.Header.Get("Upgrade") != "" {

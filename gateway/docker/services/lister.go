@@ -89,7 +89,7 @@ func (s *lister) serve(list func(context.Context, listing, *rest.Call, io.Writer
 		if err := list(ctx, l, c, io.MultiWriter(w, &rec)); err != nil {
 			return err
 		}
-		// The response may be newer than etag if the cluster changed meanwhile. Caching it is harmless,
+		// The response may be newer than etag if the cluster changed meanwhile. Caching the response is harmless,
 		// because no later request uses that etag.
 		if !rec.tooLong {
 			s.responses.put(l.etag, key, rec.data)
@@ -124,7 +124,7 @@ func (l listing) newArray(ctx context.Context, w io.Writer) (cachedArray, error)
 	return cachedArray{rest.NewArray(w), &l.elements, networks}, nil
 }
 
-// add appends an object in Docker's format. show must be pure, and the same for all objects of a type.
+// add appends an object in Docker's format. show must be pure, and must be the same function for all objects of a type.
 func add[M proto.Message, D any](a cachedArray, object M, show func(M, decode.Networks) D) error {
 	key, err := digest(object)
 	if err != nil {

@@ -48,7 +48,7 @@ func listTasks(ctx context.Context, l listing, c *rest.Call, w io.Writer) error 
 }
 
 // isWithdrawn reports whether the managers have stopped a task of a global service, for example on a node that is
-// drained or down. If Docker's CLI saw such a task during a rollout, it would wait for that node forever.
+// drained or down. If Docker's CLI saw such a task during a rollout, the CLI would wait for that node forever.
 func isWithdrawn(t *clusterpb.Task) bool {
 	state := t.GetStatus().GetState()
 	return t.GetSlotNodeId() != "" && !lifecycle.Wanted(t) &&

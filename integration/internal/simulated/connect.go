@@ -16,8 +16,8 @@ import (
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 )
 
-// concurrentHandshakes limits the TLS handshakes of all workers. Unlike real workers, they share their CPUs, and
-// thousands of concurrent handshakes would all time out in this process.
+// concurrentHandshakes limits the TLS handshakes of all workers. Unlike real workers, simulated workers share their
+// CPUs, and thousands of concurrent handshakes would all time out in this process.
 const concurrentHandshakes = 64
 
 // connect opens the connection for a session, and waits for the result of its handshake.

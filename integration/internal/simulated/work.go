@@ -25,7 +25,8 @@ type deployment struct {
 }
 
 // Deploy creates services, at most inFlight at a time, and waits until the managers have recorded all tasks as running.
-// It returns, sorted, the time from the creation of each task's service until that task was running. edit may be nil.
+// It returns the tasks' start latencies, sorted. Each is measured from the creation of the service until the task was
+// running. edit may be nil.
 func (c *Cluster) Deploy(services, replicas, inFlight int, edit func(*clusterpb.ServiceSpec)) []time.Duration {
 	c.tb.Helper()
 	ctx, cancel := context.WithTimeout(c.tb.Context(), max(timeout, time.Duration(services*replicas)*3*time.Millisecond))
@@ -130,9 +131,9 @@ func (c *Cluster) KillLeader() (write, sessions time.Duration) {
 	return write, time.Since(start)
 }
 
-// KillWorkers kills workers and waits until their tasks run elsewhere. detected is the time until the last worker was
-// marked down. placed and running are measured from that point, until the last replacement was assigned and until it
-// was running.
+// KillWorkers kills workers and waits until their tasks run elsewhere. "detected" is the time until the last worker was
+// marked down. The other two results are measured from that point: "placed" until the last replacement was assigned,
+// and "running" until the last replacement was running.
 func (c *Cluster) KillWorkers(count int) (detected, placed, running time.Duration) {
 	c.tb.Helper()
 	want, start := c.Started(), time.Now()

@@ -74,8 +74,8 @@ func plannedActions() []action {
 	}
 }
 
-// network creates a network with a service, connects a second service that must reach the first by
-// name, and removes everything again.
+// network creates a network with a service, and connects a second service, which must reach the first service by name.
+// It then removes the services and the network.
 func network(s *soak, n *nodes.Node) {
 	by := s.manager(n)
 	s.networks++

@@ -35,10 +35,9 @@ volumes:
   data: {}
 `
 
-// lockedStart starts Postgres with a lock on a file in the volume. All of the server's processes inherit the
-// lock, so it is free only when the last one has exited. A server that finds the lock taken records the
-// overlap and starts anyway, as a real image would: Postgres's own lock file does not work across PID
-// namespaces.
+// lockedStart starts Postgres with a lock on a file in the volume. All of the server's processes inherit the lock, so
+// the lock is free only when the last process has exited. A server that finds the lock taken records the overlap and
+// starts anyway, as it would in a real image, because Postgres's own lock file does not work across PID namespaces.
 const lockedStart = `#!/bin/sh
 exec 9>>/var/lib/postgresql/checks/lock
 flock --nonblock 9 || echo "$(date -u +%T) $(cat /etc/hostname)" >>/var/lib/postgresql/checks/overlaps

@@ -120,8 +120,8 @@ func (d *database) mustWait(by *nodes.Node) {
 	d.checkDisks()
 }
 
-// startEmpty replaces a database whose disk was destroyed. The new machine has the
-// hostname and address of the old one, but the service still needs an explicit command.
+// startEmpty replaces a database whose disk was destroyed. The new machine has the hostname and address of the old one,
+// but the service still needs an explicit command to start on an empty volume.
 func (d *database) startEmpty(by *nodes.Node) {
 	d.s.t.Helper()
 	d.mustWait(by)

@@ -90,8 +90,8 @@ func TestCertificatesFromPebble(t *testing.T) {
 	}
 }
 
-// pebble is Let's Encrypt's test CA on a host outside the cluster. Its certificates are valid for 30 seconds. From its
-// first validation until resume is closed, the cluster cannot reach it.
+// pebble is Let's Encrypt's test CA on a host outside the cluster. Its certificates are valid for 30 seconds. The
+// cluster cannot reach the CA from the first validation until the "resume" channel is closed.
 type pebble struct {
 	host       *nodes.Client
 	dir        string
@@ -204,7 +204,8 @@ func (p *pebble) await(t *testing.T, host string, old *x509.Certificate, through
 	return served
 }
 
-// relayTCP forwards the connections to an address of a host until the test ends. It calls admit before each.
+// relayTCP forwards the connections to an address of a host until the test ends. It calls admit before it forwards each
+// connection.
 func relayTCP(t *testing.T, on *nodes.Namespace, from, to string, admit func()) {
 	t.Helper()
 	listener, err := on.Listen(t.Context(), from)

@@ -25,8 +25,8 @@ type caller struct {
 // be routed to a task that was just removed; see "Ends of connections" in ingress/DESIGN.md.
 var ports atomic.Int64
 
-// dialer returns a dial function that ignores its address and connects to the first address that
-// the task resolves for name.
+// dialer returns a dial function that ignores its address argument. The function resolves name from the task, and
+// connects to the first result.
 func (c caller) dialer(name string) func(ctx context.Context, network, addr string) (net.Conn, error) {
 	return func(ctx context.Context, _, _ string) (net.Conn, error) {
 		addr, err := c.find(name)

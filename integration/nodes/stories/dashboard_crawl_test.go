@@ -124,7 +124,8 @@ func expectEscaped(t *testing.T, p browser.Page) {
 
 var otherTeams = regexp.MustCompile(`.{0,80}(payroll|shop_|/stacks/shop|/services/(web|far)\b).{0,80}`)
 
-// checkIsolation checks the pages that the signed-in user finds, and those that the admin found.
+// checkIsolation checks two sets of pages as the signed-in user: the pages that this user's crawl finds, and the pages
+// that the admin's crawl found.
 func checkIsolation(t *testing.T, b *browser.Browser, home string, admin *browser.Site) {
 	t.Helper()
 	own := b.Crawl(home+"/", 12)

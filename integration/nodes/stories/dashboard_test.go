@@ -22,7 +22,8 @@ func TestDashboardInABrowser(t *testing.T) {
 	if r := manager.Muster("service", "create", "-d", "-p", "2378:80", "busybox:latest"); !strings.Contains(r.Stderr, "listens on it") {
 		t.Errorf("publishing the dashboard's port was not rejected: %+v", r)
 	}
-	manager.MustMuster("swarm", "update", "--task-history-limit", "100") // events link to the tasks of a crash loop
+	// Keep the tasks of a crash loop, because events link to them.
+	manager.MustMuster("swarm", "update", "--task-history-limit", "100")
 	b := browser.Start(t, &c.Clients[0].Namespace)
 	b.LoadAxe(t)
 	home := signInWithLink(b, manager)

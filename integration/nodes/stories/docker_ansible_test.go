@@ -11,7 +11,7 @@ import (
 	"github.com/muster/muster/integration/needs"
 )
 
-// python is the interpreter that has Debian's packages; the first in PATH may not.
+// python is the interpreter that has Debian's packages. The first interpreter in PATH may be a different installation.
 const python = "/usr/bin/python3"
 
 func needsPython(t *testing.T, modules string) {

@@ -16,7 +16,7 @@ import (
 	"github.com/muster/muster/integration/nodes/fleet"
 )
 
-// goClient checks behavior that Go clients rely on and the docker command does not show: version
+// goClient checks behavior that Go clients rely on but that is not visible through the docker command: version
 // negotiation, error kinds and stream framing.
 func (s clientsScenario) goClient(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), fleet.Converge)

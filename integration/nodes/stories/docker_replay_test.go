@@ -18,8 +18,8 @@ import (
 	"github.com/muster/muster/proto/id"
 )
 
-// The functions in this file emulate tools that tests cannot install. Each makes the same requests
-// as the source file that it names, and checks the fields used there.
+// The functions in this file emulate tools that tests cannot install. Each function's comment names a source file of
+// the tool. The function makes the same requests as that file, and checks the fields that the file uses.
 
 const serviceNameLabel = "com.docker.swarm.service.name"
 
@@ -60,8 +60,8 @@ func (s clientsScenario) replayTraefik(t *testing.T) (seen []string, _ error) {
 	return seen, nil
 }
 
-// agentOn returns the id of the task of Portainer's agent on the node, and a client of
-// the socket that is mounted into it.
+// agentOn returns the task ID of Portainer's agent on the node, and a client of the socket that is mounted into that
+// task.
 func (s clientsScenario) agentOn(t *testing.T, n *nodes.Node) (string, *client.Client) {
 	t.Helper()
 	filters := client.Filters{}.Add("service", "portainer_agent").Add("node", n.Name)
@@ -176,8 +176,8 @@ func listUnversioned[T any](t *testing.T, n *nodes.Node, path string) (list []T)
 	return list
 }
 
-// replayShepherd follows the script of containrrr/shepherd, which updates each service
-// to its own tag and compares the image with the previous one.
+// replayShepherd follows the script of containrrr/shepherd, which updates each service to the tag that it already uses,
+// and then checks whether the image has changed.
 func (s clientsScenario) replayShepherd(t *testing.T) {
 	const round = `
 		expr "$(docker version -f '{{.Server.Version}}')" '>' 17.05 >&2

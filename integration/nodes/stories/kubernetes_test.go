@@ -187,8 +187,8 @@ func (k *kube) rollout() {
 	k.Must("delete", "poddisruptionbudget", "webserver")
 }
 
-// leaderDies checks that requests and a watch continue through the leader's crash, and that a watch that the leader
-// served resumes on another manager.
+// leaderDies checks that requests and a watch continue through the leader's crash. It also checks that a watch served
+// by the leader resumes on another manager.
 func (k *kube) leaderDies() {
 	k.applyWebserver()
 	leader := leaderOf(k.t, k.c)

@@ -46,9 +46,8 @@ func emptyRunDir(t *testing.T, n *nodes.Node, mountsToo bool) {
 	}
 }
 
-// TestEmptiedRunDirectory empties a node's run directory under load. Its tasks keep serving and no
-// request fails. The node recovers automatically and through a restart, nothing runs twice, and
-// nothing is left at the end.
+// TestEmptiedRunDirectory empties a node's run directory under load. Its tasks keep serving and no request fails. The
+// node recovers both automatically and through a restart. Nothing runs twice, and nothing is left at the end.
 func TestEmptiedRunDirectory(t *testing.T) {
 	t.Parallel()
 	c := fleet.Start(t, 2, 1)

@@ -40,8 +40,8 @@ func TestFiveHundredNodes(t *testing.T) {
 	}
 }
 
-// TestIngressBlocks checks that a task keeps its source address when it calls another node's published port, even if
-// that node has no route to the task itself, but only to the address block of the task's node.
+// TestIngressBlocks checks that a task keeps its source address when it calls another node's published port. That node
+// has no route to the task itself, only a route to the address block of the task's node.
 func TestIngressBlocks(t *testing.T) {
 	t.Parallel()
 	c := fleet.Start(t, 2, 1)

@@ -81,7 +81,7 @@ func TestUpgradeFromFormat1(t *testing.T) {
 		"the new manager reads only up to format")
 }
 
-// attendUpgrade runs "swarm upgrade" and restarts each node for which it prompts the operator.
+// attendUpgrade runs "swarm upgrade" and restarts a node whenever the command prompts the operator to do so.
 func attendUpgrade(t *testing.T, c *fleet.Fleet, restart func(*nodes.Node)) {
 	t.Helper()
 	cmd := c.Nodes[0].MusterCommand(t.Context(), "swarm", "upgrade", "--monitor", "1s", "--timeout", fleet.Converge.String())

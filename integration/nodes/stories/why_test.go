@@ -134,7 +134,7 @@ func TestWhy(t *testing.T) {
 		"service why web", `^no quorum: node1 reaches 1 of 3 managers .*node2, node3`, `node2: the host is up`,
 	}}}
 
-	// An allow list is not a fault, even though it does not include the source of the probes.
+	// An allow list is not a fault, even though this list does not allow the source of the probes.
 	if err := sh(n1, `muster network create back
 		create web --constraint node.hostname==node1 -p published=8111,target=80,allow=192.0.2.0/24 --network back --allow-from app busybox httpd -f`)(); err != nil {
 		t.Fatal(err)
@@ -181,8 +181,8 @@ func awaitWhy(t *testing.T, on *nodes.Node, exit int, b breakage) {
 	})
 }
 
-// keepFull returns functions that fill and free a disk. In between it refills any space that the
-// node frees, for example through containerd's garbage collection.
+// keepFull returns functions that fill and free a disk. Between the two calls, it refills any space that the node
+// frees, for example through containerd's garbage collection.
 func keepFull(t *testing.T, disk *nodes.Disk) (fill, free func() error) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())

@@ -147,8 +147,8 @@ func (g *guest) try(format string, args ...any) (string, error) {
 	return strings.TrimSpace(res.Stdout), err
 }
 
-// muster is like try, but ends the test if the command fails. The emulated SSH server can take longer than the client
-// waits for a connection. The client has sent no request in that case, so the command is repeated.
+// muster is like try, but ends the test if the command fails. The emulated SSH server can be so slow that the client's
+// connection attempt times out. The client has sent no request in that case, so the command is repeated.
 func (g *guest) muster(format string, args ...any) string {
 	g.t.Helper()
 	deadline := time.Now().Add(timeout)
@@ -163,7 +163,7 @@ func (g *guest) muster(format string, args ...any) string {
 	return out
 }
 
-// reboot reboots the guest, and checks that systemd had to neither wait for nor kill a process.
+// reboot reboots the guest, and checks that systemd did not have to wait for or kill any process.
 func (g *guest) reboot() {
 	g.t.Helper()
 	// The connection may be closed before either command has returned.

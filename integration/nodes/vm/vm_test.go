@@ -92,7 +92,7 @@ func (s *scenario) install() {
 }
 
 // configureFirewall runs a firewall section of the install page. The commands are idempotent. They are retried, because
-// the emulated firewalld can take longer to respond than firewall-cmd waits.
+// the emulated firewalld can be so slow that firewall-cmd times out.
 func (s *scenario) configureFirewall(heading string) {
 	s.await("exec >/dev/null; NODES="+s.second.Addr.String()+manual.Commands(s.t, installPage, heading), "")
 }
@@ -206,8 +206,8 @@ func (s *scenario) runOutOfMemory() {
 	s.await("find /sys/fs/cgroup -name '*"+id+"*'", "")
 }
 
-// resolveNames resolves two names from inside a task. One is in /etc/hosts, so systemd-resolved can resolve it but the
-// upstream name server cannot.
+// resolveNames resolves two names from inside a task. One name is in /etc/hosts, so only systemd-resolved can resolve
+// it, not the upstream name server.
 func (s *scenario) resolveNames() {
 	s.must("echo " + s.client.Addr.String() + " local.example >>/etc/hosts")
 	for _, name := range []string{outsideName, "local.example"} {

@@ -13,10 +13,11 @@ import (
 // pingTimeout limits the check of the daemon after a failure.
 const pingTimeout = 2 * time.Second
 
-// broken matches the errors of a broken connection. Docker's commands and gRPC keep only their text.
+// broken matches the errors of a broken connection. It matches by text, because Docker's commands and gRPC discard the
+// error's type.
 var broken = regexp.MustCompile(`\bEOF\b|connection reset by peer|broken pipe`)
 
-// disconnectError replaces the message of an error, and keeps its exit status.
+// disconnectError replaces the message of an error, and keeps the error's exit status.
 type disconnectError struct{ error }
 
 func (disconnectError) Error() string {
@@ -26,10 +27,10 @@ func (disconnectError) Error() string {
 // Unwrap returns the command's error.
 func (e disconnectError) Unwrap() error { return e.error }
 
-// explainDisconnect names the cause if a command failed because the daemon exited. The error alone does not prove that,
-// because a truncated file also causes EOF.
+// explainDisconnect names the cause if a command failed because the daemon exited. The error alone does not prove that
+// the daemon exited, because a truncated file also causes EOF.
 func explainDisconnect(ctx context.Context, daemon client.APIClient, err error) error {
-	// "run" and "start" log a failed wait themselves, and return only this status.
+	// If the wait for the container fails, "run" and "start" log the error themselves and return only this exit status.
 	status, _ := errors.AsType[cli.StatusError](err)
 	waitFailed := status.StatusCode == exitCannotRun && err.Error() == ""
 	if ctx.Err() != nil || !waitFailed && !broken.MatchString(err.Error()) {

@@ -43,8 +43,8 @@ func writeHelp(cmd *cobra.Command) {
 // plainValue hides the IsBoolFlag method of a value. Otherwise pflag would append "[=true|false]" to the flag.
 type plainValue struct{ pflag.Value }
 
-// reword removes links to Docker's manual from a help text, and replaces Docker's name where it means
-// the program or the host.
+// reword removes links to Docker's manual from a help text, and replaces Docker's name wherever that name refers to the
+// program or the host.
 func reword(text string) string {
 	text = regexp.MustCompile(`\s*Refer to https://docs\.docker\.com.*`).ReplaceAllString(text, "")
 	return strings.NewReplacer(

@@ -24,7 +24,7 @@ function disconnect() {
 function retry() {
   const refused = source.readyState === EventSource.CLOSED;
   disconnect();
-  // The first failure may be no more than the browser leaving the page.
+  // Do not report the first failure, which may only mean that the browser is leaving the page.
   if (refused) show("offline", "bad", "the dashboard rejected the update request; reload to see why");
   else if (failures > 0) show("offline", "bad", "the dashboard is not responding");
   timer = setTimeout(connect, Math.min(500 * 2 ** failures++, 15_000));
@@ -39,7 +39,8 @@ function on(name, handle) {
   });
 }
 
-// A hidden tab costs the cluster nothing, and none of the six connections that a browser makes to a host.
+// A hidden tab does not connect. It therefore puts no load on the cluster, and does not use one of the browser's six
+// connections per host.
 function connect() {
   disconnect();
   if (paused || document.hidden) return show("paused", "idle");
@@ -63,7 +64,8 @@ button.addEventListener("click", () => {
 });
 document.addEventListener("visibilitychange", connect);
 
-// Loading htmx and starting the stream would compete with the first paint. The pause button already works meanwhile.
+// Wait briefly, because loading htmx and starting the stream would compete with the first paint. The pause button
+// already works meanwhile.
 await new Promise((resolve) => setTimeout(resolve, 100));
 ({ default: htmx } = await import("../third_party/htmx/htmx.esm.min.js"));
 // actions.js sets data-keep on edited forms and on their results.

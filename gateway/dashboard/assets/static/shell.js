@@ -11,7 +11,7 @@ function send(message) {
   if (socket?.readyState === WebSocket.OPEN) socket.send(message);
 }
 
-// xterm.js is three times as large as the rest of the page, so the first connection loads it.
+// xterm.js is three times as large as the rest of the page, so it is loaded only when the user first connects.
 async function openTerminal() {
   const [{ Terminal }, { FitAddon }] = await Promise.all([
     import("../third_party/xterm/xterm.mjs"),

@@ -1,4 +1,4 @@
-// Applies the chosen theme. It runs before the first paint, so that the other one does not flash.
+// Applies the chosen theme. It runs before the first paint, so that the other theme does not flash.
 document.documentElement.style.colorScheme = localStorage.theme ?? "";
 
 addEventListener("click", (event) => {

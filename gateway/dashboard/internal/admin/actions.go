@@ -12,8 +12,8 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// grantOf reads a grant from the fields "role", "stack", "pattern" and "labels". It does not trim them, because a
-// blank scope must not become the whole cluster.
+// grantOf reads a grant from the fields "role", "stack", "pattern" and "labels". It does not trim them: a scope of only
+// spaces would become empty, and an empty scope covers the whole cluster.
 func grantOf(form url.Values) (*clusterpb.Grant, error) {
 	parts := []string{form.Get("role")}
 	if stack := form.Get("stack"); stack != "" {

@@ -30,7 +30,7 @@ const (
 	recordsPerPage = 50
 	// maxTies limits how many records with the same timestamp can be reached by paging.
 	maxTies = 1000
-	// auditTimeout limits the wait for one manager. It leaves time to show the records of the others.
+	// auditTimeout limits the wait for one manager. It leaves time to show the records of the other managers.
 	auditTimeout = 15 * time.Second
 )
 
@@ -43,7 +43,8 @@ type auditTable struct {
 	Newest, Older string
 }
 
-// readAudit returns the last request.Tail records of all managers, newest first, and the reasons why some may be missing.
+// readAudit returns the last request.Tail records of all managers, newest first. It also returns the reasons why some
+// records may be missing.
 func readAudit(ctx context.Context, r *ui.Request, request *auditpb.ReadAuditRequest) (records []*auditpb.Record, warnings []string, _ error) {
 	m := auditmerge.Merger{
 		Client: auditpb.NewAuditServiceClient(r.Conn), Request: request, Timeout: auditTimeout,

@@ -50,7 +50,8 @@ func (m *Monitor) Findings(ctx context.Context, r *ui.Request) []Finding {
 	return c.result.findings(r)
 }
 
-// refresh returns the caller's cache entry. If it has created the entry, first is closed when the entry has a result.
+// refresh returns the caller's cache entry. If the entry is new, the returned channel "first" is closed once the entry
+// has a result.
 func (m *Monitor) refresh(ctx context.Context, r *ui.Request) (c *cachedCheck, first <-chan struct{}) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -29,7 +29,7 @@ var (
 type profile struct {
 	Name string
 	// Path is the path prefix of the admin actions. It is empty unless the session may change the user's roles and
-	// create its tokens. For a user of an identity provider, the provider controls both.
+	// create its tokens. For a user of an identity provider, the provider controls the roles and the tokens.
 	Path string
 	// External is set for a user of an identity provider.
 	External bool
@@ -189,8 +189,8 @@ func permissionsOf(u *clusterpb.User) (rows []permissionRow) {
 }
 
 // appliesInScope reports whether a grant has a permission for some object of a kind. Not every scope can cover a stack
-// or an image, so for those kinds it checks an object whose name is taken from the scope. This works for a name pattern
-// too, because a pattern matches itself.
+// or an image. For those two kinds, the function takes a name from the scope and checks the object with that name. This
+// works for a name pattern too, because a pattern matches itself.
 func appliesInScope(g *clusterpb.Grant, p access.Permission, kind string) bool {
 	u := &clusterpb.User{Grants: []*clusterpb.Grant{g}}
 	switch kind {

@@ -1,7 +1,7 @@
 // Package container provides the pages and actions of standalone containers.
 //
-// A manager relays reads to every node, but not changes. Actions therefore apply only to the containers of the manager
-// that the dashboard is connected to.
+// A manager can relay a read to any node, but does not relay changes. Actions therefore apply only to the containers of
+// the manager that the dashboard is connected to.
 package container
 
 import (

@@ -71,8 +71,8 @@ func (k kind) loadUpdateForm(ctx context.Context, r *ui.Request, s *ui.Subject) 
 	if r.Verified {
 		e.Text, e.Format = encode(s.File.GetContent())
 	}
-	// Do not rely on the file view's list of users. It also includes services that no longer refer to the file but
-	// still have a task that does.
+	// Do not rely on the file view's list of users. That list also includes a service whose spec no longer refers to
+	// the file, if one of the service's tasks still uses the file.
 	for v, err := range client.EachService(ctx, r.Services(), &controlpb.ListServicesRequest{ShortHistory: true}) {
 		if err != nil {
 			return nil, err

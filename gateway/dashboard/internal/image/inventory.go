@@ -24,7 +24,8 @@ type stored struct {
 	// Names are the image's tags, or its repositories if it has no tag.
 	Names []string
 	Nodes ui.Links
-	// Services use the image now. Rollbacks have it only in their history.
+	// Services lists the services that use the image now. Rollbacks lists the services that have it only in their
+	// history.
 	Services, Rollbacks ui.Links
 
 	bytes int64
@@ -69,7 +70,7 @@ func (i *stored) Texts() []string {
 }
 
 // inventory returns the images that the nodes have reported to the managers, ordered by name. It queries no node, so
-// it is complete while nodes are down.
+// the result is complete even while nodes are down.
 func inventory(ctx context.Context, r *ui.Request, s *ui.Subject) ([]*stored, error) {
 	services, err := client.ListServices(ctx, r.Services())
 	if err != nil {
@@ -128,7 +129,7 @@ func mergeReports(s *ui.Subject) []*stored {
 	return slices.Collect(maps.Values(byDigest))
 }
 
-// namesOf returns the names to show for an image's references, and its tags in full.
+// namesOf returns the names to show for an image's references, and the image's fully qualified tags.
 func namesOf(references []string) (shown, tags []string) {
 	var untagged []string
 	for _, reference := range references {
@@ -157,7 +158,7 @@ func (u users) add(svc *clusterpb.Service, spec *clusterpb.ServiceSpec, resolved
 	}
 }
 
-// byImage replaces each reference with its digest or, if it is not pinned, with its tag in full.
+// byImage replaces each reference with its digest or, if it is not pinned, with its fully qualified tag.
 func (u users) byImage() users {
 	next := make(users)
 	for reference, names := range u {

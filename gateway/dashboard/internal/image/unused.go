@@ -74,8 +74,8 @@ func loadUnused(ctx context.Context, r *ui.Request, _ *ui.Subject) (any, error) 
 	return data, nil
 }
 
-// remove removes images from all connected nodes. The leader checks again that each is unused. A failure does not stop
-// the removal of the others.
+// remove removes images from all connected nodes. The leader checks again that each image is unused. If one removal
+// fails, the other images are still removed.
 func remove(ctx context.Context, r *ui.Request, form url.Values) (string, error) {
 	digests := form["digest"]
 	if len(digests) == 0 {

@@ -57,8 +57,8 @@ func drainPrompt(ctx context.Context, r *ui.Request, n *clusterpb.Node, tasks []
 		volumeList("These volumes have a separate copy on each node. Tasks on other nodes do not get the data on "+name+":", copies)
 }
 
-// localVolumes describes the volumes on the node's disk that the tasks mount: those that tie a task to the node, and
-// those of which each node has its own copy.
+// localVolumes describes the node-local volumes that the tasks mount, in two groups: volumes that tie a task to the
+// node, and volumes that have a separate copy on each node.
 func localVolumes(n *clusterpb.Node, tasks []*clusterpb.Task, services map[string]*clusterpb.Service, volumes map[string]*clusterpb.Volume) (tied, copies []string) {
 	for _, t := range tasks {
 		for _, name := range spec.VolumesOf(t, n) {

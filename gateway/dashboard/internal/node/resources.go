@@ -18,8 +18,8 @@ import (
 // usageTimeout is how long a slow node may delay a live update.
 const usageTimeout = time.Second
 
-// firstPaintNodes is the maximum number of nodes whose usage a page loads before it is first shown. With more nodes,
-// the first live update loads the usage.
+// firstPaintNodes limits the usage queries before a page's first paint. If the page has more nodes than this, the first
+// live update loads their usage instead.
 const firstPaintNodes = 16
 
 // Resources holds the CPU and memory of one or more nodes.
@@ -28,7 +28,7 @@ type Resources struct{ CPU, Memory Resource }
 // Resource holds the amounts of one resource, in cores or bytes. The template "gauges" renders it.
 type Resource struct {
 	Used, Reserved, Capacity float64
-	// Measured is false if Used is unknown. Pending is set if it has not been requested yet.
+	// Measured is false if Used is unknown. Pending is set if the usage has not been requested yet.
 	Measured, Pending bool
 
 	format func(float64) string
@@ -88,8 +88,8 @@ func isScoped(r *ui.Request) bool {
 	return r.User != nil && !access.AllowsAll(r.User, access.ReadService)
 }
 
-// AddLoad adds the nodes' usage to their rows, and the reservations of the tasks that listTasks returns. Both figures
-// cover only the tasks that the user may read, because the cluster omits the others.
+// AddLoad adds two figures to each node's row: its usage, and the reservations of the tasks that listTasks returns.
+// Both figures cover only the tasks that the user may read, because the cluster omits other tasks.
 func AddLoad(ctx context.Context, r *ui.Request, rows []Row, listTasks func() ([]*clusterpb.Task, error)) error {
 	var tasks []*clusterpb.Task
 	var err error

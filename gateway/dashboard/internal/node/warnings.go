@@ -13,7 +13,7 @@ import (
 // The maximum number of warnings in a summary of several nodes, and of the nodes named per warning.
 const maxWarnings, maxNodesPerWarning = 6, 5
 
-// condition is a problem of a node. Its tone is Bad if the node cannot take tasks because of it.
+// condition is a problem of a node. Its tone is Bad if the problem prevents the node from taking tasks.
 type condition struct {
 	Text string
 	Tone ui.Tone

@@ -112,7 +112,7 @@ func (u *usageTotals) peak(values *series) int {
 type chart struct {
 	Title, Top string
 	Lines      []line
-	// Limit is nil for a quantity that cannot be limited. Its Now is empty if there is no limit at present.
+	// Limit is nil for a quantity that cannot be limited. Limit.Now is empty if there is no limit at present.
 	Limit *line
 	// Levels labels the y axis from the top, and Times labels the x axis.
 	Levels, Times []string
@@ -149,7 +149,7 @@ func charts(u *usageTotals) []chart {
 	}
 }
 
-// draw completes a chart. least is the minimum scale, so that an idle task's noise appears flat.
+// draw completes a chart. The parameter "least" is the minimum scale, so that an idle task's noise appears flat.
 func (u *usageTotals) draw(c chart, least float64) chart {
 	var lines []*line
 	for i := range c.Lines {

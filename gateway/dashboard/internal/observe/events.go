@@ -20,7 +20,8 @@ import (
 
 // Events shows the most recent events of the page's subject, newest first. The parameters "q", "since" and "until"
 // correspond to --filter, --since and --until of "muster events". "show" is "notable" for failures and users' actions,
-// or "all". It defaults to "all" with a filter, which then matches as on the command line, and for a single task.
+// or "all". "show" defaults to "all" on the page of a single task. It also defaults to "all" if there is a filter, so
+// that the filter matches as on the command line.
 var Events = ui.Content{Template: Templates.Named("events"), Load: loadEvents, Refresh: ui.RefreshSlow}
 
 // The values of the parameter "show".
@@ -118,9 +119,9 @@ func ReadEvents(ctx context.Context, r *ui.Request, request *eventspb.WatchEvent
 }
 
 // SearchStart returns the position at which a live page starts to search for events, or nil for the oldest event. The
-// leader decompresses every event that it examines, so the first response covers only the most recent log entries. A
-// URL with parameters is searched completely, because the parameters may filter the events, or the request may come
-// from a browser without JavaScript.
+// leader decompresses every event that it examines, so the first response covers only the most recent log entries. If
+// the URL has parameters, all events are searched, because the parameters may filter the events, or the request may
+// come from a browser without JavaScript.
 func SearchStart(ctx context.Context, r *ui.Request) *eventspb.Position {
 	if r.Live || r.URL.RawQuery != "" {
 		return nil

@@ -62,8 +62,8 @@ func loadLogs(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) {
 	if err != nil {
 		return logs{}, err
 	}
-	// Each task sends its own tail. If the previous load filled the page, lines older than that page's first line can
-	// no longer appear on the page, so do not request them.
+	// Each task sends its own tail. If the previous load filled the page, do not request lines older than its first
+	// line. They would not fit on the page.
 	if r.OldestLine.AsTime().After(options.GetSince().AsTime()) {
 		options.Since, r.OldestLine = r.OldestLine, nil
 	}

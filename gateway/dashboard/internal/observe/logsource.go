@@ -36,7 +36,7 @@ func logOptions(r *ui.Request) (*logspb.LogOptions, error) {
 	return &logspb.LogOptions{Tail: requested.tail, Since: requested.since, Until: requested.until, Grep: pattern}, nil
 }
 
-// readLogs passes the subject's past log messages to each, in batches and oldest first.
+// readLogs passes the subject's past log messages to the callback "each", in batches and oldest first.
 func readLogs(ctx context.Context, r *ui.Request, s *ui.Subject, o *logspb.LogOptions, each func(*controlpb.SubscribeLogsResponse) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -71,7 +71,7 @@ func loadList(ctx context.Context, r *ui.Request, _ *ui.Subject) (any, error) {
 }
 
 // idleServices returns the status of each service that has no tasks on purpose, by ID. After an error it returns the
-// statuses received so far. A route without backends then counts as a failure unless its service is among them.
+// statuses received so far. A route without backends counts as a failure unless its service is in the result.
 func idleServices(ctx context.Context, r *ui.Request) map[string]ui.Status {
 	idle := make(map[string]ui.Status)
 	for v, err := range client.EachService(ctx, r.Services(), &controlpb.ListServicesRequest{ShortHistory: true}) {

@@ -49,7 +49,7 @@ func (c Crash) startFailure() string {
 type Crashes map[string]Crash
 
 // findCrashes returns the crashes among tasks. The restart policy resets Task.attempt after a run of a few seconds, so
-// a slower crash loop is found only if the list includes the exited tasks.
+// Task.attempt reveals only fast crash loops. A slower crash loop is found only if the list includes the exited tasks.
 func findCrashes(tasks []*clusterpb.Task, now time.Time) Crashes {
 	byID, replaced := make(map[string]*clusterpb.Task, len(tasks)), make(map[string]bool)
 	for _, t := range tasks {
@@ -96,7 +96,7 @@ func crashBefore(t *clusterpb.Task, byID map[string]*clusterpb.Task) (c Crash) {
 	return c
 }
 
-// probationOf returns how long t must run to recover from c.
+// probationOf returns how long t must run before its slot counts as recovered from the crash c.
 func probationOf(t *clusterpb.Task, c Crash) time.Duration {
 	if c.startFailure() != "" && t.GetRunningAt() != nil {
 		return 0

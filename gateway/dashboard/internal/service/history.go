@@ -109,7 +109,8 @@ func outcomeOf(e history.Entry) ui.Status {
 }
 
 // authors returns the authors of consecutive revisions by number. Only the event log records them, so an author is
-// missing if the event has expired or cannot be read. If after is not nil, the search starts there.
+// missing if the event has expired or cannot be read. If the position "after" is not nil, the search starts at that
+// position.
 func authors(ctx context.Context, r *ui.Request, svc *clusterpb.Service, entries []history.Entry, after *eventspb.Position) map[uint64]string {
 	ctx, cancel := context.WithTimeout(ctx, authorTimeout)
 	defer cancel()
@@ -146,7 +147,8 @@ func isCurrent(svc *clusterpb.Service, t *clusterpb.Task) bool {
 			spec.SameTask(t.GetSpec(), svc.GetSpec().GetTask(), t.GetImages(), svc.GetImages())
 }
 
-// revisionOf returns the number of the newest revision that has a task's spec, or 0 if it is no longer in the history.
+// revisionOf returns the number of the newest revision that has a task's spec, or 0 if that spec is no longer in the
+// history.
 func revisionOf(svc *clusterpb.Service, t *clusterpb.Task) uint64 {
 	if isCurrent(svc, t) {
 		return rollout.Present(svc).GetNumber()

@@ -44,7 +44,7 @@ type Row struct {
 	crash Crash
 	// failed is the newest task that has failed, if any.
 	failed *clusterpb.Task
-	// givenUp is set if that task has the current spec, belongs to the current run, and is not restarted.
+	// givenUp is set if the failed task has the current spec, belongs to the current run, and is not restarted.
 	givenUp bool
 }
 
@@ -95,7 +95,7 @@ func Rows(ctx context.Context, r *ui.Request) ([]Row, error) {
 }
 
 // RowsWith is like [Rows] for a page that lists tasks anyway. listTasks must return at least the tasks that should run
-// now or later. Its result is not modified.
+// now or later. RowsWith does not modify those tasks.
 func RowsWith(ctx context.Context, r *ui.Request, listTasks func() ([]*clusterpb.Task, error)) ([]Row, error) {
 	var tasks []*clusterpb.Task
 	var tasksErr error
@@ -110,7 +110,7 @@ func RowsWith(ctx context.Context, r *ui.Request, listTasks func() ([]*clusterpb
 	return sortedRows(ctx, r, all, current)
 }
 
-// listServices lists all services with the one previous spec that their status depends on.
+// listServices lists all services. Each includes one previous spec, which is needed to compute the service's status.
 func listServices(ctx context.Context, r *ui.Request) ([]*controlpb.ServiceView, error) {
 	return page.Collect(client.EachService(ctx, r.Services(), &controlpb.ListServicesRequest{ShortHistory: true}))
 }

@@ -14,8 +14,8 @@ import (
 const (
 	// maxProblems is the number of services that one page diagnoses.
 	maxProblems = 3
-	// diagnosisWait is how long a page waits for the first diagnosis of each service. Slower ones appear with a later
-	// refresh.
+	// diagnosisWait is how long a page waits for the first diagnosis of each service. A slower diagnosis appears with a
+	// later refresh.
 	diagnosisWait = 30 * time.Millisecond
 )
 

@@ -23,7 +23,8 @@ const maxNamed = 5
 // mounted describes the named volumes of a service.
 type mounted struct {
 	names []string
-	// nodes maps the first maxNamed names to the nodes that store the volume, if the user may read it.
+	// nodes maps each of the first maxNamed volume names to the nodes that store the volume. It covers only the volumes
+	// that the user may read.
 	nodes map[string][]string
 }
 

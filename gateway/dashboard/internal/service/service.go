@@ -57,8 +57,8 @@ func subjectRow(s *ui.Subject) Row {
 	}, s.Tasks...)
 }
 
-// kubectl returns the command that applies a verb to the Kubernetes object that owns a service, or "" if there is no
-// owner. The API lets other clients only scale, restart and pause such a service.
+// kubectl returns the kubectl command that applies a verb to a service's owner. It returns "" if no Kubernetes object
+// owns the service. If a service has such an owner, other clients may only scale, restart and pause it.
 func kubectl(svc *clusterpb.Service, verb string) string {
 	owner := kubename.Owner(svc.GetSpec().GetLabels())
 	if owner == "" {

@@ -132,7 +132,8 @@ func (f *Flow) IDToken(ctx context.Context, response url.Values) (string, error)
 	if raw == "" {
 		return "", f.unavailable("it sent no ID token")
 	}
-	// The leader verifies the token too, but it accepts one without a nonce, because the device flow has none.
+	// The leader verifies the token too, but does not require a nonce, because tokens from the device flow have none.
+	// The nonce is therefore checked here.
 	switch id, err := f.provider.VerifierContext(ctx, &gooidc.Config{ClientID: f.config.ClientID}).Verify(ctx, raw); {
 	case err != nil:
 		return "", f.unauthenticated("invalid ID token: " + err.Error())

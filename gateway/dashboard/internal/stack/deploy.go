@@ -115,7 +115,8 @@ func planDeploy(ctx context.Context, r *ui.Request, form url.Values) (*controlpb
 	if err != nil {
 		return nil, nil, err
 	}
-	// A plan shows whether a secret changes, so it would confirm a guess of the current content.
+	// Only an admin link may plan a secret's content. A plan shows whether the secret would change, so it could be used
+	// to confirm a guess of the current content.
 	if r.Link < session.Admin && slices.ContainsFunc(loaded.Objects.GetFiles(), hasSecretContent) {
 		return nil, nil, errdefs.ErrPermissionDenied.WithMessage(`a plan that sets the content of a secret requires a link with --role admin: use "external: true" instead`)
 	}

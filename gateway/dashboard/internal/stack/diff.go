@@ -123,7 +123,8 @@ func changesBetween(record *clusterpb.Stack, from, to uint64) (objects []*contro
 	return objects, missing == 0
 }
 
-// specAt returns the spec that a service had directly after a revision of its stack, or nil if it is no longer retained.
+// specAt returns the spec that a service had directly after a revision of its stack, or nil if that spec is no longer
+// retained.
 func specAt(svc *clusterpb.Service, rev *clusterpb.StackRevision) *clusterpb.SpecRecord {
 	if svc == nil {
 		return nil
@@ -138,7 +139,7 @@ func specAt(svc *clusterpb.Service, rev *clusterpb.StackRevision) *clusterpb.Spe
 			continue
 		}
 		if i+1 < len(records) && records[i+1].GetNumber() != record.GetNumber()+1 && !record.GetCreatedAt().AsTime().Equal(at) {
-			break // a record that is no longer retained may have been current then
+			break // the record that was current at that time may have been dropped
 		}
 		return record
 	}

@@ -54,7 +54,7 @@ func loadEditor(ctx context.Context, r *ui.Request, _ *ui.Subject) (any, error) 
 	return data, nil
 }
 
-// export returns a stack's compose file. Like secrets, the configs that cannot be edited as text become external, so
+// export returns a stack's compose file. Secrets, and configs that cannot be edited as text, are declared external so
 // that a deploy keeps them.
 func export(name string, objects *clusterpb.ObjectSet) (string, error) {
 	objects = proto.CloneOf(objects)
@@ -79,9 +79,9 @@ func translate(ctx context.Context, name, text string, environ []string) (*compo
 	return compose.Load(ctx, compose.Options{Name: name, Dir: "/", Isolated: true, Stdin: strings.NewReader(text), Environ: environ})
 }
 
-// keepUnedited substitutes the live service for each declared service that the user has not edited, that is, one that
-// still equals its export. Translating a compose file adds labels and defaults, which would otherwise change a service
-// that was created or updated without a compose file.
+// keepUnedited replaces each unedited service in the file with the live service. A service is unedited if it still
+// equals its export. Translating a compose file adds labels and defaults, which would otherwise change a service that
+// was created or updated without a compose file.
 func keepUnedited(ctx context.Context, name string, declared, live *clusterpb.ObjectSet) {
 	text, err := export(name, live)
 	if err != nil {

@@ -26,7 +26,7 @@ type revision struct {
 	Author, Reason, Changed, RolledBack string
 }
 
-// revisions returns the history of a stack, newest first. by is the result of [authors], or nil.
+// revisions returns the history of a stack, newest first. The parameter "by" is the result of [authors], or nil.
 func revisions(s *ui.Subject, by map[revisionKey]string) (all []revision) {
 	history := recordOf(s.Stack).GetRevisions()
 	var previous uint64
@@ -48,7 +48,7 @@ func loadHistory(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error)
 type revisionKey struct{ stack, number string }
 
 // authors returns the users who created revisions. Only events record them, so old revisions have no author. A page
-// works without authors, so errors are ignored. If after is not nil, the search starts there.
+// works without authors, so errors are ignored. If the position "after" is not nil, the search starts at that position.
 func authors(ctx context.Context, r *ui.Request, after *eventspb.Position, filters ...string) map[revisionKey]string {
 	ctx, cancel := r.UntilFirstPaint(ctx)
 	defer cancel()

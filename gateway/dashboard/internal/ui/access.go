@@ -21,7 +21,7 @@ type restriction struct {
 }
 
 // restrictable returns the permissions that the cluster can deny for an object even though the object is in the user's
-// scope. The cluster denies either all of them or none.
+// scope. The cluster denies these permissions together, never individually.
 func restrictable(kind string) []access.Permission {
 	switch kind {
 	case event.Service:

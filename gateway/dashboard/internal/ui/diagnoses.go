@@ -51,8 +51,8 @@ type Diagnosis struct {
 	At *timestamppb.Timestamp
 }
 
-// Diagnose starts a diagnosis of an object if one is due. The returned function yields the latest diagnosis. If this is the
-// object's first diagnosis, the function waits for it until its context is done.
+// Diagnose starts a diagnosis of an object if one is due. The returned function yields the latest diagnosis. If this is
+// the object's first diagnosis, the function blocks until the diagnosis arrives or the function's context is done.
 func (r *Request) Diagnose(ctx context.Context, kind whypb.Kind, objectID string) func(context.Context) Diagnosis {
 	d := r.Diagnoses
 	if d == nil {

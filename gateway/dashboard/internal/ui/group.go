@@ -9,7 +9,7 @@ import (
 )
 
 // Group loads the parts of a page concurrently. Unlike [sync.WaitGroup], it passes a panic to the goroutine of the
-// request, where it ends only that request and not the daemon. The zero value is ready to use.
+// request. The panic then ends only that request instead of the daemon. The zero value is ready to use.
 type Group struct {
 	running  sync.WaitGroup
 	panicked atomic.Pointer[string]

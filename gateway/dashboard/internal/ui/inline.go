@@ -9,8 +9,8 @@ import (
 	"github.com/muster/muster/gateway/dashboard/assets"
 )
 
-// inline returns an element with the content of a style sheet, a script or an SVG image. Pages embed the assets that the
-// first paint needs, so that it does not wait for another request.
+// inline returns an element with the content of a style sheet, a script or an SVG image. Pages embed the assets that
+// the first paint needs, so that painting does not wait for another request.
 func inline(name string) template.HTML {
 	asset, _ := assets.Get(name)
 	html := string(asset.Content)

@@ -48,7 +48,7 @@ type Request struct {
 	// reports whether the session may send a request.
 	Role   string
 	Allows func(method, path string) bool
-	// Permission returns the permission that a request needs. It must be set if User is.
+	// Permission returns the permission that a request needs. It must be set whenever User is set.
 	Permission func(method, path string) access.Permission
 	// User holds the permissions of the session's calls. Root is an admin.
 	User *clusterpb.User
@@ -60,11 +60,11 @@ type Request struct {
 	Cluster string
 	// Form is the body of a POST request.
 	Form url.Values
-	// Admin is set if User is an admin and Link does not limit the session. Pages must check it themselves: a link
-	// session can make its calls with root's permissions, so the cluster hides nothing from it.
+	// Admin is set if User is an admin and Link does not limit the session. Pages must check this field themselves. A
+	// link session can make its calls with root's permissions, so the cluster hides nothing from that session.
 	Admin bool
 	// Verified is set if the request included the CSRF token. The cookie alone is not enough, because it may leak.
-	// Plans are computed and variable values are shown only for verified requests. It is never set for a link
+	// Plans are computed and variable values are shown only for verified requests. Verified is never set for a link
 	// with the role viewer.
 	Verified bool
 
@@ -89,8 +89,8 @@ type Usage struct {
 	At    time.Time
 }
 
-// UntilFirstPaint limits the time spent on loading a part of a live page that the first update can fill in later. It
-// sets no limit during the updates themselves.
+// UntilFirstPaint limits the load time of a part of a live page. The first live update can fill that part in later.
+// There is no limit during the updates themselves.
 func (r *Request) UntilFirstPaint(ctx context.Context) (context.Context, context.CancelFunc) {
 	if r.Live {
 		return context.WithCancel(ctx)

@@ -45,8 +45,8 @@ type Change func(ctx context.Context, r *Request, form url.Values) (next string,
 var viewer = &clusterpb.User{Grants: []*clusterpb.Grant{{Role: access.Viewer}}}
 
 func newRoute(pattern string, p access.Permission) Route {
-	// Permissions alone cannot limit a link session. Its calls may be made as root, and root can affect every user even
-	// with "revoke self".
+	// Permissions alone cannot limit a link session. Its calls may be made as root, and for root even the permission
+	// "revoke self" reaches other users' credentials.
 	if strings.HasPrefix(pattern, "GET ") && access.AllowsAll(viewer, p) {
 		return Route{Pattern: pattern, Permission: p, Link: session.Viewer}
 	}
@@ -89,7 +89,7 @@ func Field[T any](form url.Values, name string, kind flags.Kind[T]) (T, error) {
 	return value, nil
 }
 
-// Changed returns the error for an action whose object is no longer the one that the page showed.
+// Changed returns the error for an action whose object has changed since the page was shown.
 func Changed(noun string) error {
 	return fmt.Errorf("the %s has changed since this page was loaded: reload it and check again: %w", noun, errdefs.ErrConflict)
 }

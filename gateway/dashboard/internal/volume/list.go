@@ -17,7 +17,7 @@ import (
 
 var list = ui.Content{Template: templates.Named("volumes"), Load: loadList, Refresh: ui.RefreshSlow}
 
-// thisManager names the node of a volume that the cluster does not list, such as an anonymous one.
+// thisManager is shown as the node's name for a volume that the cluster does not list, such as an anonymous volume.
 const thisManager = "the connected manager"
 
 type row struct {

@@ -25,9 +25,9 @@ var noEffect = map[string]string{
 	"endpoint.IPv6Gateway": "state", "endpoint.GlobalIPv6Address": "state", "endpoint.GlobalIPv6PrefixLen": "state",
 }
 
-// TestEveryFieldHasAVerdict sets each field of a request in turn. That must change the spec, or cause an error or a
-// warning. If a new version of Docker's types adds a field, this test therefore fails until the field is handled. The
-// tests of convert/docker/decode cover the fields within Mounts.
+// TestEveryFieldHasAVerdict sets each field of a request in turn. Setting a field must change the spec, or cause an
+// error or a warning. If a new version of Docker's types adds a field, this test therefore fails until the field is
+// handled. The tests of convert/docker/decode cover the fields within Mounts.
 func TestEveryFieldHasAVerdict(t *testing.T) {
 	var (
 		request  Request

@@ -15,7 +15,7 @@ import (
 )
 
 // convertNetworks converts the network mode and the endpoints. As in Docker, a request without endpoints is connected
-// to the network that the mode names. If there are endpoints, the network that the mode names comes first.
+// to the network that the mode names. If there are endpoints, that network comes first.
 func convertNetworks(c *converter, endpoints map[string]*network.EndpointSettings, mac network.HardwareAddr) {
 	mode := string(c.HostConfig.NetworkMode)
 	for _, name := range slices.Sorted(maps.Keys(endpoints)) {

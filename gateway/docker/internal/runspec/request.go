@@ -1,5 +1,5 @@
-// Package runspec converts between the Engine API's container configuration and the spec of a standalone container.
-// It is pure: it makes no calls and does not modify its arguments.
+// Package runspec converts between the Engine API's container configuration and the spec of a standalone container. The
+// package is pure: it makes no calls and does not modify its arguments.
 //
 // Each field of a request is converted, rejected with a reason, or discarded with a warning. A test checks this for
 // every field of Docker's types. This package validates a setting only if the check needs Docker's fields, or if

@@ -91,8 +91,9 @@ func (c *Cache) Get(key view.Key) (e *Entry) {
 	return e
 }
 
-// List returns the selected objects in key order, and the version of the list. If at is not 0, it returns the objects
-// as they were at that version, or an Expired status if the history no longer reaches it.
+// List returns the selected objects in key order, and the version of the list. If the version "at" is not 0, List
+// returns the objects as they were at that version. It returns an Expired status if the history no longer reaches back
+// that far.
 func (c *Cache) List(q Query, at Version) ([]*Entry, Version, error) {
 	c.mu.RLock()
 	defer c.mu.RUnlock()

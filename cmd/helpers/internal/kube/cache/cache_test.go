@@ -109,7 +109,7 @@ func list(t *testing.T, m *manager, at Version) (map[string]string, Version) {
 }
 
 // TestResumeOnAnyManager interrupts a watcher at random events and resumes it on managers that batch the log
-// differently. Whenever it has read all events, it must have the state of its manager.
+// differently. Whenever the watcher has read all events, its state must equal its current manager's state.
 func TestResumeOnAnyManager(t *testing.T) {
 	resumed, relisted := 0, 0
 	for seed := range uint64(150) {

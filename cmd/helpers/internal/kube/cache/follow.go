@@ -31,7 +31,8 @@ func (c *Cache) Follow(ctx context.Context, store kubepb.KubeServiceClient) {
 	}
 }
 
-// releaseMemory returns the memory of each burst of changes to the system. An idle process would keep it for minutes.
+// releaseMemory returns memory to the operating system after each burst of changes. Otherwise an idle process would
+// keep that memory for minutes.
 func (c *Cache) releaseMemory(ctx context.Context) {
 	for {
 		select {
@@ -141,7 +142,7 @@ func (f *follower) hasTransient(part *kubepb.FollowDocumentsResponse) (found boo
 	})
 }
 
-// missingFrom returns a removal for each entry whose object is not in the list all.
+// missingFrom returns a removal for each entry whose object is missing from the given list.
 func (c *Cache) missingFrom(all []view.Change) (removals []view.Change) {
 	present := make(map[view.Key]bool, len(all))
 	for _, ch := range all {
@@ -180,8 +181,8 @@ func (c *Cache) update(b *batch, changes []view.Change) {
 		}
 		b.changes = append(b.changes, change{resource: ch.Key.Resource, before: before, after: after, version: partial})
 	}
-	// Give the last event of each resource the version of the complete batch. A watch covers only one resource, so it
-	// has received all of its changes after that event.
+	// Give the last event of each resource the version of the complete batch. A watch covers only one resource, so that
+	// event is the last one that the watch receives from this batch.
 	for _, i := range last {
 		ch := &b.changes[i]
 		if ch.version = VersionAt(b.index); ch.after != nil {
@@ -190,8 +191,8 @@ func (c *Cache) update(b *batch, changes []view.Change) {
 	}
 }
 
-// encode returns the entry for a change. If neither the object nor its document has changed, the result is the existing
-// entry, before.
+// encode returns the entry for a change. If neither the object nor its document has changed, encode returns the
+// existing entry, which is the argument "before".
 func (c *Cache) encode(ch view.Change, before *Entry, version Version) *Entry {
 	if ch.Object == nil {
 		return nil

@@ -39,7 +39,7 @@ type batch struct {
 // client can only have received that state from another manager.
 func (b *batch) splits(index uint64) bool { return b.previous < index && index < b.index }
 
-// history is the one buffer that all watches read. It contains every change after the index start.
+// history is the one buffer that all watches read. It contains every change after the raft index in the "start" field.
 type history struct {
 	start   uint64
 	batches []*batch

@@ -93,8 +93,9 @@ func (w *Watch) replay(b *batch) (events []Event, err error) {
 	return events, nil
 }
 
-// event returns the event for a change, if there is one. If split is set, the client may have a state of the object
-// that this cache has never seen. The client then gets an event for every object that the batch touched.
+// event returns the event for a change, if there is one. If split is set, the client may have received a state of the
+// object from another manager, and this cache never had that state. The client then gets an event for every object that
+// the batch touched.
 func (w *Watch) event(c change, split bool) (Event, bool) {
 	was, is := w.query.matches(c.before), w.query.matches(c.after)
 	switch {

@@ -12,7 +12,8 @@ import (
 	"github.com/muster/muster/cmd/helpers/internal/kube/kinds/defaults"
 )
 
-// newerFieldsAnnotation carries the fields that autoscaling/v1 cannot express, so that a write in v1 keeps them.
+// newerFieldsAnnotation carries the fields that autoscaling/v1 cannot express, so that they survive a write through the
+// v1 API.
 const newerFieldsAnnotation = "muster.kube.autoscaling-v2"
 
 type newerFields struct {

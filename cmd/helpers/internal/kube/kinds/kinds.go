@@ -14,7 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 )
 
-// Object is a pointer to a struct of k8s.io/api that has ObjectMeta.
+// Object is a pointer to a k8s.io/api struct that has ObjectMeta.
 type Object interface {
 	metav1.Object
 	runtime.Object

@@ -24,9 +24,9 @@ func prepareAddresses(spec *corev1.ServiceSpec) {
 	}
 }
 
-// prepareServiceUpdate keeps the allocated values that the update omits. If the Service's type changes, it clears the
-// values that do not apply to the new type, unless the update has changed them. A patch that changes only the type is
-// therefore valid.
+// prepareServiceUpdate keeps the allocated values that the update omits. If the Service's type changes, the values that
+// do not apply to the new type are cleared, except for values that the update itself has changed. A patch that changes
+// only the type is therefore valid.
 func prepareServiceUpdate(spec, old *corev1.ServiceSpec) {
 	switch {
 	case old.Type == corev1.ServiceTypeExternalName:

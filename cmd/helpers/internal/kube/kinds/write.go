@@ -35,9 +35,9 @@ func Validate(obj, old Object) field.ErrorList {
 // is nil on creation.
 //
 // On creation, Prepare generates the name from generateName, and sets the UID, the creation time, the generation, a
-// Job's selector and a Namespace's finalizer. On an update, it copies those and a Service's allocated addresses and
-// ports from old, and increments the generation if the spec changed. It copies the status from old, or sets the initial
-// status. It does not change resourceVersion.
+// Job's selector and a Namespace's finalizer. On an update, it copies these fields from old, along with a Service's
+// allocated addresses and ports. It also increments the generation if the spec changed. It copies the status from old,
+// or sets the initial status. It does not change resourceVersion.
 func Prepare(obj, old Object) {
 	if !Of(obj).Namespaced {
 		obj.SetNamespace("")
@@ -120,7 +120,7 @@ func hasGeneration(obj Object) bool {
 }
 
 func startsGeneration(obj, old Object) bool {
-	// A Deployment's annotations are copied to its ReplicaSet.
+	// A Deployment's annotations count as part of its spec, because they are copied to its ReplicaSet.
 	return !equality.Semantic.DeepEqual(part(obj, "Spec").Interface(), part(old, "Spec").Interface()) ||
 		Of(obj).Plural == Deployments && !equality.Semantic.DeepEqual(obj.GetAnnotations(), old.GetAnnotations())
 }

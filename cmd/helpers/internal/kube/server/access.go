@@ -133,7 +133,7 @@ func reviewAccess(user *clusterpb.User, spec authorizationv1.SelfSubjectAccessRe
 	if a == nil { // every user may read the paths that are not resources
 		return authorizationv1.SubjectAccessReviewStatus{Allowed: spec.NonResourceAttributes != nil && spec.NonResourceAttributes.Verb == verbGet}
 	}
-	// Clients often omit the group, and the first resource with a name is the one that they mean.
+	// Clients often omit the API group. In that case, use the first resource that has the requested name.
 	i := slices.IndexFunc(resources, func(r apiResource) bool {
 		return r.Plural == a.Resource && (a.Group == "" || a.Group == "*" || a.Group == r.Group)
 	})

@@ -27,8 +27,8 @@ import (
 	"github.com/muster/muster/proto/lifecycle"
 )
 
-// fakeDaemon stores documents and services, and runs no tasks by itself. It treats the ID of a credential as a grant,
-// which is the only grant of that user.
+// fakeDaemon stores documents and services, and runs no tasks by itself. It parses a credential's ID as a grant, and
+// gives the user only that grant.
 type fakeDaemon struct {
 	mu       sync.Mutex
 	index    uint64

@@ -98,8 +98,8 @@ func (s *Server) deleteCollection(ctx context.Context, r *request) error {
 // execute deletes the object and then handles its dependents. On success, d.entry is the object's last state.
 func (d *deletion) execute(ctx context.Context) error {
 	err := d.run(ctx, func() error { return d.attempt(ctx) })
-	// If the object still waits for its finalizers, orphan its dependents now, but do not delete them before the object
-	// itself is gone.
+	// If the object is still waiting for its finalizers, its dependents can be orphaned now. They must not be deleted
+	// until the object itself is gone.
 	if err != nil || d.dryRun || d.finalizing && d.policy() != metav1.DeletePropagationOrphan {
 		return err
 	}
@@ -201,8 +201,8 @@ func (d *deletion) policy() metav1.DeletionPropagation {
 	return metav1.DeletePropagationBackground
 }
 
-// pendingFinalizers returns the finalizers that a client must remove. It omits the finalizers of Kubernetes' own
-// controllers, which appear in exported manifests, because muster performs their cleanup anyway.
+// pendingFinalizers returns the finalizers that a client must remove. Exported manifests also contain the finalizers of
+// Kubernetes' own controllers. These are omitted, because muster does the same cleanup anyway.
 func pendingFinalizers(obj metav1.Object) []string {
 	builtIn := []string{
 		metav1.FinalizerOrphanDependents, metav1.FinalizerDeleteDependents,
@@ -211,8 +211,9 @@ func pendingFinalizers(obj metav1.Object) []string {
 	return slices.DeleteFunc(slices.Clone(obj.GetFinalizers()), func(name string) bool { return slices.Contains(builtIn, name) })
 }
 
-// releaseDependents handles the stored objects of the namespace that name the deleted object as an owner. An object
-// without another owner is deleted, unless the request orphans it. All other objects only lose the owner reference.
+// releaseDependents handles the deleted object's dependents: the stored objects in the namespace that name it as an
+// owner. A dependent without another owner is deleted, unless the request orphans it. All other dependents only lose
+// the owner reference.
 func (t *transaction) releaseDependents(ctx context.Context, policy metav1.DeletionPropagation) error {
 	owner := t.live.GetUID()
 	var keys []view.Key

@@ -140,7 +140,7 @@ func describeResource(r apiResource) discoveryv2.APIResourceDiscovery {
 	return described
 }
 
-// acceptedJSON returns the parameters of each entry of the Accept header that JSON satisfies, in order.
+// acceptedJSON returns the parameters of each Accept header entry that permits JSON, in order.
 func acceptedJSON(r *http.Request) (accepted []map[string]string) {
 	for entry := range strings.SplitSeq(r.Header.Get("Accept"), ",") {
 		parts := strings.Split(entry, ";")

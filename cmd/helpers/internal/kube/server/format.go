@@ -188,7 +188,8 @@ func (e *encoder) flush(w io.Writer) error {
 	return err
 }
 
-// respondList streams a list. An error can no longer be reported, so it aborts the response.
+// respondList streams a list. Once the response has started, an error cannot be reported, so any error aborts the
+// response.
 func (e *encoder) respondList(w http.ResponseWriter, entries []*cache.Entry, meta metav1.ListMeta) {
 	w.Header().Set("Content-Type", "application/json")
 	err := e.addList(w, entries, meta)

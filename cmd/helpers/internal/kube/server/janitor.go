@@ -25,7 +25,7 @@ const janitorInterval = 2 * time.Second
 type janitor struct{ *Server }
 
 // run performs the writes that no user requests, as root. It runs on every manager that serves the API. That is safe,
-// because a write fails if the state that it was planned from has changed.
+// because a write fails if the state has changed since the write was planned.
 func (s janitor) run(ctx context.Context) {
 	report := func(action string, key view.Key, err error) {
 		if err != nil && !apierrors.IsNotFound(err) && statusOf(err).Code != http.StatusConflict && !isUnavailable(err) && ctx.Err() == nil {
@@ -49,7 +49,7 @@ func (s janitor) setsWithoutClaims() (keys []view.Key) {
 	return keys
 }
 
-// createClaims writes a StatefulSet unchanged. Its translation creates the missing claims.
+// createClaims writes a StatefulSet again without changing it. Translating that write creates the missing claims.
 func (s janitor) createClaims(ctx context.Context, key view.Key) error {
 	resource, _ := kinds.ByPlural(key.Resource)
 	t := &transaction{server: s.Server, resource: apiResource{Resource: resource}, key: key, warn: func(...string) {}}
@@ -71,7 +71,7 @@ func (s janitor) expiredJobs() (expired []*batchv1.Job) {
 		key.Namespace, key.Name = entry.Name()
 		var stored kinds.Object
 		s.cache.Read(func(state cache.Snapshot) { stored, _ = state.Stored(key) })
-		// The cluster itself expires the runs of a CronJob, which have no document.
+		// Skip the runs of a CronJob. They have no document, and the cluster expires them itself.
 		if job, ok := stored.(*batchv1.Job); !ok || job.Spec.TTLSecondsAfterFinished == nil || job.DeletionTimestamp != nil {
 			continue
 		}

@@ -27,7 +27,7 @@ import (
 	"github.com/muster/muster/proto/lifecycle"
 )
 
-// stopPod deletes a pod of a workload. The workload replaces it, unless it has finished.
+// stopPod deletes a pod of a workload. The workload replaces the pod, unless the pod has finished.
 func (d *deletion) stopPod(ctx context.Context) error {
 	pod, ok := podSource{d.server.cache}.Pod(d.key.Namespace, d.key.Name)
 	switch {

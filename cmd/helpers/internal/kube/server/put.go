@@ -279,7 +279,7 @@ func (t *transaction) document(obj kinds.Object) kinds.Object {
 	if status := statusField(obj); status.IsValid() {
 		status.SetZero()
 	}
-	// Storing the scheduler's choice would turn it into a constraint.
+	// Do not store the node that the scheduler chose. A stored nodeName would pin the pod to that node.
 	if pod, ok := obj.(*corev1.Pod); ok {
 		if stored, ok := t.stored.(*corev1.Pod); ok {
 			pod.Spec.NodeName = stored.Spec.NodeName

@@ -103,7 +103,7 @@ func (s *Server) list(r *request, visible scope) error {
 	return nil
 }
 
-// start returns the exact version to list, or 0 for the latest, and the key after which the page starts.
+// start returns the exact version to list (0 for the latest) and a key. The page starts after that key.
 func (sel *selection) start() (at cache.Version, after string, err error) {
 	if sel.Continue == "" {
 		if sel.ResourceVersionMatch == metav1.ResourceVersionMatchExact {

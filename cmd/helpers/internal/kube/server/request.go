@@ -188,7 +188,7 @@ func (r *request) objectBody() ([]byte, error) {
 	return data, err
 }
 
-// decode reads a body that contains an object that is not stored, such as an Eviction.
+// decode reads the body of a request whose object is not stored, such as an Eviction.
 func (r *request) decode(into runtime.Object, kind schema.GroupVersionKind) error {
 	data, err := r.objectBody()
 	if err != nil {

@@ -16,13 +16,13 @@ const (
 	metricsGroup        = "metrics.k8s.io"
 )
 
-// apiResource is a resource in discovery. Only the resources that package kinds lists have objects and support New.
+// apiResource is a resource in discovery. A resource has objects and supports New only if package kinds lists it.
 type apiResource struct {
 	kinds.Resource
 	// only lists the supported verbs, for a resource that is not in package kinds.
 	only []string
-	// rejected marks a resource that is listed only so that a write reaches the server and gets an explanation.
-	// Otherwise, kubectl would advise the user to install a CustomResourceDefinition.
+	// rejected marks an unsupported resource. Discovery still lists it, so that a write reaches the server and gets an
+	// explanation. Otherwise, kubectl would advise the user to install a CustomResourceDefinition.
 	rejected bool
 }
 

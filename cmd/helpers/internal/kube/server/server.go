@@ -196,7 +196,7 @@ func (s *Server) dispatch(ctx context.Context, r *request) error {
 	return err
 }
 
-// lockStack waits for the other writes of this server to the stack.
+// lockStack waits until no other write of this server holds the stack's lock, and takes the lock.
 func (s *Server) lockStack(ctx context.Context, stack string) (unlock func(), err error) {
 	lock := s.stackLocks[maphash.String(s.seed, stack)%uint64(len(s.stackLocks))]
 	return lock.release, lock.acquire(ctx)

@@ -99,8 +99,8 @@ func (r *request) explain(err error) error {
 
 var portInMessage = regexp.MustCompile(`\bport (\d+)`)
 
-// invalidTranslation returns the status for an object whose translation the leader has rejected. The leader's error
-// does not name the object's fields, so the field path is exact only for a published port.
+// invalidTranslation returns the status to send when the leader has rejected an object's translation. The leader's
+// error does not name the object's fields, so the field path is exact only for a published port.
 func invalidTranslation(obj kinds.Object, err error) error {
 	message := errtext.Line(err)
 	cause := field.Forbidden(field.NewPath("spec"), message)

@@ -50,7 +50,8 @@ type transaction struct {
 	sent bool
 }
 
-// run calls attempt with the object's current state, and again while the leader reports that the state was outdated.
+// run calls attempt with the object's current state. It retries for as long as the leader reports that the state was
+// outdated.
 func (t *transaction) run(ctx context.Context, attempt func() error) error {
 	unlock, err := t.server.lockStack(ctx, t.stack())
 	if err != nil {
@@ -126,7 +127,8 @@ func (t *transaction) commit(ctx context.Context, write translate.Write) (*cache
 	}
 	t.warn(plan.Warnings...)
 	t.warn(written.GetWarnings()...)
-	// The write has succeeded even if this manager's copy is slow. Later reads wait for it themselves.
+	// The write has succeeded even if this manager's copy of the state lags behind. Later reads wait for that copy to
+	// catch up.
 	visible := !t.dryRun && t.server.cache.AwaitIndex(ctx, written.GetIndex()) == nil
 	if write.Delete {
 		return t.entry, nil
@@ -138,7 +140,8 @@ func (t *transaction) commit(ctx context.Context, write translate.Write) (*cache
 }
 
 // checkPausedTemplate authorizes a new template of a paused Deployment with a dry run of its rollout. The write itself
-// changes no service, so the template would otherwise run with the rights of the user who resumes the Deployment.
+// changes no service, so the leader does not check the template. Without the dry run, the template would run with the
+// permissions of the user who later resumes the Deployment.
 func (t *transaction) checkPausedTemplate(ctx context.Context, write translate.Write) error {
 	next, isDeployment := write.Object.(*appsv1.Deployment)
 	old, exists := t.stored.(*appsv1.Deployment)
@@ -164,7 +167,7 @@ func (t *transaction) preview(obj kinds.Object, written *kubepb.WriteDocumentsRe
 	if !t.dryRun {
 		version = cache.VersionAt(written.GetIndex())
 	} else if t.entry != nil {
-		// A predicted status would clutter "kubectl diff".
+		// Keep the live status, because a predicted status would clutter "kubectl diff".
 		if version = t.entry.Version; statusField(obj).IsValid() {
 			statusField(obj).Set(statusField(t.live))
 		}

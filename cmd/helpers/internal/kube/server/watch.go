@@ -74,8 +74,8 @@ func (s *Server) watch(ctx context.Context, r *request) error {
 	return nil
 }
 
-// initialEvents returns the events that describe the current state, if the client needs them, and the version after
-// which the changes start.
+// initialEvents returns the events that describe the current state, if the client needs them. It also returns the
+// version after which the changes start.
 func (s *Server) initialEvents(sel *selection) (events []cache.Event, from cache.Version, err error) {
 	wanted := sel.version == 0
 	if sel.SendInitialEvents != nil {
@@ -188,6 +188,6 @@ func (w *watcher) flush() error {
 	if err := w.out.flush(w.request.w); err != nil {
 		return err
 	}
-	w.out.buf = nil // most watches are idle
+	w.out.buf = nil // free the buffer, because most watches are idle
 	return conn.Flush()
 }

@@ -7,8 +7,9 @@ import (
 	"net/http"
 )
 
-// disconnectNotifier is a ResponseWriter that reports when the client of a hijacked connection disconnects. net/http does
-// not reliably cancel the context of such a request, and a command that prints nothing would keep running.
+// disconnectNotifier is a ResponseWriter that reports when the client of a hijacked connection disconnects. net/http
+// does not reliably cancel the context of such a request. Without this notification, a command that prints nothing
+// would keep running.
 type disconnectNotifier struct {
 	http.ResponseWriter
 

@@ -76,7 +76,8 @@ func spdyRequest(r *http.Request) *http.Request {
 	return inner
 }
 
-// forwarder implements [portforward.PortForwarder]. The library passes a context that does not identify the user.
+// forwarder implements [portforward.PortForwarder]. The context that the library passes to it does not identify the
+// user.
 type forwarder func(port int32, conn io.ReadWriteCloser) error
 
 // PortForward forwards one connection.

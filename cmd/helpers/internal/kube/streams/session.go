@@ -39,7 +39,7 @@ func (h *Handler) Attach(w http.ResponseWriter, r *http.Request, namespace, name
 }
 
 // locate checks that the user may access a running container, and returns the container's ID and a context that
-// addresses its node. Errors that occur after the connection is upgraded cannot have an HTTP status.
+// addresses its node. It runs before the connection is upgraded, because later errors cannot have an HTTP status.
 func (h *Handler) locate(ctx context.Context, p view.Pod, container string) (context.Context, string, error) {
 	if p.Task.GetNodeId() == "" {
 		return nil, "", badRequest("pod %s does not have a host assigned", p.Name)
@@ -97,7 +97,7 @@ type session struct {
 	start *insidepb.Start
 }
 
-// terminal contains the client's streams. Those that it has not requested are nil.
+// terminal contains the client's streams. A stream is nil if the client has not requested it.
 type terminal struct {
 	stdin          io.Reader
 	stdout, stderr io.Writer
@@ -151,8 +151,9 @@ func (s *session) run(ctx context.Context, t terminal) error {
 	}
 }
 
-// initialSize waits briefly for the client's first size, so that the process starts with it. All streams share one
-// connection, on which unread input would block the resize message. The returned reader therefore replaces t.stdin.
+// initialSize waits briefly for the client's first terminal size, so that the process starts with that size. All
+// streams share one connection, so unread input would block the resize message. initialSize therefore reads the input
+// ahead, and the caller must use the returned reader instead of t.stdin.
 func initialSize(ctx context.Context, t terminal) (*insidepb.Size, io.Reader) {
 	const timeout = 500 * time.Millisecond
 	if t.sizes == nil {

@@ -33,7 +33,7 @@ type Source interface {
 	Nodes() []*corev1.Node
 }
 
-// Handler serves the requests. If one of its methods returns an error, it has written no response.
+// Handler serves the requests. A method that returns an error has not written a response.
 type Handler struct {
 	conn   grpc.ClientConnInterface
 	source Source

@@ -74,7 +74,7 @@ func decodeSizes(ctx context.Context, r io.Reader) <-chan remotecommand.Terminal
 	return sizes
 }
 
-// statusOf returns the result of a session in the form that clients read the exit code from.
+// statusOf returns the result of a session as a Status, from which clients read the exit code.
 func statusOf(err error) metav1.Status {
 	if err == nil {
 		return metav1.Status{Status: metav1.StatusSuccess}

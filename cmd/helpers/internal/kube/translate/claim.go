@@ -86,7 +86,8 @@ func maxPods(p *planner, set *appsv1.StatefulSet) uint32 {
 	return max(spec.Replicas(live.GetSpec()), autoscale.Policy(live).GetMax())
 }
 
-// discardOwnClaims deletes the claims of a StatefulSet's pods, and the claims that it created for earlier pods.
+// discardOwnClaims deletes the claims of a StatefulSet's pods, and the claims that the StatefulSet created for earlier
+// pods.
 func discardOwnClaims(p *planner, set *appsv1.StatefulSet) {
 	pods := maxPods(p, set)
 	p.discardClaims(set, func(ordinal uint32, claim *corev1.PersistentVolumeClaim) bool {
@@ -98,8 +99,8 @@ func retention(set *appsv1.StatefulSet) *appsv1.StatefulSetPersistentVolumeClaim
 	return cmp.Or(set.Spec.PersistentVolumeClaimRetentionPolicy, &appsv1.StatefulSetPersistentVolumeClaimRetentionPolicy{})
 }
 
-// discardClaims deletes the selected claims among those that are named after a StatefulSet's pods. The name alone is not
-// enough: a user or an earlier StatefulSet may have created the claim.
+// discardClaims deletes a claim if it is named after one of a StatefulSet's pods and is also selected by the caller.
+// The name alone is not enough: a user or an earlier StatefulSet may have created the claim.
 func (p *planner) discardClaims(set *appsv1.StatefulSet, selected func(ordinal uint32, claim *corev1.PersistentVolumeClaim) bool) {
 	for _, template := range set.Spec.VolumeClaimTemplates {
 		for _, claim := range objects.List[*corev1.PersistentVolumeClaim](p.objects) {

@@ -47,7 +47,7 @@ func setJob(s *clusterpb.ServiceSpec, job *batchv1.JobSpec) {
 func setCronJob(s *clusterpb.ServiceSpec, cron *batchv1.CronJob, r *verdict.Report) {
 	setJob(s, &cron.Spec.JobTemplate.Spec)
 	p := s.GetJob()
-	// Kubernetes accepts "?" for "*".
+	// Kubernetes accepts "?" as a synonym for "*".
 	p.Schedule, p.TimeZone = strings.ReplaceAll(cron.Spec.Schedule, "?", "*"), valueOr(cron.Spec.TimeZone, "")
 	_, err := schedule.Parse(p.GetSchedule(), p.GetTimeZone())
 	r.Check(field.NewPath("spec", "schedule"), err)

@@ -80,7 +80,8 @@ func revise[T kinds.Object](p *planner, w workload, name string, limit *int32, c
 		revision.SetOwnerReferences([]metav1.OwnerReference{*metav1.NewControllerRef(w.object, kinds.Of(w.object).GroupVersionKind)})
 	}
 	keep := int(valueOr(limit, defaultHistoryLimit))
-	// The pods of earlier revisions still run during a rollout, and their specs come from those revisions.
+	// Keep the latest earlier revisions during a rollout. Their pods still run, and the specs of those pods are read
+	// from the revisions.
 	if rollout.TakesSlots(p.services[w.service()].GetUpdate().GetState()) {
 		keep = max(keep, 2)
 	} else if !unchanged {
@@ -135,8 +136,8 @@ func (p *planner) reviseController(w workload, limit *int32) {
 	p.store(revision)
 }
 
-// templatePatch returns the strategic merge patch that restores a template. "kubectl rollout undo" compares it byte by
-// byte with its own encoding, which has sorted keys.
+// templatePatch returns the strategic merge patch that restores a template. "kubectl rollout undo" compares the patch
+// byte by byte with kubectl's own encoding, which has sorted keys.
 func templatePatch(t *corev1.PodTemplateSpec) ([]byte, error) {
 	template, err := runtime.DefaultUnstructuredConverter.ToUnstructured(t)
 	if err != nil {

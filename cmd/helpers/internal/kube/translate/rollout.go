@@ -33,7 +33,8 @@ func restartPolicy(policy corev1.RestartPolicy) *clusterpb.RestartPolicy {
 // updateConfig returns the settings of a rollout that stops pods before it starts their replacements.
 func updateConfig(s *clusterpb.ServiceSpec, minReadySeconds int32, parallelism uint32) *clusterpb.UpdateConfig {
 	if pod.Main(s.GetTask()).GetReadiness() == nil {
-		// Without a probe, a version that crashes immediately would count as ready and replace all working pods.
+		// Monitor new pods for at least this long. Otherwise a version that has no probe and crashes immediately would
+		// count as ready and replace all working pods.
 		const crashSeconds = 2
 		minReadySeconds = max(minReadySeconds, crashSeconds)
 	}

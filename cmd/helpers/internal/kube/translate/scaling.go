@@ -44,8 +44,7 @@ func (p *planner) checkAutoscaler(h *autoscaler) {
 }
 
 // autoscalePolicy returns the policy of a workload's HorizontalPodAutoscaler, or nil. As in Kubernetes, a workload with
-// zero replicas is not scaled. The function reports its warnings whether the workload or the autoscaler is being
-// written.
+// zero replicas is not scaled. Warnings are reported for a write of either the workload or the autoscaler.
 func (p *planner) autoscalePolicy(w workload, s *clusterpb.ServiceSpec) *clusterpb.AutoscalePolicy {
 	list := objects.Select(p.objects, func(h *autoscaler) bool { return scales(h, w.object) })
 	if len(list) == 0 || spec.Replicas(s) == 0 {

@@ -41,8 +41,8 @@ func (p *planner) putWorkload(w workload) {
 }
 
 // declareService adds a workload's service and files to the request. Unless the workload itself is written, the service
-// keeps its replica count and stays paused, because the autoscaler and muster's commands change these two settings
-// without writing the workload.
+// keeps its replica count and its paused state. The reason is that the autoscaler and muster's commands change these
+// two settings without writing the workload.
 func (p *planner) declareService(w workload, written bool, r *verdict.Report) {
 	live := p.services[w.service()]
 	pod := podspec.Translate(w.Workload, p.objects, r)
@@ -96,7 +96,7 @@ func (p *planner) setMode(s *clusterpb.ServiceSpec, w workload, r *verdict.Repor
 	switch obj := w.object.(type) {
 	case *appsv1.Deployment:
 		setDeployment(s, obj)
-		return len(owned[*appsv1.ReplicaSet](p.objects, obj)) == 0 // it has been paused since its creation
+		return len(owned[*appsv1.ReplicaSet](p.objects, obj)) == 0 // no ReplicaSet: paused since creation
 	case *appsv1.StatefulSet:
 		setStatefulSet(s, obj)
 	case *appsv1.DaemonSet:
@@ -138,7 +138,7 @@ func (w workload) rolls() bool {
 	return false
 }
 
-// removeUnusedFiles removes the secrets and configs of a workload's service that next does not use. next may be nil.
+// removeUnusedFiles removes a workload's secrets and configs, except those that next still uses. next may be nil.
 func (p *planner) removeUnusedFiles(w workload, next *clusterpb.TaskSpec) {
 	for _, ref := range podspec.Files(p.services[w.service()].GetSpec().GetTask()) {
 		used := slices.ContainsFunc(podspec.Files(next), func(other *clusterpb.FileReference) bool { return podspec.SameFile(ref, other) })

@@ -88,7 +88,7 @@ type planner struct {
 	// services are the existing services, by name.
 	services map[string]*clusterpb.Service
 	request  *kubepb.WriteDocumentsRequest
-	// report is about the written object.
+	// report collects the errors and warnings about the written object.
 	report verdict.Report
 }
 
@@ -115,7 +115,7 @@ func (p *planner) put(obj kinds.Object) kinds.Object {
 	return obj
 }
 
-// checkObject applies the rules for one object that the table of verdicts cannot express.
+// checkObject applies the single-object rules that cannot be expressed in package verdict's table of fields.
 func (p *planner) checkObject(obj, old kinds.Object) {
 	switch obj := obj.(type) {
 	case *corev1.Namespace:

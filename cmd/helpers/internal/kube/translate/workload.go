@@ -105,7 +105,7 @@ func (p *planner) updateDependents(old, next kinds.Object) {
 	}
 	for _, obj := range p.objects.All() {
 		w, ok := asWorkload(obj)
-		// Creating a missing service could run a finished Job again.
+		// Skip a workload that has no service, because creating the service could run a finished Job again.
 		if !ok || p.services[w.service()] == nil {
 			continue
 		}
@@ -119,8 +119,8 @@ func (p *planner) updateDependents(old, next kinds.Object) {
 	}
 }
 
-// dependency returns a predicate that reports whether a workload's translation reads obj. It returns nil if no
-// translation can read obj, or if the change between obj and its other version cannot matter.
+// dependency returns a predicate, which reports whether a workload's translation reads obj. dependency returns nil if
+// no translation can read obj, or if the change between obj and its other version cannot matter.
 func dependency(set *objects.Set, obj, other kinds.Object) func(workload) bool {
 	switch obj := obj.(type) {
 	case *corev1.ConfigMap, *corev1.Secret, *corev1.PersistentVolumeClaim, *corev1.ServiceAccount:

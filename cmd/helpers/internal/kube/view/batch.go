@@ -205,7 +205,7 @@ func (b *batch) propagateNodes() {
 	}
 }
 
-// refresh computes the pods of a workload's stale slots, and marks the units that show them.
+// refresh computes the pods of a workload's stale slots, and marks the units that show those pods.
 func (b *batch) refresh(w *workload) {
 	if w.documentsChanged {
 		w.load(b.stored(w.key), b.documents[w.key.Namespace])

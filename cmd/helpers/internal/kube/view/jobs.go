@@ -21,8 +21,8 @@ import (
 // jobRenderer computes the status of Jobs and CronJobs, and the Jobs of a CronJob.
 type jobRenderer struct{ *workload }
 
-// deletedPodsAnnotation lists a Job's finished pods that users have deleted, by the last part of their names. The task
-// of such a pod remains, because its slot would otherwise run again.
+// deletedPodsAnnotation lists a Job's finished pods that users have deleted, by the last part of each pod's name. The
+// task of such a pod remains, because its slot would otherwise run again.
 const deletedPodsAnnotation = "muster/deleted-pods"
 
 // DeletePod edits a Job so that one of its finished pods is no longer shown. The pod still counts in the Job's status.
@@ -44,7 +44,7 @@ func (w jobRenderer) completeJob(j *batchv1.Job) {
 	}
 }
 
-// runStatus returns the status of the Job j, which a run implements. run is nil before the job has started.
+// runStatus returns the status of the Job j, computed from its run. run is nil before the job has started.
 func (w jobRenderer) runStatus(j *batchv1.Job, run *clusterpb.JobRun) batchv1.JobStatus {
 	s := w.countRun(run.GetNumber(), ptr.Deref(j.Spec.CompletionMode, "") == batchv1.IndexedCompletion)
 	suspended := w.key.Resource == kinds.Jobs && ptr.Deref(j.Spec.Suspend, false)

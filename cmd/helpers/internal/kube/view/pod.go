@@ -32,8 +32,8 @@ type Pod struct {
 	Previous *clusterpb.Task
 }
 
-// ContainerIndex returns the index in the task's spec and status of the container with the given name, or -1. The
-// first of Spec.Containers comes first, followed by the init containers and the other containers.
+// ContainerIndex returns the index in the task's spec and status of the container with the given name, or -1. The order
+// is: the first entry of Spec.Containers, then the init containers, then the other containers.
 func (p Pod) ContainerIndex(name string) int {
 	named := func(c corev1.Container) bool { return c.Name == name }
 	if i := slices.IndexFunc(p.Spec.InitContainers, named); i >= 0 {
@@ -81,7 +81,7 @@ func (p *pod) addresses() []string {
 	return sharedAddresses(p.Task)
 }
 
-// sharedAddresses returns the addresses of a task's second attachment. The first is the ingress network.
+// sharedAddresses returns the addresses of a task's second attachment. The first attachment is the ingress network.
 func sharedAddresses(t *clusterpb.Task) []string {
 	if attachments := t.GetAttachments(); len(attachments) > 0 {
 		return attachments[min(1, len(attachments)-1)].GetAddresses()
@@ -165,7 +165,8 @@ func (w *workload) newPod(t, previous *clusterpb.Task, all *nodes) *pod {
 	return p
 }
 
-// podLabels returns the template's labels and the labels that Kubernetes' controllers add, which the task has.
+// podLabels returns the template's labels plus the labels that Kubernetes' controllers would add. The added labels are
+// copied from the task.
 func (w *workload) podLabels(p *pod) map[string]string {
 	labels := p.revision.template.Labels
 	if w.key.Resource == kinds.Pods {

@@ -14,7 +14,7 @@ import (
 	taskpod "github.com/muster/muster/proto/pod"
 )
 
-// The reasons of waiting containers that other files refer to.
+// These reasons for a waiting container are also used in other files.
 const (
 	reasonInitializing = "PodInitializing"
 	reasonCrashLoop    = "CrashLoopBackOff"
@@ -240,7 +240,7 @@ func (p Pod) waiting(i int) *corev1.ContainerStateWaiting {
 	return &corev1.ContainerStateWaiting{Reason: "ContainerCreating"}
 }
 
-// causedRestart reports whether container i ran in the previous task, other than as a successful init container.
+// causedRestart reports whether container i ran in the previous task. An init container that succeeded does not count.
 func (p Pod) causedRestart(i int) bool {
 	exit := terminated(p.Previous, i)
 	return exit != nil && (i == 0 || i > len(p.Spec.InitContainers) || exit.ExitCode != 0 && !started(p.Previous, 0))

@@ -116,7 +116,7 @@ func (s *State) renderDocument(key Key) []kinds.Object {
 }
 
 // Preview returns a shallow copy of obj with the status and the live values that it would have if it were stored. For a
-// Service, balancer replaces the current balancer unless it is nil.
+// Service, the balancer argument replaces the current balancer if the argument is not nil.
 func (s *State) Preview(obj kinds.Object, balancer *clusterpb.Balancer) kinds.Object {
 	key := Key{kinds.Of(obj).Plural, obj.GetNamespace(), obj.GetName()}
 	out := shallowCopy(obj)

@@ -36,8 +36,8 @@ func completeService(s *corev1.Service, b *clusterpb.Balancer, nodeAddresses []s
 	}
 }
 
-// isUnpublished reports whether the nodes do not serve a port under its own number, because another object has already
-// published that number.
+// isUnpublished reports whether a port is missing from the nodes because another object has already published the same
+// port number.
 func isUnpublished(p *clusterpb.BalancerPort) bool {
 	return !slices.ContainsFunc(p.GetPublished(), func(published *clusterpb.PublishedPort) bool { return published.GetPort() == p.GetPort() })
 }

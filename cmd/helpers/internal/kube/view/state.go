@@ -85,9 +85,9 @@ func New() *State {
 	}
 }
 
-// Apply takes ownership of a part of a batch. The batch takes effect with its last part, for which Apply returns the
-// changes. If an object was replaced by one with another UID, its removal precedes the new object. The error lists
-// the documents that cannot be decoded. They are skipped, and the changes are still valid.
+// Apply takes ownership of a part of a batch. The batch takes effect with its last part, and only that call returns the
+// changes. If an object was replaced by one with another UID, its removal precedes the new object. The error lists the
+// documents that cannot be decoded. They are skipped, and the changes are still valid.
 func (s *State) Apply(part *kubepb.FollowDocumentsResponse) ([]Change, error) {
 	s.parts = append(s.parts, part)
 	if part.GetIndex() == 0 {

@@ -80,7 +80,7 @@ func Columns(resource string) (list []metav1.TableColumnDefinition) {
 }
 
 // Row returns the row of a rendered object, without its Object field. A cell that shows an age reads the clock when it
-// is encoded, so the row can be kept. It does not refer to obj.
+// is encoded, so the row can be kept. The row does not refer to obj.
 func Row(obj kinds.Object) metav1.TableRow {
 	age := since(obj.GetCreationTimestamp())
 	switch o := obj.(type) {

@@ -72,7 +72,7 @@ func TestCostFollowsTheChange(t *testing.T) {
 		t.Errorf("%d events, want %d", events, 2*normalEventSlots)
 	}
 	u.Tasks[500].Status.Unready = true
-	// The pod, its Deployment, its ReplicaSet, one EndpointSlice and the Endpoints.
+	// Expect five changes: the pod, its Deployment, its ReplicaSet, one EndpointSlice and the Endpoints.
 	if changes := w.tasks(u.GetTasks()[500]); len(changes) != 5 {
 		t.Errorf("one task update rendered %d objects, want 5", len(changes))
 	}
@@ -216,7 +216,8 @@ func TestEveryRowMatchesItsColumns(t *testing.T) {
 	}
 }
 
-// TestIncrementalEqualsFresh applies random changes, and compares the result with that of a manager that has just started.
+// TestIncrementalEqualsFresh applies random changes, and compares the result with the objects of a manager that has
+// just started.
 func TestIncrementalEqualsFresh(t *testing.T) {
 	states := []clusterpb.TaskState{lifecycle.Pending, lifecycle.Ready, lifecycle.Running, lifecycle.Running, lifecycle.Failed, lifecycle.Shutdown}
 	for seed := range uint64(5) {

@@ -72,8 +72,8 @@ type taskLocation struct {
 	slot     uint32
 }
 
-// workloads indexes the workloads. Tasks refer to their workload by the service's name, because an object that is
-// deleted and created again gets a new service while the pods of the old one are still terminating.
+// workloads indexes the workloads. Tasks refer to their workload by the service's name, not its ID. If an object is
+// deleted and created again, it gets a new service while the old service's pods are still terminating.
 type workloads struct {
 	byName      map[string]*workload
 	byServiceID map[string]*workload
@@ -237,8 +237,8 @@ func (w *workload) podsOfSlots(first, end int) iter.Seq[*pod] {
 	}
 }
 
-// load reads the workload's documents, and marks the slots whose pods they change. Scaling a workload or adding a
-// revision marks no slot.
+// load reads the workload's documents, and marks the slots whose pods are changed by those documents. Scaling a
+// workload or adding a revision marks no slot.
 func (w *workload) load(owner kinds.Object, documents map[Key]document) {
 	w.documentsChanged = false
 	if w.deleted = owner == nil; w.deleted {

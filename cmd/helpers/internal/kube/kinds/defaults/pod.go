@@ -7,7 +7,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 )
 
-// pod sets the defaults of a Pod. A pod template gets only those of podSpec.
+// pod sets the defaults of a Pod. A pod template gets only the defaults that podSpec sets.
 func pod(spec *corev1.PodSpec) {
 	podSpec(spec)
 	pointer(&spec.EnableServiceLinks, corev1.DefaultEnableServiceLinks)

@@ -45,7 +45,8 @@ func TestMarkers(t *testing.T) {
 	}
 }
 
-// fileMarkers returns the lines of markers.txt for the models in a file, without the markers that the generator infers.
+// fileMarkers returns the lines of markers.txt for the models in a file. It omits the markers that the generator
+// infers.
 func fileMarkers(modelPrefix string, file *ast.File, models map[string]*spec.Schema) (lines []string) {
 	add := func(name string, doc *ast.CommentGroup, omitEmpty bool) {
 		var markers []string

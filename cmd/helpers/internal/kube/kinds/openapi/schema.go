@@ -64,7 +64,7 @@ func modelName(typ reflect.Type) string {
 	return typ.String()
 }
 
-// model adds the schemas of a struct and of the structs that it contains, and returns its name.
+// model adds the schemas of a struct and of the structs that it contains, and returns the struct's model name.
 func (g *generator) model(typ reflect.Type) string {
 	name := modelName(typ)
 	if g.models[name] != nil {

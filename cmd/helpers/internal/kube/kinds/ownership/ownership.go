@@ -29,7 +29,7 @@ var typeConverter = sync.OnceValues(func() (managedfields.TypeConverter, error) 
 // create, replace and the three patch types. Call it after kinds.Default and before kinds.Prepare.
 //
 // live is nil on creation; otherwise it has the version of obj. subresource is empty or "scale"; obj is the parent
-// object in both cases. As in kube-apiserver, an object that cannot be compared keeps the previous owners.
+// object in both cases. As in kube-apiserver, the previous owners are kept if the two objects cannot be compared.
 func Update(live, obj kinds.Object, manager, subresource string) {
 	r := kinds.Of(obj)
 	live = liveCopy(r, live)
@@ -138,8 +138,8 @@ func typed(in runtime.Object) (kinds.Object, error) {
 	return obj, err
 }
 
-// resource returns the resource of a kind. For an unknown version, it returns an error that makes the field manager
-// drop the field owners that used that version.
+// resource returns the resource of a kind. For an unknown version, it returns a special error. On that error, the field
+// manager drops the field owners that used the version.
 func resource(kind schema.GroupVersionKind) (kinds.Resource, error) {
 	r, ok := kinds.ByKind(kind)
 	if !ok {

@@ -17,7 +17,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 )
 
-// maxErrors limits the errors of one object, and so the size of the response.
+// maxErrors limits the number of errors for one object, which also limits the size of the response.
 const maxErrors = 100
 
 // report collects the errors of one object.

@@ -80,7 +80,7 @@ func File(service, purpose string, key ...string) string {
 	return filePrefix(service) + purpose + "." + Hash(append([]string{service}, key...)...)
 }
 
-// IsFileOf reports whether File may have returned the name for the service.
+// IsFileOf reports whether the name is a possible result of [File] for the service.
 func IsFileOf(service, name string) bool { return strings.HasPrefix(name, filePrefix(service)) }
 
 func filePrefix(service string) string {

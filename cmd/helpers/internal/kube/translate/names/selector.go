@@ -14,7 +14,7 @@ import (
 // cannot contain a colon, so a pod cannot forge such a label.
 const namespacePrefix = "namespace:"
 
-// NamespaceLabels returns the task labels through which selectors match a namespace with these labels.
+// NamespaceLabels converts a namespace's labels to task labels. Namespace selectors match on these task labels.
 func NamespaceLabels(namespace string, labels map[string]string) map[string]string {
 	out := make(map[string]string)
 	for key, value := range labels {

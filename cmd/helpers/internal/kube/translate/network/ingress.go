@@ -181,7 +181,8 @@ func certificate(ingress *networkingv1.Ingress, route *clusterpb.Route, set *obj
 	if i >= 0 && mode == clusterpb.Route_TLS_UNSPECIFIED {
 		name := ingress.Spec.TLS[i].SecretName
 		switch secret := keyPair(set, name); {
-		case name == "", usesCertManager(ingress): // nothing would renew a Secret that cert-manager once issued
+		case name == "", usesCertManager(ingress):
+			// Ignore any Secret that cert-manager once issued, because nothing would renew it.
 			mode = clusterpb.Route_TLS_AUTO
 		case secret != nil:
 			return certificateSource{clusterpb.Route_TLS_SECRET, secret}

@@ -124,8 +124,8 @@ func clients(peers []networkingv1.NetworkPolicyPeer, namespace string) (out []*c
 	return out
 }
 
-// blockPrefixes returns the prefixes that cover a block without its exceptions. A block that cannot be parsed allows
-// nothing.
+// blockPrefixes returns the prefixes that cover a block, minus the block's exceptions. A block that cannot be parsed
+// allows nothing.
 func blockPrefixes(block *networkingv1.IPBlock) []netip.Prefix {
 	var parsed []netip.Prefix
 	for _, text := range append([]string{block.CIDR}, block.Except...) {

@@ -17,13 +17,14 @@ import (
 	"github.com/muster/muster/proto/template"
 )
 
-// value is a text that either is the same in all pods, or is a template that a node expands for each task.
+// value is either a literal text that is the same in all pods, or a template that a node expands for each task.
 type value struct {
 	text    string
 	perTask bool
 }
 
-// generated returns the value of a text that the translation built. Users' text is never a template.
+// generated converts a text that the translation built to a value. Only such a text can be a template; text from users
+// is always literal.
 func generated(text string) value { return value{text, template.Has(text)} }
 
 // template returns a template that expands to v.
@@ -137,8 +138,8 @@ func formatMap(values map[string]value) value {
 	return value{strings.Join(lines, "\n"), perTask}
 }
 
-// resourceField returns a request or limit, for the downward API. It returns false for a limit that is not set, where
-// Kubernetes reports the node's capacity.
+// resourceField returns a request or limit, for the downward API. It returns false if the limit is not set. In that
+// case, Kubernetes reports the node's capacity.
 func (b *builder) resourceField(ref *corev1.ResourceFieldSelector, own *corev1.Container, path *field.Path) (value, bool) {
 	all := slices.Concat(b.spec.Containers, b.spec.InitContainers)
 	i := slices.IndexFunc(all, func(c corev1.Container) bool { return c.Name == cmp.Or(ref.ContainerName, own.Name) })

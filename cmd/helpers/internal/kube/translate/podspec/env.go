@@ -46,7 +46,8 @@ func (b *builder) addEnv(out *clusterpb.ContainerSpec, c *corev1.Container, path
 			out.Env = append(out.Env, e.Name+"="+escape(e.Value))
 			continue
 		}
-		// The spec's entries override the file, but in Kubernetes the last definition wins.
+		// In Kubernetes, the last definition of a variable wins. Remove an earlier definition from the spec, because it
+		// would override the environment file.
 		out.Env = slices.DeleteFunc(out.GetEnv(), func(entry string) bool { return strings.HasPrefix(entry, e.Name+"=") })
 		v, ok := b.valueFrom(&env.material, e.ValueFrom, c, path.Child("env").Index(i).Child("valueFrom"))
 		if v.perTask {

@@ -60,7 +60,7 @@ type dockerLogin struct {
 	IdentityToken string `json:"identitytoken"`
 }
 
-// findLogin returns the most specific login for an image in a pull secret, which may be nil.
+// findLogin returns the most specific login for an image in a pull secret. The secret may be nil.
 func findLogin(secret *corev1.Secret, ref image.Ref) (credential.Login, bool) {
 	var config struct {
 		Auths map[string]dockerLogin `json:"auths"`

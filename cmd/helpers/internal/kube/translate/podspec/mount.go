@@ -45,7 +45,8 @@ func (b *builder) addMounts(out *clusterpb.ContainerSpec, c *corev1.Container, c
 	}
 }
 
-// volume returns the source and the path of a volume. The source is empty for a claim template, which takes precedence.
+// volume returns the source and the path of a volume. If a claim template has the volume's name, the template takes
+// precedence and the source is empty.
 func (b *builder) volume(name string) (corev1.VolumeSource, *field.Path) {
 	i := slices.IndexFunc(b.spec.Volumes, func(v corev1.Volume) bool { return v.Name == name })
 	if i < 0 || slices.Contains(b.Claims, name) {

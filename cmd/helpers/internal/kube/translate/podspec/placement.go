@@ -100,8 +100,8 @@ func nodeSelector(term corev1.NodeSelectorTerm) *clusterpb.Selector {
 	return s
 }
 
-// roleRequirement converts a requirement on the label of managers. Distributions give it the value "" or "true", and
-// both match.
+// roleRequirement converts a requirement on the node label that marks managers. Kubernetes distributions set this label
+// to "" or "true", so both values match.
 func roleRequirement(e corev1.NodeSelectorRequirement) *clusterpb.Requirement {
 	r := &clusterpb.Requirement{Key: names.RoleKey, Operator: clusterpb.Requirement_OPERATOR_IN, Values: []string{"manager"}}
 	listed := slices.Contains(e.Values, "") || slices.Contains(e.Values, "true")

@@ -52,8 +52,8 @@ type Pod struct {
 	Task *clusterpb.TaskSpec
 	// Ports are the host ports.
 	Ports []*clusterpb.Port
-	// Files are the pod's secrets and configs. An existing secret or config is omitted if its source is missing, so
-	// that it keeps its content.
+	// Files are the pod's secrets and configs. If the source of an existing secret or config is missing, that file is
+	// omitted here and so keeps its content.
 	Files []*clusterpb.DeclaredFile
 	// NoRoll names the files whose new content must reach only new tasks.
 	NoRoll []string

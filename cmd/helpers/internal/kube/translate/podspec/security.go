@@ -67,7 +67,7 @@ func (b securityBuilder) addSecurity(out *clusterpb.ContainerSpec, c *corev1.Con
 	out.Apparmor = b.appArmor(c.Name, cmp.Or(own.AppArmorProfile, pod.AppArmorProfile))
 	if own.Capabilities != nil {
 		out.CapDrop = b.capabilities(own.Capabilities.Drop, path.Child("capabilities", "drop"))
-		// In Kubernetes, a capability in both lists is dropped. In muster, it would be added.
+		// In Kubernetes, a capability in both lists is dropped. In muster, it would be added, so remove it from CapAdd.
 		out.CapAdd = slices.DeleteFunc(b.capabilities(own.Capabilities.Add, path.Child("capabilities", "add")),
 			func(name string) bool { return slices.Contains(out.GetCapDrop(), name) })
 	}

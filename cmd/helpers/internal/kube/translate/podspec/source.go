@@ -61,7 +61,7 @@ type material struct {
 	secret bool
 	// missing is the first reason why the content is incomplete.
 	missing string
-	// binary includes the binaryData of ConfigMaps, which variables do not see.
+	// binary is set if the binaryData of ConfigMaps is included. Environment variables cannot read binaryData.
 	binary bool
 }
 

@@ -1,7 +1,8 @@
 // Package verdict decides for each field of a Kubernetes object whether muster supports, ignores or rejects it.
 //
-// The table has a row for every field of every struct that is reachable through supported fields. A field without a
-// row is rejected. Rules that depend on several fields or objects belong to the translation, and appear here as notes.
+// The table covers every struct that is reachable through supported fields, and has a row for each of the struct's
+// fields. A field without a row is rejected. Rules that depend on several fields or objects belong to the translation,
+// and appear here as notes.
 package verdict
 
 import (
@@ -35,7 +36,8 @@ type row struct {
 	fields string
 	// note is the reason or the remedy. In a supported row, it only documents a restriction.
 	note string
-	// except are the values of an ignored or rejected field that are supported, such as its default.
+	// except lists the values, such as the default, that are supported even though the field is otherwise ignored or
+	// rejected.
 	except []string
 }
 
@@ -146,7 +148,7 @@ func (w row) apply(v reflect.Value, path *field.Path, r *Report) {
 }
 
 // isSet reports whether a field requests anything. Charts often spell out false, "" and {}, which request nothing. An
-// explicit 0 can differ from the default.
+// explicit 0 counts as set, because it can differ from the default.
 func isSet(v reflect.Value) bool {
 	switch v.Kind() {
 	case reflect.Pointer:

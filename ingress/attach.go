@@ -61,8 +61,8 @@ func (c Config) netns(taskID string) string { return filepath.Join(c.TaskDir, ta
 // the task's addresses, the task's routes and the node's routes to the task. The executor calls it before the task's
 // process starts. It is idempotent and safe to call concurrently for many tasks.
 //
-// It waits until the first Want is applied, which creates the overlay, and until a Want has all of
-// the task's networks. It returns ErrUnavailable if that takes longer than 10 s.
+// Attach waits until the first Want is applied, which creates the overlay, and until a Want has all of the task's
+// networks. It returns ErrUnavailable if that takes longer than 10 s.
 func (p *Plane) Attach(ctx context.Context, t Task) error {
 	routes, err := waitForNetworks(ctx, p, t)
 	if err != nil {
@@ -114,8 +114,8 @@ func (p *Plane) Detach(ctx context.Context, taskID string) error {
 	return nil
 }
 
-// waitForNetworks waits until the overlay exists and the node has received the task's networks,
-// which arrive with the task. It returns the task's routes.
+// waitForNetworks waits until the overlay exists and the node has received the task's networks. The managers send those
+// networks together with the task. waitForNetworks returns the task's routes.
 func waitForNetworks(ctx context.Context, p *Plane, t Task) ([]tasknet.Route, error) {
 	late := time.After(overlayTimeout)
 	select {
@@ -144,8 +144,8 @@ func waitForNetworks(ctx context.Context, p *Plane, t Task) ([]tasknet.Route, er
 	}
 }
 
-// waitForEncryption waits until the node can encrypt, if one of the task's networks requires it. Until the node can
-// encrypt, other nodes cannot reach such a task.
+// waitForEncryption waits until the node can encrypt, if one of the task's networks is encrypted. Until then, other
+// nodes could not reach the task.
 func waitForEncryption(ctx context.Context, p *Plane, t Task, networks []Network) error {
 	known := desired.NetworksByID(networks)
 	i := slices.IndexFunc(t.Attachments, func(a Attachment) bool { return known[a.Network].Encrypted })
@@ -162,9 +162,9 @@ func waitForEncryption(ctx context.Context, p *Plane, t Task, networks []Network
 	return fmt.Errorf("network %s is encrypted, and this node cannot encrypt: %w", cmp.Or(n.Name, n.ID), err)
 }
 
-// attachMissing attaches the tasks that should be attached but are not. This happens only if a task's veth
-// was deleted, because tasks stay attached when this process restarts. attachMissing also updates running
-// tasks that joined or left a network.
+// attachMissing attaches the tasks that should be attached but are not. Tasks stay attached when this process restarts,
+// so an attachment is missing only if the task's veth was deleted. attachMissing also updates running tasks that joined
+// or left a network.
 func (p *Plane) attachMissing(ctx context.Context, k *kernel.Handle, w *Want, inspect bool) error {
 	p.tasks.PruneDetached(w)
 	var attached map[string]bool
@@ -196,8 +196,8 @@ func (p *Plane) attachMissing(ctx context.Context, k *kernel.Handle, w *Want, in
 	return errors.Join(errs...)
 }
 
-// isTerminating reports whether a task that the Want still lists is being removed: it was detached,
-// or has no network namespace.
+// isTerminating reports whether a task is being removed, although the Want still lists it. Such a task has been
+// detached or has no network namespace.
 func isTerminating(p *Plane, id string) bool {
 	return p.tasks.IsDetached(id) || !namespace.Is(p.cfg.netns(id))
 }

@@ -19,8 +19,8 @@ import (
 	"github.com/muster/muster/ingress/namespace"
 )
 
-// wantWithPorts returns a desired state with published ports that each have three endpoints on one
-// other node, and a service with its own VIP.
+// wantWithPorts returns a desired state with published ports. Each port has three endpoints on one other node, and a
+// service with its own VIP.
 func wantWithPorts(self Node, ports int) *Want {
 	w := &Want{
 		Self:     self,
@@ -226,8 +226,8 @@ func wantWithServices(self Node, n int) (full, less *Want) {
 	return w, &other
 }
 
-// BenchmarkEndpoint measures adding or removing one endpoint among 10,000 three-endpoint services, until it is
-// programmed in the kernel. It also measures comparing the kernel with the desired state: both the quick check, and the
+// BenchmarkEndpoint measures the time to program one added or removed endpoint into the kernel, among 10,000
+// three-endpoint services. It also measures comparing the kernel with the desired state: both the quick check, and the
 // full resync that runs if the quick check finds a difference.
 func BenchmarkEndpoint(b *testing.B) {
 	l := newLab(b, 1, false)

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// TestBlocks describes a task on n1 to n2 only by an address block, without listing its address. n2 must treat it like
-// a listed task, but only if the block belongs to the task's node.
+// TestBlocks runs a task on n1. n2 receives only an address block that contains the task's address, not the address
+// itself. n2 must treat the task like an individually listed task, but only if the block belongs to n1.
 func TestBlocks(t *testing.T) {
 	l := newLab(t, 3, false)
 	l.apply()

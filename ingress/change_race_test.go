@@ -8,8 +8,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestPacketRacingWithChangeIsRetransmitted covers a connection's first packet that races with an endpoint
-// change in the kernel and is not translated. It must be retransmitted instead of refused.
+// TestPacketRacingWithChangeIsRetransmitted covers a connection's first packet that races with an endpoint change in
+// the kernel and is not translated. The packet must be dropped so that the client retransmits it. The connection must
+// not be refused.
 func TestPacketRacingWithChangeIsRetransmitted(t *testing.T) {
 	l := newLab(t, 1, false)
 	l.apply()

@@ -241,7 +241,7 @@ func TestTaskDrainAndRemoval(t *testing.T) {
 		t.Errorf("%d connections to a, want 1", got)
 	}
 
-	// a drains: it gets no new connections, and established ones continue.
+	// Task a drains: it gets no new connections, and established ones continue.
 	l.ports = nil
 	l.publish(8001, b)
 	l.apply()
@@ -264,7 +264,7 @@ func TestTaskDrainAndRemoval(t *testing.T) {
 		t.Errorf("%d connections to a, want 1", got)
 	}
 
-	// a is gone: its connections fail immediately.
+	// Task a is gone: its connections fail immediately.
 	node := l.nodes[1]
 	if err := node.plane.Detach(t.Context(), a.ID); err != nil {
 		t.Fatal(err)
@@ -294,8 +294,8 @@ func TestTaskDrainAndRemoval(t *testing.T) {
 	}
 }
 
-// TestExistingUDPFlowIsRedirected checks that a UDP flow that predates the published port is redirected to
-// the tasks.
+// TestExistingUDPFlowIsRedirected starts a UDP flow before its port is published. Publishing the port must redirect the
+// flow to the tasks.
 func TestExistingUDPFlowIsRedirected(t *testing.T) {
 	l := newLab(t, 1, false)
 	l.apply()

@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// TestDriftCheckKeepsNewTaskConfined checks that a task stays confined if a drift check runs between its
-// attachment and the Want that lists it.
+// TestDriftCheckKeepsNewTaskConfined runs a drift check after a task is attached, but before any Want lists the task.
+// The task must stay confined.
 func TestDriftCheckKeepsNewTaskConfined(t *testing.T) {
 	l := newLab(t, 1, false)
 	l.apply()

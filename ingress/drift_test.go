@@ -20,8 +20,8 @@ func TestDrift(t *testing.T) {
 	l.apply()
 	link := reserved.TaskLink("a")
 	// reload recreates the table from a skeleton that a sed script has edited. The skeleton is the table without its
-	// rules, because nft cannot parse all of them. The table must be recreated, because the kernel cannot change the
-	// edited attributes in place.
+	// rules, because nft cannot parse all of the rules. The table must be recreated, because the kernel cannot change
+	// the edited attributes in place.
 	reload := func(script string) string {
 		return "rules=$(nft -t list table ip muster | grep -v ' comment ' | sed '" + script + "') && nft delete table ip muster && echo \"$rules\" | nft -f -"
 	}
@@ -102,8 +102,8 @@ func TestDrift(t *testing.T) {
 	}
 }
 
-// TestDetachedTaskIsNotDrift checks that a detached task is not reported as drift. The desired state lists
-// it until the managers record its exit, for example during a node drain.
+// TestDetachedTaskIsNotDrift checks that a detached task is not reported as drift. The desired state still lists such a
+// task until the managers record its exit. This happens during a node drain, for example.
 func TestDetachedTaskIsNotDrift(t *testing.T) {
 	l := newLab(t, 1, false)
 	l.apply()

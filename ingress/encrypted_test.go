@@ -143,7 +143,7 @@ func TestEncryptedNetwork(t *testing.T) {
 	}{
 		{"front", l.nodes[0].netns, DefaultVNI, true},
 		{"safe", l.nodes[0].netns, DefaultVNI, false},
-		{"safe", l.client, DefaultVNI + 1, false}, // sent from the client, because a node would not let it out
+		{"safe", l.client, DefaultVNI + 1, false}, // sent from the client, because a node would drop it
 	} {
 		from, to := netip.AddrPortFrom(in(a, tt.network)[0], 4000), netip.AddrPortFrom(in(b, tt.network)[0], 80)
 		l.timeout = 3 * time.Second
@@ -176,8 +176,7 @@ func TestEncryptedNetwork(t *testing.T) {
 	}
 }
 
-// forge sends a frame to the second node, in plain text, as if a task of the first one
-// had sent a datagram.
+// forge sends a frame to the second node, in plain text, as if a task of the first node had sent a datagram.
 func (l *lab) forge(netns string, vni int, from, to netip.AddrPort) {
 	l.t.Helper()
 	c, err := l.dial(netns, "udp", netip.AddrPortFrom(l.addr4(102), DefaultPort).String())
@@ -189,7 +188,7 @@ func (l *lab) forge(netns string, vni int, from, to netip.AddrPort) {
 	}
 }
 
-// forgedFrame returns a VXLAN frame from the first node to the second that contains a datagram.
+// forgedFrame returns a VXLAN frame from the first node to the second. The frame contains a datagram.
 func forgedFrame(vni int, from, to netip.AddrPort) []byte {
 	src, dst := from.Addr().As4(), to.Addr().As4()
 	ip := []byte{0x45, 0, 0, 29, 0, 0, 0, 0, 64, unix.IPPROTO_UDP, 0, 0}

@@ -27,8 +27,8 @@ func hostChain(hook, rules string) string {
 	return "nft 'table inet host { chain c { type filter hook " + hook + " priority 0; " + rules + "; }; }'"
 }
 
-// TestFirewalls loads a firewall, and checks the finding. If the finding's commands need no front end such as ufw, the
-// test runs them, and checks that they restore the traffic.
+// TestFirewalls loads a firewall, and checks the finding. The test also runs the finding's commands, unless they need a
+// front end such as ufw. The commands must restore the traffic.
 func TestFirewalls(t *testing.T) {
 	t.Parallel()
 	l := newLab(t, 2, false)
@@ -127,7 +127,8 @@ func TestIdleFirewallCheckCreatesNoDevices(t *testing.T) {
 	n := l.nodes[0]
 	l.in(n.netns, "sh", "-ec", `iptables-legacy -A FORWARD -j ACCEPT; iptables-nft -A FORWARD -m limit --limit 3/min -j ACCEPT
 		nft 'table inet host { set allowed { type ifname; }; set banned { type ipv4_addr; }; chain c { type filter hook forward priority 0; counter; }; }'`)
-	// The kernel does not reuse interface indexes, so a new device's index shows how many were created before it.
+	// The kernel does not reuse interface indexes, so a new device's index shows how many devices were created before
+	// it.
 	nextIndex := func() (index int) {
 		out := l.in(n.netns, "sh", "-ec", "ip link add counter type bridge; ip -o link show counter; ip link del counter")
 		if _, err := fmt.Sscanf(out, "%d:", &index); err != nil {

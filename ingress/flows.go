@@ -24,7 +24,7 @@ func (p *Plane) Connections(ctx context.Context, addrs []netip.Addr) (total int,
 }
 
 // sweepFlows periodically deletes the remaining stale conntrack entries. A packet that is in flight during a change may
-// create a stale entry after the change has been cleaned up.
+// create a stale entry after that change's stale entries have already been deleted.
 func sweepFlows(ctx context.Context, p *Plane) {
 	latest := func() *Want { return desired.WithoutNetworks(p.want.Load(), p.tasks.ExcludedNetworks()) }
 	for delay := p.cfg.Resync; ; {

@@ -14,8 +14,8 @@ import (
 	"github.com/muster/muster/ingress/ruleset"
 )
 
-// TestFramesAreNotTracked checks that a connection across two nodes is tracked once. The frames
-// that carry it, which use one source port per connection, are not tracked.
+// TestFramesAreNotTracked checks that a connection across two nodes is tracked once. The VXLAN frames that carry the
+// connection are not tracked. They use a different source port for each connection.
 func TestFramesAreNotTracked(t *testing.T) {
 	const connections = 50
 	for name, v6 := range map[string]bool{"IPv4 underlay": false, "IPv6 underlay": true} {

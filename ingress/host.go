@@ -17,8 +17,8 @@ import (
 // Nearby is a host network: a network that this host reaches without the cluster.
 type Nearby = hostnet.Network
 
-// NearbyNetworks lists the networks of the host's addresses and routes, excluding default routes
-// and the data plane's own. It uses the network namespace of the calling thread.
+// NearbyNetworks lists the networks of the host's addresses and routes, excluding default routes and the data plane's
+// own networks. NearbyNetworks uses the network namespace of the calling thread.
 func NearbyNetworks() ([]Nearby, error) {
 	k, err := kernel.Open()
 	if err != nil {
@@ -32,15 +32,14 @@ func NearbyNetworks() ([]Nearby, error) {
 func IsBridge(device string) bool { return hostnet.IsBridge(device) }
 
 // Overlaps compares task networks with host networks. The first error lists the overlaps that make hosts unreachable.
-// The second error lists the routed networks that contain a task network. They are reported separately, because this
-// node cannot determine whether any host uses the overlapping range.
+// The second error lists the routed networks that contain a task network. These wider networks are reported separately,
+// because this node cannot determine whether any host uses the overlapping range.
 func Overlaps(tasks []netip.Prefix, hostNets []Nearby) (conflicts, wider error) {
 	return hostnet.Overlaps(tasks, hostNets)
 }
 
-// excludeOverlapping returns the Want without the networks that overlap host networks (see
-// hostnet.Excluded), and makes Attach reject tasks in them. It inspects the host only if full is
-// set or the networks have changed.
+// excludeOverlapping returns the Want without the networks that overlap host networks (see hostnet.Excluded), and makes
+// Attach reject tasks in the excluded networks. It inspects the host only if full is set or the networks have changed.
 func excludeOverlapping(p *Plane, k *kernel.Handle, w *Want, full bool) (*Want, error) {
 	if !full && p.known != nil && reflect.DeepEqual(w.Networks, p.networks) {
 		return desired.WithoutNetworks(w, p.tasks.ExcludedNetworks()), nil
@@ -135,9 +134,8 @@ func HostAddr(underlay netip.Addr, index uint32) netip.Addr {
 	return underlay
 }
 
-// NodeAddrs returns at most 16 of this host's source addresses other than the data-path address,
-// and at most 64 of its networks; see [hostnet.NodeAddrs]. It uses the network namespace of the
-// calling thread.
+// NodeAddrs returns up to 16 of this host's source addresses and up to 64 of its networks; see [hostnet.NodeAddrs]. The
+// addresses exclude the data-path address. NodeAddrs uses the network namespace of the calling thread.
 func NodeAddrs(underlay netip.Addr) (addrs []netip.Addr, networks []netip.Prefix, err error) {
 	return hostnet.NodeAddrs(underlay)
 }

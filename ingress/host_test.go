@@ -10,8 +10,8 @@ import (
 	"github.com/muster/muster/ingress/internal/desired/desiredtest"
 )
 
-// TestHostNetworkOverlapIsReported checks that a node reports when a host network overlaps a task
-// network, and ignores its own addresses and routes.
+// TestHostNetworkOverlapIsReported checks that a node reports when a host network overlaps a task network, and ignores
+// the data plane's own addresses and routes.
 func TestHostNetworkOverlapIsReported(t *testing.T) {
 	l := newLab(t, 2, true)
 	l.apply()
@@ -41,8 +41,8 @@ func TestHostNetworkOverlapIsReported(t *testing.T) {
 	}
 }
 
-// TestOverlappingNetworkIsSkipped checks that a node skips a network that overlaps a host network, unless a
-// local task is in it. It still runs tasks in the other networks.
+// TestOverlappingNetworkIsSkipped checks that a node skips a network that overlaps a host network, unless a local task
+// is attached to the network. The node still runs tasks in the other networks.
 func TestOverlappingNetworkIsSkipped(t *testing.T) {
 	l := newLab(t, 2, false)
 	l.apply()

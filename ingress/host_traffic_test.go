@@ -11,8 +11,8 @@ import (
 	"github.com/muster/muster/ingress/internal/plan"
 )
 
-// TestTasksReachOnlyPublishedPortsOfOtherNodes has tasks call other nodes by their host addresses. They
-// must reach only published ports.
+// TestTasksReachOnlyPublishedPortsOfOtherNodes has tasks call other nodes by their host addresses. The tasks must reach
+// only published ports.
 func TestTasksReachOnlyPublishedPortsOfOtherNodes(t *testing.T) {
 	l := newLab(t, 3, false)
 	l.apply()

@@ -14,9 +14,9 @@ import (
 	"github.com/muster/muster/ingress/namespace"
 )
 
-// TestOutOfWindowSegmentKeepsConnection sends a segment far outside a connection's window, like an old,
-// delayed one. Conntrack treats it as invalid, so its addresses are not translated. Its receiver would not
-// recognize it and would reset the connection.
+// TestOutOfWindowSegmentKeepsConnection sends a segment far outside a connection's window, like an old, delayed
+// segment. Conntrack treats the segment as invalid and does not translate its addresses. If the segment were delivered,
+// the receiver would not recognize it and would reset the connection.
 func TestOutOfWindowSegmentKeepsConnection(t *testing.T) {
 	l := newLab(t, 3, false)
 	l.apply()
@@ -172,7 +172,7 @@ func (s segment) send() error {
 	return unix.Sendto(fd, b, 0, &unix.SockaddrInet4{Addr: s.to.Addr().As4()})
 }
 
-// send6 is send for IPv6, where the kernel computes the checksum.
+// send6 is like send, but for IPv6, where the kernel computes the checksum.
 func (s segment) send6(b []byte) error {
 	fd, err := unix.Socket(unix.AF_INET6, unix.SOCK_RAW, unix.IPPROTO_TCP)
 	if err != nil {

@@ -125,7 +125,7 @@ func TestTaskIsConfinedFromAttach(t *testing.T) {
 }
 
 // TestNodeCannotSpoof sends spoofed packets from a node itself, because a task's spoofed packets would not leave its
-// node. The destination nodes must drop all of them.
+// node. The destination nodes must drop all of the spoofed packets.
 func TestNodeCannotSpoof(t *testing.T) {
 	l := newLab(t, 3, false)
 	l.apply()
@@ -208,8 +208,8 @@ func TestNodeCannotSpoof(t *testing.T) {
 	}
 }
 
-// TestUnassignedAddressIsAlwaysRejected calls unused addresses faster than the kernel's ICMP rate limit, as
-// clients with a stale task address do.
+// TestUnassignedAddressIsAlwaysRejected calls unused addresses faster than the kernel's ICMP rate limit. Clients with a
+// stale task address behave this way.
 func TestUnassignedAddressIsAlwaysRejected(t *testing.T) {
 	l := newLab(t, 1, false)
 	l.in(l.nodes[0].netns, "sysctl", "-qw", "net.ipv4.icmp_ratelimit=1000", "net.ipv6.icmp.ratelimit=1000")

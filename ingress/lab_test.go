@@ -43,7 +43,7 @@ type lab struct {
 	// services holds the services with VIPs.
 	services []Service
 	v6       bool // the underlay is IPv6
-	// timeout is the timeout for an expected response. Shorten it when none is expected.
+	// timeout is the timeout for an expected response. Shorten it when no response is expected.
 	timeout time.Duration
 }
 
@@ -171,9 +171,9 @@ func (l *lab) apply() {
 	}
 }
 
-// task attaches a task to node i, in the ingress network and the given user networks. It runs a
-// server in the task that responds on TCP and UDP port 80 with the task's name and the client's
-// address. The k-th task, from 0, has number 10 + k in each network.
+// task attaches a task to node i, in the ingress network and the given user networks. It runs a server in the task, on
+// TCP and UDP port 80. The server responds with the task's name and the client's address. The k-th task, from 0, has
+// number 10 + k in each network.
 func (l *lab) task(i int, name string, networks ...string) Task {
 	l.t.Helper()
 	n := l.nodes[i]
@@ -354,7 +354,8 @@ func nsenter(ns string, command ...string) *exec.Cmd {
 
 var counted = regexp.MustCompile(`counter packets (\d+)`)
 
-// dropped returns the number of IPv4 packets addressed to node i that were dropped by rules containing the given text.
+// dropped counts the dropped IPv4 packets that were addressed to node i. It considers only the rules that contain the
+// given text.
 func (l *lab) dropped(i int, purpose string) (packets int) {
 	l.t.Helper()
 	chain := l.in(l.nodes[i].netns, "nft", "list", "chain", "ip", "muster", "input")

@@ -76,8 +76,8 @@ func TestLimitedPorts(t *testing.T) {
 	}
 }
 
-// TestRevokedClientIsDisconnected checks that clients no longer allowed on a port are cut off, and that all
-// others continue.
+// TestRevokedClientIsDisconnected removes clients from a port's allow list. They must be disconnected, and all other
+// clients must stay connected.
 func TestRevokedClientIsDisconnected(t *testing.T) {
 	l := newLab(t, 1, false)
 	l.apply()

@@ -11,7 +11,7 @@ import (
 	"github.com/muster/muster/ingress/internal/reserved"
 )
 
-// TestMesh calls a published port on every node. Its three tasks run on two of the three nodes.
+// TestMesh calls a published port on every node. The port's three tasks run on two of the three nodes.
 func TestMesh(t *testing.T) {
 	for name, v6 := range map[string]bool{"IPv4 underlay": false, "IPv6 underlay": true} {
 		t.Run(name, func(t *testing.T) {
@@ -102,8 +102,8 @@ func TestClientRoutableFromOneNodeOnly(t *testing.T) {
 			l.ip(l.client, "route add 10.77.0.101/32 dev e0 src 192.0.2.1")
 			l.ip(l.nodes[0].netns, "route add 192.0.2.1/32 via %s", l.addr4(1))
 			if filter == "1" {
-				// The overlay device's setting can relax a strict reverse-path filter only to loose mode, which still
-				// needs some route to the client.
+				// If the host's reverse-path filter is strict, the overlay device can relax it to loose mode but cannot
+				// disable it. Loose mode still requires some route to the client.
 				l.ip(l.nodes[1].netns, "route add default via %s", l.addr4(101))
 			}
 			l.in(l.nodes[1].netns, "sh", "-c", "echo "+filter+" > /proc/sys/net/ipv4/conf/all/rp_filter")

@@ -17,8 +17,8 @@ const (
 // resync. In a cluster with very many tasks a resync is slow, and changes wait for it.
 const resyncIntervalFactor = 100
 
-// settleDelay is how long a resync waits for the rest of a change. The kernel reports a device deletion
-// address by address before the device is gone.
+// settleDelay is how long a resync waits for the rest of a change. For example, when a device is deleted, the kernel
+// reports the removal of each address before the device itself is gone.
 const settleDelay = 20 * time.Millisecond
 
 // pace decides when the next resync may run after a kernel notification. If other software
@@ -42,8 +42,8 @@ func (p *pace) recordResync(begin, end time.Time, spent time.Duration, repaired 
 	p.rest, p.last = max(rest, p.debt-credit), end
 }
 
-// wait returns the delay before the next resync. Later notifications do not postpone it, because
-// other software may make changes continuously.
+// wait returns the delay before the next resync. Later notifications do not postpone the resync, because other software
+// may make changes continuously.
 func (p *pace) wait(now time.Time) time.Duration {
 	if !p.due.After(p.last) {
 		p.due = now.Add(max(settleDelay, p.rest-now.Sub(p.last)))
@@ -58,9 +58,8 @@ const (
 	maxChangeDelay = time.Second
 )
 
-// delayAfterChange returns the delay after a change that used the given CPU time. On a node with
-// very many ports or flows, consecutive changes therefore use at most half a CPU. Time spent
-// waiting for a CPU does not count.
+// delayAfterChange returns the delay after a change that used the given CPU time. The delay limits consecutive changes
+// to half a CPU, which matters on a node with very many ports or flows. Time spent waiting for a CPU does not count.
 func delayAfterChange(spent time.Duration) time.Duration {
 	return min(max(spent, minChangeDelay), maxChangeDelay)
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/muster/muster/ingress/internal/reserved"
 )
 
-// TestAddressFamiliesFailIndependently checks that when the kernel rejects one address family, the other
-// still follows every change. Everything is applied once the obstacle is gone.
+// TestAddressFamiliesFailIndependently checks that when the kernel rejects one address family, every change is still
+// applied to the other family. Once the kernel accepts the first family again, everything is applied.
 func TestAddressFamiliesFailIndependently(t *testing.T) {
 	l := newLab(t, 2, false)
 	l.apply()
@@ -69,7 +69,7 @@ func (l *lab) takeTable(i int, table string) (release func()) {
 	}
 }
 
-// TestTasksFailIndependently checks that a task that broke its own network does not block other tasks.
+// TestTasksFailIndependently has a task break its own network. The other tasks must not be blocked.
 func TestTasksFailIndependently(t *testing.T) {
 	l := newLab(t, 1, false)
 	l.apply()

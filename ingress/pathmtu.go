@@ -18,9 +18,9 @@ const (
 	surveyBatch = 4
 )
 
-// discoverPathMTUs discovers the path MTU to each node and sets it on the routes to that node,
-// until ctx is done. It uses probes (RFC 4821), because ICMP errors from routers may be filtered,
-// and the kernel does not relay them to the senders of forwarded packets.
+// discoverPathMTUs discovers the path MTU to each node and sets it on the routes to that node, until ctx is done. It
+// uses probes (RFC 4821), because ICMP errors from routers may be filtered, and the kernel does not relay those errors
+// to the senders of forwarded packets.
 func discoverPathMTUs(ctx context.Context, p *Plane) {
 	var schedule pathmtu.Schedule
 	for {

@@ -36,8 +36,8 @@ const DefaultResync = 30 * time.Second
 type Config struct {
 	// Netns is the path of the network namespace to work in; empty for the process's namespace.
 	Netns string
-	// TaskDir is the directory for the tasks' network namespaces, named by task ID. It is created if
-	// needed. It is required if there are tasks.
+	// TaskDir is the directory for the tasks' network namespaces, named by task ID. The directory is created if needed.
+	// TaskDir is required if there are tasks.
 	TaskDir string
 	// VNI is the VXLAN network identifier, 1 to 2^24-1; DefaultVNI if zero.
 	VNI int
@@ -45,11 +45,11 @@ type Config struct {
 	Port int
 	// Resync is how often the kernel is compared with the desired state; DefaultResync if zero.
 	Resync time.Duration
-	// Encryption configures the node's WireGuard device. It uses the plane's network namespace and
-	// log. Without a key, nothing can be encrypted.
+	// Encryption configures the node's WireGuard device. The device uses the plane's network namespace and log. Without
+	// a key, nothing can be encrypted.
 	Encryption wireguard.Config
-	// Applied, if set, is called with the index of each Want once it is programmed in the kernel. It
-	// must not block for long.
+	// Applied, if set, is called with the index of each Want once that Want is programmed in the kernel. Applied must
+	// not block for long.
 	Applied func(index uint64)
 	// Wake is called with the services that have waiting connections; see [hold.Config]. It is
 	// required if a port or a service is OnDemand.
@@ -78,11 +78,11 @@ type Plane struct {
 	readyOnce sync.Once     // closes ready
 	mtu       atomic.Int64  // MTU of the tasks' devices, once ready is closed
 
-	// applying serializes the changes that apply makes, and guards the fields below.
+	// applying serializes the changes that Plane.apply makes, and guards the fields below.
 	applying   *semaphore.Weighted
 	known      *netstate.State // kernel state unless modified externally; nil if unknown
-	knownWant  *Want           // the Want that known was built from
-	knownFacts plan.Facts      // the facts that known was built with
+	knownWant  *Want           // the Want from which p.known was built
+	knownFacts plan.Facts      // the facts from which p.known was built
 	networks   []Network       // the networks last checked against host networks
 	noZones    bool            // the kernel has no conntrack zones
 

@@ -25,8 +25,8 @@ func callers(to Listener, tasks ...Task) Caller {
 	return c
 }
 
-// TestNetworkPolicy has tasks of one network call db, whose network policy allows only some of them. They
-// call its task address and its VIP, over both families.
+// TestNetworkPolicy has tasks of one network call db, whose network policy allows only some of the callers. The tasks
+// call db's task address and db's VIP, over both families.
 func TestNetworkPolicy(t *testing.T) {
 	l := newLab(t, 2, false)
 	l.apply()

@@ -77,7 +77,7 @@ func (t Trace) inTask(taskID string, f func() error) error {
 	return namespace.In(path, f)
 }
 
-// Connect tests whether a task can connect to an address, and returns the error if not. For UDP it
+// Connect tests whether a task can connect to an address, and returns the error if the connection fails. For UDP it
 // sends an empty datagram, and nil means that the datagram was not rejected.
 func (t Trace) Connect(ctx context.Context, taskID string, protocol uint8, to netip.AddrPort) error {
 	return t.inTask(taskID, func() error { return probe.Connect(ctx, protocol, to) })
@@ -157,8 +157,8 @@ func Conflicts(p *Plane, ports []Port) ([]string, error) {
 	return listeners.Conflicts(p.cfg.Netns, ports, local)
 }
 
-// Silent returns the ports that have no TCP listener in the task's network namespace. A listener on
-// loopback only does not count, because it is unreachable from outside.
+// Silent returns the ports that have no TCP listener in the task's network namespace. A listener that is bound only to
+// loopback does not count, because it is unreachable from outside.
 func (p *Plane) Silent(_ context.Context, taskID string, ports []uint16) (silent []uint16, err error) {
 	var sockets []netip.AddrPort
 	err = namespace.In(p.cfg.netns(taskID), func() (err error) {

@@ -16,7 +16,7 @@ import (
 	"github.com/muster/muster/ingress/namespace"
 )
 
-// TestProbe breaks one network path at a time, as other software would.
+// TestProbe breaks one network path at a time, to simulate interference by other software.
 func TestProbe(t *testing.T) {
 	l := newLab(t, 3, false)
 	l.apply()

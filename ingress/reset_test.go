@@ -10,7 +10,7 @@ import (
 )
 
 // TestSourcePortReuseAfterReset checks that a connection reset by its task leaves no state behind. The client's next
-// connection from the same port goes to a task that accepts connections, not to the task that is about to exit.
+// connection from the same port must go to a task that accepts connections, not to the exiting task.
 func TestSourcePortReuseAfterReset(t *testing.T) {
 	l := newLab(t, 3, false)
 	l.apply()

@@ -14,8 +14,8 @@ import (
 	"github.com/muster/muster/ingress/internal/reserved"
 )
 
-// TestSourceAddressSelection checks that a task's source address is its address in the destination's
-// network. This holds on the same node, across nodes, and after its device is recreated.
+// TestSourceAddressSelection checks that a task's source address is its address in the destination's network. This
+// holds on the same node, across nodes, and after the task's device is recreated.
 func TestSourceAddressSelection(t *testing.T) {
 	l := newLab(t, 2, false)
 	l.apply()
@@ -62,8 +62,8 @@ func TestSourceAddressSelection(t *testing.T) {
 	query()
 }
 
-// TestNetworkMTU checks that segments do not exceed the network's MTU, even from a task whose node
-// has not received the setting. An MTU larger than the path's is ignored.
+// TestNetworkMTU checks that segments do not exceed the network's MTU, even from a task whose node has not received the
+// setting. An MTU larger than the path MTU is ignored.
 func TestNetworkMTU(t *testing.T) {
 	l := newLab(t, 2, false)
 	l.apply()
@@ -128,8 +128,8 @@ func TestAttachWaitsForNetworks(t *testing.T) {
 	}
 }
 
-// TestConnectAndDisconnectRunningTask checks that a running task can reach a network only while connected to
-// it, even if it is disconnected while its node's daemon is down.
+// TestConnectAndDisconnectRunningTask checks that a running task can reach a network only while connected to that
+// network. This must hold even if the task is disconnected while its node's daemon is down.
 func TestConnectAndDisconnectRunningTask(t *testing.T) {
 	l := newLab(t, 2, false)
 	l.apply()

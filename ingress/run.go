@@ -126,8 +126,8 @@ func isDesired(p *Plane, l watch.Deletion) bool {
 	})
 }
 
-// apply programs the current Want into the kernel. It first reads the kernel state if full is set
-// or that state is unknown.
+// apply programs the current Want into the kernel. If full is set or the kernel state is unknown, apply reads that
+// state first.
 func (p *Plane) apply(ctx context.Context, full bool) error {
 	w := p.want.Load()
 	if w == nil {
@@ -224,8 +224,8 @@ type step struct {
 	have, want *netstate.State
 	tables     netstate.TableChanges
 	known      *netstate.State // the complete kernel state afterward
-	// oldWant and newWant are the Wants that have and want were built from. oldWant is nil if have was
-	// read from the kernel.
+	// oldWant and newWant are the Wants from which the states in the fields "have" and "want" were built. oldWant is
+	// nil if the "have" state was read from the kernel.
 	oldWant, newWant *Want
 }
 

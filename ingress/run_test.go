@@ -50,7 +50,8 @@ func TestRun(t *testing.T) {
 		if time.Now().After(deadline) {
 			t.Fatal("the periodic resync did not repair the drift")
 		}
-		// Ignore the error: the link may still be missing. Deleting it during a check only fails that check.
+		// Ignore the error: the link may still be missing. If the link is deleted during a drift check, only that check
+		// fails.
 		_ = nsenter(n.netns, "ip", "link", "del", "mu0").Run()
 		applied(3) // each tick applies again
 	}

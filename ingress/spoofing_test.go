@@ -32,8 +32,8 @@ func (l *lab) spoof(netns string, from, to netip.AddrPort, data []byte) {
 	}
 }
 
-// roundTrip connects to a closed port, so that neighbors on the path are resolved and earlier
-// packets on it have arrived.
+// roundTrip connects to a closed port. When it returns, the neighbors on the path are resolved, and all earlier packets
+// on the path have arrived.
 func (l *lab) roundTrip(netns string, to netip.Addr) {
 	l.t.Helper()
 	if got := l.get(netns, "tcp", netip.AddrPortFrom(to, 9).String()); got != "refused" {
@@ -86,7 +86,7 @@ func TestNestedFrames(t *testing.T) {
 	}
 }
 
-// TestFramesOfARemovedNode checks that a removed node that keeps sending cannot reach any task.
+// TestFramesOfARemovedNode checks that a removed node cannot reach any task, even if the node keeps sending frames.
 func TestFramesOfARemovedNode(t *testing.T) {
 	l := newLab(t, 2, false)
 	l.apply()

@@ -37,8 +37,8 @@ type stream struct {
 	addr           netip.Addr
 }
 
-// compareStreams measures the streams in rotation. It reports each stream's throughput, also as a
-// percentage of the previous stream in the same round.
+// compareStreams measures the streams in rotation. It reports each stream's throughput, both as an absolute value and
+// as a percentage of the previous stream's throughput in the same round.
 func compareStreams(b *testing.B, l *lab, streams ...stream) {
 	b.Helper()
 	needs.Programs(b, "iperf3")

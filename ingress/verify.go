@@ -16,9 +16,8 @@ import (
 	"github.com/muster/muster/ingress/ruleset"
 )
 
-// Diff compares the kernel with the desired state and returns the differences in human-readable
-// form. The list is empty if they match. It changes nothing. It returns ErrFailedPrecondition
-// before the first Set.
+// Diff compares the kernel with the desired state and returns the differences in human-readable form. The list is empty
+// if the two states match. Diff changes nothing. It returns ErrFailedPrecondition before the first Set.
 func (p *Plane) Diff(ctx context.Context) ([]string, error) {
 	w := p.want.Load()
 	if w == nil {
@@ -57,9 +56,9 @@ func (p *Plane) Diff(ctx context.Context) ([]string, error) {
 	return lines, err
 }
 
-// verify reports whether the kernel matches the desired state. It repairs nothing and costs a third
-// of a full resync. The full resync, which identifies and repairs drift, is needed only if
-// something may differ. verify compares one part at a time, so a change waits for at most one part.
+// verify reports whether the kernel matches the desired state. It repairs nothing and costs a third of a full resync.
+// The full resync, which identifies and repairs drift, is needed only if something may differ. verify compares one part
+// at a time, so a concurrent change waits only until the current part has been compared.
 func verify(ctx context.Context, p *Plane) bool {
 	if p.known == nil {
 		return false
@@ -132,8 +131,8 @@ func verifyTasks(p *Plane, k *kernel.Handle) bool {
 	return err == nil
 }
 
-// taskDrift lists the differences between a task's veth and its desired state. attached is the task's
-// result of tasknet.Inspect.
+// taskDrift lists the differences between a task's veth and its desired state. The "attached" argument is the result of
+// tasknet.Inspect for this task.
 func taskDrift(k *kernel.Handle, taskID string, attached bool) (lines []string) {
 	if !attached {
 		return []string{fmt.Sprintf("task %s is not attached", taskID)}

@@ -10,8 +10,8 @@ import (
 	"github.com/muster/muster/ingress/internal/desired"
 )
 
-// TestEndpointRemovedFromService removes an endpoint from its service while the endpoint itself and a
-// client on another node are connected to the VIP.
+// TestEndpointRemovedFromService removes an endpoint from its service while two clients are connected to the VIP. One
+// client is the endpoint itself, and the other is on another node.
 func TestEndpointRemovedFromService(t *testing.T) {
 	l := newLab(t, 2, false)
 	l.apply()

@@ -22,7 +22,7 @@ type (
 	Network = desired.Network
 	// Service is a service in one of its networks: its VIPs and their endpoints.
 	Service = desired.Service
-	// VirtualPort is a port of a VIP that is translated to the ports of its endpoints.
+	// VirtualPort is a port of a VIP. Connections to it are translated to the ports of its endpoints.
 	VirtualPort = desired.VirtualPort
 	// Task is a task on this node, with its attachments and the targets of its published ports.
 	Task = desired.Task
@@ -30,8 +30,7 @@ type (
 	Attachment = desired.Attachment
 	// Port is a published port with its endpoints.
 	Port = desired.Port
-	// Endpoint is where a task listens. An invalid address means that the task has none in that
-	// family.
+	// Endpoint is where a task listens. An invalid address means that the task has no address in that family.
 	Endpoint = desired.Endpoint
 	// Listener is a port on which a process listens.
 	Listener = desired.Listener

@@ -69,8 +69,8 @@ func TestWatch(t *testing.T) {
 	}
 }
 
-// TestWatchIgnoresOwnChanges checks that adding and removing endpoints and tasks does not trigger a full
-// check, but an external deletion does.
+// TestWatchIgnoresOwnChanges checks that adding and removing endpoints and tasks does not trigger a full check. An
+// external deletion must trigger a full check.
 func TestWatchIgnoresOwnChanges(t *testing.T) {
 	l := newLab(t, 2, false)
 	l.apply()

@@ -18,7 +18,7 @@ import (
 type Config struct {
 	// ID identifies this member. It is the node ID and must never change.
 	ID string
-	// Dir is the directory for the log and snapshots. If it is empty, they are kept in memory.
+	// Dir is the directory for the log and snapshots. If Dir is empty, the log and snapshots are kept in memory.
 	Dir string
 	// Keys encrypt the files in Dir; nil leaves them in clear text.
 	Keys *seal.Keyring
@@ -36,8 +36,8 @@ type Config struct {
 	Transport Transport
 
 	Log *slog.Logger // nothing is logged when nil
-	// Audit, when set, receives the audit records of each applied entry, including entries replayed
-	// after a restart. It must not block or modify them.
+	// Audit, when set, receives the audit records of each applied entry, including entries replayed after a restart. It
+	// must not block or modify the records.
 	Audit func([]*auditpb.Record)
 
 	// HeartbeatTimeout is how long a follower waits for its leader before it starts an election; 500
@@ -47,7 +47,8 @@ type Config struct {
 	// It must be less than HeartbeatTimeout.
 	LeaderLease time.Duration
 	// Listening, when set, reports whether a member's address accepts connections. It must not wait for that member's
-	// process. In a large cluster, a silent member that still listens gets a grace period on top of both timeouts.
+	// process. In a large cluster, a silent member that still listens gets a grace period on top of HeartbeatTimeout
+	// and LeaderLease.
 	Listening func(addr string) bool
 
 	// SnapshotThreshold is the number of entries that triggers a snapshot, unless the cluster spec
@@ -76,8 +77,8 @@ type Config struct {
 	Now func() time.Time
 }
 
-// Transport is a raft transport that can be closed and supports pre-votes, which prevent disruptive
-// elections. Both of raft's own transports implement it.
+// Transport is a raft transport that can be closed and supports pre-votes, which prevent disruptive elections. Both of
+// raft's own transports implement this interface.
 type Transport interface {
 	raft.Transport
 	raft.WithPreVote
@@ -98,8 +99,8 @@ func (c *Config) raftConfig(notify chan<- bool) (*raft.Config, error) {
 	rc.SnapshotInterval = cmp.Or(c.SnapshotInterval, rc.SnapshotInterval)
 	rc.TrailingLogs = cmp.Or(c.TrailingLogs, rc.TrailingLogs)
 	rc.NotifyCh = notify
-	// A removed member remains an idle follower until its daemon detects that it is no longer a
-	// manager and closes the store.
+	// A removed member remains an idle follower until its daemon closes the store. The daemon does so when it detects
+	// that the node is no longer a manager.
 	rc.ShutdownOnRemove = false
 	rc.NoLegacyTelemetry = true
 	rc.Logger = raftLogger(c.log())

@@ -108,8 +108,8 @@ func (d *disk) damaged(err error) error {
 		`then run "muster node rm --force" on another manager and join again; if there is no other manager, restore a backup): %w`, d.dir, err)
 }
 
-// checkSnapshots returns an error for each snapshot that cannot be restored. Raft only reports that
-// all of them failed.
+// checkSnapshots returns an error for each snapshot that cannot be restored. Raft itself reports only that no snapshot
+// could be restored, without the reasons.
 func (d *disk) checkSnapshots() error {
 	metas, err := d.snapshots.List()
 	errs := []error{err}

@@ -84,8 +84,8 @@ func TestRequestIDsSurviveRestartAndSnapshot(t *testing.T) {
 	}
 }
 
-// TestKilledBetweenAppendAndApply starts with a log entry that was appended but neither applied nor
-// acknowledged when the process was killed.
+// TestKilledBetweenAppendAndApply starts with a log entry left by a killed process. The entry was appended, but neither
+// applied nor acknowledged.
 func TestKilledBetweenAppendAndApply(t *testing.T) {
 	run(t, 1, func(b *bubble) {
 		t, ms := b.T, b.members
@@ -127,8 +127,7 @@ func TestKilledBetweenAppendAndApply(t *testing.T) {
 	})
 }
 
-// checkOpenFails checks that opening the member's directory fails with an error that contains all of
-// texts.
+// checkOpenFails checks that opening the member's directory fails with an error that contains all of the given texts.
 func checkOpenFails(t *testing.T, m *member, texts ...string) {
 	t.Helper()
 	_, link := raft.NewInmemTransport("m1")

@@ -56,8 +56,9 @@ func (e electionTimer) grace() time.Duration {
 	return clustersize.OverloadGrace(state.NodeCount(e.store.State()))
 }
 
-// adapt keeps raft's own timers from expiring during the grace period. Only the follower of a known leader gets a longer
-// heartbeat timeout, because raft also derives the intervals between heartbeats and between elections from it.
+// adapt keeps raft's own timers from expiring during the grace period. Only the follower of a known leader gets a
+// longer heartbeat timeout. Leaders and candidates keep the normal timeout, because raft derives the heartbeat interval
+// and the election interval from that timeout.
 func (e electionTimer) adapt(ctx context.Context) {
 	var extension time.Duration
 	if _, leader := e.store.raft.LeaderWithID(); leader != "" && e.store.raft.State() == raft.Follower {
@@ -68,7 +69,7 @@ func (e electionTimer) adapt(ctx context.Context) {
 	}
 }
 
-// set sets raft's lease, and its heartbeat timeout to the configured one plus offset.
+// set updates raft's lease. It also sets raft's heartbeat timeout to the configured timeout plus offset.
 func (e electionTimer) set(offset time.Duration) error {
 	return e.tuning.change(func(c *raft.Config) {
 		c.HeartbeatTimeout, c.ElectionTimeout = e.timeout+offset, e.timeout+max(offset, 0)

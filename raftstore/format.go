@@ -9,8 +9,9 @@ import (
 	raftpb "github.com/muster/muster/proto/raft/v1"
 )
 
-// checkWritable rejects a command that is newer than the cluster's state format. A command that sets the format is
-// accepted if this binary can read the new format. It is safe to pass a stale c, because the format only increases.
+// checkWritable rejects a command that needs a newer state format than the cluster uses. A command that sets the format
+// is accepted if this binary can read the new format. It is safe to pass a stale cluster object, because the format
+// only increases.
 func checkWritable(c *clusterpb.Cluster, cmd *raftpb.Command) error {
 	if next := formatSetBy(cmd); next != 0 {
 		return format.CheckReadable(next)
@@ -21,7 +22,7 @@ func checkWritable(c *clusterpb.Cluster, cmd *raftpb.Command) error {
 	return format.Check(c, cmd)
 }
 
-// checkReadable rejects a log entry that sets a format that this binary cannot read.
+// checkReadable rejects a log entry if it sets a state format that this binary cannot read.
 func checkReadable(entry *raft.Log) error {
 	var cmd raftpb.Command
 	if entry.Type == raft.LogCommand && proto.Unmarshal(entry.Data, &cmd) == nil {

@@ -20,9 +20,9 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// SnapshotEntry is a marker in the Extensions field of a log entry. The Data of a marked entry is a
-// snapshot that replaces the state. Only a migration writes such an entry. Unlike a snapshot on
-// disk, it takes effect only once a quorum has committed it.
+// SnapshotEntry is a marker in the Extensions field of a log entry. The Data of a marked entry is a snapshot that
+// replaces the state. Only a migration writes such an entry. Unlike a snapshot on disk, the entry takes effect only
+// once a quorum has committed it.
 const SnapshotEntry = "snapshot"
 
 // FSM applies committed log entries to a state.State. Raft calls Apply from a single goroutine, so
@@ -49,8 +49,8 @@ func NewFSM() *FSM {
 // State returns the latest applied state. It never blocks.
 func (f *FSM) State() *state.State { return f.state.Load() }
 
-// Apply applies one committed entry to the state. It returns an Outcome for the proposer, which is
-// the same on every replica.
+// Apply applies one committed entry to the state. It returns an Outcome for the proposer. The Outcome is the same on
+// every replica.
 func (f *FSM) Apply(l *raft.Log) any { return f.ApplyBatch([]*raft.Log{l})[0] }
 
 // ApplyBatch applies entries that were committed together. It publishes one State for the batch and

@@ -17,7 +17,7 @@ import (
 	"github.com/muster/muster/raftstore/storetest"
 )
 
-// entry builds a log entry as the leader would.
+// entry builds a log entry in the same way as the leader.
 func entry(t testing.TB, index uint64, c ...*raftpb.Change) *raft.Log {
 	t.Helper()
 	at := storetest.Start().Add(time.Duration(index) * time.Second)

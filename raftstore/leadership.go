@@ -40,10 +40,9 @@ func (l *leadership) get() (term uint64, changed <-chan struct{}) {
 	return l.term, l.changed
 }
 
-// Leadership delivers one context for each term in which this member is the leader. The context is
-// done when the term ends. When it is received, State contains everything that earlier leaders
-// committed. The channel is closed when Run returns. A term that ended before it was received may
-// be skipped.
+// Leadership delivers one context for each term in which this member is the leader. The context is done when the term
+// ends. By the time the caller receives the context, State contains everything that earlier leaders committed. The
+// channel is closed when Run returns. A term may be skipped if it ends before the caller receives its context.
 func (s *Store) Leadership() <-chan context.Context { return s.leadership.terms }
 
 // IsLeader reports whether this member is the leader and its State contains everything that earlier
@@ -72,7 +71,7 @@ func (s *Store) AwaitLeadership(ctx context.Context) error {
 // hangs, so that the member can still forward calls.
 func (s *Store) Leader() (id, addr string) {
 	if id, addr, ok := s.observedTransport.leaderAfter(s.raft.CurrentTerm()); ok {
-		return id, addr // this leader is from a term that raft has not written to disk yet, so raft does not report it
+		return id, addr // raft does not report this leader until the leader's term is written to disk
 	}
 	a, i := s.raft.LeaderWithID()
 	if s.stall.mustStepDown() && string(i) == s.id {
@@ -113,15 +112,15 @@ func (s *Store) watchLeadership(ctx context.Context) (err error) {
 	return err
 }
 
-// begin waits until this member has applied all earlier entries, starts a term, and returns a
-// function that ends it. A leader that acted on stale state would repeat completed work.
+// begin waits until this member has applied all earlier entries, starts a term, and returns a function that ends the
+// term. The wait is needed because a leader that acted on stale state would repeat completed work.
 func (s *Store) begin(ctx context.Context) (end func(), err error) {
 	raftTerm := s.raft.CurrentTerm() // read the term first, so that the barrier cannot be from an earlier term
 	switch err := s.catchUp(ctx); {
 	case errors.Is(err, raft.ErrLeadershipTransferInProgress):
 		return nil, fmt.Errorf("raft accepts no entries because a leadership transfer has not finished in %s: restart the daemon", maxTransferTime)
 	case err != nil:
-		// The store is stopping, or leadership is already lost again and raft is about to report it.
+		// The store is stopping, or leadership is already lost again and raft is about to report the loss.
 		s.log.DebugContext(ctx, "leadership lost immediately", "err", err)
 		return func() {}, nil
 	}

@@ -94,8 +94,8 @@ func TestLeadershipRegainedDuringPendingTransfer(t *testing.T) {
 	})
 }
 
-// TestStuckLeadershipTransfer checks that a member whose leadership transfer is stuck stops with an error,
-// and accepts entries again after a restart.
+// TestStuckLeadershipTransfer makes a leadership transfer hang. The member must stop with an error, and must accept
+// entries again after a restart.
 func TestStuckLeadershipTransfer(t *testing.T) {
 	run(t, 2, func(b *bubble) {
 		m1 := b.members[0]
@@ -111,7 +111,8 @@ func TestStuckLeadershipTransfer(t *testing.T) {
 }
 
 // TestNoTransferToMemberThatCannotWrite checks that leadership is not transferred to a member that cannot write. That
-// member has every committed entry and so looks up to date, but only because no new entry can be committed without it.
+// member looks up to date, because it has every committed entry. However, it has them all only because the quorum needs
+// this member, so commits have stopped.
 func TestNoTransferToMemberThatCannotWrite(t *testing.T) {
 	run(t, 2, func(b *bubble) {
 		m1, m2 := b.members[0], b.members[1]
@@ -132,8 +133,8 @@ func TestNoTransferToMemberThatCannotWrite(t *testing.T) {
 	})
 }
 
-// blockedTransport is a transport that blocks entries once stuck is set, like a large snapshot that
-// the peer never reads. It blocks for many minutes or until the connection is closed.
+// blockedTransport is a transport that blocks entries once its stuck flag is set. This simulates a large snapshot that
+// the peer never reads. The transport blocks for many minutes or until the connection is closed.
 type blockedTransport struct {
 	raftstore.Transport
 	stuck  atomic.Bool
@@ -184,7 +185,8 @@ func TestStopDoesNotWaitForBlockedPeer(t *testing.T) {
 	})
 }
 
-// promotionRejectingLog is a log that, while late is set, rejects the entry that promotes a third member to voter.
+// promotionRejectingLog is a log that can reject the promotion of a third member to voter. It rejects that entry while
+// the "late" flag is set.
 type promotionRejectingLog struct {
 	raft.LogStore
 	late *atomic.Bool

@@ -9,7 +9,7 @@ import (
 )
 
 // checkLease makes the leader step down unless a quorum responds or at least accepts TCP connections. Raft's own lease
-// includes the grace period, which only overloaded members should get.
+// would expire too late, because it always includes the grace period. Only overloaded members should get that period.
 func (e electionTimer) checkLease(ctx context.Context) {
 	s := e.store
 	term, members := s.raft.CurrentTerm(), s.Members()
@@ -27,8 +27,8 @@ func (e electionTimer) checkLease(ctx context.Context) {
 		return
 	}
 	s.log.WarnContext(ctx, "a quorum of managers is unreachable: stepping down")
-	// Raft has no API for stepping down, but any heartbeat of the current term makes it a follower. It ignores the
-	// heartbeat if a later term has started.
+	// Raft has no API for stepping down, but any heartbeat of the current term turns a leader into a follower. Raft
+	// ignores the heartbeat if a later term has started.
 	s.observedTransport.inbox.Put(raft.RPC{
 		Command:  &raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}, Term: term},
 		RespChan: make(chan raft.RPCResponse, 1),

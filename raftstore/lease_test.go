@@ -10,8 +10,8 @@ import (
 	raftpb "github.com/muster/muster/proto/raft/v1"
 )
 
-// grow registers that many nodes, and returns the leader once all members have adapted their timeouts. The members
-// listen until partitioned is set.
+// grow registers the given number of nodes, and returns the leader once all members have adapted their timeouts. The
+// members accept connections until the partitioned flag is set.
 func grow(b *bubble, nodes int, partitioned *atomic.Bool) (*member, *tappedTransport) {
 	for _, m := range b.members {
 		m.config.Listening = func(string) bool { return !partitioned.Load() }
@@ -43,7 +43,8 @@ func TestBusyLeaderKeepsItsTerm(t *testing.T) {
 	}
 }
 
-// TestExtendedLeaseConfirmsNothing isolates the leader of a large cluster. Its messages fail only after a timeout.
+// TestExtendedLeaseConfirmsNothing isolates the leader of a large cluster. The leader's messages fail only after a
+// timeout.
 func TestExtendedLeaseConfirmsNothing(t *testing.T) {
 	run(t, 3, func(b *bubble) {
 		var partitioned atomic.Bool
@@ -66,7 +67,8 @@ func TestExtendedLeaseConfirmsNothing(t *testing.T) {
 	})
 }
 
-// TestGracePeriodEnds silences the leader of a large cluster while its port stays open, as if it were suspended.
+// TestGracePeriodEnds silences the leader of a large cluster while its port stays open, as if its process were
+// suspended.
 func TestGracePeriodEnds(t *testing.T) {
 	run(t, 3, func(b *bubble) {
 		l, _ := grow(b, 1000, new(atomic.Bool))

@@ -102,9 +102,9 @@ func (g *Group) Reachable() map[string]bool {
 	return reachable
 }
 
-// AddVoter adds a member or changes its address. A new member first receives the log as a
-// non-voter, so an unreachable member never counts toward the quorum. Otherwise a single-member
-// cluster would lose its quorum. The member's store must be running.
+// AddVoter adds a member or changes its address. A new member first receives the log as a non-voter, so an unreachable
+// member never counts toward the quorum. Otherwise adding an unreachable member to a single-member cluster would break
+// the quorum. The member's store must be running.
 func (g *Group) AddVoter(ctx context.Context, id, addr string) error {
 	if err := g.changing.Acquire(ctx, 1); err != nil {
 		return errBusy(ctx)

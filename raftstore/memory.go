@@ -7,8 +7,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// memorySnapshots keeps the latest snapshot in memory. Like the disk store, and unlike raft's
-// in-memory store, it exposes a snapshot only once it is complete.
+// memorySnapshots keeps the latest snapshot in memory. Like the disk store, it exposes a snapshot only once the
+// snapshot is complete. Raft's in-memory store exposes incomplete snapshots.
 type memorySnapshots struct {
 	mu     sync.Mutex
 	index  uint64

@@ -26,9 +26,9 @@ const reconnectPollInterval = 100 * time.Millisecond
 // message within rpcTimeout.
 const maxAppend = 4 << 20
 
-// observedTransport wraps the raft transport. Heartbeat responses give each follower's last index
-// and last contact, which raft does not expose. Incoming heartbeats identify the leader, even while
-// a hung disk keeps raft from reporting it.
+// observedTransport wraps the raft transport. Heartbeat responses give each follower's last index and last contact,
+// which raft does not expose. Incoming heartbeats identify the leader, even while a hung disk keeps raft from reporting
+// that leader.
 type observedTransport struct {
 	Transport
 	inbox *transport.Inbox
@@ -93,7 +93,7 @@ func (l *observedTransport) pending(index uint64) bool {
 	return r != nil && index > r.AppliedIndex()
 }
 
-// onlyVoter reports whether the cluster has a single voter, and it is the leader.
+// onlyVoter reports whether the cluster has a single voter, and that voter is the leader.
 func (l *observedTransport) onlyVoter() bool {
 	r := l.raft.Load()
 	if r == nil || r.State() != raft.Leader {
@@ -192,15 +192,15 @@ func (l *observedTransport) follow(next leader) {
 	}
 }
 
-// leaderAfter returns the known leader, and reports whether its term is later than the given one.
+// leaderAfter returns the known leader, and reports whether that leader's term is later than the given term.
 func (l *observedTransport) leaderAfter(after uint64) (id, addr string, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.leader.id, l.leader.addr, l.leader.term > after
 }
 
-// AppendEntriesPipeline implements raft.Transport. Pipelines are disabled; see newObservedTransport. A pipeline
-// would also bypass AppendEntries, which stops a leader from sending while its disk hangs.
+// AppendEntriesPipeline implements raft.Transport. Pipelines are disabled; see newObservedTransport. A pipeline would
+// also bypass the check in AppendEntries that stops a leader from sending while its disk hangs.
 func (*observedTransport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
 	return nil, raft.ErrPipelineReplicationNotSupported
 }

@@ -23,28 +23,28 @@ import (
 // timeout unless the disk hangs.
 const callTimeout = 30 * time.Second
 
-// Propose commits changes as one log entry and returns once this member has applied it. After a nil
-// error, State contains the result. It works only on the leader. Events record the actor in ctx as their
-// origin; see [event.OriginOf]. If ctx belongs to an audited call, the audit log also records that actor.
+// Propose commits changes as one log entry and returns once this member has applied it. After a nil error, State
+// contains the result. Propose works only on the leader. Events record the actor in ctx as their origin; see
+// [event.OriginOf]. If ctx belongs to an audited call, the audit log also records that actor.
 //
-// An Unavailable error means that the outcome is unknown or nothing happened: another member is the
-// leader, leadership was lost during the call, or the store is stopping. Retry with a request ID if
-// the change is not idempotent. Other errors mean that the state machine rejected a change, or that
-// a change is newer than the cluster's state format. In those cases nothing was changed.
+// An Unavailable error means that the outcome is unknown or nothing happened: another member is the leader, leadership
+// was lost during the call, or the store is stopping. Retry with a request ID if the change is not idempotent. Other
+// errors mean that the state machine rejected a change, or that a change needs a newer state format than the cluster
+// uses. In those cases nothing was changed.
 func (s *Store) Propose(ctx context.Context, changes ...*raftpb.Change) error {
 	_, err := s.ProposeRequest(ctx, state.Request{}, changes...)
 	return err
 }
 
-// ProposeRequest is Propose for a user's request. A repeated request ID changes nothing and returns
-// the original result: the ID of the first service or node that was changed, or the error.
+// ProposeRequest is like Propose, but for a user's request. A repeated request ID changes nothing and returns the
+// original result: the ID of the first service or node that was changed, or the error.
 func (s *Store) ProposeRequest(ctx context.Context, request state.Request, changes ...*raftpb.Change) (objectID string, err error) {
 	if len(changes) == 0 {
 		return "", nil
 	}
 	for i, c := range changes {
 		if c.GetKind() == nil {
-			// Once committed, an empty change would crash every member, and again on each restart.
+			// Once committed, an empty change would crash every member. The crash would repeat on each restart.
 			return "", fmt.Errorf("change %d is empty: %w", i+1, errdefs.ErrInvalidArgument)
 		}
 	}

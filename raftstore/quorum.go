@@ -41,7 +41,8 @@ func (g *Group) RemoveMember(ctx context.Context, id string) error {
 // unless a majority of the remaining voters responds now. It waits one second for responses before it returns
 // that error.
 func (g *Group) Removable(ctx context.Context, ids ...string) error {
-	// Raft's own check in probe also counts non-voters and earlier heartbeats.
+	// Confirm leadership first. The check in g.probe is not enough, because raft also counts non-voters and earlier
+	// heartbeats.
 	if err := g.store.VerifyLeader(ctx); err != nil {
 		return err
 	}
@@ -81,9 +82,9 @@ func checkRemoval(members []Member, responded map[string]bool, ids []string, nam
 // Quorum returns the size of a majority of voters.
 func Quorum(voters int) int { return voters/2 + 1 }
 
-// TransferLeadership transfers leadership to the first candidate, in ID order, that responds and is up to date.
-// If no candidates are given, every other voter is a candidate. It returns once this member has stepped down.
-// It returns FailedPrecondition if no candidate can take over. In that case no write was delayed.
+// TransferLeadership transfers leadership to the first candidate, in ID order, that responds and is up to date. If no
+// candidates are given, every other voter is a candidate. It returns once this member has stepped down. It returns
+// FailedPrecondition if no candidate can take over. In that case the transfer never starts, so it delays no writes.
 func (g *Group) TransferLeadership(ctx context.Context, candidates ...string) error {
 	const op = "transfer leadership"
 	others := slices.DeleteFunc(g.Members(), func(m Member) bool {
@@ -112,8 +113,8 @@ func (g *Group) TransferLeadership(ctx context.Context, candidates ...string) er
 	})
 }
 
-// probe sends heartbeats and waits until the check callback accepts the set of members that responded with an
-// up-to-date log. After one second it returns the callback's error.
+// probe sends heartbeats and collects the members that respond with an up-to-date log. It waits until the check
+// callback accepts that set of members. After one second, probe gives up and returns the callback's error.
 //
 // Reachable is not a sufficient test: it includes members that just died or whose disk hangs. Comparing a
 // member's log with the commit index is not sufficient either. If the quorum needs a member whose disk hangs,

@@ -8,11 +8,11 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// VerifyLeader makes a read linearizable. After a nil error, State contains every write that any
-// member acknowledged before the call. It writes nothing and costs one round trip to a quorum,
-// shared by concurrent calls. Errors are Unavailable.
+// VerifyLeader makes a read linearizable. After a nil error, State contains every write that any member acknowledged
+// before the call. VerifyLeader writes nothing and costs one round trip to a quorum, shared by concurrent calls. Errors
+// are Unavailable.
 //
-// This is the read index algorithm from section 6.4 of Ongaro's dissertation. Unlike that algorithm, it does
+// This is the read index algorithm from section 6.4 of Ongaro's dissertation. Unlike that algorithm, VerifyLeader does
 // not wait for entries to be applied, because a write is acknowledged only after it is applied.
 func (s *Store) VerifyLeader(ctx context.Context) error {
 	term, _ := s.leadership.get()
@@ -38,8 +38,8 @@ func (s *Store) VerifyLeader(ctx context.Context) error {
 	})
 }
 
-// ack records that a member accepted a message from the leader of the given term. Reads are numbered in sequence, and
-// the field named read is the number of the last read that started before the message was sent.
+// ack records that a member accepted a message from the leader of the given term. Reads are numbered in sequence. The
+// "read" field identifies the last read that started before the message was sent.
 type ack struct{ term, read uint64 }
 
 // acks keeps the latest ack of each member.

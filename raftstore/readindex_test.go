@@ -80,8 +80,8 @@ func TestConcurrentReadsShareHeartbeats(t *testing.T) {
 	})
 }
 
-// An entry written in the successor's term would be indistinguishable from the successor's own
-// entries.
+// If a deposed leader wrote an entry in its successor's term, the entry would be indistinguishable from the successor's
+// own entries.
 func TestDeposedLeaderWritesNothing(t *testing.T) {
 	run(t, 3, func(b *bubble) {
 		l, tap := tapLeader(b)

@@ -27,16 +27,16 @@ type Recovery struct {
 	// From is the state to recover from. If nil, everything on the member's disk is used, including
 	// uncommitted entries.
 	From *state.State
-	// Decide returns the changes to apply to that state, and their log index. The index must be
-	// higher than every index ever used.
+	// Decide returns the changes to apply to the recovered state, and the log index for those changes. The index must
+	// be higher than every index ever used.
 	Decide func(*state.State) (index uint64, changes []*raftpb.Change, err error)
 }
 
 // Recovered is the content of a recovery snapshot; see [Config.Recovered].
 type Recovered struct{ snapshot snapshot }
 
-// Recover replaces a member's log with one snapshot in which it is the only member. The store must
-// be closed. After an error or a crash, the disk contains either the old state or the result.
+// Recover replaces a member's log with one snapshot of a cluster that has only this member. The store must be closed.
+// After an error or a crash, the disk contains either the old state or the recovered state.
 func Recover(ctx context.Context, c Config, r Recovery) (*Recovered, error) {
 	d, err := openDisk(ctx, c, raftLogger(c.log()))
 	if err != nil {
@@ -49,8 +49,8 @@ func Recover(ctx context.Context, c Config, r Recovery) (*Recovered, error) {
 	return result, nil
 }
 
-// load loads the snapshot into fsm if it is the newest on disk, and reports whether it did. r may
-// be nil.
+// load loads the recovery snapshot into fsm, provided that it is the newest snapshot on disk. The result is true if the
+// snapshot was loaded. r may be nil.
 func (r *Recovered) load(fsm *FSM, d *disk) bool {
 	if r == nil {
 		return false
@@ -68,8 +68,8 @@ func (r *Recovered) load(fsm *FSM, d *disk) bool {
 func Campaign(s *Store) error { return s.elect.expire() }
 
 func recoverOn(ctx context.Context, d *disk, c Config, r Recovery) (*Recovered, error) {
-	// Collect the audit records during the replay. Entries that were not known to be committed take effect
-	// here, and are never applied again.
+	// Collect the audit records during the replay. Entries that were not known to be committed take effect here, and
+	// are never applied again, so this is the only chance to audit them.
 	var records [][]*auditpb.Record
 	fsm, last, err := d.replay(func(ofEntry []*auditpb.Record) { records = append(records, ofEntry) })
 	if err != nil {
@@ -145,8 +145,8 @@ func (d *disk) lastTerm() (uint64, error) {
 	return max(term, entry.Term), err
 }
 
-// dropRecoveredLog is the second step of a recovery. It also runs at startup, in case of a crash
-// between the steps. Entries from before the recovery must never be sent to a new member.
+// dropRecoveredLog deletes the old log, which is the second step of a recovery. It also runs at startup, in case of a
+// crash between the steps. Entries from before the recovery must never be sent to a new member.
 func (d *disk) dropRecoveredLog() error {
 	metas, err := d.snapshots.List()
 	if err != nil || len(metas) == 0 || metas[0].Index != metas[0].ConfigurationIndex {
@@ -161,8 +161,9 @@ func (d *disk) dropRecoveredLog() error {
 }
 
 // Recorded returns the state on a member's disk, including entries not known to be committed. It is a fallback for a
-// manager that cannot reach any other manager. [Store.State] is out of date on such a manager, because it includes an
-// entry only after a quorum has confirmed the entry. Do not base cluster decisions on the result of Recorded.
+// manager that cannot reach any other manager. [Store.State] is out of date on such a manager, because that state
+// includes an entry only after a quorum has confirmed the entry. Do not base cluster decisions on the result of
+// Recorded.
 func Recorded(s *Store) (*state.State, error) {
 	fsm, _, err := s.disk.replay(nil)
 	if err != nil {
@@ -171,8 +172,8 @@ func Recorded(s *Store) (*state.State, error) {
 	return fsm.State(), nil
 }
 
-// RecordedIn is like [Recorded], but for a member whose store is closed. It returns an empty state
-// if the member never had one.
+// RecordedIn is like [Recorded], but for a member whose store is closed. It returns an empty state if the member never
+// stored any state.
 func RecordedIn(ctx context.Context, c Config) (*state.State, error) {
 	if _, err := os.Stat(c.Dir); c.Dir != "" && errors.Is(err, fs.ErrNotExist) {
 		return state.NewState(), nil

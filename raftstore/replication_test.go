@@ -110,8 +110,8 @@ func TestRetriedWriteAppliesOnce(t *testing.T) {
 	})
 }
 
-// TestLeaderHasAllAcknowledgedWrites checks that, across leader changes, the state of each
-// quorum-confirmed leader contains every acknowledged write.
+// TestLeaderHasAllAcknowledgedWrites checks that, after each leader change, the new leader's state contains every
+// acknowledged write once a quorum has confirmed that leader.
 func TestLeaderHasAllAcknowledgedWrites(t *testing.T) {
 	run(t, 3, func(b *bubble) {
 		t, ms := b.T, b.members

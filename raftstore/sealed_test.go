@@ -17,7 +17,7 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// snapshotEvery5 creates a cluster with a snapshot interval of 5 that keeps 2 older snapshots.
+// snapshotEvery5 creates a cluster with a snapshot interval of 5. The cluster keeps 2 older snapshots.
 func snapshotEvery5() *raftpb.Change {
 	settings := &clusterpb.ClusterSpec{SnapshotInterval: new(uint64(5)), MaxSnapshots: new(uint64(2))}
 	return state.CreateCluster(&raftpb.CreateCluster{Id: "c", Format: format.Newest, Spec: settings})

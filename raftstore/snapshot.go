@@ -13,8 +13,8 @@ import (
 // Snapshot captures the current State and events. Both are immutable, so nothing is copied.
 func (f *FSM) Snapshot() (raft.FSMSnapshot, error) { return snapshot{f.State(), f.events.View()}, nil }
 
-// Restore replaces the state with that of a snapshot. If the input is truncated, has another format
-// or is not a snapshot, it returns an error and leaves the state unchanged.
+// Restore replaces the state with the contents of a snapshot. If the input is truncated, has another format or is not a
+// snapshot, Restore returns an error and leaves the state unchanged.
 func (f *FSM) Restore(from io.ReadCloser) error {
 	next, events, err := state.ReadSnapshotWithEvents(from)
 	if err != nil {
@@ -32,7 +32,7 @@ type snapshot struct {
 	events journal.View
 }
 
-// Persist writes the snapshot and closes the sink, or cancels it.
+// Persist writes the snapshot and closes the sink. After an error, it cancels the sink instead.
 func (s snapshot) Persist(sink raft.SnapshotSink) error {
 	if err := state.WriteSnapshotWithEvents(sink, s.state, s.events.Saved()); err != nil {
 		return errors.Join(err, sink.Cancel())

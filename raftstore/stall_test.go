@@ -165,8 +165,7 @@ func TestOnlyVoterStaysLeaderDuringSlowWrite(t *testing.T) {
 	})
 }
 
-// TestOutcomeUnknown checks that a caller that times out gets an error meaning that the write may
-// have been applied.
+// TestOutcomeUnknown lets a proposal time out. The caller's error must indicate that the write may have been applied.
 func TestOutcomeUnknown(t *testing.T) {
 	run(t, 1, func(b *bubble) {
 		t, ms := b.T, b.members

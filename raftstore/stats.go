@@ -16,10 +16,10 @@ type Stats struct {
 	// LastLeader is when the member last received a message from a leader, or stepped down as the
 	// leader. It is zero if neither has happened since the member started.
 	LastLeader time.Time
-	// LastIndex, CommitIndex and AppliedIndex are the indexes of the last entry that is stored, known
-	// to be committed, and passed to the state machine, respectively.
+	// LastIndex is the index of the last stored entry. CommitIndex is the index of the last entry known to be
+	// committed. AppliedIndex is the index of the last entry passed to the state machine.
 	LastIndex, CommitIndex, AppliedIndex uint64
-	// LogBytes is the size of the entries in its log.
+	// LogBytes is the size of the entries in the member's log.
 	LogBytes int
 	// Pending is the number of proposals that are waiting for their outcome.
 	Pending int64

@@ -133,7 +133,7 @@ func (s *Store) State() *state.State { return s.fsm.State() }
 func (s *Store) Subscribe() *Subscription { return s.SubscribeTo(func(state.Ref) bool { return true }) }
 
 // SubscribeTo is like Subscribe, but collects only the changes for which the match callback returns true. The state
-// machine waits for the callback, so it must be fast and must not block.
+// machine waits for the callback, so the callback must be fast and must not block.
 func (s *Store) SubscribeTo(match func(state.Ref) bool) *Subscription {
 	if s.beforeSubscribe != nil {
 		s.beforeSubscribe()
@@ -166,8 +166,8 @@ func (s *Store) close(ctx context.Context) error {
 	if !s.calls.close(drainTimeout) {
 		s.log.Warn("stopping with proposals pending", "in", drainTimeout)
 	}
-	// Raft waits for in-flight sends before it closes the connections. Sending a snapshot that the peer does
-	// not read blocks for 40 s per MiB, so close the connections after sendTimeout.
+	// Raft waits for in-flight sends before it closes the connections. If the peer does not read a snapshot, the send
+	// blocks for 40 s per MiB, so close the connections after sendTimeout.
 	hangUp := time.AfterFunc(sendTimeout, func() { _ = s.observedTransport.Close() })
 	defer hangUp.Stop()
 	err := s.raft.Shutdown().Error()

@@ -8,11 +8,12 @@ import (
 
 // suffixLog keeps an in-memory copy of the entries that raft truncates from the end of the log, until their
 // replacements are written. If that write fails, for example on a full disk, raft assumes that the old entries still
-// exist. Without the copy, the member could no longer follow any leader. If it became the leader itself, it would leave
-// a hole in the log.
+// exist. Without the copy, the member could no longer follow any leader. If the member itself became the leader, it
+// would leave a hole in the log.
 type suffixLog struct {
 	raft.LogStore
-	// pending reports whether an entry is unapplied, so that no snapshot covers it. It may be nil.
+	// pending reports whether an entry has not been applied yet, which means that no snapshot covers the entry. The
+	// function may be nil.
 	pending func(index uint64) bool
 
 	mu   sync.Mutex

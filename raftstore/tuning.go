@@ -34,7 +34,8 @@ func (t *tuning) change(edit func(*raft.Config)) error {
 	if next.HeartbeatTimeout >= old.HeartbeatTimeout {
 		return nil
 	}
-	// Only ReloadConfig restarts raft's timers, and it rejects a lease that exceeds the heartbeat timeout.
+	// Only ReloadConfig restarts raft's timers. It rejects a lease that exceeds the heartbeat timeout, so shorten the
+	// lease first.
 	old.LeaderLeaseTimeout = min(old.LeaderLeaseTimeout, next.HeartbeatTimeout)
 	t.config.Store(old)
 	shorter := t.raft.ReloadableConfig()

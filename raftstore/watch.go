@@ -7,9 +7,9 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Subscription collects the Refs that changed since the last Take. Duplicates are coalesced, so a
-// slow reader loses nothing and costs at most two entries per object. A task can have two entries
-// because its Ref changes when it is assigned.
+// Subscription collects the Refs that changed since the last Take. Duplicates are coalesced, so a slow reader loses
+// nothing and costs at most two entries per object. A task can have two entries because its Ref changes when the task
+// is assigned to a node.
 type Subscription struct {
 	// C is signaled when Take has changes to return.
 	C <-chan struct{}
@@ -57,8 +57,8 @@ func (s *Subscription) Take() map[state.Ref]struct{} {
 	return dirty
 }
 
-// TakeState is like Take, but also returns a state. The returned Refs are the only objects in which that state differs
-// from the previously returned state. The store's own state may already contain later changes.
+// TakeState is like Take, but also returns a state. That state differs from the previously returned state only in the
+// objects that the returned Refs identify. The store's own state may already contain later changes.
 func (s *Subscription) TakeState() (*state.State, map[state.Ref]struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -22,9 +22,9 @@ const cpuShareDivisor = 12
 // List counts the connections to each address, and returns the CPU time used.
 type List[T any] func([]netip.Addr) (n map[netip.Addr]T, cost time.Duration, err error)
 
-// Census counts the connections to each task. Concurrent callers share one count, which covers only
-// the addresses that they requested. Expensive counts run at longer intervals. Draining tasks
-// therefore use at most a fixed share of a CPU, regardless of the number of tasks and flows.
+// Census counts the connections to each task. Concurrent callers share one count, which covers only the addresses that
+// they requested. Expensive counts run at longer intervals. Counting the connections of draining tasks therefore uses
+// at most a fixed share of a CPU, regardless of the number of tasks and flows.
 type Census[T any] struct {
 	list List[T]
 	// counting serializes counts and guards the fields below.

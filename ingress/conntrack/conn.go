@@ -34,8 +34,8 @@ func Dial() (*Conn, error) {
 // Close closes the connection.
 func (c *Conn) Close() error { return c.nl.Close() }
 
-// Each calls do for each matching flow. The flow is valid until do returns; see Keep. do must not
-// use the connection.
+// Each calls do for each matching flow. The flow is valid until do returns; see Keep. The callback must not use the
+// connection.
 func (c *Conn) Each(f Filter, do func(*Flow)) error {
 	matches := f.matcher()
 	matching := func(flow *Flow) {

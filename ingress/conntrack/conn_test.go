@@ -24,7 +24,7 @@ func unshare(t testing.TB) {
 	}
 }
 
-// flow returns a flow to be created through an independent library.
+// flow returns a flow for the tests to create. They create flows with an independent conntrack library.
 func flow(protocol uint8, client, called, server string, state uint8) peer.Flow {
 	from, to, by := netip.MustParseAddrPort(client), netip.MustParseAddrPort(called), netip.MustParseAddrPort(server)
 	f := peer.NewFlow(protocol, 0, from.Addr(), to.Addr(), from.Port(), to.Port(), 3600, 0)

@@ -8,12 +8,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Flush deletes the flows whose replies come from server. A protocol other than zero, and a valid original destination
-// (called), restrict the selection. It is much faster than Each, because the kernel locks every bucket of its hash table
-// for a dump, but skips the empty ones for a flush.
+// Flush deletes the flows whose replies come from server. A nonzero protocol restricts the selection to that protocol.
+// A valid address in called restricts it to that original destination. Flush is much faster than Each, because the
+// kernel locks every bucket of its hash table for a dump, but skips the empty ones for a flush.
 //
-// Flush returns errors.ErrUnsupported before Linux 6.12, which rejects the incomplete tuples. It does the same for IPv6,
-// where the kernel would delete the flows of every other address; see Filter.queries.
+// Flush returns errors.ErrUnsupported before Linux 6.12, which rejects the incomplete tuples. Flush returns the same
+// error for IPv6, where the kernel would delete the flows of every other address; see Filter.queries.
 func (c *Conn) Flush(protocol uint8, called, server netip.Addr) error {
 	if !server.Is4() || called.Is6() {
 		return errors.ErrUnsupported

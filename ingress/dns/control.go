@@ -38,8 +38,8 @@ func listen(ctx context.Context, path string) (net.Listener, error) {
 	return l, nil
 }
 
-// join registers this process as one of the resolvers that use the socket, until leave is called. It
-// reports whether other resolvers are registered.
+// join registers this process as one of the resolvers that use the socket, until leave is called. join reports whether
+// other resolvers are registered.
 func join(socket string) (others bool, leave func() error, err error) {
 	f, err := os.OpenFile(socket+".lock", os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
@@ -108,9 +108,9 @@ func (r *resolver) serve(ctx context.Context, l net.Listener) {
 	}
 }
 
-// apply applies an update, or one part of a multi-part update. Normally the new names take effect first,
-// and then the listeners of new clients open. While the first table is still arriving, the listeners open
-// immediately instead, so that queries wait for the table and are not lost.
+// apply applies an update, or one part of a multi-part update. Normally the new names take effect first, and then the
+// listeners of new clients open. While the first table is still arriving, the listeners open immediately instead, so
+// that early queries are not lost but wait in the sockets for the table.
 func (r *resolver) apply(from *daemonConn, u *names.Update) {
 	if from.draft == nil {
 		from.draft, from.parts = r.table.Load(), names.Update{}
@@ -147,8 +147,7 @@ type daemonConn struct {
 	got        chan *names.Update
 	done       chan struct{}
 	lastStatus status // the last status sent
-	// draft is the table of a multi-part update in progress. parts accumulates that update's client
-	// changes.
+	// draft is the table of a multi-part update in progress. The parts field accumulates that update's client changes.
 	draft *names.Table
 	parts names.Update
 }

@@ -22,7 +22,7 @@ const (
 	localQueryTimeout = 2 * time.Second
 	// lookUpTimeout is the timeout for a query that may be forwarded upstream.
 	lookUpTimeout = 10 * time.Second
-	// maxProbedTasks is the maximum number of tasks that a probe queries from.
+	// maxProbedTasks is the maximum number of tasks from which a probe sends test queries.
 	maxProbedTasks = 20
 )
 
@@ -80,7 +80,7 @@ func (f *Feed) diagnose(ctx context.Context, probes int) (lines []string) {
 	return lines
 }
 
-// netnsExists reports whether a network namespace exists; its task may have exited.
+// netnsExists reports whether a network namespace exists. The namespace may be gone because its task has exited.
 func netnsExists(netns string) bool {
 	_, err := os.Stat(netns)
 	return !errors.Is(err, fs.ErrNotExist)

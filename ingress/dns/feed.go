@@ -21,8 +21,8 @@ import (
 const (
 	minRetryDelay = 5 * time.Millisecond
 	maxRetryDelay = 500 * time.Millisecond
-	// maxQueuedUpdates is the maximum number of queued updates. Beyond it, the resolver gets the complete
-	// table instead.
+	// maxQueuedUpdates is the maximum number of queued updates. If more updates accumulate, the resolver gets the
+	// complete table instead.
 	maxQueuedUpdates = 100
 )
 
@@ -30,11 +30,11 @@ const (
 type FeedConfig struct {
 	// Socket is the Socket in the resolver's Config.
 	Socket string
-	// Applied is called with the index of the active table and the errors of clients that cannot
-	// query, whenever either changes. Calls do not overlap. It may be nil.
+	// Applied is called whenever the active table's index or the client errors change. problems has an error for each
+	// client that cannot send queries. Calls do not overlap. Applied may be nil.
 	Applied func(index uint64, problems map[string]string)
-	// Inherited lists the sources that may have entries in the resolver from the previous daemon. The
-	// resolver keeps those entries until a Whole update replaces them.
+	// Inherited lists the sources whose entries the previous daemon may have left in the resolver. The resolver keeps
+	// those entries until a Whole update replaces them.
 	Inherited []names.Source
 	Log       *slog.Logger
 }
@@ -96,7 +96,7 @@ func (f *Feed) fullUpdate() *names.Update {
 }
 
 // Succeed waits until the resolver with the given PID has received the entries of all sources and is serving all
-// queries, so that the previous resolver can exit.
+// queries. The previous resolver can then exit.
 func (f *Feed) Succeed(ctx context.Context, pid int) error {
 	f.mu.Lock()
 	f.wanted = pid

@@ -11,7 +11,7 @@ import (
 	"github.com/muster/muster/ingress/dns/names"
 )
 
-// The previous resolver must keep serving a source until its successor has that source's entries.
+// The previous resolver must keep running until its successor has received the entries of every source.
 func TestSuccessorWaitsForInheritedSources(t *testing.T) {
 	n := newNode(t)
 	pid := n.resolver().Process.Pid
@@ -32,7 +32,8 @@ func TestSuccessorWaitsForInheritedSources(t *testing.T) {
 	}
 }
 
-// A resolver of release 08fe4ff7 ignores Keep. The first update of one source would delete the other source's entries.
+// A resolver of release 08fe4ff7 ignores Keep. If it received the first update of one source, it would delete the other
+// source's entries.
 func TestResolverWithoutKeepGetsNoUpdate(t *testing.T) {
 	socket := filepath.Join(t.TempDir(), "s")
 	l, err := listen(t.Context(), socket)

@@ -16,9 +16,9 @@ import (
 // Address is the resolver's address in each task's network namespace.
 var Address = upstream.Self //nolint:gochecknoglobals // never modified
 
-// queryPort is the port that tasks query, and listenPort is the port that the resolver listens on. They
-// differ so that a task that serves DNS itself can bind queryPort on all addresses (see redirect.go).
-// listenPort is outside Linux's ephemeral port range.
+// queryPort is the port that tasks query, and listenPort is the port that the resolver listens on. The two ports differ
+// so that a task can run its own DNS server and bind queryPort on all addresses (see redirect.go). listenPort is
+// outside Linux's ephemeral port range.
 const (
 	queryPort  = 53
 	listenPort = 61053
@@ -26,7 +26,7 @@ const (
 
 var listenAddr = Address.As4() //nolint:gochecknoglobals // never modified
 
-// maxConns limits the connections of one client, and maxAllConns those of all clients.
+// maxConns limits the connections of one client, and maxAllConns limits the total across all clients.
 const (
 	maxConns    = 32
 	maxAllConns = 1000
@@ -93,8 +93,8 @@ func (l *listener) open(isSuccessor bool) (err error) {
 	return errors.Join(steerToSuccessor(l.udp), steerToSuccessor(l.tcp))
 }
 
-// bindSocket creates a socket bound to our address. It can share the address with another
-// resolver's socket, because the new resolver listens before the old one stops.
+// bindSocket creates a socket bound to our address. The socket can share the address with another resolver's socket,
+// because the new resolver listens before the old one stops.
 func bindSocket(kind int) (fd int, err error) {
 	fd, err = unix.Socket(unix.AF_INET, kind|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0)
 	if err != nil {

@@ -131,8 +131,8 @@ func (ls *listenerSet) start(l *listener) error {
 	return nil
 }
 
-// recordError records why a client has no listener, or clears the record if err is nil, and logs
-// new errors. A missing namespace is not logged: its task is starting or exiting.
+// recordError records why a client has no listener, or clears the record if err is nil, and logs new errors. A missing
+// namespace is not logged, because it only means that the task is starting or exiting.
 func (ls *listenerSet) recordError(client string, err error) {
 	if err == nil {
 		delete(ls.errs, client)

@@ -49,7 +49,7 @@ func (l *loop) watch(fd int) error {
 	return nil
 }
 
-// add starts serving a listener, and remove stops it. A closed socket is no longer watched.
+// add starts serving a listener, until remove is called. epoll automatically stops watching a closed socket.
 func (l *loop) add(d *listener) error {
 	l.mu.Lock()
 	l.listeners[int32(d.udp)], l.listeners[int32(d.tcp)] = d, d

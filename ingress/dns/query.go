@@ -19,9 +19,9 @@ const (
 	maxAliases = 8
 )
 
-// handleQuery calls reply exactly once with the response to a client's packet, or with nil if the sender
-// is not a DNS client. The call happens immediately, or later from another goroutine. If stream is
-// set, only the DNS format limits the response size.
+// handleQuery calls reply exactly once with the response to a client's packet. The response is nil if the packet must
+// not be answered. The call happens immediately, or later from another goroutine. If stream is set, only the DNS format
+// limits the response size.
 func (r *resolver) handleQuery(client string, packet []byte, stream bool, reply func([]byte)) {
 	q := new(dns.Msg)
 	err := q.Unpack(packet)

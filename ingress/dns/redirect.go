@@ -15,12 +15,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// redirectTable is the nftables table in each task's network namespace that redirects queries for
-// 127.0.0.11:53 to our listening port, and restores port 53 on responses. It rewrites ports
-// statelessly, so it does not enable connection tracking for the task's other packets.
+// redirectTable is the nftables table in each task's network namespace. It redirects queries for 127.0.0.11:53 to our
+// listening port, and restores port 53 on responses. It rewrites ports statelessly, so it does not enable connection
+// tracking for the task's other packets.
 //
-// Without the table, the resolver would have to bind port 53. A task that serves DNS on all addresses, as most DNS
-// servers do, could then not start.
+// Without the table, the resolver would have to bind port 53. Most DNS servers bind port 53 on all addresses, so they
+// could then not run as tasks.
 const redirectTable = "muster_dns"
 
 // loopback is the index of the loopback device of each network namespace.
@@ -92,8 +92,8 @@ func redirectByRewriting(c *nftables.Conn, t *nftables.Table) {
 	}
 }
 
-// hasRedirectTable reports whether the table exists. This takes 25 µs, compared with 0.4 ms through the
-// library, and a restarted resolver checks every task on the node.
+// hasRedirectTable reports whether the table exists. It bypasses the nftables library, which takes 0.4 ms instead of
+// 25 µs. The difference matters because a restarted resolver checks every task on the node.
 func hasRedirectTable() (bool, error) {
 	fail := func(err error) (bool, error) {
 		return false, fmt.Errorf("look up nftables table %s: %w", redirectTable, err)

@@ -20,9 +20,9 @@ type Config struct {
 	Log      *slog.Logger
 }
 
-// Run serves DNS for this node's tasks until ctx is done. It is the main function of the resolver
-// process. If an older resolver is running, this one takes over new queries once it has its table.
-// The older resolver must still answer the queries that it has received.
+// Run serves DNS for this node's tasks until ctx is done. It is the main function of the resolver process. If an older
+// resolver is running, the new resolver takes over incoming queries as soon as it has received the table. The older
+// resolver must still answer the queries that it has received.
 func Run(ctx context.Context, cfg Config) error {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
@@ -86,7 +86,7 @@ type resolver struct {
 	count     counters
 	// isSuccessor is set if another resolver was running when this one started.
 	isSuccessor bool
-	// hasTable is set, and known is closed, once the first table has arrived. Only the goroutine that
+	// hasTable is set, and the channel named known is closed, once the first table has arrived. Only the goroutine that
 	// applies updates may use hasTable.
 	hasTable bool
 	known    chan struct{}

@@ -122,8 +122,8 @@ func TestDeletedNamespaceIsReleased(t *testing.T) {
 	}
 }
 
-// TestNamespaceIsReplaced checks that the resolver detects a new namespace at the same path
-// automatically, and reports the missing one to the daemon until then.
+// TestNamespaceIsReplaced checks that the resolver detects a new namespace at the same path automatically. Until the
+// new namespace exists, the resolver must report to the daemon that the namespace is missing.
 func TestNamespaceIsReplaced(t *testing.T) {
 	n := newNode(t)
 	n.resolver()
@@ -139,7 +139,8 @@ func TestNamespaceIsReplaced(t *testing.T) {
 	}
 }
 
-// TestChangesReachNextResolver checks that changes made while no resolver runs reach the next one.
+// TestChangesReachNextResolver changes the table while no resolver is running. The next resolver must receive the
+// changes.
 func TestChangesReachNextResolver(t *testing.T) {
 	n := newNode(t)
 	cmd := n.resolver()
@@ -257,8 +258,8 @@ func TestProbe(t *testing.T) {
 	_ = cmd.Process.Signal(syscall.SIGCONT)
 }
 
-// TestQueriesWaitForFirstTable checks that queries received before the table is loaded are answered once it
-// is.
+// TestQueriesWaitForFirstTable sends queries before the table is loaded. They must be answered once the table has
+// arrived.
 func TestQueriesWaitForFirstTable(t *testing.T) {
 	n := newNode(t)
 	n.stop() // the test acts as the daemon

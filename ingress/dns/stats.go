@@ -37,7 +37,7 @@ type counters struct {
 	upstream                            histogram.Histogram
 }
 
-// forwarding wraps send to record the result and latency of a query that is forwarded now.
+// forwarding wraps send to record the result and latency of a forwarded query. The latency is measured from this call.
 func (c *counters) forwarding(send func(*dns.Msg)) func(*dns.Msg) {
 	start := time.Now()
 	return func(m *dns.Msg) {

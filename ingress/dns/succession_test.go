@@ -179,8 +179,7 @@ func hasExited(pid int) bool {
 	return err != nil || n == 3 && state == "Z"
 }
 
-// TestLookupsSurviveResolverKill checks that clients that retry get responses across a kill -9 of the
-// resolver.
+// TestLookupsSurviveResolverKill kills the resolver with SIGKILL. Clients must still get responses if they retry.
 func TestLookupsSurviveResolverKill(t *testing.T) {
 	n := newNode(t)
 	c, _ := n.startSupervised()
@@ -256,8 +255,7 @@ func TestExitingResolverAnswersQueuedQueries(t *testing.T) {
 	}
 }
 
-// TestStalledClientDoesNotBlockExit checks that a client that reads no responses does not block the
-// resolver's exit.
+// TestStalledClientDoesNotBlockExit checks that the resolver can exit even if a client never reads its responses.
 func TestStalledClientDoesNotBlockExit(t *testing.T) {
 	n := newNode(t)
 	cmd := n.resolver()

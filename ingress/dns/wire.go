@@ -12,7 +12,7 @@ import (
 )
 
 // Format is the version of the protocol between the daemon and the resolver. New fields do not change it. If ignoring a
-// new field would be harmful, the resolver announces its support for that field in hello.
+// new field would be harmful, the resolver announces its support for that field in its hello message.
 const Format = 1
 
 // maxFrame is the maximum message size. An update with 10,000 clients uses a tenth of it.
@@ -39,8 +39,8 @@ func (h hello) check() error {
 	return nil
 }
 
-// status is the status that a resolver sends after each update and whenever another field changes. In the other
-// direction, the daemon sends only names.Update.
+// status is the message that a resolver sends after each update, and also whenever one of the message's other fields
+// changes. In the other direction, the daemon sends only names.Update.
 type status struct {
 	Index uint64 `json:"index"`
 	// Updates counts the applied updates on this connection. A multi-part update counts as one.

@@ -14,9 +14,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// readSize is the size of the read buffer, in bytes. The kernel fills up to half of the buffer per batch.
-// For each batch, it finds the position to resume at by counting entries from the start. Each additional
-// batch therefore costs another walk of the list.
+// readSize is the size of the read buffer, in bytes. The kernel fills up to half of the buffer per batch. For each
+// batch, the kernel finds its resume position by counting entries from the start. Each additional batch therefore costs
+// another walk of the list.
 const readSize = 64 << 10
 
 // responseTimeout is the timeout for one response. The kernel normally responds immediately.
@@ -50,9 +50,9 @@ func Dial(protocol int) (*Conn, error) {
 	return &Conn{Conn: nl, raw: raw}, nil
 }
 
-// Each requests a dump and calls do for each message, without its header. The data is valid until
-// do returns; do must not use the connection. interrupted is set if the list changed during the
-// dump, so entries may be missing.
+// Each requests a dump and calls do for each message, without its header. The data is valid until do returns. The
+// callback must not use the connection. interrupted is set if the list changed during the dump, so entries may be
+// missing.
 func (c *Conn) Each(kind uint16, request []byte, do func(kind uint16, data []byte)) (interrupted bool, err error) {
 	if c.buf == nil {
 		c.buf = make([]byte, readSize)

@@ -40,10 +40,9 @@ type Request struct {
 	Size int
 }
 
-// Answered sends the requests from the network namespace of the calling thread and reports which
-// got a response. All requests must have the same address family. An echo reply counts as a
-// response. So does "host unreachable" from a kernel with no task at that address, because it also
-// proves the round trip.
+// Answered sends the requests from the network namespace of the calling thread and reports which got a response. All
+// requests must have the same address family. An echo reply counts as a response. A "host unreachable" error also
+// counts, because it proves the round trip too. A node's kernel sends that error if no task has the address.
 func Answered(ctx context.Context, echoes []Request) ([]bool, error) {
 	got := make([]bool, len(echoes))
 	if len(echoes) == 0 {
@@ -161,8 +160,8 @@ func (f family) collect(conn net.PacketConn, id int, got []bool) error {
 	return nil
 }
 
-// parseReply returns the sequence number of the echo request that a message responds to, if the request
-// has the given id.
+// parseReply returns the sequence number of the echo request that a message responds to. ok is false unless that
+// request has the given id.
 func (f family) parseReply(b []byte, id int) (seq int, ok bool) {
 	msg, err := icmp.ParseMessage(f.protocol, b)
 	if err != nil {

@@ -158,7 +158,7 @@ func (g *Gossip) rejoin(ctx context.Context, list *memberlist.Memberlist) {
 }
 
 // contactSeeds contacts the absent seeds in random order, a few at a time. Each contact transfers the complete member
-// list, so the first few usually make the others unnecessary.
+// list, so the first few contacts usually make the others unnecessary.
 func (g *Gossip) contactSeeds(ctx context.Context, list *memberlist.Memberlist) {
 	const batch = 4
 	absent := g.seedsToContact()
@@ -210,9 +210,9 @@ func (g *Gossip) config(self *delegate) *memberlist.Config {
 	return c
 }
 
-// SetKeys replaces the keys; the first is used for encryption from now on. To rotate without
-// interruption, set these lists on all nodes in turn: [old, new], [new, old], [new]. It returns
-// ErrInvalidArgument if there is no key or a key has the wrong size.
+// SetKeys replaces the keys; the first is used for encryption from now on. To rotate without interruption, set these
+// lists on all nodes in turn: [old, new], [new, old], [new]. SetKeys returns ErrInvalidArgument if there is no key or a
+// key has the wrong size.
 func (g *Gossip) SetKeys(keys [][]byte) error {
 	if err := validateKeys(keys); err != nil {
 		return err

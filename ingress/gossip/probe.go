@@ -30,8 +30,8 @@ type Blocked struct {
 	Protocols []string
 }
 
-// Probe contacts each seed over TCP and UDP. The view does not reveal a blocked protocol, because gossip falls back
-// to the other one, and to indirect pings. Probe returns nil unless Run is running.
+// Probe contacts each seed over TCP and UDP. The view does not reveal a blocked protocol, because gossip falls back to
+// the other protocol and to indirect pings. Probe returns nil unless Run is running.
 func (g *Gossip) Probe() []Blocked {
 	r := g.running.Load()
 	if r == nil {

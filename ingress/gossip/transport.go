@@ -16,9 +16,9 @@ const (
 	// address. A connection ends after one message or ten seconds.
 	maxStreams, maxStreamsPerAddr = 64, 8
 
-	// maxMessage is the base read limit of a connection, in bytes. Each cluster node adds
-	// maxMessagePerNode to it. A message must be read completely before it can be decrypted, and
-	// memberlist accepts 20 MiB from any sender.
+	// maxMessage is the base read limit of a connection, in bytes. The limit grows by maxMessagePerNode for each
+	// cluster node. A message must be read completely before it can be decrypted, and memberlist accepts 20 MiB from
+	// any sender.
 	maxMessage, maxMessagePerNode = 128 << 10, 512
 )
 

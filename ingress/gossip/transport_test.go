@@ -18,8 +18,8 @@ func encrypted(n uint32) []byte {
 	return binary.BigEndian.AppendUint32([]byte{encryptMsg}, n)
 }
 
-// TestUnauthenticatedClientsUseLimitedMemory opens as many connections as are accepted, without a key. Each
-// sends most of a message of memberlist's maximum size.
+// TestUnauthenticatedClientsUseLimitedMemory opens as many connections as the node accepts, without knowing the gossip
+// key. Each connection sends most of a message of memberlist's maximum size.
 func TestUnauthenticatedClientsUseLimitedMemory(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -52,8 +52,8 @@ type Member struct {
 	leaving  bool // the node announced that it is leaving
 }
 
-// view stores the membership events from memberlist. Its methods are called with memberlist's locks
-// held and never call back.
+// view stores the membership events from memberlist. Its methods are called with memberlist's locks held and never call
+// back into memberlist.
 type view struct {
 	changed wait.Signal
 

@@ -103,7 +103,7 @@ func TestSinceIsTimeOfLastTransition(t *testing.T) {
 	})
 }
 
-// The reader is woken once for any number of changes, and not at all without one.
+// Any number of changes wakes the reader once. If nothing changes, the reader is not woken.
 func TestChangesAreSignaled(t *testing.T) {
 	v := newView()
 	changed := func() bool {
@@ -146,7 +146,7 @@ func TestViewIsACopy(t *testing.T) {
 	}
 }
 
-// A seed is contacted only if no live node has its address, even in a different notation.
+// A seed is skipped if a live node has its address, even if the two addresses are written differently.
 func TestSeedsToContact(t *testing.T) {
 	tests := map[string]struct {
 		events string

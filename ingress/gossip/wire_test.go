@@ -11,13 +11,13 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// wires is an in-memory network. Unlike memberlist's own, it drops packets sent to a stopped node.
+// wires is an in-memory network. Unlike memberlist's mock network, it drops packets sent to a stopped node.
 type wires struct {
 	mu    sync.Mutex
 	wires map[string]*wire // by HOST:PORT
 }
 
-// wire is a node's transport. Once cut, nothing goes in or out.
+// wire is a node's transport. While the wire is cut, it carries no traffic in either direction.
 type wire struct {
 	net          *wires
 	ip           net.IP

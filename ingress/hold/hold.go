@@ -1,6 +1,6 @@
-// Package hold queues the first packets of connections to services that are scaled to zero. The
-// packets wait in a kernel queue while a replica is requested from the managers. They then traverse
-// the node's rules again as if they had just arrived.
+// Package hold queues the first packets of connections to services that are scaled to zero. The packets wait in a
+// kernel queue while a replica is requested from the managers. The packets then traverse the node's rules again as if
+// they had just arrived.
 package hold
 
 import (

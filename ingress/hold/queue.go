@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// maxPackets is the kernel queue length, shared by all services. The kernel drops additional
-	// packets, and TCP retransmits them.
+	// maxPackets is the kernel queue length, shared by all services. The kernel drops additional packets, and TCP
+	// clients retransmit them.
 	maxPackets = 4096
 	// headerBytes is how much of a packet is read; the packet itself stays in the kernel.
 	headerBytes = 256
@@ -27,8 +27,8 @@ type queue interface {
 	Close() error
 }
 
-// openQueue binds the queue of a network namespace and sends each queued packet to packets until
-// ctx is done. ctx must be done before Close is called. failed is called if reading stops early.
+// openQueue binds the queue of a network namespace and sends each queued packet to packets until ctx is done. ctx must
+// be done before Close is called. The failed callback is called if reading stops early.
 func openQueue(ctx context.Context, netns string, packets chan<- packet, failed func(error)) (queue, error) {
 	var q *nfqueue.Nfqueue
 	err := namespace.In(netns, func() (err error) {

@@ -12,10 +12,11 @@ import (
 )
 
 // timeWait is the sysctl that limits the number of TIME_WAIT sockets. It is set to zero for tasks. A client may reuse a
-// source port within a minute to connect through a different node. The second connection would otherwise hit the
-// TIME_WAIT socket of the first, whose TCP timestamps came from another clock. The client would then get no response
-// for a second or more. This affected 3% of connections for a client that sent 2,000 requests per second to three
-// nodes. TIME_WAIT protects against late packets, but the nodes' connection tracking already filters those.
+// source port within a minute to connect through a different node. If the first connection left a TIME_WAIT socket,
+// that socket would reject the second connection, because their TCP timestamps come from different clocks. The client
+// would then get no response for a second or more. This affected 3% of connections for a client that sent 2,000
+// requests per second to three nodes. TIME_WAIT protects against late packets, but the nodes' connection tracking
+// already filters those.
 const timeWait = "/proc/sys/net/ipv4/tcp_max_tw_buckets"
 
 // Create creates a network namespace and bind-mounts it at path, creating the directory if
@@ -27,8 +28,8 @@ func Create(path string) error {
 	return keep(path, func() error { return os.NewSyscallError("unshare", unix.Unshare(unix.CLONE_NEWNET)) })
 }
 
-// Adopt is like Create, but uses the existing network namespace at from. It replaces any namespace
-// at path.
+// Adopt is like Create, but uses the existing network namespace at the path given as from. It replaces any namespace at
+// path.
 func Adopt(path, from string) error {
 	if err := Delete(path); err != nil {
 		return err
@@ -66,8 +67,8 @@ func keep(path string, enter func() error) error {
 	return nil
 }
 
-// Delete unmounts the network namespace at path, if there is one. The kernel destroys it when its
-// last process and last socket are gone.
+// Delete unmounts the network namespace at path, if there is one. The kernel destroys the namespace when its last
+// process and last socket are gone.
 func Delete(path string) error {
 	err := unix.Unmount(path, unix.MNT_DETACH)
 	if err != nil && !errors.Is(err, unix.EINVAL) && !errors.Is(err, unix.ENOENT) {
@@ -99,9 +100,8 @@ func In(path string, f func() error) error {
 	})
 }
 
-// Visit calls f on a dedicated thread. Each call of enter moves that thread into another network
-// namespace. Use it to visit many namespaces, because a new thread costs more than entering a
-// namespace.
+// Visit calls f on a dedicated thread. Each call of enter moves that thread into another network namespace. Use Visit
+// for many namespaces, because a new thread costs more than entering a namespace.
 func Visit(f func(enter func(path string) error) error) error {
 	return onThread(func() error { return f(join) })
 }

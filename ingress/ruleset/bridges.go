@@ -67,8 +67,8 @@ func NewBridges(fam nftables.TableFamily, bridges []Bridge, forwards []Forward) 
 	hook := func(name string, typ nftables.ChainType, h *nftables.ChainHook, prio *nftables.ChainPriority, rules []Rule) {
 		t.Chains[name] = &Chain{Type: typ, Hook: h, Priority: prio, Rules: rules}
 	}
-	// If the cluster later publishes the same port, the cluster's port takes precedence, as it does over a host
-	// process.
+	// If the cluster later publishes the same port, the cluster's port takes precedence. Cluster ports take precedence
+	// over host processes in the same way.
 	afterMesh := new(*nftables.ChainPriorityNATDest + 1)
 	if fam == nftables.TableFamilyIPv4 {
 		hook("guard", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, nftables.ChainPriorityRaw, guardLoopback(f))
@@ -95,9 +95,9 @@ func (f family) notToLoopback() []expr.Any {
 	return []expr.Any{firstByte, match(expr.CmpOpNeq, []byte{127})}
 }
 
-// guardLoopback blocks containers from the host's loopback addresses, which route_localnet on the bridges would expose.
-// Replies to local clients pass, because at this point conntrack has not yet rewritten their addresses back to
-// loopback.
+// guardLoopback blocks containers from the host's loopback addresses. These addresses would otherwise be reachable,
+// because route_localnet is enabled on the bridges. Replies to local clients pass, because at this point conntrack has
+// not yet rewritten their addresses back to loopback.
 func guardLoopback(f family) []Rule {
 	return []Rule{
 		rule(f.nft, "drop loopback destination from containers", f.inPrefix(true, loopback4()), fromBridges(), counter(), verdict(expr.VerdictDrop)),
@@ -115,7 +115,7 @@ func publishContainers(f family, only []expr.Any) []Rule {
 	}
 }
 
-// forwardBridges isolates the bridges. With br_netfilter, it also sees the traffic within a bridge.
+// forwardBridges isolates the bridges. With br_netfilter, these rules also see the traffic within a bridge.
 func forwardBridges(f family, bridges []Bridge) []Rule {
 	accept, drop := verdict(expr.VerdictAccept), verdict(expr.VerdictDrop)
 	var within, internal []Rule
@@ -157,8 +157,8 @@ func outboundBridges(f family, bridges []Bridge) (rules []Rule) {
 }
 
 // dropFramesFromBridges keeps containers in bridge networks out of the overlay. Other nodes trust a VXLAN frame whose
-// source is a node's address. A container's frame could get such a source in two ways: this node masquerades it, or the
-// container uses a node's address itself.
+// source is a node's address. A container's frame could get such a source in two ways: this node masquerades the frame,
+// or the container uses a node's address itself.
 func dropFramesFromBridges(f family, n Names) (rules []Rule) {
 	for _, dst := range []bool{true, false} {
 		rules = append(rules, rule(f.nft, "drop VXLAN from containers", toPort(n.VXLANPort), fromBridges(),

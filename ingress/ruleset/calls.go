@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// calledSet contains the addresses of tasks that received a new flow within callMemory. The
-	// packet path populates it, so its elements are never compared.
+	// calledSet contains the addresses of tasks that received a new flow within callMemory. The kernel fills the set as
+	// packets pass, so drift checks ignore its elements.
 	calledSet  = "called"
 	callMemory = 2 * time.Hour
 	// ProxyUID is the user of the HTTP proxy.
@@ -22,9 +22,9 @@ const (
 	ProxyMark = 0x8000_2000
 )
 
-// NewCalls returns the table that records when the last flow to each task started. tasks has the same
-// meaning as Names.Tasks. Flows from the node itself count only if they use a published port or come from
-// the HTTP proxy, because the node's other flows to tasks are health checks.
+// NewCalls returns the table that records when the last flow to each task started. The tasks argument has the same
+// meaning as Names.Tasks. Flows from the node itself count only if they use a published port or come from the HTTP
+// proxy, because the node's other flows to tasks are health checks.
 func NewCalls(fam nftables.TableFamily, tasks string) *Table {
 	f := familyOf(fam)
 	note := func(purpose string, which []expr.Any) Rule {

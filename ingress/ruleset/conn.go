@@ -42,7 +42,7 @@ func Read(id ID) (*Table, error) {
 	return t, nil
 }
 
-// readRules is Read without the elements of sets.
+// readRules is like Read, but omits the elements of sets.
 func readRules(id ID) (*Table, error) {
 	c, err := open()
 	if err != nil {
@@ -106,8 +106,8 @@ func Apply(changes Changes, want *Table) error {
 	if err != nil {
 		return err
 	}
-	// Closing waits until the kernel has freed the deleted objects, an RCU grace period of about 10
-	// ms. The change takes effect before that.
+	// Close in the background. Closing blocks until the kernel has freed the deleted objects, which takes an RCU grace
+	// period of about 10 ms. The change is already in effect during that wait.
 	defer func() { go c.CloseLasting() }() //nolint:errcheck // nothing is buffered
 	w := writer{c, &nftables.Table{Name: want.Name, Family: want.Family}}
 	if changes.Rebuild != "" {

@@ -191,7 +191,7 @@ func TestIntervalSetsAreRewrittenInOrder(t *testing.T) {
 	}
 }
 
-// The custom transaction, which the library cannot express, has the same format as the library's.
+// The transaction that this package encodes by hand must have the same format as the library's transactions.
 func TestCustomTransactionEncoding(t *testing.T) {
 	tx := transaction{fam: nftables.TableFamilyIPv6}
 	tx.add(unix.NFT_MSG_NEWTABLE, netlink.Create, func(e *netlink.AttributeEncoder) { e.String(unix.NFTA_TABLE_NAME, "x") })

@@ -35,8 +35,8 @@ func (c Changes) Len() int {
 	return n
 }
 
-// Diff returns the changes that turn have into want. A nil have means that the table does not
-// exist.
+// Diff returns the changes that turn the current table (have) into the desired table (want). The current table is nil
+// if it does not exist.
 func Diff(have, want *Table) Changes {
 	if have == nil {
 		return Changes{Rebuild: "the table is missing", Create: true}
@@ -71,7 +71,8 @@ func Diff(have, want *Table) Changes {
 	return c
 }
 
-// missingElements returns the elements of a that are missing from b or have a different value there.
+// missingElements returns each element of the first map that is missing from the second map or has a different value
+// there.
 func missingElements(a, b map[Element]string) map[Element]string {
 	m := make(map[Element]string)
 	for k, v := range a {
@@ -82,8 +83,8 @@ func missingElements(a, b map[Element]string) map[Element]string {
 	return m
 }
 
-// structuralDifference describes a difference other than in elements and complete balancer chains,
-// or returns "".
+// structuralDifference describes a difference that requires a rebuild, or returns "". It ignores set elements, and
+// balancer chains that exist in only one of the tables.
 func structuralDifference(have, want *Table) string {
 	if have.dormant {
 		return "the table is dormant"
@@ -118,8 +119,8 @@ func structuralDifference(have, want *Table) string {
 	return ""
 }
 
-// sameOptions compares the options that can make a set reject or lose elements. The kernel chooses
-// the size of a dynamic set.
+// sameOptions compares the options that can make a set reject or lose elements. The size of a dynamic set is not
+// compared, because the kernel chooses it.
 func sameOptions(have, want *Set) bool {
 	h, w := &have.Spec, &want.Spec
 	return h.Constant == w.Constant && h.HasTimeout == w.HasTimeout && (w.Dynamic || h.Size == w.Size)

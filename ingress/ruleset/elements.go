@@ -6,9 +6,8 @@ import (
 	"net/netip"
 )
 
-// PutPort publishes a port. Connections to it are balanced across the endpoints, or rejected
-// immediately if there are none. Endpoints must be of the table's family. Their order is the order
-// of their slots.
+// PutPort publishes a port. Connections to it are balanced across the endpoints, or rejected immediately if there are
+// no endpoints. Endpoints must be of the table's family. They are assigned to slots in the given order.
 func (t *Table) PutPort(proto byte, published uint16, endpoints []netip.AddrPort) {
 	key := portKey(proto, published)
 	if len(endpoints) == 0 {
@@ -32,7 +31,8 @@ func (t *Table) PutOrigin(mac net.HardwareAddr, mark uint32) {
 	t.put(Origin, string(mac), string(native(mark)))
 }
 
-// PutPeer allows an address to send VXLAN frames, and assigns it to the node with the MAC address.
+// PutPeer allows an IP address to send VXLAN frames, and assigns that IP address to the node with the given MAC
+// address.
 func (t *Table) PutPeer(mac net.HardwareAddr, a netip.Addr) {
 	t.put(Peers, string(a.AsSlice()), "")
 	t.PutHome(mac, a)
@@ -71,8 +71,8 @@ func senderKey(mac net.HardwareAddr, a netip.Addr) string {
 	return string(mac) + "\x00\x00" + string(a.AsSlice())
 }
 
-// PutMachine routes traffic from tasks to another node's host address through that node's tunnel.
-// If several nodes share an address, such as a bridge address, the first wins.
+// PutMachine routes traffic from tasks to another node's host address through that node's tunnel. If several nodes
+// share an address, such as a bridge address, the node that was added first gets the traffic.
 func (t *Table) PutMachine(a netip.Addr, mark uint32) {
 	if _, taken := t.Sets[Machines].Elements[Element{Key: string(a.AsSlice())}]; !taken {
 		t.put(Machines, string(a.AsSlice()), string(native(mark)))
@@ -111,8 +111,8 @@ func lastAddr(p netip.Prefix) netip.Addr {
 	return a
 }
 
-// PutBlock allows the node with the MAC address to send from a block of 256 source addresses. first is the lowest
-// address of the block.
+// PutBlock allows the node with the MAC address to send from a block of 256 source addresses. The "first" argument is
+// the lowest address of the block.
 func PutBlock(t *Table, mac net.HardwareAddr, first netip.Addr) {
 	t.put(Blocks, senderKey(mac, first), "")
 }

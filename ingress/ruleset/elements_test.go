@@ -106,7 +106,7 @@ virtual_targets fd99::fb . udp . 54 . 0x0 : fd99::1 . 5353
 	}
 }
 
-// The kernel rejects, or worse misreads, an element whose length does not match its set's type.
+// An element's length must match its set's type. Otherwise the kernel rejects the element or, worse, misreads it.
 func TestElementLengthsMatchSetTypes(t *testing.T) {
 	for fam, table := range node() {
 		first, _ := netip.AddrFromSlice(make([]byte, familyOf(fam).addrLen))
@@ -116,7 +116,7 @@ func TestElementLengthsMatchSetTypes(t *testing.T) {
 				t.Errorf("family %d: no element of set %s was tested", fam, name)
 			}
 			for e, v := range s.Elements {
-				// A key that is not a concatenation needs no padding: the kernel pads it, as it pads registers.
+				// Only concatenated keys need padding. The kernel pads other keys itself, in the same way as registers.
 				if uint32(len(e.Key)) != s.Spec.KeyType.Bytes {
 					t.Errorf("set %s: a key of %d bytes, want %d", name, len(e.Key), s.Spec.KeyType.Bytes)
 				}

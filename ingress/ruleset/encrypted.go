@@ -6,8 +6,8 @@ import (
 	"github.com/google/nftables/expr"
 )
 
-// PutEncrypted marks the prefix as encrypted: packets from it that arrive on the unencrypted overlay are treated as
-// spoofed. Prefixes must not overlap.
+// PutEncrypted marks the prefix as encrypted. A packet from this prefix is treated as spoofed if it arrives on the
+// unencrypted overlay. Prefixes must not overlap.
 func (t *Table) PutEncrypted(p netip.Prefix) { t.putRange(Encrypted, p) }
 
 // dropPlainText drops unencrypted packets with a source address in an encrypted network, even if they
@@ -24,8 +24,8 @@ func framesOf(n Names, vni uint32) []expr.Any {
 		match(expr.CmpOpEq, []byte{byte(vni >> 16), byte(vni >> 8), byte(vni)}))
 }
 
-// encryptedEgress drops frames of encrypted networks that would leave in plain text. Without the
-// WireGuard device, they would be routed to the external network.
+// encryptedEgress drops frames of encrypted networks that would leave in plain text. Without the WireGuard device,
+// these frames would be routed to the external network.
 func encryptedEgress(f family, n Names) Rule {
 	return rule(f.nft, "drop encrypted VNI egress outside WireGuard", framesOf(n, n.EncryptedVNI), oifNot(n.Wireguard),
 		counter(), verdict(expr.VerdictDrop))

@@ -151,15 +151,15 @@ func in(set string, not bool) expr.Any {
 	return &expr.Lookup{SourceRegister: reg(0), SetName: set, Invert: not}
 }
 
-// hasEndpoint matches if the protocol and port that port() loaded have an endpoint. Every unrestricted port with
-// endpoints has a slot 0.
+// hasEndpoint matches if a published port has an endpoint. It expects port() to have loaded the protocol and port
+// number. Every unrestricted port with endpoints has a slot 0.
 func hasEndpoint() []expr.Any {
 	return append([]expr.Any{&expr.Immediate{Register: reg(2), Data: native(0)}}, inMap(Endpoints)...)
 }
 
 // inMap matches if the register contents are a key of the map. No value in the map may start with four zero bytes.
-// Linux 5.10 does not accept a map in a set lookup, so inMap loads the value instead. It also checks that the value is
-// not zero. Otherwise "nft list" would omit the lookup as unused, and the rule would appear to match all packets.
+// Linux 5.10 does not accept a map in a set lookup, so inMap loads the value instead. inMap also checks that the value
+// is not zero. Otherwise "nft list" would omit the lookup as unused, and the rule would appear to match all packets.
 func inMap(set string) []expr.Any { return []expr.Any{pick(set), match(expr.CmpOpNeq, native(0))} }
 
 // pick looks up the register contents in the map and replaces them with the value.

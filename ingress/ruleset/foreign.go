@@ -23,9 +23,9 @@ func (d Dropper) String() string {
 	return fmt.Sprintf("chain %s of table %s %s", d.Chain, family, d.Table)
 }
 
-// Droppers lists, in the kernel's order, the third-party chains at the hook that drop or reject
-// packets by default, through either their policy or their last rule. An accept in our tables does
-// not override them. It operates in the network namespace of the calling thread.
+// Droppers lists the third-party chains at the hook that drop or reject packets by default, in the kernel's order. The
+// default comes from a chain's policy or its last rule. An accept in our tables does not override these chains.
+// Droppers operates in the network namespace of the calling thread.
 func Droppers(hook *nftables.ChainHook) ([]Dropper, error) {
 	c, err := open()
 	if err != nil {
@@ -43,7 +43,7 @@ func Droppers(hook *nftables.ChainHook) ([]Dropper, error) {
 		}
 		drops := chain.Policy != nil && *chain.Policy == nftables.ChainPolicyDrop
 		if !drops {
-			// A chain whose rules the library cannot read is not reported.
+			// Skip a chain if the library cannot read its rules.
 			rules, err := c.GetRules(chain.Table, chain)
 			drops = err == nil && len(rules) > 0 && dropsAll(rules[len(rules)-1].Exprs)
 		}

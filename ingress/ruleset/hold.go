@@ -39,8 +39,8 @@ func HoldVirtual(t *Table, virtual netip.Addr) {
 	t.put(Virtual, string(virtual.AsSlice()), chain)
 }
 
-// hold queues a packet. If no process reads the queue, the kernel drops the packet and the client
-// retransmits it. On a kernel without queue support, the following rules reject it.
+// hold queues a packet. If no process reads the queue, the kernel drops the packet and the client retransmits it. On a
+// kernel without queue support, the following rules reject the packet.
 func hold(f family) []Rule {
 	return append([]Rule{rule(f.nft, "queue until an endpoint is ready", []expr.Any{&expr.Queue{Num: HoldQueue}})}, rejectNoEndpoint(f)...)
 }

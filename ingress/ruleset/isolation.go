@@ -8,10 +8,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// forward accepts the traffic that network isolation allows. From outside, it accepts only traffic
-// to published ports. Rules that apply only to the first packet of a connection come after the rule
-// for established connections. Forbidden traffic from a task is rejected, so that users see the
-// error immediately. Traffic that only a spoofing node can send is dropped.
+// forward accepts the traffic that network isolation allows. From outside, it accepts only traffic to published ports.
+// Rules that apply only to the first packet of a connection come after the rule for established connections. Forbidden
+// traffic from a task is rejected, so that users see the error immediately. Traffic is silently dropped if it can only
+// come from a node that spoofs addresses.
 func forward(f family, n Names) []Rule {
 	accept, drop := verdict(expr.VerdictAccept), verdict(expr.VerdictDrop)
 	outside := slices.Concat(iifNot(n.Tasks), n.notFromNodes())
@@ -40,10 +40,10 @@ func forward(f family, n Names) []Rule {
 	})
 }
 
-// protectHost blocks tasks from the node itself. They can reach only its HTTP proxy and its published ports. Traffic to
-// published ports is translated earlier and never reaches this chain. Tasks on other nodes are also rejected here,
-// because only this node has the list of ports that it publishes. Local tasks with host access are left to the host's
-// own rules.
+// protectHost blocks tasks from the node itself. Tasks can reach only the node's HTTP proxy and published ports.
+// Traffic to published ports is translated earlier and never reaches this chain. Tasks on other nodes are also rejected
+// here, because only this node has the list of ports that it publishes. Local tasks with host access are left to the
+// host's own rules.
 func protectHost(f family, n Names) []Rule {
 	isNew, ofTasks := ctAny(expr.CtKeySTATE, ctNew), []expr.Any{f.addr(false, 0), in(Subnets, false)}
 	return slices.Concat(allowProxy(f, n, iif(n.Tasks)), []Rule{
@@ -66,8 +66,8 @@ func allowProxy(f family, n Names, from []expr.Any) (rules []Rule) {
 	return rules
 }
 
-// foreignSource matches if the source address belongs neither to the node that sent the frame nor
-// to one of its tasks.
+// foreignSource matches if the source address belongs neither to the node that sent the frame nor to one of that node's
+// tasks.
 func (f family) foreignSource() []expr.Any {
 	mask := net.CIDRMask(8*int(f.addrLen-1), 8*int(f.addrLen))
 	return []expr.Any{

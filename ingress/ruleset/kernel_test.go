@@ -23,7 +23,7 @@ func inKernel(t *testing.T, f func() error) {
 	needs.Root(t, "network namespaces")
 	done := make(chan error, 1)
 	go func() {
-		runtime.LockOSThread() // the thread ends with the goroutine, and the namespace with the thread
+		runtime.LockOSThread() // the thread exits with the goroutine, which destroys the namespace
 		if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
 			done <- fmt.Errorf("unshare: %w", err)
 			return
@@ -64,8 +64,7 @@ func kernelHas(want *Table) bool {
 	return want.HoldsRules()
 }
 
-// After an apply, the table read from the kernel equals the desired table, regardless of its
-// previous contents.
+// After an apply, the table read from the kernel equals the desired table, regardless of the kernel's previous state.
 func TestKernelMatchesAppliedTable(t *testing.T) {
 	for _, fam := range families {
 		t.Run(fmt.Sprint("family ", fam), func(t *testing.T) {

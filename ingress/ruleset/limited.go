@@ -26,8 +26,8 @@ func (t *Table) PutLimitedPort(proto byte, published uint16, endpoints []netip.A
 	putLimits(t, key, at, clients)
 }
 
-// putLimits sets the local addresses on which the port identified by key is published, and its
-// allowed clients.
+// putLimits restricts the port that key identifies. It sets the local addresses on which the port is published, and the
+// port's allowed clients.
 func putLimits(t *Table, key string, at netip.Prefix, clients []netip.Prefix) {
 	put := func(set string, p netip.Prefix) {
 		e := Element{Key: key + string(p.Masked().Addr().AsSlice()), Last: key + string(lastAddr(p).AsSlice())}
@@ -43,9 +43,9 @@ func putLimits(t *Table, key string, at netip.Prefix, clients []netip.Prefix) {
 // recognize unrestricted ports. The addresses of limited ports are in PortAddresses.
 const limitedSlot = 1
 
-// limitedBalancer is a balancer for restricted ports. It rejects clients that are not on the allow list
-// instead of dropping their packets. Dropping would not hide the port, because other ports respond. It
-// would also make a client that was left off the list by mistake wait for a timeout.
+// limitedBalancer is a balancer for restricted ports. It rejects clients that are not on the allow list instead of
+// dropping their packets. Dropping would not hide the port, because other ports respond. Also, if a client were left
+// off the list by mistake, dropping would make that client wait for a timeout.
 func limitedBalancer(f family, endpoints int) *Chain {
 	rules := limit(f)
 	if endpoints == 0 {
@@ -61,8 +61,8 @@ func limit(f family) []Rule {
 	}, rejectProhibited(f, "client not on allow list", append(port(), f.addr(false, 2), in(PortClients, true))...)...)
 }
 
-// calledPorts returns matches for packets sent to a published port on an address where it is
-// published. Unrestricted ports match only if they have endpoints.
+// calledPorts returns matches for packets to a published port. A restricted port matches only on the addresses where it
+// is published. Unrestricted ports match only if they have endpoints.
 func calledPorts(f family) [][]expr.Any {
 	return [][]expr.Any{
 		append(port(), hasEndpoint()...),

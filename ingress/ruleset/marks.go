@@ -48,9 +48,10 @@ func markOrigin(f family, n Names) []Rule {
 	}
 }
 
-// markRoute sets the mark for policy routing: the packets that a task sends on a marked connection go to the
-// connection's node. It runs after the host's firewall. Otherwise the firewall's reverse-path filter would use this
-// mark, find a route through the overlay instead of the task's veth, and drop the packet.
+// markRoute sets the mark for policy routing. If a task sends a packet on a marked connection, the packet is routed to
+// the node that the connection mark identifies. markRoute runs after the host's firewall. Otherwise the firewall's
+// reverse-path filter would use this mark, find a route through the overlay instead of the task's veth, and drop the
+// packet.
 func markRoute(f family, n Names) []Rule {
 	return []Rule{
 		rule(f.nft, "clear reverse-path mark", loadMark(), n.isOurs(), iif(n.Overlay), unsetMark()),
@@ -58,8 +59,8 @@ func markRoute(f family, n Names) []Rule {
 	}
 }
 
-// clearMark clears the mark after it has selected the route. Otherwise the outer packet would
-// inherit it and be routed into the tunnel again.
+// clearMark clears the packet mark after the route has been selected. Otherwise the outer VXLAN packet would inherit
+// the mark and be routed into the tunnel again.
 func clearMark(f family, n Names) []Rule {
 	return []Rule{rule(f.nft, "clear mark before encapsulation", loadMark(), n.isOurs(), oif(n.Overlay), unsetMark())}
 }

@@ -154,15 +154,15 @@ func (t *Table) addSets(f family) {
 	}
 }
 
-// antiSpoofing blocks tasks and peers from the node's loopback addresses, which route_localnet on their
-// devices would expose. It does not block replies to a local process that connected to 127.0.0.1, because
-// it runs before conntrack rewrites their destination to that address.
+// antiSpoofing blocks tasks and peers from the node's loopback addresses. These addresses would otherwise be reachable,
+// because route_localnet is enabled on veths and VXLAN devices. Replies to a local process that connected to 127.0.0.1
+// are not blocked, because these rules run before conntrack rewrites a reply's destination to 127.0.0.1.
 //
-// It also drops a task's packets if the source address does not route back to the task's own device, because services
-// trust client addresses. The same check applies to external packets with a task's source address, which conntrack
-// would treat as part of that task's connections. If the host's own network overlaps with the task subnets, traffic
-// from that network still passes this check. Nested VXLAN frames are dropped, because they could name any node as the
-// sender.
+// antiSpoofing also drops a task's packets if the source address does not route back to the task's own device, because
+// services trust client addresses. The same check applies to external packets with a task's source address, because
+// conntrack would treat such packets as part of that task's connections. If the host's own network overlaps with the
+// task subnets, traffic from that network still passes this check. Nested VXLAN frames are dropped, because they could
+// name any node as the sender.
 func antiSpoofing(f family, n Names) []Rule {
 	noReturnRoute := []expr.Any{
 		&expr.Fib{Register: reg(0), FlagSADDR: true, FlagIIF: true, ResultOIF: true},
@@ -188,9 +188,9 @@ func antiSpoofing(f family, n Names) []Rule {
 	return rules
 }
 
-// untracked exempts outgoing VXLAN frames from connection tracking; antiSpoofing does the same for
-// incoming frames. Otherwise each inner connection would add two more entries, each with its own
-// source port and no reply, and the conntrack table of a busy node would fill three times as fast.
+// untracked exempts outgoing VXLAN frames from connection tracking; antiSpoofing does the same for incoming frames.
+// Otherwise each inner connection would add two more conntrack entries, each with its own source port and no reply. The
+// conntrack table of a busy node would fill three times as fast.
 func untracked(f family, n Names) []Rule {
 	return []Rule{encryptedEgress(f, n), rule(f.nft, "do not track VXLAN", toPort(n.VXLANPort),
 		[]expr.Any{f.addr(true, 0), in(Peers, false), &expr.Notrack{}})}
@@ -210,9 +210,9 @@ func rejectUnassigned(f family, n Names) []Rule {
 	})
 }
 
-// publishLocal is like publish for the node's own processes. ::1 is excluded: the kernel does not send packets from ::1
-// to another interface, so the connection would hang. The untranslated connection is refused instead, and clients of
-// localhost fall back to 127.0.0.1.
+// publishLocal is like publish, but for the node's own processes. ::1 is excluded: the kernel does not send packets
+// from ::1 to another interface, so the connection would hang. The untranslated connection is refused instead, and
+// clients of localhost fall back to 127.0.0.1.
 func publishLocal(f family) []Rule {
 	return []Rule{rule(f.nft, "published ports, local client", notLoopback(f), toLocal(), port(), []expr.Any{jumpTo(Ports)})}
 }
@@ -225,10 +225,10 @@ func notLoopback(f family) []expr.Any {
 	return []expr.Any{f.addr(true, 0), match(expr.CmpOpNeq, netip.IPv6Loopback().AsSlice())}
 }
 
-// input drops VXLAN frames from unknown senders or with another node's identity. It immediately rejects
-// connections to a published port that has no endpoint, so that they do not reach a host service on the
-// same port. It drops packets that should have been translated but were not; see dropUntranslated. All
-// remaining traffic is addressed to the node itself, and input blocks it if it comes from a task.
+// input drops VXLAN frames from unknown senders or with another node's identity. It immediately rejects connections to
+// a published port that has no endpoint, so that they do not reach a host service on the same port. It drops packets
+// that should have been translated but were not; see dropUntranslated. All remaining traffic is addressed to the node
+// itself, and is blocked if it comes from a task.
 func input(f family, n Names) []Rule {
 	rules := append(dropOutOfWindow(f, n), dropUntranslated(f)...)
 	rules = append(rules, encryptedIngress(f, n))
@@ -251,11 +251,11 @@ func rejectNoEndpoint(f family, matches ...[]expr.Any) []Rule {
 	}
 }
 
-// dropUntranslated drops the first packet of a connection to a published port if it reaches the node itself
-// without DNAT. This happens when the packet races with a ruleset change. The kernel evaluates the rules of
-// the generation in which the packet arrived, but repeats a set lookup if the set changes meanwhile. The
-// lookup may then return a new balancer, which has no rules in the older generation. Dropping the packet
-// makes the client retransmit it. Otherwise the node would reject the connection.
+// dropUntranslated drops the first packet of a connection to a published port if it reaches the node itself without
+// DNAT. This happens when the packet races with a ruleset change. The kernel evaluates the rules of the generation in
+// which the packet arrived, but repeats a set lookup in the new generation if the set changes meanwhile. The lookup may
+// then return a new balancer, which has no rules in the older generation. Dropping the packet makes the client
+// retransmit it. Otherwise the node would reject the connection.
 func dropUntranslated(f family) (rules []Rule) {
 	for _, called := range calledPorts(f) {
 		rules = append(rules, rule(f.nft, "drop untranslated packet during update", ctAny(expr.CtKeySTATE, ctNew), notLoopback(f), called,
@@ -282,9 +282,9 @@ func dropOutOfWindow(f family, n Names) []Rule {
 	return rules
 }
 
-// dropInvalid drops packets from tasks and other nodes that conntrack classifies as invalid, such as an old
-// segment that arrives late. Such a packet is not translated, so the receiver would not recognize it and
-// would reset the connection that it belongs to.
+// dropInvalid drops packets from tasks and other nodes that conntrack classifies as invalid, such as an old segment
+// that arrives late. Such a packet is not translated, so the receiver would not recognize it and would reset the
+// connection.
 func dropInvalid(f family, n Names) (rules []Rule) {
 	for sender, from := range senders(n) {
 		rules = append(rules, rule(f.nft, "drop invalid TCP from "+sender, ctAny(expr.CtKeySTATE, ctInvalid),
@@ -293,8 +293,8 @@ func dropInvalid(f family, n Names) (rules []Rule) {
 	return rules
 }
 
-// outbound applies source NAT in two cases: the reply to a client would not return through this node, or a task
-// connects to an external host, which has no route to task addresses.
+// outbound applies source NAT in two cases. In the first, the reply to a client would not return through this node. In
+// the second, a task connects to an external host, which has no route to task addresses.
 func outbound(f family, n Names) []Rule {
 	var rules []Rule
 	if f.nft == nftables.TableFamilyIPv4 {

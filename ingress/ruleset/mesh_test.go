@@ -281,7 +281,7 @@ func TestConnectionsAreSpreadEvenly(t *testing.T) {
 	}
 }
 
-// A service's connections are balanced like a port's. Services that are called alternately have
+// A service's connections are balanced like those to a published port. Services that are called alternately have
 // separate round-robin counters.
 func TestServicesAreSpreadEvenly(t *testing.T) {
 	table := node()[nftables.TableFamilyIPv4]
@@ -300,8 +300,8 @@ func TestServicesAreSpreadEvenly(t *testing.T) {
 	}
 }
 
-// A packet that races with a change may reach a new balancer whose rules are not yet visible to the packet, or a
-// balancer whose slots have changed.
+// A packet that races with a change may reach a new balancer before the balancer's rules are visible. The packet may
+// also reach a balancer whose slots have changed.
 func TestVIPPacketRacingWithChangeIsDropped(t *testing.T) {
 	for name, overtake := range map[string]func(*Table){
 		"balancer without rules": func(t *Table) { t.Chains["v1_58"].Rules = nil },
@@ -349,7 +349,7 @@ func TestAdjacentPortsHaveSeparateCounters(t *testing.T) {
 	}
 }
 
-// If an endpoint is removed while a client's first packet is in flight, the client retransmits it.
+// If an endpoint is removed while a client's first packet is in flight, the client retransmits the packet.
 func TestPacketToRemovedSlotIsDropped(t *testing.T) {
 	table := node()[nftables.TableFamilyIPv4]
 	clear(table.Sets[Endpoints].Elements)

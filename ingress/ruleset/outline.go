@@ -9,9 +9,9 @@ import (
 	"github.com/muster/muster/ingress/dump"
 )
 
-// outlineOf summarizes encoded expressions, to detect a rule that was edited but kept its
-// comment. The kernel renumbers registers and adds defaults, so only the parts that it
-// returns unchanged are used: expression names, comparisons, constants, verdicts and set names.
+// outlineOf summarizes encoded expressions, to detect a rule that was edited but kept its comment. The kernel renumbers
+// registers and adds defaults, so the summary contains only the parts that the kernel returns unchanged: expression
+// names, comparisons, constants, verdicts and set names.
 func outlineOf(exprs [][]byte) string {
 	outline := []byte("rule")
 	for _, e := range exprs {
@@ -48,7 +48,7 @@ func attr(list []byte, kind uint16) []byte {
 	return nil
 }
 
-// sameRule compares the tags of two rules, and their outlines if both have one.
+// sameRule compares the tags of two rules. If both rules have an outline, it also compares the outlines.
 func sameRule(a, b Rule) bool {
 	return a.Tag == b.Tag && (a.outline == b.outline || a.outline == "" || b.outline == "")
 }

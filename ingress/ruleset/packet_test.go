@@ -246,8 +246,8 @@ func (m *evaluator) lookup(e *expr.Lookup) bool {
 	return true
 }
 
-// find looks up a key. In an interval set, the last element at or before the key decides. In a set
-// of concatenations, each part is matched separately.
+// find looks up a key. In an interval set, the last element at or before the key determines the result. In a set of
+// concatenations, each part is matched separately.
 func (s *Set) find(key string) (value string, found bool) {
 	if !s.Spec.Interval {
 		value, found = s.Elements[Element{Key: key}]
@@ -290,8 +290,7 @@ func (m *evaluator) store(register uint32, v []byte) {
 	}
 }
 
-// family returns the packet's address family, based on its destination. Rules may be tested with
-// both.
+// family returns the packet's address family, based on its destination. Rules may be tested with both families.
 func (p packet) family() nftables.TableFamily {
 	if strings.HasPrefix(p.to, "[") {
 		return nftables.TableFamilyIPv6

@@ -29,8 +29,8 @@ func PutCallerRange(t *Table, task netip.Addr, from netip.Prefix, proto byte, fi
 	t.Sets[Callers].Elements[Element{Key: key(from.Masked().Addr(), first), Last: key(lastAddr(from), last)}] = ""
 }
 
-// policyChain builds the chain that returns to the calling chain for allowed clients and rejects
-// all others.
+// policyChain builds the chain that enforces network policies. Packets from allowed clients return to the calling
+// chain, and all other packets are rejected.
 func policyChain(f family) *Chain {
 	pair, proto := []expr.Any{f.addr(true, 0), f.addr(false, f.portReg)}, 2*f.portReg
 	all := append(pair[:2:2], &expr.Immediate{Register: reg(proto), Data: native(0)}, &expr.Immediate{Register: reg(proto + 1), Data: native(0)})

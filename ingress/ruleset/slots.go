@@ -17,8 +17,8 @@ func firstCount(endpoints int) int { return endpoints - (endpoints-1)%countsPerC
 
 // rotateSlots returns lookup keys for [translate] that select a slot by round robin. It returns one key for each
 // endpoint count that the chain serves, highest first. The key for a higher count matches only if that count's last
-// slot exists. A key consists of the prefix expressions and then the slot number, which is loaded into register i.
-// first is the number of the first slot.
+// slot exists. A key consists of the prefix expressions and then the slot number, which is loaded into register i. The
+// "first" argument is the number of the first slot.
 func rotateSlots(set string, prefix []expr.Any, i int, first uint32, endpoints int) (keys [][]expr.Any) {
 	lowest := uint32(firstCount(endpoints))
 	for n := lowest + countsPerChain - 1; n >= lowest; n-- {
@@ -33,8 +33,9 @@ func rotateSlots(set string, prefix []expr.Any, i int, first uint32, endpoints i
 	return keys
 }
 
-// translate applies DNAT to the endpoint that the first matching key selects in the map. A packet that arrives just as
-// its slot is removed is dropped, so the client retransmits it. Without the drop rule, the connection would be refused.
+// translate applies DNAT to the endpoint that the first matching key selects in the map. If a packet arrives just as
+// its slot is removed, the packet is dropped and the client retransmits it. Without the drop rule, the connection would
+// be refused.
 func translate(f family, set string, keys ...[]expr.Any) (rules []Rule) {
 	nat := &expr.NAT{Type: expr.NATTypeDestNAT, Family: uint32(f.nft), RegAddrMin: reg(0)}
 	if set != VirtualEndpoints { // the values of VirtualEndpoints have no ports

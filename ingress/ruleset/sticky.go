@@ -14,7 +14,7 @@ import (
 const stickyBuckets = 256
 
 // PutStickyPort is like [Table.PutLimitedPort], but the client's address selects the endpoint. All nodes select the
-// same one.
+// same endpoint.
 func PutStickyPort(t *Table, proto byte, published uint16, endpoints []netip.AddrPort, at netip.Prefix, clients []netip.Prefix) {
 	if len(endpoints) == 0 {
 		t.PutLimitedPort(proto, published, nil, at, clients)
@@ -32,8 +32,8 @@ func PutStickyPort(t *Table, proto byte, published uint16, endpoints []netip.Add
 	putLimits(t, key, at, clients)
 }
 
-// hashClient loads the client's slot into register i. Without a seed, the kernel would choose a random one for each
-// rule.
+// hashClient loads the client's slot into register i. The hash has a fixed seed, because otherwise the kernel would
+// choose a random seed for each rule.
 func (f family) hashClient(i int, first uint32) []expr.Any {
 	const scratch, seed = 8, 0x6d757374
 	return []expr.Any{
@@ -45,13 +45,15 @@ func (f family) hashClient(i int, first uint32) []expr.Any {
 	}
 }
 
-// stickySlots assigns an endpoint to each slot by rendezvous hashing. Removing an endpoint moves only its own clients,
-// and adding one moves only its share. The endpoint's port is ignored, so all ports of a VIP agree.
+// stickySlots assigns an endpoint to each slot by rendezvous hashing. Removing an endpoint moves only its own clients.
+// Adding an endpoint moves only the clients that the new endpoint takes over. The hash ignores the endpoint's port, so
+// a client reaches the same task on all ports of a VIP.
 func stickySlots(endpoints []netip.AddrPort) []netip.AddrPort {
 	weight := func(e netip.AddrPort, slot int) uint64 {
 		h := fnv.New64a()
 		_, _ = h.Write(append(e.Addr().AsSlice(), byte(slot))) // never fails
-		// FNV alone leaves the high bits of similar inputs correlated. This is SplitMix64's finalizer.
+		// FNV alone leaves the high bits of similar inputs correlated. SplitMix64's finalizer, below, removes that
+		// correlation.
 		x := h.Sum64()
 		x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
 		x = (x ^ x>>27) * 0x94d049bb133111eb

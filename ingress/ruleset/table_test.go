@@ -72,7 +72,7 @@ func TestEveryRuleHasPurposeInTag(t *testing.T) {
 	}
 }
 
-// A different comment would make an upgrade replace the table, which can break connections.
+// If the rule's comment changed between releases, an upgrade would replace the table, which can break connections.
 func TestZonesKeepReleasedComment(t *testing.T) {
 	if got := NewZones(nftables.TableFamilyIPv4, names).Chains["zone"].Rules[0].Tag; !strings.HasPrefix(got, "keep ingress nodes apart [") {
 		t.Errorf("the comment is %q", got)

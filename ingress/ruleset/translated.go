@@ -7,9 +7,9 @@ import (
 	"github.com/google/nftables/expr"
 )
 
-// PutVirtualPort translates one port of a VIP. Connections to it from the same network are balanced across the
-// endpoints. The VIP must also be added with [Table.PutVirtual], which handles the other ports and a port without
-// endpoints. If sticky is set, the client's address selects the endpoint.
+// PutVirtualPort translates one port of a VIP. Connections to that port from the same network are balanced across the
+// endpoints. The VIP must also be added with [Table.PutVirtual], which handles all other ports, and also this port if
+// it has no endpoints. If sticky is set, the client's address selects the endpoint.
 func PutVirtualPort(t *Table, proto byte, virtual netip.AddrPort, endpoints []netip.AddrPort, sticky bool) {
 	if len(endpoints) == 0 {
 		return

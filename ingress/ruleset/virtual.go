@@ -7,9 +7,9 @@ import (
 	"github.com/google/nftables/expr"
 )
 
-// PutVirtual adds a service VIP. Connections to it from the same network are balanced across the
-// endpoints, on all ports and protocols, or rejected immediately if there are none. All addresses
-// must be of the table's family. The order of the endpoints is the order of their slots.
+// PutVirtual adds a service VIP. Connections to it from the same network are balanced across the endpoints, on all
+// ports and protocols, or rejected immediately if there are no endpoints. All addresses must be of the table's family.
+// The endpoints are assigned to slots in the given order.
 func (t *Table) PutVirtual(virtual netip.Addr, endpoints []netip.Addr) {
 	chain := virtualBalancerName(virtual, len(endpoints))
 	if t.Chains[chain] == nil {
@@ -22,9 +22,9 @@ func (t *Table) PutVirtual(virtual netip.Addr, endpoints []netip.Addr) {
 	}
 }
 
-// PutItself makes a local task's connection to itself through its own service appear to come from the VIP. Otherwise
-// the task would reply to itself directly. A task may be an endpoint of several VIPs. The lowest VIP is
-// then used, regardless of the order of the PutItself calls.
+// PutItself handles a local task that connects to its own service and is balanced back to itself. It makes that
+// connection appear to come from the VIP. Otherwise the task would reply to itself directly. A task may be an endpoint
+// of several VIPs. The lowest VIP is then used, regardless of the order of the PutItself calls.
 func (t *Table) PutItself(task, virtual netip.Addr) {
 	key, value := string(task.AsSlice())+string(task.AsSlice()), string(virtual.AsSlice())
 	if other, ok := t.Sets[Itself].Elements[Element{Key: key}]; !ok || value < other {

@@ -14,15 +14,15 @@ import (
 // ErrNoZones indicates that the kernel was built without conntrack zones.
 var ErrNoZones = errors.New("the kernel has no conntrack zones")
 
-// NewZones returns the table that assigns overlay packets to the conntrack zone of their ingress
-// node. This keeps two connections from the same source port through two nodes distinct. Only the
-// original direction is zoned, because a task's reply does not identify the ingress node. If two
-// reply tuples would collide, the kernel's NAT chooses another source port.
+// NewZones returns the table that assigns overlay packets to the conntrack zone of their ingress node. Two connections
+// then stay distinct if they have the same source port but enter through different nodes. Only the original direction
+// is zoned, because a task's reply does not identify the ingress node. If two reply tuples would collide, the kernel's
+// NAT chooses another source port.
 //
-// The zone is the last two bytes of the frame's source MAC, which are the node's index, so this table never changes. It
-// is separate from the mesh table, because the mesh table is sometimes replaced. If the rule were in the mesh table, a
-// packet could get no zone during a replacement and would then start a new connection. Even a new comment on the rule
-// would cause a replacement.
+// The zone is the last two bytes of the frame's source MAC, which are the node's index, so this table never changes.
+// This table is separate from the mesh table, because the mesh table is sometimes replaced. If the rule were in the
+// mesh table, a packet could get no zone during a replacement and would then start a new connection. Do not change even
+// the rule's comment, because that would cause this table to be replaced.
 func NewZones(fam nftables.TableFamily, n Names) *Table {
 	index := &expr.Payload{DestRegister: reg(0), Base: expr.PayloadBaseLLHeader, Offset: 10, Len: 2}
 	host := &expr.Byteorder{SourceRegister: reg(0), DestRegister: reg(0), Op: expr.ByteorderNtoh, Len: 2, Size: 2}

@@ -38,8 +38,8 @@ func (t *batchedTUN) Read(bufs [][]byte, sizes []int, offset int) (total int, er
 	}
 }
 
-// isReadable reports whether a packet is queued. It runs for each frame and never blocks, so it bypasses the scheduler.
-// Its result does not matter once the device is closed, because the next read fails.
+// isReadable reports whether a packet is queued. It runs for each frame and never blocks, so it bypasses the Go
+// scheduler. Its result does not matter once the device is closed, because the next read fails.
 func (t *batchedTUN) isReadable() bool {
 	fd, timeout := unix.PollFd{Fd: t.fd, Events: unix.POLLIN}, unix.Timespec{}
 	//nolint:gosec // the kernel uses the pointers only during the call
@@ -47,8 +47,9 @@ func (t *batchedTUN) isReadable() bool {
 	return n == 1
 }
 
-// Write passes several frames to the library in one batch only if they have the same VNI and MAC addresses. The library
-// merges the datagrams of a UDP flow into one packet, and nftables checks only the first frame of that packet.
+// Write passes several frames to the library in one batch only if they have the same VNI and MAC addresses. This
+// restriction is needed because the library merges the datagrams of a UDP flow into one packet, and nftables checks
+// only the first frame of that packet.
 func (t *batchedTUN) Write(bufs [][]byte, offset int) (total int, errs error) {
 	for len(bufs) > 0 {
 		first, same := frameHeader(bufs[0][offset:]), 1

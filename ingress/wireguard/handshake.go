@@ -18,18 +18,18 @@ const (
 // handshakeState records when a peer was added to the device and when the last handshake was initiated.
 type handshakeState struct{ since, lastAttempt time.Time }
 
-// isDue reports whether the handshake with an unresponsive peer should be retried. The delay doubles with each attempt,
-// because it equals the time from the addition of the peer to the last attempt.
+// isDue reports whether the handshake with an unresponsive peer should be retried. The delay doubles with each attempt:
+// the next delay is the time that passed between adding the peer and the last attempt.
 func (m handshakeState) isDue(now time.Time) bool {
 	return now.Sub(m.lastAttempt) >= max(minHandshakeRetry, m.lastAttempt.Sub(m.since))
 }
 
-// retryHandshakes returns the peer changes that retry the handshake with new peers that have not responded.
-// It also returns the updated handshake states, and whether a response is still pending.
+// retryHandshakes returns peer updates that trigger another handshake with each new, unresponsive peer. It also returns
+// the updated handshake states, and whether a response is still pending.
 //
 // The first handshake is lost if the peer has not added this node yet. It is also lost if both nodes initiate
-// simultaneously, because both then wait for a response. That is common, since both nodes often receive the update
-// together. To keep the retries from colliding too, only the node with the lower key retries.
+// simultaneously, because both then wait for a response. Such a collision is common, since both nodes often receive the
+// update together. To keep the retries from colliding too, only the node with the lower key retries.
 func retryHandshakes(self Key, have []wgtypes.Peer, want map[Key]Peer, attempts map[Key]handshakeState, now time.Time) (list []wgtypes.PeerConfig, next map[Key]handshakeState, more bool) {
 	current := make(map[Key]wgtypes.Peer, len(have))
 	for _, p := range have {

@@ -21,8 +21,8 @@ const (
 	// Backoff limits for retries after a failure.
 	minRetry = 50 * time.Millisecond
 	maxRetry = 10 * time.Second
-	// reportDelay is how long the device may differ from the desired state before that is reported. The
-	// userspace process restarts faster than this.
+	// reportDelay is how long the device may differ from the desired state before the difference is reported. A restart
+	// of the userspace process takes less time, and so is not reported.
 	reportDelay = 3 * time.Second
 )
 
@@ -34,8 +34,8 @@ type Config struct {
 	Key Key
 	// Name is passed to [Serve] if the kernel has no WireGuard.
 	Name string
-	// Serve is called repeatedly. Its argument specifies whether a userspace process that runs [Serve]
-	// is needed. It must not block. If it is nil, no such process is available.
+	// Serve is called repeatedly. Its argument specifies whether a userspace process that runs [Serve] is needed. The
+	// callback must not block. If the callback is nil, no such process is available.
 	Serve func(needed bool)
 	Log   *slog.Logger
 }
@@ -111,8 +111,7 @@ func (l *Link) Run(ctx context.Context) {
 	}
 }
 
-// try applies the latest desired state. If the userspace process hangs, try reports that and keeps
-// waiting.
+// try applies the latest desired state. If the userspace process hangs, try reports the hang and keeps waiting.
 func (l *Link) try(ctx context.Context) error {
 	l.mu.Lock()
 	w, hasWant := l.want, l.hasWant
@@ -165,8 +164,8 @@ func (l *Link) recordResult(ctx context.Context, w *Want, err error) {
 	l.changed = make(chan struct{})
 }
 
-// Trouble returns the reason why the device differs from the desired state, if it has differed for
-// longer than setup normally takes.
+// Trouble returns the reason why the device differs from the desired state. It returns nil until the difference has
+// lasted longer than a normal setup.
 func (l *Link) Trouble() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()

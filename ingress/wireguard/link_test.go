@@ -150,8 +150,8 @@ func (e *end) call(to netip.Addr, timeout time.Duration) (err error) {
 	return err
 }
 
-// TestLink checks that two ends can communicate initially, during a daemon restart and after the
-// WireGuard process is killed, but not after the peer is removed.
+// TestLink checks that two ends can communicate initially, during a daemon restart and after the WireGuard process is
+// killed. Communication must stop after the peer is removed.
 func TestLink(t *testing.T) {
 	ends := pair(t)
 	a, b := ends[0], ends[1]

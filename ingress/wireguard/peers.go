@@ -26,20 +26,20 @@ type Want struct {
 
 // Peer is another node.
 type Peer struct {
-	// Endpoint is where encrypted packets for it are sent.
+	// Endpoint is where encrypted packets for the peer are sent.
 	Endpoint netip.AddrPort
 	// Addr is the peer's tunnel address, its only allowed source address.
 	Addr netip.Addr
 }
 
-// keepalive is the interval between keepalives to an otherwise idle peer. Keepalives keep firewalls on the
-// path open. The first one is sent immediately, so a restarted node negotiates new keys with all peers. The
-// peers would otherwise take 15 s to detect that the node has lost the old keys.
+// keepalive is the interval between keepalives to an otherwise idle peer. Keepalives keep firewalls on the path open.
+// The first keepalive is sent immediately, so a restarted node negotiates new keys with all peers. The peers would
+// otherwise take 15 s to detect that the node has lost the old keys.
 const keepalive = 25 * time.Second
 
-// changes returns the updates that turn a device's current peers into the desired peers. Unchanged peers
-// lose no packets. configured holds the peers as last configured. It is needed because the device may
-// report a different endpoint: WireGuard replaces a peer's endpoint with the source address of the peer's
+// changes returns the updates that turn a device's current peers into the desired peers. Unchanged peers lose no
+// packets. The "configured" argument holds the peers as they were last configured. That argument is needed because the
+// device may report a different endpoint: WireGuard replaces a peer's endpoint with the source address of the peer's
 // latest packet.
 func changes(have []wgtypes.Peer, want, configured map[Key]Peer) (list []wgtypes.PeerConfig) {
 	present := make(map[Key]bool, len(have))
@@ -64,8 +64,8 @@ func changes(have []wgtypes.Peer, want, configured map[Key]Peer) (list []wgtypes
 }
 
 // removalsFirst splits a configuration into steps. Each step lists a peer at most once, with the peer's last update.
-// This works around wgctrl, which splits more than 32 updates into batches, and then sends a peer's endpoint and
-// keepalive only with the first update of that peer.
+// This works around a problem in wgctrl. If there are more than 32 updates, wgctrl splits them into batches, and then
+// sends a peer's endpoint and keepalive only with the first update of that peer.
 func removalsFirst(cfg wgtypes.Config) (steps []wgtypes.Config) {
 	var removals wgtypes.Config
 	updates := make(map[Key]wgtypes.PeerConfig)
@@ -98,11 +98,11 @@ func host(a netip.Addr) net.IPNet {
 }
 
 const (
-	// maxHandshakeAge is the maximum age of the last handshake with a responsive peer. Peers rekey every
-	// two minutes, and the keepalive ensures that they do.
+	// maxHandshakeAge is the maximum age of the last handshake with a responsive peer. Peers rekey every two minutes,
+	// even when idle, because they exchange keepalives.
 	maxHandshakeAge = 3 * time.Minute
-	// firstHandshakeTimeout is the timeout for the first handshake with a new peer, which is attempted
-	// every 5 s.
+	// firstHandshakeTimeout is the timeout for the first handshake with a new peer. That handshake is attempted every
+	// 5 s.
 	firstHandshakeTimeout = 20 * time.Second
 )
 

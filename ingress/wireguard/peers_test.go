@@ -96,8 +96,7 @@ func TestChanges(t *testing.T) {
 	}
 }
 
-// TestLoadKey checks that the key persists as long as its file does, and that only the owner can
-// read it.
+// TestLoadKey checks that the key persists as long as its file exists, and that only the owner can read the file.
 func TestLoadKey(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "wireguard", "key")
 	first, err := LoadKey(path)

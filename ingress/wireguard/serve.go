@@ -24,9 +24,9 @@ func SocketOf(name string) string { return "/var/run/wireguard/" + name + ".sock
 // process retains 260 MB of buffers.
 const memoryLimit = 64 << 20
 
-// Serve runs userspace WireGuard, for kernels without WireGuard. It creates the device and forwards
-// its packets until ctx is done; the device is then removed. A [Link] configures it by name, which
-// must be unique among the nodes on a host. port is the UDP port to listen on.
+// Serve runs userspace WireGuard, for kernels without WireGuard. It creates the device and forwards its packets until
+// ctx is done; the device is then removed. A [Link] configures the device through the given name. The name must be
+// unique among the nodes on a host. port is the UDP port to listen on.
 func Serve(ctx context.Context, name string, port uint16, log *slog.Logger) error {
 	debug.SetMemoryLimit(memoryLimit)
 	socket, err := ipc.UAPIOpen(name)
@@ -76,13 +76,12 @@ func Serve(ctx context.Context, name string, port uint16, log *slog.Logger) erro
 	}
 }
 
-// keepOneHandshakeWorker is installed as the library's verbose logger. It stops all handshake workers except the first,
-// each when it logs its start, because the library has no setting for the worker count.
+// keepOneHandshakeWorker is installed as the library's verbose logger. It limits the library to one handshake worker,
+// because there is no setting for the worker count. Each additional worker is stopped at the moment it logs its start.
 //
-// When two nodes start a handshake simultaneously, one worker may process the peer's initiation
-// while another processes its response. ConsumeMessageResponse does not recheck its state after
-// releasing the lock, so the two mix their keys. The handshake appears complete, but no traffic
-// passes until the next one, 15 s later.
+// When two nodes start a handshake simultaneously, one worker may process the peer's initiation while another processes
+// the peer's response. ConsumeMessageResponse does not recheck its state after releasing the lock, so the two workers
+// mix their keys. The handshake appears complete, but no traffic passes until the next handshake, 15 s later.
 func keepOneHandshakeWorker(format string, args ...any) {
 	if format == "Routine: handshake worker %d - started" && args[0] != 1 {
 		runtime.Goexit()

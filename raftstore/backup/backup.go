@@ -21,8 +21,8 @@ type Origin struct {
 	Stale                   bool
 }
 
-// Write writes an archive of all of s, with its keys and secrets in clear text. It returns
-// FailedPrecondition for a state without a cluster.
+// Write writes an archive of the entire state, with its keys and secrets in clear text. It returns FailedPrecondition
+// for a state without a cluster.
 func Write(to io.Writer, s *state.State, o Origin) error {
 	if s.Cluster() == nil {
 		return errdefs.ErrFailedPrecondition.WithMessage("this manager has not received the cluster's state yet")

@@ -118,8 +118,8 @@ func TestUnusableStates(t *testing.T) {
 	}
 }
 
-// FuzzRead mutates the snapshot and recomputes the checksum, which would otherwise reject nearly
-// every input.
+// FuzzRead mutates the snapshot and recomputes the checksum. Otherwise the checksum test would reject nearly every
+// input.
 func FuzzRead(f *testing.F) {
 	s := smallState(f)
 	f.Add(storetest.Snapshot(f, s))

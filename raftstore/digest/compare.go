@@ -10,13 +10,13 @@ import (
 type Verdict struct {
 	// Differ lists the replicas whose state differs from this replica's at some index, sorted.
 	Differ []string
-	// Outvoted is an index at which a majority of the voters agrees on a state that differs from this
-	// replica's, or 0 if there is none.
+	// Outvoted is an index at which a majority of the voters agrees on one state, and this replica has a different
+	// state. It is 0 if there is no such index.
 	Outvoted uint64
 }
 
-// Judge compares a replica's digests with the digests of the other voters that responded, which are keyed by voter
-// name. The "voters" argument is the total number of voters, including those that did not respond.
+// Judge compares a replica's digests with the digests of the other voters that responded. The other voters' digests are
+// keyed by voter name. The "voters" argument is the total number of voters, including those that did not respond.
 //
 // A majority counts only if its members agree at every index that they have in common. Otherwise
 // replicas that diverged at different indexes could outvote each other until no quorum is left.

@@ -25,8 +25,8 @@ func periods(s *state.State) int { return 1 + state.TaskCount(s)/tasksPerPeriod 
 // maxDigests is the number of digests that a replica retains.
 const maxDigests = 8
 
-// Of returns the SHA-256 of the state's snapshot, which does not depend on whether the
-// state was replayed or restored. It may differ between versions of muster.
+// Of returns the SHA-256 of the state's snapshot. The hash does not depend on whether the state was replayed or
+// restored. The hash may differ between versions of muster.
 func Of(s *state.State) ([]byte, error) {
 	h := sha256.New()
 	err := state.WriteSnapshot(h, s)

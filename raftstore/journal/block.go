@@ -28,7 +28,8 @@ func compress(events []*eventspb.Event) *eventspb.Block {
 	defer scratches.Put(s)
 	raw, err := proto.MarshalOptions{Deterministic: true}.MarshalAppend(s.raw[:0], &eventspb.EventList{Events: events})
 	if err != nil {
-		// Encoding fails only for invalid UTF-8. Every string was decoded from a command or sanitized.
+		// Encoding fails only for invalid UTF-8. That cannot happen here, because every string was either decoded from
+		// a command or sanitized.
 		panic(fmt.Sprintf("journal: encode events: %v", err))
 	}
 	s.raw, s.packed = raw, snappy.Encode(s.packed[:cap(s.packed)], raw)

@@ -42,8 +42,8 @@ func (j *Journal) Changed() <-chan struct{} {
 	return j.changed
 }
 
-// Append adds events after the existing ones. The caller must not modify them afterwards. Retention
-// does not depend on how events are grouped into calls.
+// Append adds events after the existing ones. The caller must not modify the events afterwards. Retention does not
+// depend on how events are grouped into calls.
 func (j *Journal) Append(events ...*eventspb.Event) {
 	if len(events) == 0 {
 		return

@@ -32,8 +32,8 @@ func (v View) Last() *eventspb.Position {
 	return v.recent[len(v.recent)-1].GetPosition()
 }
 
-// Since returns the view without the events before t. A compressed block is kept in full if at least one of its
-// events is not before t.
+// Since returns the view without the events before t. A compressed block is kept in full if at least one of its events
+// is at or after t.
 func (v View) Since(t time.Time) View {
 	for len(v.blocks) > 0 && v.blocks[0].GetTime().AsTime().Before(t) {
 		v = v.withoutOldestBlock()

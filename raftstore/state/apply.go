@@ -9,8 +9,7 @@ import (
 
 // Outcome is the result of a command.
 type Outcome struct {
-	// ObjectID is the first service or node that the command created or
-	// changed; empty when it did neither.
+	// ObjectID is the first service or node that the command created or changed; empty if there is no such object.
 	ObjectID string
 	// Err is the reason why the command was rejected: an errdefs kind with a user-readable message.
 	// None of a rejected command's changes are applied.
@@ -22,8 +21,7 @@ type Outcome struct {
 // Apply applies one command to s atomically and returns the resulting state. The messages in cmd
 // become part of the state, so the caller must not modify them afterwards.
 //
-// Apply is pure. It panics on an unknown kind of change, because a replica that skipped it would
-// diverge.
+// Apply is pure. It panics on an unknown kind of change, because a replica that skipped the change would diverge.
 func (s *State) Apply(index uint64, cmd *raftpb.Command) (*State, Outcome) {
 	now := cmd.GetProposedAt().AsTime()
 	if done, ok := s.Applied(cmd.GetRequestId()); ok {

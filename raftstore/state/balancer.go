@@ -87,7 +87,8 @@ func balancerWith(o *objects, index int, value string) (*clusterpb.Balancer, boo
 	return nil, false
 }
 
-// removeBalancers removes the balancers that a change retires, or all balancers of a stack that it removes.
+// removeBalancers removes the balancers that a change retires. If the change removes the stack, all of the stack's
+// balancers are removed.
 func removeBalancers(tx *tx, c *raftpb.ChangeStack) {
 	// Collect first, because the table must not be written during iteration.
 	for _, b := range slices.Collect(tx.balancers.with(balancerByStack, c.GetName())) {
@@ -165,7 +166,7 @@ type nodePorts struct {
 }
 
 // publishBalancer returns the ports of a balancer's spec, with a number for each published port. If a port is already
-// in use, publishBalancer omits it if it is optional, and otherwise returns an error.
+// in use, publishBalancer returns an error. An optional port is omitted instead.
 func publishBalancer(o *objects, old *clusterpb.Balancer, next *clusterpb.BalancerSpec) (ports []*clusterpb.BalancerPort, err error) {
 	if !slices.ContainsFunc(next.GetPorts(), func(p *clusterpb.BalancerPort) bool { return len(p.GetPublished()) > 0 }) {
 		return next.GetPorts(), nil
@@ -211,8 +212,8 @@ func (c nodePorts) publish(p *clusterpb.BalancerPort) (published []*clusterpb.Pu
 }
 
 // choose returns a node port for p, or 0 if none is free. If the balancer already had a port with the same name or port
-// number, p keeps that port's node port. New node ports are allocated downward, because manifests tend to request ports
-// at the bottom of the range.
+// number, p inherits the node port from that old port. New node ports are allocated downward, because manifests tend to
+// request ports at the bottom of the range.
 func (c nodePorts) choose(p *clusterpb.BalancerPort) uint32 {
 	free, had := port.IngressRange(), balancerKeys(c.old.GetPorts())
 	take := func(n uint32) bool {

@@ -12,7 +12,7 @@ import (
 )
 
 // putBalancer writes a balancer into the stack of the same name, at the stack's version. Each published number gets its
-// own port. A negative number is optional.
+// own port. A negative number marks the port as optional.
 func putBalancer(name string, version uint64, published ...int) *raftpb.Change {
 	s := &clusterpb.BalancerSpec{Stack: name, Name: name, Network: "pods"}
 	for i, n := range published {
@@ -36,7 +36,7 @@ func balancerText(s *state.State) string {
 	return strings.Join(words, " ")
 }
 
-// TestBalancers checks that balancers keep their VIPs and ports, and share neither with another object.
+// TestBalancers checks that balancers keep their VIPs and ports, and that no other object gets the same VIP or port.
 func TestBalancers(t *testing.T) {
 	retire := state.ChangeStack(&raftpb.ChangeStack{Name: "a", Version: 4, Retired: []*clusterpb.ObjectRef{{Kind: clusterpb.ObjectRef_KIND_BALANCER, Id: "a"}}})
 	steps := []struct {

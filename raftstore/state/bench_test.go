@@ -118,8 +118,8 @@ func heap() uint64 {
 	return m.HeapAlloc
 }
 
-// BenchmarkSecretMemory measures how many copies of a 500 KiB secret a manager's state stores when
-// 100 tasks use it. The state is read from a snapshot, so it shares no memory with the proposals.
+// BenchmarkSecretMemory has 100 tasks use one 500 KiB secret, and measures how many copies of the secret a manager's
+// state stores. The state is read from a snapshot, so it shares no memory with the proposals.
 func BenchmarkSecretMemory(b *testing.B) {
 	const size, tasks = 500 << 10, 100
 	s := storetest.State(b, secret("f1", "key", strings.Repeat("x", size)), state.PutService(&raftpb.PutService{

@@ -15,13 +15,12 @@ import (
 // shifted by the same amount, which preserves the intervals between those timestamps. Timestamps that are only
 // displayed stay unchanged.
 
-// maxClockSkew is how far a command's time may lag behind the previous command's without setting
-// the clock back. For a smaller lag, the state's time stays unchanged. The limit allows for
-// reordered proposals from one leader, and for the skew between synchronized clocks.
+// maxClockSkew is the largest lag behind the previous command's time that does not set the clock back. For a smaller
+// lag, the state's time stays unchanged. The limit allows for reordered proposals from one leader, and for the skew
+// between synchronized clocks.
 const maxClockSkew = time.Second
 
-// IsAhead reports whether the last command is so far ahead of now that the clock
-// has to be set back.
+// IsAhead reports whether the last command's timestamp is so far in the future that the clock has to be set back.
 func (s *State) IsAhead(now time.Time) bool { return s.Time.Sub(now) > maxClockSkew }
 
 // SetClock returns a change that only carries the current time.
@@ -29,8 +28,8 @@ func SetClock() *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_SetClock{SetClock: &raftpb.SetClock{}}}
 }
 
-// setTime stamps tx, the command that follows state s, with its proposal time (now). It sets the clock back if
-// necessary.
+// setTime sets the time of tx to the command's proposal time (now). s is the state before the command. setTime sets the
+// clock back if necessary.
 func setTime(tx *tx, s *State, now time.Time) {
 	switch {
 	case s.IsAhead(now):
@@ -45,7 +44,7 @@ func setTime(tx *tx, s *State, now time.Time) {
 	}
 }
 
-// setBack shifts the timestamps that drive delays in the table's objects.
+// setBack shifts the timestamps from which delays are measured, in all of the table's objects.
 func (t *table[T]) setBack(tx *tx, by time.Duration) {
 	if t.kind.setBack == nil {
 		return

@@ -131,7 +131,7 @@ func StartRootRotation(r *raftpb.StartRootRotation) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_StartRootRotation{StartRootRotation: r}}
 }
 
-// FinishRootRotation makes the new root the only one, with new join secrets.
+// FinishRootRotation makes the new root certificate the only trusted root, and replaces the join secrets.
 func FinishRootRotation(workerSecret, managerSecret string) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_FinishRootRotation{
 		FinishRootRotation: &raftpb.FinishRootRotation{WorkerSecret: workerSecret, ManagerSecret: managerSecret},
@@ -177,7 +177,7 @@ func finishRootRotation(tx *tx, f *raftpb.FinishRootRotation) error {
 	return nil
 }
 
-// SetRecovery records the cluster's last recovery and the nodes that have not been notified of it.
+// SetRecovery records the cluster's last recovery and the nodes that have not been notified of that recovery.
 func SetRecovery(r *clusterpb.Recovery) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_SetRecovery{SetRecovery: &raftpb.SetRecovery{Recovery: r}}}
 }
@@ -203,9 +203,9 @@ func (tx *tx) revoked(nodeID string) bool {
 	})
 }
 
-// maxRemovedNodes limits the list of removed nodes. Anyone with the join token can join and leave repeatedly,
-// and certificates are valid for months. Dropping a node from this list does not make it a cluster member
-// again, because the leader also checks that a node exists in the state.
+// maxRemovedNodes limits the list of removed nodes. The limit is needed because anyone with the join token can join and
+// leave repeatedly, and certificates are valid for months. Dropping a node from this list does not make it a cluster
+// member again, because the leader also checks that a node exists in the state.
 const maxRemovedNodes = 4_000
 
 // revoke blocks a removed node until its certificate expires. It also prunes expired entries, so

@@ -18,7 +18,7 @@ import (
 const (
 	// maxMissingCopies limits the missing copies that are recorded for one volume.
 	maxMissingCopies = 16
-	// maxVolumeRecords is a soft limit on volume records, each of which is sent to every node. Once the limit is
+	// maxVolumeRecords is a soft limit on volume records, because every record is sent to every node. Once the limit is
 	// reached, the loss of a volume is recorded only if a service mounts the volume.
 	maxVolumeRecords = 2000
 	// rejoinOverlap is how long a host's old node may still appear connected after the host has
@@ -31,8 +31,8 @@ func RecordsCopies(s *State) bool { return recordsCopies(objectsOf(s)) }
 
 func recordsCopies(o *objects) bool { return format.Of(o.cluster.one()) >= format.Third }
 
-// VolumeCopies returns the copies that may hold the current data of a volume: those that were
-// written to and are not superseded, including missing ones.
+// VolumeCopies returns the copies that may hold the current data of a volume. A copy qualifies if it was written to and
+// is not superseded, even if the copy is missing.
 func VolumeCopies(s *State, name string) []*clusterpb.VolumeCopy {
 	return volumeCopies(objectsOf(s), name)
 }
@@ -48,10 +48,10 @@ func volumeCopies(o *objects, name string) (copies []*clusterpb.VolumeCopy) {
 	return append(copies, volume.Missing(v)...)
 }
 
-// hasRejoined reports whether the host of node n has rejoined the cluster as a new node, which now reports n's copy of
-// a volume. That happens when a host leaves the cluster while it cannot reach a manager, and then joins again. If n
-// stayed connected after the new node joined, the new node is not the same host but a clone of it. The clone's copy is
-// out of date, so hasRejoined returns false.
+// hasRejoined reports whether the host of node n has rejoined the cluster as a new node, and the new node now reports
+// n's copy of a volume. That happens when a host leaves the cluster while it cannot reach a manager, and then joins
+// again. If n stayed connected after the new node joined, the new node is not the same host but a clone of it. The
+// clone's copy is out of date, so hasRejoined returns false.
 func hasRejoined(n *clusterpb.Node, name string, holders []*clusterpb.Node) bool {
 	if lifecycle.Connected(n) {
 		return false
@@ -93,8 +93,8 @@ func RemovalWarnings(s *State, nodes ...*clusterpb.Node) (warnings []string) {
 }
 
 // PauseVolumesOn returns changes that pause the volumes on nodes that are about to be removed, so that no task starts
-// with an empty volume. The changes must precede the removal of the nodes. They are needed only if the state format
-// lacks Volume.copies, so the result is nil in newer formats.
+// with an empty volume. The changes must precede the removal of the nodes. These changes are needed only if the state
+// format lacks Volume.copies, so the result is nil in newer formats.
 func PauseVolumesOn(s *State, nodes ...*clusterpb.Node) (changes []*raftpb.Change) {
 	if RecordsCopies(s) {
 		return nil
@@ -137,8 +137,8 @@ func perNodeVolumes(o *objects, n *clusterpb.Node) map[string]bool {
 }
 
 // recordLostCopies records the volume copies that a node reported before but no longer reports. The arguments are the
-// old and the next version of the node. The next version is nil if the node is being removed. Call it before the node
-// is changed in the state.
+// old and the next version of the node. The next version is nil if the node is being removed. Call recordLostCopies
+// before the node is changed in the state.
 func recordLostCopies(tx *tx, old, next *clusterpb.Node) {
 	lost := slices.DeleteFunc(slices.Clone(old.GetVolumes()), func(nodeVolume *clusterpb.NodeVolume) bool {
 		return !volume.HasData(nodeVolume) || volume.HasData(volume.On(next, nodeVolume.GetSpec().GetName()))
@@ -157,7 +157,7 @@ func recordLostCopies(tx *tx, old, next *clusterpb.Node) {
 		c.Missing, c.Superseded = true, volume.Superseded(v, old.GetId()) || !volume.Allows(v.GetMove(), old.GetId())
 		kept := slices.DeleteFunc(slices.Clone(v.GetCopies()), presentOn(old.GetId()))
 		needed := slices.ContainsFunc(copies, presentOn(old.GetId())) && (!perNode[name] || len(copies) == 1)
-		// Also record a superseded copy on a removed node, so that it is recognized if the host rejoins.
+		// Also record a superseded copy on a removed node, so that the copy is recognized if the host rejoins.
 		if needed || c.GetSuperseded() && next == nil {
 			kept = append(kept, c)
 		} else if len(kept) == len(v.GetCopies()) {
@@ -171,7 +171,7 @@ func recordLostCopies(tx *tx, old, next *clusterpb.Node) {
 	}
 }
 
-// limitMissing drops the oldest missing copy if there are too many. It prefers a superseded copy.
+// limitMissing drops the oldest missing copy if there are too many. Superseded copies are dropped first.
 func limitMissing(copies []*clusterpb.VolumeCopy) []*clusterpb.VolumeCopy {
 	missing := slices.DeleteFunc(slices.Clone(copies), func(c *clusterpb.VolumeCopy) bool { return !c.GetMissing() })
 	if len(missing) <= maxMissingCopies {

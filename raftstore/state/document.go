@@ -17,8 +17,8 @@ const documentByStack = 0
 const KindDocument Kind = "document"
 
 // watermarkID is the ID of an internal document without content. If a stack has no record, this document's version is
-// used as the stack's documents_version, so deleted namespaces need no tombstones. It also covers documents without a
-// stack.
+// used as the stack's documents_version. Deleted namespaces therefore need no tombstones. The same version also applies
+// to documents without a stack.
 const watermarkID = "//"
 
 func documentKind() *kind[*clusterpb.Document] {
@@ -138,9 +138,9 @@ func removeDocuments(tx *tx, stackName string) bool {
 	return len(all) > 0
 }
 
-// sweepClaim removes a retired volume of a Kubernetes namespace. Unlike a Compose stack's volume, it is removed even if
-// a service still refers to it. The volume is paused until its last task has stopped, so that no new task gets the old
-// data.
+// sweepClaim removes a retired volume of a Kubernetes namespace. Unlike a Compose stack's volume, such a volume is
+// removed even if a service still refers to it. The volume is paused until its last task has stopped, so that no new
+// task gets the old data.
 func sweepClaim(tx *tx, name string) error {
 	if v, _ := tx.Volume(name); v.GetRemoved() || !isKnown(tx, name) {
 		return nil

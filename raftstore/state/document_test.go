@@ -10,7 +10,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// TestDocumentGolden pins the meaning of the log. The rules for translated objects are tested in manager/internal/kubeapi.
+// TestDocumentGolden checks that a recorded log still produces the same state. The rules for translated objects are
+// tested in manager/internal/kubeapi.
 func TestDocumentGolden(t *testing.T) {
 	write := func(stack string, version, index uint64, content string, deleted ...string) []*raftpb.Change {
 		c := &raftpb.ChangeStack{Name: stack, Version: version, DocumentsIndex: &index, DeletedDocuments: deleted}

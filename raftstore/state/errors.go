@@ -22,16 +22,16 @@ func reject(c cause, format string, args ...any) error {
 	return &rejection{cause: c, text: fmt.Sprintf(format, args...)}
 }
 
-// nameInUse is the text of a nameTaken. It is part of the snapshot format.
+// nameInUse is the text of a nameTaken error. It is part of the snapshot format.
 const nameInUse = "a %s named %q exists already"
 
-// nameTaken is the refusal of a name that another object has.
+// nameTaken is the error for a name that another object already has.
 type nameTaken struct {
 	error
 	kind, name string
 }
 
-// refuseName returns a nameTaken. detail is appended to the text.
+// refuseName returns a nameTaken error. The detail argument is appended to the error text.
 func refuseName(kind, name, detail string) error {
 	return nameTaken{reject(alreadyExists, nameInUse+"%s", kind, name, detail), kind, name}
 }
@@ -41,7 +41,8 @@ func (e nameTaken) Unwrap() error { return e.error }
 // Reason returns call.ReasonNameTaken and its subject.
 func (e nameTaken) Reason() (reason, subject string) { return "NAME_TAKEN", e.kind + " " + e.name }
 
-// join is the inverse of split. A stored request has no field for the reason, so join reads it from the text.
+// join is the inverse of split. A stored request has no field for the reason, so join derives the reason from the error
+// text.
 func join(c cause, text string) error {
 	e := nameTaken{error: reject(c, "%s", text)}
 	if _, err := fmt.Sscanf(text, nameInUse, &e.kind, &e.name); err == nil && c == alreadyExists {
@@ -50,7 +51,7 @@ func join(c cause, text string) error {
 	return e.error
 }
 
-// cause is the category of a refusal. Its text is part of the snapshot format.
+// cause is the category of a rejection. Its text is part of the snapshot format.
 type cause string
 
 const (
@@ -82,7 +83,7 @@ func (c cause) sentinel() error {
 	}
 }
 
-// split returns the cause and text of a refusal, for storage.
+// split returns the cause and text of a rejection, for storage.
 func split(err error) (c cause, text string) {
 	if r, ok := errors.AsType[*rejection](err); ok {
 		return r.cause, r.text

@@ -127,9 +127,9 @@ func (o *objects) TasksWith(fileID string) iter.Seq[*clusterpb.Task] {
 	return o.tasks.with(taskByFile, fileID)
 }
 
-// resolveFiles selects the revision that new tasks get, for each secret or config in the new spec. It prefers the
-// revision that the change requests, then the revision that the service already used. It falls back to the current
-// revision if neither of these exists, or if the selected revision has been removed.
+// resolveFiles selects the revision that new tasks get, for each secret or config in the new spec. The first choice is
+// the revision that the change requests, and the second choice is the revision that the service already used. The
+// current revision is used if neither choice is set, or if the selected revision has been removed.
 func (o *objects) resolveFiles(old *clusterpb.Service, next *raftpb.PutService) (resolved []*clusterpb.ResolvedFile, err error) {
 	for _, c := range next.GetSpec().GetTask().GetContainers() {
 		for _, ref := range c.GetFiles() {
@@ -188,8 +188,8 @@ func (tx *tx) putFile(p *raftpb.PutFile) error {
 	return nil
 }
 
-// storeFile writes the secret or config without updating the services that use it. Even identical content
-// creates a new revision if tasks must now interpret it differently, for example as a template.
+// storeFile writes the secret or config without updating the services that use it. Even identical content creates a new
+// revision if tasks must now interpret the content differently, for example as a template.
 func storeFile(tx *tx, p *raftpb.PutFile) (*clusterpb.File, error) {
 	kind, name := p.GetSpec().GetKind(), p.GetSpec().GetName()
 	if p.GetId() == "" || name == "" {
@@ -218,9 +218,9 @@ func storeFile(tx *tx, p *raftpb.PutFile) (*clusterpb.File, error) {
 	return f, nil
 }
 
-// propagateFiles updates services to the current revisions of the changed secrets and configs. Each
-// service gets one rolling update, unless noRoll is set. A job gets the revisions on its next run,
-// because a new password is not a reason to rerun it.
+// propagateFiles updates services to the current revisions of the changed secrets and configs. Each service gets one
+// rolling update, unless noRoll is set. A job gets the revisions on its next run, because a new password is not a
+// reason to rerun the job.
 func propagateFiles(tx *tx, changed []*clusterpb.File, noRoll bool) error {
 	var users []string
 	for _, f := range changed {

@@ -101,8 +101,8 @@ func revise(t *testing.T, s *state.State, content string, noRoll bool) *state.St
 	return storetest.Apply(t, s, c)
 }
 
-// TestNewContentStartsRollout checks that services that use a secret roll to its next revision, and
-// that a rollback restores the previous one.
+// TestNewContentStartsRollout changes a secret's content. The services that use the secret must roll to the new
+// revision, and a rollback must restore the previous revision.
 func TestNewContentStartsRollout(t *testing.T) {
 	s := storetest.State(t, secret("f1", "key", "one"), secret("f2", "other", "x"), serviceWithSecrets("s1", "web", 0, "other", "key"), serviceWithSecrets("s2", "db", 0, "other"))
 	before, _ := s.Service("s1")

@@ -57,8 +57,8 @@ func encode(t testing.TB, commands []*raftpb.Command) []byte {
 	return log.Bytes()
 }
 
-// restoreGolden returns the state of a golden snapshot and checks that its log still produces that
-// state. With -update, both files are regenerated from history.
+// restoreGolden returns the state of a golden snapshot and checks that the matching golden log still produces that
+// state. With -update, both files are regenerated from the history argument.
 func restoreGolden(t *testing.T, name string, history []*raftpb.Command) *state.State {
 	t.Helper()
 	path := filepath.Join("testdata", name)

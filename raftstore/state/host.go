@@ -91,8 +91,8 @@ func Secured(h *clusterpb.Host) *clusterpb.Route {
 }
 
 // Overlapping returns the routes that may match the same requests as a route of the named host. These are the routes of
-// the host itself and of the wildcard that matches it. If the host is itself a wildcard, the routes of all hosts that
-// it matches are included. The routes of [spec.AnyHost] are omitted, unless that is the named host.
+// the host itself and of the wildcard that matches the host. If the host is itself a wildcard, the routes of all hosts
+// that the wildcard matches are included. The routes of [spec.AnyHost] are omitted, unless that is the named host.
 func Overlapping(s *State, name string) []*clusterpb.HostRoute {
 	return overlapping(objectsOf(s), name)
 }

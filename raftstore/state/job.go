@@ -11,8 +11,8 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// SetJobStatus replaces the status of a job. The new status must be a modified clone of the stored
-// one. The change is skipped if the stored status has changed since.
+// SetJobStatus replaces the status of a job. The new status must be a modified clone of the stored one. The change is
+// skipped if the stored status has changed since it was cloned.
 func SetJobStatus(serviceID string, status *clusterpb.JobStatus) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_SetJobStatus{SetJobStatus: &raftpb.SetJobStatus{ServiceId: serviceID, Status: status}}}
 }
@@ -53,7 +53,7 @@ func jobAfterPut(tx *tx, old, svc *clusterpb.Service, rollback bool) *clusterpb.
 	case svc.GetSpecVersion() != old.GetSpecVersion():
 		job.Begin(status, &clusterpb.JobRun{Trigger: clusterpb.JobRun_TRIGGER_UPDATE}, tx.now)
 	case job.IsOpen(svc) && spec.Replicas(svc.GetSpec()) != spec.Replicas(old.GetSpec()):
-		// Reopen the run in the same write, so that no reader mistakes its old outcome for the new one.
+		// Reopen the run in the same write, so that no reader mistakes the run's old outcome for its new outcome.
 		job.Reopen(svc.GetSpec().GetJob(), job.Current(status), tx.now)
 	}
 	return status

@@ -11,14 +11,14 @@ import (
 // Kind names a kind of object. Each constant is declared in the file for its kind.
 type Kind string
 
-// Ref identifies an object that changed. It carries no value. Look the object up in a State, where
-// it may have changed again or been deleted.
+// Ref identifies an object that changed. It carries no value. Look the object up in a State. By then, the object may
+// have changed again or been deleted.
 type Ref struct {
 	Kind Kind
 	// ID is empty for the cluster and its secrets, which are singletons.
 	ID string
-	// Owner is the ID of a task's service. Node is the ID of its node, or empty if it is unassigned.
-	// Both are empty for other kinds.
+	// Owner is the ID of a task's service. Node is the ID of the task's node, or empty if the task is unassigned. Both
+	// are empty for other kinds.
 	Owner, Node string
 }
 
@@ -33,27 +33,27 @@ type kind[T comparable] struct {
 	// indexes has one function per secondary index. Each returns an object's index values, or none to
 	// omit the object. Several objects may have the same value.
 	indexes []func(T) []string
-	// keysOnly lists the indexes that store keys instead of objects. They are slower to iterate over, but an update
-	// that keeps the object's index values does not write to them.
+	// keysOnly lists the indexes that store keys instead of objects. These indexes are slower to iterate over. In
+	// return, an update does not write to them unless it changes the object's index values.
 	keysOnly []int
-	// item wraps an object in a snapshot item, and object unwraps it. object returns nil for items of
-	// other kinds.
+	// item wraps an object in a snapshot item. The "object" function is the inverse, and returns nil for items of other
+	// kinds.
 	item   func(T) *raftpb.SnapshotItem
 	object func(*raftpb.SnapshotItem) T
-	// restore, when set, completes an object that was read from a snapshot. At that point, earlier
-	// kinds are restored.
+	// restore, when set, completes an object that was read from a snapshot. At that point, the kinds that come earlier
+	// in the snapshot have already been restored.
 	restore func(*tx, T)
 
-	// setBack, when set, returns the object with the timestamps that drive delays shifted into the
-	// past.
+	// setBack, when set, returns the object with some timestamps shifted into the past. Only the timestamps from which
+	// delays are measured are shifted.
 	setBack func(v T, by time.Duration) T
 
 	// belongs, when set, returns the IDs of an object's service and node.
 	belongs func(T) (owner, node string)
 	// unwatched disables change notifications.
 	unwatched bool
-	// returnsID marks the kinds whose IDs a command can return. A command returns the ID of the first object of a
-	// marked kind that it created or changed.
+	// returnsID marks the kinds whose IDs a command can return. Among the objects of these kinds, the first object that
+	// a command creates or changes supplies the returned ID.
 	returnsID bool
 }
 

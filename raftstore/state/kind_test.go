@@ -21,8 +21,7 @@ func oneof(m proto.Message) (fields []protoreflect.FieldDescriptor) {
 	return fields
 }
 
-// itemOf returns a snapshot item with an object of that kind, which has an id
-// if it can have one.
+// itemOf returns a snapshot item with an object of that kind. The object's ID is set if the kind has an ID field.
 func itemOf(field protoreflect.FieldDescriptor) *raftpb.SnapshotItem {
 	item := new(raftpb.SnapshotItem)
 	object := item.ProtoReflect().NewField(field)
@@ -35,8 +34,8 @@ func itemOf(field protoreflect.FieldDescriptor) *raftpb.SnapshotItem {
 	return item
 }
 
-// TestEverySnapshotItemHasAKind checks that each kind of snapshot item is restored, is reported to
-// watchers, and is rejected as a duplicate.
+// TestEverySnapshotItemHasAKind checks that each kind of snapshot item is restored, is reported to watchers, and is
+// rejected if it appears twice.
 func TestEverySnapshotItemHasAKind(t *testing.T) {
 	for _, field := range oneof(new(raftpb.SnapshotItem)) {
 		if field.Name() == "end" {
@@ -78,7 +77,7 @@ func TestEverySnapshotItemHasAKind(t *testing.T) {
 	}
 }
 
-// TestEveryTableIsListed fails for a table missing from tables(), which snapshots would omit.
+// TestEveryTableIsListed fails if a table is missing from tables(). Snapshots would omit such a table.
 func TestEveryTableIsListed(t *testing.T) {
 	o := newObjects()
 	listed := make(map[any]bool)

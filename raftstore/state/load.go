@@ -14,7 +14,7 @@ import (
 // Load holds the totals of a node's regular tasks. A task is regular if it should run and occupies no resources other
 // than CPU and memory. The totals let the scheduler plan without visiting every task.
 type Load struct {
-	// Tasks counts the regular tasks, and Irregular the other unfinished tasks.
+	// Tasks counts the regular tasks. Irregular counts the other unfinished tasks.
 	Tasks, Irregular int
 	// NanoCPUs and MemoryBytes are the regular tasks' reservations.
 	NanoCPUs, MemoryBytes int64
@@ -33,8 +33,9 @@ func LoadOn(s *State, nodeID string) Load {
 	return load
 }
 
-// IrregularTasks yields the tasks that affect placement but are not part of a [Load], ordered by ID. Such a task is
-// stopping, waits for a restart delay without a node, or has host ports, generic resources or task affinities.
+// IrregularTasks yields the tasks that affect placement but are not part of a [Load], ordered by ID. These are the
+// tasks that are stopping, the unassigned tasks that wait for a restart delay, and the tasks with host ports, generic
+// resources or task affinities.
 func IrregularTasks(s *State) iter.Seq[*clusterpb.Task] {
 	return objectsOf(s).tasks.with(taskIrregular, "")
 }

@@ -92,7 +92,7 @@ func tasksWith(o *objects, predefined string) iter.Seq[*clusterpb.Task] {
 	}
 }
 
-// networkIndex returns the names of the networks that the service's spec names.
+// networkIndex returns the network names that are listed in the service's spec.
 func networkIndex(s *clusterpb.Service) (names []string) {
 	for _, a := range s.GetSpec().GetTask().GetNetworks() {
 		names = append(names, a.GetNetwork())
@@ -157,7 +157,7 @@ func (tx *tx) createNetwork(c *raftpb.CreateNetwork) error {
 	return nil
 }
 
-// encryptAll enables encryption on every network, once the ingress network is encrypted. Nothing disables it
+// encryptAll enables encryption on every network, once the ingress network is encrypted. Encryption is never disabled
 // again, so that encrypted traffic never unexpectedly reverts to plain text.
 func encryptAll(tx *tx) {
 	// Collect first, because the table must not be written during iteration.

@@ -103,8 +103,8 @@ func TestEncryptedNetworks(t *testing.T) {
 	}
 }
 
-// TestIngressGolden removes the ingress network once no port is published and creates a
-// replacement. The old subnets are released with their last task.
+// TestIngressGolden removes the ingress network after all published ports are gone, and then creates a replacement.
+// Each old subnet is released when its last task ends.
 func TestIngressGolden(t *testing.T) {
 	published := func() *raftpb.Change {
 		c := service("s1", "web")

@@ -92,7 +92,7 @@ func DeleteNode(id string, expiresAt *timestamppb.Timestamp) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_DeleteNode{DeleteNode: &raftpb.DeleteNode{Id: id, ExpiresAt: expiresAt}}}
 }
 
-// ForgetNode removes a node and revokes its certificate. It assumes that the certificate was just renewed, so
+// ForgetNode removes a node and revokes its certificate. ForgetNode assumes that the certificate was just renewed, so
 // the revocation lasts for the longest possible certificate lifetime.
 func ForgetNode(s *State, id string, now time.Time) *raftpb.Change {
 	return DeleteNode(id, timestamppb.New(now.Add(spec.LongestCertExpiry(s.Cluster()))))

@@ -136,8 +136,8 @@ func TestExpiredRevocationsArePruned(t *testing.T) {
 	}
 }
 
-// TestRemovedNodesAreBounded checks that a node that joins and leaves repeatedly does not grow the
-// state, and that the most recent removals are kept.
+// TestRemovedNodesAreBounded has a node join and leave repeatedly. The state must not keep growing, and must retain the
+// most recent removals.
 func TestRemovedNodesAreBounded(t *testing.T) {
 	const most = 4_000
 	s, late := storetest.State(t, cluster()), timestamppb.New(storetest.Start().Add(time.Hour))

@@ -37,8 +37,9 @@ type database struct {
 
 // queries are the methods that a State inherits from its objects.
 //
-// The interface keeps the generic tables out of the exported types. Go compiles every method of a generic type again in
-// each package that imports a type that contains it. For the tables, that takes seconds per package.
+// The interface keeps the generic tables out of the exported types. If an exported type contains a generic type, Go
+// recompiles every method of the generic type in each importing package. For the tables, that recompilation takes
+// seconds per package.
 type queries interface {
 	File(id string) (*clusterpb.File, bool)
 	FileByName(kind clusterpb.FileKind, name string) (*clusterpb.File, bool)
@@ -58,8 +59,8 @@ type queries interface {
 	VolumeUsers() map[string][]string
 }
 
-// databaseOf returns the content of s. It is not inlined, so that its callers are not inlined into other packages, which
-// would then compile the tables too.
+// databaseOf returns the content of s. Inlining is disabled, which keeps the compiler from inlining its callers into
+// other packages. Those packages would otherwise have to compile the tables too.
 //
 //go:noinline
 func databaseOf(s *State) *database {

@@ -65,9 +65,8 @@ func TestClusterPortsCannotBePublished(t *testing.T) {
 	}
 }
 
-// TestNewNodeListensOnPublishedPort adds a node that listens on a published port. The port is skipped
-// on that node. The service can still be updated and keeps its ports, and no other service gets
-// them.
+// TestNewNodeListensOnPublishedPort adds a node that listens on a published port. The port is skipped on that node. The
+// service can still be updated and keeps its ports, and no other service gets those ports.
 func TestNewNodeListensOnPublishedPort(t *testing.T) {
 	before := storetest.State(t, cluster(), service("s1", "web", ingress(9000), udp(ingress(9001)), host(9002), target(81, ingress(0))))
 	comes := func(id string, control, gossip uint32) []*raftpb.Change {

@@ -21,8 +21,8 @@ func (s *State) PublishedBy(key port.Key) (*clusterpb.Service, bool) {
 
 // publishPorts returns the ports of spec, with a published port number for each ingress-mode port. If the spec sets no
 // number, publishPorts reuses the number that was published for the same target port, looking first in the "given"
-// argument and then in the old service. If there is none, it allocates the lowest free number. It rejects ports that
-// are already in use.
+// argument and then in the old service. If neither has a number, publishPorts allocates the lowest free number. It
+// rejects ports that are already in use.
 func (o *objects) publishPorts(old *clusterpb.Service, spec *clusterpb.ServiceSpec, given []*clusterpb.Port) ([]*clusterpb.Port, error) {
 	if n, _ := o.networks.get(network.Ingress); n.GetRemoved() && slices.ContainsFunc(spec.GetPorts(), isForAllNodes) {
 		return nil, reject(precondition, "no port can be published: the network that they lead into was removed; "+
@@ -129,8 +129,8 @@ func (o *objects) checkPorts(serviceID string, ports []*clusterpb.Port, own map[
 
 // copyPortRestrictions copies the current host IP and allow list of a service's ports to its tasks. The tasks would
 // otherwise keep their old values, because changing these settings does not replace tasks. The tasks' values matter
-// after the service drops a port, because the tasks keep serving the port for a while. With their old values, the port
-// could be open to all clients again.
+// after the service drops a port, because the tasks keep serving the port for a while. If the tasks had outdated
+// restrictions, the port could be open to all clients again.
 func copyPortRestrictions(tx *tx, serviceID string, ports []*clusterpb.Port) {
 	// Collect first, because the table must not be written during iteration.
 	for _, old := range slices.Collect(tx.tasks.with(taskByService, serviceID)) {
@@ -159,8 +159,8 @@ func publishes(s *clusterpb.Service, key port.Key) bool {
 	})
 }
 
-// publishedKeys returns the keys of the ports that have a published number. A host-mode port
-// without one is assigned a number by its node.
+// publishedKeys returns the keys of the ports that have a published number. A host-mode port without a published number
+// gets its number from the node.
 func publishedKeys(ports []*clusterpb.Port) []port.Key {
 	var keys []port.Key
 	for _, p := range ports {
@@ -184,7 +184,7 @@ func portIndex(s *clusterpb.Service) (texts []string) {
 // removed.
 //
 // The result omits the ports that the old service already publishes, unless the next spec changes their mode. Such a
-// port can be a node's own port only if the node started to listen on it after the service published it. That node is
+// port conflicts with a node only if the node started to listen on the port after it was published. That node is
 // excluded from the routing mesh for that port, and no other node is affected.
 func (o *objects) ownPorts(old *clusterpb.Service, next *clusterpb.ServiceSpec) map[port.Key]string {
 	own := make(map[port.Key]string)

@@ -6,9 +6,9 @@ import (
 	"testing"
 )
 
-// TestImportsArePure restricts imports to this list. Another package could bring a clock,
-// randomness or I/O into the state machine and make replicas diverge. Only the types of package
-// time are allowed; the linter enforces that.
+// TestImportsArePure restricts imports to this list. Another package could bring a clock, randomness or I/O into the
+// state machine and make replicas diverge. The state machine may use only the types from package time; the linter
+// enforces that restriction.
 func TestImportsArePure(t *testing.T) {
 	pure := []string{
 		"bufio", "bytes", "cmp", "encoding/binary", "encoding/hex", "errors", "fmt", "io", "iter", "maps", "net/netip", "slices", "strconv", "strings", "time",

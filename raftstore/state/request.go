@@ -92,8 +92,8 @@ func (tx *tx) recordRequest(r Request, out Outcome) {
 	}
 }
 
-// AppliedError returns the error that the request failed with, or nil if it succeeded. The second argument is
-// the retry's Request.Of. If it differs from the value in the original request, the result is
+// AppliedError returns the error that the request failed with, or nil if it succeeded. The second argument is the
+// retry's Request.Of. If that argument differs from the value in the original request, the result is
 // ErrInvalidArgument.
 func AppliedError(r *raftpb.AppliedRequest, of string) error {
 	if r.GetOf() != of {

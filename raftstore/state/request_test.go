@@ -35,7 +35,7 @@ func TestRepeatedRequestReturnsSameOutcome(t *testing.T) {
 	if after := storetest.Content(t, s); after != before || s.Index != 2 {
 		t.Errorf("index %d, state\n%s\nwant\n%s", s.Index, after, before)
 	}
-	// Without an id, or with another, it is a second request.
+	// A request with no ID or with a different ID is a new request, not a retry.
 	for _, id := range []string{"", "r2"} {
 		if _, out := request(s, id, now, service("s1", "web")); !errdefs.IsAlreadyExists(out.Err) {
 			t.Errorf("request %q: %v", id, out.Err)
@@ -65,7 +65,7 @@ func TestRejectedRequestStaysRejected(t *testing.T) {
 	if !errdefs.IsAlreadyExists(first.Err) {
 		t.Fatalf("first: %v", first.Err)
 	}
-	// The name is free now, but the first attempt already returned an error.
+	// The name is free now, but a retry must still return the first attempt's error.
 	s = storetest.Apply(t, s, state.DeleteService("s1"))
 	s, again := request(s, "r1", now, node("n1"), service("s2", "web"))
 	if !errdefs.IsAlreadyExists(again.Err) || again.Err.Error() != first.Err.Error() {

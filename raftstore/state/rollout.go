@@ -11,9 +11,9 @@ import (
 	"github.com/muster/muster/proto/rollout"
 )
 
-// SetUpdateStatus records the progress of the rollout of svc's spec_version. A status that was
-// cloned from svc keeps its version, so the change conflicts if another status has been written
-// since. A status with version 0 overwrites unconditionally.
+// SetUpdateStatus records the progress of the rollout of svc's spec_version. If the status was cloned from svc, it
+// carries the stored status's version. The change then conflicts if another status has been written in the meantime. A
+// status with version 0 overwrites unconditionally.
 //
 // The change contains only the slots that differ between the given status and the current status of svc. The cost of a
 // step therefore depends on the number of changed slots, not on the size of the service.
@@ -26,9 +26,9 @@ func SetUpdateStatus(svc *clusterpb.Service, status *clusterpb.UpdateStatus) *ra
 	return setUpdateStatus(set)
 }
 
-// RollBack records the status of a new rollout and restores an earlier spec, with its resolved images and files
-// and its restart count. It changes spec_version. If a port of that spec has since been taken, the rollout is
-// paused instead, with the reason in its message.
+// RollBack records the status of a new rollout and restores an earlier spec. The spec's resolved images, secrets,
+// configs and restart count are restored too. RollBack changes spec_version. If a port of that spec has since been
+// taken, the rollout is paused instead, with the reason in its message.
 func RollBack(serviceID string, specVersion uint64, status *clusterpb.UpdateStatus, earlier *clusterpb.SpecRecord) *raftpb.Change {
 	return setUpdateStatus(&raftpb.SetUpdateStatus{
 		ServiceId: serviceID, SpecVersion: specVersion, Status: status,
@@ -40,11 +40,11 @@ func setUpdateStatus(u *raftpb.SetUpdateStatus) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_SetUpdateStatus{SetUpdateStatus: u}}
 }
 
-// setUpdateStatus records a rollout's progress. If the change has a spec, it also rolls back to that spec. It
-// is a no-op if the service's spec_version has changed since.
+// setUpdateStatus records a rollout's progress. If the change has a spec, the service is also rolled back to that spec.
+// The change is a no-op if the service's spec_version has changed in the meantime.
 //
-// If the new status was computed from an outdated one, the result is a conflict, which rejects the entire command: a
-// rollout that was paused in the meantime must not continue.
+// If the new status was computed from an outdated status, the entire command is rejected as a conflict. This is needed
+// because a rollout that was paused in the meantime must not continue.
 func (tx *tx) setUpdateStatus(u *raftpb.SetUpdateStatus) error {
 	old, ok := tx.services.get(u.GetServiceId())
 	if !ok || old.GetSpecVersion() != u.GetSpecVersion() {

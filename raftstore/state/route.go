@@ -100,8 +100,8 @@ func changedHosts(tx *tx, declared map[string][]*clusterpb.HostRoute) (changed [
 
 func sameRoute(a, b *clusterpb.HostRoute) bool { return a == b || proto.Equal(a, b) }
 
-// byPrecedence puts longer paths first, and an exact path before the same prefix. It returns 0 for routes that match
-// the same requests.
+// byPrecedence puts longer paths first, and an exact path before a prefix match on the same path. It returns 0 for
+// routes that match the same requests.
 func byPrecedence(a, b *clusterpb.HostRoute) int {
 	x, y := spec.RoutePath(a.GetRoute()), spec.RoutePath(b.GetRoute())
 	switch order := cmp.Or(cmp.Compare(len(y), len(x)), cmp.Compare(x, y)); {
@@ -155,8 +155,8 @@ func otherOwner(other, own *clusterpb.HostRoute) string {
 func proxyPorts() []port.Key { return []port.Key{port.TCP(80), port.TCP(443)} }
 
 // checkProxyPorts fails if a port of the proxy is published in any mode, except by the service with the given ID.
-// hadRoutes selects the error text. If it is true, the change publishes the port. Otherwise the change adds the
-// cluster's first route.
+// hadRoutes selects the error text. If hadRoutes is true, the error blames the newly published port. Otherwise the
+// error blames the cluster's first route, which the change is adding.
 func checkProxyPorts(tx *tx, hadRoutes bool, except string) error {
 	for _, key := range proxyPorts() {
 		publisher := ""
@@ -186,8 +186,8 @@ func rejectProxyPort(key port.Key) error {
 // checkRestoredRoutes checks the routes and ports of the spec that an automatic rollback is about to restore. If the
 // check were left to updateHosts, a failure would reject the entire command, and the rollout would never end.
 //
-// An automatic rollback has no user whose permissions could be checked. It therefore does not restore a route on a host
-// that another stack has started to use.
+// An automatic rollback has no user whose permissions could be checked. The rollback therefore does not restore a route
+// on a host that another stack has started to use.
 func checkRestoredRoutes(tx *tx, svc *clusterpb.Service, back *clusterpb.ServiceSpec) error {
 	routed := len(back.GetRoutes()) > 0
 	for h := range tx.hosts.with(hostRouted, "") {
@@ -218,8 +218,8 @@ func checkRestoredRoutes(tx *tx, svc *clusterpb.Service, back *clusterpb.Service
 	return nil
 }
 
-// checkReturn fails if a rollback would give svc a route on a host where it currently has none, and that host overlaps
-// with a route outside the service's stack. The "next" argument is the new version of the host.
+// checkReturn checks a rollback that would give svc a route on a host where svc currently has no route. It fails if
+// that host overlaps with a route outside the service's stack. The "next" argument is the new version of the host.
 func checkReturn(tx *tx, svc *clusterpb.Service, next *clusterpb.Host) error {
 	isOwn := func(r *clusterpb.HostRoute) bool { return r.GetOwnerId() == svc.GetId() }
 	if old, _ := tx.hosts.get(next.GetId()); slices.ContainsFunc(old.GetRoutes(), isOwn) {

@@ -100,8 +100,8 @@ func TestChangingRoutesReplacesNoTasks(t *testing.T) {
 	}
 }
 
-// TestRollbackOfRoutes updates a service to a new image without its route or port, and rolls back automatically after
-// another service has been created.
+// TestRollbackOfRoutes updates a service to a new image, and drops the service's route or port. It then creates another
+// service, and rolls the first service back automatically.
 func TestRollbackOfRoutes(t *testing.T) {
 	const route = `routes{host:"a.org" port:80 tls:TLS_SECRET secret:"pair"}`
 	for _, tt := range []struct{ before, other, routes, message string }{

@@ -69,8 +69,8 @@ func serviceKind() *kind[*clusterpb.Service] {
 	}
 }
 
-// setServiceBack shifts the times of a rollout, except for its start and end times. Those are
-// displayed and identify the rollout.
+// setServiceBack shifts the times of a rollout, except for its start and end times. Those two times stay unchanged
+// because they are displayed and identify the rollout.
 func setServiceBack(old *clusterpb.Service, by time.Duration) *clusterpb.Service {
 	svc := shallow(old)
 	if svc.GetRebalance() != nil {
@@ -167,8 +167,8 @@ func DeleteService(id string) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_DeleteService{DeleteService: &raftpb.DeleteService{Id: id}}}
 }
 
-// putService creates the service at version 0, or replaces its spec at the given version. Rollout
-// progress does not change the version, so it does not conflict with spec edits.
+// putService creates the service at version 0, or replaces its spec at the given version. Rollout progress does not
+// change the version, so a rollout does not conflict with spec edits.
 func (tx *tx) putService(p *raftpb.PutService) error {
 	name := p.GetSpec().GetName()
 	if p.GetId() == "" || name == "" {
@@ -256,7 +256,7 @@ func dockerFormAfter(old *clusterpb.Service, next *raftpb.PutService) *clusterpb
 }
 
 // replacesTasks reports whether the tasks of the old service are out of date in the next version. It compares the spec,
-// images, files and restarts.
+// ports, images, secrets, configs and restart count.
 func replacesTasks(old, next *clusterpb.Service) bool {
 	return !spec.SameTask(old.GetSpec().GetTask(), next.GetSpec().GetTask(), old.GetImages(), next.GetImages()) ||
 		!spec.SamePorts(old.GetPorts(), next.GetPorts()) || !file.Same(old.GetFiles(), next.GetFiles()) ||
@@ -301,8 +301,8 @@ func setRebalanceStatus(tx *tx, c *raftpb.SetRebalanceStatus) error {
 	return nil
 }
 
-// PauseService pauses svc to zero tasks, or resumes it. It fails with a conflict if the service has
-// changed since it was read.
+// PauseService pauses or resumes svc. A paused service has zero tasks. The change fails with a conflict if the service
+// has changed since svc was read.
 func PauseService(svc *clusterpb.Service, paused bool) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_PauseService{
 		PauseService: &raftpb.PauseService{Id: svc.GetId(), Version: svc.GetVersion(), Paused: paused},
@@ -337,7 +337,7 @@ func pauseService(tx *tx, p *raftpb.PauseService) error {
 	return nil
 }
 
-// isStopped reports whether the service is paused to zero and all its tasks have been requested to stop.
+// isStopped reports whether the service is paused, and all its tasks have been requested to stop.
 func isStopped(tx *tx, svc *clusterpb.Service) bool {
 	return svc.GetPausedToZero() && !slices.ContainsFunc(slices.Collect(tx.tasks.with(taskByService, svc.GetId())), lifecycle.Wanted)
 }
@@ -345,9 +345,9 @@ func isStopped(tx *tx, svc *clusterpb.Service) bool {
 // maxDecisions is how many of the autoscaler's decisions a service keeps.
 const maxDecisions = 10
 
-// AutoscaleService sets svc's policy and replica count, and records the reason if the count
-// changes. A nil policy disables autoscaling and keeps the replicas. It fails with a conflict if
-// the service has changed since it was read.
+// AutoscaleService sets svc's policy and replica count, and records the reason if the count changes. A nil policy
+// disables autoscaling and keeps the replicas. The change fails with a conflict if the service has changed since svc
+// was read.
 func AutoscaleService(svc *clusterpb.Service, policy *clusterpb.AutoscalePolicy, replicas uint32, reason string) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_AutoscaleService{AutoscaleService: &raftpb.AutoscaleService{
 		Id: svc.GetId(), Version: svc.GetVersion(), Policy: policy, Replicas: replicas, Reason: reason,

@@ -404,8 +404,8 @@ func TestPortRangeExhausted(t *testing.T) {
 	}
 }
 
-// TestScalingBlocksCanaryPromotion checks that scaling a service ends its wait for canary promotion in the
-// same log entry. The canaries then cannot be promoted before the updater has processed the change.
+// TestScalingBlocksCanaryPromotion scales a service that is waiting for canary promotion. The same log entry must end
+// that wait. The canaries then cannot be promoted before the updater has processed the change.
 func TestScalingBlocksCanaryPromotion(t *testing.T) {
 	waits := &clusterpb.UpdateStatus{State: clusterpb.UpdateStatus_STATE_CANARY, Message: "1 canary waits"}
 	for name, tt := range map[string]struct {

@@ -182,8 +182,8 @@ func TestInvalidSnapshotIsRejected(t *testing.T) {
 	}
 }
 
-// FuzzApply looks for commands that crash the state machine. Once committed, such a command would
-// crash every member, and again at each restart.
+// FuzzApply looks for commands that crash the state machine. Once committed, such a command would crash every member.
+// The crash would repeat at each restart.
 func FuzzApply(f *testing.F) {
 	for _, cmd := range sampleCommands() {
 		raw, err := proto.Marshal(cmd)

@@ -46,7 +46,7 @@ func stackKind() *kind[*clusterpb.Stack] {
 	}
 }
 
-// contentIndex returns the ids of the file contents that a stack's history keeps.
+// contentIndex returns the IDs of the secret and config contents that a stack's history keeps.
 func contentIndex(s *clusterpb.Stack) (ids []string) {
 	for _, r := range s.GetRevisions() {
 		for _, f := range r.GetFiles() {
@@ -57,7 +57,7 @@ func contentIndex(s *clusterpb.Stack) (ids []string) {
 	return slices.Compact(ids)
 }
 
-// stackIndex returns the name of the stack that owns the service, if one does.
+// stackIndex returns the name of the stack that owns the service, if any.
 func stackIndex(s *clusterpb.Service) []string {
 	if name := stack.Of(s.GetSpec()); name != "" {
 		return []string{name}
@@ -221,9 +221,9 @@ func putServices(tx *tx, c *raftpb.ChangeStack) error {
 	return putBalancers(tx, c)
 }
 
-// stageServices replaces each service with a placeholder that has its next spec and ports, and
-// returns the originals by ID. Each service is thus validated against the future state of the
-// others. Without this, two services could not swap ports in either order.
+// stageServices replaces each service with a placeholder that has its next spec and ports, and returns the originals by
+// ID. Each service is thus validated against the future state of the others. Without the placeholders, two services
+// could not swap ports: the service written first would conflict with the other service's old ports.
 func stageServices(tx *tx, puts []*raftpb.PutService) map[string]*clusterpb.Service {
 	claimed := make(map[port.Key]bool)
 	for _, p := range puts {

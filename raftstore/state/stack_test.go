@@ -11,7 +11,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// TestStackGolden pins the meaning of the log. The rules are tested through manager/api/stack.
+// TestStackGolden checks that a recorded log still produces the same state. The rules are tested through
+// manager/api/stack.
 func TestStackGolden(t *testing.T) {
 	deploy := func(version uint64, content string, a, b uint32) *raftpb.ChangeStack {
 		c := &raftpb.ChangeStack{

@@ -18,9 +18,9 @@ import (
 type State struct {
 	// Index is the index of the last applied command, or 0 before the first.
 	Index uint64
-	// Time is when the leader proposed that command, by the leader's clock. Time moves backward if the leader's clock
-	// is behind the previous leader's clock. The timestamps from which delays are measured then move back by the same
-	// amount.
+	// Time is when the leader proposed the last applied command, by the leader's clock. Time moves backward if the
+	// leader's clock is behind the previous leader's clock. The timestamps from which delays are measured then move
+	// back by the same amount.
 	Time time.Time
 
 	queries
@@ -57,7 +57,7 @@ func snapshotItems(s *State) iter.Seq[*raftpb.SnapshotItem] {
 type tx struct {
 	index uint64
 	now   time.Time // proposal time, not apply time; never earlier than a stored timestamp
-	// stamp is now as a message. The tasks of a command share it, which saves memory.
+	// stamp is tx.now as a protobuf timestamp. The tasks of a command share this one message, which saves memory.
 	stamp *timestamppb.Timestamp
 
 	database
@@ -110,7 +110,8 @@ func shallow[M proto.Message](m M) M {
 	return to.Interface().(M) //nolint:forcetypeassert // New returns the type of from
 }
 
-// shallowTask is shallow without reflection, which would take a quarter of the time of a task change.
+// shallowTask is like the function shallow, but avoids reflection. Reflection would take a quarter of the time of a
+// task change.
 func shallowTask(t *clusterpb.Task) *clusterpb.Task {
 	c := &clusterpb.Task{
 		Id: t.GetId(), Version: t.GetVersion(), CreatedAt: t.GetCreatedAt(), ServiceId: t.GetServiceId(), ServiceName: t.GetServiceName(),

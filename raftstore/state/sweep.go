@@ -62,9 +62,9 @@ func sweepStack(tx *tx, name string) (waiting []string) {
 	return waiting
 }
 
-// sweepObject removes a retired object, or returns the reason why the removal has to wait. If a service
-// references the object again, sweepObject keeps the object and returns nil. The Retired field of s lists the
-// objects that this sweep has found to be waiting so far.
+// sweepObject removes a retired object, or returns the reason why the removal has to wait. If a service references the
+// object again, sweepObject keeps the object and returns nil. The Retired field of s lists the objects whose removal
+// this sweep has already postponed.
 func sweepObject(tx *tx, s *clusterpb.Stack, ref *clusterpb.ObjectRef) error {
 	switch ref.GetKind() {
 	case stack.Service:
@@ -146,8 +146,9 @@ func sweepFile(tx *tx, s *clusterpb.Stack, fileID string) error {
 	return nil
 }
 
-// isDismantled reports whether a stack's objects were removed one by one, as "docker stack rm" does. That
-// command keeps volumes, so isDismantled always returns false for a stack that declares only volumes.
+// isDismantled reports whether a stack's objects were removed one by one, as "docker stack rm" does. That command keeps
+// volumes, so it has no visible effect on a stack that declares only volumes. isDismantled always returns false for
+// such a stack.
 func isDismantled(tx *tx, s *clusterpb.Stack) bool {
 	if tx.documents.has(documentByStack, s.GetId()) {
 		return false
@@ -174,7 +175,7 @@ func isInHistory(tx *tx, fileID string, revision uint64) bool {
 	return tx.stacks.has(stackByContent, contentID(fileID, revision))
 }
 
-// releaseContents deletes the secret and config contents that only the stack's former history referenced.
+// releaseContents deletes the content of a secret or config if only the stack's former history referenced that content.
 func releaseContents(tx *tx, former *clusterpb.Stack) {
 	for _, r := range former.GetRevisions() {
 		for _, kept := range r.GetFiles() {

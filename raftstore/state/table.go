@@ -39,10 +39,10 @@ func (t *table[T]) all() iter.Seq[T] { return t.rows.from("", "") }
 // written during iteration.
 func (t *table[T]) with(index int, value string) iter.Seq[T] { return t.withFrom(index, value, "") }
 
-// after is like all, but starts after key.
+// after is like table.all, but starts after key.
 func (t *table[T]) after(key string) iter.Seq[T] { return t.rows.from("", key+"\x00") }
 
-// withAfter is like with, but starts after key.
+// withAfter is like table.with, but starts after key.
 func (t *table[T]) withAfter(index int, value, key string) iter.Seq[T] {
 	return t.withFrom(index, value, key+"\x00")
 }
@@ -80,7 +80,7 @@ func (t *table[T]) first(index int) (v T, ok bool) {
 	return v, ok
 }
 
-// values yields the distinct values of the index in order. It does not visit the objects that share a value.
+// values yields the distinct values of the index in order. It visits only one object for each value.
 func (t *table[T]) values(index int) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		for next, more := "", true; more; {
@@ -108,7 +108,7 @@ func (t *table[T]) commit() {
 	}
 }
 
-// put inserts the object or replaces the one with its key, which it returns.
+// put inserts the object, or replaces the object that has the same key. It returns the replaced object.
 func (t *table[T]) put(v T) (old T) {
 	t.write()
 	key := t.kind.keyOf(v)
@@ -150,7 +150,7 @@ func (t *table[T]) reindex(i int, key string, v T, had, values []string) {
 	}
 }
 
-// write must precede each write to rows.
+// write must be called before each change to t.rows.
 func (t *table[T]) write() {
 	if !t.open {
 		panic("state: the " + string(t.kind.name) + " table of a State was written to")

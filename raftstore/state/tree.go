@@ -10,8 +10,8 @@ import (
 // degree sets the size of a B-tree node. A write copies one node per level, so small nodes produce less garbage.
 const degree = 8
 
-// tree is an ordered map from a group and a key to a value. The zero value is empty. A copy shares its nodes with the
-// original until it is written to, provided that the original is frozen.
+// tree is an ordered map from a group and a key to a value. The zero value is empty. A tree must be frozen before it is
+// copied. The copy then shares its nodes with the original until the copy is written to.
 type tree[T any] struct {
 	items *btree.BTreeG[item[T]]
 	owned bool // no other tree refers to items
@@ -19,7 +19,8 @@ type tree[T any] struct {
 
 // item is small and has one pointer, because a write copies dozens of items and the garbage collector scans the copies.
 type item[T any] struct {
-	// The prefixes contain the first bytes of the group and the key. They decide most comparisons without a cache miss.
+	// The prefixes contain the first bytes of the group and the key. Most comparisons need only the prefixes, which
+	// avoids a cache miss.
 	groupPrefix, keyPrefix uint64
 
 	*entry[T]
@@ -34,7 +35,8 @@ func itemAt[T any](group, key string) item[T] {
 	return item[T]{prefixOf(group), prefixOf(key), &entry[T]{group: group, key: key}}
 }
 
-// prefixOf preserves the order of strings. Only the empty string has the prefix zero.
+// prefixOf packs the first bytes of a string into an integer that preserves the sort order. Only the empty string has
+// the prefix zero.
 func prefixOf(s string) uint64 {
 	var first [8]byte
 	first[7] = byte(copy(first[:7], s))
@@ -59,7 +61,7 @@ func (t *tree[T]) get(group, key string) (value T, ok bool) {
 	if t.items == nil {
 		return value, false
 	}
-	if group == "" { // the prefix usually identifies the key, and a search without an entry allocates nothing
+	if group == "" { // search by prefix first: it usually identifies the key, and needs no allocation
 		if i, found := t.items.Get(item[T]{keyPrefix: prefixOf(key)}); !found || i.key == key {
 			return valueOf(i, found)
 		}

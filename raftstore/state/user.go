@@ -56,8 +56,8 @@ func (u Users) All() iter.Seq[*clusterpb.User] { return objectsOf(u.state).users
 // Named returns the user with that name.
 func (u Users) Named(name string) (*clusterpb.User, bool) { return objectsOf(u.state).users.get(name) }
 
-// Owner returns the user who has the credential, even if it is no longer valid. It returns nil if
-// there is no such user.
+// Owner returns the user who has the credential, even if the credential is no longer valid. Owner returns nil if there
+// is no such user.
 func (u Users) Owner(credentialID string) *clusterpb.User {
 	return credentialOwner(objectsOf(u.state), credentialID)
 }
@@ -107,9 +107,9 @@ func putUser(tx *tx, next *clusterpb.User) error {
 	return nil
 }
 
-// applyOIDCSettings applies the OIDC settings to an identity provider's user. Because the state machine does
-// this, a settings change takes effect with the log entry that contains it. The new settings also apply to a
-// login that was authorized before the change but is committed after it.
+// applyOIDCSettings applies the OIDC settings to an identity provider's user. This runs in the state machine, so new
+// settings take effect as soon as their log entry is applied. They therefore also apply to a login that was authorized
+// before that entry but is committed after it.
 func applyOIDCSettings(tx *tx, u *clusterpb.User) *clusterpb.User {
 	return oidc.Conform(u, tx.cluster.one().GetSpec().GetOidc(), tx.now)
 }
@@ -141,8 +141,8 @@ func deleteUser(tx *tx, name string) error {
 		return reject(notFound, "no user %q", name)
 	}
 	remove(tx, &tx.users, u)
-	// Until now, the user's record has prevented a replay of the user's last ID token. To keep that protection, store
-	// the token's issue time in the cluster object. Logins then reject every token issued at or before that time.
+	// Up to this point, the user's record has prevented a replay of the user's last ID token. To keep that protection,
+	// store the token's issue time in the cluster object. Logins then reject every token issued at or before that time.
 	if issued := u.GetIdentity().GetIssuedAt(); oidc.Replayable(u, tx.now) && issued.AsTime().After(tx.cluster.one().GetSpentIdTokens().AsTime()) {
 		c := shallow(tx.cluster.one())
 		c.SpentIdTokens = issued

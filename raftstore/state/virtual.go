@@ -59,9 +59,9 @@ func virtualAddresses(tx *tx, old *clusterpb.Service, next *clusterpb.ServiceSpe
 	return virtual, nil
 }
 
-// ownAddress returns a service's VIPs in a network. It keeps the existing attachment if that
-// includes all requested addresses. Otherwise it uses the requested addresses, and allocates free
-// ones for the other address families.
+// ownAddress returns a service's VIPs in a network. It keeps the existing attachment if the attachment includes all
+// requested addresses. Otherwise it uses the requested addresses, and allocates free ones for the other address
+// families.
 func ownAddress(tx *tx, n *clusterpb.Network, old *clusterpb.Service, requested []string) (*clusterpb.Attachment, error) {
 	for _, had := range old.GetVirtual() {
 		isMissing := func(addr string) bool { return !slices.Contains(had.GetAddresses(), addr) }
@@ -119,9 +119,8 @@ func (o *objects) checkRequestedAddress(n *clusterpb.Network, text string) error
 	return nil
 }
 
-// chooseVirtual allocates free VIPs in a network. It searches downward from the last allocation and
-// wraps around to the top. This delays the reuse of released addresses as long as possible, because
-// clients may still use them.
+// chooseVirtual allocates free VIPs in a network. It searches downward from the last allocation and wraps around to the
+// top. This delays the reuse of released addresses as long as possible, because clients may still use those addresses.
 func chooseVirtual(tx *tx, n *clusterpb.Network) (*clusterpb.Attachment, error) {
 	hosts := network.HostsOf(n)
 	var last uint32
@@ -148,8 +147,8 @@ func (o *objects) AddressUsed(addr string) bool {
 	return err == nil && o.services.has(serviceByAddress, addressKey(a))
 }
 
-// releaseVirtual releases a service's VIPs in networks that its spec no longer lists, once the service's last task in
-// such a network has ended.
+// releaseVirtual releases a service's VIPs in a network once two conditions hold: the spec no longer lists the network,
+// and the service's last task in the network has ended.
 func (tx *tx) releaseVirtual(ended *clusterpb.Task) {
 	old, ok := tx.services.get(ended.GetServiceId())
 	if !ok {

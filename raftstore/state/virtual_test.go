@@ -93,7 +93,7 @@ func TestVirtualAddressAllocationWraps(t *testing.T) {
 	}
 }
 
-// TestRequestedAddresses checks that a service gets the address it requests or is rejected.
+// TestRequestedAddresses checks that a service either gets its requested address, or is rejected.
 func TestRequestedAddresses(t *testing.T) {
 	s := storetest.State(t, node("n1"), network("x1", "front", "10.0.0.0/24", "fd00::/64"),
 		inNetworks("s0", "other", "front"), inNetworks("s1", "web", "front"), task("t1", "s0"), assignIn("t1", "x1", "10.0.0.2"))

@@ -115,7 +115,7 @@ func UpdateVolume(u *raftpb.UpdateVolume) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_UpdateVolume{UpdateVolume: u}}
 }
 
-// StartVolumeMove starts moving volumes. No node other than the source may have or use them.
+// StartVolumeMove starts moving volumes. Only the source node may have or use these volumes.
 func StartVolumeMove(names []string, m *clusterpb.VolumeMove) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_StartVolumeMove{StartVolumeMove: &raftpb.StartVolumeMove{Names: names, Move: m}}}
 }
@@ -166,9 +166,8 @@ func putVolume(tx *tx, v *clusterpb.Volume) {
 	set(tx, &tx.volumes, v)
 }
 
-// editVolume returns a mutable copy of a volume's record. It creates a record for a volume that exists only on
-// nodes. The new record omits the mount options that a node reported for an external volume, because records
-// are sent to all nodes.
+// editVolume returns a mutable copy of a volume's record. It creates a record for a volume that exists only on nodes.
+// For an external volume, the new record omits the reported mount options, because records are sent to all nodes.
 func editVolume(tx *tx, name string) (*clusterpb.Volume, error) {
 	if v, ok := tx.Volume(name); ok {
 		if v.GetRemoved() {
@@ -300,8 +299,8 @@ func pruneVolumeRecords(tx *tx) {
 	}
 }
 
-// volumesAdmit reports whether a task may have its volumes on a node. The check is needed because the scheduler
-// may have chosen the node before a move, a drain or a removal of a volume began.
+// volumesAdmit reports whether a task may use its volumes on a node. The check is needed because a volume's move, drain
+// or removal may have started after the scheduler chose the node.
 func volumesAdmit(tx *tx, t *clusterpb.Task, n *clusterpb.Node) bool {
 	return !slices.ContainsFunc(spec.VolumesOf(t, n), func(name string) bool {
 		v, _ := tx.Volume(name)

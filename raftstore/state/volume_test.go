@@ -99,8 +99,8 @@ func TestVolumeGolden(t *testing.T) {
 	}
 }
 
-// TestMoveBlocksStaleAssignments checks that a move blocks assignments that a scheduler computed from
-// stale state.
+// TestMoveBlocksStaleAssignments has a scheduler compute assignments from stale state. A volume move must block those
+// assignments.
 func TestMoveBlocksStaleAssignments(t *testing.T) {
 	s := storetest.State(t, node("n1"), node("n2"), reportsVolumes("n1", "data"),
 		state.CreateTask(&clusterpb.Task{Id: "t", ServiceId: "s", Slot: 1, Desired: lifecycle.Running, Spec: withVolume("data")}),

@@ -22,9 +22,9 @@ type Dir struct {
 	Snapshots *Snapshots
 }
 
-// Open opens or creates a raft directory. It returns FailedPrecondition if another process uses the
-// directory, and DataLoss if it is damaged or has lost data. A member that has lost entries or its
-// vote must not vote.
+// Open opens or creates a raft directory. It returns FailedPrecondition if another process uses the directory, and
+// DataLoss if the directory is damaged or has lost data. Data loss is fatal, because a member must not vote after it
+// has lost entries or its previous vote.
 func Open(path string, keys *seal.Keyring, log hclog.Logger) (d *Dir, err error) {
 	if err := os.MkdirAll(path, 0o700); err != nil {
 		return nil, err

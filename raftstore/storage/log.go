@@ -1,6 +1,6 @@
-// Package storage keeps raft's log, vote and snapshots in a directory, sealed with the
-// node's data key. Without a key the files are exactly those of hashicorp/raft-boltdb and
-// of raft's FileSnapshotStore, which state format 1 uses.
+// Package storage keeps raft's log, vote and snapshots in a directory, sealed with the node's data key. Without a key
+// the files have exactly the formats of hashicorp/raft-boltdb and raft's FileSnapshotStore. State format 1 uses these
+// unsealed files.
 package storage
 
 import (

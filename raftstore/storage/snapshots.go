@@ -25,8 +25,8 @@ const (
 	draftSuffix  = ".tmp"
 )
 
-// Snapshots is a raft.SnapshotStore. The sealed content of a snapshot is bound to the metadata in its
-// meta.json, so the seal protects both content and metadata, and replaces raft's checksum.
+// Snapshots is a raft.SnapshotStore. The sealed content of a snapshot is bound to the metadata in its meta.json. The
+// seal therefore protects both the content and the metadata, and replaces raft's checksum.
 type Snapshots struct {
 	files *raft.FileSnapshotStore
 	dir   string
@@ -38,8 +38,8 @@ type Snapshots struct {
 }
 
 // OpenSnapshots opens the snapshots of a raft directory that no other process uses. All snapshots are kept until
-// [Snapshots.Retain] is called. It returns DataLoss if there are snapshots but none of them has readable metadata,
-// because raft would skip them and start with an empty state.
+// [Snapshots.Retain] is called. OpenSnapshots returns DataLoss if there are snapshots but none of them has readable
+// metadata, because raft would skip them and start with an empty state.
 func OpenSnapshots(dir string, keys *seal.Keyring, log hclog.Logger) (*Snapshots, error) {
 	files, err := raft.NewFileSnapshotStoreWithLogger(dir, math.MaxInt, log)
 	if err != nil {
@@ -95,8 +95,8 @@ func (s *Snapshots) List() ([]*raft.SnapshotMeta, error) {
 	return metas, err
 }
 
-// Open implements raft.SnapshotStore. The size is that of the content, which is what a
-// leader sends to a follower.
+// Open implements raft.SnapshotStore. The reported size is the size of the unsealed content, because a leader sends
+// that content to a follower.
 func (s *Snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -10,10 +10,10 @@ import (
 // maxSilence is how long a sender may pause within a request.
 const maxSilence = 5 * time.Second
 
-// inboundConn is an inbound connection, on which each request follows the response to the previous one. It is
-// closed if a request stalls partway. Raft would otherwise wait indefinitely for the rest of the request. For a
-// snapshot, that wait blocks raft's main loop, which also handles votes. A leader that froze while sending a
-// snapshot would therefore keep this member from voting for a successor.
+// inboundConn is an inbound connection, on which each request follows the response to the previous one. The connection
+// is closed if a request stalls partway. Raft would otherwise wait indefinitely for the rest of the request. For a
+// snapshot, that wait blocks raft's main loop, which also handles votes. If a leader froze while sending a snapshot,
+// this member could therefore not vote for a successor.
 type inboundConn struct {
 	net.Conn
 	inRequest atomic.Bool // a request has started to arrive

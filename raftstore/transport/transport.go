@@ -72,8 +72,8 @@ func (l *Layer) Dial(addr raft.ServerAddress, timeout time.Duration) (net.Conn, 
 	return l.track(c)
 }
 
-// Close closes the listener and every connection. Raft leaves its connections open when it stops. They would
-// leak on a demoted node, whose process keeps running.
+// Close closes the listener and every connection. Raft leaves its connections open when it stops. Those connections
+// would leak on a demoted node, whose process keeps running.
 func (l *Layer) Close() error {
 	l.mu.Lock()
 	l.closed = true
@@ -92,8 +92,8 @@ func (l *Layer) isClosed() bool {
 	return l.closed
 }
 
-// track registers a connection for Close. If the layer was closed in the meantime, it closes the
-// connection immediately.
+// track registers a connection for Close. If the layer was closed in the meantime, track closes the connection
+// immediately.
 func (l *Layer) track(nc net.Conn) (net.Conn, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -112,8 +112,8 @@ type conn struct {
 	layer *Layer
 }
 
-// Read implements net.Conn. It returns io.EOF if this node closed the connection, such as an idle
-// connection after a root rotation, so that raft does not log a warning.
+// Read implements net.Conn. It returns io.EOF if this node closed the connection, so that raft does not log a warning.
+// For example, the node closes idle connections after a root rotation.
 func (c *conn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	if errors.Is(err, net.ErrClosed) {

@@ -20,7 +20,7 @@ import (
 	"github.com/muster/muster/raftstore/transport"
 )
 
-// network connects addresses in memory, unless one is unplugged.
+// network connects addresses in memory, unless an address is unplugged.
 type network struct {
 	mu        sync.Mutex
 	listeners map[string]*bufconn.Listener

@@ -22,8 +22,8 @@ func Trim(rpc raft.RPC, term, applied uint64) (raft.RPC, bool) {
 		rest, n := *r, uint64(len(r.Entries))
 		rest.PrevLogEntry, rest.PrevLogTerm = 0, 0
 		rest.Entries = r.Entries[min(n, applied-r.PrevLogEntry):]
-		// Entries in the follower's log beyond this request's last entry may be from an earlier leader, so do
-		// not commit them.
+		// The follower's log may extend beyond this request's last entry. Do not commit those extra entries, because
+		// they may be from an earlier leader.
 		rest.LeaderCommitIndex = min(r.LeaderCommitIndex, r.PrevLogEntry+n)
 		rpc.Command = &rest
 	case *raft.InstallSnapshotRequest:

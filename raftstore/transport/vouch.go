@@ -6,9 +6,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Vouch rewrites a vote request so that raft evaluates only the candidate's term and log, not its membership. It does
-// so only if the receiver may have missed the candidate's promotion to voter. The "members" argument is the receiver's
-// configuration, and the "last" argument is the index of the receiver's last entry.
+// Vouch rewrites a vote request so that raft evaluates only the candidate's term and log, not its membership. The
+// request is rewritten only if the receiver may have missed the candidate's promotion to voter. The "members" argument
+// is the receiver's configuration, and the "last" argument is the index of the receiver's last entry.
 //
 // Raft rejects a candidate that is not a voter in the receiver's configuration. Suppose that the leader is lost before
 // the receiver gets the entry that promotes the candidate, and that the candidate has the longest log. Then no member

@@ -30,8 +30,8 @@ type Answer struct {
 	Alias *dns.CNAME
 }
 
-// Answer answers a client's question, with the records in the table's order. The client may be nil:
-// a removed client resolves no names.
+// Answer answers a client's question, with the records in the table's order. The client may be nil if it has been
+// removed, in which case no name resolves.
 func (t *Table) Answer(c *Client, q dns.Question) Answer {
 	if c == nil || q.Qclass != dns.ClassINET && q.Qclass != dns.ClassANY {
 		return Answer{}
@@ -158,8 +158,8 @@ func (t *Table) find(c *Client, name string) (all []*Service) {
 	return all
 }
 
-// findHosts returns the services in the client's networks that have a task with the hostname. exact holds the services
-// whose name or alias equals that hostname. findHosts returns nil if a service in exact takes precedence.
+// findHosts returns the services that have a task with the hostname, in any of the client's networks. exact holds the
+// services whose name or alias equals that hostname. findHosts returns nil if a service in exact takes precedence.
 func (t *Table) findHosts(c *Client, name string, exact []*Service) (all []*Service) {
 	for _, id := range c.Networks {
 		if n := t.networks[id]; n != nil {
@@ -230,8 +230,8 @@ func (m resolution) serving() []*Service {
 	return m.services
 }
 
-// selected returns the addresses for an endpoint name. Unready tasks count only if no ready task matches, so
-// that a replacement or a canary does not take the name from a task that still serves.
+// selected returns the addresses for an endpoint name. Unready tasks count only if no ready task matches. Otherwise a
+// replacement or a canary would take the name from a task that is still serving.
 func (m resolution) selected() []addrList {
 	var ready, unready []addrList
 	for _, s := range m.services {

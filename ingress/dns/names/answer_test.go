@@ -117,7 +117,7 @@ func TestAnswer(t *testing.T) {
 		{"fb", "db. A", "A 10.2.0.2/1"},
 		{"fb", "web. A", "A 10.1.0.2/1, A 10.2.0.3/1"},
 		{"none", "web. A", "others"},
-		// A service that moves between networks resolves to the network where it serves.
+		// A service that moves between networks resolves to its address in the network where it has endpoints.
 		{"fb", "moved. A", "A 10.2.0.4/1"},
 		{"f", "moved. A", "A 10.1.0.4/1"},
 		{"nobody", "web. A", "others"},

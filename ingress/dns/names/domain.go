@@ -49,7 +49,8 @@ func (t *Table) balancer(c *Client, name string) *Service {
 	return nil
 }
 
-// answerBalancer answers a question about the name that consists of the labels in prefix and the balancer's name.
+// answerBalancer answers a question about a name in the balancer's domain. That name is the labels in prefix, followed
+// by the balancer's name.
 func (s *Service) answerBalancer(q dns.Question, prefix []string) Answer {
 	var all []addrList
 	var ports []Port
@@ -80,7 +81,7 @@ func (s *Service) answerBalancer(q dns.Question, prefix []string) Answer {
 	return Answer{Ours: true}
 }
 
-// named returns the addresses of the endpoints that have the label as their hostname or as a dashed address.
+// named returns the addresses of the endpoints whose hostname or dashed address equals the label.
 func (s *Service) named(label string) (all []addrList) {
 	addr, isAddr := parseDashed(label)
 	for _, e := range s.Endpoints {
@@ -121,7 +122,7 @@ func (s *Service) balancerSRV(name string, ports []Port) Answer {
 	return a
 }
 
-// label returns the label under which one of the endpoint's addresses resolves in its balancer's domain.
+// label returns the DNS label of one of the endpoint's addresses, within the balancer's domain.
 func (e Endpoint) label(addr netip.Addr) string {
 	return cmp.Or(e.Hostname, strings.NewReplacer(".", "-", ":", "-").Replace(addr.String()))
 }

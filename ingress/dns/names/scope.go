@@ -7,9 +7,9 @@ import (
 	iradix "github.com/hashicorp/go-immutable-radix/v2"
 )
 
-// inScope filters matches so that a short name does not resolve to another stack's service by accident. matches holds
-// the services with the given name or alias in the client's networks. inScope does not consider endpoints or address
-// families. A preferred service therefore hides the other matches even while it is unavailable.
+// inScope filters matches so that a short name does not resolve to another stack's service by accident. The matches
+// argument holds the services with the given name or alias in the client's networks. inScope does not consider
+// endpoints or address families. A preferred service therefore hides the other matches even while it is unavailable.
 func (t *Table) inScope(c *Client, name string, matches []*Service) []*Service {
 	byName := func(s *Service) bool { return normalizeName(s.Name) == name }
 	byAlias := func(s *Service) bool { return !byName(s) }
@@ -26,8 +26,9 @@ func (t *Table) inScope(c *Client, name string, matches []*Service) []*Service {
 	return matches
 }
 
-// hostsInScope is inScope for the services whose tasks have the given hostname. Two stacks that were deployed from one
-// file have the same hostnames, and a clustered application in one stack must not discover the members in the other.
+// hostsInScope is like inScope, but for the services whose tasks have the given hostname. Two stacks that were deployed
+// from one file have the same hostnames, and a clustered application in one stack must not discover the members in the
+// other.
 func (t *Table) hostsInScope(c *Client, name string, matches []*Service) []*Service {
 	switch {
 	case len(matches) == 0:
@@ -56,8 +57,9 @@ func serviceOf(name string) string {
 	return name
 }
 
-// visible removes the services of other stacks from matches if the client is a pod. All pods share one network, and a
-// name that was not found through a pod's search list must not resolve to a service in another namespace.
+// visible removes the services of other stacks from matches if the client is a pod. All pods share one network. Without
+// this filter, a name that is not found through a pod's search list could resolve to a service in another Kubernetes
+// namespace.
 func (c *Client) visible(matches []*Service) []*Service {
 	return slices.DeleteFunc(matches, func(s *Service) bool { return c.Pod && s.Stack != "" && !c.owns(s) })
 }

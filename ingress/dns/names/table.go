@@ -60,8 +60,8 @@ func (t *Table) Client(id string) *Client {
 	return c
 }
 
-// Apply returns the table after an update. It skips a service with no name or an unknown network
-// and reports it in the error. The rest of the update is applied.
+// Apply returns the table after an update. If a service has no name or is in an unknown network, Apply skips that
+// service and reports it in the error. The rest of the update is applied.
 func (t *Table) Apply(u *Update) (*Table, error) {
 	if u.Whole {
 		t = t.only(u.Keep)
@@ -97,7 +97,7 @@ func (t *Table) Apply(u *Update) (*Table, error) {
 	return d.commit(), errors.Join(errs...)
 }
 
-// only returns a table with the entries of the sources.
+// only returns a table that contains just the entries of the given sources.
 func (t *Table) only(sources []Source) *Table {
 	kept := Empty()
 	for id, n := range t.networks {

@@ -85,7 +85,7 @@ func TestServiceInUnknownNetworkIsSkipped(t *testing.T) {
 	}
 }
 
-// TestIncrementalUpdatesMatchSnapshot checks that after any updates the table equals one built from its
+// TestIncrementalUpdatesMatchSnapshot applies a series of updates. The resulting table must equal a table built from a
 // full snapshot, including the alias and address indexes.
 func TestIncrementalUpdatesMatchSnapshot(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(1, 2))

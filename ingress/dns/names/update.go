@@ -11,7 +11,7 @@ type Update struct {
 	Keep []Source `json:"keep,omitempty"`
 	// More is set if more parts follow. The update takes effect with the last part.
 	More bool `json:"more,omitempty"`
-	// Index is the log index that the table reflects after the update. It is only passed through.
+	// Index is the log index that the table reflects after the update. The resolver only reports it back to the daemon.
 	Index uint64 `json:"index,omitempty"`
 	// Networks, Services and Clients are added, replacing any entries with the same key.
 	Networks []Network `json:"networks,omitempty"`
@@ -101,9 +101,9 @@ type Port struct {
 type Client struct {
 	ID     string `json:"id"`
 	Source Source `json:"source,omitempty"`
-	// Netns is the path of its network namespace.
+	// Netns is the path of the client's network namespace.
 	Netns string `json:"netns"`
-	// Networks are the IDs of its networks. It cannot resolve names in other networks.
+	// Networks are the IDs of the client's networks. The client cannot resolve names in other networks.
 	Networks []string `json:"networks,omitempty"`
 	// Stack is the name of the stack that owns the client's service, if any. The aliases of that stack's services hide
 	// identical aliases of all other services.

@@ -16,8 +16,8 @@ const (
 	entryOverhead = 200
 )
 
-// cache stores packed responses, up to size bytes. Entries that were never hit are evicted first,
-// so a client that queries random names does not evict the entries of others.
+// cache stores packed responses, up to size bytes. Entries that were never hit are evicted first, so a client that
+// queries random names does not evict the entries that other clients use.
 type cache struct {
 	size    int
 	entries map[key]*list.Element

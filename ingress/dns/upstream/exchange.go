@@ -27,12 +27,12 @@ const (
 	silentServerTimeout = 300 * time.Millisecond
 	// udpSize is the largest response size that avoids fragmentation.
 	udpSize = 1232
-	// maxMismatches is the number of mismatched responses after which the query is retried over TCP,
-	// because they suggest a spoofing attempt.
+	// maxMismatches is the number of mismatched responses after which the query is retried over TCP. That many
+	// mismatches suggest a spoofing attempt.
 	maxMismatches = 16
-	// rounds is the number of attempts per server while no server responds. minAttemptDuration is the minimum
-	// duration of a failed attempt. Without it the attempts would be used up immediately when a server
-	// refuses them, for example while it restarts.
+	// rounds is the number of attempts per server while no server responds. minAttemptDuration is the minimum duration
+	// of a failed attempt. Without this minimum, all attempts would be used up immediately if a server refuses queries,
+	// for example during its restart.
 	rounds             = 3
 	minAttemptDuration = 200 * time.Millisecond
 )
@@ -67,8 +67,9 @@ func (f *Forwarder) query(ctx context.Context, query *dns.Msg, servers []server)
 				return m
 			}
 			if isStub(try.server) && dns.CountLabel(query.Question[0].Name) == 1 {
-				// The stub has no server for a name without dots, and reports that as a failure. Return NXDOMAIN
-				// instead, so that the client does not treat a missing service as a temporary error.
+				// systemd-resolved's stub has no upstream server for a name without dots, and reports that as a
+				// failure. Return NXDOMAIN instead, so that the client does not treat a missing service as a temporary
+				// error.
 				m.Rcode = dns.RcodeNameError
 			}
 			errResponse, responded = m, true

@@ -20,10 +20,10 @@ type Config struct {
 	// Dial opens a socket to a server from within a network namespace. An empty netns means the node's
 	// namespace.
 	Dial func(ctx context.Context, netns, network, addr string) (net.Conn, error)
-	// Resolv is the file that lists the node's servers (default /etc/resolv.conf). If it lists
-	// none, they come from the file Resolved (default /run/systemd/resolve/resolv.conf).
+	// Resolv is the file that lists the node's servers (default /etc/resolv.conf). If that file lists no servers, they
+	// are read from the file named by Resolved (default /run/systemd/resolve/resolv.conf).
 	Resolv, Resolved string
-	// MaxQueries limits concurrent queries (default 1,000), and MaxOfClient those of one client
+	// MaxQueries limits concurrent queries (default 1,000), and MaxOfClient limits the concurrent queries of one client
 	// (default 100). Additional queries get SERVFAIL immediately.
 	MaxQueries, MaxOfClient int
 	// CacheSize is the size of the response cache in bytes (default 2 MiB).
@@ -83,9 +83,9 @@ func New(cfg Config) *Forwarder {
 	}
 }
 
-// Answer calls reply with the response to a query, which must have one question. If the response is
-// cached or the query is rejected, it calls reply before it returns. Otherwise another goroutine
-// calls reply within five seconds. reply may modify the response.
+// Answer calls reply with the response to a query, which must have one question. If the response is cached or the query
+// is rejected, Answer calls reply before returning. Otherwise another goroutine calls reply within five seconds. reply
+// may modify the response.
 //
 // Identical concurrent queries share one upstream query. If a server forwards a query back to this resolver, the
 // forwarded copy only waits for the original query and does not start a loop.
@@ -134,8 +134,8 @@ func (f *Forwarder) Silent() (silent []netip.AddrPort) {
 	return silent
 }
 
-// serversOf returns the upstream servers for a client, excluding this resolver, and reports whether
-// they are the node's.
+// serversOf returns the upstream servers for a client, excluding this resolver. It also reports whether they are the
+// node's servers rather than the client's own.
 func (f *Forwarder) serversOf(from Source) (servers []server, nodes bool) {
 	if len(from.Servers) == 0 {
 		for _, addr := range f.node.servers(time.Now()) {
@@ -203,8 +203,8 @@ func keyOf(query *dns.Msg, servers []server, nodes bool) key {
 	return k
 }
 
-// upstreamQuery builds a new query to send upstream in place of the client's query. Upstream servers see
-// only the fields that it copies.
+// upstreamQuery builds a new query to send upstream in place of the client's query. Upstream servers see only the
+// fields that upstreamQuery copies.
 func upstreamQuery(query *dns.Msg) *dns.Msg {
 	q := query.Question[0]
 	m := &dns.Msg{Question: []dns.Question{{Name: strings.ToLower(q.Name), Qtype: q.Qtype, Qclass: q.Qclass}}}

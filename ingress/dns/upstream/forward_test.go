@@ -74,8 +74,8 @@ func TestFailOver(t *testing.T) {
 	}
 }
 
-// TestBackOff checks that an unresponsive server is tried first again after a growing backoff, with
-// a shorter timeout. A server that responds again is treated normally.
+// TestBackOff checks that an unresponsive server returns to the front of the list after a growing backoff, and is then
+// queried with a shorter timeout. A server that responds again is treated normally.
 func TestBackOff(t *testing.T) {
 	s := &servers{handlers: map[string]func(string, *dns.Msg) []*dns.Msg{
 		first:  silent,

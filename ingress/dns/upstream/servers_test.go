@@ -15,8 +15,8 @@ import (
 	"github.com/miekg/dns"
 )
 
-// servers holds fake upstream servers, as a response function per address. A function that returns
-// nothing is a silent server. A missing address refuses connections.
+// servers holds fake upstream servers, as a response function per address. A function that returns nothing simulates an
+// unresponsive server. An address without a function refuses connections.
 type servers struct {
 	mu       sync.Mutex
 	handlers map[string]func(network string, q *dns.Msg) []*dns.Msg

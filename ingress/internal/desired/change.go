@@ -11,10 +11,10 @@ import (
 )
 
 // change is the difference between two Wants. Old and New are partial Wants: they omit the parts that did not change,
-// unless a changed part depends on them. Each kernel entry derives from one part or from a few parts. ChangeOf includes
-// either all of an entry's parts or none. The plans of Old and New therefore differ in exactly the same entries as the
-// plans of the complete Wants. This makes the cost of a change independent of the number of tasks and services in the
-// cluster.
+// unless a changed part depends on them. Each kernel entry is derived from one or a few parts of a Want. ChangeOf
+// includes either all of those parts or none of them. The plans of Old and New therefore differ in exactly the same
+// entries as the plans of the complete Wants. This makes the cost of a change independent of the number of tasks and
+// services in the cluster.
 type change struct{ Old, New *Want }
 
 // ChangeOf returns the difference between prev and next. ok is false if this node, another node or a
@@ -50,8 +50,8 @@ func ChangeOf(prev, next *Want) (c change, ok bool) {
 	return c, true
 }
 
-// addReferences adds to addrs each address for which the kernel state differs depending on whether the address belongs
-// to a local task.
+// addReferences adds the addresses of all endpoints and remote tasks to addrs. The kernel state for such an address
+// depends on whether a local task also has the address.
 func (w *Want) addReferences(addrs set.Set[netip.Addr]) {
 	var all []netip.Addr
 	for _, p := range w.Ports {
@@ -83,7 +83,7 @@ func (t Task) equal(o Task) bool {
 		slices.EqualFunc(t.Attachments, o.Attachments, func(a, b Attachment) bool { return a.Network == b.Network && slices.Equal(a.Addrs, b.Addrs) })
 }
 
-// base returns the Want without its potentially large collections and its index.
+// base returns a copy of the Want that omits the index and the potentially large collections.
 func (w *Want) base() *Want {
 	b := *w
 	b.Nodes, b.Tasks, b.Guards, b.Ports, b.Services, b.Index = nil, nil, nil, nil, sharded.Map[Service]{}, 0
@@ -162,8 +162,8 @@ func (s Service) endpointAddrs(yield func(netip.Addr) bool) {
 }
 
 // differingServices returns the services that differ. Like differingPorts, it also returns an unchanged service in two
-// cases: it routes to an address that has moved to or from this node, or it shares a local endpoint with a service that
-// differs.
+// cases. Either the service routes to an address that has moved to or from this node, or the service shares a local
+// endpoint with a changed service.
 func differingServices(prev, next sharded.Map[Service], local, moved set.Set[netip.Addr]) (removed, added sharded.Map[Service]) {
 	keys := slices.DeleteFunc(next.Since(prev), func(key string) bool { return prev.Get(key).equal(next.Get(key)) })
 	touched := maps.Clone(moved)

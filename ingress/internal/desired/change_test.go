@@ -15,8 +15,8 @@ func TestEqualComparesEveryField(t *testing.T) {
 	eachField(t, Service.equal, Service{Network: "x", Virtual: []netip.Addr{{}}, Endpoints: []netip.Addr{{}}, OnDemand: "web", Ports: []VirtualPort{{}}, Sticky: true})
 }
 
-// eachField zeroes each field of full in turn and checks that equal detects it. All fields of full
-// must be set.
+// eachField zeroes each field of full in turn and checks that equal detects the difference. All fields of full must be
+// set.
 func eachField[T any](t *testing.T, equal func(T, T) bool, full T) {
 	t.Helper()
 	if !equal(full, full) {

@@ -28,7 +28,7 @@ func AllSubnets(w *Want) (prefixes []netip.Prefix) {
 	return prefixes
 }
 
-// Subnets returns the subnets of a family, omitting those contained in others.
+// Subnets returns the subnets of a family, omitting any subnet that lies inside another.
 func Subnets(w *Want, v6 bool) []netip.Prefix {
 	var list []netip.Prefix
 	for _, p := range AllSubnets(w) {
@@ -71,7 +71,7 @@ func ConfinedAddrs(t Task, networks map[string]Network) (addrs []netip.Addr) {
 	return addrs
 }
 
-// WithoutNetworks returns the Want without the given networks. No local task may be attached to them.
+// WithoutNetworks returns the Want without the given networks. No local task may be attached to the omitted networks.
 func WithoutNetworks(w *Want, networks map[string]error) *Want {
 	if len(networks) == 0 {
 		return w

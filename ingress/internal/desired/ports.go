@@ -40,7 +40,7 @@ func PortAllows(p Port, client, called netip.Addr) bool {
 	return (!p.At.IsValid() || p.At.Contains(called)) && (len(p.Allow) == 0 || slices.ContainsFunc(p.Allow, within))
 }
 
-// SameLimits reports whether both ports allow the same clients on the same addresses.
+// SameLimits reports whether two ports allow the same clients on the same addresses.
 func SameLimits(p Port, o Port) bool { return p.At == o.At && slices.Equal(p.Allow, o.Allow) }
 
 // PortEndpoints returns the endpoints of each port in one family. They are sorted by address, so

@@ -9,8 +9,8 @@ import (
 	"github.com/muster/muster/ingress/internal/reserved"
 )
 
-// DropInvalidNodes returns the Want without its invalid nodes, and an error for each. One node's
-// bad data therefore affects only that node.
+// DropInvalidNodes returns the Want without its invalid nodes, and an error for each invalid node. One node's bad data
+// therefore affects only that node.
 func DropInvalidNodes(w *Want) (*Want, []error) {
 	var bad []error
 	s := *w

@@ -27,8 +27,9 @@ type Want struct {
 	Own []Listener
 	// Networks are all networks of the cluster. They do not overlap.
 	Networks []Network
-	// Services are all services with VIPs, once for each of their networks, under arbitrary keys. No two share a VIP.
-	// Entries that the map shares with the previous Want's map are treated as unchanged without being compared.
+	// Services are all services with VIPs, once for each of their networks, under arbitrary keys. No two services share
+	// a VIP. If this map shares an entry with the previous Want's map, the entry counts as unchanged and is not
+	// compared.
 	Services sharded.Map[Service]
 	// Guards are the network policies of local tasks, including tasks that are not attached yet.
 	Guards []Guard
@@ -38,8 +39,8 @@ type Want struct {
 	Port uint16
 	// EncryptedPort is the UDP port of WireGuard, the same on all nodes.
 	EncryptedPort uint16
-	// Index is the index of the cluster state that this Want was computed from. It is reported once
-	// the Want is completely applied.
+	// Index is the index of the cluster state that this Want was computed from. The index is reported once the Want is
+	// completely applied.
 	Index uint64
 }
 
@@ -69,35 +70,35 @@ type Node struct {
 	// networks.
 	Key wireguard.Key
 	// PathMTU is the largest packet that reaches the node over the Overlay device, in bytes, or 0 if the path supports
-	// the device's MTU. The plane discovers it and overwrites this field.
+	// the device's MTU. The Plane measures the path MTU and overwrites this field.
 	PathMTU int
 	// Attachments are the attachments of the node's tasks.
 	Attachments []Attachment
-	// Blocks are prefixes of 256 ingress addresses that belong to the node. An address in a block may be missing from
-	// Attachments if it accepts no connections from other nodes.
+	// Blocks are prefixes of 256 ingress addresses that belong to the node. Attachments may omit an address in a block
+	// if that address accepts no connections from other nodes.
 	Blocks []netip.Prefix
 }
 
 // Network is a network that tasks get their addresses from.
 type Network struct {
 	ID string
-	// Name is its user-facing name.
+	// Name is the network's user-facing name.
 	Name string
-	// Subnets are its prefixes, IPv4 and IPv6.
+	// Subnets are the network's prefixes, IPv4 and IPv6.
 	Subnets []netip.Prefix
-	// Ingress is set if published ports route into the network. Its addresses have no other use:
-	// tasks cannot reach each other through them.
+	// Ingress is set if published ports route into the network. Ingress addresses have no other use: tasks cannot reach
+	// each other through them.
 	Ingress bool
 	// Internal is set if the network has no external access.
 	Internal bool
-	// HostAccess is set if its tasks may connect to all ports of their own node.
+	// HostAccess is set if the network's tasks may connect to all ports of their own node.
 	HostAccess bool
 	// MTU is the largest packet that tasks send in the network, in bytes. If it is zero or exceeds
 	// the device's MTU, the device's MTU applies. The MTU of the Ingress network also applies to
 	// external traffic, such as responses to clients.
 	MTU int
-	// Encrypted is set if nodes never exchange the network's traffic in plain text. If the ingress
-	// network is encrypted, all networks are.
+	// Encrypted is set if nodes never exchange the network's traffic in plain text. If the ingress network is
+	// encrypted, all other networks are encrypted too.
 	Encrypted bool
 }
 
@@ -113,14 +114,14 @@ type Service struct {
 	Endpoints []netip.Addr
 	// OnDemand has the same meaning as Port.OnDemand.
 	OnDemand string
-	// Ports are translated to their own endpoints. Endpoints and OnDemand apply only to the other ports, and to the
-	// ports that have no endpoints.
+	// Ports are the VIP ports that each have their own list of endpoints. The service's Endpoints and OnDemand apply
+	// only to unlisted ports, and to listed ports without endpoints.
 	Ports []VirtualPort
 	// Sticky has the same meaning as Port.Sticky. It applies only to Ports.
 	Sticky bool
 }
 
-// VirtualPort is a port of a VIP that is translated to the ports of its endpoints.
+// VirtualPort is a port of a VIP. Connections to it are translated to the ports of its endpoints.
 type VirtualPort struct {
 	Listener
 	Endpoints []Endpoint
@@ -131,8 +132,7 @@ type VirtualPort struct {
 type Guard struct {
 	// Tasks are the tasks' addresses in that network.
 	Tasks []netip.Addr
-	// Callers are the allowed clients. If it is empty, new connections are rejected and existing ones
-	// continue.
+	// Callers are the allowed clients. If the list is empty, new connections are rejected and existing ones continue.
 	Callers []Caller
 }
 
@@ -141,7 +141,7 @@ type Caller struct {
 	From []netip.Prefix
 	// To is the allowed port; all ports if zero.
 	To Listener
-	// LastPort extends To to a range if it is greater than To.Port.
+	// LastPort is the end of a port range that starts at To.Port. It is ignored unless it is greater than To.Port.
 	LastPort uint16
 }
 
@@ -155,8 +155,8 @@ type Attachment struct {
 // Task is a task on this node.
 type Task struct {
 	ID string
-	// Attachments are its networks, starting with the ingress network. Each has at most one IPv4 and
-	// one IPv6 address. All are on the task's single device.
+	// Attachments are the task's networks, starting with the ingress network. Each attachment has at most one IPv4 and
+	// one IPv6 address. All addresses are on the task's single device.
 	Attachments []Attachment
 	// Ports are the target ports of the task's published ports. They stay listed after the task has stopped
 	// being an endpoint, because other nodes may not have received that update yet.
@@ -171,13 +171,13 @@ type Task struct {
 type Port struct {
 	Protocol  byte // unix.IPPROTO_TCP, IPPROTO_UDP or IPPROTO_SCTP
 	Published uint16
-	// At limits the node addresses that the port is published on, to one address or one family. If it
-	// is not valid, the port is published on all addresses.
+	// At restricts the published port to one node address or to one address family. If At is not a valid prefix, the
+	// port is published on all addresses.
 	At netip.Prefix
 	// Allow lists the allowed clients; all if empty.
 	Allow []netip.Prefix
-	// HostMode publishes the port on the nodes of the tasks only. Endpoints then lists only this
-	// node's tasks. If it is empty, the port is not published here.
+	// HostMode publishes the port on the nodes of the tasks only. Endpoints then lists only this node's tasks. If
+	// Endpoints is empty, the port is not published here.
 	HostMode bool
 	// Endpoints are the endpoints that should get new connections: healthy and not draining.
 	Endpoints []Endpoint
@@ -188,7 +188,7 @@ type Port struct {
 	Sticky bool
 }
 
-// Endpoint is where a task listens. An invalid address means that the task has none in that family.
+// Endpoint is where a task listens. An invalid address means that the task has no address in that family.
 type Endpoint struct {
 	Addr4, Addr6 netip.AddrPort
 }

@@ -15,8 +15,8 @@ import (
 	"github.com/muster/muster/internal/sysctl"
 )
 
-// CountConnections counts the TCP connections to each address, identified by their reply source.
-// This includes connections translated by this node, by another node or not at all. cost is the CPU
+// CountConnections counts the TCP connections to each address. A connection belongs to the address that its replies
+// come from. The count includes connections translated by this node, by another node or not at all. cost is the CPU
 // time used.
 func CountConnections(netns string, addrs []netip.Addr) (n map[netip.Addr]int, cost time.Duration, err error) {
 	n = make(map[netip.Addr]int)
@@ -51,8 +51,9 @@ func isTableSmall() bool {
 	return err == nil && n <= small
 }
 
-// isConnected reports whether the flow is an open TCP connection from a client other than the task. The task itself is
-// excluded, because a task that calls its own service may keep that connection open for as long as it runs.
+// isConnected reports whether the flow is an open TCP connection from a client other than the task. The task's
+// connections to itself are excluded, because a task that calls its own service may keep that connection open for as
+// long as it runs.
 func isConnected(f *conntrack.Flow) bool {
 	return f.IsOpen() && f.Client != f.Server.Addr()
 }

@@ -197,7 +197,8 @@ func TestFlushReplacesDump(t *testing.T) {
 	}
 }
 
-// A task that no longer serves the other ports of a VIP keeps its flows on a translated port.
+// A task stops serving a VIP's untranslated ports, but still serves a translated port. The flows on that port must
+// stay.
 func TestFlushSparesTranslatedPorts(t *testing.T) {
 	old, w, task := desiredtest.Example(), desiredtest.Example(), netip.MustParseAddrPort("10.88.0.11:5353")
 	before, after := desiredtest.ExampleService(task.Addr()), desiredtest.ExampleService()

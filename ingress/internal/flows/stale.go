@@ -27,8 +27,8 @@ func DeleteStale(k *kernel.Handle, old *desired.Want, latest func() *desired.Wan
 	if err != nil {
 		return err
 	}
-	// Close in the background, because closing any netfilter socket blocks until the kernel has freed the
-	// objects that the change deleted; see ruleset.Apply.
+	// Close in the background, because closing any netfilter socket blocks until the kernel has freed the deleted
+	// nftables objects; see ruleset.Apply.
 	defer func() { go c.Close() }()
 	w := latest()
 	now, filters := newClassifier(w, nil), []conntrack.Filter{{}}
@@ -70,7 +70,7 @@ func DeleteStale(k *kernel.Handle, old *desired.Want, latest func() *desired.Wan
 type classifier struct {
 	subnets []netip.Prefix
 	tasks   map[netip.Addr]bool
-	// endpoints holds the endpoints of each published UDP port, and virtual those of each VIP.
+	// endpoints holds the endpoints of each published UDP port. The virtual field holds the endpoints of each VIP.
 	endpoints map[desired.PortKey]map[netip.AddrPort]bool
 	virtual   map[netip.Addr]map[netip.Addr]bool
 	// targets holds the endpoints of each translated UDP port of a VIP.
@@ -139,8 +139,8 @@ func udpTargets(w *desired.Want) map[netip.AddrPort]map[netip.AddrPort]bool {
 	return targets
 }
 
-// addFormer collects the addresses of former endpoints: for each key, those in the first map that are missing from the
-// second.
+// addFormer collects the addresses of former endpoints. For each key, these are the endpoints that are in the first map
+// but not in the second.
 func addFormer[K comparable](left set.Set[netip.Addr], before, now map[K]map[netip.AddrPort]bool) {
 	for key, endpoints := range before {
 		for e := range endpoints {
@@ -151,12 +151,13 @@ func addFormer[K comparable](left set.Set[netip.Addr], before, now map[K]map[net
 	}
 }
 
-// maxFlushes limits the flushes for one change. Each walks all flows, so a single dump is cheaper for a large change.
+// maxFlushes limits the flushes for one change. Each flush walks all flows, so a single dump is cheaper for a large
+// change.
 const maxFlushes = 8
 
 // flush deletes the stale flows that the kernel can select on its own: flows to removed tasks, and UDP flows through a
-// VIP to a former endpoint. It removes those tasks and endpoints from s.before. If a flush fails, they remain, and the
-// filters method selects their flows.
+// VIP to a former endpoint. It removes those tasks and endpoints from s.before. If a flush fails, its task or endpoint
+// stays in s.before, so that the filters method selects the remaining flows.
 func (s *classifier) flush(flush func(protocol uint8, called, server netip.Addr) error) {
 	type selection struct {
 		protocol       uint8
@@ -186,7 +187,8 @@ func (s *classifier) flush(flush func(protocol uint8, called, server netip.Addr)
 	}
 }
 
-// isTarget reports whether a translated UDP port of a VIP has the endpoint. A flush cannot spare that port's flows.
+// isTarget reports whether a translated UDP port of a VIP has the endpoint. A flush cannot select by port, so it would
+// also delete that port's valid flows.
 func (s *classifier) isTarget(virtual, endpoint netip.Addr) bool {
 	for port, targets := range s.targets {
 		if port.Addr() != virtual {
@@ -243,8 +245,8 @@ func (s *classifier) filters() (filters []conntrack.Filter) {
 	return append(filters, s.newPorts()...)
 }
 
-// newPorts returns filters for the UDP flows of ports that just got their first endpoints. It
-// returns one filter per port if there are few, and otherwise one for all UDP flows.
+// newPorts returns filters for the UDP flows of ports that just got their first endpoints. It returns one filter per
+// port if there are few such ports, and otherwise a single filter for all UDP flows.
 func (s *classifier) newPorts() (filters []conntrack.Filter) {
 	const few = 2
 	for key, endpoints := range s.endpoints {
@@ -259,8 +261,9 @@ func (s *classifier) newPorts() (filters []conntrack.Filter) {
 }
 
 // isStale reports whether a flow is stale: its task is gone, or its client may no longer reach the published port or
-// the task. UDP flows never expire while the client keeps sending. A UDP flow is therefore also stale if its task
-// should get no more traffic, or if it started before the port was published and still goes to the node itself.
+// the task. UDP flows never expire while the client keeps sending. A UDP flow is therefore stale in two more cases.
+// Either its task should get no more traffic, or the flow started before the port was published and still goes to the
+// node itself.
 func (s *classifier) isStale(f *conntrack.Flow) bool {
 	server, called, port := f.Server.Addr(), f.Called.Addr(), desired.PortKey{Protocol: f.Protocol, Port: f.Called.Port()}
 	switch {
@@ -314,8 +317,8 @@ func (s *classifier) isTaskAddr(a netip.Addr) bool {
 	return false
 }
 
-// MayBeStale reports whether the changes remove a task or an endpoint, or publish a port, so that
-// flows may have become stale.
+// MayBeStale reports whether the changes remove a task or an endpoint, or publish a port. Such changes can make flows
+// stale.
 func MayBeStale(have, want *netstate.State, tables netstate.TableChanges) bool {
 	if len(have.Routes.Minus(want.Routes)) > 0 {
 		return true

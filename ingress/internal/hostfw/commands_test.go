@@ -9,7 +9,8 @@ import (
 	"github.com/google/nftables"
 )
 
-// TestCommandsMatchTheManual covers the front ends, which the tests of package ingress do not run.
+// TestCommandsMatchTheManual covers the commands for front ends such as ufw. The tests of package ingress do not run
+// those commands.
 func TestCommandsMatchTheManual(t *testing.T) {
 	manual, err := os.ReadFile("../../../docs/guides/install.md")
 	if err != nil {

@@ -22,7 +22,7 @@ const (
 	Forward
 )
 
-// Manager is the program that maintains a chain, and whose commands change it.
+// Manager is the program that maintains a chain. Use that program's commands to change the chain.
 type Manager string
 
 // The recognized managers.
@@ -71,7 +71,7 @@ func (c Chain) Sees(v6 bool) bool {
 	return c.Family == nftables.TableFamilyINet || v6 == (c.Family == nftables.TableFamilyIPv6)
 }
 
-// String returns the chain's name. It includes the manager if that is a firewall front end.
+// String returns the chain's name. If a firewall front end manages the chain, the name includes the front end.
 func (c Chain) String() string {
 	name := fmt.Sprintf("nftables chain %s of table %s %s", c.Name, c.familyName(), c.Table)
 	if c.Legacy {
@@ -87,8 +87,8 @@ func (c Chain) familyName() string {
 	return map[nftables.TableFamily]string{nftables.TableFamilyIPv4: "ip", nftables.TableFamilyIPv6: "ip6", nftables.TableFamilyINet: "inet"}[c.Family]
 }
 
-// managerOf identifies a base chain's manager. has reports whether the chain's table contains a chain with the given
-// name.
+// managerOf identifies a base chain's manager. The has callback reports whether the chain's table contains a chain with
+// the given name.
 func managerOf(c Chain, has func(chain string) bool) Manager {
 	switch {
 	case c.Table == "firewalld" || has("FORWARD_ZONES"): // its nftables and iptables backends
@@ -96,8 +96,8 @@ func managerOf(c Chain, has func(chain string) bool) Manager {
 	// iptables-nft creates its built-in chains under their iptables names.
 	case c.Family == nftables.TableFamilyINet || !slices.Contains([]string{"filter", "mangle", "raw", "security"}, c.Table) || c.Name != strings.ToUpper(c.Name):
 		return Nft
-	// Check for the user chains, because ufw's other chains remain after ufw is disabled. ufw is preferred over Docker,
-	// because ufw's rules survive a reboot.
+	// Check for the user chains, because ufw's other chains remain after ufw is disabled. If both ufw and Docker are
+	// present, ufw is preferred, because ufw's rules survive a reboot.
 	case has("ufw-user-forward") || has("ufw6-user-forward"):
 		return UFW
 	case has("DOCKER-USER") && c.Hook == Forward:

@@ -37,7 +37,7 @@ type legacyFamily struct {
 }
 
 // readLegacy returns the chains of iptables-legacy, and writes the rules of their tables to digest. It reads only
-// loaded tables, because a request for another table would load it.
+// loaded tables, because requesting any other table would make the kernel load that table.
 func readLegacy(hooks []Hook, digest io.Writer) (found []Chain, err error) {
 	priorities := map[string]int32{"raw": -300, "mangle": -150, "filter": 0, "security": 50}
 	for _, f := range []legacyFamily{
@@ -63,8 +63,8 @@ func readLegacy(hooks []Hook, digest io.Writer) (found []Chain, err error) {
 	return found, nil
 }
 
-// chains returns a copy of c for each built-in chain at the given hooks, unless the chain has neither a rule nor a drop
-// policy.
+// chains returns a copy of c for each built-in chain at the given hooks. It omits the chains that have neither a rule
+// nor a drop policy.
 func (f legacyFamily) chains(c Chain, hooks []Hook, info, entries []byte) (found []Chain) {
 	word := func(b []byte, at int) int { return int(int32(binary.NativeEndian.Uint32(b[at:]))) }
 	for hook, name := range []string{Prerouting: "PREROUTING", Input: "INPUT", Forward: "FORWARD"} {

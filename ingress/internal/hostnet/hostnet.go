@@ -35,8 +35,8 @@ func (n Network) String() string {
 	return fmt.Sprintf("%s (%s)", n.Prefix, n.Device)
 }
 
-// List returns the networks of the host's addresses and routes, excluding default routes and the
-// data plane's own.
+// List returns the networks of the host's addresses and routes, excluding default routes and the data plane's own
+// networks.
 func List(k *kernel.Handle) ([]Network, error) {
 	links, err := kernel.RetryDump(k.Netlink.LinkList)
 	if err != nil {
@@ -82,8 +82,8 @@ func filterExternal(list []Network) (kept []Network) {
 }
 
 // Overlaps compares task networks with host networks. The first error lists the overlaps that make hosts unreachable.
-// The second error lists the routed networks that contain a task network. They are reported separately, because this
-// node cannot determine whether any host uses the overlapping range.
+// The second error lists the routed networks that contain a task network. These wider networks are reported separately,
+// because this node cannot determine whether any host uses the overlapping range.
 func Overlaps(tasks []netip.Prefix, hostNets []Network) (conflicts, wider error) {
 	var both [2][]error
 	for _, n := range hostNets {
@@ -149,7 +149,7 @@ func Excluded(w *desired.Want, tasks []desired.Task, hostNets []Network) map[str
 
 // inTunnel reports whether the network lies inside the nodes' tunnel address ranges. Many hosts have a route to all of
 // 169.254.0.0/16. That route does not count, because the routes to the nodes are more specific. The cloud metadata
-// ranges do not count either.
+// ranges are also excluded.
 func inTunnel(p netip.Prefix) bool {
 	if p.Bits() >= 24 && p.Addr().Is4() && slices.Contains([]byte{169, 170}, p.Addr().As4()[2]) {
 		return false // see reserved.Tunnel4

@@ -18,15 +18,15 @@ import (
 	"github.com/muster/muster/internal/sysctl"
 )
 
-// Apply changes the kernel from the current state (have) to the desired state (want). tables has the differences
-// between their nftables tables. It adds before it deletes, so that an entry in both states is never missing. It
-// returns the VXLAN devices, or nil if the device for the traffic of published ports is missing.
+// Apply changes the kernel from the current state (have) to the desired state (want). The tables argument has the
+// nftables differences between the two states. Apply adds before it deletes, so that an entry in both states is never
+// missing. It returns the VXLAN devices. The result is nil if the device that carries published ports is missing.
 //
 // Failures are isolated: if the kernel rejects something for one family or one address, the rest is
 // still applied.
 func (k *Handle) Apply(have, want *netstate.State, tables netstate.TableChanges) (on Links, err error) {
-	// Apply the zones first. If a connection started without its conntrack zone, the kernel would not find
-	// its entry once the zone exists.
+	// Apply the zones first. If a connection started without its conntrack zone, the kernel would no longer find the
+	// connection's entry after the zone rule was added.
 	if err := applyTables(ruleset.Zones, want, tables); err != nil {
 		return nil, err
 	}
@@ -44,8 +44,8 @@ func (k *Handle) Apply(have, want *netstate.State, tables netstate.TableChanges)
 	)
 }
 
-// TryAll calls f for every element, even after a failure, and returns the first error. One error is
-// enough to represent thousands of the same kind.
+// TryAll calls f for every element, even after a failure, and returns the first error. The other errors are discarded,
+// because there may be thousands of the same kind.
 func TryAll[T any](list []T, f func(T) error) (first error) {
 	for _, v := range list {
 		if err := f(v); err != nil && first == nil {
@@ -83,8 +83,8 @@ func applyTables(name string, want *netstate.State, tables netstate.TableChanges
 	})
 }
 
-// deleteStale deletes the entries that are in have but not in want. It ignores entries that are
-// already gone.
+// deleteStale deletes the entries that are in the current state (have) but not in the desired state (want). It ignores
+// entries that are already gone.
 func (k *Handle) deleteStale(on Links, have, want *netstate.State) error {
 	return errors.Join(
 		TryAll(have.Rules.Minus(want.Rules), func(p netstate.Rule) error {
@@ -117,7 +117,7 @@ func DeleteError(kind string, which fmt.Stringer, err error) error {
 }
 
 // staleRoutes returns the routes to delete. It omits a route if a new route has the same destination and table, because
-// adding the new route has already replaced it.
+// adding the new route has already replaced the old route.
 func staleRoutes(have, want *netstate.State) (routes []netstate.Route) {
 	replacing := make(set.Set[netstate.Route])
 	for r := range want.Routes {
@@ -170,8 +170,8 @@ func (k *Handle) applyDevices(have, want *netstate.State) (Links, error) {
 	return on, errors.Join(errs...)
 }
 
-// applyDevice reconciles a VXLAN device and returns its index. If an immutable attribute differs,
-// it recreates the device and removes the device's entries from have.
+// applyDevice reconciles a VXLAN device and returns its index. If an immutable attribute differs, applyDevice recreates
+// the device and removes the device's entries from the current state (have).
 func (k *Handle) applyDevice(name string, have, want *netstate.State) (int, error) {
 	h, w := have.Devices[name], want.Devices[name]
 	if same := h; h != (netstate.Device{}) {

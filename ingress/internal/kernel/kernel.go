@@ -64,7 +64,7 @@ func RetryDump[T any](list func() ([]T, error)) (all []T, err error) {
 	return nil, err
 }
 
-// ListAddrs lists the addresses of a device, or of all if link is nil.
+// ListAddrs lists the addresses of a device, or of all devices if link is nil.
 func ListAddrs(nl *netlink.Handle, link netlink.Link) ([]netlink.Addr, error) {
 	return RetryDump(func() ([]netlink.Addr, error) { return nl.AddrList(link, netlink.FAMILY_ALL) })
 }
@@ -85,8 +85,8 @@ func LocalAddrs(k *Handle) (map[netip.Addr]bool, error) {
 // ethernetMTU is the MTU that is assumed for a data path on the loopback device.
 const ethernetMTU = 1500
 
-// findAddr returns a list that includes a, if the node has that address. It tries the address's local route first,
-// because the list of all addresses grows with the number of tasks.
+// findAddr returns a list of the node's addresses. If the node has the given address, the list includes it. findAddr
+// tries the address's local route first, because the list of all addresses grows with the number of tasks.
 func (k *Handle) findAddr(a netip.Addr) ([]netlink.Addr, error) {
 	routes, err := k.Netlink.RouteGetWithOptions(a.Unmap().AsSlice(), &netlink.RouteGetOptions{FIBMatch: true})
 	if err == nil && len(routes) == 1 {

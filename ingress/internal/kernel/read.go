@@ -43,8 +43,8 @@ func (k *Handle) Read(want *netstate.State) (*netstate.State, error) {
 	return s, nil
 }
 
-// Matches reports whether the devices, addresses, routes, rules and sysctls equal those in known.
-// It returns false if they cannot be read.
+// Matches reports whether the devices, addresses, routes, rules and sysctls in the kernel match the known state. It
+// returns false if they cannot be read.
 func (k *Handle) Matches(known *netstate.State) bool {
 	have := netstate.New()
 	on, err := k.readOverlays(have)

@@ -8,8 +8,8 @@ import (
 	"github.com/muster/muster/ingress/ruleset"
 )
 
-// Remove deletes everything that uses our names and numbers, regardless of who created it. Sysctls
-// stay, because other software may rely on them by now.
+// Remove deletes everything that uses our reserved names and numbers, even if other software created it. Sysctls are
+// not restored, because other software may rely on them by now.
 func (k *Handle) Remove() error {
 	for _, fam := range netstate.TableFamilies(k.IPv6) {
 		for _, name := range []string{ruleset.Mesh, ruleset.Zones, ruleset.Calls} {

@@ -19,8 +19,8 @@ type ListedRoute struct {
 	Protocol, Kind uint8
 }
 
-// ListRoutes lists the routes of all tables. It caches them for one pass, because there is a route
-// for every task in the cluster.
+// ListRoutes lists the routes of all tables. The result is cached for one reconciliation pass, because the list is
+// long: it has a route for every task in the cluster.
 func ListRoutes(k *Handle) ([]ListedRoute, error) {
 	if k.routes != nil {
 		return k.routes, nil

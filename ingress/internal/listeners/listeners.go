@@ -85,8 +85,8 @@ func Shadowed(netns string, w *desired.Want) ([]string, error) {
 	return Conflicts(netns, ports, nil)
 }
 
-// Conflicts returns the TCP and UDP ports that overlap with a listening socket. local lists the
-// individual addresses on which a wildcard socket counts as a conflict.
+// Conflicts returns the TCP and UDP ports that overlap with a listening socket. If a port is published on a single
+// address, it conflicts with a wildcard socket only if the local set contains that address.
 func Conflicts(netns string, ports []desired.Port, local set.Set[netip.Addr]) (found []string, err error) {
 	bound := make(map[desired.PortKey][]netip.Addr)
 	for _, protocol := range []byte{unix.IPPROTO_TCP, unix.IPPROTO_UDP} {

@@ -12,7 +12,7 @@ import (
 // TableChanges are the differences between tables.
 type TableChanges map[ruleset.ID]ruleset.Changes
 
-// DiffTables returns the changes that turn the tables of have into those of want.
+// DiffTables returns the changes that turn the tables of the current state (have) into the desired tables (want).
 func DiffTables(have, want *State) TableChanges {
 	c := make(TableChanges)
 	for id, t := range want.Tables {
@@ -21,8 +21,8 @@ func DiffTables(have, want *State) TableChanges {
 	return c
 }
 
-// Drift lists, in human-readable form, the entries that are missing from have or extra in it,
-// compared with want.
+// Drift compares the current state (have) with the desired state (want). It lists the missing and extra entries in
+// human-readable form.
 func Drift(have, want *State) []string { return Differences(have, want, DiffTables(have, want)) }
 
 // Differences is like Drift, with precomputed table differences.
@@ -61,7 +61,7 @@ func describe[T comparable](kind string, have, want set.Set[T]) []string {
 
 // Patch updates s from the plan of one complete Want to the plan of the next. Its arguments are the plans of the two
 // partial Wants from desired.ChangeOf. It returns the differences between the tables of those two partial plans. The
-// result omits the addition or deletion of a balancer if other ports or services also use that balancer.
+// result omits the addition or deletion of a balancer chain if other ports or services also use that chain.
 func (s *State) Patch(before, after *State) TableChanges {
 	s.Addrs.Patch(before.Addrs, after.Addrs)
 	s.Neighbors.Patch(before.Neighbors, after.Neighbors)

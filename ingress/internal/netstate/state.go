@@ -38,7 +38,7 @@ type Device struct {
 	MTU   int
 	Group uint32
 	Up    bool
-	// NoARP and HasMaster are never set in a desired state. Either makes the device lose all packets.
+	// NoARP and HasMaster are never set in a desired state. If either is set, the device loses all packets.
 	NoARP, HasMaster bool
 }
 

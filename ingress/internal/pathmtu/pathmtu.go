@@ -17,7 +17,7 @@ import (
 // SmallEcho is the size of a packet that every path carries, in bytes.
 const SmallEcho = 100
 
-// maxSurveyInterval limits the interval between surveys of a node, which doubles after each survey.
+// maxSurveyInterval limits the interval between surveys of a node. The interval doubles after each survey.
 const maxSurveyInterval = 5 * time.Minute
 
 // Apply returns the Want with the discovered path MTUs, which are keyed by underlay address.
@@ -150,10 +150,9 @@ func invert(list []bool) []bool {
 	return inverse
 }
 
-// ping reports for each node whether it replies to packets of size bytes. Nodes that do not
-// reply are probed again at an address that no task has. Their kernel's ICMP unreachable error
-// returns over the same path, even if their firewall drops input to the node itself. This is only a
-// fallback, because kernels rate-limit these errors.
+// ping reports for each node whether it replies to packets of size bytes. Nodes that do not reply are probed again at
+// an address that no task has. Such a node's kernel returns an ICMP unreachable error over the same path, even if the
+// node's firewall drops input. The second probe is only a fallback, because kernels rate-limit these errors.
 func ping(ctx context.Context, w *desired.Want, nodes []desired.Node, size int) ([]bool, error) {
 	var echoes []echo.Request
 	for _, n := range nodes {
@@ -178,7 +177,7 @@ func ping(ctx context.Context, w *desired.Want, nodes []desired.Node, size int) 
 	return carry, err
 }
 
-// unusedAddr returns the last IPv4 address of the first network, which no task gets.
+// unusedAddr returns the last IPv4 address of the first network. That address is never assigned to a task.
 func unusedAddr(w *desired.Want) (netip.Addr, bool) {
 	list := desired.Subnets(w, false)
 	if len(list) == 0 {

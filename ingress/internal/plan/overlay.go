@@ -14,9 +14,9 @@ import (
 	"github.com/muster/muster/internal/sysctl"
 )
 
-// Overlay is one of the node's VXLAN devices. The first carries the traffic of published ports and unencrypted networks
-// to other nodes. The second carries encrypted networks, whose frames travel inside WireGuard. If published ports are
-// encrypted, then all traffic is encrypted, and only the first device exists.
+// Overlay is one of the node's VXLAN devices. The first device carries the traffic of published ports and unencrypted
+// networks to other nodes. The second carries encrypted networks, whose frames travel inside WireGuard. If published
+// ports are encrypted, then all traffic is encrypted, and only the first device exists.
 type Overlay struct {
 	Name      string
 	vni       int
@@ -75,8 +75,8 @@ func (o Overlay) plan(s *netstate.State, w *desired.Want, f Facts) {
 	s.Devices[o.Name] = netstate.Device{
 		VNI: o.vni, Port: f.Port, Local: o.vtep(w.Self), MAC: reserved.NodeMAC(w.Self.Index), MTU: o.mtu, Group: reserved.OverlayGroup, Up: true,
 	}
-	// Relax the reverse-path filter. A client's packets arrive from the node that the client connected to,
-	// not over the route back to the client. This node may have no such route at all.
+	// Relax the reverse-path filter. A client's packets arrive through the tunnel, from the node that the client
+	// connected to. This node's route to the client uses another device, or may not exist at all.
 	s.Sysctls.Add(sysctl.Setting{Path: "net/ipv4/conf/" + o.Name + "/rp_filter", Value: sysctl.LooseRPFilter(f.StrictRPFilter)})
 	s.Sysctls.Add(sysctl.Setting{Path: "net/ipv4/conf/" + o.Name + "/forwarding", Value: "1"})
 	// Replies to a local process that connected to 127.0.0.1 arrive on this device.
@@ -153,8 +153,8 @@ func (o Overlay) planNode(s *netstate.State, n desired.Node, networks map[string
 	}
 }
 
-// WireGuard returns the desired state of the node's WireGuard device, or nil if nothing is
-// encrypted. Nodes without a key are omitted and are unreachable through it.
+// WireGuard returns the desired state of the node's WireGuard device, or nil if nothing is encrypted. Nodes without a
+// key are omitted and are unreachable through the device.
 func WireGuard(w *desired.Want, f Facts) *wireguard.Want {
 	list := overlays(w, f)
 	last := list[len(list)-1]

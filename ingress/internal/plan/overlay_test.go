@@ -12,8 +12,8 @@ import (
 	"github.com/muster/muster/ingress/wireguard"
 )
 
-// TestEncryption checks that WireGuard is configured only if something is encrypted, with the nodes
-// that have a key as peers. A full-size encrypted frame fits the underlying device.
+// TestEncryption checks that WireGuard is configured only if something is encrypted. Its peers are the nodes that have
+// a key. A full-size encrypted frame fits the underlying device.
 func TestEncryption(t *testing.T) {
 	v6 := desiredtest.EncryptedExample(false)
 	v6.Self.Underlay, v6.Nodes[0].Underlay = addr("fd77::101"), addr("fd77::102")

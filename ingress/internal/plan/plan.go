@@ -18,7 +18,7 @@ type Facts struct {
 	Underlay string // the device that has the underlay address
 	MTU      int    // MTU of that device
 	IPv6     bool   // the kernel has IPv6
-	// Zones is set if the kernel supports conntrack zones, or may support them.
+	// Zones is set if the kernel supports conntrack zones, or if support has not been ruled out yet.
 	Zones bool
 	// StrictRPFilter is set if net.ipv4.conf.all.rp_filter is 1. A device's own setting then applies only if it is 2
 	// (loose), because the kernel uses the larger of the two values.
@@ -59,9 +59,9 @@ func Elements(w *desired.Want, f Facts) *netstate.State {
 }
 
 // planForwarding enables forwarding and makes conntrack delete a connection as soon as it is reset. By default, the
-// kernel keeps the entry for 10 s after a reset by the server. During that time it sends new connections from the same
-// client port to the same server, which may be a task that has stopped or is stopping. The equivalent timeout for SCTP
-// cannot be set to zero, because conntrack also puts new SCTP associations in the closed state.
+// kernel keeps the entry for 10 s after a reset by the server. During that time, the stale entry sends new connections
+// from the same client port to the same server, which may be a task that has stopped or is stopping. The equivalent
+// timeout for SCTP cannot be set to zero, because conntrack also puts new SCTP associations in the closed state.
 func planForwarding(s *netstate.State, f Facts) {
 	s.Sysctls.Add(sysctl.Setting{Path: "net/netfilter/nf_conntrack_tcp_timeout_close", Value: "0"})
 	s.Sysctls.Add(sysctl.Setting{Path: "net/ipv4/ip_forward", Value: "1"})

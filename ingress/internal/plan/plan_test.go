@@ -97,8 +97,8 @@ func TestNodeCannotClaimTaskAddress(t *testing.T) {
 	}
 }
 
-// TestPlanOfTwoNetworks splits the example's network into an IPv4 and an IPv6 network. The kernel
-// state is the same, because it covers all networks.
+// TestPlanOfTwoNetworks splits the example's network into an IPv4 and an IPv6 network. The kernel state must not
+// change, because it is derived from the subnets of all networks together.
 func TestPlanOfTwoNetworks(t *testing.T) {
 	split := func(attachments []desired.Attachment) (separate []desired.Attachment) {
 		for _, a := range attachments {

@@ -28,8 +28,8 @@ func (r *tableBuilder) putPolicy(g desired.Guard) {
 	}
 }
 
-// disjointCallers returns callers that allow the same connections in one family, but whose port ranges and prefixes do
-// not overlap. The kernel rejects overlapping elements.
+// disjointCallers rewrites the callers of one family so that their port ranges and prefixes do not overlap. The result
+// allows the same connections. The kernel rejects overlapping elements.
 func disjointCallers(callers []desired.Caller, v6 bool) (disjoint []desired.Caller) {
 	bounds := make(map[byte][]int) // by protocol: the first port of each range, and the port after it
 	for _, c := range callers {

@@ -168,9 +168,9 @@ func (r *tableBuilder) putNode(n desired.Node) {
 	}
 }
 
-// hostAddrs returns the node's own addresses. It omits any address in a task subnet, even if the node
-// reports it. Otherwise the node could claim a task's address. It would then receive that task's traffic,
-// including traffic that should be encrypted, and could impersonate the task.
+// hostAddrs returns the node's own addresses. It omits any address in a task subnet, even if the node reports that
+// address. Otherwise the node could claim a task's address. The node would then receive that task's traffic, including
+// traffic that should be encrypted, and could impersonate the task.
 func (r *tableBuilder) hostAddrs(n desired.Node) []netip.Addr {
 	return slices.DeleteFunc(cidr.OfFamily(append([]netip.Addr{n.Underlay}, n.Addrs...), r.v6),
 		func(a netip.Addr) bool { return cidr.Contains(r.subnets, a) })

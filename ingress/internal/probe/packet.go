@@ -14,7 +14,7 @@ import (
 	"github.com/muster/muster/ingress/namespace"
 )
 
-// sourcePort is the source port of all test packets. Their destination ports are the next higher numbers.
+// sourcePort is the source port of all test packets. Their destination ports count upward from sourcePort+1.
 const sourcePort = 47890
 
 // firstPacket returns the IP packet that starts a flow: a TCP SYN or an empty UDP datagram.

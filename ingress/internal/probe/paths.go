@@ -50,8 +50,8 @@ func (r rig) addr(offset byte, v6 bool) netip.Addr {
 	return addr
 }
 
-// innerMAC and outerMAC differ, so that an end of the veth pair ignores the ICMP errors that the node sends out through
-// the other end.
+// innerMAC and outerMAC must differ. When the node sends an ICMP error out through one end of the veth pair, the other
+// end then ignores the error.
 func innerMAC() reserved.MAC { return reserved.HostMAC() }
 func outerMAC() reserved.MAC { return reserved.MAC{0x02, 'm', 'u', 1, 0, 2} }
 
@@ -99,7 +99,8 @@ type Bridge struct {
 	Addrs []netip.Addr
 }
 
-// bridgePaths returns the paths of the bridges' traffic. If there are no bridges, the rig simulates one.
+// bridgePaths returns the paths of the bridges' traffic. If there are no bridges, the temporary veth pair simulates a
+// bridge.
 func bridgePaths(bridges []Bridge) (paths []path) {
 	r := bridgeRig()
 	add := func(device string, inside sender, a netip.Addr) {
@@ -117,7 +118,8 @@ func bridgePaths(bridges []Bridge) (paths []path) {
 	return paths
 }
 
-// forwardingDevices returns the devices that a firewall must forward from and to, with + as a wildcard.
+// forwardingDevices returns the names of the devices whose traffic a firewall must forward in both directions. A + in a
+// name is a wildcard.
 func forwardingDevices(bridges []Bridge) []string {
 	devices := []string{reserved.Overlay, reserved.EncryptedOverlay, reserved.TaskLinkPrefix + "+", defaultBridge, bridgePrefix + "+"}
 	for _, b := range bridges {

@@ -113,8 +113,8 @@ func (p Prober) tasks(ctx context.Context) (findings []Finding, err error) {
 	return findings, err
 }
 
-// peerHasIPv6 reports whether a node responds at its IPv6 tunnel address. A node does not respond if its kernel has no
-// IPv6, or if its MTU is too low for IPv6. Neither case is a fault.
+// peerHasIPv6 reports whether a node responds at its IPv6 tunnel address. A missing response is not a fault, because
+// the node's kernel may have no IPv6, or the node's MTU may be too low for IPv6.
 func (p Prober) peerHasIPv6(ctx context.Context, n desired.Node) bool {
 	var got []bool
 	err := namespace.In(p.Netns, func() (err error) {

@@ -21,7 +21,7 @@ import (
 	"github.com/muster/muster/internal/sysctl"
 )
 
-// Packets are processed during the system call that sends them, unless the kernel defers them to another CPU. Those
+// Packets are processed during the system call that sends them, unless the kernel defers them to another CPU. Packets
 // that have not arrived are sent again, up to traceAttempts times.
 const (
 	traceAttempts = 3
@@ -84,7 +84,8 @@ func (r rig) trace(k *kernel.Handle, paths []path, chains []hostfw.Chain) (losse
 }
 
 // attribute assigns lost packets to chains. A chain is suspected if a packet passed the checkpoint before the chain,
-// but not the checkpoint after it. Among chains with the same priority, it prefers those that drop by default.
+// but not the checkpoint after it. Several chains are suspected if they have the same priority. If some of them drop by
+// default, only those chains are reported.
 func attribute(packets []testPacket, chains []hostfw.Chain, passed map[checkpoint][]uint16) (losses []loss) {
 	for _, p := range packets {
 		suspects := slices.DeleteFunc(slices.Clone(chains), func(c hostfw.Chain) bool {
@@ -167,7 +168,7 @@ func (r rig) observe(v6 bool, packets []testPacket, chains []hostfw.Chain) (pass
 }
 
 // observer returns a table that applies DNAT to the test packets of published paths. At each checkpoint, the table
-// records each packet's destination port in a set. sets has the names of these sets.
+// records each packet's destination port in a set. The sets result has the names of these sets.
 func (r rig) observer(id ruleset.ID, packets []testPacket, chains []hostfw.Chain) (t *ruleset.Table, sets map[checkpoint]string) {
 	v6 := id.Family == nftables.TableFamilyIPv6
 	t = &ruleset.Table{ID: id, Chains: make(map[string]*ruleset.Chain), Sets: make(map[string]*ruleset.Set)}
@@ -184,7 +185,7 @@ func (r rig) observer(id ruleset.ID, packets []testPacket, chains []hostfw.Chain
 			record = append(record, &expr.Verdict{Kind: expr.VerdictDrop})
 		}
 		chain := &ruleset.Chain{Type: nftables.ChainTypeFilter, Hook: new(nftables.ChainHook(point.hook)), Priority: new(nftables.ChainPriority(point.priority))}
-		// Every test packet has one of these addresses, and other packets do not.
+		// Only test packets have these addresses, and every test packet has one of them.
 		for _, addr := range [][]expr.Any{hasAddr(false, r.addr(container, v6)), hasAddr(false, r.addr(client, v6)), hasAddr(true, r.addr(client, v6))} {
 			chain.Rules = append(chain.Rules, ruleset.Rule{Tag: "test packets", Exprs: slices.Concat(addr, hasPort(false, sourcePort), record)})
 		}

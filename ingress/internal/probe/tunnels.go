@@ -80,8 +80,8 @@ func (p Prober) hasSession(n desired.Node) bool {
 
 // silentOnEncryptedOverlay returns the nodes that reply to an echo request on the first overlay, but not on the second
 // (encrypted) overlay. A handshake alone does not show that a node accepts the frames inside WireGuard. Both replies
-// return over the first overlay. If this node itself blocks incoming encrypted frames, only the probes of other nodes
-// detect it.
+// return over the first overlay. This probe therefore cannot detect that this node itself blocks incoming encrypted
+// frames. The probes of the other nodes detect that case.
 func (p Prober) silentOnEncryptedOverlay(ctx context.Context, nodes []desired.Node) (silent []desired.Node, err error) {
 	err = kernel.In(p.Netns, func(k *kernel.Handle) error {
 		overlay, _ := k.Netlink.LinkByName(reserved.EncryptedOverlay)

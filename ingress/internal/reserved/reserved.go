@@ -81,8 +81,8 @@ func Tunnel6(index uint32) netip.Addr {
 	return netip.AddrFrom16(a)
 }
 
-// EncryptedTunnel6 is Tunnel6 for the encrypted overlay. That overlay needs separate addresses, because the kernel
-// rejects a route whose IPv6 gateway is already reachable through another device.
+// EncryptedTunnel6 is like Tunnel6, but for the encrypted overlay. That overlay needs separate addresses, because the
+// kernel rejects a route whose IPv6 gateway is already reachable through another device.
 func EncryptedTunnel6(index uint32) netip.Addr {
 	a := Tunnel6(index).As16()
 	a[7] = 2
@@ -109,17 +109,16 @@ func Gateway4() netip.Addr { return netip.AddrFrom4([4]byte{169, 254, 1, 1}) }
 // Gateway6 is the IPv6 address of the host's end of every veth.
 func Gateway6() netip.Addr { return netip.MustParseAddr("fe80::1") }
 
-// NodeMark returns the mark for traffic that entered through a node. It is always compared in full,
-// so that marks from other software never match it. Neither the node index nor the tag sets the
-// bits that other software checks on all packets: 0x00ff0000 (Tailscale), 0x0000c000 (kube-proxy)
-// and 0x00000f00 (Cilium).
+// NodeMark returns the mark for traffic that entered through a node. The mark is always compared in full, so that marks
+// from other software never match it. Neither the node index nor the tag sets the bits that other software checks on
+// all packets: 0x00ff0000 (Tailscale), 0x0000c000 (kube-proxy) and 0x00000f00 (Cilium).
 func NodeMark(index uint32) uint32 { return MarkTag | index&0xff | index>>8<<24 }
 
 // NodeTable returns the routing table that routes via a node.
 func NodeTable(index uint32) uint32 { return tableBase + index }
 
-// TaskLink returns the name of the host end of a task's veth. Interface names have at most 15
-// bytes, so a digest distinguishes IDs with a common prefix.
+// TaskLink returns the name of the host end of a task's veth. Interface names have at most 15 bytes, which is too short
+// for a task ID. The name contains a digest of the ID, because truncated IDs could collide.
 func TaskLink(id string) string {
 	sum := sha256.Sum256([]byte(id))
 	return TaskLinkPrefix + strings.ToLower(base32.StdEncoding.EncodeToString(sum[:])[:12])

@@ -178,7 +178,7 @@ func addOrder(t desired.Task) []netip.Addr {
 
 // DeviceGroup returns the device group of the task's veth. The nftables rules use the group to decide whether the task
 // may connect to its node. A set of allowed addresses would be unsafe: an entry could outlive its task and grant access
-// to the next task with that address. The group membership is deleted with the veth.
+// to the next task with that address. In contrast, the group membership is deleted with the veth.
 func DeviceGroup(t desired.Task, networks []desired.Network) int {
 	for _, n := range networks {
 		if n.HostAccess && slices.ContainsFunc(t.Attachments, func(a desired.Attachment) bool { return a.Network == n.ID }) {
@@ -204,9 +204,9 @@ func setUpHostEnd(k *kernel.Handle, index int, t desired.Task, group int) error 
 	return nil
 }
 
-// waitUp waits until the host end of the veth can transmit. The host end was brought up before the task's
-// end, so the kernel enables transmission asynchronously, in a separate work item, and drops packets until
-// then. Since Linux 6.8, querying the link is enough to run that work item.
+// waitUp waits until the host end of the veth can transmit. The host end was brought up before the task's end, so the
+// kernel enables transmission asynchronously, in a separate work item, and drops packets until then. Since Linux 6.8,
+// querying the link makes the kernel run that work item immediately.
 func waitUp(ctx context.Context, k *kernel.Handle, index int) error {
 	ctx, cancel := context.WithTimeout(ctx, carrierTimeout)
 	defer cancel()
@@ -254,8 +254,8 @@ func addHostRoutes(k *kernel.Handle, index int, t desired.Task) error {
 	})
 }
 
-// RemoveOldAddrs removes a running task's addresses in the networks that it has left, and the
-// routes to them. The kernel itself deletes the routes that use those addresses as their source.
+// RemoveOldAddrs handles a running task that has left some networks. It removes the task's addresses in those networks,
+// and the routes to the addresses. The kernel itself deletes the routes that use a removed address as their source.
 func RemoveOldAddrs(k *kernel.Handle, before, now desired.Task, netns string) error {
 	left := slices.DeleteFunc(desired.TaskAddrs(before), func(a netip.Addr) bool {
 		return slices.Contains(desired.TaskAddrs(now), a) || a.Unmap().Is6() && !k.IPv6
@@ -303,7 +303,7 @@ func writeSysctls(k *kernel.Handle, name string) error {
 // hostEndSysctls returns the sysctls for the host end of a veth, independent of the node's defaults. The device
 // forwards, carries replies to processes that connected to 127.0.0.1, and generates no IPv6 addresses. Task replies are
 // routed by mark, so strict reverse-path filtering would drop them if net.ipv4.conf.all.src_valid_mark is set. The
-// reverse-path filter is not needed, because ruleset's antiSpoofing checks source addresses.
+// filter is therefore relaxed. This is safe, because ruleset's antiSpoofing checks source addresses.
 func hostEndSysctls(name string, ipv6 bool) []sysctl.Setting {
 	v4, v6 := "net/ipv4/conf/"+name+"/", "net/ipv6/conf/"+name+"/"
 	all, _ := sysctl.Read(sysctl.RPFilterAll) // unreadable counts as not strict

@@ -15,8 +15,8 @@ import (
 	"github.com/muster/muster/internal/sysctl"
 )
 
-// Inspect reports which tasks have an intact veth, with routes to exactly their addresses. extra lists any other
-// addresses that are still routed to a task: its former addresses in networks that it has left.
+// Inspect reports which tasks have an intact veth, with routes to exactly their addresses. The extra result lists any
+// other addresses that are still routed to a task. They belong to networks that the task has left.
 func Inspect(k *kernel.Handle, tasks []desired.Task) (attached map[string]bool, extra map[string][]netip.Addr, err error) {
 	links, err := k.TaskLinks()
 	if err != nil {
@@ -60,8 +60,8 @@ func Inspect(k *kernel.Handle, tasks []desired.Task) (attached map[string]bool, 
 	return attached, extra, nil
 }
 
-// WrongSysctls returns the desired sysctls whose values differ on the host end of a task's veth. A loose reverse-path
-// filter always counts as correct, because udev applies systemd's default of 2 to every new device.
+// WrongSysctls checks the host end of a task's veth, and returns the desired sysctls that are not in effect there. A
+// loose reverse-path filter always counts as correct, because udev applies systemd's default of 2 to every new device.
 func WrongSysctls(k *kernel.Handle, taskID string) []sysctl.Setting {
 	return slices.DeleteFunc(hostEndSysctls(reserved.TaskLink(taskID), k.IPv6), func(s sysctl.Setting) bool {
 		v, err := sysctl.Read(s.Path)

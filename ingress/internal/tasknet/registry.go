@@ -147,8 +147,9 @@ func (r *Registry) SetExcluded(networks map[string]error) {
 	r.excluded = networks
 }
 
-// IgnoreConfined hides some entries from the observed state: those that Confine added for tasks that are not in the
-// Want yet. These entries are not stale: without them, those tasks would have external access until the next Want.
+// IgnoreConfined hides the confinement entries of new tasks from the observed state, so that they are not deleted as
+// stale. Confine adds these entries before the Want lists the tasks. Without the entries, the tasks would have external
+// access until the next Want.
 func (r *Registry) IgnoreConfined(have *netstate.State, w *desired.Want) {
 	named := make(map[string]bool)
 	for _, t := range w.Tasks {

@@ -23,7 +23,7 @@ type Route struct {
 	src netip.Addr
 	// mtu is the network's MTU; see desired.Network.
 	mtu int
-	// overhead is the number of bytes by which the route's MTU is below the device's.
+	// overhead is the number of bytes by which the route's MTU is below the device's MTU.
 	overhead int
 }
 
@@ -32,7 +32,7 @@ type Route struct {
 // address in that network. A packet's source address therefore identifies its network, which the
 // inter-network rules rely on.
 //
-// It returns ErrUnavailable if one of the additional networks is not in networks.
+// Routes returns ErrUnavailable if the networks argument is missing one of the task's additional networks.
 func Routes(t desired.Task, networks []desired.Network) (list []Route, err error) {
 	additional := t.Attachments
 	if t.Device == "" {
@@ -74,8 +74,8 @@ func defaultRoutes(t desired.Task, networks []desired.Network) (list []Route) {
 	return list
 }
 
-// netlink returns the netlink form of the route, on the task's device. Each end of a TCP connection
-// advertises its maximum segment size, so the MTU takes effect even if only one end's route has it.
+// netlink returns the netlink form of the route, on the task's device. Each end of a TCP connection advertises its
+// maximum segment size, so the MTU takes effect even if only one end's route specifies an MTU.
 func (w Route) netlink(dev *netlink.LinkAttrs) *netlink.Route {
 	gw := reserved.Gateway4()
 	if w.src.Is6() {

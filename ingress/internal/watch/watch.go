@@ -82,8 +82,8 @@ type Deletion struct {
 	Link  string         // a task's veth
 }
 
-// maxDeletions is the maximum number of deletions that are tracked individually. Beyond it, a full
-// resync is cheaper.
+// maxDeletions is the maximum number of deletions that are tracked individually. For more deletions, a full resync is
+// cheaper.
 const maxDeletions = 1000
 
 // recordDeletion records a deletion.
@@ -184,9 +184,9 @@ func (w *Watcher) Notice() {
 }
 
 // isRelevantRoute reports whether a notification may mean that one of our entries was deleted or modified. For a
-// deleted route or task device, it records a Deletion and returns false. The plane first finishes its current change,
-// which may be the cause of the deletion, and then checks whether the entry should exist. Our own changes therefore
-// never cause a full resync.
+// deleted route or task device, it records a Deletion and returns false. The plane's own current change may have caused
+// the deletion. The plane therefore finishes that change first, and then checks whether the entry should exist. Our own
+// changes therefore never cause a full resync.
 func (w *Watcher) isRelevantRoute(m netlink.Message) bool {
 	switch uint16(m.Header.Type) {
 	case unix.RTM_DELRULE:
@@ -231,9 +231,9 @@ const (
 	netconfRPFilter   = 3
 )
 
-// isRelevantNetconf reports whether a notification may be about a setting that differs from ours.
-// It returns false for a new device, which reports all of its settings together, and for a value
-// that matches the settings of task devices.
+// isRelevantNetconf reports whether a notification may be about a setting that differs from the desired value. It
+// ignores the notification for a new device, which contains all settings together. It also ignores a value that matches
+// the desired settings of task devices.
 func (w *Watcher) isRelevantNetconf(data []byte) bool {
 	if len(data) < netconfMessage {
 		return true

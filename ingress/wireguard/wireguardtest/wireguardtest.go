@@ -24,8 +24,8 @@ const Port = 7947
 // name.
 const serveEnv = "MUSTER_TEST_WIREGUARD"
 
-// Main must be called from TestMain of each package that starts such processes, because they
-// re-execute the test binary.
+// Main must be called from TestMain of each package that starts a [Process], because the child processes re-execute the
+// test binary.
 func Main(m *testing.M) {
 	name := os.Getenv(serveEnv)
 	if name == "" {

@@ -1,8 +1,8 @@
 // Package derive computes the events of a command by comparing the states before and after it. It
 // is pure, so all managers derive the same events in the same order.
 //
-// An event contains only values that this package selects explicitly. For the rest of a spec it
-// lists only the names of changed fields, so that no credential can leak into it.
+// An event contains only values that this package selects explicitly. For the rest of a spec the event lists only the
+// names of changed fields, so that no credential can leak into an event.
 package derive
 
 import (
@@ -18,7 +18,7 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Events returns the events of cmd, given the states before and after it and its outcome. A command
+// Events returns the events of cmd, given the states before and after the command, and the command's outcome. A command
 // that was rejected or repeats an earlier request has no events.
 func Events(before, after *state.State, cmd *raftpb.Command, out state.Outcome) []*eventspb.Event {
 	if _, repeated := before.Applied(cmd.GetRequestId()); repeated || out.Err != nil {
@@ -85,7 +85,7 @@ func (d *diff) compare(o object) {
 	}
 }
 
-// compareBy passes both versions of an object to its rule. At most one of them is nil.
+// compareBy passes both versions of an object to the function that derives its events. At most one version is nil.
 func compareBy[T any](d *diff, key string, get func(*state.State, string) (*T, bool), rule func(d *diff, old, now *T)) {
 	old, _ := get(d.before, key)
 	if now, _ := get(d.after, key); old != now {
@@ -138,7 +138,7 @@ func (d *diff) add(s subject, action, reason string, a attributes) {
 	d.events = append(d.events, e)
 }
 
-// update adds an update event if a is not empty.
+// update adds an update event if there are any attributes.
 func (d *diff) update(s subject, reason string, a attributes) {
 	if len(a) > 0 {
 		d.add(s, event.Update, reason, a)

@@ -46,7 +46,7 @@ func nodeChanges(old, now *clusterpb.Node) attributes {
 	return a
 }
 
-// nodeChangeReason returns the status message if the state changed, and otherwise the node's new
+// nodeChangeReason returns the status message if the node's state changed. Otherwise it returns the node's new
 // conditions and warnings.
 func nodeChangeReason(old, now *clusterpb.Node) string {
 	if old.GetStatus().GetState() != now.GetStatus().GetState() {

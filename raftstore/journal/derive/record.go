@@ -55,8 +55,8 @@ func Records(before, after *state.State, cmd *raftpb.Command, out state.Outcome)
 	return records
 }
 
-// distinctName returns a node's hostname, or its ID if another node has the same hostname. A node
-// chooses its own name, and must not be able to attribute calls to a manager.
+// distinctName returns a node's hostname, or its ID if another node has the same hostname. A node chooses its own
+// hostname. It could otherwise take a manager's hostname, and so attribute its calls to that manager.
 func (d *diff) distinctName(nodeID string) string {
 	name := d.nodeName(nodeID)
 	for other := range state.NodesNamed(d.after, name) {
@@ -67,7 +67,7 @@ func (d *diff) distinctName(nodeID string) string {
 	return name
 }
 
-// WithRecords appends an event for each record of a command to its other events.
+// WithRecords appends one event for each of a command's audit records to the command's other events.
 func WithRecords(events []*eventspb.Event, after *state.State, records []*auditpb.Record) []*eventspb.Event {
 	for _, r := range records {
 		n := audit.ToNote(r)
@@ -82,9 +82,8 @@ func WithRecords(events []*eventspb.Event, after *state.State, records []*auditp
 	return events
 }
 
-// objects lists the objects that a command changed, with documents first and stacks before their members.
-// Tasks are listed only if nothing else changed. Otherwise their changes are side effects, for example of a node
-// removal.
+// objects lists the objects that a command changed, with documents first and stacks before their members. Tasks are
+// listed only if nothing else changed. Otherwise changes to tasks are side effects, for example of a node removal.
 func (d *diff) objects(touched []state.Ref) []*auditpb.Object {
 	isTask := func(ref state.Ref) bool { return ref.Kind == state.KindTask }
 	if others := slices.DeleteFunc(slices.Clone(touched), isTask); len(others) > 0 {

@@ -71,8 +71,8 @@ func hasStarted(t *clusterpb.Task) bool {
 }
 
 // isLaunch reports whether the main process has just started and needs a "launch" event. Normally the task's "start"
-// event marks that moment. A "launch" event is needed in two cases: the task is not Running, so "start" comes later or
-// never, or the task already has a health result, which would precede "start".
+// event marks that moment. A "launch" event is needed in two cases. If the task is not Running, its "start" event comes
+// later or never. If the task already has a health result, the health event would precede "start".
 func isLaunch(old, now *clusterpb.Task) bool {
 	status := now.GetStatus()
 	return !hasStarted(old) && hasStarted(now) && !lifecycle.Ended(old.GetStatus().GetState()) &&
@@ -135,8 +135,7 @@ func containerEvents(d *diff, s subject, old, now *clusterpb.Task) {
 	}
 }
 
-// attached returns a task's current network attachments, except for the network that all tasks
-// share.
+// attached returns a task's current network attachments, except for the ingress network, which all tasks share.
 func attached(t *clusterpb.Task) []*clusterpb.Attachment {
 	if lifecycle.Ended(t.GetStatus().GetState()) {
 		return nil

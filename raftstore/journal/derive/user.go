@@ -32,8 +32,8 @@ func userEvents(d *diff, old, now *clusterpb.User) {
 	credentialEvents(d, s, "credential-remove", old, now)
 }
 
-// credentialEvents adds an event for each credential that the first user version ("has") contains and the second
-// ("other") does not.
+// credentialEvents adds an event for each credential that is in the first version of a user ("has") but missing from
+// the second version ("other").
 func credentialEvents(d *diff, s subject, action string, has, other *clusterpb.User) {
 	for _, c := range has.GetCredentials() {
 		if access.Credential(other, c.GetId()) == nil {

@@ -16,7 +16,7 @@ func Attachments(addrs ...netip.Addr) []desired.Attachment {
 	return []desired.Attachment{{Network: "ingress", Addrs: addrs}}
 }
 
-// Networks returns that network with the given subnets.
+// Networks returns the only network of these tests, with the given subnets.
 func Networks(subnets ...string) []desired.Network {
 	n := desired.Network{ID: "ingress", Ingress: true}
 	for _, s := range subnets {
@@ -84,8 +84,8 @@ func Services(services ...desired.Service) sharded.Map[desired.Service] {
 	return w.Services
 }
 
-// EncryptedExample returns a desired state with two other nodes, each with a task in an encrypted
-// network. Only one of them has a key. If all is true, published ports are encrypted too.
+// EncryptedExample returns a desired state with two other nodes, each with a task in an encrypted network. Only one of
+// these nodes has a key. If all is true, published ports are encrypted too.
 func EncryptedExample(all bool) *desired.Want {
 	in := func(k byte) []desired.Attachment {
 		return append(Attachments(netip.AddrFrom4([4]byte{10, 88, 0, k})), desired.Attachment{Network: "vault", Addrs: []netip.Addr{

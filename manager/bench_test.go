@@ -86,8 +86,7 @@ func hollowCluster(b *testing.B, nodes int) (store *raftstore.Store, stop func()
 	}
 }
 
-// hollowNode runs nothing: it reports each task as running and, once that is
-// recorded, as complete.
+// hollowNode runs nothing: it reports each task as running and, once that status is recorded, as complete.
 type hollowNode struct {
 	*dispatchertest.Worker
 

@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// electionWait is how long a call waits for a leader election before it fails with a
-	// retryable error. Waiting finds the new leader sooner than a retry would.
+	// electionWait is how long a call waits for a leader election before it fails with a retryable error. A waiting
+	// call reaches the new leader sooner than a call that the client has to retry.
 	electionWait = time.Second
 	// electionPeriod is the maximum polling interval while a call waits for a leader. Polling starts faster, because a
 	// planned leadership transfer takes milliseconds.
@@ -70,9 +70,9 @@ func (d *director) successor(ctx context.Context, failed *grpc.ClientConn) *grpc
 // await waits briefly for a leader and returns the connection to it. It never returns the connection in the "except"
 // argument.
 //
-// This is the only place that makes calls linearizable: no call reaches a handler before a quorum
-// has confirmed that this manager is the leader. That includes writes, because a write that is rejected or changes
-// nothing is served from the state, like a read.
+// This is the only place that makes calls linearizable: no call reaches a handler before a quorum has confirmed that
+// this manager is the leader. Writes need this confirmation too: a rejected or no-op write gets its response from the
+// local state, like a read.
 func (d *director) await(ctx context.Context, except *grpc.ClientConn) (*grpc.ClientConn, error) {
 	ctx, cancel := context.WithTimeout(ctx, electionWait)
 	defer cancel()
@@ -121,9 +121,9 @@ func (d *director) remoteLeaderAddr() string {
 // leaderPeriod is the interval for checking which manager is the leader.
 const leaderPeriod = 100 * time.Millisecond
 
-// run aborts calls that were forwarded to a former leader, until ctx is done. A leader that loses
-// power or its network does not close its connections, so the callers would hang. Once their calls are aborted, they
-// retry, and the new leader recognizes their request IDs.
+// run aborts calls that were forwarded to a former leader, until ctx is done. A leader that loses power or its
+// network does not close its connections, so the callers would hang. After the abort, the callers retry, and the new
+// leader recognizes the request IDs.
 func (d *director) run(ctx context.Context) error {
 	ticker := time.NewTicker(leaderPeriod)
 	defer ticker.Stop()
@@ -151,9 +151,9 @@ type leaderConn struct {
 func (l *leaderConn) to(addr string) (*grpc.ClientConn, error) {
 	conn, old, err := l.swap(addr)
 	if old != nil {
-		// The calls in flight on the old connection go to a former leader. Closing it fails them, and
-		// their callers retry. Close in the background, because closing may take seconds if the former
-		// leader is gone.
+		// The calls in flight on the old connection go to a former leader. Closing the connection fails those calls,
+		// and the callers retry. Close in the background, because closing may take seconds if the former leader is
+		// gone.
 		go old.Close()
 	}
 	return conn, err

@@ -56,7 +56,7 @@ func controllers() []*control.Controller {
 // runAsLeader runs all leader-only components for one term. If a component fails, the manager exits, because a half-working
 // cluster would go unnoticed.
 func (m *Manager) runAsLeader(term context.Context) error {
-	// The node's context carries the values of the call that joined it to the cluster. Events must not
+	// The node's context carries the values of the call with which the node joined the cluster. Events must not
 	// attribute the leader's actions to that caller.
 	term = call.NewContext(term, call.Principal{Kind: call.Anonymous})
 	running := controllers()

@@ -180,8 +180,9 @@ func (m *Manager) Handler() grpc.StreamHandler {
 	return forward.Handler(m.director.direct, m.director.successor)
 }
 
-// Reads returns a [forward.Inside.Direct] connection for one request of a caller, once a quorum has confirmed that this
-// manager is the leader. Otherwise it returns nil. The calls observe every write that was acknowledged before.
+// Reads returns a [forward.Inside.Direct] connection for one request of a caller, once a quorum has confirmed that
+// this manager is the leader. Otherwise it returns nil. The calls observe every write that was acknowledged before
+// Reads was called.
 func (m *Manager) Reads(ctx context.Context, caller call.Principal) grpc.ClientConnInterface {
 	if !m.cfg.Store.IsLeader() {
 		return nil

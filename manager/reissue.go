@@ -15,9 +15,9 @@ import (
 )
 
 // Reissue issues a certificate for this manager's own key, using the root CA on its own disk. It is the recovery path
-// for managers whose certificates have expired, for example after the cluster was switched off for months. Such a
-// manager cannot renew through another manager, because no other manager would accept its calls. The usual renewal
-// rules apply.
+// for managers whose certificates have expired, for example after the cluster was switched off for months. Normal
+// renewal is impossible then, because the other managers reject the expired certificate. The usual renewal rules
+// apply.
 func (m *Manager) Reissue(ctx context.Context, csrPEM []byte) (*capb.IssueNodeCertificateResponse, error) {
 	st, err := raftstore.Recorded(m.cfg.Store)
 	if err != nil {

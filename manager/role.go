@@ -10,17 +10,16 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Standing returns a node's effective role in the cluster; see [mtls.Standing]. The leader's state
-// has every node. A follower may lag slightly or may have been offline for a long time. If a node is missing from its
-// state, a follower therefore accepts the role that the node presents, and leaves the final decision to the leader.
+// Standing returns a node's effective role in the cluster; see [mtls.Standing]. The leader's state has every node. A
+// follower may lag slightly or may have been offline for a long time. If a node is missing from a follower's state,
+// the follower therefore accepts the role that the node presents, and leaves the final decision to the leader.
 func (m *Manager) Standing(nodeID string, kind call.Callers) (call.Callers, error) {
 	isLeader := m.cfg.Store.IsLeader() // read this first, so that a leader's state includes all earlier log entries
 	return effectiveRole(m.cfg.Store.State(), isLeader, nodeID, kind)
 }
 
-// SurvivorStanding is like Standing for calls from a manager that is recovering the cluster. A
-// manager that has restored a backup is unknown to all other nodes, so a valid certificate is enough for it to be
-// accepted.
+// SurvivorStanding is like Standing for calls from a manager that is recovering the cluster. A manager that has
+// restored a backup is unknown to all other nodes, so a valid certificate is the only requirement.
 func (m *Manager) SurvivorStanding(nodeID string, kind call.Callers) (call.Callers, error) {
 	if kind != call.Manager {
 		return m.Standing(nodeID, kind)
@@ -44,10 +43,10 @@ func effectiveRole(st *state.State, isLeader bool, nodeID string, kind call.Call
 	return kind, nil
 }
 
-// RaftStanding is like Standing for raft traffic between managers. A follower accepts a node that is a
-// manager according to its state or its raft membership. It also accepts a node whose join or promotion
-// it may have missed. The follower assumes that it has missed such a change when it has no leader, or when the node is
-// its leader.
+// RaftStanding is like Standing for raft traffic between managers. A follower accepts a node if the follower's state
+// or raft configuration lists that node as a manager. The follower also accepts a node if it may have missed the
+// node's join or promotion. The follower assumes that it has missed such a change when it has no leader, or when the
+// node is its leader.
 func (m *Manager) RaftStanding(nodeID string, certified call.Callers) (call.Callers, error) {
 	kind, err := m.Standing(nodeID, certified)
 	if err != nil {

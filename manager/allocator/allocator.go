@@ -95,7 +95,7 @@ func (p *Pass) next(n *addresses) []netip.Addr {
 	return nil
 }
 
-// fromBlock returns the next free host of a node's block, or nil if the node has no block or it is full.
+// fromBlock returns the next free host of a node's block, or nil if the node has no block or the block is full.
 func (p *Pass) fromBlock(n *addresses, node *clusterpb.Node) []netip.Addr {
 	first, ok := n.hosts.Block(node.GetIndex())
 	if !ok || n.id != network.Ingress || p.fullBlocks[first] {

@@ -78,8 +78,8 @@ func (c censor) hides(before, word string, about *eventspb.Event) bool {
 	return !own && (preemptor || task || about != nil && introduced && strings.ContainsAny(word, "_.-"))
 }
 
-// named returns the networks, secrets, configs and volumes that match the name argument, and the service
-// that matches the service argument.
+// named looks up objects by name. It matches networks, secrets, configs and volumes against the "name" argument, and
+// services against the "service" argument.
 func (c censor) named(name, service string) (objects []access.Object) {
 	if svc, ok := c.st.ServiceByName(service); ok {
 		objects = append(objects, serviceObject(svc))

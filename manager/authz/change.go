@@ -24,21 +24,23 @@ func (s *Scope) Change(p access.Permission, change *raftpb.Change) error {
 	cmd := &raftpb.Command{ProposedAt: timestamppb.New(s.st.Time), Changes: []*raftpb.Change{proto.CloneOf(change)}}
 	after, outcome := s.st.Apply(s.st.Index+1, cmd)
 	if outcome.Err != nil {
-		// A conflict names the service or balancer that owns the route, which the user may not be allowed to see.
+		// Check the permissions for the routes first. A conflict error names the service or balancer that owns the
+		// route, and the user may not be allowed to see that name.
 		put := change.GetPutService()
 		old, _ := s.st.Service(put.GetId())
 		return cmp.Or(checkRoutes(s, put.GetId(), old.GetSpec().GetRoutes(), put.GetSpec().GetRoutes()), outcome.Err)
 	}
 	d := diff{before: s, after: &Scope{st: after, user: s.user, request: s.request}}
-	// Authorize a volume removal against the state before the change. If the volume exists only on
-	// nodes, the state after the removal no longer has its labels.
+	// Authorize a volume removal against the state before the change. If the volume exists only on nodes, the state
+	// after the removal no longer has the volume's labels.
 	if name := change.GetRemoveVolume().GetName(); name != "" {
 		return s.volume(p, name)
 	}
 	if err := checkSuccessors(s, change.GetChangeStack()); err != nil {
 		return err
 	}
-	if t, ok := s.st.Task(cmp.Or(change.GetSetDesired().GetId(), change.GetDeleteTask().GetId())); ok { // its slot gets a new task
+	// Stopping or deleting a task starts a new task in the same slot.
+	if t, ok := s.st.Task(cmp.Or(change.GetSetDesired().GetId(), change.GetDeleteTask().GetId())); ok {
 		svc, _ := s.st.Service(t.GetServiceId())
 		return cmp.Or(d.task(t.GetId()), s.checkStart(svc))
 	}

@@ -157,8 +157,8 @@ func TestNoEscalation(t *testing.T) {
 	}
 }
 
-// TestPrivilegesApplyUntilRemovalIsRolledOut has an admin remove a service's privileges. A deployer
-// then tries to access objects that still have those privileges or would regain them.
+// TestPrivilegesApplyUntilRemovalIsRolledOut covers a service whose privileges an admin has removed. A deployer then
+// tries to access objects that still have those privileges or would regain them.
 func TestPrivilegesApplyUntilRemovalIsRolledOut(t *testing.T) {
 	volume := mount(`name:"shop_agent" SHOP`)
 	store := apitest.New(t)

@@ -74,9 +74,9 @@ func (s *Scope) checkMount(v *clusterpb.VolumeSpec, kept bool) error {
 	return s.checkSharing(v.GetName())
 }
 
-// checkStandalone rejects a volume that a node has created for its standalone containers, which are
-// admin-only. There are two exceptions: a volume that the cluster defined before the node created it, and a volume that
-// an admin's task has mounted.
+// checkStandalone rejects a volume that a node has created for its standalone containers, because only admins may
+// access those containers. There are two exceptions: a volume that the cluster defined before the node created it,
+// and a volume that an admin's task has mounted.
 func checkStandalone(s *Scope, name string) error {
 	record, _ := s.st.Volume(name)
 	for _, n := range state.VolumeHolders(s.st, name) {

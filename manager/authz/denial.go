@@ -14,7 +14,8 @@ import (
 )
 
 // conceal keeps a denial from revealing the name of an object that the user may not read. The call may have reached
-// that object through an ID, or as a side effect. Stacks, volumes and images have no ID.
+// that object through an ID, or as a side effect. Stacks, volumes and images have no ID, so their names are not
+// concealed.
 func conceal(s *Scope, o access.Object, denial error) error {
 	switch o.Kind {
 	case event.Service, event.Network, event.Secret, event.Config:
@@ -25,14 +26,15 @@ func conceal(s *Scope, o access.Object, denial error) error {
 	return denial
 }
 
-// concealedError builds its message on demand, because building it reads every service, and many denials are discarded.
+// concealedError builds its message on demand, because building the message reads every service, and many denials are
+// discarded.
 type concealedError struct {
 	scope  *Scope
 	name   string
 	denial error
 }
 
-// Error keeps the name only if it is in the request, or if one of the user's services refers to it.
+// Error keeps the name only if it is in the request, or if one of the user's services refers to the name.
 func (e concealedError) Error() string {
 	if mentions(e.scope.request, e.name) || (filter{e.scope}).knownWords()[e.name] {
 		return e.denial.Error()
@@ -46,7 +48,8 @@ func (e concealedError) Error() string {
 
 func (concealedError) Unwrap() error { return errdefs.ErrPermissionDenied }
 
-// mentions reports whether a string in a request is name, or starts with it as SERVICE.SLOT and SERVICE:CONTAINER do.
+// mentions reports whether a string in a request equals name or has name as its first part, as in SERVICE.SLOT and
+// SERVICE:CONTAINER.
 func mentions(request proto.Message, name string) (found bool) {
 	if request == nil {
 		return false

@@ -22,8 +22,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// catchUpTimeout is how long a follower waits for an unknown credential to be replicated. The
-// leader may have just added it.
+// catchUpTimeout is how long a follower waits for an unknown credential to be replicated. The leader may have just
+// added the credential.
 const catchUpTimeout = 500 * time.Millisecond
 
 // Guard implements [mtls.Users] using a manager's state.
@@ -122,7 +122,8 @@ func (g Guard) admit(ctx context.Context, rule call.Rule) (c admittedCall, err e
 	if c.user, err = owner(c.store.State(), call.From(ctx).CredentialID); err != nil || c.checkedByLeader {
 		return c, err
 	}
-	// A partitioned manager receives no revocations, so it rejects writes and exec. It serves reads, for diagnosis.
+	// A partitioned manager receives no revocations, so it rejects writes and exec. It still serves reads, so that
+	// users can diagnose the partition.
 	if (rule.Write || c.permission == access.ExecService) && !hasLeader(c.store) {
 		return c, errNoLeader
 	}
@@ -137,10 +138,10 @@ func (c admittedCall) on(st *state.State) *Scope {
 	return &Scope{st: st, user: c.user, intent: c.intent, request: c.request}
 }
 
-// checkRequest authorizes a request before its handler runs. For a unary method that runs on the leader, it ignores a
-// NotFound error, because the handlers of those methods either report the missing object themselves or recognize a
-// retried removal. For all other calls it returns NotFound, because a node may still have an object that this manager
-// has deleted.
+// checkRequest authorizes a request before its handler runs. For a unary method that runs on the leader, checkRequest
+// ignores a NotFound error. The handlers of those methods either report the missing object themselves or recognize a
+// retried removal. For all other calls, checkRequest returns NotFound, because a node may still have an object that
+// this manager has deleted.
 func (c admittedCall) checkRequest() error {
 	err := c.on(c.store.State()).Request(c.permission, c.request)
 	if errdefs.IsNotFound(err) && c.rule.Leader && !c.rule.Stream {

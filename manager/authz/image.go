@@ -51,8 +51,8 @@ func CheckBaseImage(ctx context.Context, name string) error {
 	return nil
 }
 
-// image checks a permission for a repository. A user who writes an image determines the code of every
-// service that uses its repository. The user must therefore be allowed to update all of those services.
+// image checks a permission for a repository. A user who writes an image determines the code of every service that
+// uses the image's repository. The user must therefore be allowed to update all of those services.
 func (s *Scope) image(p access.Permission, name string) error {
 	r, err := image.Parse(name)
 	if err != nil && name != "" {

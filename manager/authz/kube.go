@@ -47,7 +47,8 @@ func checkSources(s *Scope, r *kubepb.WriteDocumentsRequest) error {
 	})
 }
 
-// checkNamespace checks a permission for a namespace. An empty name means all namespaces, or none.
+// checkNamespace checks a permission for a namespace. An empty name means that the request covers all namespaces or
+// is not namespaced.
 func checkNamespace(s *Scope, p access.Permission, name string) error {
 	err := s.check(p, access.Stack(name))
 	if err != nil && name == "" {
@@ -91,8 +92,9 @@ func isPodNetwork(n *clusterpb.Network) bool {
 	return n.GetSpec().GetName() == kubename.Network && kubename.Owner(n.GetSpec().GetLabels()) != ""
 }
 
-// joinsPodNetwork reports whether an attachment connects a Kubernetes workload to the pods' network, which needs no
-// permission. Only the Kubernetes API can give a service an owner.
+// joinsPodNetwork reports whether an attachment connects a Kubernetes workload to the pods' network. Such an
+// attachment needs no permission. Users cannot forge a workload, because only the Kubernetes API can set a service's
+// owner label.
 func joinsPodNetwork(st *state.State, service access.Object, a *clusterpb.AttachmentSpec) bool {
 	n, _ := st.NetworkByName(a.GetNetwork())
 	return isPodNetwork(n) && kubename.Owner(service.Labels) != ""

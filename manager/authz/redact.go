@@ -29,8 +29,8 @@ var (
 	quotedStatus = regexp.MustCompile(`(\bunwell(?: \(for [^)]*\))?: )(.+)`)
 )
 
-// summarize reduces a node warning to the name of its check. The rest is free text that can mention any
-// team's tasks and the addresses that they connect to, so it cannot be filtered safely.
+// summarize reduces a node warning to the name of its check. The rest of the warning is free text, which cannot be
+// filtered safely. That text can mention any team's tasks and the addresses that those tasks connect to.
 func summarize(warning string) string {
 	return cmp.Or(checkName.FindString(warning), "a problem: ") + withheld
 }

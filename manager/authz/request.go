@@ -126,7 +126,8 @@ func (s *Scope) objectRequest(p access.Permission, request proto.Message) error 
 		return nil // the response is filtered
 	case *controlpb.CreateFileRequest, *controlpb.CreateNetworkRequest, *controlpb.CreateVolumeRequest:
 		return nil // the change and the response are checked
-	case *controlpb.ApplyRequest: // the plan compares against existing volumes, even another team's
+	// The plan compares the declared volumes with existing volumes, which may belong to another team.
+	case *controlpb.ApplyRequest:
 		return cmp.Or(s.check(p, access.Stack(r.GetStack())), checkEach(r.GetObjects().GetVolumes(), func(v *clusterpb.DeclaredVolume) error {
 			return ifExists(s.volume(p, v.GetSpec().GetName()))
 		}))

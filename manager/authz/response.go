@@ -30,8 +30,8 @@ func (s *Scope) Response(response any) error {
 	return nil
 }
 
-// filterObjects removes the objects that the user may not read. It edits only lists and views, because
-// they belong to the response and not to the state.
+// filterObjects removes the objects that the user may not read. It edits only lists and views, which belong to the
+// response. The objects in them are shared with the state.
 func (s *Scope) filterObjects(response any) error {
 	f := filter{s}
 	switch r := response.(type) {

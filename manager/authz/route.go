@@ -63,7 +63,8 @@ func checkRoutes(s *Scope, ownerID string, was, next []*clusterpb.Route) error {
 }
 
 // claimHost checks a new route on a host. The route could receive requests that are meant for other services or
-// balancers, so the user must be allowed to update each of them. The error does not name the other service or balancer.
+// balancers, so the user must be allowed to update each of those owners. The error does not name the other service or
+// balancer.
 func claimHost(s *Scope, ownerID, host string) error {
 	isForeign := func(r *clusterpb.HostRoute) bool {
 		return r.GetOwnerId() != ownerID && !access.Allows(s.user, access.UpdateService, routeOwner(s.st, r))

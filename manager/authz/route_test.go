@@ -14,7 +14,7 @@ import (
 	raftpb "github.com/muster/muster/proto/raft/v1"
 )
 
-// TestRoutesOfOtherTeams has a deployer of one stack add routes next to those of the service "vault".
+// TestRoutesOfOtherTeams covers a deployer of one stack who adds routes next to the routes of the service "vault".
 func TestRoutesOfOtherTeams(t *testing.T) {
 	route := func(host, fields string) string { return fmt.Sprintf(`routes{host:%q port:80 %s}`, host, fields) }
 	const overlaps, ok, off = "overlaps with a route outside the scope", "", "tls:TLS_OFF "

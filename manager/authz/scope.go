@@ -27,10 +27,10 @@ import (
 type Scope struct {
 	st   *state.State
 	user *clusterpb.User
-	// intent is the permission of the action that the client plans to take after a lookup call, or
-	// empty. It affects only error messages.
+	// intent is the permission that the client will need for its next action after a lookup call. It may be empty. It
+	// affects only error messages.
 	intent access.Permission
-	// request holds the names that the user has sent, which a denial may repeat. It may be nil.
+	// request holds the names that the user has sent. A denial may repeat these names. The field may be nil.
 	request proto.Message
 }
 

@@ -42,8 +42,8 @@ func TestStartingTasksNeedsTheVolumeInScope(t *testing.T) {
 	}
 }
 
-// A spec in the service's history references a name that now belongs to another team's object. A
-// deployer must not start a rollout that would roll back to that spec if it fails.
+// A spec in the service's history references a name that now belongs to another team's object. A deployer must not
+// start a rollout that would roll back to that spec on failure.
 func TestFallbackIsInScope(t *testing.T) {
 	for _, first := range []string{
 		service("web", "SHOP", `networks{network:"bank"}`, ""), service("web", "SHOP", "", secret("bank")), service("web", "SHOP", "", mount(`name:"bank"`)),

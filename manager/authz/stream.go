@@ -43,8 +43,8 @@ func (g Guard) Stream(in grpc.ServerStream, rule call.Rule, handler func(grpc.Se
 	return err
 }
 
-// watch returns when ctx is done, the credential is no longer valid, or the user has lost a role
-// that they had when the call started.
+// watch returns when ctx is done, the credential is no longer valid, or the user has lost a role since the call
+// started.
 func (c admittedCall) watch(ctx context.Context) error {
 	credentialID := call.From(ctx).CredentialID
 	changes := c.store.SubscribeTo(func(r state.Ref) bool { return r.Kind == state.KindUser && r.ID == c.user.GetName() })

@@ -21,9 +21,9 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// WithTagCheck wraps a function that decides a change. The wrapped function checks whether the change makes a service
-// run an image that a deployer tagged. If so, it returns FailedPrecondition, unless that deployer could have created
-// the service. This applies to every caller, including root.
+// WithTagCheck wraps a function that computes a change. The wrapper checks whether the change makes a service run a
+// deployer's tagged image. If so, the wrapper returns FailedPrecondition, unless that deployer could have created the
+// service. This applies to every caller, including root.
 func WithTagCheck(ctx context.Context, decide func(*state.State) (*raftpb.Change, error)) func(*state.State) (*raftpb.Change, error) {
 	return func(st *state.State) (*raftpb.Change, error) {
 		change, err := decide(st)
@@ -81,9 +81,9 @@ func deployerTag(st *state.State, svc *clusterpb.Service, name string) (image.Re
 	return ref, nil
 }
 
-// trustsWriters reports whether every user who could have created a tag is also allowed to choose the code of svc. It
-// returns false if no existing user could have created the tag, because the tag's real author must then have been
-// removed.
+// trustsWriters finds the users who could have created a tag, and reports whether all of them may choose the code of
+// svc. It returns false if no existing user could have created the tag, because the tag's real author must then have
+// been removed.
 func trustsWriters(st *state.State, svc *clusterpb.Service, ref image.Ref) bool {
 	writers := slices.DeleteFunc(claims.Users(st), func(u *clusterpb.User) bool {
 		return access.IsAdmin(u) || !access.Allows(u, access.WriteImage, access.Image(ref))

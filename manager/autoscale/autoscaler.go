@@ -55,7 +55,7 @@ type Autoscaler struct {
 	loops map[string]*loop // by service
 }
 
-// loop scales one service. It is replaced when its measurements are no longer valid for the service.
+// loop scales one service. The loop is replaced when its measurements are no longer valid for the service.
 type loop struct {
 	started *clusterpb.Service // the service when the loop started
 	stop    context.CancelFunc
@@ -183,7 +183,7 @@ func (a *Autoscaler) scale(ctx context.Context, svc *clusterpb.Service, replicas
 	}
 }
 
-// report records as an event that a service's condition has changed.
+// report records an event when a service's condition has changed.
 func (a *Autoscaler) report(ctx context.Context, svc *clusterpb.Service, is condition, reason string) {
 	if is != following {
 		a.cfg.Log.WarnContext(ctx, "a service cannot scale to match its load", "service", svc.GetSpec().GetName(), "reason", reason)

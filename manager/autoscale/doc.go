@@ -12,5 +12,5 @@
 //
 // Only decisions are replicated. Measurements and recommendations stay in the leader's memory. A stabilization window
 // permits scaling only once the recommendation history spans the entire window. A leader change can therefore delay a
-// decision by one window, but never makes it happen earlier.
+// decision by one window, but never makes the decision happen earlier.
 package autoscale

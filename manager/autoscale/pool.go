@@ -18,8 +18,9 @@ type pool struct {
 	conns map[string]*grpc.ClientConn // by node
 }
 
-// call calls f with the connection to a node. If the connection broke, the next call gets a new
-// one: the node's address may have changed, and gRPC's reconnect backoff would keep growing.
+// call calls f with the connection to a node. If the connection broke, the next call opens a new connection. Reusing
+// the broken connection has two problems: the node's address may have changed, and gRPC's reconnect backoff would
+// keep growing.
 func (p *pool) call(n *clusterpb.Node, f func(*grpc.ClientConn) error) error {
 	conn, err := p.get(n)
 	if err != nil {

@@ -75,7 +75,8 @@ func (t *directoryQueue) run(ctx context.Context, dir string, size int, f func()
 		select {
 		case <-ctx.Done():
 		case <-t.start(dir, func() { result <- f() }):
-			if len(result) > 0 { // empty if the channel was closed by an earlier call and f did not run
+			// The result channel is empty if an earlier operation was still running, because f was then not started.
+			if len(result) > 0 {
 				return <-result
 			}
 		}

@@ -12,9 +12,9 @@ import (
 
 var errNoSchedule = errdefs.ErrNotFound.WithMessage(`there is no backup schedule: create one with "muster swarm backup schedule set"`)
 
-// Run stores a backup at the schedule's destination now, and records it like a scheduled one. A
-// failure is returned but not recorded. A recorded failure would trigger the scheduler's retry,
-// which would find the last scheduled backup and report that as a success.
+// Run stores a backup at the schedule's destination now, and records it like a scheduled one. A failure is returned
+// but not recorded. A recorded failure would trigger the scheduler's retry. That retry would find the last scheduled
+// backup and wrongly report a success.
 func (s *Scheduler) Run(ctx context.Context) (*backuppb.RunBackupScheduleResponse, error) {
 	st, err := s.begin(ctx)
 	if err != nil {

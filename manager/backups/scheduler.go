@@ -140,7 +140,7 @@ func (s *Scheduler) begin(ctx context.Context) (*state.State, error) {
 	if err := s.turn.Acquire(ctx, 1); err != nil {
 		return nil, err
 	}
-	// A deposed leader would store a state that is missing acknowledged writes.
+	// Confirm leadership first. A deposed leader would store a state that is missing acknowledged writes.
 	if err := s.cfg.Store.VerifyLeader(ctx); err != nil {
 		s.turn.Release(1)
 		return nil, err

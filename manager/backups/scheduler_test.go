@@ -114,7 +114,8 @@ func (s *scene) serve(w http.ResponseWriter, r *http.Request) fault {
 		delete(s.objects, key)
 	default:
 		fmt.Fprint(w, "<ListBucketResult>")
-		for key, data := range s.objects { // ignore the prefix, because the client must not rely on it
+		// ignore the prefix, because the client must not rely on the server's filtering
+		for key, data := range s.objects {
 			fmt.Fprintf(w, "<Contents><Key>%s</Key><Size>%d</Size></Contents>", key, len(data))
 		}
 		fmt.Fprint(w, "</ListBucketResult>")

@@ -36,9 +36,8 @@ func FirstRoot(clusterID string, s *clusterpb.ClusterSpec) (certPEM, keyPEM []by
 	return r.pem, nil, err
 }
 
-// Configure returns the settings s in the form to be stored. If they change how certificates are
-// issued, it issues a test certificate. A mistake is then reported now instead of when certificates
-// expire.
+// Configure returns the settings s in the form to be stored. If the settings change how certificates are issued,
+// Configure issues a test certificate. A mistake is then reported now instead of when certificates expire.
 func (a Authority) Configure(ctx context.Context, s *clusterpb.ClusterSpec) (*clusterpb.ClusterSpec, error) {
 	s, old := proto.CloneOf(s), a.cluster.GetSpec()
 	if err := assignRoots(s, rootca.Signing(a.cluster), a.cluster.GetRootCa()); err != nil {

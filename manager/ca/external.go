@@ -138,8 +138,8 @@ func readResponse(status int, body io.Reader) (*x509.Certificate, error) {
 	return certs[0], nil
 }
 
-// checkSigned rejects a certificate that does not match the template. The CSR comes from a node,
-// and a CA may grant any attribute that the node put in it.
+// checkSigned rejects a certificate that does not match the template. The CSR comes from a node, and a CA may grant
+// any attribute that the node put in the CSR.
 func checkSigned(cert, template *x509.Certificate, r root) error {
 	public, ok := cert.PublicKey.(interface{ Equal(crypto.PublicKey) bool })
 	switch {

@@ -42,9 +42,8 @@ func NewRoot(clusterID string) (certPEM, keyPEM []byte, err error) {
 	if err != nil {
 		return nil, nil, fmt.Errorf("generate root key: %w", err)
 	}
-	// cfssl uses this key ID when it cross-signs (RFC 5280, 4.2.1.2); Go would use a different one.
-	// OpenSSL cannot build a chain through a certificate whose key ID differs from the issuer key ID in the leaf
-	// certificates.
+	// cfssl uses this key ID when it cross-signs (RFC 5280, 4.2.1.2); Go would use a different one. The IDs must
+	// match: OpenSSL builds a chain only if the issuer's key ID equals the authority key ID in the leaf certificate.
 	keyID := sha1.Sum(point) //nolint:gosec // only an identifier, not security-sensitive
 	now := time.Now()
 	template := &x509.Certificate{

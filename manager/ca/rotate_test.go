@@ -25,7 +25,7 @@ import (
 	"github.com/muster/muster/raftstore/storetest"
 )
 
-// foreignRoot creates a root as a third party would.
+// foreignRoot creates a root that simulates a third-party CA.
 func foreignRoot(key crypto.Signer, edit func(*x509.Certificate)) (certPEM, keyPEM []byte) {
 	parent := x509.Certificate{
 		Subject: pkix.Name{CommonName: "ours"}, NotBefore: time.Now(), NotAfter: time.Now().AddDate(2, 0, 0), IsCA: true, BasicConstraintsValid: true,
@@ -92,7 +92,8 @@ func TestInvalidRootsAreRejected(t *testing.T) {
 func TestRotationToGivenRoots(t *testing.T) {
 	s := newClusterState(t)
 	first, firstKey := s.Cluster().GetRootCa(), s.Secrets().GetRootCaKey()
-	for i, seed := range []byte{1, 1, 2} { // new subject and key; same again; new key only
+	// The first rotation changes the subject and the key, the second keeps both, and the third changes only the key.
+	for i, seed := range []byte{1, 1, 2} {
 		cert, key := foreignRoot(keyOf(seed), unchanged)
 		s = rotated(t, s, nil, cert, key)
 		dir := t.TempDir()
@@ -117,8 +118,8 @@ func TestRotationToGivenRoots(t *testing.T) {
 	}
 }
 
-// TestRotationWaitsForEveryNode checks that a rotation waits for every node, even if the leader
-// proposes to finish it.
+// TestRotationWaitsForEveryNode checks that a rotation waits for every node, even if the leader proposes to finish
+// the rotation.
 func TestRotationWaitsForEveryNode(t *testing.T) {
 	s := rotated(t, storetest.Apply(t, newClusterState(t), state.PutNode(&raftpb.PutNode{Id: "n1"})), nil, nil, nil)
 	if changes, _ := Controller().Plan(s, "", time.Now()); len(changes) > 0 || s.Cluster().GetRootRotation() == nil {

@@ -84,8 +84,8 @@ func (s *Service) IssueNodeCertificate(ctx context.Context, req *capb.IssueNodeC
 	if err != nil {
 		return nil, err
 	}
-	// Read the cluster again, because a root rotation may have started or finished while the node was
-	// being recorded. Now that the node is in the state, any rotation waits for it.
+	// Read the cluster again, because a root rotation may have started or finished while the node was being recorded.
+	// Now that the node is in the state, any rotation waits for the node.
 	if c, err = s.cluster(); err != nil {
 		return nil, err
 	}

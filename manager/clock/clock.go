@@ -1,5 +1,5 @@
-// Package clock corrects the cluster's time after a leader's clock was ahead, so that timers are not delayed until that
-// future time is reached.
+// Package clock corrects the cluster's time after a leader's clock was ahead. Without the correction, timers would
+// wait until real time caught up with the wrong clock.
 package clock
 
 import (

@@ -28,8 +28,8 @@ type Controller struct {
 	// KeysOf maps a changed object to the keys that it affects.
 	KeysOf func(*state.State, state.Ref) []string
 
-	// Plan computes changes. It must do no I/O, and must take the current time only from the "now" argument. It may
-	// return a delay after which it is called again even if nothing changes.
+	// Plan computes changes. It must do no I/O, and must take the current time only from the "now" argument. If it
+	// returns a delay, Plan is called again after that delay, even if nothing changes.
 	Plan func(s *state.State, key string, now time.Time) (changes []*raftpb.Change, again time.Duration)
 
 	backlog atomic.Int64

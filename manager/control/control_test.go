@@ -126,7 +126,8 @@ func TestChangesQueueAffectedKeys(t *testing.T) {
 		err := run(t, store, func() {
 			propose(t, store, putService("web", 1))
 			synctest.Wait()
-			if got := strings.Join(planned, " "); got != "web web" { // the service, then its task
+			// planned once for the service and once for its task
+			if got := strings.Join(planned, " "); got != "web web" {
 				t.Errorf("planned %q", got)
 			}
 		}, c)
@@ -203,7 +204,7 @@ func TestFailedProposalsAreRetried(t *testing.T) {
 	})
 }
 
-// A key whose changes are rejected does not block the keys that were proposed with it.
+// If one key's changes are rejected, the other keys in the same proposal are not blocked.
 func TestRejectedKeyIsProposedSeparately(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := controltest.NewStore()

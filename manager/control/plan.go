@@ -9,9 +9,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// plan calls the controller's Plan. A panic is a bug that a retry would hit again. The panic is
-// returned as an error, so that it ends this leadership term instead of crashing the daemon that
-// runs the containers.
+// plan calls the controller's Plan. A panic is a bug that a retry would hit again. The panic is returned as an error,
+// which ends only this leadership term. An unrecovered panic would crash the daemon that runs the containers.
 func (l *loop) plan(s *state.State, key string, now time.Time) (changes []*raftpb.Change, again time.Duration, err error) {
 	defer func() {
 		if p := recover(); p != nil {

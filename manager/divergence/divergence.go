@@ -42,7 +42,7 @@ func (w *Watcher) ListDigests(context.Context, *replicapb.ListDigestsRequest) (*
 	return &replicapb.ListDigestsResponse{Version: w.Version, Digests: w.Store.Digests.Digests()}, nil
 }
 
-// Warnings reports the managers that differ from this one and have not halted.
+// Warnings reports the managers that are still running although their state differs from this manager's state.
 func (w *Watcher) Warnings() []string {
 	if warning := w.warning.Load(); warning != nil {
 		return []string{*warning}

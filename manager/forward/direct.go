@@ -30,8 +30,8 @@ func (r registrar) RegisterService(desc *grpc.ServiceDesc, service any) {
 }
 
 // Direct returns a connection that skips the transport, but not the server's gate: each call is validated and
-// authorized as a forwarded call from caller is. It bypasses the node's audit log, so it serves only unary reads
-// that are not audited. It serves no calls once ctx is done.
+// authorized like a forwarded call from the given caller. The connection bypasses the node's audit log, so it serves
+// only unary reads that are not audited. It serves no calls once ctx is done.
 func (in *Inside) Direct(ctx context.Context, caller call.Principal) grpc.ClientConnInterface {
 	gate := in.direct.gate
 	gate.Peer = func(context.Context) (call.Principal, error) { return caller, ctx.Err() }
@@ -45,7 +45,8 @@ type direct struct {
 
 // Invoke implements grpc.ClientConnInterface.
 func (d direct) Invoke(ctx context.Context, method string, request, reply any, _ ...grpc.CallOption) error {
-	// Only the socket can switch to a user's permissions. Here the call would keep those of the caller.
+	// Reject calls on behalf of a user. Only the daemon's socket can switch to a user's permissions, so a direct call
+	// would run with the caller's own permissions.
 	if rule, _ := call.Lookup(method); d.methods[method] == nil || rule.Write || rule.Audited || call.ActsAsPerson(ctx) {
 		return errNotDirect(method)
 	}

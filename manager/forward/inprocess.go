@@ -23,7 +23,7 @@ type Inside struct {
 
 	listener *bufconn.Listener
 	server   *grpc.Server
-	direct   *direct // a pointer keeps Inside comparable, as it was released
+	direct   *direct // a pointer, so that Inside stays comparable as in earlier releases
 }
 
 // NewInside creates a server and calls register to add its services. The "users" argument is nil if users' calls are

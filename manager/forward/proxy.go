@@ -21,11 +21,10 @@ const leaderChanged = "the leader changes"
 // Director returns the connection on which to forward a call.
 type Director func(ctx context.Context) (*grpc.ClientConn, error)
 
-// Handler forwards every call on the connection that direct returns. Use it with
-// grpc.UnknownServiceHandler. It returns the responding server's error unchanged, with one exception. A cancellation
-// that the caller did not request means that the responding manager is no longer the leader. Handler reports such a
-// cancellation as Unavailable, so that the caller may retry. An idempotent call is retried on the new leader
-// automatically.
+// Handler forwards every call on the connection that direct returns. Use it with grpc.UnknownServiceHandler. It
+// returns the responding server's error unchanged, with one exception. If the call is canceled but not by its caller,
+// the responding manager is no longer the leader. Handler reports such a cancellation as Unavailable, so that the
+// caller may retry. An idempotent call is retried on the new leader automatically.
 //
 // A method that the leader does not serve is not forwarded and returns NotImplemented.
 func Handler(direct Director, successor Successor) grpc.StreamHandler {
@@ -84,9 +83,8 @@ func pipe(in grpc.ServerStream, out grpc.ClientStream) error {
 	if errors.Is(err, io.EOF) {
 		err = nil
 	}
-	// The sender exits when the caller has sent everything, or when gRPC cancels the handler's
-	// context on return. Do not wait for it: a caller may keep its side open after the response is
-	// complete.
+	// The sender exits when the caller has sent everything, or when gRPC cancels the handler's context on return. Do
+	// not wait for the sender: a caller may keep its side open after the response is complete.
 	select {
 	case sendErr := <-sent:
 		if err == nil {

@@ -12,8 +12,8 @@ import (
 	"github.com/muster/muster/proto/call"
 )
 
-// Successor waits briefly for a leader other than the one behind the failed connection. It returns
-// a connection to the new leader, or nil.
+// Successor waits briefly for a new leader, which must differ from the target of the failed connection. It returns a
+// connection to the new leader, or nil.
 type Successor func(ctx context.Context, failed *grpc.ClientConn) *grpc.ClientConn
 
 // replayable reports whether this manager may retry a call: a unary read, or a write with a request

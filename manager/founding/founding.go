@@ -35,7 +35,7 @@ type Request struct {
 	// DataPathPort is the UDP port of the overlay, 1024 to 49151; 0 is
 	// [spec.DefaultDataPathPort].
 	DataPathPort uint32
-	// EncryptDataPath encrypts the ingress network, and with it all traffic between nodes.
+	// EncryptDataPath encrypts the ingress network, and therefore all traffic between nodes.
 	EncryptDataPath bool
 
 	// ControlAddr is the HOST:PORT at which other nodes reach the first manager.
@@ -44,8 +44,8 @@ type Request struct {
 	Availability clusterpb.NodeSpec_Availability
 	// InUse lists the networks of the first manager's host. Task addresses must not be allocated from them.
 	InUse []netip.Prefix
-	// Routed lists the networks that the host has routes to. They are avoided too, but only if a free subnet remains,
-	// because a route may be much wider than the network behind it.
+	// Routed lists the networks that the host has routes to. The allocation avoids these networks too, but only if a
+	// free subnet remains, because a route may be much wider than the network behind it.
 	Routed []netip.Prefix
 }
 

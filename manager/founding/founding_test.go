@@ -76,8 +76,8 @@ func TestBootstrapAvoidsHostNetworks(t *testing.T) {
 	}
 }
 
-// TestIngressSubnetSize checks that the ingress network gets a larger subnet than other networks and
-// leaves space for them.
+// TestIngressSubnetSize checks that the ingress network gets a larger subnet than other networks and leaves space in
+// the pool for those networks.
 func TestIngressSubnetSize(t *testing.T) {
 	tests := map[string]struct {
 		pools        string

@@ -53,9 +53,9 @@ func controller(newKey func() []byte) *control.Controller {
 	}
 }
 
-// plan rotates the keys by one position when their period has elapsed. Nodes receive a key one
-// period before any of them encrypts with it, and keep it for one period afterward. Two nodes can therefore communicate
-// as long as both have had contact with the managers within the last period.
+// plan rotates the keys by one position when their period has elapsed. Nodes receive a key one period before any node
+// encrypts with that key, and they keep the key for one period afterward. Two nodes can therefore communicate as long
+// as both have had contact with the managers within the last period.
 func plan(secrets *clusterpb.ClusterSecrets, now time.Time, newKey func() []byte) ([]*raftpb.Change, time.Duration) {
 	keys := secrets.GetGossipKeys()
 	if len(keys) == 0 {

@@ -40,9 +40,9 @@ func (a *assessment) checkQuorum(h *quorumpb.GetHealthResponse, working uint32) 
 	}
 }
 
-// quorumRemedy returns the advice for a lost quorum. It does not advise a recovery if this manager may have been
-// removed while it was down. Such a manager also finds no quorum, but running a recovery on it would create a second
-// cluster.
+// quorumRemedy returns the advice for a lost quorum. If this manager may have been removed while it was down, the
+// advice is to rejoin instead of running a recovery. Such a manager also finds no quorum, but running a recovery on
+// it would create a second cluster.
 func (a *assessment) quorumRemedy() string {
 	for _, report := range a.evidence.Reports {
 		if report.Failure.GetCause() == whypb.Cause_CAUSE_CERTIFICATE_REFUSED {
@@ -73,7 +73,7 @@ func (a *assessment) checkRoot() {
 	}
 }
 
-// checkNodes checks all nodes using only the state, because there may be thousands.
+// checkNodes checks all nodes using only the state, because there may be too many nodes to query.
 func (a *assessment) checkNodes() {
 	var unhealthy []string
 	versions, spare := make(map[string]bool), false

@@ -21,8 +21,8 @@ const (
 	// maxLag is the number of log entries by which a manager may be behind. Managers respond a few
 	// milliseconds apart, and a busy leader applies hundreds of entries in that time.
 	maxLag = 1000
-	// maxLogBytes is the raft log size that causes a warning. Snapshots keep the log of a typical
-	// cluster below a quarter of this.
+	// maxLogBytes is the raft log size that causes a warning. Snapshots keep the log of a typical cluster below a
+	// quarter of this size.
 	maxLogBytes = 512 << 20
 	// slowDisk is the disk write latency at which users start to notice delays, because a command waits for several
 	// writes.

@@ -41,8 +41,8 @@ type nodeResponse struct {
 	requestedAt time.Time
 }
 
-// expireRequests drops the requests that a node does not respond to in time, and returns warnings for them.
-// In follow mode, an open stream may stay silent indefinitely.
+// expireRequests drops the requests that have timed out on a node, and returns warnings for those requests. In follow
+// mode, an open stream may stay silent indefinitely.
 func (s *subscription) expireRequests(a *nodeRequests, now time.Time) (warnings []string) {
 	follow := s.req.GetOptions().GetFollow()
 	if len(a.pending) > 0 && now.Sub(a.at) >= responseTimeout {
@@ -94,8 +94,8 @@ func (s *subscription) sendRequests(now time.Time) (warnings []string) {
 	return warnings
 }
 
-// send requests the logs of the listed tasks from a node, and returns the tasks if the request
-// could not be sent. In follow mode they stay in the list for a retry.
+// send requests the logs of the listed tasks from a node, and returns the tasks if the request could not be sent. In
+// follow mode the unsent tasks stay in the list for a retry.
 func (s *subscription) send(nodeID string, a *nodeRequests, list *[]string, later bool, now time.Time) (missing []string) {
 	if len(*list) == 0 {
 		return nil

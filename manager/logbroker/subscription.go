@@ -50,9 +50,9 @@ type subscription struct {
 
 	mu       sync.Mutex
 	requests map[string]*nodeRequests // by node
-	// These maps are keyed by task ID. tasks holds the task's node and service. last holds the time of its latest line.
-	// known gets a task's time when its stream breaks. Lines up to that time have already been delivered, so they are
-	// dropped as duplicates when the stream resumes.
+	// These maps are keyed by task ID. The "tasks" map holds the task's node and service. The "last" map holds the
+	// time of the task's latest line. When the task's stream breaks, that time is copied to the "known" map. Lines up
+	// to that time have already been delivered, so they are dropped as duplicates when the stream resumes.
 	tasks       map[string]origin
 	last, known map[string]time.Time
 	// noLogsWarned has an entry for each service whose tasks store no logs, by service name. The value is
@@ -112,7 +112,7 @@ func (s *subscription) closed(nodeID string, a *nodeResponse, complete bool) {
 	a.lines.Close()
 }
 
-// warn sends a warning to the client, unless it has disconnected.
+// warn sends a warning to the client, unless the client has disconnected.
 func (s *subscription) warn(text string) {
 	select {
 	case s.warnings <- text:
@@ -169,7 +169,8 @@ func (s *subscription) add(st *state.State, following bool) {
 			return
 		}
 		if !spec.KeepsLogs(t.GetSpec()) {
-			// Add an entry for the service, without resetting it if the client was already warned.
+			// Add an entry for the service if there is none. An existing entry keeps its value, so the client is not
+			// warned twice.
 			s.noLogsWarned[t.GetServiceName()] = s.noLogsWarned[t.GetServiceName()]
 			return
 		}

@@ -1,7 +1,6 @@
-// Package login lets users log in through an OpenID Connect provider. The client obtains an ID
-// token itself. The leader verifies the token and stores a client key as a credential of the
-// token's user. That user is then like any other, and the provider is not queried again. The rules
-// are in proto/oidc.
+// Package login lets users log in through an OpenID Connect provider. The client obtains an ID token itself. The
+// leader verifies the token and stores a client key as a credential of the token's user. From then on, the credential
+// works like any other credential, and the provider is not queried again. The rules are in proto/oidc.
 package login
 
 import (
@@ -97,8 +96,8 @@ func (s *Server) login(ctx context.Context, r *oidcpb.LoginRequest) (*oidcpb.Log
 	if err != nil {
 		return nil, err
 	}
-	// Events record the user as the cause. If the settings change in the meantime, the state machine
-	// checks the login against the new ones.
+	// Events record the user as the cause. If the settings change in the meantime, the state machine checks the login
+	// against the new settings.
 	ctx = call.NewContext(ctx, call.Principal{Kind: call.Person, User: claimed.GetName(), CredentialID: credentialID, Addr: call.From(ctx).Addr})
 	return once.Write[*oidcpb.LoginResponse]{
 		Decide: func(st *state.State) (*raftpb.Change, error) {

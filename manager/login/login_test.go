@@ -188,8 +188,8 @@ func TestIDTokenIsSingleUse(t *testing.T) {
 	})
 }
 
-// TestBackdatedToken logs in with a token whose issue time is five minutes in the past, as Microsoft Entra
-// ID sets it. A replay of the token must be rejected until the token is too old to be accepted anyway.
+// TestBackdatedToken logs in with a token whose issue time is five minutes in the past. Microsoft Entra ID backdates
+// its tokens in this way. A replay of the token must be rejected until the token is too old to be accepted anyway.
 func TestBackdatedToken(t *testing.T) {
 	entra := func() claims {
 		at := time.Now().Add(-5*time.Minute - 2*time.Second).Unix()
@@ -269,7 +269,7 @@ func TestSettingsApplyToExistingLogins(t *testing.T) {
 					}
 					time.Sleep(time.Minute)
 					l.has(id, tt.want)
-					if tt.want == ended { // the login must stay invalid
+					if tt.want == ended { // restoring the settings must not make the login valid again
 						l.store.Commit(l.settings(func(s *clusterpb.ClusterSpec) { s.Oidc = original }))
 						l.has(id, ended)
 					}

@@ -43,7 +43,7 @@ func (v *verifier) verify(ctx context.Context, o *clusterpb.OIDC, idToken string
 	if err != nil {
 		return nil, errdefs.ErrFailedPrecondition.WithMessage("the leader cannot use the identity provider: " + cause(err))
 	}
-	// Of the provider's algorithms, go-oidc accepts only the public-key ones.
+	// go-oidc accepts only public-key signature algorithms, even if the provider lists others.
 	token, err := provider.Verifier(&gooidc.Config{ClientID: o.GetClientId()}).Verify(ctx, idToken)
 	var payload json.RawMessage
 	if err == nil {

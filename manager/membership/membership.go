@@ -51,8 +51,8 @@ type Server struct {
 
 var _ memberpb.MemberServiceServer = (*Server)(nil)
 
-// joinTimeout limits adding a voter. The new manager must be reachable, or the quorum would depend
-// on a voter that never responds.
+// joinTimeout limits the time for adding a voter. The new manager must be reachable, or the quorum would depend on a
+// voter that never responds.
 const joinTimeout = 40 * time.Second
 
 // AddManager makes the caller a voter.
@@ -101,7 +101,7 @@ func mayVote(n *clusterpb.Node) error {
 	return nil
 }
 
-// reachTimeout limits connecting to a new manager.
+// reachTimeout limits the time for connecting to a new manager.
 const reachTimeout = 5 * time.Second
 
 // reach rejects an address that this manager cannot connect to.
@@ -122,8 +122,8 @@ func (s *Server) reach(ctx context.Context, addr string) error {
 	return conn.Close()
 }
 
-// Drain drains the calling node and returns the number of its tasks that still run. It fails in the
-// same cases as Leave, so that a node that cannot leave keeps its tasks.
+// Drain drains the calling node and returns the number of its tasks that still run. Drain fails in the same cases as
+// Leave, so a node is drained only if it can also leave.
 func (s *Server) Drain(ctx context.Context, _ *memberpb.DrainRequest) (*memberpb.DrainResponse, error) {
 	n, err := s.caller(ctx)
 	if err != nil {
@@ -146,12 +146,12 @@ func (s *Server) Drain(ctx context.Context, _ *memberpb.DrainRequest) (*memberpb
 	return resp, nil
 }
 
-// introduceWindow is how long a node may set its initial availability, counted from when its certificate was issued. It
-// is long enough for a join to complete.
+// introduceWindow is how long a node may set its initial availability, counted from when its certificate was issued.
+// The window is long enough for a join to complete.
 const introduceWindow = 5 * time.Minute
 
-// Introduce sets the initial availability that the caller was configured with. Later, only
-// administrators may change it.
+// Introduce sets the initial availability that the caller was configured with. Later, only administrators may change
+// the availability.
 func (s *Server) Introduce(ctx context.Context, r *memberpb.IntroduceRequest) (*memberpb.IntroduceResponse, error) {
 	n, err := s.caller(ctx)
 	if err != nil {

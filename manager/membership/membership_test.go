@@ -336,7 +336,7 @@ func TestLeaveReportsRemovalError(t *testing.T) {
 	}
 }
 
-// A manager that cannot leave is not drained either.
+// A manager is drained only if it can also leave.
 func TestDrainFailsIfLeaveWouldFail(t *testing.T) {
 	stays := fmt.Errorf("the quorum would be lost: %w", errdefs.ErrFailedPrecondition)
 	tests := map[string]struct {

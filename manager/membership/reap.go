@@ -9,9 +9,9 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// connectTimeout is how long a worker may take to connect after it gets its certificate. It normally connects
-// immediately. A cluster is limited to about 32,000 nodes, and without this timeout anyone with the
-// join token could exhaust that limit.
+// connectTimeout is how long a worker may take to connect after it gets its certificate. A worker normally connects
+// immediately. A cluster is limited to about 32,000 nodes, and without this timeout anyone with the join token could
+// exhaust that limit.
 const connectTimeout = time.Hour
 
 // Controller returns the controller that deletes workers that never connected. The "since" argument is the time at

@@ -73,8 +73,8 @@ func (r *Reconciler) reconcile(ctx context.Context) (again time.Duration, err er
 	return again, err
 }
 
-// takeOne tries the steps in order until one succeeds. A step fails if it would endanger the quorum. That failure must
-// not block a later step in the list, which may restore the quorum.
+// takeOne tries the steps in order until one succeeds. A step fails if it would endanger the quorum. That failure
+// must not block the later steps, because one of them may restore the quorum.
 func (r *Reconciler) takeOne(ctx context.Context, steps []*step) error {
 	var errs []error
 	for _, s := range steps {

@@ -59,7 +59,8 @@ func newProgress() *progress {
 	}
 }
 
-// countRef records the transitions of a changed task. A task that was just assigned has a second Ref without its node.
+// countRef records the transitions of a changed task. A task that was just assigned has a second Ref with an empty
+// node ID. That Ref is ignored, so that the task is counted once.
 func (p *progress) countRef(before, now *state.State, ref state.Ref) {
 	if t, exists := now.Task(ref.ID); exists && t.GetNodeId() == ref.Node {
 		was, _ := before.Task(ref.ID)

@@ -36,7 +36,8 @@ type Case struct {
 	// Availability and Isolated are as in [recoverypb.RestoreOptions].
 	Availability clusterpb.NodeSpec_Availability
 	Isolated     bool
-	// Volumes are the volumes on a restoring host's disk. The state may list them on that host's former node.
+	// Volumes are the volumes on a restoring host's disk. The state may still list these volumes under the host's
+	// previous node ID.
 	Volumes []*clusterpb.NodeVolume
 
 	// Found is the result of a [Survey]. An isolated restore runs no survey.
@@ -225,8 +226,8 @@ func (p *planner) nodesWhere(matches func(nodeID string) bool) []*clusterpb.Node
 	return slices.DeleteFunc(slices.Collect(p.state.Nodes()), func(n *clusterpb.Node) bool { return !matches(n.GetId()) })
 }
 
-// warnOfVolumes adds to the preview the volumes on nodes that do not respond or are removed. It omits the copies that
-// this host has, unless the recovery pauses their volumes.
+// warnOfVolumes adds to the preview the volumes on nodes that do not respond or are removed. It omits a volume if
+// this host has the same copy, unless the recovery pauses that volume.
 func (p *planner) warnOfVolumes() {
 	if p.Isolated {
 		return
@@ -244,7 +245,8 @@ func (p *planner) warnOfVolumes() {
 	p.Preview.VolumeWarnings = state.RemovalWarnings(p.state, nodes...)
 }
 
-// withoutCopies returns n without the volumes that are also in own. A volume that has only the same name remains.
+// withoutCopies returns n without the volume copies that the "own" argument lists. A different copy with the same
+// volume name is kept.
 func withoutCopies(n *clusterpb.Node, own []*clusterpb.NodeVolume) *clusterpb.Node {
 	rest := proto.CloneOf(n)
 	for _, held := range own {

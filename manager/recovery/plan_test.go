@@ -263,7 +263,7 @@ func FuzzRestore(f *testing.F) {
 	})
 }
 
-// The restoring host has taken m1's address. Whether it also has m1's disk shows only in its volumes.
+// The restoring host has taken m1's address. Only the host's volumes show whether the host also has m1's disk.
 func TestPreviewOmitsVolumesOfRestoringHost(t *testing.T) {
 	data := func(created int64) []*clusterpb.NodeVolume {
 		return []*clusterpb.NodeVolume{{Spec: &clusterpb.VolumeSpec{Name: "data"}, CreatedAt: &timestamppb.Timestamp{Seconds: created}}}

@@ -30,8 +30,8 @@ func (t claimReports[Claim]) add(c Claim, witness *clusterpb.FormerNode) {
 	}
 }
 
-// ranked returns the claims in descending order of their number of witnesses. A malicious node therefore
-// cannot crowd out well-supported claims with its own.
+// ranked returns the claims in descending order of their number of witnesses. A malicious node therefore cannot crowd
+// out well-supported claims with false claims.
 func (t claimReports[Claim]) ranked(tie func(a, b Claim) int) []Claim {
 	return slices.SortedFunc(maps.Keys(t), func(a, b Claim) int { return cmp.Or(cmp.Compare(len(t[b]), len(t[a])), tie(a, b)) })
 }

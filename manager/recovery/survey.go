@@ -43,7 +43,7 @@ type Finding struct {
 }
 
 // Survey first probes all nodes in the state except this node (self). The responses may mention nodes that are not in
-// the state, and Survey probes those next. The findings are in that order.
+// the state, and Survey probes those next. The findings are returned in the order of the probes.
 func Survey(ctx context.Context, st *state.State, self string, dial Dial) []Finding {
 	request := &recoverypb.ProbeRequest{LastNodeIndex: st.Cluster().GetLastNodeIndex()}
 	probe := func(nodes []*clusterpb.FormerNode) []Finding {

@@ -71,7 +71,8 @@ func tagsAt(ctx context.Context, host docker.RegistryHost, ref image.Ref, timeou
 			return nil, err
 		}
 		if tags = append(tags, page.Tags...); next == "" || len(page.Tags) == 0 {
-			return slices.DeleteFunc(tags, func(tag string) bool { // an invalid tag could select another repository
+			// Drop invalid tags. Appended to the repository name, such a tag could select another repository.
+			return slices.DeleteFunc(tags, func(tag string) bool {
 				tagged, err := image.Parse(ref.Repository + ":" + tag)
 				return err != nil || tagged.Tag != tag
 			}), nil

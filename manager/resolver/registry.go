@@ -137,8 +137,8 @@ func (cache *contentCache) get(key string) (content, bool) {
 	return c, ok
 }
 
-// put stores an entry, and first empties the cache if it is full. That loses little, because most entries of a full
-// cache describe image versions that have since been replaced.
+// put stores an entry, and first empties the cache if it is full. Emptying the cache costs little, because most
+// entries of a full cache describe image versions that have since been replaced.
 func (cache *contentCache) put(key string, c content) {
 	cache.mu.Lock()
 	defer cache.mu.Unlock()

@@ -1,5 +1,5 @@
-// Package resolver resolves an image reference to a digest. Manually loaded images take precedence,
-// then the registry, then copies that nodes still store.
+// Package resolver resolves an image reference to a digest. It tries three sources in order: manually loaded images,
+// the registry, and copies that nodes still store.
 package resolver
 
 import (
@@ -48,9 +48,9 @@ func (r *Resolver) Resolve(ctx context.Context, s *state.State, name, auth strin
 	return found.Image, err
 }
 
-// LookUp resolves an image name to a digest. NotFound means that the registry does not have the image,
-// and FailedPrecondition means that the registry failed for another reason. It returns these errors only if the cluster
-// has no usable copy.
+// LookUp resolves an image name to a digest. NotFound means that the registry does not have the image, and
+// FailedPrecondition means that the registry failed for another reason. LookUp returns these errors only if the
+// cluster has no usable copy.
 func (r *Resolver) LookUp(ctx context.Context, s *state.State, name, auth string) (image.Resolution, error) {
 	ref, err := image.Parse(name)
 	if err != nil {
@@ -77,7 +77,8 @@ func Stored(s *state.State, name string) (*clusterpb.ResolvedImage, bool) {
 	}
 	stored := findHolders(s, ref.Name())
 	found := storedContent(stored.loaded)
-	if stored.loaded == nil && len(stored.copies) > 0 && stored.replica+stored.worker != "" { // the manager with the original may be gone
+	// Only copies remain. The manager on which the image was loaded may be gone.
+	if stored.loaded == nil && len(stored.copies) > 0 && stored.replica+stored.worker != "" {
 		found = inUse(s, ref.Name(), stored.copies)
 	}
 	resolved, err := pin(name, ref, found)

@@ -12,7 +12,7 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// exempt is the budget of a service that is never preempted. Even a task with zero cost exceeds it.
+// exempt is the budget of a service that is never preempted. Even a task with zero cost exceeds this budget.
 const exempt = -1
 
 // cost returns the number of replicas that become unavailable if the task is preempted: 0 or 1.

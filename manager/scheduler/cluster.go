@@ -45,11 +45,13 @@ type host struct {
 	node      *clusterpb.Node
 	rank      int // position in the order of node IDs
 	taints    []constraint.Taint
-	cpus      int64            // unreserved CPU
-	memory    int64            // unreserved memory
-	inventory resource.Stock   // unreserved generic resources
-	tasks     int              // number of tasks that should run
-	ports     map[port.Key]int // users of each port, including the cluster itself; two tasks share one only during a handover
+	cpus      int64          // unreserved CPU
+	memory    int64          // unreserved memory
+	inventory resource.Stock // unreserved generic resources
+	tasks     int            // number of tasks that should run
+	// ports counts the users of each port, including the cluster itself. Two tasks share a port only while one of
+	// them waits to replace the other.
+	ports map[port.Key]int
 	// stopping are the tasks that are being stopped and still hold their reservations.
 	stopping []*clusterpb.Task
 }
@@ -130,8 +132,7 @@ func (c *cluster) addHosts(s *state.State, withPorts bool) {
 	}
 }
 
-// copiesOf returns the per-node task counts of a service, creating the map if needed. Groups share
-// it.
+// copiesOf returns the per-node task counts of a service, creating the map if needed. All groups share the map.
 func (c *cluster) copiesOf(service string) map[*host]int {
 	if c.copies[service] == nil {
 		c.copies[service] = make(map[*host]int)
@@ -139,7 +140,7 @@ func (c *cluster) copiesOf(service string) map[*host]int {
 	return c.copies[service]
 }
 
-// countFailure counts an exited task against its node, if it has failed recently.
+// countFailure counts an exited task against its node, if the task has failed recently.
 func countFailure(t *clusterpb.Task, h *host, groups []*group, now time.Time) {
 	observed := t.GetStatus().GetState()
 	if !lifecycle.IsFailure(observed) || lifecycle.Asked(t) ||
@@ -179,7 +180,7 @@ func (h *host) take(t *clusterpb.Task) []*clusterpb.GenericResource {
 	return got
 }
 
-// release undoes the hold method.
+// release frees the reservations that host.reserve applied.
 func (h *host) release(t *clusterpb.Task) {
 	h.cpus += pod.Reservations(t.GetSpec()).GetNanoCpus()
 	h.memory += pod.Reservations(t.GetSpec()).GetMemoryBytes()

@@ -23,8 +23,8 @@ func (u volumeUse) isWriter(name string) bool {
 	return lifecycle.Wanted(u.task) && writes(u.task, u.host.node, name)
 }
 
-// currentCopy returns the copy of a volume that has a task's data, or nil if the state does not
-// determine it. manager/volumes/DESIGN.md explains the rules.
+// currentCopy returns the copy of a volume that has a task's data, or nil if the state does not identify a single
+// such copy. manager/volumes/DESIGN.md explains the rules.
 func (c *cluster) currentCopy(t *clusterpb.Task, name string, copies []*clusterpb.VolumeCopy) *clusterpb.VolumeCopy {
 	if len(copies) == 1 {
 		return copies[0]
@@ -73,9 +73,9 @@ func keep(copies []*clusterpb.VolumeCopy, wanted func(*clusterpb.VolumeCopy) boo
 	return slices.DeleteFunc(slices.Clone(copies), func(cp *clusterpb.VolumeCopy) bool { return !wanted(cp) })
 }
 
-// lastWritten returns the copy that the task's service wrote to last, according to its task history,
-// or nil. It also returns nil if another copy was written later and the history may be incomplete.
-// That can happen because tasks of removed nodes are deleted, and a recovery loses the newest tasks.
+// lastWritten returns the copy that the task's service wrote to last, according to its task history, or nil. It also
+// returns nil if another copy was written later and the history may be incomplete. The history can be incomplete
+// because tasks of removed nodes are deleted, and a recovery loses the newest tasks.
 func (c *cluster) lastWritten(t *clusterpb.Task, name string, copies []*clusterpb.VolumeCopy) *clusterpb.VolumeCopy {
 	last := c.uses.lastBy(t.GetServiceId(), name)
 	i := slices.IndexFunc(copies, func(cp *clusterpb.VolumeCopy) bool { return cp.GetNodeId() == last.GetNodeId() })
@@ -105,9 +105,9 @@ func (c *cluster) unwrittenCopies(name string, v *clusterpb.Volume) (hosts []*ho
 	return hosts, external
 }
 
-// nodeWithReaders looks for a node on which other tasks already read one of the task's volumes. It returns such a node
-// if the node can take the task, and otherwise nil. It is used when the volumes have no data yet. Placing the task on
-// that node lets the readers see the data that the task writes.
+// nodeWithReaders looks for a node on which other tasks already read one of the task's volumes. The result is nil if
+// no such node can take the task. The function is used only while the volumes have no data. Placing the task on that
+// node lets the readers see the data that the task writes.
 func (g *group) nodeWithReaders(t *clusterpb.Task, c *cluster) *host {
 	for _, name := range spec.VolumesOf(t, nil) {
 		if !c.follows(t, name) {
@@ -130,9 +130,9 @@ func (g *group) nodeWithReaders(t *clusterpb.Task, c *cluster) *host {
 	return nil
 }
 
-// onlyCopyMissing returns the reason why a task must not create a new copy of a volume on its node, or
-// "". It applies to services that keep a separate copy on each node. Their tasks wait in only two cases:
-// all copies of the volume are missing, or the task is global and the copy on its own node is missing.
+// onlyCopyMissing returns the reason why a task must not create a new copy of a volume on its node, or "". The check
+// applies to services that keep a separate copy on each node. Their tasks wait in only two cases: all copies of the
+// volume are missing, or the task is global and the copy on its own node is missing.
 func (c *cluster) onlyCopyMissing(t *clusterpb.Task, on *clusterpb.Node, v *clusterpb.Volume) string {
 	missing := volume.Missing(v)
 	if len(missing) == 0 || !writes(t, on, v.GetId()) {

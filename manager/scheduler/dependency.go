@@ -13,9 +13,9 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// unblocked removes from the groups the tasks that must not be placed yet. It returns the groups that
-// have tasks left, and the changes that record why the removed tasks wait. Tasks wait before they are
-// assigned to a node, so that they reserve no resources meanwhile.
+// unblocked filters the groups, removing each task that must not be placed yet. It returns the groups that have tasks
+// left, and the changes that record why the removed tasks wait. Tasks wait before they are assigned to a node, so
+// that they reserve no resources meanwhile.
 func unblocked(s *state.State, groups []*group, now time.Time) (ready []*group, changes []*raftpb.Change, again time.Duration) {
 	for _, g := range groups {
 		svc, _ := s.Service(g.service)
@@ -37,9 +37,9 @@ func unblocked(s *state.State, groups []*group, now time.Time) (ready []*group, 
 	return ready, changes, again
 }
 
-// gate returns a function that checks whether a task of the service is kept off every node. The function returns the
-// obstacle: the service is blocked, a dependency is unmet, or another task has to stop first. If there is no obstacle,
-// the result's text is empty.
+// gate returns a function that checks whether a task of the service must wait regardless of the node. The function
+// returns the obstacle: the service is blocked, a dependency is unmet, or another task has to stop first. If there is
+// no obstacle, the result's text is empty.
 func gate(s *state.State, svc *clusterpb.Service) func(*clusterpb.Task) Obstacle {
 	unmet, excluded := dependency.Unmet(svc.GetSpec(), s), slot.Exclusion(svc, s.TasksOf(svc.GetId()), s.Node)
 	return func(t *clusterpb.Task) Obstacle {

@@ -164,8 +164,8 @@ func (g *group) affinityWeight(h *host) (sum int) {
 	return sum + g.neighborhood.weight(h.node)
 }
 
-// choose returns the best node for the task, or nil if there is none. A task of a global service is
-// bound to its node from the start. If that node cannot take it, the second result is the reason.
+// choose returns the best node for the task, or nil if there is none. A task of a global service is bound to its node
+// from the start. If that node cannot take the task, the second result is the reason.
 func (g *group) choose(t *clusterpb.Task, c *cluster) (h *host, waits string) {
 	if h, waits = g.destination(t, c); h != nil || waits != "" {
 		return h, waits

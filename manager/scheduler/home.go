@@ -13,9 +13,9 @@ import (
 )
 
 // home returns the node that has a task's volumes, or nil if no node has them. If the task must wait, it returns the
-// reason. Two kinds of volume do not bind a task to a node, unless their scope requires it. The first is a volume that
-// several tasks of a service share, because it exists separately on each node. The second is a volume on a file server,
-// because it is available everywhere.
+// reason. Two kinds of volume do not bind a task to a node, unless their scope limits them to a single node. The
+// first is a volume that several tasks of a service share, because it exists separately on each node. The second is a
+// volume on a file server, because it is available everywhere.
 func (c *cluster) home(t *clusterpb.Task) (at *host, cause string) {
 	if cause := c.scopes.Blocked(t); cause != "" {
 		return nil, cause
@@ -53,9 +53,9 @@ func (c *cluster) home(t *clusterpb.Task) (at *host, cause string) {
 	return at, ""
 }
 
-// locate returns the node that a volume binds a task to, or the reason why the task must wait. The "on" argument is the
-// node of a global task, or nil. A volume without data binds the task to the node where a writer is about to create it.
-// If such a volume has scope "single", it binds the task to the node where the volume is in use.
+// locate returns the node that a volume binds a task to, or the reason why the task must wait. The "on" argument is
+// the node of a global task, or nil. A volume without data binds the task to the node where a writer is about to
+// create it. If such a volume has scope "single", the task is bound to the node where the volume is in use.
 func (c *cluster) locate(t *clusterpb.Task, on *clusterpb.Node, name string, v *clusterpb.Volume) (at *host, cause string) {
 	if copies := state.VolumeCopies(c.uses.state, name); len(copies) > 0 {
 		switch current := c.currentCopy(t, name, copies); {
@@ -103,9 +103,8 @@ func (g *group) atHome(t *clusterpb.Task, c *cluster) (h *host, waits string) {
 	return h, waits
 }
 
-// checkHomeNode returns the reason why a task cannot be placed on the node with its volumes, or "". The
-// task can reuse its predecessor's reservations there, because it waits for the predecessor to
-// exit.
+// checkHomeNode returns the reason why a task cannot be placed on the node with its volumes, or "". The task can
+// reuse its predecessor's reservations there, because the task waits for the predecessor to exit.
 func (g *group) checkHomeNode(t *clusterpb.Task, h *host, c *cluster) string {
 	cause := g.rejectionReason(h)
 	if cause == "" || cause != notReady && g.staticMismatch(h) == "" && g.inherit(t, c) == h {

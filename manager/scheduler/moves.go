@@ -175,9 +175,9 @@ func (b *balance) count(s *site, copies int) {
 	s.open = !s.failing && b.group.rejectionReason(s.host) == ""
 }
 
-// destination returns the node that a rebalance chose for the task. If the task does not fit there, it returns the
-// reason why the task must wait, because a move never preempts. Both results are empty if the task may run anywhere,
-// for example because its slot has no other task.
+// destination returns the node that a rebalance chose for the task. A move never preempts, so if the task does not
+// fit there, the second result is the reason why the task must wait. Both results are empty if the task may run
+// anywhere, for example because its slot has no other task.
 func (g *group) destination(t *clusterpb.Task, c *cluster) (h *host, waits string) {
 	if t.GetMoveTo() == "" {
 		return nil, ""

@@ -14,8 +14,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// neighborhood evaluates the task affinities that apply to a group. These are the group's own affinities, and any
-// required anti-affinity of an assigned task that matches the group's tasks.
+// neighborhood evaluates the task affinities that apply to a group. These are the group's own affinities, and the
+// required anti-affinities that assigned tasks have against the group's tasks.
 type neighborhood struct {
 	task    *clusterpb.Task // represents the group
 	service *clusterpb.ServiceSpec
@@ -102,7 +102,7 @@ func (nb *neighborhood) repel(a *clusterpb.TaskAffinity, value string, t *cluste
 func (nb *neighborhood) check(n *clusterpb.Node) (cause reason, text string) {
 	for _, r := range nb.rules {
 		value, ok := constraint.Lookup(n, r.GetTopology())
-		// As in Kubernetes, the first of a set of tasks that attract each other may run anywhere.
+		// As in Kubernetes, if tasks have an affinity to each other, the first task may run on any node.
 		first := len(r.counts) == 0 && spec.Selects(r.GetTasks(), nb.service, nb.task)
 		switch {
 		case r.GetWeight() > 0:
@@ -138,8 +138,8 @@ func (nb *neighborhood) weight(n *clusterpb.Node) (sum int) {
 	return sum
 }
 
-// mayAttract reports whether a pass has placed a task that might satisfy the affinity of a task that is still pending.
-// An assignment does not trigger another pass by itself.
+// mayAttract reports whether a task placed in this pass might satisfy a pending task's affinity. The scheduler must
+// then request another pass, because an assignment does not trigger one.
 func mayAttract(groups []*group, changes []*raftpb.Change) bool {
 	return slices.ContainsFunc(groups, func(g *group) bool { return len(g.neighborhood.rules) > 0 }) &&
 		slices.ContainsFunc(changes, func(c *raftpb.Change) bool { return c.GetAssignTask() != nil })

@@ -21,8 +21,8 @@ type Obstacle struct {
 	Nodes []*controlpb.NodeVerdict
 }
 
-// ObstacleOf explains why a task has no node. The cause comes from the closest matching node: if 99
-// nodes are missing a label and the node that has it is short of memory, the cause is memory.
+// ObstacleOf explains why a task has no node. The cause comes from the closest matching node: if 99 nodes are missing
+// a label and the only node with the label is short of memory, the cause is memory.
 func ObstacleOf(s *state.State, t *clusterpb.Task, now time.Time) Obstacle {
 	svc, _ := s.Service(t.GetServiceId())
 	if o := gate(s, svc)(t); o.Text != "" {
@@ -57,8 +57,8 @@ func ObstacleOf(s *state.State, t *clusterpb.Task, now time.Time) Obstacle {
 	return o
 }
 
-// distance ranks how far a node is from accepting a task of the group, and returns the cause. A node whose only problem
-// is that it is unavailable ranks closer than a full node.
+// distance ranks how far a node is from accepting a task of the group, and returns the cause. An unavailable node
+// with no other problem ranks closer than a full node.
 func distance(g *group, h *host) (int, whypb.Cause) {
 	switch shortfall := g.capacityShortfall(h); {
 	case suitable(g, h) != "" || neighbors(g, h) != "":

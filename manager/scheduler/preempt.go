@@ -43,9 +43,10 @@ func prioritiesInUse(s *state.State) []int32 {
 	return slices.Sorted(maps.Keys(priorities))
 }
 
-// holdForRetries keeps the capacity of rejected tasks reserved while their replacements wait for the restart delay. It
-// applies to tasks above the given priority. Suppose that a service with a bad image has preempted other tasks. Without
-// this reservation, those tasks would restart after each rejection, only to be preempted again by the next attempt.
+// holdForRetries keeps the capacity of rejected tasks reserved while their replacements wait for the restart delay.
+// It applies to tasks above the given priority. Suppose that a service with a bad image has preempted other tasks.
+// Without this reservation, the preempted tasks would restart after each rejection, only to be preempted again by the
+// next attempt.
 func (p *preemption) holdForRetries(priority int32) {
 	c := p.cluster
 	c.delayed = slices.DeleteFunc(c.delayed, func(t *clusterpb.Task) bool {
@@ -119,7 +120,7 @@ func (p *preemption) renewNominations(level []*group) {
 func (p *preemption) preemptOnAnyNode(g *group, tasks []*unplaced, ceilings []int32, free *allocator.Pass) (changes []*raftpb.Change) {
 	hosts := p.cluster.hosts
 	if !slices.ContainsFunc(hosts, func(h *host) bool { return p.fits(g, h, g.priority-1) }) {
-		ceilings = nil // an unschedulable task costs one scan of the nodes, not one per priority
+		ceilings = nil // skip the scans for each priority, because no preemption can make the task fit
 	}
 	for _, ceiling := range ceilings {
 		fits := func(h *host) bool { return p.fits(g, h, ceiling) }
@@ -135,8 +136,8 @@ func (p *preemption) preemptOnAnyNode(g *group, tasks []*unplaced, ceilings []in
 	return changes
 }
 
-// preempt stops the tasks on node h that keep the unplaced task u from fitting there. The caller must have checked that
-// u fits once they have stopped.
+// preempt stops tasks on node h to make room for the unplaced task u. The caller must have checked that u fits once
+// the victims have stopped.
 func (p *preemption) preempt(g *group, u *unplaced, h *host, free *allocator.Pass) (changes []*raftpb.Change) {
 	victims, _ := p.victims(g, h, g.priority-1)
 	if len(victims) > 0 {
@@ -164,8 +165,8 @@ func (u *unplaced) nominate(g *group, h *host) {
 	u.nominated, u.reason = true, "waiting for tasks to stop on node "+hostname(h)
 }
 
-// blameBudget checks whether a preemption budget keeps the tasks off one of the nodes. If so, it adds that to the
-// tasks' pending reason.
+// blameBudget checks whether a preemption budget keeps the tasks off one of the nodes. If so, it adds a note about
+// the budget to the tasks' pending reason.
 func (p *preemption) blameBudget(g *group, hosts []*host, tasks ...*unplaced) {
 	for _, h := range hosts {
 		if cause := p.describeBudgetLimit(g, h); cause != "" {

@@ -21,9 +21,9 @@ func (c *cluster) newCandidate(g *group, h *host) *candidate {
 	return &candidate{host: h, copies: g.copies[h], affinityWeight: g.affinityWeight(h), failing: g.failures[h] >= c.failureLimit}
 }
 
-// sortKey returns the sort key of a node within its branch, most significant field first. Lower is
-// better. This is Swarm's order, except that the affinity weight is subtracted from the service's task
-// count. verdict.go renders it as text.
+// sortKey returns the sort key of a node within its branch, most significant field first. Lower is better. This is
+// Swarm's order, except that the affinity weight is subtracted from the service's task count. verdict.go renders the
+// sort key as text.
 func (s *candidate) sortKey() [3]int {
 	failing := 0
 	if s.failing {

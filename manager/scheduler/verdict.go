@@ -109,8 +109,8 @@ func (p *preemption) describePreemption(g *group, h *host) []string {
 	return nil
 }
 
-// describeReason renders a reason for a single node, with the actual numbers. The text can be stored in
-// a task's status, which package update compares, so the wording must stay stable.
+// describeReason renders a reason for a single node, with the actual numbers. The text can be stored in a task's
+// status. Package update compares these texts, so the wording must stay stable.
 func (g *group) describeReason(cause reason, h *host) string {
 	want := pod.Reservations(g.spec)
 	switch cause {

@@ -16,12 +16,12 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// preferenceWeight is the weight of each rank in a volume's preferred topologies. It exceeds any
-// affinity, because a volume stays where it is first created.
+// preferenceWeight is the weight of each rank in a volume's preferred topologies. It exceeds any affinity weight,
+// because a volume stays where it is first created.
 const preferenceWeight = 1_000_000
 
 // withTopology returns the task's volumes that have a required or preferred topology. It also returns a key that
-// consists of their names. Only tasks with the same key can be grouped.
+// consists of the volumes' names. Only tasks with the same key can be grouped.
 func withTopology(s *state.State, t *clusterpb.Task) (list []*clusterpb.Volume, key string) {
 	var names []string
 	for _, name := range spec.VolumesOf(t, nil) {
@@ -76,8 +76,8 @@ func (u *volumeUses) add(t *clusterpb.Task, h *host) {
 	}
 }
 
-// lastBy returns the newest task of a service that was placed with a writable mount of a volume, or
-// nil. Tasks of slots that are being removed do not count.
+// lastBy returns a service's newest placed task that has a writable mount of a volume, or nil. Tasks of slots that
+// are being removed do not count.
 func (u *volumeUses) lastBy(serviceID, name string) *clusterpb.Task {
 	if last, ok := u.last[serviceID]; ok {
 		return last[name]
@@ -132,8 +132,8 @@ func (c *cluster) volumeBlocked(t *clusterpb.Task, on *clusterpb.Node, v *cluste
 	return ""
 }
 
-// mayBeLost reports whether a paused volume may have been lost with a removed node, at a time when the
-// state format could not record the loss. See state.PauseVolumesOn.
+// mayBeLost reports whether a paused volume may have been lost with a removed node. Older state formats cannot record
+// such a loss, so the volume is paused instead. See state.PauseVolumesOn.
 func (c *cluster) mayBeLost(v *clusterpb.Volume) bool {
 	s := c.uses.state
 	return len(s.Cluster().GetRemovedNodes()) > 0 && !volume.IsExternal(v.GetSpec()) && len(state.VolumeCopies(s, v.GetId())) == 0

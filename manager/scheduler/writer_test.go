@@ -9,8 +9,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Until the task of a removed service is marked for stopping, a worker cannot distinguish it from a
-// task that shares the volume on purpose.
+// Until the task of a removed service is marked for stopping, a worker cannot distinguish that task from a task that
+// shares the volume on purpose.
 func TestWriterIsAssignedAfterRemovedServiceIsAskedToStop(t *testing.T) {
 	w := controltest.New(t)
 	w.AddNode("a")

@@ -1,6 +1,5 @@
-// Package stacks completes a stack prune or removal. It removes networks, secrets, configs and
-// volumes once the tasks that used them have stopped. The pending work is stored in the stack's
-// record, so a new leader resumes it.
+// Package stacks completes a stack prune or removal. It removes networks, secrets, configs and volumes once the tasks
+// that used them have stopped. The pending work is stored in the stack's record, so a new leader resumes the work.
 package stacks
 
 import (

@@ -79,7 +79,7 @@ func (s *Server) FinalizeUpgrade(ctx context.Context, r *upgradepb.FinalizeUpgra
 	return resp, s.Store.Propose(ctx, state.RaiseFormat(format.Newest, readers))
 }
 
-// checkReader returns an error if a manager's response shows that it cannot read the newest format, now or
+// checkReader returns an error if a manager's response shows that the manager cannot read the newest format, now or
 // after its next restart. The error text has no subject, because the caller appends it to the manager's name.
 func checkReader(p *upgradepb.GetProgramResponse, err error) error {
 	switch {

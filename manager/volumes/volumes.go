@@ -71,8 +71,7 @@ func plan(s *state.State, _ string, now time.Time) (changes []*raftpb.Change, ag
 	return changes, again
 }
 
-// onSupersededCopy returns the tasks that are on a node with a superseded copy of the volume, although they must run on
-// the node that has its current data.
+// onSupersededCopy returns the tasks that need the volume's current data but are on a node with a superseded copy.
 func onSupersededCopy(s *state.State, v *clusterpb.Volume) (tasks []*clusterpb.Task) {
 	for _, c := range v.GetCopies() {
 		if c.GetMissing() {

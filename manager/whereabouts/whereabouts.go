@@ -28,8 +28,8 @@ import (
 const (
 	// timeout limits how long a node may take to respond at an address.
 	timeout = 3 * time.Second
-	// period is the interval between verifications. An address may have moved to another host while
-	// the node still reports it.
+	// period is the interval between verifications. An address may have moved to another host while the node still
+	// reports that address.
 	period = 10 * time.Minute
 	// minRetry is the initial backoff when a reported address could not be verified. It doubles up to
 	// period.

@@ -20,7 +20,7 @@ import (
 )
 
 const (
-	// reachTimeout limits connecting to a node.
+	// reachTimeout limits the time for connecting to a node.
 	reachTimeout = 3 * time.Second
 	// examineTimeout limits the call. The node applies its own timeout of 10 s.
 	examineTimeout = 12 * time.Second

@@ -15,8 +15,8 @@ import (
 	whypb "github.com/muster/muster/proto/why/v1"
 )
 
-// Worker serves WhyService on a node without cluster state and diagnoses only that node. It is for
-// a user logged in to a node that the managers cannot reach.
+// Worker serves WhyService on a node without cluster state and diagnoses only that node. A user can therefore log in
+// to a node and diagnose it even if the managers cannot reach that node.
 type Worker struct {
 	whypb.UnimplementedWhyServiceServer
 

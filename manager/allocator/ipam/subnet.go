@@ -41,8 +41,8 @@ func FreeSubnet(pools []*clusterpb.AddrPool, taken, avoid []netip.Prefix) (netip
 const ingressBits = 16
 
 // ForIngress returns the IPv4 pools, with each pool's subnet size changed to the size for the ingress network. Every
-// task is attached to the ingress network, so its subnet is larger than the others. The subnet takes at most half of
-// the pool, unless the configured subnet size is already larger.
+// task is attached to the ingress network, so its subnet is larger than the subnets of other networks. The subnet
+// takes at most half of the pool, unless the configured subnet size is already larger.
 func ForIngress(pools []*clusterpb.AddrPool) (sized []*clusterpb.AddrPool) {
 	for _, p := range pools {
 		bits := uint32(ingressBits)

@@ -15,7 +15,7 @@ type Walk struct {
 	low   uint32       // lowest host number
 	at    uint32       // last host number checked
 	left  uint32       // number of hosts not yet checked
-	found []netip.Addr // addresses that Next has returned but Take has not
+	found []netip.Addr // addresses returned by Next and not yet consumed by Take
 }
 
 // NewWalk returns a Walk that starts after the address last. If last is not a host address, the Walk starts at the

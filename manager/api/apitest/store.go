@@ -21,8 +21,8 @@ type Store struct {
 	// Races simulates a concurrent writer. Before each proposal, the store takes the next change from
 	// this list and commits it.
 	Races []func(*state.State) *raftpb.Change
-	// Lost holds errors for the next proposals to return, although those proposals are applied. This simulates losing
-	// the leader before it responds.
+	// Lost holds the errors that the next proposals return. The proposals are still applied, which simulates a leader
+	// that fails after the commit but before it responds.
 	Lost []error
 	// Proposals counts the proposals.
 	Proposals int

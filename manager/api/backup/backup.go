@@ -56,9 +56,9 @@ type StaleServer struct {
 	Taker    Taker
 }
 
-// CreateStaleBackup reads the state from disk, because the in-memory state may be behind. A manager
-// that started without a quorum has applied none of its log. A follower may not have been notified
-// yet that its last entries were committed.
+// CreateStaleBackup reads the state from disk, because the in-memory state may be behind. The in-memory state lags in
+// two cases. A manager that started without a quorum has applied none of its log. A follower may not have been
+// notified yet that its last entries were committed.
 func (s *StaleServer) CreateStaleBackup(_ *backuppb.CreateStaleBackupRequest, out backuppb.StaleBackupService_CreateStaleBackupServer) error {
 	st, err := s.Recorded(out.Context())
 	if err != nil {

@@ -31,7 +31,7 @@ func (l *limits) allow(nodeID string, notes int) bool {
 		l.byNode = make(map[string]*rate.Limiter)
 	}
 	if l.byNode[nodeID] == nil {
-		// A full bucket is equivalent to no bucket.
+		// Delete the full buckets: a node without a bucket gets a full one on its next report.
 		maps.DeleteFunc(l.byNode, func(_ string, b *rate.Limiter) bool { return b.Tokens() >= notesBurst })
 		l.byNode[nodeID] = rate.NewLimiter(notesPerSecond, notesBurst)
 	}

@@ -49,7 +49,7 @@ func TestSlowWatcherDoesNotBlockAndGetsGap(t *testing.T) {
 		}
 		slow, fast, at := follow(nil), follow(nil), time.Now().Add(-events.MaxAge)
 		for index := uint64(1); index <= 3; index++ {
-			time.Sleep(time.Second) // each event is about to expire; the previous one just did
+			time.Sleep(time.Second) // one event has just expired, and the next is about to expire
 			at = at.Add(time.Second)
 			s.Journal.Append(&eventspb.Event{Position: &eventspb.Position{Index: index, Number: 1}, Time: timestamppb.New(at)})
 			expect("fast", <-fast, 0, index)

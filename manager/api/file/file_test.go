@@ -55,7 +55,7 @@ func TestOnlyConfigContentIsReturned(t *testing.T) {
 
 func TestWrites(t *testing.T) {
 	store, server := serve(t)
-	// Another writer wins the race, so the update is applied on top of its change.
+	// Another writer wins the race, so the update is applied on top of that writer's change.
 	store.Races = append(store.Races, func(st *state.State) *raftpb.Change {
 		f, _ := st.File("f1")
 		return state.PutFile(&raftpb.PutFile{Id: "f1", Version: f.GetVersion(), Spec: f.GetSpec(), Content: []byte("theirs")})

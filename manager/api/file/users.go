@@ -40,7 +40,8 @@ func usersOf(st *state.State, fileID string) (list []*controlpb.FileUser) {
 	return list
 }
 
-// checkUsers rejects new content for f if its templates cannot be expanded for one of the services that use f.
+// checkUsers rejects new content for f if the content's templates cannot be expanded for one of the services that use
+// f.
 func checkUsers(st *state.State, f *clusterpb.File, content []byte) error {
 	for svc := range st.ServicesWith(f.GetId()) {
 		err := spec.ValidateFileTemplates(svc.GetSpec(), func(ref *clusterpb.FileReference) ([]byte, bool) {

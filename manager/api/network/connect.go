@@ -41,8 +41,8 @@ func (s *Server) ConnectTask(ctx context.Context, r *controlpb.ConnectTaskReques
 	})
 }
 
-// hostOverlap rejects a network that overlaps a host network of a node. If the node ran a container in the overlapping
-// network, it could no longer reach the hosts in its host network.
+// hostOverlap rejects a network that overlaps a host network of a node. A container in such a network would make the
+// hosts in the overlapping range unreachable from the node.
 func hostOverlap(node *clusterpb.Node, n *clusterpb.Network) error {
 	for _, subnet := range n.GetSubnets() {
 		if p, err := netip.ParsePrefix(subnet); err == nil {

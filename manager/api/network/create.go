@@ -165,8 +165,8 @@ func usesOf(st *state.State, exceptID string) (u uses) {
 	return u
 }
 
-// describeLeftoverUse explains why a subnet is still in use although it does not belong to any network that users can
-// list.
+// describeLeftoverUse explains why a subnet is still in use. It is needed when the subnet's network no longer appears
+// in the network list.
 func describeLeftoverUse(n *clusterpb.Network, subnet string) string {
 	switch {
 	case !slices.Contains(n.GetSubnets(), subnet):

@@ -14,8 +14,8 @@ import (
 )
 
 func TestShortEndpointIDsAreUnique(t *testing.T) {
-	// endpoint returns an endpoint whose ID starts like the stored endpoint's ID. The argument is the number of digits
-	// that match.
+	// endpoint returns an endpoint whose ID shares a prefix with the stored endpoint's ID. The argument is the length
+	// of the prefix.
 	endpoint := func(shared int) *clusterpb.NodeEndpoint {
 		id := strings.Repeat("a", shared) + strings.Repeat("b", 64-shared)
 		return &clusterpb.NodeEndpoint{Id: id, ContainerId: id, NetworkId: "ov", Names: []string{"app"}}

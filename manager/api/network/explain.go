@@ -22,7 +22,7 @@ type traceResult struct {
 	networks             []string
 	internal, hostAccess bool
 	to                   port.Destination
-	// lookupFailure is the reason the DNS lookup failed. If the name did not resolve, the field named known holds the
+	// lookupFailure is the reason the DNS lookup failed. If the name did not resolve, the "known" field holds the
 	// service that has this name, or nil.
 	lookupFailure string
 	known         *unresolvedService

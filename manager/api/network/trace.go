@@ -50,7 +50,7 @@ func (s *Server) TraceConnection(ctx context.Context, r *controlpb.TraceConnecti
 	nodes := &nodeClients{state: st, connect: s.Node, conns: make(map[string]*grpc.ClientConn)}
 	defer nodes.close()
 	t, err := runTrace(ctx, st, nodes, from, to)
-	if err != nil { // do not wrap err: clients would retry if it is Unavailable
+	if err != nil { // do not wrap err: a wrapped Unavailable error would make clients retry
 		return nil, fmt.Errorf("node %s, where %s runs, does not respond: %s: %w", hostOf(st, from.GetNodeId()), pod.ShortName(from), err.Error(), errdefs.ErrFailedPrecondition)
 	}
 	return &controlpb.TraceConnectionResponse{Steps: t.steps(), Fault: t.fault()}, nil

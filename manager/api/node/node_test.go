@@ -239,8 +239,8 @@ func checkRevoked(t *testing.T, st *state.State, id string) {
 	t.Errorf("the certificate of %s is not revoked", id)
 }
 
-// TestRemoveNodeAlreadyRemovedFromRaft checks that a retry completes a removal that was interrupted by a
-// leader change after the raft member was removed.
+// TestRemoveNodeAlreadyRemovedFromRaft covers a node removal that a leader change interrupts after the raft member
+// was removed. A retry must complete the removal.
 func TestRemoveNodeAlreadyRemovedFromRaft(t *testing.T) {
 	store, m, server := serve(t)
 	m.removed = []string{"m2"}
@@ -266,8 +266,8 @@ func TestForget(t *testing.T) {
 	}
 }
 
-// TestRevocationCoversMaxCertificateLifetime covers a certificate that was issued before the certificate lifetime was
-// shortened, and is therefore valid for longer than the current setting.
+// TestRevocationCoversMaxCertificateLifetime covers a certificate that was issued before the lifetime setting was
+// lowered. Such a certificate is valid for longer than the current setting.
 func TestRevocationCoversMaxCertificateLifetime(t *testing.T) {
 	st := storetest.State(t,
 		state.CreateCluster(&raftpb.CreateCluster{Id: "c", Spec: &clusterpb.ClusterSpec{CertExpiry: durationpb.New(90 * 24 * time.Hour)}}),

@@ -81,9 +81,9 @@ func (s *Server) prepareRemoval(ctx context.Context, st *state.State, remove *ra
 	return err
 }
 
-// removeFromRaft removes a node from raft. This must happen before the node is deleted from the state.
-// In the opposite order, the removal could not be retried if raft rejected it or the leader failed
-// between the two steps. removeFromRaft is idempotent.
+// removeFromRaft removes a node from raft. This must happen before the node is deleted from the state. If the node
+// were deleted first and the raft step then failed, a retry would no longer find the node. The raft step fails if
+// raft rejects it, or if the leader is lost between the two steps. removeFromRaft is idempotent.
 func (s *Server) removeFromRaft(ctx context.Context, st *state.State, remove *raftpb.Change) error {
 	n, _ := st.Node(remove.GetDeleteNode().GetId())
 	if n.GetRole() != clusterpb.NodeRole_NODE_ROLE_MANAGER {

@@ -1,5 +1,5 @@
-// Package once makes API writes idempotent. All handling of repeated requests, and of writes that
-// lose a race, is in this package.
+// Package once makes API writes idempotent. It is the only package that handles repeated requests and write
+// conflicts.
 package once
 
 import (
@@ -39,7 +39,7 @@ type Write[T any] struct {
 	// Before, if not nil, performs side effects outside of the state that must precede the change. Until the change is
 	// applied, Before runs again for each attempt and for each repeated request. Its error is returned to the caller.
 	Before func(ctx context.Context, s *state.State, change *raftpb.Change) error
-	// Answer builds the result from the state, given the ID of the object that the write's first change affected.
+	// Answer builds the result from the state. objectID identifies the object that the write's first change affected.
 	// Answer is also called for a repeated request, possibly much later.
 	Answer func(s *state.State, objectID string) (T, error)
 }
@@ -49,8 +49,9 @@ type Write[T any] struct {
 // unknown. If a request ID is reused with a different method, caller or content, the call is rejected with
 // InvalidArgument, because the stored result does not apply to this call.
 //
-// Each attempt has its own ID, derived from the request ID. If a request is repeated after a lost response, Do derives
-// the same IDs again. It skips the attempts that lost a race, and finds the stored result of the last attempt.
+// Each attempt has its own ID, derived from the request ID. If a request is repeated after a lost response, Do
+// derives the same IDs again. Do then skips the attempts that lost a race, and finds the stored result of the last
+// attempt.
 func (w Write[T]) Do(ctx context.Context, store Store) (result T, err error) {
 	request := state.Request{ID: call.RequestID(ctx), Of: call.RequestOf(ctx)}
 	for n := 0; ; n++ {
@@ -71,8 +72,8 @@ func attemptOf(request state.Request, n int) state.Request {
 	return request
 }
 
-// attempt performs the write, unless a write with the same ID was already applied. conflict reports
-// whether it lost a race with another write.
+// attempt performs the write, unless a write with the same ID was already applied. conflict reports whether the
+// attempt lost a race with another write.
 func (w Write[T]) attempt(ctx context.Context, store Store, r state.Request) (objectID string, conflict bool, err error) {
 	s := store.State()
 	if done, ok := s.Applied(r.ID); ok {
@@ -104,8 +105,8 @@ func markReused(s *state.State, r state.Request, err error) error {
 	return err
 }
 
-// DryRun runs all the checks that a [Write] would run for decide, but writes nothing. It returns the state that the
-// write would produce, or the error that the write would fail with.
+// DryRun calls decide and runs the same checks as a [Write], but writes nothing. It returns the state that the write
+// would produce, or the error that the write would fail with.
 func DryRun(ctx context.Context, s *state.State, decide func(*state.State) (*raftpb.Change, error)) (*state.State, error) {
 	change, err := decideChecked(ctx, s, decide)
 	if err != nil || change == nil {

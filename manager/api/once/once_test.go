@@ -110,8 +110,8 @@ func TestRetryOfSuccessfulRequest(t *testing.T) {
 	}
 }
 
-// TestRetryAfterLostResponse checks that a retry after a lost response returns the original result,
-// whichever attempt produced it.
+// TestRetryAfterLostResponse checks that a retry after a lost response returns the original result, regardless of
+// which attempt produced that result.
 func TestRetryAfterLostResponse(t *testing.T) {
 	for _, races := range []int{0, 3} {
 		s, decided := newStore(t, races), 0
@@ -178,8 +178,8 @@ func TestHandlerErrorIsNotStored(t *testing.T) {
 	if _, err := w.Do(apitest.Request(t, "r1"), s); !errors.Is(err, handlerErr) || s.Proposals != 0 {
 		t.Errorf("got %v after %d proposals", err, s.Proposals)
 	}
-	// A conflict that the handler itself returns is not a lost race. It is not retried, because a retry would return
-	// the same error.
+	// A conflict that the handler itself returns is not a lost race. The write is not retried, because a retry would
+	// return the same error.
 	calls := 0
 	w.Decide = func(*state.State) (*raftpb.Change, error) { calls++; return nil, errdefs.ErrConflict }
 	if _, err := w.Do(t.Context(), s); !errdefs.IsConflict(err) || calls != 1 {

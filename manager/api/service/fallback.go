@@ -81,9 +81,8 @@ func (p *FallbackPolicy) fallBack(name string, cached *clusterpb.ResolvedImage, 
 		result, outcome = pod.Resolved(p.Current.GetImages(), name), "nodes may run old or different copies of it"
 	case digestOf(written) == "":
 		result = &clusterpb.ResolvedImage{Image: name, Pinned: known.GetPinned(), Platforms: known.GetPlatforms(), Volumes: known.GetVolumes()}
-	// In the remaining cases, the user pinned the current digest in the spec. The digest must stay in
-	// the spec and not be stored as the tag's resolved digest, because nodes bind a resolved digest to
-	// its tag for all services.
+	// In the remaining cases, the user pinned the current digest in the spec. The digest must stay in the spec. If it
+	// were stored as the tag's resolved digest, nodes would bind the tag to that digest for all services.
 	case p.allowUnresolved:
 		result, p.restore[name] = known, written
 	case current != digestOf(cached.GetPinned()):
@@ -110,8 +109,8 @@ func (p *FallbackPolicy) restoreDigests(next *clusterpb.ServiceSpec) {
 	}
 }
 
-// referenceTo finds the image in the spec of svc that has the same repository and tag as name, even if it is spelled
-// differently. It returns the reference as the spec writes it, or "" if there is none.
+// referenceTo searches the spec of svc for an image with the same repository and tag as name. The two references may
+// be spelled differently. It returns the reference as the spec writes it, or "" if there is none.
 func referenceTo(svc *clusterpb.Service, name string) (found string) {
 	want, _ := image.Parse(name) // cannot fail: Resolve has already parsed name
 	for written := range pod.Images(svc.GetSpec().GetTask()) {

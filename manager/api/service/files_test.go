@@ -38,7 +38,7 @@ func TestSecretsMatchByNameOnly(t *testing.T) {
 	}
 }
 
-// TestMountsInsideConfigs checks that only a tree can contain mounts, and only once all nodes support that.
+// TestMountsInsideConfigs checks that only a tree can contain mounts, and only once all nodes support such mounts.
 func TestMountsInsideConfigs(t *testing.T) {
 	archive, err := configtree.Pack(t.TempDir())
 	if err != nil {

@@ -29,7 +29,7 @@ type imageOptions interface {
 }
 
 // imagesFor resolves the images of the spec in next, according to o. old is nil for a new service. Warnings about
-// failed lookups are stored in the argument named unresolved.
+// failed lookups are stored in the "unresolved" argument.
 func (s *Server) imagesFor(
 	ctx context.Context, st *state.State, old *clusterpb.Service, next *clusterpb.ServiceSpec, o imageOptions, unresolved *[]string,
 ) ([]*clusterpb.ResolvedImage, error) {

@@ -28,8 +28,8 @@ func emptyCopyWarnings(st *state.State, before, svc *clusterpb.Service) (warning
 			continue
 		}
 		for other := range st.Services() {
-			// Skip readers in the same stack. This function is also called for each of those
-			// readers, and its first loop then produces the warning.
+			// Skip readers in the same stack, to avoid a duplicate warning. This function also runs for each of those
+			// readers, and the first loop above then produces the warning.
 			if owner := stack.Of(svc.GetSpec()); (owner == "" || owner != stack.Of(other.GetSpec())) && slices.Contains(readOnlyVolumes(st, other), name) {
 				warnings = append(warnings, fmt.Sprintf("read-only replicas of another service see an empty volume %s unless they run on this service's node: %s", name, remedy))
 				break
@@ -48,8 +48,8 @@ func hasSingleWriter(st *state.State, name string) bool {
 	return false
 }
 
-// readOnlyVolumes returns the local volumes that a service only reads and that do not determine where its tasks run. It
-// returns nil if a constraint pins the service to a node.
+// readOnlyVolumes returns the local volumes that a service only reads. It omits the volumes that determine where the
+// service's tasks run. It returns nil if a constraint pins the service to a node.
 func readOnlyVolumes(st *state.State, svc *clusterpb.Service) []string {
 	if slices.ContainsFunc(svc.GetSpec().GetTask().GetPlacement().GetConstraints(), pinsToNode) {
 		return nil

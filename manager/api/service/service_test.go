@@ -302,8 +302,8 @@ func createWithoutResolving(spec *clusterpb.ServiceSpec) *controlpb.CreateServic
 
 var _ service.Store = (*apitest.Store)(nil)
 
-// TestPlanIncludesAllocatedPorts checks that a plan includes the ports that the update would allocate, and that the
-// plan is rejected whenever the update would be.
+// TestPlanIncludesAllocatedPorts checks that a plan includes the ports that the update would allocate. If the update
+// is invalid, the plan must be rejected too.
 func TestPlanIncludesAllocatedPorts(t *testing.T) {
 	s := newStore(t, web())
 	other := web()

@@ -112,8 +112,8 @@ func Settle(st *state.State, svc *clusterpb.Service, want *clusterpb.ServiceSpec
 	return spec.ValidateChange(svc.GetSpec(), want)
 }
 
-// KeepCredentials fills in the credentials that the new spec, next, omits. It copies them from old, provided that the
-// images or the log destination are still the same.
+// KeepCredentials fills in the credentials that are missing from the new spec (next). It copies them from the old
+// spec, provided that the images or the log destination are still the same.
 func KeepCredentials(next, old *clusterpb.ServiceSpec) {
 	credential.Keep(next, old)
 	logdriver.KeepCredentials(next.GetTask().GetLog(), old.GetTask().GetLog())

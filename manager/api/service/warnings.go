@@ -32,9 +32,9 @@ func warnings(s *clusterpb.ServiceSpec) []string {
 }
 
 // monitorWarnings warns if the spec sets a monitor period that is too short for the health check to mark a task
-// unhealthy. It cannot consider the image's own health check, which is not available here. It ignores the health
-// check's start period, because a task counts as running only once it is healthy. The default monitor period gets no
-// warning, because a rollout waits for the first successful check before that period starts.
+// unhealthy. The image's own health check is not available here, so only the spec's health check counts. The function
+// ignores the health check's start period, because a task counts as running only once it is healthy. The default
+// monitor period gets no warning, because a rollout waits for the first successful check before that period starts.
 func monitorWarnings(s *clusterpb.ServiceSpec, h *clusterpb.HealthCheck) (warnings []string) {
 	if !spec.Checks(h) {
 		return nil

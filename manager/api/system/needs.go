@@ -38,8 +38,9 @@ func neededItemsOf(st *state.State, namedImages map[string]bool) *neededItems {
 	}
 	for node := range st.Nodes() {
 		for _, i := range node.GetImages() {
-			// The image was loaded on a node that is now disconnected, so that node's original copy cannot be removed.
-			// Keep the copies on other nodes too: they exist for exactly this case.
+			// The image was loaded on a node that is now disconnected, so that node's original copy cannot be
+			// removed. Keep the copies on other nodes too: they keep the image available while that node is
+			// disconnected.
 			if image.Given(i) && !lifecycle.Connected(node) {
 				n.images[i.GetDigest()] = true
 			}
@@ -79,7 +80,7 @@ func (n *neededItems) unused(kind systempb.Kind, itemID string) bool {
 		return !n.images[itemID]
 	case systempb.Kind_KIND_VOLUME:
 		v, _ := n.state.Volume(itemID)
-		// A Kubernetes claim keeps its data while no pod mounts it.
+		// The volume of a PersistentVolumeClaim is kept even if no pod mounts it.
 		return !n.volumes[itemID] && !volume.Moving(v.GetMove()) && kubename.Owner(volumeapi.Named(n.state, itemID).GetSpec().GetLabels()) == ""
 	case systempb.Kind_KIND_NETWORK:
 		return !n.networks[itemID] && !n.hasTasks(itemID)
@@ -108,7 +109,7 @@ func (n *neededItems) complete(item *systempb.Item, node *clusterpb.Node) {
 		if t, ok := n.state.Task(pod.TaskID(container)); ok {
 			item.Names, item.CreatedAt, item.Active = []string{pod.ShortName(t)}, t.GetCreatedAt(), !lifecycle.Ended(t.GetStatus().GetState())
 		}
-		item.Unused = false // it is removed with its task
+		item.Unused = false // the item is removed with its task
 		return
 	case kind == systempb.Kind_KIND_VOLUME:
 		recorded, _ := n.state.Volume(item.GetId())

@@ -56,8 +56,8 @@ func (s *Server) checkUnused(st *state.State, r *systempb.PruneItemRequest) erro
 	return nil
 }
 
-// pruneObject proposes a removal. The state machine rejects it if a spec has referenced the object
-// in the meantime.
+// pruneObject proposes a removal. The state machine rejects the removal if a spec has referenced the object in the
+// meantime.
 func (s *Server) pruneObject(ctx context.Context, r *systempb.PruneItemRequest, removal *raftpb.Change) error {
 	_, err := once.Write[string]{
 		Decide: func(st *state.State) (*raftpb.Change, error) { return removal, s.checkUnused(st, r) },

@@ -16,8 +16,8 @@ import (
 	"github.com/muster/muster/raftstore/storetest"
 )
 
-// TestPruneRechecksUsage checks that prune rechecks each object, because an object that a client
-// listed as unused may be in use by now.
+// TestPruneRechecksUsage checks that prune rechecks each object, because an object may have come into use since the
+// client listed it.
 func TestPruneRechecksUsage(t *testing.T) {
 	holder := func(name string, s clusterpb.NodeStatus_State, images ...*clusterpb.NodeImage) []*raftpb.Change {
 		return []*raftpb.Change{

@@ -12,7 +12,7 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// RestartTask starts the replacement of one task. The rebalancer performs it.
+// RestartTask starts the replacement of one task. The rebalancer carries out the replacement.
 func (s *Server) RestartTask(ctx context.Context, r *controlpb.RestartTaskRequest) (*controlpb.RestartTaskResponse, error) {
 	serviceID, err := once.Write[string]{Answer: once.ID, Decide: func(st *state.State) (*raftpb.Change, error) {
 		t, err := lookup.Task(st, r.GetTask())

@@ -17,7 +17,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// StopTask requests that a task stop. The replica reconciler refills its slot. A task that has ended is deleted.
+// StopTask requests that a task stop. The replica reconciler then refills the task's slot. If the task has already
+// ended, StopTask deletes it.
 func (s *Server) StopTask(ctx context.Context, r *controlpb.StopTaskRequest) (*controlpb.StopTaskResponse, error) {
 	_, err := once.Write[string]{Answer: once.ID, Decide: func(st *state.State) (*raftpb.Change, error) {
 		t, err := lookup.Task(st, r.GetTask())

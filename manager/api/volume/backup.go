@@ -45,9 +45,8 @@ func (s *Server) BackupVolume(r *controlpb.BackupVolumeRequest, out controlpb.Vo
 	})
 }
 
-// nodeOf returns the node on which to read or write a volume. That is the node named by ref or, if
-// ref is empty, the only node with the volume's data. A node without the volume is accepted only if
-// no node has the data.
+// nodeOf returns the node on which to read or write a volume. That is the node named by ref or, if ref is empty, the
+// only node with the volume's data. If any node has the data, the chosen node must have the volume.
 func nodeOf(st *state.State, v *controlpb.VolumeView, ref string) (*clusterpb.Node, error) {
 	if err := checkCopyable(v); err != nil {
 		return nil, err
@@ -82,9 +81,9 @@ func isCurrent(v *controlpb.VolumeView, h *controlpb.VolumeHolder) bool {
 	return volume.HasData(h.GetVolume()) && !volume.Superseded(v.GetVolume(), h.GetNodeId())
 }
 
-// checkIdle rejects a volume that a task uses on node n. If n does not have the volume yet, it also rejects a volume
-// that a task on any other node mounts for writing. The "alternative" argument is appended to the advice in the error
-// message.
+// checkIdle rejects a volume that a task uses on node n. If n does not have the volume yet, checkIdle also rejects
+// the volume if a task on another node has a writable mount of it. The "alternative" argument is appended to the
+// advice in the error message.
 func checkIdle(st *state.State, name string, n *clusterpb.Node, alternative string) error {
 	for _, t := range state.VolumeTasks(st)[name] {
 		on, _ := st.Node(t.GetNodeId())

@@ -17,7 +17,7 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// ChooseVolumeCopy selects the copy of a volume that tasks use, or lets them start empty.
+// ChooseVolumeCopy selects the copy of a volume that tasks use, or lets the tasks start with an empty volume.
 func (s *Server) ChooseVolumeCopy(ctx context.Context, r *controlpb.ChooseVolumeCopyRequest) (*controlpb.ChooseVolumeCopyResponse, error) {
 	if r.GetEmpty() == (r.GetNode() != "") {
 		return nil, fmt.Errorf("specify either a node or the empty option: %w", errdefs.ErrInvalidArgument)

@@ -19,10 +19,10 @@ import (
 // containersTimeout limits the query of CheckContainers.
 const containersTimeout = 2 * time.Second
 
-// CheckContainers returns FailedPrecondition if a copy of the volume is standalone, or if a standalone container
+// CheckContainers returns FailedPrecondition if a node's copy is a standalone volume, or if a standalone container
 // references the volume. It skips the nodes that do not respond: each node protects its own standalone copies anyway,
-// so this check serves only to report the conflict early. The error includes the container names only if the caller is
-// root or an admin.
+// so this check serves only to report the conflict early. The error includes the container names only if the caller
+// is root or an admin.
 func CheckContainers(ctx context.Context, st *state.State, dial func(id, addr string) (*grpc.ClientConn, error), name string) error {
 	ctx, cancel := context.WithTimeout(ctx, containersTimeout)
 	defer cancel()

@@ -66,7 +66,8 @@ func (w *World) Try(changes ...*raftpb.Change) error {
 	w.index++
 	w.Changes += len(changes)
 	cmd := &raftpb.Command{ProposedAt: timestamppb.New(w.Now), Changes: changes}
-	// Clone as the log would, so that the state shares nothing with the proposer.
+	// Clone the command to simulate its trip through the raft log, so that the state shares nothing with the
+	// proposer.
 	next, out := w.State.Apply(w.index, proto.CloneOf(cmd))
 	w.State = next
 	return out.Err

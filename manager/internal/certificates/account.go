@@ -20,7 +20,8 @@ const (
 	requestTimeout = 30 * time.Second
 	// maxRetries limits how often a request is retried after a rejected nonce or a server error.
 	maxRetries = 4
-	// accountLifetime is how long a registration is reused. A private CA may lose its accounts.
+	// accountLifetime is how long a registration is reused. The time is short because a private CA may lose its
+	// accounts.
 	accountLifetime = 10 * time.Second
 )
 

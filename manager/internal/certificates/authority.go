@@ -66,7 +66,8 @@ func encodeChain(chain ...[]byte) (out []byte) {
 	return out
 }
 
-// must is for operations on keys that this package has generated and on validated hosts. Their failure is a bug.
+// must panics on an error. It is used only for keys that this package has generated and for validated hosts, so an
+// error indicates a bug.
 func must[T any](v T, err error) T {
 	if err != nil {
 		panic(err)

@@ -53,9 +53,9 @@ func (a *attempt) obtain(ctx context.Context, client *acme.Client, stored *clust
 	return accept(a.host, client.DirectoryURL, slices.Concat(encodeChain(chain...), stored.GetKey()), time.Now())
 }
 
-// open returns the order of an interrupted attempt if the CA still has it. Otherwise it creates an order, and stores
-// its URL together with a new key. A later leader can thus fetch the certificate even if this leader has already
-// finalized the order.
+// open returns the order of an interrupted attempt if the CA still has that order. Otherwise open creates an order,
+// and stores the order's URL together with a new key. A later leader can thus fetch the certificate even if this
+// leader has already finalized the order.
 func (a *attempt) open(ctx context.Context, client *acme.Client, stored *clusterpb.CertificateOrder) (*acme.Order, *clusterpb.CertificateOrder, error) {
 	if stored.GetUrl() != "" {
 		if order, err := client.GetOrder(ctx, stored.GetUrl()); err == nil && order.Status != acme.StatusInvalid {

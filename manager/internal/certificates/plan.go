@@ -1,6 +1,6 @@
-// Package certificates obtains and renews the certificates of routes. It runs on the leader. A controller decides when
-// a host needs a certificate, and issues the certificate itself if it comes from the cluster's own CA. A pool of
-// workers carries out the ACME orders that the controller records in the state. See DESIGN.md.
+// Package certificates obtains and renews the certificates of routes. It runs on the leader. A controller decides
+// when a host needs a certificate, and directly issues the certificates of the cluster's own CA. A pool of workers
+// carries out the ACME orders that the controller records in the state. See DESIGN.md.
 package certificates
 
 import (
@@ -76,9 +76,9 @@ func plan(s *state.State, name string, now time.Time) ([]*raftpb.Change, time.Du
 	return planOrder(h, digest(s.Cluster().GetSpec()), now)
 }
 
-// planUnused handles a host whose ACME certificate is not used by any route. It keeps the certificate until renewal is
-// due. If a route for the host is added again before then, it needs no new order, which would count toward the CA's
-// rate limits.
+// planUnused handles a host whose ACME certificate is not used by any route. It keeps the certificate until renewal
+// is due. If a route for the host is added again before then, the route reuses the certificate. This avoids a new
+// order, which would count toward the CA's rate limits.
 func planUnused(h *clusterpb.Host, now time.Time) ([]*raftpb.Change, time.Duration) {
 	c := h.GetCertificate()
 	switch left := untilRenewal(c, now); {

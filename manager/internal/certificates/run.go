@@ -65,7 +65,7 @@ func Run(term context.Context, cfg Config) error {
 }
 
 // runOrders runs an attempt for each host that has an order in progress, including the orders of earlier leaders. It
-// cancels an attempt whose order the controller has dropped or replaced.
+// cancels an attempt if the controller has dropped or replaced the attempt's order.
 func runOrders(ctx context.Context, cfg Config) {
 	changes := cfg.Store.SubscribeTo(func(r state.Ref) bool { return r.Kind != state.KindTask })
 	defer changes.Close()
@@ -83,7 +83,8 @@ func runOrders(ctx context.Context, cfg Config) {
 			if len(running) == maxOrders {
 				break
 			}
-			// The controller is about to replace an order that was started with different ACME settings.
+			// Skip an order that was started with different ACME settings, because the controller is about to replace
+			// that order.
 			if settings := h.GetOrder().GetSettings(); running[h.GetId()] == nil && settings == digest(st.Cluster().GetSpec()) {
 				own, cancel := context.WithCancel(ctx)
 				a := &attempt{Config: cfg, host: h.GetId(), settings: settings, cancel: cancel}
@@ -122,7 +123,7 @@ func (a *attempt) current(st *state.State) *clusterpb.Host {
 	return nil
 }
 
-// record stores the new certificate c. If there is none, it stores the progress of the order.
+// record stores the new certificate c. If c is nil, record stores the progress of the order.
 func (a *attempt) record(ctx context.Context, c *clusterpb.Certificate, order *clusterpb.CertificateOrder) error {
 	h := a.current(a.Store.State())
 	if h == nil {

@@ -95,7 +95,7 @@ func (r *rig) host(name string) *clusterpb.Host {
 	return h
 }
 
-// verify checks that a host has a certificate that a client with the given root accepts, and no order.
+// verify checks that a host's certificate chains to the given root, and that the host has no pending order.
 func (r *rig) verify(host string, root []byte) {
 	r.t.Helper()
 	h, roots := r.host(host), x509.NewCertPool()

@@ -53,8 +53,8 @@ func asSet(c *raftpb.Change) *raftpb.ChangeStack {
 	return c.GetChangeStack()
 }
 
-// created returns the objects that a set of changes creates. A new mount counts as a new volume if the volume does not
-// exist, or if the mount declares that it belongs to a stack.
+// created returns the objects that a set of changes creates. A new mount counts as a new volume if the volume does
+// not exist, or if the mount declares that the volume belongs to a stack.
 func (l lookup) created(set *raftpb.ChangeStack) (all []access.Object) {
 	for _, v := range set.GetNewVolumes() {
 		all = append(all, access.ObjectOf(event.Volume, v.GetSpec()))

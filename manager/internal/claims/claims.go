@@ -36,8 +36,8 @@ func deployersOf(st *state.State) deployers {
 }
 
 // escapes reports whether a reference takes a deployer of svc outside the deployer's scope. That is the case if the
-// deployer may put the reference in a spec, but may not use the actual object that it resolves to. Secrets and configs
-// are checked with UseVolume too, because they require the same role as volumes.
+// deployer may put the reference in a spec, but may not use the actual object that the reference resolves to. Secrets
+// and configs are checked with UseVolume too, because they require the same role as volumes.
 func (d deployers) escapes(svc *clusterpb.Service, reference, actual access.Object) bool {
 	service, use := access.ObjectOf(event.Service, svc.GetSpec()), access.UseVolume
 	if actual.Kind == event.Network {

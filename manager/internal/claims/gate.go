@@ -20,10 +20,9 @@ type Gate struct{ lookup }
 // NewGate returns the gate for one state.
 func NewGate(st *state.State) Gate { return Gate{newLookup(st)} }
 
-// Blocked returns the reason why a task must not start, or "". A task is blocked if the
-// labels of a mount put its volume into the scope of one of the service's deployers, but the
-// actual volume is outside that scope. A mount without such labels is an admin's decision
-// to share the volume.
+// Blocked returns the reason why a task must not start, or "". A task is blocked if the labels of a mount put its
+// volume into the scope of one of the service's deployers, but the actual volume is outside that scope. A mount
+// without such labels is allowed, because it reflects an admin's decision to share the volume.
 func (g Gate) Blocked(t *clusterpb.Task) string {
 	svc, _ := g.st.Service(t.GetServiceId())
 	for _, declared := range Volumes(t.GetServiceName(), t.GetSpec()) {

@@ -168,7 +168,7 @@ func TestVolumesWithoutRecord(t *testing.T) {
 	}
 }
 
-// TestLargestSecret uses dry runs, which check the size of the log entry as a write does.
+// TestLargestSecret uses dry runs, which check the size of the log entry in the same way as real writes.
 func TestLargestSecret(t *testing.T) {
 	f := newFixture(t)
 	for copies, fits := range map[int]bool{4: true, 5: false} {

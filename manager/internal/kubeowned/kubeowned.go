@@ -1,4 +1,4 @@
-// Package kubeowned keeps the ordinary API from changing the objects that Kubernetes objects translate to. Such a
+// Package kubeowned keeps the ordinary API from changing objects that were translated from Kubernetes objects. Such a
 // change would make an object differ from its document, or forge an identity that network policies rely on.
 package kubeowned
 
@@ -22,8 +22,8 @@ import (
 
 type labeled interface{ GetLabels() map[string]string }
 
-// Check rejects a change that only the Kubernetes API may make. Scaling, restarting and pausing a service are allowed.
-// It applies to every caller, including root.
+// Check rejects a change that only the Kubernetes API may make. Scaling, restarting and pausing a service are
+// allowed. The check applies to every caller, including root.
 func Check(st *state.State, c *raftpb.Change) error {
 	switch k := c.GetKind().(type) {
 	case *raftpb.Change_PutService:
@@ -136,7 +136,8 @@ func checkVolume(st *state.State, u *raftpb.UpdateVolume) error {
 	return nil
 }
 
-// checkVolumeRemoval also protects a volume that a claim uses but that belongs to no stack, such as a restored volume.
+// checkVolumeRemoval also protects a volume outside any stack, such as a restored volume, if a PersistentVolumeClaim
+// uses it.
 func checkVolumeRemoval(st *state.State, name string) error {
 	spec := volumeSpec(st, name)
 	if namespace, claim, _ := strings.Cut(name, "_"); stack.Of(spec) == "" && state.HasDocument(st, namespace, "persistentvolumeclaims/"+claim) {
@@ -162,7 +163,8 @@ func checkLabels(spec labeled) error {
 	return nil
 }
 
-// checkRemoval rejects the removal of an owned object, unless it is a leftover, such as a volume that "stack rm" kept.
+// checkRemoval rejects the removal of an owned object. Leftover objects may be removed, such as a volume that "stack
+// rm" kept.
 func checkRemoval(st *state.State, name string, spec labeled) error {
 	if !state.HasDocument(st, stack.Of(spec), kubename.Owner(spec.GetLabels())) {
 		return nil

@@ -32,7 +32,7 @@ func Check(st *state.State, change *raftpb.Change) error {
 	}
 	after, err := raftstore.DryRun(st, proto.CloneOf(change))
 	if err != nil {
-		return nil //nolint:nilerr // the proposal reports the same error, and a conflict is retried only there
+		return nil //nolint:nilerr // the proposal reports the same error, and can also retry a conflict
 	}
 	leaves := make(map[string]*x509.Certificate)
 	for _, r := range routes {
@@ -113,8 +113,8 @@ func parseSecret(st *state.State, name string) (*x509.Certificate, error) {
 	return leaf, nil
 }
 
-// covers reports whether a certificate is valid for a host. For a wildcard host, it is enough that the certificate is
-// valid for one of the hosts that the wildcard matches.
+// covers reports whether a certificate is valid for a host. For a wildcard host, the certificate only has to be valid
+// for one matching host.
 func covers(leaf *x509.Certificate, host string) bool {
 	return host == spec.AnyHost || slices.ContainsFunc(leaf.DNSNames, func(name string) bool {
 		name = strings.ToLower(name)

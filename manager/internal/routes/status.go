@@ -78,7 +78,8 @@ func secretStatus(name string, content []byte, host string, now time.Time) *cont
 	return s
 }
 
-// firstCertificate does not parse the key, which is slow for RSA and was checked when the secret was written.
+// firstCertificate parses only the first certificate of a secret. Parsing an RSA key is slow, and the key was already
+// checked when the secret was written.
 func firstCertificate(content []byte) *x509.Certificate {
 	for block, rest := pem.Decode(textfile.Decode(content)); block != nil; block, rest = pem.Decode(rest) {
 		if block.Type == "CERTIFICATE" {

@@ -33,7 +33,7 @@ type Claims map[string]any
 // Provider is a running provider. It is safe for use by several goroutines.
 type Provider struct {
 	Issuer string
-	// CA is the PEM certificate that verifies it.
+	// CA is the PEM certificate that clients use to verify the provider.
 	CA []byte
 
 	t      testing.TB
@@ -108,7 +108,7 @@ func (p *Provider) Answer(claims Claims, errorCode string) {
 	p.claims, p.errorCode = claims, errorCode
 }
 
-// RequireSecret makes polls fail without the client secret, as at Google.
+// RequireSecret makes polls fail without the client secret, like Google's provider.
 func (p *Provider) RequireSecret(secret string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

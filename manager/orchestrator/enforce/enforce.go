@@ -38,7 +38,7 @@ func nodeIDs(s *state.State) (ids []string) {
 	return ids
 }
 
-// keysOf queues a node when the node changes. It also queues a node when a task is assigned to it, because the
+// keysOf queues a node when the node changes. It also queues a node when a task is assigned to that node, because the
 // scheduler may have chosen the node before the node changed.
 func keysOf(s *state.State, ref state.Ref) []string {
 	switch ref.Kind {

@@ -18,8 +18,8 @@ func (p planner) pause(slots []slot.Slot) (changes []*raftpb.Change) {
 		}
 		if !spec.IsJob(p.svc.GetSpec()) && lifecycle.EndedByItself(s.Newest().GetStatus().GetState()) {
 			// The restart policy looks at the slot's newest task, and might therefore leave the slot empty when the
-			// service resumes. To prevent that, add a task that never starts. As the newest task, it resets the slot's
-			// restart history.
+			// service resumes. To prevent that, add a task that never starts. The added task becomes the newest task,
+			// which resets the slot's restart history.
 			t := slot.TemplateFor(p.svc, s).Task(p.id(), s, p.now)
 			t.Desired, t.DesiredReason = lifecycle.Shutdown, reason
 			changes = append(changes, state.CreateTask(t))

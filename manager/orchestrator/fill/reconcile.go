@@ -71,8 +71,8 @@ func reasonToLeave(t *clusterpb.Task, svc *clusterpb.Service, nodes slot.Nodes) 
 	return cmp.Or(slot.Drained(t, nodes), slot.Expelled(t, svc, nodes), slot.Misplaced(t, svc, nodes))
 }
 
-// planUnavailableNode returns the changes for a global service's slot whose node takes no new
-// tasks. Its tasks cannot move. Tasks on a paused node are left alone, as in Docker. Serving tasks on a down node are
+// planUnavailableNode returns the changes for a global service's slot whose node takes no new tasks. The slot's tasks
+// cannot move to another node. Tasks on a paused node are left alone, as in Docker. Serving tasks on a down node are
 // also left alone, because the node may just be partitioned from the managers.
 func planUnavailableNode(s slot.Slot, n *clusterpb.Node) (changes []*raftpb.Change) {
 	reason := slot.Emptied(n)
@@ -169,7 +169,7 @@ func (p planner) refill(s slot.Slot, leaving, stranded []*clusterpb.Task) []*raf
 		t.Predecessor = old.GetId()
 		return append(changes, state.CreateTask(slot.HoldBack(t)))
 	}
-	// A job task that was requested to stop does not count as an attempt, however it exited.
+	// A job task that was requested to stop does not count as an attempt, regardless of its exit status.
 	interrupted := spec.IsJob(p.svc.GetSpec()) && lifecycle.Asked(last)
 	if lifecycle.EndedByItself(last.GetStatus().GetState()) && !interrupted {
 		return append(changes, restart.After(next, s, p.id, p.now)...)

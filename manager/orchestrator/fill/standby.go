@@ -10,14 +10,16 @@ import (
 	raftpb "github.com/muster/muster/proto/raft/v1"
 )
 
-// A stop request cannot be withdrawn, so it is postponed for a task that might be able to stay. This applies to a task
-// on a down node, and to a single writer that has to leave its node. Such a task keeps the desired state RUNNING and
-// gets a standby. A standby is a held replacement that cannot start until its predecessor is requested to stop
-// (slot.MayFollow). Once the standby is assigned to a node, the old task is stopped. If it turns out before then that
-// the old task can stay, the standby is removed. Workers see only ordinary desired states.
+// A stop request cannot be withdrawn, so the request is postponed for a task that might be able to stay. This applies
+// to a task on a down node, and to a task that has to leave its node and is the only writer of its storage. Such a
+// task keeps the desired state RUNNING and gets a standby. A standby is a held replacement that cannot start until
+// its predecessor is requested to stop (slot.MayFollow). Once the standby is assigned to a node, the old task is
+// stopped. If it turns out before then that the old task can stay, the standby is removed. Workers see only ordinary
+// desired states.
 
-// returnGrace is how long a standby is kept after its predecessor's node returns. A node becomes ready
-// before its task statuses are recorded, and the task may have died in a reboot.
+// returnGrace is how long a standby is kept after its predecessor's node returns. The delay is needed because a node
+// becomes ready before its task statuses are recorded. Until then, it is unknown whether the predecessor died in a
+// reboot.
 const returnGrace = 3 * time.Second
 
 // isStranded reports whether a started task is on a down node and could stay if the node returns.

@@ -80,8 +80,8 @@ func (r reaper) finalize(t *clusterpb.Task) (*raftpb.Change, time.Duration) {
 	stopped := slot.Stopped(t, r.nodes)
 	if t.GetDesired() >= lifecycle.Remove {
 		if stopped {
-			// Deleting is safe even if the task's node is only down. When the node returns, it stops the
-			// task, because its full set of assignments no longer contains the task.
+			// Deleting is safe even if the task's node is only down. When the node returns, it receives a full set of
+			// assignments without the task, and therefore stops the task.
 			return state.DeleteTask(t.GetId()), 0
 		}
 		return nil, 0

@@ -8,6 +8,6 @@
 // removed and the rebalance ends. The scheduler chooses each move just before it starts, so there
 // is no stored plan that could go stale. A new leader needs only Service.rebalance.
 //
-// Restarting a single task is implemented as such a move, to whichever node the scheduler chooses.
-// Restarts also work for global services.
+// Restarting a single task is implemented as a move in which the scheduler may choose any node. Restarts also work
+// for global services.
 package rebalance

@@ -67,7 +67,7 @@ func (p planner) isRestart() bool { return p.status.GetRestart() != "" }
 func (p planner) replace(old *clusterpb.Task, nodeID string) []*raftpb.Change {
 	slots := slot.Group(p.state.TasksOf(p.svc.GetId()))
 	s := slots[slices.IndexFunc(slots, func(s slot.Slot) bool { return s.Number == old.GetSlot() })]
-	if len(s.Wanted()) > 1 { // a second successor would run next to the first
+	if len(s.Wanted()) > 1 { // otherwise the task would get two concurrent replacements
 		return p.end("the task is already being replaced")
 	}
 	t := slot.Current(p.svc).Successor(p.id(), s, old, p.now)
@@ -99,8 +99,8 @@ func (p planner) watch(t *clusterpb.Task) (changes []*raftpb.Change, again time.
 	switch {
 	case failure != "":
 		if hasOld {
-			// Remove the failed task instead of keeping it as history. Otherwise the restart policy
-			// would treat it as the slot's last attempt.
+			// Remove the failed task instead of keeping it as history. Otherwise the restart policy would treat the
+			// task as the slot's last attempt.
 			changes = append(changes, slot.Desire(t, lifecycle.Remove, "its move was abandoned"))
 		}
 		if !p.isRestart() {

@@ -6,8 +6,8 @@
 // up. All inputs of the policy are in the slot's tasks, so a new leader continues with the same delays.
 //
 // A replacement is created immediately with desired state READY, so that its image is pulled and its container is
-// created by the end of the delay. If the previous task could not be prepared, the desired state is PENDING instead, so
-// that no node retries before the delay ends. [Controller] raises the desired state to RUNNING after start_after. If
-// the task's hold field is set, the controller also waits until the predecessor has stopped, however long the
-// predecessor's grace period is.
+// created by the end of the delay. If the previous task could not be prepared, the desired state is PENDING instead,
+// so that no node retries before the delay ends. [Controller] raises the desired state to RUNNING after start_after.
+// If the task's hold field is set, the controller also waits until the predecessor has stopped, regardless of the
+// length of the predecessor's grace period.
 package restart

@@ -89,8 +89,8 @@ func (p *planner) enforceTimeout(run *clusterpb.JobRun) bool {
 	return true
 }
 
-// pruneRuns drops the finished runs that exceed the history limit or the TTL. The last run stays while
-// other services depend on the job, because they use its outcome.
+// pruneRuns drops the finished runs that exceed the history limit or the TTL. The last run stays while other services
+// depend on the job, because those services depend on the run's outcome.
 func (p *planner) pruneRuns(s *state.State) {
 	all, ttl := p.status.GetRuns(), p.policy.GetTtl().AsDuration()
 	ended := len(all)

@@ -59,8 +59,8 @@ func TestRestartedTwice(t *testing.T) {
 	w.expect("1 replaced 00:00, 2 replaced 00:00, 3 running 00:01", 2)
 }
 
-// TestLateCompletionIsKept covers a task that completes on a node that was presumed lost. Its slot must count as
-// completed, however low the task history limit is.
+// TestLateCompletionIsKept covers a task that completes on a node that was presumed lost. The task's slot must count
+// as completed, even with a very low task history limit.
 func TestLateCompletionIsKept(t *testing.T) {
 	w := newWorld(t, nil, time.Minute)
 	w.Apply(state.CreateCluster(&raftpb.CreateCluster{Id: "c", Spec: &clusterpb.ClusterSpec{TaskHistoryLimit: new(int32(1))}}))

@@ -86,8 +86,8 @@ func TestClockGoesBack(t *testing.T) {
 	}
 }
 
-// TestStoredTimeIsCheckedAgain checks that a stored next run time does not fire if it does not match the schedule.
-// Release 08fe4ff7 stored such a time for "the first Sunday", because it combined the day fields with OR.
+// TestStoredTimeIsCheckedAgain checks that a stored next run time fires only if it matches the schedule. Release
+// 08fe4ff7 stored a nonmatching time for "the first Sunday", because that release combined the day fields with OR.
 func TestStoredTimeIsCheckedAgain(t *testing.T) {
 	w := newWorld(t, &policy{Schedule: "0 0 1-7 * */7"}, time.Second)
 	sunday := w.status().GetNextAt().AsTime()

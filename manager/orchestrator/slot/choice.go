@@ -34,11 +34,11 @@ func TemplateFor(svc *clusterpb.Service, s Slot) Template {
 	return lastGoodTemplate(svc)
 }
 
-// TemplateForNew returns the template for the first task of a new slot, given the existing slots.
-// During a rollout, the template has the last known-good spec, which is also the spec that a
-// rollback restores. There is one exception: if the service has no slots and its rollout is not held (see
-// [rollout.IsHeld]), the rollout has nothing to replace, so the template has the new spec. An ordered service also gets
-// the new spec, because its rollout would begin with the new slots anyway.
+// TemplateForNew returns the template for the first task of a new slot, given the existing slots. During a rollout,
+// the template has the last known-good spec, which is also the spec that a rollback restores. There are two
+// exceptions. First, if the service has no slots and its rollout is not held (see [rollout.IsHeld]), the rollout has
+// nothing to replace, so the template has the new spec. Second, an ordered service gets the new spec, because its
+// rollout would begin with the new slots anyway.
 func TemplateForNew(svc *clusterpb.Service, slots []Slot) Template {
 	state := svc.GetUpdate().GetState()
 	if rollout.IsOver(state) || rollout.IsRollback(state) || (len(slots) == 0 || spec.IsOrdered(svc.GetSpec())) && !rollout.IsHeld(svc) {
@@ -60,8 +60,8 @@ func templateOf(svc *clusterpb.Service, t *clusterpb.Task) Template {
 	return next
 }
 
-// lastGoodTemplate returns the template of the last fully rolled out spec, or of the current spec if there is
-// no earlier one that can run.
+// lastGoodTemplate returns the template of the last fully rolled out spec. If no earlier spec can run, it returns the
+// template of the current spec.
 func lastGoodTemplate(svc *clusterpb.Service) Template {
 	next := Current(svc)
 	r := rollout.Retreat(svc)

@@ -22,8 +22,9 @@ func Blocked(svc *clusterpb.Service, t *clusterpb.Task) string {
 	return ""
 }
 
-// Obsolete reports whether a task must be replaced without ever running. That is the case if it was created while its
-// service was blocked, and the spec, secrets or configs had changed by the time that the block was cleared.
+// Obsolete reports whether a task must be replaced without ever running. This applies to a task that was created
+// while its service was blocked. The task is obsolete if the spec, secrets or configs changed before the block was
+// cleared.
 func Obsolete(svc *clusterpb.Service, t *clusterpb.Task) bool {
 	return t.GetBlocked() && t.GetNodeId() == "" && svc.GetSpec().GetBlocked() == "" &&
 		(t.GetSpecVersion() != svc.GetSpecVersion() || !file.Same(t.GetFiles(), svc.GetFiles()))
@@ -50,7 +51,8 @@ func Exclusion(svc *clusterpb.Service, tasks iter.Seq[*clusterpb.Task], nodes No
 			return "waiting for the tasks of the previous spec to stop"
 		}
 		for _, other := range running[t.GetSlot()] {
-			if ordered && (!t.GetHold() || other != t.GetPredecessor()) { // a held task waits on its node instead
+			// A held task may be scheduled, because it waits for its predecessor after it is assigned.
+			if ordered && (!t.GetHold() || other != t.GetPredecessor()) {
 				return fmt.Sprintf("waiting for the previous task of slot %d to stop", t.GetSlot())
 			}
 		}

@@ -13,9 +13,9 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// differByNode is Differ for a global service, which runs on each node that suits its spec. A node
-// that accepts no tasks gets no new slot. Such a node keeps its existing slot, because it may
-// become available again.
+// differByNode implements Differ for a global service, which runs on each node that suits its spec. A node that
+// accepts no tasks gets no new slot. Such a node keeps its existing slot, because the node may become available
+// again.
 //
 // During a rollout, nodes that suit only the previous spec keep their slots, because the new spec
 // is unproven and may be rolled back.

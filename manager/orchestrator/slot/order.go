@@ -8,7 +8,7 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// differInOrder is Differ for a service whose slots are numbered without gaps.
+// differInOrder implements Differ for a service whose slots are numbered without gaps.
 func differInOrder(svc *clusterpb.Service, slots []Slot) (gone []Slot, missing []New) {
 	replicas := spec.Replicas(svc.GetSpec())
 	taken := make(map[uint32]bool, len(slots))
@@ -30,8 +30,8 @@ func differInOrder(svc *clusterpb.Service, slots []Slot) (gone []Slot, missing [
 }
 
 // Due returns the part of Differ's result that may be applied now. A sequential service gets its lowest missing slot
-// once all lower slots serve, and loses its highest surplus slot once all higher slots have stopped. The "tasks"
-// argument lists all tasks of the service.
+// once all lower slots serve. The service loses its highest surplus slot once all higher slots have stopped. The
+// "tasks" argument lists all tasks of the service.
 func Due(svc *clusterpb.Service, tasks []*clusterpb.Task, gone []Slot, missing []New, nodes Nodes) ([]Slot, []New) {
 	if svc.GetSpec().GetSlotOrder() != clusterpb.ServiceSpec_SLOT_ORDER_SEQUENTIAL {
 		return gone, missing

@@ -69,8 +69,8 @@ func Expelled(t *clusterpb.Task, svc *clusterpb.Service, nodes Nodes) string {
 	return "its node has the taint " + expelled[0].String()
 }
 
-// Misplaced returns why the task has to leave a node whose labels or role have changed, or "" if it may
-// stay. It returns "" in three more cases. First, a paused node keeps its tasks. Second, for a global service, Differ
+// Misplaced returns why the task has to leave a node whose labels or role have changed, or "" if it may stay. The
+// result is also "" in three other cases. First, a paused node keeps its tasks. Second, for a global service, Differ
 // removes the entire slot instead. Third, if a task violates only the new constraints of a rollout, it waits for its
 // turn in that rollout. As in Kubernetes, node selectors do not move a running task.
 func Misplaced(t *clusterpb.Task, svc *clusterpb.Service, nodes Nodes) string {
@@ -94,15 +94,17 @@ func evictingTaints(n *clusterpb.Node, p *clusterpb.Placement) []constraint.Tain
 // never overlap, because the same work must not run twice concurrently. See also [HandsOver].
 func Overlaps(svc *clusterpb.Service) bool { return allowsOverlap(svc) && !HandsOver(svc) }
 
-// HandsOver reports whether an old and a new task must not overlap solely because of the service's storage or slot
-// order. That is the case if the service is ordered or has a single writer, and did not request start-first. A task
-// that has to leave its node then runs until its replacement is assigned, and stops before the replacement starts.
+// HandsOver reports whether the service's storage or slot order is the only reason that keeps an old and a new task
+// from overlapping. That is the case if the service is ordered or has a single writer, and did not request
+// start-first. A task that has to leave its node then runs until its replacement is assigned, and stops before the
+// replacement starts.
 func HandsOver(svc *clusterpb.Service) bool {
 	requested := svc.GetSpec().GetUpdate().GetOrder() == clusterpb.UpdateConfig_ORDER_START_FIRST
 	return allowsOverlap(svc) && !requested && (spec.IsOrdered(svc.GetSpec()) || len(spec.SingleWriterStorage(svc.GetSpec())) > 0)
 }
 
-// StandsBy reports whether t is a held replacement of the task old, which has not been requested to stop yet.
+// StandsBy reports whether t is a held replacement for the task "old", and the old task has not been requested to
+// stop yet.
 func StandsBy(t, old *clusterpb.Task) bool {
 	return t.GetHold() && t.GetPredecessor() == old.GetId() && lifecycle.Wanted(t) && lifecycle.Wanted(old) && old.GetNodeId() != ""
 }
@@ -130,9 +132,9 @@ func Stopped(t *clusterpb.Task, nodes Nodes) bool {
 	return lifecycle.Ended(t.GetStatus().GetState()) || t.GetNodeId() == "" || Lost(t, nodes) != ""
 }
 
-// MayFollow reports whether t, which waits for its predecessor (the "old" argument), may start. If both tasks are on
-// the same node, the predecessor must have exited. It is not enough that the node is down, because the node may return
-// with its containers still running.
+// MayFollow reports whether the held task t may start. The "old" argument is the predecessor that t waits for. If
+// both tasks are on the same node, the predecessor must have exited. It is not enough that the node is down, because
+// the node may return with its containers still running.
 func MayFollow(t, old *clusterpb.Task, nodes Nodes) bool {
 	if StandsBy(t, old) {
 		return false
@@ -151,7 +153,7 @@ func Fits(p *clusterpb.Placement, images []*clusterpb.ResolvedImage, n *clusterp
 	return meetsConstraints(p, images, n) && constraint.Selected(p, n)
 }
 
-// meetsConstraints is Fits without the node selectors.
+// meetsConstraints is like Fits, but ignores the node selectors.
 func meetsConstraints(p *clusterpb.Placement, images []*clusterpb.ResolvedImage, n *clusterpb.Node) bool {
 	list, err := constraint.ParseAll(p.GetConstraints())
 	return err == nil && constraint.MatchAll(list, n) && RunsOn(images, n)

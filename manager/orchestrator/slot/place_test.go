@@ -50,8 +50,8 @@ func TestWhyATaskLeavesItsNode(t *testing.T) {
 	}
 }
 
-// TestExpelled checks that during a rollout, a task whose own spec tolerates the taint stays until
-// the rollout reaches it.
+// TestExpelled covers a task whose own spec tolerates the taint. During a rollout, the task must stay until the
+// rollout reaches its slot.
 func TestExpelled(t *testing.T) {
 	tainted := func(string) (*clusterpb.Node, bool) {
 		return &clusterpb.Node{Spec: &clusterpb.NodeSpec{Taints: []string{"gpu:no-schedule", "old=1:no-execute"}}}, true

@@ -35,7 +35,7 @@ func ProgressOf(svc *clusterpb.Service, tasks iter.Seq[*clusterpb.Task], nodes C
 		case !isNode || !Rests(svc, n):
 			p.Active++
 		case !s.Begun(svc):
-		case lifecycle.IsFailure(last.GetStatus().GetState()): // it cannot be retried on that node
+		case lifecycle.IsFailure(last.GetStatus().GetState()): // the unavailable node cannot run a retry
 			p.Failed++
 		case lifecycle.Wanted(last) && lifecycle.Down(n):
 			p.Unreachable++

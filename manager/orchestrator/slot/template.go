@@ -49,8 +49,8 @@ func Current(svc *clusterpb.Service) Template {
 	return t
 }
 
-// Task returns a new task for the slot, with desired state running. Its creation time is later than
-// that of every task in the slot, even if this leader's clock is behind.
+// Task returns a new task for the slot, with desired state running. The new task always has the latest creation time
+// in the slot, even if this leader's clock is behind.
 func (t Template) Task(id string, s Slot, now time.Time) *clusterpb.Task {
 	created := now
 	for _, old := range s.Tasks {

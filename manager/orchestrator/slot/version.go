@@ -32,9 +32,10 @@ func NewDates(svc *clusterpb.Service, nodes Nodes) *Dates {
 
 // OutOfDate reports whether the task differs from its service's current spec.
 //
-// A task with an older spec_version is still up to date if its spec has the same content, so a rollback does not touch
-// tasks that were never changed. A task that differs only in placement is up to date as long as its node meets the new
-// placement rules and has no taint that would evict it. A canary is up to date only in its own rollout.
+// A task with an older spec_version is still up to date if its spec has the same content, so a rollback does not
+// touch tasks that were never changed. If a task differs only in placement, it is up to date on two conditions: its
+// node meets the new placement rules, and no taint of that node would evict the task. A canary is up to date only in
+// its own rollout.
 func (d *Dates) OutOfDate(t *clusterpb.Task) bool {
 	if t.GetSpecVersion() == d.svc.GetSpecVersion() {
 		return false

@@ -36,7 +36,7 @@ func TestOutOfDate(t *testing.T) {
 		"new placement excludes the node":       {zone("y"), in("x"), true},
 		"no longer tolerating its node's taint": {nil, changed(in("x"), func(t *clusterpb.Task) { t.NodeId = "tainted" }), true},
 		"tolerating its node's taint":           {&clusterpb.Placement{Tolerations: []string{"old"}}, changed(in("x"), func(t *clusterpb.Task) { t.NodeId = "tainted" }), false},
-		"the same placement":                    {zone("y"), in("y"), false}, // handled by the enforcer
+		"the same placement":                    {zone("y"), in("y"), false}, // a rollout does not move this task
 		"another placement, and no node yet":    {zone("x"), changed(in("y"), func(t *clusterpb.Task) { t.NodeId = "" }), true},
 		"another placement, and its node gone":  {zone("x"), changed(in("y"), func(t *clusterpb.Task) { t.NodeId = "gone" }), true},
 		"another placement and another image":   {zone("x"), changed(in("y"), func(t *clusterpb.Task) { t.Spec.Containers[0].Image = "v1" }), true},

@@ -33,9 +33,10 @@ func (w *taken) refresh(svc *clusterpb.Service, slots []slot.Slot) {
 	w.free = len(slots) == 0 && !rollout.IsHeld(svc)
 }
 
-// spread returns a failure message if the new spec has spread to a slot too early, and "" otherwise. Until the rollout
-// is over, only the slots that the rollout has started may run the new spec. Until promotion, only canaries may run it.
-// Rollbacks are not checked: their target spec is proven, so a slot that is not serving may get that spec early.
+// spread returns a failure message if the new spec has spread to a slot too early, and "" otherwise. Until the
+// rollout is over, a slot may run the new spec only after the rollout has started that slot. Until promotion, only
+// canaries may run it. Rollbacks are not checked: their target spec is proven, so a slot that is not serving may get
+// that spec early.
 func (s *scenario) spread() string {
 	svc, slots := s.Service("web"), slot.Group(s.State.TasksOf("web"))
 	s.taken.refresh(svc, slots)

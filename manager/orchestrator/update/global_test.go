@@ -9,8 +9,8 @@ import (
 	"github.com/muster/muster/proto/lifecycle"
 )
 
-// TestUnavailableNodesAreUpdatedOnReturn checks that a rollout does not wait for nodes that are down,
-// paused or drained. They get the new spec when they return.
+// TestUnavailableNodesAreUpdatedOnReturn checks that a rollout does not wait for nodes that are down, paused or
+// drained. These nodes get the new spec when they return.
 func TestUnavailableNodesAreUpdatedOnReturn(t *testing.T) {
 	available := func(a clusterpb.NodeSpec_Availability) func(*scenario) {
 		return func(s *scenario) { s.EditNode("b", func(n *clusterpb.NodeSpec) { n.Availability = a }) }
@@ -42,8 +42,8 @@ func TestUnavailableNodesAreUpdatedOnReturn(t *testing.T) {
 	}
 }
 
-// TestGlobalRollout checks that a global rollout respects its parallelism and reports the node
-// on which it failed.
+// TestGlobalRollout checks that a global rollout respects its parallelism and reports the node on which a task
+// failed.
 func TestGlobalRollout(t *testing.T) {
 	s := start(t, 3, &clusterpb.UpdateConfig{FailureAction: clusterpb.UpdateConfig_FAILURE_ACTION_ROLLBACK}, controltest.Global)
 	s.image("v2")

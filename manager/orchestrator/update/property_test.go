@@ -85,8 +85,8 @@ func (s *scenario) checkLimits(t *rapid.T) {
 		}
 		more = more || rollout.Progress(s.seen, e.GetSlot()) == nil
 	}
-	// Check the limit only if a new slot was started. A slot that finished and then failed is monitored again, even if
-	// that exceeds the limit.
+	// Check the limit only if a new slot was started. A slot that finished and then failed is monitored again, even
+	// if the number of busy slots then exceeds the limit.
 	if s.seen = svc.GetUpdate(); more && busy > limit {
 		t.Fatalf("another slot was started with %d changing concurrently, limit %d: %v", busy, limit, svc.GetUpdate())
 	}

@@ -147,7 +147,7 @@ func (s *scenario) ids() map[string]bool {
 }
 
 // TestRollbackOfSlotWithoutRestartsLeft covers a slot that has a lost canary and a regular task that will not be
-// restarted. The lost canary does not mean that the slot will be restarted, so the rollback must still complete.
+// restarted. The rollback must complete, and must not mistake the lost canary for a pending restart.
 func TestRollbackOfSlotWithoutRestartsLeft(t *testing.T) {
 	cfg := &clusterpb.UpdateConfig{Canary: 1, ProgressDeadline: seconds(30)}
 	s := start(t, 1, cfg, func(spec *clusterpb.ServiceSpec) {

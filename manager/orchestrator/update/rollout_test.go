@@ -23,7 +23,8 @@ func TestStopFirst(t *testing.T) {
 	}
 }
 
-// Tasks are updated one at a time. Each is watched for the monitor period, followed by the delay.
+// Tasks are updated one at a time. Each task is watched for the monitor period, and the next update starts after the
+// update delay.
 func TestPace(t *testing.T) {
 	s := start(t, 3, &clusterpb.UpdateConfig{Monitor: seconds(4), Delay: seconds(10)})
 	s.image("v2")

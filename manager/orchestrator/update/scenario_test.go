@@ -39,7 +39,7 @@ type scenario struct {
 	check func()
 	// seen is the rollout status at the last call of checkLimits.
 	seen *clusterpb.UpdateStatus
-	// ended is the spec_version of the last completed rollout, as observed by the method named unpromoted.
+	// ended is the spec_version of the last completed rollout, as observed by scenario.unpromoted.
 	ended uint64
 	// taken records the slots that the rollout has started. The spread method updates it.
 	taken taken

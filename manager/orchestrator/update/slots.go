@@ -21,8 +21,9 @@ func (p *planner) outdated(s slot.Slot) (out []*clusterpb.Task) {
 	return out
 }
 
-// upToDateTask returns the slot's wanted, up-to-date task, or nil. If there are two, it prefers the one
-// that is serving. A task on a down node does not count as serving, so its standby is preferred.
+// upToDateTask returns the slot's wanted, up-to-date task, or nil. If there are two, it prefers the one that is
+// serving. A task on a down node does not count as serving, so that task's pending replacement (its standby) is
+// preferred.
 func (p *planner) upToDateTask(s slot.Slot) (found *clusterpb.Task) {
 	for _, t := range s.Wanted() {
 		if !p.dates.OutOfDate(t) && (found == nil || lifecycle.Serving(t) && slot.Lost(t, p.nodes.Node) == "") {

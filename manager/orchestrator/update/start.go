@@ -108,8 +108,8 @@ func (p *planner) stopStaleCanaries() {
 	}
 }
 
-// stopReplacedTasks stops a slot's outdated tasks once the slot's up-to-date task has passed its monitor period. It
-// does not stop them if the up-to-date task is an unpromoted canary.
+// stopReplacedTasks stops a slot's outdated tasks once the slot's up-to-date task has passed its monitor period. The
+// outdated tasks keep running if the up-to-date task is an unpromoted canary.
 func (p *planner) stopReplacedTasks() {
 	for _, s := range p.slots {
 		t := p.upToDateTask(s)
@@ -153,13 +153,12 @@ func without(tasks []*clusterpb.Task, t *clusterpb.Task) []*clusterpb.Task {
 	return slices.DeleteFunc(slices.Clone(tasks), func(other *clusterpb.Task) bool { return other == t })
 }
 
-// retry handles the started slots that have lost their new task but still have an old task. It gives each of them
-// another task with the new spec. The new task may have failed, or been lost with its node. Package fill does not
-// refill these slots, because the old task still exists.
+// retry handles the started slots that have lost their new task but still have an old task. It gives each of these
+// slots another task with the new spec. The new task may have failed, or been lost with its node. Package fill does
+// not refill these slots, because the old task still exists.
 //
-// After the rollout is over, retry also updates a global service's slots on nodes that were down or
-// paused during the rollout. As in Docker, it updates them immediately, because the spec is proven by
-// then.
+// After the rollout is over, retry also updates a global service's slots on nodes that were down or paused during the
+// rollout. As in Docker, these slots are updated immediately, because the spec is proven by then.
 func (p *planner) retry() {
 	over := rollout.IsOver(p.status.GetState())
 	for _, s := range p.slots {

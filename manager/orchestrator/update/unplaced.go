@@ -15,8 +15,8 @@ import (
 // rollout, and "" otherwise. The slot's new task stores this reason as its DesiredReason, because the
 // old task may be pruned at any time.
 //
-// A slot that became unschedulable because of an earlier, unfinished rollout does not qualify. Otherwise
-// each further attempt with a spec that fits nowhere would stop one more serving task.
+// The result is "" if an earlier, unfinished rollout made the slot unschedulable. Otherwise each further attempt with
+// a spec that fits nowhere would stop one more serving task.
 func priorObstacle(svc *clusterpb.Service, s slot.Slot, nodes slot.Nodes) string {
 	old := withoutLost(s.WithoutCanaries().Wanted(), nodes)
 	if len(old) != 1 || !slot.Unplaceable(old[0]) {

@@ -52,8 +52,8 @@ func Controller(id func() string, since time.Time) *control.Controller {
 	}
 }
 
-// keysOf maps a changed object to its services, and to any services that depend on those services, because their
-// updates may be waiting.
+// keysOf maps a changed object to its services, and to any services that depend on those services, because the
+// rollouts of the dependent services may be waiting for the change.
 func keysOf(s *state.State, ref state.Ref) (keys []string) {
 	for _, id := range control.ServicesOf(s, ref) {
 		keys = append(keys, id)
@@ -74,7 +74,7 @@ type planner struct {
 	nodes slot.Cluster
 	id    func() string
 	now   time.Time
-	// since is when the leader took over; the zero time is long ago.
+	// since is when the leader took over; the zero time means long ago.
 	since time.Time
 	// reportDelay is the duration of nodeReportPeriods.
 	reportDelay time.Duration

@@ -91,7 +91,7 @@ func checkOverdue(p *planner, e *clusterpb.SlotUpdate, s slot.Slot) {
 }
 
 // failure returns the slot's first failed task that counts against the rollout, and the reason for the failure. Only
-// tasks with the new spec count, and a task that is lost with its node does not.
+// tasks with the new spec count. A task that is lost with its node is not a failure.
 func (p *planner) failure(e *clusterpb.SlotUpdate, s slot.Slot) (*clusterpb.Task, string) {
 	for _, t := range slices.Backward(s.Tasks) {
 		switch {

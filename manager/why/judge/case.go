@@ -24,7 +24,7 @@ const (
 	maxLines = 10
 )
 
-// Case is one diagnosis, with the findings derived from the state.
+// Case is one diagnosis, and holds the findings that were derived from the state.
 type Case struct {
 	state *state.State
 	now   time.Time
@@ -172,8 +172,8 @@ func (c *Case) Answer(e Evidence) *whypb.WhyResponse {
 	return resp
 }
 
-// buildResponse builds a response from findings, which must not be empty. The main cause is the first finding
-// of the highest severity. Each other cause is listed once. See remedies for the last two parameters.
+// buildResponse builds a response from findings, which must not be empty. The main cause is the first finding of the
+// highest severity. Each other cause is listed once. The remedies function describes the last two parameters.
 func buildResponse(findings []finding, steps chain, service, noRollback string) *whypb.WhyResponse {
 	slices.SortStableFunc(findings, worstFirst)
 	first := findings[0]

@@ -18,17 +18,17 @@ func (r Report) bounds() (least, most time.Duration) {
 	return r.Answer.GetAnsweredAt().AsTime().Sub(r.Received), r.Answer.GetReceivedAt().AsTime().Sub(r.Sent)
 }
 
-// aheadOf returns how far the node's clock is provably ahead of a reference clock, or a negative value if it is behind.
-// The "ref" argument is the offset of the reference clock from the caller's clock. Because only the provable offset
-// counts, a slow response never looks like skew.
+// aheadOf returns how far the node's clock is provably ahead of a reference clock, or a negative value if the node's
+// clock is behind. The "ref" argument is the offset of the reference clock from the caller's clock. Because only the
+// provable offset counts, a slow response never looks like skew.
 func (r Report) aheadOf(ref time.Duration) time.Duration {
 	least, most := r.bounds()
 	return max(least-ref, min(0, most-ref))
 }
 
-// Skew returns how far the clock of a responding node is ahead of the median of all nodes. The median is
-// the reference because the caller's own clock may be wrong. With an even number of nodes, any time
-// between the two middle clocks is a median, and Skew uses the one nearest to the caller's clock.
+// Skew returns how far the clock of a responding node is ahead of the median of all nodes. The median is the
+// reference because the caller's own clock may be wrong. With an even number of nodes, any time between the two
+// middle clocks is a median, and Skew uses the median nearest to the caller's clock.
 func (r Report) Skew(all map[string]Report) time.Duration {
 	var offsets []time.Duration
 	for _, other := range all {

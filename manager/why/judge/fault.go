@@ -101,14 +101,15 @@ func summarize(st *state.State, node string, found []*whypb.Finding) (faults []f
 	return faults
 }
 
-// deepestFirst orders faults by depth, and then by the number of affected peers. Both ends of a broken
-// path report it, so the node with the most affected peers is the most likely source.
+// deepestFirst orders faults by depth, and then by the number of affected peers. Both ends of a broken path report
+// the fault, so the node with the most affected peers is the most likely source.
 func deepestFirst(a, b fault) int {
 	return cmp.Or(cmp.Compare(depth(a.cause), depth(b.cause)), cmp.Compare(len(b.peers), len(a.peers)))
 }
 
-// addFaults adds each cause to the chain. If several nodes report a cause, it shows the report of the node that is the
-// most likely source, and only names the other nodes. It returns the findings of the chosen nodes, root cause first.
+// addFaults adds each cause to the chain. If several nodes report a cause, the chain shows the report from the most
+// likely source, and only names the other nodes. addFaults returns the findings of the chosen nodes, root cause
+// first.
 func (c *chain) addFaults(faults []fault) (findings []finding) {
 	slices.SortStableFunc(faults, deepestFirst)
 	for len(faults) > 0 {

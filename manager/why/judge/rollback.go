@@ -9,8 +9,8 @@ import (
 	"github.com/muster/muster/proto/rollout"
 )
 
-// insteadOfRollback returns the advice for a service that a plain rollback would not repair, or "" if a rollback might
-// repair it.
+// insteadOfRollback returns alternative advice if a plain rollback would not repair the service. It returns "" if a
+// rollback might help.
 func (c *Case) insteadOfRollback() string {
 	target, err := rollout.Earlier(c.service, 0)
 	switch {

@@ -75,8 +75,8 @@ func (c *Case) diagnoseTasks(slots []slot.Slot) (diagnoses []taskDiagnosis) {
 		diagnoses = append(diagnoses, diagnoseTask(c.state, t, c.now))
 	}
 	if of := c.service.GetSpec(); spec.IsGlobal(of) && !spec.IsJob(of) && !slices.ContainsFunc(diagnoses, taskDiagnosis.holdsSlot) {
-		// A global service gets no task on a node that cannot run it, so no task status records the
-		// reason. Diagnose a hypothetical task instead.
+		// If no node can run a global service, the service has no tasks, so no task status records the reason.
+		// Diagnose a hypothetical task instead.
 		t := slot.Current(c.service).Task("", slot.Slot{}, c.now)
 		if f := diagnoseUnplaced(c.state, t, of.GetName(), c.now); f.cause != whypb.Cause_CAUSE_NOT_PLACED {
 			diagnoses = append(diagnoses, f)

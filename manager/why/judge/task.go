@@ -54,7 +54,7 @@ func diagnoseTask(st *state.State, t *clusterpb.Task, now time.Time) taskDiagnos
 		f.cause, f.text = whypb.Cause_CAUSE_STOPPED, name+detail(cmp.Or(t.GetDesiredReason(), status.GetErr(), "it is no longer needed"))
 	case status.GetState() == lifecycle.Pending:
 		return diagnoseUnplaced(st, t, name, now)
-	case status.GetState() == lifecycle.Ready && status.GetMessage() != "": // its node delays the start
+	case status.GetState() == lifecycle.Ready && status.GetMessage() != "": // the task's node delays the start
 		f.cause, f.text = whypb.Cause_CAUSE_STARTING, name+" is "+stateOf(t, now)
 	case len(earlier) > 0 && !recovered(t, earlier, now):
 		f.finding, f.witness = diagnoseExit(st, earlier[0]), earlier[0]
@@ -204,7 +204,7 @@ func culprit(t *clusterpb.Task) int {
 	return 0
 }
 
-// containerSuffix returns a suffix that names the culprit container, or "" if it is the main container.
+// containerSuffix returns a suffix that names the culprit container, or "" if the culprit is the main container.
 func containerSuffix(t *clusterpb.Task) string {
 	if i := culprit(t); i > 0 {
 		return detail(pod.Describe(pod.At(t.GetSpec(), i)))
@@ -234,7 +234,7 @@ func failing(h *clusterpb.HealthStatus) bool {
 	return h.GetState() == clusterpb.HealthStatus_STATE_UNHEALTHY
 }
 
-// lastResult returns the output of the last health check, formatted by the function named detail.
+// lastResult returns the output of the last health check, formatted by [detail].
 func lastResult(h *clusterpb.HealthStatus) string {
 	if len(h.GetLog()) == 0 {
 		return ""

@@ -29,7 +29,7 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// maxDocumentChange is maxChange for a write that comes from the Kubernetes API.
+// maxDocumentChange replaces maxChange as the size limit for a write that comes from the Kubernetes API.
 const maxDocumentChange = state.MaxDocumentCommand - 4<<10
 
 // documentName matches a resource or a name. Kubernetes allows almost any character in the names of RBAC objects.
@@ -178,8 +178,8 @@ func fileKind(k key) clusterpb.FileKind {
 	return file.Secret
 }
 
-// retire schedules the removal of an object. It skips an object that the namespace does not own, such as a restored
-// volume that a PersistentVolumeClaim has used unchanged.
+// retire schedules the removal of an object. It skips an object that the namespace does not own. An example is a
+// restored volume that a PersistentVolumeClaim has used unchanged.
 func (p partial) retire(k key) {
 	live, owned := p.lookUp(k)
 	if !owned || k.kind == stack.Network {
@@ -267,7 +267,8 @@ func (p partial) planClaim(want *clusterpb.DeclaredVolume) error {
 		}
 		return nil
 	case stack.Of(live.GetSpec()) != "" && !volume.SingleNode(live):
-		return nil // a StatefulSet's pod created the volume while it had no claim, and a policy cannot be added
+		// A StatefulSet's pod created the volume before its claim existed. An existing volume cannot get a policy.
+		return nil
 	}
 	p.cancelRemoval(k) // the earlier volume may be gone but not yet swept
 	return p.planVolume(want)
@@ -278,7 +279,8 @@ func (p partial) planWorkload(want *clusterpb.DeclaredService) error {
 	if err := p.claim(k, next.GetLabels()); err != nil {
 		return err
 	}
-	if size := proto.Size(next); size > maxChange { // a snapshot item must fit a service with its history
+	// The size is limited because a service and its history must fit in one snapshot item.
+	if size := proto.Size(next); size > maxChange {
 		return fmt.Errorf("%s takes %d KiB: at most %d KiB are allowed: %w", k, size>>10, maxChange>>10, errdefs.ErrInvalidArgument)
 	}
 	live, exists := p.before.ServiceByName(k.name)
@@ -332,8 +334,8 @@ func (p partial) rolledFiles(live *clusterpb.Service) (files []*clusterpb.Resolv
 	return files
 }
 
-// pinImages pins the images that were loaded or built in the cluster. Nodes pull the others by name. Pins change
-// only if the tasks are replaced anyway.
+// pinImages pins the images that were loaded or built in the cluster. Nodes pull all other images by name. Pins
+// change only if the tasks are replaced anyway.
 func (p partial) pinImages(live *clusterpb.Service, next *clusterpb.ServiceSpec) (images []*clusterpb.ResolvedImage) {
 	if live != nil && spec.SameButPlacement(live.GetSpec().GetTask(), next.GetTask(), live.GetImages(), live.GetImages()) {
 		return live.GetImages()

@@ -31,8 +31,8 @@ func (p *planner) planFile(want *clusterpb.DeclaredFile) (err error) {
 		base, _ := fileIn(p.before, p.base, k)
 		next = reconcile(p, o, cmp.Or(base, live), live, want)
 		if !bytes.Equal(next.GetContent(), want.GetContent()) && !bytes.Equal(base.GetContent(), want.GetContent()) {
-			// Keeping the manual change means that the newly declared content is never stored, so the stack revision
-			// could not refer to that content.
+			// If the manual change were kept, the newly declared content would never be stored. The new stack
+			// revision would then refer to missing content.
 			return fmt.Errorf("%s was changed manually and its declared content has also changed: declare its current content, or use --on-drift overwrite: %w",
 				k, errdefs.ErrFailedPrecondition)
 		}

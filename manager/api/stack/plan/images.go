@@ -50,8 +50,8 @@ func (p *planner) resolveImages(ctx context.Context, images service.Images, serv
 	return joinErrors(errs)
 }
 
-// samePins reports whether both lists resolve to the same digests. It ignores the other image
-// metadata, which depends on whether the registry or a node provided it.
+// samePins reports whether both lists resolve to the same digests. It ignores the other image metadata, because a
+// registry and a node may report different metadata for the same image.
 func samePins(a, b []*clusterpb.ResolvedImage) bool {
 	return slices.EqualFunc(a, b, func(x, y *clusterpb.ResolvedImage) bool { return x.GetPinned() == y.GetPinned() })
 }

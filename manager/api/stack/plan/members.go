@@ -86,8 +86,8 @@ func declareService(svc *clusterpb.Service) *clusterpb.DeclaredService {
 	return &clusterpb.DeclaredService{Spec: svc.GetSpec(), Autoscale: autoscale.Policy(svc)}
 }
 
-// adoptionRevision returns revision 1 for a stack that another tool created. The revision records the
-// existing objects, so that the first deploy with muster can be rolled back like any other.
+// adoptionRevision returns revision 1 for a stack that another tool created. The revision records the existing
+// objects, so that the first deploy with muster can be rolled back like any later deploy.
 func adoptionRevision(m Members) *clusterpb.StackRevision {
 	r := &clusterpb.StackRevision{Number: 1, Cause: clusterpb.StackRevision_CAUSE_TAKEOVER, Objects: m.Declaration(), Images: imagesOf(m.services)}
 	for _, s := range r.GetObjects().GetServices() {

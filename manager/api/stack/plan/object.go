@@ -68,7 +68,7 @@ type serviceError struct {
 }
 
 // joinErrors joins the errors of several services with semicolons, because a gRPC status has one line. The result has
-// the kind and reason of the first error, and a [call.Part] for each. It is nil if all errors are nil.
+// the kind and reason of the first error, and a [call.Part] for each error. The result is nil if all errors are nil.
 func joinErrors(errs []serviceError) (joined error) {
 	const most = 8 // keeps the message within the size limit of a status
 	errs = slices.DeleteFunc(errs, func(e serviceError) bool { return e.err == nil })

@@ -41,7 +41,7 @@ type planner struct {
 	restored *clusterpb.StackRevision
 
 	before *state.State
-	// trial is the initial state with the changes planned so far applied.
+	// trial is the initial state plus the changes that have been planned so far.
 	trial   *state.State
 	record  *clusterpb.Stack // nil if there is none
 	members Members

@@ -102,8 +102,8 @@ func (p *planner) pruneResources() {
 	p.pruneVolumes()
 }
 
-// pruneVolumes never removes a volume. A volume that has become external is no longer a member of the stack, so that a
-// later stack removal does not delete it.
+// pruneVolumes never removes a volume. A volume that has become external is no longer a member of the stack, so that
+// a later stack removal does not delete the volume.
 func (p *planner) pruneVolumes() {
 	external := p.externalVolumes()
 	for _, v := range p.members.volumes {
@@ -146,9 +146,9 @@ func (p *planner) externalVolumes() map[string]bool {
 	return external
 }
 
-// pruneFile prunes an undeclared secret or config. The stack may never have declared or used the
-// object, for example a secret created for an upcoming rotation. No revision could restore such an
-// object, so only a deploy with prune removes it. A rollback keeps it, and so does a deploy with only prune_files.
+// pruneFile prunes an undeclared secret or config. The stack may never have declared or used the object, for example
+// a secret created for an upcoming rotation. No revision could restore such an object, so only a deploy with prune
+// removes it. Rollbacks and deploys with only prune_files keep the object.
 func (p *planner) pruneFile(f *clusterpb.File) {
 	known, user := revisionIn(p.base, f.GetSpec()).GetFileId() == f.GetId(), fileUser(p.trial, f, nil)
 	pruneRequested := p.request.GetPrune() && (known || p.restored == nil) || p.request.GetPruneFiles() && known

@@ -27,7 +27,7 @@ func Rollback(ctx context.Context, st *state.State, name string, to *clusterpb.S
 		}
 		f.Content = was.GetContent()
 	}
-	for _, s := range set.GetServices() { // a current login is more likely to work than an old one
+	for _, s := range set.GetServices() { // a current login is more likely to work than the revision's login
 		live, _ := st.ServiceByName(s.GetSpec().GetName())
 		then := s.GetSpec()
 		s.Spec = credential.Redact(then)

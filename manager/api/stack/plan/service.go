@@ -77,8 +77,8 @@ func (p *planner) planService(want *clusterpb.DeclaredService) (*nextService, er
 	return &nextService{DeclaredService: next, live: live}, nil
 }
 
-// reconcileService is like reconcile, but ignores differences that are not drift: logins, the
-// autoscaler's replica count, and a policy that the stack has never declared.
+// reconcileService is like reconcile, but ignores differences that are not drift: logins, the autoscaler's replica
+// count, and an autoscaling policy that the stack has never declared.
 func reconcileService(p *planner, o *controlpb.PlannedObject, svc *clusterpb.Service, declared *clusterpb.DeclaredService) *clusterpb.DeclaredService {
 	bare := func(s *clusterpb.DeclaredService) *clusterpb.DeclaredService {
 		return proto.CloneOf(credential.Redact(s))
@@ -121,8 +121,8 @@ func serviceIn(r *clusterpb.StackRevision, svc *clusterpb.Service) *clusterpb.De
 		return &clusterpb.DeclaredService{Spec: svc.GetSpec()}
 	}
 	fallback := r.GetRollouts()[svc.GetSpec().GetName()].GetFallback()
-	// failed is the spec that the cluster rolled back. The loop prefers the copy in the service's
-	// history, because that copy includes the manual changes that the deploy kept.
+	// failed is the spec that the cluster rolled back. The loop prefers the copy in the service's history, because
+	// the deploy may have kept manual changes, and only that copy includes them.
 	failed := declared.GetSpec()
 	for _, record := range append(slices.Clip(svc.GetHistory()), rollout.Present(svc)) {
 		switch record.GetNumber() {
@@ -167,8 +167,8 @@ func (p *planner) putService(s *nextService) {
 			files = append(files, state.ResolveFile(f))
 		}
 	}
-	// If the only change is new content in a job's secrets or configs, the job is not written. The state machine gives
-	// the job the new revisions without running it again.
+	// If the only change is new content in a job's secrets or configs, the job is not written. The state machine
+	// gives the job the new revisions without rerunning the job.
 	if proto.Equal(declareService(s.live), s.DeclaredService) && samePins(s.live.GetImages(), s.images) && (len(files) == 0 || spec.IsJob(s.GetSpec())) {
 		return
 	}

@@ -26,7 +26,7 @@ func normalize(owner string, set *clusterpb.ObjectSet) (*clusterpb.ObjectSet, er
 	return labelSet(owner, set)
 }
 
-// labelSet is normalize without the checks of the stack's name and size.
+// labelSet is like normalize, but does not check the stack's name and size.
 func labelSet(owner string, set *clusterpb.ObjectSet) (*clusterpb.ObjectSet, error) {
 	set = proto.CloneOf(set)
 	sortSet(set)

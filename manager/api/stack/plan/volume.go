@@ -27,7 +27,7 @@ func (p *planner) planVolume(want *clusterpb.DeclaredVolume) error {
 		p.change.NewVolumes = append(p.change.NewVolumes, &raftpb.CreateVolume{Spec: want.GetSpec(), Policy: want.GetPolicy()})
 		return nil
 	}
-	if stack.Of(v.GetSpec()) == "" { // such as one that was restored from a backup
+	if stack.Of(v.GetSpec()) == "" { // for example, a volume that was restored from a backup
 		p.warn("%s already exists and belongs to no stack: it is used as is", k)
 		return nil
 	}

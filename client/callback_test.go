@@ -41,7 +41,7 @@ func (f *fakeStreams) SubscribeLogs(ctx context.Context, _ *controlpb.SubscribeL
 	return repeating[controlpb.SubscribeLogsResponse]{ctx: ctx, response: new(controlpb.SubscribeLogsResponse)}, nil
 }
 
-// A callback may return Unavailable from a call of its own. That must not look like a broken stream.
+// A callback may return Unavailable from a call of its own. That error must not be mistaken for a broken stream.
 func TestCallbackErrorIsNotRetried(t *testing.T) {
 	failure := errdefs.ErrUnavailable.WithMessage("nested call")
 	api := &fakeStreams{view: servicetest.Routed(servicetest.Service(1, 1, 0), nil)}

@@ -9,8 +9,8 @@ import (
 	eventspb "github.com/muster/muster/proto/events/v1"
 )
 
-// Client is a connection to a cluster. It is safe for concurrent use. For a gRPC service that has no
-// method here, pass the Client to the generated constructor of that service.
+// Client is a connection to a cluster. It is safe for concurrent use. If Client has no method for a gRPC service,
+// pass the Client to the generated constructor of that service.
 type Client struct {
 	*grpc.ClientConn
 }

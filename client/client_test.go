@@ -16,8 +16,8 @@ import (
 	eventspb "github.com/muster/muster/proto/events/v1"
 )
 
-// TestAPIsShareTheConnection calls each API of a Client on a server that rejects every call with an error that names
-// the method.
+// TestAPIsShareTheConnection calls each API of a Client against a fake server. The server rejects every call and
+// names the method in the error.
 func TestAPIsShareTheConnection(t *testing.T) {
 	listener := bufconn.Listen(1 << 16)
 	server := grpc.NewServer(grpc.UnknownServiceHandler(func(_ any, stream grpc.ServerStream) error {

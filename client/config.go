@@ -38,7 +38,7 @@ type Config struct {
 	Timeout time.Duration
 	// Version is the client's version. The daemon includes it in the error for an unknown method.
 	Version string
-	// Notices receives one line when a call has waited for a leader for 2 s. Nil discards it.
+	// Notices receives one line when a call has waited for a leader for 2 s. Nil discards the line.
 	Notices io.Writer
 
 	// Dial connects to a daemon's socket or port. Nil means the host's network.
@@ -84,9 +84,9 @@ func (cfg Config) Override() string {
 	return ""
 }
 
-// Selected returns the context that cfg selects. If the context does not come from the store, it is named after the
-// flag or variable that selected it, in parentheses. An invalid selection is an error, because falling back to the next
-// source would send calls to another cluster.
+// Selected returns the context that cfg selects. A context from outside the store is named after the selecting flag
+// or variable, in parentheses. An invalid selection is an error, because falling back to the next source would send
+// calls to another cluster.
 func (cfg Config) Selected() (contexts.Context, error) {
 	switch source := cfg.Override(); source {
 	case "--host":

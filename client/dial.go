@@ -34,10 +34,10 @@ func timeoutOf(to endpoint.Endpoint) time.Duration {
 	return dialTimeout
 }
 
-// DialContext connects to one of the daemons listed in the muster context c. It ignores the context that cfg selects.
-// It dials immediately and returns the cause of a failure; gRPC alone would dial lazily and report only "unavailable".
-// Unlike [Connect], it accepts a context without a credential, so that a user can connect in order to log in. Most
-// programs should use [Connect].
+// DialContext connects to one of the daemons listed in the muster context c. It ignores the context that cfg
+// selects. DialContext dials immediately and returns the cause of a failure; gRPC alone would dial lazily and
+// report only "unavailable". Unlike [Connect], it accepts a context without a credential, so that a user can
+// connect in order to log in. Most programs should use [Connect].
 func DialContext(ctx context.Context, cfg Config, c contexts.Context) (*grpc.ClientConn, error) {
 	conn, err := connect(ctx, cfg, c)
 	if err != nil && errors.Is(ctx.Err(), context.Canceled) {
@@ -111,14 +111,14 @@ func socketClient(notices io.Writer, dial func(context.Context) (net.Conn, error
 	)...)
 }
 
-// userAgent sends the client's version, which the daemon includes in its error for an unknown
-// method.
+// userAgent sends the client's version. The daemon includes that version in its error for an unknown method.
 func userAgent(cfg Config) grpc.DialOption { return grpc.WithUserAgent(call.UserAgent(cfg.Version)) }
 
 // targetScheme makes gRPC pass addresses to the dialer unresolved.
 const targetScheme = "passthrough"
 
-// newClient creates a connection that writes a message to notices when it waits for a leader.
+// newClient creates a connection. While a call waits for a leader, the connection writes a message to the "notices"
+// writer.
 func newClient(notices io.Writer, transport ...grpc.DialOption) (*grpc.ClientConn, error) {
 	options := []grpc.DialOption{
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(call.MaxMessage)),

@@ -22,10 +22,10 @@ const (
 	eventsRetryLimit = 30 * time.Second
 )
 
-// FollowEvents streams the events that request selects and calls the each callback for every
-// response. It returns when the stream is complete, ctx is done or the callback fails. A broken
-// stream is resumed at its cursor, so no event is skipped or repeated. The interrupted callback,
-// which may be nil, is called once per interruption that lasts longer than an election.
+// FollowEvents streams the events that request selects and calls the "each" callback for every response. It returns
+// when the stream is complete, ctx is done or the callback fails. A broken stream is resumed at its cursor, so no
+// event is skipped or repeated. The "interrupted" callback, which may be nil, is called once per interruption that
+// lasts longer than an election.
 func FollowEvents(
 	ctx context.Context, api eventspb.EventServiceClient, request *eventspb.WatchEventsRequest,
 	each func(*eventspb.WatchEventsResponse) error, interrupted func(error),

@@ -68,9 +68,9 @@ func (f failover) observe(method string, from net.Addr, err error) {
 	}
 }
 
-// explain returns the error to report for a call. The parameter "from" is as in observe. When a manager reports that
-// there is no leader, the client tries the other hosts. A cluster without a leader has usually lost those hosts. Their
-// dial errors would hide the real cause, so explain returns the "no leader" error instead.
+// explain returns the error to report for a call. The parameter "from" is as in observe. When a manager reports
+// that there is no leader, the client tries the other hosts. If a cluster has no leader, those hosts are usually
+// down. The errors from dialing them would hide the real cause, so explain returns the "no leader" error instead.
 func (f failover) explain(method string, from net.Addr, err error) error {
 	switch rule, _ := call.Lookup(method); {
 	case !rule.Leader:
@@ -80,7 +80,7 @@ func (f failover) explain(method string, from net.Addr, err error) error {
 		f.noLeader.Store(nil)
 	case errdefs.IsUnavailable(err):
 		if at := f.noLeader.Load(); at != nil && time.Since(*at) < retryLimit {
-			// Like a call that found no leader, a call that reached no host has had no effect.
+			// A call that reached no host has had no effect, so ErrNoLeader's guarantee of no effect still holds.
 			return call.ErrNoLeader()
 		}
 	}

@@ -99,8 +99,8 @@ func (d ImageDescription) Inspect() ImageInspection {
 	return ImageInspection{out, d.Parent}
 }
 
-// Steps returns the steps that built the image, the last one first. A layer that the
-// image's history does not mention is a step too.
+// Steps returns the steps that built the image, the last one first. If the image's history omits a layer, Steps
+// adds a step for that layer.
 func (d ImageDescription) Steps() (steps []dockerimage.HistoryResponseItem) {
 	const noID = "<missing>" // as in Docker, only the last step has an image ID
 	layers := d.LayerBytes
@@ -181,8 +181,8 @@ func writeArchive(ctx context.Context, node controlpb.ImageServiceClient, w io.W
 	})
 }
 
-// PushNotice returns a warning if only one platform of an image was pushed, and "" if the entire
-// image was.
+// PushNotice returns a warning if only one platform of an image was pushed. It returns "" if the entire image was
+// pushed.
 func PushNotice(ctx context.Context, node controlpb.ImageServiceClient, pushed *clusterpb.NodeImage) string {
 	d, err := DescribeImage(ctx, node, pushed.GetName())
 	if err != nil || d.Digest == pushed.GetDigest() {
@@ -197,9 +197,9 @@ func FindImages(ctx context.Context, node controlpb.ImageServiceClient, args []s
 	return filter.SelectImages(func() ([]*controlpb.LocalImage, error) { return ListImages(ctx, node) }, args, f, now)
 }
 
-// PruneImages removes the unused images that Docker's prune filters select, and calls removed for each. Unless
-// the filter "dangling" is false, it removes only untagged images. It returns the total size of the removed images in
-// bytes.
+// PruneImages removes the unused images that Docker's prune filters select, and calls the "removed" callback for
+// each image. Unless the filter "dangling" is false, it removes only untagged images. It returns the total size of
+// the removed images in bytes.
 func PruneImages(ctx context.Context, node controlpb.ImageServiceClient, f filter.Values, now time.Time, removed func(*controlpb.RemoveImageResponse)) (int64, error) {
 	fits, err := filter.Prune(f, now)
 	untaggedOnly, errDangling := filter.Bool(f, "dangling", true)

@@ -9,9 +9,10 @@ import (
 	systempb "github.com/muster/muster/proto/system/v1"
 )
 
-// ListItems lists the items that use disk space in the cluster. It also returns a warning for each node that did not
-// respond. It restarts the listing if the leader changes, and writes a waiting notice as [AwaitLeader] does. If it
-// fails, for example because the deadline expires, it returns the error together with the items received so far.
+// ListItems lists the items that use disk space in the cluster. It also returns a warning for each node that did
+// not respond. ListItems restarts the listing if the leader changes, and writes a waiting notice as [AwaitLeader]
+// does. If the listing fails, for example because the deadline expires, ListItems returns the error together with
+// the items received so far.
 func ListItems(
 	ctx context.Context, api systempb.SystemServiceClient, request *systempb.ListItemsRequest, notices io.Writer,
 ) (items []*systempb.Item, warnings []string, err error) {

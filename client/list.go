@@ -101,7 +101,8 @@ func ListImages(ctx context.Context, api controlpb.ImageServiceClient) ([]*contr
 	return ListImageManifests(ctx, api, false)
 }
 
-// ListImageManifests is like [ListImages], and includes the manifests of each image if manifests is set.
+// ListImageManifests is like [ListImages], but also includes each image's manifests if the "manifests" argument is
+// true.
 func ListImageManifests(ctx context.Context, api controlpb.ImageServiceClient, manifests bool) ([]*controlpb.LocalImage, error) {
 	return page.All(func(token string) ([]*controlpb.LocalImage, string, error) {
 		r, err := api.ListImages(ctx, &controlpb.ListImagesRequest{PageToken: token, Manifests: manifests})

@@ -27,20 +27,19 @@ const (
 	lookupTimeout = 5 * time.Second
 )
 
-// errIdle is the cause when an idle stream is abandoned.
+// errIdle is the cancellation cause of a stream that exceeded logsIdleTimeout.
 var errIdle = errors.New("no data received from the managers for " + logsIdleTimeout.String())
 
 // TaskLookup reads a task by its ID.
 type TaskLookup func(ctx context.Context, id string) (*clusterpb.Task, error)
 
-// FollowLogs streams the logs that request selects and calls the each callback for every response. It
-// returns when the logs end, ctx is done or the callback fails. With the Follow option, a broken stream
-// resumes on another manager, after the last message received. A gap is reported as a response that
-// contains only a warning.
+// FollowLogs streams the logs that request selects and calls the "each" callback for every response. It returns
+// when the logs end, ctx is done or the callback fails. With the Follow option, a broken stream resumes on another
+// manager, after the last message received. A gap is reported as a response that contains only a warning.
 //
-// The lookup function is used to detect tasks that were removed during an interruption. The interrupted
-// callback is called whenever the stream breaks; the next message then does not continue a partial line. Both lookup
-// and interrupted may be nil.
+// The lookup function is used to detect tasks that were removed during an interruption. The "interrupted" callback
+// is called whenever the stream breaks. After a break, the next message never continues a partial line. Both
+// functions may be nil.
 func FollowLogs(
 	ctx context.Context, api controlpb.LogServiceClient, request *controlpb.SubscribeLogsRequest, lookup TaskLookup,
 	each func(*controlpb.SubscribeLogsResponse) error, interrupted func(error),
@@ -94,7 +93,7 @@ type logReader struct {
 	lookup  TaskLookup
 	each    func(*controlpb.SubscribeLogsResponse) error
 
-	last   time.Time // of the newest message
+	last   time.Time // timestamp of the newest message
 	active []string  // the tasks that may still produce logs, as last reported
 }
 
@@ -144,8 +143,8 @@ func (r *logReader) warn(text string) error {
 	return r.each(&controlpb.SubscribeLogsResponse{Warning: text})
 }
 
-// RemovedTasksWarning returns a warning that lists the tasks that no longer exist, because their last
-// log lines may not have arrived. It returns "" if all exist.
+// RemovedTasksWarning returns a warning about tasks that no longer exist, because their last log lines may not have
+// arrived. It returns "" if all the tasks still exist.
 func RemovedTasksWarning(ctx context.Context, lookup TaskLookup, tasks []string) string {
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()

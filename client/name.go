@@ -22,8 +22,7 @@ func CreateService(
 	return response, err
 }
 
-// RandomName returns a name for a service that was given none, such as
-// "calm-heron". It is a DNS label.
+// RandomName returns a name for an unnamed service, such as "calm-heron". It is a DNS label.
 func RandomName() string {
 	adjectives := [...]string{
 		"agile", "amber", "bold", "brave", "bright", "brisk", "calm", "clever", "cosy", "crisp", "eager", "early",

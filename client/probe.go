@@ -89,5 +89,6 @@ func unreachable(to endpoint.Endpoint, err error) error {
 	return fmt.Errorf("cannot reach the muster daemon at %s: %w", to, rpcerror.FromWire(rpcerror.ToWire(err)))
 }
 
-// ManagerName returns the TLS server name that the certificate of every manager is valid for.
+// ManagerName returns the TLS server name for connections to managers. Every manager's certificate is valid for
+// this name.
 func ManagerName() string { return mtls.ManagerName() }

@@ -20,8 +20,8 @@ import (
 // across leader changes. It fails with NotFound if the service is removed, with Unavailable if no
 // manager responds for 30 s, and when ctx is done.
 //
-// progress, which may be nil, receives every report including the last. It is also called at least every
-// 30 s. An error from it ends the wait.
+// progress, which may be nil, receives every report including the last. It is also called at least every 30 s. If
+// progress returns an error, the wait ends.
 func Wait(
 	ctx context.Context, api controlpb.ServiceServiceClient, service string, goal converge.Goal,
 	progress func(*controlpb.FollowServiceResponse, converge.Report) error,
@@ -58,8 +58,8 @@ type waiter struct {
 // follow reads one stream until there is a verdict (a nil error) or the stream breaks. It reports
 // whether it received any view.
 func (w *waiter) follow(ctx context.Context) (seen bool, err error) {
-	// Do not give the stream ctx's deadline. gRPC would send the deadline to the server. The server might then end the
-	// stream just before ctx is done, and its error would hide the real cause.
+	// Do not give the stream ctx's deadline. gRPC would send the deadline to the server. The server might then end
+	// the stream just before ctx is done, and the server's error would hide the real cause.
 	streaming, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	updates := receiveViews(streaming, w.api, w.service)
 	defer func() {

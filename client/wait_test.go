@@ -12,8 +12,8 @@ import (
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
-// A deadline propagated to the managers would close the stream there first, with an error that does
-// not distinguish the timeout from a failure.
+// If the deadline were propagated, the managers would close the stream first. Their error would not distinguish the
+// timeout from a failure.
 func TestWaitDoesNotPropagateDeadline(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()

@@ -27,9 +27,9 @@ type requestIDSequence struct {
 
 type requestIDSequenceKey struct{}
 
-// Repeatable returns a context that makes a command idempotent. If the outcome of a write is unknown, the error message
-// includes a value for $MUSTER_RETRY. If the command is rerun with that value, none of its changes is applied twice. Do
-// not use it for servers, whose writes are unrelated to each other.
+// Repeatable returns a context that makes a command idempotent. If the outcome of a write is unknown, the error
+// message includes a value for $MUSTER_RETRY. If the command is rerun with that value, none of its changes is
+// applied twice. Do not use Repeatable in servers, whose writes are unrelated to each other.
 func Repeatable(ctx context.Context, cfg Config) (context.Context, error) {
 	s := &requestIDSequence{id: cmp.Or(cfg.getenv(retryVariable), id.New())}
 	if !id.Valid(s.id) {
@@ -72,8 +72,8 @@ func (o *outcome) explain(ctx context.Context, err error) error {
 		// request is built from the object's current state, which the first run has already changed.
 		return fmt.Errorf("nothing was repeated: the cluster has already handled the command identified by %s=%s: %w", retryVariable, s.id, errdefs.ErrAlreadyExists)
 	case o.unknown && (errdefs.IsPermissionDenied(err) || call.IsOnWorker(err)):
-		// The retry may have been rejected because an earlier attempt succeeded and removed the caller's permissions or
-		// the node's manager role. So report the outcome as unknown.
+		// An earlier attempt may have succeeded and removed the caller's permissions or the node's manager role.
+		// That success would explain why the retry was rejected, so report the outcome as unknown.
 	case !isNoResponse(err):
 		return err
 	case !o.unknown:

@@ -2,7 +2,7 @@ version: v2
 lint:
   use: [STANDARD]
   except:
-    # A stream of progress is the same message whichever call reports it.
+    # Several calls share one message type for their progress streams.
     - RPC_REQUEST_RESPONSE_UNIQUE
     - RPC_RESPONSE_STANDARD_NAME
 breaking:

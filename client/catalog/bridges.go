@@ -88,9 +88,9 @@ func (s Networks) probe(ctx context.Context, ref string) (*controlpb.GetNetworkR
 }
 
 // Prepare moves the networks of the given endpoints from the cluster to the node. Call it before a request that
-// connects a standalone container to these endpoints. It moves a network only if the network has the bridge driver and
-// no service, stack or container uses it. It ignores all other networks, including unknown ones; the request itself
-// handles those.
+// connects a standalone container to these endpoints. It moves a network only if the network has the bridge driver
+// and no service, stack or container uses it. Prepare ignores all other networks, including unknown ones, and
+// leaves them to the connect request.
 func (s Networks) Prepare(ctx context.Context, endpoints ...*standalonepb.EndpointSpec) error {
 	for _, e := range endpoints {
 		b, err := s.bridge(ctx, e.GetNetwork())
@@ -114,7 +114,7 @@ func (s Networks) move(ctx context.Context, ref string) error {
 	}
 	_, err := s.bridges.CreateBridge(ctx, &standalonepb.CreateBridgeRequest{Id: n.GetId(), Spec: bridgeSpec(n.GetSpec())})
 	if err != nil {
-		if _, errGet := s.bridge(ctx, n.GetId()); errGet == nil { // a concurrent request is moving it
+		if _, errGet := s.bridge(ctx, n.GetId()); errGet == nil { // a concurrent request is moving the network
 			return nil
 		}
 		return err
@@ -162,7 +162,7 @@ func bridgeSpec(n *clusterpb.NetworkSpec) *standalonepb.BridgeSpec {
 	return out
 }
 
-// bridgeNetwork presents a bridge as a network whose tasks are the bridge's members.
+// bridgeNetwork converts a bridge to a Network. The bridge's containers are counted as the network's tasks.
 func bridgeNetwork(b *standalonepb.Bridge) Network {
 	s := b.GetSpec()
 	n := &clusterpb.Network{Id: b.GetId(), CreatedAt: b.GetCreatedAt(), Spec: &clusterpb.NetworkSpec{

@@ -36,7 +36,7 @@ func await(ctx context.Context, timeout time.Duration, done func(context.Context
 	}
 }
 
-// adapt applies filters for one type to another.
+// adapt converts filters for type V to filters for type T. The view function maps each T to a V.
 func adapt[T, V any](filters []filter.Filter[V], view func(T) V) (out []filter.Filter[T]) {
 	for _, f := range filters {
 		match := func(values filter.Values, t T) bool { return f.Match(values, view(t)) }

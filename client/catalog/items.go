@@ -20,7 +20,7 @@ import (
 // Items lists and prunes the items of a node that is in no cluster, as SystemService does for a cluster.
 type Items struct{ Conn grpc.ClientConnInterface }
 
-// List returns the node's items of some kinds.
+// List returns the node's items of the given kinds.
 func (s Items) List(ctx context.Context, kinds []systempb.Kind) (items []*systempb.Item, err error) {
 	for _, kind := range kinds {
 		measured, err := s.measure(ctx, kind)
@@ -69,8 +69,8 @@ func complete(i *systempb.Item, containers []*containerspb.Container, volumes []
 	}
 }
 
-// networkItem converts a network to an item. A network counts as used even if only a stopped container is in it,
-// because that container could not start again without the network.
+// networkItem converts a network to an item. A network counts as used even if only a stopped container is connected
+// to the network, because that container could not start again without the network.
 func networkItem(n Network, containers []*containerspb.Container) *systempb.Item {
 	needed := slices.ContainsFunc(containers, func(c *containerspb.Container) bool {
 		return slices.ContainsFunc(c.GetStandalone().GetSpec().GetEndpoints(), func(e *standalonepb.EndpointSpec) bool {

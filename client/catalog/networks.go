@@ -27,7 +27,7 @@ import (
 type Network struct {
 	*controlpb.NetworkView
 
-	// Bridge is set for a bridge of the node. The view is then derived from it.
+	// Bridge is set for a bridge of the node. NetworkView is then derived from the bridge.
 	Bridge *standalonepb.Bridge
 	// Users are the services that are attached to a cluster network. Only Get sets this field.
 	Users []*controlpb.NetworkUser
@@ -66,7 +66,8 @@ func NewNetworks(conn grpc.ClientConnInterface) Networks {
 
 // List returns the cluster's networks and then the node's bridges.
 func (s Networks) List(ctx context.Context) ([]Network, error) {
-	// The cluster is read first, so that a network that moves to the node meanwhile is not missed.
+	// The cluster is read first. In the opposite order, a network would be missed if it moved to the node between
+	// the two reads.
 	views, err := client.ListNetworks(ctx, s.cluster)
 	if noManager(err) {
 		views, err = s.withoutManager(ctx)
@@ -90,8 +91,8 @@ func (s Networks) List(ctx context.Context) ([]Network, error) {
 	return all, nil
 }
 
-// Get resolves an ID, a name or an ID prefix. If a bridge and a network of the cluster have the same name, it returns
-// the bridge.
+// Get resolves an ID, a name or an ID prefix. If a bridge and a network of the cluster have the same name, Get
+// returns the bridge.
 func (s Networks) Get(ctx context.Context, ref string) (Network, error) {
 	if b, err := s.bridge(ctx, ref); err == nil && b.is(ref) {
 		return b, nil
@@ -169,8 +170,8 @@ func (s Networks) Tasks(ctx context.Context) ([]*containerspb.Container, error) 
 	}), err
 }
 
-// withoutManager lists networks when the node is not a manager. It returns the predefined networks and the networks of
-// the node's containers, which Portainer's agent needs.
+// withoutManager lists networks when the node is not a manager. It returns the predefined networks and the networks
+// of the node's containers. Portainer's agent needs this list.
 func (s Networks) withoutManager(ctx context.Context) (views []*controlpb.NetworkView, err error) {
 	for _, n := range network.Predefined() {
 		views = append(views, &controlpb.NetworkView{Network: n})
@@ -224,8 +225,9 @@ func (s Networks) StandaloneID(ctx context.Context, ref string) string {
 	return ""
 }
 
-// NoContainer converts a "no cluster" error to NotFound, and returns any other error unchanged. Use it when
-// StandaloneID has found no standalone container for ref, and a call that treated ref as a task has then failed.
+// NoContainer converts a "no cluster" error to NotFound, and returns any other error unchanged. Use it when the
+// caller has tried ref twice without success: first as a standalone container with StandaloneID, and then as a
+// task.
 func NoContainer(err error, ref string) error {
 	if call.IsNoCluster(err) {
 		return errdefs.ErrNotFound.WithMessage("No such container: " + ref)

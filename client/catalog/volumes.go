@@ -74,7 +74,7 @@ func (v Volume) withUsers() *controlpb.VolumeView {
 	return &controlpb.VolumeView{Volume: v.GetVolume(), Services: users}
 }
 
-// IsLocalCopy reports whether h, one of the nodes that hold a copy of the volume, is this node.
+// IsLocalCopy reports whether the holder h is this node. A holder is a node that stores a copy of the volume.
 func (v Volume) IsLocalCopy(h *controlpb.VolumeHolder) bool {
 	return v.Local.GetMountpoint() != "" && proto.Equal(h.GetVolume().GetCreatedAt(), v.Local.GetCreatedAt())
 }
@@ -117,7 +117,7 @@ func (s Volumes) List(ctx context.Context) ([]Volume, error) {
 	return slices.SortedFunc(maps.Values(byName), func(a, b Volume) int { return cmp.Compare(a.Name(), b.Name()) }), nil
 }
 
-// Get returns the volume with a name.
+// Get returns the volume with the given name.
 func (s Volumes) Get(ctx context.Context, name string) (Volume, error) {
 	local, errNode := s.local(ctx, name)
 	if errNode != nil && !absent(errNode) {

@@ -44,14 +44,13 @@ type Credential struct {
 	Token       string `json:"token,omitempty"`
 	Certificate string `json:"certificate,omitempty"`
 	Key         string `json:"key,omitempty"`
-	// User and Expires are the values that the cluster returned when it accepted the credential, if
-	// known.
+	// User and Expires were returned by the cluster when it accepted the credential. They are zero if unknown.
 	User    string    `json:"user,omitempty"`
 	Expires time.Time `json:"expires,omitzero"`
 }
 
-// Parse parses and validates a context in JSON or base64-encoded JSON. Some CI systems can mask a
-// variable only if it is base64. Errors never quote a credential.
+// Parse parses and validates a context in JSON or base64-encoded JSON. Base64 is accepted because some CI systems
+// can mask only base64 values. Errors never quote a credential.
 func Parse(data []byte) (c Context, _ error) {
 	if len(data) > MaxSize {
 		return c, fmt.Errorf("a context must not be larger than %d KiB", MaxSize>>10)

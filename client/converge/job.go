@@ -68,8 +68,8 @@ func nextRun(svc *clusterpb.Service) (Verdict, string) {
 	return Converged, "next run at " + human.InZone(next, svc.GetSpec().GetJob().GetTimeZone())
 }
 
-// reportRun reports the status of each slot for the tasks of one run. The failed result lists each slot's newest task,
-// if that task failed.
+// reportRun reports the status of each slot for the tasks of one run. The result named "failed" lists each slot's
+// newest task, if that task failed.
 func reportRun(run []*clusterpb.Task, now time.Time) (r Report, failed []*clusterpb.Task) {
 	bySlot := make(map[uint32][]*clusterpb.Task)
 	for _, t := range run {

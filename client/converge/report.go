@@ -12,9 +12,9 @@ type Verdict int
 // Verdicts. All but Waiting end the wait.
 const (
 	Waiting Verdict = iota
-	// Converged: the desired state is running, and has been for the monitor period.
+	// Converged: the service has been in its desired state for the entire monitor period.
 	Converged
-	// RolledBack: the update failed and the service is as before.
+	// RolledBack: the update failed and the service is back at its previous spec.
 	RolledBack
 	// Paused: the update or rollback stopped and waits for the user.
 	Paused
@@ -34,13 +34,13 @@ type Report struct {
 	Verdict Verdict
 	// Desired is the desired number of slots. Running is how many of them run the desired spec.
 	Running, Desired int
-	// Global is set if the slots are nodes: there is one per eligible node.
+	// Global is set if the service has one slot per eligible node.
 	Global bool
 	// Job is set if the service is a job. For a job, Completed counts the completed slots and Running
 	// counts the slots in progress.
 	Job       bool
 	Completed int
-	// Pending is set if the run has not started: it waits for its scheduled time or its turn.
+	// Pending is set if the run has not started: it waits for its scheduled time or for an earlier run to finish.
 	Pending bool
 	// Idle is set if no task is desired, so there is no progress to show. Message gives the reason.
 	Idle bool
@@ -72,14 +72,14 @@ type Slot struct {
 	// TaskID is the task that fills the slot; empty when there is none yet.
 	TaskID, NodeID string
 	State          clusterpb.TaskState
-	// Reason is why the task is not running yet, or its current activity.
+	// Reason explains why the task is not running yet, or describes the task's current activity.
 	Reason string
 	// Done is set if the slot needs no more waiting.
 	Done bool
 	// Before is set if a task from before the change is serving in the slot.
 	Before bool
-	// Deferred is set if the slot had no node before the rollout and still has none.
-	// It is not waited for.
+	// Deferred is set if the slot had no node before the rollout and still has none. The tracker does not wait for
+	// such a slot.
 	Deferred bool
 	// Unplaced is set if the task could start, but has no suitable node.
 	Unplaced bool

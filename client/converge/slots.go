@@ -143,7 +143,7 @@ func abandonedTask(tasks []*clusterpb.Task) *clusterpb.Task {
 	return nil
 }
 
-// lastFailure is the newest task of a slot that failed before t.
+// lastFailure returns the newest failed task among the slot's tasks that are older than t.
 func lastFailure(tasks []*clusterpb.Task, t *clusterpb.Task) (last *clusterpb.Task) {
 	for _, other := range tasks {
 		older := lifecycle.NewestFirst(t, other) < 0
@@ -158,7 +158,8 @@ func isUnplaced(t *clusterpb.Task, now time.Time) bool {
 	return lifecycle.ReasonOf(t.GetStatus()) == clusterpb.TaskStatus_REASON_NO_SUITABLE_NODE && !t.GetStartAfter().AsTime().After(now)
 }
 
-// reason describes why t is not running, or its current activity. It adds why the previous task failed.
+// reason explains why t is not running, or describes t's current activity. If an earlier task of the slot failed,
+// the text includes the cause.
 func reason(t, died *clusterpb.Task, now time.Time) string {
 	status := t.GetStatus()
 	text := cmp.Or(status.GetErr(), status.GetMessage())

@@ -50,15 +50,16 @@ type Tracker struct {
 	// that set of tasks was first seen.
 	running string
 	since   time.Time
-	// unrouted is when the wait for the nodes' routing began, after everything else was done.
+	// unrouted is when the tracker started to wait for the nodes to update their routes. That wait is the last
+	// step.
 	unrouted time.Time
 }
 
 // NewTracker returns a tracker with no history.
 func NewTracker(goal Goal) *Tracker { return &Tracker{goal: goal} }
 
-// Look evaluates a view. The only state it keeps is how long the tasks have been running, measured
-// by the clock that supplies now.
+// Look evaluates a view. The tracker keeps only timing state between calls, such as how long the tasks have been
+// running. The "now" argument provides the clock.
 func (t *Tracker) Look(v *controlpb.FollowServiceResponse, now time.Time) Report {
 	svc, tasks := v.GetService(), v.GetTasks()
 	if svc == nil {
@@ -79,7 +80,7 @@ func (t *Tracker) Look(v *controlpb.FollowServiceResponse, now time.Time) Report
 		Message: svc.GetUpdate().GetMessage(),
 		Failure: failure(svc, tasks),
 	}
-	if r.Global { // some tasks may be on nodes that should no longer have any
+	if r.Global { // some tasks may be on nodes that should no longer run this service
 		r.Desired = max(int(v.GetDesired()), len(r.Slots))
 	}
 	done, gaveUp, ids := 0, false, []string(nil)

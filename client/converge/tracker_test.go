@@ -104,8 +104,8 @@ func withFailedSlots(svc *clusterpb.Service) *clusterpb.Service {
 	return svc
 }
 
-// TestSlotsShown checks that a slot without a desired task shows its stopping task, as happens
-// between one task's stop and the next one's start.
+// TestSlotsShown checks that a slot without a desired task shows its stopping task. A slot is in this state after
+// its old task is requested to stop and before the next task starts.
 func TestSlotsShown(t *testing.T) {
 	for tasks, want := range map[string]string{
 		"3:running@1 7:running@1!":            "3 7",
@@ -204,8 +204,8 @@ func TestTasksMustRunForTheMonitorPeriod(t *testing.T) {
 	}
 }
 
-// TestConvergenceWaitsForRouting checks that running tasks are not enough to converge. Until every node
-// routes to them, a request may go to a removed task or to none.
+// TestConvergenceWaitsForRouting checks that running tasks are not enough to converge. Until every node routes to
+// them, a request may go to a removed task or reach no task at all.
 func TestConvergenceWaitsForRouting(t *testing.T) {
 	tracker := NewTracker(Goal{})
 	observe := func(v *controlpb.FollowServiceResponse, after time.Duration) Report {

@@ -16,9 +16,9 @@ import (
 	"time"
 )
 
-// sshAddr matches [USER@]HOST[:PORT][/PATH]. No part can be interpreted as an option or as shell
-// syntax: ssh passes the path to the remote shell, and user and host to the shell of a
-// ProxyCommand. Addresses also come from context files that others wrote.
+// sshAddr matches [USER@]HOST[:PORT][/PATH]. No part can be interpreted as an option or as shell syntax. This
+// matters because ssh passes the path to the remote shell, and passes the user and host to the shell of a
+// ProxyCommand. An address may also come from an untrusted context file.
 var sshAddr = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`^(?:(\w[\w.@+-]*)@)?(\w[\w.-]*|\[[[:xdigit:]:.]+\])(?::(\d+))?(/[\w./@+-]*)?$`)
 })
@@ -82,8 +82,8 @@ func DialSSH(ctx context.Context, addr string) (net.Conn, error) {
 	return nil, fmt.Errorf("ssh exited: %s: %s", cmd.ProcessState, strings.TrimSpace(string(stderr)))
 }
 
-// startPiped starts cmd and returns a connection to its stdin and stdout. gRPC needs deadlines, which
-// the pipes of Windows do not have, so the data passes through a net.Pipe.
+// startPiped starts cmd and returns a connection to its stdin and stdout. The data passes through a net.Pipe,
+// because gRPC needs deadlines and Windows pipes do not support them.
 func startPiped(cmd *exec.Cmd) (net.Conn, error) {
 	stdin, err := cmd.StdinPipe()
 	if err != nil {

@@ -32,9 +32,9 @@ import (
 // retryDelay is the time between attempts to reach a source, such as a cluster that the node has not joined yet.
 const retryDelay = time.Second
 
-// Handler receives a batch of events and the node's current ID in its cluster. Calls are not concurrent. The first call
-// may have no events. It signals that the watch is established, so no later event will be missed. An event without a
-// position is a node event.
+// Handler receives a batch of events and the node's current ID in its cluster. Calls are not concurrent. The first
+// call may have no events. That call signals that the watch is established, so no later event will be missed. An
+// event without a position is a node event.
 type Handler func(r *eventspb.WatchEventsResponse, nodeID string) error
 
 // Follow is like [client.FollowEvents], but adds the node's events if the caller may read them. It needs no cluster,

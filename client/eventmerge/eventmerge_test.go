@@ -42,7 +42,7 @@ func delivered(t *testing.T, filters []string, list []*eventspb.Event) string {
 
 func TestPastEventsAreOrderedAndNotRepeated(t *testing.T) {
 	merged, later := interleave([]*eventspb.Event{
-		inJournal(2, "image", "load", "sha256:a", "here"),  // repeats the tag
+		inJournal(2, "image", "load", "sha256:a", "here"),  // duplicates the node's tag event
 		inJournal(3, "image", "pull", "sha256:a", "there"), // another node
 		inJournal(5, "volume", "destroy", "data", "here"),  // another change
 		inJournal(99, "volume", "create", "data", "here"),  // too late to be a duplicate of the first create

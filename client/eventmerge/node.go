@@ -20,7 +20,7 @@ import (
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
 
-// followNode delivers the node's new events, and resumes after a restart of the daemon. It calls the registered
+// followNode delivers the node's new events, and resumes after a restart of the daemon. It calls the "registered"
 // callback at least once: when the node has confirmed the watch, or when the first attempt has failed.
 func (f *follower) followNode(ctx context.Context, since, until *timestamppb.Timestamp, registered func()) error {
 	for started := timestamppb.Now(); ; since = cmp.Or(since, started) {

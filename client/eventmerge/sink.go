@@ -11,8 +11,8 @@ import (
 	eventspb "github.com/muster/muster/proto/events/v1"
 )
 
-// echoDelay is the longest time by which a journal event can follow the node's own event for the same change and still
-// count as its duplicate.
+// echoDelay is the time window for detecting duplicates. A journal event counts as a duplicate only if it follows
+// the node's own event for the same change within this time.
 const echoDelay = time.Minute
 
 // sink passes the events of both sources to a handler.
@@ -28,7 +28,7 @@ type sink struct {
 	reported map[change]time.Time
 }
 
-// change is the addition or the removal of an image or a volume, by its ID or its name.
+// change is the addition or the removal of an image or a volume. The object is identified by its ID or its name.
 type change struct {
 	kind, object string
 	removal      bool
@@ -48,8 +48,8 @@ func (s *sink) deliver(r *eventspb.WatchEventsResponse) error {
 		if e.GetPosition() != nil {
 			return s.isEcho(e)
 		}
-		// Copy the name and image attributes to the event's fields. event.Details overwrites these attributes with the
-		// fields, so they would be lost if the fields stayed empty.
+		// Copy the name and image attributes to the event's fields. event.Details overwrites these attributes with
+		// the fields, so the attributes would be lost if the fields stayed empty.
 		e.Name, e.Image = cmp.Or(e.GetName(), e.GetAttributes()["name"]), cmp.Or(e.GetImage(), e.GetAttributes()["image"])
 		if !s.selects(e) {
 			// Do not record the event as reported. Its duplicate in the journal can have a different action and so may
@@ -79,9 +79,9 @@ func (s *sink) record(e *eventspb.Event) {
 	}
 }
 
-// isEcho reports whether an event in the journal duplicates a node event. The managers derive journal events from the
-// node's lists of images and volumes. Not all of them are duplicates: for some changes, such as an image pull for a
-// task, the node publishes no event of its own.
+// isEcho reports whether an event in the journal duplicates a node event. The managers derive journal events from
+// the node's lists of images and volumes. Not all journal events are duplicates: for some changes, such as an image
+// pull for a task, the node publishes no event of its own.
 func (s *sink) isEcho(e *eventspb.Event) bool {
 	return e.GetNodeId() == s.nodeID && slices.ContainsFunc(changesOf(e), func(c change) bool {
 		at, ok := s.reported[c]

@@ -57,8 +57,8 @@ func timeFilter(f Values, all []*controlpb.LocalImage, now time.Time) (within fu
 	}, nil
 }
 
-// SelectImages lists the images that match the shell pattern in args, if there is one. It also applies the
-// filters of [Images] whose Match is nil. An invalid pattern is rejected before list is called.
+// SelectImages lists the images that match the shell pattern in args, if there is one. It also applies the filters
+// of [Images] whose Match is nil. An invalid pattern is rejected before the list function is called.
 func SelectImages(list func() ([]*controlpb.LocalImage, error), args []string, f Values, now time.Time) ([]*controlpb.LocalImage, error) {
 	if len(args) > 0 {
 		if err := checkPattern(args[0]); err != nil {

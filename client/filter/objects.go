@@ -71,7 +71,8 @@ func Volumes() []Filter[*controlpb.VolumeView] {
 	}
 }
 
-// UnusedVolume reports whether pruning may remove the volume. A Kubernetes claim keeps its data while no pod mounts it.
+// UnusedVolume reports whether pruning may remove the volume. The volume of a Kubernetes claim is never pruned,
+// even while no pod mounts it.
 func UnusedVolume(v *controlpb.VolumeView) bool {
 	return len(v.GetServices()) == 0 && !v.GetVolume().GetRemoved() && kubename.Owner(v.GetVolume().GetSpec().GetLabels()) == ""
 }

@@ -13,7 +13,7 @@ import (
 // keys with AND.
 type Values map[string][]string
 
-// Match reports whether the object's value, have, equals one of the values given for key. It returns
+// Match reports whether the object's value (the "have" argument) equals one of the values given for key. It returns
 // true if key was not given.
 func (f Values) Match(key, have string) bool {
 	return f.match(key, func(want string) bool { return have == want })

@@ -1,3 +1,3 @@
-// Package login finds the credentials for an image's registry that "muster login", "docker login" or a
-// similar tool stored in the client's Docker config file, so that users need not log in twice.
+// Package login finds the credentials for an image's registry in the client's Docker config file. "muster login",
+// "docker login" and similar tools all write to that file, so users need not log in twice.
 package login

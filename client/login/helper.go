@@ -32,8 +32,8 @@ func (e *helperError) Error() string {
 	return fmt.Sprintf("docker-credential-%s: get credentials for %s: %s", e.helper, e.key, e.reason)
 }
 
-// queryHelper runs "docker-credential-HELPER get", which reads the key and prints JSON. Docker's own store is not
-// used for this, because it waits for a helper forever and cannot be canceled.
+// queryHelper runs "docker-credential-HELPER get", which reads the key and prints JSON. Docker's credential store
+// code is not used here, because that code waits for a helper forever and cannot be canceled.
 func queryHelper(ctx context.Context, helper, key string) (types.AuthConfig, error) {
 	out, err := run(ctx, helper, key)
 	// Credential helpers report a missing login with this message.

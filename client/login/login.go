@@ -23,11 +23,11 @@ import (
 	"github.com/muster/muster/proto/image"
 )
 
-// For returns the login for the named image's registry, in the format of Docker's X-Registry-Auth
-// header, or "" if there is none. As in Docker, the process's DOCKER_AUTH_CONFIG takes precedence over
-// config.json. getenv is used for DOCKER_CONFIG (the directory of config.json) and HOME. A failing credential
-// helper is reported to warn and yields no login, because the image may be public or already on a node.
-// An unreadable config.json is an error.
+// For returns the login for the named image's registry, in the format of Docker's X-Registry-Auth header, or "" if
+// there is none. As in Docker, the process's DOCKER_AUTH_CONFIG takes precedence over config.json. getenv is used
+// for DOCKER_CONFIG (the directory of config.json) and HOME. If a credential helper fails, For passes the failure
+// to the warn callback and returns no login. This is not an error, because the image may be public or already on a
+// node. An unreadable config.json is an error.
 func For(ctx context.Context, getenv func(string) string, name string, warn func(string)) (string, error) {
 	ref, err := image.Parse(name)
 	if err != nil {
@@ -109,8 +109,8 @@ func find(ctx context.Context, dir, host string) (types.AuthConfig, error) {
 	return decode(host, a)
 }
 
-// load reads a config.json, which may be missing or empty. It does not decode the logins, because a
-// damaged one must not affect other registries.
+// load reads a config.json, which may be missing or empty. It does not decode the logins, because a damaged login
+// must not affect other registries.
 func load(path string) (*configfile.ConfigFile, error) {
 	config := configfile.New(path)
 	data, err := textfile.Read(path)

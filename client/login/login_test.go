@@ -158,8 +158,8 @@ func TestMissingConfigYieldsNoLogin(t *testing.T) {
 	}
 }
 
-// TestHelperChildDoesNotBlock checks that the helper's response is used without waiting for a child process
-// that keeps its output open.
+// TestHelperChildDoesNotBlock checks that the helper's response is used even while a child process of the helper
+// keeps the output open.
 func TestHelperChildDoesNotBlock(t *testing.T) {
 	dir, bin := t.TempDir(), t.TempDir()
 	write(t, filepath.Join(dir, "config.json"), `{"credsStore": "slow"}`, 0o600)

@@ -109,9 +109,9 @@ func findInTree(root string, matches func(info fs.FileInfo) bool) (found string)
 	return found
 }
 
-// treeName returns the config name for a relative path, at most 64 bytes long. The name does not
-// depend on the content, so a content change becomes a new revision of the same config. It does not
-// depend on where the project is checked out either.
+// treeName returns the config name for a relative path, at most 64 bytes long. The name does not depend on the
+// content, so a content change becomes a new revision of the same config. The name is also independent of the
+// directory in which the project is checked out.
 func treeName(stackName, source string) string {
 	source = filepath.ToSlash(filepath.Clean(source))
 	sum := sha256.Sum256([]byte(stackName + "/" + source))

@@ -23,13 +23,13 @@ type Options struct {
 	Stdin io.Reader
 	// Dir is the base directory for Files and EnvFiles. Empty means the working directory.
 	Dir string
-	// Environ holds the client's variables as KEY=VALUE. They override the variables from EnvFiles,
-	// which defaults to $COMPOSE_ENV_FILES, or else .env.
+	// Environ holds the client's variables as KEY=VALUE. They override the variables from EnvFiles. EnvFiles
+	// defaults to $COMPOSE_ENV_FILES, or else .env.
 	Environ, EnvFiles []string
 	// Profiles lists the active profiles; "*" activates all. The default is $COMPOSE_PROFILES.
 	Profiles []string
-	// BindHost mounts relative binds as host paths on the nodes instead of config trees. With BindHost, as in
-	// docker compose, a bind in the short syntax creates its source if the source is missing.
+	// BindHost mounts relative binds as host paths on the nodes instead of converting the binds to config trees.
+	// With BindHost, as in docker compose, a bind in the short syntax creates its source if the source is missing.
 	BindHost bool
 	// SkipInterpolation leaves variables unexpanded. It is intended for [Config].
 	SkipInterpolation bool
@@ -42,8 +42,8 @@ type Options struct {
 // Stack is the result of translating compose files.
 type Stack struct {
 	Objects *clusterpb.ObjectSet
-	// Built maps the full name of each service with a build section to its image. The images are not
-	// built, so the caller must check that they exist.
+	// Built maps the full name of each service with a build section to its image. Load does not build the images,
+	// so the caller must check that they exist.
 	Built map[string]string
 	// LiteralEnv is a set of KEY=VALUE lines from env files. A line is included if parsing changes its VALUE.
 	// "docker stack deploy" takes these lines literally. They can contain passwords.
@@ -79,9 +79,9 @@ func Load(ctx context.Context, o Options) (*Stack, error) {
 // anyStack is the stack name in the messages of [Config].
 const anyStack = "STACK"
 
-// Config merges compose files into a single file that can be used in place of the first input file. It
-// validates like [Load], except that the content of secrets and the files that services refer to may be
-// missing. With SkipInterpolation it validates only the keys.
+// Config merges compose files into a single file that can be used in place of the first input file. It validates
+// like [Load], but allows two things to be missing: the content of secrets, and the files that services refer to.
+// With SkipInterpolation it validates only the keys.
 func Config(ctx context.Context, o Options) (merged []byte, warnings []string, err error) {
 	m, err := load(ctx, o, 0)
 	if err != nil {

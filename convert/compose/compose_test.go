@@ -12,8 +12,8 @@ import (
 	"github.com/muster/muster/internal/goldentest"
 )
 
-// TestLoad unpacks each archive in testdata/load and loads it with each set of options listed in
-// its comment. After a successful load, the output of Config must load with the same result.
+// TestLoad unpacks each archive in testdata/load and loads it with each set of options listed in the archive's
+// comment. After a successful load, the output of Config must load with the same result.
 func TestLoad(t *testing.T) {
 	for _, path := range must(filepath.Glob("testdata/load/*.txtar")) {
 		name := strings.TrimSuffix(filepath.Base(path), ".txtar")

@@ -21,7 +21,8 @@ func conditionOf(entry value) clusterpb.Dependency_Condition {
 	return get(entry.Get("condition"), flags.OneOf(slices.Sorted(maps.Keys(conditions)), conditions))
 }
 
-// recordAwaited records the services that must complete before v starts. Those services become jobs.
+// recordAwaited records the dependencies of service v that must complete before v starts. Those services become
+// jobs.
 func recordAwaited(p *project, v value) {
 	for _, entry := range v.Get("depends_on").Entries() {
 		if conditionOf(entry) == dependency.Completed {

@@ -12,9 +12,9 @@ import (
 	"github.com/muster/muster/proto/file"
 )
 
-// Export returns a compose file from which [Load] recreates the same stack objects. There are two
-// exceptions: credentials are omitted, and secrets with content become external. The second result, trees, maps file
-// names to archives (proto/configtree), which must be unpacked next to the compose file.
+// Export returns a compose file from which [Load] recreates the same stack objects. There are two exceptions:
+// credentials are omitted, and secrets with content become external. The second result, trees, maps file names to
+// archives (proto/configtree). The archives must be unpacked next to the compose file.
 func Export(name string, objects *clusterpb.ObjectSet) (yaml []byte, trees map[string][]byte, err error) {
 	e := &exporter{
 		prefix: name + "_", name: name, sections: make(map[string]mapping), keys: make(map[[2]string]string),
@@ -78,7 +78,7 @@ func (e *exporter) declare(section, name string, body mapping) {
 	e.sections[section][key] = explicit{body}
 }
 
-// refer returns the key of an object. It declares an unknown object as external.
+// refer returns the key of an object. If the object has no key yet, refer declares the object as external.
 func (e *exporter) refer(section, name string) string {
 	if e.key(section, name) == "" {
 		key := e.reserve(section, name)

@@ -178,7 +178,8 @@ func (e *exporter) volumeMount(m *clusterpb.VolumeMount) mapping {
 	return out
 }
 
-// changedEntries returns the entries of the first map that base either lacks or stores with a different value.
+// changedEntries returns the entries of the first map that are missing from the base map or have a different value
+// there.
 func changedEntries(all, base map[string]string) map[string]string {
 	all = maps.Clone(all)
 	maps.DeleteFunc(all, func(key, s string) bool {

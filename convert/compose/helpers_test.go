@@ -59,7 +59,7 @@ func examples() (all map[string]mapping) {
 	return all
 }
 
-// insert puts a value at a path of the table of keys, and returns the tree.
+// insert puts a value into a tree and returns the tree. The path uses the syntax of the table of keys.
 func insert(tree any, path []string, value any) any {
 	if len(path) == 0 {
 		return value

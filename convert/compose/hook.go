@@ -11,8 +11,8 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// readHooks converts pre_start steps to init containers and sidecars. The several parameter is true
-// if the service can have more than one task.
+// readHooks converts pre_start steps to init containers and sidecars. The "several" parameter is true if the
+// service can have more than one task.
 func readHooks(p *project, steps value, main *clusterpb.ContainerSpec, several bool) (containers []*clusterpb.ContainerSpec) {
 	for i, v := range steps.Items() {
 		x := v.Get(extension)

@@ -14,8 +14,8 @@ import (
 
 type files = map[string]string
 
-// loadProject writes files and loads them. It returns the variables of the first service or
-// the error, and the warnings. o.Dir is relative to the files.
+// loadProject writes files and loads them. The first result is either the first service's variables or the error.
+// The second result is the warnings. o.Dir is relative to the files.
 func loadProject(t *testing.T, project files, o compose.Options) (env string, warnings []string) {
 	t.Helper()
 	dir := t.TempDir()

@@ -15,8 +15,8 @@ func (p *project) mayRead(v value, remedy string) bool {
 	return !p.isolated
 }
 
-// nodePath returns the absolute form of a path on the nodes. A relative path depends on the client's working directory
-// or home directory, so an isolated file must not have one.
+// nodePath returns the absolute form of a path on the nodes. A relative path depends on the client's working
+// directory or home directory, so relative paths are rejected if Options.Isolated is set.
 func (p *project) nodePath(v value, written string) string {
 	if !path.IsAbs(written) && !p.mayRead(v, "use an absolute path of the nodes") {
 		return written
@@ -24,7 +24,8 @@ func (p *project) nodePath(v value, written string) string {
 	return p.Abs(written)
 }
 
-// checkBuild reports a build section of an isolated file, which has no build context.
+// checkBuild reports a build section if Options.Isolated is set, because no build context is available in that
+// mode.
 func (p *project) checkBuild(service value) {
 	switch build := service.Get("build"); {
 	case !service.Get("image").IsSet():

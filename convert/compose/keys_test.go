@@ -69,16 +69,16 @@ func TestExamples(t *testing.T) {
 	goldentest.Compare(t, "keys/examples.golden", got.String())
 }
 
-// unalterableKeys lists the keys that cannot be removed or altered without making the file invalid. For such a key, the
-// resulting error proves that the key is read. examples.golden shows their effect.
+// unalterableKeys lists the keys whose removal or alteration makes the file invalid. For such a key, the resulting
+// error proves that the key is read. examples.golden shows their effect.
 var unalterableKeys = []string{
 	"env_file.[].required", "gpus.[].capabilities", "deploy.resources.reservations.devices.[].capabilities", "volumes.[].type",
 	"depends_on.*.condition", "depends_on.*.required", "per_replica", "ipam.config.[].subnet",
 	"networks.*.driver", "secrets.*.external", "configs.*.external",
 }
 
-// TestKeysHaveTheirEffect removes or alters each key in the examples. The objects must change if
-// the table lists the key as working, and must not change if it is only accepted.
+// TestKeysHaveTheirEffect removes or alters each key in the examples. The objects must change if the table lists
+// the key as working, and must not change if the table lists the key as accepted.
 func TestKeysHaveTheirEffect(t *testing.T) {
 	all := examples()
 	names, loaded := slices.Sorted(maps.Keys(all)), make(map[string]*compose.Stack)
@@ -222,7 +222,7 @@ func TestAllRejectedKeysAreReportedTogether(t *testing.T) {
 	}
 }
 
-// TestIgnoredKeysOnlyWarn checks that a file with all ignored keys has the same objects as one without them.
+// TestIgnoredKeysOnlyWarn checks that adding all the ignored keys to a file does not change the resulting objects.
 func TestIgnoredKeysOnlyWarn(t *testing.T) {
 	const plain = `
 services:

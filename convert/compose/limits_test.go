@@ -19,7 +19,8 @@ func TestLimits(t *testing.T) {
 	}
 	nested := func(n int) string { return app + "x-a: " + strings.Repeat("[", n) + "1" + strings.Repeat("]", n) }
 	for name, tt := range map[string]struct{ text, want string }{
-		// The images are invalid. Getting the limit error instead shows that the merge did not run.
+		// The images are invalid. The test expects the limit error rather than an image error, which proves that
+		// the merge did not run.
 		"too many services": {app + entries(1000, "{image: []}"), "stack s declares at least 1001 objects, but the limit is 1000"},
 		"too many in total": {app + "networks:\n" + entries(500, "") + "volumes:\n" + entries(500, ""), "at least 1001 objects"},
 		"at the limit":      {app + "networks:\n  default:\nvolumes:\n" + entries(998, ""), ""},

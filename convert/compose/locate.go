@@ -28,7 +28,7 @@ var keyOfFlag = map[string]string{
 	"--metric-server": "x-muster.autoscale.metric.server", "--metric-target": "x-muster.autoscale.metric.target",
 }
 
-// keyOfNoun maps the noun that starts a message to the service or network key that the message is about.
+// keyOfNoun maps a message's first noun to the corresponding compose key of a service or network.
 var keyOfNoun = map[string]string{
 	"image": "image", "port": "ports", "network": "networks", "alias": "networks", "address": "networks", "subnet": "ipam.config",
 	"secret": "secrets", "config": "configs", "volume": "volumes", "mount": "volumes", "depends": "depends_on", "dependency": "depends_on",
@@ -62,9 +62,9 @@ func (s *Stack) Locate(message string) string {
 	return WithKeys(message)
 }
 
-// keyIn finds the compose key within the object that a message is about. It returns the object itself if no key
-// matches. The last flag in a message is the suggested remedy, so it takes precedence over earlier flags and over
-// nouns.
+// keyIn finds the compose key that a message refers to, among the keys of the given object. It returns the object
+// itself if no key matches. The last flag in a message is the suggested remedy, so it takes precedence over earlier
+// flags and over nouns.
 func keyIn(object value, message string) value {
 	var paths []string
 	for _, flag := range slices.Backward(flagPattern.FindAllString(message, -1)) {

@@ -12,9 +12,9 @@ import (
 	"github.com/muster/muster/convert/flags"
 )
 
-// Many mappings (update_config, restart_policy, healthcheck, most of x-muster) use the field names
-// of a protobuf message as their keys. These are converted by reflection in both directions.
-// Package keys determines which fields a file may set.
+// Many mappings (update_config, restart_policy, healthcheck, most of x-muster) use the field names of a protobuf
+// message as their keys. These mappings are converted by reflection in both directions. Package keys determines
+// which fields a file may set.
 
 // decode sets the fields of m that appear in the mappings, and returns m.
 func decode[M proto.Message](m M, mappings ...value) M {
@@ -43,7 +43,7 @@ func decodeMessage(m protoreflect.Message, v value) {
 	}
 }
 
-// decodeField parses v into a value of the same type as empty.
+// decodeField parses v into a value of the same type as the "empty" argument.
 func decodeField(f protoreflect.FieldDescriptor, empty protoreflect.Value, v value) protoreflect.Value {
 	switch m := empty.Interface().(type) {
 	case protoreflect.Message:

@@ -11,7 +11,8 @@ import (
 )
 
 // setNetworkOptions reads the driver_opts of a network. An unknown option outside Docker's namespace may be a
-// misspelled "encrypted", so it is not ignored. It is kept in the spec, where validation rejects it.
+// misspelled "encrypted", so ignoring the option would be unsafe. The option is kept in the spec, and validation
+// then rejects it.
 func setNetworkOptions(n *clusterpb.NetworkSpec, v value) {
 	for _, option := range v.Get("driver_opts").Entries() {
 		known, isKnown := network.OptionNamed(option.Key())

@@ -14,8 +14,8 @@ import (
 	"github.com/muster/muster/proto/stack"
 )
 
-// project holds the state of one translation of a model. Functions that take it record errors in
-// the model and continue, so that one run reports all errors.
+// project holds the state of one translation of a model. Functions that take a project record errors in the model
+// and continue, so that one run reports all errors.
 type project struct {
 	*model.Model
 	name     string
@@ -25,7 +25,7 @@ type project struct {
 	checkOnly bool
 	// workloads holds the services and jobs by key.
 	workloads map[string]value
-	// awaited holds the keys of the services whose completion another service waits for.
+	// awaited holds the keys of the services that must complete before another service can start.
 	awaited map[string]bool
 	// needsDefault is set once a service attaches to the default network.
 	needsDefault bool
@@ -125,8 +125,8 @@ func (p *project) own(kind string, declarations []value) (own []value) {
 
 func isExternal(v value) bool { return get(v.Get("external"), flags.Bool) }
 
-// validated translates v and, if that reports no errors, validates the result with the cluster's
-// own rules. A validation error is reported at the key that causes it.
+// validated translates v. If the translation succeeds, the result is checked against the cluster's own rules. A
+// validation error is reported at the key that causes it.
 func validated[T any](p *project, v value, read func(*project, value) T, validate func(T) error) T {
 	before := p.Failures()
 	result := read(p, v)

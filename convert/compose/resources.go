@@ -102,8 +102,8 @@ func setReservations(r *clusterpb.Resources, v value) {
 	}
 }
 
-// readDevice omits the default target and permissions that compose-go adds, because a CDI device must not have
-// these settings.
+// readDevice omits the default target and permissions. compose-go adds them, but a CDI device must not have these
+// settings.
 func readDevice(v value) *clusterpb.Device {
 	d := &clusterpb.Device{Path: v.Get("source").Text()}
 	if target := v.Get("target").Text(); target != spec.DeviceTarget(d) {

@@ -40,7 +40,7 @@ type Confinement struct {
 	ShmSize           int64                     `json:",omitempty"`
 }
 
-// SecurityOpt is KEY[=VALUE]. For seccomp the value may be an entire profile.
+// SecurityOpt entries are KEY[=VALUE]. For seccomp the value may be an entire profile.
 type SecurityOpt string
 
 // Healthcheck is a probe of a task. One of Test, HTTP (PORT[/PATH]), TCP (a port) and GRPC (PORT[/SERVICE]) is set.

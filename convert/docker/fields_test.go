@@ -13,7 +13,8 @@ import (
 	"github.com/muster/muster/convert/docker/dockertest"
 )
 
-// missing lists the fields of Docker's type that a template cannot reference in muster's type.
+// missing lists the fields of Docker's type that are missing from muster's type and are thus unavailable to
+// templates.
 func missing(path string, theirs, ours reflect.Type) (paths []string) {
 	for theirs.Kind() == reflect.Pointer {
 		theirs = theirs.Elem()
@@ -35,8 +36,8 @@ func missing(path string, theirs, ours reflect.Type) (paths []string) {
 	return paths
 }
 
-// TestAllDockerFieldsExist checks that every field a Docker template can use also exists in muster, even
-// if it is empty.
+// TestAllDockerFieldsExist checks that muster has every field that a Docker template can use, even if the field is
+// empty.
 func TestAllDockerFieldsExist(t *testing.T) {
 	for _, pair := range [][2]any{{swarm.Service{}, docker.Service{}}, {swarm.Node{}, docker.Node{}}, {network.Inspect{}, docker.Network{}}, {swarm.Secret{}, docker.File{}}, {swarm.Config{}, docker.File{}}} {
 		theirs := reflect.TypeOf(pair[0])
@@ -46,8 +47,8 @@ func TestAllDockerFieldsExist(t *testing.T) {
 	}
 }
 
-// TestTemplatesOnMinimalService checks that the fields Docker always populates are readable for a service
-// with no options set.
+// TestTemplatesOnMinimalService checks a service with no options set. If Docker always populates a field, templates
+// must be able to read that field.
 func TestTemplatesOnMinimalService(t *testing.T) {
 	for format, want := range map[string]string{
 		"{{.Spec.TaskTemplate.Resources.Limits.MemoryBytes}}":          "0",

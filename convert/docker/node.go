@@ -13,8 +13,8 @@ import (
 	"github.com/muster/muster/proto/role"
 )
 
-// EngineVersion is the Docker release that corresponds to muster's newest Engine API version. Tools compare this value
-// with Docker's release numbers to choose features, so muster's own version would mislead them.
+// EngineVersion is the Docker release that corresponds to muster's newest Engine API version. Tools compare this
+// value with Docker's release numbers to choose features, so reporting muster's own version would mislead them.
 const EngineVersion = "28.3.0+muster"
 
 // Node is a node, with the images it holds.
@@ -34,8 +34,8 @@ type NodeSpec struct {
 	Taints []string `json:",omitempty"`
 }
 
-// NodeDescription is the information that a node reports about itself. The addresses are the ones
-// that other nodes connect to.
+// NodeDescription is the information that a node reports about itself. Other nodes connect to the addresses listed
+// here.
 type NodeDescription struct {
 	swarm.NodeDescription
 	Engine                            EngineDescription

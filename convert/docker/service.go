@@ -41,8 +41,8 @@ type ServiceSpec struct {
 	UpdateConfig   *UpdateConfig
 	RollbackConfig *UpdateConfig
 	EndpointSpec   EndpointSpec
-	// Priority determines which tasks get scarce capacity. PreemptionBudget is how many replicas
-	// preemption may leave unavailable. nil means no limit.
+	// Priority determines which tasks get scarce capacity. PreemptionBudget is the maximum number of replicas that
+	// may be unavailable after a preemption. nil means no limit.
 	Priority         int32   `json:",omitempty"`
 	PreemptionBudget *uint32 `json:",omitempty"`
 	// DependsOn are the services that its tasks wait for, as NAME:CONDITION.

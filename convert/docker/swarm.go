@@ -88,8 +88,8 @@ func caConfig(s *clusterpb.ClusterSpec) swarm.CAConfig {
 	return out
 }
 
-// NodeTLSInfo returns a node's trust root and certificate issuer. A node that reports no roots has
-// not seen a CA rotation, so the cluster's root is used.
+// NodeTLSInfo returns a node's trust root and certificate issuer. If a node reports no roots, it has not seen a CA
+// rotation, so NodeTLSInfo uses the cluster's root.
 func NodeTLSInfo(c *clusterpb.Cluster, n *clusterpb.Node) swarm.TLSInfo {
 	if roots := n.GetDescription().GetTrustedRoots(); len(roots) > 0 {
 		return tlsInfo(roots)

@@ -13,8 +13,7 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// TaskSpec is the template for a service's tasks. Docker's fields for features that muster does not
-// support are empty.
+// TaskSpec is the template for a service's tasks. A Docker field is empty if muster does not support the feature.
 type TaskSpec struct {
 	ContainerSpec         ContainerSpec
 	Containers            []Container                  `json:",omitempty"`
@@ -82,8 +81,8 @@ type ResourceRequirements struct {
 	swarm.ResourceRequirements
 }
 
-// Limit holds a task's resource limits. Limits that Docker's services do not have use the field
-// names of Docker containers.
+// Limit holds a task's resource limits. Docker supports some of these limits only for containers. Those limits use
+// the field names of Docker's containers.
 type Limit struct {
 	swarm.Limit
 	CPUShares            uint32                    `json:",omitempty"`

@@ -15,9 +15,9 @@ import (
 // Spec is short for the service spec that all edits change.
 type Spec = clusterpb.ServiceSpec
 
-// Edits holds the spec changes from the flags of one command line. Removals are applied first, then the edits
-// that other edits depend on, such as env files, and then the remaining flags in the order given. "--env-rm A
-// --env-add A=1" therefore has the same effect in any order.
+// Edits holds the spec changes from the flags of one command line. The changes are applied in three phases.
+// Removals come first. Next come the prerequisites of other edits, such as env files. The remaining flags follow in
+// the order given. "--env-rm A --env-add A=1" therefore has the same effect in any order.
 type Edits struct {
 	fs     *pflag.FlagSet
 	update bool // true for "service update", false for "service create"
@@ -88,8 +88,8 @@ func (e *Edits) Apply(s *Spec) {
 	unset.restore(s)
 }
 
-// Missing returns an error if the last Apply did not find an item to remove. It covers only the lists for which
-// Docker reports a missing item. For most lists, Docker ignores a missing item.
+// Missing returns an error if the last Apply did not find an item to remove. As in Docker, only a few lists report
+// a missing item. The other lists ignore it.
 func (e *Edits) Missing() error {
 	return cmp.Or(e.missing...)
 }
@@ -139,8 +139,8 @@ func (e *Edits) toggle(name, short, usage string, set func(*Spec, bool)) {
 	}))
 }
 
-// list holds the names and help texts of a list's flags: NAME for create, NAME-add and NAME-rm for
-// update. Only create has the shorthand, as in Docker.
+// list holds the names and help texts of a list's flags: NAME for create, NAME-add and NAME-rm for update. Only
+// "service create" has the shorthand, as in Docker.
 type list struct {
 	name, short     string
 	create, add, rm string

@@ -14,8 +14,8 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// checkFlags rejects conflicting flags of a health or readiness check. The off parameter names the
-// flag that disables the check.
+// checkFlags rejects conflicting flags of a health or readiness check. The "off" parameter names the flag that
+// disables the check.
 func checkFlags(fs *pflag.FlagSet, check, off string) error {
 	given := func(suffixes ...string) []string {
 		return slices.DeleteFunc(suffixes, func(suffix string) bool { return !fs.Changed(check + "-" + suffix) })

@@ -63,8 +63,8 @@ func (e *Edits) networks() {
 		func(s *Spec, m clusterpb.ServiceSpec_EndpointMode) { s.EndpointMode = m }), "vip")
 }
 
-// rejectDuplicates wraps kind to reject a second value with the same key in one command, because
-// two different values would be ambiguous. label and key describe the duplicate in the error.
+// rejectDuplicates wraps a flag kind to reject a second value with the same key in one command, because two
+// different values would be ambiguous. The "label" and "key" arguments describe the duplicate in the error.
 func rejectDuplicates[T any](kind flags.Kind[T], label string, key func(T) string) flags.Kind[T] {
 	given := make(map[string]bool)
 	return flags.Kind[T]{Name: kind.Name, Parse: func(s string) (T, error) {

@@ -46,7 +46,7 @@ func part[T any](p **T) *T {
 	return *p
 }
 
-// parts are the parts of a spec that were unset before it was edited.
+// parts records which parts of a spec were unset before the edits.
 type parts struct {
 	update, rollback, limits, reservations, restart, placement, health, dns bool
 }
@@ -61,8 +61,8 @@ func unsetParts(s *Spec) parts {
 	}
 }
 
-// restore unsets the parts that edits created and left empty. An empty part is equivalent to none,
-// but would count as a change that replaces tasks.
+// restore unsets each part that was created by an edit but is still empty. An empty part is equivalent to an unset
+// part, but would count as a change that replaces tasks.
 func (p parts) restore(s *Spec) {
 	t, c := task(s), container(s)
 	drop(p.update, &s.Update)

@@ -55,8 +55,9 @@ func auxContainerFlags(e *Edits, role clusterpb.ContainerSpec_Role, l list) {
 		})
 }
 
-// parseAuxContainer parses the long form of an init container or sidecar. Its keys are the flags of
-// "service create". They are applied to a separate spec, so each key means the same as that flag.
+// parseAuxContainer parses the long form of an init container or sidecar. Its keys are the flags of "service
+// create". The keys are applied as flags to a separate spec, so each key has the same meaning as the flag of that
+// name.
 func parseAuxContainer(text string, role clusterpb.ContainerSpec_Role, lookup flags.Lookup) (*clusterpb.ContainerSpec, error) {
 	reader := csv.NewReader(strings.NewReader(text))
 	reader.LazyQuotes = true // for args=sh -c "..."
@@ -86,7 +87,7 @@ func parseAuxContainer(text string, role clusterpb.ContainerSpec_Role, lookup fl
 	return c, e.Check()
 }
 
-// setKey sets the flag that a field KEY[=VALUE] names.
+// setKey parses a KEY[=VALUE] field and sets the flag named KEY.
 func setKey(fs *pflag.FlagSet, field string) error {
 	const hint = `put a field that contains commas in double quotes: "mount=type=pod,source=work,target=/work"`
 	key, value, given := strings.Cut(field, "=")

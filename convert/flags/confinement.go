@@ -23,7 +23,7 @@ var (
 	Namespace = OneOf([]string{"private", "host"}, map[string]clusterpb.NamespaceMode{
 		"private": clusterpb.NamespaceMode_NAMESPACE_MODE_PRIVATE, "host": clusterpb.NamespaceMode_NAMESPACE_MODE_HOST,
 	})
-	// IPC is Namespace for shared memory. It also accepts none.
+	// IPC is like Namespace, for the IPC namespace. It also accepts the value "none".
 	IPC = Kind[clusterpb.NamespaceMode]{"string", parseIPC}
 	// Swap is an amount like Size; -1 is no limit.
 	Swap = Kind[int64]{"bytes", parseSwap}

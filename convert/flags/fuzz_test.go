@@ -6,7 +6,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// try fails unless the kind accepts s or rejects it with a reason.
+// try checks that the flag kind either accepts s or rejects s with a reason.
 func try[T any](t *testing.T, kind Kind[T], s string) {
 	t.Helper()
 	if _, err := kind.Parse(s); err != nil && err.Error() == "" {

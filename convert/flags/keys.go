@@ -11,7 +11,7 @@ import (
 // DefaultDetachKeys are the same as in Docker.
 const DefaultDetachKeys = "ctrl-p,ctrl-q"
 
-// ParseKeys reads a sequence of keys such as [DefaultDetachKeys]; "" is none.
+// ParseKeys reads a sequence of keys such as [DefaultDetachKeys]; "" means no keys.
 func ParseKeys(s string) ([]byte, error) {
 	if s == "" {
 		return nil, nil

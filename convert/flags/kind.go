@@ -81,7 +81,7 @@ func (v *value[T]) Set(s string) error {
 	return nil
 }
 
-// String returns the last value given. Before that it returns "", or false for a switch. The
+// String returns the last value given. If no value has been given, it returns "", or false for a switch. The
 // default shown in help is set by Default.
 func (v *value[T]) String() string { return v.text }
 

@@ -83,7 +83,7 @@ func mountOf(kind string) (*clusterpb.Mount, error) {
 	return nil, errorf("type %q is not supported: must be volume, bind, tmpfs, image or pod", kind)
 }
 
-// mountSwitches are the keys that are on without a value.
+// mountSwitches are the boolean keys. Such a key is true if it is given without a value.
 var mountSwitches = []string{"readonly", "ro", "volume-nocopy", "bind-nonrecursive", "bind-create-src"}
 
 type setMount = func(m *clusterpb.Mount, value string) error

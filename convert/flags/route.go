@@ -54,7 +54,7 @@ func parseRoute(s string) (*clusterpb.Route, error) {
 	return r, nil
 }
 
-// SetRouteKey sets the field of a route that a key of [Route] refers to.
+// SetRouteKey sets one field of a route. The field is identified by its key in the [Route] syntax.
 func SetRouteKey(r *clusterpb.Route, key, value string) (err error) {
 	switch key {
 	case "host":

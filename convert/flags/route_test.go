@@ -11,7 +11,8 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// routeValues maps values of --route to their canonical form, or to "!" and a part of their error.
+// routeValues maps values of --route to their canonical form. An invalid value maps to "!" followed by a part of
+// the expected error.
 func routeValues() map[string]string {
 	return map[string]string{
 		"host=shop.example.org,port=8080":         "host=shop.example.org,port=8080",

@@ -19,8 +19,8 @@ import (
 
 func errorf(format string, args ...any) error { return fmt.Errorf(format, args...) }
 
-// reason returns an error's message without the "invalid argument" suffix, because the flag error that
-// quotes the message has its own error class.
+// reason returns an error's message without the "invalid argument" suffix. The message is embedded in a flag error,
+// which has its own error class.
 func reason(err error) string {
 	return strings.TrimSuffix(err.Error(), ": "+errdefs.ErrInvalidArgument.Error())
 }

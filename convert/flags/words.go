@@ -31,8 +31,8 @@ func parseShellLine(s string) (string, error) {
 	return nonEmpty(s)
 }
 
-// array matches a command in the array syntax of Dockerfiles and compose files, or a similar form.
-// A shell and Docker's CLI treat it as one word.
+// array matches a command in the array syntax of Dockerfiles and compose files, or a similar form. A shell and
+// Docker's CLI treat such an array as one word.
 var array = regexp.MustCompile(`(?s)^\s*\[(\s*|["'].*["']\s*)\]\s*$`)
 
 // rejectArraySyntax rejects a command in array syntax. The error shows the correct syntax.

@@ -20,8 +20,8 @@ type Entry struct {
 	State swarm.UpdateState
 }
 
-// Entries returns the service's earlier specs, oldest first, followed by the current spec, which is not in
-// its history yet.
+// Entries returns the service's earlier specs, oldest first, followed by the current spec. The stored history does
+// not include the current spec yet.
 func Entries(svc *clusterpb.Service) (list []Entry) {
 	for _, r := range append(slices.Clip(svc.GetHistory()), rollout.Present(svc)) {
 		e := Entry{SpecRecord: r}

@@ -78,5 +78,5 @@ func InZone(t *timestamppb.Timestamp, zone string) string {
 	return at.Format(time.DateTime + " MST")
 }
 
-// Printable escapes the nonprintable characters of s, so that it cannot control a terminal.
+// Printable escapes the nonprintable characters of s, so that the text cannot control a terminal.
 func Printable(s string) string { return text.Printable(s) }

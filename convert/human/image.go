@@ -21,8 +21,8 @@ func SplitImage(name string) (repository, tag string) {
 	return ref.FamiliarName(), cmp.Or(ref.Tag, NoTag)
 }
 
-// ImageNames returns Docker's RepoTags and RepoDigests for the image with the given digest. The list in all
-// must be ordered by name. Neither result is nil.
+// ImageNames returns Docker's RepoTags and RepoDigests for the image with the given digest. The "all" argument must
+// be ordered by name. Neither result is nil.
 func ImageNames(all []*controlpb.LocalImage, digest string) (tags, digests []string) {
 	tags, digests = []string{}, []string{}
 	for _, i := range all {

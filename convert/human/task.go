@@ -47,7 +47,7 @@ func TaskState(t *clusterpb.Task, now time.Time) string {
 	return s
 }
 
-// TaskError explains why the task is not running. For a failed task it adds what happened to its slot, for
+// TaskError explains why the task is not running. For a failed task it adds the consequence for the slot, for
 // example that no restart attempts are left. For a preempted task it adds the cause of the preemption.
 func TaskError(t *clusterpb.Task) string {
 	text := t.GetStatus().GetErr()
@@ -55,8 +55,8 @@ func TaskError(t *clusterpb.Task) string {
 		text = cmp.Or(t.GetStatus().GetMessage(), text)
 	}
 	text = strings.Join(strings.Fields(text), " ")
-	// DesiredReason is omitted for a task that should still run. In that case it only records that the task
-	// waits for another task to exit.
+	// DesiredReason is omitted for a task that should still run. In that case DesiredReason only records that the
+	// task waits for another task to exit.
 	explained := t.GetDesired() <= lifecycle.Running || t.GetStatus().GetState() < lifecycle.Failed && t.GetPreemptedBy() == ""
 	if reason := t.GetDesiredReason(); !explained && reason != "" {
 		if !strings.HasPrefix(reason, text) {

@@ -185,6 +185,6 @@ func covers(g *clusterpb.Grant, o Object) bool {
 }
 
 func matches(pattern, name string) bool {
-	ok, _ := path.Match(pattern, name) // ValidateGrant allows no special character but *
+	ok, _ := path.Match(pattern, name) // ValidateGrant allows only * as a special character
 	return ok && name != ""
 }

@@ -57,8 +57,8 @@ func containerPrivilege(c *clusterpb.ContainerSpec) string {
 	return ""
 }
 
-// raisesPriority reports whether a ulimit has the effect of CAP_SYS_NICE (man 7 sched), which lets
-// a task starve the node's daemon of CPU.
+// raisesPriority reports whether a ulimit has the effect of CAP_SYS_NICE (man 7 sched). That capability lets a task
+// starve the node's daemon of CPU.
 func raisesPriority(l *clusterpb.Ulimit) bool {
 	return (l.GetName() == "rtprio" || l.GetName() == "nice") && l.GetHard() != 0
 }
@@ -126,9 +126,9 @@ func NodeSetting(old, next *clusterpb.Node) string {
 	return ""
 }
 
-// ServiceSetting names an admin-only setting that the next version of a service has and the old version does not. The
-// old version may be nil. These settings give a service's code no privileges, so a user who is not an admin may update
-// a service that already has them.
+// ServiceSetting names an admin-only setting that an update adds to a service. The old version may be nil. These
+// settings give a service's code no privileges, so any authorized user may update a service that already has the
+// settings.
 func ServiceSetting(old, next *clusterpb.Service) string {
 	for _, p := range next.GetSpec().GetPorts() {
 		kept := slices.ContainsFunc(old.GetSpec().GetPorts(), func(was *clusterpb.Port) bool { return proto.Equal(was, p) })
@@ -161,14 +161,14 @@ func BalancerSetting(old, next *clusterpb.BalancerSpec) string {
 	return ""
 }
 
-// isSystemPort reports whether publishing a port could shadow a host daemon such as sshd. This includes ports
-// 2375 to 2378, where users expect Docker's API and the dashboard. The loopback port that "muster dashboard"
-// actually listens on cannot be checked, because the cluster does not track it.
+// isSystemPort reports whether publishing a port could shadow a host daemon such as sshd. This includes ports 2375
+// to 2378, where users expect Docker's API and the dashboard. "muster dashboard" actually listens on a loopback
+// port, but the cluster does not track that port and so cannot check it.
 func isSystemPort(n uint32) bool {
 	return 0 < n && n < 1024 && n != 80 && n != 443 || 2375 <= n && n <= 2378
 }
 
-// shipsLogs reports whether a log driver makes the node open sockets or files named in its options.
+// shipsLogs reports whether a log driver makes the node open sockets or files named in the driver's options.
 func shipsLogs(d *clusterpb.LogDriver) bool {
 	return !slices.Contains([]string{logdriver.Local, logdriver.JSONFile, logdriver.None}, logdriver.Name(d))
 }

@@ -39,8 +39,8 @@ func bounded(s string, limit int) string {
 	return strings.ReplaceAll(strings.ReplaceAll(text.Clean(s, limit), "\n", " "), "\t", " ")
 }
 
-// Bound reduces each string in r to one line of limited length, and drops the fields and objects that do not
-// fit. If space is short, it drops an object's changes before it drops the object's name.
+// Bound reduces each string in r to one line of limited length, and drops the fields and objects that do not fit.
+// If space is short, Bound drops an object's changes before it drops the object's name.
 func Bound(r *auditpb.Record) {
 	r.Id, r.Node, r.Result, r.Error = bounded(r.GetId(), maxName), line(r.GetNode()), bounded(r.GetResult(), maxName), line(r.GetError())
 	if r.GetCall() != nil {

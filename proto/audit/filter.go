@@ -97,8 +97,8 @@ func matches(r *auditpb.Record, key, want string) bool {
 	return mentionsObject(r, want)
 }
 
-// mentionsObject reports whether a record mentions the wanted object: as one of its objects, through one
-// of the object's tasks, or by name in its request.
+// mentionsObject reports whether a record mentions the wanted object. That is the case if the record lists the
+// object or one of the object's tasks, or if the recorded request names the object.
 func mentionsObject(r *auditpb.Record, want string) bool {
 	for _, o := range r.GetObjects() {
 		if event.Names(want, o.GetId(), o.GetName()) || want == o.GetType()+"/"+o.GetName() ||

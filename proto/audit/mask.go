@@ -18,7 +18,7 @@ import (
 	insidepb "github.com/muster/muster/proto/inside/v1"
 )
 
-// shownFields are the string fields that a record may contain: names and locations. All others are
+// shownFields are the string fields that a record may contain: names and locations. All other string fields are
 // redacted, because users put passwords into arguments, labels, options and URLs.
 var shownFields = strings.Fields( //nolint:gochecknoglobals // a constant
 	`addr addresses advertise_addr affinities aliases allow apparmor cap_add cap_drop client_id constraints container_id
@@ -34,8 +34,8 @@ var storedFields = []protoreflect.FullName{ //nolint:gochecknoglobals // a const
 	"cluster.v1.BackupSpec.destination", "cluster.v1.BackupSpec.recipients", "cluster.v1.BackupSpec.s3_endpoint",
 }
 
-// maxRequestWithLists is the request size, in bytes, above which lists and maps are omitted. Iterating over a million
-// elements would take seconds, and any caller could cause that work, because denied requests are recorded too.
+// maxRequestWithLists is the request size, in bytes, above which lists and maps are omitted. Iterating over a
+// million elements would take seconds. Any caller could cause that work, because denied requests are recorded too.
 const maxRequestWithLists = 256 << 10
 
 // executablePattern matches the name of an executable, but not a full command line or a variable.

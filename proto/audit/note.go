@@ -54,8 +54,8 @@ func ToNote(r *auditpb.Record) *eventspb.Note {
 	return n
 }
 
-// FromNote returns the record in a note, or nil if it has none. Such a record cannot be mistaken for the record
-// of a committed change: its ID has a different format, and its object has no action.
+// FromNote returns the record in a node event, or nil if the event contains no record. Such a record cannot be
+// mistaken for the record of a committed change: its ID has a different format, and its object has no action.
 func FromNote(n *eventspb.Note) *auditpb.Record {
 	a := n.GetAttributes()
 	at, err := time.Parse(time.RFC3339Nano, a["at"])

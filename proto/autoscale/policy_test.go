@@ -46,7 +46,8 @@ func TestOnDemandRequiresStableAddress(t *testing.T) {
 	}
 }
 
-// TestSlotsUpToTheMaximumKeepTheirVolumes checks that the volumes of future tasks are not pruned.
+// TestSlotsUpToTheMaximumKeepTheirVolumes checks that the volumes of all slots up to the maximum replica count are
+// protected from pruning.
 func TestSlotsUpToTheMaximumKeepTheirVolumes(t *testing.T) {
 	volume := &clusterpb.VolumeSpec{Name: "data-{{.Task.Slot}}"}
 	mounts := []*clusterpb.Mount{{Source: &clusterpb.Mount_Volume{Volume: &clusterpb.VolumeMount{Volume: volume}}, Target: "/data"}}

@@ -42,7 +42,7 @@ type Manifest struct {
 	Hostname  string
 	// MusterVersion is the manager's version.
 	MusterVersion string
-	// Index is the log index of the last write in the backup.
+	// Index is the raft log index of the last write in the backup.
 	Index uint64
 	// StateFormat is the state format version (proto/format).
 	StateFormat uint32
@@ -87,8 +87,8 @@ func Verify(from io.Reader) (Manifest, error) {
 	return Read(from, func(Manifest, io.Reader) error { return nil })
 }
 
-// Read reads an archive to its end and streams the snapshot to readState. The data that readState
-// received may be trusted only after Read returns nil.
+// Read reads an archive to its end and streams the snapshot to readState. The caller may trust that snapshot only
+// after Read returns nil.
 //
 // Errors from the reader are returned unchanged. Input that is not an archive, or is corrupt, yields
 // InvalidArgument. An archive of a newer version yields FailedPrecondition.

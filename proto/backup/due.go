@@ -45,8 +45,8 @@ func NextAttempt(b *clusterpb.BackupSchedule) time.Time {
 	return time.Time{}
 }
 
-// NextAttemptIn is like [NextAttempt] for a cluster's schedule. It returns the zero time, meaning
-// immediately, if the last backup is [Outdated] and no attempt to replace it has failed yet.
+// NextAttemptIn is like [NextAttempt] for a cluster's schedule. If the last backup is [Outdated], a new backup is
+// due immediately and the result is the zero time. This exception ends once a replacement attempt has failed.
 func NextAttemptIn(c *clusterpb.Cluster) time.Time {
 	if c.GetBackups().GetFailures() == 0 && Outdated(c) != "" {
 		return time.Time{}
@@ -58,8 +58,8 @@ func NextAttemptIn(c *clusterpb.Cluster) time.Time {
 // backup, or "" if they would accept it.
 //
 // Two things raise the schedule's version: setting the schedule, and completing a CA rotation. Setting the schedule
-// also clears the record of the last successful backup. If the recorded backup's raft index is lower than the
-// schedule's version, the backup must therefore predate a CA rotation.
+// also clears the record of the last successful backup. So if a backup is still recorded and its raft index is
+// below the schedule's version, a CA rotation must have raised the version after that backup.
 func Outdated(c *clusterpb.Cluster) string {
 	// A backup's file name ends with the raft log index of its state.
 	name := strings.TrimSuffix(c.GetBackups().GetLastSuccess().GetName(), ".age")

@@ -14,7 +14,7 @@ import (
 	"github.com/muster/muster/proto/schedule"
 )
 
-// maxLocation limits a destination and an endpoint, in bytes. With a file name appended, it fits
+// maxLocation limits a destination and an endpoint, in bytes. With a file name appended, a destination still fits
 // the 1,024-byte limit of an S3 key.
 const maxLocation = 900
 

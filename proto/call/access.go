@@ -6,9 +6,9 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// A worker whose node has the label AccessLabel with the value AccessRead is a [Reader]. Only managers can
-// write a node's labels. Because the grant is a label, Docker's tools can set it, and a service that needs read
-// access can select such workers with a placement constraint.
+// A worker is a [Reader] if its node label AccessLabel has the value AccessRead. Only managers can write a node's
+// labels. Because the grant is a label, Docker's tools can set it. A service that needs read access can also select
+// such workers with a placement constraint.
 const (
 	AccessLabel = "muster.access"
 	AccessRead  = "read"

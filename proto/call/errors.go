@@ -80,8 +80,8 @@ func ErrNameTaken(kind, name string) error {
 	return WithSubject(fmt.Errorf("a %s named %q exists already: %w", kind, name, errdefs.ErrAlreadyExists), ReasonNameTaken, kind+" "+name)
 }
 
-// IsUnknownMethod reports whether a call was rejected by a daemon that predates the method. Such a
-// daemon returns [ErrUnknownMethod] or, up to release 08fe4ff7, denies the method to all callers.
+// IsUnknownMethod reports whether a call was rejected by a daemon that predates the method. Such a daemon returns
+// [ErrUnknownMethod]. Daemons up to release 08fe4ff7 instead deny the method to all callers.
 func IsUnknownMethod(err error) bool {
 	return (errdefs.IsNotImplemented(err) || errdefs.IsPermissionDenied(err)) && ReasonOf(err) == ReasonUnknownMethod
 }

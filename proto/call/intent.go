@@ -7,7 +7,8 @@ import (
 	"google.golang.org/grpc/metadata"
 )
 
-// intentKey is the metadata key that names the method that the client intends to call after a lookup.
+// intentKey is the metadata key for the name of the intended method. The client plans to call that method after the
+// current lookup.
 const intentKey = "muster-intent"
 
 // Intend returns a context that marks its lookups as preparation for another call. The method argument is the
@@ -19,9 +20,9 @@ func Intend(ctx context.Context, method string) context.Context {
 }
 
 // Intent returns the method that the caller passed to [Intend], and the permission that this method requires. The
-// "lookup" argument is the rule of the current call, which ctx serves. Both results are empty unless the current call
-// is view-only and concerns the same kind of object as the intended method. A caller therefore cannot use an intent to
-// disguise a write as another call.
+// "lookup" argument is the rule of the current call, and ctx is that call's context. Both results are empty unless
+// the current call is view-only and concerns the same kind of object as the intended method. A caller therefore
+// cannot use an intent to disguise a write as another call.
 func Intent(ctx context.Context, lookup Rule) (method, permission string) {
 	named := metadata.ValueFromIncomingContext(ctx, intentKey)
 	if len(named) == 0 || lookup.Write || !isViewOnly(lookup.Permission) {

@@ -65,8 +65,8 @@ func ErrUnknown(nodeID string) error {
 		"node %s is not part of the cluster; rejoin with a new token", nodeID))
 }
 
-// Check rejects a node whose certificate has expired at now. A connection can outlive the
-// certificate that was verified at its start.
+// Check rejects a node whose certificate has expired at the given time. The certificate is verified when a
+// connection opens, but can expire while the connection stays open.
 func (p Principal) Check(now time.Time) error {
 	if p.Expires.IsZero() || !now.After(p.Expires) {
 		return nil
@@ -120,8 +120,8 @@ func NewContext(ctx context.Context, p Principal) context.Context {
 	return context.WithValue(ctx, contextKey{}, p)
 }
 
-// From returns the caller of the call that a handler serves. It is anonymous if no server has
-// identified it.
+// From returns the caller of the call that a handler serves. The result is anonymous if no server has identified
+// the caller.
 func From(ctx context.Context) Principal {
 	if p, ok := ctx.Value(contextKey{}).(Principal); ok {
 		return p

@@ -30,7 +30,8 @@ const (
 	ReasonNameTaken Reason = "NAME_TAKEN"
 )
 
-// reasoned is an error with a reason. The state machine, which may not import this package, implements it too.
+// reasoned is an error with a reason. The state machine must not import this package, so its errors implement this
+// interface themselves.
 type reasoned interface {
 	error
 	Reason() (reason, subject string)
@@ -80,7 +81,7 @@ func outermostReason(err error) (reason, subject string) {
 	return "", ""
 }
 
-// Part is the error of one service, in an error that joins those of several services.
+// Part is the error of one service. A joined error has one Part for each service that failed.
 type Part struct {
 	Service string
 	Reason  Reason
@@ -96,8 +97,8 @@ type joinedError struct {
 // Unwrap returns the error without the parts.
 func (e joinedError) Unwrap() error { return e.error }
 
-// WithParts records that the message of err consists of those of the parts, joined by "; ". The parts travel with the
-// error over gRPC. It returns err unchanged if there are fewer than two.
+// WithParts records that the message of err consists of the messages of the parts, joined by "; ". The parts travel
+// with the error over gRPC. WithParts returns err unchanged if there are fewer than two parts.
 func WithParts(err error, parts []Part) error {
 	if len(parts) < 2 {
 		return err
@@ -105,7 +106,8 @@ func WithParts(err error, parts []Part) error {
 	return joinedError{err, parts}
 }
 
-// PartsOf returns the parts of a non-nil error. An error without parts is its own only part, and has no Service.
+// PartsOf returns the parts of a non-nil error. For an error without parts, the result is a single Part that
+// describes the entire error and has no Service.
 func PartsOf(err error) []Part {
 	if e, ok := errors.AsType[joinedError](err); ok {
 		return e.parts

@@ -8,8 +8,8 @@ import (
 	"google.golang.org/grpc/metadata"
 )
 
-// recordedKey is the key of a trailer that the leader sends to the node that first received a call. The trailer means
-// that the call is in the raft log, and therefore in the audit log of every manager.
+// recordedKey is the key of a gRPC trailer. The leader sends the trailer to the node that first received a call.
+// The trailer means that the call is in the raft log, and therefore in the audit log of every manager.
 const recordedKey = "muster-recorded"
 
 // SetRecorded marks the call that ctx serves as recorded in the raft log.

@@ -27,9 +27,9 @@ func WithRequestID(ctx context.Context, requestID string) context.Context {
 	return metadata.AppendToOutgoingContext(ctx, RequestIDKey, requestID)
 }
 
-// RequestOf identifies the method, content and caller of the call that a handler serves. A request ID is
-// valid only for that combination. Local callers count as the same caller on every node, because the CLI
-// retries on another node when the first does not respond.
+// RequestOf identifies the method, content and caller of the call that a handler serves. A request ID is valid only
+// for that combination. Local callers count as the same caller on every node, because the CLI retries on another
+// node when the first node does not respond.
 func RequestOf(ctx context.Context) string {
 	method, _ := grpc.Method(ctx)
 	content, _ := ctx.Value(contentKey{}).(string)

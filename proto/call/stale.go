@@ -10,8 +10,8 @@ import (
 // staleKey is the metadata key with which a caller accepts a stale response.
 const staleKey = "muster-stale"
 
-// AcceptStale returns a context whose calls of [Rule.Stale] methods are served by the receiving manager, even
-// if there is no quorum. Other methods ignore it.
+// AcceptStale returns a context whose calls of [Rule.Stale] methods are served by the receiving manager, even if
+// there is no quorum. Other methods ignore this setting.
 func AcceptStale(ctx context.Context) context.Context {
 	return metadata.AppendToOutgoingContext(ctx, staleKey, "true")
 }

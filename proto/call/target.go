@@ -9,8 +9,8 @@ import (
 // targetKey is the metadata key of the node that must serve a call.
 const targetKey = "muster-target"
 
-// To returns a context whose calls of [Rule.Target] methods are served by the node with that full
-// ID. Other methods ignore it.
+// To returns a context whose calls of [Rule.Target] methods are served by the node with that full ID. Other methods
+// ignore this setting.
 func To(ctx context.Context, nodeID string) context.Context {
 	return metadata.AppendToOutgoingContext(ctx, targetKey, nodeID)
 }

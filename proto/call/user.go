@@ -25,8 +25,8 @@ func AsUser(ctx context.Context, name, addr string) context.Context {
 	return metadata.AppendToOutgoingContext(ctx, userKey, name, userAddrKey, addr)
 }
 
-// UserAddr returns the IP address and port that the caller set with [AsUser], or "". Trust it only
-// from a Local caller.
+// UserAddr returns the IP address and port that the caller set with [AsUser], or "". Trust the result only if the
+// caller is Local.
 func UserAddr(ctx context.Context) string {
 	for _, addr := range metadata.ValueFromIncomingContext(ctx, userAddrKey) {
 		if parsed, err := netip.ParseAddrPort(addr); err == nil {
@@ -36,8 +36,8 @@ func UserAddr(ctx context.Context) string {
 	return ""
 }
 
-// User returns the name that the caller set with [AsUser], or "". Trust it only from a Local
-// caller. The error is an InvalidArgument.
+// User returns the name that the caller set with [AsUser], or "". Trust the result only if the caller is Local. The
+// error is an InvalidArgument.
 func User(ctx context.Context) (string, error) {
 	names := metadata.ValueFromIncomingContext(ctx, userKey)
 	if len(names) == 0 {
@@ -78,8 +78,7 @@ func ActingCredential(ctx context.Context) string {
 	return credentialID
 }
 
-// PersonOf returns the principal that the caller set with [AsPerson]. Trust it only from a Local
-// caller.
+// PersonOf returns the principal that the caller set with [AsPerson]. Trust the result only if the caller is Local.
 func PersonOf(ctx context.Context) (p Principal, named bool) {
 	values := metadata.ValueFromIncomingContext(ctx, credentialKey)
 	if len(values) == 0 {

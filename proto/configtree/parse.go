@@ -34,9 +34,9 @@ type Entry struct {
 	Mode *fs.FileMode
 }
 
-// Parse returns the entries of a tree, root first, or an error if the archive is not a valid tree.
-// The archive may be untrusted: no returned path escapes the root, passes through a link or appears
-// twice, and the total content is no larger than the archive.
+// Parse returns the entries of a tree, root first, or an error if the archive is not a valid tree. The archive may
+// be untrusted. Parse guarantees that no returned path escapes the root, passes through a link or appears twice,
+// and the total content is no larger than the archive.
 func Parse(archive []byte) ([]Entry, error) {
 	var entries []Entry
 	types := make(map[string]fs.FileMode)

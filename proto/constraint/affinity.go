@@ -27,8 +27,8 @@ type Affinity struct {
 }
 
 // ParseAffinity parses CONSTRAINT[,weight=N]. In addition to node constraints it accepts service==NAME and
-// service!=NAME, which prefer the nodes that do, or do not, run a task of the named service. Errors are
-// errdefs.ErrInvalidArgument.
+// service!=NAME. The first form prefers nodes that run a task of the named service, and the second form prefers the
+// other nodes. Errors are errdefs.ErrInvalidArgument.
 func ParseAffinity(s string) (Affinity, error) {
 	condition, weight, weighed := strings.Cut(s, weightKey)
 	a := Affinity{Weight: 1}

@@ -104,9 +104,9 @@ func messageOf(f protoreflect.FieldDescriptor) protoreflect.MessageDescriptor {
 	return f.Message()
 }
 
-// Keep copies registry credentials from the old spec to the next one. The API redacts them, so a spec that a client has
-// read and written back has none. A credential is copied only to a container with the same image, because another image
-// may belong to another registry.
+// Keep copies registry credentials from the old spec to the next one. The API redacts credentials, so they are
+// missing when a client reads a spec and writes it back. A credential is copied only to a container with the same
+// image, because another image may belong to another registry.
 func Keep(next, old *clusterpb.ServiceSpec) {
 	auth := make(map[string]string) // by image
 	for _, c := range old.GetTask().GetContainers() {

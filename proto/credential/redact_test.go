@@ -19,9 +19,9 @@ import (
 // sensitiveName matches field names that suggest sensitive data.
 var sensitiveName = regexp.MustCompile(`(auth|secret|passw|token|credential|private|_keys?$)`)
 
-// safeFields matches the fields that have sensitive names but are safe to show: join tokens in the responses
-// whose purpose is to return them, page tokens, a node's WireGuard public key, the name of a secret in a backup
-// schedule or a route, and the secret of the public OIDC client.
+// safeFields matches the fields that have sensitive names but are safe to show. These fields are page tokens, a
+// node's WireGuard public key, the secret of the public OIDC client, and the name of a secret in a backup schedule
+// or a route. Join tokens are also safe in responses that exist to return them.
 var safeFields = regexp.MustCompile(`^control\.v1\.(\w*JoinToken\w*\.\w*token\w*|List\w*\.(next_)?page_token)$|^cluster\.v1\.(NodeDescription\.wireguard_key|BackupSpec\.s3_secret|Route\.secret|OIDC\.client_secret)$`)
 
 // TestEverySecretIsMarked fails if a field of an object or of a control API response is named like

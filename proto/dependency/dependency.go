@@ -113,8 +113,8 @@ func allGivenUp(svc *clusterpb.Service, c Cluster) bool {
 	return slices.ContainsFunc(tasks, lifecycle.GivenUp) && !slices.ContainsFunc(tasks, lifecycle.Wanted)
 }
 
-// Warnings returns a warning for each dependency that cannot be met by waiting, and for each dependency that is skipped
-// because its service has 0 replicas. It ignores dependencies on services that do not exist.
+// Warnings warns about two kinds of dependencies: those that cannot be met by waiting, and those that are skipped
+// because the target service has 0 replicas. It ignores dependencies on services that do not exist.
 func Warnings(s *clusterpb.ServiceSpec, c Cluster) (warnings []string) {
 	for _, d := range s.GetDependsOn() {
 		svc, ok := c.ServiceByName(d.GetService())

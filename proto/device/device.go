@@ -1,8 +1,8 @@
 // Package device defines device names and determines which devices a node has.
 //
 // A device is a path in /dev, or VENDOR/CLASS=NAME of the Container Device Interface
-// (https://github.com/cncf-tags/container-device-interface). A device that tasks list by name is shared
-// between them. A task gets exclusive use by reserving it as a generic resource.
+// (https://github.com/cncf-tags/container-device-interface). If several tasks list a device by name, they share the
+// device. For exclusive use, a task must reserve the device as a generic resource.
 package device
 
 import (
@@ -47,7 +47,8 @@ func Reserved(t *clusterpb.Task) (names []string) {
 	return names
 }
 
-// Missing returns the devices that a task lists by name but that are known to be absent from the node.
+// Missing checks the devices that a task lists by name, and returns those that are known to be absent from the
+// node.
 func Missing(t *clusterpb.TaskSpec, n *clusterpb.Node) []string {
 	return slices.DeleteFunc(Named(t), func(name string) bool { return mayHave(n.GetDescription().GetDevices(), name) })
 }

@@ -42,7 +42,7 @@ func boundLines(texts ...*string) {
 
 func line(s string) string { return strings.ReplaceAll(text.Clean(s, maxText), "\n", " ") }
 
-// boundMap keeps the entries that fit, in key order, so that all managers keep the same ones.
+// boundMap keeps the entries that fit, in key order, so that all managers keep the same entries.
 func boundMap(m map[string]string) map[string]string {
 	if len(m) == 0 {
 		return nil

@@ -71,7 +71,7 @@ const (
 )
 
 // Reportable reports whether a node may report an action. The reportable actions are distinct from the actions that
-// managers derive from task changes, so a node cannot forge an event that appears to come from the managers.
+// managers derive from task changes. A node therefore cannot forge a manager's event.
 func Reportable(action string) bool {
 	switch verb, _, _ := strings.Cut(action, ":"); verb {
 	case ArchivePath, Attach, Debug, Detach, ExecDetach, ExecDie, ExecStart, ExtractToDir, Kill, Pause, PortForward, Top, Unpause:

@@ -22,8 +22,8 @@ const (
 	container = "container"
 	// maxFilters limits the number of filters, and thus the work per event that one subscriber can cause.
 	maxFilters = 100
-	// minPrefix is the minimum length of an ID prefix. A shorter value is probably a name, and "db"
-	// must not match every ID that starts with it.
+	// minPrefix is the minimum length of an ID prefix. A shorter value is probably a name, and "db" must not match
+	// every ID that starts with those two letters.
 	minPrefix = 6
 )
 

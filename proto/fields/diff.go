@@ -34,9 +34,9 @@ func Diff[M proto.Message](from, to M) []*controlpb.FieldChange {
 	return d.changes
 }
 
-// Masked is like Diff, for records that are stored. It redacts the value of a string field unless the callback named
-// shown returns true for that field. It also lists added and removed elements individually, whereas Diff puts them on
-// one truncated line.
+// Masked is like Diff, for records that are stored. It includes the value of a string field only if the "shown"
+// callback returns true for that field. Masked also lists added and removed elements individually, whereas Diff
+// puts them on one truncated line.
 func Masked(from, to proto.Message, shown func(protoreflect.FieldDescriptor) bool) []*controlpb.FieldChange {
 	d := differences{shown: shown}
 	d.messages("", from.ProtoReflect(), to.ProtoReflect())

@@ -70,7 +70,7 @@ func keyOf(f protoreflect.FieldDescriptor, v protoreflect.Value) (key string, ok
 	return "", false
 }
 
-// valueOf returns the value of a field, which is invalid if the field is not set.
+// valueOf returns the value of a field. It returns an invalid Value if the field is not set.
 func valueOf(m protoreflect.Message, f protoreflect.FieldDescriptor) protoreflect.Value {
 	if !m.Has(f) {
 		return protoreflect.Value{}
@@ -78,8 +78,8 @@ func valueOf(m protoreflect.Message, f protoreflect.FieldDescriptor) protoreflec
 	return m.Get(f)
 }
 
-// descends reports whether field f of a and b is compared field by field. An unset message equals an
-// empty one, except in a oneof, where being set selects the variant.
+// descends reports whether field f of a and b is compared field by field. An unset message equals an empty one. A
+// oneof is the exception, because setting an empty message there selects a variant.
 func descends(f protoreflect.FieldDescriptor, a, b protoreflect.Message) bool {
 	return isStruct(f) && !f.IsList() && (f.ContainingOneof() == nil || a.Has(f) && b.Has(f))
 }

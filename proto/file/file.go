@@ -1,5 +1,5 @@
-// Package file defines what is common to secrets and configs, and how they differ. Both are files
-// that the cluster stores for services.
+// Package file defines the shared rules of secrets and configs, and their differences. Both are files that the
+// cluster stores for services.
 package file
 
 import (

@@ -50,9 +50,9 @@ func (e *UnreadableError) Error() string {
 // Unwrap returns the kind of the error.
 func (*UnreadableError) Unwrap() error { return errdefs.ErrFailedPrecondition }
 
-// CheckReader returns an [UnreadableError] if a binary is too old for a state. The arguments are the
-// binary's name for the message, the newest format that it supports, and the format of the state. A
-// format of 0 means First.
+// CheckReader returns an [UnreadableError] if a binary is too old for a state. The arguments are the binary's name
+// for the message, the newest format that the binary supports, and the format of the state. A format of 0 means
+// First.
 func CheckReader(reader string, reads, has uint32) error {
 	if reads = max(reads, First); reads < has {
 		return &UnreadableError{reader, reads, has}

@@ -73,7 +73,8 @@ func RegistryOf(name string) string {
 func (r Ref) IsPinned() bool { return r.Digest != "" }
 
 // Name returns the full name under which a node stores the image. The name includes the reference's tag, or the
-// default tag if it has none. If the reference has a digest but no tag, the name includes the digest instead.
+// default tag if the reference has no tag. If the reference has a digest but no tag, the name includes the digest
+// instead.
 func (r Ref) Name() string {
 	switch {
 	case r.Tag != "":

@@ -13,7 +13,7 @@ const maxPlatforms = 256
 var validPlatform = lazyregexp.New(`^[\w.-]{1,31}/[\w.-]{1,32}$`)
 
 // RecordedPlatforms returns an image's platforms for storing in the cluster state. It omits duplicates, invalid
-// names and the entries of attestations. If there are too many, it returns nil, which means that they are unknown.
+// names and the entries of attestations. If there are too many platforms, it returns nil, which means "unknown".
 func RecordedPlatforms(listed ...ocispec.Platform) (recorded []*clusterpb.Platform) {
 	seen := make(map[string]bool)
 	for _, p := range listed {

@@ -64,8 +64,8 @@ func SetState(r *clusterpb.JobRun, to clusterpb.JobRun_State, now time.Time) {
 }
 
 // RestartTimeout restarts the timeout of a run that is resumed after a pause or is reopened. It records the restart
-// time only if the job has a run timeout. Run timeouts and this time were added in the same state format, so a job
-// without a timeout may be in a cluster that cannot store the time.
+// time only if the job has a run timeout. The reason is that older state formats cannot store the restart time. The
+// same format added both fields, so a job with a run timeout proves that the cluster can store the time.
 func RestartTimeout(p *clusterpb.JobPolicy, r *clusterpb.JobRun, now time.Time) {
 	if p.GetRunTimeout().AsDuration() > 0 && r.GetState() == Running {
 		r.ResumedAt = timestamppb.New(now)

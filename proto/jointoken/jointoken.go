@@ -80,8 +80,8 @@ func Digest(rootPEM []byte) (string, error) {
 	return base36(sum[:], digestLength), nil
 }
 
-// Equal compares secrets in constant time. An empty secret never matches, so no node can join a cluster that
-// has no secret.
+// Equal compares secrets in constant time. An empty secret never matches, so a cluster without a secret rejects all
+// joins.
 func Equal(a, b string) bool {
 	return a != "" && subtle.ConstantTimeCompare([]byte(a), []byte(b)) == 1
 }

@@ -69,8 +69,8 @@ func TestWantedAndServing(t *testing.T) {
 	}
 }
 
-// TestReportable checks which task states a node may report. If a node could report any other state, including
-// a state from a later version, its task would be replaced without backoff.
+// TestReportable checks which task states a node may report. If a node could report any other state, even one added
+// by a later version, the reported task would be replaced without backoff.
 func TestReportable(t *testing.T) {
 	for number := range clusterpb.TaskState_name {
 		s := clusterpb.TaskState(number)

@@ -61,8 +61,8 @@ func NewestFirst(a, b *clusterpb.Task) int {
 	)
 }
 
-// ReasonOf returns the reason code of a status. A status has none before state format 3, so ReasonOf then infers it
-// from the texts of release 08fe4ff7.
+// ReasonOf returns the reason code of a status. Before state format 3, a status has no reason code. ReasonOf then
+// infers the code from the error texts that release 08fe4ff7 produces.
 func ReasonOf(s *clusterpb.TaskStatus) clusterpb.TaskStatus_Reason {
 	switch {
 	case s.GetReason() != clusterpb.TaskStatus_REASON_UNSPECIFIED:

@@ -26,9 +26,9 @@ func (s Selector) selects(name string) bool {
 	return slices.Contains(s.names, name) || s.pattern != nil && s.pattern.String() != "" && s.pattern.MatchString(name)
 }
 
-// Attributes returns the labels and variables (NAME=VALUE) of a container that the options select.
-// A variable overrides a label of the same name. Values are truncated to 1 KiB. Attributes are
-// added in name order until the total would exceed 8 KiB.
+// Attributes returns a container's labels and variables (NAME=VALUE), as selected by the log options. A variable
+// overrides a label of the same name. Values are truncated to 1 KiB. Attributes are added in name order until the
+// total would exceed 8 KiB.
 func (c Config) Attributes(labels map[string]string, env []string) map[string]string {
 	selected := make(map[string]string)
 	for name, value := range labels {

@@ -61,7 +61,7 @@ type Config struct {
 	// Compress enables gzip for json-file's rotated files and for otlp's requests.
 	Compress bool
 
-	// Facility (0 to 23) and Format apply to syslog. If Format is empty, the address determines it.
+	// Facility (0 to 23) and Format apply to syslog. If Format is empty, the address determines the format.
 	Facility int
 	Format   string
 	// RequestAck and SubSecond apply to fluentd.

@@ -18,7 +18,7 @@ const (
 	batch = 64 << 10
 	// overhead is the size counted for each line in addition to its data.
 	overhead = 64
-	// forever is the delay that Take returns when no more lines can be released until a source changes.
+	// forever is the delay that Take returns if only a change in a source can release more lines.
 	forever = time.Hour
 )
 
@@ -58,8 +58,8 @@ type Source struct {
 type line struct {
 	*logspb.LogMessage
 	at int64 // the message's time in Unix nanoseconds, which are cheap to compare
-	// from is the start of the time window during which the line may be held back. It is normally the line's timestamp.
-	// If the clock of the line's node is ahead, it is the line's arrival time instead.
+	// from is the start of the time window during which the line may be held back. It is normally the line's
+	// timestamp. If the clock of the line's node is ahead, the window starts at the line's arrival time instead.
 	from time.Time
 }
 

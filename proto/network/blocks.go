@@ -4,9 +4,9 @@ import (
 	"net/netip"
 )
 
-// The first SharedHosts hosts of an ingress network are shared by all nodes. In a larger network, they are followed by
-// one block of BlockHosts hosts for each node index. Other nodes route a block as a whole, so they need no update when
-// a task gets an address in it.
+// The first SharedHosts addresses of an ingress network are shared by all nodes. In a larger network, the shared
+// addresses are followed by one block of BlockHosts addresses for each node index. Other nodes have a single route
+// for each block, so they need no update when a task gets an address in a block.
 const (
 	SharedHosts = 1 << 16
 	BlockHosts  = 1 << blockBits

@@ -32,7 +32,7 @@ type Hosts struct {
 	Reserved []uint32
 }
 
-// HostsOf returns the hosts of a network. A subnet that does not parse has none.
+// HostsOf returns the hosts of a network. An invalid subnet has no hosts.
 func HostsOf(n *clusterpb.Network) Hosts {
 	var h Hosts
 	var reserved []netip.Addr

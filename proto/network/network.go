@@ -9,12 +9,12 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// Ingress is the ID of the network that published ports route to. It is also that network's name at bootstrap.
-// A user-created replacement gets the same ID, so no component has to look up the ID.
+// Ingress is the ID of the network that published ports route to. The same string is also that network's name at
+// bootstrap. A user-created replacement gets the same ID, so no component has to look up the ID.
 const Ingress = "ingress"
 
-// Answering returns the addresses on which a task serves its published ports, IPv4 then IPv6. These
-// are its addresses in the ingress network. There are none if it is not attached to that network.
+// Answering returns the addresses on which a task serves its published ports, IPv4 then IPv6. These are the task's
+// addresses in the ingress network. The result is empty if the task is not attached to that network.
 func Answering(attachments []*clusterpb.Attachment) []string {
 	return In(attachments, Ingress).GetAddresses()
 }
@@ -29,8 +29,8 @@ func In(attachments []*clusterpb.Attachment, networkID string) *clusterpb.Attach
 	return nil
 }
 
-// Own returns a task's attachments to the networks that its spec names. Other tasks can resolve it
-// by name in those networks.
+// Own returns a task's attachments to the networks that its spec names. Other tasks can resolve the task by name in
+// those networks.
 func Own(attachments []*clusterpb.Attachment) (own []*clusterpb.Attachment) {
 	for _, a := range attachments {
 		if a.GetNetworkId() != Ingress {
@@ -40,8 +40,8 @@ func Own(attachments []*clusterpb.Attachment) (own []*clusterpb.Attachment) {
 	return own
 }
 
-// Known returns the addresses that identify a task to others: its addresses in its own networks or,
-// if it has none, its ingress addresses.
+// Known returns the addresses that identify a task to other tasks. These are the task's addresses in the networks
+// of its spec. If there are no such addresses, Known returns the task's ingress addresses.
 func Known(attachments []*clusterpb.Attachment) []string {
 	if own := Own(attachments); len(own) > 0 {
 		return Addresses(own)

@@ -22,8 +22,8 @@ type Option struct {
 	Valid  func(value string) bool
 }
 
-// options lists all options. To add one, add an entry here and read it where it applies. Nodes
-// receive a network's options together with its subnets.
+// options lists all options. To add an option, add an entry here, and read the option in the code that implements
+// it. Nodes receive a network's options together with its subnets.
 var options = []Option{ //nolint:gochecknoglobals // a constant
 	{
 		Name: mtu, Short: "mtu", Does: "limits packets to this many bytes",

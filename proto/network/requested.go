@@ -7,9 +7,9 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// Unfit returns the reason why an address cannot be assigned in the network, as a phrase that completes
-// "address …", or "" if it can be assigned. An address outside the allocation range is allowed: it is never
-// allocated automatically, but it can be requested.
+// Unfit returns the reason why an address cannot be assigned in the network, or "" if the address can be assigned.
+// The reason is phrased to follow the words "address X". An address outside the allocation range is allowed: it is
+// never allocated automatically, but it can be requested.
 func Unfit(n *clusterpb.Network, a netip.Addr) string {
 	name := n.GetSpec().GetName()
 	for _, s := range n.GetSpec().GetSubnets() {

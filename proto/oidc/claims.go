@@ -21,8 +21,8 @@ const (
 	// long the cluster must record that a token was used. It must exceed 5 minutes, because Microsoft Entra ID
 	// backdates its tokens by that much.
 	maxAge = 15 * time.Minute
-	// secondFormatMaxAge replaces maxAge in state format 2. That format cannot record the use of a token for any
-	// longer.
+	// secondFormatMaxAge replaces maxAge in state format 2. That format can record the use of a token only for this
+	// long.
 	secondFormatMaxAge = 5 * time.Minute
 	// maxSkew is how far the provider's clock may be ahead.
 	maxSkew = time.Minute
@@ -30,7 +30,7 @@ const (
 	noncePrefix = "muster-"
 )
 
-// Nonce returns the nonce that a client requests in the ID token, which binds the token to one credential. The
+// Nonce returns the nonce that a client requests in the ID token. The nonce binds the token to one credential. The
 // device flow (RFC 8628) does not define a nonce, so a provider may ignore the request.
 func Nonce(credentialID string) string { return noncePrefix + credentialID }
 
@@ -102,7 +102,8 @@ func (c Claims) checkName(claim string) error {
 		return errUnauthenticated("the ID token has no claim %s for the user name: an admin can set --scope or --username-claim with %q",
 			text.Quote(claim), "muster auth oidc set")
 	}
-	// Many providers let users enter any email address, so check email_verified. Some encode it as a string.
+	// Many providers let users enter any email address, so check email_verified. Some providers encode that claim
+	// as a string.
 	switch verified := c["email_verified"]; {
 	case claim != emailClaim, verified == true, verified == "true":
 		return nil

@@ -64,7 +64,7 @@ func UsernameClaim(o *clusterpb.OIDC) string { return cmp.Or(o.GetUsernameClaim(
 func GroupsClaim(o *clusterpb.OIDC) string { return cmp.Or(o.GetGroupsClaim(), "groups") }
 
 // digest hashes the settings that determine which tokens are trusted and how they are interpreted. The state
-// machine compares digests, so they must be deterministic. Strings are therefore quoted in ASCII: the output of
+// machine compares digests, so the hash must be deterministic. Strings are therefore quoted in ASCII: the output of
 // plain %q depends on the toolchain's Unicode version.
 func digest(o *clusterpb.OIDC) string {
 	sum := sha256.Sum256(fmt.Appendf(nil, "%+q %+q %+q %+q", o.GetIssuer(), o.GetClientId(), UsernameClaim(o), GroupsClaim(o)))

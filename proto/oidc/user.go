@@ -70,9 +70,9 @@ func withStaleAt(c *clusterpb.Cluster, identity *clusterpb.Identity, now time.Ti
 	return identity, nil
 }
 
-// checkBinding keeps a user name bound to one OIDC subject for as long as the user exists. The provider guarantees only
-// that subjects are unique, not names. Without the binding, an account that took over a name would get the roles of the
-// name's previous owner, and a disabled user could log in again under a new name.
+// checkBinding keeps a user name bound to one OIDC subject for as long as the user exists. The provider guarantees
+// unique subjects, but not unique names. Without the binding, an account that took over a name would get the roles
+// of the name's previous owner. Also, a disabled user could log in again under a new name.
 func checkBinding(known, claimed *clusterpb.User) error {
 	was, is := known.GetIdentity(), claimed.GetIdentity()
 	sameName, sameSubject := known.GetName() == claimed.GetName(), was.GetSubject() == is.GetSubject()
@@ -86,10 +86,10 @@ func checkBinding(known, claimed *clusterpb.User) error {
 	}
 }
 
-// Conform returns u updated for the OIDC settings o, which may be nil, and the current time. It grants
-// the roles of the user's groups and caps logins at the allowed lifetime. It returns nil if the user can
-// be deleted, and u itself if nothing changes or u is not from an identity provider. The state machine
-// calls it, so its behavior must not change within a state format.
+// Conform returns u updated for the OIDC settings o, which may be nil, and the current time. It grants the roles of
+// the user's groups and caps logins at the allowed lifetime. It returns nil if the user can be deleted. It returns
+// u itself if nothing changes or u is not from an identity provider. The state machine calls Conform, so the
+// behavior must not change within a state format.
 func Conform(u *clusterpb.User, o *clusterpb.OIDC, now time.Time) *clusterpb.User {
 	if u.GetIdentity() == nil {
 		return u

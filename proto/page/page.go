@@ -1,10 +1,10 @@
-// Package page paginates lists as specified by AIP-158. A request has a page size and a token, and
-// the response has one page and the token of the next. A list therefore never exceeds the message
-// size limit, however many objects a cluster has.
+// Package page paginates lists as specified by AIP-158. A request has a page size and a token, and the response has
+// one page and the token of the next page. A list therefore never exceeds the message size limit, however many
+// objects a cluster has.
 //
-// A list is ordered by an immutable key, and a token contains the last key that was sent. An object
-// that exists from the first page to the last thus appears exactly once, regardless of concurrent
-// changes. Any manager can continue a list that another started.
+// A list is ordered by an immutable key, and a token contains the last key that was sent. If an object exists
+// during the entire listing, it thus appears exactly once, regardless of concurrent changes. Any manager can
+// continue a list that another manager started.
 package page
 
 import (

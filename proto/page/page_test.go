@@ -66,8 +66,8 @@ func TestPages(t *testing.T) {
 	}
 }
 
-// TestChangesBetweenPages checks that an object that exists throughout is listed once, even if the
-// token's object is deleted and others are added.
+// TestChangesBetweenPages checks that an object is listed exactly once if it exists during the entire listing.
+// Between pages, the test adds objects and deletes the object that the page token refers to.
 func TestChangesBetweenPages(t *testing.T) {
 	all := tasks(6, 0)
 	first, next := cut(t, all, &controlpb.ListTasksRequest{PageSize: 3})

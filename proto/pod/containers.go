@@ -60,9 +60,9 @@ func ContainerID(taskID, name string) string {
 	return taskID + "." + name
 }
 
-// DistinctID returns a container's ID for Docker's tools. Those tools truncate IDs to 12 characters, and the
-// [ContainerID] of every container of a task starts with the same 12 characters. All containers except the main
-// one therefore get a hashed ID.
+// DistinctID returns a container's ID for Docker's tools. Those tools truncate IDs to 12 characters, but all
+// containers of a task have the same first 12 characters in their [ContainerID]. All containers except the main one
+// therefore get a hashed ID.
 func DistinctID(containerID string) string {
 	if containerID == TaskID(containerID) {
 		return containerID
@@ -106,9 +106,9 @@ func Mounts(t *clusterpb.TaskSpec) (all []*clusterpb.Mount) {
 	return all
 }
 
-// Reservations returns a task's effective reservations: the peak that its containers reserve at any
-// one time. An init container runs alongside the sidecars listed before it, and the main container
-// alongside all sidecars. The result must not be modified.
+// Reservations returns a task's effective reservations: the peak that its containers reserve at any one time. An
+// init container runs alongside the sidecars listed before it, and the main container runs alongside all sidecars.
+// The result must not be modified.
 func Reservations(t *clusterpb.TaskSpec) *clusterpb.Resources {
 	if !Several(t) {
 		return t.GetReservations()

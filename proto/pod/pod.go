@@ -1,7 +1,7 @@
 // Package pod defines a task's name, its containers, their start order, their combined reservations
 // and their resolved images.
 //
-// The main container is first in both the spec and the status. The task ends when it exits. The
+// The main container is first in both the spec and the status. The task ends when the main container exits. The
 // others are init containers and sidecars.
 package pod
 

@@ -7,8 +7,8 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// MinPrefix is the minimum length of an ID prefix that selects a task. Without it, a short name of a nonexistent
-// service could easily match a task ID.
+// MinPrefix is the minimum length of an ID prefix that selects a task. Without a minimum, a short, mistyped service
+// name could easily match a task ID.
 const MinPrefix = 4
 
 // Named returns the tasks, including ended ones, that match TASK or SERVICE[.SLOT]. It tries these

@@ -7,8 +7,8 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// ConflictCheck is the name of the node check that detects published ports already in use by a host
-// process. The node's warning starts with this name and lists those ports.
+// ConflictCheck is the name of the node check that detects published ports already in use by a host process. The
+// resulting node warning starts with this name and lists those ports.
 const ConflictCheck = "published port"
 
 // Conflicts reports whether the node's warnings list port k as in use by a host process.

@@ -28,7 +28,7 @@ type Key struct {
 	Number uint32
 }
 
-// Of returns the key of a port. One without a protocol is TCP.
+// Of returns the key of a port. A port without a protocol is TCP.
 func Of(p Published) Key { return Key{Protocol(p), p.GetPublished()} }
 
 // TCP returns the key of a TCP port.

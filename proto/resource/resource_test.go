@@ -144,8 +144,8 @@ func TestEnv(t *testing.T) {
 	}
 }
 
-// TestStock allocates resources to tasks one at a time, and then checks the free resources against the
-// node's current offer, which may differ from the original one.
+// TestStock allocates resources to tasks one at a time, and then checks the free resources against the node's
+// current offer, which may differ from the original offer.
 func TestStock(t *testing.T) {
 	for name, tt := range map[string]struct {
 		before, now   string
@@ -191,8 +191,8 @@ func TestStock(t *testing.T) {
 	}
 }
 
-// TestNamedResourceSharedByTwoTasks checks that a named resource shared by two tasks is free only when both
-// release it. This happens when one task waits for the other to stop.
+// TestNamedResourceSharedByTwoTasks checks that a named resource shared by two tasks is free only when both release
+// it. Two tasks share a resource when one task waits for the other to stop.
 func TestNamedResourceSharedByTwoTasks(t *testing.T) {
 	s := NewStock(offer(t, "ssd=a ssd=b"))
 	a := offer(t, "ssd=a")

@@ -39,8 +39,8 @@ func Pending(n *clusterpb.Node) string {
 	return ""
 }
 
-// SpareLabel, with the value [SpareValue], marks a worker that may replace a dead manager.
-// It is a label of the node's spec, which a worker cannot write.
+// SpareLabel, with the value [SpareValue], marks a worker that may replace a dead manager. The label is part of the
+// node's spec, so a worker cannot set the label itself.
 const (
 	SpareLabel = "muster.spare"
 	SpareValue = "true"

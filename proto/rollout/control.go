@@ -25,7 +25,7 @@ func Pause(svc *clusterpb.Service) (*clusterpb.UpdateStatus, error) {
 	return pause(svc.GetUpdate(), "paused by the user"), nil
 }
 
-// Resume returns the rollout to the state it was paused in. The slots whose failure paused the rollout are
+// Resume returns the rollout to the state it was paused in. If failed slots caused the pause, those slots are
 // retried. Failures during the pause are ignored. Slots that have already started get a full progress deadline
 // again.
 func Resume(svc *clusterpb.Service, now time.Time) (*clusterpb.UpdateStatus, error) {

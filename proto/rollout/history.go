@@ -121,9 +121,9 @@ func FellShort(svc *clusterpb.Service, specVersion uint64) bool {
 	return slices.ContainsFunc(svc.GetHistory(), func(r *clusterpb.SpecRecord) bool { return r.GetSpecVersion() == specVersion && !isFullyRolledOut(r) })
 }
 
-// trim drops the oldest record if there are too many, but never the record that a rollback from specVersion would
-// restore. A user who scales a service ten times during an update, or tries ten failing specs, must still be able to
-// roll back to the last working spec.
+// trim drops the oldest record if there are too many. If that record is the rollback target for specVersion, trim
+// drops the second oldest instead. A rollback to the last working spec must stay possible, even after ten scale
+// operations during an update or after ten failing specs.
 func trim(history []*clusterpb.SpecRecord, specVersion uint64) []*clusterpb.SpecRecord {
 	if len(history) <= MaxHistory {
 		return history
@@ -151,10 +151,9 @@ func rollbackTarget(history []*clusterpb.SpecRecord, specVersion uint64) (found 
 	return found
 }
 
-// Earlier returns the target of a manual rollback: the record with the given number or, if the number is
-// 0, the record that Retreat finds. A service that was just rolled back, manually or automatically,
-// requires a number. Otherwise a second rollback could return to the abandoned spec or go back further
-// than intended.
+// Earlier returns the target of a manual rollback: the record with the given number or, if the number is 0, the
+// record that Retreat finds. The number is required if the service was just rolled back, manually or automatically.
+// Otherwise a second rollback could return to the abandoned spec or go back further than intended.
 //
 // The error is errdefs.ErrNotFound for a number that is not in the history, and ErrFailedPrecondition if the
 // number is 0 and no target can be chosen.
@@ -196,9 +195,10 @@ func previous(svc *clusterpb.Service) (*clusterpb.SpecRecord, error) {
 	return back, nil
 }
 
-// Retreat returns the rollback target of a failed rollout: the last completely rolled out record with another spec
-// version, or else the last record with another spec version. It returns nil if there is none. If the service was
-// scaled after the rollout started, the returned record has the current replica count instead of the recorded one.
+// Retreat returns the rollback target of a failed rollout. It considers only records with a different spec version.
+// It prefers the newest record that was rolled out completely, and otherwise uses the newest record. It returns nil
+// if no record qualifies. If the service was scaled after the rollout started, the returned record has the current
+// replica count instead of the recorded one.
 func Retreat(svc *clusterpb.Service) *clusterpb.SpecRecord {
 	found := rollbackTarget(svc.GetHistory(), svc.GetSpecVersion())
 	if found == nil {

@@ -55,8 +55,8 @@ func TestRecord(t *testing.T) {
 	}
 }
 
-// TestOutcomes checks that a superseded rollout's outcome is recorded on all records with the same spec
-// version. Records of changes that started no rollout are not marked as rolled.
+// TestOutcomes checks that a superseded rollout's outcome is recorded on all records with the same spec version. If
+// a change started no rollout, its record does not have the Rolled flag.
 func TestOutcomes(t *testing.T) {
 	failed := []*clusterpb.SlotUpdate{{Slot: 1, Failed: true}}
 	tests := map[string]struct {

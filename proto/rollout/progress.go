@@ -20,8 +20,8 @@ func Progress(u *clusterpb.UpdateStatus, slot uint32) *clusterpb.SlotUpdate {
 	return u.GetProgress()[i]
 }
 
-// IsDeferred reports whether the rollout skipped the slot because the slot's new task is unschedulable for the same
-// reason as its previous task. The slot's TaskId is then the ID of the new task.
+// IsDeferred reports whether the rollout skipped the slot. A slot is skipped if its new task is unschedulable for
+// the same reason as its previous task. The slot's TaskId is then the ID of the new task.
 func IsDeferred(p *clusterpb.SlotUpdate) bool {
 	return p.GetDoneAt() != nil && p.GetTaskId() != "" && !p.GetFailed()
 }

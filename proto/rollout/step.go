@@ -40,8 +40,8 @@ func Proceed(u *clusterpb.UpdateStatus) *clusterpb.UpdateStatus {
 	return next
 }
 
-// Reconsider moves a rollout from awaiting approval back to creating canaries. It is used when a canary
-// was lost with its node or the requested canaries changed.
+// Reconsider moves a rollout from awaiting approval back to creating canaries. It is used when a canary was lost
+// with its node or when the requested canaries changed.
 func Reconsider(u *clusterpb.UpdateStatus) *clusterpb.UpdateStatus {
 	next := Proceed(u)
 	next.Message = ""

@@ -1,8 +1,8 @@
 // Package schedule computes when a cron expression fires in a time zone.
 //
-// Daylight saving time changes are handled much as in cron(8). A time of day that the clocks skip
-// fires at the moment they jump, and a repeated time fires only the first time. An expression that
-// fires every hour keeps its interval, so it also fires in the repeated hour.
+// Daylight saving time changes are handled much as in cron(8). If the clocks skip a scheduled time, the schedule
+// fires at the moment of the jump. If a scheduled time occurs twice, the schedule fires only at the first
+// occurrence. An expression that fires every hour keeps its interval, so it also fires in the repeated hour.
 package schedule
 
 import (
@@ -36,7 +36,7 @@ type Schedule struct {
 
 const (
 	forms = `use "MINUTE HOUR DAY MONTH WEEKDAY" as in crontab, @hourly, @daily, @weekly, @monthly, @yearly, @manual or "@every DURATION"`
-	// maxLength is enough to list every value of every field.
+	// maxLength limits an expression. The limit is large enough to list every value of every field.
 	maxLength = 512
 	// allHours is the set of the hours 0 to 23.
 	allHours = 1<<24 - 1
@@ -102,9 +102,9 @@ func parseFields(expression string) (Schedule, error) {
 	return s, nil
 }
 
-// withStar corrects the star bit in the cron library's bit set for a day field. As in cron(8), the bit is set
-// if the field starts with a star. The library differs: it clears the bit for a step such as */2. If the bit is
-// set, a date must match both day fields instead of either one.
+// withStar corrects the star bit in the cron library's bit set for a day field. As in cron(8), the bit is set if
+// the field starts with a star. The library differs: it clears the bit for a step such as */2. If the bit is set, a
+// date must match both day fields (day of month and day of week). Otherwise matching one of them is enough.
 func withStar(days uint64, field string) uint64 {
 	const star = 1 << 63
 	if strings.HasPrefix(field, "*") || strings.HasPrefix(field, "?") {
@@ -116,8 +116,8 @@ func withStar(days uint64, field string) uint64 {
 // untilSunday matches weekday 7, and ranges that end with 7 or sun.
 var untilSunday = regexp.MustCompile(`^(?:7|([0-7]|sun|mon|tue|wed|thu|fri|sat)-(7|sun))(?:/([1-7]))?$`)
 
-// sundayAsZero rewrites a weekday field so that Sunday is always day 0. crontab(5) also allows Sunday as the
-// last day of the week, but the cron library does not.
+// sundayAsZero rewrites a weekday field so that Sunday is always day 0. crontab(5) also allows Sunday as the last
+// day of the week, but the cron library rejects that form.
 func sundayAsZero(field string) string {
 	var days []string
 	for part := range strings.SplitSeq(field, ",") {
@@ -130,7 +130,7 @@ func sundayAsZero(field string) string {
 		if err != nil {
 			first = slices.Index([]string{"sun", "mon", "tue", "wed", "thu", "fri", "sat"}, m[1])
 		}
-		if first == 0 && m[2] == "sun" { // one day, unlike 0-7
+		if first == 0 && m[2] == "sun" { // sun-sun means only Sunday, whereas 0-7 means every day
 			first = 7
 		}
 		step, _ := strconv.Atoi(cmp.Or(m[3], "1"))
@@ -141,8 +141,9 @@ func sundayAsZero(field string) string {
 	return strings.Join(days, ",")
 }
 
-// match returns the first time after t that matches the fields in t's time zone, or the zero time if there is none. The
-// library searches only five years ahead, but it can take 40 years for February 29 to fall on a given weekday.
+// match returns the first time after t that matches the fields in t's time zone, or the zero time if there is none.
+// The library searches only five years ahead, but it can take 40 years for February 29 to fall on a given weekday.
+// match therefore repeats the search.
 func (s Schedule) match(t time.Time) time.Time {
 	for range 8 {
 		if next := s.fields.Next(t); !next.IsZero() {
@@ -164,8 +165,8 @@ func (s Schedule) Next(t time.Time) time.Time {
 	case s.fields.Hour&allHours == allHours:
 		return s.match(t.In(s.zone))
 	}
-	// Given the real time zone, the cron library would drop skipped times and fire repeated ones twice.
-	// Pass it wall-clock times labeled as UTC instead.
+	// Given the real time zone, the cron library would drop skipped times and fire repeated times twice. Pass the
+	// library wall-clock times labeled as UTC instead.
 	for wall := s.match(t.UTC().Add(s.offset(t))); !wall.IsZero(); wall = s.match(wall) {
 		if at := s.reached(wall); at.After(t) {
 			return at

@@ -9,7 +9,7 @@ import (
 )
 
 func TestNext(t *testing.T) {
-	// The first entry of times is the start time. The schedule fires at the others.
+	// The first entry of times is the start time. The schedule fires at each of the remaining entries.
 	tests := []struct{ name, expression, zone, times string }{
 		{"UTC by default", "@daily", "", "2026-01-01T00:00Z 2026-01-02T00:00Z"},
 		{"weekdays", "0 9 * * mon-fri", "Asia/Kolkata", "2026-01-02T00:00Z 2026-01-02T09:00+05:30 2026-01-05T09:00+05:30"},

@@ -13,8 +13,8 @@ import (
 // 10.0.0.0/8, which most host networks use.
 const DefaultAddrPool = "10.128.0.0/9"
 
-// Prefix lengths of subnets allocated from pools. An IPv4 subnet has room for 253 tasks and services by
-// default, and the smallest has room for 5. IPv6 subnets always have the standard length.
+// Prefix lengths of subnets allocated from pools. An IPv4 subnet has room for 253 tasks and services by default,
+// and the smallest allowed subnet has room for 5. IPv6 subnets always have the standard length.
 const (
 	DefaultSubnetBits = 24
 	MaxSubnetBits     = 29

@@ -107,8 +107,8 @@ func Admits(s *clusterpb.ServiceSpec, n *clusterpb.NetworkSpec, by string, addrs
 	})
 }
 
-// AdmitsTask reports whether the allow list of service s admits task t, which belongs to the client service, to a port.
-// It considers only the entries that select tasks by label.
+// AdmitsTask reports whether the allow list of service s lets task t connect to a port. The "client" argument is
+// the service of t. It considers only the entries that select tasks by label.
 func AdmitsTask(s, client *clusterpb.ServiceSpec, t *clusterpb.Task, to port.Key) bool {
 	return slices.ContainsFunc(s.GetAllowFrom(), func(c *clusterpb.Caller) bool { return allowsPort(c, to) && Selects(c.GetTasks(), client, t) })
 }
@@ -137,7 +137,7 @@ func covers(prefix string, addrs []string) bool {
 	})
 }
 
-// CallerPrefix returns the prefix of an allow list entry that is not a name.
+// CallerPrefix returns the prefix of an allow list entry, if the entry is a prefix rather than a name.
 func CallerPrefix(c *clusterpb.Caller) (netip.Prefix, bool) {
 	p, err := netip.ParsePrefix(c.GetFrom())
 	return p, err == nil

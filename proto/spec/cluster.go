@@ -124,8 +124,7 @@ func isTLSSAN(name string) bool {
 // maxTaints is the maximum number of taints per node, and of tolerations per service.
 const maxTaints = 64
 
-// ValidateNode rejects labels that no constraint could name, and taints that no service could
-// tolerate.
+// ValidateNode rejects a label if constraints cannot refer to it, and a taint if tolerations cannot match it.
 func ValidateNode(n *clusterpb.NodeSpec) error {
 	if len(n.GetTaints()) > maxTaints {
 		return invalid("%d taints: at most %d", len(n.GetTaints()), maxTaints)

@@ -156,8 +156,8 @@ func seccompActions() []specs.LinuxSeccompAction {
 	}
 }
 
-// validateSeccomp rejects a profile that is not in Docker's format. It does not check the names of system
-// calls: each node skips those that its kernel does not have.
+// validateSeccomp rejects a profile that is not in Docker's format. It does not check the names of system calls:
+// each node skips the system calls that its kernel does not have.
 func validateSeccomp(profile string) error {
 	if profile == "" || profile == Unconfined {
 		return nil

@@ -10,8 +10,8 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// TestConfinement checks that settings that cannot be enforced on a container, or that would modify
-// the task's node, are rejected. The error names the value and the allowed values.
+// TestConfinement checks that a setting is rejected if it cannot be enforced on a container or would modify the
+// task's node. The error names the value and the allowed values.
 func TestConfinement(t *testing.T) {
 	task := func(f func(*clusterpb.TaskSpec)) func(*clusterpb.ServiceSpec) {
 		return func(s *clusterpb.ServiceSpec) { f(s.GetTask()) }

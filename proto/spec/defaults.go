@@ -112,8 +112,8 @@ func HeartbeatPeriod(c *clusterpb.ClusterSpec) time.Duration {
 }
 
 // LongestCertExpiry returns the longest validity of any certificate in the cluster. It can exceed the current
-// setting, because some certificates may have been issued before the setting was lowered. An external CA
-// chooses the validity itself, so a century is assumed for it.
+// setting, because some certificates may have been issued before the setting was lowered. An external CA chooses
+// the validity itself, so its certificates are assumed to last a century.
 func LongestCertExpiry(c *clusterpb.Cluster) time.Duration {
 	if len(c.GetSpec().GetExternalCas()) > 0 {
 		return 100 * 365 * 24 * time.Hour

@@ -7,8 +7,8 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 )
 
-// longest limits the durations in a spec. The sums and doublings that restarts and rollouts compute
-// then cannot overflow.
+// longest limits the durations in a spec. The limit prevents an overflow when restarts and rollouts add or double
+// these durations.
 const longest = 10 * 365 * 24 * time.Hour
 
 // namedDuration is a duration with its name for error messages. An unset duration is 0. Durations are

@@ -154,8 +154,8 @@ func validateFiles(list []*clusterpb.FileReference) error {
 }
 
 // conceals reports whether the target of a secret or config makes it impossible to mount anything else at the given
-// path. A path below the target is allowed here, because the content may be a tree that contains the mount point. The
-// spec does not show whether it is a tree, so the managers check such paths with [MountsInside].
+// path. A path below the target is allowed here, because the content may be a tree that contains the mount point.
+// The spec does not show whether the content is a tree, so the managers check such paths with [MountsInside].
 func conceals(ref *clusterpb.FileReference, at string) bool {
 	return !ref.GetEnv() && at == file.Path(ref)
 }

@@ -106,8 +106,7 @@ func TestTemplatesInFiles(t *testing.T) {
 	}
 }
 
-// TestBadTemplates checks that a template invalid for any service is rejected when the secret is
-// created.
+// TestBadTemplates checks that a template is rejected at the secret's creation if no service could ever expand it.
 func TestBadTemplates(t *testing.T) {
 	for in, want := range map[string]string{
 		"{{.Nope}}": "unknown field .Nope", `{{secrets "x"}}`: `function "secrets" not defined`, "{{range 5}}{{end}}": "cannot be used", "{{": "unclosed action",

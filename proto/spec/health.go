@@ -22,8 +22,8 @@ import (
 const MinHealthTime = time.Millisecond
 
 // Readiness returns the readiness check of a container with its defaults filled in, or nil if it has none. The
-// default times are shorter than for a health check, for two reasons. A failed readiness check causes no
-// restart, and requests keep failing until the check detects the problem.
+// default times are shorter than for a health check, for two reasons. First, a failed readiness check causes no
+// restart, so a false alarm is cheap. Second, requests keep failing until the check detects the problem.
 func Readiness(c *clusterpb.ContainerSpec) *clusterpb.HealthCheck {
 	h := c.GetReadiness()
 	if h == nil {

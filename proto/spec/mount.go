@@ -30,8 +30,8 @@ const (
 
 var volumeName = regexp.MustCompile(`^[a-zA-Z0-9][-_.a-zA-Z0-9]*$`)
 
-// mountableProcFiles lists the files in /proc that can be mounted over: those that lxcfs provides for
-// containers. runc rejects all others.
+// mountableProcFiles lists the files in /proc that can be mounted over. These are the files that lxcfs provides for
+// containers. runc rejects mounts over any other file in /proc.
 const mountableProcFiles = "/proc/cpuinfo /proc/diskstats /proc/loadavg /proc/meminfo /proc/slabinfo /proc/stat /proc/swaps /proc/uptime"
 
 // MountPath returns the cleaned path of a mount inside the container.
@@ -142,8 +142,8 @@ func validateTmpfs(t *clusterpb.TmpfsMount) error {
 
 const maxTmpfsOptions = 16
 
-// tmpfsOption matches the options that affect only the tmpfs itself. runc would also accept options such as "bind".
-// The kernel reads a number with a leading zero as octal.
+// tmpfsOption matches the options that affect only the tmpfs itself. The restriction is needed because runc would
+// also accept options such as "bind". The kernel reads a number with a leading zero as octal.
 var tmpfsOption = regexp.MustCompile(`^((no)?(exec|suid|dev|(dir|rel|strict)?atime)|(a|dir)?sync|[ug]id=(0|[1-9]\d{0,9})|nr_inodes=(0|[1-9]\d{0,8})[kKmMgG]?)$`)
 
 // ValidateTmpfsOption checks one element of TmpfsMount.options.

@@ -279,7 +279,7 @@ func validateAliases(a *clusterpb.AttachmentSpec) error {
 	return nil
 }
 
-// validateAlias accepts a name or a domain name, unless it could shadow the names of another
+// validateAlias accepts a name or a domain name, except for the forms that could shadow the names of another
 // service's tasks: tasks.NAME, all.tasks.NAME, SLOT.NAME and NAME.SLOT.
 func validateAlias(alias string) error {
 	labels := strings.Split(alias, ".")

@@ -19,8 +19,8 @@ import (
 // It compares normalized specs: an explicit default equals an unset field, and the order of
 // unordered lists is ignored.
 //
-// For settings that an image can also supply (user, working directory, stop signal, health check),
-// an explicit value always differs from an unset one.
+// An image can also supply the user, working directory, stop signal and health check. For these settings, an
+// explicit value always differs from an unset field.
 func SameTask(a, b *clusterpb.TaskSpec, imagesOfA, imagesOfB []*clusterpb.ResolvedImage) bool {
 	return proto.Equal(normalize(a, imagesOfA), normalize(b, imagesOfB))
 }

@@ -117,7 +117,7 @@ func validateAuxContainer(s *clusterpb.ServiceSpec) error {
 }
 
 // GraceAfterHook is the minimum time between the stop signal and the kill, if a pre-stop hook has used up the grace
-// period. The value is the kubelet's.
+// period. The kubelet uses the same value.
 const GraceAfterHook = 2 * time.Second
 
 // StopTime returns the longest time that a task may take to stop: the drain timeout plus each

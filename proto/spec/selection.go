@@ -8,8 +8,8 @@ import (
 	"github.com/muster/muster/proto/template"
 )
 
-// taskLabel returns one of the labels that [TaskLabels] returns for a task without a node. Selectors read few labels of
-// many tasks, so they do not build the complete map.
+// taskLabel returns a single label, with the value that [TaskLabels] would return for a nil node. Selectors read
+// only a few labels from each of many tasks, so taskLabel avoids building the complete map.
 func taskLabel(s *clusterpb.ServiceSpec, t *clusterpb.Task, key string) (string, bool) {
 	if value, ok := s.GetTaskLabels()[key]; ok {
 		return value, true

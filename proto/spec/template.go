@@ -56,8 +56,8 @@ func Expand(t *clusterpb.Task, node template.Node) (*clusterpb.Task, error) {
 	return t, validateMounts(pod.Main(t.GetSpec()))
 }
 
-// Hostname returns the hostname in a task's spec as node n expands it. It returns "" if the spec has none, if
-// the template fails, or if the template needs the node and n is nil.
+// Hostname returns the hostname in a task's spec as node n expands it. It returns "" if the spec has no hostname,
+// if the template fails, or if the template needs the node and n is nil.
 func Hostname(t *clusterpb.Task, n *clusterpb.Node) string {
 	name := t.GetSpec().GetHostname()
 	if !template.Has(name) {
@@ -73,7 +73,7 @@ func Hostname(t *clusterpb.Task, n *clusterpb.Node) string {
 	return name
 }
 
-// TaskLabels returns the labels by which selectors match a task of service s on node n. They are the labels in the
+// TaskLabels returns the labels by which selectors match a task of service s on node n. These are the labels in the
 // task's spec, with their templates expanded, plus the service's task labels. The service's task labels take
 // precedence. s and n may be nil. A label whose template fails is omitted. The result must not be modified.
 func TaskLabels(s *clusterpb.ServiceSpec, t *clusterpb.Task, n *clusterpb.Node) map[string]string {
@@ -140,7 +140,8 @@ func valuesOf(t *clusterpb.Task, node template.Node) template.Values {
 	}
 }
 
-// taskIP returns a task's first address, or "" if it has none. On the host network, that is the node's address.
+// taskIP returns a task's first address, or "" if it has none. On the host network, taskIP returns the node's
+// address.
 func taskIP(t *clusterpb.Task, node template.Node) string {
 	if network.Instead(t.GetSpec()) == network.Host {
 		return node.IP

@@ -115,9 +115,9 @@ func validateTopologies(list []*clusterpb.Topology) error {
 	return nil
 }
 
-// NextTasks yields placeholders for a service's future tasks, with only the fields that volume names depend on. If the
-// spec has templates, it yields a placeholder for each slot, even an empty slot, and another for the replacement of
-// each existing task. Otherwise it yields only a placeholder for the first slot.
+// NextTasks yields placeholders for a service's future tasks, with only the fields that volume names depend on. If
+// the spec has templates, it yields a placeholder for each slot, including empty slots, plus a placeholder for the
+// replacement of each existing task. Otherwise it yields only a placeholder for the first slot.
 func NextTasks(svc *clusterpb.Service, tasks iter.Seq[*clusterpb.Task], nodes iter.Seq[*clusterpb.Node]) iter.Seq[*clusterpb.Task] {
 	after := func(t *clusterpb.Task) *clusterpb.Task {
 		return &clusterpb.Task{
@@ -159,8 +159,8 @@ func Covers(mounts []*clusterpb.Mount, at string) bool {
 	return slices.ContainsFunc(mounts, func(m *clusterpb.Mount) bool { return within(at, MountPath(m)) })
 }
 
-// AnonymousVolumes returns the sorted paths of the volumes that a service's images are known to declare, except
-// for the paths that a mount covers. Each such volume is removed with its task.
+// AnonymousVolumes returns the sorted paths of the known volumes that a service's images declare. It omits a path
+// if a mount covers it. Each such volume is removed with its task.
 func AnonymousVolumes(svc *clusterpb.Service) (paths []string) {
 	for _, c := range svc.GetSpec().GetTask().GetContainers() {
 		for _, at := range pod.Resolved(svc.GetImages(), c.GetImage()).GetVolumes() {

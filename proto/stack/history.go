@@ -81,9 +81,9 @@ func Revision(s *clusterpb.Stack, number uint64) *clusterpb.StackRevision {
 	return nil
 }
 
-// Earlier returns the revision that a rollback restores. If number is 0, that is the last revision before the current
-// one in which no rollout failed. As with services, a second consecutive rollback needs an explicit number. Without a
-// number, it would undo the first rollback.
+// Earlier returns the revision that a rollback restores. If number is 0, that is the last revision before the
+// current one in which no rollout failed. As with services, a second consecutive rollback needs an explicit number.
+// Without a number, the second rollback would undo the first rollback.
 //
 // It returns errdefs.ErrNotFound if the revision is not kept, and ErrFailedPrecondition if there is
 // no revision to roll back to.

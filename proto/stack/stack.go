@@ -37,7 +37,7 @@ const (
 	Orphan = clusterpb.ObjectChange_ACTION_ORPHAN
 )
 
-// maxName leaves room for "_x" in the 63 bytes of a service's name.
+// maxName leaves room for an underscore and at least one more character within the 63 bytes of a service's name.
 const maxName = 61
 
 var validName = regexp.MustCompile(`^[a-zA-Z0-9][-_a-zA-Z0-9]*$`)
@@ -51,7 +51,7 @@ func ValidateName(name string) error {
 	return nil
 }
 
-// Of returns the name of the stack that owns the object with that spec; empty if none does.
+// Of returns the name of the stack that owns the object with that spec, or "" if the object belongs to no stack.
 func Of(spec interface{ GetLabels() map[string]string }) string { return spec.GetLabels()[Label] }
 
 // Word returns the display name of a kind, such as "service".

@@ -34,8 +34,8 @@ func (e *Expander) With(calls map[string]Call) *Expander {
 	return e
 }
 
-// Check rejects a template that cannot be expanded for any task of any service. The extra arguments name
-// the functions that will be available in addition to the built-in ones.
+// Check rejects a template that cannot be expanded for any task of any service. The "extra" arguments name the
+// functions that will be available in addition to the built-in ones.
 func Check(s string, calls ...string) error {
 	e := New(Values{anyLabel: true, calls: make(map[string]Call)})
 	for _, name := range calls {

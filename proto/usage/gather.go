@@ -24,8 +24,8 @@ const (
 	parallel = 64
 )
 
-// Gather queries nodes concurrently through a manager and returns their tasks in node order. A node
-// that is down, fails or takes more than 5 s is omitted, with a warning that names it.
+// Gather queries nodes concurrently through a manager and returns their tasks in node order. If a node is down,
+// fails or takes more than 5 s, Gather omits the node and returns a warning about it.
 func Gather(
 	ctx context.Context, client statspb.StatsServiceClient, nodes []*clusterpb.Node, request *statspb.ListStatsRequest,
 ) (tasks []*statspb.TaskStats, warnings []error) {

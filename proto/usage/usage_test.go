@@ -38,7 +38,8 @@ func TestBetween(t *testing.T) {
 	}
 }
 
-// fakeStatsClient is a fake cluster in which a node's ID selects its behavior. Other nodes return two pages.
+// fakeStatsClient is a fake cluster in which a node's ID selects its behavior. A node without a special ID returns
+// two pages.
 type fakeStatsClient struct{}
 
 func (fakeStatsClient) ListStats(ctx context.Context, r *statspb.ListStatsRequest, _ ...grpc.CallOption) (*statspb.ListStatsResponse, error) {

@@ -1,6 +1,6 @@
-// Package userkey implements the two forms of a user's private key: a token, and a client
-// certificate with its key file. The client generates both and proves possession in the TLS
-// handshake. The cluster stores only the hash of the public key, which is the credential ID.
+// Package userkey implements the two forms of a user's private key: a token, and a client certificate with its key
+// file. The client generates the key in either form, and proves possession of the key in the TLS handshake. The
+// cluster stores only the hash of the public key, which is the credential ID.
 //
 // The certificates are self-signed, and only their public key is trusted. They therefore survive a
 // rotation of the cluster's root CA and can never be accepted as node certificates.

@@ -71,7 +71,7 @@ const maxLeftBehind = 100
 // LeftBehind returns one warning for each volume on a node that is leaving the cluster. The users map
 // lists the services that use each volume.
 func LeftBehind(node string, names []string, users map[string][]string) (warnings []string) {
-	// Sort volumes that services use first, so that the limit drops unused volumes.
+	// Put the volumes in use first, so that the limit drops only the unused volumes where possible.
 	names = slices.Clone(names)
 	slices.SortStableFunc(names, func(a, b string) int { return min(len(users[b]), 1) - min(len(users[a]), 1) })
 	for _, name := range names[:min(len(names), maxLeftBehind)] {

@@ -14,8 +14,8 @@ import (
 // SizeOption is the option that limits a volume on a node's disk, as in Docker.
 const SizeOption = "size"
 
-// IsExternal reports whether the data are on a file server, a device or another
-// directory that the node mounts, rather than in the node's own volume directory.
+// IsExternal reports whether a volume's data is stored outside the node's own volume directory: on a file server,
+// on a device or in another directory that the node mounts.
 func IsExternal(s *clusterpb.VolumeSpec) bool { return s.GetOptions()["type"] != "" }
 
 // Limit returns how many bytes a volume may hold; 0 when it has no valid limit.

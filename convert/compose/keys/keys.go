@@ -17,20 +17,21 @@ const (
 	// Accepted marks a key that is allowed but changes nothing. It either does not concern a cluster,
 	// or requests behavior that always applies.
 	Accepted Verdict = "accepted"
-	// Ignored marks a key that has no equivalent and that the application can run without. It causes a warning.
+	// Ignored marks a key that muster cannot implement and the application does not need. It causes a warning.
 	Ignored Verdict = "ignored"
-	// Refused marks a key that is rejected with an error, because its loss would break or expose the application.
+	// Refused marks a key that is rejected with an error, because ignoring the key would break or expose the
+	// application.
 	Refused Verdict = "refused"
 )
 
-// Row is a group of keys with the same status, which also applies to all keys nested under them.
+// Row is a group of keys with the same status. The status also applies to all nested keys.
 type Row struct {
 	// Keys are paths, in which "*" is any name and "[]" any item of a list.
 	Keys    []string
 	Verdict Verdict
 	// Except is a space-separated list of values. An ignored or rejected key is accepted if it has one of these values.
 	Except string
-	// Note explains how the keys work, or why they do not and what to use instead.
+	// Note explains how the keys work. For unsupported keys, it gives the reason and an alternative.
 	Note string
 }
 

@@ -2,9 +2,9 @@ package model
 
 import "slices"
 
-// Blame finds the part of v that makes a check fail. The fails function runs that check. Blame copies
-// v, removes everything that the failure does not depend on, and returns the innermost remaining
-// value. Keys listed in keep are never removed. Errors recorded during the search are discarded.
+// Blame finds the part of v that makes a check fail. The "fails" callback runs that check. Blame copies v, removes
+// everything that the failure does not depend on, and returns the innermost remaining value. Keys listed in keep
+// are never removed. Errors recorded during the search are discarded.
 func Blame(v Value, fails func(Value) bool, keep ...string) Value {
 	v.model.muted = true
 	defer func() { v.model.muted = false }()

@@ -23,8 +23,8 @@ func (m *Model) checkObjectCount() error {
 	return nil
 }
 
-// count returns the number of entries in a top-level section that are certain to become objects. It skips entries that
-// have one of the keys listed in the "optional" argument, and entries that a later file may reset.
+// count returns the number of entries in a top-level section that are certain to become objects. It skips an entry
+// if the entry has any key from the "optional" argument, or if a later file may reset the entry.
 func (s *sources) count(section string, optional ...string) (n int) {
 	excluded := make(map[string]bool)
 	for _, all := range get(section, s.roots...) {

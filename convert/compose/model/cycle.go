@@ -9,8 +9,8 @@ import (
 // maxDepth limits the nesting of YAML values, because merge time grows faster than linearly with depth.
 const maxDepth = 100
 
-// rejectAliasCycles reports each alias that appears inside its own anchor. compose-go takes minutes
-// to fail on such an alias if it is merged with "<<". It also reports nesting beyond maxDepth.
+// rejectAliasCycles reports each alias that appears inside its own anchor. compose-go takes minutes to fail on such
+// an alias if it is merged with "<<". rejectAliasCycles also reports nesting beyond maxDepth.
 func (m *Model) rejectAliasCycles() {
 	m.sources.index()
 	open := make(map[*yaml.Node]bool)

@@ -34,9 +34,9 @@ type EnvFile struct {
 var assignment = regexp.MustCompile(`#.*|(?:export\s+)?([^\s=:#]+)[^\S\n]*[=:][^\S\n]*` +
 	`(?:((?s:"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'))(.*)|(.*))`)
 
-// ReadEnvFile parses the file at path. Errors use name as the file name. Values can refer to the
-// variables from lookup and to earlier lines. It warns about each value that loses text during
-// parsing, and appends remedy to the warning.
+// ReadEnvFile parses the file at path. Errors use the "name" argument as the file name. Values can refer to the
+// variables from lookup and to earlier lines. ReadEnvFile warns about each value that loses text during parsing,
+// and appends the "remedy" argument to the warning.
 func (m *Model) ReadEnvFile(path, name string, lookup dotenv.LookupFn, remedy string) (EnvFile, error) {
 	content, err := textfile.Read(path)
 	if err != nil {
@@ -101,8 +101,8 @@ func chainLookups(first, second dotenv.LookupFn) dotenv.LookupFn {
 	}
 }
 
-// addVariables adds the variables of env files that are not set in environment. Later
-// files override earlier ones.
+// addVariables adds the variables from env files to the environment, but never overwrites a variable that the
+// environment already had. Later files override earlier ones.
 func (m *Model) addVariables(environment types.Mapping, paths []string) error {
 	fromFiles := make(types.Mapping)
 	for _, path := range paths {

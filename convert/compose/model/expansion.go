@@ -27,8 +27,8 @@ var (
 	portRange    = regexp.MustCompile(`(\d{1,5})-(\d{1,5})\D*$`)
 )
 
-// checkExpandedSize rejects a small isolated file that would expand to a huge one, because a server loads it. The file
-// must not have alias cycles.
+// checkExpandedSize rejects a small isolated file that would expand to a huge one. Isolated files are loaded on a
+// server, whose memory must be protected. The file must not have alias cycles.
 func (s *sources) checkExpandedSize() error {
 	if !s.isolated {
 		return nil
@@ -38,7 +38,8 @@ func (s *sources) checkExpandedSize() error {
 	for _, doc := range s.roots {
 		total += e.size(expandedNode{Node: doc.Node})
 	}
-	// Count the copies only if the size is within the limit so far, because that step follows aliases without a cache.
+	// Count the copies only if the size is within the limit so far, because counting the copies follows aliases
+	// without a cache.
 	if total <= maxExpanded {
 		total += e.copies(s.roots)
 	}
@@ -55,7 +56,7 @@ func (s *sources) checkExpandedSize() error {
 type expansion struct {
 	variables types.Mapping
 	sizes     map[expandedNode]int
-	// hasBinary is set if a value is written in Base64, which hides its references.
+	// hasBinary is set if a value is written in Base64. The encoding hides any variable references in the value.
 	hasBinary bool
 }
 
@@ -101,7 +102,8 @@ func (e *expansion) size(n expandedNode) int {
 	return size
 }
 
-// quadraticCost returns a size that accounts for the steps of compose-go whose time grows faster than their input.
+// quadraticCost estimates the cost of compose-go's superlinear steps. The cost is expressed as a size, so that it
+// counts toward the size limit.
 func quadraticCost(n *yaml.Node) (size int) {
 	if n.Tag == "!reset" || n.Tag == "!override" {
 		size = resetSize
@@ -113,11 +115,11 @@ func quadraticCost(n *yaml.Node) (size int) {
 	return size + variables*len(n.Value)/4 // each interpolation scans the whole value
 }
 
-// workload is a service or job, including the ones that it extends.
+// workload holds the size and counts of a service or job, including everything that it inherits through "extends".
 type workload struct{ size, steps, mounts int }
 
-// copies returns the size of the values that loading copies: the base services of "extends", the settings that
-// pre_start steps inherit, and the volume's definition in each mount.
+// copies returns the size of the values that are duplicated during a load: the base services of "extends", the
+// settings that pre_start steps inherit, and the volume's definition in each mount.
 func (e *expansion) copies(docs []node) (total int) {
 	var largestVolume int
 	for _, volumes := range entries(get("volumes", docs...)) {

@@ -79,7 +79,7 @@ func EnvFileError(path string, err error) error {
 	return fmt.Errorf("%s: must be lines of NAME=VALUE; check its quotes and variables", path)
 }
 
-// redact applies [EnvFileError] if err is about an env file that compose-go, rather than muster, has read.
+// redact applies [EnvFileError] if err is about an env file that compose-go has read on its own.
 func redact(err error) error {
 	if rest, ok := strings.CutPrefix(err.Error(), "failed to read "); ok && errors.Unwrap(err) != nil {
 		path, _, _ := strings.Cut(rest, ": ")

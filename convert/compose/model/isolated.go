@@ -15,35 +15,37 @@ import (
 	"github.com/muster/muster/internal/errtext"
 )
 
-// This file implements Options.Isolated.
+// This file implements Options.Isolated. A compose file that is loaded with this option is called an isolated file.
 
 const (
 	// isolatedName is the name of an isolated file in messages.
 	isolatedName = "compose.yaml"
 	// maxDocuments limits the YAML documents of an isolated file, because each causes a validation of the whole model.
 	maxDocuments = 8
-	// maxLocateTime limits the search for the lines of an isolated file's values, which is quadratic in a long list.
+	// maxLocateTime limits the time spent finding the source lines of an isolated file's values. The search takes
+	// quadratic time in the length of a list.
 	maxLocateTime = 10 * time.Second
 )
 
 // ErrIsolated is the reason why an isolated file cannot refer to another file.
 var ErrIsolated = errors.New("a pasted compose file cannot refer to local files")
 
-// readIsolated is the counterpart of readInput. It reads neither .env nor the files that variables name.
+// readIsolated is the counterpart of readInput for an isolated file. It reads neither .env nor any file named by a
+// variable such as COMPOSE_FILE.
 func readIsolated(o Options) (d types.ConfigDetails, err error) {
 	d.Environment, d.WorkingDir = types.NewMapping(o.Environ), o.Dir
 	if d.ConfigFiles, err = readFiles(o, []string{"-"}); err != nil {
 		return d, errtext.Invalidf("compose file: %w", err)
 	}
 	f := &d.ConfigFiles[0]
-	if f.Filename = isolatedName; len(f.Content) == 0 { // compose-go opens a file that has no content
+	if f.Filename = isolatedName; len(f.Content) == 0 { // given no content, compose-go reads the disk
 		return d, errtext.Invalidf("the compose file is empty")
 	}
 	return d, nil
 }
 
-// checkDocuments rejects an isolated file that has too many documents or invalid YAML. compose-go has another version
-// of the YAML parser, so it could otherwise load a document that the size limit has not covered.
+// checkDocuments rejects an isolated file that has too many documents or invalid YAML. compose-go uses a different
+// version of the YAML parser, which might accept the invalid YAML. That document would then bypass the size limit.
 func (m *Model) checkDocuments() error {
 	decoder := yaml.NewDecoder(bytes.NewReader(m.details.ConfigFiles[0].Content))
 	for range maxDocuments + 1 {

@@ -42,8 +42,8 @@ func Marshal(root map[string]any) ([]byte, error) {
 	}))
 }
 
-// quoteIfIndented keeps the encoder from writing a block scalar with leading white space, which
-// does not always round-trip.
+// quoteIfIndented keeps the encoder from writing a block scalar with leading white space. Such a scalar does not
+// always round-trip.
 func quoteIfIndented(s string) any {
 	if strings.TrimLeft(s, " \t\n") == s || s != strings.ToValidUTF8(s, "") {
 		return s

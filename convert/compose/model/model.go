@@ -26,7 +26,7 @@ type Options struct {
 	Files, EnvFiles, Environ, Profiles []string
 	Stdin                              io.Reader
 	SkipInterpolation                  bool
-	// BindHost keeps the create_host_path that the short syntax of a bind implies.
+	// BindHost keeps the create_host_path option, which is implied by a bind in the short syntax.
 	BindHost bool
 	// MaxObjects is the object limit, or 0 for none. Files that clearly exceed it are rejected before the slow merge.
 	MaxObjects int
@@ -44,12 +44,12 @@ type Model struct {
 	report
 }
 
-// Load merges the files, interpolates variables and removes inactive profiles. It fails only if no
-// model can be built. Other problems are collected for [Model.Err], so that they are reported
-// together with the problems that the caller finds.
+// Load merges the files, interpolates variables and removes inactive profiles. It fails only if no model can be
+// built. Other problems are collected for [Model.Err], so that the caller can add its own findings and report all
+// problems together.
 func Load(ctx context.Context, o Options) (*Model, error) {
-	// Silence compose-go. It logs to the global logger, whose level is set here through containerd's log
-	// package.
+	// Silence compose-go. compose-go writes to the global logger, and containerd's log package sets the level of
+	// that logger.
 	if err := log.SetLevel("fatal"); err != nil {
 		return nil, err
 	}
@@ -85,7 +85,7 @@ func Load(ctx context.Context, o Options) (*Model, error) {
 	}
 	variables := make(substitutions)
 	if m.root, err = m.merge(ctx, variables); err != nil {
-		// Schema validation reports only one error. Skip it so that the caller can find all of them.
+		// Schema validation reports only one error. Skip that validation so that the caller can find all errors.
 		m.root, _ = m.merge(ctx, variables, loader.WithSkipValidation)
 	}
 	m.sources = &sources{details: m.details, variables: variables, isolated: o.Isolated, deadline: locateDeadline(ctx, o)}
@@ -116,7 +116,7 @@ func (m *Model) checkIncludes() {
 
 func (m *Model) merge(ctx context.Context, variables substitutions, more ...func(*loader.Options)) (root map[string]any, err error) {
 	defer func() {
-		// compose-go asserts the types of some values before it has validated them.
+		// compose-go can panic, because it makes type assertions on some values before validating them.
 		if p := recover(); p != nil {
 			root, err = nil, fmt.Errorf("a value has the wrong type: %v", p)
 		}

@@ -2,8 +2,7 @@ package model
 
 import "strings"
 
-// undoMountGuesses reverts the changes that compose-go makes to mounts and that are wrong for
-// muster.
+// undoMountGuesses reverts some of compose-go's changes to mounts, because they are wrong for muster.
 func (m *Model) undoMountGuesses() {
 	for _, workload := range m.Workloads() {
 		for _, container := range append(workload.Get("pre_start").Items(), workload) {

@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// selectProfiles removes the services and jobs that have no active profile, and the secrets and configs that
-// are used only by those workloads or by builds.
+// selectProfiles removes the services and jobs that have no active profile. It also removes a secret or config if
+// only the removed workloads or builds use it.
 func (m *Model) selectProfiles() {
 	active := m.options.Profiles
 	if len(active) == 0 {

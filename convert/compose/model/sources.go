@@ -22,7 +22,8 @@ type sources struct {
 	variables substitutions
 	// isolated prevents opening the files that the keys "include" and "extends" refer to.
 	isolated bool
-	// deadline, unless it is zero, is the time after which find has no results. timedOut is set once that has happened.
+	// deadline is the time after which the find method returns no results. Zero means no deadline. timedOut is set
+	// once a search has hit the deadline.
 	deadline time.Time
 	timedOut bool
 	// roots are the merged documents. An overriding document comes before the document that it
@@ -173,9 +174,9 @@ func (s *sources) withBases(all, services []node) []node {
 	return all
 }
 
-// closestMatch returns the source item that a merged list item came from. The match is approximate,
-// because merging changes an item's index and expands its short syntax. It picks the item with the
-// most words in common with raw and the fewest other words.
+// closestMatch returns the source item that a merged list item came from. The match is approximate, because merging
+// changes an item's index and expands its short syntax. closestMatch picks the item that shares the most words with
+// the "raw" argument and has the fewest other words.
 func (s *sources) closestMatch(items []node, raw any) (best []node) {
 	var wanted []string
 	mapScalars(raw, func(scalar any) any {

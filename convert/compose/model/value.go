@@ -58,7 +58,7 @@ func (v Value) Get(keys ...string) Value {
 	return v
 }
 
-// Without returns a copy of a mapping that lacks the key. The model is not changed.
+// Without returns a copy of a mapping with the key removed. The model is not changed.
 func (v Value) Without(key string) Value {
 	rest := maps.Clone(v.mapping())
 	delete(rest, key)
@@ -173,7 +173,7 @@ func (v Value) Errorf(format string, args ...any) {
 	}
 }
 
-// Warnf records a warning that v may not do what its author expects.
+// Warnf records a warning that v may not have the intended effect.
 func (v Value) Warnf(format string, args ...any) {
 	if !v.model.muted {
 		v.model.warn(v.model.sources.locate(v), v.path()+": "+fmt.Sprintf(format, args...))

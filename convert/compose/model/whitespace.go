@@ -10,8 +10,8 @@ import (
 
 var (
 	tabIndent = regexp.MustCompile(`^ *\t\s*[^\s#]`)
-	// falseSpace matches a Unicode space or an invisible character where YAML expects a space: in the
-	// indentation, after a list item's dash, or after a key. Text copied from a web page often has them.
+	// falseSpace matches a Unicode space or an invisible character where YAML expects a space: in the indentation,
+	// after a list item's dash, or after a key. Text copied from a web page often contains such characters.
 	falseSpace = regexp.MustCompile(`^[- ]*(?:[\w./-]+:)?([^\P{Zs} ]|\p{Cf})`)
 )
 
@@ -34,7 +34,8 @@ func (m *Model) reportInvisibleCharacters(cause finding) {
 		}
 	}
 	if m.Failures() > before && m.root != nil && !isSyntax {
-		// Report the original error too, because the character may be part of a valid value.
+		// Report the original error too, because the character may be part of a valid value and thus not be the
+		// cause.
 		m.fail(cause.position, cause.text)
 	}
 }

@@ -51,8 +51,8 @@ func containerSpec(r *reader, c swarm.ContainerSpec) *clusterpb.ContainerSpec {
 	return out
 }
 
-// environment omits names without a value. "docker stack deploy" sends them for variables that
-// should come from the user's shell but are not set there.
+// environment omits names without a value. "docker stack deploy" sends such a name if the variable should come from
+// the user's shell but is not set there.
 func environment(r *reader, list []string) (out []string) {
 	for _, entry := range list {
 		if strings.Contains(entry, "=") {

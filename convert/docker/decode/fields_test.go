@@ -30,9 +30,9 @@ var noEffect = map[string]string{
 	".CheckDuplicate":         "names are always unique",
 }
 
-// TestEveryFieldIsHandled sets each field of Docker's requests in turn. That must change the result,
-// or cause an error or warning that names the field. A field added by a new version of Docker's
-// types therefore fails here until it is handled.
+// TestEveryFieldIsHandled sets each field of Docker's requests in turn. Setting a field must either change the
+// result or cause an error or warning that names the field. If a new version of Docker's types adds a field, this
+// test therefore fails until the field is handled.
 func TestEveryFieldIsHandled(t *testing.T) {
 	report := slices.Concat(
 		probe(t, "service", func(s ServiceSpec) (*controlpb.CreateServiceRequest, []string, error) {

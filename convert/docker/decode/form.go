@@ -15,8 +15,8 @@ import (
 // maxFields exceeds the number of fields in any of Docker's types. It limits the work that a forged record can cause.
 const maxFields = 256
 
-// lostFields compares the request as the client sent it with the object as muster shows it. It returns the JSON of each
-// sent field that is shown with a different value, keyed by path. A list or a map counts as one value.
+// lostFields compares the request as the client sent it with the object as muster shows it. For each field that
+// differs, it returns the JSON of the sent value, keyed by path. A list or a map counts as one value.
 func lostFields[T any](sent, shown T) map[string][]byte {
 	out := make(map[string][]byte)
 	compareField(out, "", reflect.ValueOf(sent), reflect.ValueOf(shown))
@@ -25,7 +25,7 @@ func lostFields[T any](sent, shown T) map[string][]byte {
 
 func compareField(out map[string][]byte, path string, sent, shown reflect.Value) {
 	switch {
-	case sent.IsZero(): // the client did not set the field, so it reads the default
+	case sent.IsZero(): // the client did not set the field, so the default is shown
 	case sent.Kind() == reflect.Struct:
 		for field, value := range sent.Fields() {
 			compareField(out, strings.TrimPrefix(path+"."+field.Name, "."), value, shown.FieldByIndex(field.Index))
@@ -45,9 +45,9 @@ func isStructPointer(v reflect.Value) bool {
 	return v.Kind() == reflect.Pointer && v.Type().Elem().Kind() == reflect.Struct
 }
 
-// restoreFields applies the recorded fields to the shown object and returns the result. It skips every field that would
-// change the object's meaning. A recorded field is therefore ignored once muster's own API has changed that setting,
-// and a forged record cannot misrepresent an object.
+// restoreFields applies the recorded fields to the shown object and returns the result. It skips every field that
+// would change the object's meaning. This has two effects. A recorded field is ignored once muster's own API has
+// changed that setting. Also, a forged record cannot misrepresent an object.
 func restoreFields[T any](shown T, fields map[string][]byte, isEquivalent func(T) bool) T {
 	if len(fields) == 0 || len(fields) > maxFields {
 		return shown

@@ -107,7 +107,8 @@ func created(s ServiceSpec) (*clusterpb.Service, error) {
 	}, err
 }
 
-// wantAsSent checks that got has each value that is set in sent. got may also contain defaults.
+// wantAsSent checks that every value in the sent spec also appears in the returned spec (got). The returned spec
+// may also contain defaults.
 func wantAsSent(t *testing.T, path string, sent, got reflect.Value) {
 	t.Helper()
 	switch {

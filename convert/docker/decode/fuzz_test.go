@@ -15,7 +15,8 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// fuzz checks that no JSON makes convert panic or fail with an error other than a 400.
+// fuzz checks that the convert function never panics on any JSON input, and that all its errors map to HTTP status
+// 400.
 func fuzz[T any](f *testing.F, convert func(*testing.T, T) error, seeds ...string) {
 	f.Helper()
 	for _, seed := range seeds {
@@ -32,7 +33,8 @@ func fuzz[T any](f *testing.F, convert func(*testing.T, T) error, seeds ...strin
 	})
 }
 
-// FuzzService checks that resending a spec, or sending back the spec as read, changes nothing.
+// FuzzService checks that an update changes nothing if the client sends either the original spec or the spec that
+// it read back.
 func FuzzService(f *testing.F) {
 	everything, _ := json.Marshal(ShowService(serviceWithExtensions(), Networks{}, false).Spec)
 	fuzz(f, func(t *testing.T, sent ServiceSpec) error {

@@ -76,8 +76,8 @@ func dropIneffective(r *reader, s *clusterpb.ServiceSpec) {
 	}
 }
 
-// setMode applies Docker's defaults: one replica; for a job, one concurrent task and as many
-// completions as concurrent tasks.
+// setMode applies Docker's defaults. A service has one replica. A job runs one task at a time, and its number of
+// completions equals its concurrency.
 func setMode(r *reader, out *clusterpb.ServiceSpec, m swarm.ServiceMode) {
 	one := new(uint64(1))
 	switch m {

@@ -15,7 +15,7 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// serviceForm returns the values of a valid request that its conversion loses. They let clients read the
+// serviceForm returns the values that are lost when a valid request is converted. These values let clients read the
 // service back as it was sent. restarts is the service's restart number after the request.
 func serviceForm(s ServiceSpec, restarts uint64) *clusterpb.DockerForm {
 	sent := recordable(s)
@@ -70,9 +70,9 @@ func edited[T any](list []T, edit func(*T)) []T {
 	return list
 }
 
-// maskValues replaces each NAME=VALUE entry with "", and keeps the entries that are only a name. It returns nil
-// if every entry has a value. The values are not recorded because the spec already stores them. A recorded copy would
-// remain after a user removes them from the spec.
+// maskValues replaces each NAME=VALUE entry with "", and keeps the entries that are only a name. It returns nil if
+// every entry has a value. The values are not recorded because the spec already stores them. If the values were
+// recorded, a copy would remain after a user removed the variables from the spec.
 func maskValues(env []string) []string {
 	masked := edited(env, func(entry *string) {
 		if strings.Contains(*entry, "=") {
@@ -105,8 +105,8 @@ func normalized(s swarm.ServiceSpec) (_ swarm.ServiceSpec, valid bool) {
 	return plainSpec(docker.ServiceSpecOf(ours, nil, nil, 0), ours, false), r.err == nil
 }
 
-// asSent rewrites a spec to match the last request that an Engine API client sent. The shown argument is the record r,
-// converted to Docker's format.
+// asSent rewrites a spec to match the last request that an Engine API client sent. The "shown" argument is the
+// record r, converted to Docker's format.
 func asSent(shown swarm.ServiceSpec, r *clusterpb.SpecRecord) swarm.ServiceSpec {
 	form, task, c := r.GetDockerForm(), r.GetSpec().GetTask(), *shown.TaskTemplate.ContainerSpec
 	shown.TaskTemplate.ContainerSpec.Env = nil

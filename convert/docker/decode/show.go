@@ -49,13 +49,13 @@ func ShowService(s *clusterpb.Service, networks Networks, defaults bool) swarm.S
 		out.JobStatus = &ours.JobStatus.JobStatus
 	}
 	// Docker clears the rollout status on the next update, so hide a finished rollout after a later change.
-	// Otherwise Docker's CLI would take "completed" as the result of a scale, and not wait for replicas.
+	// Otherwise Docker's CLI would take "completed" as the result of a scale, and would not wait for replicas.
 	if u := s.GetUpdate(); !rollout.IsOver(u.GetState()) || u.GetVersion() >= s.GetVersion() {
 		out.UpdateStatus = ours.UpdateStatus
 	}
-	// A paused rollout stays paused after a scale. If the status were hidden, Docker's CLI would wait
-	// forever for every task to be up to date. With the status shown, the CLI fails and prints this
-	// message, so the message must make clear that the scale succeeded.
+	// A paused rollout stays paused after a scale. If the status were hidden, Docker's CLI would wait forever for
+	// every task to be up to date. With the status shown, the CLI fails and prints this message. The message must
+	// therefore make clear that the scale succeeded.
 	if u := s.GetUpdate(); rollout.IsPaused(u.GetState()) && u.GetVersion() < s.GetVersion() {
 		out.UpdateStatus.Message = "the last change was applied, but an earlier rollout is still paused: " + u.GetMessage()
 	}
@@ -153,8 +153,8 @@ func plainTaskSpec(t docker.TaskSpec, written *clusterpb.TaskSpec, defaults bool
 
 func plainContainerSpec(c docker.ContainerSpec, written *clusterpb.ContainerSpec, defaults bool) *swarm.ContainerSpec {
 	out := c.ContainerSpec
-	// Show the image name as it was written, because Ansible compares the part before the @ with the name
-	// that it sent.
+	// Show the image name as it was written, because Ansible compares the part before the @ with the name that
+	// Ansible sent.
 	if !strings.HasPrefix(out.Image, written.GetImage()+"@") {
 		out.Image = written.GetImage()
 	}

@@ -30,8 +30,8 @@ func UpdateService(old *clusterpb.Service, s ServiceSpec, minor int) (*controlpb
 	if sent.GetName() == "" {
 		sent.Name = read.GetName()
 	}
-	// A changed ForceUpdate counter requests a restart. The value 0 never does, because a client that has not read the
-	// counter sends 0.
+	// A changed ForceUpdate counter requests a restart. The value 0 never requests a restart, because a client that
+	// has not read the counter sends 0.
 	counter, restarts := s.TaskTemplate.ForceUpdate, old.GetRestarts()
 	force := counter != 0 && counter != shown.TaskTemplate.ForceUpdate
 	if force {
@@ -65,8 +65,8 @@ func UpdateService(old *clusterpb.Service, s ServiceSpec, minor int) (*controlpb
 	return request, r.warnings, nil
 }
 
-// isSameReference reports whether ref is the same image reference as other, in the form that Docker's Go
-// client sends back: without docker.io, and with the default tag.
+// isSameReference reports whether both arguments are the same image reference. It allows for the form that Docker's
+// Go client sends back: without docker.io, and with the default tag.
 func isSameReference(ref image.Ref, other string) bool {
 	o, err := image.Parse(other)
 	return err == nil && ref.Name() == o.Name() && ref.Digest == o.Digest
@@ -115,8 +115,8 @@ func mergeSpec(old, read, sent *clusterpb.ServiceSpec) *clusterpb.ServiceSpec {
 	if h := main.GetHealth(); len(h.GetTest()) > 0 {
 		h.Http, h.Tcp = "", 0 // a container has one kind of check
 	}
-	// merge replaces a changed list entirely, so restore the settings of list items that the client cannot
-	// see.
+	// The merge function replaces a changed list entirely. List items thereby lose the settings that the client
+	// cannot see, so restore those settings.
 	keepPortAccess(out.GetPorts(), old.GetPorts())
 	keepAddresses(out.GetTask().GetNetworks(), old.GetTask().GetNetworks())
 	return out
@@ -127,7 +127,8 @@ func mergeSpec(old, read, sent *clusterpb.ServiceSpec) *clusterpb.ServiceSpec {
 // restrictions, and its edit must not open the target to everyone.
 func keepPortAccess(next, old []*clusterpb.Port) {
 	if slices.ContainsFunc(next, isRestricted) {
-		// A client cannot set restrictions, so a list that has any is the old list, unchanged.
+		// A client cannot set restrictions. If the list has restrictions, it must therefore be the unchanged old
+		// list.
 		return
 	}
 	for _, p := range next {
@@ -168,8 +169,8 @@ func keepAddresses(next, old []*clusterpb.AttachmentSpec) {
 	}
 }
 
-// keepMounts restores the settings that the client could not read: pod mounts, and volume subpaths
-// if its API version does not support them.
+// keepMounts restores the settings that the client could not read: pod mounts, and volume subpaths if the client's
+// API version does not support them.
 func keepMounts(next, read, old *clusterpb.ContainerSpec) {
 	for _, m := range old.GetMounts() {
 		is, was := mountAt(next, m.GetTarget()), mountAt(read, m.GetTarget())

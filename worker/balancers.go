@@ -60,8 +60,8 @@ type balancedPorts struct {
 	published []ingress.Listener
 }
 
-// balancedPortsOn returns the balanced ports of a node's tasks, by task ID. It includes the tasks that are not
-// endpoints, because other nodes send connections to a former endpoint until they receive the update.
+// balancedPortsOn returns the balanced ports of a node's tasks, by task ID. It includes tasks even if they are not
+// currently endpoints, because other nodes send connections to a former endpoint until they receive the update.
 func balancedPortsOn(h *desiredState, nodeID string) map[string]balancedPorts {
 	all := make(map[string]balancedPorts)
 	for _, s := range h.balancers.All() {

@@ -11,7 +11,7 @@ import (
 )
 
 // TestBalancerFollowsLocalTask checks that a local task leaves a balancer's VIP and names without waiting for the
-// managers, but still accepts the connections that other nodes send.
+// managers. The task must still accept the connections that other nodes send.
 func TestBalancerFollowsLocalTask(t *testing.T) {
 	own := &clusterpb.Task{
 		Id: "t1", ServiceId: "db", Spec: &clusterpb.TaskSpec{Dns: &clusterpb.DNSConfig{Search: []string{"cluster.local"}}},

@@ -16,8 +16,8 @@ import (
 	"github.com/muster/muster/worker/state"
 )
 
-// Plane is the node's data plane; ingress.Plane implements it. It must call [Worker.Applied] with
-// the index of each Want that it has programmed in the kernel.
+// Plane is the node's data plane; ingress.Plane implements it. The implementation must call [Worker.Applied] with the
+// index of each Want that it has programmed in the kernel.
 type Plane interface {
 	Set(w *ingress.Want)
 	Connections(ctx context.Context, addrs []netip.Addr) (int, error)
@@ -60,8 +60,8 @@ type Config struct {
 	Images Images
 	// Volumes is the volume store. If it is nil, the node reports no volumes.
 	Volumes Volumes
-	// LocateVolume returns the directory of a named volume and the spec that it was created with. If it is nil, the
-	// worker uses only the mount specs to detect that two tasks write to the same volume.
+	// LocateVolume returns the directory of a named volume and the spec that it was created with. If LocateVolume is
+	// nil, the worker uses only the mount specs to detect that two tasks write to the same volume.
 	LocateVolume func(want *clusterpb.VolumeSpec) (dir string, actual *clusterpb.VolumeSpec)
 	// Logs reads the logs of the node's tasks. It is nil if the node stores no logs.
 	Logs Logs
@@ -71,8 +71,8 @@ type Config struct {
 	Managers []string
 	Local    string
 	Dial     func(ctx context.Context, addr string) (*grpc.ClientConn, error)
-	// Recovery returns the epoch of the last recovery known to the node, and the managers that
-	// announced it. Announced signals each announcement. Both may be nil.
+	// Recovery returns the epoch of the last recovery known to the node, and the managers that announced that recovery.
+	// Announced signals each announcement. Both may be nil.
 	Recovery  func() (epoch uint64, managers []string)
 	Announced <-chan struct{}
 	// Own are the ports that the node itself uses for cluster traffic. The data path port is not included,
@@ -83,11 +83,11 @@ type Config struct {
 	// Troubles signals that the node conditions from Describe may have changed. It is nil if they
 	// never change.
 	Troubles <-chan struct{}
-	// Renewed returns a channel that is closed when the node's credentials next change. The description includes the
-	// root certificates of those credentials, so it must be refreshed after a change. Renewed may be nil.
+	// Renewed returns a channel that is closed when the node's credentials next change. The node description must then
+	// be refreshed, because it includes the root certificates of the credentials. Renewed may be nil.
 	Renewed func() <-chan struct{}
-	// Heard is called with the cluster's settings and the other nodes: at startup with the stored
-	// values, and whenever managers send any. It must not block. It may be nil.
+	// Heard is called with the cluster's settings and the other nodes: at startup with the stored values, and whenever
+	// managers send new values. It must not block. It may be nil.
 	Heard func(settings *dispatchpb.Settings, peers []*dispatchpb.Peer)
 	Log   *slog.Logger
 }

@@ -37,7 +37,7 @@ func (d *directory) since(earlier *directory) *names.Update {
 	return u
 }
 
-// changedKeys returns the keys of the services whose records may differ from those in earlier.
+// changedKeys returns the keys of the services whose records may differ from their records in the earlier directory.
 func (d *directory) changedKeys(earlier *directory) map[string]bool {
 	keys := make(map[string]bool)
 	for _, serving := range []map[string]*service{d.serving, earlier.serving} {
@@ -58,7 +58,8 @@ func (d *directory) changedKeys(earlier *directory) map[string]bool {
 	return keys
 }
 
-// equalMessages reports whether two messages from managers are equal. Most are the same pointer.
+// equalMessages reports whether two messages from managers are equal. In most calls, both arguments are the
+// same pointer.
 func equalMessages[M interface {
 	comparable
 	proto.Message

@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// describePeriod is how often the node refreshes its description. Its addresses and containerd
-	// can change.
+	// describePeriod is how often the node refreshes its description, because the node's addresses and its containerd
+	// version can change.
 	describePeriod = 15 * time.Second
 	// describeTimeout limits one refresh.
 	describeTimeout = 5 * time.Second

@@ -21,14 +21,13 @@ import (
 	"github.com/muster/muster/worker/task"
 )
 
-// directory is the desired state of the DNS resolver for the node's tasks. It keeps services in the form
-// that managers sent. That lets directory.since skip unchanged services, of which there may be ten
-// thousand.
+// directory is the desired state of the DNS resolver for the node's tasks. It keeps services in the form that managers
+// sent. That form lets directory.since skip unchanged services, which matters in a cluster with ten thousand services.
 type directory struct {
 	networks map[string]*dispatchpb.Network
 	clients  map[string]names.Client
-	// used are the networks that clients are in. No client on this node queries names in other
-	// networks.
+	// used is the set of networks that have a DNS client on this node. No client on this node queries names
+	// in other networks.
 	used map[string]bool
 	// stacks are the stacks that clients belong to. The resolver needs the services of these stacks in all
 	// networks, because their aliases shadow the aliases of other stacks.
@@ -99,8 +98,8 @@ func (d *directory) client(t *clusterpb.Task) names.Client {
 	return c
 }
 
-// stackOf returns the stack of a task's service. If the service was removed, only the
-// label of the task's container still names the stack.
+// stackOf returns the stack of a task's service. If the service was removed, the stack's name comes from the label of
+// the task's container.
 func (d *directory) stackOf(t *clusterpb.Task, networks []string) (name string, removed bool) {
 	for _, n := range networks {
 		if s := d.services.Get(state.ServiceKey(&dispatchpb.MeshService{ServiceId: t.GetServiceId(), NetworkId: n})); s != nil {

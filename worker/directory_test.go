@@ -67,8 +67,8 @@ func TestClients(t *testing.T) {
 	}
 }
 
-// TestDirectoryDelta checks that the delta transforms any directory into any other and contains only the
-// changes.
+// TestDirectoryDelta checks that the delta between any two directories turns the first into the second, and contains
+// only the changes.
 func TestDirectoryDelta(t *testing.T) {
 	service := func(in, name, addr string) *dispatchpb.MeshService {
 		return &dispatchpb.MeshService{ServiceId: name, NetworkId: in, Name: name, Aliases: []string{"other-" + name}, Virtual: []string{addr}}

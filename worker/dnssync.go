@@ -20,10 +20,10 @@ type Names interface {
 }
 
 const (
-	// lagLimit is how long the worker waits for the resolver before it acknowledges an index to the managers. It equals
-	// the time that a stopping task waits for the nodes' acknowledgments (leaveTimeout in worker/task). Once the
-	// resolver lags by more than this, each index is acknowledged as soon as the kernel has applied it, until the
-	// resolver catches up.
+	// lagLimit is how long the worker waits for the resolver before it acknowledges an index to the managers. The value
+	// equals the time that a stopping task waits for the nodes' acknowledgments (leaveTimeout in worker/task). If the
+	// resolver lags by more than lagLimit, the worker stops waiting for it. Until the resolver catches up, the worker
+	// then acknowledges each index as soon as the kernel has applied that index.
 	lagLimit = 5 * time.Second
 	// resolverTimeout limits how long a task's start waits for the resolver.
 	resolverTimeout = 5 * time.Second
@@ -45,7 +45,7 @@ type dnsSync struct {
 	// state that the resolver has fully applied.
 	open  []pendingUpdate
 	index uint64
-	// since maps each task to the update that first included it.
+	// since maps each task to the number of the first update that included the task.
 	since map[string]uint64
 	moved chan struct{} // closed when the acked or since field changes
 }

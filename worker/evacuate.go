@@ -11,8 +11,8 @@ import (
 const (
 	// evacuationPeriod is how often the remaining tasks are counted.
 	evacuationPeriod = 100 * time.Millisecond
-	// managerTimeout is how long an evacuation waits for a session. It covers an election, but not a shutdown of
-	// the entire cluster, in which no manager will respond.
+	// managerTimeout is how long an evacuation waits for a session. It is long enough for an election. It expires if
+	// the entire cluster is shutting down, because then no manager responds.
 	managerTimeout = 15 * time.Second
 )
 

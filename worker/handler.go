@@ -106,8 +106,9 @@ func (h *handler) acknowledged() (index uint64, changed bool) {
 
 // Assignments implements agent.Handler.
 func (h *handler) Assignments(a *dispatchpb.Assignments) error {
-	// Reject assignments that predate the cluster's recovery. A manager from before the recovery normally rejects the
-	// session itself, but it does not if it runs an older version or if the session was already open.
+	// Reject assignments that predate the cluster's recovery. A manager from before the recovery normally
+	// rejects the session itself. This check is still needed if that manager runs an older version, or if the
+	// session was already open.
 	if epoch, _ := (*Worker)(h).recovery(); a.GetSettings().GetEpoch() < epoch {
 		return fmt.Errorf("the assignments predate the cluster's recovery: %w", errdefs.ErrFailedPrecondition)
 	}
@@ -115,9 +116,9 @@ func (h *handler) Assignments(a *dispatchpb.Assignments) error {
 	if err != nil {
 		return err
 	}
-	// Persist before acting, so that a container never exists without a stored assignment. h.desired is
-	// also updated only afterward. Otherwise, if the write failed, removals would not be detected when the
-	// assignments are resent.
+	// Persist before acting, so that a container never exists without a stored assignment. Also persist before updating
+	// h.desired. Otherwise, after a failed write, h.desired would already omit the removed tasks, and the worker would
+	// miss their removal when the assignments are resent.
 	if err := h.cfg.State.Apply(a); err != nil {
 		return fmt.Errorf("persist assignments: %w", err)
 	}

@@ -144,7 +144,7 @@ func imageNames(r *dispatchpb.ReportImages) (all string) {
 	return all
 }
 
-// TestImageOrders checks that orders reach the store unchanged and that nil orders do not.
+// TestImageOrders checks that orders reach the store unchanged and that nil orders are ignored.
 func TestImageOrders(t *testing.T) {
 	images := &store{}
 	r := &imageReporter{images: images}

@@ -145,9 +145,9 @@ type taskLogs struct {
 // containerLog names the log of one container; the main one has no name.
 type containerLog struct{ taskID, name string }
 
-// loggedContainers returns the names of the task's containers whose logs are to be read. The parameter named "only"
-// selects a single container, unless it is empty. In a pod that has ended, containers that never started are omitted,
-// because a reader in follow mode would wait for them forever.
+// loggedContainers returns the names of the containers to read logs from. If the parameter "only" is set, it selects a
+// single container. In a pod that has ended, containers that never started are omitted, because a reader in follow mode
+// would wait for them forever.
 func loggedContainers(t task.Snapshot, only string) (names []string) {
 	of := t.Task.GetSpec()
 	over := pod.Several(of) && lifecycle.Ended(t.Status.GetState())

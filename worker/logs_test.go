@@ -145,7 +145,7 @@ func TestFollowedLogs(t *testing.T) {
 	}
 }
 
-// The manager counts responses, so a node without logs must respond too.
+// The manager expects a response from every node, so a node without logs must respond too.
 func TestNodeWithoutLogsResponds(t *testing.T) {
 	withMachine(t, func(m *machine) {
 		m.subscribe(&dispatchpb.LogSubscription{Id: "s", TaskIds: []string{"t1"}})

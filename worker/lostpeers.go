@@ -9,13 +9,13 @@ import (
 	"github.com/muster/muster/ingress"
 )
 
-// lostPeerDrain is how long open connections may still use a node after it is marked down. It also delays the reset of
-// connections to a host that is really dead, so it is short.
+// lostPeerDrain is how long open connections may still use a node after it is marked down. The time is short, because
+// it also delays the reset of connections if the host is really dead.
 const lostPeerDrain = time.Second
 
-// lostPeers keeps the routes to nodes that were just marked down. If only a node's daemon has died, its tasks still
-// serve, and their requests in flight can finish. The tasks get no new connections, because they are no longer
-// endpoints.
+// lostPeers keeps the routes to nodes that were just marked down. If only a node's daemon has died, the
+// node's tasks keep running, and their in-flight requests can finish. The tasks get no new connections,
+// because they are no longer endpoints.
 type lostPeers struct {
 	last     []ingress.Node // the peers of the previous Want, without the draining ones
 	draining []lostPeer
@@ -27,8 +27,8 @@ type lostPeer struct {
 	until time.Time
 }
 
-// retain adds the draining nodes to w, which was computed from h. It calls expired when a drain ends. A node that is
-// removed from the cluster loses its access immediately.
+// retain adds the draining nodes to w, which was computed from h. It calls the "expired" callback when a drain ends. A
+// node that is removed from the cluster loses its access immediately.
 func (l *lostPeers) retain(w *ingress.Want, h *desiredState, expired func()) {
 	now := time.Now()
 	for _, n := range l.last {

@@ -117,8 +117,8 @@ func web(id string, desired clusterpb.TaskState) *clusterpb.Task {
 	}
 }
 
-// assign sends the tasks to the node. It also sends a mesh whose endpoints are one remote task and the
-// tasks whose desired state is running.
+// assign sends the tasks to the node. It also sends a mesh. The mesh's endpoints are one remote task, plus each given
+// task whose desired state is running.
 func (m *machine) assign(tasks ...*clusterpb.Task) uint64 {
 	port := &dispatchpb.MeshPort{Protocol: clusterpb.Port_PROTOCOL_TCP, Published: 8111, Endpoints: []*dispatchpb.MeshEndpoint{
 		{TaskId: "r1", NodeId: "n2", Addresses: []string{"10.0.9.1"}, Target: 80},

@@ -28,8 +28,8 @@ type mesh struct {
 	up           latch         // tasks can be attached
 	appliedIndex *lowWaterMark // the highest index of a Want that was fully applied
 	lowWater     *lowWaterMark
-	// guardOf reports whether a network policy restricts a task, and the index of the first Want that
-	// is certain to contain the policy.
+	// guardOf reports whether a network policy restricts a task. It also returns the index of the first Want that is
+	// certain to contain the policy.
 	guardOf func(taskID string) (index uint64, guarded bool)
 	dnsSync *dnsSync
 }
@@ -41,9 +41,9 @@ func newMesh(plane Plane, names *dnsSync) *mesh {
 	}
 }
 
-// run passes the desired state to the data plane whenever it may have changed. After each round it sleeps
-// for as long as the round took, at most 20 ms, so that a burst of changes uses no more than half a core.
-// The want callback returns the desired state, or nil to leave the kernel unchanged.
+// run passes the desired state to the data plane whenever that state may have changed. After each round, run sleeps for
+// as long as the round took, at most 20 ms, so that a burst of changes uses no more than half a core. The want callback
+// returns the desired state, or nil to leave the kernel unchanged.
 func (m *mesh) run(ctx context.Context, want func() *ingress.Want) error {
 	m.due.Notify()
 	for {

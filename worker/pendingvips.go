@@ -25,9 +25,9 @@ type previousService struct {
 	index uint64
 }
 
-// withhold modifies d so that it serves the previous version of each service whose new VIPs may be missing from the
-// kernel. index is the index of d, and kernel is the index that the kernel has applied. The result is the highest index
-// up to which no change is withheld.
+// withhold finds the services whose new VIPs may be missing from the kernel, and replaces them in d with their previous
+// versions. index is the index of d, and kernel is the index that the kernel has applied. The result is the highest
+// index that the modified d reflects completely.
 func (a *pendingVIPs) withhold(d *directory, index, kernel uint64) (appliedIndex uint64) {
 	if index != a.index {
 		a.note(d.services, index)
@@ -63,7 +63,7 @@ func (a *pendingVIPs) note(services sharded.Map[*service], index uint64) {
 	a.services, a.index = services, index
 }
 
-// gainedAddress reports whether there is an address now that was not there before.
+// gainedAddress reports whether the current list has an address that is missing from the earlier list.
 func gainedAddress(before, now []netip.Addr) bool {
 	return slices.ContainsFunc(now, func(addr netip.Addr) bool { return !slices.Contains(before, addr) })
 }

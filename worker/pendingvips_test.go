@@ -9,7 +9,8 @@ import (
 	"github.com/muster/muster/proto/lifecycle"
 )
 
-// vipOrderChecker is a resolver that records each VIP it receives before the VIP is programmed in the kernel.
+// vipOrderChecker is a resolver that detects premature VIPs. It records a VIP if the VIP arrives before it is
+// programmed in the kernel.
 type vipOrderChecker struct {
 	*resolver
 	reported []string

@@ -15,11 +15,11 @@ import (
 
 // Proxy is the node's HTTP proxy.
 type Proxy interface {
-	// Set sets the hosts to serve at an index, without blocking. excluded are the IDs of local tasks that must get no
-	// requests.
+	// Set sets the hosts to serve at an index, without blocking. The parameter "excluded" lists the IDs of local tasks
+	// that must get no requests.
 	Set(hosts sharded.Map[*dispatchpb.MeshHost], excluded []string, index uint64)
-	// Applied lowers an index to the highest one that the proxy has applied. Changed notifies its single reader that the
-	// result may have changed.
+	// Applied returns the given index, capped at the highest index that the proxy has applied. Changed notifies its
+	// single reader that the result may have changed.
 	Applied(index uint64) uint64
 	Changed() <-chan struct{}
 }

@@ -12,9 +12,8 @@ import (
 	"github.com/muster/muster/worker/task"
 )
 
-// service is a service in one of its networks, both as managers sent it and in the data plane's
-// format. It is converted once rather than for each Want, because a cluster may have ten thousand
-// services of which only one changed.
+// service is a service in one of its networks, both as managers sent it and in the data plane's format. It is converted
+// once rather than for each Want, because a cluster may have ten thousand services and an update may change only one.
 type service struct {
 	*dispatchpb.MeshService
 	kernel  ingress.Service
@@ -39,8 +38,8 @@ func newService(s *dispatchpb.MeshService) *service {
 }
 
 // serving returns the service with only the endpoints that accept new connections from this node. It lists the other
-// endpoints as unready. An unready endpoint also loses its addresses, and keeps only its hostname, if its task is
-// stopping or is in another node's bridge network.
+// endpoints as unready. If the task of an unready endpoint is stopping or is in another node's bridge network, the
+// endpoint also loses its addresses and keeps only its hostname.
 func (s *service) serving(tasks map[string]task.Snapshot, nodeID string) *service {
 	unreachable := func(e *dispatchpb.ServiceEndpoint) bool {
 		if e.GetNodeId() != nodeID {

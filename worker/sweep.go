@@ -52,16 +52,16 @@ func (s *sweeper) sweep(ctx context.Context) error {
 	var failed error
 	stuck := make(map[string]bool)
 	for _, f := range slices.Backward(found) { // remove the main container of a pod last
-		// Skip tasks that were known before or after the listing. A task is registered before its resources exist, so a
-		// listed task that is still unknown afterward cannot be a new task. A task that was known only before the
-		// listing is being removed by its controller.
+		// Skip tasks that were known before or after the listing. A new task is registered before its resources exist,
+		// so if the listing includes it, it is known by now. A task that was known only before the listing is being
+		// removed by its controller.
 		id := pod.TaskID(f.TaskID)
 		if _, was := before[id]; was || stuck[id] || s.tasks.has(id) {
 			continue
 		}
 		s.log.InfoContext(ctx, "removing a task that is unknown to the managers", "task", f.TaskID, "running", f.Running)
 		if err := s.executor.Remove(ctx, f.TaskID); err != nil && !errdefs.IsNotFound(err) {
-			// Continue, so that one container that cannot be removed does not leave the others running.
+			// Continue after a failure, so that the other containers are still removed.
 			failed = errors.Join(failed, err)
 			stuck[id] = true
 		}

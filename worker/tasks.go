@@ -25,11 +25,11 @@ type tasks struct {
 	mu    sync.Mutex
 	byID  map[string]*task.Controller
 	start func(*task.Controller) // runs a controller; nil before run
-	// chosen are the host ports of tasks about to start.
+	// chosen holds the host ports of tasks about to start.
 	chosen map[string][]*clusterpb.Port
-	// mesh are the ports that are published on every node.
+	// mesh holds the ports that are published on every node.
 	mesh map[port.Key]*dispatchpb.MeshPort
-	// own are the ports on which the node listens for the cluster.
+	// own lists the ports on which the node listens for the cluster.
 	own []port.Key
 }
 
@@ -45,8 +45,8 @@ func initialStatus(t *clusterpb.Task, own *clusterpb.TaskStatus) *clusterpb.Task
 	return t.GetStatus()
 }
 
-// effectiveAssignment returns the assignment to pass to the task's controller. An orphaned task must stop,
-// even if its desired state does not specify that.
+// effectiveAssignment returns the assignment to pass to the task's controller. An orphaned task must stop, regardless
+// of its desired state.
 func effectiveAssignment(a *dispatchpb.TaskAssignment) *dispatchpb.TaskAssignment {
 	if t := a.GetTask(); t.GetStatus().GetState() == lifecycle.Orphaned && t.GetDesired() < lifecycle.Shutdown {
 		a = proto.CloneOf(a)
@@ -146,8 +146,8 @@ func (t *tasks) has(id string) bool {
 	return t.byID[id] != nil
 }
 
-// hostPorts chooses a task's host-mode ports. Only one task may choose at a time. Other tasks see
-// the choice only once it is reported, so it is recorded here until then.
+// hostPorts chooses a task's host-mode ports. Only one task may choose at a time. The chosen ports appear in the task's
+// status only after the next report. Until then, t.chosen keeps other tasks from choosing the same ports.
 func (t *tasks) hostPorts(of *clusterpb.Task) ([]*clusterpb.Port, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -18,8 +18,8 @@ type Volumes interface {
 	Held() ([]*clusterpb.NodeVolume, error)
 	// Changed notifies its single reader that the result of Held may have changed.
 	Changed() <-chan struct{}
-	// Order sets the volume records, which specify how volumes are created or that they must be
-	// removed.
+	// Order sets the volume records. Each record either specifies how to create a volume, or marks the volume
+	// for removal.
 	Order(list []*clusterpb.Volume) error
 	// Run performs the node's part of volume moves until ctx is done.
 	Run(ctx context.Context) error
@@ -89,7 +89,7 @@ func (r *volumeReporter) take() *dispatchpb.ReportVolumes {
 	return report
 }
 
-// order forwards the volume records, before any task that uses them is created.
+// order forwards the volume records to the volume store. It runs before the tasks that use these volumes are created.
 func (r *volumeReporter) order(s *dispatchpb.Settings) {
 	if r.volumes == nil {
 		return

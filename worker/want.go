@@ -13,10 +13,10 @@ import (
 	"github.com/muster/muster/worker/task"
 )
 
-// wantOf returns the desired state of the node's kernel. It combines the data from managers with the node's
-// more current view of its own tasks. It returns nil if the node has no node index (SelfIndex). That is the
-// case before a manager has assigned one and after the node is removed from the cluster. The parameter own
-// lists the node's cluster ports, except for the data path port.
+// wantOf returns the desired state of the node's kernel. It combines the data from managers with the node's more
+// current view of its own tasks. It returns nil if the node has no node index (SelfIndex). The index is missing before
+// a manager has assigned it, and after the node is removed from the cluster. The parameter "own" lists the node's
+// cluster ports, except for the data path port.
 func wantOf(h *desiredState, tasks map[string]task.Snapshot, nodeID, dataAddr string, own ...port.Key) *ingress.Want {
 	if h.settings.GetSelfIndex() == 0 {
 		return nil
@@ -97,10 +97,10 @@ type endpointView interface {
 	GetIgnoreReadiness() bool
 }
 
-// acceptsConnections reports whether an endpoint accepts new connections. A local endpoint normally does so only if its
-// task is serving right now, so a stopping or unhealthy task is removed before managers learn of it. An endpoint that
-// ignores readiness accepts connections until its task is stopping. The endpoint of a standalone container has no task,
-// and always accepts connections.
+// acceptsConnections reports whether an endpoint accepts new connections. A local endpoint normally accepts them only
+// while its task is serving. The node therefore stops routing to a stopping or unhealthy task even before the managers
+// receive the task's status. An endpoint that ignores readiness accepts connections until its task is stopping. The
+// endpoint of a standalone container has no task, and always accepts connections.
 func acceptsConnections(e endpointView, nodeID string, tasks map[string]task.Snapshot) bool {
 	if e.GetNodeId() != nodeID || e.GetTaskId() == "" {
 		return true

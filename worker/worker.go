@@ -50,7 +50,7 @@ type Worker struct {
 	applied, acked uint64
 	rejection      error // see Refusal
 	failure        error // see AwaitSession
-	// sessionEnded is closed when the latest session ends. It is nil before the first.
+	// sessionEnded is closed when the latest session ends. It is nil before the first session.
 	sessionEnded <-chan struct{}
 }
 
@@ -149,7 +149,7 @@ func (w *Worker) Run(ctx context.Context) error {
 	w.forwardSettings(w.currentDesired())
 
 	g, ctx := errgroup.WithContext(ctx)
-	// Start the mesh first: tasks that are already running must not drop out of it.
+	// Start the mesh first: tasks that are already running must not drop out of the mesh.
 	g.Go(func() error { return w.mesh.run(ctx, w.refresh) })
 	w.tasks.run(ctx, g)
 	g.Go(func() error { return w.writers.watchStrays(ctx) })
@@ -259,8 +259,8 @@ func (w *Worker) recovery() (epoch uint64, managers []string) {
 	return max(epoch, w.currentDesired().settings.GetEpoch()), managers
 }
 
-// managers returns the manager addresses to try: the last list from the cluster (unless the cluster has been recovered
-// since), the managers that announced the recovery, and the configured addresses.
+// managers returns the manager addresses to try. They come from the last list that the cluster sent, from the managers
+// that announced a recovery, and from the configuration. The cluster's list is skipped if it predates the recovery.
 func (w *Worker) managers() (all []string) {
 	epoch, announced := w.recovery()
 	named := w.currentDesired().settings

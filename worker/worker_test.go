@@ -225,7 +225,7 @@ func TestTaskWhoseHostPortIsTakenIsNotStarted(t *testing.T) {
 		if s := m.manager.Status("t2"); !lifecycle.Ended(s.GetState()) || !strings.Contains(s.GetErr(), "host port 9000 is already in use on this node by task t1") {
 			t.Errorf("status of t2 = %v, want a host port conflict", s)
 		}
-		first.Desired = lifecycle.Shutdown // then the port is free
+		first.Desired = lifecycle.Shutdown // stopping the task frees the port
 		m.assign(first)
 		m.manager.RaiseLowWaterMark(1000)
 		time.Sleep(10 * time.Second)
@@ -301,8 +301,8 @@ func TestPartitionHeals(t *testing.T) {
 	})
 }
 
-// TestRemovalsSurviveFailedStateWrite checks that assignments that could not be written to
-// disk are received again, and that their removals still take effect.
+// TestRemovalsSurviveFailedStateWrite makes a write of assignments to disk fail. The node must receive the assignments
+// again, and their removals must still take effect.
 func TestRemovalsSurviveFailedStateWrite(t *testing.T) {
 	withMachine(t, func(m *machine) {
 		m.assign(web("t1", lifecycle.Running), web("t2", lifecycle.Running))

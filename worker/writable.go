@@ -18,8 +18,8 @@ import (
 	"github.com/muster/muster/proto/volume"
 )
 
-// resolveTimeout limits the wait for the file system, which hangs on a dead file server. After the
-// timeout, paths are compared as they are written.
+// resolveTimeout limits the wait for the file system, which hangs on a dead file server. After the timeout, paths are
+// compared literally, without resolving symlinks.
 const resolveTimeout = 2 * time.Second
 
 // writable is a volume or bind mount that a task can write to.
@@ -116,8 +116,8 @@ func (r mountResolver) volume(m *clusterpb.Mount) writable {
 	return w
 }
 
-// devicePath returns the directory, export or block device that a volume with these options
-// mounts, or "". Volumes with different names can share it.
+// devicePath returns the storage behind a volume with these options: a directory, an export or a block device. It
+// returns "" if there is none. Volumes with different names can share that storage.
 func devicePath(options map[string]string) string {
 	device, flags := options["device"], strings.Split(options["o"], ",")
 	switch {

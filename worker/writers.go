@@ -34,9 +34,11 @@ type writerGate struct {
 	mu sync.Mutex
 	// changed is closed when the state of a task changes. It is nil while no task waits.
 	changed chan struct{}
-	// writables caches the storage of tasks by ID, because a symlink may change after it was mounted.
+	// writables caches the storage of tasks by ID, because a symlink may change after a task has mounted the
+	// symlink's target.
 	writables map[string][]writable
-	// strays is the reason to wait for containers of unknown tasks; "" once there are none.
+	// strays describes why tasks must wait for containers that belong to no known task. It is "" once no such
+	// container is running.
 	strays string
 }
 
@@ -78,8 +80,8 @@ func (g *writerGate) admit(ctx context.Context, t *clusterpb.Task, waiting func(
 	}
 }
 
-// conflict returns the reason why t must wait for one of the earlier tasks, or "". The parameter own is
-// the storage that t writes to.
+// conflict returns the reason why t must wait for one of the earlier tasks, or "". The parameter "own" is the storage
+// that t writes to.
 func (g *writerGate) conflict(t *clusterpb.Task, own []writable, earlier []string) string {
 	tasks := g.tasks()
 	delete(tasks, t.GetId())

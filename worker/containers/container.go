@@ -16,7 +16,7 @@ import (
 // container identifies one container of a task by its index in the task's spec.
 type container struct {
 	task *clusterpb.Task
-	// observed is the task's status, which may be newer than the one in task.
+	// observed is the task's status, which may be newer than the status in the task field.
 	observed *clusterpb.TaskStatus
 	index    int
 	// standalone is nil for a task's container. For a standalone container, the task field holds a synthetic task that
@@ -24,7 +24,7 @@ type container struct {
 	standalone *standalonepb.Container
 }
 
-// containersOf returns the containers of a task that have started, or are about to.
+// containersOf returns the containers of a task that have started, or are about to start.
 func containersOf(t *clusterpb.Task, observed *clusterpb.TaskStatus) (list []container) {
 	prepared := observed.GetState() >= lifecycle.Ready && !lifecycle.Ended(observed.GetState())
 	for i := range t.GetSpec().GetContainers() {

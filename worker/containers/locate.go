@@ -54,8 +54,8 @@ func matchName(list []container, name string) (found []container) {
 	return found
 }
 
-// withHostname returns the main container of the only running task with the hostname. A hostname
-// shared by replicas matches nothing, because it is often also their service's name.
+// withHostname returns the main container of the only running task with the hostname. A hostname shared by replicas
+// matches nothing, because such a hostname is often also the name of the service.
 func withHostname(list []container, hostname, nodeName string) (found []container) {
 	for _, c := range list {
 		if c.index == 0 && c.task.GetSpec().GetHostname() != "" && c.started() && !c.ended() && c.narrowed(nodeName).GetSpec().GetHostname() == hostname {

@@ -42,8 +42,8 @@ func (s *Server) ReadLog(r *containerspb.ReadLogRequest, stream containerspb.Con
 		return stream.Send(&containerspb.ReadLogResponse{Message: m})
 	})
 	if o := r.GetOptions(); err == nil && c.standalone != nil && o.GetFollow() && o.GetUntil() == nil {
-		// Wait until the exit is recorded. The log ends before that, and scripts inspect the exit code as soon as the
-		// log has ended.
+		// Wait until the exit is recorded. The log ends before the exit is recorded, and scripts inspect the exit code
+		// as soon as the log has ended.
 		_, err = s.waitStandalone(stream.Context(), c, func(now container) bool {
 			return now.ended() || !proto.Equal(now.status().GetStartedAt(), c.status().GetStartedAt())
 		})

@@ -50,9 +50,9 @@ func (s *Server) exactStandalone(name string) []container {
 	return s.standalones(func(c *standalonepb.Container) bool { return c.GetName() == name })
 }
 
-// withStandalonePrefix appends the standalone containers whose ID starts with prefix to found, which lists the matching
-// containers of tasks. If a container in found matched by name rather than by ID, it takes precedence and nothing is
-// appended.
+// withStandalonePrefix adds standalone containers to the task containers that already matched (the parameter "found").
+// It adds each standalone container whose ID starts with prefix. If a task container matched by name rather than by ID,
+// that match takes precedence and nothing is added.
 func (s *Server) withStandalonePrefix(found []container, prefix string) []container {
 	if slices.ContainsFunc(found, func(c container) bool { return !strings.HasPrefix(c.distinctID(), prefix) }) {
 		return found

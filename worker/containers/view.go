@@ -75,7 +75,7 @@ func (v viewer) view(c container) *containerspb.Container {
 	return out
 }
 
-// applyImageDefaults fills in the image's defaults in the spec of a narrowed task.
+// applyImageDefaults adds the image's defaults to the spec of a single-container task; see pod.Narrow.
 func applyImageDefaults(t *clusterpb.Task, img *dockerspec.DockerOCIImageConfig) {
 	c := pod.Main(t.GetSpec())
 	c.Command, c.Args = runconfig.Command(c, img)

@@ -60,7 +60,7 @@ func Node(g Given) (*clusterpb.NodeDescription, error) {
 		Platform: &clusterpb.Platform{Os: runtime.GOOS, Architecture: runtime.GOARCH},
 		Resources: &clusterpb.Resources{
 			// NumCPU counts the CPUs available to this process, so a daemon confined to some cores offers
-			// only those.
+			// only those cores.
 			NanoCpus: int64(runtime.NumCPU()) * 1e9, MemoryBytes: memory, Generic: g.Generic,
 		},
 		Version: g.Version, ContainerdVersion: g.ContainerdVersion, Labels: g.Labels,

@@ -126,7 +126,8 @@ func (s Server) DeleteImage(ctx context.Context, r *systempb.DeleteImageRequest)
 	if s.Images == nil {
 		return nil, fmt.Errorf("this node has no image store: %w", errdefs.ErrNotFound)
 	}
-	// Skip the usage query: it would go to the leader, which is the caller and has just checked.
+	// Do not query the leader for the image's users. The leader sent this request, and has just checked that
+	// the image is unused.
 	noUsers := func(context.Context, *dispatchpb.FindImageUsersRequest) (*dispatchpb.FindImageUsersResponse, error) {
 		return &dispatchpb.FindImageUsersResponse{}, nil
 	}

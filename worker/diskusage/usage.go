@@ -10,9 +10,9 @@ import (
 // blockSize is the unit of st_blocks in stat(2).
 const blockSize = 512
 
-// usage returns the disk usage in bytes of the files below dir. It does not follow symbolic links, and
-// counts hard links once. It skips unreadable files, because tasks write concurrently; containerd's
-// DiskUsage would fail on them. It returns an error only if ctx is done.
+// usage returns the disk usage in bytes of the files below dir. It does not follow symbolic links, and counts hard
+// links once. It skips unreadable files, because tasks may change files during the walk. containerd's DiskUsage would
+// fail on such files. It returns an error only if ctx is done.
 func usage(ctx context.Context, dir string) (total int64, err error) {
 	linked := make(map[uint64]bool)
 	err = filepath.WalkDir(dir, func(path string, entry fs.DirEntry, unread error) error {

@@ -33,7 +33,7 @@ const (
 	tail = 10
 )
 
-// Plane is the node's data plane; [ingress.Plane] is one.
+// Plane is the node's data plane; [ingress.Plane] implements it.
 type Plane interface {
 	Diff(ctx context.Context) ([]string, error)
 	Probe(ctx context.Context) []ingress.Finding
@@ -55,7 +55,7 @@ type Server struct {
 	whypb.UnimplementedExamineServiceServer
 
 	Plane Plane
-	// Names and Logs are nil where the node has none.
+	// Names is nil if the node has no resolver, and Logs is nil if the node stores no logs.
 	Names Names
 	Logs  Logs
 	// Conflicts checks ports against the node's listening sockets, as [ingress.Conflicts] does; may be nil.
@@ -64,7 +64,7 @@ type Server struct {
 	Failures func() []trouble.Failure
 	// Expires returns when the node's certificate expires.
 	Expires func() time.Time
-	// LeaderIndex returns the index of the node's state if it is the leader, else 0.
+	// LeaderIndex returns the index of the node's state if the node is the leader, and 0 otherwise.
 	LeaderIndex func() uint64
 	// Replica describes the node's copy of the log; nil on workers.
 	Replica func() *quorumpb.Replica
@@ -111,7 +111,7 @@ func check(r *whypb.ExamineRequest) error {
 	return nil
 }
 
-// part fills in one part of the response, if it was requested.
+// part fills in one part of the response, if that part was requested.
 type part func(ctx context.Context, r *whypb.ExamineRequest, resp *whypb.ExamineResponse) error
 
 // start runs a part in its own goroutine, because a hung disk or kernel call cannot be canceled. The

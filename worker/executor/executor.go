@@ -4,8 +4,8 @@
 // Containers outlive the worker and the runtime.
 //
 // An executor handles one container at a time. Each task passed to it has been reduced to a single container
-// (pod.Narrow), so task IDs in this package are container IDs. A pod's shared resources are created with the first
-// container that is prepared. Those resources are freed with the main container, which is therefore released last.
+// (pod.Narrow), so task IDs in this package are container IDs. A pod's shared resources are created when its first
+// container is prepared. Those resources are freed with the main container, which is therefore released last.
 package executor
 
 import (
@@ -37,7 +37,8 @@ type Executor interface {
 	// restart of the runtime. It returns NotFound if there is no process.
 	Wait(ctx context.Context, taskID string) (Exit, error)
 
-	// Signal sends the task's stop signal: the one in the spec, else the image's, else SIGTERM.
+	// Signal sends the task's stop signal. The spec's signal takes precedence over the image's signal, and
+	// the default is SIGTERM.
 	Signal(ctx context.Context, t *clusterpb.Task) error
 
 	// Kill kills the process immediately.
@@ -47,8 +48,8 @@ type Executor interface {
 	// network. Logs are kept.
 	Release(ctx context.Context, taskID string) error
 
-	// Remove releases the task and deletes its logs. Logs that its log driver has not delivered yet
-	// are deleted later, and List includes the task until then.
+	// Remove releases the task and deletes its logs. If the log driver has not delivered all logs yet, the logs are
+	// deleted later, and List includes the task until then.
 	Remove(ctx context.Context, taskID string) error
 
 	// List returns every container that has resources on this node, running or not, regardless of
@@ -78,7 +79,7 @@ type Exit struct {
 // Found is a task that exists on this node.
 type Found struct {
 	TaskID string
-	// Running reports whether its process is alive.
+	// Running reports whether the task's process is alive.
 	Running bool
 	// Pid of the process, 0 when there is none.
 	Pid uint32
@@ -91,8 +92,8 @@ type Prober interface {
 	HealthCheck(ctx context.Context, t *clusterpb.Task) (*clusterpb.HealthCheck, error)
 	// Exposed returns the TCP ports that the image of a prepared task exposes.
 	Exposed(ctx context.Context, taskID string) ([]uint16, error)
-	// Exec runs argv inside the task's container as its user and returns the
-	// exit status and at most 4 KiB of output.
+	// Exec runs argv inside the task's container as the container's user, and returns the exit status and at
+	// most 4 KiB of output.
 	Exec(ctx context.Context, taskID string, argv []string) (status int32, output string, err error)
 }
 
@@ -108,5 +109,6 @@ type Network interface {
 	Attached() ([]string, error)
 }
 
-// ErrPullForbidden reports that an image with the pull policy "never" is not stored in the cluster. Its kind is NotFound.
+// ErrPullForbidden reports that an image is not stored in the cluster and that its pull policy is "never". The error's
+// kind is NotFound.
 var ErrPullForbidden = errdefs.ErrNotFound.WithMessage("no node has it, and the pull policy is never")

@@ -10,9 +10,9 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// MergeHealth returns the health check that applies to a task. The parameter own is the check in the
-// task's spec. Each field comes from that check, else from the image's check, else from Docker's defaults.
-// The result is nil if there is no check or the test is NONE. Both arguments may be nil.
+// MergeHealth returns the health check that applies to a task. The parameter "own" is the check in the task's spec. For
+// each field, the spec's check takes precedence over the image's check, and Docker's default applies if neither sets
+// the field. The result is nil if there is no check or the test is NONE. Both arguments may be nil.
 //
 // If the spec's check sets test, http, tcp or grpc, it replaces the image's test but, as in Docker, inherits the
 // image's timing.
@@ -47,7 +47,8 @@ func MergeHealth(own, image *clusterpb.HealthCheck) *clusterpb.HealthCheck {
 	return h
 }
 
-// override replaces *d with own if own is not nil. If the result is not positive, it sets *d to fallback.
+// override replaces *d with the spec's value (the parameter "own"), unless that value is nil. If the result is not
+// positive, it sets *d to fallback.
 func override(d **durationpb.Duration, own *durationpb.Duration, fallback time.Duration) {
 	if own != nil {
 		*d = own

@@ -16,14 +16,14 @@ type Freezer interface {
 	Thaw(ctx context.Context, id string) error
 }
 
-// Inside gives users access to running containers, which are identified by pod.ContainerID. Unlike
-// an Executor's methods, its methods may be called at any time.
+// Inside gives users access to running containers, which are identified by pod.ContainerID. The methods of Inside may
+// be called at any time, unlike the methods of Executor.
 type Inside interface {
 	Freezer
 	// Open starts or attaches to the process of the session with the given ID. progress receives human-readable lines
 	// until Open returns. The error may be a *NotExecuted.
 	Open(ctx context.Context, sessionID string, start *insidepb.Start, progress func(string)) (Process, error)
-	// Sweep removes the debug containers of sessions that are not open, as after a crash.
+	// Sweep removes the debug containers whose session is no longer open, for example after a daemon crash.
 	Sweep(ctx context.Context, open func(sessionID string) bool) error
 	// Kill sends a signal to the container's first process.
 	Kill(ctx context.Context, id string, sig syscall.Signal) error
@@ -46,7 +46,7 @@ type Conn interface {
 // Process is the process of a session. The caller must call Wait once and then Close once. It may call the other
 // methods in the meantime.
 type Process interface {
-	// Write writes to the process's input. If the process does not read, Write blocks until it does or Close is called.
+	// Write writes to the process's input. It may block until the process reads its input or Close is called.
 	io.Writer
 	// CloseStdin ends the input of a command without a terminal.
 	CloseStdin(ctx context.Context) error

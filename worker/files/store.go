@@ -40,10 +40,10 @@ type Store struct {
 // New returns a store that mounts its tmpfs at dir.
 func New(dir string, fetch Fetch) *Store { return &Store{dir: dir, fetch: fetch} }
 
-// The tmpfs has one directory for contents, by revision, and one for each task. For file number N, the
-// task's directory has two entries. N.content is a hard link to the content. N is the file that the
-// container sees: another hard link, or a copy if the container needs a different owner or mode, an
-// expanded template or an unpacked tree.
+// The tmpfs has one directory for contents, by revision, and one for each task. For file number N, the task's
+// directory has two entries. N.content is a hard link to the content. N is the file that the container sees.
+// N is normally another hard link. It is a copy if the container needs a different owner or mode, an expanded
+// template or an unpacked tree.
 func (s *Store) contents() string { return filepath.Join(s.dir, "contents") }
 
 func (s *Store) tasks() string { return filepath.Join(s.dir, "tasks") }
@@ -94,9 +94,9 @@ func (s *Store) acquire(ctx context.Context, taskID string, r *clusterpb.Resolve
 	}
 }
 
-// linkContent creates a hard link to the named content. If the content is not stored yet, it is written from the
-// response in the parameter got. If got is nil too, linkContent returns ErrNotExist, and the caller must fetch the
-// content.
+// linkContent creates a hard link to the named content. If the content is not stored yet, it is written from the given
+// response. If there is neither stored content nor a response, linkContent returns ErrNotExist, and the caller must
+// fetch the content.
 func (s *Store) linkContent(name, at string, got *dispatchpb.FetchFileResponse) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -199,7 +199,7 @@ func (s *Store) content(t *clusterpb.Task, node template.Node, n int) ([]byte, e
 	return read(n)
 }
 
-// Environment returns the KEY=VALUE entries of a task's environment files, in order. Its preconditions are those of
+// Environment returns the KEY=VALUE entries of a task's environment files, in order. It has the same preconditions as
 // Make. Errors never quote the content.
 func (s *Store) Environment(t *clusterpb.Task, node template.Node) (env []string, err error) {
 	for n, ref := range pod.Main(t.GetSpec()).GetFiles() {

@@ -14,10 +14,10 @@ import (
 	"github.com/muster/muster/proto/configtree"
 )
 
-// unpack atomically extracts a tree. The parameter at is the destination.
+// unpack atomically extracts a directory tree to the given path.
 func unpack(archive []byte, at string, access configtree.Access) error {
 	if _, err := os.Lstat(at); !errors.Is(err, fs.ErrNotExist) {
-		return err // if it exists, a container may have it mounted
+		return err // keep an existing tree, because a container may have it mounted
 	}
 	half := at + ".half"
 	if err := os.RemoveAll(half); err != nil {
@@ -29,9 +29,9 @@ func unpack(archive []byte, at string, access configtree.Access) error {
 	return os.Rename(half, at)
 }
 
-// AddMountPoints creates the mount points that other mounts need inside trees. The runtime cannot create them,
-// because trees are mounted read-only. trees is the result of [Store.Make], and the parameter others lists the
-// container's remaining mounts.
+// AddMountPoints creates the mount points that other mounts need inside trees. The runtime cannot create them, because
+// trees are mounted read-only. trees is the result of [Store.Make], and the parameter "others" lists the container's
+// remaining mounts.
 func AddMountPoints(trees, others []specs.Mount) error {
 	for _, tree := range trees {
 		for _, m := range slices.Concat(trees, others) {

@@ -35,7 +35,7 @@ type Checker struct {
 	TaskID string
 	// Check has all defaults filled in.
 	Check *clusterpb.HealthCheck
-	// Addresses are the task's addresses. HTTP and TCP checks use the first.
+	// Addresses are the task's addresses. HTTP and TCP checks use the first address.
 	Addresses []string
 	Exec      Exec
 	// Dial replaces net.Dialer in tests; nil uses the real network.
@@ -73,7 +73,7 @@ func (c *Checker) Run(ctx context.Context, t *Tracker, changed func(*Tracker)) {
 	}
 }
 
-// runOnce performs one check within its timeout. ok is false if the runtime was unavailable, which
+// runOnce performs one check within its timeout. ok is false if the runtime was unavailable, because a runtime outage
 // does not reflect the task's health.
 func (c *Checker) runOnce(ctx context.Context) (r Result, ok bool) {
 	timeout := c.Check.GetTimeout().AsDuration()
@@ -86,7 +86,7 @@ func (c *Checker) runOnce(ctx context.Context) (r Result, ok bool) {
 	case errdefs.IsUnavailable(err):
 		return r, false
 	case err == nil && code == 0:
-		// The check passed, even if processes that it left running outlast the timeout.
+		// The check passed, even if its background processes keep running past the timeout.
 		r.Output = output
 	case ctx.Err() != nil:
 		r.ExitCode, r.Output = unknown, fmt.Sprintf("health check exceeded timeout (%v)", timeout)
@@ -169,7 +169,8 @@ func (c *Checker) http(ctx context.Context, target string) (int32, string, error
 			DialContext: c.dial, DisableKeepAlives: true, MaxResponseHeaderBytes: maxHeader,
 			TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, //nolint:gosec // no certificate names the task's address
 		},
-		// A redirect counts as a response. Its target does not reflect the task's health.
+		// Do not follow redirects. The redirect itself counts as the response, because its target does not reflect the
+		// task's health.
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
 	resp, err := client.Do(req)

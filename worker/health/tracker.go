@@ -81,9 +81,10 @@ func (t *Tracker) starting(at time.Time) bool {
 // Wait returns the delay from now until the next check: the start interval during the start period,
 // and the regular interval otherwise.
 //
-// If a check has an initial delay, even one of 0, it first runs as soon as that delay is over. Until the check passes,
-// the delays grow from minWait to the start interval, so a task that starts quickly becomes ready quickly. These
-// shorter delays do not apply to a check with AssumeHealthy, because such a check can only make a task fail.
+// If a check has an initial delay (which may be 0), the first check runs as soon as that delay is over. Until
+// the check passes, the delays between checks grow from minWait to the start interval, so a task that starts
+// quickly becomes ready quickly. These shorter delays do not apply to a check with AssumeHealthy, because
+// such a check can only make a task fail.
 func (t *Tracker) Wait(now time.Time) time.Duration {
 	interval, elapsed := t.check.GetInterval().AsDuration(), now.Sub(t.start)
 	switch {
@@ -113,5 +114,5 @@ func (t *Tracker) Status() *clusterpb.HealthStatus {
 	return s
 }
 
-// Resume marks the task as healthy, for a task that the previous daemon found healthy.
+// Resume marks the task as healthy. Call it if the previous daemon found the task healthy.
 func (t *Tracker) Resume() { t.state = clusterpb.HealthStatus_STATE_HEALTHY }

@@ -25,8 +25,8 @@ func WithAccess(ctx context.Context, a Access) context.Context {
 
 type authorKey struct{}
 
-// WithAuthor returns a context with an author. Each tag that is written with this context records the author. A
-// recorded author shows that the tag's image was not chosen by an admin. See [Image.Author].
+// WithAuthor returns a context with an author. Each tag that is written with this context records the author. Only
+// non-admins are recorded, so a tag with an author refers to an image that an admin did not choose. See [Image.Author].
 func WithAuthor(ctx context.Context, author string) context.Context {
 	return context.WithValue(ctx, authorKey{}, author)
 }

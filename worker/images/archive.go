@@ -136,8 +136,8 @@ func checkPlatform(ctx context.Context, cs content.Store, target ocispec.Descrip
 	return foreignError(strings.Join(others, ", "))
 }
 
-// checkConfig rejects an image whose configuration has a different platform than its index entry.
-// Manual builds and scripts that copy entries can cause this.
+// checkConfig rejects an image whose configuration has a different platform than its index entry. Manual builds and
+// scripts that copy entries can cause such a mismatch.
 func checkConfig(ctx context.Context, cs content.Store, target ocispec.Descriptor) error {
 	desc, err := images.Config(ctx, cs, target, platforms.Default())
 	if errdefs.IsNotFound(err) {

@@ -55,8 +55,8 @@ func multiPlatformIndex(t *testing.T, built map[string]v1.Image) v1.ImageIndex {
 	return index
 }
 
-// ociLayout returns an OCI layout as build tools write it. The images in the parameter left are listed without their
-// content.
+// ociLayout returns an OCI layout as build tools write it. The images in the parameter "left" are listed
+// without their content.
 func ociLayout(t *testing.T, name string, content mutate.Appendable, left ...v1.Image) []byte {
 	t.Helper()
 	return packedIndex(t, mutate.AppendManifests(empty.Index, mutate.IndexAddendum{Add: content, Descriptor: v1.Descriptor{

@@ -18,8 +18,8 @@ import (
 	"github.com/muster/muster/proto/id"
 )
 
-// FindBlobs returns those of the given digests that the client may omit from a thin archive: the blobs that the node
-// already has, in images that the caller may read.
+// FindBlobs filters the given digests, and returns the blobs that the client may omit from a thin archive. A blob may
+// be omitted if the node already has it in an image that the caller may read.
 func FindBlobs(ctx context.Context, s *Store, digests []string) ([]string, error) {
 	if err := id.Few("digests", digests); err != nil {
 		return nil, err
@@ -72,7 +72,7 @@ func blobOpener(ctx context.Context, s *Store) thintar.Opener {
 }
 
 // receivedContent records the blobs of one archive. All images share one content store, so without this record a
-// restricted caller could obtain any layer by naming its digest in a manifest. receivedContent is not safe for
+// restricted caller could obtain any layer by naming the layer's digest in a manifest. receivedContent is not safe for
 // concurrent use.
 type receivedContent struct {
 	content.Store
@@ -118,8 +118,9 @@ func (w receivingWriter) Commit(ctx context.Context, size int64, expected digest
 	return w.Writer.Commit(ctx, size, expected, opts...)
 }
 
-// confine returns the part of an image whose blobs all came from the archive. That part is the entire image or, if the
-// archive omits other platforms, the manifest for this node's platform. The error is NotFound if there is no such part.
+// confine returns the part of an image that consists only of blobs from the archive. That part is the entire
+// image or, if the archive omits other platforms, the manifest for this node's platform. The error is
+// NotFound if there is no such part.
 func (c *receivedContent) confine(ctx context.Context, a archiveEntry) (ocispec.Descriptor, error) {
 	err := c.check(ctx, a.target)
 	if err == nil || !c.blobs[a.target.Digest] || !images.IsIndexType(a.target.MediaType) || a.ref.IsPinned() {

@@ -18,7 +18,7 @@ import (
 
 // CommitOptions describe an image that is created from a container.
 type CommitOptions struct {
-	// Name is as for [Create].
+	// Name has the same format as the name parameter of [Create].
 	Name string
 	// Base is the container's image, but with the new image's configuration. Snapshot is the snapshot key of the
 	// container's file system.

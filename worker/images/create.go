@@ -26,8 +26,8 @@ type Definition struct {
 	Parent digest.Digest
 }
 
-// Read returns the definition of a local image, as a base for [Create]. The name and the platform are as for
-// [Resolve].
+// Read returns the definition of a local image, as a base for [Create]. The name and the platform have the same meaning
+// as in [Resolve].
 func Read(ctx context.Context, s *Store, name, platform string) (Definition, error) {
 	ctx = s.inNamespace(ctx)
 	found, err := s.records().match(ctx, name)
@@ -46,9 +46,9 @@ func Read(ctx context.Context, s *Store, name, platform string) (Definition, err
 	return d, nil
 }
 
-// Create stores and unpacks a new image, and returns its ID. The name is NAME[:TAG], or empty for an untagged
-// image. A tagged image counts as loaded. The caller must hold a containerd lease on new layers until Create
-// returns. The node never removes the image automatically.
+// Create stores and unpacks a new image, and returns its ID. The name is NAME[:TAG], or empty for an untagged image. A
+// tagged image is marked as loaded, like an image from an archive. The caller must hold a containerd lease on new
+// layers until Create returns. The node never removes the image automatically.
 func Create(ctx context.Context, s *Store, name string, d Definition) (digest.Digest, error) {
 	ref, err := parseOptionalTag(name)
 	if err != nil {

@@ -68,8 +68,8 @@ func refresh(ctx context.Context, s *Store, r image.Ref, auth string, progress f
 	return record, true
 }
 
-// listsThisPlatform reports whether an image has a variant for this node, stored or not. A user may have pulled
-// only another platform.
+// listsThisPlatform reports whether an image has a variant for this node's platform, even if the node does not store
+// that variant. A user may have pulled only another platform.
 func listsThisPlatform(ctx context.Context, s *Store, record images.Image) bool {
 	list, _ := images.Platforms(ctx, s.cfg.Client.ContentStore(), record.Target)
 	return slices.ContainsFunc(list, platforms.Default().Match)
@@ -81,7 +81,7 @@ func (s *Store) Pull(ctx context.Context, name, auth string, progress func(Progr
 	return PullPlatform(ctx, s, name, "", auth, progress)
 }
 
-// PullPlatform is like [Store.Pull] for a platform, which may differ from the node's.
+// PullPlatform is like [Store.Pull], but pulls the given platform, which may differ from the node's platform.
 func PullPlatform(ctx context.Context, s *Store, name, platform, auth string, progress func(Progress)) (*clusterpb.NodeImage, error) {
 	r, err := image.Parse(name)
 	wanted, errPlatform := parsePlatform(platform)

@@ -35,8 +35,8 @@ func layerProgress(blob ocispec.Descriptor, done int64) LayerProgress {
 	return LayerProgress{blob.Digest, min(done, blob.Size), blob.Size}
 }
 
-// flightKey identifies work that callers can share: an image and the credentials used to get it. The
-// credentials are part of the key, so that one caller's access does not extend to the others.
+// flightKey identifies work that callers can share: an image and the credentials used to get it. The credentials are
+// part of the key, so that one caller's access does not extend to other callers.
 type flightKey struct{ image, auth string }
 
 // flights lets callers that want the same image share one run of the work. The run is canceled when

@@ -31,8 +31,8 @@ type Image struct {
 	// Platform is OS/ARCH[/VARIANT] as the image declares it. Only [Resolve] returns an image that is not for
 	// the node's platform.
 	Platform string
-	// Author is set by [Resolve] if the tag was written neither by an admin nor by a pull from a registry. It names the
-	// writer with a phrase such as "user alice".
+	// Author names the writer of the tag, with a phrase such as "user alice". Only [Resolve] sets it. It is empty if an
+	// admin or a pull from a registry wrote the tag.
 	Author string
 }
 

@@ -21,7 +21,7 @@ func Inspect(ctx context.Context, s *Store, name string) (*controlpb.GetImageRes
 	return InspectPlatform(ctx, s, name, "")
 }
 
-// InspectPlatform is like [Inspect], with a platform as for [Resolve].
+// InspectPlatform is like [Inspect], but selects a platform in the same way as [Resolve].
 func InspectPlatform(ctx context.Context, s *Store, name, platform string) (*controlpb.GetImageResponse, error) {
 	ctx = s.inNamespace(ctx)
 	found, err := s.records().match(ctx, name)

@@ -194,8 +194,8 @@ func TestCopyOfALoadedImage(t *testing.T) {
 	}
 }
 
-// TestFetchCopiesAndDropUnneededImages checks that a node fetches the images assigned to it and drops
-// images that are neither tagged locally nor needed.
+// TestFetchCopiesAndDropUnneededImages checks that a node fetches its assigned images, and drops unneeded images unless
+// they were tagged locally.
 func TestFetchCopiesAndDropUnneededImages(t *testing.T) {
 	from := store(t, nil)
 	dgst := load(t, from, "web:1", sample(t))

@@ -23,8 +23,8 @@ import (
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
 
-// Held returns the images of the node as it reports them to managers. A tag that a deployer wrote is reported as
-// REPOSITORY:TAG@DIGEST.
+// Held returns the images of the node, in the form that is reported to managers. A tag that a deployer wrote is
+// reported as REPOSITORY:TAG@DIGEST.
 func (s *Store) Held(ctx context.Context) ([]*clusterpb.NodeImage, error) {
 	ctx = s.inNamespace(ctx)
 	records, err := s.cfg.Client.ImageService().List(ctx)
@@ -71,8 +71,8 @@ func withoutFormerRepositories(records []images.Image) []images.Image {
 	return slices.DeleteFunc(records, func(r images.Image) bool { return created[r.Target.Digest] && !isTag(r) && !isDangling(r) })
 }
 
-// describeRecord describes an image record for users. The parameter used is the number of containers that
-// use the image. Unreadable fields are shown as unknown, so that one broken image does not fail the list.
+// describeRecord describes an image record for users. The parameter "used" is the number of containers that use the
+// image. Unreadable fields are shown as unknown, so that one broken image does not fail the list.
 func describeRecord(ctx context.Context, s *Store, record images.Image, used int) *controlpb.LocalImage {
 	local := &controlpb.LocalImage{
 		Name:      publicName(record),
@@ -160,7 +160,8 @@ func declarationOf(ctx context.Context, s *Store, record images.Image) declarati
 	}
 	listed, _ := images.Platforms(ctx, s.cfg.Client.ContentStore(), record.Target)
 	// The scheduler requires an exact architecture match, but this node also runs compatible architectures, such as 386
-	// on amd64. For an image that runs here only in that way, report no platforms.
+	// on amd64. If an image runs here only through such an architecture, report no platforms, so that the scheduler
+	// does not exclude this node.
 	native := func(p ocispec.Platform) bool { return p.Architecture == runtime.GOARCH }
 	if slices.ContainsFunc(listed, native) || !slices.ContainsFunc(listed, platforms.Default().Match) {
 		d.platforms = image.RecordedPlatforms(listed...)

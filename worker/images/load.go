@@ -92,8 +92,8 @@ func receiveArchive(ctx context.Context, s *Store, r io.Reader) ([]archiveEntry,
 	return list, nil
 }
 
-// unpackAll unpacks the images for the wanted platforms, or for this node's platform if wanted is empty. For each other
-// image, it returns the reason why the image was skipped.
+// unpackAll unpacks the images for the wanted platforms, or for this node's platform if that list is empty. For each
+// other image, it returns the reason why the image was skipped.
 func unpackAll(ctx context.Context, s *Store, list []archiveEntry, wanted []string) (usable []archiveEntry, skipped []string, err error) {
 	cs := s.cfg.Client.ContentStore()
 	for _, a := range list {
@@ -196,7 +196,7 @@ func taggedNow() map[string]string {
 	return map[string]string{taggedAtLabel: strconv.FormatInt(time.Now().UnixNano(), 10)}
 }
 
-// loadedNow is like taggedNow, for an image that no registry has under this name.
+// loadedNow is like taggedNow, but also marks the image as loaded: no registry has the image under this name.
 func loadedNow() map[string]string {
 	labels := taggedNow()
 	labels[loadedLabel] = "true"

@@ -104,8 +104,8 @@ func TestImageManagerDropsUnneededImages(t *testing.T) {
 	})
 }
 
-// TestImageManagerFetchesWithBackoff checks that requested images are fetched, and that failures are
-// retried with backoff however often orders arrive.
+// TestImageManagerFetchesWithBackoff checks that requested images are fetched, and that failures are retried with
+// backoff even if new orders keep arriving.
 func TestImageManagerFetchesWithBackoff(t *testing.T) {
 	r := &fakeImageStore{failing: true}
 	withImageManager(t, r, func(k *imageManager) {

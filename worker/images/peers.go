@@ -54,13 +54,13 @@ func (s *Store) fromPeers(ctx context.Context, r image.Ref, source Source, progr
 	return s.pull(ctx, r, platforms.DefaultSpec(), p, stall, progress)
 }
 
-// peers resolves one image from other nodes. Each blob may come from a different node; the content
-// store verifies it against its digest.
+// peers resolves one image from other nodes. Each blob may come from a different node; the content store verifies each
+// blob against its digest.
 type peers struct {
 	fetcher Fetcher
 	name    string
 	digest  digest.Digest
-	// stallTimeout is how long a node may send no data before the next one is tried.
+	// stallTimeout is the time without data after which the next node is tried.
 	stallTimeout time.Duration
 
 	mu    sync.Mutex
@@ -77,8 +77,8 @@ func (p *peers) order() []string {
 	return slices.Clone(p.addrs)
 }
 
-// deprioritize moves an unresponsive node to the end of the list, so that the next blob does not wait for
-// it again.
+// deprioritize moves an unresponsive node to the end of the list, so that the fetch of the next blob does not wait for
+// that node too.
 func (p *peers) deprioritize(addr string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -92,7 +92,7 @@ var _ remotes.Resolver = (*peers)(nil)
 // Resolve implements remotes.Resolver. It fetches the digest's content to determine its media type
 // and size.
 func (p *peers) Resolve(ctx context.Context, _ string) (string, ocispec.Descriptor, error) {
-	// Managers forward the digest as a node reported it, so it may be invalid.
+	// Managers forward the digest from a node without validating it, so the digest may be invalid.
 	if err := p.digest.Validate(); err != nil {
 		return "", ocispec.Descriptor{}, fmt.Errorf("the nodes store it as %q: %w: %w", p.digest, err, errdefs.ErrInvalidArgument)
 	}
@@ -243,9 +243,9 @@ func (b *peerBody) openAt(addr string) error {
 	return nil
 }
 
-// startTimeout starts a timer that cancels the read from a node if the node sends nothing for too long.
-// Call the returned function with the result of the read. It stops the timer and annotates the error if
-// the timeout caused it.
+// startTimeout starts a timer that cancels the read from a node if the node sends nothing for too long. Call the
+// returned function with the result of the read. That function stops the timer, and annotates any error that the
+// timeout caused.
 func (b *peerBody) startTimeout(to *peerRead) (finish func(error) error) {
 	timer := time.AfterFunc(b.peers.stallTimeout, func() { to.cancel(errPeerTimeout) })
 	return func(err error) error {

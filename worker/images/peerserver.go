@@ -18,8 +18,7 @@ import (
 // chunk is the maximum number of blob bytes in one message.
 const chunk = 256 << 10
 
-// PeerServer serves the node's content to other nodes. The mTLS server that it is registered with
-// authorizes the callers.
+// PeerServer serves the node's content to other nodes. It relies on the node's mTLS server to authorize the callers.
 type PeerServer struct {
 	nodepb.UnimplementedPeerServiceServer
 	store *Store

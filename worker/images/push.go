@@ -61,8 +61,8 @@ func Push(ctx context.Context, s *Store, r *controlpb.PushImageRequest, progress
 	return pushed, nil
 }
 
-// markPushed makes the registry authoritative for a tag, as after a pull, unless the tag was moved
-// during the upload.
+// markPushed makes the registry authoritative for a tag, as if the tag had been pulled. It does nothing if the tag was
+// moved during the upload.
 func markPushed(ctx context.Context, rs records, pushed images.Image) error {
 	now, err := rs.Get(ctx, pushed.Name)
 	if err != nil || now.Target.Digest != pushed.Target.Digest {
@@ -128,8 +128,8 @@ func push(ctx context.Context, s *Store, record images.Image, platform string, l
 }
 
 // upload pushes a tag and returns the descriptor that the tag now resolves to. If the repository already has the
-// image's complete index, the tag points to that index and keeps its other platforms. Otherwise the tag points to the
-// part of the image that the node stores completely (the parameter own).
+// image's complete index, the tag points to that index and therefore still covers the other platforms. Otherwise the
+// tag points to the part of the image that the node stores completely (the parameter "own").
 func upload(ctx context.Context, registry *registryhosts.Registry, source content.Provider, tag image.Ref, index, own ocispec.Descriptor) (ocispec.Descriptor, error) {
 	tagOnly := false
 	if index.Digest != own.Digest {
@@ -166,7 +166,7 @@ func pushable(ctx context.Context, cs content.Store, record images.Image, platfo
 	return record.Target, all, err
 }
 
-// exportedVariant is like selectVariant, but an incomplete image is a FailedPrecondition.
+// exportedVariant is like selectVariant, but returns FailedPrecondition for an incomplete image.
 func exportedVariant(ctx context.Context, cs content.Store, record images.Image, platform string) (variant, error) {
 	v, err := selectVariant(ctx, cs, record, platform)
 	if errdefs.IsNotFound(err) && platform == "" {

@@ -18,8 +18,8 @@ import (
 // record is removed.
 
 // danglingPrefix starts the name of a record that belongs to no repository. Docker uses the same name. Every image that
-// was created on this node has such a record, which keeps the image after its tag has moved. The node may have the only
-// copy of that image.
+// was created on this node has such a record, which keeps the image after its tag has moved. The image must be kept
+// because the node may have the only copy of that image.
 const danglingPrefix = "moby-dangling@"
 
 func isDangling(record images.Image) bool { return strings.HasPrefix(record.Name, danglingPrefix) }
@@ -87,8 +87,8 @@ func (rs records) adopt(ctx context.Context, r image.Ref, target ocispec.Descrip
 	return rs.put(ctx, images.Image{Name: r.Name(), Target: target, Labels: labels})
 }
 
-// ensureDigestRecord ensures that a record with the given name, which includes a digest, exists for
-// target. Existing labels are preserved.
+// ensureDigestRecord ensures that target has a record with the given name. The name includes a digest. Existing labels
+// are preserved.
 func (rs records) ensureDigestRecord(ctx context.Context, name string, target ocispec.Descriptor, loaded string) error {
 	record := images.Image{Name: name, Target: target}
 	var fields []string
@@ -121,8 +121,8 @@ func (rs records) put(ctx context.Context, record images.Image) (images.Image, e
 	return put, nil
 }
 
-// drop deletes records in order, and calls dropped, which may be nil, for each. Content that no other record
-// references is garbage-collected before it returns. A collection scans all content, so it runs only once.
+// drop deletes records in order, and passes each record to the callback, which may be nil. Content that is no longer
+// referenced is garbage-collected before drop returns. A collection scans all content, so drop triggers only one.
 func (rs records) drop(ctx context.Context, dropped func(images.Image), list ...images.Image) error {
 	for i, record := range list {
 		var opts []images.DeleteOpt
@@ -148,8 +148,8 @@ func digestName(record images.Image) string {
 	return r.Pin(record.Target.Digest).Exact()
 }
 
-// withoutDuplicates filters out each digest record whose content also has a tag in the same repository,
-// and each dangling record whose content has another record.
+// withoutDuplicates filters out redundant records. A digest record is redundant if its content has a tag in the same
+// repository. A dangling record is redundant if its content has any other record.
 func withoutDuplicates(records []images.Image) []images.Image {
 	tagged := make(map[string]bool)
 	for _, record := range records {

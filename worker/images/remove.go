@@ -22,10 +22,10 @@ import (
 // a cluster.
 type Users func(context.Context, *dispatchpb.FindImageUsersRequest) (*dispatchpb.FindImageUsersResponse, error)
 
-// Remove removes the image with the given name, or all names of the given digest, and returns what was removed. Content
-// is deleted with its last tag. An image that containers use or the cluster needs is kept unless force is set. Even
-// with force, its content remains until those containers are removed. On error, the response lists the removals that
-// succeeded.
+// Remove removes the image with the given name, or all names of the given digest, and returns the removals. Content is
+// deleted with its last tag. Unless force is set, Remove keeps an image if containers use it or the cluster needs it.
+// Even with force, the image's content remains until its containers are removed. On error, the response lists the
+// removals that succeeded.
 func (s *Store) Remove(ctx context.Context, name string, force bool, users Users) (*controlpb.RemoveImageResponse, error) {
 	ctx = s.inNamespace(ctx)
 	records, err := s.records().match(ctx, name)
@@ -48,7 +48,7 @@ func RemoveUntagged(ctx context.Context, s *Store, name string, users Users) (*c
 	return removeRecords(ctx, s, records, name, false, users)
 }
 
-// removeRecords removes the records that name matches.
+// removeRecords removes the records that match the given name.
 func removeRecords(ctx context.Context, s *Store, records []images.Image, name string, force bool, users Users) (*controlpb.RemoveImageResponse, error) {
 	used, err := s.usedBy(ctx)
 	if err != nil {
@@ -85,11 +85,11 @@ func removeRecords(ctx context.Context, s *Store, records []images.Image, name s
 // removal describes the records to remove for one digest.
 type removal struct {
 	content digest.Digest
-	// selected are the tags to remove, or the digest records if no tag was requested. rest are the other
-	// digest records, which are also removed if no tag is left.
+	// selected lists the tags to remove, or the digest records if no tag was requested. rest lists the other digest
+	// records, which are also removed if no tag is left.
 	selected, rest []images.Image
-	// emptied are the digest records of the repositories in which the content loses its last tag. It is set only if a
-	// tag in another repository (see left) keeps the content.
+	// emptied lists the digest record of each repository that loses its last tag for the content. The field is set only
+	// if a tag in another repository keeps the content; see the field "left".
 	emptied []images.Image
 	// left is a tag that is not being removed, or "" if there is none.
 	left string
@@ -131,7 +131,7 @@ func removals(selected, all []images.Image) (list []removal) {
 	return list
 }
 
-// emptiedRecords returns the digest record of each repository in which all tags for the content are being removed. It
+// emptiedRecords finds the repositories that lose their last tag for the content, and returns their digest records. It
 // excludes the records that a user has pulled by digest.
 func emptiedRecords(r removal, all []images.Image) []images.Image {
 	return slices.DeleteFunc(slices.Clone(r.rest), func(record images.Image) bool {
@@ -145,11 +145,11 @@ func emptiedRecords(r removal, all []images.Image) []images.Image {
 // tagged reports whether the removal is for tags rather than untagged content.
 func (r removal) tagged() bool { return isTag(r.selected[0]) }
 
-// authorize checks that the caller may remove the records. If the caller may not write one of the other digest records,
-// that record remains and keeps the content.
+// authorize checks that the caller may remove the records. A digest record in r.rest may be outside the caller's write
+// access. Such a record is not removed, and it keeps the content.
 func (r *removal) authorize(ctx context.Context) error {
-	// A dangling record is removed along with the named records, so it is checked only if no named record was
-	// requested.
+	// Permission to remove the named records also covers the dangling record. The dangling record itself is checked
+	// only if the request selects no named record.
 	named := slices.DeleteFunc(slices.Clone(r.selected), isDangling)
 	if len(named) == 0 {
 		named = r.selected

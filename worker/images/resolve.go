@@ -12,9 +12,9 @@ import (
 	"github.com/muster/muster/proto/image"
 )
 
-// Resolve returns a local image, ready to run. The name is a reference, an ID or an ID prefix. It never pulls:
-// a missing image or platform is NotFound, with Docker's message. Without a platform, Resolve prefers the
-// node's but accepts any other, so the caller should check [Image.Platform].
+// Resolve returns a local image, ready to run. The name is a reference, an ID or an ID prefix. Resolve never pulls: a
+// missing image or platform is NotFound, with Docker's message. Without a platform, Resolve prefers the node's platform
+// but accepts any other, so the caller should check [Image.Platform].
 func Resolve(ctx context.Context, s *Store, name, platform string) (*Image, error) {
 	ctx = s.inNamespace(ctx)
 	found, err := s.records().match(ctx, name)
@@ -53,7 +53,8 @@ func unpackPlatform(ctx context.Context, s *Store, record images.Image, platform
 	return unpackVariant(ctx, s, record, v)
 }
 
-// unpackVariant is like [Store.prepare] for any platform. It does not use the cache, which tasks rely on.
+// unpackVariant is like [Store.prepare], but supports any platform. It bypasses the cache, because tasks expect the
+// cache to contain only the node's platform.
 func unpackVariant(ctx context.Context, s *Store, record images.Image, v variant) (*Image, error) {
 	img, err := s.unpack(ctx, v.handle(s, record))
 	if err != nil {

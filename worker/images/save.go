@@ -93,7 +93,7 @@ func savedTarget(ctx context.Context, cs content.Store, record images.Image, wan
 	return record.Target, err
 }
 
-// nativeFirst matches every platform, and prefers the node's.
+// nativeFirst matches every platform, and prefers the node's platform.
 type nativeFirst struct{ platforms.MatchComparer }
 
 func (nativeFirst) Match(ocispec.Platform) bool { return true }
@@ -107,7 +107,7 @@ func toSave(ctx context.Context, rs records, name string) ([]images.Image, error
 	return rs.match(ctx, name)
 }
 
-// leaseContent keeps the content of images until release is called, even if they are removed.
+// leaseContent keeps the content of images until release is called, even if the images are removed.
 func leaseContent(ctx context.Context, s *Store, list []images.Image) (release func(), err error) {
 	ctx, done, err := s.cfg.Client.WithLease(ctx)
 	if err != nil {

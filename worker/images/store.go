@@ -19,8 +19,8 @@ import (
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
 
-// taggedAtLabel records when a user bound the image's name to its digest on this node, in Unix
-// nanoseconds. Copies fetched for a task do not have it.
+// taggedAtLabel records when a user bound the image's name to its digest on this node, in Unix nanoseconds. Copies
+// fetched for a task do not have this label.
 const taggedAtLabel = "io.muster.tagged-at"
 
 // loadedLabel marks an image that came from an archive.
@@ -30,14 +30,15 @@ const loadedLabel = "io.muster.loaded"
 const authorLabel = "io.muster.author"
 
 // peerAuthor is the author of a tag that came with a copy from another node. Such a tag is untrusted, because its name
-// comes from a service's spec, which may combine any name with the digest of any image in the cluster.
+// comes from a service's spec. A spec may combine any name with the digest of any image in the cluster.
 const peerAuthor = "another node"
 
-// defaultStall is how long a node may send no data.
+// defaultStall is the default of Config.Stall: a transfer fails if the other node sends no data for this long.
 const defaultStall = 10 * time.Second
 
-// defaultRegistryStall is how long a pull or a push may transfer no data. It is long because caches fetch or scan a
-// layer before they respond, and registries verify an uploaded layer. containerd's CRI plugin has the same default.
+// defaultRegistryStall is the time without data after which a pull or a push fails. The time is long because
+// caches fetch or scan a layer before they respond, and registries verify an uploaded layer. containerd's CRI
+// plugin has the same default.
 const defaultRegistryStall = 5 * time.Minute
 
 // maxTransfers is how many images are fetched concurrently; the others wait.
@@ -57,7 +58,7 @@ type Config struct {
 	// Fetcher reaches other nodes. Without one, images come from archives and
 	// registries only.
 	Fetcher Fetcher
-	// Stall is how long a node may send no data before the transfer fails; 10 s when 0.
+	// Stall is the time without data after which a transfer from another node fails; 10 s when 0.
 	Stall time.Duration
 	// RegistryStall is the same limit for pulls and pushes. It defaults to Stall if that is set, and else to 5 min.
 	RegistryStall time.Duration
@@ -70,8 +71,8 @@ type Config struct {
 type Observer interface {
 	// Containers returns the standalone containers, running or not.
 	Containers() []*standalonepb.Container
-	// ImageEvent reports an action, using Docker's name for that action. The parameter name is the image's short name,
-	// or its ID if the image has no name.
+	// ImageEvent reports an action, using Docker's name for that action. The parameter "name" is the image's short
+	// name, or its ID if the image has no name.
 	ImageEvent(action string, id digest.Digest, name string)
 }
 

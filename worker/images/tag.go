@@ -9,8 +9,8 @@ import (
 	"github.com/muster/muster/proto/image"
 )
 
-// Tag adds the name NAME[:TAG] to the image that source resolves to. No registry has the image
-// under that name, so it counts as loaded until it is pushed.
+// Tag adds the name NAME[:TAG] to the image that source resolves to. No registry has the image under that name, so the
+// image is marked as loaded until it is pushed.
 func Tag(ctx context.Context, s *Store, source, name string) error {
 	r, err := parseTag(name)
 	if err != nil {

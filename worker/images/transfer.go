@@ -31,8 +31,8 @@ const (
 // errStalled aborts a transfer that no longer receives data.
 var errStalled = errors.New("no progress")
 
-// transfer is one attempt to download an image into the content store. Registries and other nodes are both
-// accessed as resolvers. It counts bytes and cancels the download if it stalls.
+// transfer is one attempt to download an image into the content store. Registries and other nodes are both accessed as
+// resolvers. A transfer counts the received bytes and cancels a stalled download.
 type transfer struct {
 	progress func(Progress)
 	watchdog *watchdog
@@ -142,8 +142,8 @@ func (t *transfer) expected() (total int64) {
 	return total
 }
 
-// received counts n newly read bytes of a blob. The parameter done is the blob's total so far. It reports progress
-// about once per percent, and at the end of the blob. err is the result of the read.
+// received counts n newly read bytes of a blob. The parameter "done" is the blob's total so far. The method reports
+// progress about once per percent, and at the end of the blob. err is the result of the read.
 func (t *transfer) received(n int, err error, blob ocispec.Descriptor, done int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

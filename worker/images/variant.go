@@ -120,7 +120,7 @@ func parsePlatforms(list []string) (parsed []ocispec.Platform, err error) {
 	return parsed, nil
 }
 
-// selectVariant returns the complete variant for a platform. Without a platform it prefers the node's, and
+// selectVariant returns the complete variant for a platform. Without a platform it prefers the node's platform, and
 // accepts any other. The error is NotFound if there is no such variant.
 func selectVariant(ctx context.Context, cs content.Store, record images.Image, platform string) (variant, error) {
 	wanted, err := parsePlatform(platform)
@@ -153,7 +153,7 @@ func incompleteError(record images.Image, kind error) error {
 	return fmt.Errorf("image %q: it is incomplete on this node; pull or load it again: %w", displayName(record), kind)
 }
 
-// Manifests describes the manifests of an image. It returns those that are readable.
+// Manifests describes the manifests of an image. It omits unreadable manifests.
 func Manifests(ctx context.Context, s *Store, record images.Image) (described []*controlpb.ImageManifest) {
 	list, _ := variantsOf(s.inNamespace(ctx), s.cfg.Client.ContentStore(), record.Target)
 	for _, v := range list {

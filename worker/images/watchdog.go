@@ -5,8 +5,9 @@ import (
 	"time"
 )
 
-// watchdog detects a stalled transfer: calls are waiting for the remote side, and none of them has returned within the
-// timeout. A single silent stream is not a stall, and neither is the time spent on unpacking.
+// watchdog detects a stalled transfer: calls are waiting for the remote side, and none of them has returned
+// within the timeout. One silent stream is not a stall while other streams receive data. Time spent on
+// unpacking does not count either.
 type watchdog struct {
 	timeout time.Duration
 
@@ -21,7 +22,8 @@ func newWatchdog(timeout time.Duration, stalled func()) *watchdog {
 	return w
 }
 
-// watch registers a call that waits for the remote side. The caller must call done when it returns.
+// watch registers a call that waits for the remote side. When that call returns, the caller must run the
+// function "done".
 func (w *watchdog) watch() (done func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

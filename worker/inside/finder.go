@@ -21,8 +21,8 @@ import (
 type Finder struct {
 	insidepb.UnimplementedFinderServiceServer
 
-	// Tasks yields the tasks visible to this node. Scope is appended to the error for a name that
-	// matches none of them.
+	// Tasks yields the tasks visible to this node. If a name matches none of these tasks, Scope is appended to the
+	// error message.
 	Tasks func() iter.Seq[*clusterpb.Task]
 	Scope string
 	// Hostname returns the name of a node.
@@ -64,8 +64,8 @@ func (f Finder) FindContainer(_ context.Context, r *insidepb.FindContainerReques
 	return nil, fmt.Errorf("container %s: task %s has %s: %w", text.Quote(container), pod.ShortName(t), strings.Join(names, ", "), errdefs.ErrInvalidArgument)
 }
 
-// choose picks one of the tasks that match a name. The choice is stable while the tasks are
-// unchanged, so a user's commands see each other's effects.
+// choose picks one of the tasks that match a name. The choice is stable while the tasks are unchanged, so consecutive
+// commands of a user reach the same task.
 func choose(tasks []*clusterpb.Task, name string, exact bool) (*clusterpb.Task, error) {
 	// Unless the name refers to a service, it may be ambiguous: several task IDs may share a prefix, and several nodes
 	// may report the same name.

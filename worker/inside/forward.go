@@ -84,7 +84,7 @@ type recentEvents struct {
 	since map[string]time.Time
 }
 
-// add records key and reports whether it was not already recorded within the last minute.
+// add records key and reports whether it is new. A key is new unless it was recorded within the last minute.
 func (r *recentEvents) add(key string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -20,13 +20,13 @@ import (
 	"github.com/muster/muster/worker/executor"
 )
 
-// maxReason limits the length of the reason that a command could not be executed, in bytes.
+// maxReason limits the length, in bytes, of the message that explains why a command could not be executed.
 const maxReason = 1 << 10
 
 // maxCommand limits the length of a command line in an event, in bytes.
 const maxCommand = 1 << 10
 
-// session is a user's connection to a process. It outlives its call if the user detaches.
+// session is a user's connection to a process. The session outlives its gRPC call if the user detaches.
 type session struct {
 	server *Server
 	id     string
@@ -127,7 +127,7 @@ func (s *session) execID() string {
 
 // recordStart emits the event for the start of a session. For a task it records only the command name, because
 // arguments and variables may contain passwords. The event of a standalone container includes the arguments, because
-// only admins can see it.
+// only admins can see that event.
 func (s *session) recordStart(ctx context.Context) {
 	cmd, attributes := commandOf(s.start), []string{"execID", s.execID()}
 	if cmd.GetUser() != "" {
@@ -154,8 +154,8 @@ func (s *session) wait(ctx context.Context) error {
 	code, err := s.process.Wait(ctx, &s.out)
 	switch {
 	case s.attaches() && (s.in.standalone == nil || err != nil):
-		// The end of an attach is a detach, unless a standalone container has exited: Docker reports no detach in that
-		// case.
+		// Emit a detach event when an attach session ends. As in Docker, there is no such event if the session ended
+		// because a standalone container exited.
 		s.server.record(ctx, s.in, event.Detach)
 	case !s.attaches() && err == nil:
 		s.server.record(ctx, s.in, event.ExecDie, "execID", s.execID(), event.ExitCode, strconv.Itoa(int(code)))

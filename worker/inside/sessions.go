@@ -14,7 +14,7 @@ import (
 const (
 	// maxSessions limits the sessions on a node, including detached ones.
 	maxSessions = 512
-	// maxOfTask limits the sessions of one task, so that it cannot use up maxSessions.
+	// maxOfTask limits the sessions of one task, so that a single task cannot use up maxSessions.
 	maxOfTask = 64
 	// shutDownTimeout is how long a stopping daemon waits for its sessions. The next daemon cleans up
 	// the rest.

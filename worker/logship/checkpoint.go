@@ -16,8 +16,8 @@ import (
 // checkpointName is the name of the checkpoint file next to a container's log.
 const checkpointName = "delivered"
 
-// checkpoint records how far a log has been delivered. Its size is fixed, so one write replaces it,
-// even on a full disk.
+// checkpoint records how far a log has been delivered. Its size is fixed, so it can be overwritten in place with one
+// write, even on a full disk.
 type checkpoint struct {
 	At             tasklog.Position
 	Stdout, Stderr openLine

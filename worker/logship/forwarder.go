@@ -14,12 +14,13 @@ import (
 )
 
 const (
-	// batchDelay is the delay after a batch that was not full, so that a container that logs steadily
-	// does not cause one request per line.
+	// batchDelay is the delay after a batch that was not full. Without the delay, a container that logs steadily would
+	// cause one request per line.
 	batchDelay = 100 * time.Millisecond
 	// maxRetryWait is the maximum backoff, unless the initial backoff is longer.
 	maxRetryWait = 5 * time.Second
-	// maxRetryAfter limits the delay that a receiver may request, because the log files keep rotating.
+	// maxRetryAfter limits the delay that a receiver may request, because the log files keep rotating during the delay,
+	// which can delete unsent lines.
 	maxRetryAfter = time.Minute
 	// stopGrace is how long an in-flight batch may take when the daemon stops. An interrupted batch
 	// is sent again.
@@ -91,8 +92,8 @@ func (f *forwarder) isRemoved() bool {
 	}
 }
 
-// follow ships lines, and returns nil once the container is removed and all lines are delivered. The
-// second context, present, is done when ctx is done or the container is removed.
+// follow ships lines, and returns nil once the container is removed and all lines are delivered. The context named
+// "present" is done when ctx is done or the container is removed.
 func (f *forwarder) follow(ctx, present context.Context) error {
 	cursor := f.reader.Cursor(f.source.ID, f.done.At)
 	defer cursor.Close()
@@ -196,7 +197,8 @@ func (f *forwarder) retry(ctx context.Context, attempt func() error) error {
 		}
 		delay := b.Next()
 		if status, ok := errors.AsType[*driver.StatusError](err); ok {
-			delay += min(status.RetryAfter, maxRetryAfter) // the jittered backoff spreads the containers' requests
+			// Add to the backoff, whose jitter keeps containers from retrying together.
+			delay += min(status.RetryAfter, maxRetryAfter)
 		}
 		wait.Sleep(ctx, delay)
 	}

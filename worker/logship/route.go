@@ -36,7 +36,7 @@ type Container struct {
 	Env    []string
 }
 
-// excludes reports whether a container's log belongs to the node's other shipper.
+// excludes reports whether a container's log belongs to the node's other shipper; see Config.Standalone.
 func (c Config) excludes(containerID string) bool {
 	return id.IsStandalone(containerID) != c.Standalone
 }

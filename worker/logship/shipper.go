@@ -34,8 +34,8 @@ type Config struct {
 	StateDir string
 	// Limits are the node's default json-file limits, for services that set none.
 	Limits tasklog.Limits
-	// Standalone selects the logs of standalone containers instead of those of tasks. They have a shipper of their
-	// own, because they outlive the node's membership in a cluster.
+	// Standalone selects the logs of standalone containers instead of the logs of tasks. Standalone containers have a
+	// shipper of their own, because they outlive the node's membership in a cluster.
 	Standalone bool
 	Log        *slog.Logger
 }
@@ -53,8 +53,8 @@ type Shipper struct {
 	unstarted  []*forwarder
 }
 
-// New returns a shipper. When it is run, it resumes where the previous shipper stopped. Damaged files are
-// logged and do not keep the node from working.
+// New returns a shipper. Its Run method resumes where the previous shipper stopped. Damaged files are logged and do not
+// keep the node from working.
 func New(cfg Config) *Shipper {
 	s := &Shipper{
 		cfg: cfg, reader: &tasklog.Reader{StateDir: cfg.StateDir}, health: newHealth(cfg.Log),
@@ -183,8 +183,8 @@ func (s *Shipper) markRemoved(id string, size int64) bool {
 	return true
 }
 
-// Drain delivers as many lines as possible within five seconds and deletes the logs. It is for a
-// node that leaves its cluster, after Run has returned and all containers are removed.
+// Drain delivers as many lines as possible within five seconds and deletes the logs. Call it when the node leaves its
+// cluster, after Run has returned and all containers are removed.
 func (s *Shipper) Drain(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, lastChance)
 	defer cancel()

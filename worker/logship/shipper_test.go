@@ -87,8 +87,8 @@ func (n *node) write(first, last int, flag string) {
 	must(n.t, os.WriteFile(filepath.Join(n.dir("t1"), fmt.Sprint(first, ".log")), b, 0o600))
 }
 
-// start starts a new daemon, which finds that t1 was removed. The daemon therefore never waits for
-// inotify, and the fake clock can advance.
+// start starts a new daemon, which finds that t1 was removed. The forwarder of a removed container never waits for
+// inotify, so the fake clock can advance.
 func (n *node) start(respond func([]driver.Line) error) {
 	n.open()
 	n.respondWith(respond)

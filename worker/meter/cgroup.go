@@ -6,8 +6,9 @@ import (
 	statspb "github.com/muster/muster/proto/stats/v1"
 )
 
-// readV1 reads a v1 cgroup; see the kernel's admin-guide/cgroup-v1. The only required file is read
-// last, so that a cgroup removed in the meantime is not mistaken for a cgroup without controllers.
+// readV1 reads a v1 cgroup; see the kernel's admin-guide/cgroup-v1. Only one file is required, and it is read
+// last. If the cgroup is removed during the call, that last read fails, so the cgroup is not mistaken for a
+// cgroup without controllers.
 func readV1(mount, cgroup string) (*statspb.Sample, error) {
 	var r reader
 	path := func(file string) string {
@@ -30,7 +31,7 @@ func readV1(mount, cgroup string) (*statspb.Sample, error) {
 	return s, r.err
 }
 
-// readV2 is readV1 for version 2; see the kernel's admin-guide/cgroup-v2.
+// readV2 reads a v2 cgroup; see the kernel's admin-guide/cgroup-v2.
 func readV2(dir string) (*statspb.Sample, error) {
 	var r reader
 	read := func(file string) string { return r.optional(dir + "/" + file) }

@@ -1,9 +1,9 @@
 // Package meter reads container resource usage from the kernel: cgroups v1 or v2, and a task's
 // network devices.
 //
-// It directly reads the few files that a sample needs. containerd's cgroups library reads about
-// forty per container, which would take 2.6 % of a core for 500 tasks. Querying containerd takes
-// twice that, and fails while containerd hangs.
+// The package directly reads the few files that a sample needs. containerd's cgroups library reads about forty files
+// per container, which would take 2.6 % of a core for 500 tasks. Querying containerd takes twice as much CPU time, and
+// fails while containerd hangs.
 package meter
 
 import (

@@ -51,8 +51,8 @@ func (r *reader) number(text string) uint64 {
 	return n
 }
 
-// sum adds up the numbers after each occurrence of key at the start of a word. Block I/O files
-// repeat a key for each device; the others have it once.
+// sum adds up the numbers after each occurrence of key at the start of a word. Block I/O files repeat a key for each
+// device; other files have each key once.
 func (r *reader) sum(text, key string) (sum uint64) {
 	for {
 		before, after, found := strings.Cut(text, key)
@@ -82,7 +82,8 @@ func readFile(path string) (string, error) {
 			return "", err
 		}
 		text.Write(buf[:n])
-		// The kernel returns all lines that fit in the buffer, so a read this short means end of file.
+		// The kernel returns all lines that fit in the buffer, so a read that fills less than half of the buffer has
+		// reached the end of the file.
 		if n < len(buf)/2 {
 			break
 		}

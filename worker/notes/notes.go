@@ -38,7 +38,7 @@ type Recorder struct {
 	dropped atomic.Uint32
 }
 
-// New returns a recorder that reports nothing until it is run.
+// New returns a recorder that reports nothing until Run is called.
 func New(send Ask, log *slog.Logger) *Recorder {
 	report := func(ctx context.Context, r *eventspb.ReportEventsRequest) error {
 		return send(ctx, func(ctx context.Context, conn *grpc.ClientConn) error {
@@ -49,10 +49,9 @@ func New(send Ask, log *slog.Logger) *Recorder {
 	return &Recorder{report: report, log: log, queue: make(chan *eventspb.Note, maxQueued)}
 }
 
-// Record records an action on a task by the caller in ctx. It never blocks. The action and
-// attributes are visible to all readers of events, so they must not contain credentials. The action
-// must be [event.Reportable]. Record adds the attribute "at", because the event's own timestamp is
-// when it reached the leader.
+// Record records an action on a task by the caller in ctx. It never blocks. The action and attributes are visible to
+// all readers of events, so they must not contain credentials. The action must be [event.Reportable]. Record adds the
+// attribute "at", because the event's own timestamp is the time at which the event reached the leader.
 func (r *Recorder) Record(ctx context.Context, taskID, action string, attributes map[string]string) {
 	n := &eventspb.Note{
 		Type: event.Task, Id: taskID, Action: action, Origin: event.OriginOf(ctx),

@@ -15,8 +15,8 @@ import (
 	"github.com/muster/muster/proto/lifecycle"
 )
 
-// While more than burstSize tasks are starting, their progress is sent once per burstDelay. Each batch is a raft write,
-// and may update every node.
+// While more than burstSize tasks are starting, their progress is sent once per burstDelay. The delay reduces load,
+// because each batch is a raft write, and may update every node.
 const (
 	burstSize  = 16
 	burstDelay = 250 * time.Millisecond
@@ -88,8 +88,8 @@ func (q *Queue) flush() {
 	q.wake()
 }
 
-// Restate queues a recently read status, unless the task already has a queued status, which may be
-// newer.
+// Restate queues a recently read status. It does nothing if the task already has a queued status, because the queued
+// status may be newer.
 func (q *Queue) Restate(taskID string, status *clusterpb.TaskStatus) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -142,7 +142,7 @@ func (q *Queue) Recorded(sequence uint64) {
 	}
 }
 
-// Resend marks all unrecorded statuses as unsent, after the session they were sent in has ended.
+// Resend marks all unrecorded statuses as unsent. Call it after a session has ended.
 func (q *Queue) Resend() {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -113,8 +113,8 @@ func Hostname(t *clusterpb.Task) string {
 	return id.Short(pod.TaskID(t.GetId()))
 }
 
-// WithMachineHostname gives the host's hostname to a task that shares the host's UTS or network
-// namespace and has no hostname of its own. It does not modify t.
+// WithMachineHostname gives the host's hostname to a task if the task shares the host's UTS or network namespace. A
+// task with its own hostname keeps it. The function does not modify t.
 func WithMachineHostname(t *clusterpb.Task) (_ *clusterpb.Task, err error) {
 	ofNode := t.GetSpec().GetUts() == clusterpb.NamespaceMode_NAMESPACE_MODE_HOST || network.Instead(t.GetSpec()) == network.Host
 	if ofNode && t.GetSpec().GetHostname() == "" {

@@ -17,9 +17,9 @@ import (
 // that refer to each other can grow exponentially.
 const maxSubstituted = 16 * text.MaxWord
 
-// WithVariables returns the task with the entries of its environment files before its own variables. If the container
-// requests it, the $(NAME) references in its variables, command and arguments are expanded. The result may contain
-// secrets, so it must not be stored or reported. WithVariables does not modify t.
+// WithVariables returns the task with the entries of its environment files inserted before the container's own
+// variables. If the container enables expansion, the $(NAME) references in its variables, command and arguments are
+// expanded. The result may contain secrets, so it must not be stored or reported. WithVariables does not modify t.
 func WithVariables(t *clusterpb.Task, fromFiles []string) (*clusterpb.Task, error) {
 	if len(fromFiles) == 0 && !pod.Main(t.GetSpec()).GetExpand() {
 		return t, nil
@@ -49,14 +49,15 @@ func WithVariables(t *clusterpb.Task, fromFiles []string) (*clusterpb.Task, erro
 	return t, nil
 }
 
-// variables are the variables that references can name.
+// variables holds the values for $(NAME) references.
 type variables struct {
 	values      map[string]string
 	substituted int
 }
 
-// expand replaces $(NAME) by the variable's value and $$ by $. As in Kubernetes, a reference to an unknown variable and
-// any other $ stay unchanged, and a value is not expanded again. The result is incomplete if maxSubstituted is exceeded.
+// expand replaces $(NAME) by the variable's value and $$ by $. As in Kubernetes, references to unknown variables stay
+// unchanged, every other $ is literal, and a substituted value is not expanded again. The result is incomplete if
+// maxSubstituted is exceeded.
 func (v *variables) expand(s string) string {
 	var out strings.Builder
 	for v.substituted <= maxSubstituted {

@@ -43,7 +43,7 @@ func ServiceKey(s *dispatchpb.MeshService) string { return s.GetServiceId() + "/
 // DB is the open file.
 type DB struct {
 	file *sealdb.DB
-	// settings were written by the last Apply. They are nil if it failed.
+	// settings holds the settings that the last Apply wrote, or nil if that Apply failed.
 	settings atomic.Pointer[dispatchpb.Settings]
 }
 
@@ -176,7 +176,8 @@ func (db *DB) Apply(a *dispatchpb.Assignments) error {
 	return nil
 }
 
-// isCurrent reports whether a contains only the stored settings, and fields that are never stored.
+// isCurrent reports whether the assignments would leave the file unchanged: their settings equal the stored settings,
+// and they set no other field that is persisted.
 func (db *DB) isCurrent(a *dispatchpb.Assignments) bool {
 	return a.GetSettings() != nil && proto.Equal(a, &dispatchpb.Assignments{
 		Index: a.GetIndex(), Base: a.GetBase(), LowWaterMark: a.GetLowWaterMark(), ImageOrders: a.GetImageOrders(), Settings: db.settings.Load(),

@@ -26,10 +26,9 @@ type point struct {
 	values [width]uint64
 }
 
-// ring is the history of a task. Only its first and last points are stored in full. Each point
-// after the first is stored as a varint-encoded delta from the previous one: the time, a bit for
-// each value that changed, and the changes. That takes 6 bytes for an idle task and about 35 for a
-// busy one, instead of 112.
+// ring is the history of a task. Only its first and last points are stored in full. Each point after the first is
+// stored as a varint-encoded delta from the previous one: the elapsed time, a bit mask of the changed values, and the
+// differences. A delta takes 6 bytes for an idle task and about 35 for a busy one, whereas a full point takes 112.
 type ring struct {
 	first, last point
 	deltas      []byte

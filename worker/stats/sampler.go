@@ -76,8 +76,8 @@ func (s *Sampler) Run(ctx context.Context) error {
 	}
 }
 
-// lock reports whether it acquired the lock within lockTimeout. A read that hangs in the kernel
-// cannot be canceled, but other callers need not pile up behind it.
+// lock reports whether it acquired the lock within lockTimeout. A read that hangs in the kernel cannot be canceled. The
+// timeout keeps other callers from piling up behind such a read.
 func (s *Sampler) lock() bool {
 	select {
 	case s.locked <- struct{}{}:
@@ -93,7 +93,7 @@ func (s *Sampler) unlock() { <-s.locked }
 // locked.
 func (s *Sampler) refresh(r *statspb.ListStatsRequest) {
 	statuses := make(map[string]*clusterpb.TaskStatus, len(s.tasks))
-	// Measure concurrently: a scrape waits for all tasks, and each takes the kernel about 100 µs.
+	// Measure concurrently: a scrape waits for all tasks, and measuring one task takes the kernel about 100 µs.
 	var measuring errgroup.Group
 	measuring.SetLimit(parallel)
 	for of, status := range s.cfg.Tasks {

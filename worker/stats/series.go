@@ -14,8 +14,8 @@ const minInterval = 500 * time.Millisecond
 // series is the points of one task.
 type series struct {
 	history ring
-	// latest is the last point, and previous is a point at least minInterval older. They are equal
-	// until such a point exists.
+	// latest is the last point, and previous is a point at least minInterval older. Until such an older point exists,
+	// both fields hold the last point.
 	previous, latest point
 }
 
@@ -45,8 +45,8 @@ func (s *series) add(p point) {
 // lastTwo returns the points from which the current rate is computed.
 func (s *series) lastTwo() []point { return slices.Compact([]point{s.previous, s.latest}) }
 
-// since returns the points for a time window. The parameter from is the time at which the window starts. The result is
-// the last point at or before that time, the first point of each later step, and the latest point.
+// since returns the points for a time window. The parameter "from" is the time at which the window starts. The result
+// consists of the last point at or before that time, the first point of each later step, and the latest point.
 func (s *series) since(from, step time.Duration) []point {
 	if s.latest.at <= from {
 		return []point{s.latest}

@@ -37,19 +37,19 @@ type Config struct {
 	// Env is added to the environment of the daemon.
 	Env []string
 	// Holds, if set, returns a file for each new process to keep open. The process does not use the file; it only holds
-	// it so that the next daemon can retrieve it ([Child.Held]). The Child closes its copy.
+	// it so that the next daemon can retrieve it ([Child.Held]). The Child closes the daemon's descriptor for the file.
 	Holds func() (*os.File, error)
 	// RunDir contains the child's sockets. If the directory is emptied, the running child is unreachable and is
-	// restarted. Leave the field unset for a child that keeps working regardless.
+	// restarted. Leave the field unset for a child that keeps working without the directory.
 	RunDir string
 	// Sockets are the paths in RunDir on which the child listens once it is serving. If one of these sockets disappears
 	// after the child has started serving, the child is also restarted.
 	Sockets []string
 	// FirstRestart is the initial restart backoff; 100 ms when 0.
 	FirstRestart time.Duration
-	// Succeed, if set, enables a graceful handover. A child with a different version or options keeps
-	// running alongside its replacement until Succeed returns nil. That result means that the process with
-	// the given PID has fully taken over. Until then the old child is tracked in NAME.before.pid.
+	// Succeed, if set, enables a graceful handover. A child with a different version or options keeps running alongside
+	// its replacement until Succeed returns nil. Succeed must return nil only once the process with the given PID has
+	// fully taken over. Until then the old child is tracked in NAME.before.pid.
 	Succeed func(ctx context.Context, pid int) error
 	// StateDir contains NAME.pid, which identifies the child even if RunDir was emptied.
 	StateDir string

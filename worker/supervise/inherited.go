@@ -11,9 +11,9 @@ import (
 // inheritedFD is the descriptor of the first of exec.Cmd.ExtraFiles.
 const inheritedFD = 3
 
-// Held returns a copy of the file that the running child received from [Config.Holds], possibly
-// from an earlier daemon. A child that received none may have any file at that descriptor, so the
-// caller must validate the result.
+// Held returns a copy of the file that the running child received from [Config.Holds], possibly from an earlier daemon.
+// If the child received no such file, it may have an unrelated file open at the same descriptor, so the caller must
+// validate the result.
 func (c *Child) Held() (*os.File, error) {
 	p, _, err := adopt(c.pidFile())
 	if err != nil {

@@ -17,9 +17,9 @@ import (
 // runDirCheckPeriod is how often a child's run directory is checked.
 const runDirCheckPeriod = time.Second
 
-// removalTime is how long a child keeps running after its run directory was found damaged. The delay lets a removal of
-// the directory finish. If a new containerd started during the removal, it would kill each container whose bundle still
-// exists but whose shim socket is gone.
+// removalTime is how long a child keeps running after its run directory was found damaged. If the directory is being
+// removed, the delay lets the removal finish. If a new containerd started during the removal, it would kill each
+// container whose bundle still exists but whose shim socket is gone.
 const removalTime = 2 * time.Second
 
 // monitor returns nil once the child has exited. It stops a child whose run directory was emptied or
@@ -43,13 +43,13 @@ func (c *Child) monitor(ctx context.Context, p *process) error {
 	}
 }
 
-// markerFile returns the path of a file that is created in the run directory when the child starts. Its
-// presence shows that the directory has not been emptied. Once all of the child's sockets have existed,
-// the file contains the string "served".
+// markerFile returns the path of a file that is created in the run directory when the child starts. The file's presence
+// shows that the directory has not been emptied. Once all of the child's sockets have existed, the file contains the
+// string "served".
 func (c *Child) markerFile() string { return filepath.Join(c.cfg.RunDir, c.cfg.Name+".started") }
 
-// served is the content of the marker file once all sockets have existed. With this content, a missing socket means
-// that the socket was removed. Without it, the child may still be starting.
+// served is the content of the marker file once all sockets have existed. If the marker has this content, a missing
+// socket was removed. Otherwise the child may still be starting, and may not have created the socket yet.
 const served = "served"
 
 // reachable reports whether the child's run directory is intact. An unreadable directory counts as

@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// previousPidFile returns the PID file of the previous child, which keeps running until its replacement
-// is ready. Any later daemon finds it through this file.
+// previousPidFile returns the PID file of the previous child, which keeps running until its replacement is ready. Any
+// later daemon finds the previous child through this file.
 func (c *Child) previousPidFile() string {
 	return filepath.Join(c.cfg.StateDir, c.cfg.Name+".before.pid")
 }

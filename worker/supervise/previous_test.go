@@ -15,8 +15,8 @@ func isRunning(pid int) bool {
 	return err == nil
 }
 
-// TestOldChildRunsUntilReplacementIsReady checks that a child of another version keeps running until its
-// successor is ready, even if the wait for readiness fails, the successor exits or the daemon stops.
+// TestOldChildRunsUntilReplacementIsReady checks that a child of another version keeps running until its successor is
+// ready. This must hold even if the wait for readiness fails, the successor exits or the daemon stops.
 func TestOldChildRunsUntilReplacementIsReady(t *testing.T) {
 	cfg := shell(t, "exec sleep 1000")
 	ready := make(chan error)

@@ -30,8 +30,8 @@ func open(pid int) (*process, error) {
 	return &process{pid: pid, file: os.NewFile(uintptr(fd), "pidfd")}, nil
 }
 
-// adopt opens the process in a PID file, if it is still the process that the file was written for.
-// It also returns the fingerprint stored in the file.
+// adopt opens the process named in a PID file, unless another process has reused the PID. It also returns the
+// fingerprint stored in the file.
 func adopt(pidFile string) (p *process, fingerprint string, err error) {
 	raw, err := os.ReadFile(pidFile)
 	if err != nil {

@@ -28,11 +28,11 @@ func (c *Child) rotate(ctx context.Context) {
 	}
 }
 
-// rotateFile copies the last 2*size bytes of a file larger than size to PATH.1 and truncates the file.
-// Renaming does not work: the child has the file open, and outlives the daemon that could make it reopen
-// the file. The child writes in append mode, so after the truncation it continues at the start of the file.
-// Output written between the copy and the truncation is lost. The file is truncated even if the copy fails,
-// so that a log cannot keep the disk full.
+// rotateFile rotates a file that exceeds the given size. It copies the last 2*size bytes to PATH.1 and truncates the
+// file. Renaming would not work, because the child keeps the file open, even across daemon restarts, and would write to
+// the renamed file. The child writes in append mode, so after the truncation it continues at the start of the file.
+// Output written between the copy and the truncation is lost. The file is truncated even if the copy fails, so that a
+// log cannot keep the disk full.
 func rotateFile(path string, size int64) error {
 	stat, err := os.Stat(path)
 	if errors.Is(err, os.ErrNotExist) || (err == nil && stat.Size() <= size) {
@@ -44,8 +44,7 @@ func rotateFile(path string, size int64) error {
 	return errors.Join(copyEnd(path, max(0, stat.Size()-2*size), 2*size), os.Truncate(path, 0))
 }
 
-// copyEnd copies part of a file to PATH.1. It starts at offset, and the parameter most limits the number
-// of bytes.
+// copyEnd copies part of a file to PATH.1. It starts at offset, and the parameter "most" limits the number of bytes.
 func copyEnd(path string, offset, most int64) error {
 	from, err := os.Open(path)
 	if err != nil {

@@ -30,7 +30,7 @@ var errNoExec = errors.New("this runtime cannot run health checks inside contain
 
 // startChecks runs the liveness and readiness checks of container i. A main container with neither check counts as
 // running once it listens on its ports. Any other container without a liveness check counts as running immediately.
-// These rules treat a liveness check with AssumeHealthy as if there were no liveness check.
+// These rules ignore a liveness check that has AssumeHealthy.
 func (w *watcher) startChecks(ctx context.Context, i int) {
 	liveness, err := w.livenessCheck(ctx, pod.Narrow(w.of, i))
 	if err != nil {
@@ -83,8 +83,8 @@ func (w *watcher) livenessCheck(ctx context.Context, t *clusterpb.Task) (check *
 	return check, err
 }
 
-// check runs a health check on container i repeatedly until ctx is done, and calls take with each result.
-// Set passed if the check had already succeeded before the daemon restarted.
+// check runs a health check on container i repeatedly until ctx is done, and passes each result to the callback. The
+// parameter "passed" is true if the check had already succeeded before the daemon restarted.
 func (w *watcher) check(ctx context.Context, i int, check *clusterpb.HealthCheck, passed bool, take func(int, *clusterpb.HealthStatus)) {
 	tracker := health.NewTracker(check, pod.StatusAt(w.Snapshot().Status, i).GetStartedAt().AsTime())
 	if passed {
@@ -166,8 +166,8 @@ func newChecker(run executor.Executor, t *clusterpb.Task, i int, check *clusterp
 	}
 }
 
-// execCheck runs a check's command. If the runtime is unavailable, execCheck waits for it within the check's timeout,
-// because a runtime outage does not reflect the task's health.
+// execCheck runs a check's command. If the runtime is unavailable, execCheck waits for the runtime within the check's
+// timeout, because a runtime outage does not reflect the task's health.
 func execCheck(ctx context.Context, run executor.Executor, id string, argv []string) (status int32, output string, err error) {
 	prober, ok := run.(executor.Prober)
 	if !ok {

@@ -25,10 +25,10 @@ type Mesh interface {
 	Up(ctx context.Context, taskID string) error
 	// Known waits for a limited time until a task in the ready state can resolve names.
 	Known(ctx context.Context, taskID string)
-	// Left waits until the mesh of every live node has applied the state at index. After that, no node sends new
-	// connections to a task whose stop was requested at or before that index.
+	// Left waits until the mesh of every live node has applied the state at index. If a task's stop was requested at or
+	// before that index, no node then sends new connections to the task.
 	Left(ctx context.Context, index uint64) error
-	// Silent returns the given TCP ports on which the task is not listening yet.
+	// Silent checks the given TCP ports, and returns the ports on which the task is not listening yet.
 	Silent(ctx context.Context, taskID string, ports []uint16) ([]uint16, error)
 	// Connections counts the remaining connections to the addresses of a task on this node.
 	Connections(ctx context.Context, addrs []netip.Addr) (int, error)
@@ -47,10 +47,10 @@ type Config struct {
 	Changed func()
 	// HostPorts chooses the node's ports for the task's ports in host mode.
 	HostPorts func(t *clusterpb.Task) ([]*clusterpb.Port, error)
-	// Targets returns the TCP ports of the task that the VIPs of balancers send traffic to. It may be nil.
+	// Targets returns the task's TCP ports that receive traffic from the VIPs of balancers. It may be nil.
 	Targets func(t *clusterpb.Task) []uint16
-	// Admit blocks until the task may start its first container, or ctx is done. If the delay is noticeable, it passes
-	// the reason to the waiting callback. If Admit is nil, every task is admitted.
+	// Admit blocks until the task may start its first container, or ctx is done. If the delay is noticeable, Admit
+	// passes the reason to the "waiting" callback. If Admit is nil, every task is admitted.
 	Admit func(ctx context.Context, t *clusterpb.Task, waiting func(reason string)) error
 	// Routed reports whether the HTTP proxy may have connections to a task. It may be nil.
 	Routed func(taskID string) bool
@@ -278,9 +278,9 @@ func (c *Controller) amend(edit func(*clusterpb.TaskStatus)) {
 	text.CleanMessage(c.status)
 }
 
-// report advances the observed state and applies edit to the status. It does nothing if the state
-// would go backward: a transfer shared by several tasks may report progress after one of them has
-// finished.
+// report advances the observed state and applies edit to the status. It does nothing if the state would go
+// backward. That can happen when several tasks share an image transfer, which may report progress after one
+// of the tasks has finished.
 func (c *Controller) report(state clusterpb.TaskState, edit func(*clusterpb.TaskStatus)) {
 	c.mu.Lock()
 	if !lifecycle.Advances(c.status.GetState(), state) {

@@ -13,8 +13,8 @@ import (
 	"github.com/muster/muster/worker/executor"
 )
 
-// failureOf classifies the cause that ended a task. Managers receive only the text of the cause, so
-// it is classified here, while it still has its type.
+// failureOf classifies the cause that ended a task. Managers receive only the text of the cause, so the node must
+// classify the cause while the error's type is still available.
 func failureOf(cause error) clusterpb.TaskStatus_Failure {
 	var (
 		part      failed
@@ -47,7 +47,7 @@ func failureOf(cause error) clusterpb.TaskStatus_Failure {
 	return clusterpb.TaskStatus_FAILURE_UNSPECIFIED
 }
 
-// reasonOf refines failureOf.
+// reasonOf classifies the cause in more detail than failureOf.
 func reasonOf(cause error) clusterpb.TaskStatus_Reason {
 	if part, ok := errors.AsType[failed](cause); ok {
 		return part.code

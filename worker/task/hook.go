@@ -14,8 +14,8 @@ import (
 )
 
 // startUp runs the post-start hook and the startup check of container i, and then starts its other checks. The status
-// does not record that the hook has run, only that the container counts as running. A daemon that restarts before that
-// point therefore repeats the hook: as in Kubernetes, a hook runs at least once.
+// records only that the container counts as running, not that the hook has run. If the daemon restarts before the
+// container counts as running, it therefore repeats the hook. As in Kubernetes, a hook runs at least once.
 func startUp(ctx context.Context, w *watcher, i int) {
 	c := pod.At(w.of.GetSpec(), i)
 	if c.GetPostStart() == nil && c.GetStartup() == nil || pod.StatusAt(w.Snapshot().Status, i).GetState() == pod.Running {
@@ -26,7 +26,7 @@ func startUp(ctx context.Context, w *watcher, i int) {
 		if err := runHook(ctx, w.cfg.Executor, w.of, i, c.GetPostStart()); err != nil {
 			cause := failed{reason: "post-start hook: " + text.Clean(err.Error(), briefOutput)}
 			w.post(ctx, func() {
-				if !w.processes[i].gone() { // otherwise the exit is the cause
+				if !w.processes[i].gone() { // if the process has exited, report the exit instead
 					w.conclude(i, attributeError(w.of.GetSpec(), i, cause), nil)
 				}
 			})
@@ -41,8 +41,8 @@ func startUp(ctx context.Context, w *watcher, i int) {
 	})
 }
 
-// awaitStartup repeats the startup check of container i, and reports whether it has passed. The failures appear in the
-// status in place of the results of the liveness check, and fail the task in the same way.
+// awaitStartup repeats the startup check of container i, and reports whether it has passed. Its failures are handled
+// like failures of the liveness check: they appear in the same status field, and can fail the task.
 func awaitStartup(ctx context.Context, w *watcher, i int) (passed bool) {
 	check := spec.Startup(pod.At(w.of.GetSpec(), i))
 	if check == nil {

@@ -14,11 +14,11 @@ import (
 )
 
 const (
-	// listenTimeout limits how long a task without a health check may take to listen on its published
-	// ports before it counts as running.
+	// listenTimeout limits the wait for a task to listen on its published ports, if the task has no health check. After
+	// the timeout, the task counts as running anyway.
 	listenTimeout = 10 * time.Second
-	// exposedTimeout limits how long a task that is reached by name may take to listen on one of its image's exposed
-	// ports. It is short, because not every container of such an image runs a server.
+	// exposedTimeout limits the wait for a task to listen on one of its image's exposed ports. It applies to tasks that
+	// are reached by name. The timeout is short, because not every container of such an image runs a server.
 	exposedTimeout = 3 * time.Second
 	// listenPoll is the initial polling interval. It backs off up to maxListenPoll.
 	listenPoll    = 10 * time.Millisecond
@@ -26,9 +26,9 @@ const (
 )
 
 // awaitListeners waits until the task listens, because earlier connections would be refused. The task must listen on
-// all its published TCP ports. If it has none, it must listen on one of the ports that balancers send traffic to or, if
-// it is reached only by name, on one of its image's exposed ports. The result is a status message for a task that does
-// not listen, or "".
+// all its published TCP ports. A task without such ports must listen on one of the target ports of its balancers. A
+// task that is reached only by name must listen on one of its image's exposed ports. The result is a status message for
+// a task that does not listen, or "".
 func awaitListeners(ctx context.Context, cfg Config, t *clusterpb.Task) string {
 	var ports []uint16
 	for _, p := range t.GetPorts() {

@@ -22,8 +22,8 @@ func (n *node) Silent(_ context.Context, _ string, ports []uint16) ([]uint16, er
 	return slices.DeleteFunc(slices.Clone(ports), func(p uint16) bool { return p == 80 }), nil
 }
 
-// TestTaskIsRunningOnceItListens checks that a task without a health check gets traffic once it listens on
-// its published port. If it never listens, its status reports that.
+// TestTaskIsRunningOnceItListens checks that a task without a health check gets traffic once it listens on its
+// published port. If it never listens, its status message reports the missing listener.
 func TestTaskIsRunningOnceItListens(t *testing.T) {
 	for name, tt := range map[string]struct {
 		after, running time.Duration

@@ -20,7 +20,7 @@ const (
 	freezeTimeout = 20 * time.Second
 	// pausePropagationDelay is the time allowed for a task's paused status to reach other nodes.
 	pausePropagationDelay = time.Second
-	// pauseDrainTimeout limits how long established connections may continue after that.
+	// pauseDrainTimeout limits how long established connections may continue after pausePropagationDelay.
 	pauseDrainTimeout = 2 * time.Second
 )
 
@@ -52,9 +52,9 @@ func SetPaused(ctx context.Context, c *Controller, paused bool) error {
 	return reject("stopping")
 }
 
-// setPaused freezes or thaws the task. It must be called while no check is running. The status is marked
-// paused before freezing and cleared only after thawing. A restarted daemon therefore never health-checks a
-// frozen process, and never forgets to thaw one.
+// setPaused freezes or thaws the task. It must be called while no check is running. The status is marked paused before
+// freezing and cleared only after thawing. A restarted daemon therefore never health-checks a frozen process, and can
+// always see from the status that a process may need thawing.
 func (w *watcher) setPaused(ctx context.Context, paused bool) error {
 	if !paused {
 		err := eachRunning(ctx, w.Controller, w.cfg.Freezer.Thaw)
@@ -76,8 +76,8 @@ func (w *watcher) setPaused(ctx context.Context, paused bool) error {
 	return nil
 }
 
-// pacingDelay returns how much longer a change takes to reach all nodes of a large cluster. The change waits for the
-// current round of updates, and is sent in the next one.
+// pacingDelay returns the extra time that a change needs to reach all nodes of a large cluster. The change waits for
+// the current round of updates, and is sent in the next one.
 func pacingDelay(cfg Config) time.Duration {
 	if cfg.Nodes == nil {
 		return 0

@@ -31,7 +31,8 @@ const (
 	// not help, because its replacement would only send more requests. maxThrottleDelay caps the registry's Retry-After
 	// delay.
 	throttleTimeout, maxThrottleDelay = 15 * time.Minute, 5 * time.Minute
-	// forever is the timeout for an unavailable runtime when giving up would affect a running task.
+	// forever is the timeout for an unavailable runtime in calls that must not give up, because a failure would affect
+	// a running task.
 	forever = 365 * 24 * time.Hour
 	// progressPeriod limits how often progress is reported to managers.
 	progressPeriod = time.Second
@@ -80,7 +81,8 @@ func throttleDelay(err error) time.Duration {
 	return min(cmp.Or(rejection.RetryAfter, time.Minute), maxThrottleDelay)
 }
 
-// prepare creates the containers, except those that are prepared late. It is canceled if the task should stop.
+// prepare creates the containers, except for containers that must be created just before they start (see
+// isPreparedLate). It is canceled if the task should stop.
 func (c *Controller) prepare(ctx context.Context, t *clusterpb.Task) error {
 	ctx, cancel := cancelOnClose(ctx, c.unwanted)
 	defer cancel()
@@ -158,7 +160,7 @@ func startFirstContainer(ctx context.Context, c *Controller, t *clusterpb.Task) 
 // to report with the new state.
 func (c *Controller) start(ctx context.Context, t *clusterpb.Task, i int) (edit func(*clusterpb.TaskStatus), err error) {
 	if !c.prepared {
-		// The task was prepared before the daemon restarted, and a host reboot may have undone that.
+		// The task was prepared before the daemon restarted, and a host reboot may have undone the preparation.
 		if err := c.prepare(ctx, t); err != nil {
 			return nil, err
 		}

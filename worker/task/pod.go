@@ -13,11 +13,11 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// A pod's progress is recorded entirely in its status, which is on disk, so a restarted daemon
-// resumes from there. The rules in this file read and write nothing else.
+// A pod's progress is recorded entirely in its status, which is on disk, so a restarted daemon resumes from there. The
+// rules in this file keep no other state.
 
-// firstBlocking returns the first container, in start order, that keeps the task from running: an init
-// container that has not exited, or any other container that is not running yet.
+// firstBlocking returns the first container, in start order, that keeps the task from running. An init container blocks
+// the task until it has exited. Any other container blocks the task until it is running.
 func firstBlocking(t *clusterpb.TaskSpec, s *clusterpb.TaskStatus) (i int, ok bool) {
 	for _, i := range pod.StartOrder(t) {
 		goal := pod.Running
@@ -59,8 +59,9 @@ func stopOrder(t *clusterpb.TaskSpec) [][]int {
 	return groups
 }
 
-// isWork reports whether container i must complete before the task can complete. That is true for the main container
-// and the concurrent sidecars, provided that the restart policy does not restart the task after a success.
+// isWork reports whether container i must complete before the task can complete. If the restart policy does not restart
+// the task after a success, the main container and the concurrent sidecars must complete. With any other policy, isWork
+// returns false.
 func isWork(t *clusterpb.TaskSpec, i int) bool {
 	restart := t.GetRestart().GetCondition()
 	return (restart == clusterpb.RestartPolicy_CONDITION_NONE || restart == clusterpb.RestartPolicy_CONDITION_ON_FAILURE) &&
@@ -77,8 +78,9 @@ func hasConcurrentWork(t *clusterpb.TaskSpec, s *clusterpb.TaskStatus) bool {
 	return false
 }
 
-// isPreparedLate reports whether container i is created only just before it starts. That is necessary if it mounts a
-// subpath that an init container may create, as a file or as a directory.
+// isPreparedLate reports whether container i is created only just before it starts. The delay is necessary if the
+// container mounts a subpath that an init container may create. Until then, it is unknown whether the subpath is a file
+// or a directory.
 func isPreparedLate(t *clusterpb.TaskSpec, i int) bool {
 	order := pod.StartOrder(t)
 	return slices.ContainsFunc(order[:slices.Index(order, i)], func(earlier int) bool { return pod.At(t, earlier).GetRole() == pod.Init }) &&
@@ -98,7 +100,7 @@ func unreadyReason(t *clusterpb.TaskSpec, s *clusterpb.TaskStatus) (message stri
 	}
 	if i, ok := firstBlocking(t, s); ok {
 		if i == 0 {
-			return "", true // evident from the task's state
+			return "", true // no message, because the task's state already shows the reason
 		}
 		return "waiting for " + pod.Describe(pod.At(t, i)), true
 	}
@@ -127,8 +129,8 @@ func summarize(t *clusterpb.TaskSpec, s *clusterpb.TaskStatus) {
 	}
 }
 
-// exitCause returns why the task ends after the process of container i has exited, or nil if the task
-// continues. The parameter cause describes the exit.
+// exitCause returns why the task ends after the process of container i has exited, or nil if the task continues. The
+// parameter "cause" describes the exit.
 func exitCause(t *clusterpb.TaskSpec, i int, cause error) error {
 	switch {
 	case i == 0 || !succeeded(cause):
@@ -182,8 +184,8 @@ func recordExit(c *clusterpb.ContainerStatus, state clusterpb.ContainerStatus_St
 	}
 }
 
-// withContainerState fills in a status written by a build that had no per-container state. The
-// state of the task's only container is derived from the task's state.
+// withContainerState adds the container's state to a status from an older muster version, which stored only the task's
+// state. The state of the task's only container is derived from the task's state.
 func withContainerState(t *clusterpb.TaskSpec, s *clusterpb.TaskStatus) *clusterpb.TaskStatus {
 	if pod.Several(t) || pod.MainStatus(s).GetState() != pod.Waiting || s.GetState() < lifecycle.Starting || lifecycle.Ended(s.GetState()) {
 		return s

@@ -63,7 +63,7 @@ func (p *process) wait(ctx context.Context) {
 	}
 }
 
-// join waits for the goroutine started by follow. Its context must be done.
+// join waits for the goroutine started by follow. The context passed to follow must be done.
 func (p *process) join() { p.wg.Wait() }
 
 // errGone is the cause when a process is gone and left no exit status.

@@ -22,8 +22,8 @@ func newStatusSaver(save func(*clusterpb.TaskStatus) error, newest func() *clust
 	return &statusSaver{save: save, newest: newest, busy: make(chan struct{}, 1)}
 }
 
-// saveNewest saves the newest status. It returns when the status is on disk, or after saveTimeout, in
-// which case the save completes once the disk responds.
+// saveNewest saves the newest status. It returns when the status is on disk, or after saveTimeout. After a timeout, the
+// save completes in the background once the disk responds.
 func (m *statusSaver) saveNewest() error {
 	timeout := time.NewTimer(saveTimeout)
 	defer timeout.Stop()

@@ -24,7 +24,7 @@ const (
 	watch
 	// stop drains the task, stops its process, and cleans up.
 	stop
-	// evict is like stop, but for a task whose shutdown the managers did not request.
+	// evict is like stop, but the node initiates the shutdown instead of the managers.
 	evict
 	// clean stops the sidecars of a task whose main process is gone, and frees its resources.
 	clean

@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// unhealthyDrainTimeout limits how long established connections to an unhealthy task may continue.
-	// They are most likely stuck.
+	// unhealthyDrainTimeout limits how long established connections to an unhealthy task may continue. The timeout is
+	// short, because these connections are most likely stuck.
 	unhealthyDrainTimeout = 2 * time.Second
 	// leaveTimeout limits the wait for every node's mesh to remove the task.
 	leaveTimeout = 5 * time.Second
@@ -26,13 +26,13 @@ const (
 	maxPoll = 2 * time.Second
 	// killTimeout limits the wait for a killed process to exit before the kill is retried.
 	killTimeout = 10 * time.Second
-	// dnsGracePeriod is how long a task that is reached through DNS waits for clients that resolved its
-	// address just before its records were removed.
+	// dnsGracePeriod delays the stop of a task that is reached through DNS. A client may have resolved the task's
+	// address just before the DNS records were removed, and needs time to connect.
 	dnsGracePeriod = 500 * time.Millisecond
 )
 
-// stop removes the task from the mesh, drains its connections, and stops its processes. It does not free
-// resources; Controller.finish does.
+// stop removes the task from the mesh, drains its connections, and stops its processes. Controller.finish frees the
+// task's resources afterward.
 func (c *Controller) stop(ctx context.Context, t *clusterpb.Task, act action, next clusterpb.TaskState) {
 	c.processes[0].follow(ctx)
 	c.leave()
@@ -69,8 +69,8 @@ func (c *Controller) drain(ctx context.Context, t *clusterpb.Task, act action) {
 
 	limit := spec.DrainTimeout(pod.Main(t.GetSpec()))
 	if act == evict {
-		// Do not wait for the other nodes. Managers remove the task from their meshes only after receiving
-		// its health status, so there is no index to wait for yet.
+		// Do not wait for the other nodes. Managers remove the task from those nodes' meshes only after receiving the
+		// task's health status, so there is no index to wait for yet.
 		limit = min(limit, unhealthyDrainTimeout)
 	} else {
 		left, done := context.WithTimeout(ctx, leaveTimeout)
@@ -120,9 +120,8 @@ func (c *Controller) connections(ctx context.Context, t *clusterpb.Task) (int, e
 	return c.cfg.Mesh.Connections(ctx, addrs)
 }
 
-// stopContainer stops the process of container i and records how it exited. It also signals a
-// container that is not known to have started, because the daemon may have died before recording
-// the start.
+// stopContainer stops the process of container i and records how it exited. It signals the container even if no start
+// was recorded, because the daemon may have died before recording the start.
 func (c *Controller) stopContainer(ctx context.Context, t *clusterpb.Task, i int) {
 	known := pod.StatusAt(c.Snapshot().Status, i)
 	if pod.Ended(known) || ctx.Err() != nil {
@@ -137,8 +136,8 @@ func (c *Controller) stopContainer(ctx context.Context, t *clusterpb.Task, i int
 	}
 }
 
-// terminate sends the stop signal and kills the process if it does not exit within the grace period. t is narrowed to
-// its container.
+// terminate sends the stop signal and kills the process if it does not exit within the grace period. t must be the
+// result of pod.Narrow.
 func (p *process) terminate(ctx context.Context, t *clusterpb.Task, grace time.Duration) error {
 	if p.gone() || ctx.Err() != nil {
 		return nil //nolint:nilerr // the next daemon stops the process

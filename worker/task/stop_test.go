@@ -22,8 +22,8 @@ func db(desired clusterpb.TaskState) *clusterpb.Task {
 	return t
 }
 
-// TestStopWaitsForClientsThatResolvedAddress checks that a task reached through DNS delays its stop for clients that
-// resolved its address just before its DNS records were removed.
+// TestStopWaitsForClientsThatResolvedAddress checks that a task reached through DNS delays its stop. Clients may have
+// resolved the task's address just before its DNS records were removed.
 func TestStopWaitsForClientsThatResolvedAddress(t *testing.T) {
 	for name, tt := range map[string]struct {
 		task func(clusterpb.TaskState) *clusterpb.Task

@@ -10,9 +10,8 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// mainExitGracePeriod is how long the main container may take to complete after a sidecar has exited. Jobs
-// stop their sidecars just before they exit, and a restarted daemon observes both exits in any
-// order.
+// mainExitGracePeriod is how long the main container may take to complete after a sidecar has exited. A job may stop
+// its sidecars just before its main container exits. A restarted daemon may also observe the two exits in either order.
 const mainExitGracePeriod = time.Second
 
 // watcher monitors the containers of a task. Its goroutines only wait and run checks; the
@@ -34,7 +33,7 @@ func (c *Controller) watch(ctx context.Context, t *clusterpb.Task) {
 	}
 }
 
-// run returns once no check is running, with the pause request that interrupted it, if any.
+// run returns once all checks have stopped. If a pause request interrupted the watch, run returns that request.
 func (w *watcher) run(ctx context.Context) *pauseRequest {
 	c, t := w.Controller, w.of
 	defer w.wg.Wait()
@@ -130,7 +129,7 @@ func (w *watcher) exited(ctx context.Context, i int) {
 	}
 }
 
-// hasCompleted reports whether container i is part of the task's work and has exited with status 0.
+// hasCompleted reports whether container i is required to complete (see isWork) and has exited with status 0.
 func hasCompleted(w *watcher, i int) bool {
 	return isWork(w.of.GetSpec(), i) && w.processes[i].gone() && succeeded(w.processes[i].cause)
 }

@@ -44,7 +44,7 @@ func (r *Reader) Cursor(taskID string, at Position) *Cursor {
 
 // Next returns the next batch, which may be empty. After an error, the cursor can only be closed.
 func (c *Cursor) Next() (Batch, error) {
-	// Check before reading, so that everything written before the end marker is read.
+	// Check for the end marker before reading, so that everything written before the end marker is read.
 	ended := exists(filepath.Join(c.records.dir, endName))
 	b := Batch{End: c.records.at, More: true}
 	for size := 0; b.More && size < batchBytes && len(b.Messages) < batchRecords; {
@@ -75,7 +75,7 @@ func (c *Cursor) Next() (Batch, error) {
 // of the log must exist.
 func (c *Cursor) Wait(ctx context.Context) (err error) {
 	if c.watch == nil {
-		// Something may have been written before the watch began.
+		// Start the watch and return without waiting, because records may have been written before the watch started.
 		c.watch, err = c.notifier.subscribe(c.records.dir)
 		return err
 	}

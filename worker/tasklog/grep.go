@@ -25,9 +25,9 @@ type grep struct {
 	pattern loggrep.Pattern
 	// from is the position at which the first selectable line ends. Earlier lines are not selected.
 	from Position
-	// buffered buffers the pieces of unfinished lines, by stream.
+	// buffered holds the pieces of unfinished lines, by stream.
 	buffered [stderr + 1][]*logspb.LogMessage
-	// split records, by stream, that the buffered pieces continue a line that was split.
+	// split is true for a stream if its buffered pieces continue a line that was split.
 	split [stderr + 1]bool
 }
 

@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 )
 
-// limitsExt is the suffix of the file next to a task's pipes that passes its Limits to the logger.
+// limitsExt is the suffix of the file that passes a task's Limits to the logger. The file is next to the task's pipes.
 const limitsExt = ".limits"
 
 // NoFiles is the value of Limits.MaxFiles that stores no logs. The output still reaches taps.
@@ -22,7 +22,7 @@ type Limits struct {
 	MaxFiles int
 }
 
-// write stores the limits for the logger, which reads them when it finds the pipes.
+// write stores the limits. The logger reads them when it finds the task's pipes.
 func (l Limits) write(path string) error {
 	draft := path + ".new"
 	err := os.WriteFile(draft, fmt.Appendln(nil, l.MaxSize, l.MaxFiles), 0o600)
@@ -35,7 +35,7 @@ func (l Limits) write(path string) error {
 	return nil
 }
 
-// limits returns a task's limits. The logger's defaults apply if they are unset or unreadable.
+// limits returns a task's limits. The logger's defaults apply if the task's limits are unset or unreadable.
 func (l *logger) limits(taskID string) Limits {
 	var own Limits
 	f, err := os.Open(filepath.Join(PipeDir(l.cfg.RunDir), taskID+limitsExt))

@@ -59,7 +59,7 @@ func RunLogger(ctx context.Context, cfg Config) error {
 		return err
 	}
 	defer unlock()
-	countLost(cfg.RunDir, 0, "") // allocates the file
+	countLost(cfg.RunDir, 0, "") // create the counter file now, while there is free space
 	l := &logger{
 		cfg: cfg, pipes: make(map[int32]*pipe), sinks: make(map[string]*sink), buf: make([]byte, readSize),
 	}
@@ -72,7 +72,7 @@ func RunLogger(ctx context.Context, cfg Config) error {
 		l.wake()
 	})
 	if err = l.loop(ctx); !stop() {
-		<-woken // after close, the descriptor could belong to another file
+		<-woken // let wake finish first, or it could write to a closed and reused descriptor
 	}
 	return errors.Join(err, l.close())
 }
@@ -146,8 +146,8 @@ func (l *logger) wake() {
 	_, _ = unix.Write(l.event, []byte{1, 0, 0, 0, 0, 0, 0, 0})
 }
 
-// loop serves ready file descriptors. It opens new pipes before it reads existing ones. That way, if one of
-// a task's streams has already closed, the task is still tracked through its other stream.
+// loop serves ready file descriptors. It opens new pipes before it reads existing ones. Otherwise the logger could read
+// one of a task's streams to the end before it has opened the other stream, and would mark the log as ended too early.
 func (l *logger) loop(ctx context.Context) error {
 	events := make([]unix.EpollEvent, 128)
 	lastCheck := time.Now()
@@ -188,7 +188,7 @@ func (l *logger) scan() error {
 	if err != nil {
 		return fmt.Errorf("list pipes: %w", err)
 	}
-	for _, e := range entries { // before any output is read
+	for _, e := range entries { // open the lossless taps before any output is read
 		l.lossless.take(l.epoll, PipeDir(l.cfg.RunDir), e.Name())
 	}
 	for _, e := range entries {
@@ -247,7 +247,7 @@ func (l *logger) takePipe(p *pipe) (err error) {
 		l.drop(p)
 		return err
 	}
-	// Read once now, because epoll reports no event for a pipe whose writers were gone before it was opened.
+	// Read once now. If all writers closed the pipe before the logger opened it, epoll reports no event.
 	l.read(p)
 	return nil
 }
@@ -298,7 +298,7 @@ func (l *logger) read(p *pipe) {
 	}
 }
 
-// write stores records. If the disk is full they are lost, because a task must not hang when its
+// write stores records. If the disk is full the records are dropped, because a task must not hang when its
 // logs cannot be stored.
 func (l *logger) write(p *pipe, records []byte) {
 	l.out = records[:0]

@@ -27,8 +27,9 @@ type lossError struct {
 	records []byte
 }
 
-// lossFile stores the number of lines that could not be stored, and the last error. It is in the run directory, because
-// the logger's own log is on the disk that is full.
+// lossFile stores the number of lines that could not be stored, and the last error. The file is in the run
+// directory. The logger cannot report the loss in its own log, because that log is on the same disk as the
+// tasks' logs, which may be full.
 func lossFile(runDir string) string { return filepath.Join(runDir, "logger.lost") }
 
 // Lost returns the number of log lines that the node's loggers could not store, and the last cause.
@@ -51,8 +52,8 @@ func countLost(runDir string, lines int, cause string) {
 	_, _ = fmt.Fprintf(f, "%20d %-400.400s", before+uint64(lines), cause)
 }
 
-// WarnOfLoss logs a warning when the logger starts to lose lines, and again only after lossQuiet without a loss. It runs
-// until ctx is done.
+// WarnOfLoss logs a warning when the logger starts to lose lines. It warns again only if no line was lost for the
+// duration lossQuiet in between. It runs until ctx is done.
 func WarnOfLoss(ctx context.Context, runDir string, log *slog.Logger) {
 	last, _ := Lost(runDir)
 	var lostAt time.Time

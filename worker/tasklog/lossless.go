@@ -36,8 +36,8 @@ func OpenLosslessTap(ctx context.Context, runDir, taskID string) (*Tap, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, tapTimeout)
 	defer cancel()
-	// Wait for the logger to open the tap only if the task already has a process. The pipes of a later process are
-	// created after the tap, and the logger opens pipes in the order of their creation.
+	// Wait for the logger to open the tap only if the task already has a process. A later process needs no wait: its
+	// pipes are created after the tap, and the logger opens pipes in the order of their creation.
 	for exists(PipesOf(runDir, taskID, true).Stdout) && exists(t.writer.Name()) && !loggerHasPipe(hold.fds[0]) {
 		if !wait.Sleep(ctx, time.Millisecond) {
 			t.Close()
@@ -78,7 +78,8 @@ type queuedOutput struct {
 	data []byte
 }
 
-// take opens the file if it is a lossless tap. The tap wakes epoll when it has room again or has lost its reader.
+// take opens the file if it is a lossless tap. Epoll reports an event when the tap has room again or has lost
+// its reader.
 func (all losslessTaps) take(epoll int, dir, name string) {
 	path := filepath.Join(dir, name)
 	if !strings.HasSuffix(name, losslessExt) || all[path] != nil {
@@ -98,7 +99,7 @@ func (all losslessTaps) take(epoll int, dir, name string) {
 	}
 }
 
-// write queues the data that was read from a pipe for the taps of its task.
+// write queues data from a task's pipe for each of the task's taps.
 func (all losslessTaps) write(p *pipe, data []byte) {
 	for _, t := range all {
 		if t.taskID == p.taskID && !t.ended {
@@ -128,7 +129,8 @@ func (all losslessTaps) flush() (blocked []string) {
 	return blocked
 }
 
-// flush never writes a partial frame, so that the next logger can continue after a crash.
+// flush writes the queue to the tap. It never writes a partial frame, so that the next logger can continue
+// after a crash.
 func (t *losslessEnd) flush() error {
 	for len(t.queue) > 0 {
 		next := &t.queue[0]
@@ -159,16 +161,16 @@ func (all losslessTaps) close() {
 	}
 }
 
-// removed handles the deletion of a file in the pipe directory. If the file is a lossless tap that is still waiting for
-// its task's process to start, removed ends that tap.
+// removed handles the deletion of a file in the pipe directory. If the file is a lossless tap and its task's process
+// has not started yet, the method ends that tap.
 func (l *logger) removed(name string) {
 	if t := l.lossless[filepath.Join(PipeDir(l.cfg.RunDir), name)]; t != nil && l.sinks[t.taskID] == nil {
 		t.ended = true
 	}
 }
 
-// throttle polls only the pipes of tasks whose lossless taps have room. Epoll still reports a pipe whose writers are
-// gone, so the remaining output of an exited process always reaches its log.
+// throttle stops polling a task's pipes while one of the task's lossless taps is full. Epoll still reports a pipe whose
+// writers are gone, so the remaining output of an exited process always reaches its log.
 func (l *logger) throttle() {
 	blocked := l.lossless.flush()
 	if len(blocked) == 0 && !l.throttling {

@@ -31,8 +31,8 @@ func (w *writers) fill(t *testing.T) string {
 	return data[:n]
 }
 
-// Taps that are created before a task's process block only that task. They receive all output of that process and no
-// output of the next run. The log is complete even before the taps are read.
+// The taps in this test are created before the task's process starts. When full, they block only their own task. They
+// receive all output of that process and no output of the next run. The log is complete even before the taps are read.
 func TestLosslessTap(t *testing.T) {
 	p := newTestNode(t)
 	taps := []*Tap{p.losslessTap(t, "a"), p.losslessTap(t, "a")}

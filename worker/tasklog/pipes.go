@@ -97,8 +97,8 @@ func (h *Hold) Close() {
 	h.fds = nil
 }
 
-// Await waits up to timeout until the logger is reading the pipes. Output written before that is
-// lost if the task exits first.
+// Await waits up to timeout until the logger is reading the pipes. If a task exits before the logger has opened the
+// pipes, the task's output is lost.
 func (h *Hold) Await(ctx context.Context, timeout time.Duration) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout,
 		fmt.Errorf("the logger is not reading after %v: %w", timeout, errdefs.ErrUnavailable))
@@ -113,7 +113,7 @@ func (h *Hold) Await(ctx context.Context, timeout time.Duration) error {
 	return nil
 }
 
-// loggerHasPipe reports whether the logger has the pipe open. The logger holds a shared lock on it, which
+// loggerHasPipe reports whether the logger has the pipe open. The logger holds a shared lock on the pipe, and the lock
 // is released when the logger exits.
 func loggerHasPipe(fd int) bool {
 	if unix.Flock(fd, unix.LOCK_EX|unix.LOCK_NB) != nil {
@@ -123,8 +123,8 @@ func loggerHasPipe(fd int) bool {
 	return false
 }
 
-// makePipe creates a pipe and opens both ends. It renames the pipe into place last, so the logger
-// never sees a pipe that is not held open.
+// makePipe creates a pipe and opens both ends. It renames the pipe into place last, so a pipe is already open when the
+// logger first sees it.
 func makePipe(path string) (int, error) {
 	draft := path + ".new"
 	_ = os.Remove(draft)

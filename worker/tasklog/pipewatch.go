@@ -9,12 +9,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// dirCheckPeriod is how often the logger checks that the pipe directory is still the one it watches.
-// Not every replacement generates an event.
+// dirCheckPeriod is how often the logger checks whether the pipe directory was replaced. Polling is needed, because a
+// replacement does not always generate an inotify event.
 const dirCheckPeriod = 5 * time.Second
 
-// follow watches the current pipe directory, creating it if necessary, and opens the pipes in it.
-// Open pipes stay open, because their tasks keep writing to them even if their names are gone.
+// follow watches the current pipe directory, creating it if necessary, and opens the pipes in it. Open pipes stay open,
+// because tasks keep writing to a pipe even after it is unlinked.
 func (l *logger) follow() error {
 	path := PipeDir(l.cfg.RunDir)
 	if err := os.MkdirAll(path, 0o711); err != nil {

@@ -118,7 +118,7 @@ func (f *follower) run(ctx context.Context, n *notifier) error {
 		return err
 	}
 	for {
-		// Check before reading, so that everything written before the end marker is read.
+		// Check for the end marker before reading, so that everything written before the end marker is read.
 		ended := exists(filepath.Join(f.dir, endName))
 		if err := f.scan(f.take); err != nil {
 			return err
@@ -143,8 +143,8 @@ func (f *follower) seek() (err error) {
 	return err
 }
 
-// scan calls each for the messages in the requested time range. It stops at the log's current end,
-// because a task may write faster than it is read.
+// scan passes the messages in the requested time range to the callback. It ignores records that are written during the
+// call, because a task may write faster than scan reads.
 func (f *follower) scan(each func(*logspb.LogMessage) error) error {
 	for end := endOf(f.dir); f.records.at.before(end); {
 		record, err := f.records.next()

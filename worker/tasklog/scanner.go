@@ -22,8 +22,8 @@ func (p Position) before(q Position) bool {
 	return cmp.Or(cmp.Compare(p.File, q.File), cmp.Compare(p.Offset, q.Offset)) < 0
 }
 
-// endOf returns the end of the log in dir. If that cannot be determined, it returns a position that
-// no scanner reaches.
+// endOf returns the end of the log in dir. If the end cannot be determined, it returns a position beyond the
+// end of any log.
 func endOf(dir string) Position {
 	if numbers, _ := files(dir); len(numbers) > 0 {
 		newest := numbers[len(numbers)-1]
@@ -61,8 +61,8 @@ func (s *scanner) next() ([]byte, error) {
 			s.at, s.following = Position{File: s.following, Records: s.following - 1}, 0
 			continue
 		}
-		// A file is complete only once the next file exists. After finding the next file, read the current
-		// one to its end again.
+		// A file is complete only once the next file exists. After finding the next file, read the current one to its
+		// end again, because it may have grown in the meantime.
 		if s.following, err = fileAfter(s.dir, s.at.File); err != nil {
 			return nil, err
 		}

@@ -14,8 +14,8 @@ type splitter struct {
 	rest []byte
 }
 
-// split appends the records of data to out. Their timestamps are a nanosecond apart, so that an
-// interrupted reader can resume among them by time.
+// split converts data to records and appends them to out. The records' timestamps are a nanosecond apart, so that an
+// interrupted reader can use a timestamp to resume at any record.
 func (s *splitter) split(out []byte, at time.Time, data []byte) []byte {
 	for ; len(data) > 0; at = at.Add(time.Nanosecond) {
 		end := bytes.IndexByte(data, '\n')
@@ -43,7 +43,7 @@ func (s *splitter) finish(out []byte, at time.Time) []byte {
 	return s.record(out, at, piece, nil)
 }
 
-// record appends a record whose text is s.rest followed by the bytes in more.
+// record appends a record whose text is s.rest followed by the given bytes.
 func (s *splitter) record(out []byte, at time.Time, flag byte, more []byte) []byte {
 	if len(s.rest) == 0 {
 		return appendRecord(out, at, s.stream, flag, more)

@@ -13,9 +13,9 @@ import (
 // tailChunk is how much is read at a time from the end of a file.
 const tailChunk = 64 << 10
 
-// seekTail finds the start of the tail that o requests in the logs in dir. It returns the file
-// number, or 0 if there is no file, and the offset in that file. Only lines in the requested time
-// range count, since only they are shown. The pieces of a line count as one line.
+// seekTail finds the start of the tail that o requests in the logs in dir. It returns a file number and an offset in
+// that file. The number is 0 if there is no file. Only lines in the requested time range count, since only they are
+// shown. The pieces of a line count as one line.
 func seekTail(dir string, o *logspb.LogOptions) (number uint64, offset int64, err error) {
 	numbers, err := files(dir)
 	if err != nil || len(numbers) == 0 {

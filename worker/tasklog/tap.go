@@ -24,9 +24,9 @@ const (
 	// frameDropped is the only frame kind besides stdout and stderr.
 	frameDropped = 0xff
 
-	// tapSize is the pipe's capacity. tapBacklog is the limit on unread data in the pipe. The kernel fills
-	// each of the pipe's pages at least halfway, so this limit always leaves room for one more frame. No
-	// frame is therefore written partially.
+	// tapSize is the pipe's capacity. tapBacklog is the limit on unread data in the pipe. The kernel fills each of the
+	// pipe's pages at least halfway, so this limit always leaves room for one more frame. Every frame is therefore
+	// written completely.
 	tapSize    = 1 << 20
 	tapBacklog = 384 << 10
 
@@ -62,7 +62,8 @@ func newTap(runDir, taskID, ext string) (*Tap, *Hold, error) {
 		return nil, nil, err
 	}
 	t := &Tap{writer: os.NewFile(uintptr(fd), path)}
-	// The logger may have removed the name already, if the task's output has just ended.
+	// Reopen the pipe through its descriptor. If the task's output has just ended, the logger may already
+	// have unlinked the pipe.
 	if t.pipe, err = os.OpenFile("/proc/self/fd/"+strconv.Itoa(fd), os.O_RDONLY|unix.O_NONBLOCK, 0); err != nil {
 		t.Close()
 		return nil, nil, fmt.Errorf("attach to the output: %w", err)
@@ -151,7 +152,7 @@ func (all taps) take(dir, name string) {
 	}
 }
 
-// write copies what was read from a pipe into the taps of its task.
+// write copies data from a task's pipe into the task's taps.
 func (all taps) write(p *pipe, data []byte) {
 	for path, t := range all {
 		if t.taskID == p.taskID && t.write(byte(p.stream), data) != nil {

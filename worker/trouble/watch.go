@@ -17,7 +17,7 @@ const (
 	Period = 5 * time.Second
 	// Timeout limits one probe.
 	Timeout = 3 * time.Second
-	// grace lets a probe that has timed out return its own, more specific error.
+	// grace is the extra time after a timeout in which a probe can still return its own, more specific error.
 	grace = 500 * time.Millisecond
 	// failureThreshold is how many consecutive probes must fail before a condition is
 	// reported. A single failure is treated as transient.
@@ -39,7 +39,7 @@ type Check struct {
 	Cause whypb.Cause
 }
 
-// Watch runs checks. The zero value has no checks; use New to create a Watch that has some.
+// Watch runs checks. The zero value has no checks; use New to create a Watch with checks.
 type Watch struct {
 	log     *slog.Logger
 	checks  []Check
@@ -55,7 +55,7 @@ type finding struct {
 	err    error
 }
 
-// New returns a watch that does nothing until it is run.
+// New returns a watch that does nothing until Run is called.
 func New(log *slog.Logger, checks ...Check) *Watch {
 	return &Watch{log: log, checks: checks, changed: wait.NewSignal(), found: make([]finding, len(checks))}
 }

@@ -53,9 +53,9 @@ func (a *Agent) Held() ([]*clusterpb.NodeVolume, error) {
 	return list, nil
 }
 
-// isPrivate reports whether a standalone volume is hidden from the managers. Reporting an anonymous volume would cost
-// two raft writes per container. If the managers are removing a volume with the same name, reporting the standalone
-// volume would keep that removal pending forever.
+// isPrivate reports whether a standalone volume is hidden from the managers. An anonymous volume is hidden, because
+// reporting it would cost two raft writes per container. A volume is also hidden while the managers are removing a
+// volume with the same name, because reporting it would keep that removal pending forever.
 func (a *Agent) isPrivate(v *clusterpb.NodeVolume) bool {
 	name := v.GetSpec().GetName()
 	_, anonymous := v.GetSpec().GetLabels()[AnonymousLabel]
@@ -67,8 +67,8 @@ func (a *Agent) isPrivate(v *clusterpb.NodeVolume) bool {
 // single reader.
 func (a *Agent) Changed() <-chan struct{} { return a.store.Changed() }
 
-// Order applies the volume records as Store.Order does. A volume that has moved to another node is deleted from this
-// node in the same way as a volume that a user removed.
+// Order applies the volume records as Store.Order does. If a volume has moved to another node, this node deletes its
+// copy as if a user had removed the volume.
 func (a *Agent) Order(list []*clusterpb.Volume) error {
 	list = slices.Clone(list)
 	incoming := make(map[string]*clusterpb.Volume)

@@ -44,8 +44,8 @@ func (v directory) init(want *clusterpb.VolumeSpec) error {
 	if err != nil {
 		return err
 	}
-	// The modification time of volume.json identifies this copy, so set it with the clock's full
-	// precision instead of the kernel's tick.
+	// The modification time of volume.json identifies this copy of the volume. Set the time explicitly, because the
+	// kernel's own file timestamps are only as precise as a clock tick.
 	return cmp.Or(os.Mkdir(v.data(), 0o755), os.WriteFile(v.specFile(), raw, 0o600), os.Chtimes(v.specFile(), time.Time{}, time.Now()),
 		syncPath(v.specFile()), syncPath(string(v)))
 }
@@ -94,8 +94,7 @@ func (v directory) markWritten() error {
 	return cmp.Or(os.Chtimes(string(v), time.Time{}, time.Now()), syncPath(string(v)))
 }
 
-// rename moves the volume durably, so that a power failure does not undo it. The parameter flags contains
-// the renameat2(2) flags.
+// rename moves the volume durably, so that a power failure does not undo it. The flags are passed to renameat2(2).
 func (v directory) rename(to directory, flags uint) error {
 	if err := unix.Renameat2(unix.AT_FDCWD, string(v), unix.AT_FDCWD, string(to), flags); err != nil {
 		return &os.LinkError{Op: "rename", Old: string(v), New: string(to), Err: err}

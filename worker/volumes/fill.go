@@ -39,15 +39,15 @@ func IsEmpty(dir string) (bool, error) {
 		return false, err
 	}
 	defer f.Close()
-	names, err := f.Readdirnames(2) // a copy in progress has one entry, so two are enough
+	names, err := f.Readdirnames(2) // two names suffice, because at most one of them is halfCopy
 	if err != nil && !errors.Is(err, io.EOF) {
 		return false, err
 	}
 	return !slices.ContainsFunc(names, func(name string) bool { return name != halfCopy }), nil
 }
 
-// Fill copies the owner, mode and content of from to the volume in dir, unless the volume already
-// has content. A foreign directory keeps its owner and mode; see [IsForeign].
+// Fill copies the owner, mode and content of the source directory to the volume in dir, unless the volume already has
+// content. A foreign directory keeps its owner and mode; see [IsForeign].
 func (s *Store) Fill(dir, from string) error {
 	keepOwner := IsForeign(s, dir)
 	_, err, _ := s.fills.Do(dir, func() (any, error) {
@@ -127,10 +127,9 @@ func moveIntoPlace(dir string, keepOwner bool) error {
 	return os.RemoveAll(completeDir)
 }
 
-// confined calls f with two host directories on a thread that can see nothing else of the host. Another
-// task that uses the volume could replace a directory with a symlink during the copy, and that link must
-// not lead to host files. The parameter scratch is a directory to use as a mount point. That mount is visible
-// only to the thread.
+// confined calls f with two host directories. f runs on a thread that can access only these directories. Another task
+// that uses the volume could replace a directory with a symlink during the copy, and that link must not lead to host
+// files. The parameter "scratch" is a directory to use as a mount point. That mount is visible only to the thread.
 func confined(dir, from, scratch string, f func(dir, from string) error) error {
 	return runOnDisposableThread(func() error {
 		if err := enter(dir, from, scratch); err != nil {
@@ -164,7 +163,7 @@ func enter(dir, from, scratch string) error {
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_SLAVE, ""); err != nil {
 		return fmt.Errorf("stop mount propagation from the thread: %w", err)
 	}
-	// Open these first: paths under scratch are hidden once it is mounted over.
+	// Open the directories first, because the mount on the scratch directory hides all paths below it.
 	fds := make(map[string]int)
 	for name, path := range map[string]string{"to": dir, "from": from} {
 		fd, err := unix.Open(path, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)

@@ -11,7 +11,7 @@ import (
 
 // ShareWithGroup makes a group the owner of everything in dir, with read and write access. Directories get the setgid
 // bit, so that new files inherit the group. It does nothing if dir itself is already shared, or is not a directory. dir
-// is changed last, so the next call completes an interrupted one.
+// itself is changed last, so if a call is interrupted, the next call finishes the work.
 func ShareWithGroup(ctx context.Context, dir string, gid uint32) error {
 	top, err := os.Stat(dir)
 	if err != nil {

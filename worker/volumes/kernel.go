@@ -44,8 +44,8 @@ func checkFree(dir string, required int64) error {
 	return nil
 }
 
-// stampsMappedWrites reports whether the file system of dir is known to update a file's change time on a write through
-// mmap(2) to a clean page. tmpfs does not update it.
+// stampsMappedWrites reports whether the file system of dir is known to update a file's change time when a process
+// writes to a clean page through mmap(2). tmpfs does not update the change time.
 func stampsMappedWrites(dir string) bool {
 	var disk unix.Statfs_t
 	return unix.Statfs(dir, &disk) == nil &&

@@ -21,8 +21,8 @@ import (
 // AnonymousLabel marks a volume whose name was generated, as in Docker.
 const AnonymousLabel = "com.docker.volume.anonymous"
 
-// removalTimeout is how long Create waits for the managers to withdraw the order that removed an earlier volume of
-// the same name.
+// removalTimeout applies when the managers have removed an earlier volume with the same name. It limits the wait for
+// them to withdraw that removal order.
 const removalTimeout = 5 * time.Second
 
 // Local manages the named volumes of a store on behalf of the node's own users and standalone containers. See
@@ -30,8 +30,8 @@ const removalTimeout = 5 * time.Second
 type Local struct{ Store *Store }
 
 // Ensure creates a standalone volume unless a volume with that name exists, and reports whether it created the volume.
-// The managers' definition of the volume applies if want has no options. As in Docker, an existing volume keeps its
-// labels and options.
+// The managers' definition of the volume applies if the given spec has no options. As in Docker, an existing volume
+// keeps its labels and options.
 func (l Local) Ensure(ctx context.Context, want *clusterpb.VolumeSpec) (created bool, err error) {
 	if err := spec.ValidateVolume(want); err != nil {
 		return false, err
@@ -101,8 +101,8 @@ func (l Local) List() (list []*standalonepb.LocalVolume, err error) {
 }
 
 // Resume prepares the store of a daemon that is starting, and deletes the leftovers of a crash in the background. If
-// the node is a cluster member, its volumes belong to the cluster even while the managers' orders cannot reach it, for
-// example because the node is locked.
+// the node is a cluster member, its volumes belong to the cluster even while the managers' orders cannot reach the
+// node, for example because the node is locked.
 func (l Local) Resume(member bool) {
 	l.Store.mu.Lock()
 	defer l.Store.mu.Unlock()

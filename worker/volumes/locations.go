@@ -15,8 +15,8 @@ type Location struct {
 	Path string
 }
 
-// Locate returns the content directory of a named volume and the spec that the volume was created
-// with. The spec is want if the volume does not exist.
+// Locate returns the content directory of a named volume and the spec that the volume was created with. If the volume
+// does not exist, Locate returns the given spec.
 func Locate(s *Store, want *clusterpb.VolumeSpec) (dir string, actual *clusterpb.VolumeSpec) {
 	v := s.named(want.GetName())
 	if stored, err := v.spec(); err == nil {

@@ -60,7 +60,8 @@ func Subpath(s *Store, taskID string, n int, dir, subpath string) (string, error
 	return mountSubpath(dir, subpath, filepath.Join(at, partPath))
 }
 
-// createSubpath creates a missing subpath of dir as a directory. As in Kubernetes, it gets the permissions of dir.
+// createSubpath creates a missing subpath of dir as a directory. As in Kubernetes, the new directory gets the
+// permissions of dir.
 func createSubpath(dir, subpath string) error {
 	root, err := os.OpenRoot(dir)
 	if err != nil {
@@ -80,8 +81,8 @@ func createSubpath(dir, subpath string) error {
 	return nil
 }
 
-// mountSubpath bind-mounts a subpath of root and returns the mount point, which is the parameter at.
-// Symlinks created by a container cannot escape root, even if they change concurrently.
+// mountSubpath bind-mounts a subpath of root on the given mount point, and returns that mount point. Symlinks created
+// by a container cannot escape root, even if they change concurrently.
 func mountSubpath(root, subpath, at string) (string, error) {
 	if mounted, err := isMounted(at); mounted || err != nil {
 		return at, err
@@ -142,8 +143,8 @@ func (linux) Mount(ctx context.Context, options map[string]string, at string) er
 	return nil
 }
 
-// device converts the volume options type, device and o to a mount. The kernel needs a server's
-// address rather than its name, so lookup resolves it.
+// device converts the volume options type, device and o to a mount. The kernel needs a server's address rather than its
+// name, so the lookup callback resolves the name.
 func device(options map[string]string, lookup func(host string) (string, error)) (mount.Mount, error) {
 	m := mount.Mount{Type: options["type"], Source: options["device"]}
 	if o := options["o"]; o != "" {

@@ -46,8 +46,8 @@ type fsxattr struct {
 	_       [3]uint32
 }
 
-// projectRange is both the first project ID that muster uses and the number of such IDs. They are far
-// above the IDs that administrators and Docker assign.
+// projectRange is both the first project ID that muster uses and the number of such IDs. These IDs are far above the
+// IDs that administrators and Docker assign.
 const projectRange = 1 << 30
 
 var errNoQuota = errors.New("a size limit needs project quotas, which the node's disk does not enforce: " +

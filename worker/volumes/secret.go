@@ -22,7 +22,7 @@ const fetchTimeout = 30 * time.Second
 // secrets. The result must only be passed to the kernel, and never stored or shown.
 func withSecrets(ctx context.Context, fetch Fetch, options map[string]string, v *clusterpb.Volume) (map[string]string, error) {
 	if !maps.Equal(options, v.GetSpec().GetOptions()) {
-		return options, nil // the service specifies another server, which must not get the secrets
+		return options, nil // the service specifies a different server, which must not get the secrets
 	}
 	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()

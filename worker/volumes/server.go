@@ -45,7 +45,7 @@ func (s Server) ExportVolume(r *nodepb.ExportVolumeRequest, stream nodepb.Volume
 }
 
 // releaseTimeout is how long a finished task may take to release a volume. releasePeriod is the polling
-// interval while waiting for that.
+// interval during that wait.
 const (
 	releaseTimeout = 30 * time.Second
 	releasePeriod  = 100 * time.Millisecond
@@ -64,7 +64,7 @@ func (s Server) awaitRelease(ctx context.Context, name string) {
 	}
 }
 
-// timeResolution exceeds the timestamp resolution of every file system that is copied in two passes. A file that
+// timeResolution exceeds the timestamp resolution of every file system on which a move uses two passes. A file that
 // changes twice within this time may keep its timestamp.
 const timeResolution = 2 * time.Second
 
@@ -156,8 +156,9 @@ func (s Server) check(name string, live bool) error {
 	}
 }
 
-// inUse returns the error for a volume that standalone containers use. It names the containers only to the node's own
-// users, because a manager relays the error to users who are not allowed to see those containers.
+// inUse returns the error for a volume that standalone containers use. It names the containers only to the
+// node's own users. For any other caller, a manager relays the error, and the recipient may not be allowed to
+// see those containers.
 func (s Server) inUse(name string, containers []string) error {
 	if s.Standalone {
 		return errInUse(name, containers)

@@ -55,8 +55,9 @@ func New(dir string) *Store {
 	}
 }
 
-// The store's directory has a subdirectory for each named volume. It also has one subdirectory for all
-// tasks, whose name is not a valid volume name. Each task has a directory per mount, with these entries:
+// The store's directory has a subdirectory for each named volume. One more subdirectory contains the directories of all
+// tasks. Its name is not a valid volume name, so it cannot collide with a volume. Each task has a directory per mount,
+// with these entries:
 const (
 	tasksDir = ".tasks"
 	nameFile = "name"   // the volume's name, for a named volume
@@ -154,9 +155,9 @@ func (s *Store) open(ctx context.Context, v directory, want *clusterpb.VolumeSpe
 	if err != nil || !volume.IsExternal(stored) {
 		return v.data(), err
 	}
-	// The shared mount call ignores cancellation, because the first caller may cancel while other callers still need
-	// the mount. If all callers cancel, the unused mount is cleaned up when the next task that uses the volume releases
-	// it.
+	// The shared mount call ignores cancellation, because the first caller may cancel while other callers
+	// still need the mount. If all callers cancel, the mount stays unused. It is cleaned up the next time a
+	// task releases the volume.
 	mounted := s.devices.DoChan(string(v), func() (any, error) {
 		if alreadyMounted, err := isMounted(v.data()); alreadyMounted || err != nil {
 			return nil, err
@@ -181,7 +182,7 @@ func (s *Store) open(ctx context.Context, v directory, want *clusterpb.VolumeSpe
 func (s *Store) Image(taskID string, n int, subpath string, layers func() ([]mount.Mount, error)) (string, error) {
 	at := s.mountDir(taskID, n)
 	root := filepath.Join(at, imageDir)
-	if err := os.MkdirAll(root, 0o700); err != nil { // first, so that Release can find the layers
+	if err := os.MkdirAll(root, 0o700); err != nil { // before the layers exist, so that Release can find them
 		return "", fmt.Errorf("create the task's mount directory: %w", err)
 	}
 	mounted, err := isMounted(root)

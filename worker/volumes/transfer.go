@@ -22,9 +22,9 @@ import (
 	"github.com/muster/muster/proto/volume"
 )
 
-// A volume that moves to this node is assembled in incomingDir/MOVE/NAME. Each pass is extracted into
-// partialDir there, and renamed once it is on disk. The first pass is renamed to baseDir, and the second
-// to the volume's content directory. A restarted daemon can therefore see which passes are done.
+// A volume that moves to this node is assembled in incomingDir/MOVE/NAME. Each pass is extracted into partialDir there,
+// and renamed once it is on disk. The first pass is renamed to baseDir, and the second pass is renamed to the volume's
+// content directory. A restarted daemon can therefore see which passes are done.
 const (
 	incomingDir = ".incoming"
 	partialDir  = "partial"
@@ -133,8 +133,8 @@ func (t *transfer) work(ctx context.Context) error {
 	if err != nil && !errors.Is(err, archive.ErrNoBase) && !errors.Is(err, unix.ENOSPC) && !errors.Is(err, unix.EDQUOT) {
 		return err
 	}
-	// The delta pass has succeeded, found the base incomplete, or run out of space. Remove the base in each
-	// case. The full pass below is the fallback, and does nothing if the delta pass succeeded.
+	// The delta pass has either succeeded, or failed because the base was incomplete or the disk was full. Remove the
+	// base in all three cases. The full pass below is the fallback, and does nothing if the delta pass succeeded.
 	if err := os.RemoveAll(base); err != nil {
 		return err
 	}
@@ -160,8 +160,8 @@ func (t *transfer) prepare() error {
 	return os.Rename(string(next), string(t.dir))
 }
 
-// fetch receives one pass and extracts it to the directory named by into, unless that directory already
-// exists.
+// fetch receives one pass and extracts it to the directory in the parameter "into", unless that directory
+// already exists.
 func (t *transfer) fetch(ctx context.Context, pass nodepb.FetchVolumeRequest_Pass, into, base string) error {
 	if exists(into) {
 		return syncPath(string(t.dir))

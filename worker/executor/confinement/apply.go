@@ -57,8 +57,8 @@ func applyOpts(ctx context.Context, s *specs.Spec, opts ...oci.SpecOpts) error {
 }
 
 // setAppArmor sets the AppArmor profile of the process. A process without a profile is unconfined, with one exception:
-// if the host has a profile for a binary's path, that profile attaches when the process executes the same path in its
-// image.
+// the host may have a profile for the path of a binary. If the process executes the same path in its image, the kernel
+// attaches that profile.
 func setAppArmor(s *specs.Spec, c *clusterpb.ContainerSpec, m Machine) error {
 	switch name := c.GetApparmor(); {
 	case name == spec.Unconfined || name == "" && c.GetPrivileged():

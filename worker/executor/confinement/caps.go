@@ -8,9 +8,9 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// mergeCaps returns Docker's default capabilities with the add and drop lists applied. Names are
-// case-insensitive and the CAP_ prefix is optional. ALL expands to the known list. Adding ALL grants every
-// known capability that is not dropped. Dropping ALL grants only the added capabilities.
+// mergeCaps returns Docker's default capabilities with the add and drop lists applied. Names are case-insensitive and
+// the CAP_ prefix is optional. ALL expands to all known capabilities. Adding ALL grants every known capability that is
+// not dropped. Dropping ALL grants only the added capabilities.
 func mergeCaps(known, add, drop []string) ([]string, error) {
 	add, err := normaliseCaps(add)
 	if err != nil {
@@ -54,8 +54,8 @@ func dedupe(names []string) []string {
 	return slices.Compact(names)
 }
 
-// capabilities returns the capability sets of a process. A non-root process gets only the bounding
-// set, since execve would clear the others.
+// capabilities returns the capability sets of a process. A non-root process gets only the bounding set, since execve
+// would clear the other sets.
 func capabilities(caps []string, uid uint32) *specs.LinuxCapabilities {
 	if uid != 0 {
 		return &specs.LinuxCapabilities{Bounding: caps}

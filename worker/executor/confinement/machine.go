@@ -58,9 +58,10 @@ func Inspect() Machine {
 	return m
 }
 
-// limitsSwap reports whether a cgroup v2 hierarchy can limit swap. The root cgroup has no limit files, so it checks the
-// child cgroups that have the memory controller. Some init systems create no such child. In that case it checks that
-// the kernel supports swap, because such kernels enable swap accounting by default.
+// limitsSwap reports whether a cgroup v2 hierarchy can limit swap. The root cgroup has no limit files, so
+// limitsSwap checks the child cgroups that have the memory controller. Some init systems create no such
+// child. In that case, limitsSwap checks whether the kernel supports swap, because a kernel with swap support
+// enables swap accounting by default.
 func limitsSwap(root, proc string) bool {
 	if limits, _ := filepath.Glob(filepath.Join(root, "*", "memory.max")); len(limits) > 0 {
 		return slices.ContainsFunc(limits, func(file string) bool { return exists(filepath.Join(filepath.Dir(file), "memory.swap.max")) })

@@ -18,8 +18,8 @@ const (
 // shm is the mount point for shared memory.
 const shm = "/dev/shm"
 
-// shareNamespaces removes the namespaces that the container shares with the host from the spec, and
-// configures its shared memory.
+// shareNamespaces removes a namespace from the spec if the container shares that namespace with the host. It also
+// configures the container's shared memory.
 func shareNamespaces(s *specs.Spec, t *clusterpb.TaskSpec) {
 	for kind, mode := range map[specs.LinuxNamespaceType]clusterpb.NamespaceMode{
 		specs.PIDNamespace: t.GetPid(), specs.IPCNamespace: t.GetIpc(), specs.UTSNamespace: t.GetUts(), specs.CgroupNamespace: t.GetCgroupns(),
@@ -29,7 +29,7 @@ func shareNamespaces(s *specs.Spec, t *clusterpb.TaskSpec) {
 		}
 	}
 	if t.GetUts() == onHost {
-		s.Hostname = "" // it would change the host's hostname
+		s.Hostname = "" // setting a hostname would rename the host
 	}
 	// Keep any mount that the service itself specifies at this path.
 	at := slices.IndexFunc(s.Mounts, func(m specs.Mount) bool { return m.Destination == shm && m.Source == "shm" })

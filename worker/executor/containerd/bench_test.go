@@ -26,11 +26,10 @@ const (
 	benchRounds = 5
 )
 
-// BenchmarkStart compares how many containers are created and started per second on one containerd. It
-// measures three variants: the executor, containerd's client with the same OCI spec, and the client with
-// its default spec, which has no seccomp profile and no logs. The client starts four containers at a time;
-// more do not help on two cores. The variants alternate so that other load on the host affects them
-// equally.
+// BenchmarkStart compares how many containers are created and started per second on one containerd. It measures three
+// variants: the executor, containerd's client with the same OCI spec, and the client with its default spec, which has
+// no seccomp profile and no logs. The client starts four containers at a time; more concurrency does not help on two
+// cores. The variants alternate so that other load on the host affects them equally.
 //
 //	go test -run - -bench Start -benchtime 1x ./worker/executor/containerd
 func BenchmarkStart(b *testing.B) {

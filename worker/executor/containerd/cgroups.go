@@ -66,9 +66,9 @@ func (h host) containers(parent cgroup.Parent) (ids []string, err error) {
 	return slices.Compact(ids), err
 }
 
-// RemoveCgroups removes the parent cgroup that tasks were put under, in every hierarchy, once no task is left. It does
-// nothing while the parent contains a build step, or a container that belongs to the node's other executor (see
-// Config.Standalone). It never removes a slice, because systemd manages slices.
+// RemoveCgroups removes the tasks' parent cgroup from every hierarchy, once no task is left. It does nothing while the
+// parent contains a build step, or a container that belongs to the node's other executor (see Config.Standalone). It
+// never removes a slice, because systemd manages slices.
 func (x *Executor) RemoveCgroups() error {
 	parent := cgroup.Parent(x.cfg.CgroupParent)
 	if parent == cgroup.DefaultSlice {

@@ -21,8 +21,8 @@ const Namespace = "muster"
 const (
 	// readyTimeout is how long a call waits for containerd to restart.
 	readyTimeout = 15 * time.Second
-	// reconnectFirst and reconnectLast are the first and the maximum reconnect delay. A killed containerd
-	// is back within a second, so gRPC's default backoff of 1 s to 120 s would dominate the outage.
+	// reconnectFirst and reconnectLast are the first and the maximum reconnect delay. A killed containerd is back
+	// within a second, so gRPC's default backoff of 1 s to 120 s would account for most of the outage.
 	reconnectFirst = 50 * time.Millisecond
 	reconnectLast  = time.Second
 )

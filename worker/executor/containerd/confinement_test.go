@@ -174,8 +174,8 @@ func block(l *clusterpb.BlockLimit) *clusterpb.Resources {
 	return &clusterpb.Resources{Blocks: []*clusterpb.BlockLimit{l}}
 }
 
-// TestMissingNodeResourceRejectsTask checks that a task is rejected, with the reason, if it requests
-// something that its node does not have.
+// TestMissingNodeResourceRejectsTask checks that a task is rejected if it requests a resource that is missing on its
+// node. The error must give the reason.
 func TestMissingNodeResourceRejectsTask(t *testing.T) {
 	n := startNode(t)
 	n.busybox(t, box)

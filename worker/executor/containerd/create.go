@@ -14,9 +14,9 @@ import (
 	"github.com/muster/muster/worker/executor/userns"
 )
 
-// createProcess creates the shim, the cgroups and the process of a container, paused before its first instruction. The
-// cgroup driver and the AppArmor profile come from the container's stored spec rather than the current configuration,
-// because an earlier daemon may have prepared the container.
+// createProcess creates the shim, the cgroups and the process of a container. The process is paused before its first
+// instruction. The cgroup driver and the AppArmor profile come from the container's stored spec rather than the current
+// configuration, because an earlier daemon may have prepared the container.
 func createProcess(ctx context.Context, x *Executor, req *tasks.CreateTaskRequest) error {
 	id := req.GetContainerID()
 	ociSpec, err := storedSpec(ctx, x, id)

@@ -25,8 +25,8 @@ import (
 	"github.com/muster/muster/worker/images"
 )
 
-// debugInfix separates the task ID from the session ID in a debug container's ID. The names of pod
-// containers never contain a dot.
+// debugInfix separates the task ID from the session ID in a debug container's ID. The names of pod containers never
+// contain a dot, so the result cannot collide with the ID of a pod's container.
 const debugInfix = ".debug."
 
 func (in inside) debug(ctx context.Context, sessionID string, start *insidepb.Start, progress func(string)) (executor.Process, error) {

@@ -175,8 +175,8 @@ func awaitOutput(ctx context.Context, p client.Process) {
 	}
 }
 
-// killGroup kills a process that timed out, along with its children: runc makes it a process group
-// leader. Otherwise the children would run indefinitely and accumulate with each check.
+// killGroup kills a process that timed out, along with its children. runc makes the process a group leader, so
+// killGroup signals the process group. Surviving children would run indefinitely and accumulate with each check.
 func killGroup(ctx context.Context, containerd tasks.TasksClient, taskID, execID string) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), endTimeout)
 	defer cancel()

@@ -10,7 +10,7 @@ import (
 	"github.com/containerd/containerd/v2/client"
 )
 
-// earlyDeadlineProcess is a process whose containerd enforces a deadline before the local context expires.
+// earlyDeadlineProcess simulates a containerd that enforces a deadline just before the local context expires.
 type earlyDeadlineProcess struct{ client.Process }
 
 func (earlyDeadlineProcess) Start(context.Context) error { return nil }
@@ -23,8 +23,8 @@ func (earlyDeadlineProcess) Wait(ctx context.Context) (<-chan client.ExitStatus,
 	return done, nil
 }
 
-// TestWaitTimeoutIsNotAnExit checks that a timed-out wait is not mistaken for a process exit.
-// The caller would then kill only that process and leave its children running.
+// TestWaitTimeoutIsNotAnExit checks that a timed-out wait is not mistaken for a process exit. After such a mistake, the
+// caller would kill only that process and leave its children running.
 func TestWaitTimeoutIsNotAnExit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)

@@ -68,7 +68,8 @@ type Config struct {
 	// CgroupParent is the cgroup that tasks are put under: a path such as "/muster", or a systemd slice
 	// such as "muster.slice".
 	CgroupParent string
-	// AppArmorProfile is the profile of containers that specify none. If it is empty, they are unconfined.
+	// AppArmorProfile is the default profile for containers. If it is empty, a container is unconfined unless it
+	// specifies a profile.
 	AppArmorProfile string
 	// ShimSocket returns the socket path of a task's shim. It is nil if the path is unknown.
 	ShimSocket func(taskID string) string
@@ -105,8 +106,8 @@ type Executor struct {
 	cfg  Config
 	host host
 	node template.Node // template data, without the node ID
-	// slots limits concurrency. Starting more containers than the host's cores can handle only delays
-	// each of them.
+	// slots limits concurrency. Once the host's cores are busy, additional concurrent starts only slow down
+	// every start.
 	slots chan struct{}
 	// ranges allocates ID ranges for user namespaces.
 	ranges userns.Pool
@@ -191,14 +192,15 @@ func (x *Executor) taskDir(taskID string) string {
 	return filepath.Join(x.cfg.StateDir, "tasks", taskID)
 }
 
-// owned removes from ids the containers that belong to the other kind of executor; see Config.Standalone.
+// owned filters ids, and keeps only the containers of this executor's kind: tasks or standalone containers. See
+// Config.Standalone.
 func owned(x *Executor, ids []string) []string {
 	return slices.DeleteFunc(ids, func(s string) bool { return id.IsStandalone(pod.TaskID(s)) != x.cfg.Standalone })
 }
 
 // rootKey returns the snapshot key of a container's root file system. For a standalone container, the key differs from
-// the container's ID. Otherwise a downgrade would lose the container's files: a muster release that predates standalone
-// containers removes every snapshot whose key is not the ID of a known task.
+// the container's ID. Otherwise a downgrade would lose the container's files. Releases without support for standalone
+// containers would treat the ID as an unknown task, and remove its snapshot.
 func rootKey(containerID string) string {
 	if id.IsStandalone(containerID) {
 		return containerID + "_root"

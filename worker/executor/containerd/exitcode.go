@@ -60,7 +60,7 @@ func (w exitWatcher) isAlive() bool {
 		return false
 	}
 	n, err := unix.Poll([]unix.PollFd{{Fd: int32(w.fd), Events: unix.POLLIN}}, 0)
-	// Only a readable pidfd proves an exit. An error does not, because a signal can interrupt the poll.
+	// Only a readable pidfd proves an exit. An error proves nothing, because a signal can interrupt the poll.
 	return err != nil || n == 0
 }
 

@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A signal interrupts poll(2), even with a zero timeout. That must not look like an exit, or the
-// worker would kill a running task.
+// A signal interrupts poll(2), even with a zero timeout. The interruption must not look like an exit, or the worker
+// would kill a running task.
 func TestSignalIsNotAnExit(t *testing.T) {
 	self := newExitWatcher(uint32(os.Getpid()))
 	if self.fd < 0 {

@@ -84,9 +84,9 @@ func hosts(t *clusterpb.Task) string {
 	return b.String()
 }
 
-// taskResolvConf returns the task's resolv.conf, which normally names the server argument as the only name server. A
-// task on the host network uses the host's name servers unless its spec overrides them. The parameter node is the
-// content of the host's resolv.conf.
+// taskResolvConf returns the task's resolv.conf. The given server is normally its only name server. A task on the host
+// network uses the host's name servers unless its spec overrides them. The parameter "node" is the content of the
+// host's resolv.conf.
 func taskResolvConf(t *clusterpb.Task, server, node string) string {
 	dns := t.GetSpec().GetDns()
 	switch {
@@ -101,8 +101,8 @@ func taskResolvConf(t *clusterpb.Task, server, node string) string {
 }
 
 // resolvConf returns the content of /etc/resolv.conf. The search domains and options come from the spec, or else from
-// the host's resolv.conf (the parameter node). ndots is 0 unless the spec sets it, so the name of a service is looked
-// up as is, and search domains neither delay nor shadow it.
+// the host's resolv.conf (the parameter "node"). ndots is 0 unless the spec sets it. A service's name is therefore
+// looked up as is first, and search domains can neither delay the lookup nor shadow the name.
 func resolvConf(servers []string, dns *clusterpb.DNSConfig, node string) string {
 	isNdots := func(option string) bool { return strings.HasPrefix(option, "ndots:") }
 	search, options, inherited := dns.GetSearch(), dns.GetOptions(), parseResolvConf(node)

@@ -54,8 +54,8 @@ func (x *Executor) HealthCheck(ctx context.Context, t *clusterpb.Task) (*cluster
 	return check, nil
 }
 
-// checkFromImage derives the check for a container created by release c45c217, which did not store
-// it. A missing image must not stop the task, so the spec's own check applies in that case.
+// checkFromImage derives the check for a container created by release c45c217, which did not store health checks. If
+// the image is missing, only the spec's check applies, so that the task keeps running.
 func checkFromImage(ctx context.Context, x *Executor, t *clusterpb.Task) (*clusterpb.HealthCheck, error) {
 	main := pod.Main(t.GetSpec())
 	img, err := x.cfg.Images.Ensure(ctx, pod.Image(t.GetSpec(), t.GetImages()), images.Source{}, main.GetRegistryAuth(), func(images.Progress) {})

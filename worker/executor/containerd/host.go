@@ -35,8 +35,8 @@ type host struct {
 	oomFloor int
 }
 
-// oomFloor returns -1000, or this process's own oom_score_adj if it cannot go lower. That happens
-// without CAP_SYS_RESOURCE, as in some containers.
+// oomFloor returns -1000 if this process may lower its oom_score_adj, and the current value otherwise. Lowering the
+// value requires CAP_SYS_RESOURCE, which some containers do not have.
 func oomFloor() int {
 	const capSysResource = 24 // linux/capability.h
 	for line := range strings.Lines(readFile("/proc/self/status")) {

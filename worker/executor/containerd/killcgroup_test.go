@@ -14,8 +14,8 @@ import (
 	"github.com/muster/muster/worker/executor/confinement"
 )
 
-// unifiedRoot returns the cgroup v2 mount point. On a host that also has v1 it has no controllers,
-// which does not matter here.
+// unifiedRoot returns the cgroup v2 mount point. On a host that also has v1 the v2 hierarchy has no controllers, which
+// does not matter here.
 func unifiedRoot(t *testing.T) string {
 	t.Helper()
 	for _, path := range []string{cgroupRoot, filepath.Join(cgroupRoot, "unified")} {

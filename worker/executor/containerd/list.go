@@ -16,8 +16,8 @@ import (
 	"github.com/muster/muster/worker/tasklog"
 )
 
-// List implements executor.Executor. It lists a task if any resource that Release or Remove would free
-// still exists: a process, a container, a snapshot, a network namespace, files, pipes or logs.
+// List implements executor.Executor. It lists a task as long as Release or Remove still has something to free: a
+// process, a container, a snapshot, a network namespace, files, pipes or logs.
 func (x *Executor) List(ctx context.Context) ([]executor.Found, error) {
 	ctx = x.inNamespace(ctx)
 	found := make(map[string]executor.Found)

@@ -58,8 +58,8 @@ func NewManaged(cfg ManagedConfig) (*Managed, error) {
 	m.child = supervise.New(supervise.Config{
 		Name:    "containerd",
 		Command: []string{program, "--config", config},
-		// BinDir comes first in PATH, so the bundled shim and runc take precedence over the host's.
-		// GOGC=50 costs an idle containerd nothing and saves a fifth of its memory.
+		// BinDir comes first in PATH, so the bundled shim and runc take precedence over the host's. GOGC=50 reduces
+		// containerd's memory use by a fifth, and costs no CPU time while containerd is idle.
 		Env:    []string{"PATH=" + cfg.BinDir + ":" + os.Getenv("PATH"), "GOGC=50"},
 		RunDir: cfg.RunDir, StateDir: cfg.StateDir, Sockets: []string{m.Address(), m.ttrpcAddress()},
 		LogFile: filepath.Join(cfg.StateDir, "containerd.log"),
@@ -164,8 +164,9 @@ func (m *Managed) ShimSocket(taskID string) string {
 	return filepath.Join(m.shimSockets(), hex.EncodeToString(key[:]))
 }
 
-// shimConfig also sets the environment of the shim's launcher and of runc. Those processes exit within milliseconds, so
-// garbage collection and more threads only cost CPU time. The shim itself overrides both settings.
+// shimConfig returns the configuration for shims. It sets their socket directory, and the environment of the shim's
+// launcher and of runc. Those processes exit within milliseconds, so garbage collection and more threads only cost CPU
+// time. The shim itself overrides both environment variables.
 func (m *Managed) shimConfig() string {
 	return fmt.Sprintf(`
 [plugins."io.containerd.shim.v1.manager"]

@@ -51,8 +51,8 @@ func (m resolvedMount) isReadOnlyBind() bool {
 }
 
 // createMountPoint creates the mount point for m below dir, unless it exists. The mount point is a file or a directory.
-// createMountPoint does not follow symlinks out of dir, and ignores a path that it cannot inspect: runc resolves such
-// symlinks in the container, and reports any other problem with the path.
+// createMountPoint ignores a path that it cannot inspect, including a symlink that leads out of dir. runc later
+// resolves such a symlink inside the container, and reports any other problem with the path.
 func createMountPoint(dir, name string, m specs.Mount, mayCreate bool) error {
 	root, err := os.OpenRoot(dir)
 	if err != nil {

@@ -35,9 +35,9 @@ type resolvedMount struct {
 	declared bool
 }
 
-// prepareMounts prepares the sources of the service's mounts on this node. This is also needed after a
-// reboot, which preserves the container but not its mounts. It does not hold a concurrency slot, because
-// file servers and registries can be slow.
+// prepareMounts prepares the sources of the service's mounts on this node. It must run again after a reboot, because
+// the container survives a reboot and the mounts are lost. prepareMounts does not hold a concurrency slot, because file
+// servers and registries can be slow.
 func (x *Executor) prepareMounts(ctx context.Context, r executor.Request, progress func(string)) ([]resolvedMount, error) {
 	list := make([]resolvedMount, 0, len(pod.Main(r.Task.GetSpec()).GetMounts()))
 	for n, m := range pod.Main(r.Task.GetSpec()).GetMounts() {
@@ -183,7 +183,7 @@ func populateVolumes(ctx context.Context, x *Executor, taskID string, list []res
 	if err != nil {
 		return fmt.Errorf("find root file system: %w", err)
 	}
-	var failed error // not returned from the callback, which would add a prefix to it
+	var failed error // set by the callback, because WithReadonlyTempMount would add a prefix to a returned error
 	err = mount.WithReadonlyTempMount(ctx, layers, func(root string) error {
 		for _, m := range empty {
 			if err := fillVolume(x.cfg.Volumes, m, root); err != nil {
@@ -203,17 +203,16 @@ func (m resolvedMount) name() string {
 	return "mount at " + m.GetTarget()
 }
 
-// isReservedPath reports whether a container path is provided by the runtime rather than the image. That
-// is true for /dev itself, for /proc and /sys and everything below them, and for the files that muster
-// mounts.
+// isReservedPath reports whether a container path is provided by the runtime rather than the image. The reserved paths
+// are /dev itself, the entire /proc and /sys trees, and the files that muster mounts.
 func isReservedPath(at string) bool {
 	return at == "/dev" || slices.ContainsFunc([]string{"/proc", "/sys", initPath, hostnameFile, hostsFile, resolvFile}, func(p string) bool {
 		return at == p || strings.HasPrefix(at, p+"/")
 	})
 }
 
-// fillVolume copies the owner, mode and content of the image's directory at the target path to a
-// volume.
+// fillVolume populates a volume from the image's directory at the mount's target path. It copies the owner,
+// mode and content.
 func fillVolume(s *volumes.Store, m resolvedMount, root string) error {
 	source, err := continuity.RootPath(root, m.GetTarget())
 	if failed := (*fs.PathError)(nil); errors.As(err, &failed) { // omit the host path, which may be long
@@ -268,8 +267,8 @@ func (m resolvedMount) options(h host, stateDir string) ([]string, error) {
 		bind = "bind"
 	}
 	if b != nil && propagationName(b.GetPropagation()) == "" && strings.HasPrefix(stateDir+"/", strings.TrimSuffix(m.at, "/")+"/") {
-		// The source contains the state directory, and therefore other tasks' file systems. With rslave, this mount
-		// does not keep those file systems mounted after those tasks exit.
+		// The source contains the state directory, and therefore other tasks' file systems. With rslave, those file
+		// systems are also unmounted inside this container when their tasks exit.
 		propagation = "rslave"
 	}
 	options := []string{bind, propagation}
@@ -316,8 +315,8 @@ func mergeMounts(has, mounts []specs.Mount) []specs.Mount {
 	return all
 }
 
-// rootfsPropagationOf returns the rootfs propagation that a container needs for the propagation of these
-// mounts to work.
+// rootfsPropagationOf returns the rootfs propagation mode that is required by the propagation modes of the
+// given mounts.
 func rootfsPropagationOf(mounts []specs.Mount) string {
 	root := "rprivate"
 	for _, m := range mounts {

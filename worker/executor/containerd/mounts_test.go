@@ -124,8 +124,8 @@ func testSeenMounts(t *testing.T, n *node) {
 	}
 }
 
-// testRejectedMounts checks that errors only the node can detect are reported when the task is
-// prepared.
+// testRejectedMounts covers mount errors that only the node can detect. They must be reported when the task
+// is prepared.
 func testRejectedMounts(t *testing.T, n *node) {
 	t.Helper()
 	for want, m := range map[string]*clusterpb.Mount{
@@ -219,8 +219,8 @@ func testMountsAfterReboot(t *testing.T, n *node) {
 	}
 }
 
-// testMountAboveADeclaredVolume checks that data goes to a service's mount when it is above a
-// volume declared by the image.
+// testMountAboveADeclaredVolume checks that data goes to a service's mount if the image declares a volume
+// below that mount.
 func testMountAboveADeclaredVolume(t *testing.T, n *node) {
 	t.Helper()
 	n.busybox(t, "db:1", func(c *v1.Config) { c.Volumes = map[string]struct{}{"/var/lib/db/data": {}} })

@@ -50,9 +50,9 @@ func (h host) directories(group string) (paths []string, err error) {
 	return paths, nil
 }
 
-// Lost returns an error if there are running tasks that containerd does not track. The error reports how many there
-// are. The start parameter is the time that starting a task may take; tasks that were created more recently than that
-// are ignored.
+// Lost returns an error if there are running tasks that containerd does not track. The error reports how many
+// there are. The parameter "start" is the maximum duration of a task's start. Lost ignores tasks that are
+// younger than this duration.
 func Lost(ctx context.Context, x *Executor, start time.Duration) error {
 	ids, err := x.host.containers(cgroup.Parent(x.cfg.CgroupParent))
 	if ids = owned(x, ids); err != nil || len(ids) == 0 {
@@ -87,9 +87,9 @@ func (h host) cgroupCreatedAt(group string) (at time.Time) {
 	return at
 }
 
-// orphanPid returns the PID of the main process of a task that containerd lost, or 0 if it is not running.
-// The main process is PID 1 of the task's PID namespace. For a task in the host's PID namespace, it is the
-// oldest session leader.
+// orphanPid returns the main PID of a task that containerd lost, or 0 if the task is not running. The main
+// process is PID 1 of the task's PID namespace. If the task uses the host's PID namespace, the main process
+// is the oldest session leader.
 func orphanPid(x *Executor, taskID string) (pid uint32) {
 	paths, err := x.host.directories(x.cgroup(taskID))
 	if err != nil || len(paths) == 0 {
@@ -114,9 +114,8 @@ func orphanPid(x *Executor, taskID string) (pid uint32) {
 	return pid
 }
 
-// isContainerInit parses the content of /proc/PID/status. first reports whether the process is PID 1 of a
-// PID namespace directly below the daemon's. onNode reports whether it is in the daemon's own PID
-// namespace.
+// isContainerInit parses the content of /proc/PID/status. first reports whether the process is PID 1 of a PID namespace
+// directly below the daemon's namespace. onNode reports whether the process is in the daemon's own PID namespace.
 func isContainerInit(status string) (first, onNode bool) {
 	for line := range strings.Lines(status) {
 		if ids, ok := strings.CutPrefix(line, "NSpid:"); ok {

@@ -33,8 +33,8 @@ func podMount(ctx context.Context, x *Executor, t *clusterpb.Task, n int, m *clu
 	return volumes.Subpath(x.cfg.Volumes, t.GetId(), n, dir, m.GetSubpath())
 }
 
-// podVolume creates a directory shared by a task's containers and returns its path. The containers
-// may run as any user; the parent directory keeps host users out.
+// podVolume creates a directory shared by a task's containers and returns its path. The containers may run as any user,
+// so the directory is open to all users. Its parent directory keeps host users out.
 func podVolume(taskDir, name string) (string, error) {
 	if err := os.MkdirAll(taskDir, 0o711); err != nil {
 		return "", err
@@ -56,7 +56,8 @@ func podVolume(taskDir, name string) (string, error) {
 	return dir, os.Rename(half, dir)
 }
 
-// mountMemory mounts a tmpfs on a pod volume, unless it has one. A size of 0 selects half of the node's memory.
+// mountMemory mounts a tmpfs on a pod volume, unless a tmpfs is already mounted there. A size of 0 selects half of the
+// node's memory.
 func mountMemory(dir string, size int64) error {
 	if mounted, err := mountinfo.Mounted(dir); mounted || err != nil {
 		return err
@@ -71,7 +72,7 @@ func mountMemory(dir string, size int64) error {
 	return nil
 }
 
-// unmountPodVolumes unmounts the pod volumes of a task that are in memory.
+// unmountPodVolumes unmounts a task's in-memory pod volumes.
 func unmountPodVolumes(taskDir string) error {
 	entries, _ := os.ReadDir(filepath.Join(taskDir, podVolumesDir)) // most tasks have none
 	for _, e := range entries {
@@ -82,8 +83,8 @@ func unmountPodVolumes(taskDir string) error {
 	return nil
 }
 
-// shareVolumes gives the task's file system group access to the volumes that a container writes. As in Kubernetes, it
-// skips data that the node does not own, such as a file server's.
+// shareVolumes makes a container's writable volumes accessible to the task's file system group (fsGroup). As in
+// Kubernetes, it skips data that the node does not own, such as data on a file server.
 func shareVolumes(ctx context.Context, store *volumes.Store, t *clusterpb.TaskSpec, list []resolvedMount) error {
 	for _, m := range list {
 		if t.FsGroup == nil || m.GetVolume() == nil || m.GetReadOnly() || volumes.IsForeign(store, m.at) {

@@ -84,14 +84,15 @@ func (x *Executor) Prepare(ctx context.Context, r executor.Request, progress fun
 	return err
 }
 
-// ensureImage makes an image available on the node. The parameter written is the image reference as it
+// ensureImage makes an image available on the node. The parameter "written" is the image reference as it
 // appears in the task's spec.
 func (x *Executor) ensureImage(ctx context.Context, r executor.Request, written string, progress func(string)) (*images.Image, error) {
 	name, auth := pod.Pinned(r.Task.GetImages(), written), spec.ImageLogin(pod.Main(r.Task.GetSpec()), written)
 	from := source(r.Sources, name)
 	from.Pull = pod.Main(r.Task.GetSpec()).GetPull()
-	// If the spec's author chose the digest, drop the tag, because nothing has verified that the tag refers to that
-	// digest. Otherwise a pull would move the tag to the pulled content, and other services rely on that tag.
+	// If the spec's author chose the digest, drop the tag, because nothing has verified that the tag refers
+	// to that digest. If the tag were kept, a pull would point it at the pulled content, which would affect
+	// other services that use the tag.
 	if ref, err := image.Parse(written); err == nil && ref.IsPinned() {
 		name = ref.Exact()
 	}

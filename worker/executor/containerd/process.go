@@ -45,8 +45,8 @@ func unlimited(n int64) uint64 {
 // maxArgsAndEnv is Linux's limit on the total size of arguments and environment (execve(2)).
 const maxArgsAndEnv = 6 << 20
 
-// checkProcessStrings rejects values that cannot be passed to a process. The service's own values were
-// validated individually with its spec, but an image may contain anything.
+// checkProcessStrings rejects values that cannot be passed to a process. The service's own values were each checked
+// when the service's spec was validated, but an image may contain anything.
 func checkProcessStrings(p *specs.Process) error {
 	all := 0
 	for _, of := range []struct {

@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// killTimeout is how long a killed process may take to exit. This is only slow if the process is
+	// killTimeout is how long a killed process may take to exit. The exit is slow only if the process is
 	// stuck in the kernel.
 	killTimeout = 10 * time.Second
 	// deleteTimeout limits how long deleting a shim may take after its process has exited.
@@ -101,7 +101,7 @@ func deleteProcess(ctx context.Context, x *Executor, taskID string) error {
 		}
 	}
 	// Do not let ctx cancel the delete. containerd drops its record of a task before the shim has exited. If a daemon
-	// shutdown canceled the delete at that point, an untracked shim would leak.
+	// shutdown canceled the delete at that point, the shim would keep running untracked.
 	detached, cancel := context.WithTimeout(context.WithoutCancel(ctx), deleteTimeout)
 	defer cancel()
 	err = withRetry(detached, func() error {

@@ -34,9 +34,9 @@ func staleExecs(runDir string) (map[string][]string, error) {
 	return stale, nil
 }
 
-// endStaleExecs cleans up the health checks of a task that the previous daemon left behind. It does so once
-// per task. Nothing else would remove them: only the daemon enforces their timeout, and containerd keeps
-// exited processes until they are deleted.
+// endStaleExecs cleans up the health checks that the previous daemon left behind in a task. It runs once per task.
+// Nothing else would remove these checks: only the daemon enforces their timeout, and containerd keeps exited processes
+// until they are deleted.
 func endStaleExecs(ctx context.Context, x *Executor, taskID string) {
 	x.mu.Lock()
 	ids := x.stale[taskID]

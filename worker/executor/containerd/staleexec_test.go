@@ -75,8 +75,8 @@ func TestStaleHealthChecksAreCleanedUp(t *testing.T) {
 	}
 }
 
-// TestHealthCheckTimeoutLeavesNoProcess checks that a health check that times out while being created or
-// started leaves no process running.
+// TestHealthCheckTimeoutLeavesNoProcess makes a health check time out while it is being created or started. No process
+// may be left running.
 func TestHealthCheckTimeoutLeavesNoProcess(t *testing.T) {
 	n := startNode(t)
 	n.busybox(t, box)
@@ -128,8 +128,8 @@ func TestStopSignalNeedsNoRunc(t *testing.T) {
 	}
 }
 
-// TestHealthCheckTimeoutOnBusyHost checks that a health check that is slow to start is canceled in
-// time and leaves no process running.
+// TestHealthCheckTimeoutOnBusyHost uses a health check that is slow to start. The check must be canceled in time and
+// leave no process running.
 func TestHealthCheckTimeoutOnBusyHost(t *testing.T) {
 	n := startNodeReplacing(t, "exec", `$runc "$@"; e=$?; sleep 7; exit $e`)
 	n.busybox(t, box)

@@ -74,8 +74,8 @@ type Exit struct {
 	At time.Time
 }
 
-// NewStandalone wraps an executor whose Config.Standalone is set. Call it before a managed containerd starts, because
-// on startup containerd discards the exit status of the processes that exited while it was down.
+// NewStandalone wraps an executor whose Config.Standalone is set. Call NewStandalone before a managed containerd
+// starts. If a process exited while containerd was down, containerd discards the exit status on startup.
 func NewStandalone(ctx context.Context, x *Executor, store *images.Store) *Standalone {
 	return &Standalone{Freezer: inside{x}, x: x, images: store, missed: missedExits(ctx, x)}
 }
@@ -163,8 +163,8 @@ func (s *Standalone) mounts(ctx context.Context, c Container) ([]resolvedMount, 
 	return resolved, mounts, err
 }
 
-// Load creates the process of a container, paused before its first instruction, and returns its PID. After an error,
-// and after the process has exited, call Reap.
+// Load creates the process of a container and returns its PID. The process is paused before its first instruction.
+// After an error, and after the process has exited, call Reap.
 func (s *Standalone) Load(ctx context.Context, c Container) (pid uint32, err error) {
 	x, id := s.x, c.Task.GetId()
 	ctx = x.inNamespace(ctx)
@@ -288,8 +288,8 @@ func (s *Standalone) Remove(ctx context.Context, id string) error {
 	return nil
 }
 
-// RemoveLogs removes the logs of all containers for which exists returns false. A daemon leaves such logs behind if it
-// stops before the log driver has delivered them.
+// RemoveLogs removes the logs of all containers for which the "exists" callback returns false. A daemon leaves such
+// logs behind if it stops before the log driver has delivered them.
 func (s *Standalone) RemoveLogs(exists func(id string) bool) error {
 	ids, err := tasklog.Tasks(s.x.cfg.StateDir)
 	for _, id := range owned(s.x, ids) {

@@ -24,7 +24,7 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// StoppedRoot opens the files of a standalone container that has no process, including its volumes and bind mounts. The
+// StoppedRoot opens the files of a stopped standalone container, including the container's volumes and bind mounts. The
 // container must not start until the root is closed. The mounts are not attached to any namespace, so the kernel frees
 // them when the descriptor is closed, even if the daemon crashes.
 func (s *Standalone) StoppedRoot(ctx context.Context, t *clusterpb.Task) (archive.Root, error) {
@@ -134,7 +134,7 @@ func cloneMount(path string, recursive bool) (*os.File, error) {
 	return os.NewFile(uintptr(fd), path), nil
 }
 
-// forWalking are the mount flags for code that walks a running container's files by path. With these flags, the
+// forWalking is the set of mount flags for code that walks a running container's files by path. With these flags, the
 // container cannot redirect such a walk to the host by replacing a directory with a symbolic link.
 const forWalking = unix.MS_RDONLY | unix.MS_NODEV | unix.MS_NOSYMFOLLOW
 

@@ -86,7 +86,7 @@ func (x *Executor) createTask(ctx context.Context, t *clusterpb.Task) error {
 	if err := createProcess(ctx, x, req); err != nil {
 		return err
 	}
-	// This wait is usually short, because the logger could open the pipes while the process was being created.
+	// This wait is usually short, because the logger had time to open the pipes while the process was being created.
 	if err := hold.Await(ctx, loggerTimeout); err != nil {
 		x.cfg.Log.WarnContext(ctx, "the first output of the task may be lost", "task", t.GetId(), "err", err)
 	}
@@ -156,14 +156,16 @@ func (x *Executor) Signal(ctx context.Context, t *clusterpb.Task) error {
 			x.cfg.Log.WarnContext(ctx, "stopping with SIGTERM: the image's stop signal is invalid", "task", t.GetId(), "signal", name)
 		}
 	}
-	// For SIGKILL, runc also kills the other processes of a container that has no PID namespace.
+	// Leave SIGKILL to runc. If the container has no PID namespace of its own, runc also kills the
+	// container's other processes.
 	if sig != syscall.SIGKILL && signalDirectly(ctx, x, t.GetId(), sig) {
 		return nil
 	}
 	return x.kill(ctx, t.GetId(), sig)
 }
 
-// signalDirectly signals a running process through a pidfd, which saves a run of runc. It reports whether it did.
+// signalDirectly signals a running process through a pidfd, which avoids starting runc. It reports whether
+// the signal was sent.
 func signalDirectly(ctx context.Context, x *Executor, id string, sig syscall.Signal) bool {
 	before, err := x.process(ctx, id)
 	if err != nil {

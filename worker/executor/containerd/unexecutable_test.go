@@ -19,8 +19,8 @@ import (
 	"github.com/muster/muster/worker/images"
 )
 
-// TestUnexecutable checks that a binary the kernel cannot execute is distinguished from one that
-// exits with 255, and that the error gives the cause.
+// TestUnexecutable checks that a failure to execute a binary is not confused with the exit code 255. The error must
+// give the cause.
 func TestUnexecutable(t *testing.T) {
 	if runtime.GOARCH != "amd64" {
 		t.Skip("the binaries are built for amd64")
@@ -101,8 +101,7 @@ func (n *node) boxWith(t *testing.T, files map[string]string, change func(*v1.Co
 	}
 }
 
-// header returns the start of an ELF binary. The kernel reads no more than that before rejecting
-// it.
+// header returns the start of an ELF binary. The kernel rejects the binary without reading the rest.
 func header(machine elf.Machine, loader string) []byte {
 	h := elf.Header64{
 		Type: uint16(elf.ET_EXEC), Machine: uint16(machine), Version: 1, Phoff: 64, Ehsize: 64, Phentsize: 56, Phnum: 1,

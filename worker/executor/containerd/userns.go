@@ -17,8 +17,8 @@ import (
 // remapIDs is the capability of a snapshotter that can idmap layers.
 const remapIDs = "remap-ids"
 
-// namespacesOf creates the namespaces that a task's containers share. users is nil if they use the
-// host's user namespace. netns is "" if they are not on any cluster network.
+// namespacesOf creates the namespaces that a task's containers share. The result "users" is nil if the containers use
+// the host's user namespace. netns is "" if the containers are not on any cluster network.
 func namespacesOf(ctx context.Context, x *Executor, t *clusterpb.Task) (users *userns.Namespace, netns string, err error) {
 	id, attached := pod.TaskID(t.GetId()), network.Instead(t.GetSpec()) == ""
 	if t.GetSpec().GetUserns() {

@@ -18,9 +18,8 @@ import (
 // process that containerd lost.
 const waitRetryDelay = 100 * time.Millisecond
 
-// Wait implements executor.Executor. The shim stores the exit status until the task is released. If
-// the process exits while containerd is down, or containerd lost it, the status comes from the
-// kernel.
+// Wait implements executor.Executor. The shim stores the exit status until the task is released. If the process exits
+// while containerd is down, or containerd has lost track of the process, the status comes from the kernel.
 func (x *Executor) Wait(ctx context.Context, taskID string) (executor.Exit, error) {
 	ctx = x.inNamespace(ctx)
 	process := exitWatcher{fd: -1}
@@ -67,8 +66,8 @@ func (x *Executor) Wait(ctx context.Context, taskID string) (executor.Exit, erro
 	}
 }
 
-// notExecuted is the exit code of a process that runc created but that failed to exec its binary.
-// Applications can exit with it too.
+// notExecuted is the exit code when runc has created a process, but the process fails to exec its binary. Applications
+// can also exit with this code.
 const notExecuted = 255
 
 // unexecutable returns the reason why a task's binary cannot be executed, or "" if nothing is wrong with

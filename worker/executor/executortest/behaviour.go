@@ -34,8 +34,8 @@ type Behaviour struct {
 	Exposed []uint16
 	// Health is the image's own health check.
 	Health *clusterpb.HealthCheck
-	// HealthyAfter is the time from the start until Exec begins to return 0. UnhealthyAfter is the time
-	// until it returns 1 again; 0 means never.
+	// HealthyAfter is the time from the start until Exec begins to return 0. UnhealthyAfter is the time until Exec
+	// returns 1 again; 0 means never.
 	HealthyAfter   time.Duration
 	UnhealthyAfter time.Duration
 	// Failing is a command line for which Exec always returns 1.

@@ -187,8 +187,8 @@ func architecture(m elf.Machine) string {
 	}
 }
 
-// runsHere reports whether this node's architecture can run binaries for m. Support for 32-bit binaries is left to the
-// kernel.
+// runsHere reports whether this node's architecture can run binaries for m. It assumes that the kernel supports the
+// architecture's 32-bit binaries.
 func runsHere(m elf.Machine) bool {
 	switch name := architecture(m); runtime.GOARCH {
 	case "amd64":

@@ -30,7 +30,7 @@ func Attach(ctx context.Context, ref Ref, runDir, stdin string) (executor.Proces
 }
 
 // AttachOnce is like Attach, but the end of the client's input closes the process's input. The process must not have a
-// terminal, because the shim would close its output too.
+// terminal, because the shim would close the terminal's output along with the input.
 func AttachOnce(ctx context.Context, ref Ref, runDir, stdin string) (executor.Process, error) {
 	return attach(ctx, &attached{Ref: ref, once: true}, runDir, stdin)
 }
@@ -48,7 +48,7 @@ func attach(ctx context.Context, a *attached, runDir, stdin string) (_ executor.
 	return a, nil
 }
 
-// CloseStdin implements executor.Process. After Attach, the input stays open for the next client.
+// CloseStdin implements executor.Process. Unless the client used AttachOnce, the input stays open for the next client.
 func (a *attached) CloseStdin(ctx context.Context) error {
 	if !a.once {
 		return nil

@@ -46,7 +46,7 @@ type command struct {
 	ended   atomic.Bool
 }
 
-// Start starts a command. ctx should not be canceled midway, because the shim continues regardless.
+// Start starts a command. ctx should not be canceled midway, because the shim would still start the command.
 func Start(ctx context.Context, cfg Config) (executor.Process, error) {
 	c := &command{Config: cfg}
 	if err := c.start(ctx); err != nil {
@@ -85,15 +85,15 @@ func (c *command) start(ctx context.Context) error {
 	if c.leader, err = os.FindProcess(c.pid); err != nil || paths.Stdin == "" {
 		return err
 	}
-	// The open blocks until the shim has opened the read end. Input would be lost if the pipe were written
-	// and closed before that.
+	// The open blocks until the shim has opened the read end. Input would be lost if the pipe were written and closed
+	// before the shim opened it.
 	if c.pipe, err = fifo.OpenFifo(ctx, paths.Stdin, unix.O_WRONLY, 0); err != nil {
 		return errors.Join(fmt.Errorf("open stdin: %w", err), c.Signal(ctx, unix.SIGKILL))
 	}
 	return nil
 }
 
-// classify detects that runc could not execute the binary, which runc reports only as text.
+// classify recognizes the error for a binary that runc could not execute. runc reports this error only as text.
 func classify(err error) error {
 	_, rest, found := strings.Cut(err.Error(), `exec: "`)
 	if !found {
@@ -202,6 +202,6 @@ func (c *command) Close(ctx context.Context) error {
 	return errors.Join(c.Delete(ctx), os.RemoveAll(c.Dir))
 }
 
-// freeTimeout limits how long freeing a command may take. It exceeds 10 s, because a shim waits that long if other
+// freeTimeout limits how long freeing a command may take. It exceeds 10 s, because a shim waits for 10 s if other
 // processes keep the command's pipes open.
 const freeTimeout = 15 * time.Second

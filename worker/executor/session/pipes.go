@@ -40,8 +40,8 @@ func makePipes(cfg Config) (Stdio, error) {
 	return paths, nil
 }
 
-// outputGracePeriod is the total time to wait for more output after a process has exited. Its background
-// processes could keep the pipes open forever.
+// outputGracePeriod is the total time to wait for more output after a process has exited. The wait is limited because
+// background processes could keep the pipes open forever.
 const outputGracePeriod = 2 * time.Second
 
 // maxBytesAfterExit limits the bytes read after the process has exited. It exceeds the capacity of the pipes.

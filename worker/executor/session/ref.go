@@ -39,7 +39,7 @@ func (r Ref) Resize(ctx context.Context, size *insidepb.Size) error {
 }
 
 // SendEOF makes the shim close its end of standard input. The process reads EOF once the other writers have closed
-// theirs.
+// their ends too.
 func (r Ref) SendEOF(ctx context.Context) error {
 	_, err := r.Tasks.CloseIO(ctx, &tasks.CloseIORequest{ContainerID: r.Container, ExecID: r.Exec, Stdin: true})
 	return errgrpc.ToNative(err)

@@ -46,8 +46,8 @@ type Pool struct{ mu sync.Mutex }
 
 // Ensure returns the namespace of the task whose directory is dir. All task directories must have the same parent. If
 // the namespace has to be created, Ensure calls adopt with the path of a new network namespace. That path is valid only
-// during the call. The network namespace is created here because a container can mount /sys or set sysctls only in a
-// network namespace that its user namespace owns.
+// during the call. Ensure creates both namespaces together, so that the user namespace owns the network namespace.
+// Otherwise the container could not mount /sys or set sysctls.
 func (p *Pool) Ensure(dir string, adopt func(netns string) error) (*Namespace, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -75,10 +75,10 @@ func (p *Pool) Ensure(dir string, adopt func(netns string) error) (*Namespace, e
 	return ns, nil
 }
 
-// withProcess calls f with a process in new user and network namespaces, which a multithreaded process cannot create
-// for itself. The process is traced, so it stops before its first instruction. containerd's helper is not used, because
-// it makes the task's root the owner of the namespace. With that owner, runc cannot set ulimits on a node without
-// CAP_SYS_RESOURCE.
+// withProcess starts a child process in new user and network namespaces, and calls f with its PID. The multithreaded
+// daemon cannot create these namespaces for itself. The child is traced, so it stops before its first instruction.
+// containerd's helper is not used, because it makes the task's root the owner of the namespace. With that owner, runc
+// cannot set ulimits on a node without CAP_SYS_RESOURCE.
 func withProcess(root uint32, f func(pid int) error) error {
 	runtime.LockOSThread() // tracing and Pdeathsig are tied to the thread
 	defer runtime.UnlockOSThread()

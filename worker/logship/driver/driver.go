@@ -17,9 +17,8 @@ import (
 
 // Driver delivers the lines of one container. It is not safe for concurrent use.
 type Driver interface {
-	// Send returns nil once the receiver has the lines, as far as the protocol can confirm. After an
-	// error, some lines may have arrived. The caller may resend all of them, unless the error is a
-	// [*RejectedError].
+	// Send returns nil once the receiver has the lines, as far as the protocol can confirm. After an error, some lines
+	// may have arrived. The caller may resend the entire batch, unless the error is a [*RejectedError].
 	Send(ctx context.Context, lines []Line) error
 	// Close closes the connection. A later Send opens a new one.
 	Close()

@@ -87,8 +87,7 @@ func gunzip(t *testing.T, packed []byte) []byte {
 	return plain
 }
 
-// The write itself succeeds, because the sender's kernel buffers the data that the receiver does
-// not accept.
+// The write itself succeeds, because the sender's kernel buffers the data even though the receiver does not read it.
 func TestUnacknowledgedWriteIsNotDelivered(t *testing.T) {
 	t.Parallel()
 	addr := serve(t, func(conn net.Conn) {

@@ -62,8 +62,8 @@ func (o *otlp) Send(ctx context.Context, lines []Line) error {
 	case status == http.StatusBadRequest, status == http.StatusRequestEntityTooLarge, status == http.StatusUnprocessableEntity:
 		return &RejectedError{Lines: len(lines), Reason: reason, TooLarge: status == http.StatusRequestEntityTooLarge}
 	case status/100 != 2:
-		// Retry the batch. The OTLP spec calls for dropping it on 401, 404 or 500, but the lines are not
-		// the cause of those errors, and waiting for a fix costs nothing here.
+		// Retry the batch. The OTLP spec calls for dropping the batch on 401, 404 or 500. However, the lines do not
+		// cause those errors, and they can wait in the log files until the receiver is fixed.
 		return &StatusError{Reason: reason, RetryAfter: retryafter.Of(header)}
 	}
 	var response collector.ExportLogsServiceResponse

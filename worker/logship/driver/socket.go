@@ -17,12 +17,12 @@ import (
 )
 
 const (
-	// rejectionWait is how long a new TCP connection is watched before it is used. A proxy without a
-	// backend accepts the connection and then closes it, and TLS 1.3 rejects a client certificate
-	// only after the handshake.
+	// rejectionWait is how long a new TCP connection is watched before it is used. Some rejections arrive late: a proxy
+	// without a backend accepts the connection and then closes it, and TLS 1.3 rejects a client certificate only after
+	// the handshake.
 	rejectionWait = 200 * time.Millisecond
-	// After every udpBurst datagrams, the sender sleeps for udpPause. That lets the receiver drain its
-	// buffer, or lets its host report a closed port.
+	// After every udpBurst datagrams, the sender sleeps for udpPause. During the pause, the receiver can drain its
+	// buffer, or the receiver's host can report a closed port.
 	udpBurst = 100
 	udpPause = 10 * time.Millisecond
 )

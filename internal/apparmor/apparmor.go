@@ -44,8 +44,8 @@ func (k kernel) loadDefault() (string, error) {
 	return Default, nil
 }
 
-// Ensure returns an error unless a process can be started with the named profile. It reloads the default
-// profile if that profile is missing, for example after aa-remove-unknown. An empty name needs no profile.
+// Ensure returns an error unless a process can be started with the named profile. It reloads the default profile if
+// that profile is missing, for example after aa-remove-unknown. It returns nil for an empty name.
 func Ensure(name string) error { return hostKernel().ensure(name) }
 
 func (k kernel) ensure(name string) error {

@@ -238,9 +238,9 @@ func TestWalkDoesNotFollowSwappedInSymlink(t *testing.T) {
 	}
 }
 
-// BenchmarkSecondPass measures the work that a volume move does while tasks are stopped, excluding the network
-// transfer and the disk flush. It uses 256 MiB in 2,048 files, and runs both with and without a first pass that
-// has copied all files.
+// BenchmarkSecondPass measures the work that a volume move does while tasks are stopped, excluding the network transfer
+// and the disk flush. It uses 256 MiB in 2,048 files, and runs twice: after a first pass has copied all files, and
+// without a first pass.
 func BenchmarkSecondPass(b *testing.B) {
 	from, base, since := b.TempDir(), b.TempDir(), time.Now().Add(time.Hour)
 	for i := range 2048 {

@@ -3,12 +3,11 @@
 // links, FIFOs and devices. Sockets and SELinux labels, which belong to a process or a host, are
 // omitted.
 //
-// It runs as root and trusts neither side: a container may change the directory while it is read,
-// and an archive may come from anyone.
+// The package runs as root and trusts neither directories nor archives: a container may change the directory while it
+// is read, and an archive may come from anyone.
 //
-// The tar packages of containerd and Docker are designed for image layers. The only extended
-// attribute that they write is security.capability, and they walk by path, which a running
-// container can redirect.
+// The tar packages of containerd and Docker are designed for image layers. The only extended attribute that they write
+// is security.capability. They also walk by path, so a running container can redirect the walk with a symlink.
 //
 // [Write] and [Extract] copy a whole volume into a new directory. [Root] copies files out of and into a tree
 // that is in use, for "muster cp", and preserves less metadata. All three need Linux. [PackPortable] and
@@ -16,11 +15,10 @@
 //
 // # Two passes
 //
-// A directory that is in use is copied in two passes. WriteBase sends the files that have not
-// changed since a given time, each named by its stamp: inode, change time and size. Once all
-// writers have stopped, Write sends the whole tree with stamps in place of those files' content.
-// Any change to a file changes its stamp, so a wrong clock can make the second pass fail with
-// ErrNoBase, but cannot make it use stale content.
+// A directory that is in use is copied in two passes. WriteBase sends the files that have not changed since a given
+// time. It names each file by the file's stamp: inode, change time and size. Once all writers have stopped, Write sends
+// the whole tree with stamps in place of those files' content. Any change to a file changes its stamp. A wrong clock
+// can therefore cause ErrNoBase in the second pass, but never stale content.
 package archive
 
 // PAX records.

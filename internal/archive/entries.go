@@ -28,8 +28,8 @@ const holeSize = 64 << 10
 type UnpackOptions struct {
 	// KeepOwners preserves the file owners recorded in the archive.
 	KeepOwners bool
-	// Confine restricts an archive that may be hostile. The archive may write only to this name or below
-	// it; "." allows any name. If Confine is set, setuid and setgid bits are dropped.
+	// Confine is a path that restricts a possibly hostile archive. The archive may write only at or below that path;
+	// "." allows any name. If Confine is set, setuid and setgid bits are dropped.
 	Confine string
 	// FollowLinks follows symbolic links in the parent directories of an entry. It applies only if the
 	// destination is a Root's top directory. The links are resolved within the Root.
@@ -91,8 +91,7 @@ func (r eofAsError) Read(p []byte) (int, error) {
 // holeSize bytes.
 func writeSparse(ctx context.Context, f *os.File, size int64, content io.Reader, buf []byte) error {
 	for offset := int64(0); offset < size; offset += holeSize {
-		// A sparse entry can yield exabytes of zeros without reading from the archive, so check for
-		// cancellation here.
+		// A sparse entry can yield exabytes of zeros without any read from the archive, so check for cancellation here.
 		if err := ctx.Err(); err != nil {
 			return err
 		}
@@ -110,7 +109,7 @@ func writeSparse(ctx context.Context, f *os.File, size int64, content io.Reader,
 	return f.Truncate(size)
 }
 
-// entryError adds the entry's name to err and removes the node's own paths from it.
+// entryError adds the entry's name to err and removes the node's own paths from the message.
 func entryError(name string, err error) error {
 	if e, ok := errors.AsType[*fs.PathError](err); ok {
 		err = e.Err

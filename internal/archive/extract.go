@@ -140,8 +140,8 @@ func (x *extractor) create(ctx context.Context, at string, h *tar.Header, conten
 	return fmt.Errorf("its type %q is not supported", h.Typeflag)
 }
 
-// takeFromBase places the first pass's file with the given stamp at the path at. It creates a hard link
-// instead of renaming the file, so that an interrupted pass can be repeated.
+// takeFromBase finds the file with the given stamp among the files of the first pass, and places it at the given path.
+// It creates a hard link instead of renaming the file, so that an interrupted pass can be repeated.
 func (x *extractor) takeFromBase(stamp, at string) error {
 	if x.base == "" || strings.Contains(stamp, "/") {
 		return ErrNoBase

@@ -34,8 +34,8 @@ func (r IDRange) outer(id int) (int, error) {
 	return r.First + id, nil
 }
 
-// asRoot calls f so that it creates files as the namespace's root. An idmapped mount rejects file
-// creation by an ID that it cannot map, such as the host's root.
+// asRoot calls f with the file system IDs of the namespace's root user, who then owns the files that f creates. On an
+// idmapped mount, file creation fails for an unmapped ID, such as the host's root.
 func (r IDRange) asRoot(f func() error) error {
 	if r.Size == 0 {
 		return f()

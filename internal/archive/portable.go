@@ -16,8 +16,8 @@ import (
 	"strings"
 )
 
-// PackPortable is [Root.Pack] for the user's own files on any system. It writes hard links as separate
-// files.
+// PackPortable is like [Root.Pack], but works on any system and is meant for the user's own files. It writes hard links
+// as separate files.
 func PackPortable(w io.Writer, source, name string, follow bool) (err error) {
 	if follow {
 		if source, err = filepath.EvalSymlinks(source); err != nil {

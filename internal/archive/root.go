@@ -13,9 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Root is a file tree that other processes may change at any time, such as a container's. The
-// kernel resolves every path as if Dir were "/", so neither a symbolic link nor a rename can escape
-// it.
+// Root is a file tree that other processes may change at any time, such as a container's file system. The kernel
+// resolves every path as if Dir were "/", so neither a symbolic link nor a rename can escape the tree.
 type Root struct {
 	Dir *os.File
 	IDs IDRange
@@ -140,8 +139,8 @@ func (r Root) Pack(w io.Writer, path, name string, follow bool) error {
 	return out.tar.Close()
 }
 
-// prefixDotSlash prefixes the names in h with "./", as tar(1) does for the contents of a directory. "docker
-// cp" renames that directory by replacing the dot.
+// prefixDotSlash prefixes the names in h with "./", as tar(1) does for the contents of a directory. "docker cp" relies
+// on the prefix: it renames the directory by replacing the dot.
 func prefixDotSlash(h *tar.Header) {
 	if h.Name != "." && h.Name != "./" {
 		h.Name = "./" + h.Name

@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// entry is a file held by a descriptor, so it stays the same file even if its name changes.
+// entry is a file held by a descriptor, so the entry refers to the same file even after a rename.
 type entry struct {
 	name string // relative to the root, which is "."
 	fd   int    // O_PATH
@@ -57,7 +57,7 @@ func walkAt(parent int, base, name string, visit func(*entry) error) error {
 	return walkFrom(fd, name, visit)
 }
 
-// walkFrom is walk for an open file. visit may return fs.SkipDir.
+// walkFrom is like walk, but starts from an open file. visit may return fs.SkipDir.
 func walkFrom(fd int, name string, visit func(*entry) error) error {
 	e := &entry{name: name, fd: fd}
 	if err := unix.Fstat(fd, &e.stat); err != nil {

@@ -16,9 +16,8 @@ import (
 	"github.com/muster/muster/internal/text"
 )
 
-// Write writes dir as an archive. If the since parameter is zero, it writes an ordinary archive.
-// Otherwise, files that have not changed since that time are written as references to the output of
-// WriteBase.
+// Write writes dir as an archive. If the since parameter is zero, it writes an ordinary archive. Otherwise, files that
+// have not changed since that time are written only as references to their copies in the WriteBase archive.
 func Write(w io.Writer, dir string, since time.Time) error {
 	out := newWriter(w)
 	return out.all(dir, func(e *entry) error {
@@ -154,8 +153,8 @@ func (w *writer) xattrs(e *entry) (map[string]string, error) {
 	return records, nil
 }
 
-// put writes a header and as much content as the header specifies. A file that has shrunk in the
-// meantime is padded, as GNU tar does.
+// put writes a header and as much content as the header specifies. A file that has shrunk in the meantime is
+// padded, as in GNU tar.
 func (w *writer) put(h *tar.Header, e *entry) error {
 	if err := w.tar.WriteHeader(h); err != nil || h.Size == 0 {
 		return err

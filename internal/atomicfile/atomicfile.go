@@ -68,7 +68,7 @@ func publish(path string, write func(io.Writer) error, rename func(draft, path s
 	return SyncDir(filepath.Dir(path))
 }
 
-// CutDraft returns the final name for a temporary file. Other names are returned unchanged.
+// CutDraft returns the name that a temporary file gets once it is complete. Other names are returned unchanged.
 func CutDraft(name string) (final string, isDraft bool) {
 	final, _, isDraft = strings.Cut(name, draftInfix)
 	return final, isDraft

@@ -118,8 +118,8 @@ func (m *Merger) reportWarnings(s *source) {
 	}
 }
 
-// showLast shows the last n merged records. The nodes may send more than n in total, because a node's log
-// can consist of several file series, and the node sends the last n records of each.
+// showLast shows the last n merged records. The nodes may send more than n records in total: a node's log can consist
+// of several file series, and the node sends the last n records of each series.
 func (m *Merger) showLast(ctx context.Context, n int) error {
 	var last []*auditpb.Record
 	err := m.each(ctx, func(r *auditpb.Record) error {

@@ -32,9 +32,9 @@ func Open(path string) (*bbolt.DB, error) {
 	return db, nil
 }
 
-// checkFile checks the file at path before it is used. An empty or missing file is valid. Bolt
-// trusts its memory mapping, so a missing or corrupt page would crash the process, in a goroutine
-// where we cannot recover.
+// checkFile checks the file at path before it is used. An empty or missing file is valid. Bolt trusts its memory
+// mapping, so a missing or corrupt page would crash the process. The crash would happen in a goroutine in which this
+// package cannot recover from it.
 func checkFile(path string) (err error) {
 	info, err := os.Stat(path)
 	if errors.Is(err, fs.ErrNotExist) || (err == nil && info.Size() == 0) {

@@ -27,8 +27,8 @@ type pageChecker struct {
 	seen     []bool // by page id
 }
 
-// check checks a page and its descendants. Its keys must be at least low, and less than high unless
-// high is nil.
+// check checks a page and its descendants. The page's keys must be in the range [low, high). If high is nil, there is
+// no upper limit.
 func (t *pageChecker) check(id uint64, low, high []byte) error {
 	page, err := t.read(id)
 	if err == nil {

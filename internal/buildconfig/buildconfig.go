@@ -1,4 +1,4 @@
-// Package buildconfig is the contract between the daemon and the muster-builder process that it starts.
+// Package buildconfig is the contract between the daemon and the muster-builder process that the daemon starts.
 package buildconfig
 
 import "path/filepath"

@@ -148,9 +148,9 @@ func (f *fakeSystemd) stop(_ context.Context, name string) error {
 	return os.RemoveAll(f.root + Parent(name).Dir())
 }
 
-// runContainers starts one container with default settings and two with reservations. It then removes the first
-// of the two that have reservations. It returns the parent's memory.low before and after the removal, and the
-// calls to systemd.
+// runContainers starts one container with default settings and two with reservations. It then removes the
+// first container with a reservation. It returns the parent's memory.low before and after the removal, and
+// the calls to systemd.
 func runContainers(t *testing.T, parent Parent) (before, after uint64, calls []string) {
 	t.Helper()
 	ctx, root := t.Context(), t.TempDir()

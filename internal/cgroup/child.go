@@ -13,10 +13,10 @@ import (
 // service is the daemon's unit.
 const service = "muster.service"
 
-// Detach moves a child process out of the daemon's unit into a systemd scope. It is for processes that outlive
-// the daemon. The child's own children then start in that scope too. Otherwise systemd would report each of
-// these processes as left over whenever the daemon restarts. Detach does nothing unless the caller runs in
-// muster.service on a host with cgroup v2.
+// Detach moves a child process out of the daemon's unit into a systemd scope. It is for processes that outlive the
+// daemon. The child's own children then start in that scope too. Without the move, systemd would report each of these
+// processes as left over whenever the daemon restarts. Detach does nothing unless the caller runs in muster.service on
+// a host with cgroup v2.
 func Detach(ctx context.Context, name string, pid int) error {
 	own, err := os.ReadFile("/proc/self/cgroup")
 	if err != nil || !strings.HasSuffix(string(own), "/"+service+"\n") || !systemdOwnsCgroups() {

@@ -1,5 +1,5 @@
-// Package cgroup decides where the cgroups of containers are, and manages the parts of the hierarchy that runc does
-// not. worker/executor/containerd/DESIGN.md explains the layout.
+// Package cgroup decides where the cgroups of containers are, and manages the parts of the hierarchy that runc does not
+// manage. worker/executor/containerd/DESIGN.md explains the layout.
 package cgroup
 
 import (
@@ -24,7 +24,7 @@ const (
 	DefaultSlice Parent = "muster.slice"
 )
 
-// Builds is the cgroup that BuildKit creates for RUN steps in a parent that is not a slice.
+// Builds is the cgroup that BuildKit creates for RUN steps when the parent is a path rather than a slice.
 const Builds = "buildkit"
 
 const scopePrefix = "muster"
@@ -74,7 +74,7 @@ func (p Parent) Dir() string {
 	return "/" + ancestors.String() + string(p)
 }
 
-// Path returns the path of a container's cgroup, which has its processes and its limits.
+// Path returns the path of the cgroup that has a container's processes and limits.
 func (p Parent) Path(id string) string {
 	if !p.IsSlice() {
 		return p.Outer(id)
@@ -92,7 +92,7 @@ func (p Parent) Outer(id string) string {
 	return path.Join(p.Dir(), p.slice(id))
 }
 
-// Locate returns the parent of an existing container. That is p, unless an earlier release started the container.
+// Locate returns the parent of an existing container. The result is p, unless an earlier release started the container.
 // root is the mount point of the hierarchy.
 func (p Parent) Locate(root, id string) Parent {
 	if p == DefaultSlice && exists(filepath.Join(root, DefaultPath.Path(id))) {
@@ -129,9 +129,9 @@ func (p Parent) slice(id string) string {
 
 func scope(id string) string { return scopePrefix + "-" + escape(id) + ".scope" }
 
-// escape converts a container's ID to part of a unit name. Dashes are replaced because they would nest slices.
-// Dots are replaced because, for a sidecar named "slice", runc would create a slice instead of a scope. The
-// conversion is reversible, because an ID has no underscores, and no dot next to a dot or a dash.
+// escape converts a container's ID to part of a unit name. Dashes are replaced because they would nest slices. Dots are
+// replaced because, for a sidecar named "slice", runc would create a slice instead of a scope. The conversion is
+// reversible: an ID contains no underscores, and a dot in an ID is never next to another dot or a dash.
 func escape(id string) string { return strings.NewReplacer("-", "__", ".", "_").Replace(id) }
 
 func unescape(name string) string { return strings.NewReplacer("__", "-", "_", ".").Replace(name) }

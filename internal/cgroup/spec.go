@@ -38,7 +38,8 @@ func (p Parent) Place(s *specs.Spec, id string, stop Stop) {
 		"After":       "['network.target', 'remote-fs.target']",
 		"KillSignal":  fmt.Sprintf("int32 %d", stop.Signal),
 		"CollectMode": "'inactive-or-failed'",
-		// Unlimited, so that systemd's DefaultTasksMax does not apply. runc overrides this if there is a pids limit.
+		// TasksMax is unlimited, so that systemd's DefaultTasksMax does not apply. runc overrides the value
+		// if there is a pids limit.
 		"TasksMax": fmt.Sprintf("uint64 %d", uint64(math.MaxUint64)),
 	}
 	if stop.Grace >= 0 { // use at least 1 µs, because systemd can treat 0 as no timeout

@@ -17,7 +17,7 @@ const callTimeout = 30 * time.Second
 type units interface {
 	// start starts a transient slice.
 	start(ctx context.Context, slice string) error
-	// set changes properties until the units are removed or the host reboots.
+	// set changes the properties of units. The changes last until the units are removed or the host reboots.
 	set(ctx context.Context, properties []dbus.Property, names ...string) error
 	// stop stops a unit, and waits until its cgroup is removed.
 	stop(ctx context.Context, name string) error

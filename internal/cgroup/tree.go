@@ -20,7 +20,7 @@ type Tree struct {
 // NewTree returns the tree below parent in the hierarchy that is mounted at root.
 func NewTree(root string, parent Parent) Tree { return Tree{root: root, parent: parent, units: bus{}} }
 
-// protecting serializes the updates of a parent's memory.low, which tasks and standalone containers share.
+// protecting serializes the updates of a parent's memory.low, because tasks and standalone containers share the parent.
 var protecting sync.Mutex //nolint:gochecknoglobals // it guards a file of the host
 
 // Create creates the slice for a container's scope. It first removes any slice from an earlier run, which
@@ -35,9 +35,10 @@ func (t Tree) Create(ctx context.Context, id string) error {
 	return t.units.start(ctx, t.parent.slice(id))
 }
 
-// Propagate applies the settings of a container's cgroup that depend on its ancestors. Weights are relative to a
-// cgroup's siblings, so they must be copied to the container's slice. The memory.low of each ancestor caps the
-// container's memory.low, so the ancestors need it too. Call Propagate after runc has created or updated the cgroup.
+// Propagate copies some settings of a container's cgroup to the cgroup's ancestors. Weights are relative to a
+// cgroup's siblings, so they must be copied to the container's slice. The memory.low of each ancestor caps
+// the container's memory.low, so memory.low must also be set on the ancestors. Call Propagate after runc has
+// created or updated the cgroup.
 func (t Tree) Propagate(ctx context.Context, id string) error {
 	own := readShares(filepath.Join(t.root, t.parent.Path(id)))
 	outer := readShares(filepath.Join(t.root, t.parent.Outer(id)))
@@ -54,8 +55,8 @@ func (t Tree) Propagate(ctx context.Context, id string) error {
 	return t.protect(ctx)
 }
 
-// Remove calls remove, which must remove a container's own cgroup. It then removes the container's slice, if there is
-// one, and releases its memory protection.
+// Remove calls remove, which must remove a container's own cgroup. Remove then removes the container's slice, if there
+// is one, and releases the container's memory protection.
 func (t Tree) Remove(ctx context.Context, id string, remove func() error) error {
 	outer := filepath.Join(t.root, t.parent.Outer(id))
 	reserved := memoryLow(outer)

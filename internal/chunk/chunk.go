@@ -10,8 +10,8 @@ import (
 // maxSize is the maximum payload of one message.
 const maxSize = 256 << 10
 
-// Send splits the output of the write callback into messages, and passes each to the send callback.
-// That callback may retain its argument.
+// Send splits the output of the write callback into messages, and passes each message to the send callback. The send
+// callback may retain its argument.
 func Send(send func(data []byte) error, write func(io.Writer) error) error {
 	w := bufio.NewWriterSize(Writer(send), maxSize)
 	if err := write(w); err != nil {

@@ -8,26 +8,27 @@ import (
 )
 
 const (
-	// smallCluster is the highest number of nodes with a heartbeat period of one second.
+	// smallCluster is the size of the largest cluster whose default heartbeat period is one second.
 	smallCluster = 128
 	// UpdateBurst is the number of nodes that are updated without a delay.
 	UpdateBurst = 64
 	// updateCost is the delay for each additional node.
 	updateCost = time.Millisecond
-	// maxUpdateWindow is short enough that two rounds of updates fit into 5 s. That is how long a stopping task waits
-	// until all nodes have removed it.
+	// maxUpdateWindow is short enough that two rounds of updates fit into 5 s. A stopping task waits at most 5 s for
+	// all nodes to remove it from their meshes.
 	maxUpdateWindow = 2 * time.Second
-	// SessionPingTimeout is how long either end of a session's connection waits for the response to a gRPC keepalive ping.
-	// The connection must outlast the lease of a node in a large cluster, or a short stall would end all sessions.
+	// SessionPingTimeout is how long either end of a session's connection waits for the response to a gRPC
+	// keepalive ping. The timeout must be longer than a node's lease in a large cluster. Otherwise a short
+	// stall would end all sessions.
 	SessionPingTimeout = 20 * time.Second
-	// promptCluster is the highest number of nodes without an overload grace period. Each additional node adds
+	// promptCluster is the size of the largest cluster that has no overload grace period. Each additional node adds
 	// gracePerNode, up to maxGrace.
 	promptCluster, gracePerNode, maxGrace = 16, 50 * time.Millisecond, 5 * time.Second
 )
 
-// HeartbeatPeriod returns the configured period, unless that is the default of one second. The default grows with the
-// square root of the number of nodes. It grows in steps of one second, so a node that still uses the previous period
-// keeps its lease.
+// HeartbeatPeriod returns the configured period, unless that is the default of one second. In that case, the period
+// grows with the square root of the number of nodes. It grows in steps of one second. A step is small enough that a
+// node keeps its lease even if it still uses the previous period.
 func HeartbeatPeriod(configured time.Duration, nodes int) time.Duration {
 	if configured != time.Second {
 		return configured
@@ -35,21 +36,22 @@ func HeartbeatPeriod(configured time.Duration, nodes int) time.Duration {
 	return time.Duration(max(1, math.Ceil(math.Sqrt(float64(nodes)/smallCluster)))) * time.Second
 }
 
-// UpdateWindow returns the time over which the leader spreads a round of updates to that many nodes.
+// UpdateWindow returns the time over which the leader spreads a round of updates to the given number of nodes.
 func UpdateWindow(nodes int) time.Duration {
 	return min(time.Duration(max(0, nodes-UpdateBurst))*updateCost, maxUpdateWindow)
 }
 
 // ReconnectWindow returns the time over which nodes spread their reconnects after losing a session. The window is
-// shorter than two heartbeat periods, which is the time that remains of a node's lease. A long configured period does
-// not extend the window.
+// shorter than two heartbeat periods, because a node's lease expires after that time. A long configured period does not
+// extend the window.
 func ReconnectWindow(configured time.Duration, nodes int) time.Duration {
 	period := min(HeartbeatPeriod(configured, nodes), HeartbeatPeriod(time.Second, nodes))
 	return max(0, period-time.Second) * 3 / 2
 }
 
-// OverloadGrace returns how much longer than in a small cluster a running manager may be silent. Raft's heartbeats share
-// the leader's CPUs with the messages of all nodes, and an election adds to the load because all nodes reconnect.
+// OverloadGrace returns the extra time for which a running manager may be silent in a large cluster, compared with a
+// small cluster. Raft's heartbeats compete with the messages of all nodes for the leader's CPUs. An election also adds
+// to the load because all nodes reconnect.
 func OverloadGrace(nodes int) time.Duration {
 	return min(time.Duration(max(0, nodes-promptCluster))*gracePerNode, maxGrace)
 }

@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// maxLength is the length in bytes of the longest text in which days are expanded. The limit is needed because the cost
-// of the arithmetic grows quadratically with the length.
+// maxLength is the maximum length of a text, in bytes, for the conversion of days to hours. The limit is needed because
+// the cost of the arithmetic grows quadratically with the length.
 const maxLength = 100
 
 var days = regexp.MustCompile(`[0-9.]+d`)

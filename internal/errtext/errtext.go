@@ -12,7 +12,7 @@ import (
 	"github.com/muster/muster/internal/text"
 )
 
-// invalidError is an invalid argument error whose message has no kind suffix.
+// invalidError is an invalid argument error whose message does not end in "invalid argument".
 type invalidError struct{ error }
 
 // Is makes the error match errdefs.ErrInvalidArgument.

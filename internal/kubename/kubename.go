@@ -2,8 +2,8 @@
 package kubename
 
 const (
-	// OwnerLabel marks a service, secret, config or volume that a Kubernetes object translates to. Its value is the
-	// object's RESOURCE/NAME, such as "deployments/web". The object's namespace is the stack.
+	// OwnerLabel marks a service, secret, config or volume that was translated from a Kubernetes object. Its value is
+	// the object's RESOURCE/NAME, such as "deployments/web". The object's namespace is the stack.
 	OwnerLabel = "muster.kube.owner"
 	// Network is the name of the network that the pods of all namespaces share.
 	Network = "kubernetes"
@@ -11,7 +11,7 @@ const (
 	Domain = "cluster.local"
 )
 
-// Owner returns the value of OwnerLabel, or "" for an object that no Kubernetes object translates to.
+// Owner returns the value of OwnerLabel, or "" if the labeled object was not translated from a Kubernetes object.
 func Owner(labels map[string]string) string { return labels[OwnerLabel] }
 
 // Host returns the DNS name of a Service, without a trailing dot.

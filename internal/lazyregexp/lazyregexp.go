@@ -1,5 +1,6 @@
-// Package lazyregexp compiles regular expressions on first use. A pattern with a counted repetition, such as {1,253},
-// takes up to a millisecond to compile, which a package variable would add to every start of muster.
+// Package lazyregexp compiles regular expressions on first use. A pattern with a counted repetition, such as
+// {1,253}, takes up to a millisecond to compile. Compiling it in a package initializer would add that time to
+// every start of muster.
 package lazyregexp
 
 import (

@@ -13,8 +13,8 @@ import (
 	"github.com/muster/muster/proto/lifecycle"
 )
 
-// Check returns an error if an address cannot be a node's advertised or data-path address in any
-// cluster. A loopback address passes; see [CheckShared].
+// Check returns an error if an address is never valid as a node's advertised or data-path address. A loopback address
+// passes; see [CheckShared].
 func Check(a netip.Addr) error {
 	switch a = a.Unmap(); {
 	case !a.IsValid() || a.Zone() != "":
@@ -25,8 +25,8 @@ func Check(a netip.Addr) error {
 	return nil
 }
 
-// CheckShared returns an error if an address cannot be the data-path address of a node in a cluster
-// that has other nodes.
+// CheckShared returns an error if an address is not valid as a node's data-path address in a cluster with
+// several nodes.
 func CheckShared(a netip.Addr) error {
 	if a.IsLoopback() {
 		return errors.New("other nodes cannot reach it: a loopback address only works in a single-node cluster")
@@ -55,8 +55,8 @@ func CheckAmong(nodes iter.Seq[*clusterpb.Node], nodeID string, a netip.Addr) er
 	return nil
 }
 
-// CheckJoinable returns an error if no node can join a cluster of these nodes, regardless of its
-// address.
+// CheckJoinable returns an error if a cluster of these nodes would reject every new node, regardless of the
+// new node's address.
 func CheckJoinable(nodes iter.Seq[*clusterpb.Node]) error {
 	for n := range nodes {
 		if err := admitsOthers(n); err != nil {

@@ -1,5 +1,5 @@
-// Package probation defines when a restarted task has recovered, for "service why" and the dashboard. Without a
-// probation, a crash loop would look healthy between two crashes.
+// Package probation defines when a restarted task has recovered, for "service why" and the dashboard. The task must
+// first run for a probation period. Otherwise a crash loop would look healthy between two crashes.
 package probation
 
 import "time"
@@ -14,8 +14,8 @@ const (
 // last of these tasks ran.
 func IsCrashLoop(exits int, lifetime time.Duration) bool { return exits > 1 && lifetime < Max }
 
-// Period returns how long a task must run after consecutive exits to count as recovered. In a crash loop, it must run
-// twice as long as its predecessor.
+// Period returns how long a task must run to count as recovered, after its predecessors have exited one after another.
+// In a crash loop, the task must run twice as long as its last predecessor.
 func Period(exits int, lifetime time.Duration) time.Duration {
 	if !IsCrashLoop(exits, lifetime) {
 		return Min

@@ -75,9 +75,9 @@ func resolverOf(hosts ...docker.RegistryHost) remotes.Resolver {
 	return docker.NewResolver(docker.ResolverOptions{Hosts: func(string) ([]docker.RegistryHost, error) { return hosts, nil }})
 }
 
-// Resolve tries one host after the other. If all hosts fail, it returns the registry's error, or a mirror's
-// error if the registry is unreachable. containerd's own loop is not used, because it has no timeout per host
-// and lets a dead mirror's error hide a rejected login.
+// Resolve tries one host after the other. If all hosts fail, it returns the registry's error, or a mirror's error if
+// the registry is unreachable. containerd's own loop is not used, for two reasons: it has no timeout per host, and it
+// may return a dead mirror's error when the registry has rejected the login.
 func (r *Registry) Resolve(ctx context.Context, ref string) (string, ocispec.Descriptor, error) {
 	hosts, err := r.Hosts()
 	parsed, errRef := image.Parse(ref)
@@ -152,10 +152,10 @@ func (r *Registry) Pusher(ctx context.Context, ref string) (remotes.Pusher, erro
 	return resolverOf(hosts...).Pusher(ctx, ref)
 }
 
-// Refusal describes an error of an operation on the registry for users.
+// Refusal converts the error of a registry operation to a description for users.
 func (r *Registry) Refusal(err error) *image.Refusal {
-	// Check for a rate limit first. containerd's fetcher returns the first host's error, so the error of a mirror that
-	// does not have the image would hide the registry's rate limit.
+	// Check for a rate limit first. containerd's fetcher returns the first host's error. If that host is a mirror
+	// without the image, the mirror's error would hide the registry's rate limit.
 	throttled, _ := errors.AsType[*throttledError](err)
 	if throttled = cmp.Or(r.throttled.Load(), throttled); throttled != nil {
 		return &image.Refusal{Registry: r.name, Err: throttled, StatusCode: throttled.status, RetryAfter: throttled.retryAfter}

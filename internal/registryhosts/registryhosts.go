@@ -47,12 +47,14 @@ func (c *Client) Open(ctx context.Context, certsDir, name string, login credenti
 			user, secret = login.For(name, host)
 			return user, secret, nil
 		},
-		// containerd passes the default client first. Each later client is a copy of it with one host's
-		// settings. Those may include dial_timeout, so only the default client is changed.
+		// containerd calls UpdateClient with the default client first. Each later client is a copy of the
+		// default client, plus one host's settings. Change only the default client, so that a host's own
+		// dial_timeout is not overwritten.
 		UpdateClient: func(client *http.Client) error {
 			if t, ok := client.Transport.(*http.Transport); ok && isDefault {
-				// No response header timeout: a caching mirror fetches or scans a layer before it responds, and a
-				// registry verifies an uploaded layer first. The caller's stall timeout limits these requests.
+				// No response header timeout: a caching mirror fetches or scans a layer before it responds,
+				// and a registry verifies an uploaded layer before it responds. The caller's stall timeout
+				// limits these requests.
 				t.DialContext, t.ResponseHeaderTimeout = c.connect, 0
 			}
 			isDefault = false

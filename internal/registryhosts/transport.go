@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// maxAttempts limits the attempts of a throttled request. These attempts are enough to outlast a per-second
-	// rate limit, but not an exhausted quota.
+	// maxAttempts limits the attempts of a throttled request. These attempts are enough to outlast a per-second rate
+	// limit, but they do not outlast an exhausted quota.
 	maxAttempts = 3
 	// firstDelay is the delay before the second attempt, unless the registry requests a longer one.
 	firstDelay = 500 * time.Millisecond

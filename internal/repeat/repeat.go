@@ -9,8 +9,8 @@ import (
 // Every is how long repeats of a message are suppressed.
 const Every = 10 * time.Second
 
-// maxDistinct is the number of distinct messages allowed per interval (see Every), so that a client
-// that varies its messages cannot flood the log either.
+// maxDistinct is the number of distinct messages allowed per interval (see Every). Without this limit, a client could
+// flood the log by varying its messages.
 const maxDistinct = 1000
 
 // Filter passes a repeated message once per interval (see Every). Its zero value is ready to use, and

@@ -11,9 +11,9 @@ import (
 // Key is an access key.
 type Key struct{ credentials credentials.Credentials }
 
-// ParseKey reads aws_access_key_id, aws_secret_access_key and optionally aws_session_token from
-// NAME=VALUE lines; names are case-insensitive. Other lines are ignored, so it accepts an AWS
-// credentials file with one profile, or an environment file. Errors never include a value.
+// ParseKey reads aws_access_key_id, aws_secret_access_key and optionally aws_session_token from NAME=VALUE lines; names
+// are case-insensitive. Other lines are ignored, so ParseKey accepts an AWS credentials file with one profile, or an
+// environment file. Errors never include a value.
 func ParseKey(content []byte) (Key, error) {
 	var c credentials.Credentials
 	fields := map[string]*string{"aws_access_key_id": &c.AccessKeyID, "aws_secret_access_key": &c.SecretAccessKey, "aws_session_token": &c.SessionToken}

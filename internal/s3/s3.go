@@ -1,6 +1,6 @@
 // Package s3 puts, gets, lists and deletes objects on a server that implements the Amazon S3 protocol:
-// https://docs.aws.amazon.com/AmazonS3/latest/API/. Four requests do not justify an SDK in the
-// binary; only request signing uses Amazon's library.
+// https://docs.aws.amazon.com/AmazonS3/latest/API/. The package needs only these four requests, so it does not link an
+// SDK into the binary; only request signing uses Amazon's library.
 package s3
 
 import (

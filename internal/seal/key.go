@@ -1,9 +1,8 @@
 // Package seal encrypts and authenticates the data that a node stores on disk: records with
 // XChaCha20-Poly1305, and streams in the age format (https://age-encryption.org/v1).
 //
-// All data is bound to a place: a string that identifies where it is stored, such as the key of a
-// database record. The data can be opened only with the same place. All errors about the data read are
-// of kind DataLoss.
+// All data is bound to a place: a string that identifies where it is stored, such as the key of a database record. The
+// data can be opened only with the same place. Every error that reports invalid data is of kind DataLoss.
 package seal
 
 import (
@@ -17,8 +16,9 @@ import (
 	"golang.org/x/crypto/chacha20poly1305"
 )
 
-// A record consists of the marker, the key ID, the nonce, and the ciphertext with its tag. The nonce
-// is random, because raft can write the same index more than once. It is long enough never to repeat.
+// A record consists of the marker, the key ID, the nonce, and the ciphertext with its tag. The nonce is random rather
+// than derived from the log index, because raft can write the same index more than once. The nonce is so long that
+// random values do not repeat.
 const (
 	// marker is never the first byte of valid msgpack, so a muster version without sealing cannot mistake a
 	// sealed log entry for a plaintext one.

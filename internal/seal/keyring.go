@@ -8,7 +8,7 @@ import (
 
 // Keyring holds a node's data keys: the current key and any earlier keys. The earlier keys are kept until all files are
 // sealed with the current key. A nil Key in the keyring allows plaintext files. A nil or zero Keyring holds only the
-// nil Key. It is safe for concurrent use.
+// nil Key. A Keyring is safe for concurrent use.
 type Keyring struct{ keys atomic.Pointer[[]*Key] }
 
 // NewKeyring returns a keyring with the given keys.

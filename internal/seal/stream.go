@@ -11,8 +11,8 @@ import (
 
 const (
 	streamMagic = "age-encryption.org/"
-	// stanzaType names the one recipient of a stream. The stanza's body is age's file key, sealed as a
-	// record. This binds the whole stream to its place.
+	// stanzaType names the one recipient of a stream. The stanza's body is age's file key, sealed as a record. That
+	// record is bound to the stream's place, and therefore binds the whole stream to the place.
 	stanzaType = "muster-data-key"
 )
 

@@ -116,8 +116,8 @@ func TestTamperingIsRefused(t *testing.T) {
 	}
 }
 
-// A flipped byte is either detected or has no effect. The two meta pages are excluded because bolt
-// treats a damaged meta page as an incomplete write.
+// A flipped byte is either detected or has no effect. The two meta pages are excluded because bolt treats a damaged
+// meta page as an incomplete write, not as corruption.
 func FuzzFlippedByte(f *testing.F) {
 	keys, page := seal.NewKeyring(seal.NewKey()), os.Getpagesize()
 	db := newFilledDB(f, keys)

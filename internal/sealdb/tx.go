@@ -9,8 +9,8 @@ import (
 	"github.com/muster/muster/internal/seal"
 )
 
-// A sealed file has a manifest that stores the number of its other records. A seal detects a
-// modified record, but not a missing one.
+// A sealed file has a manifest: a record that stores the number of other records in the file. The count reveals a
+// missing record, whereas sealing reveals only a modified record.
 const (
 	manifestBucket = "seal"
 	countKey       = "records"

@@ -55,7 +55,7 @@ func meets(r *clusterpb.Requirement, value string, exists bool) bool {
 	return false
 }
 
-// operand returns the value of a requirement that has exactly one, as an integer.
+// operand returns a requirement's value as an integer, provided that the requirement has exactly one value.
 func operand(r *clusterpb.Requirement) (int64, bool) {
 	if len(r.GetValues()) != 1 {
 		return 0, false

@@ -1,6 +1,6 @@
-// Package sharded provides an immutable map for large tables that change a little at a time. A
-// derived map shares its unchanged shards with the original, so the cost of both deriving and
-// diffing it depends mostly on the size of the change.
+// Package sharded provides an immutable map for large tables that change a little at a time. A derived map shares its
+// unchanged shards with the original. The cost of deriving a map, or of comparing it with the original, therefore
+// depends mostly on the size of the change.
 package sharded
 
 import (
@@ -104,7 +104,8 @@ func (m Map[V]) With(put map[string]V, remove ...string) Map[V] {
 	if m.shards != nil {
 		*next.shards = *m.shards
 	}
-	// vacate removes a key from next's private copy of its shard, and returns the key's position.
+	// vacate removes a key from the new map, and returns the key's shard and position. It first copies the shard if m
+	// still shares it.
 	vacate := func(key string) (s *shard[V], at int) {
 		i := shardOf(key)
 		if next.shards[i] == m.shard(i) {
@@ -129,8 +130,8 @@ func (m Map[V]) With(put map[string]V, remove ...string) Map[V] {
 	return next
 }
 
-// Since returns the keys that were put or removed between old and m, once each. If m was not
-// derived from old, it returns all keys of both.
+// Since returns the keys that were put or removed between old and m, once each. If m was not derived from old, it
+// returns all keys of both maps.
 func (m Map[V]) Since(old Map[V]) (keys []string) {
 	for i := range shardCount {
 		before, now := old.shard(i), m.shard(i)

@@ -17,7 +17,7 @@ import (
 // maxListed is the maximum number of slots, fields or objects listed on one line.
 const maxListed = 10
 
-// Action holds the sign and the verbs for an action that a write applies to an object.
+// Action describes how a plan displays one kind of change to an object: with a sign and with verbs.
 type Action struct {
 	Action           clusterpb.ObjectChange_Action
 	Sign, Verb, Past string

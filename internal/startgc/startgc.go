@@ -1,8 +1,8 @@
 // Package startgc postpones garbage collection while the process starts. Package initializers allocate enough for three
 // collections, which would take a sixth of a short command's time.
 //
-// Go initializes packages in the order of their paths once their imports are initialized. This package must therefore
-// import only the standard library.
+// Go initializes packages in the order of their paths, but never before their imports. To be initialized early, this
+// package must therefore import only the standard library.
 package startgc
 
 import (
@@ -14,7 +14,7 @@ import (
 const (
 	// percent delays the first collection until the heap has 32 MB.
 	percent = 800
-	// period is longer than most commands.
+	// period is how long garbage collection is postponed. Most commands finish sooner.
 	period = 250 * time.Millisecond
 )
 

@@ -31,9 +31,9 @@ func Write(path, value string) error {
 // a device's own value. Note that 2 is looser than 1.
 const RPFilterAll = "net/ipv4/conf/all/rp_filter"
 
-// LooseRPFilter returns the rp_filter value that relaxes a device's reverse-path filter. strict specifies
-// whether RPFilterAll is 1. In that case the result is 2, which accepts packets from any routable source.
-// Otherwise it is 0, which accepts any source and saves the route lookup.
+// LooseRPFilter returns the rp_filter value that relaxes a device's reverse-path filter. strict specifies whether
+// RPFilterAll is 1. If strict is true, the result is 2, which accepts packets from any routable source. Otherwise the
+// result is 0, which accepts any source and saves the route lookup.
 func LooseRPFilter(strict bool) string {
 	if strict {
 		return "2"
@@ -41,7 +41,7 @@ func LooseRPFilter(strict bool) string {
 	return "0"
 }
 
-// KeepRouterAdvertisements lets devices that learn IPv6 routes from router advertisements continue to do so. By
+// KeepRouterAdvertisements makes devices keep accepting IPv6 router advertisements if they learn routes from them. By
 // default, the kernel ignores router advertisements once forwarding is enabled.
 func KeepRouterAdvertisements() error {
 	devices, err := os.ReadDir("/proc/sys/net/ipv6/conf")

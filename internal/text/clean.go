@@ -9,8 +9,8 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
-// MaxObserved is the maximum length, in bytes, of an observed string such as a task's output, as opposed to a
-// string in a request.
+// MaxObserved is the maximum length, in bytes, of an observed string such as a task's output. MaxAsked is the limit for
+// a string in a request.
 const MaxObserved = 4 << 10
 
 // ellipsis is the suffix of a truncated string.

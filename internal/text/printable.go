@@ -6,9 +6,8 @@ import (
 	"unicode"
 )
 
-// Printable returns s with nonprintable characters escaped as in Go strings: \n, \x1b. Text
-// reported by nodes and containers is displayed on users' terminals and must not be able to control
-// them.
+// Printable returns s with nonprintable characters escaped as in Go strings: \n, \x1b. Text reported by nodes and
+// containers is displayed on users' terminals and must not be able to control those terminals.
 func Printable(s string) string {
 	if !strings.ContainsFunc(s, isNonprintable) {
 		return s

@@ -18,8 +18,8 @@ func checkKnown(m protoreflect.Message) error {
 	})
 }
 
-// dropUnknown removes unknown fields, which this version would store without limiting or cleaning them. It also
-// clears values that this version cannot display: unknown enum values, and times and durations out of range.
+// dropUnknown removes unknown fields. Otherwise this version would store them without limiting or cleaning them. It
+// also clears values that this version cannot display: unknown enum values, and times and durations out of range.
 func dropUnknown(m protoreflect.Message) {
 	eachMessage(m, func(m protoreflect.Message) error { //nolint:errcheck // the callback never fails
 		if len(m.GetUnknown()) > 0 {

@@ -20,7 +20,7 @@ const MaxSize = 16 << 20
 
 const byteOrderMark = "\ufeff"
 
-// Read returns the content of a file as [Decode] does.
+// Read returns the content of a file, decoded with [Decode].
 func Read(path string) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -49,8 +49,8 @@ func Decode(data []byte) []byte {
 	return bytes.ReplaceAll(data, []byte("\r\n"), []byte("\n"))
 }
 
-// endsLinesWithCR reports whether CR alone separates the lines. An editor may have appended a final LF. In other
-// files, a CR within a line is data.
+// endsLinesWithCR reports whether a file separates its lines with a bare CR. Such a file may still end in an LF that an
+// editor has appended. In any other file, a CR within a line is data.
 func endsLinesWithCR(data []byte) bool {
 	data = bytes.TrimSuffix(data, []byte("\n"))
 	return bytes.Contains(data, []byte("\r")) && !bytes.Contains(data, []byte("\n"))
@@ -91,7 +91,8 @@ func byteOrder(data []byte) binary.ByteOrder {
 // ErrEncoding describes a line that [InvalidLine] has found.
 var ErrEncoding = errors.New("must be text in UTF-8; save the file as UTF-8")
 
-// InvalidLine returns the number of the first line that is not UTF-8 or contains a null byte, or 0.
+// InvalidLine returns the number of the first invalid line, or 0 if all lines are valid. A line is invalid if it
+// contains a null byte or is not UTF-8.
 func InvalidLine(decoded []byte) int {
 	n := 0
 	for line := range bytes.Lines(decoded) {
@@ -110,9 +111,9 @@ func Check(name string, decoded []byte) error {
 	return nil
 }
 
-// RequirePlain returns an error if a file is in UTF-16 or has CR line ends. Call it before passing the path to
-// a library that opens the file itself and would misread it. RequirePlain ignores an unreadable file, and a
-// file that can be read only once, such as a pipe.
+// RequirePlain returns an error if a file is in UTF-16 or has CR line ends. Call it before passing the path to a
+// library that opens the file itself and would misread such a file. RequirePlain ignores an unreadable file, and a file
+// that can be read only once, such as a pipe.
 func RequirePlain(path string) error {
 	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() || info.Size() > MaxSize {
 		return nil //nolint:nilerr // the library reports it

@@ -1,8 +1,8 @@
 // Package thintar shrinks an image archive by omitting the blobs that the receiver already has. The receiver
 // then restores these blobs from its own copies.
 //
-// A thin archive is a tar archive whose first entry is a marker. Each omitted file is a symbolic link to its
-// digest. This works for every archive format, because the receiver's importer reads the original archive.
+// A thin archive is a tar archive whose first entry is a marker. Each omitted file is a symbolic link to its digest.
+// This works for every archive format, because the receiver's importer sees only the restored archive.
 package thintar
 
 import (

@@ -1,6 +1,7 @@
 // Package tick aligns periodic checks to whole seconds, so that an idle process wakes once for all of them.
 //
-// All hosts share these instants. Do not use them for messages between nodes, which would arrive in bursts.
+// All hosts share these instants. Do not use them to schedule messages between nodes, because the messages
+// would arrive in bursts.
 package tick
 
 import "time"

@@ -49,8 +49,8 @@ func Retry[T any](ctx context.Context, b *Backoff, timeout time.Duration, f func
 // Permanent wraps err so that Retry returns it without another attempt.
 func Permanent(err error) error { return backoff.Permanent(err) }
 
-// Delay returns the delay before an attempt. The first parameter is the delay before attempt 1. The
-// delay doubles for each later attempt, up to limit. It is a pure function, so planners may use it.
+// Delay returns the delay before an attempt. The parameter named "first" is the delay before attempt 1. The delay
+// doubles for each later attempt, up to limit. Delay is a pure function, so planners may use it.
 func Delay(first, limit time.Duration, attempt uint32) time.Duration {
 	doublings := max(attempt, 1) - 1
 	if first > limit>>doublings {

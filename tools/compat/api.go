@@ -8,9 +8,8 @@ import (
 	"golang.org/x/exp/apidiff"
 )
 
-// allowedChange matches the two kinds of changes that apidiff reports as incompatible but the
-// compatibility promise permits: a new method of a generated gRPC interface, and a new value of the
-// newest state format.
+// allowedChange matches two kinds of changes that the compatibility promise permits, although apidiff reports them as
+// incompatible: a new method of a generated gRPC interface, and a new value of the newest state format.
 var allowedChange = regexp.MustCompile(`^proto/\w+/v\d+\.\w+Service(Client|Server)\.\w+: added$|^proto/format\.Newest: value changed `)
 
 // apiChanges returns the incompatible changes of the exported Go API.

@@ -49,7 +49,7 @@ func addOutput(s featureSet, pkgs []*packages.Package, probe probeReport) {
 }
 
 // isServer reports whether a command serves an API. The code of such a command refers to the response types of all
-// routes, but the command prints none of them.
+// routes, but the command prints none of those types.
 func isServer(path string) bool { return path == "muster daemon" || path == "muster dashboard" }
 
 // servesHelpers reports whether a package serves the Engine API to the helper programs; see isServer.
@@ -57,8 +57,8 @@ func servesHelpers(p *packages.Package) bool {
 	return strings.HasSuffix(p.PkgPath, "/cli/internal/delegate")
 }
 
-// reachable returns a constructor and the declarations that it references directly or indirectly. It excludes other
-// constructors.
+// reachable returns a constructor and the declarations that the constructor references directly or indirectly. It
+// excludes other constructors.
 func reachable(all map[types.Object]*declaration, constructor *declaration) map[*declaration]bool {
 	seen := map[*declaration]bool{constructor: true}
 	for queue := []*declaration{constructor}; len(queue) > 0; queue = queue[1:] {

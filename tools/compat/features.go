@@ -48,7 +48,7 @@ func (s featureSet) without(other featureSet) (lines []string) {
 	return lines
 }
 
-// checkComplete fails if no feature of some kind was found. A release may declare that kind in a
+// checkComplete fails unless at least one feature of every kind was found. A release may declare a kind of feature in a
 // form that this tool does not recognize, and the comparison would then pass wrongly.
 func (s featureSet) checkComplete() error {
 	found := make(map[string]bool)

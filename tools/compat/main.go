@@ -4,9 +4,9 @@
 //	compat RELEASE_DIR
 //	compat -list
 //
-// It runs in the root of the repository. RELEASE_DIR holds the source of a release; "make compat" provides it.
-// The same code derives both sides from their source on each run, so there is no baseline file to regenerate.
-// With -list it prints the features of the tree, other than Go identifiers.
+// It runs in the root of the repository. RELEASE_DIR holds the source of a release; "make compat" provides that
+// directory. Each run derives the features of both the release and the tree from source, so there is no baseline file
+// to regenerate. With -list, compat prints the features of the tree, other than Go identifiers.
 package main
 
 import (

@@ -15,9 +15,9 @@ const (
 
 // merger copies the declarations of a module into a single package, under names such as "Public:cli/render.Table".
 //
-// apidiff follows a type alias only within one package. Given the real packages, it would report a moved type as
-// changed even if an alias remains, and would not compare the type's fields and methods. apidiff would also ignore the
-// internal types that exported declarations expose.
+// apidiff follows a type alias only within one package. Without the merge, apidiff would report a moved type as changed
+// even if an alias remains, and would not compare the type's fields and methods. apidiff would also ignore the internal
+// types that exported declarations expose.
 type merger struct {
 	module string
 	pkg    *types.Package

@@ -37,8 +37,8 @@ func typeName(t types.Type) string {
 }
 
 // objectName prefixes an object's name with its package's name, which stays the same when the package moves. It accepts
-// nil. If a helper such as render.Column is renamed, this tool must be changed to recognize both names. Until then, it
-// reports the helper's features as removed.
+// nil. If a helper such as render.Column is renamed, this tool must be changed to recognize both names. Until then, the
+// tool reports the helper's features as removed.
 func objectName(o types.Object) string {
 	if o == nil || o.Pkg() == nil {
 		return ""

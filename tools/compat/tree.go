@@ -74,8 +74,8 @@ func runProbe(ctx context.Context, dir string) (report probeReport, err error) {
 	return report, err
 }
 
-// shipped returns the packages that are linked into a program that users install.
-// Test doubles also register routes, and must not hide a removal.
+// shipped returns the packages that are linked into a program that users install. Test doubles are excluded, because a
+// route that they register could hide the removal of the real route.
 func (t *tree) shipped() (pkgs []*packages.Package) {
 	var visit func(*packages.Package)
 	visit = func(p *packages.Package) {

@@ -9,8 +9,8 @@ import (
 	"golang.org/x/tools/txtar"
 )
 
-// trees holds a release and the module after its moves. The package "user" was written against the
-// release.
+// trees holds two versions of a module: a release, and a later version in which code has moved. The package "user" was
+// written against the release.
 const trees = `
 -- release/old/old.go --
 package old
@@ -60,7 +60,7 @@ var _ string = old.Join("a", "b", "c")
 var _ = []func(){sub.Reset, stays.Kept, stays.Was}
 `
 
-// enterTrees unpacks the trees archive and changes the working directory to the module after its moves.
+// enterTrees unpacks the trees archive and changes the working directory to the later version of the module.
 func enterTrees(t *testing.T) {
 	t.Helper()
 	dir := t.TempDir()

@@ -97,7 +97,7 @@ main() {
   sed "s|/usr/local|$prefix|g" "$work/$name/lib/systemd/system/muster.service" >"$work/muster.service"
   replace "$work/muster.service" "$units"
   for program in "$work/$name"/lib/muster/*; do replace "$program" "$to/lib/muster"; done
-  # Replaced last, because from then on the node reports the new version as installed.
+  # Replace the muster binary last, because from then on the node reports the new version as installed.
   replace "$work/$name/bin/muster" "$to/bin"
 
   echo "Installed muster $version in $to."

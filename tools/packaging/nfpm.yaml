@@ -9,7 +9,7 @@ description: |-
   container orchestrator
   The client and the daemon, with their own copies of containerd, runc, BuildKit and Compose.
 recommends: [ca-certificates]
-# A tree would make the rpm own its directories, so only muster's own are trees.
+# "type: tree" makes the rpm own the directories, so it is used only for directories that belong to muster.
 contents:
   - {src: root/bin/muster, dst: /usr/bin/muster}
   - {src: root/lib/muster, dst: /usr/lib/muster, type: tree}
@@ -30,5 +30,5 @@ scripts:
   postinstall: postinstall
   preremove: preremove
 rpm:
-  # The default is the name of the machine, which is not reproducible.
+  # The default is the build machine's hostname, which would make the package differ between machines.
   buildhost: localhost

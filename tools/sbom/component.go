@@ -21,7 +21,7 @@ type component struct {
 	Name    string `json:"name"`
 	Version string `json:"version"`
 	URL     string `json:"purl,omitempty"`
-	// dir contains its license.
+	// dir contains the component's license.
 	dir string
 }
 

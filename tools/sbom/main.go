@@ -63,7 +63,7 @@ func run(ctx context.Context, version, out string, all []component, programs []s
 			return err
 		}
 	}
-	// Serial number and time are optional, and would differ from build to build.
+	// Omit the optional serial number and timestamp, because they would differ from build to build.
 	bom, err := json.MarshalIndent(map[string]any{
 		"bomFormat": "CycloneDX", "specVersion": "1.5", "version": 1,
 		"metadata":   map[string]any{"component": component{Type: "application", Name: "muster", Version: version}},

@@ -70,8 +70,8 @@ func (p Package) ForTests() bool {
 	return top == "integration" || strings.HasSuffix(p.Dir, "test")
 }
 
-// Load reads the packages of the module at root, sorted by directory. Like Go, it skips testdata
-// and nested modules, except for cmd/helpers, which has the product's own code.
+// Load reads the packages of the module at root, sorted by directory. Like the go command, it skips testdata and nested
+// modules. The nested module cmd/helpers is an exception, because it is part of the product.
 func Load(root string) ([]Package, error) {
 	byDir := make(map[string]*Package)
 	err := filepath.WalkDir(root, func(name string, entry fs.DirEntry, err error) error {

@@ -1,7 +1,7 @@
 // Command probe prints, as JSON, the features that exist only at run time: commands, flags, daemon options,
 // Engine API routes, and the callers of gRPC methods.
 //
-// tools/compat compiles this one file against the tree and against each release. It may therefore use only
+// tools/compat compiles this one file against the tree and against each release. The file may therefore use only
 // identifiers that release 08fe4ff7 exports, at the import paths of that release.
 package main
 
@@ -47,7 +47,8 @@ func main() {
 
 func probe() (*report, error) {
 	env, _ := command.NewEnv(os.Stdin, os.Stdout, os.Stderr, "probe")
-	// The hidden commands count: during an upgrade, a running daemon starts them from the newly installed binary.
+	// Include the hidden commands, because they must stay compatible too: during an upgrade, a running daemon starts
+	// them from the newly installed binary.
 	root := cli.Root(env, daemon.NewCommand("probe"), daemon.NewLoggerCommand(), daemon.NewResolverCommand(), daemon.NewWireguardCommand())
 	root.InitDefaultVersionFlag()
 	r := &report{}
@@ -61,7 +62,8 @@ func (r *report) add(kind, format string, args ...any) {
 	r.Features = append(r.Features, feature{kind, fmt.Sprintf(format, args...)})
 }
 
-// addCommand lists a command under each of its aliases, so a renamed command passes if its old name is an alias.
+// addCommand lists a command under each of its aliases, so a renamed command passes the check if its old name
+// is an alias.
 func (r *report) addCommand(path string, cmd *cobra.Command) {
 	r.Commands = append(r.Commands, commandText{path, cmd.Use, cmd.Short})
 	r.add("command", "%q", path)
@@ -93,7 +95,8 @@ func (r *report) addRoutes(routes []rest.Route) {
 	}
 }
 
-// addCallers lists the allowed callers of each method. buf ignores the protobuf option that declares them.
+// addCallers lists the allowed callers of each method. buf does not compare the callers, because it ignores the
+// protobuf option that declares them.
 func (r *report) addCallers(file protoreflect.FileDescriptor) bool {
 	callers := map[string]call.Callers{
 		"anonymous": call.Anonymous, "worker": call.Worker, "manager": call.Manager, "local": call.Local, "reader": call.Reader,

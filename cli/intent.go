@@ -11,9 +11,9 @@ import (
 	insidepb "github.com/muster/muster/proto/inside/v1"
 )
 
-// intents lists the commands that first look up an object, and stop if the lookup is denied. Each value is the gRPC
-// method that the command calls after the lookup. The error for a denied lookup can then name the role that this method
-// requires.
+// intents lists the commands that begin by looking up an object. Such a command stops if its lookup is denied. Each
+// value is the gRPC method that the command calls after the lookup. The error for a denied lookup can then name the
+// role that this method requires.
 var intents = map[string]string{
 	"attach":       insidepb.InsideService_OpenSession_FullMethodName,
 	"debug":        insidepb.InsideService_OpenSession_FullMethodName,

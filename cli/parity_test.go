@@ -17,10 +17,10 @@ import (
 	"github.com/muster/muster/internal/goldentest"
 )
 
-// TestParity writes docs/reference/docker-flags.md, which lists the Docker commands and flags that
-// differ in muster, and checks that a test uses each flag. testdata/parity holds Docker's help
-// (docker.txt, one command or flag per line) and the facts that cannot be derived from flags
-// (notes.tsv). To cover another group of commands, add lines there.
+// TestParity writes docs/reference/docker-flags.md, which lists the Docker commands and flags that differ in muster. It
+// also checks that each flag is used by some test. testdata/parity holds Docker's help (docker.txt, one command or flag
+// per line) and the facts that cannot be derived from flags (notes.tsv). To cover another group of commands, add lines
+// there.
 func TestParity(t *testing.T) {
 	p := parity{t: t, notes: readNotes(t), tests: readTests(t), effects: readEffects(t)}
 	p.count, p.subjects = make(map[string]int), make(map[note][]string)

@@ -52,8 +52,8 @@ func Root(env *command.Env, more ...*cobra.Command) *cobra.Command {
 	root.AddCommand(slices.Concat(inside.Commands(env), imageShortcuts(env), delegate.Commands(env), more)...)
 	root.Version = env.Version
 	root.SilenceErrors, root.SilenceUsage = true, true
-	// Parse global flags before the command's own flags. "service create" has its own --host NAME:IP,
-	// as in Docker, which has the same name as the global --host.
+	// Parse global flags before the command's own flags, because the names can collide. As in Docker, "service create"
+	// has its own --host NAME:IP in addition to the global --host.
 	root.TraverseChildren = true
 	root.SetIn(env.In)
 	root.SetOut(env.Out)
@@ -81,7 +81,7 @@ func Root(env *command.Env, more ...*cobra.Command) *cobra.Command {
 	return root
 }
 
-// makeRepeatable makes a command safe to rerun after an unknown outcome. Server commands are
+// makeRepeatable makes a command safe to rerun after an unknown outcome. The commands "daemon" and "dashboard" are
 // exempt.
 func makeRepeatable(cmd *cobra.Command, env *command.Env) error {
 	if name := cmd.Name(); name == "daemon" || name == "dashboard" {
@@ -94,9 +94,8 @@ func makeRepeatable(cmd *cobra.Command, env *command.Env) error {
 	return err
 }
 
-// addCompletion adds cobra's shell completion commands as a regular group that rejects unknown
-// subcommands. PowerShell is offered only on Windows. The commands write to root's output as set at
-// the time of this call.
+// addCompletion adds cobra's shell completion commands as a regular group that rejects unknown subcommands. PowerShell
+// is offered only on Windows. The commands capture root's output writer during this call, so set the writer first.
 func addCompletion(root *cobra.Command) {
 	root.InitDefaultCompletionCmd()
 	theirs, _, err := root.Find([]string{"completion", "bash"})

@@ -36,8 +36,7 @@ type object struct {
 
 type change struct{ Field, From, To string }
 
-// recordOf sanitizes every string, because anyone with write access to a node's disk could have
-// written it.
+// recordOf sanitizes every string, because anyone with write access to a node's disk could have written the record.
 func recordOf(r *auditpb.Record) record {
 	audit.Bound(r)
 	c := r.GetCall()
@@ -102,7 +101,7 @@ func (r record) text() string {
 	return strings.Join(lines, "\n")
 }
 
-// quoteIfNeeded quotes a string that contains separators, so that it cannot spoof other fields.
+// quoteIfNeeded quotes a string that contains separators, so that the string cannot spoof other fields.
 func quoteIfNeeded(s string) string {
 	if strings.ContainsAny(s, ` ,()="`) {
 		return strconv.Quote(s)

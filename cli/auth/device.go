@@ -35,7 +35,7 @@ const (
 
 var errNotConfirmed = errors.New("the login was not confirmed before its code expired: run the command again")
 
-// deviceFlow has the user confirm the login in a browser (RFC 8628) and returns the ID token.
+// deviceFlow prompts the user to confirm the login in a browser (RFC 8628), and then returns the ID token.
 func deviceFlow(ctx context.Context, env *command.Env, p *oidcpb.GetProviderResponse, credentialID string) (string, error) {
 	ctx = gooidc.ClientContext(ctx, https.NewClient(p.GetCa(), env.Dial, requestTimeout))
 	provider, err := gooidc.NewProvider(ctx, p.GetIssuer())

@@ -78,7 +78,7 @@ func set(o, given *clusterpb.OIDC, fs *pflag.FlagSet) (*clusterpb.OIDC, error) {
 	if fs.Changed("ca") {
 		o.Ca = nil
 	}
-	// Also clear the secret if the issuer changes, so that it is never sent to another provider.
+	// Also clear the secret if the issuer changes, so that the secret is never sent to another provider.
 	if fs.Changed("client-secret") || fs.Changed("issuer") && given.GetIssuer() != o.GetIssuer() {
 		o.ClientSecret = ""
 	}

@@ -46,7 +46,7 @@ func runKeygen(env *command.Env, name string) error {
 		return err
 	}
 	if err := create(name+".pub", "%s\n", key.Recipient()); err != nil {
-		// Remove the private key file. If an unrelated .pub file already exists, the two files could otherwise be
+		// Remove the private key file. Otherwise, if an unrelated .pub file already exists, the two files could be
 		// mistaken for a key pair.
 		return errors.Join(err, os.Remove(backupfile.Path(env, name)))
 	}

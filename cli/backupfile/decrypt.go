@@ -31,8 +31,8 @@ type Decryption struct {
 	passphraseFile string
 }
 
-// AddFlags defines --identity-file and --passphrase-file. --identity-file is age's --identity,
-// renamed because muster already has a global flag with that name.
+// AddFlags defines --identity-file and --passphrase-file. --identity-file is age's --identity, renamed because muster
+// already has a global --identity flag.
 func (d *Decryption) AddFlags(set *pflag.FlagSet) {
 	flags.Repeatable(flags.Var(set, "identity-file", "i", "file with the age private key that decrypts the backup", fileName, flags.Append(&d.identityFiles)))
 	flags.Var(set, "passphrase-file", "", "file with the passphrase of the backup, or - for standard input", fileName, flags.Into(&d.passphraseFile))
@@ -99,7 +99,8 @@ func (d *Decryption) Decrypt(ctx context.Context, env *command.Env, content io.R
 	return decryptReader{archive}, nil
 }
 
-// identityFunc lets the file's header determine whether a key or a passphrase is required.
+// identityFunc adapts a function to age.Identity. The function can inspect the file's header to determine whether a key
+// or a passphrase is required.
 type identityFunc func([]*age.Stanza) (fileKey []byte, err error)
 
 // Unwrap implements age.Identity.
@@ -153,7 +154,7 @@ func wrapCorrupt(err error) error {
 	if _, system := errors.AsType[*fs.PathError](err); err == nil || system {
 		return err
 	}
-	// Not wrapped: age's errors may wrap io.EOF, which a reader would treat as the end of the stream.
+	// Do not wrap err. age's errors may wrap io.EOF, which a reader would treat as the end of the stream.
 	return errors.New("the backup is corrupt or truncated: " + err.Error())
 }
 

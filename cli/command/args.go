@@ -41,7 +41,8 @@ func flagHint(cmd *cobra.Command, arg string) (hint string) {
 }
 
 // FileOrCommand requires one file argument for a command that also has subcommands. An argument is not treated as a
-// file name if it resembles a subcommand or is in the "guessed" list, which holds verbs that users are likely to try.
+// file name if it resembles a subcommand or is in the "guessed" list. That list holds verbs that users are likely to
+// try.
 func FileOrCommand(guessed ...string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if len(args) == 0 || strings.ContainsAny(args[0], "./") {
@@ -145,13 +146,15 @@ func suggestions(cmd *cobra.Command, name string) []string {
 	if i := slices.IndexFunc(similar, func(c string) bool { return c[:len(c)-1] == name }); i >= 0 && len(name) > maxEditDistance {
 		return similar[i : i+1]
 	}
-	// All two-letter words are within maxEditDistance of each other, but "ls" is not a typo for "rm".
+	// Filter the matches for two-letter names. All such names are within maxEditDistance of each other, but "ls" is not
+	// a typo for "rm".
 	return slices.DeleteFunc(similar, func(c string) bool {
 		return len(c) <= maxEditDistance && !strings.ContainsAny(c, strings.ToLower(name))
 	})
 }
 
-// findInSubcommands looks for name one level down, because Docker has short forms of some commands.
+// findInSubcommands looks for name in each command group under cmd, because Docker lets users omit the group for some
+// commands.
 func findInSubcommands(cmd *cobra.Command, name string) (paths []string) {
 	for _, group := range cmd.Commands() {
 		for _, c := range group.Commands() {

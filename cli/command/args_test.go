@@ -125,7 +125,7 @@ func TestCompletionTimesOut(t *testing.T) {
 	})
 }
 
-// Each completion gets its own copy of the words, so sorting one does not affect another.
+// Each completion gets its own copy of the words, so sorting one copy does not affect the others.
 func TestWordsAreCopied(t *testing.T) {
 	list := Words("b", "a")
 	first, _ := list(t.Context(), nil)

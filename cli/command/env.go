@@ -61,8 +61,8 @@ type Env struct {
 
 	// Host and Context hold the --host and --context flags; see [Env.Selected].
 	Host, Context string
-	// Identity is the directory of the node certificate presented to a tcp Host. Empty means
-	// client.DefaultIdentity.
+	// Identity is the directory that holds the node certificate. The client presents this certificate if Host is a tcp
+	// address. Empty means client.DefaultIdentity.
 	Identity string
 
 	// dialContext is set by CancelDialWith.

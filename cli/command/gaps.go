@@ -44,8 +44,8 @@ var unimplementedFlags = map[string][]string{
 // unimplementedShorthands lists the one-letter forms of unimplemented Docker flags.
 var unimplementedShorthands = map[string]string{"": "cDl", "restart": "st"}
 
-// flagReasons holds additional explanations for the unimplemented flags that users are likely to need an alternative
-// to. It is keyed by command and flag.
+// flagReasons holds additional explanations for some unimplemented flags, to help users find an alternative. It is
+// keyed by command and flag.
 var flagReasons = map[string]string{
 	" -c":                           "use --context",
 	"network connect --driver-opt":  "no driver has per-task options",

@@ -7,8 +7,8 @@ import (
 	"github.com/muster/muster/internal/textfile"
 )
 
-// ReadFile returns the contents of a file that should be at most limit bytes long. For a longer
-// file it returns limit+1 bytes, so that the caller can reject it with its own error.
+// ReadFile returns the contents of a file that should be at most limit bytes long. For a longer file it returns limit+1
+// bytes, so that the caller can detect the excess and return its own error.
 func ReadFile(path string, limit int) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {

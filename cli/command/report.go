@@ -40,8 +40,8 @@ func flatten(err error) []error {
 	return all
 }
 
-// Text returns the message of err as one printable line. It omits the name of an error kind, such as
-// "not found", if the rest of the message already implies it.
+// Text returns the message of err as one printable line. It omits the name of an error kind, such as "not found", if
+// the rest of the message already implies the kind.
 func Text(err error) string { return errtext.Line(err) }
 
 // Printable returns s with nonprintable characters escaped as in Go strings: \n, \x1b. Text
@@ -57,8 +57,8 @@ func FlagError(path string, err error) error {
 	return flags.Error(path, err)
 }
 
-// Misused converts parser errors for flags before the command name to usage errors. Those errors
-// bypass FlagErrorFunc.
+// Misused converts a flag parser error to a usage error. It is needed for flags that precede the command name, because
+// their errors bypass FlagErrorFunc.
 func Misused(path string, err error) error {
 	var (
 		invalid  *pflag.InvalidValueError

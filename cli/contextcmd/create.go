@@ -125,8 +125,7 @@ func newUpdateCommand(env *command.Env) *cobra.Command {
 	return cmd
 }
 
-// refresh fetches the selected parts from the cluster over a connection that is verified with the
-// old context.
+// refresh fetches the selected parts from the cluster. The connection is verified with the context's old settings.
 func refresh(ctx context.Context, env *command.Env, c *contexts.Context, parts clusterParts) error {
 	if !parts.ca && !parts.hosts {
 		return nil

@@ -149,8 +149,8 @@ func openBrowser(ctx context.Context, program, link string) error {
 	return nil
 }
 
-// writeRedirect writes a private file that redirects to the link. If the link were passed as a
-// browser argument, every user on the host could read and use it.
+// writeRedirect writes a private file that redirects to the link. If the link were passed as a browser argument, every
+// user on the host could read and use the link.
 func writeRedirect(link string) (file string, err error) {
 	dir, err := os.UserCacheDir()
 	if err != nil {

@@ -91,8 +91,8 @@ func inspect(ctx context.Context, node controlpb.ImageServiceClient, name string
 	case errdefs.IsUnavailable(err), ctx.Err() != nil:
 		return details{}, err
 	}
-	// d may have no image configuration: an older daemon does not provide it, and a role that may only list images
-	// cannot read it.
+	// d may have no image configuration: an older daemon does not provide it, and some roles may list images but not
+	// read their configuration.
 	return d, nil
 }
 

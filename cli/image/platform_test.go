@@ -12,7 +12,7 @@ import (
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
-// platformEcho fails each call with the platform that it requests.
+// platformEcho fails each call with an error that names the requested platform.
 type platformEcho struct {
 	controlpb.UnimplementedImageServiceServer
 }

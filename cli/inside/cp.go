@@ -117,7 +117,7 @@ func locate(ctx context.Context, from, to tree, src, dst string, follow bool) (d
 	if source.IsDir() && copiesIntoItself(from, to, src, dst) {
 		return destination{}, command.Misusef("cannot copy the directory %q into itself, to %q", src, dst)
 	}
-	// Do not follow a symlink at a local destination: an earlier copy from a container may have created it.
+	// Do not follow a symlink at a local destination: an earlier copy from a container may have created the symlink.
 	_, isLocal := to.(localTree)
 	mode, err := to.stat(ctx, dst, !isLocal)
 	missing := errdefs.IsNotFound(err) || errors.Is(err, fs.ErrNotExist)

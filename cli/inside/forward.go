@@ -26,7 +26,8 @@ import (
 const (
 	// maxConnections limits the connections per local port. Additional connections wait to be accepted.
 	maxConnections = 256
-	// accessPeriod is how often the user's access is checked. An idle forwarder has no stream that could fail.
+	// accessPeriod is how often the user's access is checked. Polling is needed because an idle forwarder has no open
+	// stream that would fail when access is revoked.
 	accessPeriod = 2 * time.Second
 )
 

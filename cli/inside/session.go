@@ -27,8 +27,8 @@ const controlTimeout = 5 * time.Second
 type session struct {
 	env    *command.Env
 	target target
-	// tty is set if the process has a terminal. detachKeys apply only with a terminal, and
-	// proxySignals only without one.
+	// tty is set if the process has a terminal. detachKeys apply only with a terminal. proxySignals applies only
+	// without a terminal.
 	tty          bool
 	detachKeys   []byte
 	proxySignals bool

@@ -122,9 +122,9 @@ func (p *Printer) Warn(text string) {
 	fmt.Fprintf(p.Err, "muster: warning: %s\n", command.Printable(text))
 }
 
-// Print writes messages in order, with as few writes as possible. The next fragment of a partial line
-// is appended without a prefix, unless output from another stream came in between. Print fails if the
-// reader of the output has closed it.
+// Print writes messages in order, with as few writes as possible. The next fragment of a partial line is appended
+// without a prefix, unless output from another stream came in between. Print fails if the reader of the output has
+// closed the pipe.
 func (p *Printer) Print(ctx context.Context, messages ...*logspb.LogMessage) error {
 	for _, m := range messages {
 		if at := m.GetAt().AsTime(); at.After(p.Last) {

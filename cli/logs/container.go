@@ -77,9 +77,9 @@ func runContainer(ctx context.Context, env *command.Env, opts *containerOptions)
 	return s.show(ctx, env, &opts.options)
 }
 
-// latestAttempts returns one task per slot: the newest running task, or else the newest task that started and
-// has exited. If previous is set, only exited tasks are chosen. If no task of a slot has started, the result can
-// instead contain a task that may still start, but only if follow is set and previous is not.
+// latestAttempts returns one task per slot: the newest running task, or else the newest task that started and has
+// exited. If previous is set, only exited tasks are chosen. If follow is set and previous is not, a slot without a
+// started task contributes a task that may still start.
 func latestAttempts(tasks []*clusterpb.Task, previous, follow bool) (chosen []*clusterpb.Task) {
 	tasks = slices.SortedFunc(slices.Values(tasks), lifecycle.NewestFirst)
 	taken := make(map[string]bool)

@@ -83,8 +83,7 @@ func TestIdleLogStreamTimesOut(t *testing.T) {
 	}
 }
 
-// leaderChangeLogs simulates a leader that is lost after reporting three tasks, and its successor, which
-// closes the stream.
+// leaderChangeLogs simulates a leader that is lost after reporting three tasks. The next leader closes the stream.
 type leaderChangeLogs struct{ calls int }
 
 func (c *leaderChangeLogs) SubscribeLogs(context.Context, *controlpb.SubscribeLogsRequest, ...grpc.CallOption) (grpc.ServerStreamingClient[controlpb.SubscribeLogsResponse], error) {

@@ -29,7 +29,8 @@ func newCreateCommand(env *command.Env) *cobra.Command {
 		Args: command.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			s.Name = args[0]
-			// A new ingress network serves IPv6 clients by default, as the ingress network created at bootstrap does.
+			// A new ingress network serves IPv6 clients by default. This matches the ingress network that is created at
+			// bootstrap.
 			s.Ipv6 = s.GetIpv6() || s.GetIngress() && !cmd.Flags().Changed("ipv6")
 			requested.anyDriver = !cmd.Flags().Changed("driver")
 			return runCreate(cmd.Context(), env, &s, requested)

@@ -17,10 +17,10 @@ import (
 )
 
 const (
-	// drainPoll is the polling interval for a drain. There is no stream of a node's tasks, and a
-	// drain takes at least seconds.
+	// drainPoll is the polling interval for a drain. The client polls because the API cannot stream a node's tasks. The
+	// interval is short enough, because a drain takes at least a few seconds.
 	drainPoll = 500 * time.Millisecond
-	// reasonPollCount is the number of polls between queries for why tasks are waiting.
+	// reasonPollCount is the number of polls between two queries for the reason why tasks are pending.
 	reasonPollCount = 10
 )
 

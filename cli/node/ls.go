@@ -58,8 +58,8 @@ func statusMessages(nodes []*controlpb.NodeView) (lines []string) {
 
 func hostname(n *clusterpb.Node) string { return n.GetDescription().GetHostname() }
 
-// listTable defines the list's columns. They match Docker's, because scripts select columns by
-// position. Gossip is a node's state as seen by the other nodes rather than by the managers.
+// listTable defines the list's columns. They match Docker's, because scripts select columns by position. The Gossip
+// column shows a node's state as seen by the other nodes rather than by the managers.
 func listTable() render.Table {
 	return render.Table{
 		{Field: "ID", Header: "ID", Cell: `{{.ID}}{{if eq (print .Self) "true"}} *{{end}}`},

@@ -93,8 +93,8 @@ func (c roleChange) run(ctx context.Context, names []string) error {
 	return noun.ForEach(targets, func(v *controlpb.NodeView) error { return c.change(ctx, v.GetNode()) })
 }
 
-// priority returns a node's position in the order of role changes. Unreachable managers come first, because
-// they already do not count toward the quorum. The node that the client is connected to comes last.
+// priority returns a node's position in the order of role changes. Unreachable managers come first, because they no
+// longer contribute to the quorum. The node that the client is connected to comes last.
 func (c roleChange) priority(v *controlpb.NodeView) int {
 	switch {
 	case v.GetNode().GetId() == c.self:

@@ -20,10 +20,10 @@ type List[C, T any] struct {
 	Connect func() (C, error)
 	// Table returns the columns. A list with an ID column also has --quiet.
 	Table func() render.Table
-	// Filters are the keys of --filter. The flag is defined only if there are any.
+	// Filters are the keys of --filter. The flag is defined only if Filters is not empty.
 	Filters []filter.Filter[T]
-	// Find returns the objects that the arguments name. If it returns both a non-nil list and an
-	// error, the list is printed before the error, even if it is empty.
+	// Find returns the objects that the arguments name. If it returns both a non-nil list and an error, the list is
+	// printed first, even if the list is empty.
 	Find func(ctx context.Context, client C, args []string, filters filter.Values) ([]T, error)
 	// Compare orders the objects; nil leaves them as they were found.
 	Compare func(a, b T) int

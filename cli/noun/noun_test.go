@@ -113,7 +113,7 @@ func TestFilterHelp(t *testing.T) {
 	}
 }
 
-// TestListPrintsPartialResults checks that a list returned with an error is printed, unless it is nil.
+// TestListPrintsPartialResults checks that a non-nil list is printed even if it is returned with an error.
 func TestListPrintsPartialResults(t *testing.T) {
 	broken := errors.New("broken")
 	for want, found := range map[string][]fruit{"": nil, "ID        NAME\n": {}, "ID        NAME\na1        apple\n": {{ID: "a1", Name: "apple"}}} {

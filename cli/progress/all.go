@@ -27,9 +27,9 @@ type Target struct {
 	Goal    converge.Goal
 }
 
-// FollowAll is [Follow] for several services concurrently. When one fails, it keeps waiting for the
-// services that do not depend on it. The error lists each failed service and has the lowest of
-// their exit statuses. Once ctx is done, FollowAll returns ctx's error.
+// FollowAll is [Follow] for several services concurrently. When a service fails, FollowAll keeps waiting for the
+// services that do not depend on the failed service. The error lists each failed service and has the lowest of their
+// exit statuses. Once ctx is done, FollowAll returns ctx's error.
 func FollowAll(ctx context.Context, env *command.Env, targets []Target, wait Wait) error {
 	api, err := command.Client(env, newClients)()
 	if err != nil {

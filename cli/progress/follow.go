@@ -18,8 +18,8 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// stuckAfter is how long to wait for a rollout that makes no progress, in addition to the
-// durations in the service's own rollout settings.
+// stuckAfter is how long to wait for a rollout that makes no progress. It is added to the durations in the service's
+// own rollout settings.
 const stuckAfter = 15 * time.Minute
 
 // Options control the wait.
@@ -27,8 +27,8 @@ type Options struct {
 	converge.Goal
 	// Quiet suppresses progress output.
 	Quiet bool
-	// Timeout limits the entire wait. With 0, the wait continues while there is progress and, for a
-	// job, while any of its tasks is running.
+	// Timeout limits the entire wait. With 0, the wait continues as long as there is progress. For a job, it also
+	// continues while any task is running.
 	Timeout time.Duration
 	// ExitStatus makes the command exit with a failed job's own exit status.
 	ExitStatus bool
@@ -90,8 +90,8 @@ type follower struct {
 	bestAt time.Time // when it was reached
 	// earlier holds the IDs of the tasks that had failed to start before the wait began.
 	earlier map[string]bool
-	// unplacedAt is when a task was first seen with no suitable node. placementTimeout limits how long that
-	// may last; 0 means no limit.
+	// unplacedAt is when a task was first seen with no suitable node. placementTimeout limits how long the task may
+	// stay unplaced; 0 means no limit.
 	unplacedAt       time.Time
 	placementTimeout time.Duration
 }

@@ -134,7 +134,7 @@ func (f *follower) interrupted() error {
 
 // timedOut reports a wait that took too long.
 func (f *follower) timedOut(ctx context.Context, err error) error {
-	// The wait's context has expired, so query with another one.
+	// The wait's context has expired, so query with a context that is not canceled.
 	f.explain(context.WithoutCancel(ctx))
 	reason := fmt.Sprintf("not converged in %s", f.opts.Timeout)
 	if f.opts.Timeout == 0 {

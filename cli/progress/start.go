@@ -55,10 +55,10 @@ func (f *follower) checkStarts() error {
 	return nil
 }
 
-// unrecoverableStart returns the slot's newest task that failed to start, or nil if a retry may still succeed. It returns
-// the task only if at least maxFailedStarts tasks failed in a row, and one of the earlier tasks failed on the same node
-// as the newest. The scheduler retries a node only after it has tried the other nodes, so a repeated node means that no
-// other node is left to try.
+// unrecoverableStart returns the slot's newest task that failed to start, or nil if a retry may still succeed. It
+// returns the task only if two conditions hold. At least maxFailedStarts tasks have failed in a row, and the newest
+// task failed on the same node as one of the earlier tasks. The scheduler retries a node only after it has tried the
+// other nodes, so a repeated node means that no other node is left to try.
 func unrecoverableStart(slot []*clusterpb.Task) *clusterpb.Task {
 	slices.SortFunc(slot, lifecycle.NewestFirst)
 	var failed []*clusterpb.Task

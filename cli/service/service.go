@@ -55,8 +55,9 @@ func awaitGoal(ctx context.Context, env *command.Env, o progress.Wait, svc *clus
 	return progress.Follow(ctx, env, svc, progress.Options{Goal: goal, Quiet: o.Quiet, Timeout: o.Timeout})
 }
 
-// runToAwait returns the number of the job run to wait for, or 0 for none. before and svc are the job before
-// and after the command's change. Scheduled runs do not count, because the command did not start them.
+// runToAwait returns the number of the job run to wait for, or 0 for none. The argument "before" is the job before the
+// command's change, and svc is the job after that change. Scheduled runs do not count, because the command did not
+// start them.
 func runToAwait(before, svc *clusterpb.Service) uint64 {
 	if svc.GetPausedToZero() {
 		return 0

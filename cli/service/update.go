@@ -127,8 +127,8 @@ func runUpdate(ctx context.Context, env *command.Env, opts updateOptions) error 
 	return awaitGoal(ctx, env, opts.Wait, response.GetService(), converge.Goal{Before: before})
 }
 
-// resolveNetworkNames replaces the network IDs that the user gave with names. An unknown network is an error.
-// Otherwise the user could believe that the service was disconnected from that network.
+// resolveNetworkNames replaces the network IDs that the user gave with names. An unknown network is an error. If it
+// were ignored, the user could wrongly believe that the service had been disconnected from the network.
 func resolveNetworkNames(ctx context.Context, networks controlpb.NetworkServiceClient, list []*clusterpb.AttachmentSpec) error {
 	for _, a := range list {
 		r, err := networks.GetNetwork(ctx, &controlpb.GetNetworkRequest{Network: a.GetNetwork()})

@@ -22,8 +22,8 @@ func (e restatedError) Error() string { return e.message }
 // Unwrap returns the original error, which determines the exit status.
 func (e restatedError) Unwrap() error { return e.cause }
 
-// locateRejection returns one error for each service in the managers' rejection of a deploy, each with its
-// position in the files.
+// locateRejection splits the managers' rejection of a deploy into one error per service. Each error includes its
+// position in the compose files.
 func locateRejection(err error, loaded *compose.Stack) error {
 	parts := call.PartsOf(err)
 	if len(parts) == 1 && loaded.Locate(err.Error()) == err.Error() {
@@ -32,7 +32,7 @@ func locateRejection(err error, loaded *compose.Stack) error {
 	var errs []error
 	for i, part := range parts {
 		cause := err
-		if i > 0 { // err has the reason of the first part
+		if i > 0 { // err carries only the first part's reason
 			cause = call.WithSubject(errdefs.Resolve(err), part.Reason, loaded.Built[part.Service])
 		}
 		errs = append(errs, explainBuild(restatedError{cause, loaded.Locate(command.Text(errors.New(part.Message)))}, loaded.Built))

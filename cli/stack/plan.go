@@ -12,7 +12,7 @@ import (
 	"github.com/muster/muster/proto/stack"
 )
 
-// writePlan shows what a write would do, field by field and slot by slot.
+// writePlan shows the changes that a deploy or rollback would make, field by field and slot by slot.
 func writePlan(w io.Writer, name string, plan *controlpb.StackPlan) {
 	for _, a := range stackplan.Actions() {
 		for _, p := range a.Objects(plan) {
@@ -27,8 +27,8 @@ func writePlan(w io.Writer, name string, plan *controlpb.StackPlan) {
 	line(w, "Stack %s: %s.", name, stackplan.Summary(plan))
 }
 
-// writeApplied shows what a write did. It leaves out the values of fields, because
-// the output of a deploy ends up in logs and variables often hold passwords.
+// writeApplied shows the changes that a deploy or rollback made. It leaves out the values of fields, because the output
+// of a deploy ends up in logs and variables often hold passwords.
 func writeApplied(w io.Writer, name string, plan *controlpb.StackPlan) {
 	var counts []string
 	for _, a := range stackplan.Actions() {
@@ -54,7 +54,7 @@ func writeFields(w io.Writer, p *controlpb.PlannedObject) {
 	}
 }
 
-// writeRemainingDrift shows where the stack still differs from its files after the write.
+// writeRemainingDrift shows where the stack still differs from its files after a deploy or rollback.
 func writeRemainingDrift(w io.Writer, plan *controlpb.StackPlan) {
 	for _, drift := range stackplan.RemainingDrift(plan) {
 		line(w, "! %s", drift)

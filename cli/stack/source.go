@@ -98,8 +98,8 @@ func (s *source) load(ctx context.Context, env *command.Env, name string) (*comp
 	return loaded, buildImages(ctx, env, s.files, stdin.Bytes())
 }
 
-// apply completes request from the files and the flags, and sends it. The managers' error and warnings are restated
-// in the terms of the files.
+// apply completes request from the files and the flags, and sends it. The managers' error and warnings are reworded to
+// refer to the compose files.
 func (s *source) apply(ctx context.Context, env *command.Env, loaded *compose.Stack, request *controlpb.ApplyRequest) (*controlpb.StackPlan, error) {
 	for _, f := range loaded.Objects.GetFiles() {
 		if links := escapingLinks(f); len(links) > 0 {
@@ -154,7 +154,7 @@ func escapingLinks(f *clusterpb.DeclaredFile) (links []string) {
 }
 
 // explainBuild extends err with a hint that the image must be built. It does so only if err is about the image of a
-// service with a build section. The parameter "built" maps those services to their images.
+// service with a build section. The parameter "built" maps such services to their images.
 func explainBuild(err error, built map[string]string) error {
 	if call.ReasonOf(err) == call.ReasonImageUnresolved && slices.Contains(slices.Collect(maps.Values(built)), call.SubjectOf(err)) {
 		return fmt.Errorf(`stack deploy does not build images without --build: %w`, err)

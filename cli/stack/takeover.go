@@ -12,9 +12,9 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// warnOfReinterpretedEnv warns about variables whose values change when muster takes over a stack that Docker's CLI
-// deployed. They change only because muster parses an env file, whereas "docker stack deploy" takes the file's lines
-// literally.
+// warnOfReinterpretedEnv warns about variables whose values will change. This can happen when muster takes over a stack
+// from Docker's CLI. The values change only because muster parses an env file, whereas "docker stack deploy" takes the
+// file's lines literally.
 func warnOfReinterpretedEnv(ctx context.Context, env *command.Env, name string, loaded *compose.Stack) {
 	if len(loaded.LiteralEnv) == 0 {
 		return

@@ -76,7 +76,7 @@ func awaitedRun(svc *clusterpb.Service) *clusterpb.JobRun {
 	return job.Current(svc.GetJob())
 }
 
-// isUp reports whether there is nothing to wait for in a service.
+// isUp reports whether a service is already up, so that no wait is needed.
 func isUp(v *controlpb.ServiceView) bool {
 	svc := v.GetService()
 	if spec.IsJob(svc.GetSpec()) {

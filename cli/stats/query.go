@@ -72,7 +72,7 @@ func (q *query) locateServices(ctx context.Context) error {
 }
 
 // mayHaveTasks reports whether a node may have selected tasks. Such a node must be queried even if the user did not
-// name it. If the query includes a service's exited tasks, it goes to every node, because a node retains exited tasks
+// name it. If the query includes a service's exited tasks, every node is queried, because a node retains exited tasks
 // even after the managers have deleted them.
 func (q *query) mayHaveTasks(nodeID string) bool {
 	return len(q.nodeIDs)+len(q.serviceIDs)+len(q.taskIDs) == 0 || q.ended && len(q.serviceIDs) > 0 ||
@@ -90,8 +90,8 @@ func (q *query) refreshNodes(ctx context.Context) {
 	_, _ = q.listNodes(ctx), q.locateServices(ctx)
 }
 
-// first is like collect, for the first query. If a task has never been measured, it waits a second so
-// that the task's rates are available. It fails if no node responds.
+// first is like collect, for the first query. If a task has never been measured, the function waits a second so that
+// the task's rates are available. It fails if no node responds.
 func (q *query) first(ctx context.Context) (result, error) {
 	if err := q.locateServices(ctx); err != nil {
 		return result{}, err

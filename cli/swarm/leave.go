@@ -37,7 +37,8 @@ func runLeave(ctx context.Context, env *command.Env, force bool) error {
 	if err != nil {
 		return err
 	}
-	// A daemon that cannot list its volumes, or predates the call, must still be able to leave.
+	// Ignore the error. The node must be able to leave even if its daemon cannot list the volumes or is too old to have
+	// PreviewLeave.
 	preview, _ := local.PreviewLeave(ctx, &nodepb.PreviewLeaveRequest{})
 	for _, warning := range preview.GetWarnings() {
 		env.Warn(command.Printable(warning))

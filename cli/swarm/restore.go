@@ -60,7 +60,7 @@ func runRestore(ctx context.Context, env *command.Env, opts *restoreOptions, nam
 		return err
 	}
 	defer file.Close()
-	// Kept in memory, compressed, so that the restore uses exactly the previewed archive.
+	// Keep the compressed archive in memory, so that the restore uses exactly the previewed archive.
 	archive, err := io.ReadAll(file)
 	if err != nil {
 		return err

@@ -48,7 +48,7 @@ func (r rotation) start(ctx context.Context, opts *caOptions) error {
 	})
 }
 
-// await waits until no node that is connected trusts the old root.
+// await waits until all connected nodes have stopped trusting the old root.
 func (r rotation) await(ctx context.Context, quiet bool) error {
 	var shown string
 	for {
@@ -89,9 +89,8 @@ func progressOf(c *clusterpb.Cluster, views []*controlpb.NodeView) rotationProgr
 		switch name := lifecycle.NodeName(n); {
 		case rootca.UpToDate(c, n):
 		case lifecycle.Connected(n) && len(n.GetDescription().GetTrustedRoots()) == 0:
-			// A node that reports no trusted roots runs a version without CA rotation. That can happen on a
-			// worker, because rotation can be enabled as soon as the managers are upgraded: the new state format does
-			// not depend on the workers' versions.
+			// A node that reports no trusted roots runs a version without CA rotation. A worker can be that old,
+			// because enabling rotation requires only that the managers are upgraded.
 			p.behind = append(p.behind, name+" (version too old: upgrade it)")
 		case lifecycle.Connected(n):
 			p.behind = append(p.behind, name)

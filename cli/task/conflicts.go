@@ -17,7 +17,7 @@ const listedNodes = 5
 
 // portConflicts returns a warning for each task port on which a host process also listens.
 func portConflicts(tasks []*clusterpb.Task, nodes []*clusterpb.Node) (warnings []string) {
-	// An ingress-mode port is published on all nodes, so its place has an empty node ID.
+	// An ingress-mode port is published on all nodes, so its nodeID is empty.
 	type place struct {
 		key    port.Key
 		nodeID string

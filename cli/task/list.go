@@ -23,8 +23,8 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// Select converts a command's arguments to a task request. If only some arguments are found, it
-// returns a request for those together with an error. If none is found, the request is nil.
+// Select converts a command's arguments to a task request. If only some arguments are found, it returns a request for
+// the found arguments, together with an error. If none is found, the request is nil.
 type Select func(ctx context.Context, conn grpc.ClientConnInterface, args []string) (*controlpb.ListTasksRequest, error)
 
 // Command finishes setting up cmd to list the tasks selected by its arguments. cmd must already have

@@ -78,9 +78,9 @@ bbbbbbbbbbbbbbbbbbbbbbbbb svc.2 n2 docker.io/library/nginx:1.29@sha256:` + strin
 	}
 }
 
-// TestErrorIsNotDuplicated checks that a task's error is not shown twice. This could happen in two ways:
-// the reason for a restart delay is the previous task's error, and the reason for not restarting
-// already includes the task's own error.
+// TestErrorIsNotDuplicated checks that a task's error is not shown twice. Two status texts could repeat the error. The
+// reason for a restart delay quotes the previous task's error, and the reason for not restarting quotes the task's own
+// error.
 func TestErrorIsNotDuplicated(t *testing.T) {
 	const waited, gaveUp = `exit status 1 (restarts after 5s)`, `exit status 1 (not restarted: used up all 3 restart attempts)`
 	for _, tt := range []struct {

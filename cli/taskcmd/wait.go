@@ -62,7 +62,8 @@ func runWait(ctx context.Context, env *command.Env, names []string) error {
 	if err != nil {
 		return err
 	}
-	// Look up all tasks first. Later, a slot's name may resolve to a replacement.
+	// Look up all tasks before waiting for any of them. During the wait, a slot's name may start to resolve to a
+	// replacement task.
 	tasks := make([]*clusterpb.Task, len(names))
 	for i, name := range names {
 		if tasks[i], err = find(ctx, conn, name); err != nil {

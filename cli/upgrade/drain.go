@@ -17,8 +17,8 @@ import (
 	"github.com/muster/muster/proto/volume"
 )
 
-// drainedLabel marks a node that an upgrade drained and must make active again. It is a
-// label because a leader of any version can store one.
+// drainedLabel marks a node that an upgrade drained and must make active again. It is a label because a leader of any
+// version can store labels.
 const drainedLabel = "muster.upgrade"
 
 func drainedByUpgrade(n *clusterpb.Node) bool { return n.GetSpec().GetLabels()[drainedLabel] != "" }
@@ -53,8 +53,8 @@ func (c *cluster) liveTasks(ctx context.Context, nodeID string) ([]*clusterpb.Ta
 	return slices.DeleteFunc(all, func(t *clusterpb.Task) bool { return lifecycle.Ended(t.GetStatus().GetState()) }), err
 }
 
-// reasonNotToDrain returns the reason not to drain a node, or "" if the node should be drained. A typical reason is that the
-// drain would cause an outage, while only restarting the daemon would not.
+// reasonNotToDrain returns the reason not to drain a node, or "" if the node should be drained. A typical reason is
+// that the drain would cause an outage, whereas a daemon restart without a drain leaves the tasks running.
 func (c *cluster) reasonNotToDrain(ctx context.Context, n *clusterpb.Node) (string, error) {
 	if !lifecycle.Active(n) {
 		return "it is not active", nil
@@ -102,8 +102,8 @@ func hasLocalVolume(t *clusterpb.Task) bool {
 	})
 }
 
-// checkRecovered returns an error if a service's number of running tasks is below both its desired number and the
-// number that it ran before. A service that was already short of tasks therefore does not block an upgrade.
+// checkRecovered returns an error if a service runs fewer tasks than desired and also fewer than it ran before. A
+// service that was already short of tasks therefore does not block an upgrade.
 func checkRecovered(before, now []*controlpb.ServiceView) error {
 	ran := make(map[string]uint32)
 	for _, v := range before {

@@ -101,7 +101,7 @@ func (u *upgrader) selected(ctx context.Context) ([]*controlpb.NodeView, error) 
 	}), err
 }
 
-// upgradeAll chooses each next node from a fresh list, because leadership may have moved.
+// upgradeAll lists the nodes again before it chooses each node, because leadership may have moved.
 func (u *upgrader) upgradeAll(ctx context.Context) error {
 	for {
 		views, err := u.selected(ctx)

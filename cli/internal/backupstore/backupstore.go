@@ -29,8 +29,8 @@ type File struct {
 	SizeBytes int64
 }
 
-// Compare orders the backups of a cluster from the oldest state to the newest. The log index comes first: a clock may
-// be wrong, and managers that missed a recovery may still take backups of an older state.
+// Compare orders the backups of a cluster from the oldest state to the newest. It compares log indexes before times. A
+// clock may be wrong, and managers that missed a recovery may still take new backups of an older state.
 func Compare(a, b File) int {
 	return cmp.Or(strings.Compare(a.ClusterID, b.ClusterID), cmp.Compare(a.Index, b.Index), a.At.Compare(b.At))
 }

@@ -58,8 +58,8 @@ func (p Program) command(env *command.Env, use, short string) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: use, Short: short, DisableFlagParsing: true,
 		Long: fmt.Sprintf("%s.\n\nThe helper program %s implements this command, and shows its options for --help.", short, p),
-		// Disable the root's hook, which applies MUSTER_RETRY. MUSTER_RETRY works only if a command sends its requests
-		// in a fixed order, and the order of a helper's requests can vary.
+		// Disable the root's hook, which applies MUSTER_RETRY. That retry mechanism works only if a command sends its
+		// requests in a fixed order, and the order of a helper's requests can vary.
 		PersistentPreRun: func(*cobra.Command, []string) {},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if _, err := p.find(); err != nil && len(args) == 1 && (args[0] == "--help" || args[0] == "-h") {

@@ -56,7 +56,8 @@ func Divert(ctx context.Context, env *command.Env, root *cobra.Command, args []s
 	}
 	conn, err := env.Control()
 	if err != nil {
-		// Cache the error. Otherwise root would wait for the timeout or prompt for an ssh password a second time.
+		// Cache the error. Otherwise the root command would wait for the timeout or prompt for an ssh password a second
+		// time.
 		env.Control = func() (grpc.ClientConnInterface, error) { return nil, err }
 		return false, nil // root reports usage errors first
 	}
@@ -91,9 +92,9 @@ func sharedCommand(root *cobra.Command, args []string) (cmd *cobra.Command, l li
 // resolver resolves a target's name to a task, a service or a standalone container.
 type resolver struct{ conn grpc.ClientConnInterface }
 
-// isContainer reports whether name refers to a standalone container. A task or service with the same name
-// takes precedence. If name is only a prefix of the container's ID, a task or service that matches by ID
-// prefix takes precedence too.
+// isContainer reports whether name refers to a standalone container. A task or service with the same name takes
+// precedence. If name is only a prefix of the container's ID, then even a task or service whose ID has that prefix
+// takes precedence.
 func (r resolver) isContainer(ctx context.Context, name string) bool {
 	found, err := containerspb.NewContainerServiceClient(r.conn).LocateContainer(ctx, &containerspb.LocateContainerRequest{Name: name})
 	if err != nil || !id.IsStandalone(found.GetContainerId()) {
@@ -114,9 +115,8 @@ func (r resolver) isTask(ctx context.Context, name string, exact bool) bool {
 	return err == nil && (!exact || t.GetTask().GetId() == name || !strings.HasPrefix(t.GetTask().GetId(), name))
 }
 
-// onlyContainers reports whether a command can only refer to standalone containers, because the
-// node is not in a cluster. The error for a misspelled name is then "no such container", not advice to create a
-// cluster.
+// onlyContainers reports whether a command's targets must be standalone containers. That can be true only if the node
+// is not in a cluster. The error for a misspelled name is then "no such container", not advice to create a cluster.
 func (r resolver) onlyContainers(ctx context.Context, name string, targets []string) bool {
 	if _, err := Container.find(); err != nil || name == "inspect" || slices.Contains(targets, command.Self) {
 		return false

@@ -33,7 +33,7 @@ const (
 // hostVar passes the socket of the Engine API to a helper.
 const hostVar = "MUSTER_ENGINE_HOST"
 
-// find returns the path of the program. It searches the same directories in which the daemon looks for containerd.
+// find returns the path of the program. It uses the same search path as the daemon uses for containerd.
 func (p Program) find() (string, error) {
 	self, err := os.Executable()
 	if err != nil {
@@ -86,8 +86,8 @@ func (p Program) Run(ctx context.Context, env *command.Env, streams Streams, arg
 	return err
 }
 
-// handOver is like Run with the streams of env, for a command that has nothing left to do. If possible, the
-// helper replaces this process, which is faster and delivers signals to it directly.
+// handOver is like Run with the streams of env, for a command that has nothing left to do. If possible, the helper
+// replaces this process. That is faster, and the helper then receives signals directly.
 func (p Program) handOver(ctx context.Context, env *command.Env, args ...string) error {
 	out := env.Out
 	if wrapped, ok := out.(*command.Output); ok {
@@ -115,8 +115,8 @@ func daemonSocket(ctx context.Context, env *command.Env) string {
 	if err != nil || env.Dial != nil || selected.Hosts[0].Scheme != endpoint.Unix {
 		return ""
 	}
-	// Use docker.sock only if the selected socket is named muster.sock. Next to any other socket, docker.sock may
-	// belong to Docker.
+	// Use docker.sock only if the selected socket is named muster.sock. If the socket has another name, the docker.sock
+	// in its directory may belong to Docker.
 	dir, name := filepath.Split(selected.Hosts[0].Addr)
 	if name != filepath.Base(endpoint.DefaultSocket) {
 		return ""

@@ -90,7 +90,7 @@ func TestCompletionPassesThrough(t *testing.T) {
 	}
 }
 
-// node has the standalone containers box and both, and the services web and both. The IDs of the
+// node is a fake with the standalone containers "box" and "both", and the services "web" and "both". The IDs of the
 // container box and of the service web start with "ab".
 type node struct {
 	containerspb.UnimplementedContainerServiceServer
@@ -156,7 +156,7 @@ func TestSharedCommands(t *testing.T) {
 		{standalone, "stats self", ""},
 	} {
 		r := tt.daemon.Run(t, strings.Fields(tt.line)...)
-		// The fake daemon cannot serve muster's own commands, so they fail.
+		// A command that is not passed to the helper must fail, because the fake daemon cannot serve it.
 		if got := strings.Trim(r.Out, "[]\n"); got != tt.want || (r.Status == 0) != (tt.want != "") {
 			t.Errorf("%s: %+v, want %q", tt.line, r, tt.want)
 		}

@@ -35,7 +35,8 @@ func parseLine(cmd *cobra.Command, args []string) (line, error) {
 	if cmd.Name() != "exec" && cmd.Name() != "top" {
 		return parseFlags(fs, args)
 	}
-	// In exec, the target is followed by more flags and then a command. In top, it is followed by the options of ps.
+	// In exec, the target is followed by more flags and then a command. In top, the target is followed by the options
+	// of ps.
 	fs.SetInterspersed(false)
 	l, err := parseFlags(fs, args)
 	if err != nil || len(l.args) == 0 {

@@ -95,7 +95,7 @@ func findAddress(ctx context.Context, env *command.Env, conn grpc.ClientConnInte
 		return listen.String(), nil
 	}
 	host := call.Host(best.GetDescription().GetControlAddr())
-	// The advertised address may be private, whereas the context's host is known to be reachable.
+	// Prefer the context's host, which is known to be reachable. The advertised address may be private.
 	if c, err := env.Selected(); err == nil && len(c.Hosts) == 1 && c.Hosts[0].Scheme == endpoint.TCP && best.GetId() == status.GetNodeId() {
 		host = call.Host(c.Hosts[0].Addr)
 	}
@@ -110,8 +110,8 @@ type entry struct {
 	Context map[string]string `yaml:"context,omitempty"`
 }
 
-// writeConfig writes a kubeconfig. Its names are unique to the cluster and the user, so that it can be merged with
-// others.
+// writeConfig writes a kubeconfig. The names of its entries are unique to the cluster and the user, so that the file
+// can be merged with other kubeconfigs.
 func writeConfig(w io.Writer, c cluster, user, namespace string, token userkey.Token) error {
 	name := user + "@" + c.name
 	encoder := yaml.NewEncoder(w)

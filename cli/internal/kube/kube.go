@@ -22,7 +22,7 @@ import (
 	"github.com/muster/muster/proto/userkey"
 )
 
-// adminUser is the user of a kubeconfig for which no user is specified.
+// adminUser is the user that a kubeconfig gets if the command line specifies no user.
 const adminUser = "kube-admin"
 
 // New returns the kube command.

@@ -13,8 +13,8 @@ import (
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
 
-// sandboxDir holds the network namespaces of standalone containers. The data plane owns netnsDir, and
-// deletes the namespaces in it that belong to no task.
+// sandboxDir holds the network namespaces of standalone containers. The data plane owns netnsDir, and deletes the
+// namespaces in netnsDir that belong to no task.
 func sandboxDir(cfg Config) string { return filepath.Join(cfg.RunDir, "sandboxes") }
 
 func parseBridgePools(given []string) (pools []bridge.Pool, err error) {
@@ -55,8 +55,8 @@ func (p observedPlane) Set(w *ingress.Want) {
 }
 
 // Diagnose diagnoses the node and its bridge networks. Outside a cluster, it diagnoses only the bridge networks. Bridge
-// findings are kept separate from the data plane's findings. Otherwise "service why" would report them as service
-// faults.
+// findings are kept separate from the data plane's findings. Otherwise "service why" would report bridge findings as
+// service faults.
 func (l *local) Diagnose(ctx context.Context, r *nodepb.DiagnoseRequest) (*nodepb.DiagnoseResponse, error) {
 	resp, err := l.Local.Diagnose(ctx, r)
 	bridges := l.runtime.bridges.Prober

@@ -66,8 +66,8 @@ SIGTERM stops the daemon. Containers keep running, and the next daemon adopts th
 	return cmd
 }
 
-// NewLoggerCommand returns the command that writes the logs of all tasks. The
-// daemon runs it; it outlives the daemon.
+// NewLoggerCommand returns the command that writes the logs of all tasks. The daemon starts this process, which keeps
+// running after the daemon exits.
 func NewLoggerCommand() *cobra.Command {
 	var cfg Config
 	cmd := &cobra.Command{
@@ -90,8 +90,8 @@ func NewLoggerCommand() *cobra.Command {
 	return cmd
 }
 
-// NewResolverCommand returns the command that serves DNS for tasks. The daemon runs it; it outlives
-// the daemon.
+// NewResolverCommand returns the command that serves DNS for tasks. The daemon starts this process, which keeps running
+// after the daemon exits.
 func NewResolverCommand() *cobra.Command {
 	var cfg Config
 	cmd := &cobra.Command{
@@ -110,8 +110,8 @@ func NewResolverCommand() *cobra.Command {
 	return cmd
 }
 
-// NewWireguardCommand returns the command that encrypts traffic to other nodes if the kernel has no
-// WireGuard support. The daemon runs it; it outlives the daemon.
+// NewWireguardCommand returns the command that encrypts traffic to other nodes if the kernel has no WireGuard support.
+// The daemon starts this process, which keeps running after the daemon exits.
 func NewWireguardCommand() *cobra.Command {
 	var cfg Config
 	cmd := &cobra.Command{

@@ -131,8 +131,8 @@ func (c *Config) AddFlags(set *pflag.FlagSet) {
 // fileFlag names the configuration file.
 const fileFlag = "config"
 
-// AddFileFlag declares the flag that names the configuration file. It can be
-// set in the environment, but not in the file.
+// AddFileFlag declares the flag that names the configuration file. This flag can be set in the environment, but not in
+// the file.
 func AddFileFlag(set *pflag.FlagSet) {
 	set.String(fileFlag, DefaultConfigFile, "configuration file")
 }
@@ -349,7 +349,7 @@ func (c *Config) Logger() *slog.Logger {
 // Socket returns the path of the daemon's API socket.
 func (c *Config) Socket() string { return filepath.Join(c.RunDir, "muster.sock") }
 
-// listenAddress parses the [IP]:PORT value of a flag. The error message suggests usual as the port.
+// listenAddress parses the [IP]:PORT value of a flag. The error message suggests the port in the argument "usual".
 func listenAddress(flag, value string, usual int) (netip.AddrPort, error) {
 	written := value
 	if strings.HasPrefix(written, ":") {

@@ -15,8 +15,8 @@ import (
 )
 
 // A container that bind-mounts docker.sock holds the socket's inode, and a new listener cannot be bound to an existing
-// inode. The container outlives the daemon, so the listener must outlive it too. The logger process keeps the listener
-// open, and the next daemon takes it back. See gateway/docker/DESIGN.md.
+// inode. The container outlives the daemon, so the listener must outlive the daemon too. The logger process keeps the
+// listener open, and the next daemon takes the listener over from the logger. See gateway/docker/DESIGN.md.
 
 // listenDocker opens the socket of the Engine API. The run directory must be locked.
 func listenDocker(ctx context.Context, cfg Config, log *slog.Logger) (*socket, error) {
@@ -49,7 +49,8 @@ func (s *socket) resume(ctx context.Context, inherited *os.File) error {
 	if addr, ok := name.(*unix.SockaddrUnix); !ok || addr.Name != s.path {
 		return errors.New("the inherited file descriptor is not this socket")
 	}
-	// The parked file is missing if the previous daemon crashed, because the socket then stayed at s.path.
+	// Move the socket file back to s.path. If the previous daemon crashed, the file is already there, so s.parked does
+	// not exist.
 	if err := os.Rename(s.parked, s.path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
@@ -66,8 +67,8 @@ func (s *socket) resume(ctx context.Context, inherited *os.File) error {
 	return err
 }
 
-// file returns a duplicate of the listener for a child process to keep open. Unlike
-// UnixListener.File, it does not make the listener blocking when the child starts.
+// file returns a duplicate of the listener for a child process to keep open. Unlike UnixListener.File, this method does
+// not switch the listener to blocking mode when the child starts.
 func (s *socket) file() (*os.File, error) {
 	raw, err := s.current().SyscallConn()
 	if err != nil {
@@ -81,8 +82,8 @@ func (s *socket) file() (*os.File, error) {
 	return os.NewFile(uintptr(copied), s.path), nil
 }
 
-// linkSocket creates link as a symbolic link to the socket at path. It replaces only a socket
-// without a listener or a dangling link.
+// linkSocket creates link as a symbolic link to the socket at path. If the link's path already exists, it is replaced
+// only if it is a dangling link or a socket without a listener.
 func linkSocket(ctx context.Context, path, link string) error {
 	switch info, err := os.Stat(link); {
 	case errors.Is(err, fs.ErrNotExist):

@@ -13,8 +13,8 @@ import (
 
 const (
 	heapCheckPeriod = 10 * time.Second
-	// heapHeadroom is the amount of garbage, in bytes, that the daemon tolerates before it collects more often than Go's
-	// default. It never collects more than twice as often.
+	// heapHeadroom is the amount of garbage, in bytes, above which the daemon runs the garbage collector more often
+	// than Go's default. The collector runs at most twice as often as by default.
 	heapHeadroom                   = 512 << 20
 	minGCPercent, defaultGCPercent = 50, 100
 )

@@ -11,8 +11,8 @@ import (
 // listenTimeout exceeds the round-trip time of any network on which raft can keep its leader.
 const listenTimeout = 250 * time.Millisecond
 
-// isListening reports whether IP:PORT accepts TCP connections. Only the two kernels take part, so a busy daemon passes
-// the check unless its accept queue is full.
+// isListening reports whether IP:PORT accepts TCP connections. Only the two kernels take part in the handshake, so a
+// busy daemon passes the check unless its accept queue is full.
 func isListening(addr string) bool {
 	const attempts = 2 // the kernel would retransmit a lost SYN only after a second
 	peer, err := netip.ParseAddrPort(addr)
@@ -40,7 +40,7 @@ func completesHandshake(peer netip.AddrPort) bool {
 	}
 	socket, remaining := []unix.PollFd{{Fd: int32(fd), Events: unix.POLLOUT}}, unix.NsecToTimespec(listenTimeout.Nanoseconds())
 	for {
-		// The kernel subtracts the elapsed time from remaining.
+		// The kernel subtracts the elapsed time from the variable "remaining".
 		if _, err := unix.Ppoll(socket, &remaining, nil); !errors.Is(err, unix.EINTR) {
 			return socket[0].Revents == unix.POLLOUT
 		}

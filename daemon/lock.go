@@ -24,10 +24,10 @@ func lock(f *os.File) error {
 	}
 }
 
-// lockDir creates a directory and locks it against other daemons. kind names the directory's flag, as
-// in --state-dir. The lock lasts until the returned file is closed or this process exits for any
-// reason. It is on the directory itself, because any file in it may be removed. lockDir returns
-// ErrFailedPrecondition if another daemon holds the lock.
+// lockDir creates a directory and locks it against other daemons. kind names the directory's flag, as in --state-dir.
+// The lock lasts until the returned file is closed or this process exits for any reason. The directory itself is
+// locked, because a lock file inside it could be removed. lockDir returns ErrFailedPrecondition if another daemon holds
+// the lock.
 func lockDir(kind, dir string, mode os.FileMode) (*os.File, error) {
 	if err := os.MkdirAll(dir, mode); err != nil {
 		return nil, fmt.Errorf("create %s directory: %w", kind, err)

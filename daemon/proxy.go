@@ -18,7 +18,8 @@ const proxyCommand = "proxy"
 // proxyGCPercent trades a little memory for throughput. The live heap is small, so a busy proxy collects very often.
 const proxyGCPercent = 130
 
-// routeProxy is the HTTP proxy of a cluster membership: the process, which runs while the cluster has routes, and its feed.
+// routeProxy is the HTTP proxy of a cluster membership. It consists of the proxy process and the feed that configures
+// it. The process runs while the cluster has routes.
 type routeProxy struct {
 	*proxy.Feed
 	process *onDemand
@@ -47,7 +48,8 @@ func newRouteProxy(r *runtime) *routeProxy {
 	return p
 }
 
-// NewProxyCommand returns the command that serves the cluster's routes. The daemon runs it; it outlives the daemon.
+// NewProxyCommand returns the command that serves the cluster's routes. The daemon starts this process, which keeps
+// running after the daemon exits.
 func NewProxyCommand() *cobra.Command {
 	var cfg Config
 	cmd := &cobra.Command{

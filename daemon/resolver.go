@@ -18,7 +18,7 @@ import (
 // ResolverCommand is the hidden command that runs the DNS resolver for tasks.
 const ResolverCommand = "resolver"
 
-// resolverFeed is the worker's share of the node's DNS feed.
+// resolverFeed is the worker's interface to the node's DNS feed.
 type resolverFeed struct {
 	*dnsfeed.Feed
 	tasks string             // the directory of the tasks' network namespaces

@@ -135,9 +135,9 @@ func newRuntime(ctx context.Context, cfg Config, sock, dockerSock *socket, peers
 	return r, r.initEngine(ctx)
 }
 
-// newLogger creates the child process that writes the logs of all tasks. It is this binary with another
-// subcommand, so that there is only one binary. The logger runs as long as there are containers, so it
-// also keeps a file open for the daemon. The inherited callback returns that file.
+// newLogger creates the child process that writes the logs of all tasks. The logger is a subcommand of this binary, so
+// that there is only one binary. Because the logger runs as long as there are containers, it also keeps a file open
+// across daemon restarts. The callback "inherited" returns that file.
 func newLogger(cfg Config, inherited func() (*os.File, error), log *slog.Logger) (*supervise.Child, error) {
 	self, err := os.Executable()
 	if err != nil {
@@ -152,8 +152,8 @@ func newLogger(cfg Config, inherited func() (*os.File, error), log *slog.Logger)
 			"--task-log-max-files", strconv.FormatUint(uint64(cfg.LogMaxFiles), 10),
 		},
 		// RunDir is unset, so the logger is not restarted if the run directory is recreated. A restart is not needed,
-		// because the running logger finds the new pipe directory. It would also be harmful, because a new logger could
-		// not read the old, unlinked pipes.
+		// because the running logger finds the new pipe directory. A restart would also be harmful, because a new
+		// logger could not read the old, unlinked pipes.
 		StateDir: cfg.StateDir,
 		LogFile:  filepath.Join(cfg.StateDir, "logger.log"),
 		Log:      log,
@@ -166,8 +166,8 @@ func newShipper(cfg Config, ofStandalone bool, log *slog.Logger) *logship.Shippe
 	return logship.New(logship.Config{StateDir: cfg.StateDir, Limits: limits, Standalone: ofStandalone, Log: log.With("part", "logship")})
 }
 
-// run runs the components until ctx is done. containerd stops last, so that a container that is being
-// started or cleaned up is not left halfway.
+// run runs the components until ctx is done. containerd stops last, so that a container that is being started or
+// cleaned up is not left in an intermediate state.
 func (r *runtime) run(ctx context.Context) error {
 	r.children.adopt(ctx)
 	last, stop := context.WithCancel(context.WithoutCancel(ctx))

@@ -53,8 +53,8 @@ func (s shutdown) drain(ctx context.Context) {
 	switch {
 	case err != nil:
 		// The host's state is unknown, so this may be only a restart of the daemon. Moving the tasks is harmless in
-		// that case, but stopping the standalone containers is not. If the host does shut down, systemd stops them
-		// anyway.
+		// that case, but stopping the standalone containers would cause an outage. If the host does shut down, systemd
+		// stops the containers anyway.
 		s.log.WarnContext(ctx, "cannot determine whether the host is shutting down: moving tasks to other nodes", "err", err)
 	case down:
 		s.log.InfoContext(ctx, "the host is shutting down: moving tasks to other nodes", "limit", evacuationLimit)

@@ -111,8 +111,8 @@ func TestSocketIsRecreated(t *testing.T) {
 	}
 }
 
-// TestRunDirectoryIsNeverShared checks that two daemons never share a run directory, even if it is
-// removed under the first and the second wins the race to recreate it.
+// TestRunDirectoryIsNeverShared checks that two daemons never share a run directory. In the test, the directory is
+// removed while the first daemon runs, and the second daemon recreates it first.
 func TestRunDirectoryIsNeverShared(t *testing.T) {
 	s, path := startSocket(t)
 	if err := os.RemoveAll(filepath.Dir(path)); err != nil {

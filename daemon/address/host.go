@@ -163,13 +163,13 @@ func (h Host) has(a netip.Addr) bool {
 	return false
 }
 
-// Lost reports whether the node advertises a host address that the host no longer has. It cannot detect this if the
+// Lost reports whether the node advertises a host address that the host no longer has. It cannot detect the loss if the
 // node is behind a router or has a separate data path address.
 func (h Host) Lost(s Settings) bool { return s.Advertise.Addr() == s.DataPath && !h.has(s.DataPath) }
 
 // Successor returns the address that has replaced a lost address: the host's only address in the same network.
-// Addresses in other networks are ignored, because they may belong to a bridge or a VPN. If they were not ignored, the
-// node would move to a bridge or VPN address whenever its link is down and only that address remains.
+// Addresses in other networks are ignored, because they may belong to a bridge or a VPN. Otherwise, whenever its link
+// went down, the node would move to a remaining bridge or VPN address.
 func (h Host) Successor(s Settings) (netip.Addr, bool) {
 	own, _ := h.InUse()
 	var found []netip.Addr

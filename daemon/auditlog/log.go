@@ -109,7 +109,7 @@ func (l *Log) Applying(ctx context.Context) func([]*auditpb.Record) {
 		}
 		l.mu.Lock()
 		// Ignore the last record if its timestamp is in the future. Otherwise, after the node joins another cluster,
-		// all entries of that cluster would look older than that record and be skipped.
+		// all entries of the new cluster would look older than the record, and would be skipped.
 		if s.applied = cmp.Or(s.applied, last); commitTime(s.applied).After(time.Now()) {
 			s.applied = nil
 		}
@@ -128,8 +128,8 @@ func (l *Log) Applying(ctx context.Context) func([]*auditpb.Record) {
 	}
 }
 
-// advance reports whether r belongs to an entry that s has not seen. An entry with a lower index
-// but a later time is new: the cluster was restored or is a different cluster.
+// advance reports whether r belongs to a raft entry that is not in s yet. An entry with a lower index but a later time
+// is new: the cluster was restored or is a different cluster.
 func (l *Log) advance(s *series, r *auditpb.Record) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

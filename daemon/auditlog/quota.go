@@ -10,8 +10,8 @@ import (
 // One caller may fill 1/quotaParts of a series per quotaPeriod.
 const quotaParts, quotaPeriod = 8, 24 * time.Hour
 
-// callerQuota keeps one caller from evicting other callers' records, or its
-// own earlier records, from a series. The zero value allows everything.
+// callerQuota limits how much of a series one caller can fill. A flood therefore evicts neither other callers' records
+// nor the caller's own earlier records. The zero value allows everything.
 type callerQuota struct {
 	each  int64 // bytes
 	since time.Time

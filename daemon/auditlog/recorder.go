@@ -109,7 +109,8 @@ type outcome struct {
 	// request decodes the first message, if there was one. It is not called for rate-limited calls.
 	request func() proto.Message
 	err     error
-	// stream is the ID shared by both records of a started stream, and empty otherwise.
+	// stream is the ID shared by the start record and the end record of a stream. It is empty unless a stream has
+	// started.
 	stream   string
 	running  bool
 	exitCode *int32
@@ -150,7 +151,8 @@ func (r *Recorder) record(ctx context.Context, o outcome) {
 	}
 	r.Log.add(name, rec)
 	// Each report causes a write on the managers. So do not report calls by unauthenticated clients or workers, or the
-	// managers' internal calls. Also do not report failures other than denials, such as a user's typo.
+	// managers' internal calls. Of the failed calls, report only denials. Other failures, such as a user's typo, are
+	// not reported.
 	byHand := p.Kind == call.Local || p.Kind == call.Person || rule.Permission != "" && result != audit.Denied
 	if byHand && (name == calls || name == rejectionsSeries && result == audit.Denied) {
 		r.cluster.Report(audit.ToNote(rec))
@@ -160,7 +162,8 @@ func (r *Recorder) record(ctx context.Context, o outcome) {
 // newRecord returns the record of a call that has passed the rate limit.
 func (r *Recorder) newRecord(attribution *callpb.Attribution, o outcome, result string, err error) *auditpb.Record {
 	attribution.RequestId = cmp.Or(attribution.GetRequestId(), o.stream)
-	// Name the former owner of a revoked credential. The series and the rate limit remain those of an anonymous caller.
+	// Name the former owner of a revoked credential. The caller still counts as anonymous for the choice of series and
+	// for the rate limit.
 	if attribution.GetUser() == audit.Anonymous && attribution.GetCredential() != "" && r.FormerOwner != nil {
 		attribution.User = cmp.Or(r.FormerOwner(attribution.GetCredential()), audit.Anonymous)
 	}
@@ -195,8 +198,8 @@ func seriesOf(p call.Principal, result string, started bool) string {
 	case result == audit.OK, started:
 		return calls
 	case result == audit.Unknown && p.Kind != call.Manager:
-		// Do not use the refusals series, which is rate-limited. Otherwise a caller could hide a call by using up its
-		// limit first and then disconnecting before the call's result is known.
+		// Do not use the refusals series, which is rate-limited. Otherwise a caller could hide a call: it could use up
+		// its rate limit, make the call, and disconnect before the result is known.
 		return calls
 	}
 	return rejectionsSeries

@@ -15,8 +15,8 @@ import (
 const (
 	// waitTimeout is how long a follow request waits for new records.
 	waitTimeout = 10 * time.Second
-	// maxReaders limits the calls that read files concurrently. On a hung disk, each one blocks a
-	// thread permanently.
+	// maxReaders limits the calls that read files concurrently. On a hung disk, each such call blocks a thread
+	// permanently.
 	maxReaders = 16
 )
 
@@ -43,8 +43,8 @@ func (s *Server) ListAuditNodes(context.Context, *auditpb.ListAuditNodesRequest)
 	return r, nil
 }
 
-// ReadAudit returns a page of records. The first request flushes the log, so it covers everything
-// recorded before the call.
+// ReadAudit returns a page of records. The first request flushes the log, so the response covers everything recorded
+// before the call.
 func (s *Server) ReadAudit(ctx context.Context, r *auditpb.ReadAuditRequest) (*auditpb.ReadAuditResponse, error) {
 	filter, err := audit.ParseFilter(r.GetFilters())
 	if err != nil {

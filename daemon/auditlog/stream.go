@@ -37,14 +37,14 @@ func (r *Recorder) Stream(in grpc.ServerStream, method string, serve func(grpc.S
 	s := &stream{RecordedStream: call.RecordedStream{ServerStream: in}, recorder: r, method: method}
 	if rule.Audited {
 		d := call.Describe(method)
-		// A client stream normally counts as started at the handler's second receive. Two kinds count as started only
-		// at the first response: a call for the leader, because only the leader checks the call, and a session, which
-		// responds once its process is running.
+		// A client stream normally counts as started at the handler's second receive. Two kinds of stream count as
+		// started only at the first response. The first is a call for the leader, because only the leader checks such a
+		// call. The second is a session, because it responds once its process is running.
 		s.startsOnSend, s.startsOnRecv = d.IsStreamingServer(), d.IsStreamingClient() && !rule.Leader && !s.isSession()
 	}
 	err := serve(s)
-	// A gRPC trailer shows whether the raft log has recorded the call. Trust it only on calls for the leader, because
-	// on other calls a worker may have set it.
+	// A gRPC trailer shows whether the raft log has recorded the call. Trust the trailer only on calls for the leader.
+	// On other calls, it may come from a worker.
 	inLog := rule.Leader && s.Recorded()
 	if o := s.end(err); err != nil || !inLog || o.stream != "" {
 		r.record(ctx, o)
@@ -57,8 +57,8 @@ type stream struct {
 	call.RecordedStream
 	recorder *Recorder
 	method   string
-	// These fields select the event that proves that the call has passed all checks. With startsOnSend
-	// it is the handler's first send. With startsOnRecv it is the handler's second receive.
+	// These fields select the event after which the call is known to have passed all checks. With startsOnSend, the
+	// event is the handler's first send. With startsOnRecv, the event is the handler's second receive.
 	startsOnSend, startsOnRecv bool
 
 	mu         sync.Mutex
@@ -130,8 +130,8 @@ func (s *stream) end(err error) outcome {
 	return outcome{method: s.method, request: s.request(), err: err, stream: s.id, exitCode: s.exitCode()}
 }
 
-// request returns a function that decodes the request. Like exitCode, it requires s.mu to be held;
-// the returned function does not.
+// request returns a function that decodes the request. Like exitCode, it requires s.mu to be held. The returned
+// function may be called without the lock.
 func (s *stream) request() func() proto.Message {
 	first, unread := s.first, !s.recvCalled && s.ended && isKnown(call.From(s.Context()))
 	return func() proto.Message {
@@ -159,8 +159,8 @@ func newRequest(fullMethod string) proto.Message {
 	return kind.New().Interface()
 }
 
-// receiveLate receives the request of a call that was rejected before it was read, so that the
-// record shows the attempted operation. The goroutine exits when the call ends.
+// receiveLate receives the request of a call that was rejected before its handler read the request, so that the record
+// shows the attempted operation. The goroutine exits when the call ends.
 func (s *stream) receiveLate(m proto.Message) proto.Message {
 	received := make(chan error, 1)
 	go func() { received <- s.ServerStream.RecvMsg(m) }()

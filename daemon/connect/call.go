@@ -89,8 +89,8 @@ func (c Connector) Reach(ctx context.Context, managers []string) (conn *grpc.Cli
 	return nil, "", err
 }
 
-// connected returns the connection to the manager at addr once it is established or has failed. If
-// it failed, the first call on it returns the cause.
+// connected returns the connection to the manager at addr once the connection attempt has finished. If the attempt
+// failed, the first call on the connection returns the cause.
 func (c Connector) connected(ctx context.Context, addr string) (*grpc.ClientConn, error) {
 	conn, err := c.To(addr, mtls.AnyManager())
 	if err != nil {

@@ -22,8 +22,8 @@ import (
 	"github.com/muster/muster/proto/call"
 )
 
-// fakeNetwork is a network in which only some managers respond. The others hang: a frozen manager
-// accepts connections, and a missing host does not reject them.
+// fakeNetwork is a network in which only some managers respond. Calls to the others hang: a frozen manager accepts
+// connections without responding, and a missing host never responds to a connection attempt.
 type fakeNetwork struct {
 	listeners map[string]*bufconn.Listener
 	dialed    *sync.Map // the addresses

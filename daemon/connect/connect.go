@@ -24,8 +24,9 @@ import (
 	"github.com/muster/muster/proto/role"
 )
 
-// Window is the fixed HTTP/2 flow-control window, in bytes, of sessions and of all requests from other nodes. To size a
-// dynamic window, gRPC responds to each message on an idle connection with a ping, so every heartbeat would cause one.
+// Window is the fixed HTTP/2 flow-control window, in bytes, of sessions and of all requests from other nodes. A dynamic
+// window would cost a ping for every heartbeat, because gRPC sizes that window by sending a ping after each message on
+// an idle connection.
 const Window = 1 << 20
 
 // Connector opens connections to the control ports of other nodes.
@@ -68,8 +69,8 @@ func (c Connector) Relaying(nodeID, addr string) (*grpc.ClientConn, error) {
 }
 
 // asManager returns a Connector that fails to connect once the node has a worker certificate. A demoted node has a
-// worker certificate just before it restarts. If it forwarded calls with that certificate, they would be attributed to
-// the node instead of the original caller.
+// worker certificate just before it restarts. If the node forwarded calls with that certificate, the calls would be
+// attributed to the node instead of the original caller.
 func (c Connector) asManager() Connector {
 	current := c.Credentials
 	c.Credentials = func() *mtls.Credentials {

@@ -42,9 +42,9 @@ func (c Connector) Leave(ctx context.Context, managers func() []string, resign f
 // staysDrained describes the state of a node that was drained but did not leave.
 const staysDrained = "this node stays drained until \"muster node update --availability active\""
 
-// Forget removes the node that owns the credentials from the cluster. It treats PermissionDenied as
-// success. The cluster accepted these credentials a moment ago, so a denial means that an earlier call
-// removed the node and its response was lost.
+// Forget removes the node that owns the credentials from the cluster. It treats PermissionDenied as success. The
+// cluster accepted these credentials a moment ago, so a denial means that an earlier call removed the node and that
+// call's response was lost.
 func (c Connector) Forget(ctx context.Context, managers func() []string) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, leaveTimeout, fmt.Errorf("no manager acknowledged the leave request within %s: %w", leaveTimeout, errdefs.ErrUnavailable))
 	defer cancel()

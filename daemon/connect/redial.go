@@ -10,9 +10,9 @@ import (
 	"google.golang.org/grpc/resolver"
 )
 
-// A connection presents the certificate that it was established with, and peers reject that
-// certificate once it expires or its root is replaced. After a renewal, new calls therefore use a
-// new connection, while in-flight calls finish on the old one.
+// A connection presents the certificate that it was established with, and peers reject that certificate once the
+// certificate expires or its root is replaced. After a renewal, new calls therefore use a new connection, while
+// in-flight calls finish on the old one.
 
 // redialer is a gRPC resolver for one address. After each renewal it publishes the address with a
 // different attribute, which makes gRPC drain the connection and redial.

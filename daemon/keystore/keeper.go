@@ -17,7 +17,7 @@ type Keeper struct {
 	Store *Store
 	// Files lists every file sealed with the data key. They must stay open while Run is running.
 	Files []Resealer
-	// OnLock is called after keys that were on disk in cleartext have been locked.
+	// OnLock is called when the unlock key starts to protect keys that were previously on disk in cleartext.
 	OnLock func()
 	Log    *slog.Logger
 

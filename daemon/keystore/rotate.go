@@ -63,8 +63,8 @@ func (s *Store) Apply(p Policy, files ...Resealer) error {
 }
 
 // begin returns the key file to use while files are being resealed. A new unlock key takes effect immediately. If the
-// unlock key is being removed, the file stays locked during resealing, so that the data keys that were protected by the
-// unlock key are never written in cleartext.
+// unlock key is being removed, the file stays locked during resealing. Otherwise the old data keys, which the unlock
+// key protected, would be written in cleartext.
 func (f keyFile) begin(lock *seal.Key, version uint64) keyFile {
 	f.version = version
 	unchanged := f.current != nil && f.lock.Equal(lock)

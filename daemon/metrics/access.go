@@ -82,8 +82,8 @@ func (c Config) token() ([]byte, error) {
 	return token, nil
 }
 
-// clientCAs returns the client CA pool, which is empty if certificate authentication is disabled.
-// It is never nil, because TLS would then trust the system CAs.
+// clientCAs returns the client CA pool, which is empty if certificate authentication is disabled. It is never nil,
+// because a nil pool would make TLS trust the system CAs.
 func (c Config) clientCAs() (*x509.CertPool, error) {
 	pool := x509.NewCertPool()
 	if c.ClientCA == "" {

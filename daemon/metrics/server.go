@@ -79,8 +79,8 @@ func (s *Server) serve(ctx context.Context, l net.Listener) error {
 		ReadHeaderTimeout: readTimeout, ReadTimeout: readTimeout, WriteTimeout: writeTimeout, MaxHeaderBytes: maxHeader,
 		ErrorLog: slog.NewLogLogger(s.log.Handler(), slog.LevelDebug), // any client can fail a handshake
 	}
-	// A certificate is verified only once per connection, so a kept-alive connection could outlast
-	// its expiry.
+	// Disable keep-alives. A certificate is verified only once per connection, so a reused connection could stay open
+	// after the certificate has expired.
 	server.SetKeepAlivesEnabled(false)
 	stop := context.AfterFunc(ctx, func() { _ = server.Close() })
 	defer stop()

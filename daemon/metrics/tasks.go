@@ -35,8 +35,7 @@ func collectTasks(out metric.Out, tasks []*statspb.TaskStats) {
 		written.Set(float64(s.GetWrittenBytes()), of...)
 		received.Set(float64(s.GetReceivedBytes()), of...)
 		sent.Set(float64(s.GetSentBytes()), of...)
-		// Omit these for a task without a limit, so that a usage/limit ratio is absent instead of
-		// infinite.
+		// Omit these metrics for a task without a limit, so that a usage/limit ratio is absent instead of infinite.
 		if s.GetCpuPeriods() > 0 {
 			periods.Set(float64(s.GetCpuPeriods()), of...)
 			throttledPeriods.Set(float64(s.GetThrottledPeriods()), of...)

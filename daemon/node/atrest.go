@@ -30,8 +30,8 @@ import (
 // reportTimeout limits the time for notifying the cluster that this node is halting.
 const reportTimeout = 3 * time.Second
 
-// stateGuard monitors a member's stored state. It keeps the state sealed according to the cluster's
-// policy and, on a manager, checks that it matches the other managers' state.
+// stateGuard monitors a member's stored state. It keeps the state sealed according to the cluster's policy and, on a
+// manager, checks that the state matches the other managers' state.
 type stateGuard struct {
 	member  *member
 	keeper  keystore.Keeper
@@ -142,7 +142,8 @@ func (g *stateGuard) halt(ctx context.Context, finding string) {
 	}
 }
 
-// reportHalt returns a call that records in the cluster that a daemon of this node is halting.
+// reportHalt returns a function for calling a manager. The call records in the cluster that a daemon of this node is
+// halting.
 func reportHalt(action, reason string) func(context.Context, *grpc.ClientConn) error {
 	return func(ctx context.Context, conn *grpc.ClientConn) error {
 		notes := []*eventspb.Note{{Type: event.Node, Action: action, Reason: reason}}
@@ -151,8 +152,8 @@ func reportHalt(action, reason string) func(context.Context, *grpc.ClientConn) e
 	}
 }
 
-// halted holds the reason why a node in a cluster is not running a member: it is locked, its state
-// has diverged, or it is a copy of another host. Its containers keep running.
+// halted holds the reason why a node in a cluster is not running its cluster components (see member): the node is
+// locked, its state has diverged, or it is a copy of another host. Its containers keep running.
 type halted struct{ reason atomic.Pointer[error] }
 
 func (h *halted) set(reason error) { h.reason.Store(&reason) }

@@ -65,10 +65,9 @@ type Config struct {
 	GossipPort uint16
 	// Gossip joins the membership gossip.
 	Gossip func(gossip.Config) (Gossip, error)
-	// Machine creates the host components, once per membership. It receives two callbacks. The data
-	// plane must call the applied callback with the index of each [ingress.Want] that is programmed in
-	// the kernel. The DNS resolver must call the named callback with the index of each update that it
-	// serves.
+	// Machine creates the host components, once per membership. It receives two callbacks, "applied" and "named". The
+	// data plane must call "applied" with the index of each [ingress.Want] that it has programmed in the kernel. The
+	// DNS resolver must call "named" with the index of each update that it serves.
 	Machine func(applied, named func(index uint64)) (*Machine, error)
 	// Content serves content to other nodes.
 	Content nodepb.PeerServiceServer

@@ -16,9 +16,9 @@ import (
 	"github.com/muster/muster/proto/event"
 )
 
-// A host with a copy of a node's state directory must not run a member. A copy of a manager would vote and lead
-// alongside the original, with an older log. If a copy of any node left the cluster, it would remove the original from
-// the cluster. The original is the host that has the node's address.
+// A host with a copy of a node's state directory must not act as a cluster member. A copy of a manager would vote and
+// lead alongside the original, with an older log. If a copy of any node left the cluster, it would remove the original
+// from the cluster. The original is the host that has the node's address.
 
 // errCopy is the halt reason for such a host.
 var errCopy = errdefs.ErrFailedPrecondition.WithMessage(
@@ -66,10 +66,9 @@ func rejectCopy(ctx context.Context, n *Node, s address.Settings, credentials *m
 	return copyError(s, credentials.Identity)
 }
 
-// haltCopy halts a member that turns out to be a copy: the original was unavailable at startup but responds
-// now. It reports whether the member halted. It repeats the check after closing the control port, because a
-// router may forward the node's address to this host, so the earlier response may have come from this
-// member itself.
+// haltCopy halts a member that turns out to be a copy: the original was unavailable at startup but responds now. It
+// reports whether the member halted. haltCopy repeats the check after closing the control port. A router may forward
+// the node's address to this host, so the first response may have come from this member itself.
 func haltCopy(ctx context.Context, m *member) bool {
 	n := m.node
 	end, err := n.begin(ctx)

@@ -23,8 +23,8 @@ func finderServer(m *member, nodes why.Nodes) insidepb.FinderServiceServer {
 	return managerFinder{local, &why.Manager{Store: m.store, Nodes: nodes}}
 }
 
-// managerFinder repeats a failed lookup with current state. A follower lags behind the leader, and a manager
-// that has just started applies its log only after an election.
+// managerFinder repeats a failed lookup with up-to-date state. The local state may be stale: a follower lags behind the
+// leader, and a manager that has just started applies its log only after an election.
 type managerFinder struct {
 	insidepb.FinderServiceServer
 	manager *why.Manager
@@ -72,8 +72,8 @@ func finder(m *member) inside.Finder {
 	}
 }
 
-// knownTasks yields the tasks in a manager's state. A manager that starts without a quorum cannot apply its log, so
-// without a leader knownTasks also yields the tasks that this node's worker runs.
+// knownTasks yields the tasks in a manager's state. A manager that starts without a quorum cannot apply its log. While
+// there is no leader, knownTasks therefore also yields the tasks that this node's worker runs.
 func knownTasks(m *member) iter.Seq[*clusterpb.Task] {
 	now := m.store.State()
 	if leader, _ := m.store.Leader(); leader != "" {

@@ -15,7 +15,8 @@ import (
 const imageReportTimeout = 3 * time.Second
 
 // AwaitImage waits until the cluster's state shows that this node has an image under the full name. A service deployed
-// before then would get the name's previous image. Only managers resolve names, so other nodes do not wait.
+// before then would get the image that previously had this name. Only managers resolve names, so other nodes do not
+// wait.
 func AwaitImage(ctx context.Context, n *Node, name, digest string) {
 	m := n.member.Load()
 	if m == nil || m.store == nil {

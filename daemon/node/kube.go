@@ -58,7 +58,8 @@ func (f documentFeed) FollowDocuments(_ *kubepb.FollowDocumentsRequest, out grpc
 }
 
 // peer identifies a caller on the control port. A user's calls to KubeService must come from a manager's Kubernetes
-// API, because nothing else guarantees that documents match their translation.
+// API, because nothing else guarantees that the stored Kubernetes documents match the muster objects that were
+// translated from them.
 func (m controlPort) peer(ctx context.Context) (call.Principal, error) {
 	p, err := m.holder.Peer(ctx)
 	method, _ := grpc.Method(ctx)

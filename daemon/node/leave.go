@@ -23,8 +23,8 @@ import (
 // removeContainersTimeout limits the time for removing the remaining containers.
 const removeContainersTimeout = 30 * time.Second
 
-// leave hands over this node's work, removes the node from the cluster and deletes all of its
-// member state. With force it does not wait for other nodes and cannot fail because of them.
+// leave hands over this node's work, removes the node from the cluster and deletes all of its member state. With force
+// set, leave neither waits for other nodes nor fails if they are unavailable.
 func (n *Node) leave(ctx context.Context, force bool) error {
 	end, err := n.begin(ctx)
 	if err != nil {

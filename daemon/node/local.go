@@ -108,9 +108,10 @@ func (n socket) toCluster(srv any, stream grpc.ServerStream) error {
 	return handler(srv, stream)
 }
 
-// LeaderReads returns a function that connects one request from within the daemon to the manager's read handlers,
-// without the two gRPC hops of the socket. It yields nil unless the node is the leader and ctx has root's permissions.
-// Users need the socket, which audits their denials.
+// LeaderReads returns a function that gives callers inside the daemon a direct connection to the manager's read
+// handlers, for one request. This avoids the two gRPC hops through the socket. The function returns nil unless the node
+// is the leader and ctx has root's permissions. Requests from users must go through the socket, so that their denials
+// are audited.
 func LeaderReads(n *Node) func(context.Context) grpc.ClientConnInterface {
 	return func(ctx context.Context) grpc.ClientConnInterface {
 		m := n.member.Load()

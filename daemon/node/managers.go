@@ -19,15 +19,15 @@ import (
 // managers returns the control addresses of the currently known managers.
 func (m *member) managers() []string { return m.gossip.managers() }
 
-// callManager sends a call to a manager. While none is available, for example during an election, it retries with the next
-// manager until ctx is done. It uses managers other than this node if there are any, because these calls must work even
-// if this node's own manager does not.
+// callManager sends a call to a manager. While none is available, for example during an election, it retries with the
+// next manager until ctx is done. It uses managers other than this node if there are any, because these calls must work
+// even if this node's own manager is broken.
 func (m *member) callManager(ctx context.Context, call func(context.Context, *grpc.ClientConn) error) error {
 	return m.connect.AskAny(ctx, m.otherManagers, call)
 }
 
-// newUplink returns the route from a worker's socket to the managers. Each new connection starts
-// with a different manager, because the previous one may be up but partitioned from the leader.
+// newUplink returns the route from a worker's socket to the managers. Each new connection starts with a different
+// manager, because the previous manager may be up but partitioned from the leader.
 func newUplink(m *member) *forward.Uplink {
 	var turn atomic.Uint64
 	return &forward.Uplink{Reach: func(ctx context.Context) (*grpc.ClientConn, error) {

@@ -208,7 +208,7 @@ func (m *member) run(ctx context.Context) error {
 	defer stop()
 	base, _ := errgroup.WithContext(inner)
 	g, gctx := errgroup.WithContext(ctx)
-	// Register these before the listener runs, because it reads the registrations.
+	// Register the protocols before the listener runs, because its Run method reads the registrations.
 	calls, server := m.listener.For(listen.ProtocolGRPC), controlPort{m}.server(nodeLimits(m.isManager())) //nolint:contextcheck // each call has its own context
 	anonListener, anonServer := m.listener.ForStrangers(), controlPort{m}.server(unauthenticatedLimits())  //nolint:contextcheck // each call has its own context
 	known, users := m.listener.ForUsers(controlPort{m}.users()), controlPort{m}.server(userLimits())       //nolint:contextcheck // each call has its own context
@@ -231,8 +231,7 @@ func (m *member) run(ctx context.Context) error {
 	if exporter := m.node.cfg.Metrics; exporter != nil {
 		g.Go(func() error { return exporter.Export(gctx, metricsSource(m)) })
 	}
-	// The manager outlives the worker, because it may have to record the worker's graceful
-	// disconnect.
+	// The manager outlives the worker, because the manager may have to record the worker's graceful disconnect.
 	managing, resign := context.WithCancel(context.WithoutCancel(gctx))
 	g.Go(func() error {
 		defer resign()
@@ -270,12 +269,12 @@ func (m *member) bootstrap(ctx context.Context, f *founding.Founding) error {
 	return m.store.Propose(ctx, f.Changes()...)
 }
 
-// voteTimeout limits how long a new manager waits to become a voter. The manager must receive the entire
-// log before it becomes one.
+// voteTimeout limits how long a new manager waits to become a voter. The manager must receive the entire log before it
+// can vote.
 const voteTimeout = 45 * time.Second
 
-// requestVoterRole requests that the managers add this node as a voter, or update its address if it
-// already is one.
+// requestVoterRole requests that the managers add this node as a voter, or update its address if the node is already a
+// voter.
 func (m *member) requestVoterRole(ctx context.Context, managers func() []string) error {
 	ctx, cancel := context.WithTimeout(ctx, voteTimeout)
 	defer cancel()

@@ -38,8 +38,8 @@ type Node struct {
 	changing chan struct{}
 	member   membership // nil while not in a cluster
 	halted   halted
-	// recovered is passed to the member that a recovery starts. The holder of the changing token owns
-	// it.
+	// recovered is passed to the member that a recovery starts. Only the goroutine that holds the token in n.changing
+	// may access it.
 	recovered *raftstore.Recovered
 	// resumed is closed once the node has resumed its previous membership. No command is served
 	// before then, because the node would appear not to be in a cluster.
@@ -100,9 +100,8 @@ func (n *Node) Run(ctx context.Context) (err error) {
 	return err
 }
 
-// Evacuate has the cluster move or stop this node's tasks because the host is shutting down. It
-// waits until no tasks run here or ctx is done. Nothing else changes: after a restart the node
-// accepts tasks as before.
+// Evacuate requests that the cluster move or stop this node's tasks because the host is shutting down. It waits until
+// no tasks run here or ctx is done. Nothing else changes: after a restart the node accepts tasks as before.
 func (n *Node) Evacuate(ctx context.Context) error {
 	if m := n.member.Load(); m != nil {
 		return m.worker.Evacuate(ctx)
@@ -197,8 +196,8 @@ type origin struct {
 	unlockKey string
 }
 
-// become makes the node a member with new credentials. The credentials are saved last, because a
-// node without them is not a member. On error it leaves no state behind.
+// become makes the node a member with new credentials. The credentials are saved last, because a node without them is
+// not a member. On error the function leaves no state behind.
 func (n *Node) become(ctx context.Context, s address.Settings, credentials *mtls.Credentials, from origin) (err error) {
 	if err := n.cfg.wipe(); err != nil {
 		return err

@@ -38,7 +38,8 @@ func (m controlPort) effectiveRole(nodeID string, kind call.Callers) (call.Calle
 		may, err := m.manager.Standing(nodeID, kind)
 		if may == call.Worker {
 			// Treat every worker as if it had been granted read access, because this manager's state may be stale. That
-			// is safe: every method for readers is forwarded to the leader, which checks the grant itself.
+			// is safe, because every method that requires read access is forwarded to the leader, which checks the
+			// grant itself.
 			may |= call.Reader
 		}
 		return may, err
@@ -87,7 +88,7 @@ func (m controlPort) checkPeer(cs tls.ConnectionState) error {
 		return m.users().Valid(credentialID)
 	}
 	// After the peer's root CA is replaced, close only raft connections. A gRPC connection may finish its in-flight
-	// calls, because each new call on it is checked and rejected. Raft has no such check.
+	// calls, because each new call on that connection is checked and rejected. Raft has no such check.
 	if cs.NegotiatedProtocol == listen.ProtocolRaft {
 		if err := m.holder.Current().CheckRoot(cs.PeerCertificates); err != nil {
 			return err
@@ -129,7 +130,7 @@ func authenticatedLimits() []grpc.ServerOption {
 	}
 }
 
-// userLimits returns the limits for users. Their largest request is a stack, which must fit into one command.
+// userLimits returns the limits for users. Their largest request is a stack, which must fit into one raft command.
 func userLimits() []grpc.ServerOption {
 	return append(authenticatedLimits(), grpc.MaxRecvMsgSize(4*state.MaxCommand), grpc.MaxHeaderListSize(16<<10))
 }
@@ -150,8 +151,8 @@ func unauthenticatedLimits() []grpc.ServerOption {
 	}
 }
 
-// localReads describes the methods of LocalService that are served on the control port. A remote client needs them to
-// serve the Engine API to its helper programs. Membership changes are available only on the socket.
+// localReads describes the methods of LocalService that are served on the control port. A remote client needs these
+// methods to serve the Engine API to its helper programs. Membership changes are available only on the socket.
 func localReads() *grpc.ServiceDesc {
 	desc := nodepb.LocalService_ServiceDesc
 	desc.Streams = nil

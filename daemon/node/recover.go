@@ -126,8 +126,8 @@ func recoveredSettings(ctx context.Context, m *member, req *recoverypb.RecoverRe
 	return s, err
 }
 
-// rewrite rewrites the disk of a stopped manager. It saves the settings before it rewrites the log. An
-// interruption then leaves a manager with the old log at the new address, which can be recovered again.
+// rewrite rewrites the disk of a stopped manager. It saves the settings before it rewrites the log. An interruption
+// then leaves a manager with the old log at the new address. The recovery can be repeated on such a manager.
 func (r recoverer) rewrite(ctx context.Context, c recovery.Case, old, next address.Settings) error {
 	cfg := &r.node.cfg
 	notice, err := recovery.ReadNotice(cfg.StateDir)

@@ -50,9 +50,8 @@ func (m *member) requestCertificate(ctx context.Context, csr []byte) (resp *capb
 	return resp, err
 }
 
-// rejoin uses a join token to get a new certificate for a member whose certificate is invalid. The
-// node keeps its identity and its tasks. A listen address is ignored, because Docker's client
-// always sends one.
+// rejoin uses a join token to get a new certificate for a member whose certificate is invalid. The node keeps its
+// identity and its tasks. A listen address is ignored instead of rejected, because Docker's client always sends one.
 func (m *member) rejoin(ctx context.Context, r *nodepb.JoinClusterRequest) (*nodepb.JoinClusterResponse, error) {
 	if r.GetAdvertiseAddr() != "" || r.GetDataPathAddr() != "" || r.GetAvailability() > clusterpb.NodeSpec_AVAILABILITY_ACTIVE {
 		return nil, fmt.Errorf("this node is already a member, and rejoining only renews its certificate: omit the address and availability options: %w",

@@ -44,11 +44,10 @@ func (m *member) startAgain(ctx context.Context) (*member, error) {
 	return m.node.startMember(ctx, m.settings, m.holder.Current(), nil)
 }
 
-// restart stops m and replaces it with the member that the function next starts. That function may
-// change the state directory first. Tasks and their connections survive, as they do across a daemon
-// restart. If next fails, the node restarts with m's settings and credentials. If that also fails, the
-// daemon exits. The caller must have called begin. It must not be one of m's goroutines, because
-// restart waits for them.
+// restart stops m and replaces it with the member that the callback "next" starts. The callback may change the state
+// directory first. Tasks and their connections survive, as they do across a daemon restart. If the callback fails, the
+// node restarts with m's settings and credentials. If that also fails, the daemon exits. The caller must have called
+// begin. The caller must not be one of m's goroutines, because restart waits for those goroutines.
 func (n *Node) restart(ctx context.Context, m *member, next func(context.Context) (*member, error)) (*member, error) {
 	ctx = context.WithoutCancel(ctx) // do not stop halfway through a restart
 	restarted := make(chan struct{})

@@ -15,7 +15,7 @@ import (
 	"github.com/muster/muster/raftstore"
 )
 
-// Backoff limits for requesting a certificate or a vote from the managers.
+// Backoff limits for requesting a certificate or voter status from the managers.
 const roleRetryMin, roleRetryMax = time.Second, 30 * time.Second
 
 // roleFollower performs the member's side of a role change. The role that managers send in the
@@ -25,7 +25,7 @@ type roleFollower struct {
 	member   *member
 	changed  wait.Signal // signaled when the settings field changes
 	settings atomic.Pointer[dispatchpb.Settings]
-	// voteErr is the error from the last vote request.
+	// voteErr is the error from the last request to become a voter.
 	voteErr atomic.Pointer[string]
 }
 
@@ -41,9 +41,10 @@ func (f *roleFollower) update(s *dispatchpb.Settings) {
 	}
 }
 
-// run requests any missing certificate or vote until ctx is done.
+// run requests a new certificate or voter status whenever the member needs one, until ctx is done.
 func (f *roleFollower) run(ctx context.Context) error {
-	// Wait until the bootstrap or join that started this member has finished, because it makes the node a voter itself.
+	// Wait until the bootstrap or join that started this member has finished, because that operation already makes the
+	// node a voter.
 	if end, err := f.member.node.begin(ctx); err == nil {
 		end()
 	}
@@ -63,7 +64,7 @@ func (f *roleFollower) run(ctx context.Context) error {
 	return nil
 }
 
-// requestMissing requests the member's missing certificate or vote, and reports whether either was missing.
+// requestMissing requests a new certificate or voter status if the member needs either, and reports whether it did.
 func (f *roleFollower) requestMissing(ctx context.Context) bool {
 	m, settings := f.member, f.settings.Load()
 	self, known := m.identity().NodeID, len(settings.GetManagerIds()) > 0
@@ -82,7 +83,7 @@ func (f *roleFollower) requestMissing(ctx context.Context) bool {
 	return true
 }
 
-// warnings returns the reason why this manager has no vote, if any.
+// warnings returns the reason why this manager is not a voter, if any.
 func (f *roleFollower) warnings() []string {
 	if voteErr := f.voteErr.Load(); voteErr != nil {
 		return []string{*voteErr}
@@ -90,8 +91,8 @@ func (f *roleFollower) warnings() []string {
 	return nil
 }
 
-// raftRole is like the manager's RaftStanding, but a nonvoting member accepts raft traffic only from
-// current managers. Such a member has an empty log, so it would otherwise vote for a former manager that
+// raftRole is like the manager's RaftStanding, but a nonvoting member accepts raft traffic only from current managers.
+// A nonvoting member has an empty log, so it would grant its vote to any candidate. That includes a former manager that
 // still lists this node as a voter. raftRole also rejects managers from before a recovery.
 func (f *roleFollower) raftRole(nodeID string, kind call.Callers) (call.Callers, error) {
 	store, managers := f.member.store, f.settings.Load().GetManagerIds()

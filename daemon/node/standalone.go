@@ -75,8 +75,9 @@ func isStandalone(request proto.Message) bool {
 	return false
 }
 
-// selectServer returns the function that selects the in-process server for a call to a member, or nil if there is
-// only one server. The member serves lists and name lookups, because they cover tasks too.
+// selectServer returns a function that routes each call to either the member's server or the server for standalone
+// containers. It returns nil if the node has only the member's server. The member serves lists and name lookups,
+// because they cover tasks too.
 func selectServer(m *member) func(proto.Message) (*grpc.ClientConn, error) {
 	if m.node.standalone == nil {
 		return nil

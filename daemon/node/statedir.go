@@ -39,7 +39,7 @@ func (c *Config) unmarkUnfinished() error { return os.RemoveAll(c.unfinishedFile
 
 // prepare creates a new member's data key and initial state.
 func (c *Config) prepare(from origin) error {
-	// With an older state format, create no data key, because the previous version must be able to read this disk.
+	// With an older state format, create no data key, because the previous release must be able to read this disk.
 	if from.format >= format.Second {
 		if err := c.keys.Create(from.unlockKey); err != nil {
 			return err

@@ -34,8 +34,7 @@ type survivor struct {
 	stopped bool
 }
 
-// newSurvivor reads the last recovery notice and discards the raft log if the notice marks it as
-// outdated.
+// newSurvivor reads the last recovery notice and discards the raft log if the notice marks the log as outdated.
 func newSurvivor(m *member) (*survivor, error) {
 	cfg := &m.node.cfg
 	notice, err := recovery.ReadNotice(cfg.StateDir)
@@ -185,9 +184,9 @@ func (s *survivor) keep(notice recovery.Notice) error {
 	return nil
 }
 
-// leaveRaftGroup removes a former manager from its raft group. The member restarts with an empty log, like
-// a newly promoted node. If the recovery removed the node from the cluster, the member halts instead. The
-// notice is on disk, so a daemon that crashes meanwhile does the same on its next start.
+// leaveRaftGroup removes a former manager from its raft group. The member restarts with an empty log, like a newly
+// promoted node. If the recovery removed the node from the cluster, the member halts instead. The notice is on disk, so
+// a daemon that crashes meanwhile completes this step on its next start.
 func leaveRaftGroup(ctx context.Context, n *Node) {
 	end, err := n.begin(ctx)
 	if err != nil {

@@ -43,8 +43,9 @@ func registerTargets(s grpc.ServiceRegistrar, m *member) {
 	registerWhy(s, m, nodes)
 }
 
-// route returns the handler for calls that neither the socket nor the port serves itself: calls for a specific node and
-// calls for the leader. On a worker, a call that does not target this node fails with an error of the given kind.
+// route returns the handler for calls that are addressed to a specific node or to the leader. The socket and the
+// control port do not serve these calls themselves. On a worker, a call that does not target this node fails with an
+// error of the given kind.
 func route(m *member, kind error) grpc.StreamHandler {
 	relay := forward.Relay{Self: m.identity().NodeID, Inside: m.targets.Conn, Select: selectServer(m), Dial: m.connect.Relaying}
 	if m.manager == nil {

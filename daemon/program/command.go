@@ -38,8 +38,8 @@ type command struct {
 	stop context.CancelFunc
 }
 
-// Run runs daemon. If daemon stops because of [Installed.Restart], Run replaces the process with
-// the installed binary. This works the same under any service manager or none.
+// Run calls the daemon function. If that function returns because of [Installed.Restart], Run replaces the process with
+// the installed binary. This works the same with or without a service manager.
 func Run(ctx context.Context, daemon func(context.Context, Installed) error) error {
 	running, stop := context.WithCancel(ctx)
 	defer stop()

@@ -167,7 +167,7 @@ func usedAddrs(groups ...map[string]*sandbox) map[netip.Addr]bool {
 // allocatePorts allocates the ports and adds their bindings to a sandbox. After an error, the sandbox keeps the
 // bindings that were already allocated. m.mu must be held.
 func (m *Manager) allocatePorts(ctx context.Context, s *sandbox, ports []*standalonepb.PortBinding) error {
-	// Fixed ports come first, so that a choice from a range cannot take one of them.
+	// Allocate fixed ports first, so that a binding with a port range cannot take a port that another binding requires.
 	byChoices := func(a, b *standalonepb.PortBinding) int { return cmp.Compare(size(hostPorts(a)), size(hostPorts(b))) }
 	for _, given := range slices.SortedStableFunc(slices.Values(ports), byChoices) {
 		b, err := parseBinding(given, s.external().network.hostIP)

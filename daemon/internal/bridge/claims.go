@@ -17,7 +17,8 @@ const widestRoute = 8
 type claim struct {
 	prefix netip.Prefix
 	owner  string
-	// routed marks a network behind a router. Allocation avoids it, but a user may specify a part of it.
+	// routed marks a network behind a router. Automatic allocation avoids such a network, but a user may specify a
+	// subnet inside it.
 	routed bool
 }
 
@@ -50,7 +51,7 @@ func foreignClaims(cluster *ingress.Want, self string) ([]claim, error) {
 }
 
 // checkOverlap returns an error if a network would make addresses of a claim unreachable. If several claims overlap,
-// the error names the last one. An existing bridge is claimed first as a host device and then as a network, so the
+// the error names the last one. An existing bridge has two claims, first as a host device and then as a network, so the
 // error names the network.
 func checkOverlap(n *network, claims []claim) (err error) {
 	for _, s := range n.subnets {

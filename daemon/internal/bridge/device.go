@@ -46,7 +46,8 @@ func findBridge(n *network) (netlink.Link, error) {
 // is up is complete.
 func createBridge(n *network) error {
 	attrs := netlink.NewLinkAttrs()
-	// Set a MAC address. Otherwise the bridge would use the address of a port, and change it when that port is removed.
+	// Set a MAC address. Otherwise the bridge would use the MAC address of one of its ports, and would change its
+	// address when that port is removed.
 	attrs.Name, attrs.MTU, attrs.Group, attrs.HardwareAddr = n.device, n.mtu, ruleset.BridgeGroup, macOf(n.subnets[0].gateway)
 	link := &netlink.Bridge{LinkAttrs: attrs}
 	if err := netlink.LinkAdd(link); err != nil && !errors.Is(err, unix.EEXIST) {
@@ -69,8 +70,8 @@ func createBridge(n *network) error {
 	return nil
 }
 
-// enableForwarding makes the host a router for a network's families. The setting is never reverted,
-// because other software may rely on it by then.
+// enableForwarding makes the host a router for a network's address families. The setting is never reverted, because
+// other software may rely on it by then.
 func enableForwarding(n *network) error {
 	if n.internal {
 		return nil

@@ -51,7 +51,7 @@ func (d *directory) addEndpoint(s *sandbox, e *endpoint) {
 		return
 	}
 	// As in Docker, every name also exists as NAME.NETWORK, and a reverse lookup returns that form. The short name is
-	// an alias, so it resolves to all containers that have it.
+	// an alias, so it resolves to all containers that have that name.
 	domain := "." + e.network.name
 	for _, name := range all[1:] {
 		all = append(all, name+domain)
@@ -82,7 +82,8 @@ func linkedHosts(e *endpoint, byName map[string]*sandbox) (hosts []names.Host) {
 	return hosts
 }
 
-// since returns the update that turns an earlier directory into d. If earlier is nil, the update is complete (Whole).
+// since returns the update that turns an earlier directory into d. If earlier is nil, the update contains all entries
+// and has Whole set.
 func (d *directory) since(earlier *directory) (u names.Update) {
 	if u.Whole = earlier == nil; u.Whole {
 		earlier = &directory{}

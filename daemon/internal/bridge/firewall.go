@@ -15,7 +15,7 @@ import (
 	"github.com/muster/muster/ingress/ruleset"
 )
 
-// planTable returns the nftables table of a family, or nil if no network has that family.
+// planTable returns the nftables table of an address family, or nil if no network has that family.
 func planTable(family nftables.TableFamily, networks []*network, sandboxes map[string]*sandbox) *ruleset.Table {
 	v6 := family == nftables.TableFamilyIPv6
 	var bridges []ruleset.Bridge
@@ -50,7 +50,8 @@ type firewall struct {
 	plan func() *ruleset.Table
 
 	mu sync.Mutex
-	// applied is the kernel's table, unless another program has changed it. nil means no table.
+	// applied is the table that was last applied. It matches the kernel unless another program has changed the kernel's
+	// table. nil means no table.
 	applied *ruleset.Table
 }
 
@@ -65,8 +66,8 @@ func (f *firewall) sync() error {
 	return f.resync()
 }
 
-// verify repairs the table if it differs from the plan, and reports whether it did. It locks f.mu only if a change may
-// be needed, so a check of an intact table does not block sync.
+// verify repairs the table if it differs from the plan, and reports whether it made a repair. It locks f.mu only if a
+// change may be needed, so a check of an intact table does not block sync.
 func (f *firewall) verify() (repaired bool, err error) {
 	want := f.plan()
 	if want == nil {
@@ -85,7 +86,7 @@ func (f *firewall) verify() (repaired bool, err error) {
 	return expected != nil && ruleset.Diff(f.applied, expected).Len() > 0, f.apply()
 }
 
-// adopt applies the current plan over the table of an earlier daemon.
+// adopt takes over an earlier daemon's table and applies the current plan to it.
 func (f *firewall) adopt() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -102,7 +103,7 @@ func (f *firewall) resync() error {
 	return f.apply()
 }
 
-// apply commits the difference between applied and the plan. f.mu must be held.
+// apply commits the difference between f.applied and the plan. f.mu must be held.
 func (f *firewall) apply() (err error) {
 	want := f.plan()
 	if want != nil {
@@ -116,8 +117,8 @@ func (f *firewall) apply() (err error) {
 	return err
 }
 
-// deleteFlows deletes the UDP and SCTP flows to host ports whose target has changed. A busy flow never expires, and
-// would keep its old translation. TCP flows are not deleted, because they end with a reset anyway.
+// deleteFlows deletes the UDP and SCTP flows to host ports whose target has changed. Otherwise a busy flow, which never
+// expires, would keep its old translation. TCP flows are not deleted, because they end with a reset anyway.
 func deleteFlows(changed []*binding) error {
 	byProtocol := make(map[byte][]*binding)
 	for _, b := range changed {

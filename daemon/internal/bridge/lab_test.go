@@ -229,7 +229,8 @@ func sendRequest(conn net.Conn, timeout time.Duration) string {
 	return strings.TrimSpace(line)
 }
 
-// call is a connection and the expected line of the server. An empty line means that the connection fails.
+// call describes a connection and the line that the server is expected to send. An empty line means that the connection
+// fails.
 type call struct{ reason, from, protocol, to, want string }
 
 func (l *lab) expect(calls ...call) {

@@ -29,7 +29,7 @@ import (
 
 const (
 	// idleTimeout is how long a bridge outlives its last container, so that a series of short-lived containers does not
-	// recreate it each time.
+	// recreate the bridge each time.
 	idleTimeout = 30 * time.Second
 	// verifyPeriod is how often the rules are compared with the kernel while a bridge exists.
 	verifyPeriod = 2 * time.Second
@@ -99,7 +99,7 @@ func New(cfg Config) (*Manager, error) {
 	m.Connector = &Connector{m: m, cluster: cfg.Overlays, changed: wait.NewSignal()}
 	m.Prober = &Prober{m: m}
 	m.markRestored = sync.OnceFunc(func() { close(m.restored) })
-	// NetnsDir is created before any kernel state, so there is nothing to restore if it is missing.
+	// NetnsDir is created before any kernel state, so there is nothing to restore if the directory is missing.
 	if _, err := os.Stat(cfg.NetnsDir); err != nil {
 		m.markRestored()
 	}

@@ -126,8 +126,8 @@ func (n *network) hasIPv6() bool {
 	return slices.ContainsFunc(n.subnets, func(s subnet) bool { return s.prefix.Addr().Is6() })
 }
 
-// planSubnets returns a subnet for each of a network's families: the specified one, or else a free one. As in Docker, a
-// subnet of a disabled family is stored but not used.
+// planSubnets returns a subnet for each of a network's address families. It uses the specified subnet if there is one,
+// and allocates a free subnet otherwise. As in Docker, a subnet of a disabled family is stored but not used.
 func planSubnets(record *standalonepb.Bridge, pools []Pool, taken []netip.Prefix) (subnets []*standalonepb.Subnet, err error) {
 	spec := record.GetSpec()
 	var v4, v6 *standalonepb.Subnet

@@ -18,7 +18,8 @@ import (
 )
 
 const (
-	// gatewayNetwork gives a container external access if none of the container's other bridge networks provides it.
+	// gatewayNetwork is the bridge network that gives a container external access if the container has no other source
+	// of external access.
 	gatewayNetwork = "muster_gwbridge"
 	// assignmentTimeout limits the wait for the worker to receive a new endpoint.
 	assignmentTimeout = 10 * time.Second
@@ -200,8 +201,8 @@ func (c *Connector) release(ctx context.Context, endpoints []*endpoint) {
 }
 
 // addGateway adds a request for the gateway network if the container needs it for external access. That is the case if
-// the container is in a non-internal cluster network, but in no non-internal bridge network. addGateway creates the
-// gateway network if it is missing. c.m.mu must be held.
+// the container is in a non-internal cluster network and has no bridge network with external access. addGateway creates
+// the gateway network if it is missing. c.m.mu must be held.
 func (c *Connector) addGateway(requests []request) ([]request, error) {
 	external := slices.DeleteFunc(slices.Clone(requests), func(r request) bool { return r.network.internal })
 	if len(external) == 0 || slices.ContainsFunc(external, func(r request) bool { return !r.isOverlay() }) {

@@ -23,8 +23,8 @@ type binding struct {
 	hostPort
 	hostIP netip.Addr // invalid for all addresses of both families
 	target uint16
-	// socket prevents host processes from binding the port, and makes it visible to the cluster's conflict check.
-	// It is nil for SCTP.
+	// socket prevents host processes from binding the port, and makes the port visible to the cluster's conflict check.
+	// socket is nil for SCTP.
 	socket io.Closer
 }
 
@@ -127,7 +127,7 @@ type portTable struct {
 }
 
 // hostPorts returns the host ports that a PortBinding allows. If the binding specifies no host port, the result is the
-// gap between the cluster's ingress and host port ranges.
+// range between the cluster's ingress port range and its host port range.
 func hostPorts(given *standalonepb.PortBinding) port.Range {
 	if given.GetPublished() == 0 {
 		return port.Range{First: port.IngressRange().Last + 1, Last: port.HostRange().First - 1}

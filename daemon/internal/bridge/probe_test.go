@@ -8,7 +8,7 @@ import (
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
 
-// TestFirewallIsDiagnosed drops forwarded packets as ufw does, and runs the commands of the finding.
+// TestFirewallIsDiagnosed drops forwarded packets as ufw does, and runs the commands that the finding suggests.
 func TestFirewallIsDiagnosed(t *testing.T) {
 	inLab(t, func(l *lab) {
 		diagnose := func(want string) (commands []string) {

@@ -17,8 +17,8 @@ const (
 	acceptRetryDelay = 100 * time.Millisecond
 )
 
-// proxy relays connections to a container until l is closed. It receives only the connections that DNAT
-// cannot serve: those to ::1, and those in a family in which the container has no address.
+// proxy relays connections to a container until l is closed. It receives only the connections that DNAT cannot serve:
+// connections to ::1, and connections over IPv4 or IPv6 to a container without an address in that family.
 func proxy(ctx context.Context, l net.Listener, target func() netip.AddrPort) {
 	for {
 		client, err := l.Accept()
@@ -51,7 +51,7 @@ func relay(ctx context.Context, client net.Conn, target func() netip.AddrPort) {
 	directions.Wait()
 }
 
-// forward copies one direction of a connection, including its end.
+// forward copies one direction of a connection, and passes on the EOF.
 func forward(to, from net.Conn) {
 	_, err := io.Copy(to, from)
 	if tcp, ok := to.(*net.TCPConn); ok && err == nil {

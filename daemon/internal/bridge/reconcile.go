@@ -40,9 +40,10 @@ func (c *Connector) run(ctx context.Context) {
 	}
 }
 
-// reconcile releases each endpoint that the cluster stores but no container has. It repairs each endpoint that a
-// container has but the cluster does not store. It also repairs the endpoints in the map "unverified", because an
-// interrupted change may have deleted their devices. It removes each repaired endpoint from that map.
+// reconcile compares the cluster's endpoints with the containers' endpoints. It releases an endpoint that exists only
+// in the cluster, and repairs an endpoint that exists only in a container. It also repairs the endpoints in the map
+// "unverified", because an interrupted change may have deleted their devices. It removes each repaired endpoint from
+// that map.
 func (c *Connector) reconcile(ctx context.Context, unverified map[string]*endpoint) (err error) {
 	// A new endpoint appears first in c.m.pending, then in the cluster's state, and then in c.m.sandboxes. Read all
 	// three with c.m.mu held, so that a new endpoint is never mistaken for a stray or a missing one.

@@ -181,7 +181,8 @@ func (r *registry) ensureDefault(log *slog.Logger) error {
 	if err == nil {
 		n, err = r.plan(networkID, defaultSpec(), claims)
 	}
-	// Ignore the host's networks for now. They are checked again when the first container starts.
+	// If that failed, retry without considering the host's networks. Those networks are checked again when the first
+	// container starts.
 	if err != nil {
 		n, err = r.plan(networkID, defaultSpec(), nil)
 	}

@@ -74,7 +74,8 @@ func (m *Manager) adopt(ctx context.Context, c *standalonepb.Container) error {
 	for _, record := range c.GetNetwork().GetPorts() {
 		b, parseErr := parseBinding(record, netip.Addr{})
 		if err = errors.Join(err, parseErr); parseErr == nil {
-			// The rules serve the port even if a host process has bound it in the meantime.
+			// Keep the binding even if listen fails because a host process has bound the port in the meantime. The
+			// nftables rules still forward the port to the container.
 			err = errors.Join(err, b.listen(ctx, m.proxyTarget(s.id)))
 			s.ports = append(s.ports, b)
 			m.ports.add(b)

@@ -81,7 +81,7 @@ func (s *sandbox) connect(requests []request, previous *sandbox, used map[netip.
 	return s.nameInterfaces()
 }
 
-// nameInterfaces gives each endpoint without an interface the first free name.
+// nameInterfaces assigns the first free interface name to each endpoint that has none.
 func (s *sandbox) nameInterfaces() error {
 	taken := make(map[string]bool)
 	for _, e := range s.endpoints {

@@ -109,7 +109,7 @@ func (s *Service) RemoveBridge(ctx context.Context, r *standalonepb.RemoveBridge
 		return nil, err
 	}
 	s.m.cfg.publish("destroy", n, "")
-	// The rules protect the bridge, so they are removed last.
+	// Delete the bridge before its nftables rules, so that the bridge is never unprotected.
 	return &standalonepb.RemoveBridgeResponse{}, errors.Join(deleteBridge(n), s.m.syncRules())
 }
 

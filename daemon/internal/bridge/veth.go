@@ -22,7 +22,7 @@ import (
 // vethGroup is the device group of the host ends of veths.
 const vethGroup = ruleset.BridgeGroup + 1
 
-// carrierTimeout limits the wait for a device to come up. The kernel processes some carrier changes
+// carrierTimeout limits the wait for a device to come up. It is long because the kernel processes some carrier changes
 // only once a second.
 const carrierTimeout = 3 * time.Second
 
@@ -118,7 +118,8 @@ func configureInside(from, to *sandbox, added []*endpoint) error {
 		}
 	}
 	for _, v6 := range []bool{false, true} {
-		// An unchanged gateway is skipped, because the container may have set its own routes.
+		// Do not set the default route again if the gateway is unchanged, because the container may have set its own
+		// routes.
 		if e, old := to.gateway(v6), from.gateway(v6); e != nil && (old == nil || old.id != e.id) {
 			if err := setDefaultRoute(e, v6); err != nil {
 				return fmt.Errorf("set the default route through network %s: %w", e.network.name, err)
@@ -137,7 +138,7 @@ func configureInterface(e *endpoint) error {
 	for _, p := range e.linkLocal {
 		hasIPv6 = hasIPv6 || p.Addr().Is6()
 	}
-	// arp_notify corrects the caches of neighbors if the address had another MAC address before.
+	// Enable arp_notify, which updates the neighbors' ARP caches if this IP address had another MAC address before.
 	err = errors.Join(configureIPv6(e.iface, hasIPv6), sysctl.Write("net/ipv4/conf/"+e.iface+"/arp_notify", "1"))
 	for _, p := range slices.Concat(e.addrs, e.linkLocal) {
 		err = errors.Join(err, netlink.AddrReplace(link, staticAddr(p)))
@@ -173,7 +174,7 @@ func announce(e *endpoint) error {
 }
 
 // awaitCarrier waits until a device transmits. The kernel enables transmission in a deferred work item, and drops
-// packets until then. Since Linux 6.8, the query itself runs that work item.
+// packets until then. Since Linux 6.8, querying the device runs that work item.
 func awaitCarrier(ctx context.Context, device string) error {
 	ctx, cancel := context.WithTimeout(ctx, carrierTimeout)
 	defer cancel()
@@ -192,7 +193,7 @@ func awaitCarrier(ctx context.Context, device string) error {
 }
 
 // unplug disconnects a namespace and releases it. The kernel deletes the namespace's veths later, in the background.
-// unplug brings them down immediately, because the next container may get the same addresses.
+// unplug brings the veths down immediately, because the next container may get the same addresses.
 func unplug(s *sandbox) (err error) {
 	for _, e := range s.endpoints {
 		err = errors.Join(err, withVeth(e, netlink.LinkSetDown))

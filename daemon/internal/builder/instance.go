@@ -64,7 +64,8 @@ func (b *instance) release() {
 	timer = time.AfterFunc(b.idle, func() {
 		b.mu.Lock()
 		defer b.mu.Unlock()
-		// If the timers differ, a client arrived while this function waited for the mutex.
+		// Stop only if this timer is still the current one. Otherwise a client arrived while this function waited for
+		// the mutex.
 		if b.timer == timer {
 			b.stop()
 		}

@@ -29,7 +29,7 @@ import (
 const DefaultCacheBytes = 10 << 30
 
 const (
-	// defaultIdle is short, because a start takes only a fraction of a second.
+	// defaultIdle is short, because starting a builder takes only a fraction of a second.
 	defaultIdle = time.Minute
 	// bufferSize is the largest chunk that is read from the builder.
 	bufferSize = 256 << 10

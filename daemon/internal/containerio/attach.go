@@ -30,8 +30,8 @@ type attachment struct {
 	// release undoes the call of Demand that keeps the logger running.
 	release func()
 	exit    func(context.Context) (int32, error)
-	// stdin blocks until the process has started, and opens its standard input. end cancels that wait and closes the
-	// input.
+	// stdin blocks until the process has started, and opens its standard input. The field named "end" cancels that wait
+	// and closes the input.
 	stdin func() (io.WriteCloser, error)
 	end   context.CancelFunc
 	// closesStdin is set if the process receives EOF when this client stops sending.
@@ -55,7 +55,7 @@ func (all Containers) Attach(ctx context.Context, start *insidepb.Start) (execut
 	if a.exit, err = all.NextExit(id); err != nil {
 		return nil, err
 	}
-	// The logger must outlive the container, because it queues the last output for a slow client.
+	// The logger must outlive the container, because the logger queues the last output for a slow client.
 	if a.release, err = all.Demand(ctx); err != nil {
 		return nil, err
 	}

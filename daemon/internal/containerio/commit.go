@@ -56,8 +56,8 @@ func (s RootFS) CommitContainer(ctx context.Context, r *standalonepb.CommitConta
 	return &standalonepb.CommitContainerResponse{ImageDigest: created.String()}, nil
 }
 
-// quiesce calls read while it blocks the start and the removal of a container. If requested, it also pauses the
-// container for that time.
+// quiesce calls the read callback, and keeps the container from being started or removed meanwhile. If requested, it
+// also pauses the container for that time.
 func (s RootFS) quiesce(ctx context.Context, id string, pause bool, read func() error) (err error) {
 	_, changed, err := s.Containers.Watch(id)
 	if err != nil {

@@ -32,9 +32,9 @@ func New(cfg dns.FeedConfig) *Feed {
 	return f
 }
 
-// Send passes a source's update to the resolver without blocking, and calls applied once the update
-// is in effect. A source's first update must be Whole, which replaces only that source's entries.
-// The error describes invalid entries, which are skipped.
+// Send passes a source's update to the resolver without blocking, and calls applied once the update is in effect. A
+// source's first update must have Whole set. Such an update replaces only that source's entries. The error describes
+// invalid entries, which are skipped.
 func (f *Feed) Send(from names.Source, u names.Update, applied func()) error {
 	if u.Whole {
 		u.Keep = slices.DeleteFunc([]names.Source{names.Cluster, names.Standalone}, func(s names.Source) bool { return s == from })

@@ -15,7 +15,8 @@ type progress struct {
 	sent    chan error
 	send    func(*controlpb.ImageProgress) error
 
-	// Updates can be dropped, so every message lists all layers, and the final result lists all warnings.
+	// Updates can be dropped, so every message lists all layers. For the same reason, the final result lists all
+	// warnings.
 	mu       sync.Mutex
 	layers   []images.LayerProgress
 	warnings []string

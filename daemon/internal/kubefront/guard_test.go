@@ -21,7 +21,7 @@ import (
 	"github.com/muster/muster/proto/userkey"
 )
 
-// oneUser knows alice's credential until it is revoked.
+// oneUser accepts alice's credential until the credential is revoked.
 type oneUser struct {
 	id      string
 	revoked atomic.Bool

@@ -47,8 +47,9 @@ func adapt(ctx context.Context, conn *grpc.ClientConn, request proto.Message, ol
 		return mergeSpec(&r.Spec, stored.GetCluster())
 	case *controlpb.RollbackServiceRequest:
 		svc, err := getService(ctx, conn, r.GetService())
-		// By default the old release rolls back to the previous spec, even if only the scale changed. If that spec was
-		// itself rolled back, r.To is not filled in, so the current API chooses the target.
+		// Unless the request names a target, roll back to the previous spec, even if only the scale changed. This
+		// matches the old release. If the previous spec was itself rolled back, leave r.To unset, so that the current
+		// API chooses the target.
 		if n := len(svc.GetHistory()); n > 0 && svc.GetHistory()[n-1].GetOutcome() != clusterpb.SpecRecord_OUTCOME_ROLLED_BACK {
 			r.To = cmp.Or(r.GetTo(), svc.GetHistory()[n-1].GetNumber())
 		}

@@ -19,8 +19,8 @@ import (
 var errOldPeer = errdefs.ErrFailedPrecondition.WithMessage(
 	"the node runs release " + release + ", which cannot be mixed with later ones: upgrade it")
 
-// Fence separates a migrated node from daemons of the old release. They use the same protocol
-// names with other encodings, so an exchange of log entries would corrupt both sides.
+// Fence separates a migrated node from daemons of the old release. The two releases use the same protocol names with
+// different encodings, so an exchange of log entries would corrupt both sides.
 type Fence struct {
 	// Active is the result of [IsMigrated]. An inactive fence has no effect.
 	Active bool

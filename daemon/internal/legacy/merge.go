@@ -9,9 +9,9 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
-// merge performs a three-way merge of a spec. stored is the complete spec, seen is the part of it that
-// the old client can read, and sent is the spec that the client wrote back. merge applies the
-// differences between seen and sent to stored. Fields that exist only in stored are kept.
+// merge performs a three-way merge of a spec. The argument "stored" is the complete spec, "seen" is the part that the
+// old client can read, and "sent" is the spec that the client wrote back. merge computes the changes from "seen" to
+// "sent", and applies them to "stored". Fields that exist only in "stored" are kept.
 func merge(stored, seen, sent protoreflect.Message) error {
 	fields := stored.Descriptor().Fields()
 	for i := range fields.Len() {
@@ -39,9 +39,9 @@ func merge(stored, seen, sent protoreflect.Message) error {
 	return nil
 }
 
-// mergeList keeps the stored form of each element that the client returned unchanged. It rejects a
-// change to an element with hidden fields, such as a port with an allow list, because editing such an
-// element cannot be distinguished from replacing it.
+// mergeList keeps the stored form of each element that the client returned unchanged. It rejects a change to an element
+// with fields that the old client cannot see, such as a port with an allow list. In that case, mergeList cannot
+// determine whether the client edited the element or replaced it.
 func mergeList(stored protoreflect.Message, f protoreflect.FieldDescriptor, seen, sent []protoreflect.Value) error {
 	before, merged := values(stored, f), stored.NewField(f).List()
 	for _, v := range sent {

@@ -56,7 +56,8 @@ func (m migration) run(runDir string) error {
 	if err := m.resume(); err != nil {
 		return fmt.Errorf("resume the migration of %s from release %s: %w", m.dir, release, err)
 	}
-	// The old release has no data key. Every node has one from state format 2 on.
+	// Only a node without a data key can be from the old release, because every node has a data key from state format 2
+	// on.
 	if exists(m.path("identity", "node.pem")) && !exists(m.path("identity", "data.key")) {
 		if err := m.convert(); err != nil {
 			return err
@@ -113,8 +114,8 @@ func (m migration) convert() error {
 	return os.RemoveAll(m.path(stagingName))
 }
 
-// stage writes the new form of each old part, and returns their names. If no part was recognizably written by the old
-// release, stage ignores read errors, and the daemon reports any damage later.
+// stage writes the new form of each old part, and returns their names. If stage recognizes none of the parts as old, it
+// ignores read errors, and the daemon reports any damage later.
 func (m migration) stage() (staged []string, err error) {
 	for _, p := range parts() {
 		write, readErr := p.read(m.path(p.name))

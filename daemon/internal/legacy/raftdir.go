@@ -87,8 +87,8 @@ func replayRaft(log raft.LogStore, snapshots raft.SnapshotStore) (found *oldRaft
 	return found, err
 }
 
-// areSubnets reports whether the values are subnets. If they are, the old release wrote them: later releases store
-// other values in the protobuf field that held the ingress subnets.
+// areSubnets reports whether the values are subnets. This identifies data of the old release, which stored the ingress
+// subnets in this protobuf field. Later releases store other values there.
 func areSubnets(subnets []string) bool {
 	if len(subnets) == 0 {
 		return false

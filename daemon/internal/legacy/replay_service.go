@@ -41,7 +41,7 @@ func putService(r *replica, next *clusterpb.Service) error {
 	return nil
 }
 
-// withNewSpec returns the service old, updated to the spec of the service next. In the old release, the spec
+// withNewSpec returns a copy of the service "old" with the spec of the service "next". In the old release, the spec
 // includes Images and Restarts.
 func withNewSpec(r *replica, old, next *clusterpb.Service) (*clusterpb.Service, error) {
 	ports, err := publishPorts(r, old, next)
@@ -118,8 +118,8 @@ func publishPorts(r *replica, old, next *clusterpb.Service) (ports []*clusterpb.
 	return ports, nil
 }
 
-// portOwners maps each port to the name of the service that publishes it, ignoring the service given in except. owners
-// covers all publish modes, and meshed covers only ingress mode.
+// portOwners maps each port to the name of the service that publishes it, ignoring the service that the argument
+// "except" identifies. The result "owners" covers all publish modes, and the result "meshed" covers only ingress mode.
 func portOwners(r *replica, except string) (owners, meshed map[port.Key]string) {
 	owners, meshed = make(map[port.Key]string), make(map[port.Key]string)
 	for _, svc := range sorted(r.services) {

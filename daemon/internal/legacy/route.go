@@ -16,7 +16,7 @@ import (
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
-// route pairs a method of the old release with the current method of the same name that replaced it.
+// route pairs a method of the old release with its replacement, which is the current method of the same name.
 type route struct{ old, current protoreflect.MethodDescriptor }
 
 // routeOf returns the route of a method that only the old release has.
@@ -32,7 +32,7 @@ func routeOf(fullMethod string) (route, bool) {
 	return route{old, current}, old != nil && current != nil
 }
 
-// successor finds a method in the services that the old ones were split into.
+// successor finds a method by name in the current gRPC services, which replaced the old release's services.
 func successor(name string) protoreflect.MethodDescriptor {
 	for noun := range strings.FieldsSeq("Cluster Node Service Task Image Log") {
 		if method := call.Describe("/control.v1." + noun + "Service/" + name); method != nil {

@@ -94,9 +94,9 @@ func complete(m proto.Message) {
 	}
 }
 
-// nameImages sets the image name of each resolved image to that of the spec's main container. The field-by-field
-// translation sets only the platforms of a resolved image. The old release wrote the digest into the spec's image name,
-// and the digest stays there.
+// nameImages copies the image name of the spec's main container into each resolved image, because the field-by-field
+// translation sets only the platforms. The old release wrote the digest into the spec's image name, and the digest
+// stays there.
 func nameImages(images []*clusterpb.ResolvedImage, spec *clusterpb.TaskSpec) {
 	for _, i := range images {
 		i.Image = pod.Main(spec).GetImage()

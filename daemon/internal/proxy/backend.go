@@ -21,7 +21,8 @@ const (
 	// of a failed node within about that time.
 	suspectPeriod = 3 * time.Second
 	// backendIdleTimeout makes the proxy close an idle connection before the server does; Node.js and Apache close
-	// theirs after 5 s. If a request races with the server's close, it can be retried only if it is idempotent.
+	// theirs after 5 s. If a request races with the server's close, the proxy can retry the request only if the request
+	// is idempotent.
 	backendIdleTimeout = 4 * time.Second
 	maxIdlePerBackend  = 256
 )
@@ -33,7 +34,8 @@ type backendKey struct {
 	protocol clusterpb.Route_Protocol
 }
 
-// backend is a task that serves a route. It has its own connection pools, so that they can be closed when it leaves.
+// backend is a task that serves a route. It has its own connection pools, so that they can be closed when the task
+// leaves the route.
 type backend struct {
 	backendKey
 	authority string
@@ -79,7 +81,7 @@ func (b *backend) roundTrip(r *http.Request) (*http.Response, error) {
 	return pool.Load().RoundTrip(r)
 }
 
-// isGRPC reports whether a request is a gRPC call. gRPC-Web is not, because it also works over HTTP/1.1.
+// isGRPC reports whether a request is a gRPC call. gRPC-Web does not count, because it also works over HTTP/1.1.
 func isGRPC(r *http.Request) bool {
 	rest, ok := strings.CutPrefix(r.Header.Get("Content-Type"), "application/grpc")
 	return ok && !strings.HasPrefix(rest, "-")

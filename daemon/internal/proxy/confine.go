@@ -11,10 +11,10 @@ import (
 	"github.com/muster/muster/internal/thread"
 )
 
-// nobody is the UID and GID of the confined proxy. The data plane recognizes the proxy's connections by it.
+// nobody is the UID and GID of the confined proxy. The data plane recognizes the proxy's connections by this UID.
 const nobody = ruleset.ProxyUID
 
-// binder is a thread that may bind ports below 1024. A nil binder is the caller's thread.
+// binder is a thread that may bind ports below 1024. A nil binder runs functions on the caller's thread.
 type binder chan func()
 
 // do calls f on the binder's thread.
@@ -28,7 +28,7 @@ func (b binder) do(f func() error) error {
 }
 
 // dropPrivileges makes the process run as nobody, without capabilities. Only the returned thread keeps
-// CAP_NET_BIND_SERVICE, so that it can bind a port later if that port is still in use.
+// CAP_NET_BIND_SERVICE, so that the proxy can later retry a port that is currently in use by another process.
 func dropPrivileges() (binder, error) {
 	b, dropped := make(binder), make(chan error)
 	go func() {

@@ -84,8 +84,8 @@ func (h *handler) apply(u *update, hosts []*dispatchpb.MeshHost) {
 	}
 }
 
-// listenControl listens at path. It takes the path over from a running proxy atomically, and leaves it in place on exit,
-// because a successor may own it by then.
+// listenControl listens at path. It takes the path over from a running proxy atomically. The socket file is not removed
+// on exit, because a newer proxy may own the path by then.
 func listenControl(ctx context.Context, path string) (net.Listener, error) {
 	temporary := path + "." + strconv.Itoa(os.Getpid())
 	_ = os.Remove(temporary) // left by an earlier process with this PID

@@ -43,7 +43,7 @@ type FeedConfig struct {
 	Log  *slog.Logger
 }
 
-// Feed keeps the proxy's table in sync with the node's desired state. It sends a new proxy process all hosts, and
+// Feed keeps the proxy's table in sync with the node's desired state. A new proxy process first receives all hosts, and
 // afterwards only the hosts that have changed.
 type Feed struct {
 	cfg     FeedConfig
@@ -53,7 +53,8 @@ type Feed struct {
 
 	mu   sync.Mutex
 	want *snapshot // nil before the first Set
-	// have is the proxy's table, and haveID its ID. The ID is empty if the table is unknown.
+	// have is the table that the proxy currently has. haveID is that table's ID. The ID is empty if the table is
+	// unknown.
 	have   snapshot
 	haveID string
 	// behind is the time at which the fields "want" and "have" began to differ. It is zero while they are equal.
@@ -110,8 +111,9 @@ func (f *Feed) fallBehind() {
 	}
 }
 
-// Applied returns the index up to which the proxy is current. The argument is the index up to which the rest of the
-// node is current. Once the proxy has been behind for lagLimit, Applied returns the argument unchanged.
+// Applied returns the latest index that both the proxy and the rest of the node have applied. The argument is the index
+// that the rest of the node has applied. Once the proxy has been behind for lagLimit, Applied returns the argument
+// unchanged.
 func (f *Feed) Applied(index uint64) uint64 {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -163,7 +165,8 @@ func (f *Feed) Run(ctx context.Context) error {
 	}
 }
 
-// send sends one update. accepted is true if the proxy has applied it, even if it cannot listen.
+// send sends one update. accepted is true if the proxy has applied the update, even if the proxy cannot listen on its
+// ports.
 func (f *Feed) send(ctx context.Context) (accepted bool, err error) {
 	f.mu.Lock()
 	want, have, base := f.want, f.have, f.haveID
@@ -191,7 +194,8 @@ func (f *Feed) send(ctx context.Context) (accepted bool, err error) {
 		return false, f.err
 	}
 	f.have, f.haveID, f.behind, f.err = *want, u.ID, time.Time{}, nil
-	// The desired table has changed in the meantime. Set has already signaled the next update.
+	// If the desired table has changed in the meantime, the proxy is behind again. Set has already requested the next
+	// update.
 	if !f.want.sameTable(*want) {
 		f.fallBehind()
 	}
@@ -225,7 +229,8 @@ func newUpdate(have, want snapshot, base string) (*update, error) {
 	return u, nil
 }
 
-// watch wakes the services that the proxy has requests for. Its long poll also detects the exit of the process.
+// watch wakes the services that are scaled to zero and have requests waiting at the proxy. Its long poll also detects
+// the exit of the process.
 func (f *Feed) watch(ctx context.Context, connected wait.Signal) {
 	for {
 		select {

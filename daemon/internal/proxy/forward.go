@@ -41,11 +41,12 @@ func (x *exchange) rewrite(p *httputil.ProxyRequest) {
 	}
 	p.SetXForwarded()
 	p.Out.Header.Set("X-Real-Ip", x.client.String())
-	// ReverseProxy drops the parameters that Go cannot parse. The proxy does not interpret the query, so it is passed as is.
+	// Restore the original query, because ReverseProxy drops the parameters that Go cannot parse. This is safe because
+	// the proxy does not interpret the query.
 	p.Out.URL.RawQuery = p.In.URL.RawQuery
 	if prefix := x.route.prefix(); x.route.spec.GetStripPath() && prefix != "" {
 		p.Out.URL.Path = rooted(strings.TrimPrefix(p.In.URL.Path, prefix))
-		// URL ignores a RawPath that is not an encoding of Path.
+		// If the trimmed RawPath is no longer an encoding of Path, url.URL ignores it and uses Path.
 		p.Out.URL.RawPath = rooted(strings.TrimPrefix(p.In.URL.RawPath, prefix))
 		p.Out.Header.Set("X-Forwarded-Prefix", prefix)
 	}

@@ -37,7 +37,7 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	peer, _ := netip.ParseAddrPort(r.RemoteAddr)
 	x := &exchange{handler: h, in: r, name: hostName(r.Host), client: peer.Addr().Unmap().WithZone(""), startedAt: time.Now()}
 	x.out = recorder{ResponseWriter: w, multiplexed: r.ProtoMajor > 1}
-	// ReverseProxy panics to abort a response that the task has broken off.
+	// Use defer, because ReverseProxy panics if the task aborts its response.
 	defer x.finish(r.Context())
 	x.serve()
 }
@@ -105,7 +105,8 @@ func (x *exchange) path() string {
 // that route's allow list.
 func (x *exchange) isAmbiguous(t *table) bool {
 	p := x.path()
-	// Servers disagree on whether ";", "\" and "%2f" are separators, and so on which segment ".." removes.
+	// Servers disagree on whether ";", "\" and "%2f" are separators. They therefore also disagree on which segment ".."
+	// removes.
 	unclear := strings.ContainsAny(p, `;\`) || strings.Contains(strings.ToLower(x.in.URL.RawPath), "%2f")
 	if unclear && (strings.Contains(p, "/..") || strings.Contains(p, `\..`)) {
 		return true

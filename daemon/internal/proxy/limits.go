@@ -26,7 +26,7 @@ const (
 // task after a failed connection attempt. ReverseProxy closes the underlying body.
 type requestBody struct {
 	body io.Reader
-	// control is nil for a gRPC call, whose stream may be silent for any time.
+	// control is nil for a gRPC call, whose stream may be silent indefinitely.
 	control *http.ResponseController
 
 	reading sync.Mutex // held during a read
@@ -59,8 +59,8 @@ func (b *requestBody) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// step records the result of a read and sets the deadline of the next. After a failure the deadline stays, so that
-// net/http does not wait for the rest of the body.
+// step records the result of a read and sets the deadline of the next read. After a failed read, the deadline is not
+// cleared, so that net/http does not wait for the rest of the body.
 func (b *requestBody) step(err error, deadline time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -137,8 +137,8 @@ func (x *exchange) endUpload() {
 	}
 	control := http.NewResponseController(x.out.ResponseWriter)
 	if x.body != nil {
-		// Interrupt the transport's pending read here. If net/http interrupted it, net/http would also clear the
-		// deadline that is set below.
+		// Interrupt the transport's pending read here. If that were left to net/http, it would also clear the deadline
+		// that is set below.
 		_ = control.SetReadDeadline(time.Now()) // fails only if the connection is closed
 		x.body.reading.Lock()
 		defer x.body.reading.Unlock()
@@ -166,7 +166,7 @@ func (r *recorder) WriteHeader(code int) {
 }
 
 // Write implements http.ResponseWriter. TCP_USER_TIMEOUT detects a client that stops reading its connection. An HTTP/2
-// client can also stall a single stream, through flow control, which needs a deadline.
+// client can also stall a single stream through flow control. Detecting that case requires a write deadline.
 func (r *recorder) Write(p []byte) (int, error) {
 	if r.code == 0 {
 		r.code = http.StatusOK

@@ -102,7 +102,8 @@ func (r *route) pick(pinned string, excluded map[string]bool, tried []*backend) 
 			return r.backends[i]
 		}
 	}
-	// Advance the round robin for each skipped backend too, so that the backend after it does not get a double share.
+	// Advance the round robin for each skipped backend too, so that the following backend does not get twice its share
+	// of requests.
 	for range r.backends {
 		if b := r.backends[uint(r.turn.Add(1))%uint(len(r.backends))]; usable(b) && !b.suspect() {
 			return b

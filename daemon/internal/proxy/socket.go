@@ -17,7 +17,8 @@ func listenShared(ctx context.Context, addr string) (net.Listener, error) {
 		return withFD(c, func(fd int) error {
 			return errors.Join(
 				unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_REUSEPORT, 1),
-				// Accepted connections inherit this. It aborts a connection whose peer accepts no data.
+				// TCP_USER_TIMEOUT aborts a connection whose peer accepts no data. Accepted connections inherit this
+				// option.
 				unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(stallTimeout.Milliseconds())))
 		})
 	}}

@@ -30,7 +30,7 @@ type host struct {
 
 func newTable() *table { return &table{replaced: make(chan struct{})} }
 
-// with returns the table that results from an update, and the backends that it no longer has. A route that remains
+// with returns the table that results from an update, and the backends that the update removed. A route that remains
 // keeps its counters and its connections.
 func (t *table) with(u *update, changed []*dispatchpb.MeshHost) (next *table, retired []*backend) {
 	next = newTable()

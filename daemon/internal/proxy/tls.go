@@ -50,8 +50,8 @@ func (h *handler) certificate(hello *tls.ClientHelloInfo) (*tls.Certificate, err
 	return nil, nil //nolint:nilnil // see above
 }
 
-// httpChallenge returns the response to an HTTP-01 challenge, or "" if the path is not a pending challenge. Other tokens
-// go to the service, which may order certificates itself.
+// httpChallenge returns the response to an HTTP-01 challenge, or "" if the path is not a pending challenge. Requests
+// for other challenge tokens go to the service, which may order certificates itself.
 func (t *table) httpChallenge(name, path string) string {
 	if token, ok := strings.CutPrefix(path, challengePath); ok {
 		if h := t.hosts.Get(name); h != nil {

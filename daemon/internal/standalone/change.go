@@ -14,7 +14,8 @@ import (
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
 
-// change calls f with a container whose busy lock is held. Canceling ctx does not cancel the context that f receives.
+// change calls f with a container, while holding the container's busy lock. Canceling ctx does not cancel the context
+// that f receives.
 func (e *Engine) change(ctx context.Context, id string, f func(context.Context, *container) error) error {
 	c, err := e.restoredByID(ctx, id)
 	if err != nil {

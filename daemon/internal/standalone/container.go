@@ -35,22 +35,23 @@ type container struct {
 	restarts atomic.Int32
 
 	// files and busy are locks, taken in this order. A start, a removal and Engine.Hold take the files lock. Every
-	// change takes the busy lock, but does not hold it while waiting for the process to exit.
+	// change takes the busy lock, but releases it while waiting for the process to exit.
 	files, busy chan struct{}
 
-	// The remaining fields are guarded by busy.
+	// The remaining fields are guarded by the busy lock.
 
 	// delay is the last delay of the restart policy.
 	delay time.Duration
-	// unreaped is set if the exited process has not been deleted yet. It is deleted after the container's automatic
-	// removal.
+	// unreaped is set if the exited process has not been deleted yet. The process is then deleted after the container's
+	// automatic removal.
 	unreaped bool
 	// stopChecks stops the health checks. stopRestart cancels a pending restart. release undoes the call of Demand that
 	// keeps the logger and the resolver running. None of them is nil, and all are idempotent.
 	stopChecks, stopRestart, release func()
 }
 
-// version is one immutable state of a container. The versions form a list, so that a waiter misses none.
+// version is one immutable state of a container. The versions form a list, so that a waiting goroutine sees every
+// version.
 type version struct {
 	state *standalonepb.Container
 	// exit is set if the container exited with this version. failed is set if its start failed. removed is set on the

@@ -36,7 +36,7 @@ func (e *Engine) create(ctx context.Context, name string, s *standalonepb.Spec) 
 	if r.state.Name, err = e.reserveName(r.state.GetId(), name); err != nil {
 		return "", nil, err
 	}
-	// A start usually follows. The logger and the resolver can come up in the meantime.
+	// Launch the logger and the resolver now, because the container is usually started right after its creation.
 	if release, err := e.cfg.Demand(ctx); err == nil {
 		defer release()
 	}

@@ -22,7 +22,8 @@ import (
 type Engine struct {
 	cfg     Config
 	records records
-	// restored is closed once the records match the processes. Changes wait for it, and reads do not.
+	// restored is closed once the records match the processes. Operations that change a container wait for this
+	// channel. Reads do not wait.
 	restored chan struct{}
 	workers  workers
 

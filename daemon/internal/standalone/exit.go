@@ -28,7 +28,7 @@ const (
 // maxRetryDelay limits the delay before a restart that failed for a temporary reason is retried.
 const maxRetryDelay = 10 * time.Second
 
-// monitor runs a container's health checks and handles its exit, in the background. The caller holds busy.
+// monitor runs a container's health checks and handles its exit, in the background. The caller holds c.busy.
 func (c *container) monitor(ctx context.Context) {
 	startChecks(ctx, c)
 	c.e.workers.start(ctx, func(ctx context.Context) {
@@ -57,7 +57,7 @@ func awaitExit(ctx context.Context, c *container) containerd.Exit {
 }
 
 // finish records an exit and frees the process. It reports whether the restart policy starts the container again, and
-// after which delay. The caller holds busy.
+// after which delay. The caller holds c.busy.
 func (c *container) finish(ctx context.Context, exit containerd.Exit) (delay time.Duration, again bool) {
 	c.stopChecks()
 	s := c.edit()
@@ -80,11 +80,11 @@ func (c *container) finish(ctx context.Context, exit containerd.Exit) (delay tim
 	if autoRemove {
 		s.State = removing // not saved, because the next daemon would remove the container anyway
 	} else {
-		// Save the exit status before deleting the shim, which has the only other copy of it.
+		// Save the exit status before deleting the shim, which has the only other copy of the status.
 		c.record(ctx, s)
 	}
-	// Deleting the process is slow. "run --rm" waits for it only if the container has a volume, which must be free when
-	// the command returns.
+	// Deleting the process is slow. "run --rm" waits for the deletion only if the container has a volume, because the
+	// volume must be free when the command returns.
 	c.unreaped = autoRemove && !slices.ContainsFunc(s.GetMounts(), func(m *clusterpb.Mount) bool { return m.GetVolume() != nil })
 	c.free(ctx)
 	if exit.OOMKilled {
@@ -92,7 +92,7 @@ func (c *container) finish(ctx context.Context, exit containerd.Exit) (delay tim
 	}
 	emitVolumes(c.e, s, false)
 	// Emit the event before publishing the new state. A stop request waits for that state before it emits its own
-	// events, so they follow the die event.
+	// events, so those events follow the die event.
 	c.emit(event.Die, map[string]string{event.ExitCode: strconv.Itoa(int(exit.Code)), "execDuration": strconv.Itoa(int(ran.Seconds()))})
 	c.publish(version{state: s, exit: true})
 	if autoRemove {
@@ -113,7 +113,7 @@ func shouldRestart(s *standalonepb.Container) bool {
 	}
 }
 
-// restartAfter starts a container after a delay, unless stopRestart is called first. The caller holds busy.
+// restartAfter starts a container after a delay, unless stopRestart is called first. The caller holds c.busy.
 func (c *container) restartAfter(ctx context.Context, delay time.Duration) {
 	c.stopRestart = c.e.workers.start(ctx, func(ctx context.Context) {
 		if wait.Sleep(ctx, delay) {
@@ -122,7 +122,7 @@ func (c *container) restartAfter(ctx context.Context, delay time.Duration) {
 	})
 }
 
-// retry repeats a restart that failed for a temporary reason. s is a copy of the state. The caller holds busy.
+// retry repeats a restart that failed for a temporary reason. s is a copy of the state. The caller holds c.busy.
 func (c *container) retry(ctx context.Context, s *standalonepb.Container, cause error) {
 	s.Status.Err = cause.Error()
 	c.record(ctx, s)
@@ -143,7 +143,7 @@ func (c *container) restartByPolicy(ctx context.Context) {
 	}
 }
 
-// cancelRestart ends the delay of a restarting container. s is a copy of its state. The caller holds busy.
+// cancelRestart ends the delay of a restarting container. s is a copy of its state. The caller holds c.busy.
 func (c *container) cancelRestart(ctx context.Context, s *standalonepb.Container) {
 	c.stopRestart()
 	s.State = exited

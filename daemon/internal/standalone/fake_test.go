@@ -114,7 +114,7 @@ func (r fakeRuntime) Exec(context.Context, string, []string) (code int32, _ stri
 	return code, "", nil
 }
 
-// Kill simulates a process that handles SIGINT and ignores all other signals that it can.
+// Kill simulates a process that handles SIGINT and ignores all other signals that can be ignored.
 func (r fakeRuntime) Kill(_ context.Context, id string, sig syscall.Signal) error {
 	if sig == syscall.SIGKILL || sig == syscall.SIGINT {
 		r.exit(id, 128+int32(sig))

@@ -27,7 +27,7 @@ func initialHealth(c *container, s *standalonepb.Container) *clusterpb.HealthSta
 	return &clusterpb.HealthStatus{State: clusterpb.HealthStatus_STATE_STARTING, Log: s.GetStatus().GetHealth().GetLog()}
 }
 
-// startChecks runs the health check of a running container until stopChecks is called. The caller holds busy.
+// startChecks runs the health check of a running container until stopChecks is called. The caller holds c.busy.
 func startChecks(ctx context.Context, c *container) {
 	s, check := c.get(), healthCheck(c)
 	if check == nil || s.GetState() != running {

@@ -83,7 +83,8 @@ func describeRun(c *container, s *standalonepb.Container) (d containerd.Containe
 	return d, nil
 }
 
-// joinPeers adds a container's peers to its description. A peer is another container whose namespace it joins.
+// joinPeers adds a container's peers to its description. A peer is another container whose namespace this container
+// joins.
 func joinPeers(e *Engine, s *standalonepb.Spec, d *containerd.Container) (err error) {
 	join := func(kind, containerID string) (*containerd.Peer, *standalonepb.Container) {
 		if containerID == "" || err != nil {
@@ -173,8 +174,9 @@ func addresses(e *standalonepb.Endpoint) (list []string) {
 	return list
 }
 
-// nameDefaultBridge makes an endpoint with links refer to the default bridge by name instead of ID, because legacy
-// links are recognized by that name. networkID is the network that the endpoint refers to.
+// nameDefaultBridge replaces an endpoint's reference to the default bridge with that bridge's name, if the endpoint has
+// links. Legacy links are recognized only by that name, not by the bridge's ID. networkID is the network that the
+// endpoint refers to.
 func nameDefaultBridge(ctx context.Context, e *Engine, endpoint *standalonepb.EndpointSpec, networkID string) {
 	if len(endpoint.GetLinks()) == 0 {
 		return

@@ -33,7 +33,7 @@ const (
 // record is the durable state of a container.
 type record struct {
 	state *standalonepb.Container
-	// image is the image as it was at creation, whatever happens to it later.
+	// image is the image as it was when the container was created. Later changes to the image do not affect it.
 	image *images.Image
 	// damage is why the file cannot be read. The other fields are then placeholders.
 	damage error
@@ -122,7 +122,7 @@ func (rs records) save(r record) error {
 }
 
 // begin writes the record of a container before any of its resources exist. The record is synced while the caller
-// creates them. Then commit makes it live.
+// creates the resources. The returned commit function then makes the record live.
 func (rs records) begin(r record) (commit func() error, err error) {
 	containerID := r.state.GetId()
 	raw, err := r.encode()

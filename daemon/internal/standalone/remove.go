@@ -46,8 +46,8 @@ func removeInactive(ctx context.Context, c *container, volumes bool) (done bool,
 	if isActive(s) {
 		return false, nil
 	}
-	// A user's removal may run before the automatic removal. It must then remove the volumes, as the automatic removal
-	// would have done.
+	// A user's removal may run before the automatic removal. In that case the user's removal must also delete the
+	// volumes that the automatic removal would have deleted.
 	return true, c.destroy(context.WithoutCancel(ctx), volumes || s.GetSpec().GetAutoRemove() && s.GetState() != created)
 }
 
@@ -59,8 +59,8 @@ func (c *container) autoRemove(ctx context.Context) {
 	})
 }
 
-// destroy deletes an inactive container. After an error, it remains in the state REMOVING, and a removal can be retried.
-// The caller holds both locks.
+// destroy deletes an inactive container. After an error, the container remains in the state REMOVING, and a removal can
+// be retried. The caller holds c.files and c.busy.
 func (c *container) destroy(ctx context.Context, volumes bool) error {
 	e, s := c.e, c.edit()
 	s.State, s.Status.Err = removing, ""
@@ -90,8 +90,8 @@ func (c *container) destroy(ctx context.Context, volumes bool) error {
 	return nil
 }
 
-// deleteResources marks a container's record as removed, and deletes its resources. For an unreaped container, it only
-// frees the image, and a background goroutine deletes the other resources and the record.
+// deleteResources marks a container's record as removed, and deletes its resources. If c.unreaped is set,
+// deleteResources only frees the image, and a background goroutine deletes the other resources and the record.
 func deleteResources(ctx context.Context, c *container) error {
 	e := c.e
 	// The live record is missing if an earlier attempt already renamed it.

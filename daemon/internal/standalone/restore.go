@@ -30,7 +30,7 @@ func (e *Engine) Run(ctx context.Context) error {
 	return nil
 }
 
-// restore reconciles the records with the processes. It changes no container unless it succeeds.
+// restore reconciles the records with the processes. If it fails, no container has been changed.
 func restore(ctx context.Context, e *Engine) error {
 	all := slices.DeleteFunc(e.all(), func(c *container) bool { return c.damage != nil })
 	processes, err := findProcesses(ctx, e, all)
@@ -72,7 +72,7 @@ func findProcesses(ctx context.Context, e *Engine, all []*container) (map[string
 	return e.cfg.Runtime.Processes(ctx, active)
 }
 
-// purgeRemains completes the removals, and undoes the creations, that the previous daemon did not finish.
+// purgeRemains cleans up after the previous daemon. It completes unfinished removals and undoes unfinished creations.
 func purgeRemains(ctx context.Context, e *Engine) error {
 	for _, suffix := range []string{creating, removed} {
 		list, err := e.records.list(suffix)
@@ -126,7 +126,8 @@ func resume(ctx context.Context, c *container, p containerd.Process) {
 	case p != 0:
 		c.free(ctx)
 	}
-	// As in Docker, a new daemon starts a container that a user has stopped only if the restart policy is "always".
+	// As in Docker, a container that a user has stopped stays stopped after a daemon restart, unless its restart policy
+	// is "always".
 	s = c.edit()
 	always := s.GetSpec().GetRestart().GetCondition() == standalonepb.RestartPolicy_CONDITION_ALWAYS
 	if s.GetState() == exited && (always || shouldRestart(s)) {
@@ -135,8 +136,8 @@ func resume(ctx context.Context, c *container, p containerd.Process) {
 	}
 }
 
-// restartAll starts the restarting containers in the background. A container first waits for the older containers that
-// it depends on through a shared namespace or a link.
+// restartAll starts the restarting containers in the background. If a container depends on older containers through a
+// shared namespace or a link, it waits for those containers first.
 func restartAll(ctx context.Context, e *Engine, all []*container) {
 	slices.SortFunc(all, func(a, b *container) int {
 		return a.get().GetCreatedAt().AsTime().Compare(b.get().GetCreatedAt().AsTime())

@@ -48,7 +48,7 @@ func (c *container) start(ctx context.Context) (unchanged bool, err error) {
 	return false, c.launch(ctx, s)
 }
 
-// launch runs a container that has no process. s is a copy of its state. The caller holds both locks.
+// launch runs a container that has no process. s is a copy of its state. The caller holds c.files and c.busy.
 func (c *container) launch(ctx context.Context, s *standalonepb.Container) error {
 	ctx = context.WithoutCancel(ctx) // a client that disconnects must not leave a partially started container
 	if c.e.isHostDown() {
@@ -82,7 +82,8 @@ func (c *container) launch(ctx context.Context, s *standalonepb.Container) error
 }
 
 // startProcess creates a container's network namespace and process, and updates s. The record is saved before the
-// process executes its first instruction, so the next daemon never finds a running process without its sandbox.
+// process executes its first instruction, so the next daemon never finds a running process whose sandbox is not
+// recorded.
 func startProcess(ctx context.Context, c *container, s *standalonepb.Container) error {
 	cfg := c.e.cfg
 	if err := c.demand(ctx); err != nil {
@@ -113,8 +114,8 @@ func startProcess(ctx context.Context, c *container, s *standalonepb.Container) 
 	return err
 }
 
-// classify returns the exit code for a failed start. Docker's CLI derives its own exit status from the same words in
-// the message.
+// classify returns the exit code for a failed start. It matches words in the error message. Docker's CLI matches the
+// same words to choose its own exit status.
 func classify(err error) (int32, error) {
 	has := func(words string) bool { return strings.Contains(strings.ToLower(err.Error()), words) }
 	explain := func(more string) error {

@@ -94,8 +94,8 @@ func awaitKilled(ctx context.Context, v *version) error {
 	return err
 }
 
-// stop sends the stop signal, kills the container after its grace period, and waits for its exit. As in Docker, it
-// continues if the client disconnects. unchanged is true if the container was not active.
+// stop sends the stop signal, kills the container after its grace period, and waits for its exit. As in Docker, the
+// stop continues if the client disconnects. unchanged is true if the container was not active.
 func (c *container) stop(ctx context.Context, o *standalonepb.StopOptions) (unchanged bool, err error) {
 	sig, timeout := stopSignal(c), spec.StopGracePeriod(pod.Main(c.get().GetSpec().GetTask()))
 	if o.GetSignal() != "" {
@@ -200,7 +200,7 @@ func (e *Engine) Unpause(ctx context.Context, id string) error {
 }
 
 // setPaused freezes or thaws a container. The state is not saved, because the next daemon reads it from the runtime.
-// The caller holds busy.
+// The caller holds c.busy.
 func setPaused(ctx context.Context, c *container, pause bool) error {
 	s, apply, action := c.edit(), c.e.cfg.Runtime.Thaw, event.Unpause
 	if s.State = running; pause {

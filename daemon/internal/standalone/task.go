@@ -15,7 +15,7 @@ import (
 )
 
 // Task presents a container as a task with one container, its resolved mounts and its status. The caller may modify the
-// task and its spec, but not the messages that its status refers to, because they are shared with c.
+// task and its spec. It must not modify the messages inside the task's status, because those are shared with c.
 func Task(c *standalonepb.Container) *clusterpb.Task {
 	t := &clusterpb.Task{
 		Id: c.GetId(), CreatedAt: c.GetCreatedAt(), ServiceName: c.GetName(), Spec: taskSpec(c.GetSpec(), c.GetMounts()),
@@ -53,8 +53,8 @@ func taskState(c *standalonepb.Container) clusterpb.TaskState {
 // describe describes a container to the runtime, without the settings for one run.
 func describe(c *standalonepb.Container, img *images.Image) containerd.Container {
 	t := Task(c)
-	// Unpin the image. An image mount must use the current content of its image name, even if that is the name of the
-	// container's own image.
+	// Unpin the image. An image mount must use the image that its name currently refers to, even if the container's own
+	// image has the same name.
 	t.Images = nil
 	return containerd.Container{Task: t, Name: c.GetName(), Image: img, DomainName: c.GetSpec().GetDomainName(), Runtime: c.GetSpec().GetRuntime()}
 }

@@ -99,7 +99,8 @@ func asService(s *standalonepb.Spec) *clusterpb.ServiceSpec {
 	return &clusterpb.ServiceSpec{Name: "container", Task: t, Mode: &clusterpb.ServiceSpec_Replicated{Replicated: &clusterpb.ReplicatedMode{}}}
 }
 
-// taskSpec returns a copy of a spec's task with the given mounts, and with the network mode as a task expresses it.
+// taskSpec returns a copy of a spec's task with the given mounts. It converts the network mode to the equivalent
+// network attachment of a task.
 func taskSpec(s *standalonepb.Spec, mounts []*clusterpb.Mount) *clusterpb.TaskSpec {
 	t := proto.CloneOf(s.GetTask())
 	main := pod.Main(t)
@@ -151,7 +152,7 @@ func validateLimits(s *standalonepb.Spec) error {
 	return text.CheckLine("cgroup parent", r.GetCgroupParent())
 }
 
-// validateSharing rejects the settings that a container cannot have in namespaces that are not its own.
+// validateSharing rejects the settings that conflict with sharing the namespaces of the host or of another container.
 func validateSharing(s *standalonepb.Spec) error {
 	t, joins := s.GetTask(), s.GetNetworkMode() == containerNetwork
 	isPrivate := func(m clusterpb.NamespaceMode) bool { return m <= clusterpb.NamespaceMode_NAMESPACE_MODE_PRIVATE }

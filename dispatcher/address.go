@@ -19,11 +19,12 @@ import (
 // every change.
 const maxDescription = 128 << 10
 
-// checkDescription rejects a node description that is too large or has an invalid address or key. The address
-// matters because other nodes send the traffic for this node's tasks to it.
+// checkDescription rejects a node description that is too large or has an invalid address or key. The address matters
+// because other nodes send the traffic for this node's tasks to that address.
 func (t *term) checkDescription(nodeID string, d *clusterpb.NodeDescription) error {
 	err := checkDescriptionLimits(d)
-	// After an election every node registers again. Comparing each node with all other nodes would take quadratic time.
+	// Skip the conflict checks if the address and the key are unchanged. After an election every node registers again,
+	// and comparing each node with all other nodes would take quadratic time.
 	if n, _ := t.cfg.Store.State().Node(nodeID); err == nil && lifecycle.Connected(n) &&
 		n.GetDescription().GetDataAddr() == d.GetDataAddr() && bytes.Equal(n.GetDescription().GetWireguardKey(), d.GetWireguardKey()) {
 		return nil
@@ -62,8 +63,8 @@ func checkDataPathAddr(nodes iter.Seq[*clusterpb.Node], nodeID, addr string) err
 	return nil
 }
 
-// checkWireGuardKey rejects an invalid WireGuard key or another node's key, which would misdirect
-// that node's traffic. An empty key is allowed: the node may not have one yet.
+// checkWireGuardKey rejects an invalid WireGuard key or a key that belongs to another node. A duplicate key would
+// misdirect the other node's traffic. An empty key is allowed: the node may not have one yet.
 func checkWireGuardKey(nodes iter.Seq[*clusterpb.Node], nodeID string, key []byte) error {
 	const size = 32
 	switch len(key) {

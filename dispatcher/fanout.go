@@ -6,8 +6,9 @@ import (
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 )
 
-// due records why a session must check the latest plan: its node's tasks may have changed, the state shared by all
-// nodes may have changed, or the low-water mark has reached an index for which the node's tasks are waiting.
+// due records why a session must check the latest plan. The field "tasks" means that the node's tasks may have changed,
+// and "shared" means that the state shared by all nodes may have changed. "lowWater" means that the low-water mark has
+// reached an index that the node's tasks are waiting for.
 type due struct{ tasks, shared, lowWater bool }
 
 // sendAssignments sends the node the changes since base, and returns the new base. base is the last set of assignments

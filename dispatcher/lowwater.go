@@ -69,8 +69,8 @@ func (s *Server) LowWaterMark() (mark uint64, risen <-chan struct{}) {
 }
 
 // at returns the index that the node's kernel is known to have applied. If the node has acknowledged all assignments
-// and none are pending, the result is the given index. The session must therefore already have been notified of all
-// relevant changes up to the given index. The second result is false until the node has sent an acknowledgment in this
+// and none are pending, the result is the given index. The caller must therefore first notify the session of all
+// relevant changes up to that index. The second result is false until the node has sent an acknowledgment in this
 // session.
 func (s *session) at(index uint64) (uint64, bool) {
 	s.mu.Lock()

@@ -51,8 +51,8 @@ func volumes(id string, list []*clusterpb.NodeVolume) *raftpb.ObserveNode {
 	return &raftpb.ObserveNode{Id: id, Volumes: &raftpb.NodeVolumes{Volumes: truncateToFit(list)}}
 }
 
-// truncateToFit truncates a list of images or volumes to fit in a log entry. An oversized entry would be
-// rejected, and no item would be recorded.
+// truncateToFit truncates a list of images or volumes to fit in a log entry. Without truncation, the oversized entry
+// would be rejected, and no item would be recorded.
 func truncateToFit[T proto.Message](list []T) []T {
 	size := 0
 	for i, one := range list {

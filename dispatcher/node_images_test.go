@@ -28,8 +28,8 @@ func TestNodeWithVeryManyImages(t *testing.T) {
 	}
 }
 
-// TestInvalidGenericResourcesAreRejected checks that a node's generic resources are validated as its daemon
-// would validate them.
+// TestInvalidGenericResourcesAreRejected checks that a node's generic resources are validated by the same rules as in
+// the node's daemon.
 func TestInvalidGenericResourcesAreRejected(t *testing.T) {
 	offer := []*clusterpb.GenericResource{{Kind: "gpu", Names: []string{"a", "a"}}}
 	err := checkDescriptionLimits(&clusterpb.NodeDescription{Resources: &clusterpb.Resources{Generic: offer}})
@@ -38,8 +38,8 @@ func TestInvalidGenericResourcesAreRejected(t *testing.T) {
 	}
 }
 
-// TestNodeWithVeryManyLabels checks that an oversized description is rejected with a clear error.
-// It would otherwise be written on every change.
+// TestNodeWithVeryManyLabels checks that an oversized description is rejected with a clear error. The description would
+// otherwise be written on every change.
 func TestNodeWithVeryManyLabels(t *testing.T) {
 	d := &clusterpb.NodeDescription{Hostname: "one", Labels: map[string]string{"zone": "a"}}
 	if err := checkDescriptionLimits(d); err != nil {

@@ -10,7 +10,8 @@ import (
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 )
 
-// minCachedPeers is the number of peers in a message below which the cache saves too little to take its lock.
+// minCachedPeers is the minimum number of peers in a message for which the cache is used. With fewer peers, the saving
+// is not worth taking the cache's lock.
 const minCachedPeers = 16
 
 // peerCache keeps the encoding of each peer. Every node receives every peer, so encoding them for each message would
@@ -25,8 +26,8 @@ type encodedPeer struct {
 	wire []byte           // Assignments that contain only this peer
 }
 
-// preEncode replaces the peers of a message with their encoding. Protobuf copies unknown fields to the wire unchanged,
-// so the node decodes the original message.
+// preEncode replaces the peers of a message with their cached encoding, which it stores as unknown fields. Protobuf
+// copies unknown fields to the wire unchanged, so the node decodes the original message.
 func (c *peerCache) preEncode(a *dispatchpb.Assignments) error {
 	if len(a.GetPeers()) < minCachedPeers {
 		return nil

@@ -25,8 +25,8 @@ func (t *term) planLoop(ctx context.Context, sub *raftstore.Subscription) error 
 		}
 		start := time.Now()
 		var affected []*session
-		// A plan compares the two versions of each changed object, so the state must not be newer than the list of
-		// changed objects.
+		// Read the state and the list of changed objects together. The plan compares only the listed objects, so it
+		// would miss changes if the state were newer than the list.
 		if st, refs := sub.TakeState(); len(refs) > 0 && st.Index >= t.plan.Load().Index() {
 			step := t.plan.Load().Next(st, st.Index, refs)
 			t.plan.Store(step.Plan)

@@ -170,8 +170,8 @@ func TestRegisteredNodeReceivesHeartbeatPeriod(t *testing.T) {
 	})
 }
 
-// A restarted daemon may reconnect before the leader notices that it was gone. The new session
-// wins, and closing the old one does not affect it.
+// A restarted daemon may reconnect before the leader notices that it was gone. The new session wins, and closing the
+// old session does not affect the new one.
 func TestNewSessionReplacesOldSession(t *testing.T) {
 	run(t, func(c *cluster) {
 		c.propose(addNode("n1"))

@@ -67,8 +67,8 @@ func (r *sessionTable) admit(s *session, status *clusterpb.NodeStatus) {
 	r.arrived = make(chan struct{})
 	if r.leases.Connect(s.nodeID, status.GetSince().AsTime()) || r.ownExpired && s.nodeID == r.leases.Leader() {
 		// A write that marks the node as disconnected or unwell may still be pending. In that case the registration
-		// found the node still ready and wrote nothing. Queue the new status, so that it is written after the pending
-		// write and replaces it.
+		// found the node still ready and wrote nothing. Queue the new status, so that it is committed after the pending
+		// write and overrides that write.
 		r.statuses.putNode(&raftpb.ObserveNode{Id: s.nodeID, Status: status})
 	}
 	r.mu.Unlock()
@@ -205,9 +205,9 @@ func (r *sessionTable) spread(s plan.Step, st *state.State) (affected []*session
 	return affected
 }
 
-// expired returns the nodes to mark down, how long they were silent, and the earliest time at which
-// another lease can expire. Two kinds of expired lease do not mean that a node is down, and are handled
-// here: the leases of excused nodes, and the lease of the leader's own node.
+// expired returns the nodes to mark down, how long they were silent, and the earliest time at which another lease can
+// expire. Two kinds of expired lease do not mean that a node is down, and are handled here: the leases of nodes that
+// may have stopped during an outage (see [lease.Table.Excuse]), and the lease of the leader's own node.
 func (r *sessionTable) expired(now time.Time) (ids []string, silence time.Duration, next time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

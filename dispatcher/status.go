@@ -61,14 +61,14 @@ type statusBatch struct {
 	changes []*raftpb.Change
 	upTo    map[*session]uint64
 	written []chan struct{}
-	// throttled lists the nodes with rate-limited updates still in the queue. The field named again is the time until the
+	// throttled lists the nodes with rate-limited updates still in the queue. The field "again" is the time until the
 	// first of these updates may be committed.
 	throttled map[string]struct{}
 	again     time.Duration
 }
 
-// reportKey separates reports by node, so that the report from a task's own node cannot be replaced by another node's
-// report about that task.
+// reportKey separates reports by node, so that one node's report about a task cannot replace the report from the node
+// that runs the task.
 type reportKey struct{ taskID, nodeID string }
 
 func newStatusQueue() *statusQueue {
@@ -103,8 +103,8 @@ func (q *statusQueue) put(st *state.State, s *session, sequence uint64, reports 
 	q.due.Notify()
 }
 
-// putNode queues a node update; its set fields replace earlier ones. All node updates go through
-// it, so they are committed in order. The channel is closed once the update is committed.
+// putNode queues a node update. The fields that are set in the update replace the values that are already queued. All
+// node updates go through putNode, so they are committed in order. The channel is closed once the update is committed.
 func (q *statusQueue) putNode(o *raftpb.ObserveNode) (written <-chan struct{}) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -158,7 +158,7 @@ func (q *statusQueue) take(st *state.State, now time.Time) statusBatch {
 	maps.DeleteFunc(q.spent, func(_ string, a *writeLimiter) bool { return a.full.Before(now) })
 	t := statusBatch{upTo: make(map[*session]uint64), throttled: make(map[string]struct{})}
 	bytes := make(map[string]int) // size of each node's updates
-	// The state indexes tasks by node, so a log entry is cheaper if it covers few nodes.
+	// Sort the reports by node. The state indexes tasks by node, so a log entry is cheaper if it covers few nodes.
 	for _, key := range slices.SortedFunc(maps.Keys(q.tasks), func(a, b reportKey) int { return strings.Compare(a.nodeID, b.nodeID) }) {
 		status := q.tasks[key]
 		task, ok := st.Task(key.taskID)

@@ -10,14 +10,14 @@ import (
 	"github.com/muster/muster/internal/wait"
 )
 
-// retryMin and retryMax limit the interval between rounds over all managers, before a jitter of 50%. A new
-// leader waits two leases (6 s) before it considers a silent node lost. With these limits, the node tries
-// every manager twice in that time, no matter which of them are unreachable.
+// retryMin and retryMax limit the interval between rounds over all managers, before a jitter of 50%. A new leader waits
+// two lease periods (6 s) before it considers a silent node lost. With these limits, the node tries every manager twice
+// in that time, no matter which of them are unreachable.
 const retryMin, retryMax = 100 * time.Millisecond, 2 * time.Second
 
 // promptRetries is the number of failed rounds that a node of a large cluster retries at the usual interval, so that a
-// brief failure does not cost it its lease. Later rounds are spread over two reconnect windows, because the managers may
-// be overloaded with handshakes.
+// brief failure does not make the node's lease expire. Later rounds are spread over two reconnect windows, because the
+// managers may be overloaded with handshakes.
 const promptRetries = 2
 
 // Run keeps a session open until ctx is done, and then returns nil. If the node has ever had a session, Run sends a
@@ -88,9 +88,9 @@ func disconnect(ctx context.Context, f *finder) {
 	f.cfg.Log.Warn("no manager recorded this daemon's shutdown: the node may be marked down", "within", time.Since(start).Round(time.Second))
 }
 
-// order returns the managers to try: the local one first, then the others shuffled. The manager named by the silent
-// argument did not respond before. It comes last, because waiting for it would delay the node's session with another
-// manager.
+// order returns the managers to try: the local one first, then the others shuffled. The argument "silent" names a
+// manager that did not respond earlier. That manager comes last, because waiting for it would delay the node's session
+// with another manager.
 func order(local, silent string, managers []string) []string {
 	others := slices.Clone(managers)
 	rand.Shuffle(len(others), func(i, j int) { others[i], others[j] = others[j], others[i] }) //nolint:gosec // load balancing, not security-sensitive

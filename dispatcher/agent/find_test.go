@@ -108,8 +108,8 @@ func TestNodesTryManagersInRandomOrder(t *testing.T) {
 	}
 }
 
-// TestBacksOff checks the backoff between rounds over managers that are down. It must stay below
-// the two leases (6 s) after which a new leader marks the node down.
+// TestBacksOff checks the backoff between rounds over managers that are down. The backoff must stay below the two lease
+// periods (6 s) after which a new leader marks the node down.
 func TestBacksOff(t *testing.T) {
 	runScene(t, func(s *scene) {
 		defer s.run(nil, "m1")()
@@ -146,7 +146,7 @@ func TestBacksOff(t *testing.T) {
 }
 
 // TestUnreachableManagersDoNotDelayRegistration makes connections to six of seven managers hang. The node must retry
-// the seventh manager often enough to register within two leases after that manager becomes the leader.
+// the seventh manager often enough to register within two lease periods after that manager becomes the leader.
 func TestUnreachableManagersDoNotDelayRegistration(t *testing.T) {
 	for range 10 { // the order is random
 		runScene(t, func(s *scene) {

@@ -9,9 +9,10 @@ import (
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 )
 
-// maxMissedHeartbeats is how many heartbeats the worker sends without receiving any message before it considers the
-// manager gone. The limit counts heartbeats instead of seconds, because a worker that was starved of CPU may have
-// messages that it has not read yet. That worker should keep its session, since a new session would cost even more CPU.
+// maxMissedHeartbeats is the number of unanswered heartbeats after which the worker considers the manager gone. Any
+// message from the manager resets the count. The limit counts heartbeats instead of seconds, because a worker that was
+// starved of CPU may have messages that it has not read yet. That worker should keep its session, since a new session
+// would cost even more CPU.
 const maxMissedHeartbeats = 3
 
 // heartbeater exchanges heartbeats, so that each side of a session can detect that the other is

@@ -6,8 +6,8 @@ import (
 	"google.golang.org/grpc"
 )
 
-// idleConns keeps the connections to responsive non-leaders open until a leader is found. Otherwise every node would do
-// a TLS handshake with every manager several times a second, just when the managers are busy electing a leader.
+// idleConns keeps the connections to responsive followers open until a leader is found. Otherwise every node would do a
+// TLS handshake with every manager several times a second, just when the managers are busy electing a leader.
 type idleConns struct {
 	mu    sync.Mutex
 	conns map[string]*grpc.ClientConn // by address

@@ -51,8 +51,8 @@ func (f *finder) round(ctx context.Context) (ok bool, err error) {
 	return false, err
 }
 
-// follow runs a session with the manager that was reached, following its redirects. ok reports whether
-// a manager accepted the session. The settled callback is called when that happens.
+// follow runs a session with the manager that was reached, following its redirects. ok reports whether a manager
+// accepted the session. follow calls the callback "settled" as soon as the session is accepted.
 func (f *finder) follow(ctx context.Context, a Attempt[*managerStream], settled func()) (ok bool, err error) {
 	for attempts := 1; ; attempts++ {
 		if err = a.Err; err == nil {
@@ -83,8 +83,9 @@ func (f *finder) follow(ctx context.Context, a Attempt[*managerStream], settled 
 	}
 }
 
-// stagger delays the worker's next connection attempt by a random part of the reconnect window of its last session. The
-// nodes of a large cluster must not all start their handshakes with the next leader together.
+// stagger delays the worker's next connection attempt by a random time within the reconnect window. The window comes
+// from the settings of the last session. The nodes of a large cluster must not all start their handshakes with the next
+// leader together.
 func (f *finder) stagger(ctx context.Context, settings *dispatchpb.Settings) {
 	if settings == nil || f.cfg.Local != "" {
 		return

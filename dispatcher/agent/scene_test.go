@@ -92,7 +92,7 @@ type stream = grpc.BidiStreamingServer[dispatchpb.SessionRequest, dispatchpb.Ses
 type manager struct {
 	dispatchpb.UnimplementedDispatcherServiceServer
 
-	// session overrides the default behavior, which is a leader's.
+	// session overrides the default behavior, which is to act as the leader.
 	session func(stream) error
 	// If silent is set, heartbeats are not echoed. If stubborn is set, a graceful disconnect does not
 	// close the session.

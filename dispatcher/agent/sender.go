@@ -55,7 +55,7 @@ func (s *sender) stop() {
 	<-s.done
 }
 
-// send sends a message. It drops a message that cannot be encoded, which would otherwise break
+// send sends a message. It drops a message that cannot be encoded. Such a message would otherwise be resent and break
 // every later session too.
 func (s *sender) send(msg *dispatchpb.SessionRequest) error {
 	text.CleanMessage(msg)

@@ -17,9 +17,9 @@ import (
 // goodbyeTimeout limits how long a stopping daemon waits for a manager to record its Goodbye.
 const goodbyeTimeout = time.Second
 
-// KeepaliveParams returns the dial option that detects a dead manager at the transport level. By default,
-// gRPC never detects one. Servers must allow the pings that this option sends
-// (keepalive.EnforcementPolicy{MinTime: 5 s, PermitWithoutStream: true}).
+// KeepaliveParams returns the dial option that detects a dead manager at the transport level. By default, gRPC never
+// detects a dead peer. Servers must allow the pings that this option sends (keepalive.EnforcementPolicy{MinTime: 5 s,
+// PermitWithoutStream: true}).
 func KeepaliveParams() grpc.DialOption {
 	return grpc.WithKeepaliveParams(keepalive.ClientParameters{
 		Time: 10 * time.Second, Timeout: 3 * time.Second, PermitWithoutStream: true,
@@ -81,7 +81,8 @@ func (c *connection) take(msg *dispatchpb.SessionResponse, behind *backlog) erro
 	case *dispatchpb.SessionResponse_Redirect:
 		return redirected{leader: k.Redirect.GetLeaderAddr()}
 	case *dispatchpb.SessionResponse_Registered, *dispatchpb.SessionResponse_Heartbeat:
-		// Registered was the first message, and the heartbeater handles heartbeats.
+		// Nothing to do here: Registered is handled at the start of the session, and the heartbeater handles
+		// heartbeats.
 	}
 	return nil
 }

@@ -398,7 +398,7 @@ func TestGoodbye(t *testing.T) {
 		"recorded immediately": {&manager{}, false, true, 0, 0},
 		// The node waits 1 s in the session, then searches 2 s for a manager that records the Goodbye.
 		"received but not recorded": {&manager{stubborn: true}, false, true, 3 * time.Second, 3 * time.Second},
-		// gRPC gives a connection whose writes block 5 s more to close.
+		// If writes on a connection block, gRPC waits another 5 s before it closes the connection.
 		"stalled link": {&manager{}, true, false, time.Second, 8 * time.Second},
 		"no session":   {&manager{session: func(str stream) error { <-str.Context().Done(); return nil }}, false, false, 0, 0},
 	}

@@ -99,7 +99,7 @@ func (l *Table) Heard(id string, now time.Time) {
 	switch {
 	case id == l.leader.id:
 		n.until, l.leader.lastSelfContact, l.leader.rejected = later(n.until, now.Add(leaderNodeLease)), now, false
-	case l.leader.recovers(now): // after a stall, the message may be old and its session already closed
+	case l.leader.recovers(now): // after a stall, the message may be old and its session may have closed
 		n.until = later(n.until, l.leader.recovered)
 	default:
 		n.excused = time.Time{}
@@ -170,8 +170,8 @@ func (l *Table) Expired(now time.Time) (ids []string, next time.Time) {
 // Forget deletes the lease of a node that was marked down or removed.
 func (l *Table) Forget(id string) { delete(l.nodes, id) }
 
-// Extend adds the duration of a leader stall to every lease, because the leader could not receive
-// heartbeats during it.
+// Extend adds the duration of a leader stall to every lease, because the leader could not receive heartbeats during the
+// stall.
 func (l *Table) Extend(by time.Duration) {
 	for _, n := range l.nodes {
 		n.until = n.until.Add(by)

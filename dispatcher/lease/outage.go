@@ -3,7 +3,7 @@ package lease
 import "time"
 
 // Outage is the time without a working leader that counts as an outage. During an outage, a node may stop without being
-// able to announce it. A stopping daemon waits longer than Outage for an election.
+// able to announce its stop. A stopping daemon waits longer than Outage for an election.
 const Outage = 3 * time.Second
 
 // Excuse records that an outage ends now. A node that stays silent may have been stopped on purpose during the outage,
@@ -16,8 +16,8 @@ func (l *Table) Excuse(now time.Time) {
 	}
 }
 
-// Postpone converts the expired leases of excused nodes into planned-stop leases. It returns these
-// nodes, each with the start of its [GoodbyeGrace].
+// Postpone handles the nodes that [Table.Excuse] has marked. If the lease of such a node has expired, Postpone treats
+// the node as if it had announced a stop. It returns these nodes, each with the start of its [GoodbyeGrace].
 func (l *Table) Postpone(now time.Time) map[string]time.Time {
 	stopped := make(map[string]time.Time)
 	for id, n := range l.nodes {

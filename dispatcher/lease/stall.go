@@ -17,7 +17,7 @@ type leader struct {
 	ticked time.Time
 	// lastSelfContact and lastAnyContact are the times of the last message from the leader's own worker, and from any worker.
 	lastSelfContact, lastAnyContact time.Time
-	// lastArrival is when the last awaited node connected.
+	// lastArrival is when a node most recently made its first connection of this term.
 	lastArrival time.Time
 	// rejected is set when the registration of the leader's own worker is rejected, and cleared by that worker's next
 	// message.
@@ -42,8 +42,7 @@ func (l *Table) SetLeader(id string, now time.Time) {
 func (l *Table) Leader() string { return l.leader.id }
 
 // Reject records that a node's registration was rejected. If that node is the leader's own, the silence of its worker
-// does not indicate a stall. The reason for the silence may be that the worker cannot register until another node is
-// marked down.
+// does not indicate a stall. The worker may simply be unable to register until another node is marked down.
 func (l *Table) Reject(id string) { l.leader.rejected = l.leader.rejected || id == l.leader.id }
 
 // Tick checks whether the leader has stalled, and returns for how long, or 0. Call it before
@@ -72,8 +71,9 @@ func (l *Table) Tick(now time.Time) (stall time.Duration) {
 	return stall
 }
 
-// awaitBacklog extends the leases of awaited nodes while others are still reconnecting, because their
-// handshakes may be queued. Each node extends the leases only once, so the wait is finite.
+// awaitBacklog extends the leases of the nodes that have not connected in this term yet, because their handshakes may
+// be queued. It does so only while other nodes are still arriving, and skips suspected nodes. Each arriving node causes
+// only one extension, so the wait is finite.
 func (l *Table) awaitBacklog(now time.Time) {
 	until := l.leader.lastArrival.Add(l.Silence())
 	if until.Before(now) {
@@ -87,8 +87,8 @@ func (l *Table) awaitBacklog(now time.Time) {
 }
 
 // receiveStall returns how long the leader has been unable to receive heartbeats, or 0. A throttled process can run its
-// timers almost on time while its connections fall behind. The heartbeats of the leader's own worker are used to detect
-// this, because they take the same code path as those of other workers but do not cross the network.
+// timers almost on time while its connections fall behind. receiveStall detects this condition from the heartbeats of
+// the leader's own worker. Those heartbeats take the same code path as all others, but do not cross the network.
 func (l *Table) receiveStall(now time.Time) time.Duration {
 	overdue := l.period * 3 / 2
 	silent := now.Sub(l.leader.lastSelfContact)

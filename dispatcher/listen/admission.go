@@ -13,8 +13,8 @@ const (
 	// separate quota of the same size.
 	maxHandshakes, maxHandshakesPerAddr = 512, 64
 
-	// maxUnproven limits the failed or unauthenticated handshakes per address in each unprovenPeriod.
-	// Each one costs a signature.
+	// maxUnproven limits the failed or unauthenticated handshakes per address in each unprovenPeriod. Each handshake
+	// costs a signature.
 	maxUnproven, unprovenPeriod = 200, 10 * time.Second
 )
 

@@ -58,7 +58,7 @@ type Listener struct {
 	admission admission
 	anonymous *quota.Quota
 	open      *openConns
-	// rejectionLog rate-limits the logging of rejections per address, because any client can cause them.
+	// rejectionLog rate-limits the logging of rejections per address, because any client can cause rejections.
 	rejectionLog repeat.Filter
 }
 
@@ -83,9 +83,9 @@ func (l *Listener) For(protocol string) net.Listener {
 	return l.byALPN[protocol]
 }
 
-// ForStrangers returns the listener for gRPC connections from peers without a certificate. Any
-// client can open them, so only a few are allowed at a time. Their requests are small, and their
-// server should set low limits. Call it once, before Run.
+// ForStrangers returns the listener for gRPC connections from peers without a certificate. Any client can open such
+// connections, so only a few are allowed at a time. These peers need only small requests, so the server on this
+// listener should set low limits. Call ForStrangers once, before Run.
 func (l *Listener) ForStrangers() net.Listener {
 	l.unauthenticated = l.part()
 	return l.unauthenticated

@@ -77,8 +77,8 @@ func dialFrom(t *testing.T, from, to string, config *tls.Config) (conn net.Conn,
 	return conn, string(output[:n])
 }
 
-// TestUnauthenticatedConnectionsAreLimited checks that unauthenticated clients cannot use up the
-// connections of nodes, or of unauthenticated clients at other addresses.
+// TestUnauthenticatedConnectionsAreLimited checks that unauthenticated clients cannot use up the connection quota of
+// nodes, or the quota of unauthenticated clients at other addresses.
 func TestUnauthenticatedConnectionsAreLimited(t *testing.T) {
 	ca := mtlstest.New(t, "c1")
 	addr := startQuotaPort(t, ca)

@@ -55,9 +55,9 @@ type rejectionLoggingStream struct {
 // RecvMsg implements grpc.ServerStream.
 func (s rejectionLoggingStream) RecvMsg(m any) error { return s.noted(s.ServerStream.RecvMsg(m)) }
 
-// isRejection reports whether an error is a rejection worth logging. Invalid requests from users are assumed to be typos
-// and are not logged, even if a manager forwards them. Invalid requests from workers and anonymous peers are logged,
-// because a working daemon never originates one.
+// isRejection reports whether an error is a rejection worth logging. Invalid requests from users are assumed to be
+// typos and are not logged, even if a manager forwards them. Invalid requests from workers and anonymous peers are
+// logged, because a working daemon never sends an invalid request of its own.
 func isRejection(code codes.Code, peer call.Callers) bool {
 	switch code {
 	case codes.PermissionDenied, codes.Unauthenticated:

@@ -13,8 +13,8 @@ import (
 // ManagerName is the name in the certificate of every manager, whatever its address.
 func ManagerName() string { return serverName(AnyManager()) }
 
-// ManagerClientTLS returns the TLS configuration for a client that is not a node. It accepts
-// managers signed by roots, and only those of clusterID if it is not empty.
+// ManagerClientTLS returns the TLS configuration for a client that is not a node. It accepts managers signed by roots.
+// If clusterID is not empty, the manager must also belong to that cluster.
 func ManagerClientTLS(roots *x509.CertPool, clusterID string) *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13,

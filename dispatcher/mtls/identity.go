@@ -17,11 +17,11 @@ const (
 	managerUnit = "muster-manager"
 	workerUnit  = "muster-worker"
 	// anyNode is a name in every node's certificate. A client that can be configured with only one server name, such as
-	// a Prometheus job, uses it to verify all nodes.
+	// a Prometheus job, uses this name to verify all nodes.
 	anyNode = "muster-node"
 
-	// Backdate is how far the start of a certificate's validity precedes its issue time, so that a node with a slow
-	// clock accepts the certificate.
+	// Backdate is subtracted from a certificate's issue time to get its NotBefore, so that a node with a slow clock
+	// accepts the certificate.
 	Backdate = time.Hour
 )
 

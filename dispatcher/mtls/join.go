@@ -143,8 +143,8 @@ func fetchRoot(ctx context.Context, addr string, opts []grpc.DialOption) (*capb.
 // during a leader election, and while the manager renews its expired certificate. Every attempt uses
 // the same key, so the request is idempotent and creates one node.
 func requestCertificate(ctx context.Context, addr string, rootPEM []byte, req *capb.IssueNodeCertificateRequest, opts []grpc.DialOption) (*capb.IssueNodeCertificateResponse, error) {
-	// gRPC reports a failed handshake as Unavailable with only a message, just like a cluster without
-	// a leader. The result of the last verification distinguishes them.
+	// gRPC reports a failed handshake as Unavailable with only a message, just like a cluster without a leader. The
+	// result of the last verification distinguishes the two cases.
 	var verified atomic.Pointer[error]
 	pinned, err := pinnedTLS(rootPEM, func(err error) { verified.Store(&err) })
 	if err != nil {

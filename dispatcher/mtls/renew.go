@@ -20,8 +20,8 @@ const (
 	// quorum.
 	maxUrgentRetry = 30 * time.Second
 
-	// maxSleep is the longest timer that the loop uses. Timers ignore host suspends and clock
-	// corrections, but certificate expiry does not.
+	// maxSleep is the longest timer that the loop uses. A timer does not account for host suspends or clock
+	// corrections, so a long timer could fire after the certificate has expired.
 	maxSleep = time.Minute
 )
 
@@ -44,8 +44,8 @@ type Renewer struct {
 	Wanted *Wanted
 }
 
-// Run renews until ctx is done. A failed renewal is retried with a backoff of 5 s to 1 h. It is
-// only logged, because the node is healthy while its certificate is valid.
+// Run renews until ctx is done. A failed renewal is retried with a backoff of 5 s to 1 h. The failure is only logged,
+// because the node is healthy while its certificate is valid.
 func (r *Renewer) Run(ctx context.Context, log *slog.Logger) error {
 	at := r.next(rand.Float64()) //nolint:gosec // jitter, not security-sensitive
 	var retry time.Duration
@@ -61,8 +61,8 @@ func (r *Renewer) Run(ctx context.Context, log *slog.Logger) error {
 		}
 		retry = 0
 		at = r.next(rand.Float64()) //nolint:gosec // jitter, not security-sensitive
-		// If a manager issues certificates that are already old, renew no more often than after a
-		// failure.
+		// Wait at least minRenewRetry. Otherwise the node would renew in a tight loop if a manager issued certificates
+		// that are already due for renewal.
 		if soonest := time.Now().Add(minRenewRetry); at.Before(soonest) {
 			at = soonest
 		}
@@ -113,9 +113,9 @@ func (r *Renewer) valid() bool { return r.Holder.Current().Check(time.Now()) == 
 
 func (r *Renewer) outdated() bool { return r.Wanted != nil && !r.Wanted.metBy(r.Holder.Current()) }
 
-// renewAt returns when to renew a certificate: between 50% and 80% of its lifetime. The argument
-// random, in [0,1), selects the point, so that nodes that joined together do not renew together. The
-// lifetime starts at the issue time, not at the backdated notBefore.
+// renewAt returns when to renew a certificate: between 50% and 80% of its lifetime. The argument "random", in [0,1),
+// selects the point in that range, so that nodes that joined together do not renew together. The lifetime starts at the
+// issue time, not at the backdated notBefore.
 func renewAt(notBefore, notAfter time.Time, random float64) time.Time {
 	issued := notBefore.Add(Backdate)
 	if !issued.Before(notAfter) {

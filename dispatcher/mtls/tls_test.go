@@ -18,7 +18,7 @@ import (
 // only when it reads.
 func handshake(t *testing.T, server, client *tls.Config) (state tls.ConnectionState, serverErr, clientErr error) {
 	t.Helper()
-	// Over TCP: with net.Pipe both sides could block writing an alert.
+	// Use TCP, because with net.Pipe both sides could block writing an alert.
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

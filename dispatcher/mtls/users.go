@@ -20,7 +20,7 @@ type Users interface {
 	Stream(in grpc.ServerStream, rule call.Rule, handler func(grpc.ServerStream) error) error
 }
 
-// authenticate identifies a user, unless a manager already did before forwarding the call.
+// authenticate identifies a user, unless a manager already identified the user before forwarding the call.
 func (g Gate) authenticate(ctx context.Context, p call.Principal) (call.Principal, error) {
 	switch {
 	case p.Kind != call.Person || p.User != "":

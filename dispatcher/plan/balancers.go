@@ -16,7 +16,7 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// member is an unfinished task that a balancer selects and that has an address in the balancer's network.
+// member is an unfinished task that matches a balancer's selector and has an address in the balancer's network.
 type member struct {
 	task      *clusterpb.Task
 	node      *clusterpb.Node

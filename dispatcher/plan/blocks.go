@@ -12,22 +12,23 @@ import (
 	"github.com/muster/muster/proto/port"
 )
 
-// blocks determines which ingress addresses are announced to other nodes as part of their own node's address block (see
-// [network.SharedHosts]). It is immutable.
+// blocks determines which ingress addresses need not be announced individually, because the address block of their node
+// covers them (see [network.SharedHosts]). It is immutable.
 type blocks struct {
 	ingress *clusterpb.Network // nil while a node ignores blocks
 	hosts   network.Hosts
-	// borrowed is keyed by the ID of a node that has addresses in other nodes' blocks, and lists the indexes of those
-	// other nodes. A node has such an address only if the shared hosts are exhausted, or if the address predates the
-	// blocks.
+	// borrowed records the nodes that use addresses from other nodes' blocks. The key is the borrowing node's ID, and
+	// the value lists the indexes of the nodes that own those blocks. A node borrows an address only if the shared
+	// address range is exhausted, or if the address was allocated before blocks existed.
 	borrowed map[string][]uint32
 	// withdrawn is the union of the indexes in borrowed. These blocks are not announced, because the node that owns
 	// such a block could otherwise impersonate another node's task.
 	withdrawn map[uint32]bool
 }
 
-// blockNetwork returns the ingress network, or nil if a node would drop the packets from addresses that are not listed.
-// The state format constrains only managers, so an older worker can be in a cluster of any format.
+// blockNetwork returns the ingress network, or nil if address blocks cannot be used. A node of an older release ignores
+// blocks, and would drop the packets from addresses that are not listed individually. Checking the state format is not
+// enough, because the format constrains only the managers' versions.
 func blockNetwork(v View) *clusterpb.Network {
 	if format.Of(v.Cluster()) < format.Third {
 		return nil
@@ -41,7 +42,7 @@ func blockNetwork(v View) *clusterpb.Network {
 	return ingress
 }
 
-// next returns the blocks of state v. If a node's block has changed, next adds the node to d.peers.
+// next returns the blocks of state v. If a node's block has changed, it also adds the node to d.peers.
 func (b blocks) next(v View, d dirty) blocks {
 	ingress, nodes := b.ingress, d.peers
 	if d.settings {

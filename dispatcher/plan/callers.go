@@ -33,7 +33,7 @@ func setAllowedCallers(v View, svc *clusterpb.Service, s *dispatchpb.MeshService
 	}
 }
 
-// prefixesOf returns the source prefixes that caller c of svc has in network n.
+// prefixesOf returns the source prefixes in network n for c, which is an entry in the allow list of svc.
 func prefixesOf(v View, svc *clusterpb.Service, c *clusterpb.Caller, n *clusterpb.Network) []string {
 	if c.GetTasks() != nil {
 		return selectedIn(v, c.GetTasks(), n)

@@ -14,9 +14,9 @@ import (
 
 // dirty records the parts that may differ from the last plan.
 type dirty struct {
-	// nodes lists the nodes whose tasks changed. peers lists the nodes whose node object or task addresses changed.
-	// services lists the services whose ports or endpoints changed, and the nodes whose standalone containers changed.
-	// It also lists the balancers that changed or whose endpoints may have changed.
+	// nodes holds the IDs of the nodes whose tasks changed. The field "peers" holds the nodes whose node object or task
+	// addresses changed. The field "services" holds three kinds of ID: services whose ports or endpoints changed, nodes
+	// whose standalone containers changed, and balancers whose spec or endpoints may have changed.
 	nodes, peers, services map[string]struct{}
 	// clients lists the services whose tasks may have changed their addresses or labels.
 	clients map[string]struct{}
@@ -29,7 +29,7 @@ type dirty struct {
 	images, settings bool
 }
 
-// allDirty marks all parts dirty, for the first plan. It omits the services that have no part in the mesh, because
+// allDirty marks all parts dirty, for the first plan. It omits the services that do not appear in the mesh, because
 // recomputing a service visits its tasks several times.
 func allDirty(v View) dirty {
 	d := dirty{nodes: map[string]struct{}{}, peers: map[string]struct{}{}, services: map[string]struct{}{}, images: true, settings: true}
@@ -85,7 +85,7 @@ func (p *Plan) dirtyOf(refs map[state.Ref]struct{}, now View) dirty {
 }
 
 // task marks the parts of plan p that a task change affects. Recomputing a service or a peer visits all of its tasks,
-// so a service or peer is marked only if the task can appear in its entry.
+// so the service or peer is marked only if its mesh entry can contain the task.
 func (d *dirty) task(ref state.Ref, p *Plan, now View) {
 	d.nodes[ref.Node] = struct{}{}
 	b, _ := p.view.Task(ref.ID)
@@ -121,7 +121,7 @@ func (p *Plan) isInMesh(v View, t *clusterpb.Task) bool {
 	return isExposed(v, t) || len(p.mesh.services.Get(t.GetServiceId())) > 0
 }
 
-// movesAddresses reports whether a change from b to t affects which node has which addresses.
+// movesAddresses reports whether a change from b to t affects the mapping from addresses to nodes.
 func movesAddresses(b, t *clusterpb.Task) bool {
 	return lifecycle.Ended(b.GetStatus().GetState()) != lifecycle.Ended(t.GetStatus().GetState()) ||
 		!sameAttachments(b.GetAttachments(), t.GetAttachments())

@@ -116,8 +116,8 @@ func (b hostsBuilder) certificate(h *clusterpb.Host) []byte {
 	return b.secrets[name]
 }
 
-// RouteEndpoints returns the tasks that receive the requests of a route, ordered by ID. A published port of the route's
-// service or balancer would have the same tasks as its endpoints.
+// RouteEndpoints returns the tasks that receive the requests of a route, ordered by ID. These are the same tasks that
+// would serve a published port of the route's service or balancer.
 func RouteEndpoints(st *state.State, r *clusterpb.HostRoute) (endpoints []*dispatchpb.MeshEndpoint) {
 	b, _ := state.Balancer(st, r.GetOwnerId())
 	for _, p := range b.GetPorts() {

@@ -43,8 +43,8 @@ func GivenElsewhere(v View, nodeID, digest string) bool {
 	return elsewhere
 }
 
-// NamedImages returns a set of image digests. If [ImageUsers] returns a service for an image, the image's digest is in
-// the set.
+// NamedImages returns the digests of the images that services need. The set includes every image for which [ImageUsers]
+// returns a service.
 func NamedImages(v View) map[string]bool {
 	services := make(map[string]struct{})
 	for t := range v.Tasks() {

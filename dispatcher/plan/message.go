@@ -16,7 +16,7 @@ import (
 func (s *Set) Full() *dispatchpb.Assignments { return s.Resume(nil) }
 
 // Resume is like Full, for a node that already has the mesh with the given digest. If that mesh is the current one or
-// the term's first, the message contains only the changes to the mesh instead of the complete mesh.
+// the first mesh of the term, the message contains only the changes to the mesh instead of the complete mesh.
 func (s *Set) Resume(digest []byte) *dispatchpb.Assignments {
 	base, known := emptyMesh(), []byte(nil)
 	for _, m := range []*mesh{s.first, s.mesh} {
@@ -86,7 +86,7 @@ func (s *Set) assignments(tasks []*clusterpb.Task) (list []*dispatchpb.TaskAssig
 }
 
 // sameAssignment reports whether a and b are the same assignment. It ignores the status that the node itself reported.
-// The only status change that counts as a difference is that the managers marked the task as orphaned.
+// A status change counts as a difference only if the managers have marked the task as orphaned.
 func sameAssignment(a, b *clusterpb.Task) bool {
 	return a == b || (a.GetDesired() == b.GetDesired() && a.GetDesiredIndex() == b.GetDesiredIndex() &&
 		sameAttachments(a.GetAttachments(), b.GetAttachments()) && isOrphaned(a) == isOrphaned(b))

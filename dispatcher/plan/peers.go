@@ -54,7 +54,8 @@ func (m *mesh) peerOf(v View, b blocks, id string) *dispatchpb.Peer {
 		Found:        n.GetFound(),
 		Blocks:       b.of(n),
 	}
-	// A task stays listed when its last route is removed. Otherwise nodes would drop its open connections.
+	// A task stays listed when its service's last route is removed. Otherwise nodes would drop the task's open
+	// connections.
 	p.Attachments = attachmentsOn(v, n, func(t *clusterpb.Task) bool { return b.covers(p, t) && !isExposed(v, t) && !isListed(m.peers[id], t) })
 	return p
 }

@@ -44,9 +44,9 @@ func keepServices(old, next []*dispatchpb.MeshService) []*dispatchpb.MeshService
 	return next
 }
 
-// servicesOf returns one entry for each of a service's networks, sorted by network ID. Each entry lists the
-// tasks that accept connections in that network. The result covers the networks in the spec and any others
-// that a task is still attached to, so that nodes have the network policy for that task.
+// servicesOf returns one entry for each of a service's networks, sorted by network ID. Each entry lists the tasks that
+// accept connections in that network. The result covers the networks in the spec. It also covers any other network that
+// a task is still attached to, so that nodes have the network policy for that task.
 //
 // A removed service has no entries, even while its tasks are still stopping: its name and its VIPs may already belong
 // to another service. Nodes infer from the missing entries that the tasks receive no more connections.

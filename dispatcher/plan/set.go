@@ -19,7 +19,7 @@ type Set struct {
 	// sources maps each task that still needs images to the nodes from which they can be fetched.
 	sources map[string][]*dispatchpb.ImageSource
 	images  *dispatchpb.ImageOrders
-	// settings is derived from shared and node.
+	// settings is derived from the fields "shared" and "node".
 	settings, shared *dispatchpb.Settings
 	node             *clusterpb.Node
 }

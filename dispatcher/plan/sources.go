@@ -26,9 +26,10 @@ const maxCandidates = 16
 
 // sources indexes which ready nodes store which images. Only its cache is mutable.
 type sources struct {
-	// byName has only the holders of the most common digest of each name.
+	// byName and byDigest index the holders. If nodes have different digests for a name, byName lists only the nodes
+	// with the most common digest.
 	byName, byDigest map[string]holders
-	// byRef caches the holders of each reference, which is slow to parse.
+	// byRef caches the holders of each reference, because parsing a reference is slow.
 	mu    sync.Mutex
 	byRef map[string]holders
 }

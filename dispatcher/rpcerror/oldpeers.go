@@ -19,7 +19,7 @@ var oldNameError = regexp.MustCompile(`an? (\w+) named "([^"]*)" exists already`
 
 // reasonFromText infers the reason of a status that has no ErrorInfo. Daemons up to release 08fe4ff7 send no ErrorInfo,
 // and drop the ErrorInfo from the errors that they forward. A user's text in the message can cause a false match, so do
-// not add errors that were introduced after that release.
+// not extend this function to errors that were introduced after that release.
 func reasonFromText(s *status.Status) (reason call.Reason, subject string) {
 	is := func(code codes.Code, part string) bool {
 		return s.Code() == code && strings.Contains(s.Message(), part)

@@ -16,7 +16,8 @@ import (
 
 const (
 	// partsKey is the ErrorInfo metadata key of an error's parts. Each part is a line "OFFSET REASON SERVICE", where
-	// OFFSET is the start of the part in the message. The headers have no room for another copy of the message.
+	// OFFSET is the start of the part in the message. Parts use offsets because the headers have no room for another
+	// copy of the message.
 	partsKey = "parts"
 	// maxPart limits one line, in bytes, and maxParts the number of lines.
 	maxPart, maxParts = 100, 10

@@ -16,8 +16,9 @@ import (
 	"github.com/muster/muster/proto/call"
 )
 
-// conflict is the gRPC code for ErrConflict: the change must be retried on the current state. errgrpc has no dedicated
-// code for ErrConflict, and recognizes that error on the receiving side only if the message ends with "conflict".
+// conflict is the gRPC code for ErrConflict, which means that the change must be retried on the current state. errgrpc
+// has no dedicated code for ErrConflict, and recognizes that error on the receiving side only if the message ends with
+// "conflict".
 const conflict = codes.Aborted
 
 // maxMessage limits an error message, in bytes. The message travels in two headers, once in base64

@@ -7,13 +7,13 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"syscall"
 
 	continuity "github.com/containerd/continuity/fs"
 	"golang.org/x/sys/unix"
 
+	"github.com/muster/muster/internal/thread"
 	"github.com/muster/muster/proto/volume"
 )
 
@@ -131,29 +131,12 @@ func moveIntoPlace(dir string, keepOwner bool) error {
 // that uses the volume could replace a directory with a symlink during the copy, and that link must not lead to host
 // files. The parameter "scratch" is a directory to use as a mount point. That mount is visible only to the thread.
 func confined(dir, from, scratch string, f func(dir, from string) error) error {
-	return runOnDisposableThread(func() error {
+	return thread.Disposable(func() error {
 		if err := enter(dir, from, scratch); err != nil {
 			return err
 		}
 		return f("/to", "/from")
 	})
-}
-
-// runOnDisposableThread calls f on a thread that is discarded afterward.
-func runOnDisposableThread(f func() error) error {
-	done := make(chan error, 1)
-	go func() {
-		runtime.LockOSThread()
-		if unix.Gettid() == unix.Getpid() {
-			// This is the main thread, which f must not change: it lives as long as the process, and /proc/self
-			// describes it. Keep it locked here, so that the recursive call runs f on another thread.
-			defer runtime.UnlockOSThread()
-			done <- runOnDisposableThread(f)
-			return
-		}
-		done <- f() // never unlocked, so the thread and its mounts are discarded
-	}()
-	return <-done
 }
 
 func enter(dir, from, scratch string) error {

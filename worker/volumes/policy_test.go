@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/muster/muster/internal/thread"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 )
@@ -73,7 +74,7 @@ func TestProjectQuota(t *testing.T) {
 	}
 	for n, name := range []string{"one", "two"} {
 		dir := acquireVolume(t, s, "a", n, limited(name))
-		must(t, runOnDisposableThread(func() error {
+		must(t, thread.Disposable(func() error {
 			// Drop all capabilities, because ext4 lets CAP_SYS_RESOURCE exceed a quota. A container does not have that
 			// capability.
 			if err := unix.Capset(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, &new([2]unix.CapUserData)[0]); err != nil {

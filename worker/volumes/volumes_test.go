@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/muster/muster/integration/needs"
+	"github.com/muster/muster/internal/thread"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
@@ -306,7 +307,7 @@ func TestUnshareKeepsProcessMountNamespace(t *testing.T) {
 	needs.Root(t, "mounts")
 	before, err := os.Readlink("/proc/self/ns/mnt")
 	for range 50 {
-		err = errors.Join(err, runOnDisposableThread(func() error { return unix.Unshare(unix.CLONE_NEWNS) }))
+		err = errors.Join(err, thread.Disposable(func() error { return unix.Unshare(unix.CLONE_NEWNS) }))
 	}
 	if after, errAfter := os.Readlink("/proc/self/ns/mnt"); err != nil || errAfter != nil || after != before {
 		t.Errorf("from %s to %s: %v, %v", before, after, err, errAfter)

@@ -83,6 +83,8 @@ func download(ctx context.Context, dir string, packages []string) ([]string, err
 		return run(ctx, "apt-get", append([]string{
 			"-o", "Dir::State::status=" + status,
 			"-o", "Dir::Cache::archives=" + archives + "/",
+			"-o", "Dir::Cache::srcpkgcache=" + filepath.Join(dir, "index.bin"), // container images disable this cache
+			"-o", "Dir::Cache::pkgcache=" + filepath.Join(dir, "status.bin"),
 			"-o", "Debug::NoLocking=1", // we lock dir ourselves, and apt only reads the system's state
 			"-o", "APT::Sandbox::User=root", // the sandbox's user might have no access to dir
 			"--yes", "--quiet", "--no-install-recommends", action, "install",
@@ -145,6 +147,7 @@ func excludedPaths() []string {
 		"./usr/share/doc", "./usr/share/man", "./usr/share/info", "./usr/share/locale",
 		"./usr/share/lintian", "./usr/share/bash-completion", "./usr/share/debconf", "./usr/share/perl5",
 		"./usr/lib/systemd", "./lib/systemd", "./etc/init.d", "./etc/logrotate.d", "./etc/ufw",
+		"./usr/lib/*/gconv", "./usr/share/vim",
 	}
 }
 

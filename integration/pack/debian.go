@@ -65,6 +65,8 @@ http {
 	return Image{
 		Name:     ref,
 		Packages: []string{"nginx", "dash", "coreutils", "busybox-static"},
+		// Only the installation scripts use these. Most scenarios unpack this image on every node.
+		Without: []string{"iproute2", "dpkg", "libbpf", "libdb", "libelf", "libgssapi", "libk5", "libkrb5", "libtirpc"},
 		Files: append(accounts(),
 			File{Path: "/etc/nginx/nginx.conf", Content: strings.TrimPrefix(config, "\n")},
 			File{Path: "/var/lib/nginx", Mode: fs.ModeDir | 0o755},

@@ -26,7 +26,7 @@ import (
 
 // format is part of the cache key. Increment it when the same definition should produce different
 // bytes.
-const format = 1
+const format = 2
 
 // Image defines an image.
 type Image struct {

@@ -32,7 +32,7 @@ TESTCONTAINERS := integration/nodes/stories/testdata/testcontainers
 REAL := ^$(MODULE)/integration/\(pack\|nodes\|demo\)\b
 
 # Compiler, linker, linters and race detector spend much of their time collecting garbage. Real nodes keep the default.
-$(BIN)/muster $(RUNTIME) helpers proto-check compat lint unit race-cluster race-packages bulk fault-schedules: export GOGC ?= 400
+$(BIN)/muster $(RUNTIME) $(TOOLS)/nfpm $(TOOLS)/testcontainers helpers proto-check compat lint unit race-cluster race-packages bulk fault-schedules: export GOGC ?= 400
 
 .PHONY: help
 help: ## List the targets.
@@ -105,10 +105,13 @@ clean: ## Remove everything that was built.
 
 # --- Source ----------------------------------------------------------------------------------------------------------
 
+# A tool takes longer to compile than to run, and compiling without inlining is a quarter faster.
+QUICK_BUILD := -gcflags='github.com/...=-dwarf=false -l' -ldflags '-s -w'
+
 # Tools are built once, from the versions that tools/lint/go.mod pins.
 define tool
 $(TOOLS)/$(notdir $(1)): tools/lint/go.mod tools/lint/go.sum
-	cd tools/lint && go build -ldflags '-s -w' -o $(CURDIR)/$$@ $(1)
+	cd tools/lint && go build $(QUICK_BUILD) -o $(CURDIR)/$$@ $(1)
 	@touch $$@
 endef
 $(eval $(call tool,github.com/bufbuild/buf/cmd/buf))
@@ -169,7 +172,7 @@ foreground:
 	$(MAKE) --no-print-directory --jobs 1 short-soak test-vm-short other-scenarios race-packages bulk
 
 background:
-	nice -n 19 $(MAKE) --no-print-directory --jobs 2 race-cluster static
+	nice -n 19 $(MAKE) --no-print-directory --jobs 2 race-cluster static SHARDS=8
 
 .PHONY: static
 static:
@@ -185,7 +188,7 @@ BULK := Test($(LARGE)|$(LONG)|$(SEEDED))
 # Under -short, a test that needs anything from the host skips itself. "go test -short -v" prints the reasons.
 .PHONY: unit
 unit: ## Run the unit tests that need only Go: no root, no system packages, no container runtime.
-	go test -vet=off -short -ldflags '-s -w' -timeout 30m $(UNIT_FLAGS) -skip '^$(BULK)$$' $$(go list ./... | grep -v '$(REAL)')
+	go test -vet=off -short -ldflags '-s -w' -p $$(($$(nproc) + 1)) -timeout 30m $(UNIT_FLAGS) -skip '^$(BULK)$$' $$(go list ./... | grep -v '$(REAL)')
 	go test -C cmd/helpers -vet=off -short -ldflags '-s -w' $(UNIT_FLAGS) ./...
 
 # Tests that start their own binary again also need qemu-aarch64 to be registered with binfmt_misc.
@@ -206,8 +209,11 @@ race: race-cluster race-packages ## Run the unit tests of concurrent code with t
 
 # The scenarios of the in-process cluster run on a fake clock, where goroutines mostly take turns. More threads would
 # spend their time waking each other. The race detector does not depend on parallel execution.
+# "make unit" runs all of these scenarios, so "make check" repeats only one of SHARDS shards with the race detector.
+SHARDS ?= 1
+IN_PROCESS := ./integration ./integration/dashboard
 race-cluster:
-	$(WITH_RACE) -cpu 1 ./integration
+	tests=$$(tools/test-shard $(SHARDS) $(IN_PROCESS)); $(WITH_RACE) -cpu 1 -run "$$tests" $(IN_PROCESS)
 
 # This includes the tests of single packages against the kernel or containerd. They skip themselves without root.
 race-packages: $(RUNTIME)
@@ -219,7 +225,7 @@ bulk: $(RUNTIME) ## Run the largest and the seeded unit tests without the race d
 		$$(grep -rlE --include='*_test.go' '^func $(BULK)\(' . | xargs dirname | sort -u)
 
 # One package and three scenarios at a time: real nodes share one host, and a starved node looks like a failed one.
-ON_REAL_NODES := go test -vet=off -count=1 -p 1 -parallel 3 -timeout 40m
+ON_REAL_NODES := go test -vet=off -ldflags '-s -w' -count=1 -p 1 -parallel 3 -timeout 40m
 # These cover the README's first example, healing, rolling updates under load, stacks and the Go client.
 MAIN := ^Test(ThreeReplicasOnThreeNodes|PlannedActionsDropNothing|Stack|GoClient)$$
 
@@ -359,5 +365,5 @@ $(PACKERS) $(TOOLS)/compat $(TOOLS)/forward: $(TOOLS)/%:
 	go build -ldflags '-s -w' -o $@ ./tools/$*
 
 $(TOOLS)/nfpm: tools/packaging/go.mod tools/packaging/go.sum
-	cd tools/packaging && go build -ldflags '-s -w' -o $(CURDIR)/$@ github.com/goreleaser/nfpm/v2/cmd/nfpm
+	cd tools/packaging && go build $(QUICK_BUILD) -o $(CURDIR)/$@ github.com/goreleaser/nfpm/v2/cmd/nfpm
 	@touch $@

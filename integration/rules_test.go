@@ -43,7 +43,7 @@ func TestFileAndTypeSizeLimits(t *testing.T) {
 				used[s.What], allowed = true, e.max
 			}
 			if s.N > allowed {
-				t.Errorf("%s has %d %s, at most %d are allowed: split it by topic, or add an exception with a reason to 'larger'", s.What, s.N, of, allowed)
+				t.Errorf("%s has %d %s, at most %d are allowed: split it by topic, or add an exception with a reason to sizeExceptions", s.What, s.N, of, allowed)
 			}
 		}
 	}
@@ -52,7 +52,7 @@ func TestFileAndTypeSizeLimits(t *testing.T) {
 	check(source.TypeMethods(pkgs), maxTypeMethods, "methods")
 	for name, e := range sizeExceptions {
 		if !used[name] {
-			t.Errorf("%s is now within the limits: remove its exception (%q) from 'larger'", name, e.reason)
+			t.Errorf("%s is now within the limits: remove its exception (%q) from sizeExceptions", name, e.reason)
 		}
 	}
 }

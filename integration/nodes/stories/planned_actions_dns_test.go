@@ -12,6 +12,7 @@ import (
 // TestPlannedActionsDropNoRequestsByServiceName checks that no request fails during planned actions. A task sends the
 // requests by name to a service that has no published port, in both VIP and DNSRR modes.
 func TestPlannedActionsDropNoRequestsByServiceName(t *testing.T) {
+	t.Parallel()
 	c := fleet.Start(t, 3, 3)
 	first := c.Nodes[0]
 	c.Load(pack.Nginx("nginx:latest"))

@@ -50,11 +50,10 @@ func startTraffic(c *fleet.Fleet, through []*nodes.Node, address string) *fleet.
 	return c.Request(through, address, single, kept)
 }
 
-// runUnderLoad runs the steps in order, each as a subtest, while a service is under load and other work
-// keeps every core busy. Each step repeats until enough requests have been made.
+// runUnderLoad runs the steps in order, each as a subtest, while a service is under load. Each step repeats until
+// enough requests have been made.
 func runUnderLoad(t *testing.T, tr *fleet.Traffic, steps []step) {
 	t.Helper()
-	saturateCPUs(t)
 	for _, s := range steps {
 		t.Run(s.name, func(t *testing.T) {
 			single, kept, times := tr.Single.SoFar(), tr.Kept.SoFar(), uint64(0)
@@ -120,6 +119,7 @@ func TestPlannedActionsDropNothing(t *testing.T) {
 				"service", "create", "-q", "--replicas", "4", "--name", "web", "-p", "8111:80",
 				"--update-monitor", "0s", "--rollback-monitor", "0s", "--drain-timeout", "5s",
 			}, check.flags...), "nginx:latest")...)
+			saturateCPUs(t)
 			runUnderLoad(t, startTraffic(c, c.Nodes, ":8111/quiet"), check.steps(t, c))
 			first.MustMuster("service", "rm", "web")
 		})

@@ -50,7 +50,7 @@ func packRelease(t *testing.T, packages string) (dir, sums string) {
 	t.Helper()
 	needs.Runtime(t, "muster", "muster-init", "muster-builder", "muster-compose", "muster-container", "muster-kube", "tools/manual", "tools/sbom")
 	dir = t.TempDir()
-	return dir, mustRunAtRepoRoot(t, `SOURCE_DATE_EPOCH=1700000000 PACKAGES=$1 tools/release/pack 1.2.0-rc.1 "$2" "$3=bin"`, packages, dir, runtime.GOARCH)
+	return dir, mustRunAtRepoRoot(t, `SOURCE_DATE_EPOCH=1700000000 GZIP_LEVEL=1 PACKAGES=$1 tools/release/pack 1.2.0-rc.1 "$2" "$3=bin"`, packages, dir, runtime.GOARCH)
 }
 
 func TestInstallScript(t *testing.T) {

@@ -26,6 +26,7 @@ func loadSlowServer(t *testing.T, c *fleet.Fleet) {
 }
 
 func TestRolloutOfSlowServersDropsNoRequests(t *testing.T) {
+	t.Parallel()
 	c := fleet.Start(t, 3, 1)
 	first := c.Nodes[0]
 	loadSlowServer(t, c)

@@ -77,7 +77,7 @@ func start(t *testing.T) *scenario {
 	needs.Runtime(t, "muster", "muster-builder", "muster-container", "tools/manual", "tools/sbom", "tools/nfpm")
 	needs.Cached(t, "vm")
 	dist := t.TempDir()
-	release := exec.Command("sh", "-ec", `PACKAGES=deb SOURCE_DATE_EPOCH=1700000000 tools/release/pack 1.2.0 "$0" amd64=bin; rm "$0"/*.tar.gz`, dist)
+	release := exec.Command("sh", "-ec", `PACKAGES=deb GZIP_LEVEL=1 SOURCE_DATE_EPOCH=1700000000 tools/release/pack 1.2.0 "$0" amd64=bin; rm "$0"/*.tar.gz`, dist)
 	release.Dir = checkout.Dir()
 	if out, err := release.CombinedOutput(); err != nil {
 		t.Fatalf("pack: %v\n%s", err, out)
